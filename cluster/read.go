@@ -12,19 +12,23 @@ import (
 func (n *Node) Read(ctx context.Context, caller counter.Caller, group string, keys []string, stale bool) (counter.Reading, error) {
 	n.reading.Add(1)
 	defer n.reading.Add(-1)
-	var quota *counter.Quota
-	var refusal *counter.Error
-	if stale {
-		quota, refusal = n.limits.admitCall(n.limits.StaleReads, caller)
-	} else {
-		quota, refusal = n.waitLinearizable(ctx, caller)
-	}
+	quota, refusal := n.admitRead(ctx, caller, stale)
 	if refusal != nil {
 		return counter.Reading{}, refusal
 	}
 	reading := n.machine.Read(group, keys)
 	reading.Quota = quota
 	return reading, nil
+}
+
+// ReadGroups is like Read for several groups. It reads them at one revision and counts as one call.
+func (n *Node) ReadGroups(ctx context.Context, caller counter.Caller, groups, keys []string, stale bool) ([]counter.Reading, error) {
+	n.reading.Add(1)
+	defer n.reading.Add(-1)
+	if _, refusal := n.admitRead(ctx, caller, stale); refusal != nil {
+		return nil, refusal
+	}
+	return n.machine.ReadGroups(groups, keys), nil
 }
 
 // List returns up to limit groups, ordered by ID. Their IDs begin with prefix and are
@@ -51,6 +55,14 @@ func (n *Node) Holds(ctx context.Context, caller counter.Caller, group, after st
 	page := n.machine.Holds(group, after, limit)
 	page.Quota = quota
 	return page, nil
+}
+
+// admitRead counts a read against the call limit, and waits until the local state may answer it.
+func (n *Node) admitRead(ctx context.Context, caller counter.Caller, stale bool) (*counter.Quota, *counter.Error) {
+	if stale {
+		return n.limits.admitCall(n.limits.StaleReads, caller)
+	}
+	return n.waitLinearizable(ctx, caller)
 }
 
 // waitLinearizable waits until this node has applied every change that was acknowledged

@@ -136,7 +136,7 @@ type Error struct {
 	// of several groups, else nil.
 	Operation *int
 	// Key and Value are the key and the current value of the counter that was out of bounds. For
-	// other errors, Key is "".
+	// other errors, Key is "". Expiry.Existing has another use for Value.
 	Key   string
 	Value int64
 	// Revision is the log index at which the state machine refused the request. It is 0

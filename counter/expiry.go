@@ -11,7 +11,7 @@ type Expiry struct {
 	// IfNone changes only counters that have no expiry yet.
 	IfNone bool
 	// Existing refuses the mutation with CounterNotFound if a named counter does not exist or, with
-	// ExpireNever, has no expiry.
+	// ExpireNever, has no expiry. The Value of this error is the number of counters in the group.
 	Existing bool
 	// Ms is the duration for ExpireAfter, and the Unix time for ExpireAt, in milliseconds.
 	Ms int64

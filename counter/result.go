@@ -32,10 +32,9 @@ type Outcome struct {
 	DeletedCount int
 	// EndedHolds is how many counters had the hold that Confirm or Release has ended.
 	EndedHolds int
-	// Created is how many of the counters did not exist before. Refused is why the operation
-	// changed nothing. Both are set only for independent operations, because results that are
-	// stored for retries do not contain them.
+	// Created is how many counters Set has created. It is 0 in a replay, and at cluster level 1.
 	Created int
+	// Refused is why an independent operation changed nothing.
 	Refused *Error
 }
 

@@ -133,7 +133,7 @@ func (m *model) apply(mutation counter.Mutation) (outcomes []counter.Outcome, co
 		case code != "":
 			m.groups = before
 			return nil, code, i
-		case !mutation.Independent:
+		case o.Kind != counter.Set:
 			outcome.Created = 0
 		}
 		outcomes = append(outcomes, outcome)
@@ -385,10 +385,11 @@ func TestAgainstTheModel(t *testing.T) {
 	applied, refused := map[counter.Code]int{}, 0
 	rapid.Check(t, func(rt *rapid.T) {
 		n := newNode(t, fsm.Config{})
-		m := model{timeMs: 1, groups: map[string]modelGroup{}}
+		n.apply(fsm.Command{Type: fsm.TypeLevel, TimeMs: 1, Level: fsm.HighestLevel})
+		m := model{revision: 1, timeMs: 1, groups: map[string]modelGroup{}}
 		for range rapid.IntRange(1, 40).Draw(rt, "length") {
 			mutation := mutations(m.revision).Draw(rt, "mutation")
-			if m.revision == 0 && rapid.Bool().Draw(rt, "full") {
+			if m.revision == 1 && rapid.Bool().Draw(rt, "full") {
 				mutation = fullGroup()
 			}
 			m.revision++

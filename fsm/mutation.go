@@ -131,7 +131,7 @@ func (s *state) applyOperation(m *counter.Mutation, o *counter.Operation, outcom
 				refusal.counter = i
 				return refusal
 			}
-			if m.Independent {
+			if o.Kind == counter.Set && s.level >= 2 {
 				outcome.Created += cells.count - before
 			}
 			outcome.Counters[i] = counter.Counter{Key: given.Key, Value: changed.value}
@@ -156,7 +156,7 @@ func (c *cells) change(o *counter.Operation, given counter.Counter, revision uin
 		old = c.cells[at].value
 	}
 	if o.Expiry.Existing && (!found || o.Expiry.Rule == counter.ExpireNever && c.cells[at].expiresMs == 0) {
-		return nil, 0, &refusal{code: counter.CounterNotFound}
+		return nil, 0, &refusal{code: counter.CounterNotFound, found: int64(c.count)}
 	}
 	value, fits := compute(o.Kind, old, given.Value)
 	applied = given.Value

@@ -16,7 +16,27 @@ func (m *Machine) Read(groupID string, keys []string) counter.Reading {
 	m.mu.RLock()
 	revision, timeMs, g := m.state.appliedIndex, m.state.timeMs, m.state.groups.get(name)
 	m.mu.RUnlock()
-	// Groups are immutable, so this one can be unpacked without the lock.
+	return g.read(groupID, keys, revision, timeMs)
+}
+
+// ReadGroups is like Read for several groups. It reads all of them at the same revision.
+func (m *Machine) ReadGroups(groupIDs, keys []string) []counter.Reading {
+	groups := make([]group, len(groupIDs))
+	m.mu.RLock()
+	revision, timeMs := m.state.appliedIndex, m.state.timeMs
+	for i, id := range groupIDs {
+		groups[i] = m.state.groups.get(nameOf(id))
+	}
+	m.mu.RUnlock()
+	readings := make([]counter.Reading, len(groups))
+	for i, g := range groups {
+		readings[i] = g.read(groupIDs[i], keys, revision, timeMs)
+	}
+	return readings
+}
+
+// read unpacks the group. It needs no lock, because groups are immutable.
+func (g group) read(groupID string, keys []string, revision uint64, timeMs int64) counter.Reading {
 	if g.expires() {
 		g = g.at(timeMs)
 	}

@@ -33,7 +33,8 @@ import (
 //	operation uvarint    index of the refused operation
 //	counter uvarint      index of the refused counter in the operation
 //	found varint         out_of_range, out_of_bounds: the value that the counter had;
-//	                     revision_mismatch: the group's modRevision
+//	                     revision_mismatch: the group's modRevision;
+//	                     counter_not_found: how many counters the group had
 
 // refusal is the reason why the state refused a mutation. It has no text, so that storing it
 // takes only a few bytes.
@@ -76,9 +77,10 @@ func (r *refusal) explainOperation(o *counter.Operation) *counter.Error {
 			"the group has %d counters, which is the limit, and %s is not one of them; nothing was changed; delete a counter or use another group",
 			counter.GroupCountersMax, strconv.QuoteToASCII(o.Counters[r.counter].Key))
 	case counter.CounterNotFound:
-		return counter.Errorf(r.code, "the group has no counter %s whose expiry can be changed; nothing was changed", strconv.QuoteToASCII(o.Counters[r.counter].Key))
-	}
-	if r.code == counter.HoldNotFound {
+		err := counter.Errorf(r.code, "the group has no counter %s whose expiry can be changed; nothing was changed", strconv.QuoteToASCII(o.Counters[r.counter].Key))
+		err.Value = r.found
+		return err
+	case counter.HoldNotFound:
 		return counter.Errorf(r.code, "the group has no hold %s; its time was up, or it was confirmed or released before; nothing was changed", strconv.QuoteToASCII(o.Hold))
 	}
 	asked := o.Condition.ModRevision

@@ -183,7 +183,13 @@ func changeExpiry(group string, expiry counter.Expiry) (change, error) {
 		operations: []counter.Operation{o},
 		reply:      func(out []byte, _ []counter.Outcome) []byte { return appendInt(out, 1) },
 		expected:   counter.CounterNotFound,
-		refused:    func(out []byte, _ *counter.Error) []byte { return appendInt(out, 0) },
+		refused: func(out []byte, refusal *counter.Error) []byte {
+			// Few programs check the reply 0, and their hashes would stay forever.
+			if isHash := refusal.Value > 0; isHash && expiry.Rule != counter.ExpireNever {
+				return appendError(out, "WRONGTYPE", "only plain keys can expire; use one for each counter")
+			}
+			return appendInt(out, 0)
+		},
 	}, nil
 }
 

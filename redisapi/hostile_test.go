@@ -70,11 +70,11 @@ func (l *leaderless) Propose(ctx context.Context, m *counter.Mutation) (counter.
 	return l.memory.Propose(ctx, m)
 }
 
-func (l *leaderless) Read(ctx context.Context, caller counter.Caller, group string, keys []string, stale bool) (counter.Reading, error) {
+func (l *leaderless) ReadGroups(ctx context.Context, caller counter.Caller, groups, keys []string, stale bool) ([]counter.Reading, error) {
 	if err := l.refusal(); err != nil {
-		return counter.Reading{}, err
+		return nil, err
 	}
-	return l.memory.Read(ctx, caller, group, keys, stale)
+	return l.memory.ReadGroups(ctx, caller, groups, keys, stale)
 }
 
 // A transaction with a mistake changes nothing, whatever the mistake was.
@@ -232,6 +232,7 @@ func TestDuplicatesAndReplays(t *testing.T) {
 		{"HSET h a 1 b 2\n" + twice("HDEL h a none"), "2 | 1 | 1"},
 		{twice("INCREX k BYINT 7 UBOUND 5 SATURATE"), "[5 5] | [5 5]"},
 		{twice("INCREX k BYINT 7 UBOUND 5"), "[5 0] | [5 0]"},
+		{twice("HSET new a 1"), "1 | 0"},
 		{twice("SET k 3 NX"), "null | null"},
 		{twice("EXPIRE none 5"), "0 | 0"},
 	} {

@@ -7,28 +7,41 @@ import (
 	"tally/identity"
 )
 
-// read returns counters of a group, all if keys is nil.
+// readGroups returns counters of groups at one revision, all counters if keys is nil.
 //
 // A read is linearizable, unless the client has sent READONLY. The first of several consecutive
 // reads waits until this node has applied everything that was acknowledged when they arrived.
 // The others then read its state directly.
-func (p *pipeline) read(group string, keys ...string) (counter.Reading, error) {
-	if err := p.server.config.CheckGroup(group); err != nil {
-		return counter.Reading{}, err
+func (p *pipeline) readGroups(groups []string, keys ...string) ([]counter.Reading, error) {
+	if limit := p.operationsMax(); len(groups) > limit {
+		return nil, counter.Errorf(counter.InvalidRequest, "a read may name at most %d keys", limit)
 	}
-	if err := p.principal.CheckGroup(identity.Read, group); err != nil {
-		return counter.Reading{}, err
+	for _, group := range groups {
+		if err := p.server.config.CheckGroup(group); err != nil {
+			return nil, err
+		}
+		if err := p.principal.CheckGroup(identity.Read, group); err != nil {
+			return nil, err
+		}
 	}
 	for _, key := range keys {
 		if err := counter.CheckKey(key); err != nil {
-			return counter.Reading{}, err
+			return nil, err
 		}
 	}
 	ctx, cancel := p.context()
 	defer cancel()
-	reading, err := p.server.config.Backend.Read(ctx, p.caller(), group, keys, p.stale || p.current)
+	readings, err := p.server.config.Backend.ReadGroups(ctx, p.caller(), groups, keys, p.stale || p.current)
 	p.current = p.current || err == nil && !p.stale
-	return reading, err
+	return readings, err
+}
+
+func (p *pipeline) read(group string, keys ...string) (counter.Reading, error) {
+	readings, err := p.readGroups([]string{group}, keys...)
+	if err != nil {
+		return counter.Reading{}, err
+	}
+	return readings[0], nil
 }
 
 func (p *pipeline) get(a []string) error { return p.hget([]string{a[0], plainKey}) }
@@ -60,15 +73,13 @@ func (p *pipeline) hmget(a []string) error {
 	return err
 }
 
-// mget reads one key after the other, so it can see only part of a change to several keys.
 func (p *pipeline) mget(a []string) error {
-	p.out = appendArray(p.out, len(a))
-	for _, group := range a {
-		if err := p.get([]string{group}); err != nil {
-			return err
-		}
+	readings, err := p.readGroups(a, plainKey)
+	p.out = appendArray(p.out, len(readings))
+	for i := range readings {
+		p.appendCounter(&readings[i], plainKey)
 	}
-	return nil
+	return err
 }
 
 func (p *pipeline) hgetall(a []string) error {
@@ -93,16 +104,13 @@ func (p *pipeline) hexists(a []string) error {
 }
 
 func (p *pipeline) exists(a []string) error {
+	readings, err := p.readGroups(a)
 	existing := 0
-	for _, group := range a {
-		reading, err := p.read(group)
-		if err != nil {
-			return err
-		}
-		existing += min(1, len(reading.Counters))
+	for i := range readings {
+		existing += min(1, len(readings[i].Counters))
 	}
 	p.out = appendInt(p.out, int64(existing))
-	return nil
+	return err
 }
 
 func (p *pipeline) ttl(a []string) error  { return p.remaining(a[0], 1000) }
@@ -110,7 +118,7 @@ func (p *pipeline) pttl(a []string) error { return p.remaining(a[0], 1) }
 
 // remaining replies with the time until a key expires, -1 if it never does, and -2 if there is none.
 func (p *pipeline) remaining(group string, unitMs int64) error {
-	reading, err := p.read(group, plainKey)
+	reading, err := p.read(group)
 	remaining := int64(-1)
 	if expiresMs := reading.Expires[plainKey]; expiresMs != 0 {
 		remaining = max(0, expiresMs-p.server.config.Now().UnixMilli()+unitMs/2) / unitMs

@@ -15,10 +15,10 @@ import (
 	"tally/identity"
 )
 
-// Backend is the node behind the server. httpapi.Backend describes the methods.
+// Backend is the node behind the server. cluster.Node describes the methods.
 type Backend interface {
 	Propose(ctx context.Context, m *counter.Mutation) (counter.Result, error)
-	Read(ctx context.Context, caller counter.Caller, group string, keys []string, stale bool) (counter.Reading, error)
+	ReadGroups(ctx context.Context, caller counter.Caller, groups, keys []string, stale bool) ([]counter.Reading, error)
 	List(ctx context.Context, prefix, after string, limit int, counters bool) (counter.GroupPage, error)
 }
 
@@ -34,7 +34,7 @@ type Config struct {
 	Authenticate func(token string) (identity.Principal, error)
 	// CheckGroup returns why a group can have no counters, nil if it can.
 	CheckGroup func(group string) *counter.Error
-	// UserOperationsMax is how many keys a command of a user with a call limit can change. 0 is
+	// UserOperationsMax is how many keys a command of a user with a call limit can name. 0 is
 	// no limit.
 	UserOperationsMax int
 	// ConnectionsMax is how many connections are open at a time. 0 is no limit.

@@ -31,6 +31,8 @@ type memory struct {
 	// refuse returns the answer to a mutation that does not reach the state machine.
 	refuse func(*counter.Mutation) *counter.Error
 	stale  []bool // what the reads asked for
+	// afterRead is called with mu held, unless it is nil.
+	afterRead func()
 }
 
 func newMemory() *memory {
@@ -61,11 +63,14 @@ func (m *memory) Propose(_ context.Context, mutation *counter.Mutation) (counter
 	return applied.Result, nil
 }
 
-func (m *memory) Read(_ context.Context, _ counter.Caller, group string, keys []string, stale bool) (counter.Reading, error) {
+func (m *memory) ReadGroups(_ context.Context, _ counter.Caller, groups, keys []string, stale bool) ([]counter.Reading, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.stale = append(m.stale, stale)
-	return m.Machine.Read(group, keys), nil
+	if m.afterRead != nil {
+		defer m.afterRead()
+	}
+	return m.Machine.ReadGroups(groups, keys), nil
 }
 
 func (m *memory) List(_ context.Context, prefix, after string, limit int, counters bool) (counter.GroupPage, error) {
@@ -189,6 +194,7 @@ func TestCommands(t *testing.T) {
 		{"set", "SET k 5\nSET k 6 NX\nGET k\nSET new 7 NX\nGET new", `OK | null | "5" | OK | "7"`},
 		{"set clears the expiry", "SET k 1 EX 100\nTTL k\nSET k 2 KEEPTTL\nTTL k\nSET k 3\nTTL k\nTTL none", "OK | 100 | OK | 100 | OK | -1 | -2"},
 		{"expire", "EXPIRE k 100\nEXISTS k\nINCR k\nEXPIRE k 100\nTTL k\nPERSIST k\nPERSIST k\nTTL k\nPERSIST none", "0 | 0 | 1 | 1 | 100 | 1 | 0 | -1 | 0"},
+		{"hashes do not expire", "HSET h a 1\nEXPIRE h 100\nTTL h\nPERSIST h", "1 | -WRONGTYPE only plain keys can expire; use one for each counter | -1 | 0"},
 		{"expire now", "INCR k\nEXPIRE k 0\nEXISTS k\nPEXPIRE k -1", "1 | 1 | 0 | 0"},
 		{"del", "INCR k\nHSET h a 1 b 2\nDEL k h none\nEXISTS k h", "1 | 2 | 2 | 0"},
 		{"increx", "INCREX k\nINCREX k BYINT 5 UBOUND 10\nINCREX k BYINT 5 UBOUND 10\nINCREX k BYINT 5 UBOUND 10 SATURATE\nINCREX k BYINT -20 LBOUND 0 SATURATE", "[1 1] | [6 5] | [6 0] | [10 4] | [0 -10]"},
@@ -197,7 +203,7 @@ func TestCommands(t *testing.T) {
 		{"overflow", "SET k 9223372036854775807\nINCR k\nGET k", `OK | -ERR the counter "value" is 9223372036854775807; to increase it by 1 gives no signed 64-bit integer, and nothing was changed; send a smaller value, or set the counter | "9223372036854775807"`},
 		{"a refusal stops no other change", "SET k 9223372036854775807\nINCR a\nINCR k\nINCR a", `OK | 1 | -ERR the counter "value" is 9223372036854775807; to increase it by 1 gives no signed 64-bit integer, and nothing was changed; send a smaller value, or set the counter | 2`},
 		{"reads see the changes before them", "INCR k\nGET k\nINCR k\nGET k", `1 | "1" | 2 | "2"`},
-		{"transaction", "MULTI\nINCR k\nHSET h a 1\nDEL none\nEXEC\nGET k", `OK | QUEUED | QUEUED | QUEUED | [1 0 0] | "1"`},
+		{"transaction", "MULTI\nINCR k\nHSET h a 1\nDEL none\nEXEC\nGET k", `OK | QUEUED | QUEUED | QUEUED | [1 1 0] | "1"`},
 		{"a transaction is atomic", "SET k 9223372036854775807\nMULTI\nINCR a\nINCR k\nEXEC\nEXISTS a", `OK | OK | QUEUED | QUEUED | -EXECABORT the counter "value" is 9223372036854775807; to increase it by 1 gives no signed 64-bit integer, and nothing was changed; send a smaller value, or set the counter | 0`},
 		{"a transaction does not read", "MULTI\nINCR a\nGET a\nEXEC\nEXISTS a", "OK | QUEUED | -ERR a transaction only changes counters; send this command before MULTI or after EXEC | -EXECABORT Transaction discarded because of previous errors. | 0"},
 		{"discard", "MULTI\nINCR a\nDISCARD\nEXISTS a\nEXEC\nDISCARD\nMULTI\nMULTI\nEXEC", "OK | QUEUED | OK | 0 | -ERR EXEC without MULTI | -ERR DISCARD without MULTI | OK | -ERR MULTI calls cannot be nested | -EXECABORT Transaction discarded because of previous errors."},
@@ -245,8 +251,23 @@ func TestConsecutiveReadsShareAReadIndex(t *testing.T) {
 	c := dial(t, addr)
 	c.do("GET a\nGET b\nINCR a\nMGET a b")
 	c.do("GET a\nREADONLY\nGET a")
-	if got := fmt.Sprint(backend.stale); got != "[false true false true false true]" {
+	if got := fmt.Sprint(backend.stale); got != "[false true false false true]" {
 		t.Errorf("stale reads: %s", got)
+	}
+}
+
+func TestReadsSeeWholeTransactions(t *testing.T) {
+	backend := newMemory()
+	backend.afterRead = func() {
+		one := []counter.Counter{{Key: "value", Value: 1}}
+		backend.apply(&fsm.Command{Type: fsm.TypeMutation, Mutation: counter.Mutation{Operations: []counter.Operation{
+			{Kind: counter.Increase, Group: "a", Counters: one},
+			{Kind: counter.Increase, Group: "b", Counters: one},
+		}}})
+	}
+	addr, _ := start(t, backend)
+	if got := dial(t, addr).do("EXISTS a b\nMGET a b"); got != `0 | ["1" "1"]` {
+		t.Error(got)
 	}
 }
 
@@ -326,6 +347,7 @@ func TestTokens(t *testing.T) {
 	for _, test := range []struct{ commands, want string }{
 		{"INCR a\nPING\nHELLO", "-NOAUTH send a token first: AUTH <token> | -NOAUTH send a token first: AUTH <token> | -NOAUTH send a token: HELLO 2 AUTH default <token>"},
 		{"AUTH bob\nAUTH default ann\nINCR a", "-NOAUTH get a new token | OK | 1"},
+		{"MGET a b c", "-ERR a read may name at most 2 keys"},
 		{"DEL a b c\nSCAN 0", "-ERR DEL may name at most 2 keys | -NOPERM"},
 		{"INCR a\nINCR a\nINCR a\nMULTI\nINCR a\nINCR a\nINCR a", "2 | 3 | 4 | OK | QUEUED | QUEUED | -ERR a transaction may change at most 2 keys"},
 	} {

@@ -15,7 +15,7 @@ import (
 // openRedis serves Redis clients, with the callers, permissions and certificate of the HTTP API.
 func (n *Node) openRedis(listener net.Listener, handler *httpapi.Handler, authenticate func(http.Header) (identity.Principal, error), certificate *tlsfiles.Keyring) {
 	config := redisapi.Config{
-		Backend:           between(n.config.Between.Backend, httpapi.Backend(n.cluster)),
+		Backend:           n.cluster,
 		Listener:          listener,
 		CheckGroup:        handler.CheckGroup,
 		UserOperationsMax: n.config.UserOperationsMax,
