@@ -2,12 +2,10 @@ package fsm
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/binary"
 	"iter"
 	"slices"
 	"sort"
-	"strings"
 )
 
 // idSet holds the IDs of all groups, sorted by their bytes, for listings. Only creating or deleting
@@ -196,42 +194,70 @@ func (s *idSet) from(start string) iter.Seq[[]byte] {
 	}
 }
 
-// newIDSet returns the set of count IDs, which it reads twice. It sorts them by the eight bytes
-// after their common prefix, and compares whole IDs only if these are equal. With millions of IDs,
-// this is several times as fast as comparing the strings, which are scattered in memory.
-func newIDSet(count int, ids iter.Seq[string]) *idSet {
-	type keyed struct {
-		key uint64
-		id  string
-	}
-	first, common := "", -1
-	for id := range ids {
-		if common < 0 {
-			first, common = id, len(id)
-		}
-		common = inCommon(first[:common], id)
-	}
-	list := make([]keyed, 0, count)
-	for id := range ids {
-		var next [8]byte
-		copy(next[:], id[common:])
-		list = append(list, keyed{binary.BigEndian.Uint64(next[:]), id})
-	}
-	slices.SortFunc(list, func(a, b keyed) int {
-		if order := cmp.Compare(a.key, b.key); order != 0 {
-			return order
-		}
-		return strings.Compare(a.id, b.id)
-	})
+// idRun is a sorted list of IDs of any length, in the encoding of a block.
+type idRun struct {
+	ids  []byte
+	last []byte
+}
+
+// add appends an ID that is greater than all others.
+func (r *idRun) add(id string) {
+	common := inCommon(id, r.last)
+	r.ids, r.last = appendID(r.ids, common, id[common:]), append(r.last[:common], id[common:]...)
+}
+
+// newIDSet returns the set of the IDs in one or more runs. No ID may be in two of them.
+func newIDSet(runs []idRun) *idSet {
 	s := new(idSet)
-	for part := range slices.Chunk(list, blockIDsMax/2) {
-		b := idBlock{start: startOf(part[0].id), count: len(part)}
-		last := ""
-		for _, one := range part {
-			n := inCommon(last, one.id)
-			b.ids, last = appendID(b.ids, n, one.id[n:]), one.id
+	var block idRun
+	for m := newMerge(runs); m.id != nil; {
+		b := idBlock{start: startOf(m.id)}
+		for ; b.count < blockIDsMax/2 && m.id != nil; m.next() {
+			block.add(string(m.id))
+			b.count++
 		}
+		b.ids = slices.Clone(block.ids)
 		s.blocks = append(s.blocks, b)
+		block = idRun{ids: block.ids[:0]}
 	}
 	return s
+}
+
+// merge reads the IDs of several runs in order. It is a tournament tree whose leaves are the runs.
+type merge struct {
+	id            []byte // the least unread ID, nil at the end
+	winner, loser *merge // the winner has id; both are nil in a leaf
+	rest          []byte // the run of a leaf, after id
+}
+
+func newMerge(runs []idRun) *merge {
+	if len(runs) == 1 {
+		leaf := &merge{rest: runs[0].ids}
+		leaf.next()
+		return leaf
+	}
+	m := &merge{winner: newMerge(runs[:len(runs)/2]), loser: newMerge(runs[len(runs)/2:])}
+	m.compare()
+	return m
+}
+
+// next moves to the next ID. It may overwrite the bytes of the current one.
+func (m *merge) next() {
+	switch {
+	case m.winner != nil:
+		m.winner.next()
+		m.compare()
+	case len(m.rest) == 0:
+		m.id = nil
+	default:
+		next := idAt(m.rest, 0)
+		m.id, m.rest = append(m.id[:next.common], next.rest...), m.rest[next.end:]
+	}
+}
+
+func (m *merge) compare() {
+	if m.winner.id == nil || m.loser.id != nil && bytes.Compare(m.loser.id, m.winner.id) < 0 {
+		m.winner, m.loser = m.loser, m.winner
+	}
+	m.id = m.winner.id
 }

@@ -23,7 +23,11 @@ func TestIDSet(t *testing.T) {
 		for range r.IntN(1000) {
 			known[random()] = true
 		}
-		set := newIDSet(len(known), maps.Keys(known))
+		runs := make([]idRun, 1+r.IntN(300))
+		for _, id := range slices.Sorted(maps.Keys(known)) {
+			runs[r.IntN(len(runs))].add(id)
+		}
+		set := newIDSet(runs)
 		change := func(id string) {
 			if known[id] {
 				set.remove(id)

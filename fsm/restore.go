@@ -33,6 +33,9 @@ type loader struct {
 	highest  Level // that this build knows
 	sections sectionReader
 	state    *state
+	// ids has the group IDs of each shard, which a snapshot lists in order. Merging them at the end
+	// is several times as fast as inserting or sorting them.
+	ids [shardCount]idRun
 
 	// From the meta section, to check the result.
 	groupCount   uint64
@@ -155,7 +158,7 @@ func (l *loader) members(r *reader) {
 func (l *loader) groups(r *reader) {
 	var lists []*shape
 	for r.err == nil && r.remaining() > 0 {
-		name := nameOf(strings.Clone(r.string()))
+		name := nameOf(r.string())
 		if r.err != nil {
 			return
 		}
@@ -199,12 +202,14 @@ func (l *loader) group(r *reader, name groupName, lists *[]*shape) {
 	g := group{shape: (*lists)[number-1]}
 	start := r.at
 	r.packed(g.shape, l.state.appliedIndex)
-	g.packed = strings.Clone(r.text[start:r.at])
 	if r.err != nil {
 		r.err = fmt.Errorf("group %q: %w", name.id, r.err)
 		return
 	}
+	both := name.id + r.text[start:r.at] // a copy, so that the section does not stay in memory
+	name.id, g.packed = both[:len(name.id)], both[len(name.id):]
 	l.state.put(name, group{}, g)
+	l.ids[name.shard()].add(name.id)
 }
 
 // shape reads a list of keys.
@@ -359,7 +364,7 @@ func (l *loader) finish(content string) error {
 	if hash := l.state.hash(); hash != l.stateHash {
 		return fmt.Errorf("its state hash is %s where %s was written", hashText(hash), hashText(l.stateHash))
 	}
-	l.state.groups.sortIDs()
+	l.state.groups.ids = newIDSet(l.ids[:])
 	return nil
 }
 

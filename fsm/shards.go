@@ -55,7 +55,9 @@ func (s *shards) put(name groupName, g group) {
 	sh := &s.shards[name.shard()]
 	switch {
 	case sh.groups == nil:
-		sh.groups, sh.epoch = make(map[string]group), s.epochs.current
+		// A snapshot fills one shard after the other, and all get about equally many groups.
+		expected := len(s.shards[max(0, name.shard()-1)].groups)
+		sh.groups, sh.epoch = make(map[string]group, expected), s.epochs.current
 	case s.epochs.isShared(sh.epoch):
 		sh.groups, sh.epoch = maps.Clone(sh.groups), s.epochs.current
 	}
@@ -74,20 +76,6 @@ func (s *shards) put(name groupName, g group) {
 	case added < 0:
 		s.ids.remove(name.id)
 	}
-}
-
-// sortIDs creates the set of all IDs. After a snapshot was loaded, this is several times as fast as
-// inserting each ID.
-func (s *shards) sortIDs() {
-	s.ids = newIDSet(s.count, func(yield func(string) bool) {
-		for i := range s.shards {
-			for id := range s.shards[i].groups {
-				if !yield(id) {
-					return
-				}
-			}
-		}
-	})
 }
 
 // freeze returns all groups as they are now. Call thaw exactly once afterwards.
