@@ -30,8 +30,12 @@ func (n *Node) Propose(ctx context.Context, m *counter.Mutation) (counter.Result
 	return counter.Result{}, err
 }
 
-// commandBytes is enough for most changes of one counter, so that encoding them allocates once.
-const commandBytes = 160
+// Most commands fit commandBytes, plus operationBytes for each operation. So encoding them allocates
+// once.
+const (
+	commandBytes   = 120
+	operationBytes = 40
+)
 
 // proposeOnce submits the mutation here or sends it to the leader.
 func (n *Node) proposeOnce(ctx context.Context, m *counter.Mutation) (counter.Result, *counter.Error) {
@@ -44,7 +48,7 @@ func (n *Node) proposeOnce(ctx context.Context, m *counter.Mutation) (counter.Re
 	}
 	// Encode the command for each attempt, because the library may keep the bytes of the last one.
 	// Do so only when there is a leader, because many large batches can wait for one.
-	command := (&fsm.Command{Type: fsm.TypeMutation, Mutation: *m}).Append(make([]byte, 0, commandBytes))
+	command := (&fsm.Command{Type: fsm.TypeMutation, Mutation: *m}).Append(make([]byte, 0, commandBytes+operationBytes*len(m.Operations)))
 	if leader != n.config.NodeID {
 		return n.forward(ctx, leader, command)
 	}

@@ -25,6 +25,26 @@ type change struct {
 	refused  func(out []byte, refusal *counter.Error) []byte
 }
 
+// changes become one mutation.
+type changes struct {
+	list []change
+	size int // number of operations
+}
+
+func (c *changes) add(one change) {
+	c.list = append(c.list, one)
+	c.size += len(one.operations)
+}
+
+// operations returns a new list of all operations, which the backend may keep.
+func (c *changes) operations() []counter.Operation {
+	all := make([]counter.Operation, 0, c.size)
+	for i := range c.list {
+		all = append(all, c.list[i].operations...)
+	}
+	return all
+}
+
 // step returns an increase of one counter.
 func step(group, key, amount string) (change, error) {
 	value, err := parseInt(amount)

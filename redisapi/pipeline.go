@@ -18,9 +18,8 @@ type pipeline struct {
 
 	out []byte // replies that have not been sent
 
-	// changes have been received but not proposed yet. operations are the operations of all of them.
-	changes    []change
-	operations []counter.Operation
+	// changes have been received but not proposed yet.
+	changes changes
 	// current means that this node had applied everything that was acknowledged when the last
 	// commands arrived, and that they have changed nothing since.
 	current bool
@@ -138,26 +137,20 @@ func (p *pipeline) add(c change) {
 		p.transaction.add(p, c)
 		return
 	}
-	if len(p.operations)+len(c.operations) > p.operationsMax() {
+	if p.changes.size+len(c.operations) > p.operationsMax() {
 		p.flush()
 	}
-	p.changes = append(p.changes, c)
-	p.operations = append(p.operations, c.operations...)
+	p.changes.add(c)
 }
 
 // flush makes the changes that were received until now, and appends their replies.
 func (p *pipeline) flush() {
-	if len(p.changes) == 0 {
+	if p.changes.size == 0 {
 		return
 	}
-	outcomes := p.apply(p.operations)
-	for i := range p.changes {
-		count := len(p.changes[i].operations)
-		p.reply(&p.changes[i], outcomes[:count])
-		outcomes = outcomes[count:]
-	}
-	clear(p.changes)
-	p.changes, p.operations = p.changes[:0], nil // the backend may keep the operations
+	p.replyAll(p.changes, p.apply(p.changes.operations()))
+	clear(p.changes.list)
+	p.changes = changes{list: p.changes.list[:0]}
 }
 
 // apply applies operations, each by itself, and returns their outcomes.
@@ -196,6 +189,15 @@ func (p *pipeline) propose(m *counter.Mutation) (counter.Result, *counter.Error)
 		p.halt(counter.Errorf(counter.Overloaded, "an earlier command of this connection may still take effect; this one changed nothing; repeat it on a new connection"))
 	}
 	return counter.Result{}, err
+}
+
+// replyAll appends the replies to changes, given the outcomes of all their operations.
+func (p *pipeline) replyAll(all changes, outcomes []counter.Outcome) {
+	for i := range all.list {
+		count := len(all.list[i].operations)
+		p.reply(&all.list[i], outcomes[:count])
+		outcomes = outcomes[count:]
+	}
 }
 
 // reply appends the reply to a change.

@@ -8,19 +8,17 @@ import (
 
 // transaction has the changes between MULTI and EXEC. They are applied together or not at all.
 type transaction struct {
-	changes    []change
-	operations []counter.Operation
-	failed     bool // a command was refused, so EXEC will be
+	changes changes
+	failed  bool // a command was refused, so EXEC will be
 }
 
 func (t *transaction) add(p *pipeline, c change) {
-	if limit := p.operationsMax(); len(t.operations)+len(c.operations) > limit {
+	if limit := p.operationsMax(); t.changes.size+len(c.operations) > limit {
 		t.failed = true
 		p.fail(counter.Errorf(counter.InvalidRequest, "a transaction may change at most %d keys", limit))
 		return
 	}
-	t.changes = append(t.changes, c)
-	t.operations = append(t.operations, c.operations...)
+	t.changes.add(c)
 	p.out = appendStatus(p.out, "QUEUED")
 }
 
@@ -56,8 +54,8 @@ func (p *pipeline) commit(idempotencyKey string) error {
 		return nil
 	}
 	var outcomes []counter.Outcome
-	if len(t.operations) > 0 {
-		result, err := p.propose(&counter.Mutation{Operations: t.operations, Batch: true, IdempotencyKey: idempotencyKey})
+	if t.changes.size > 0 {
+		result, err := p.propose(&counter.Mutation{Operations: t.changes.operations(), Batch: true, IdempotencyKey: idempotencyKey})
 		if err != nil && err.Definite() && err.Code.Info().Status < 429 {
 			p.out = appendError(p.out, "EXECABORT", err.Detail)
 			return nil
@@ -67,12 +65,8 @@ func (p *pipeline) commit(idempotencyKey string) error {
 		}
 		outcomes = result.Outcomes
 	}
-	p.out = appendArray(p.out, len(t.changes))
-	for i := range t.changes {
-		count := len(t.changes[i].operations)
-		p.reply(&t.changes[i], outcomes[:count])
-		outcomes = outcomes[count:]
-	}
+	p.out = appendArray(p.out, len(t.changes.list))
+	p.replyAll(t.changes, outcomes)
 	return nil
 }
 
