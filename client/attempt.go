@@ -19,8 +19,8 @@ import (
 // the reason.
 var ErrUnreachable = errors.New("no node answers")
 
-// replyBytesMax is the longest reply that is read. Nodes send up to 1,000 groups with 20 counters and
-// when these expire, which can take 22 MB.
+// replyBytesMax is the longest reply that is read. Nodes send up to 1,000 groups with 20 counters
+// each and their expiry times, which can take 22 MB.
 const replyBytesMax = 32 << 20
 
 // request is what a call sends. It is the same for every attempt and every node.

@@ -16,8 +16,8 @@ import (
 // acknowledged before the call. "tally restore" reads it. If Backup returns an error, what it has
 // written is incomplete and must not be used.
 //
-// The client's timeout limits the time until the backup begins, not the whole call. A writer that
-// takes more than 10 seconds for 64 KiB ends it.
+// The client's timeout limits the time until the backup begins, not the whole call. The node aborts
+// the backup if the writer takes more than 10 seconds for 64 KiB.
 func (c *Client) Backup(ctx context.Context, to io.Writer) error {
 	return c.backup(ctx, "/v1/backup", to)
 }
@@ -89,7 +89,8 @@ func (c *Client) tryBackup(ctx context.Context, deadline time.Time, path string,
 	return true, nil
 }
 
-// checkedWriter passes a backup on. The backup ends with the SHA-256 of everything before.
+// checkedWriter writes a backup and computes its checksum. A backup ends with the SHA-256 of all
+// preceding bytes.
 type checkedWriter struct {
 	to   io.Writer
 	sum  hash.Hash

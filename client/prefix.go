@@ -103,7 +103,8 @@ func (w *prefixWatch) poll(ctx context.Context, after string) (events []Event, p
 	return events, position, err
 }
 
-// reach returns the changes after a position up to a revision at least, and the position after them.
+// reach returns the changes after a position, and the new position. It polls until that position
+// has reached the revision.
 func (w *prefixWatch) reach(ctx context.Context, after string, revision uint64) (events []Event, position string, err error) {
 	for position = after; revisionOf(position) < revision; {
 		var more []Event

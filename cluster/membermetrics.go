@@ -22,7 +22,7 @@ func newMemberMetrics() *memberMetrics {
 		return prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: name, Help: help}, []string{"member"})
 	}
 	return &memberMetrics{
-		reachable: gauge("tally_cluster_member_reachable", "1 if the member answered this node's last question, 0 if not."),
+		reachable: gauge("tally_cluster_member_reachable", "1 if the member answered this node's last status request, 0 if not."),
 		behind:    gauge("tally_cluster_member_behind_entries", "Log entries that this node knows to be committed and the member has not applied. Missing until the member has answered."),
 		diverged:  gauge("tally_cluster_member_diverged", "1 if the member's data differs from this node's at the same log index, which must never happen."),
 		applied:   map[string]uint64{},

@@ -13,8 +13,8 @@ import (
 
 // A new cluster can begin with the state of an earlier one. The state comes from a backup, or from
 // a member whose cluster has lost its majority. The new cluster has a new ID, one member, and a log
-// that starts after all indexes of the earlier cluster. Members of the earlier cluster are refused
-// because of its ID, whatever their terms are.
+// that starts after all indexes of the earlier cluster. Members of the earlier cluster have another
+// cluster ID, so they are refused whatever their terms are.
 
 // BeginCluster writes the data of a new cluster with one member, the owner of the store. The state of
 // the machine becomes that of the new cluster; see fsm.Machine.BeginCluster. The store must be new.

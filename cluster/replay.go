@@ -5,7 +5,7 @@ import "github.com/hashicorp/go-hclog"
 const (
 	// replayBytesMin is the size below which the log is never too long.
 	replayBytesMin = 4 << 20
-	// replayIdlePart limits the log while nothing changes, to 1/16 of the snapshot's size.
+	// replayIdlePart limits the log of an idle cluster to 1/16 of the snapshot's size.
 	replayIdlePart = 16
 )
 
@@ -19,8 +19,8 @@ type replay struct {
 }
 
 // outgrown returns how many bytes of log to keep if the log is too long, and 0 if it is not. The
-// log is too long if it has more bytes than the snapshot. While nothing changes, a small part of
-// that is enough.
+// log is too long if it has more bytes than the snapshot. An idle cluster has a lower limit; see
+// replayIdlePart.
 func (r *replay) outgrown() uint64 {
 	bytes := r.raft.machine.BytesAfterSnapshot()
 	idle := bytes == r.last

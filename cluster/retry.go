@@ -6,8 +6,8 @@ import (
 	"tally/counter"
 )
 
-// retry repeats a request until it succeeds, is refused, or ctx ends. It also repeats a request
-// that was definitely refused if another leader may accept it.
+// retry repeats a request until it succeeds, is refused, or ctx ends. A definite refusal does not
+// end the retries if another leader may accept the request.
 //
 // If the outcome of an attempt is unknown, retry repeats the request only if it is repeatable. A
 // later refusal then says nothing about that attempt, unless isFinal reports that the refusal holds

@@ -31,8 +31,8 @@ type sentSnapshot struct {
 }
 
 // begin is called when another node begins to receive a snapshot. end is called when that node has
-// installed the snapshot, or when the transfer has failed. The node then has as much time again to
-// receive the entries that were added meanwhile.
+// installed the snapshot, or when the transfer has failed. The log then keeps the entries for as
+// long as the transfer took, so that the node can catch up.
 func (s *sentSnapshots) begin(lastIndex uint64) (end func()) {
 	_, bytes := s.machine.AppliedBytes()
 	sent := &sentSnapshot{lastIndex: lastIndex, bytes: bytes, began: time.Now()}

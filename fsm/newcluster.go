@@ -1,13 +1,14 @@
 package fsm
 
-// LogStartInterval is the distance between the indexes at which the log of a cluster can start. No
-// cluster ever has as many entries.
+// LogStartInterval separates the log of a new cluster from that of its source: the new log starts
+// after a multiple of it. No cluster ever writes that many entries.
 const LogStartInterval = 1 << 40
 
 // BeginCluster turns the state into that of a new cluster with one member. It returns the index and
 // the term of the entry after which the log of that cluster starts. The index is the next multiple
 // of LogStartInterval. It becomes the revision of every group and counter. So every revision that a
-// client knows from an earlier cluster is too old, as a position of a watch and as an ETag.
+// client knows from the source cluster is too old, as a position of a watch and as an ETag. Two
+// clusters that are restored from the same source start at the same index.
 //
 // Log time, expiry times and the idempotency table stay as they are. The machine must have no
 // Publisher.

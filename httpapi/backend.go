@@ -29,8 +29,8 @@ type Backend interface {
 	Backup(ctx context.Context, stale bool) (write func(io.Writer) error, err error)
 	// Cluster returns the members, with the status of those that can be reached.
 	Cluster(ctx context.Context) (counter.Cluster, error)
-	// MemberURLs returns the URLs for clients of all members whose URLs this node knows. It calls no
-	// other node.
+	// MemberURLs returns the members' HTTP URLs, as far as this node knows them. It calls no other
+	// node.
 	MemberURLs() []string
 	// AddMember adds a running node to the cluster, or changes its address or suffrage.
 	// It returns the new cluster.

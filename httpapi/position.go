@@ -12,8 +12,8 @@ import (
 )
 
 // position is where a watch continues: after a revision of a cluster. Its text has both, such as
-// "702-5b1c22d9". The revisions of every cluster that begins empty start at 1. If it replaces an older
-// cluster, a revision alone does not show that the client has missed changes.
+// "702-5b1c22d9". Every empty cluster starts at revision 1. If such a cluster replaces an older
+// one, a revision alone does not show that the client has missed changes.
 type position struct {
 	revision uint64
 	cluster  clusterTag // 0 if the client has sent a revision only

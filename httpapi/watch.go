@@ -195,8 +195,8 @@ func hasReset(changes []watch.Change) bool {
 	return slices.ContainsFunc(changes, func(change watch.Change) bool { return change.Reset != nil })
 }
 
-// countStaleRead counts a watch that replies at once as a stale read. Otherwise callers
-// could evade the limit on stale reads with watches. Only the backend can count, so
+// countStaleRead charges the caller one stale read for a watch that replies immediately. Otherwise
+// callers could evade the limit on stale reads with watches. Only the backend can count, so
 // countStaleRead asks it for a read.
 func (c *call) countStaleRead(group string) *counter.Error {
 	if !c.caller.UnderLimit() {

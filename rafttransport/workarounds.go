@@ -165,12 +165,13 @@ func (t *Transport) followsSnapshot(request *raft.AppendEntriesRequest) bool {
 	return request.PrevLogEntry == index && request.PrevLogTerm == term
 }
 
-// skipOldSnapshot accepts a snapshot without installing it, and reports true, if this node has a
-// newer one or the snapshot's last entry. A leader that missed a reply may send such a snapshot.
+// skipOldSnapshot acknowledges an old snapshot without installing it, and reports whether it did
+// so. A snapshot is old if this node has a newer one, or has its last entry. A leader that missed a
+// reply may send such a snapshot.
 //
 // The library would install it, and continue with the entry that follows. This node may have
 // deleted that entry, and would receive the snapshot again and again, or panic. If it has the
-// entries, it would not read the changes of the members in them again.
+// entries, it would not reapply their membership changes.
 func (t *Transport) skipOldSnapshot(rpc raft.RPC) bool {
 	request, ok := rpc.Command.(*raft.InstallSnapshotRequest)
 	if !ok {

@@ -19,8 +19,8 @@ type change struct {
 	operations []counter.Operation
 	// reply appends the reply to a change that was made, given one outcome for each operation.
 	reply func(out []byte, outcomes []counter.Outcome) []byte
-	// expected is a refusal that Redis does not answer with an error. refused appends the reply to it.
-	// If refused is nil, the reply is null.
+	// expected is the code of a refusal that is not an error in Redis, such as SET NX of an
+	// existing key. refused appends the reply to it. If refused is nil, the reply is null.
 	expected counter.Code
 	refused  func(out []byte, refusal *counter.Error) []byte
 }
@@ -239,7 +239,8 @@ func parseExpiry(expiry *counter.Expiry, options []string) ([]string, error) {
 	return options[2:], err
 }
 
-// milliseconds returns count units, or a number that is too large for any expiry.
+// milliseconds converts count units to milliseconds. If the result is too large, it returns
+// math.MaxInt64, which no expiry accepts.
 func milliseconds(count int64, unit time.Duration) int64 {
 	factor := unit.Milliseconds()
 	if count > math.MaxInt64/factor {

@@ -10,7 +10,8 @@ import (
 // command is one line of the table of commands. It has either change or run.
 type command struct {
 	name string
-	// arguments is how many there must be, without the name. extra means that more are allowed.
+	// arguments is the required number of arguments after the command's name. extra means that more
+	// are allowed.
 	arguments int
 	extra     bool
 	// anyone means that clients can send the command before AUTH.

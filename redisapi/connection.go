@@ -56,8 +56,8 @@ func (c *connection) serve() {
 	}
 }
 
-// linger ends the replies, and discards what the client still sends. If a connection is closed with
-// unread bytes, the client can lose the last replies.
+// linger closes the writing side of the connection, and discards what the client still sends. If a
+// connection is closed with unread bytes, the client can lose the last replies.
 func (c *connection) linger() {
 	if half, ok := c.Conn.(interface{ CloseWrite() error }); !ok || half.CloseWrite() != nil {
 		return

@@ -20,8 +20,8 @@ type pipeline struct {
 
 	// changes have been received but not proposed yet.
 	changes changes
-	// current means that this node had applied everything that was acknowledged when the last
-	// commands arrived, and that they have changed nothing since.
+	// current means that the next read needs no read index. A read that arrived together with it
+	// has waited for one, and this connection has proposed no change since.
 	current bool
 	// transaction is nil unless the client has sent MULTI.
 	transaction *transaction
@@ -66,7 +66,7 @@ func (p *pipeline) execute(arguments []string) {
 	}
 }
 
-// run executes a command that does not change counters.
+// run executes a command that cannot be combined with others, such as a read or EXEC.
 func (p *pipeline) run(command *command, arguments []string) error {
 	if err := p.admit(command); err != nil {
 		return err
@@ -153,7 +153,7 @@ func (p *pipeline) flush() {
 	p.changes = changes{list: p.changes.list[:0]}
 }
 
-// apply applies operations, each by itself, and returns their outcomes.
+// apply proposes operations that succeed or fail independently, and returns their outcomes.
 func (p *pipeline) apply(operations []counter.Operation) []counter.Outcome {
 	result, err := p.propose(&counter.Mutation{Operations: operations, Independent: true})
 	if err == nil {
@@ -162,7 +162,7 @@ func (p *pipeline) apply(operations []counter.Operation) []counter.Outcome {
 	outcomes := make([]counter.Outcome, 0, len(operations))
 	for i := range operations {
 		if len(operations) > 1 && (err.Code == counter.StateFull || err.Code == counter.InvalidRequest) {
-			// Only some of them may be the reason.
+			// One operation can cause this refusal of all, so propose each separately.
 			outcomes = append(outcomes, p.apply(operations[i:i+1:i+1])...)
 			continue
 		}
@@ -223,7 +223,7 @@ func (p *pipeline) reply(c *change, outcomes []counter.Outcome) {
 // changed and the same command may succeed later, and UNKNOWN if it may have been executed.
 func (p *pipeline) fail(err error) {
 	failure, ok := errors.AsType[*counter.Error](err)
-	if !ok { // of this package, about the command
+	if !ok { // this package found the command invalid
 		p.out = appendError(p.out, "ERR", err.Error())
 		return
 	}

@@ -107,8 +107,8 @@ func appendValue(out []byte, value int64) []byte {
 	return appendText(out, string(strconv.AppendInt(digits[:0], value, 10)))
 }
 
-// version is what the client chose with HELLO: 3, or another number for version 2. They differ only in
-// null and maps.
+// version is the RESP version that the client chose with HELLO. The zero value means 2. Replies in
+// versions 2 and 3 differ only in nulls and maps.
 type version int
 
 func (v version) appendNull(out []byte) []byte {

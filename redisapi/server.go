@@ -32,7 +32,7 @@ type Config struct {
 	// Authenticate returns the caller with this token. Its errors are *counter.Error. Nil means
 	// that callers need no token and may do everything.
 	Authenticate func(token string) (identity.Principal, error)
-	// CheckGroup returns why a group can have no counters, nil if it can.
+	// CheckGroup returns an error if the group is not allowed to have counters.
 	CheckGroup func(group string) *counter.Error
 	// UserOperationsMax is how many keys a command of a user with a call limit can name. 0 is
 	// no limit.
@@ -135,7 +135,8 @@ func (s *Server) open(conn net.Conn) {
 	})
 }
 
-// evictLocked closes the connection that has been idle for longest. There is always one: the newest.
+// evictLocked closes the connection that has been idle longest. At least the newest connection is
+// idle.
 func (s *Server) evictLocked() {
 	var idlest *connection
 	for c := range s.connections {

@@ -16,9 +16,9 @@ import (
 	"tally/storage"
 )
 
-// Restore creates the data directory of a node that is a new cluster of its own, with the content
-// of a backup. It returns what the new cluster contains. If the directory has data, or the backup
-// is damaged, the directory stays as it is.
+// Restore creates the data directory of a node from a backup. The node is the only member of a new
+// cluster. It returns what the new cluster contains. If the directory has data, or the backup is
+// damaged, the directory stays as it is.
 func Restore(backup io.Reader, dir, nodeID string, logStore storage.LogStore) (fsm.Contents, error) {
 	var contents fsm.Contents
 	err := storage.Create(offline(dir, nodeID, logStore), func(store *storage.Store) error {

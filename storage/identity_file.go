@@ -130,7 +130,7 @@ func writeSynced(path string, content []byte) (err error) {
 	return file.Sync()
 }
 
-// syncPath makes the content of a file durable, or the names in a directory.
+// syncPath calls fsync on a file or a directory.
 func syncPath(path string) (err error) {
 	file, err := os.Open(path)
 	if err != nil {

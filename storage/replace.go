@@ -17,7 +17,7 @@ const replacementDir = "replacement"
 var ErrNotEmpty = errors.New("the data directory is not empty")
 
 // Create creates the data directory of a node with the data that fill writes. If it fails or is
-// interrupted, the directory is as empty as before.
+// interrupted, the directory has all of the data or none; see replacementDir.
 func Create(config Config, fill func(*Store) error) (err error) {
 	d := newDirectory(config)
 	defer func() { err = inDirectory(config, errors.Join(err, d.close())) }()
@@ -71,9 +71,9 @@ func Owner(dir string) (nodeID string, logStore LogStore, err error) {
 }
 
 // Replace replaces the data of a node with the data that fill writes to replacement. fill can read
-// the old data. If Replace fails or is interrupted, the old data is unchanged. The new data has
-// another incarnation. Replace accepts old data that is marked as unusable, because the mark
-// applies only to the old cluster.
+// the old data. If Replace fails or is interrupted, the directory has either the old data or the
+// new data; see replacementDir. The new data has another incarnation. Replace accepts old data that
+// is marked as unusable, because the mark applies only to the old cluster.
 func Replace(config Config, fill func(old, replacement *Store) error) error {
 	config.acceptUnusable = true
 	old, err := Open(config)

@@ -74,8 +74,8 @@ func (p *program) writeBackup(ctx context.Context, name string, write func(conte
 	return createFile(name, func(file io.Writer) error { return write(ctx, file) })
 }
 
-// createFile creates or replaces a file, which only its owner can read, once write has succeeded and
-// the content is durable. Otherwise it leaves no file behind.
+// createFile creates or replaces a file atomically and durably. Only the owner can read it. If
+// write fails, an existing file is unchanged.
 func createFile(name string, write func(io.Writer) error) (err error) {
 	if info, err := os.Stat(name); err == nil && !info.Mode().IsRegular() {
 		return usagef("%s exists and is not a file; choose another name, or - for standard output", name)
@@ -159,7 +159,7 @@ func contentsDocument(c fsm.Contents, bytes int64) document {
 	return document{value: value, header: contentsHeader, rows: append(value.rows(), []string{"bytes", strconv.FormatInt(bytes, 10)})}
 }
 
-// contentsHeader is that of a table with the rows of contents.
+// contentsHeader is the table header for contents.rows.
 var contentsHeader = []string{"CONTENT", ""}
 
 func newContents(c fsm.Contents) contents {

@@ -27,7 +27,8 @@ func (r *release) archive(platform string) error {
 	return errors.Join(err, archive.Close(), compressed.Close(), file.Close())
 }
 
-// addTree adds the files in a directory, as root's and with one time.
+// addTree adds the files below dir to the archive. All are owned by root and have the same
+// modification time.
 func addTree(archive *tar.Writer, dir, prefix string, modified time.Time) error {
 	return filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {

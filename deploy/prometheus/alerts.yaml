@@ -35,8 +35,8 @@ groups:
           description: >-
             Without a leader, the cluster accepts no changes. Start the nodes that are down: a majority of
             the voters must run and reach each other. If all run, Prometheus may not reach the leader.
-            With two leaders for long, two clusters run: stop the nodes of the one that was replaced by
-            "tally recover" or "tally restore".
+            If two leaders persist, two clusters are running: stop the nodes of the one that was
+            replaced by "tally recover" or "tally restore".
 
       - alert: TallyLeaderChanges
         expr: >-
@@ -60,8 +60,9 @@ groups:
           summary: "Another node of {{ $labels.job }} cannot reach {{ $labels.member }}"
           description: >-
             All nodes answer Prometheus, but not each other. Check the network and the firewall between
-            the peer ports. tally_cluster_member_reachable shows which node lacks which member. If the
-            member is gone for good, remove it with "tally remove {{ $labels.member }}".
+            the peer ports. tally_cluster_member_reachable shows which node cannot reach which
+            member. If the member is gone for good, remove it with
+            "tally remove {{ $labels.member }}".
 
       - alert: TallyMemberBehind
         expr: >-

@@ -113,8 +113,8 @@ func (r *run) work(ctx context.Context) {
 		if due.Before(r.measuredFrom) {
 			continue
 		}
-		// A request that is cut off because the run was interrupted did not fail.
-		// One without an answer at the end of the drain did.
+		// If the run is interrupted, open requests count as abandoned. Requests that are still open
+		// at the end of the drain count as failed.
 		if err != nil && errors.Is(ctx.Err(), context.Canceled) {
 			r.results.addAbandoned()
 			return

@@ -20,10 +20,10 @@ import (
 // it is invoked, and the values of the reply when it is ok. An invoked read has nil instead of
 // counters. A delete has the keys, or nil for all.
 //
-// Other fields say more about a request. :if-revision belongs to a conditional set, :parts has the
-// kinds of a batch, and :keys those of a read of some counters. :user and :key are the caller and
-// the idempotency key. If any part has bounds, an expiry or a hold, :options has them for each
-// part: [nil {:min 0 :clamp true}].
+// Other fields say more about a request. :if-revision belongs to a conditional set, :parts lists
+// the kinds of operations in a batch, and :keys lists the keys that a read asks for. :user and :key
+// are the caller and the idempotency key. If any part has bounds, an expiry or a hold, :options has
+// them for each part: [nil {:min 0 :clamp true}].
 //
 // Messages to watchers, state hashes, and removals of members are left out, because Jepsen has no
 // format for them.

@@ -32,7 +32,7 @@ func (f *firewall) add(name, chain, match, verdict string) error {
 	return err
 }
 
-// remove deletes the rules with a name.
+// remove deletes the rules with the given name.
 func (f *firewall) remove(name string) error {
 	rules, err := f.rules(name)
 	if err != nil {
@@ -46,7 +46,7 @@ func (f *firewall) remove(name string) error {
 	return nil
 }
 
-// packets returns how many packets have matched the rules with a name.
+// packets returns how many packets have matched the rules with the given name.
 func (f *firewall) packets(name string) (int, error) {
 	rules, err := f.rules(name)
 	sum := 0

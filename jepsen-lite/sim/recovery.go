@@ -8,8 +8,8 @@ import (
 	"tally/internal/clustertest"
 )
 
-// readyLimit is how long a healed cluster may take until all nodes are ready, and then until each
-// has served a change and a read.
+// readyLimit limits two waits after the faults are healed: for all nodes to be ready, and for each
+// to serve a change and a read.
 const readyLimit = 30 * time.Second
 
 // settle waits until the cluster has the members that operators want and each of them serves.

@@ -14,8 +14,8 @@ import (
 // progressInterval is how often the progress of the writers is printed.
 const progressInterval = 5 * time.Second
 
-// readCommands runs the commands in in until "quit", until ctx ends, or until out is
-// closed. The end of in does not end it.
+// readCommands reads and runs commands until "quit", until ctx ends, or until the output is closed.
+// It keeps running at the end of the input.
 func (s *session) readCommands(ctx context.Context, in io.Reader, out *lines) error {
 	ticker := time.NewTicker(progressInterval)
 	defer ticker.Stop()
