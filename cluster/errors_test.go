@@ -2,6 +2,8 @@ package cluster_test
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -277,3 +279,24 @@ func (c *tally) send(n *clustertest.Node) {
 }
 
 func (c *tally) wait() { c.sending.Wait() }
+
+// A transaction of Redis commands can be larger than a message between nodes. In the log, it would
+// block all later changes.
+func TestChangeThatCannotBeReplicatedIsRefused(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		o := counter.Operation{Kind: counter.Set, Group: "large"}
+		for i := range rune(counter.GroupCountersMax) {
+			o.Counters = append(o.Counters, counter.Counter{Key: strings.Repeat(string('à'+i), 128)})
+		}
+		m := &counter.Mutation{Batch: true, Operations: slices.Repeat([]counter.Operation{o}, counter.BatchOperationsMax)}
+		for _, n := range c.Nodes() {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			_, err := n.Process().Cluster().Propose(ctx, m)
+			cancel()
+			if !errors.Is(err, counter.BodyTooLarge) {
+				t.Errorf("%s answers %v, want body_too_large", n.ID, err)
+			}
+			mustIncrease(t, n, 1)
+		}
+	})
+}

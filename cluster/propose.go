@@ -49,6 +49,9 @@ func (n *Node) proposeOnce(ctx context.Context, m *counter.Mutation) (counter.Re
 	// Encode the command for each attempt, because the library may keep the bytes of the last one.
 	// Do so only when there is a leader, because many large batches can wait for one.
 	command := (&fsm.Command{Type: fsm.TypeMutation, Mutation: *m}).Append(make([]byte, 0, commandBytes+operationBytes*len(m.Operations)))
+	if len(command) > peer.PayloadBytesMax { // it could be neither forwarded nor replicated
+		return counter.Result{}, counter.Errorf(counter.BodyTooLarge, "the change has more than %d MiB; send it in several parts", peer.PayloadBytesMax>>20)
+	}
 	if leader != n.config.NodeID {
 		return n.forward(ctx, leader, command)
 	}
