@@ -147,3 +147,15 @@ func TestExpiryOnFullDisks(t *testing.T) {
 		}
 	})
 }
+
+// While log time is ahead, a time to live must not count from the previous entry, which may be old.
+func TestCountersDoNotExpireEarlyAfterWrongClocks(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Stopped: true}, func(t *testing.T, c *clustertest.Cluster) {
+		startWithLogTimeAhead(t, c)
+		leader := c.WaitLeader()
+		time.Sleep(30 * time.Second)
+		setExpiring(t, leader, 10*time.Second, 1)
+		time.Sleep(time.Second)
+		wantGroups(t, c, 2)
+	})
+}

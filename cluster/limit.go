@@ -89,11 +89,8 @@ func (l *callLimits) admit(limit *Limit, user string) callVerdict {
 // admitMutation returns the time to stamp p with, or a refusal. Only proposer.run calls
 // it, and only while this node leads and is ready.
 func (l *callLimits) admitMutation(p *proposal) (stampMs int64, refusal *counter.Error) {
-	if p.mutation == nil {
-		return l.nowMs(), nil // the command may remove expired counters
-	}
-	if l.Mutations == nil || !p.mutation.UnderLimit() {
-		return l.clock.nowMs(), nil
+	if p.mutation == nil || l.Mutations == nil || !p.mutation.UnderLimit() {
+		return l.nowMs(), nil
 	}
 	if term := l.machine.AppliedTermCommand(); term != l.term {
 		l.Mutations.BeginTerm()
