@@ -470,3 +470,28 @@ func TestMemberIsRemovedWhileANodeJoinsThroughIt(t *testing.T) {
 		}
 	})
 }
+
+// A voter is down while another one is replaced. Later, it and the new member are the majority.
+// Only the new member can lead, so it needs the vote of a node whose log does not name it.
+func TestVoterElectsAMemberThatItDoesNotKnow(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		away, replaced := c.Others(leader)[0], c.Others(leader)[1]
+		c.WaitAgree()
+		away.Crash()
+		joining(c, "n4", leader.ID+":9101")
+		waitVoter(t, c, "n4")
+		if reply := leader.RemoveMember(replaced.ID); !reply.OK() {
+			t.Fatal(reply)
+		}
+		replaced.Crash()
+		mustIncrease(t, leader, 1)
+
+		leader.Crash()
+		away.Start()
+		c.WaitAgree()
+		if reply := away.Read(group); reply.Counters[key] != 1 {
+			t.Errorf("%s reads %v, want 1", away.ID, reply)
+		}
+	})
+}

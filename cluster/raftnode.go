@@ -74,6 +74,7 @@ func (r *raftNode) open(config *Config, port *peer.Port, exchange *exchange) (er
 		LocalAddr:   config.peerAddr(port),
 		CurrentTerm: func() uint64 { return r.CurrentTerm() },
 		SnapshotEnd: r.snapshotEnd,
+		Voters:      r.voters,
 		HasEntry: func(index, term uint64) bool {
 			var entry raft.Log
 			return store.Log.GetLog(index, &entry) == nil && entry.Term == term

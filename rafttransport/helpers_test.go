@@ -39,6 +39,7 @@ func transportConfig(id string) rafttransport.Config {
 		LocalAddr:     peertest.Address(id),
 		CurrentTerm:   func() uint64 { return 0 },
 		SnapshotEnd:   func() (index, term uint64) { return 0, 0 },
+		Voters:        func() []string { return nil },
 		HasEntry:      func(index, term uint64) bool { return false },
 		CheckSnapshot: func(string, uint64) error { return nil },
 		SendSnapshot:  func(uint64) func() { return func() {} },

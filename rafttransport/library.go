@@ -129,6 +129,7 @@ func (t *Transport) serveLibrary(raw net.Conn, from peer.Hello) error {
 			if err := t.check(rpc.Command, from.NodeID); err != nil {
 				return err
 			}
+			t.admitCandidate(rpc.Command)
 			if t.skipOldSnapshot(rpc) {
 				continue
 			}

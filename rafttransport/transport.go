@@ -41,6 +41,8 @@ type Config struct {
 	// SnapshotEnd returns the index and the term of the last entry in the newest
 	// snapshot that Raft has written or restored, 0 for none.
 	SnapshotEnd func() (index, term uint64)
+	// Voters returns the IDs of the voters in Raft's latest configuration.
+	Voters func() []string
 	// HasEntry reports whether Raft's log has the entry.
 	HasEntry func(index, term uint64) bool
 	// CheckSnapshot returns why Raft must not install a snapshot that a node sends, or nil. index

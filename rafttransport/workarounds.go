@@ -3,6 +3,7 @@ package rafttransport
 import (
 	"errors"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -184,4 +185,25 @@ func (t *Transport) skipOldSnapshot(rpc raft.RPC) bool {
 	_, err := io.Copy(io.Discard, rpc.Reader) // the reply comes after the data
 	rpc.Respond(&raft.InstallSnapshotResponse{Term: t.config.CurrentTerm(), Success: true}, err)
 	return true
+}
+
+// admitCandidate makes Raft consider a request for a vote, even if the candidate is not a voter in
+// this node's configuration (Raft thesis, section 4.1).
+//
+// The library refuses such a request. If this node was down while the candidate was added, neither
+// could elect the other, even if they are a majority. The library uses the ID in the request only
+// for this check, so the ID of any voter can replace it. The vote is stored under Addr.
+func (t *Transport) admitCandidate(request any) {
+	var header *raft.RPCHeader
+	switch r := request.(type) {
+	case *raft.RequestVoteRequest:
+		header = &r.RPCHeader
+	case *raft.RequestPreVoteRequest:
+		header = &r.RPCHeader
+	default:
+		return
+	}
+	if voters := t.config.Voters(); len(voters) > 0 && !slices.Contains(voters, string(header.ID)) {
+		header.ID = []byte(voters[0])
+	}
 }
