@@ -287,3 +287,31 @@ func TestLostReplyOfAFollowerWithAShortLog(t *testing.T) {
 		})
 	}
 }
+
+// A node completes a snapshot of its own after it has installed a newer one. As the leader, it
+// must still be able to send the entries that follow the newer one.
+func TestOwnSnapshotEndsAfterAnInstalledOne(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Configure: withSmallLog}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		slow := c.Others(leader)[0]
+		slow.Disk().Inject(storage.OpCloseSnapshot, memdisk.Fault{Delay: 10 * time.Second, Times: 1})
+		c.WaitFor("a slow snapshot", func() bool {
+			mustIncrease(t, leader, 1)
+			return slow.Disk().Calls(storage.OpCloseSnapshot) > 0
+		})
+		c.Isolate(slow)
+		increaseUntil(c, leader, 100)
+		c.Heal()
+		c.WaitAgree()
+		mustIncrease(t, slow, 1)
+		slow.Disk().Inject(storage.OpCreateSnapshot, memdisk.Fault{Err: errNoSpace}) // no further snapshots
+		time.Sleep(10 * time.Second)
+		if reply := leader.TransferLeadership(slow.ID); !reply.OK() {
+			t.Fatal(reply)
+		}
+
+		slow.Disk().Inject(storage.OpOpenSnapshot, memdisk.Fault{Delay: 100 * time.Millisecond}) // so that time passes
+		joining(c, "n4", slow.ID+":9101")
+		c.WaitAgree()
+	})
+}

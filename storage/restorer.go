@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 	"io"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 )
@@ -11,7 +12,8 @@ import (
 // with it. Raft waits for Restore, both at the start and when a leader sends a snapshot.
 type restorer struct {
 	raft.BatchingFSM
-	log raft.LogStore
+	log      raft.LogStore
+	restores atomic.Uint64 // how many snapshots were restored
 }
 
 // Machine wraps a state machine for raft.NewRaft. The log is changed only after the state machine
@@ -21,11 +23,39 @@ func (s *Store) Machine(machine raft.BatchingFSM) raft.FSM {
 	return &restorer{BatchingFSM: machine, log: s.Log}
 }
 
+// Snapshot implements raft.FSM.
+func (r *restorer) Snapshot() (raft.FSMSnapshot, error) {
+	snapshot, err := r.BatchingFSM.Snapshot()
+	if err != nil {
+		return nil, err
+	}
+	return &ownSnapshot{FSMSnapshot: snapshot, restorer: r, restores: r.restores.Load()}, nil
+}
+
+// ownSnapshot is a snapshot that this node takes.
+type ownSnapshot struct {
+	raft.FSMSnapshot
+	restorer *restorer
+	restores uint64 // restorer.restores when it was taken
+}
+
+// Persist writes the snapshot. It fails if a snapshot of the leader was restored meanwhile, because
+// Raft would record the older one as its newest. As the leader, it could then not send the entries
+// that follow the newer one.
+func (s *ownSnapshot) Persist(sink raft.SnapshotSink) error {
+	err := s.FSMSnapshot.Persist(sink)
+	if err == nil && s.restorer.restores.Load() != s.restores {
+		return errors.New("a newer snapshot was installed meanwhile")
+	}
+	return err
+}
+
 // Restore implements raft.FSM.
 func (r *restorer) Restore(source io.ReadCloser) error {
 	if err := r.BatchingFSM.Restore(source); err != nil {
 		return err
 	}
+	r.restores.Add(1)
 	snapshot := source.(raft.ReadCloserWrapper).WrappedReadCloser().(*snapshotContent)
 	return followSnapshot(r.log, snapshot.index, snapshot.term)
 }
