@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"tally/internal/clustertest"
+	"tally/internal/memdisk"
 	"tally/server"
 	"tally/storage"
 )
@@ -152,5 +153,25 @@ func TestDamagedSnapshotWithoutALog(t *testing.T) {
 		if !errors.Is(err, storage.ErrDamaged) {
 			t.Errorf("it started without its newest snapshot: %v", err)
 		}
+	})
+}
+
+// The leader's snapshot is damaged, and the only other voter that runs needs it. Nothing can be
+// committed, so the length of the log never causes another snapshot.
+func TestLeaderReplacesItsDamagedSnapshot(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Configure: withSnapshotsNow(5)}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		away, other := c.Others(leader)[0], c.Others(leader)[1]
+		c.WaitAgree()
+		away.Crash()
+		increaseUntil(c, leader, 50)
+		other.Crash()
+		time.Sleep(time.Second)
+		disk := leader.Disk()
+		disk.Inject(storage.OpOpenSnapshot, memdisk.Fault{Err: errors.New("CRC mismatch")})
+		disk.Inject(storage.OpCloseSnapshot, memdisk.Fault{Call: func() { disk.Heal(storage.OpOpenSnapshot) }})
+		away.Start()
+		c.WaitAgree()
+		mustIncrease(t, away, 1)
 	})
 }

@@ -25,6 +25,7 @@ func boundLogSize(ctx context.Context, config *Config, r *raftNode, logger hclog
 	lastBytes := uint64(0)
 	replay := replay{config: config, raft: r, logger: logger}
 	for sleep(ctx, logSizeInterval) {
+		replaceUnreadableSnapshot(ctx, config, r, logger)
 		index, bytes := r.machine.AppliedBytes()
 		grown := bytes - lastBytes
 		limit := replay.outgrown()
@@ -43,6 +44,18 @@ func boundLogSize(ctx context.Context, config *Config, r *raftNode, logger hclog
 			continue
 		}
 		lastIndex, lastBytes = index, bytes
+	}
+}
+
+// replaceUnreadableSnapshot takes a snapshot if the last one cannot be opened. Otherwise a node that
+// needs it would wait until the log has grown, which may be impossible without that node.
+func replaceUnreadableSnapshot(ctx context.Context, config *Config, r *raftNode, logger hclog.Logger) {
+	if !config.Storage.SnapshotUnreadable() {
+		return
+	}
+	if err := r.wait(ctx, r.Snapshot()); err != nil {
+		logger.Warn("cannot replace an unreadable snapshot", "error", err)
+		sleep(ctx, config.SnapshotInterval)
 	}
 }
 

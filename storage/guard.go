@@ -20,6 +20,8 @@ type guard struct {
 	closed  atomic.Bool
 	// snapshotsStopped makes all further writes of snapshots fail.
 	snapshotsStopped atomic.Bool
+	// snapshotUnreadable is set when a snapshot cannot be opened, until another one is complete.
+	snapshotUnreadable atomic.Bool
 
 	closing  sync.Once
 	closeErr error // written inside closing

@@ -47,6 +47,7 @@ func (s *snapshotStore) Open(id string) (meta *raft.SnapshotMeta, content io.Rea
 		})
 	})
 	if err != nil {
+		s.guard.snapshotUnreadable.Store(true)
 		return nil, nil, err
 	}
 	return meta, &snapshotContent{ReadCloser: content, index: meta.Index, term: meta.Term}, nil
@@ -81,6 +82,7 @@ func (s *snapshotSink) Write(p []byte) (n int, err error) {
 func (s *snapshotSink) Close() error {
 	err := s.store.guard.do(OpCloseSnapshot, s.SnapshotSink.Close)
 	if err == nil {
+		s.store.guard.snapshotUnreadable.Store(false)
 		s.store.metrics.snapshotBytes.Store(s.bytes)
 	}
 	return err

@@ -210,6 +210,9 @@ func findData(b Backing) (string, error) {
 	return "a term", err
 }
 
+// SnapshotUnreadable reports whether a snapshot could not be opened since the last one was written.
+func (s *Store) SnapshotUnreadable() bool { return s.guard.snapshotUnreadable.Load() }
+
 // StopSnapshots makes the current snapshots and all later ones fail. Raft waits for snapshots
 // before it ends, and a large one can take minutes.
 func (s *Store) StopSnapshots() { s.guard.snapshotsStopped.Store(true) }
