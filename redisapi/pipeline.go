@@ -141,6 +141,10 @@ func (p *pipeline) add(c change) {
 		p.flush()
 	}
 	p.changes.add(c)
+	// Counters expire only between mutations. Later changes in this one would expire with the counter.
+	if e := &c.operations[0].Expiry; e.Rule == counter.ExpireAt && e.Ms <= p.server.config.Now().UnixMilli() {
+		p.flush()
+	}
 }
 
 // flush makes the changes that were received until now, and appends their replies.

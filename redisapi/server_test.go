@@ -196,6 +196,7 @@ func TestCommands(t *testing.T) {
 		{"expire", "EXPIRE k 100\nEXISTS k\nINCR k\nEXPIRE k 100\nTTL k\nPERSIST k\nPERSIST k\nTTL k\nPERSIST none", "0 | 0 | 1 | 1 | 100 | 1 | 0 | -1 | 0"},
 		{"hashes do not expire", "HSET h a 1\nEXPIRE h 100\nTTL h\nPERSIST h", "1 | -WRONGTYPE only plain keys can expire; use one for each counter | -1 | 0"},
 		{"expire now", "INCR k\nEXPIRE k 0\nEXISTS k\nPEXPIRE k -1", "1 | 1 | 0 | 0"},
+		{"a change after a time in the past", "SET k 5 PXAT 1000\nINCR k\nGET k", `OK | 1 | "1"`},
 		{"del", "INCR k\nHSET h a 1 b 2\nDEL k h none\nEXISTS k h", "1 | 2 | 2 | 0"},
 		{"increx", "INCREX k\nINCREX k BYINT 5 UBOUND 10\nINCREX k BYINT 5 UBOUND 10\nINCREX k BYINT 5 UBOUND 10 SATURATE\nINCREX k BYINT -20 LBOUND 0 SATURATE", "[1 1] | [6 5] | [6 0] | [10 4] | [0 -10]"},
 		{"increx with an expiry", "INCREX k EX 100 ENX\nTTL k\nINCREX k EX 50 ENX\nTTL k\nINCREX k EX 50\nTTL k\nINCREX k PERSIST\nTTL k", "[1 1] | 100 | [2 1] | 100 | [3 1] | 50 | [4 1] | -1"},
