@@ -167,8 +167,8 @@ func (c *call) watch(format watchFormat, after position, selections ...watch.Sel
 	return nil
 }
 
-// keysOfGroup is how many bytes of keys count as one more group.
-const keysOfGroup = 2 << 10
+// keyBytesPerGroup is how many bytes of keys count as one more group.
+const keyBytesPerGroup = 2 << 10
 
 // watcherShare returns how much a watch takes of UserWatchersMax: one for each group, and more for many
 // long keys. The node keeps them in memory until the watch ends.
@@ -179,7 +179,7 @@ func watcherShare(selections []watch.Selection) int64 {
 			keys += len(key)
 		}
 	}
-	return int64(len(selections) + keys/keysOfGroup)
+	return int64(len(selections) + keys/keyBytesPerGroup)
 }
 
 // checkWatch returns an error unless the caller may watch the selection. A watch of a prefix

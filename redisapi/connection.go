@@ -31,8 +31,8 @@ type connection struct {
 	pipeline pipeline
 	buffer   []byte
 	filled   int // bytes of an unfinished command at the beginning of buffer
-	// used is when the last commands of an authenticated client were answered, in Unix nanoseconds.
-	// Before the first ones it is when the client connected. While commands are executed it is busy.
+	// used orders connections for eviction. It is the time of the last reply to an authenticated
+	// client, in Unix nanoseconds, or busy. Before that it is the connection's ID, which is smaller.
 	used atomic.Int64
 }
 
@@ -40,13 +40,13 @@ func (c *connection) serve() {
 	c.buffer = make([]byte, bufferBytes)
 	c.pipeline.authenticate() // succeeds without a token if the node requires none
 	for c.receive() {
-		if c.pipeline.known {
+		if c.pipeline.authenticated {
 			c.used.Store(busy)
 		}
 		if !c.execute() || !c.send() {
 			return
 		}
-		if c.pipeline.known {
+		if c.pipeline.authenticated {
 			c.used.Store(time.Now().UnixNano())
 		}
 		if c.pipeline.closed {
@@ -89,7 +89,7 @@ func (c *connection) receive() bool {
 // deadline returns until when the next bytes must arrive, the zero time if there is no limit.
 func (c *connection) deadline() time.Time {
 	switch p := &c.pipeline; {
-	case !p.known:
+	case !p.authenticated:
 		return p.connected.Add(signInTimeout)
 	case c.filled > 0:
 		return time.Now().Add(commandTimeout)

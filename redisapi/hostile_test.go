@@ -36,6 +36,24 @@ func TestNothingFollowsARefusedCommand(t *testing.T) {
 	}
 }
 
+// When the state is full, the changes of a pipeline are proposed again, one by one.
+func TestNothingFollowsARefusedCommandWhenTheStateIsFull(t *testing.T) {
+	backend := newMemory()
+	backend.refuse = func(m *counter.Mutation) *counter.Error {
+		switch {
+		case len(m.Operations) > 1:
+			return counter.Errorf(counter.StateFull, "full")
+		case m.Operations[0].Group == "a":
+			return counter.Errorf(counter.NoLeader, "no leader")
+		}
+		return nil
+	}
+	addr, _ := start(t, backend)
+	if got := dial(t, addr).do("INCR a\nINCR b"); !strings.HasPrefix(got, "-TRYAGAIN no leader | -TRYAGAIN ") {
+		t.Error(got)
+	}
+}
+
 func TestRefusedCommandCanBeRepeated(t *testing.T) {
 	addr, _ := start(t, newLeaderless(1))
 	c := dial(t, addr)
@@ -215,6 +233,22 @@ func TestIdleConnectionsMakeRoom(t *testing.T) {
 	}
 	if got := first.do("PING"); got != "PONG" {
 		t.Errorf("the other connection: %s", got)
+	}
+}
+
+func TestStrangersDoNotReplaceClients(t *testing.T) {
+	addr, _ := start(t, newMemory(), func(c *redisapi.Config) {
+		c.ConnectionsMax = 2
+		c.Authenticate = func(string) (identity.Principal, error) { return identity.Principal{}, nil }
+	})
+	c := dial(t, addr)
+	c.do("AUTH token")
+	c.do("PING")
+	for range 3 {
+		dial(t, addr).do("PING")
+	}
+	if got := c.do("PING"); got != "PONG" {
+		t.Errorf("the client with a token: %s", got)
 	}
 }
 

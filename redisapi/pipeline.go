@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"tally/counter"
-	"tally/identity"
 )
 
 // pipeline executes the commands of one connection in order. Clients can send many commands before
@@ -82,7 +81,7 @@ func (p *pipeline) admit(command *command) error {
 	switch {
 	case p.halted != nil:
 		return p.halted
-	case !p.known && !command.anyone:
+	case !p.authenticated && !command.anyone:
 		return counter.Errorf(counter.Unauthenticated, "send a token first: AUTH <token>")
 	}
 	return nil
@@ -118,7 +117,7 @@ func (p *pipeline) parseChange(command *command, arguments []string) (change, er
 
 // commandBytesMax limits how much memory a client without a token can take.
 func (p *pipeline) commandBytesMax() int {
-	if !p.known {
+	if !p.authenticated {
 		return bufferBytes
 	}
 	return CommandBytesMax
@@ -152,33 +151,32 @@ func (p *pipeline) flush() {
 	if p.changes.size == 0 {
 		return
 	}
-	p.replyAll(p.changes, p.apply(p.changes.operations()))
+	p.apply(p.changes)
 	clear(p.changes.list)
 	p.changes = changes{list: p.changes.list[:0]}
 }
 
-// apply proposes operations that succeed or fail independently, and returns their outcomes.
-func (p *pipeline) apply(operations []counter.Operation) []counter.Outcome {
-	result, err := p.propose(&counter.Mutation{Operations: operations, Independent: true})
+// apply proposes changes that succeed or fail independently, and appends their replies.
+func (p *pipeline) apply(all changes) {
+	result, err := p.propose(&counter.Mutation{Operations: all.operations(), Independent: true})
 	if err == nil {
-		return result.Outcomes
+		p.replyAll(all, result.Outcomes)
+		return
 	}
-	outcomes := make([]counter.Outcome, 0, len(operations))
-	for i := range operations {
-		if len(operations) > 1 && (err.Code == counter.StateFull || err.Code == counter.InvalidRequest) {
-			// One operation can cause this refusal of all, so propose each separately.
-			outcomes = append(outcomes, p.apply(operations[i:i+1:i+1])...)
-			continue
+	someMaySucceed := len(all.list) > 1 && (err.Code == counter.StateFull || err.Code == counter.InvalidRequest)
+	for _, c := range all.list {
+		if someMaySucceed {
+			p.apply(changes{list: []change{c}, size: len(c.operations)})
+		} else {
+			p.fail(err)
 		}
-		outcomes = append(outcomes, counter.Outcome{Refused: err})
 	}
-	return outcomes
 }
 
 // propose asks the backend to apply a mutation.
 func (p *pipeline) propose(m *counter.Mutation) (counter.Result, *counter.Error) {
 	if p.halted != nil {
-		return counter.Result{}, p.server.known(p.halted)
+		return counter.Result{}, p.server.asError(p.halted)
 	}
 	m.Caller, m.RequestID = p.caller(), p.name
 	ctx, cancel := p.context()
@@ -188,7 +186,7 @@ func (p *pipeline) propose(m *counter.Mutation) (counter.Result, *counter.Error)
 	if failure == nil {
 		return result, nil
 	}
-	err := p.server.known(failure)
+	err := p.server.asError(failure)
 	if !err.Definite() {
 		p.halt(counter.Errorf(counter.Overloaded, "an earlier command of this connection may still take effect; this one changed nothing; repeat it on a new connection"))
 	}
@@ -232,20 +230,26 @@ func (p *pipeline) fail(err error) {
 		return
 	}
 	word := "ERR"
-	switch info := failure.Code.Info(); {
-	case !info.Definite:
+	switch {
+	case !failure.Definite():
 		word = "UNKNOWN"
 	case failure.Code == counter.Unauthenticated:
 		word = "NOAUTH"
 	case failure.Code == counter.Forbidden:
 		word = "NOPERM"
-	case info.Status == 429, info.Status >= 500:
+	case isTemporary(failure):
 		word = "TRYAGAIN"
 	}
 	if word == "TRYAGAIN" && p.halted == nil {
 		p.refused(failure)
 	}
 	p.out = appendError(p.out, word, failure.Detail)
+}
+
+// isTemporary reports whether the same command may succeed later.
+func isTemporary(err *counter.Error) bool {
+	status := err.Code.Info().Status
+	return status == 429 || status >= 500
 }
 
 // refused handles the refusal of a command that may succeed later. Some clients then repeat the
@@ -270,22 +274,4 @@ func (p *pipeline) wait(delay time.Duration) {
 // context limits how long the backend may take for a command.
 func (p *pipeline) context() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(p.server.ctx, p.server.config.RequestTimeout)
-}
-
-// session is what a connection remembers between commands.
-type session struct {
-	id        int64
-	connected time.Time
-	protocol  version
-	name      string // from CLIENT SETNAME; the request ID in the log
-	stale     bool   // READONLY was sent
-
-	known        bool // the client is authenticated, and principal is valid
-	principal    identity.Principal
-	token        string
-	refusedToken error // why it is not valid
-}
-
-func (s *session) caller() counter.Caller {
-	return counter.Caller{User: s.principal.User, Limited: s.principal.Limited}
 }

@@ -124,19 +124,20 @@ func (s *Server) open(conn net.Conn) {
 	defer s.mu.Unlock()
 	s.lastID++
 	c := &connection{Conn: conn, pipeline: pipeline{server: s, session: session{id: s.lastID, connected: time.Now()}}}
-	c.used.Store(c.pipeline.connected.UnixNano())
+	c.used.Store(busy - 1) // the new connection is closed only if all others are busy
 	s.connections[c] = struct{}{}
 	if s.config.ConnectionsMax > 0 && len(s.connections) > s.config.ConnectionsMax {
 		s.evictLocked()
 	}
+	c.used.Store(s.lastID)
 	s.serving.Go(func() {
 		defer s.close(c)
 		c.serve()
 	})
 }
 
-// evictLocked closes the connection that has been idle longest. At least the newest connection is
-// idle.
+// evictLocked closes the oldest connection that has sent no authenticated command, or else the one
+// that has been idle longest.
 func (s *Server) evictLocked() {
 	var idlest *connection
 	for c := range s.connections {
@@ -186,8 +187,8 @@ func (s *Server) abort() {
 	}
 }
 
-// known returns the *counter.Error in err. Any other error is a bug in the server.
-func (s *Server) known(err error) *counter.Error {
+// asError returns the *counter.Error in err. Any other error is a bug in the server.
+func (s *Server) asError(err error) *counter.Error {
 	if known, ok := errors.AsType[*counter.Error](err); ok && known != nil {
 		return known
 	}

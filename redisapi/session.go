@@ -4,12 +4,29 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"tally/counter"
 	"tally/identity"
 )
 
-// The commands about the connection.
+// session is what a connection remembers between commands.
+type session struct {
+	id        int64
+	connected time.Time
+	protocol  version
+	name      string // from CLIENT SETNAME; the request ID in the log
+	stale     bool   // READONLY was sent
+
+	authenticated bool // principal is valid
+	principal     identity.Principal
+	token         string
+	refusedToken  error // why it is not valid
+}
+
+func (s *session) caller() counter.Caller {
+	return counter.Caller{User: s.principal.User, Limited: s.principal.Limited}
+}
 
 // AUTH [user] token
 func (p *pipeline) auth(a []string) error {
@@ -29,7 +46,7 @@ func (p *pipeline) signIn(a []string) error {
 		return errors.New("AUTH takes a token, or a user and a token")
 	}
 	p.token = strings.Clone(a[len(a)-1]) // a copy, so that the received text can be freed
-	if p.authenticate(); !p.known {
+	if p.authenticate(); !p.authenticated {
 		return p.refusedToken
 	}
 	return nil
@@ -40,15 +57,15 @@ func (p *pipeline) signIn(a []string) error {
 // sign in again.
 func (p *pipeline) authenticate() {
 	if p.server.config.Authenticate == nil {
-		p.known, p.principal = true, identity.Principal{Role: identity.RoleAdmin}
+		p.authenticated, p.principal = true, identity.Principal{Role: identity.RoleAdmin}
 		return
 	}
 	if p.token == "" {
 		return
 	}
 	principal, err := p.server.config.Authenticate(p.token)
-	p.closed = p.closed || p.known && err != nil
-	p.known, p.principal, p.refusedToken = err == nil, principal, err
+	p.closed = p.closed || p.authenticated && err != nil
+	p.authenticated, p.principal, p.refusedToken = err == nil, principal, err
 }
 
 // HELLO [2 | 3 [AUTH user token] [SETNAME name]]
@@ -78,7 +95,7 @@ func (p *pipeline) hello(a []string) error {
 			return errors.New("HELLO does not take " + quote(a[0]))
 		}
 	}
-	if !p.known {
+	if !p.authenticated {
 		return counter.Errorf(counter.Unauthenticated, "send a token: HELLO 2 AUTH default <token>")
 	}
 	p.protocol = protocol

@@ -56,7 +56,7 @@ func (p *pipeline) commit(idempotencyKey string) error {
 	var outcomes []counter.Outcome
 	if t.changes.size > 0 {
 		result, err := p.propose(&counter.Mutation{Operations: t.changes.operations(), Batch: true, IdempotencyKey: idempotencyKey})
-		if err != nil && err.Definite() && err.Code.Info().Status < 429 {
+		if err != nil && err.Definite() && !isTemporary(err) {
 			p.out = appendError(p.out, "EXECABORT", err.Detail)
 			return nil
 		}

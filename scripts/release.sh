@@ -39,6 +39,7 @@ for platform in "${platforms[@]}"; do
 done
 
 tally=$files/$(go env GOHOSTOS)-$(go env GOHOSTARCH)/tally
+[ -e "$tally" ] || fail "add the platform of this machine, whose program writes the man pages"
 share=$files/share
 mkdir -p "$share/man" "$share/completion"
 cp docs/tally.yaml "$share"

@@ -63,6 +63,9 @@ func Recover(ctx context.Context, dir string, force bool) (Recovery, error) {
 		if running := reachable(ctx, r.Survivor.Others); len(running) > 0 && !force {
 			return fmt.Errorf("%w: %s", ErrMembersRun, strings.Join(running, ", "))
 		}
+		if err := ctx.Err(); err != nil { // the members may not have been asked
+			return err
+		}
 		err = cluster.BeginCluster(replacement, machine)
 		r.Contents = machine.Contents()
 		return err

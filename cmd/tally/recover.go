@@ -112,6 +112,9 @@ func recoveryDocument(r server.Recovery) document {
 func missing(r server.Recovery) string {
 	since := newContents(r.Contents).Time.Format("2006-01-02 15:04:05 UTC")
 	text := fmt.Sprintf("changes after %s (log entry %d) that the other members made without %s", since, r.Survivor.LastIndex, r.NodeID)
+	if r.Survivor.Unusable != "" {
+		return text + "; the old cluster had refused this node: " + strings.ReplaceAll(r.Survivor.Unusable, "\n", " ")
+	}
 	if len(r.Survivor.Ahead) == 0 {
 		return "perhaps " + text + "; none are known"
 	}

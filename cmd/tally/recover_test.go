@@ -84,6 +84,12 @@ func TestLostMajorityUnderLoad(t *testing.T) {
 		t.Fatal(err)
 	}
 
+	// After Ctrl-C, running members would seem to be down.
+	interrupted, interrupt := context.WithCancel(ctx)
+	interrupt()
+	if _, err := server.Recover(interrupted, nodes[0].DataDir, false); !errors.Is(err, context.Canceled) {
+		t.Fatalf("an interrupted recovery: %v", err)
+	}
 	if _, err := server.Recover(ctx, nodes[0].DataDir, false); err != nil {
 		t.Fatal(err)
 	}

@@ -119,5 +119,8 @@ func (r *release) imageFiles(processor string) ([]byte, error) {
 			return nil, err
 		}
 	}
-	return buffer.Bytes(), archive.Close()
+	if err := archive.Close(); err != nil {
+		return nil, err
+	}
+	return buffer.Bytes(), nil
 }
