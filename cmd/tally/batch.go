@@ -135,9 +135,9 @@ type batchOperation struct {
 	Max      integer            `json:"max"`
 	Clamp    bool               `json:"clamp"`
 
-	TTL       string `json:"ttl"`
-	TTLIfNone string `json:"ttlIfNone"`
-	Hold      string `json:"hold"`
+	TTL       nonEmpty `json:"ttl"`
+	TTLIfNone nonEmpty `json:"ttlIfNone"`
+	Hold      nonEmpty `json:"hold"`
 }
 
 func (o *batchOperation) operation() (counter.Operation, error) {
@@ -145,7 +145,7 @@ func (o *batchOperation) operation() (counter.Operation, error) {
 	if !ok {
 		return counter.Operation{}, fmt.Errorf("there is no \"op\" %q; use one of %s", o.Op, strings.Join(counter.KindWords(), ", "))
 	}
-	parsed := counter.Operation{Kind: kind, Group: o.Group, Keys: o.Keys, All: o.All, Hold: o.Hold}
+	parsed := counter.Operation{Kind: kind, Group: o.Group, Keys: o.Keys, All: o.All, Hold: string(o.Hold)}
 	parsed.Bounds = counter.Bounds{Min: o.Min.value, HasMin: o.Min.given, Max: o.Max.value, HasMax: o.Max.given, Clamp: o.Clamp}
 	for _, key := range slices.Sorted(maps.Keys(o.Counters)) {
 		parsed.Counters = append(parsed.Counters, counter.Counter{Key: key, Value: o.Counters[key].value})
@@ -153,7 +153,7 @@ func (o *batchOperation) operation() (counter.Operation, error) {
 	if o.TTL != "" && o.TTLIfNone != "" {
 		return parsed, errors.New("\"ttl\" and \"ttlIfNone\" exclude each other; use one of them")
 	}
-	if text := o.TTL + o.TTLIfNone; text != "" {
+	if text := string(o.TTL + o.TTLIfNone); text != "" {
 		expiry, refusal := counter.ParseExpiry(text)
 		if refusal != nil {
 			return parsed, errors.New(refusal.Detail)
@@ -162,6 +162,23 @@ func (o *batchOperation) operation() (counter.Operation, error) {
 		parsed.Expiry.IfNone = o.TTLIfNone != ""
 	}
 	return parsed, nil
+}
+
+// nonEmpty is an optional string in JSON. It refuses "" and null, which may come from a variable
+// that is not set.
+type nonEmpty string
+
+// UnmarshalJSONFrom implements json.UnmarshalerFrom.
+func (s *nonEmpty) UnmarshalJSONFrom(decoder *jsontext.Decoder) error {
+	token, err := decoder.ReadToken()
+	if err != nil {
+		return err
+	}
+	if token.Kind() != '"' || token.String() == "" {
+		return usagef("the value must be a string that is not empty")
+	}
+	*s = nonEmpty(token.String())
+	return nil
 }
 
 // integer is an int64 in JSON: a number or, as in the HTTP API, a string with one.

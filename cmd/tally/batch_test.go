@@ -115,3 +115,12 @@ func TestCtrlCEndsReadingOfABatch(t *testing.T) {
 		t.Error("it still reads 10 s after Ctrl-C")
 	}
 }
+
+// TestEmptyOptionsOfABatchAreRefused: without its hold, a ttl would delete the whole counter.
+func TestEmptyOptionsOfABatchAreRefused(t *testing.T) {
+	for _, options := range []string{`"hold":"","ttl":"10m"`, `"hold":null,"ttl":"10m"`, `"ttl":""`, `"ttlIfNone":null`} {
+		if operations, err := parseBatch([]byte(`[{"op":"decrease","group":"g","counters":{"a":1},` + options + `}]`)); err == nil {
+			t.Errorf("%s: got %+v", options, operations)
+		}
+	}
+}
