@@ -13,10 +13,24 @@ import (
 // error if the route does not support it, because the client relies on its effect. Only
 // reads ignore an idempotency key, because repeating a read is harmless.
 func (c *call) decodeHeaders() *counter.Error {
+	if c.route.watches && countFields(c.r.Header) > watchFieldsMax {
+		return counter.Errorf(counter.InvalidRequest, "the watch has more than %d header fields; send fewer", watchFieldsMax)
+	}
 	if err := c.decodeCondition(); err != nil {
 		return err
 	}
 	return c.decodeIdempotencyKey()
+}
+
+// watchFieldsMax is how many header fields a watch can have. Even an empty field takes about 80 bytes
+// of memory until the watch ends.
+const watchFieldsMax = 200
+
+func countFields(header http.Header) (count int) {
+	for _, values := range header {
+		count += len(values)
+	}
+	return count
 }
 
 func (c *call) decodeCondition() *counter.Error {

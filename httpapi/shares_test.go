@@ -167,3 +167,14 @@ func TestRefusedWatchesCostLittle(t *testing.T) {
 		t.Errorf("%d groups were read", read)
 	}
 }
+
+// TestWatchesHaveFewHeaders: 32 KiB of short header fields take more than 500 KB of memory.
+func TestWatchesHaveFewHeaders(t *testing.T) {
+	a := newAPI(t)
+	var fields []string
+	for i := range 1000 {
+		fields = append(fields, fmt.Sprint("X", i), "x")
+	}
+	a.get("/v1/groups/a/watch?wait=0s", fields[:2*100]...).ok()
+	a.get("/v1/groups/a/watch?wait=0s", fields...).problem(counter.InvalidRequest)
+}
