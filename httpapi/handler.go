@@ -35,6 +35,7 @@ type Handler struct {
 
 	bodies   *shares // bytes of large bodies
 	watchers *shares // watched groups
+	replies  *shares // bytes of large replies to watches
 
 	keyChanges atomic.Uint64 // how often KeysChanged was called
 
@@ -51,6 +52,7 @@ func New(config Config) (*Handler, error) {
 	h := &Handler{
 		config: config, requestIDPrefix: randomPrefix(),
 		bodies: newShares(bodiesBytesMax, userBodiesBytesMax), watchers: newShares(0, int64(config.UserWatchersMax)),
+		replies: newShares(0, userRepliesBytesMax),
 	}
 	if h.cors, err = newCORS(config.CORSOrigins, config.Backend.MemberURLs); err != nil {
 		return nil, err

@@ -55,5 +55,5 @@ func (w *watchReply) replyPoll() {
 	w.w.Header()["Content-Length"] = []string{strconv.Itoa(len(*buffer))}
 	w.boundWrite()
 	w.w.WriteHeader(http.StatusOK)
-	_ = writePieces(w.w, *buffer, w.boundWrite) // the client may have disconnected
+	_ = w.write(*buffer) // the client may have disconnected
 }

@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
@@ -177,4 +178,57 @@ func TestWatchesHaveFewHeaders(t *testing.T) {
 	}
 	a.get("/v1/groups/a/watch?wait=0s", fields[:2*100]...).ok()
 	a.get("/v1/groups/a/watch?wait=0s", fields...).problem(counter.InvalidRequest)
+}
+
+// unread is the connection of a client that reads nothing until it disconnects.
+type unread struct {
+	*httptest.ResponseRecorder
+	waiting *atomic.Int64
+	gone    <-chan struct{}
+}
+
+func (u unread) Write([]byte) (int, error) {
+	u.waiting.Add(1)
+	<-u.gone
+	return 0, io.ErrClosedPipe
+}
+
+// TestUnreadEventsAreBounded: a user has many watches with replies of more than 1 MiB, and reads none.
+func TestUnreadEventsAreBounded(t *testing.T) {
+	for _, accept := range []string{"application/json", "text/event-stream"} {
+		synctest.Test(t, func(t *testing.T) {
+			hub := watch.Open(watch.Config{Encode: httpapi.EncodeEvents})
+			defer hub.Close()
+			name := strings.Repeat("\U0001F600", counter.KeyCharactersMax)
+			events := make([]counter.Event, 1000)
+			for i := range events {
+				events[i] = counter.Event{Revision: 1, Kind: counter.Increase, Group: "a", Key: name, Hold: name}
+			}
+			hub.Publish(1, events)
+			a := newAPI(t, func(config *httpapi.Config) { config.Hub = hub })
+			const target = "/v1/groups/a/watch?after=0"
+			ctx, disconnect := context.WithCancel(t.Context())
+			defer disconnect()
+			var waiting atomic.Int64
+			for range 40 {
+				r := httptest.NewRequestWithContext(ctx, "GET", "http://127.0.0.1"+target, nil)
+				r.Header.Set(identity.UserHeader, "ann")
+				r.Header.Set("Accept", accept)
+				go a.handler.ServeHTTP(unread{httptest.NewRecorder(), &waiting, ctx.Done()}, r)
+			}
+			synctest.Wait()
+			if got := waiting.Load(); got == 0 || got > 32 {
+				t.Errorf("%s: %d replies are in memory", accept, got)
+			}
+			served := func(user string) {
+				if got := a.get(target, identity.UserHeader, user); len(got.body) < 1<<20 {
+					t.Errorf("%s: %s got %d bytes", accept, user, len(got.body))
+				}
+			}
+			served("bob")
+			disconnect()
+			synctest.Wait()
+			served("ann")
+		})
+	}
 }

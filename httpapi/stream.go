@@ -112,7 +112,7 @@ func (w *watchReply) send(first func([]byte) []byte) bool {
 	}
 	w.boundWrite()
 	err := w.writeMessages(buffer)
-	if errors.Is(err, os.ErrDeadlineExceeded) {
+	if errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, errUnread) {
 		w.handler.metrics.dropped.Inc()
 	}
 	return err == nil
@@ -127,7 +127,7 @@ func (w *watchReply) writeMessages(buffer *[]byte) error {
 		rest.Changes = rest.Changes[len(changes):]
 		*buffer = w.appendMessage(*buffer, changes, position)
 		if len(*buffer) > bufferBytesMax/2 && len(rest.Changes) > 0 {
-			if err := writePieces(w.w, *buffer, w.boundWrite); err != nil {
+			if err := w.write(*buffer); err != nil {
 				return err
 			}
 			w.boundWrite()
@@ -138,7 +138,7 @@ func (w *watchReply) writeMessages(buffer *[]byte) error {
 		w.countReply()
 		w.handler.metrics.streams.replies.Inc()
 	}
-	if err := writePieces(w.w, *buffer, w.boundWrite); err != nil {
+	if err := w.write(*buffer); err != nil {
 		return err
 	}
 	w.batch.Changes = nil // frees the events while the stream waits

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"errors"
 	"net/http"
 	"time"
 
@@ -104,6 +105,25 @@ func (w *watchReply) countReply() {
 // every change wakes the watchers of a prefix, and most may be of other groups.
 func (w *watchReply) countPoll() {
 	w.pacer.replied(time.Now(), w.handler.config.WatchInterval)
+}
+
+// userRepliesBytesMax limits the large replies that the watches of a user under the call limit write
+// at the same time. Each stays in memory until the client has read it.
+const userRepliesBytesMax = 32 << 20
+
+var errUnread = errors.New("the user has too many unread replies")
+
+// write writes a reply, or a part of a stream. After an error the watch must end, and the client
+// resumes from its last position.
+func (w *watchReply) write(reply []byte) error {
+	if len(reply) > bufferBytesMax {
+		share := min(int64(len(reply)), userRepliesBytesMax) // a single reply always fits
+		if !w.handler.replies.take(w.caller, share) {
+			return errUnread
+		}
+		defer w.handler.replies.giveBack(w.caller, share)
+	}
+	return writePieces(w.w, reply, w.boundWrite)
 }
 
 // boundWrite sets the write deadline, so that a client that does not read loses its
