@@ -39,8 +39,14 @@ func Page(members []string) File {
 	return File{Type: types[".html"], Content: bytes.Replace(content, []byte("{{members}}"), []byte(urls), 1)}
 }
 
-// Asset returns a file that the page loads.
-func Asset(name string) (File, bool) { return read(page, "page/"+name) }
+// Asset returns a file that the page loads. The page itself is not an asset, because it must be
+// served with a content security policy.
+func Asset(name string) (File, bool) {
+	if name == "index.html" {
+		return File{}, false
+	}
+	return read(page, "page/"+name)
+}
 
 // Client returns a module of the JavaScript client.
 func Client(name string) (File, bool) { return read(sdk.JavaScript, "js/src/"+name) }

@@ -51,3 +51,13 @@ func TestConsoleIsComplete(t *testing.T) {
 		t.Errorf("/console: %d %v", got.status, got.header)
 	}
 }
+
+// TestConsoleCannotBeFramed: another site could make its visitors click the buttons of the console.
+func TestConsoleCannotBeFramed(t *testing.T) {
+	a := newAPI(t)
+	for _, target := range []string{"/console/", "/console/index.html", "/console/%69ndex.html"} {
+		if got := a.get(target); got.status == 200 && !strings.Contains(got.header.Get("Content-Security-Policy"), "frame-ancestors 'none'") {
+			t.Errorf("%s can be shown in a frame", target)
+		}
+	}
+}
