@@ -186,9 +186,11 @@ export class Watch {
     for (const groupID of refused) {
       const member = this.#members.get(groupID)
       if (!member) continue
-      this.#members.delete(groupID)
+      // As in remove, the member stays while the cursor may include its group.
+      const { wanted } = member
+      member.wanted = member.covered = false
       this.#giveUp(member, error)
-      if (member.wanted) this.#listeners.refused(groupID, error)
+      if (wanted) this.#listeners.refused(groupID, error)
     }
     return refused.length > 0
   }

@@ -126,6 +126,23 @@ for (const form of /** @type {const} */ (['stream', 'poll'])) {
   })
 }
 
+test('a group that is watched again after a refusal has its counters', async (t) => {
+  const node = await FakeNode.start(t, [], (request, response) => {
+    if (request.headers.authorization === 'Bearer narrow') return refusing(() => ['g'])(request, response)
+    if (!request.url.includes('wait=')) return silence(request, response)
+    // Nodes send no state for a group that the cursor includes.
+    json({ cursor: 'c', events: request.body.cursor ? [] : [state('g', { a: '7' })] })(request, response)
+  })
+  const { tim } = listener(t, node, { userID: 'ann', token: 'wide' })
+  const counters = await new Promise((resolve, reject) => {
+    tim.watch('g', () => tim.login({ userID: 'ann', userSig: 'narrow' }), () => {
+      tim.login({ userID: 'ann', userSig: 'wide' })
+      tim.watch('g', resolve, reject)
+    })
+  })
+  assert.deepEqual(counters, { a: 7 })
+})
+
 test('a group of a call that may not be watched is tried once for each user', async (t) => {
   const node = await FakeNode.start(t, [], refusing(({ headers }) => (headers.authorization === 'Bearer wide' ? [] : ['g'])))
   const { tim, heard } = listener(t, node, { userID: 'ann', token: 'narrow' })
