@@ -141,10 +141,13 @@ func withCursors(events iter.Seq2[client.Event, error], last string, skip int) i
 		passed := 0
 		for e, err := range events {
 			passed++
+			if last == "now" && e.Revision > 0 {
+				last = strconv.FormatUint(e.Revision-1, 10)
+			}
 			switch {
 			case e.Reset != nil: // includes everything before it
 				last, skip = "", 0
-			case e.Cursor == "" && last != "" && last != "now":
+			case e.Cursor == "" && last != "":
 				e.Cursor = last + cursorSeparator + strconv.Itoa(passed)
 			}
 			if e.Cursor != "" && !strings.Contains(e.Cursor, cursorSeparator) {
