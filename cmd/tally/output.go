@@ -90,8 +90,10 @@ func writeYAML(out io.Writer, value any) error {
 	if err := writeJSON(&text, value); err != nil {
 		return err
 	}
+	// YAML allows these two characters only as escapes.
+	escaped := strings.NewReplacer("\uFFFE", `\uFFFE`, "\uFFFF", `\uFFFF`).Replace(text.String())
 	var node yaml.Node
-	if err := yaml.Unmarshal(text.Bytes(), &node); err != nil {
+	if err := yaml.Unmarshal([]byte(escaped), &node); err != nil {
 		return err
 	}
 	unquote(&node)

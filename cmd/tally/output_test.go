@@ -99,3 +99,11 @@ func TestAssignments(t *testing.T) {
 		}
 	}
 }
+
+// TestYAMLHasEveryKey: any user can create these keys, and YAML allows them only as escapes.
+func TestYAMLHasEveryKey(t *testing.T) {
+	var out bytes.Buffer
+	if err := writeYAML(&out, "a\uFFFE\uFFFF"); err != nil || out.String() != `"a\uFFFE\uFFFF"`+"\n" {
+		t.Errorf("got %q, %v", out.String(), err)
+	}
+}
