@@ -275,3 +275,28 @@ func TestDuplicatesAndReplays(t *testing.T) {
 		}
 	}
 }
+
+// An empty token must not keep the caller of the previous token, which would never be checked again.
+func TestEmptyTokenIsRefused(t *testing.T) {
+	var expired atomic.Bool
+	addr, _ := start(t, newMemory(), func(c *redisapi.Config) {
+		c.Authenticate = func(token string) (identity.Principal, error) {
+			if token != "good" || expired.Load() {
+				return identity.Principal{}, counter.Errorf(counter.Unauthenticated, "get a new token")
+			}
+			return identity.Principal{User: "ann", Role: identity.RoleUser}, nil
+		}
+	})
+	c := dial(t, addr)
+	c.do("AUTH good")
+	if _, err := io.WriteString(c, "*2\r\n$4\r\nAUTH\r\n$0\r\n\r\n"); err != nil {
+		t.Fatal(err)
+	}
+	if got := c.reply(); !strings.HasPrefix(got, "-NOAUTH") {
+		t.Errorf("the empty token: %s", got)
+	}
+	expired.Store(true)
+	if got := c.do("INCR a"); !strings.HasPrefix(got, "-NOAUTH") {
+		t.Errorf("after the token has expired: %s", got)
+	}
+}

@@ -45,6 +45,9 @@ func (p *pipeline) signIn(a []string) error {
 	if len(a) > 2 {
 		return errors.New("AUTH takes a token, or a user and a token")
 	}
+	if a[len(a)-1] == "" { // authenticate does not check an empty token
+		return counter.Errorf(counter.Unauthenticated, "the token is empty; send AUTH <token>")
+	}
 	p.token = strings.Clone(a[len(a)-1]) // a copy, so that the received text can be freed
 	if p.authenticate(); !p.authenticated {
 		return p.refusedToken
