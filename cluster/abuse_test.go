@@ -245,13 +245,15 @@ func TestOldPositionsDoNotReplaceReads(t *testing.T) {
 				t.Fatal(reply)
 			}
 		}
-		watch := func() clustertest.Reply {
-			return n.DoWith(map[string]string{"X-Tally-User": "ann"}, http.MethodGet, fmt.Sprintf("/v1/groups/%s/watch?after=%d", group, before), "")
+		for user, query := range map[string]string{"ann": "", "bob": "&key=absent&wait=1ms"} {
+			watch := func() clustertest.Reply {
+				return n.DoWith(map[string]string{"X-Tally-User": user}, http.MethodGet, fmt.Sprintf("/v1/groups/%s/watch?after=%d%s", group, before, query), "")
+			}
+			for i := range callsMax {
+				wantAdmitted(t, watch(), "stale-reads", callsMax-1-i)
+			}
+			wantRefused(t, watch(), "stale-reads")
 		}
-		for i := range callsMax {
-			wantAdmitted(t, watch(), "stale-reads", callsMax-1-i)
-		}
-		wantRefused(t, watch(), "stale-reads")
 	})
 }
 

@@ -157,7 +157,7 @@ func (c *call) watch(format watchFormat, after position, selections ...watch.Sel
 		w.close()
 		return c.asError(failure)
 	}
-	if !counted && (w.batch.More || hasReset(w.batch.Changes)) {
+	if !counted && (w.batch.Backlog || hasReset(w.batch.Changes)) {
 		if err := c.countStaleRead(selections[0].Group); err != nil {
 			w.close()
 			return err

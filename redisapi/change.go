@@ -246,7 +246,7 @@ func milliseconds(count int64, unit time.Duration) int64 {
 	if count > math.MaxInt64/factor {
 		return math.MaxInt64
 	}
-	return count * factor
+	return max(0, count) * factor
 }
 
 // replyValue replies with the new value of a counter.

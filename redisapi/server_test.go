@@ -195,6 +195,7 @@ func TestCommands(t *testing.T) {
 		{"set clears the expiry", "SET k 1 EX 100\nTTL k\nSET k 2 KEEPTTL\nTTL k\nSET k 3\nTTL k\nTTL none", "OK | 100 | OK | 100 | OK | -1 | -2"},
 		{"expire", "EXPIRE k 100\nEXISTS k\nINCR k\nEXPIRE k 100\nTTL k\nPERSIST k\nPERSIST k\nTTL k\nPERSIST none", "0 | 0 | 1 | 1 | 100 | 1 | 0 | -1 | 0"},
 		{"hashes do not expire", "HSET h a 1\nEXPIRE h 100\nTTL h\nPERSIST h", "1 | -WRONGTYPE only plain keys can expire; use one for each counter | -1 | 0"},
+		{"a negative expiry", "SET k 1 EX -9223372036854775798", "-ERR a time to live must be between 1s and 87600h, which is 10 years"},
 		{"expire now", "INCR k\nEXPIRE k 0\nEXISTS k\nPEXPIRE k -1", "1 | 1 | 0 | 0"},
 		{"a change after a time in the past", "SET k 5 PXAT 1000\nINCR k\nGET k", `OK | 1 | "1"`},
 		{"del", "INCR k\nHSET h a 1 b 2\nDEL k h none\nEXISTS k h", "1 | 2 | 2 | 0"},

@@ -19,6 +19,8 @@ type Batch struct {
 	Changes []Change
 	// More is true if the batch was full. Poll can then return the next one at once.
 	More bool
+	// Backlog is true if Poll has read more than a batch of events, including those of other keys.
+	Backlog bool
 }
 
 // Change is a reset, or neighbouring events of one group and one revision. If a revision
@@ -104,17 +106,19 @@ func (s *subscription) watched(events []counter.Event) []counter.Event {
 }
 
 // merge returns the changes of all subscriptions up to the published revision, in log order.
-// If a batch cannot hold them all, more is true, and upTo is the last revision in it.
-func (w *Watcher) merge(published uint64) (changes []Change, upTo uint64, more bool) {
+// If a batch cannot hold them all, more is true, and upTo is the last revision in it. read
+// counts the events of the watched groups, whatever their keys.
+func (w *Watcher) merge(published uint64) (changes []Change, upTo uint64, read int, more bool) {
 	heads := w.heads(published)
 	count := 0
 	for len(heads) > 0 {
 		h := heads[0]
 		if h.run != nil {
 			if count >= w.hub.config.BatchEventsMax && h.run.revision > upTo {
-				return changes, upTo, true
+				return changes, upTo, read, true
 			}
 			upTo = h.run.revision
+			read += len(h.run.events)
 		}
 		before := len(changes)
 		changes = h.appendChanges(changes, w.hub)
@@ -128,7 +132,7 @@ func (w *Watcher) merge(published uint64) (changes []Change, upTo uint64, more b
 			heap.Pop(&heads)
 		}
 	}
-	return changes, published, false
+	return changes, published, read, false
 }
 
 // after returns the run after h in the same subscription, nil if there is none. It also

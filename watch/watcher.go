@@ -181,13 +181,15 @@ func (w *Watcher) Poll() (Batch, error) {
 		}
 		published := w.hub.published.Load()
 		w.hub.completeIndex()
-		changes, upTo, more := w.merge(published)
+		changes, upTo, read, more := w.merge(published)
 		switch {
 		case w.findGaps():
 		case more && resets:
 			w.resetBacklog()
 		default:
-			return w.advance(changes, upTo, more), nil
+			batch := w.advance(changes, upTo, more)
+			batch.Backlog = more || read > w.hub.config.BatchEventsMax
+			return batch, nil
 		}
 		w.forgetLast()
 	}
