@@ -258,6 +258,24 @@ func TestBusyPortIsNamed(t *testing.T) {
 	}
 }
 
+func TestLowRateIsNoOutage(t *testing.T) {
+	f := openSession(t)
+	const oneChangeAnHour = 1.0 / 3600
+	w, err := openWriters(f.cluster, oneChangeAnHour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := w.close(); err != nil {
+		t.Fatal(err)
+	}
+	w.cluster = &Cluster{config: Config{Log: func(event string) { t.Error(event) }}}
+	w.last = time.Now().Add(-time.Hour)
+	if got := w.progress().String(); got != "0 changes acknowledged" {
+		t.Error(got)
+	}
+	w.acknowledge("likes", 1)
+}
+
 func TestDemoWithLines(t *testing.T) {
 	var out bytes.Buffer
 	script := "wait 300ms\nkill leader\nwait 2s\nstart\nnonsense\ncheck\nquit\n"

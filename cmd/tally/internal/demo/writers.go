@@ -32,6 +32,8 @@ type writers struct {
 	ctx     context.Context // ends with close
 	cancel  context.CancelFunc
 	running sync.WaitGroup
+	// minOutage is the shortest time without an acknowledged change that is reported.
+	minOutage time.Duration
 	// idle has a token for each writer without a change in flight. A check takes all
 	// of them, so that the counters do not change while it compares them.
 	idle     chan struct{}
@@ -60,6 +62,7 @@ func openWriters(c *Cluster, perSecond float64) (*writers, error) {
 	}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	interval := time.Duration(float64(time.Second) * float64(len(keys)) / perSecond)
+	w.minOutage = max(400*time.Millisecond, 2*interval)
 	for _, key := range keys {
 		w.idle <- struct{}{}
 		w.running.Go(func() { w.write(key, interval) })
@@ -149,9 +152,6 @@ func (w *writers) resolveByReading(key string) bool {
 	return true
 }
 
-// pauseReported is the shortest time without an acknowledged change that is reported.
-const pauseReported = 400 * time.Millisecond
-
 // acknowledge records a change and checks the value that it returned.
 func (w *writers) acknowledge(key string, value int64) {
 	now := time.Now()
@@ -168,7 +168,7 @@ func (w *writers) acknowledge(key string, value int64) {
 	if value != want {
 		w.cluster.config.Log(fmt.Sprintf("WRONG: change %d of %s/%s returned %d; did someone else change it?", want, group, key, value))
 	}
-	if pause > pauseReported {
+	if pause > w.minOutage {
 		w.cluster.config.Log(fmt.Sprintf("changes are acknowledged again, after %.2f s without", pause.Seconds()))
 	}
 }
@@ -178,13 +178,16 @@ type progress struct {
 	acknowledged int64
 	retrying     int
 	wrong        []string
-	sinceLast    time.Duration // since the last acknowledged change
+	outage       time.Duration // since the last acknowledged change, or 0 below minOutage
 }
 
 func (w *writers) progress() progress {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	p := progress{retrying: w.retrying, wrong: slices.Clone(w.wrong), sinceLast: time.Since(w.last)}
+	p := progress{retrying: w.retrying, wrong: slices.Clone(w.wrong)}
+	if pause := time.Since(w.last); pause > w.minOutage {
+		p.outage = pause
+	}
 	for _, count := range w.acknowledged {
 		p.acknowledged += count
 	}
@@ -196,8 +199,8 @@ func (p progress) String() string {
 	if p.retrying > 0 {
 		text += fmt.Sprintf("; %d are retried", p.retrying)
 	}
-	if p.sinceLast > pauseReported {
-		text += fmt.Sprintf("; none for %.1f s", p.sinceLast.Seconds())
+	if p.outage > 0 {
+		text += fmt.Sprintf("; none for %.1f s", p.outage.Seconds())
 	}
 	return text
 }
