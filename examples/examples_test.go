@@ -38,14 +38,14 @@ func TestExamples(t *testing.T) {
 const workers = 4
 
 func testSeats(ctx context.Context, t *testing.T, c *cluster) {
-	const seats = 100
-	if _, err := c.client.Set(ctx, "show", map[string]int64{"seats": seats}); err != nil {
-		t.Fatal(err)
-	}
+	const seats = 100 // set by the example
 	var orders, sold atomic.Int64
 	// sell sells seats until there are no more. Every fifth customer does not pay.
 	sell := func() {
 		p := start(ctx, t, filepath.Join(c.dir, "seats"), c.urls...)
+		if answer := p.ask("reserve"); !strings.Contains(answer, "reserve ORDER") {
+			t.Errorf("the answer to an incomplete command is %q", answer)
+		}
 		for order := orders.Add(1); order < 10*seats && p.do(fmt.Sprint("reserve ", order)); order = orders.Add(1) {
 			if order%5 == 0 {
 				p.do(fmt.Sprint("cancel ", order))
