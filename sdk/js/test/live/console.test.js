@@ -133,6 +133,20 @@ describe('the console', skipFor(missingForBrowser()), () => {
       await page.getByText('1,111 groups').waitFor()
     })
 
+    test('leaves room for the key beside a large value', async (t) => {
+      await tally.set('traffic', 'bytes', 2n ** 63n - 1n)
+      const page = await open(t, cluster.endpoints[0])
+      await signIn(page, admin)
+      await page.getByRole('searchbox').fill('traffic')
+      await page.getByRole('link', { name: 'traffic' }).click()
+      for (const width of [360, 820, 1100]) {
+        await page.setViewportSize({ width, height: 700 })
+        const key = await page.locator('#counters b').boundingBox()
+        assert.ok(key && key.width >= 80, `the key has ${key?.width} of ${width} pixels`)
+        assert.equal(await page.evaluate('document.documentElement.scrollWidth'), width)
+      }
+    })
+
     test('says that an ID is not valid', async (t) => {
       const page = await open(t, cluster.nodes.n1)
       await page.goto(`${cluster.nodes.n1}/console/#${'%'.repeat(200)}`)
