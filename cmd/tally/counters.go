@@ -66,6 +66,16 @@ func readDocument(r counter.Reading, single bool) document {
 	if len(r.Counters) == 0 {
 		d.note = fmt.Sprintf("The group %q has no counters.", r.Group)
 	}
+	if len(r.Expires) > 0 {
+		d.header, d.plain = append(d.header, "EXPIRES"), counterRows(r.Counters)
+		for i, c := range r.Counters {
+			expires := "-"
+			if ms, ok := r.Expires[c.Key]; ok {
+				expires = counter.TimeText(ms)
+			}
+			d.rows[i] = append(d.rows[i], expires)
+		}
+	}
 	if single {
 		d.plain = [][]string{{strconv.FormatInt(r.Counters[0].Value, 10)}}
 	}
