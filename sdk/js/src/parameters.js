@@ -19,7 +19,7 @@ export function groupPath(groupID) {
 export function checkGroup(groupID) {
   // URL parsers remove path segments of one or two dots.
   if (typeof groupID !== 'string' || groupID === '' || groupID === '.' || groupID === '..') {
-    throw TallyError.refused('invalid_group', 'groupID is not a string with characters in it, other than . and ..')
+    throw TallyError.refused('invalid_group', 'groupID must be a non-empty string other than . and ..')
   }
   encode('invalid_group', groupID)
 }
@@ -29,7 +29,7 @@ export function checkGroup(groupID) {
  * @returns {asserts key is string}
  */
 export function checkKey(key) {
-  if (typeof key !== 'string' || key === '') throw TallyError.refused('invalid_key', 'key is not a string with characters in it')
+  if (typeof key !== 'string' || key === '') throw TallyError.refused('invalid_key', 'key must be a non-empty string')
   encode('invalid_key', key)
 }
 
@@ -69,7 +69,7 @@ export function checkTimeout(ms) {
 export function checkOptions(options) {
   if (options === undefined) return {}
   if (typeof options === 'object' && options !== null) return options
-  throw TallyError.refused('invalid_request', `${JSON.stringify(String(options))} is no object of options, such as {value: 5} or {timeout: 5000}`)
+  throw TallyError.refused('invalid_request', `${JSON.stringify(String(options))} is not an options object, such as {value: 5} or {timeout: 5000}`)
 }
 
 /**
