@@ -131,5 +131,6 @@ func (o *Options) examples(c *Cluster) []string {
 		o.Tally+" top",
 		fmt.Sprintf("curl -X POST %s/v1/groups/room/counters/likes/increase", c.nodes[0].URL()),
 		"redis-cli -p "+redisPort+" HINCRBY room likes 1",
+		"# in a browser: "+c.nodes[0].URL()+"/console/",
 	)
 }

@@ -258,6 +258,16 @@ func TestBusyPortIsNamed(t *testing.T) {
 	}
 }
 
+func TestStartKeyResumesAPausedNode(t *testing.T) {
+	f := openSession(t)
+	s := &screen{session: f.session, ctx: t.Context(), events: f.events}
+	f.must("pause n1")
+	s.key("s")()
+	if state := f.cluster.nodes[0].now(); state != Running {
+		t.Errorf("n1 is %s", state)
+	}
+}
+
 func TestLowRateIsNoOutage(t *testing.T) {
 	f := openSession(t)
 	const oneChangeAnHour = 1.0 / 3600
@@ -286,7 +296,7 @@ func TestDemoWithLines(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out.String())
 	}
-	for _, want := range []string{"Try in another terminal", "tally increase room likes", "redis-cli -p ", " killed", "is the new leader", "changes are acknowledged again", "unknown command", "exact: ", "their files are removed"} {
+	for _, want := range []string{"Try in another terminal", "tally increase room likes", "redis-cli -p ", "/console/", " killed", "is the new leader", "changes are acknowledged again", "unknown command", "exact: ", "their files are removed"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%q is not in:\n%s", want, out.String())
 		}

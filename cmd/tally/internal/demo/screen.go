@@ -83,7 +83,7 @@ func (s *screen) key(key string) (action func()) {
 		if i := slices.Index(s.cluster.ids(), s.cluster.Leader()); i >= 0 {
 			s.selected = i
 		}
-	case "p":
+	case "p", "s":
 		if nodes[s.selected].now() == Paused {
 			command = "resume"
 		}
@@ -122,11 +122,13 @@ func (s *screen) text(data screenData, _, height int) string {
 // nodes returns the table of nodes: what the demo did to each, and what the cluster
 // reports of it.
 func (s *screen) nodes(cluster counter.Cluster) string {
+	header := view.MembersHeader()
+	end := slices.Index(header, "CLIENTS") // the URLs do not fit in 80 columns
 	reported := make(map[string][]string)
 	for _, row := range view.MemberRows(cluster) {
-		reported[row[0]] = row[1:]
+		reported[row[0]] = row[1:end]
 	}
-	rows := [][]string{append([]string{"  NODE", "STATE"}, view.MembersHeader()[1:]...)}
+	rows := [][]string{append([]string{"  NODE", "STATE"}, header[1:end]...)}
 	for i, n := range s.cluster.nodes {
 		marker := "  "
 		if i == s.selected {
