@@ -28,7 +28,8 @@ type scans struct {
 
 func newScans() *scans {
 	// With a random start, cursors of other nodes and of earlier processes are unknown here.
-	return &scans{last: rand.Uint64N(1 << 62), positions: map[uint64]string{}}
+	// They stay small, because some clients parse them as floating-point numbers.
+	return &scans{last: rand.Uint64N(1 << 48), positions: map[uint64]string{}}
 }
 
 // add returns a cursor for what follows the key. It forgets the oldest one if there are too many.

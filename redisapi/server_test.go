@@ -419,6 +419,9 @@ func TestScan(t *testing.T) {
 		if cursor = strings.Trim(reply[0], `"`); cursor == "0" {
 			break
 		}
+		if len(cursor) > 15 {
+			t.Fatalf("the cursor %s may not fit a number of JavaScript", cursor)
+		}
 	}
 	delete(found, "") // an empty list
 	if len(found) != 12 {

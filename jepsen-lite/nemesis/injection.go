@@ -108,6 +108,9 @@ func (i *Injection) AwaitFor(limit time.Duration, what string, found func() (boo
 	deadline := time.Now().Add(limit)
 	for {
 		ok, err := found()
+		if errors.Is(err, ErrPromise) {
+			return err
+		}
 		if ok {
 			return nil
 		}

@@ -83,7 +83,7 @@ func HoldFrozen(dir string, stdin io.Reader, stdout io.WriteCloser) error {
 		return err
 	}
 	defer f.Close()
-	if err := ioctlFile(f, fifreeze, 0); err != nil {
+	if err := ioctl(f, fifreeze, 0); err != nil {
 		return err
 	}
 	_, sayErr := io.WriteString(stdout, frozenWord)
@@ -97,5 +97,5 @@ func HoldFrozen(dir string, stdin io.Reader, stdout io.WriteCloser) error {
 	case <-ended:
 	case <-time.After(FreezeLimit):
 	}
-	return errors.Join(sayErr, ioctlFile(f, fithaw, 0))
+	return errors.Join(sayErr, ioctl(f, fithaw, 0))
 }

@@ -17,17 +17,8 @@ const (
 	shutdownNoFlush = 2 // EXT4_GOING_FLAGS_NOLOGFLUSH: unsynced data is lost
 )
 
-func ioctl(dir string, request, argument uintptr) error {
-	f, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	return ioctlFile(f, request, argument)
-}
-
-func ioctlFile(f *os.File, request, argument uintptr) error {
-	if _, _, errno := syscall.Syscall(syscall.SYS_IOCTL, f.Fd(), request, argument); errno != 0 {
+func ioctl(f *os.File, request uintptr, argument uint32) error {
+	if _, _, errno := syscall.Syscall(syscall.SYS_IOCTL, f.Fd(), request, uintptr(unsafe.Pointer(&argument))); errno != 0 {
 		return fmt.Errorf("ioctl %#x on %s: %w", request, f.Name(), errno)
 	}
 	return nil
@@ -36,6 +27,10 @@ func ioctlFile(f *os.File, request, argument uintptr) error {
 // shutDownFileSystem makes an ext4 file system lose all unsynced data and fail every operation, as
 // in a power failure.
 func shutDownFileSystem(dir string) error {
-	flag := uint32(shutdownNoFlush)
-	return ioctl(dir, ext4Shutdown, uintptr(unsafe.Pointer(&flag)))
+	f, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	return ioctl(f, ext4Shutdown, shutdownNoFlush)
 }

@@ -68,8 +68,9 @@ func (m *Monitor) run() {
 	defer ticker.Stop()
 	for {
 		listed, more, err := m.list()
-		m.update(func() { m.err, m.more = err, more })
-		if err == nil && !slices.Equal(listed, m.listed) { // only this goroutine writes m.listed
+		var failed bool // the watch may have ended
+		m.update(func() { failed, m.err, m.more = m.err != nil, err, more })
+		if err == nil && (failed || !slices.Equal(listed, m.listed)) { // only this goroutine writes m.listed
 			stop()
 			watch.Wait()
 			m.update(func() { m.listed = listed })

@@ -4,12 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"tally/client"
 	"tally/counter"
+	"tally/internal/await"
 	"tally/server"
 )
 
@@ -84,6 +88,29 @@ func TestMonitorSeesGroupsThatComeLater(t *testing.T) {
 	if s.Cluster.Leader == nil || len(s.Cluster.Members) != 1 || s.Watched != 2 || s.Err != nil {
 		t.Errorf("got %+v", s)
 	}
+}
+
+func TestRefusedWatchIsRepeated(t *testing.T) {
+	var watches atomic.Int64
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/v1/groups" {
+			fmt.Fprint(w, `{"revision":1,"groups":[{"group":"room","size":1,"modRevision":1}]}`)
+			return
+		}
+		watches.Add(1)
+		w.Header().Set("Content-Type", "application/problem+json")
+		w.WriteHeader(http.StatusForbidden)
+		fmt.Fprint(w, `{"code":"forbidden","definite":true}`)
+	}))
+	defer node.Close()
+	calls, err := client.New([]string{node.URL}, client.WithoutDiscovery())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = calls.Close() }()
+	m := Open(Config{Client: calls})
+	defer m.Close()
+	await.True(t, "a second watch", func() bool { return watches.Load() > 1 })
 }
 
 func changesSeen(s Snapshot, group string) bool {
