@@ -175,3 +175,24 @@ func TestLeaderReplacesItsDamagedSnapshot(t *testing.T) {
 		mustIncrease(t, away, 1)
 	})
 }
+
+// A node has started from its older snapshot, because the newest is damaged. As the leader, it must
+// send the older one. It cannot take another, because nothing is committed without the follower.
+func TestLeaderSendsTheSnapshotThatItStartedFrom(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Configure: withSnapshotsNow(60)}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		away, other := c.Others(leader)[0], c.Others(leader)[1]
+		c.WaitAgree()
+		away.Crash()
+		increaseUntil(c, leader, 150)
+		other.Crash()
+		leader.Crash()
+		if !leader.Disk().CorruptSnapshot() {
+			t.Fatal("there is no snapshot to damage")
+		}
+		leader.Start()
+		away.Start()
+		c.WaitAgree()
+		mustIncrease(t, away, 1)
+	})
+}

@@ -84,7 +84,7 @@ func (r *raftNode) open(config *Config, port *peer.Port, exchange *exchange) (er
 		ReplicatesTo:  r.replicatesTo,
 		Logger:        config.Logger.Named("rafttransport"),
 	})
-	r.Raft, err = raft.NewRaft(options, store.Machine(machine), &appliedLog{LogStore: store.Log, check: exchange.data, sent: sent}, store.Stable, store.Snapshots, transport)
+	r.Raft, err = raft.NewRaft(options, store.Machine(machine), &appliedLog{LogStore: store.Log, check: exchange.data, sent: sent}, store.Stable, usableSnapshots{store.Snapshots, r}, transport)
 	if err != nil {
 		return fmt.Errorf("cannot start Raft: %w", err)
 	}
