@@ -132,3 +132,31 @@ func TestDamagedNewestEntry(t *testing.T) {
 		})
 	}
 }
+
+// The leader's snapshots are deleted, for example to free disk space. The only other voter that
+// runs needs one, so nothing is committed until the leader takes another.
+func TestLeaderReplacesItsDeletedSnapshot(t *testing.T) {
+	dir := t.TempDir()
+	configure := func(config *server.Config) {
+		onFiles(dir, storage.LogStoreBolt)(config)
+		withSmallLog(config)
+	}
+	clustertest.Run(t, clustertest.Options{Configure: configure}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		away, other := c.Others(leader)[0], c.Others(leader)[1]
+		c.WaitAgree()
+		c.Isolate(away)
+		for range 20 {
+			mustIncrease(t, leader, 1)
+		}
+		time.Sleep(time.Second)
+		snapshots := filepath.Join(dir, leader.ID, "snapshots")
+		if err := errors.Join(other.Close(), os.RemoveAll(snapshots), os.Mkdir(snapshots, 0o700)); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(5 * time.Second)
+		c.Heal()
+		c.WaitAgree()
+		mustIncrease(t, away, 1)
+	})
+}

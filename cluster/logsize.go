@@ -47,12 +47,14 @@ func boundLogSize(ctx context.Context, config *Config, r *raftNode, logger hclog
 	}
 }
 
-// replaceUnreadableSnapshot takes a snapshot if the last one cannot be opened. Otherwise a node that
-// needs it would wait until the log has grown, which may be impossible without that node.
+// replaceUnreadableSnapshot takes a snapshot if the last one is missing or cannot be opened.
+// Otherwise a node that needs it would wait until the log has grown, which may be impossible without
+// that node.
 func replaceUnreadableSnapshot(ctx context.Context, config *Config, r *raftNode, logger hclog.Logger) {
-	if !config.Storage.SnapshotUnreadable() {
+	if !config.Storage.SnapshotUnreadable() && !r.snapshotMissing.Load() {
 		return
 	}
+	defer r.snapshotMissing.Store(false)
 	if err := r.wait(ctx, r.Snapshot()); err != nil {
 		logger.Warn("cannot replace an unreadable snapshot", "error", err)
 		sleep(ctx, config.SnapshotInterval)

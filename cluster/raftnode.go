@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -28,6 +29,8 @@ type raftNode struct {
 	// stopped is closed when the library has ended. Futures that it has not
 	// answered by then fail; see failAtShutdown.
 	stopped chan struct{}
+	// snapshotMissing is set when Raft wants to send its snapshot, and the store does not list it.
+	snapshotMissing atomic.Bool
 
 	id      string
 	machine *fsm.Machine

@@ -26,5 +26,6 @@ func (s usableSnapshots) List() ([]*raft.SnapshotMeta, error) {
 		return nil, err
 	}
 	list = slices.DeleteFunc(list, func(meta *raft.SnapshotMeta) bool { return meta.Index > used })
+	s.raft.snapshotMissing.Store(len(list) == 0 || list[0].Index < used)
 	return list, nil
 }
