@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/hashicorp/raft"
+
 	"tally/fsm"
 	"tally/peer"
 	"tally/storage"
@@ -26,6 +28,8 @@ type identity struct {
 
 	mu    sync.Mutex
 	known storage.Identity
+	// logged has the incarnations that were only in the log at the start, by node ID.
+	logged map[string]string
 }
 
 func loadIdentity(store storage.IdentityStore, machine *fsm.Machine) (*identity, error) {
@@ -37,7 +41,7 @@ func loadIdentity(store storage.IdentityStore, machine *fsm.Machine) (*identity,
 		return nil, fmt.Errorf("identity: the store is empty; it must be made before Raft starts")
 	}
 	known.Incarnations = maps.Clone(known.Incarnations)
-	return &identity{store: store, machine: machine, known: known}, nil
+	return &identity{store: store, machine: machine, known: known, logged: map[string]string{}}, nil
 }
 
 // incarnation returns the incarnation of this node.
@@ -125,6 +129,35 @@ func (i *identity) follow() error {
 	return i.saveLocked(next)
 }
 
+// readLog finds the incarnations of members that joined just before this node stopped. The identity
+// store may lack them, and the log is applied only after an election in which these members vote.
+//
+// The first record of a member is final, because it is committed before the member is added.
+func (i *identity) readLog(log raft.LogStore, r *raftNode) error {
+	unknown := map[string]bool{}
+	for _, server := range r.configuration() {
+		unknown[string(server.ID)] = true
+	}
+	for _, member := range slices.Concat(i.members(), i.machine.Members()) {
+		delete(unknown, member.ID)
+	}
+	snapshot, _ := r.snapshotEnd()
+	for index, last := snapshot+1, r.LastIndex(); index <= last && len(unknown) > 0; index++ {
+		var entry raft.Log
+		if err := log.GetLog(index, &entry); err != nil {
+			return fmt.Errorf("log entry %d: %w", index, err)
+		}
+		command, err := fsm.DecodeCommand(entry.Data) // fails for Raft's own entries
+		if err == nil && command.Type == fsm.TypeMember && unknown[command.Member.ID] {
+			delete(unknown, command.Member.ID)
+			i.mu.Lock()
+			i.logged[command.Member.ID] = command.Member.Incarnation
+			i.mu.Unlock()
+		}
+	}
+	return nil
+}
+
 // markUnusable prevents later starts with the data of this node.
 func (i *identity) markUnusable(reason string) error {
 	i.mu.Lock()
@@ -155,6 +188,9 @@ func (i *identity) admit(hello peer.Hello) error {
 	defer i.mu.Unlock()
 	if known, ok := i.known.Incarnations[hello.NodeID]; ok {
 		return compareIncarnation(hello, known)
+	}
+	if logged, ok := i.logged[hello.NodeID]; ok {
+		return compareIncarnation(hello, logged)
 	}
 	return nil
 }

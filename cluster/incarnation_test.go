@@ -143,3 +143,32 @@ func TestRefusalOfRemovedNodeIsForgotten(t *testing.T) {
 		}
 	})
 }
+
+// A voter crashes right after another one has joined, so only its log has the new incarnation.
+// Later, the new voter loses its disk. The two must not elect a leader, which would lack changes.
+func TestWipedVoterIsRefusedBeforeItsJoinIsApplied(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Nodes: 2}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		away := c.Others(leader)[0]
+		// Nodes save the incarnations once a second.
+		time.Sleep(time.Until(time.Now().Truncate(time.Second).Add(3*time.Second + time.Millisecond)))
+		wiped := joining(c, "n3", leader.ID+":9101")
+		waitVoter(t, c, wiped.ID)
+		away.Crash()
+		mustIncrease(t, leader, 1)
+
+		leader.Crash()
+		wiped.Wipe()
+		wiped.Start()
+		away.Start()
+		time.Sleep(5 * time.Second)
+		if reply := away.Read(group); reply.OK() || away.LeaderID() != "" {
+			t.Errorf("the leader is %q, and %s reads %v", away.LeaderID(), away.ID, reply)
+		}
+		leader.Start()
+		c.WaitAgree(leader, away)
+		if reply := away.Read(group); reply.Counters[key] != 1 {
+			t.Errorf("%s reads %v, want 1", away.ID, reply)
+		}
+	})
+}

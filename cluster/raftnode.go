@@ -91,6 +91,11 @@ func (r *raftNode) open(config *Config, port *peer.Port, exchange *exchange) (er
 	if err != nil {
 		return fmt.Errorf("cannot start Raft: %w", err)
 	}
+	// No other node is admitted before opened is closed.
+	if err := exchange.identity.readLog(store.Log, r); err != nil {
+		r.Shutdown()
+		return err
+	}
 	return nil
 }
 
