@@ -11,8 +11,8 @@ import (
 	"tally/peer"
 )
 
-// paramPeerAddr is the parameter that an error names if the leader cannot reach the new
-// node. The cause may be temporary, so the new node asks again.
+// paramPeerAddr is the Error.Param that marks a failure of the leader to reach a new node. The
+// failure may be temporary, so a joining node retries when it sees this value.
 const paramPeerAddr = "peerAddr"
 
 // add makes a node a member. It records the node's incarnation and adds the node as a
@@ -42,8 +42,8 @@ func (m *membership) add(ctx context.Context, request membershipRequest) *counte
 	return nil
 }
 
-// addRecorded adds a node whose incarnation is in the log. Even after a definite error, the
-// request as a whole has changed the cluster.
+// addRecorded adds a node whose incarnation has been recorded in the log. That record has already
+// changed the cluster, so the caller must not report any error as definite.
 func (m *membership) addRecorded(ctx context.Context, request membershipRequest) *counter.Error {
 	if err := m.freeAddress(ctx, request.PeerAddr, request.ID); err != nil {
 		return err
@@ -60,7 +60,7 @@ func (m *membership) addRecorded(ctx context.Context, request membershipRequest)
 	return m.changeServer(ctx, request.ID, func(s *raft.Server) { s.Suffrage = raft.Voter })
 }
 
-// checkNewMember asks the node at the address who it is. It returns an error if that
+// checkNewMember contacts the node at request.PeerAddr and returns its hello, or an error if the
 // node cannot join.
 func (m *membership) checkNewMember(ctx context.Context, request membershipRequest) (peer.Hello, *counter.Error) {
 	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
@@ -73,8 +73,8 @@ func (m *membership) checkNewMember(ctx context.Context, request membershipReque
 		m.logger.Warn("the new node cannot join", "node", request.ID, "address", request.PeerAddr, "error", err)
 		return hello, counter.Errorf(counter.InvalidRequest, "no node that could join answers at %s; start it with --join, or find the reason in the log of %s", request.PeerAddr, m.config.NodeID).WithParam(paramPeerAddr)
 	}
-	// A node can have a log of this cluster without being a member: an earlier leader
-	// added it and died before a majority knew. Its incarnation is recorded then.
+	// A non-member can legitimately have this cluster's log: an earlier leader may have added it
+	// and died before the change was committed. In that case its incarnation is already recorded.
 	_, recorded := m.raft.machine.Member(request.ID)
 	var refused *peer.RefusedError
 	var refusal *counter.Error

@@ -7,9 +7,9 @@ import "time"
 // docs/decisions/0007-batches.md.
 
 const (
-	// batchSizeMax is the size at which a batch is large enough, whatever is in flight. Raft
-	// writes, sends and applies up to this many entries together; the library allows no more.
-	// proposalBytesMax bounds their bytes.
+	// batchSizeMax is the size at which a batch may be proposed regardless of how many proposals
+	// are in flight. Raft writes, sends and applies up to this many entries together; the library
+	// allows no more. proposalBytesMax bounds their bytes.
 	batchSizeMax = 1024
 	// batchesInFlightMax bounds the batches that are proposed and not yet completed.
 	batchesInFlightMax = 32
@@ -23,10 +23,10 @@ const (
 	delayMax = 20 * time.Millisecond
 )
 
-// largeEnough reports whether a batch of the given size may be proposed while inFlight
-// proposals are in flight. It must be at least as large as all batches in flight
-// together, and twice as large if delays are worthwhile. So several batches are in flight
-// only if the network or a disk is slow, and each is larger than the one before.
+// largeEnough reports whether a batch of the given size may be proposed while inFlight proposals
+// are in flight. size must be at least inFlight, or twice inFlight once their sum reaches
+// delayedSizeMin. So several batches are in flight only if the network or a disk is slow, and each
+// is larger than the one before.
 func largeEnough(size, inFlight int) bool {
 	if size+inFlight >= delayedSizeMin {
 		inFlight *= 2
@@ -37,9 +37,9 @@ func largeEnough(size, inFlight int) bool {
 // batchDelay holds the next batch back briefly, so that clients whose requests were
 // just answered can join it.
 //
-// A client that sends one change after the other sends the next one as soon as it has its
-// answer. Without a delay, half of these clients would miss the next batch. There would
-// always be two batches of half the size, one in flight and one queued.
+// A sequential client sends its next change as soon as it gets a reply. Without a delay, half of
+// these clients would miss the next batch. There would always be two batches of half the size, one
+// in flight and one queued.
 type batchDelay struct {
 	sizeMin int // size of the batch that ends the delay; 0: no delay
 	timer   *time.Timer
@@ -51,9 +51,9 @@ type completedBatch struct {
 	latency time.Duration // from its first proposal to its last answer
 }
 
-// begin delays the next batch, which has the given size already. The delay ends when most
-// clients of the completed batch have sent another change, but lasts no longer than that
-// batch took.
+// begin starts delaying the next batch, which currently holds size proposals. The delay ends when
+// most clients of the completed batch have sent another change. It never exceeds the completed
+// batch's latency.
 func (d *batchDelay) begin(size int, completed completedBatch) {
 	expected := size + completed.size
 	if completed.size == 0 || expected < delayedSizeMin {

@@ -25,15 +25,14 @@ import (
 // bootstrapRetry is how long an initial member waits before it asks the others again.
 const bootstrapRetry = 200 * time.Millisecond
 
-// ErrNotAdmitted means that this node cannot become a member and ends itself. The other
-// nodes refuse it, or it was started with wrong addresses. Starting it again without a
-// change does not help.
+// ErrNotAdmitted means that this node is exiting because it cannot become a member. Either the
+// other nodes refuse it, or its configured addresses are wrong. Restarting alone does not help.
 var ErrNotAdmitted = errors.New("this node cannot become a member")
 
-// bootstrapper makes the initial members into a cluster. The member with the smallest ID
-// writes the first Raft configuration, once all have confirmed that they have no data
-// and the same list of members. The others receive it with the log, like a node that
-// joins later. See docs/decisions/0002-one-node-bootstraps.md.
+// bootstrapper forms a cluster from the initial members. First, all of them confirm that they have
+// no data and the same member list. The member with the smallest ID then writes the first Raft
+// configuration, which the others receive through normal replication. See
+// docs/decisions/0002-one-node-bootstraps.md.
 type bootstrapper struct {
 	config   *Config
 	logger   hclog.Logger
@@ -44,12 +43,13 @@ type bootstrapper struct {
 	progress *progress
 }
 
-// bootstrapPlan is what every initial member stores before the first entry of the log exists.
+// bootstrapPlan describes the cluster to be created. Every initial member stores the plan before
+// the first log entry is written.
 type bootstrapPlan struct {
 	ClusterID      string            `json:"clusterId"`
 	InitialCluster []string          `json:"initialCluster"`
 	Incarnations   map[string]string `json:"incarnations"` // of all initial members, by ID
-	Level          uint8             `json:"level"`        // the highest level that all of them know
+	Level          uint8             `json:"level"`        // highest level that all of them support
 }
 
 // listOf returns the members as "id=address", sorted, so that lists can be compared.
@@ -67,9 +67,9 @@ func writerOf(members []Member) string {
 	return slices.MinFunc(members, func(a, b Member) int { return strings.Compare(a.ID, b.ID) }).ID
 }
 
-// checkOwnAddress returns an error if the initial cluster lists another peer address for
-// this node than the one that it advertises. It does not check nodes that already belong
-// to a cluster, because they may have moved since the list was written.
+// checkOwnAddress returns an error if this node's advertised peer address differs from its address
+// in the initial cluster. It does not check nodes that already belong to a cluster, because they
+// may have moved since the list was written.
 func checkOwnAddress(config *Config, identity *identity) error {
 	if identity.clusterID() != "" {
 		return nil
@@ -83,7 +83,7 @@ func checkOwnAddress(config *Config, identity *identity) error {
 	return nil
 }
 
-// run asks the other initial members until this node has a Raft configuration.
+// run polls the other initial members until this node has a Raft configuration.
 func (b *bootstrapper) run(ctx context.Context) {
 	logged := ""
 	for !b.raft.bootstrapped() {
@@ -106,8 +106,8 @@ func (b *bootstrapper) run(ctx context.Context) {
 	}
 }
 
-// try asks all other initial members once. It returns what this node waits for, or an
-// error if waiting does not help.
+// try makes one attempt to bootstrap. It returns a description of what this node is still waiting
+// for, or an error if the failure is permanent.
 func (b *bootstrapper) try(ctx context.Context) (waiting string, err error) {
 	answers := b.askAll(ctx)
 	incarnations := map[string]string{b.config.NodeID: b.identity.incarnation()}
@@ -118,9 +118,8 @@ func (b *bootstrapper) try(ctx context.Context) (waiting string, err error) {
 		if err != nil && b.identity.clusterID() == "" {
 			return "", fmt.Errorf("%w: %w", ErrNotAdmitted, err)
 		}
-		// A node that has confirmed a plan belongs to that cluster, so this error does
-		// not end it. The leader will find this node, whatever now runs at the listed
-		// addresses.
+		// A node that has confirmed a plan already belongs to a cluster, so the error is not fatal.
+		// The leader will contact this node, regardless of what now runs at the listed addresses.
 		if err != nil {
 			reason = err.Error()
 		}
@@ -139,9 +138,9 @@ func (b *bootstrapper) try(ctx context.Context) (waiting string, err error) {
 	return b.create(ctx, incarnations, level)
 }
 
-// initialAnswer is what the node at a listed address answered.
+// initialAnswer is the reply from one address in Config.InitialCluster.
 type initialAnswer struct {
-	member Member // as listed
+	member Member // from Config.InitialCluster
 	hello  peer.Hello
 	info   nodeInfo
 	err    error
@@ -174,15 +173,15 @@ func (b *bootstrapper) askAll(ctx context.Context) []initialAnswer {
 	return answers
 }
 
-// check returns why this node has to wait for another initial member, "" if it need not,
-// or an error if waiting does not help.
+// check examines the reply of another initial member. It returns "" if the member is ready, a
+// reason to keep waiting, or an error if the failure is permanent.
 func (b *bootstrapper) check(answer initialAnswer) (waiting string, err error) {
 	self, id, address := b.config.NodeID, answer.member.ID, answer.member.PeerAddr
 	var refused *peer.RefusedError
 	switch {
 	case errors.As(answer.err, &refused) && refused.ByRemote:
 		return "", fmt.Errorf("the node at %s refuses it: %s", address, refused.Reason)
-	case refused != nil: // this node refuses the other one, which has to be corrected
+	case refused != nil: // this node refused the peer; wait until the peer is fixed
 		return refused.Reason, nil
 	case answer.err != nil:
 		waiting = fmt.Sprintf("waiting for the initial member %s at %s; start it", id, address)
@@ -235,8 +234,8 @@ func (b *bootstrapper) create(ctx context.Context, incarnations map[string]strin
 	return "", nil
 }
 
-// sendPlan returns "" once all other initial members have stored the plan, or why one of
-// them has not.
+// sendPlan sends the plan to the other initial members. It returns "" if all of them stored it, and
+// otherwise describes the first failure.
 func (b *bootstrapper) sendPlan(ctx context.Context, plan bootstrapPlan) (waiting string) {
 	for _, member := range b.config.InitialCluster {
 		if member.ID == b.config.NodeID {
@@ -272,7 +271,7 @@ func (b *bootstrapper) confirm(call *peer.Call) error {
 		return err
 	}
 	switch {
-	// A term without an entry means that this node has voted in a cluster.
+	// A nonzero term means that this node has voted in a cluster, even if its log is empty.
 	case b.raft.bootstrapped() || b.raft.CurrentTerm() > 0:
 		return fmt.Errorf("%s has data", b.config.NodeID)
 	case !slices.Equal(plan.InitialCluster, listOf(b.config.InitialCluster)):
@@ -295,7 +294,7 @@ func finishBootstrap(store *storage.Store) error {
 	return store.Stable.SetUint64(currentTermKey, 0)
 }
 
-// currentTermKey is the library's key of the current term.
+// currentTermKey is the stable store key under which Raft saves the current term.
 var currentTermKey = []byte("CurrentTerm")
 
 // newID returns 128 random bits as hexadecimal digits.

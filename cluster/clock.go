@@ -16,23 +16,22 @@ import (
 const (
 	// clockSkewMax is how far this node's clock may be off before it logs a warning.
 	clockSkewMax = 5 * time.Second
-	// clockWait is how long a new leader waits for the other clocks once it knows those
-	// of a majority.
+	// clockWait is how long a new leader waits for the remaining voters to report their time after
+	// a majority has done so.
 	clockWait = 5 * time.Millisecond
 )
 
-// clock provides the agreed time, which commands are stamped with. It is the median of
-// the voters' wall clocks when they were last asked, advanced by this node's monotonic
-// clock. So among three or more clocks, one that is wrong or jumps has no effect, not
-// even the leader's own.
+// clock provides the agreed time, which is used to timestamp commands. The agreed time is the
+// median of the voters' last reported wall clocks, advanced by this node's monotonic clock. With
+// three or more voters, a single wrong clock has no effect, even on the leader.
 //
-// For each voter, it stores the difference between the voter's wall clock and this node's
-// monotonic time. The difference stays valid while the voter cannot be asked.
+// For each voter, clock stores a distance: the voter's wall clock minus this node's monotonic time.
+// The distance stays valid while the voter is unreachable.
 type clock struct {
 	raft    *raftNode
 	logger  hclog.Logger
 	wall    func() time.Time // this node's wall clock
-	started time.Time        // when its monotonic time was 0
+	started time.Time        // origin of the monotonic time
 
 	mu        sync.Mutex
 	distances map[string]time.Duration // wall clock since 1970 minus monotonic time, by node ID
@@ -55,8 +54,9 @@ func (c *clock) nowMs() int64 {
 	return (time.Duration(c.median.Load()) + c.elapsed()).Milliseconds()
 }
 
-// observe records the wall clock of another node. asked and answered are the monotonic
-// times of the question and the answer. The clock was read in between.
+// observe records the wall clock reported by another node. asked and answered are the local
+// monotonic times of the request and the reply. The remote clock is assumed to have been read
+// halfway between them.
 func (c *clock) observe(id string, wallMs int64, asked, answered time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -76,8 +76,8 @@ func (c *clock) known(voters []string) int {
 	return known
 }
 
-// update recomputes the agreed time from the clocks observed so far. It logs a warning
-// when this node's own clock becomes wrong or is right again.
+// update recomputes the agreed time from the clocks observed so far. It logs a warning when this
+// node's skew crosses clockSkewMax in either direction.
 func (c *clock) update() {
 	before := c.ownSkew()
 	c.setMedian(c.raft.voters(), c.raft.machine.TimeMs())
@@ -87,11 +87,12 @@ func (c *clock) update() {
 	}
 }
 
-// setMedian reads this node's wall clock and takes the median of the voters' clocks. If
-// their number is even, it takes the earlier of the two in the middle. Log time never
-// goes back, so a time that is too early does less harm. If that one is far behind log
-// time, it takes the later one. Otherwise stamps would stand still, and new idempotency
-// keys would seem to come from the future.
+// setMedian reads this node's wall clock and recomputes the median of the voters' clocks.
+//
+// With an even number of clocks, it prefers the earlier of the middle two, because log time that is
+// too late can never be corrected. If the earlier clock is far behind log time, it uses the later
+// clock instead. Otherwise log time would stall, and new idempotency keys would appear to come from
+// the future.
 func (c *clock) setMedian(voters []string, logTimeMs int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -151,8 +152,7 @@ func (c *clock) askVoters(ctx context.Context, exchange *exchange, voters []stri
 // ownSkew returns how far this node's wall clock is ahead of the median.
 func (c *clock) ownSkew() time.Duration { return time.Duration(c.skew.Load()) }
 
-// check describes the clock for GET /readyz. A wrong clock does not make the node
-// unready.
+// check returns the clock status for GET /readyz. A wrong clock does not make the node unready.
 func (c *clock) check() counter.Check {
 	skew := c.ownSkew().Round(time.Millisecond)
 	check := counter.Check{Name: "clock", OK: true, Detail: fmt.Sprintf("%v from the voters' median", skew)}

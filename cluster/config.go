@@ -41,22 +41,21 @@ type Settings struct {
 
 	// SnapshotInterval is how often to check whether a snapshot is due.
 	SnapshotInterval time.Duration
-	// SnapshotThreshold is the number of log entries since the last snapshot that make
-	// the next one due.
+	// SnapshotThreshold is the number of new log entries that triggers a snapshot.
 	SnapshotThreshold uint64
 	// TrailingLogs is the number of log entries to keep after a snapshot, so that
 	// followers that lag behind do not need the snapshot.
 	TrailingLogs uint64
-	// LogBytesMax limits the log by size, because an entry may have a few bytes or a
-	// megabyte. Whenever the log has grown by this many bytes, the node takes a snapshot
-	// and keeps about as many bytes of the log. 0 is no limit.
+	// LogBytesMax limits the log by size, because an entry may have a few bytes or a megabyte.
+	// Whenever the log has grown by this many bytes, the node takes a snapshot and keeps about as
+	// many bytes of the log. 0 means no limit.
 	LogBytesMax uint64
 	// DiskReserveBytes is the free disk space below which the node refuses changes and
 	// transfers leadership. 0 turns this off.
 	DiskReserveBytes uint64
-	// StateBytesMax is the memory for counters and holds. When it is used up, the leader refuses
-	// changes that add any. For users with a call limit, this begins at 90% of it. Nodes may have
-	// different values. 0 is no limit.
+	// StateBytesMax limits the memory used by counters and holds. At the limit, the leader refuses
+	// changes that create counters or holds. Rate-limited users are refused at 90% of the limit.
+	// Nodes may have different values. 0 means no limit.
 	StateBytesMax uint64
 	// ProposalsMax is the maximum number of changes that wait for the leader's log. More
 	// are refused as overloaded.
@@ -68,13 +67,13 @@ type Settings struct {
 	AppendEntriesMax int
 }
 
-// Config is what a Node needs. Every field is required unless its comment says otherwise.
+// Config configures a Node. Every field is required unless its comment says otherwise.
 type Config struct {
 	NodeID  string
 	Storage *storage.Store // closed by the caller, after the node
 	Machine *fsm.Machine
-	// Observe returns the state machine that Raft uses. It must be a raft.BatchingFSM
-	// that passes everything on to Machine. If Observe is nil, Raft uses Machine itself.
+	// Observe, if not nil, wraps Machine before it is passed to Raft. The wrapper must implement
+	// raft.BatchingFSM and forward every call to Machine.
 	Observe func(*fsm.Machine) raft.FSM
 	Network peer.Network
 	// PeerTLS has the files with which nodes authenticate each other. Without files, TLS is off.
@@ -87,10 +86,10 @@ type Config struct {
 	AdvertisePeerAddr string
 	// HTTPURL is where clients reach this node.
 	HTTPURL string
-	// InitialCluster has the initial members, including this node. Join has the peer
-	// addresses of members that this node asks to add it. Exactly one of them is set.
-	// Once this node is a member, they are compared with its cluster, and help to find
-	// members that have moved.
+	// InitialCluster lists the initial members, including this node. Join lists the peer addresses
+	// of existing members to join through. Exactly one of the two must be set. After the node has
+	// become a member, the list is used to detect a wrong cluster and to find members whose
+	// addresses have changed.
 	InitialCluster []Member
 	Join           []string
 	NonVoter       bool // join without a vote
@@ -98,8 +97,8 @@ type Config struct {
 	Settings
 	Limits Limits
 
-	// Excluded is called about once a second. The reason says why the cluster continues without
-	// this node, and is "" if it does not.
+	// Excluded is called about once a second. If this node has been removed or is refused by the
+	// other members, reason explains why. Otherwise reason is "".
 	Excluded func(reason string)
 
 	// Clock is this node's wall clock. Commands are stamped with the median of the
@@ -111,8 +110,8 @@ type Config struct {
 	Registerer prometheus.Registerer // nil: no metrics
 }
 
-// peerAddr returns the address at which other nodes reach this one. Host names are not
-// resolved, because they may have another address after the next start.
+// peerAddr returns the address at which other nodes reach this one. Host names are not resolved,
+// because their IP addresses may change across restarts.
 func (c *Config) peerAddr(port *peer.Port) string {
 	if c.AdvertisePeerAddr == "" && strings.HasSuffix(c.PeerAddr, ":0") {
 		return port.Addr().String()

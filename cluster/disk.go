@@ -16,28 +16,29 @@ import (
 const (
 	// diskInterval is how often the free space is checked.
 	diskInterval = time.Second
-	// diskResignInterval is the minimum time between two resignations of a node with a
-	// full disk. Otherwise leadership could keep moving between nodes whose disks are all
-	// full.
+	// diskResignInterval is the minimum time between leadership transfers by a node with a full
+	// disk. Otherwise leadership could keep moving between nodes whose disks are all full.
 	diskResignInterval = 10 * time.Second
 )
 
-// diskSpace makes this node refuse mutations and resign before the disk is so full that
-// the log cannot be written. A node that cannot write ends itself, and with equal disks
-// all nodes would end at the same time.
+// diskSpace makes this node refuse mutations and transfer leadership before its disk fills up. A
+// node exits if it cannot write its log, so nodes with equally large disks would otherwise all exit
+// at once.
 type diskSpace struct {
 	config    *Config
 	logger    hclog.Logger
 	freeBytes atomic.Uint64
-	full      atomic.Bool // less than the reserve is free
-	// fullVoters are the IDs of the other voters whose disks are full. It is nil if there are none,
-	// or if the voters that answer and have space are a majority. Without that majority, further
-	// changes could stop the full voters, and with them the cluster.
+	full      atomic.Bool // free space is below Config.DiskReserveBytes
+	// fullVoters lists the other voters whose disks are full, if the cluster needs them for a
+	// majority. Further changes could then stop those voters, and the cluster with them. It is nil
+	// if no other voter is full, or if a majority is reachable and has space.
 	fullVoters atomic.Pointer[[]string]
-	// leaderRefusal is why the leader refused changes at the last exchange; "" if it accepted them.
+	// leaderRefusal is the leader's last reported reason for refusing changes, or "" if it accepts
+	// them.
 	leaderRefusal atomic.Pointer[string]
-	// worthResigning is true if another leader would accept changes although the disk of this
-	// node is full. Otherwise new terms would only fill the disks further.
+	// worthResigning is true if a majority is reachable and has disk space without counting this
+	// node. If not, a new leader would refuse changes too, and elections would only use up more
+	// space.
 	worthResigning atomic.Bool
 }
 
@@ -76,7 +77,7 @@ func (d *diskSpace) refusalText(leads bool) string {
 	return ""
 }
 
-// observe records the answers of the other nodes about their disks.
+// observe records the disk status that the other nodes reported.
 func (d *diskSpace) observe(leader string, voters []string, answers map[string]nodeInfo) {
 	if answer, answered := answers[leader]; answered {
 		d.leaderRefusal.Store(&answer.RefusesWrites)

@@ -1,5 +1,6 @@
-// Package cluster is one Raft node. It bootstraps or joins a cluster, knows the leader,
-// puts mutations into the log wherever they arrive, and serves linearizable reads.
+// Package cluster implements one Raft node on top of hashicorp/raft ("the library"). A node
+// bootstraps or joins a cluster, tracks the leader, proposes or forwards mutations, and serves
+// linearizable reads.
 //
 // A write passes through propose.go (which forwards it to the leader), proposer.go (which
 // calls raft.Apply) and fsm.Machine. A read passes through read.go and readindex.go.
@@ -37,5 +38,5 @@
 // raft.Barrier and raft.Restore do not reach the state machine, so waiting for their index would
 // never end. VerifyLeader accepts acknowledgements that are older than the call; see readindex.go.
 //
-// The package repeats a mutation that may have been applied only if it has an idempotency key.
+// A mutation that may already have been applied is retried only if it has an idempotency key.
 package cluster

@@ -16,17 +16,16 @@ import (
 )
 
 const (
-	// exchangeInterval is how often a node asks all others.
+	// exchangeInterval is how often a node requests the status of all other members.
 	exchangeInterval = time.Second
-	// exchangeTimeout is the maximum duration of one such question.
+	// exchangeTimeout is the timeout for one status request.
 	exchangeTimeout = 800 * time.Millisecond
-	// statusTimeout is the maximum duration of the questions for one GET /v1/cluster.
+	// statusTimeout is how long GET /v1/cluster waits for the members to report their status.
 	statusTimeout = 500 * time.Millisecond
 )
 
-// nodeInfo is what a node says about itself. Every question and every answer contains
-// one. It is JSON, because it is sent rarely and people should be able to read it in a
-// packet capture.
+// nodeInfo is a node's status. Both a status request and its reply carry the sender's nodeInfo. It
+// is encoded as JSON, because it is sent rarely and should be readable in a packet capture.
 type nodeInfo struct {
 	ID           string              `json:"id"`
 	ClusterID    string              `json:"clusterId"`
@@ -40,31 +39,31 @@ type nodeInfo struct {
 	Checkpoints  []counter.StateHash `json:"checkpoints"` // at multiples of 1,000, ascending
 	Addresses    map[string]address  `json:"addresses"`   // of other nodes, by ID
 	ClockMs      int64               `json:"clockMs"`     // the node's wall clock, Unix milliseconds
-	Members      []string            `json:"members"`     // IDs in the node's Raft configuration; none: it has no log
+	Members      []string            `json:"members"`     // IDs in its Raft configuration, if any
 	// InitialCluster is the list that the node was started with, as listOf returns it.
 	InitialCluster []string `json:"initialCluster"`
-	// DiskFull means that less than the node's reserve is free.
+	// DiskFull means that the node's free disk space is below its reserve.
 	DiskFull bool `json:"diskFull,omitempty"`
-	// RefusesWrites is why the node, as the leader, refuses changes for lack of disk space.
+	// RefusesWrites, if set, explains why this leader refuses changes for lack of disk space.
 	RefusesWrites string `json:"refusesWrites,omitempty"`
-	// Progress is how far the node's data has come, up to the last applied entry.
+	// Progress holds the sender's start count, term and applied index.
 	Progress peer.Progress `json:"progress"`
-	// KnownProgress is set in answers. It is the progress that the node has recorded for
-	// the one that asks.
+	// KnownProgress, set only in replies, is the progress that the sender has on record for the
+	// requesting node.
 	KnownProgress peer.Progress `json:"knownProgress"`
-	// Refusal is why the node would refuse a new connection from the one that asks.
-	// Existing connections stay open.
+	// Refusal, if set, is the reason why the sender would refuse a new connection from the
+	// requesting node. Existing connections stay open.
 	Refusal string `json:"refusal,omitempty"`
 }
 
-// exchange asks other nodes about themselves. With each question, both sides learn the
-// addresses that the other one knows.
+// exchange trades status (nodeInfo) with other nodes. With each request, the two nodes also share
+// the member addresses that they know.
 type exchange struct {
 	config   *Config
 	logger   hclog.Logger
 	raft     *raftNode
 	port     *peer.Port
-	peerAddr string // of this node
+	peerAddr string // this node's peer address
 	identity *identity
 	members  *members
 	clock    *clock
@@ -112,8 +111,9 @@ func (e *exchange) self() nodeInfo {
 	return info
 }
 
-// exchangePeriodically asks the other members once a second until the node closes, and
-// updates identity, clock, disk space, addresses, metrics and level from the answers.
+// exchangePeriodically requests the status of the other members once a second until the node
+// closes. After each round it updates the identity, clock, disk status, addresses, metrics and
+// cluster level.
 func (n *Node) exchangePeriodically() {
 	level := levelTimer{membership: n.membership}
 	ticker := time.NewTicker(exchangeInterval)
@@ -149,7 +149,7 @@ func (n *Node) exchangePeriodically() {
 	}
 }
 
-// askAll asks every other member at once and returns the answers by ID.
+// askAll requests the status of all other members concurrently, and returns the replies by node ID.
 func (e *exchange) askAll(ctx context.Context) map[string]nodeInfo {
 	var ids []string
 	for _, server := range e.raft.configuration() {
@@ -162,9 +162,9 @@ func (e *exchange) askAll(ctx context.Context) map[string]nodeInfo {
 	return answers
 }
 
-// askListed contacts the addresses that this node was started with, which updates the
-// table of members. If all members have moved at the same time, only these addresses are
-// new enough to find them.
+// askListed contacts the addresses in Config.Join and Config.InitialCluster, which updates the
+// member table as a side effect. If all members change address at once, this is the only way to
+// find them.
 func (e *exchange) askListed(ctx context.Context) {
 	addresses := slices.Clone(e.config.Join)
 	for _, member := range e.config.InitialCluster {
@@ -183,8 +183,8 @@ func (e *exchange) askListed(ctx context.Context) {
 	asked.Wait()
 }
 
-// ask asks the given nodes at the same time, except for this one. The channel delivers
-// each answer when it arrives. It is closed after the last one, or when ctx ends.
+// ask requests the status of the given nodes concurrently, skipping this node. Replies are sent on
+// the channel as they arrive. The channel is closed when all requests have finished or ctx is done.
 func (e *exchange) ask(ctx context.Context, ids []string) <-chan nodeInfo {
 	answers := make(chan nodeInfo, len(ids))
 	asking := e.raft.tasks.start(func() {
@@ -208,7 +208,7 @@ func (e *exchange) ask(ctx context.Context, ids []string) <-chan nodeInfo {
 	return answers
 }
 
-// askMember asks one member about itself and records what the answer says.
+// askMember requests the status of one member and records the reply.
 func (e *exchange) askMember(ctx context.Context, id string) (nodeInfo, error) {
 	asked := e.clock.elapsed()
 	applied := e.data.lastApplied()
@@ -238,9 +238,9 @@ func (e *exchange) askMember(ctx context.Context, id string) (nodeInfo, error) {
 	return answer, nil
 }
 
-// checkSnapshot asks the leader about itself before Raft installs a snapshot that is older than
-// this node's state. If the leader lacks changes, checkLeader stops this node before they are
-// replaced.
+// checkSnapshot requests the leader's status before Raft installs a snapshot that is older than
+// this node's state. If the leader has lost changes, checkLeader stops this node before the
+// snapshot overwrites them.
 func (e *exchange) checkSnapshot(leader string, index uint64) error {
 	if index >= e.data.lastApplied() {
 		return nil
@@ -272,7 +272,7 @@ func (e *exchange) learn(other nodeInfo) {
 	e.members.learn(other.Addresses)
 }
 
-// handle answers a question of another node.
+// handle serves a status request from another node.
 func (e *exchange) handle(call *peer.Call) {
 	answer := e.self()
 	if err := e.admit(call.From); err != nil {
@@ -287,7 +287,7 @@ func (e *exchange) handle(call *peer.Call) {
 	call.Reply(toJSON(answer))
 }
 
-// decodeInfo decodes what the node with the given ID says about itself.
+// decodeInfo decodes a nodeInfo and checks that it describes the node with the given ID.
 func decodeInfo(data []byte, id string) (nodeInfo, error) {
 	var info nodeInfo
 	if err := json.Unmarshal(data, &info); err != nil {

@@ -10,13 +10,13 @@ import (
 const (
 	// expireInterval is how often the leader checks whether counters or holds have expired.
 	expireInterval = 100 * time.Millisecond
-	// expireCountMax is about how many of them one log entry removes. The state machine applies no
-	// other entry meanwhile.
+	// expireCountMax is roughly how many counters and holds one expire command removes. It limits
+	// how long the command blocks the state machine.
 	expireCountMax = 256
-	// expirePause is the time between such entries while more have expired, so that other
-	// changes and watchers keep up.
+	// expirePause is the pause between expire commands while there is a backlog, so that other
+	// changes and watchers can keep up.
 	expirePause = 10 * time.Millisecond
-	// expireFullInterval is the time between such entries while the disks are nearly full. The
+	// expireFullInterval is the time between expire commands while the disks are nearly full. The
 	// remaining space is for votes and membership changes.
 	expireFullInterval = 10 * time.Second
 )

@@ -6,9 +6,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// failAtShutdown makes future.Error return raft.ErrRaftShutdown once stopped is closed,
-// unless the library has answered. Call it before future.Error. Some futures were
-// answered when the library returned them: it leaves these as they are and reports false.
+// failAtShutdown makes a pending future fail with raft.ErrRaftShutdown once stopped is closed. Call
+// it before future.Error. It does nothing and reports false for a future that Raft returned already
+// completed.
 //
 // The library never answers proposals that are still queued when it shuts down
 // (hashicorp/raft#498). Its futures have an exported field for this case, ShutdownCh,

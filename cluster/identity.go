@@ -14,10 +14,10 @@ import (
 	"tally/storage"
 )
 
-// identity stores the incarnations of this node and of all members. An incarnation is the
-// random ID of a data directory. A member that returns with another incarnation has lost
-// its disk, and with it its votes and log entries. If it voted again, a leader could be
-// elected that lacks an acknowledged change.
+// identity stores the incarnations of this node and of all members. An incarnation is the random ID
+// of a data directory. A member that comes back with a different incarnation has lost its disk, and
+// with it its votes and log entries. If it voted again, a leader could be elected that lacks an
+// acknowledged change.
 //
 // Initial members exchange their incarnations before the log exists. Later, all
 // incarnations are in the log. The identity store has copies, because after a start the

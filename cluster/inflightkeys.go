@@ -9,9 +9,9 @@ import (
 // inFlightKeys makes a retry with an idempotency key wait while an earlier attempt with
 // the same key is in flight. The result is unknown until that attempt is applied.
 //
-// The proposer's goroutines share it: run adds attempts, answer completes them.
+// It is shared by two goroutines: proposer.run adds attempts, and proposer.answer completes them.
 type inFlightKeys struct {
-	wake chan struct{} // capacity 1; receives an element when retries are released
+	wake chan struct{} // capacity 1; signalled when retries are released
 
 	mu       sync.Mutex
 	waiting  map[scopedKey][]*proposal // retries, by the key of the attempt in flight
@@ -27,8 +27,8 @@ func newInFlightKeys() *inFlightKeys {
 	return &inFlightKeys{wake: make(chan struct{}, 1), waiting: map[scopedKey][]*proposal{}}
 }
 
-// add records p as the attempt in flight and reports true. If there already is one, p
-// waits for it and add reports false.
+// add registers p as the in-flight attempt for its key and reports true. If another attempt is
+// already in flight, add queues p behind it and reports false.
 func (k *inFlightKeys) add(p *proposal) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()

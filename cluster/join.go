@@ -21,7 +21,8 @@ const (
 	joinRetry = 200 * time.Millisecond
 	// joinLogEvery is the number of failed attempts per log message.
 	joinLogEvery = 25
-	// joinCheckInterval is how often a member checks that --join names its own cluster.
+	// joinCheckInterval is how often a member checks that --join points to the cluster it belongs
+	// to.
 	joinCheckInterval = 5 * time.Second
 )
 
@@ -31,11 +32,11 @@ type joiner struct {
 	logger   hclog.Logger
 	raft     *raftNode
 	port     *peer.Port
-	startID  string // of this process
+	startID  string // random ID of this process
 	exchange *exchange
 	progress *progress
-	// otherCluster explains that --join names another cluster than the one in this node's
-	// data. It is nil unless that is certain.
+	// otherCluster holds an error message if --join is known to point to a different cluster than
+	// this node belongs to. Otherwise it is nil.
 	otherCluster atomic.Pointer[string]
 }
 
@@ -49,8 +50,7 @@ func (j *joiner) run(ctx context.Context) {
 	j.join(ctx)
 }
 
-// join asks members to add this node until it is a voter, or a non-voter if it wants no
-// vote.
+// join asks the members in Config.Join to add this node, and retries until one succeeds.
 func (j *joiner) join(ctx context.Context) {
 	request := membershipRequest{Action: actionAdd, ID: j.config.NodeID, PeerAddr: j.exchange.peerAddr, Voter: !j.config.NonVoter}
 	for attempt := 0; ; attempt++ {
@@ -66,8 +66,8 @@ func (j *joiner) join(ctx context.Context) {
 				return
 			}
 			var refused *peer.RefusedError
-			// If this node refuses the other one, that one was removed from the cluster
-			// while this node was joining. Another member may still add this node.
+			// A refusal by this node is not fatal: it means that the peer was removed from the
+			// cluster while this node was joining. Another member may still add this node.
 			refuses := errors.As(err, &refused) && !refused.ByRemote && j.raft.bootstrapped()
 			if refused != nil && !refuses || errors.Is(err, counter.InvalidRequest) && !isUnreachable(err) {
 				j.config.Fatal(fmt.Errorf("%w: %s does not let it join: %w", ErrNotAdmitted, address, err))
@@ -105,12 +105,12 @@ func isUnreachable(err error) bool {
 	return errors.As(err, &refusal) && refusal.Param == paramPeerAddr
 }
 
-// checkAddresses asks the addresses in --join until one of them belongs to this node's
-// cluster, or no connection is refused. A node that another cluster refuses is not ready,
-// so that nobody believes that it has joined that cluster.
+// checkAddresses verifies that --join points to this node's own cluster. It polls the addresses
+// until a member answers or a round passes without a refusal. While another cluster refuses this
+// node, the node reports not ready, so that operators do not assume it has joined.
 //
-// Nodes that start at these addresses later are ignored. Otherwise, members of a lost
-// cluster that return could make the nodes of its replacement unready.
+// The check is not repeated after that. Otherwise, if members of a lost cluster came back at these
+// addresses, they would make the replacement cluster's nodes unready.
 func (j *joiner) checkAddresses(ctx context.Context) {
 	for {
 		var refused *peer.RefusedError
@@ -120,8 +120,8 @@ func (j *joiner) checkAddresses(ctx context.Context) {
 				j.otherCluster.Store(nil)
 				return
 			}
-			// Only a refusal by the other node counts. If this node refuses the other
-			// one, that one has left this node's cluster.
+			// Only a refusal by the peer indicates a different cluster. A refusal by this node
+			// means that the peer is a former member.
 			if errors.As(err, &refused) && refused.ByRemote {
 				problem := fmt.Sprintf("%s has data of a cluster and cannot join that of %s: %s; if %[1]s was recovered or restored, keep its data and stop the old nodes",
 					j.config.NodeID, address, refused.Reason)
@@ -138,9 +138,8 @@ func (j *joiner) checkAddresses(ctx context.Context) {
 	}
 }
 
-// wrongCluster returns why the flags of this member are for another cluster than its own,
-// and what to do. It returns "" if they are not. Members that have left the cluster since
-// count as known.
+// wrongCluster returns an error message if --join or --initial-cluster describes a different
+// cluster than this node belongs to, and "" otherwise. The initial cluster may list former members.
 func (n *Node) wrongCluster() string {
 	if problem := n.joiner.otherCluster.Load(); problem != nil {
 		return *problem

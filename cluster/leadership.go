@@ -44,7 +44,7 @@ func (l *leadership) notify() {
 // errExcluded ends the search for a leader.
 var errExcluded = errors.New("the cluster continues without this node")
 
-// wait waits for a change, but no longer than leaderRetry. It fails when ctx ends. On a
+// wait waits for a leadership change, but no longer than leaderRetry. It fails when ctx ends. On a
 // removed node it fails at once, so that the client has time left for another node.
 func (l *leadership) wait(ctx context.Context, change <-chan struct{}) error {
 	if l.members.exclusion() != "" {

@@ -11,12 +11,12 @@ import (
 	"tally/peer"
 )
 
-// levelDelay is how long all members must know a higher level before the leader activates it. Until
-// then each of them can return to its older build.
+// levelDelay is how long the leader waits to activate a higher cluster level after all members
+// support it. Until then, any member can be downgraded.
 const levelDelay = 10 * time.Minute
 
-// ChangeLevel raises the cluster's level to the highest one that all members know, without waiting
-// for levelDelay. If hold is set, the level stays as it is until a call without hold.
+// ChangeLevel raises the cluster level to the highest that all members support, without waiting for
+// levelDelay. If hold is true, it instead freezes the level until it is called with hold false.
 func (n *Node) ChangeLevel(ctx context.Context, hold bool) (counter.Cluster, error) {
 	action := actionRaiseLevel
 	if hold {
@@ -43,7 +43,7 @@ func (n *Node) checkLevel(ctx context.Context, m *counter.Mutation) *counter.Err
 	return counter.Errorf(counter.UpgradeNeeded, "this needs cluster level %d, and the cluster uses level %d; nothing was changed; upgrade all nodes, then run: tally cluster level raise", needed, active)
 }
 
-// admitLevel returns why a build is too old for the level of this node's cluster, or nil.
+// admitLevel returns an error if the peer's build does not support the active cluster level.
 func (i *identity) admitLevel(hello peer.Hello) error {
 	if active := i.level(); hello.HighestLevel < active {
 		return fmt.Errorf("%s knows cluster levels up to %d, and the cluster uses level %d; upgrade %s first", hello.NodeID, hello.HighestLevel, active, hello.NodeID)
@@ -51,8 +51,8 @@ func (i *identity) admitLevel(hello peer.Hello) error {
 	return nil
 }
 
-// commonLevel returns the highest level that all members know. The error names the members that do
-// not answer, or that know no higher level than the active one.
+// commonLevel returns the highest level that all members support. The error lists the members that
+// prevent a raise because they are unreachable or not upgraded.
 func (m *membership) commonLevel() (fsm.Level, *counter.Error) {
 	active, _ := m.raft.machine.ActiveLevel()
 	common := m.raft.machine.HighestLevel()
@@ -102,15 +102,15 @@ func (m *membership) holdLevel(ctx context.Context) *counter.Error {
 	return m.proposer.proposeCommand(ctx, &fsm.Command{Type: fsm.TypeLevel, Level: active, Held: true}, false)
 }
 
-// levelTimer makes the leader raise the level when all members have known a higher one for
+// levelTimer raises the cluster level once all members have supported a higher level for
 // levelDelay.
 type levelTimer struct {
 	membership *membership
-	level      fsm.Level // the higher level that all members know
-	since      time.Time // when they were first found to know it; zero: there is none
+	level      fsm.Level // the higher level that all members support
+	since      time.Time // when that support was first seen; zero if no raise is pending
 }
 
-// check is called about once a second.
+// check raises the level if levelDelay has passed. It is called about once a second.
 func (t *levelTimer) check(ctx context.Context) {
 	m := t.membership
 	active, held := m.raft.machine.ActiveLevel()
@@ -128,8 +128,8 @@ func (t *levelTimer) check(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, m.config.RequestTimeout)
 	defer cancel()
-	// An operator may hold the level while this request waits for another one. This action then
-	// changes nothing.
+	// An operator may hold the level while this request is queued. In that case
+	// actionRaiseUnheldLevel does nothing.
 	if err := m.serve(ctx, membershipRequest{Action: actionRaiseUnheldLevel}); err != nil {
 		m.logger.Warn("cannot raise the level", "level", level, "error", err)
 	}

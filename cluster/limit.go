@@ -12,10 +12,10 @@ import (
 // Limits are the call limits of users. A nil limit is off. Callers without a name and exempt
 // callers are not counted.
 type Limits struct {
-	// Mutations limits changes while this node leads. The state machine must call its Note for
-	// every limited mutation that it applies, on the goroutine that applies it. A leader uses the
-	// limit only after it has applied a command of its term, so by then all earlier mutations are
-	// counted.
+	// Mutations limits changes while this node leads. The state machine must call Mutations.Note
+	// for every limited mutation that it applies, on the goroutine that applies it. A leader uses
+	// the limit only after it has applied a command of its term, so by then all earlier mutations
+	// are counted.
 	Mutations *Limit
 	// Reads limits the linearizable reads of the whole cluster while this node leads. It
 	// also counts retries that are answered with an earlier result.
@@ -27,11 +27,11 @@ type Limits struct {
 // Limit counts the calls of each user.
 type Limit struct {
 	*ratelimit.Limiter
-	// Full is the quota of a user without calls.
+	// Full is the quota of a user who has made no recent calls.
 	Full counter.Quota
 }
 
-// callVerdict is the decision on one call.
+// callVerdict is the rate limiter's decision on one call.
 type callVerdict struct {
 	// OK means that the call is admitted and counted.
 	OK bool
@@ -52,15 +52,15 @@ type callLimits struct {
 	term uint64
 
 	mu sync.Mutex
-	// aheadMs is the log time when nowMs last found log time ahead, and since is clock.elapsed at
-	// that moment. The agreed time cannot measure how long ago that was, because it jumps when this
-	// node learns the clocks of the others.
+	// aheadMs and since are the starting point of the half-speed clock in nowMs: a log time, and
+	// clock.elapsed when that log time was seen. since uses monotonic time, because the agreed time
+	// jumps when other nodes report their clocks.
 	aheadMs int64
 	since   time.Duration
 }
 
-// nowMs returns the time at which calls count and counters expire. It is the agreed time, or log
-// time if that is later.
+// nowMs returns the time used for rate limiting and expiry: the agreed time (see clock) or log
+// time, whichever is later.
 //
 // If most clocks were ahead and have been corrected, log time is ahead of the agreed time. Until
 // the clocks catch up, nowMs runs at half speed. If it stood still, no call would leave the window
@@ -104,15 +104,16 @@ func (l *callLimits) admitMutation(p *proposal) (stampMs int64, refusal *counter
 	return verdict.AtMs, nil
 }
 
-// returnMutation uncounts p. p must definitely not be in the log, now or later.
+// returnMutation refunds the quota that p used. The caller must be certain that p is not in the log
+// and never will be.
 func (l *callLimits) returnMutation(p *proposal) {
 	if p.verdict != nil && p.verdict.OK {
 		l.Mutations.Return(p.mutation.User, p.verdict.AtMs)
 	}
 }
 
-// admitReads returns a verdict on one linearizable read of each user, or nil if there is
-// no limit. Only the leader calls it.
+// admitReads checks one linearizable read per element of users against the rate limit. It returns
+// the verdicts, or nil if there is no limit. Only the leader calls it.
 func (l *callLimits) admitReads(users []string) []callVerdict {
 	if l.Reads == nil || len(users) == 0 {
 		return nil
@@ -124,8 +125,8 @@ func (l *callLimits) admitReads(users []string) []callVerdict {
 	return verdicts
 }
 
-// admitCall counts a call. It returns the caller's quota or a refusal, and nil for both
-// if no limit counts the call.
+// admitCall checks a call against limit, and returns the remaining quota or a refusal. It returns
+// nil, nil if the call is not subject to a limit.
 func (l *callLimits) admitCall(limit *Limit, caller counter.Caller) (*counter.Quota, *counter.Error) {
 	if limit == nil || !caller.UnderLimit() {
 		return nil, nil

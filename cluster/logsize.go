@@ -12,15 +12,15 @@ import (
 // logSizeInterval is how often the size of the log is checked.
 const logSizeInterval = time.Second
 
-// boundLogSize takes a snapshot whenever the log has grown by Config.LogBytesMax, and
-// then keeps about as many bytes. The library only counts entries, but an entry may have
-// a few bytes or a megabyte.
+// boundLogSize takes a snapshot whenever the log has grown by Config.LogBytesMax, and then keeps
+// about that many bytes of log. The library only counts entries, but an entry may have a few bytes
+// or a megabyte.
 //
-// It also takes a snapshot when the log is longer than replay allows, so that nodes start and join
-// fast after a few large batches.
+// It also takes a snapshot when replaying the log would take too long (see replay), so that nodes
+// start and join fast after a few large batches.
 func boundLogSize(ctx context.Context, config *Config, r *raftNode, logger hclog.Logger) {
-	// The last applied entry and the applied bytes when the log was last truncated. After
-	// a start, they count from the snapshot.
+	// lastIndex and lastBytes are the applied index and byte count at the last truncation.
+	// Initially they refer to the end of the newest snapshot.
 	lastIndex, _ := r.snapshotEnd()
 	lastBytes := uint64(0)
 	replay := replay{config: config, raft: r, logger: logger}
@@ -61,8 +61,8 @@ func replaceUnreadableSnapshot(ctx context.Context, config *Config, r *raftNode,
 	}
 }
 
-// truncateLog takes a snapshot and keeps only the given number of trailing entries. Afterwards it
-// restores the usual number for other snapshots.
+// truncateLog takes a snapshot and keeps only the given number of trailing entries. It then resets
+// Raft's TrailingLogs to usual.
 func truncateLog(ctx context.Context, r *raftNode, trailing, usual uint64) error {
 	if err := keepTrailing(r, trailing); err != nil {
 		return err

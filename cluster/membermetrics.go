@@ -13,7 +13,7 @@ type memberMetrics struct {
 	reachable, behind, diverged *prometheus.GaugeVec // by member
 
 	// Only observe uses these.
-	members []string          // that have metrics
+	members []string          // IDs of the members that have metrics
 	applied map[string]uint64 // last applied index of each member that has answered
 }
 
@@ -33,8 +33,8 @@ func (m *memberMetrics) gauges() []*prometheus.GaugeVec {
 	return []*prometheus.GaugeVec{m.reachable, m.behind, m.diverged}
 }
 
-// observe updates the metrics with the answers of the other members. self describes this node as it
-// was before it asked them. Its present state may be newer than the answers.
+// observe updates the metrics with the answers of the other members. self must be this node's
+// status from before the requests, or the members would appear to lag.
 func (m *memberMetrics) observe(self nodeInfo, answers map[string]nodeInfo) {
 	for _, id := range m.members {
 		if !slices.Contains(self.Members, id) {

@@ -9,11 +9,11 @@ import (
 	"tally/peer"
 )
 
-// lastSeenMax is how long a node counts as reachable after its last message. It may miss
-// one exchange.
+// lastSeenMax is how long a node counts as reachable after its last message. The value allows for
+// one missed status exchange.
 const lastSeenMax = 2*exchangeInterval + exchangeTimeout
 
-// membersMax bounds the table: without TLS, anybody can connect under any ID.
+// membersMax bounds the size of the member table: without TLS, anybody can connect under any ID.
 const membersMax = 256
 
 // members is the table of all other nodes that this node knows: their addresses,
@@ -24,7 +24,7 @@ const membersMax = 256
 type members struct {
 	raft     *raftNode
 	progress *progress
-	httpURL  string // of this node
+	httpURL  string // this node's URL
 
 	mu   sync.Mutex
 	byID map[string]member
@@ -32,7 +32,7 @@ type members struct {
 
 type member struct {
 	address
-	highestLevel uint8     // that the node's build knows; 0: the node has not connected
+	highestLevel uint8     // highest level that the node supports; 0 until it connects
 	learned      time.Time // when the address was last known to be right
 	seen         time.Time // when the node last exchanged a message with this one; zero: never
 	refusal      string    // why the node refuses this one, "" if it does not
@@ -43,7 +43,7 @@ type member struct {
 type address struct {
 	PeerAddr string `json:"peerAddr"`
 	URL      string `json:"url"`
-	AgeMs    int64  `json:"ageMs"` // since it was last known to be right
+	AgeMs    int64  `json:"ageMs"` // time since the address was last confirmed
 }
 
 func newMembers(raft *raftNode, progress *progress, httpURL string) *members {
@@ -64,10 +64,10 @@ func (m *members) setLocked(id string, node member) {
 	m.byID[id] = node
 }
 
-// connected records what a node said about itself on a new connection.
+// connected records the hello that a node sent on a new connection.
 func (m *members) connected(hello peer.Hello) {
 	if hello.NodeID == m.raft.id {
-		return // this node has connected to itself, at an address that another member had
+		return // this node dialed itself at another member's former address
 	}
 	now := time.Now()
 	m.mu.Lock()
@@ -151,8 +151,8 @@ func (m *members) url(id string) string {
 
 func (m member) reachable() bool { return !m.seen.IsZero() && time.Since(m.seen) < lastSeenMax }
 
-// refusal returns why the other nodes refuse this one. It is "" if one of them
-// accepts it, or none has answered. Removed nodes do not count.
+// refusal returns why the other nodes refuse this one. It returns "" if any node accepts this node,
+// or if none has answered. Removed nodes do not count.
 func (m *members) refusal() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -170,12 +170,13 @@ func (m *members) refusal() string {
 	return reason
 }
 
-// exclusion returns why the cluster continues without this node, or "" if it does not. A
-// node that was removed while it was down does not find the removal in its log. It learns
-// of it from the other nodes, which refuse it.
+// exclusion returns the reason if this node has been removed or is refused by the others, and ""
+// otherwise. A node that was removed while it was down does not find the removal in its log. It
+// learns of it from the other nodes, which refuse it.
 //
-// The log of a new member begins with configurations that lack it. So a node counts as
-// removed only if the log has also recorded it as a member.
+// A new member first replays old configurations that do not include it. Absence from the
+// configuration therefore means removal only once the state machine has recorded the node as a
+// member.
 func (m *members) exclusion() string {
 	record, recorded := m.raft.machine.Member(m.raft.id)
 	if record.Removed || recorded && m.raft.bootstrapped() && !m.raft.isMember(m.raft.id) {
@@ -184,8 +185,8 @@ func (m *members) exclusion() string {
 	return m.refusal()
 }
 
-// missingQuorum returns why this node knows no leader: the cluster continues without it,
-// or too few voters are reachable. It returns "" if neither is the case.
+// missingQuorum returns why this node knows no leader: the node is excluded from the cluster, or
+// too few voters are reachable. It returns "" if neither is the case.
 func (m *members) missingQuorum() string {
 	if reason := m.exclusion(); reason != "" {
 		return reason

@@ -17,8 +17,8 @@ func (n *Node) AddMember(ctx context.Context, m counter.NewMember) (counter.Clus
 	return n.changeMembership(ctx, membershipRequest{Action: actionAdd, ID: m.ID, PeerAddr: m.PeerAddr, Voter: m.Voter, FromClient: true})
 }
 
-// RemoveMember removes a member permanently: neither its data nor its ID can return.
-// Repeating it is harmless.
+// RemoveMember removes a member permanently: neither its data directory nor its ID can be used to
+// rejoin. Repeating it is harmless.
 func (n *Node) RemoveMember(ctx context.Context, id string) (counter.Cluster, error) {
 	return n.changeMembership(ctx, membershipRequest{Action: actionRemove, ID: id})
 }
@@ -77,7 +77,7 @@ type membership struct {
 	leadership *leadership
 	proposer   *proposer
 	guard      *transferGuard
-	serving    chan struct{} // capacity 1: holds an element while a request is served
+	serving    chan struct{} // semaphore of capacity 1, held while a request is served
 }
 
 // route serves the request if this node leads. Otherwise it sends the request to the leader, once.

@@ -9,7 +9,7 @@ import (
 // metrics are the metrics of one node. Their names are documented in docs/operations.md.
 type metrics struct {
 	proposals     *prometheus.CounterVec
-	applied       prometheus.Counter // applied, failed and replayed are parts of proposals
+	applied       prometheus.Counter // applied, failed and replayed are children of proposals
 	failed        prometheus.Counter
 	replayed      prometheus.Counter
 	commitSeconds prometheus.Histogram
@@ -48,7 +48,7 @@ func newMetrics() *metrics {
 	return m
 }
 
-// register also registers gauges that read the state of the node.
+// register registers the metrics, including gauges that read the state of n.
 func (m *metrics) register(n *Node, registerer prometheus.Registerer) error {
 	collectors := []prometheus.Collector{m.proposals, m.commitSeconds, m.leaderships, m.limited, m.stateFull}
 	for _, gauge := range m.members.gauges() {

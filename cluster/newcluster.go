@@ -16,8 +16,9 @@ import (
 // that starts after all indexes of the earlier cluster. Members of the earlier cluster have another
 // cluster ID, so they are refused whatever their terms are.
 
-// BeginCluster writes the data of a new cluster with one member, the owner of the store. The state of
-// the machine becomes that of the new cluster; see fsm.Machine.BeginCluster. The store must be new.
+// BeginCluster writes the data of a new cluster with one member, the owner of the store. The state
+// of the machine becomes the new cluster's initial state; see fsm.Machine.BeginCluster. The store
+// must be new.
 func BeginCluster(store *storage.Store, machine *fsm.Machine) error {
 	identity, _, err := store.Identity.Load()
 	if err != nil {
@@ -39,8 +40,9 @@ func BeginCluster(store *storage.Store, machine *fsm.Machine) error {
 	return store.Identity.Save(identity)
 }
 
-// saveSnapshot saves the state as a snapshot whose configuration has one voter. The voter's address
-// is its ID until it leads and records its real address; see membership.freeAddress.
+// saveSnapshot saves the state as a snapshot whose configuration has one voter. The voter's ID
+// serves as a placeholder address until the voter becomes leader and records its real address; see
+// membership.freeAddress.
 func saveSnapshot(store *storage.Store, machine *fsm.Machine, index, term uint64, id string) error {
 	servers := []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(id), Address: raft.ServerAddress(id)}}
 	// The store needs a transport only to encode the addresses.
@@ -57,16 +59,16 @@ func saveSnapshot(store *storage.Store, machine *fsm.Machine, index, term uint64
 	return snapshot.Persist(sink)
 }
 
-// Survivor describes how much of its cluster's log a member has.
+// Survivor describes the data of a surviving member of a cluster that has lost its majority.
 type Survivor struct {
 	ClusterID string
-	LastIndex uint64 // of its last entry
-	// Ahead has the other members that are known to have applied later entries, with the index of
-	// the last one. There may be more that this member does not know of.
+	LastIndex uint64 // index of the survivor's last entry
+	// Ahead maps each member known to be ahead of the survivor to its last applied index. It may be
+	// incomplete.
 	Ahead map[string]uint64
 	// Others has the peer addresses of the other members, as far as this member knows them.
 	Others map[string]string
-	// Unusable says why the member could not return to its cluster. It is "" if it could.
+	// Unusable, if not empty, is the reason why the survivor was barred from rejoining its cluster.
 	Unusable string
 }
 
@@ -151,9 +153,9 @@ func applyLog(log raft.LogStore, machine *fsm.Machine, snapshot raft.Log, member
 			return last, members, fmt.Errorf("log entry %d: %w", index, err)
 		}
 		if entry.Term < last.Term {
-			return last, members, nil // the other entries are from a deposed leader; see storage.restorer
+			return last, members, nil // the rest is from a deposed leader; see storage.restorer
 		}
-		machine.Apply(&entry) // if it fails, so does Machine.Snapshot
+		machine.Apply(&entry) // a failure is reported later, by Machine.Snapshot
 		if entry.Type == raft.LogConfiguration {
 			members = raft.DecodeConfiguration(entry.Data)
 		}

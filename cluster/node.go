@@ -108,7 +108,7 @@ func (n *Node) refused(refusal *peer.RefusedError) {
 	n.progress.refused(refusal)
 }
 
-// hello is how this node introduces itself on every peer connection.
+// hello returns the handshake message that this node sends on every peer connection.
 func (n *Node) hello() peer.Hello {
 	return peer.Hello{
 		NodeID:       n.config.NodeID,
@@ -138,7 +138,7 @@ func (n *Node) admit(hello peer.Hello) error {
 	return n.data.admitProcess(hello)
 }
 
-// connectParts creates the parts that need the port.
+// connectParts creates the components that depend on the peer port.
 func (n *Node) connectParts() *bootstrapper {
 	config, logger := &n.config, n.logger
 	guard := newTransferGuard(config.ElectionTimeout)
@@ -192,8 +192,8 @@ func (n *Node) start(bootstrapper *bootstrapper) {
 	}
 }
 
-// checkReads repeatedly does what a linearizable read does, and records in caughtUp whether this
-// succeeds within RequestTimeout. If it does not, the reads of clients fail too.
+// checkReads periodically probes whether a linearizable read would succeed within RequestTimeout,
+// and records the result in caughtUp.
 func (n *Node) checkReads() {
 	for {
 		ctx, cancel := context.WithTimeout(n.tasks.ctx, n.config.RequestTimeout)
@@ -202,8 +202,8 @@ func (n *Node) checkReads() {
 		if n.tasks.ctx.Err() != nil {
 			return
 		}
-		// The node is not ready until the cluster ID is on disk. A node that later returns with old
-		// data ends itself only if it knows that the node that refuses it is from its own cluster.
+		// The node is not ready until the cluster ID is on disk. If it later restarts with outdated
+		// data, it needs the ID to recognise a refusal from its own cluster and exit.
 		caughtUp := refusal == nil && n.identity.follow() == nil
 		switch was := n.caughtUp.Swap(caughtUp); {
 		case caughtUp && !was:

@@ -15,10 +15,10 @@ import (
 // are not listed count as indefinite.
 //
 // The library returns the definite errors before the entry has an index. ErrNotLeader and
-// ErrLeadershipTransferInProgress come from its main loop before dispatchLogs,
-// ErrEnqueueTimeout before the main loop receives the entry. ErrLeadershipLost comes
-// after dispatchLogs, so the next leader may have the entry. ErrRaftShutdown may come
-// after the entry was replicated. A storage error does not say what is on the disk.
+// ErrLeadershipTransferInProgress come from its main loop before dispatchLogs, ErrEnqueueTimeout
+// before the main loop receives the entry. ErrLeadershipLost comes after dispatchLogs, so the next
+// leader may have the entry. ErrRaftShutdown may come after the entry was replicated. After a
+// storage error, the entry may or may not be on disk.
 var outcomes = []struct {
 	err    error
 	code   counter.Code

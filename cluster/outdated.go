@@ -17,11 +17,10 @@ import (
 	"tally/storage"
 )
 
-// dataCheck keeps members with an older copy of their data out of the cluster. Such a
-// copy comes from a backup or from a snapshot of a virtual machine. The member has
-// forgotten votes and changes that the cluster relies on, and Raft cannot notice that. So
-// each node records how far the data of all members has come. record.missingFrom compares
-// data with such a record. It is used in these places:
+// dataCheck keeps members with an older copy of their data out of the cluster. Such a copy comes
+// from a backup or from a snapshot of a virtual machine. The member has forgotten votes and changes
+// that the cluster relies on, and Raft cannot notice that. Each node therefore records the progress
+// of every member (see record). Data is checked against these records in three places:
 //
 //   - openDataCheck: a node compares its data with its own record when it starts.
 //   - admitProcess: every node compares the data with which another one has started, and
@@ -29,24 +28,23 @@ import (
 //   - checkSelf: a running node compares itself with the records of the others, because
 //     the snapshot of a virtual machine can restore an earlier state of the process.
 //
-// A copy is accepted if it is as new as the records say. If the cluster loses entries
-// because of it, the nodes that have applied these entries stop (appliedLog,
-// checkLeader).
+// An old copy goes undetected if it is at least as new as the records. If the cluster loses entries
+// as a result, the nodes that have applied those entries stop (see appliedLog and checkLeader).
 type dataCheck struct {
 	config   *Config
 	raft     *raftNode
 	port     *peer.Port
 	identity *identity
 	records  *records
-	found    peer.Progress // what this process found in its data directory
+	found    peer.Progress // progress of the data directory at startup
 }
 
 const (
 	// recordsInterval is how often a node saves its records, if they have changed.
 	recordsInterval = 5 * time.Second
-	// earlierProcessTimeout is how long a node waits for an answer of an earlier process
-	// of a member. If a member has moved and its old machine is gone, each node waits
-	// that long once.
+	// earlierProcessTimeout is the timeout for probing whether a member's previous process is still
+	// running. If the member has moved and its old machine is gone, each node incurs this delay
+	// once.
 	earlierProcessTimeout = time.Second
 )
 
@@ -54,18 +52,18 @@ const (
 // file, that store can be written while the disk is full.
 var recordsKey = []byte("Members")
 
-// record says how far the data of a member has come. Index is that of an applied entry,
-// so the member has all entries up to it, in its log or in a snapshot.
+// record is the furthest progress that a member is known to have made. Index refers to an applied
+// entry, so the member must have all entries up to Index in its log or a snapshot.
 type record struct {
 	peer.Progress
-	PeerAddr string `json:"peerAddr,omitempty"` // of the process that was admitted last
+	PeerAddr string `json:"peerAddr,omitempty"` // address of the most recently admitted process
 }
 
-// missingFrom returns what is missing from the data that a process has found on its disk,
-// or "" if nothing is.
+// missingFrom describes how data falls short of the recorded progress r. It returns "" if data is
+// at least as new as r.
 //
-// After a crash or a power failure, nothing is missing. A node stores a start number, a
-// term or an entry before it tells other nodes about it.
+// A crash or power failure cannot cause a shortfall, because a node persists its start count, term
+// and entries before it reports them.
 func (r record) missingFrom(data peer.Progress) string {
 	switch {
 	case data.Starts < r.Starts || data.Starts == r.Starts && data.StartID != r.StartID:
@@ -78,7 +76,7 @@ func (r record) missingFrom(data peer.Progress) string {
 	return ""
 }
 
-// outdated returns the error for a node whose data lacks something.
+// outdated returns the error for a node whose data is older than its record.
 func outdated(nodeID, missing string) error {
 	return fmt.Errorf("%w: %s. %s may have forgotten votes and changes: remove %s from the cluster, then join the node under a new ID with an empty data directory",
 		peer.ErrOutdated, missing, nodeID, nodeID)
@@ -90,7 +88,7 @@ type records struct {
 
 	mu      sync.Mutex
 	byNode  map[string]record
-	saved   map[string]record // as in the store
+	saved   map[string]record // contents of byNode at the last save
 	savedAt time.Time
 }
 
@@ -130,8 +128,8 @@ func (r *records) raise(id string, seen record) {
 	r.byNode[id] = known
 }
 
-// save stores the records durably if they have changed and the last save is at least the
-// interval ago.
+// save persists the records if they have changed and at least interval has passed since the last
+// save.
 func (r *records) save(interval time.Duration) error {
 	r.mu.Lock()
 	if time.Since(r.savedAt) < interval || maps.Equal(r.byNode, r.saved) {
@@ -150,7 +148,7 @@ func (r *records) save(interval time.Duration) error {
 	return nil
 }
 
-// openDataCheck compares this node's data with its own record and counts the start.
+// openDataCheck compares this node's data with its own record and increments the start count.
 func openDataCheck(config *Config, raft *raftNode, identity *identity) (*dataCheck, error) {
 	store := config.Storage
 	if err := finishBootstrap(store); err != nil {
@@ -205,17 +203,16 @@ func (d *dataCheck) applied() peer.Progress {
 	return peer.Progress{StartID: d.found.StartID, Starts: d.found.Starts, Term: d.raft.CurrentTerm(), Index: d.raft.machine.AppliedIndex()}
 }
 
-// saveRecords records the progress of this node. It saves all records if the last save is at least
-// the interval ago.
+// saveRecords records the progress of this node. It saves all records if at least interval has
+// passed since the last save.
 func (d *dataCheck) saveRecords(interval time.Duration) error {
 	d.records.raise(d.config.NodeID, record{Progress: d.applied()})
 	return d.records.save(interval)
 }
 
-// admitProcess returns why a process of a member is refused, or nil. It is refused if it
-// runs on old data, or on a copy of another process's data. Two processes with the same
-// data would both vote and acknowledge changes, and the cluster would count them as one
-// member.
+// admitProcess returns an error if a member's process runs on outdated data or on a copy of another
+// process's data. Two processes with the same data would both vote and acknowledge changes, and the
+// cluster would count them as one member.
 //
 // A new process is admitted only if the previous one no longer answers at its address.
 // After a restart in the same place, the new process itself answers there.
@@ -237,12 +234,13 @@ func (d *dataCheck) admitProcess(hello peer.Hello) error {
 		return outdated(hello.NodeID, missing)
 	}
 	admitted := record{Progress: hello.Progress, PeerAddr: hello.PeerAddr}
-	admitted.Index = 0 // its last entries may not be committed
+	admitted.Index = 0 // do not record the index: the last entries may be uncommitted
 	d.records.raise(hello.NodeID, admitted)
 	return nil
 }
 
-// checkSelf stops this node if another member knows that its data was once newer.
+// checkSelf stops this node if it is behind known, the progress that another member has recorded
+// for it.
 func (d *dataCheck) checkSelf(known peer.Progress) {
 	now := d.applied()
 	now.Index = max(now.Index, d.raft.LastIndex())
@@ -264,16 +262,18 @@ func (d *dataCheck) stop(reason string) {
 	d.config.Fatal(errors.Join(fmt.Errorf("%w: %s", ErrNotAdmitted, reason), err))
 }
 
-// lastApplied returns the index of the last entry that was ever applied with this data, as far
-// as this node has recorded it.
+// lastApplied returns the highest index that this node is known to have applied, including before a
+// restart.
 func (d *dataCheck) lastApplied() uint64 {
 	return max(d.records.get(d.config.NodeID).Index, d.raft.machine.AppliedIndex())
 }
 
-// checkLeader stops this node if a leader lacks entries that this node has applied. applied is the
-// last entry that this node had applied when it was in the given term. A leader has all entries
-// that were committed in its term or earlier. Raft does not notice the loss if this node's log
-// begins after the end of the leader's. This node would then continue to answer reads.
+// checkLeader stops this node if the leader lacks entries that this node has applied. The arguments
+// are this node's applied index and its term at that time. A leader of that term or a later one
+// must have all of those entries.
+//
+// Raft misses such a loss if this node's log begins after the leader's log ends, and the node would
+// keep serving reads.
 func (d *dataCheck) checkLeader(applied, term uint64, leader nodeInfo) {
 	if leader.Role == counter.RoleLeader && leader.Term >= term && leader.LastIndex < applied {
 		_ = d.reportLoss(leader.LastIndex+1, applied)
@@ -289,22 +289,22 @@ func (d *dataCheck) reportLoss(from, applied uint64) error {
 		"a member has probably returned with an older copy of its data. The data directory of %s still has the changes, so keep it. "+
 		"To go on without them, remove %s from the cluster, then join a node under a new ID with an empty data directory",
 		from, id, applied, id, id)
-	err = errors.Join(err, d.records.save(0)) // the next start must know it too
+	err = errors.Join(err, d.records.save(0)) // remember the applied index across a restart
 	d.config.Fatal(err)
 	return err
 }
 
-// appliedLog is Raft's log. If Raft is about to replace entries that this node has
-// applied, it stops the node first.
+// appliedLog wraps Raft's log. It stops the node before Raft can overwrite entries that the node
+// has applied.
 type appliedLog struct {
 	raft.LogStore
 	check *dataCheck
 	sent  *sentSnapshots
 }
 
-// DeleteRange implements raft.LogStore. Raft also calls it to remove old entries, which are the
-// first ones and are in a snapshot. If a snapshot of the leader has emptied the log meanwhile,
-// first is 0.
+// DeleteRange implements raft.LogStore. It allows compaction, which deletes a prefix covered by a
+// snapshot. Any other deletion of applied entries stops the node. The log may be empty (first is 0)
+// if a snapshot from the leader was just installed.
 func (l *appliedLog) DeleteRange(from, to uint64) error {
 	d, id := l.check, l.check.config.NodeID
 	<-d.raft.opened

@@ -11,11 +11,12 @@ import (
 // refuses this node connects to it several times a second.
 const refusalShown = 5 * time.Second
 
-// progress tells people what a node without a Raft configuration waits for.
+// progress is a status message for operators. It explains what a node that has not joined a cluster
+// is waiting for.
 type progress struct {
 	mu        sync.Mutex
 	text      string
-	refusal   string // of the last node that connected to this one and refused it
+	refusal   string // latest refusal from a node that dialed this one
 	refusedAt time.Time
 }
 
@@ -25,10 +26,9 @@ func (p *progress) set(text string) {
 	p.text = text
 }
 
-// refused records why a node that connected to this one refused it. Such nodes are
-// members of a cluster that knew this node before it lost its disk. This is no reason for
-// this node to end. That cluster may be abandoned, and this node may be an initial member
-// of a new one.
+// refused records a refusal from a node that dialed this one. This happens when this node has lost
+// its disk and its former cluster still contacts it. The refusal is not fatal: the former cluster
+// may be abandoned, and this node may be bootstrapping a new one.
 func (p *progress) refused(refusal *peer.RefusedError) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -13,11 +13,11 @@ import (
 // proposal is an encoded command for the leader to put into the log.
 type proposal struct {
 	command  []byte
-	mutation *counter.Mutation // what command holds; nil for the node's own commands
+	mutation *counter.Mutation // decoded form of command; nil for internal commands
 	deadline time.Time         // zero: none
 	// opensTerm marks commands that are proposed before the leader is ready.
 	opensTerm bool
-	// verdict is the decision of the call limit. It is nil if no limit counts the mutation.
+	// verdict is the rate limiter's decision, or nil if the mutation is not subject to a limit.
 	verdict *callVerdict
 	// complete is called once with the result or the error, unless the proposal was abandoned.
 	complete func(*fsm.Applied, *counter.Error)
@@ -35,21 +35,20 @@ const (
 	proposalAbandoned
 )
 
-// take reports whether the proposer may propose and complete the proposal. It may be called again.
+// take claims p for the proposer. It reports false if p was abandoned. It is idempotent.
 func (p *proposal) take() bool {
 	return p.state.CompareAndSwap(proposalQueued, proposalTaken) || p.state.Load() == proposalTaken
 }
 
-// abandon reports whether the proposal was still queued. If so, it will be neither
-// proposed nor completed.
+// abandon withdraws p if it is still queued, and reports whether it did. An abandoned proposal is
+// neither proposed nor completed.
 func (p *proposal) abandon() bool {
 	return p.state.CompareAndSwap(proposalQueued, proposalAbandoned)
 }
 
 func (p *proposal) hasKey() bool { return p.mutation != nil && p.mutation.IdempotencyKey != "" }
 
-// quota returns what the caller is told about the call limit. It is nil if no limit counts the
-// mutation.
+// quota returns the caller's remaining quota, or nil if the mutation is not subject to a limit.
 func (p *proposal) quota() *counter.Quota {
 	if p.verdict == nil {
 		return nil

@@ -30,8 +30,8 @@ func (n *Node) Propose(ctx context.Context, m *counter.Mutation) (counter.Result
 	return counter.Result{}, err
 }
 
-// Most commands fit commandBytes, plus operationBytes for each operation. So encoding them allocates
-// once.
+// Size estimates for an encoded command and each of its operations. They let most commands be
+// encoded with a single allocation.
 const (
 	commandBytes   = 120
 	operationBytes = 40
@@ -46,10 +46,10 @@ func (n *Node) proposeOnce(ctx context.Context, m *counter.Mutation) (counter.Re
 	if err := n.checkLevel(ctx, m); err != nil {
 		return counter.Result{}, err
 	}
-	// Encode the command for each attempt, because the library may keep the bytes of the last one.
-	// Do so only when there is a leader, because many large batches can wait for one.
+	// Encode the command anew for each attempt, because Raft may retain the previous bytes. Encode
+	// only once a leader is known, to save memory while many large batches are waiting.
 	command := (&fsm.Command{Type: fsm.TypeMutation, Mutation: *m}).Append(make([]byte, 0, commandBytes+operationBytes*len(m.Operations)))
-	if len(command) > peer.PayloadBytesMax { // it could be neither forwarded nor replicated
+	if len(command) > peer.PayloadBytesMax { // too large to forward or replicate
 		return counter.Result{}, counter.Errorf(counter.BodyTooLarge, "the change has more than %d MiB; send it in several parts", peer.PayloadBytesMax>>20)
 	}
 	if leader != n.config.NodeID {
@@ -62,8 +62,8 @@ func (n *Node) proposeOnce(ctx context.Context, m *counter.Mutation) (counter.Re
 	return applied.Result, applied.Err
 }
 
-// forward sends the command to the leader. It counts the command before it checks whether the node
-// is closing, so that drain waits for every command that is sent.
+// forward sends the command to the leader. It increments n.forwarded before it checks whether the
+// node is closing, so that drain waits for every command that is sent.
 func (n *Node) forward(ctx context.Context, leader string, command []byte) (counter.Result, *counter.Error) {
 	n.forwarded.Add(1)
 	defer n.forwarded.Add(-1)

@@ -10,7 +10,7 @@ import (
 	"tally/fsm"
 )
 
-// proposalBytesMax bounds the commands that wait for the log, and so the memory for them.
+// proposalBytesMax limits the total size of all pending commands.
 const proposalBytesMax = 32 << 20
 
 // proposer puts commands into the log. It makes the only call of raft.Apply.
@@ -30,9 +30,9 @@ type proposer struct {
 	transfer *transferGuard
 	metrics  *metrics
 
-	queue     chan *proposal      // with room for all unanswered proposals, so submit never blocks
+	queue     chan *proposal      // large enough that submit never blocks
 	batches   chan []*proposal    // in flight, in the order of the log
-	completed chan completedBatch // from answer to run
+	completed chan completedBatch // sent by answer, received by run
 	keys      *inFlightKeys       // idempotency keys of proposals in flight
 	// unanswered is the number of proposals that were submitted and not answered yet.
 	// unansweredBytes is the size of their commands.
@@ -60,7 +60,8 @@ func newProposer(config *Config, raft *raftNode, clock *clock, limits *callLimit
 	}
 }
 
-// proposeCommand proposes a command of this node itself. It fails on a follower.
+// proposeCommand proposes an internal command, as opposed to a client's mutation. It fails on a
+// follower.
 func (q *proposer) proposeCommand(ctx context.Context, command *fsm.Command, opensTerm bool) *counter.Error {
 	applied, err := q.propose(ctx, &proposal{command: command.Append(nil), opensTerm: opensTerm})
 	if err != nil {
@@ -93,7 +94,7 @@ func (q *proposer) propose(ctx context.Context, p *proposal) (*fsm.Applied, *cou
 		return nil, counter.Errorf(counter.Overloaded, "the change waited for the log until its deadline; try again later")
 	}
 	select {
-	case a := <-answered: // it came at the same moment
+	case a := <-answered: // the result arrived just in time
 		return a.applied, a.err
 	default:
 	}
@@ -208,8 +209,8 @@ func (q *proposer) proposeBatch(batch []*proposal) int {
 	return len(proposed)
 }
 
-// apply gives a proposal to Raft and reports true. If it reports false, it has answered
-// the proposal, or the proposal waits for another attempt with the same idempotency key.
+// apply passes p to Raft and reports whether it did. If not, p has either been answered or been
+// queued behind another attempt with the same idempotency key.
 func (q *proposer) apply(p *proposal) bool {
 	if err := q.check(p); err != nil {
 		q.refuse(p, err)
@@ -251,8 +252,8 @@ func (q *proposer) check(p *proposal) *counter.Error {
 	return nil
 }
 
-// checkRoom refuses mutations that add counters or holds when the state is full. For users with a
-// call limit, it is full at 90%. So they cannot stop services, which have no call limit.
+// checkRoom refuses mutations that add counters or holds when the state is full. Rate-limited users
+// are refused at 90%, which reserves the rest for services without a call limit.
 func (q *proposer) checkRoom(p *proposal) *counter.Error {
 	if q.config.StateBytesMax == 0 || p.mutation == nil {
 		return nil
@@ -268,9 +269,10 @@ func (q *proposer) checkRoom(p *proposal) *counter.Error {
 	return counter.Errorf(counter.StateFull, "the counters and holds of the cluster take more than %d MiB, and the change would add some; delete counters, or raise --state-bytes-max", room>>20)
 }
 
-// batchHoldsMax is the maximum number of holds in a group whose counters a batch deletes, if a
-// later operation of the batch can be refused. After such a refusal, all nodes restore the holds
-// that they have just ended. That takes time, and one user could cause it again and again.
+// batchHoldsMax limits the cost of rolling back a batch. Deleting counters ends their holds, and
+// every node must restore those holds if a later operation is refused. A user could trigger this
+// slow rollback repeatedly. A delete in a group with more than batchHoldsMax holds must therefore
+// not be followed by an operation that can be refused.
 const batchHoldsMax = 10_000
 
 func (q *proposer) checkHolds(m *counter.Mutation) *counter.Error {
@@ -288,9 +290,9 @@ func (q *proposer) checkHolds(m *counter.Mutation) *counter.Error {
 }
 
 // admit checks the disk, the memory and the call limit, and writes the time into the command. It is
-// not called for retries of completed changes, which need no space and no time.
+// not called for retries of completed changes, which need neither space nor a timestamp.
 func (q *proposer) admit(p *proposal) *counter.Error {
-	if p.mutation != nil { // the members can still be changed, which may solve the problem
+	if p.mutation != nil { // membership changes stay allowed, because they may fix a full disk
 		if err := q.disk.refuse(); err != nil {
 			return err
 		}
@@ -332,7 +334,7 @@ func (q *proposer) replay(p *proposal, applied *fsm.Applied) {
 	q.forget(p)
 	q.metrics.replayed.Inc()
 	if applied.Err != nil && applied.Err.ServerTimeMs != 0 {
-		// Log time is the time of the last entry, which may be old.
+		// ServerTimeMs is log time, which is stale in an idle cluster. Report the current time.
 		applied.Err.ServerTimeMs = max(applied.Err.ServerTimeMs, q.clock.nowMs())
 	}
 	p.complete(applied, nil)
@@ -378,8 +380,8 @@ func (q *proposer) complete(p *proposal, err error) {
 	p.complete(applied, nil)
 }
 
-// setQuota adds what the caller is told about its call limit. quota is nil if no limit counts the
-// call.
+// setQuota attaches the caller's remaining quota to the result. quota is nil if the call is not
+// subject to a limit.
 func setQuota(applied *fsm.Applied, quota *counter.Quota) {
 	applied.Result.Quota = quota
 	if applied.Err != nil {

@@ -22,8 +22,8 @@ import (
 // raftNode wraps the Raft library's node, and answers questions about leader, term and
 // members.
 type raftNode struct {
-	// Raft is nil until the library has started. Callbacks that may be called earlier
-	// wait for opened. If the start failed, Raft is still nil after that.
+	// Raft is nil until the library has started. Callbacks that may be called earlier wait for
+	// opened. If startup fails, opened is closed but Raft stays nil.
 	*raft.Raft
 	opened chan struct{}
 	// stopped is closed when the library has ended. Futures that it has not
@@ -47,7 +47,7 @@ func newRaftNode(config *Config, tasks *tasks) *raftNode {
 	}
 }
 
-// open starts the library.
+// open starts Raft.
 func (r *raftNode) open(config *Config, port *peer.Port, exchange *exchange) (err error) {
 	defer close(r.opened)
 	options := raft.DefaultConfig()
@@ -63,7 +63,7 @@ func (r *raftNode) open(config *Config, port *peer.Port, exchange *exchange) (er
 	options.MaxAppendEntries = cmp.Or(config.AppendEntriesMax, batchSizeMax)
 	options.BatchApplyCh = true // the library's queue has room for MaxAppendEntries proposals
 	options.NoLegacyTelemetry = true
-	options.ShutdownOnRemove = false // a removed node continues to report its removal
+	options.ShutdownOnRemove = false // keep running, so that the node can report its removal
 
 	var machine raft.BatchingFSM = config.Machine
 	if config.Observe != nil {
@@ -99,9 +99,9 @@ func (r *raftNode) open(config *Config, port *peer.Port, exchange *exchange) (er
 	return nil
 }
 
-// recoverDamage turns a panic of raft.NewRaft into an error that says what to do. The
-// library panics if an entry is missing that the state needs. This happens if the newest
-// snapshot cannot be read, and there is a gap between the previous snapshot and the log.
+// recoverDamage turns a panic of raft.NewRaft into an error that says what to do. The library
+// panics if a required log entry is missing. This happens if the newest snapshot cannot be read,
+// and there is a gap between the previous snapshot and the log.
 func recoverDamage(err *error) {
 	if reason := recover(); reason != nil {
 		*err = fmt.Errorf("cannot start Raft: %w: the log does not follow the newest snapshot that can be read (%v); the node must not vote again under this ID: remove it from the cluster, then join it under a new ID with an empty data directory", storage.ErrDamaged, reason)
@@ -201,7 +201,7 @@ func (r *raftNode) snapshotEnd() (index, term uint64) {
 // errNotLogged means that a change is not in the log and never will be.
 var errNotLogged = errors.New("the change was refused before it had an index")
 
-// wait returns the error of a future of the library, or that of ctx if ctx ends first.
+// wait waits for a Raft future and returns its error, or ctx.Err() if ctx is done first.
 func (r *raftNode) wait(ctx context.Context, future raft.Future) error {
 	failAtShutdown(future, r.stopped)
 	answered := make(chan error, 1)

@@ -31,9 +31,9 @@ func (n *Node) ReadGroups(ctx context.Context, caller counter.Caller, groups, ke
 	return n.machine.ReadGroups(groups, keys), nil
 }
 
-// List returns up to limit groups, ordered by ID. Their IDs begin with prefix and are
-// greater than after. The groups have their counters if counters is true. The read is
-// linearizable, and no call limit counts it.
+// List returns up to limit groups, ordered by ID. Their IDs begin with prefix and are greater than
+// after. Their counters are included if counters is true. The read is linearizable and not
+// rate-limited.
 func (n *Node) List(ctx context.Context, prefix, after string, limit int, counters bool) (counter.GroupPage, error) {
 	n.reading.Add(1)
 	defer n.reading.Add(-1)
@@ -57,7 +57,8 @@ func (n *Node) Holds(ctx context.Context, caller counter.Caller, group, after st
 	return page, nil
 }
 
-// admitRead counts a read against the call limit, and waits until the local state may answer it.
+// admitRead counts a read against the call limit, and waits until the local state is recent enough
+// to serve the read.
 func (n *Node) admitRead(ctx context.Context, caller counter.Caller, stale bool) (*counter.Quota, *counter.Error) {
 	if stale {
 		return n.limits.admitCall(n.limits.StaleReads, caller)
@@ -65,8 +66,8 @@ func (n *Node) admitRead(ctx context.Context, caller counter.Caller, stale bool)
 	return n.waitLinearizable(ctx, caller)
 }
 
-// waitLinearizable waits until this node has applied every change that was acknowledged
-// before the call. It returns the caller's quota, or nil if no limit counts the read.
+// waitLinearizable waits until this node has applied every change that was acknowledged before the
+// call. It returns the caller's quota, or nil if the read is not subject to a limit.
 func (n *Node) waitLinearizable(ctx context.Context, caller counter.Caller) (*counter.Quota, *counter.Error) {
 	index, quota, refusal := n.readIndexes.get(ctx, caller)
 	if refusal != nil {

@@ -9,8 +9,8 @@ import (
 	"tally/counter"
 )
 
-// readersMax is the maximum number of users whose reads are counted in one batch, so that
-// their names fit into one call between nodes.
+// readersMax is the maximum number of rate-limited reads in a batch, so that the user names fit
+// into one request to the leader.
 const readersMax = 16384
 
 var (
@@ -19,23 +19,23 @@ var (
 	errVerdicts       = errors.New("the leader did not decide on each read")
 )
 
-// readBatcher lets many reads share one request for a read index. A read joins only a
-// request that starts after the read arrived. A request in flight may return an index
-// that is too old for it.
+// readBatcher lets many reads share one request for a read index. A read joins only a request that
+// starts after the read arrived. A request already in flight could return an index from before the
+// read began.
 type readBatcher struct {
 	// request returns a read index and a verdict for each user, or no verdicts if
 	// there is no limit.
 	request func(ctx context.Context, users []string) (uint64, []callVerdict, error)
 	tasks   *tasks
-	timeout time.Duration // of one request
+	timeout time.Duration // timeout for one request
 
 	mu       sync.Mutex
 	inFlight bool
-	next     *readBatch // waits for the request in flight; nil if empty
+	next     *readBatch // batch to send after the request in flight; nil if no reads are waiting
 }
 
 type readBatch struct {
-	users []string // whose reads are counted; does not change once the request starts
+	users []string // one per rate-limited read; immutable once the request starts
 
 	done     chan struct{} // closed when the fields below are set
 	index    uint64
@@ -43,8 +43,8 @@ type readBatch struct {
 	err      error
 }
 
-// join adds a read to the next batch. It returns the read index and the verdict on the
-// caller, which is nil if no limit counts the read.
+// join adds a read to the next batch and waits for the read index. It also returns the rate
+// limiter's verdict, or nil if the read is not subject to a limit.
 func (b *readBatcher) join(ctx context.Context, caller counter.Caller) (uint64, *callVerdict, error) {
 	batch, position, err := b.add(caller)
 	if err != nil {
@@ -61,7 +61,7 @@ func (b *readBatcher) join(ctx context.Context, caller counter.Caller) (uint64, 
 	return batch.index, nil, batch.err
 }
 
-// add returns the batch that the read belongs to and its position among the users.
+// add adds a read to the next batch. It returns the batch and the caller's index in batch.users.
 func (b *readBatcher) add(caller counter.Caller) (batch *readBatch, position int, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

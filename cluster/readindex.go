@@ -19,8 +19,8 @@ type readIndexes struct {
 	leadership *leadership
 	limits     *callLimits
 
-	confirmations *readBatcher // while this node leads
-	questions     *readBatcher // to the leader, while another node leads
+	confirmations *readBatcher // used while this node is the leader
+	questions     *readBatcher // used to ask the leader while this node is a follower
 }
 
 func newReadIndexes(config *Config, raft *raftNode, port *peer.Port, leadership *leadership, limits *callLimits) *readIndexes {
@@ -37,9 +37,9 @@ var (
 	errTermEnded = errors.New("the term ended during the read")
 )
 
-// get returns a read index and the caller's quota, which is nil if no limit counts the
-// read. It looks for a leader until ctx ends. The leader counts the read only after it
-// has confirmed the index.
+// get returns a read index and the caller's quota, which is nil if the read is not subject to a
+// limit. It looks for a leader until ctx ends. The leader counts the read only after it has
+// confirmed the index.
 func (r *readIndexes) get(ctx context.Context, caller counter.Caller) (uint64, *counter.Quota, *counter.Error) {
 	for {
 		change := r.leadership.change()
@@ -72,7 +72,8 @@ func (r *readIndexes) get(ctx context.Context, caller counter.Caller) (uint64, *
 	}
 }
 
-// confirmAndCount makes a request for the leader's own readers.
+// confirmAndCount confirms a read index and applies the rate limit, for a batch of reads on the
+// leader.
 func (r *readIndexes) confirmAndCount(ctx context.Context, users []string) (uint64, []callVerdict, error) {
 	index, err := r.confirm(ctx)
 	if err != nil {
@@ -81,21 +82,21 @@ func (r *readIndexes) confirmAndCount(ctx context.Context, users []string) (uint
 	return index, r.limits.admitReads(users), nil
 }
 
-// confirm returns the commit index. It makes sure that no later leader had committed
-// anything when it read the index.
+// confirm returns the commit index, after verifying that no newer leader had committed anything at
+// the time the index was read.
 //
 // Each voter is asked for its term after the commit index was read. A voter that
 // answers with this term or an earlier one had not voted for a later leader by then.
 // If a majority answers so, any later leader was elected after the commit index was
 // read, and no change that it commits was acknowledged before this read began.
 //
-// Answers to earlier questions prove nothing: the voter may have voted since. This
-// includes acknowledgements that were already on their way. raft.VerifyLeader accepts
-// them, so with it a deposed leader can return an old value.
+// Replies to earlier requests prove nothing, because the voter may have voted since. This includes
+// acknowledgements already in flight. raft.VerifyLeader accepts such acknowledgements, so using it
+// would let a deposed leader return stale data.
 func (r *readIndexes) confirm(ctx context.Context) (uint64, error) {
-	// Read the term first. If this node is ready now and in the same term at the end, it
-	// was ready in that term. A term that is read later could be one in which this node
-	// was just elected. Its commit index could then still be behind.
+	// Read the term before checking readiness. If the term is unchanged at the end, the node was
+	// ready in that term. In the opposite order, the node could be re-elected in between and use a
+	// commit index that is still behind.
 	term := r.raft.CurrentTerm()
 	if !r.raft.ready() {
 		return 0, errNotReady
@@ -135,7 +136,7 @@ func (r *readIndexes) confirm(ctx context.Context) (uint64, error) {
 	return index, nil
 }
 
-// termIsAtMost asks a voter for its term.
+// termIsAtMost asks a voter for its current term and reports whether the reply is at most term.
 func (r *readIndexes) termIsAtMost(ctx context.Context, id string, term uint64) bool {
 	reply, err := r.port.Call(ctx, id, methodTerm, nil)
 	return err == nil && len(reply) == 8 && binary.BigEndian.Uint64(reply) <= term
@@ -147,7 +148,7 @@ func (r *readIndexes) handleTerm(call *peer.Call) {
 	call.Reply(binary.BigEndian.AppendUint64(nil, r.raft.CurrentTerm()))
 }
 
-// askLeader makes a request for a follower's readers.
+// askLeader requests a read index from the leader for a batch of reads on a follower.
 func (r *readIndexes) askLeader(ctx context.Context, users []string) (uint64, []callVerdict, error) {
 	leader := r.raft.leaderID()
 	if leader == "" {
@@ -175,8 +176,8 @@ func (r *readIndexes) handleReadIndex(call *peer.Call) {
 			call.Reply(appendRefusal(nil, counter.Errorf(counter.NotLeader, "%s: %v", r.config.NodeID, err)))
 			return
 		}
-		// Only now is it certain that this node has the latest configuration. A node that
-		// is not in it would never apply the index.
+		// Check membership only after leadership is confirmed, when the configuration is known to
+		// be current. A non-member would wait forever to apply the index.
 		if id := call.From.NodeID; !r.raft.isMember(id) {
 			call.Reply(appendRefusal(nil, counter.Errorf(counter.NoLeader, "%s is not a member of the cluster; ask another node", id)))
 			return

@@ -73,8 +73,8 @@ func (m *membership) recordAddresses(ctx context.Context, answers map[string]nod
 	}
 }
 
-// recordAddress records a member's new address if the member answers there. Otherwise
-// two nodes that advertise the same address by mistake would take it from each other.
+// recordAddress records a member's new address if the member answers there. Otherwise two nodes
+// that advertise the same address by mistake would keep displacing each other in the configuration.
 func (m *membership) recordAddress(ctx context.Context, id, address string) *counter.Error {
 	hello, _, err := m.exchange.identify(ctx, address)
 	switch {
@@ -90,9 +90,8 @@ func (m *membership) recordAddress(ctx context.Context, id, address string) *cou
 	return m.changeServer(ctx, id, func(s *raft.Server) { s.Address = raft.ServerAddress(address) })
 }
 
-// freeAddress makes an address available to the node that answers there, because two
-// members cannot have the same address. If another member still has it, that member's
-// address becomes its ID until the leader finds its new address.
+// freeAddress removes address from any member other than except, because Raft requires unique
+// addresses. That member's ID serves as a placeholder address until the leader learns the real one.
 func (m *membership) freeAddress(ctx context.Context, address, except string) *counter.Error {
 	for _, server := range m.raft.servers() {
 		if id := string(server.ID); string(server.Address) == address && id != except {
@@ -102,10 +101,9 @@ func (m *membership) freeAddress(ctx context.Context, address, except string) *c
 	return nil
 }
 
-// configurationIndex returns the index of the latest committed Raft configuration that
-// this node knows. The library does not report it: GetConfiguration().Index() is always 0
-// in v1.7.3. It comes from the applied log or from the newest snapshot, whichever is
-// later.
+// configurationIndex returns the index of the latest committed Raft configuration that this node
+// knows. The library does not report it: GetConfiguration().Index() is always 0 in v1.7.3. The
+// index is therefore taken from the applied log or from the newest snapshot, whichever is later.
 func (m *membership) configurationIndex() (uint64, *counter.Error) {
 	index := m.raft.machine.ConfigurationIndex()
 	snapshots, err := m.config.Storage.Snapshots.List()

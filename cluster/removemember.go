@@ -10,8 +10,8 @@ import (
 	"tally/fsm"
 )
 
-// remove takes a member out of the Raft configuration and then records that its ID
-// must not return.
+// remove takes a member out of the Raft configuration and then records that its ID must never be
+// reused.
 func (m *membership) remove(ctx context.Context, id string) *counter.Error {
 	server, isMember := m.raft.server(id)
 	if isMember {
@@ -45,9 +45,9 @@ func (m *membership) remove(ctx context.Context, id string) *counter.Error {
 	return err
 }
 
-// checkRemoval refuses to remove a voter if no majority of the remaining voters answers.
-// The cluster would stop, and nobody could undo the removal. It asks the voters now,
-// because one that answered a second ago may be down.
+// checkRemoval refuses to remove a voter unless a majority of the remaining voters is reachable.
+// The cluster would stop, and nobody could undo the removal. It asks the voters now, because one
+// that answered a second ago may be down.
 func (m *membership) checkRemoval(ctx context.Context, server raft.Server) *counter.Error {
 	if server.Suffrage != raft.Voter {
 		return nil

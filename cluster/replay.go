@@ -3,7 +3,7 @@ package cluster
 import "github.com/hashicorp/go-hclog"
 
 const (
-	// replayBytesMin is the size below which the log is never too long.
+	// replayBytesMin is the log size below which replay time never triggers a snapshot.
 	replayBytesMin = 4 << 20
 	// replayIdlePart limits the log of an idle cluster to 1/16 of the snapshot's size.
 	replayIdlePart = 16
@@ -15,7 +15,7 @@ type replay struct {
 	config *Config
 	raft   *raftNode
 	logger hclog.Logger
-	last   uint64 // bytes of this part at the last check
+	last   uint64 // size of the log after the snapshot, as of the last check
 }
 
 // outgrown returns how many bytes of log to keep if the log is too long, and 0 if it is not. The

@@ -9,11 +9,11 @@ import (
 // retry repeats a request until it succeeds, is refused, or ctx ends. A definite refusal does not
 // end the retries if another leader may accept the request.
 //
-// If the outcome of an attempt is unknown, retry repeats the request only if it is repeatable. A
-// later refusal then says nothing about that attempt, unless isFinal reports that the refusal holds
-// for all attempts.
+// After an attempt with an unknown outcome, retry continues only if repeatable is true. If a later
+// attempt is refused, retry still reports an unknown outcome, unless isFinal says that the refusal
+// applies to all attempts.
 func (l *leadership) retry(ctx context.Context, repeatable bool, isFinal func(*counter.Error) bool, attempt func() *counter.Error) *counter.Error {
-	var unknown *counter.Error // of an earlier attempt that may have succeeded
+	var unknown *counter.Error // error of an earlier attempt that may have succeeded
 	for {
 		change := l.change()
 		err := attempt()

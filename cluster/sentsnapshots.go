@@ -9,14 +9,15 @@ import (
 	"tally/fsm"
 )
 
-// sentSnapshots are the snapshots that this node, as the leader, sends to other nodes. The log keeps
-// the entries after them until those nodes have caught up.
+// sentSnapshots tracks the snapshots that this leader is sending to followers. The log entries that
+// follow such a snapshot are retained, so that the follower can catch up.
 //
 // Under load, sending a large snapshot can take so long that the log no longer has the entries
 // after it. The node would then need the next snapshot, and never catch up.
 type sentSnapshots struct {
 	machine *fsm.Machine
-	// logBytesMax limits how much the log can grow for this reason. 0 is no limit.
+	// logBytesMax limits how much the log may grow while entries are retained for a follower. 0
+	// means no limit.
 	logBytesMax uint64
 
 	mu   sync.Mutex
@@ -24,10 +25,10 @@ type sentSnapshots struct {
 }
 
 type sentSnapshot struct {
-	lastIndex uint64 // of the entries in the snapshot
+	lastIndex uint64 // index of the snapshot's last entry
 	began     time.Time
-	bytes     uint64    // of all entries that this node had applied by then
-	keepUntil time.Time // zero while it is being sent
+	bytes     uint64    // Machine.AppliedBytes when the transfer began
+	keepUntil time.Time // zero during the transfer
 }
 
 // begin is called when another node begins to receive a snapshot. end is called when that node has
@@ -47,8 +48,9 @@ func (s *sentSnapshots) begin(lastIndex uint64) (end func()) {
 	}
 }
 
-// deletable returns the index of the last entry that no other node needs. The last entry in a
-// snapshot is still needed, because Raft names it when it sends the entry after it.
+// deletable returns the highest log index that can be deleted without affecting a snapshot
+// transfer. A snapshot's last entry must stay, because Raft refers to it when sending the next
+// entry.
 func (s *sentSnapshots) deletable() uint64 {
 	_, bytes := s.machine.AppliedBytes()
 	s.mu.Lock()

@@ -7,17 +7,16 @@ import (
 )
 
 const (
-	// successorDelay is how long a leader that has resigned still answers. Until the
-	// other nodes know the new leader, they forward changes to this one. They send a
-	// refused change to the new leader. If the connection closed instead, the outcome
-	// would be unknown.
+	// successorDelay is how long a node keeps serving after it has transferred leadership.
+	// Followers forward changes to it until they learn of the new leader. They can safely retry a
+	// change that it refuses, whereas a closed connection would leave the outcome unknown.
 	successorDelay = 100 * time.Millisecond
-	// raftStopTimeout is how long Raft may take to end while its connections are open.
-	// Each message to a node that does not answer would delay the end by the timeout of
-	// the peer port.
+	// raftStopTimeout is how long to wait for Raft to stop before closing its connections.
+	// Otherwise each message to an unresponsive node would delay shutdown until the message times
+	// out.
 	raftStopTimeout = 100 * time.Millisecond
-	// raftStopTimeoutClosed is how long Raft may take to end once its connections are closed. It
-	// may be reading hundreds of megabytes from the log.
+	// raftStopTimeoutClosed is how long to wait for Raft to stop after closing its connections.
+	// Raft may be reading hundreds of megabytes from the log.
 	raftStopTimeoutClosed = 5 * time.Second
 )
 
@@ -25,9 +24,9 @@ const (
 // so that load balancers have time to send requests elsewhere.
 func (n *Node) AnnounceStop() { n.stopping.Store(true) }
 
-// Close stops the node cleanly: it refuses new changes, waits for requests in flight,
-// transfers leadership and ends Raft. When ctx ends, it stops waiting and continues. All
-// goroutines have ended when it returns, except for a library call that hangs in a disk.
+// Close stops the node cleanly: it refuses new changes, waits for requests in flight, transfers
+// leadership and ends Raft. When ctx ends, it stops waiting and continues. All goroutines have
+// ended when it returns, except for any that are stuck in disk I/O inside Raft.
 func (n *Node) Close(ctx context.Context) error {
 	n.AnnounceStop()
 	if !n.drain(ctx) {
@@ -38,21 +37,22 @@ func (n *Node) Close(ctx context.Context) error {
 	err := n.stopRaft()
 	if err == nil {
 		// Save the level, because it may have risen just now and older builds must not start. Save
-		// the records, so that the next start notices if the newest changes are missing. This has
-		// its own goroutine because Config.Fatal may end it if the disk fails.
+		// the records, so that the next start notices if the newest changes are missing. Use a
+		// separate goroutine, because on a disk failure Config.Fatal may exit the goroutine that
+		// calls it.
 		n.tasks.start(func() { err = errors.Join(n.identity.follow(), n.data.saveRecords(0)) })
 	}
 	n.tasks.close()
 	return err
 }
 
-// drain refuses new changes and waits until all others are answered, here or by the leader. It also
-// waits for reads, unless there is no leader. It reports false if ctx ends first.
+// drain refuses new changes and waits until all pending changes are answered, here or by the
+// leader. It also waits for reads, unless there is no leader. It reports false if ctx ends first.
 func (n *Node) drain(ctx context.Context) bool {
 	n.proposer.closing.Store(true)
 	for n.changing() || n.reading.Load() > 0 && n.raft.leaderID() != "" {
-		// While this node leads, the cluster accepts no changes. This node may have been elected
-		// just now.
+		// A draining leader blocks all changes in the cluster, so resign as soon as possible. Check
+		// on every iteration, because this node can be elected while it drains.
 		if n.raft.ready() && n.proposer.unanswered.Load() == 0 {
 			n.resign(ctx)
 		}
@@ -63,8 +63,8 @@ func (n *Node) drain(ctx context.Context) bool {
 	return true
 }
 
-// changing reports whether a change is in flight. A leader that has not opened its term accepts no
-// changes, so its only proposals are those that open the term.
+// changing reports whether a change is in flight. It ignores the internal commands with which a new
+// leader opens its term.
 func (n *Node) changing() bool {
 	opening := n.raft.leads() && !n.raft.ready()
 	return n.forwarded.Load() > 0 || n.proposer.unanswered.Load() > 0 && !opening
@@ -72,7 +72,7 @@ func (n *Node) changing() bool {
 
 // resign transfers leadership to another voter, if this node leads.
 func (n *Node) resign(ctx context.Context) {
-	const attemptsMax = 3 // a successor that dies fails one attempt
+	const attemptsMax = 3 // retry in case the chosen successor dies
 	// After this time the other nodes have elected a leader themselves, if they can.
 	ctx, cancel := context.WithTimeout(ctx, 4*n.config.ElectionTimeout)
 	defer cancel()

@@ -21,13 +21,13 @@ func (n *Node) ReloadTLS() { n.port.ReloadTLS() }
 // clocks, as of the last exchange with them.
 func (n *Node) ClockSkew() time.Duration { return n.clock.ownSkew() }
 
-// Cluster asks every member about itself. A member that does not answer within half a
-// second is shown as unreachable.
+// Cluster requests and returns the status of every member. A member that does not answer within
+// half a second is shown as unreachable.
 func (n *Node) Cluster(ctx context.Context) (counter.Cluster, error) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	// Read this node's state first. If a member does not answer, the questions take long, and the
-	// members that do answer would seem to be behind.
+	// Read this node's status first. An unresponsive member delays askAll, and a status read
+	// afterwards would make the other members appear to lag.
 	self := n.exchange.self()
 	answers := n.exchange.askAll(ctx)
 	answers[n.config.NodeID] = self
@@ -69,7 +69,7 @@ func (n *Node) MemberURLs() []string {
 	return urls
 }
 
-// highestLevel returns the highest level that a member's build knows.
+// highestLevel returns the highest level that a member's build supports.
 func (n *Node) highestLevel(id string) int {
 	if id == n.config.NodeID {
 		return int(n.machine.HighestLevel())
@@ -77,8 +77,8 @@ func (n *Node) highestLevel(id string) int {
 	return int(n.members.get(id).highestLevel)
 }
 
-// comparableHashes returns each member's state hash at the newest index for which all of
-// them know one. It returns nil if there is no such index.
+// comparableHashes returns each member's state hash at the newest index for which every member
+// reported a hash. It returns nil if there is no such index.
 func comparableHashes(answers map[string]nodeInfo) map[string]*counter.StateHash {
 	byIndex := map[uint64]map[string]*counter.StateHash{}
 	for id, answer := range answers {
@@ -102,8 +102,8 @@ func comparableHashes(answers map[string]nodeInfo) map[string]*counter.StateHash
 // ID returns the ID of the cluster, "" before it is known.
 func (n *Node) ID() string { return n.identity.clusterID() }
 
-// Ready returns the conditions under which this node should serve reads, or also writes if writes
-// is set. The node is ready if all of them are OK.
+// Ready returns the results of the readiness checks for reads, and also for writes if writes is
+// true. The node is ready if all checks are OK.
 func (n *Node) Ready(writes bool) []counter.Check {
 	leader := counter.Check{Name: "leader", OK: true, Detail: n.raft.leaderID()}
 	if leader.Detail == "" {

@@ -21,7 +21,7 @@ func newTasks() *tasks {
 	return &tasks{ctx: ctx, cancel: cancel}
 }
 
-// start runs the task in a goroutine. It reports false, without running it, after close.
+// start runs task in a new goroutine. After close, it does nothing and reports false.
 func (t *tasks) start(task func()) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -32,7 +32,7 @@ func (t *tasks) start(task func()) bool {
 	return true
 }
 
-// close waits until all goroutines have ended. The caller must have ended ctx.
+// close waits until all goroutines have ended. The caller must have called t.cancel.
 func (t *tasks) close() {
 	t.mu.Lock()
 	t.closed = true

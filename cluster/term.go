@@ -9,8 +9,8 @@ import (
 	"tally/fsm"
 )
 
-// watchLeadership wakes requests that wait for a leader, and opens each term in which
-// this node leads.
+// watchLeadership wakes requests that wait for a leader, and calls openTerm whenever this node
+// becomes leader.
 func (n *Node) watchLeadership() {
 	// A queue of one observation is enough. Raft drops further ones instead of blocking.
 	observations := make(chan raft.Observation, 1)
@@ -46,9 +46,9 @@ func (n *Node) watchLeadership() {
 	}
 }
 
-// openTerm proposes the first commands of a term. The last one makes the leader ready. So
-// the incarnations of the initial members are in the log before every mutation. A member
-// that lost its disk cannot return before they are recorded.
+// openTerm proposes a new leader's first commands: member records, then the term command that makes
+// the leader ready. This order puts the incarnations of the initial members in the log before any
+// mutation, so that a member that loses its disk is always detected.
 func (n *Node) openTerm() error {
 	if err := n.clock.agree(n.tasks.ctx, n.exchange); err != nil {
 		return err
@@ -56,9 +56,9 @@ func (n *Node) openTerm() error {
 	propose := func(command fsm.Command) *counter.Error {
 		return n.proposer.proposeCommand(n.tasks.ctx, &command, true)
 	}
-	// After the first term, this command changes nothing. But once it is applied, all
-	// entries of earlier terms are applied too. Only then does this node know log time,
-	// and which members were removed.
+	// After the first term, this command serves only as a barrier: once it is applied, all entries
+	// of earlier terms are applied too. Only then does this node know log time, and which members
+	// were removed.
 	self := fsm.Member{ID: n.config.NodeID, Incarnation: n.identity.incarnation()}
 	if err := propose(fsm.Command{Type: fsm.TypeMember, Member: self}); err != nil && !isFinal(err) {
 		return err

@@ -17,12 +17,12 @@ var errStuckTransfer = errors.New("the Raft library refuses every proposal becau
 // down while it brings the target of the transfer up to date. If this former leader
 // is elected again, it refuses every proposal.
 //
-// Only proposer.answer uses it, except for begin.
+// Only proposer.answer calls stuck. begin may be called from any goroutine.
 type transferGuard struct {
 	// longest is the maximum duration of a transfer that fails: an election timeout, and
 	// one message to the target over a new connection.
 	longest time.Duration
-	since   time.Time                 // of the first refusal in a row; zero: the last proposal was not refused
+	since   time.Time                 // start of the current streak of refusals, or zero
 	begun   atomic.Pointer[time.Time] // when the last transfer was requested
 }
 
@@ -30,16 +30,16 @@ func newTransferGuard(electionTimeout time.Duration) *transferGuard {
 	return &transferGuard{longest: 2*electionTimeout + 2*rafttransport.RequestTimeout}
 }
 
-// Call begin before asking the library for a transfer: refusals from before then do not count.
-// If the library refuses because a transfer is in progress, call undo. Otherwise each repeated
-// request would restart the measurement, and a stuck flag would stay unnoticed.
+// begin restarts the measurement of how long proposals have been refused. Call it before requesting
+// a transfer. If the library refuses because a transfer is in progress, call undo. Otherwise each
+// repeated request would restart the measurement, and a stuck flag would stay unnoticed.
 func (g *transferGuard) begin(now time.Time) (undo func()) {
 	before := g.begun.Swap(&now)
 	return func() { g.begun.Store(before) }
 }
 
-// stuck is called with the result of each proposal. It reports whether refusals have
-// lasted longer than any transfer.
+// stuck is called with the result of each proposal. It reports whether refusals have lasted longer
+// than a real transfer could.
 func (g *transferGuard) stuck(err error, now time.Time) bool {
 	if !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
 		g.since = time.Time{}

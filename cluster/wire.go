@@ -49,8 +49,8 @@ const (
 //	+------+-------+--------------+
 //	  quota: name text | calls max | window in s | remaining | retry after in ms
 //
-// A request for a read index has the users whose reads are counted. It is empty if there
-// are none:
+// A request for a read index lists the user of each rate-limited read. It is empty if there are
+// none:
 //
 //	+-------+--------+
 //	| users | text...|
@@ -138,7 +138,7 @@ func appendResult(dst []byte, result *counter.Result) []byte {
 				dst = binary.AppendUvarint(dst, uint64(o.Expires[c.Key]))
 			}
 		}
-		dst = binary.AppendUvarint(dst, uint64(len(o.Deleted)+o.DeletedCount+o.EndedHolds+o.Created)) // all but one of them are 0
+		dst = binary.AppendUvarint(dst, uint64(len(o.Deleted)+o.DeletedCount+o.EndedHolds+o.Created)) // at most one term is nonzero
 		for _, key := range o.Deleted {
 			dst = appendText(dst, key)
 		}
@@ -387,7 +387,8 @@ func (d *replyDecoder) signed() int64 {
 	return value * int64(d.advance(size))
 }
 
-// advance skips a varint of the given size and returns 1, or fails and returns 0.
+// advance consumes a varint of the given size. It returns 1 on success and 0 on failure, so that
+// callers can multiply by the result to zero an invalid value.
 func (d *replyDecoder) advance(size int) uint64 {
 	if size <= 0 || d.failed {
 		d.failed, d.rest = true, nil

@@ -6,15 +6,15 @@ type Cluster struct {
 	Node      string  `json:"node"` // the ID of the node that answers
 	Leader    *Leader `json:"leader,omitempty"`
 	Term      uint64  `json:"term"`
-	// Level is the active cluster level: the formats and rules that all members use.
-	// LevelHeld means that it does not rise by itself after an upgrade.
+	// Level is the active cluster level: the formats and rules that all members use. LevelHeld
+	// means that the level is not raised automatically after an upgrade.
 	Level     int      `json:"level"`
 	LevelHeld bool     `json:"levelHeld,omitempty"`
 	Members   []Member `json:"members"` // sorted by ID
 }
 
-// Member is a node in the Raft configuration with the status that it has just reported. A
-// member that does not answer has only its ID, addresses and suffrage.
+// Member is a node in the Raft configuration, along with the status it just reported. For an
+// unreachable member, only ID, URL, PeerAddr and Voter are set.
 type Member struct {
 	ID           string     `json:"id"`
 	URL          string     `json:"url,omitempty"` // where clients reach it
@@ -22,7 +22,7 @@ type Member struct {
 	Role         Role       `json:"role,omitempty"`
 	Voter        bool       `json:"voter"`
 	Reachable    bool       `json:"reachable"`
-	HighestLevel int        `json:"highestLevel,omitempty"` // the highest cluster level that the member's build knows
+	HighestLevel int        `json:"highestLevel,omitempty"` // highest supported cluster level
 	LastIndex    uint64     `json:"lastIndex"`
 	CommitIndex  uint64     `json:"commitIndex"`
 	AppliedIndex uint64     `json:"appliedIndex"`

@@ -12,7 +12,7 @@ type Code string
 // Error returns the code as text, such as "out_of_range".
 func (c Code) Error() string { return string(c) }
 
-// The complete list of error codes. Clients compare these words: never rename one.
+// The complete list of error codes. Clients compare these strings, so never rename them.
 const (
 	InvalidRequest        Code = "invalid_request"
 	InvalidValue          Code = "invalid_value"
@@ -51,12 +51,11 @@ const (
 // CodeInfo describes an error code.
 type CodeInfo struct {
 	Code Code
-	// Title is one sentence for people, the same for each occurrence.
+	// Title is a fixed, human-readable summary of the error.
 	Title string
 	// Status is the HTTP status.
 	Status int
-	// ErrorCode is the number of the same error in the original SDK or its server API,
-	// 0 if there is none.
+	// ErrorCode is the number of the equivalent error in Tencent Cloud Chat, or 0 if there is none.
 	ErrorCode int
 	// Definite means that this attempt changed nothing. Otherwise the attempt may have changed
 	// something. Definite says nothing about earlier attempts of the same request.
@@ -124,19 +123,19 @@ type Leader struct {
 	URL string `json:"url"`
 }
 
-// Error is one occurrence of an error. Errors of the state machine have a Revision and are
-// equal on every node.
+// Error is one occurrence of an error. Errors produced by the state machine carry a Revision and
+// are identical on every node.
 type Error struct {
 	Code Code
-	// Detail tells people what happened and what to do.
+	// Detail is a human-readable explanation of what happened and what to do.
 	Detail string
 	// Param is the name of the invalid parameter, header or field, "" if there is none.
 	Param string
-	// Operation is the index of the failed operation in a batch, or of the refused group in a watch
-	// of several groups, else nil.
+	// Operation is the index of the failed operation in a batch. For a watch of several groups, it
+	// is the index of the refused group. Otherwise it is nil.
 	Operation *int
 	// Key and Value are the key and the current value of the counter that was out of bounds. For
-	// other errors, Key is "". Expiry.Existing has another use for Value.
+	// other errors, Key is "". CounterNotFound also sets Value; see Expiry.Existing.
 	Key   string
 	Value int64
 	// Revision is the log index at which the state machine refused the request. It is 0
@@ -149,7 +148,7 @@ type Error struct {
 	// ServerTimeMs is the server's time in Unix milliseconds if an idempotency key was
 	// refused, so that the client can correct its clock. Otherwise it is 0.
 	ServerTimeMs int64
-	// Replayed means that this repeats the answer to an earlier attempt with the same
+	// Replayed means that this error is the stored result of an earlier attempt with the same
 	// idempotency key.
 	Replayed bool
 	// Quota is what is left of the caller's call limit, nil if the call was not counted.

@@ -5,13 +5,15 @@ import (
 	"time"
 )
 
-// Expiry says when the counters that an operation names expire. The zero value changes nothing.
+// Expiry sets the expiry time of the counters in an operation. The zero value leaves their expiry
+// times unchanged.
 type Expiry struct {
 	Rule ExpiryRule
 	// IfNone changes only counters that have no expiry yet.
 	IfNone bool
-	// Existing refuses the mutation with CounterNotFound if a named counter does not exist or, with
-	// ExpireNever, has no expiry. The Value of this error is the number of counters in the group.
+	// Existing requires every counter in the operation to exist and, with ExpireNever, to have an
+	// expiry. Otherwise the mutation fails with CounterNotFound, and Error.Value is the number of
+	// counters in the group.
 	Existing bool
 	// Ms is the duration for ExpireAfter, and the Unix time for ExpireAt, in milliseconds.
 	Ms int64
@@ -21,23 +23,24 @@ type Expiry struct {
 // them.
 type ExpiryRule uint8
 
-// The rules.
+// The expiry rules.
 const (
 	KeepExpiry    ExpiryRule = 0
 	ExpireNever   ExpiryRule = 1
-	ExpireAfter   ExpiryRule = 2 // Ms after the change
+	ExpireAfter   ExpiryRule = 2 // expire Expiry.Ms milliseconds after the change
 	ExpireAt      ExpiryRule = 3
 	expiryRuleMax            = ExpireAt
 )
 
-// Known reports whether the number is a rule.
+// Known reports whether r is a defined rule.
 func (r ExpiryRule) Known() bool { return r <= expiryRuleMax }
 
-// Limits of durations and times.
+// Limits on a time to live and on an absolute expiry time.
 const (
 	ExpiryMin = time.Second
 	ExpiryMax = 10 * 365 * 24 * time.Hour
-	// expiryTimeMaxMs is the last millisecond of the year 9999, which RFC 3339 can express.
+	// expiryTimeMaxMs is the last millisecond of the year 9999, the latest time that RFC 3339 can
+	// express.
 	expiryTimeMaxMs = 253402300799999
 )
 

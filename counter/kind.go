@@ -16,8 +16,8 @@ const (
 	Release  Kind = 6 // ends a hold and undoes its change
 )
 
-// KindInfo describes a kind of operation. Code that handles all kinds reads it
-// instead of listing them, and tests compare documents and clients with it.
+// KindInfo describes a kind of operation. Code that handles every kind uses KindInfo instead of its
+// own list of kinds. Tests check the documentation and the clients against it.
 type KindInfo struct {
 	Kind Kind
 	// Word names the kind in requests, events and commands.
@@ -25,11 +25,12 @@ type KindInfo struct {
 	// TakesKeys means that the operation names keys to delete, and that its events have no
 	// value. Other operations name counters, each with a value.
 	TakesKeys bool
-	// HasDelta means that the given value is a difference. Events have it as their delta.
+	// HasDelta means that the operand is added to or subtracted from the counter. Events report the
+	// operand in Event.Delta.
 	HasDelta bool
 	// EndsHold means that the operation names a hold, and no counters or keys.
 	EndsHold bool
-	// Missing is the value that a counter has for the operation before it exists.
+	// Missing is the value that the operation assumes for a counter that does not exist yet.
 	Missing int64
 }
 
@@ -42,7 +43,7 @@ var kinds = [...]KindInfo{
 	Release:  {Kind: Release, Word: "release", EndsHold: true},
 }
 
-// Kinds returns the kinds of operation that name counters, in the order of their numbers.
+// Kinds returns all kinds of operation except Confirm and Release, in numeric order.
 func Kinds() []KindInfo { return slices.Clone(kinds[1:Confirm]) }
 
 // Info describes the kind. For an unknown number it returns the zero KindInfo.
@@ -53,7 +54,7 @@ func (k Kind) Info() KindInfo {
 	return KindInfo{}
 }
 
-// String returns the word of the kind, or "" for an unknown number.
+// String returns the name of k, such as "increase", or "" if k is unknown.
 func (k Kind) String() string { return k.Info().Word }
 
 // ParseKind is the inverse of Kind.String. ok is false for any other word.
@@ -66,7 +67,7 @@ func ParseKind(word string) (kind Kind, ok bool) {
 	return 0, false
 }
 
-// KindWords returns the words of all kinds, for error messages.
+// KindWords returns the names of all kinds, for error messages.
 func KindWords() []string {
 	words := make([]string, 0, len(kinds))
 	for _, info := range kinds[1:] {

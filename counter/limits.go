@@ -8,9 +8,8 @@ import (
 	"unicode/utf8"
 )
 
-// Limits of requests. The node that receives a request and the leader check them. Of these
-// limits, the state machine depends only on GroupCountersMax. Changing that one needs a new
-// level.
+// Request limits, checked by the node that receives a request and again by the leader. The state
+// machine also depends on GroupCountersMax, so changing that limit requires a new cluster level.
 const (
 	// GroupCountersMax is how many counters one group can hold.
 	GroupCountersMax = 20
@@ -29,7 +28,7 @@ const (
 	HoldCharactersMax = 128
 	// UserBytesMax is the longest user name, in bytes of UTF-8.
 	UserBytesMax = 128
-	// NodeIDBytesMax is the longest node ID: a part of a DNS name has at most 63 bytes.
+	// NodeIDBytesMax is the maximum length of a node ID, the same as for a DNS label.
 	NodeIDBytesMax = 63
 	// RequestIDBytesMax is the longest request ID, in bytes.
 	RequestIDBytesMax = 128
@@ -75,7 +74,7 @@ func CheckGroup(group string) *Error {
 }
 
 // isPlain reports whether text is printable ASCII. Most names are, and this check is much faster
-// than those for Unicode.
+// than the Unicode checks.
 func isPlain(text string) bool {
 	for i := range len(text) {
 		if c := text[i]; c < ' ' || c > '~' {
@@ -94,8 +93,8 @@ func CheckUser(user string) *Error {
 	return nil
 }
 
-// CheckNodeID returns an error if id is not a valid node ID. A node ID is a DNS name, because the
-// certificate of the node has it as one.
+// CheckNodeID returns an error if id is not a valid node ID. A node ID must be a valid DNS name,
+// because it is used as the DNS name in the node's certificate.
 func CheckNodeID(id string) *Error {
 	const allowed = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-"
 	valid := len(id) <= NodeIDBytesMax

@@ -2,7 +2,7 @@ package counter
 
 import "strings"
 
-// Counter is a key with the counter's value or, in requests, the operand of an operation.
+// Counter is a key and a value. In a request, Value is the operand of the operation.
 type Counter struct {
 	Key   string
 	Value int64
@@ -12,8 +12,8 @@ type Counter struct {
 type Operation struct {
 	Kind  Kind
 	Group string
-	// Counters are the keys with their new values or operands, in the caller's order. No
-	// key occurs twice. Nil for kinds that take keys.
+	// Counters are the keys with their new values or operands, in the caller's order. No key occurs
+	// twice. Counters is nil for Delete, Confirm and Release.
 	Counters []Counter
 	// Keys are the keys to delete. No key occurs twice. Empty if All is set.
 	Keys []string
@@ -21,19 +21,19 @@ type Operation struct {
 	All bool
 	// Condition must be true, or the whole mutation is refused with RevisionMismatch.
 	Condition Condition
-	// Bounds limit the new values. Only for kinds with a delta.
+	// Bounds limit the new values. They are valid only for Increase and Decrease.
 	Bounds Bounds
-	// Expiry changes when the named counters expire. Not for Delete. With Hold, it is the deadline
-	// of the hold.
+	// Expiry sets when the counters expire or, if Hold is set, when the hold expires. It is not
+	// valid for Delete.
 	Expiry Expiry
-	// Hold is the ID of a hold. An increase or decrease with a hold is undone at the deadline.
-	// Another operation with the same hold replaces the change and the deadline. Confirm and
-	// Release end the hold.
+	// Hold, if set, is the ID of a hold: an increase or decrease that is undone at a deadline. A
+	// later operation with the same ID replaces the hold's amount and deadline. Confirm and Release
+	// end the hold.
 	Hold string
 }
 
-// Bounds limit the new value of each counter that an operation changes. The zero value limits
-// nothing. A value that is already outside can still move towards the bounds.
+// Bounds limit the new value of each counter that an operation changes. The zero value imposes no
+// limits. A counter that is already out of bounds can still move towards them.
 type Bounds struct {
 	Min, Max int64
 	// HasMin enables Min, which is checked if the change lowers the value. HasMax enables Max,
@@ -64,8 +64,8 @@ type Caller struct {
 // UnderLimit reports whether the caller's calls are counted. Anonymous callers have no limit.
 func (c Caller) UnderLimit() bool { return c.Limited && c.User != "" }
 
-// Mutation is the change that one request asks for. Its operations are applied in order, all or
-// none, unless it is Independent. It becomes one Raft log entry.
+// Mutation is the change made by one request, stored as one Raft log entry. Its operations are
+// applied in order, and atomically unless Independent is set.
 type Mutation struct {
 	Operations []Operation
 	// Independent means that a refused operation does not stop the others. The outcome of the
@@ -81,9 +81,8 @@ type Mutation struct {
 	IdempotencyKey string
 }
 
-// Check returns an error if the mutation is invalid whatever the state is. The node that receives a
-// request calls it, and so does the leader for mutations from followers. The state machine does
-// not.
+// Check performs the validation that does not depend on the current state. It is called by the node
+// that receives the request and again by the leader, but not by the state machine.
 func (m *Mutation) Check() *Error {
 	if len(m.Operations) == 0 {
 		return Errorf(InvalidRequest, "there is no operation; send at least one")

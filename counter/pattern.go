@@ -2,14 +2,14 @@ package counter
 
 import "strings"
 
-// Pattern matches whole group IDs, and * in it matches any text. It holds the pieces
-// between the stars.
+// A Pattern matches entire group IDs, with * as a wildcard for any text. Its elements are the
+// literal pieces between the wildcards.
 type Pattern []string
 
 // ParsePattern returns the pattern for a text such as "room:*".
 func ParsePattern(text string) Pattern { return strings.Split(text, "*") }
 
-// With replaces a placeholder by text, in which * has no special meaning.
+// With returns a copy of p with placeholder replaced by text. A * in text is matched literally.
 func (p Pattern) With(placeholder, text string) Pattern {
 	filled := make(Pattern, len(p))
 	for i, piece := range p {
@@ -28,7 +28,7 @@ func (p Pattern) Match(group string) bool {
 	if !ok {
 		return false
 	}
-	// The leftmost match of each piece leaves the most text for the others.
+	// Take the leftmost match of each piece, which leaves the most text for later pieces.
 	for _, piece := range p[1:last] {
 		_, rest, ok = strings.Cut(rest, piece)
 		if !ok {
@@ -38,8 +38,8 @@ func (p Pattern) Match(group string) bool {
 	return strings.HasSuffix(rest, p[last])
 }
 
-// MatchPrefix reports whether the pattern matches every text that begins with prefix. That is
-// so if the pattern matches prefix and ends with *, which matches whatever follows.
+// MatchPrefix reports whether p matches every string that begins with prefix. This is the case if p
+// matches prefix and ends with *.
 func (p Pattern) MatchPrefix(prefix string) bool {
 	return len(p) > 1 && p[len(p)-1] == "" && p.Match(prefix)
 }

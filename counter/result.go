@@ -6,8 +6,8 @@ type Result struct {
 	Revision uint64
 	// Outcomes has one element for each operation, in order.
 	Outcomes []Outcome
-	// Replayed means that this is the result of an earlier attempt with the same idempotency
-	// key. Revision is that of the earlier attempt.
+	// Replayed means that this is the result of an earlier attempt with the same idempotency key.
+	// Revision then also refers to the earlier attempt.
 	Replayed bool
 	// Quota is what is left of the caller's call limit, nil if the call was not counted. It comes
 	// from the leader and not from the state machine.
@@ -21,20 +21,22 @@ type Outcome struct {
 	Counters []Counter
 	// Applied is how much of each operand was applied, by key, if the operation has Bounds.Clamp.
 	Applied map[string]int64
-	// Expires are the Unix times in milliseconds at which the named counters expire, by key. Those
-	// without an expiry are absent.
+	// Expires maps each key in Counters to its expiry time in Unix milliseconds. Counters that
+	// never expire are omitted.
 	Expires map[string]int64
 	// Deleted are the named keys that existed and were deleted, in the caller's order. Nil unless
 	// the operation was Delete with keys.
 	Deleted []string
-	// DeletedCount is how many counters Delete with All has deleted. Their keys are not listed,
-	// because the state machine stores results: none may be much larger than its request.
+	// DeletedCount is the number of counters removed by a Delete with All set. The keys are not
+	// listed, because results are stored for retries and must not be much larger than their
+	// requests.
 	DeletedCount int
-	// EndedHolds is how many counters had the hold that Confirm or Release has ended.
+	// EndedHolds is the number of counters on which Confirm or Release ended the hold.
 	EndedHolds int
-	// Created is how many counters Set has created. It is 0 in a replay, and at cluster level 1.
+	// Created is the number of counters that Set created. It is always 0 if Result.Replayed is set
+	// or the cluster level is 1.
 	Created int
-	// Refused is why an independent operation changed nothing.
+	// Refused is the error if this operation of an Independent mutation was refused.
 	Refused *Error
 }
 
@@ -42,19 +44,19 @@ type Outcome struct {
 type Hold struct {
 	ID  string
 	Key string
-	// Amount is by how much the hold has changed the counter: less than 0 after a decrease.
+	// Amount is the change that the hold made to the counter. It is negative for a decrease.
 	Amount    int64
 	ExpiresMs int64 // Unix time
 }
 
-// HoldPage is a part of the holds of a group. Their order does not change.
+// HoldPage is one page of a group's holds, in a stable order.
 type HoldPage struct {
 	Group    string
 	Revision uint64
 	Holds    []Hold
 	More     bool   // there are holds after these
 	Cursor   string // where the next page begins
-	Quota    *Quota // as in a Reading
+	Quota    *Quota // see Reading.Quota
 }
 
 // Reading is the state of a group at one revision.
@@ -66,17 +68,17 @@ type Reading struct {
 	ModRevision uint64
 	// Counters are sorted by key. Keys that do not exist are absent.
 	Counters []Counter
-	// Expires are the Unix times in milliseconds at which these counters expire, by key. Those
-	// without an expiry are absent.
+	// Expires maps each key in Counters to its expiry time in Unix milliseconds. Counters that
+	// never expire are omitted.
 	Expires map[string]int64
-	// Quota is the rest of the caller's call limit, nil if the call was not counted.
+	// Quota is what is left of the caller's call limit, nil if the call was not counted.
 	Quota *Quota
 }
 
-// GroupPage is a part of the list of groups, sorted by the bytes of their IDs.
+// GroupPage is one page of the list of groups, sorted bytewise by ID.
 type GroupPage struct {
-	// Revision is the oldest revision at which a group of the page was read. A group that was read
-	// later and has changed in between has a greater ModRevision.
+	// Revision is the revision at which the listing began. A page is not read atomically, so a
+	// group that changed during the listing can have a greater ModRevision.
 	Revision uint64
 	Groups   []GroupSummary
 	More     bool // there are groups after these
@@ -96,11 +98,11 @@ type GroupSummary struct {
 type Event struct {
 	Revision uint64
 	Kind     Kind
-	Expired  bool // the counter was deleted because its time was up; only for Delete
+	Expired  bool // the counter was deleted because it expired; only for Delete
 	Group    string
 	Key      string
-	Value    int64 // the new value; 0 if the kind takes keys
-	Delta    int64 // how much of the operand was applied; 0 if the kind has no delta
+	Value    int64 // the new value; 0 for Delete
+	Delta    int64 // how much of the operand was applied; 0 for Set and Delete
 	User     string
 	TimeMs   int64  // log time of the mutation, Unix milliseconds
 	Hold     string // the hold that made this change, or whose change was undone; "" for none

@@ -3,22 +3,22 @@ package fsm
 import "tally/counter"
 
 const (
-	// CheckpointInterval is the distance between the indexes whose state hashes are kept. With
-	// these hashes, nodes that have applied different parts of the log can be compared.
+	// CheckpointInterval is the number of log indexes between two checkpoints. A checkpoint is a
+	// saved state hash, used to compare nodes whose applied indexes differ.
 	CheckpointInterval = 1000
 	// CheckpointsMax is how many state hashes are kept.
 	CheckpointsMax = 64
 )
 
-// checkpoints are the state hashes at the newest multiples of CheckpointInterval. They are not
-// part of the state: after restoring a snapshot a node has fewer.
+// checkpoints are the state hashes at the newest multiples of CheckpointInterval. They are not part
+// of the replicated state, and are discarded when a snapshot is restored.
 type checkpoints struct {
-	list []counter.StateHash // by index
+	list []counter.StateHash // sorted by index
 }
 
-// passed stores the hash for each new multiple of CheckpointInterval in [from, to). The state
-// must be the same at all these indexes. There can be several multiples, because Raft's own
-// entries have indexes and never reach the state machine.
+// passed records a checkpoint at each new multiple of CheckpointInterval in [from, to). The state
+// must be the same throughout the range. The range can span many indexes, because Raft's internal
+// entries never reach the state machine.
 func (c *checkpoints) passed(from, to uint64, hash func() uint64) {
 	newest := (to - 1) / CheckpointInterval * CheckpointInterval
 	if newest < from || newest <= c.newest() {

@@ -19,12 +19,12 @@ type CommandType uint8
 const (
 	// TypeMutation changes counters.
 	TypeMutation CommandType = 1
-	// TypeTerm is the first command of each leader. A leader that has applied its own has applied
-	// everything committed in earlier terms.
+	// TypeTerm marks the start of a leader's term. Once a leader has applied its own TypeTerm
+	// command, it has applied everything committed in earlier terms.
 	TypeTerm CommandType = 2
-	// TypeMember pins the incarnation of a member, or marks its ID as removed.
+	// TypeMember binds a node ID to a data directory, or marks the ID as removed. See Member.
 	TypeMember CommandType = 3
-	// TypeLevel raises or holds the active level.
+	// TypeLevel raises the active cluster level, or stops it from rising automatically.
 	TypeLevel CommandType = 4
 	// TypeExpire removes counters and undoes holds that have expired. It needs level 2.
 	TypeExpire CommandType = 5
@@ -41,25 +41,25 @@ type Command struct {
 	// ClusterID is for TypeTerm: the ID that the cluster adopts if it has none yet. In that case
 	// it also adopts Level.
 	ClusterID string
-	// Level is for TypeTerm and TypeLevel: the level that becomes active. Older builds cannot
-	// decode the command.
+	// Level is for TypeTerm and TypeLevel: the level that becomes active. Builds that do not
+	// support this level cannot decode the command.
 	Level Level
-	// Held is for TypeLevel: the level no longer rises by itself.
+	// Held is for TypeLevel. If set, the level is no longer raised automatically.
 	Held bool
 	// Member is for TypeMember.
 	Member Member
-	// ExpireMax is for TypeExpire: about how many counters and holds may expire at once.
+	// ExpireMax is for TypeExpire: a soft limit on the number of counters and holds to expire.
 	ExpireMax uint64
 }
 
-// Errors of DecodeCommand and Stamp. A node that gets one for a committed entry must stop,
-// because other nodes may have applied the entry.
+// Errors returned by DecodeCommand and Stamp. A node that fails to decode a committed entry must
+// stop, because other nodes may have applied the entry.
 var (
-	// ErrCorrupt means that the bytes are not what was encoded.
+	// ErrCorrupt means that the command is malformed or has a wrong checksum.
 	ErrCorrupt = errors.New("the command is corrupt")
-	// ErrUnknownLevel means that only newer builds know the command.
+	// ErrUnknownLevel means that the command requires a newer build.
 	ErrUnknownLevel = errors.New("the command's level is unknown")
-	// ErrUnknownType means that the level has no such type of command or operation.
+	// ErrUnknownType means that the command type, operation kind or expiry rule is not defined.
 	ErrUnknownType = errors.New("the command's type is unknown")
 )
 
@@ -71,10 +71,10 @@ var (
 //	+-------+------+------------------------+-------- - - --------+--------------+
 //	                                                               the last 4 bytes
 //
-// level is the lowest cluster level whose builds can apply the command. Fixed-size numbers are
-// big-endian. wire.go describes uvarint, varint and text. The CRC covers everything before it.
-// Only the body depends on the level. The rest never changes, so that any build can verify and
-// stamp the commands of any other.
+// level is the lowest cluster level that supports the command. Fixed-size numbers are big-endian.
+// wire.go describes uvarint, varint and text. The CRC covers everything before it. Only the body
+// depends on the level. The rest never changes, so that any build can verify and stamp the commands
+// of any other.
 //
 //	body of a mutation:
 //	  flags byte                       1: batch, 2: the user's call limit applies;
@@ -101,7 +101,7 @@ var (
 //	body of an expire, level 2:
 //	  count uvarint                    about how many may expire at once
 //
-// Each command has exactly one encoding: unknown flags, longer varints and trailing bytes are
+// Each command has exactly one encoding: unknown flags, non-minimal varints and trailing bytes are
 // refused.
 const (
 	levelAt       = 0
@@ -128,7 +128,7 @@ const (
 	flagExisting = 128 // in the byte of the expiry rule
 )
 
-// lowestLevel returns the lowest level whose builds can apply the command.
+// lowestLevel returns the lowest cluster level that supports the command.
 func (c *Command) lowestLevel() Level {
 	if c.Type == TypeExpire {
 		return 2
@@ -260,21 +260,22 @@ func checkEnvelope(data []byte) error {
 	return nil
 }
 
-// DecodeCommand is the inverse of Append. It refuses anything that Append would not write:
-// wrong checksums, unknown levels and types, numbers in a longer encoding, and trailing
-// bytes. counter.Mutation.Check validates names and values. The command does not share
-// memory with data.
+// DecodeCommand is the inverse of Append. It refuses anything that Append would not write: wrong
+// checksums, unknown levels and types, non-minimal varints, and trailing bytes. It does not
+// validate names and values; see counter.Mutation.Check. The command does not share memory with
+// data.
 func DecodeCommand(data []byte) (Command, error) { return new(lists).decode(data, HighestLevel) }
 
-// lists is the memory for the lists of a mutation. It is reused for the next command.
+// lists holds the backing arrays for the slices of a decoded mutation, so that the next command can
+// reuse them.
 type lists struct {
 	operations []counter.Operation
-	counters   []counter.Counter // of all operations
-	keys       []string          // of all operations
+	counters   []counter.Counter // shared by all operations
+	keys       []string          // shared by all operations
 }
 
-// listsKeepMax is the capacity up to which a list is reused. It fits a full batch with one
-// counter in each operation, and the spare capacity of growing lists.
+// listsKeepMax is the largest slice capacity that is kept for reuse. It fits a full batch with one
+// counter per operation, plus the spare capacity that append adds.
 const listsKeepMax = 2 * counter.BatchOperationsMax
 
 // reset empties the lists. The command that was decoded into them must not be used again.
@@ -290,8 +291,8 @@ func reuse[T any](list []T) []T {
 	return list[:0]
 }
 
-// decode decodes a command like DecodeCommand, for a build that knows levels up to highest. The
-// lists of the mutation use the memory of l, which must be empty.
+// decode is like DecodeCommand, but refuses levels above highest. The slices in the returned
+// mutation are backed by l, which must be empty.
 func (l *lists) decode(data []byte, highest Level) (Command, error) {
 	if err := checkEnvelope(data); err != nil {
 		return Command{}, err
@@ -417,8 +418,8 @@ func (r *reader) expiry(e *counter.Expiry) {
 	}
 }
 
-// since returns the elements from start on, or nil if there are none. Its capacity is its
-// length, so that appending to it copies.
+// since returns list[start:], or nil if that is empty. The capacity is clipped, so that appending
+// to the result cannot overwrite list.
 func since[T any](list []T, start int) []T {
 	if start == len(list) {
 		return nil

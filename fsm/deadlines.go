@@ -8,12 +8,12 @@ import (
 )
 
 // A counter expires when log time reaches its expiry. From then on, reads and changes treat it as
-// missing. The next change of its group removes it, or a TypeExpire command, which the leader
-// proposes when the first deadline has passed. Watchers get an event when the counter is removed.
-// TypeExpire also undoes expired holds. What has expired depends only on log time, so every node
-// removes the same counters.
+// missing. The counter is removed by the next change to its group or by a TypeExpire command. The
+// leader proposes TypeExpire when the earliest deadline has passed. Watchers get an event when the
+// counter is removed. TypeExpire also undoes expired holds. What has expired depends only on log
+// time, so every node removes the same counters.
 
-// deadlines says what expires at which time. It is a sorted set of records:
+// deadlines indexes counters and holds by expiry time. It is a sorted set of records:
 //
 //	+-------------+---------------+----------+--------------+
 //	| time uint64 | group ID text | key text | hold ID text |
@@ -26,12 +26,12 @@ type deadlines struct {
 	buffer  []byte
 }
 
-// deadlineOverheadBytes is about how much memory a record takes in addition to the group ID.
+// deadlineOverheadBytes is the approximate memory that a record uses in addition to the group ID.
 const deadlineOverheadBytes = 16
 
 func newDeadlines() deadlines { return deadlines{records: newPages()} }
 
-// move changes the deadline of a group. 0 means that it has none.
+// move changes a group's deadline from fromMs to toMs. A time of 0 means no deadline.
 func (d *deadlines) move(group string, fromMs, toMs int64) {
 	if fromMs == toMs {
 		return
@@ -45,7 +45,7 @@ func (d *deadlines) move(group string, fromMs, toMs int64) {
 	}
 }
 
-// add adds a deadline. names is the encoded rest of the record.
+// add adds a deadline. names is the encoded group ID, followed by the key and hold ID for a hold.
 func (d *deadlines) add(timeMs int64, names []byte) { d.records.insert(d.record(timeMs, names)) }
 
 func (d *deadlines) remove(timeMs int64, names []byte) { d.records.remove(d.record(timeMs, names)) }
@@ -56,7 +56,7 @@ func (d *deadlines) record(timeMs int64, names []byte) []byte {
 	return d.buffer
 }
 
-// first returns the first deadline, or math.MaxInt64 if there is none.
+// first returns the earliest deadline, or math.MaxInt64 if there is none.
 func (d *deadlines) first() int64 {
 	if d.records.count == 0 {
 		return math.MaxInt64
@@ -72,8 +72,8 @@ func (m *Machine) NextDeadline() int64 {
 	return m.state.deadlines.first()
 }
 
-// expiryTime returns when a counter expires if it is changed at timeMs. Both are Unix times in
-// milliseconds. 0 means never.
+// expiryTime returns the expiry time that e sets for a change made at timeMs, or 0 for never. Times
+// are in Unix milliseconds.
 func expiryTime(e *counter.Expiry, timeMs int64) int64 {
 	switch e.Rule {
 	case counter.ExpireAfter:
@@ -84,8 +84,8 @@ func expiryTime(e *counter.Expiry, timeMs int64) int64 {
 	return 0
 }
 
-// expire removes expired counters and undoes expired holds, the earliest deadline first. It stops
-// once it has reached countMax. It can exceed countMax, because it always completes a group.
+// expire removes expired counters and undoes expired holds, earliest deadline first. It stops after
+// about countMax of them: the expired counters of one group are always removed together.
 func (s *state) expire(countMax uint64, events *[]counter.Event) {
 	for expired := uint64(0); expired < countMax && s.deadlines.first() <= s.timeMs; {
 		r := reader{text: string(s.deadlines.records.first())}

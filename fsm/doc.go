@@ -1,12 +1,13 @@
 // Package fsm is the deterministic state machine of Tally: the encoding of commands in the
 // Raft log, the state that they build, and its snapshots.
 //
-// Nodes that have applied the same log have identical state. So the state depends on nothing
-// but the log: no clock, no randomness, no goroutines, no configuration, no map order. Time
-// and caller are part of each command. Refusals are values and equal on every node. A node
-// that cannot decode a command stops, because skipping it would make the node differ.
+// Nodes that have applied the same log have identical state. So the state depends on nothing but
+// the log: no clock, no randomness, no goroutines, no configuration, no map order. Time and caller
+// are part of each command. The greatest time in any applied command is called log time. A refusal
+// is an ordinary result, identical on every node. A node that cannot decode a command stops,
+// because skipping the command would make its state diverge.
 //
-// From the log inwards:
+// The files, starting with those closest to the log:
 //
 //	command.go      commands and their encoding
 //	level.go        which formats and rules the cluster uses

@@ -2,11 +2,11 @@ package fsm
 
 import "slices"
 
-// epochs tells a copy-on-write collection which of its parts are shared with a frozen view.
-// Each part has the epoch in which it was created. A shared part must be copied before it is
-// changed. The owner of the collection does the locking.
+// epochs tracks which parts of a copy-on-write collection are shared with a frozen view. Each part
+// is tagged with the epoch in which it was created, and each freeze starts a new epoch. A shared
+// part must be copied before it is changed. The caller is responsible for locking.
 type epochs struct {
-	current uint64   // of new parts
+	current uint64   // epoch assigned to new parts
 	shared  uint64   // parts of this and older epochs are shared with a view
 	views   []uint64 // epochs of the views that are in use
 }

@@ -9,11 +9,10 @@ import (
 
 // digest is the first 128 bits of a SHA-256.
 //
-// Equal digests are taken for equal content without a further comparison, so collisions
-// must not happen. By accident, a table of 2^20 keys that receives a million new keys a
-// second has one collision in 10^19 years. An attacker needs 2^64 attempts for a collision
-// and 2^108 to hit one of a million keys of other users. The faster hash of hash.go gives
-// no such protection.
+// Equal digests are assumed to mean equal content, so collisions must not happen. With 2^20 stored
+// keys and a million new keys a second, an accidental collision occurs once in 10^19 years. An
+// attacker needs 2^64 attempts to find any collision, and 2^108 to match one of a million keys of
+// other users. The faster hash in hash.go gives no such protection.
 type digest [16]byte
 
 func digestOf(data []byte) digest {
@@ -24,14 +23,14 @@ func digestOf(data []byte) digest {
 // fingerprint identifies a request in the idempotency table. Retries of a request have
 // the same fingerprint.
 type fingerprint struct {
-	key     digest // of the user and the idempotency key
-	timed   bool   // the idempotency key is a UUIDv7, which contains its time
-	timeMs  int64  // that time
-	request digest // of the operations
+	key     digest // digest of the user and the idempotency key
+	timed   bool   // the idempotency key is a UUIDv7, which contains a timestamp
+	timeMs  int64  // the key's timestamp, if timed
+	request digest // digest of the operations
 }
 
-// The digests are computed from these bytes, in the encodings of wire.go. They are part of
-// the state and must not change with the level.
+// The digests are computed from the bytes below, encoded as in wire.go. Digests are part of the
+// replicated state, so this layout must be the same at every cluster level.
 //
 //	key      user text, 1, key text
 //	         user text, 7, the 16 bytes of a UUIDv7, so that upper and lower case are equal

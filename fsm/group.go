@@ -20,8 +20,8 @@ import (
 //	                        value       modRevision of the group
 //	                                    minus that of the counter
 //
-// There is one pair for each key of the shape, in the same order. If the counter expires, the Unix
-// time in milliseconds follows the pair, as uvarint.
+// There is one (value, revision) pair for each key in the shape, in key order. If a counter has an
+// expiry, its pair is followed by the expiry time in Unix milliseconds, as a uvarint.
 type group struct {
 	shape  *shape
 	packed string
@@ -29,11 +29,11 @@ type group struct {
 
 func (g group) exists() bool { return g.shape != nil }
 
-// groupOverheadBytes is about how much memory a group takes in its map, in addition to its ID and
-// counters.
+// groupOverheadBytes is the approximate memory that a group uses in its map, in addition to its ID
+// and counters.
 const groupOverheadBytes = 64
 
-// groupBytes returns about how much memory a group takes, without its shape.
+// groupBytes estimates how much memory a group takes, without its shape.
 func groupBytes(name groupName, g group) int64 {
 	if !g.exists() {
 		return 0
@@ -84,7 +84,7 @@ func (g group) value(key string) (value, expiresMs int64, found bool) {
 	return unzigzag(zigzag), expiresMs, true
 }
 
-// expires reports whether any counter expires.
+// expires reports whether any counter in g has an expiry.
 func (g group) expires() bool { return g.exists() && g.shape.expiring != 0 }
 
 // firstExpiry returns the Unix time at which the first counter expires, or 0 if none does.
@@ -105,7 +105,7 @@ func (g group) firstExpiry() int64 {
 	return int64(first)
 }
 
-// at returns the group as readers see it at a log time: without expired counters.
+// at returns g without the counters that have expired by log time timeMs.
 func (g group) at(timeMs int64) group {
 	if !g.expires() || g.firstExpiry() > timeMs {
 		return g
@@ -162,7 +162,7 @@ func (g group) counters(wanted []string) (list []counter.Counter, expires map[st
 	return list, expires
 }
 
-// addExpiry adds an expiry unless it is 0.
+// addExpiry sets expires[key] unless expiresMs is 0. It returns the map, allocating it if needed.
 func addExpiry(expires map[string]int64, key string, expiresMs int64) map[string]int64 {
 	if expiresMs == 0 {
 		return expires
@@ -186,7 +186,7 @@ type cell struct {
 type cells struct {
 	count        int
 	cells        [counter.GroupCountersMax]cell
-	shapeChanged bool // since the group was unpacked
+	shapeChanged bool // a key or an expiry was added or removed since unpack
 }
 
 func (c *cells) list() []cell { return c.cells[:c.count] }
@@ -237,7 +237,7 @@ func (c *cells) setExpiry(at int, expiresMs int64) {
 	c.cells[at].expiresMs = expiresMs
 }
 
-// expire removes the counters that have expired at a log time, and returns their keys.
+// expire removes the counters that have expired by timeMs, and returns their keys.
 func (c *cells) expire(timeMs int64) (expired []string) {
 	for at := 0; at < c.count; {
 		if one := &c.cells[at]; one.expiresMs == 0 || one.expiresMs > timeMs {
@@ -250,7 +250,8 @@ func (c *cells) expire(timeMs int64) (expired []string) {
 	return expired
 }
 
-// appendPacked appends the packed counters. modRevision is that of the group.
+// appendPacked appends the counters in the format of group.packed. modRevision is the group's
+// revision.
 func (c *cells) appendPacked(dst []byte, modRevision uint64) []byte {
 	dst = binary.AppendUvarint(dst, modRevision)
 	for i := range c.list() {
@@ -263,7 +264,8 @@ func (c *cells) appendPacked(dst []byte, modRevision uint64) []byte {
 	return dst
 }
 
-// appendKeys appends the keys in the encoding of a shape, and returns which of the counters expire.
+// appendKeys appends the keys in the format of shape.keys. It also returns a bit mask of the
+// counters that have an expiry.
 func (c *cells) appendKeys(dst []byte) (_ []byte, expiring uint32) {
 	for i := range c.list() {
 		dst = appendText(dst, c.cells[i].key)

@@ -24,20 +24,21 @@ import (
 type holds struct {
 	records pages
 	hash    uint64 // sum of the hashes of all records
-	bytes   int64  // about how much memory they take, with their deadlines
+	bytes   int64  // approximate memory used by the holds and their deadlines
 
-	// undo has the changes since keepHolds, so that rollBackHolds can undo them, the newest first.
-	// Each is a record, its length as uint32, and a byte: 1 if it was added.
+	// undo logs the changes since the last keepHolds, for rollBackHolds. Each entry consists of a
+	// record, the record's length as a uint32, and a byte that is 1 for added and 0 for removed.
 	undo   []byte
 	buffer []byte
 }
 
-// holdOverheadBytes is about how much memory a hold takes in both sets, in addition to its names.
+// holdOverheadBytes is the approximate memory that a hold uses in holds and deadlines, excluding
+// its group ID, key and hold ID.
 const holdOverheadBytes = 40
 
 func newHolds() holds { return holds{records: newPages()} }
 
-// hold is one record. Its texts are parts of the record.
+// hold is a decoded record from holds. Its strings share one backing string.
 type hold struct {
 	group, key, id string
 	deadlineMs     int64
@@ -53,8 +54,8 @@ func (r *reader) hold() hold {
 	return hold{group: r.string(), key: r.string(), id: r.string(), deadlineMs: int64(r.uint64()), amount: r.varint()}
 }
 
-// holdKey appends the beginning of a hold's record: group, key and ID. Without an ID, it appends
-// the common beginning of all holds of a counter.
+// holdKey appends the prefix that identifies a hold's record: group, key and ID. If id is omitted,
+// the prefix matches all holds on the counter.
 func holdKey(dst []byte, group, key string, id ...string) []byte {
 	dst = appendText(appendText(dst, group), key)
 	for _, text := range id {
@@ -77,8 +78,8 @@ func (s *state) findHold(group, key string, id ...string) (hold, bool) {
 	return parseHold(record), true
 }
 
-// changeHold adds a hold that does not exist, or removes one that does. No other function changes
-// holds.
+// changeHold adds a new hold if add is true, and otherwise removes an existing hold. All changes to
+// holds go through changeHold.
 func (s *state) changeHold(changed *hold, add bool) {
 	h := &s.holds
 	record := holdKey(h.buffer[:0], changed.group, changed.key, changed.id)
@@ -106,7 +107,7 @@ func (s *state) changeHold(changed *hold, add bool) {
 // rollBackHolds undoes all changes of holds since the last call of keepHolds.
 func (s *state) rollBackHolds() {
 	undo := s.holds.undo
-	s.holds.undo = nil // undoing appends to it
+	s.holds.undo = nil // changeHold appends to this slice
 	for len(undo) > 0 {
 		added := undo[len(undo)-1] == 1
 		end := len(undo) - 5
@@ -118,7 +119,7 @@ func (s *state) rollBackHolds() {
 	s.keepHolds()
 }
 
-// keepHolds makes the changes of holds permanent.
+// keepHolds commits the pending changes to holds by clearing the undo log.
 func (s *state) keepHolds() {
 	const keepBytesMax = 1 << 20
 	if s.holds.undo = s.holds.undo[:0]; cap(s.holds.undo) > keepBytesMax {
@@ -126,7 +127,7 @@ func (s *state) keepHolds() {
 	}
 }
 
-// dropHolds ends all holds of counters that no longer exist.
+// dropHolds removes all holds on the given counters, which have been deleted or have expired.
 func (s *state) dropHolds(group string, keys []string) {
 	for _, key := range keys {
 		for {
@@ -139,7 +140,7 @@ func (s *state) dropHolds(group string, keys []string) {
 	}
 }
 
-// isHeld reports whether an increase or decrease has a hold.
+// isHeld reports whether o is an increase or decrease with a hold.
 func isHeld(o *counter.Operation) bool { return o.Hold != "" && o.Kind.Info().HasDelta }
 
 // applyHold applies an increase or decrease with a hold. If the hold exists, the counter changes
@@ -155,8 +156,8 @@ func (s *state) applyHold(m *counter.Mutation, o *counter.Operation, name groupN
 	for i, given := range o.Counters {
 		before, held := s.findHold(o.Group, given.Key, o.Hold)
 		at, exists := cells.find(given.Key)
-		step, fits := compute(counter.Decrease, given.Value, before.amount*sign) // the difference to the existing hold
-		if !fits || given.Value == math.MinInt64 {                               // MinInt64 has no negative
+		step, fits := compute(counter.Decrease, given.Value, before.amount*sign) // new amount minus old amount
+		if !fits || given.Value == math.MinInt64 {                               // MinInt64 cannot be negated
 			return &refusal{code: counter.OutOfRange, counter: i, found: cells.valueAt(at, exists)}
 		}
 		if step != 0 || !exists {
@@ -227,8 +228,8 @@ func (s *state) endHold(m *counter.Mutation, o *counter.Operation, name groupNam
 	return nil
 }
 
-// undoHold undoes the change of a hold that has ended. It ignores bounds, and stops at the limits of
-// an int64, so it never fails. It reports whether there was anything to undo.
+// undoHold undoes the change of a hold that has ended. It ignores bounds, and saturates at the
+// limits of an int64, so it never fails. It reports whether there was anything to undo.
 func (s *state) undoHold(one *cell, ended *hold, user string, events *[]counter.Event) bool {
 	if ended.amount == 0 {
 		return false

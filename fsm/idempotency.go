@@ -6,19 +6,20 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// idempotencyLimits bound the idempotency table. Every node must have the same, so
-// that all evict the same entries.
+// idempotencyLimits bound the idempotency table. Every node must use the same limits, so that all
+// nodes evict the same entries.
 type idempotencyLimits struct {
 	entriesMax     int
-	resultBytesMax int   // of all results together, as they are packed
-	ageMaxMs       int64 // in log time, after which an entry may be evicted
-	aheadMaxMs     int64 // how far a key may be ahead of log time
-	// evictionsPerCommandMax bounds how many old entries one command evicts. Without this
-	// limit, the first command after an idle time would take long.
+	resultBytesMax int   // total size of the encoded results
+	ageMaxMs       int64 // age, in log time, at which an entry may be evicted
+	aheadMaxMs     int64 // how far a key's timestamp may be ahead of log time
+	// evictionsPerCommandMax bounds how many old entries one command evicts. Without this limit,
+	// the first command after an idle period would be slow.
 	evictionsPerCommandMax int
 }
 
-// Every node has these limits and those in limits.go. Changing one needs a new level.
+// These limits and the limits in limits.go must be the same on every node. Changing any of them
+// requires a new cluster level.
 const (
 	IdempotencyResultBytesMax = 128 << 20
 	IdempotencyAheadMaxMs     = 60 * 1000
@@ -39,12 +40,12 @@ func productLimits() idempotencyLimits {
 // idempotency is the table of completed requests that had an idempotency key. A retry
 // is answered from it and not applied again.
 //
-// Entries are sorted by time, and the oldest is evicted first. A UUIDv7 contains its
-// time, which every retry repeats. Any other key has no timestamp; its entry has the log
+// Entries are sorted by time, and the oldest is evicted first. If the key is a UUIDv7, the entry's
+// time is the key's timestamp, which is the same for every retry. For any other key, it is the log
 // time at which the request was applied.
 //
-// The eviction watermark is the greatest time of any evicted entry, or the log time minus
-// ageMaxMs if that is greater. It decides about a UUIDv7 that is not in the table:
+// The eviction watermark is the greatest time of any evicted entry, or the log time minus ageMaxMs
+// if that is greater. The watermark determines what happens to a UUIDv7 that is not in the table:
 //
 //   - Above the watermark the key was never in the table, so the request is applied.
 //   - At or below it the key may have been evicted, so the request is refused.
@@ -53,14 +54,13 @@ func productLimits() idempotencyLimits {
 // because the order comes from the key itself. With any other order, a retry could arrive
 // after the eviction of its entry and look like a first attempt.
 //
-// An entry that is still in the table answers retries even below the watermark: old entries
-// may be evicted some commands late.
+// Eviction can lag a few commands behind the watermark. An entry answers retries for as long as it
+// is in the table, even below the watermark.
 type idempotency struct {
 	limits  idempotencyLimits
 	entries pages
-	// keyTimes has the log time of each key without a timestamp. Entries are sorted by
-	// time, so these cannot be found without it. keyTimes is computed from entries, so
-	// snapshots omit it.
+	// keyTimes maps each key without a timestamp to the time of its entry, which is needed to find
+	// the entry. It is derived from entries, so snapshots omit it.
 	keyTimes    map[digest]int64
 	resultBytes int
 	watermark   int64  // greatest time of any evicted entry
@@ -83,16 +83,16 @@ func newIdempotency(limits idempotencyLimits) *idempotency {
 //	                                                2: refused
 //	                                                4: the result has expiries
 //
-// Time and key are the record's key. Entries of the same millisecond are sorted by digest,
-// which gives the same order on every node.
+// The time and the key digest together form the sort key. Entries with the same time are sorted by
+// digest, which gives the same order on every node.
 type entry struct {
 	timeMs   int64
 	key      digest
 	request  digest
 	untimed  bool // the key has no timestamp
 	refused  bool
-	expires  bool   // the result says when counters expire
-	revision uint64 // log index at which it was applied or refused
+	expires  bool   // result includes expiry times
+	revision uint64 // log index at which the request was applied or refused
 	result   []byte
 }
 
@@ -124,7 +124,7 @@ func (e *entry) append(dst []byte) []byte {
 	return append(dst, e.result...)
 }
 
-// parseEntry is the inverse of append. The result is a part of the record.
+// parseEntry is the inverse of entry.append. The entry's result field aliases record.
 func parseEntry(record []byte) entry {
 	return entry{
 		timeMs:   int64(binary.BigEndian.Uint64(record)),
@@ -141,7 +141,7 @@ func parseEntry(record []byte) entry {
 // entryHash is what one entry contributes to the state hash.
 func entryHash(record []byte) uint64 { return xxhash.Sum64(record) }
 
-// find returns the entry with the same key. It is valid until the next change.
+// find returns the entry for f's idempotency key. The entry is valid until the table changes.
 func (t *idempotency) find(f *fingerprint) (e entry, found bool) {
 	if f.timed {
 		return t.lookUp(f.timeMs, f.key)
@@ -166,7 +166,7 @@ func (t *idempotency) lookUp(timeMs int64, key digest) (e entry, found bool) {
 	return parseEntry(record), true
 }
 
-// watermarkAt returns the eviction watermark at a log time.
+// watermarkAt returns the eviction watermark at log time timeMs.
 func (t *idempotency) watermarkAt(timeMs int64) int64 {
 	return max(t.watermark, timeMs-t.limits.ageMaxMs)
 }
@@ -176,8 +176,8 @@ func (t *idempotency) isExpired(f *fingerprint, timeMs int64) bool {
 	return f.timed && f.timeMs <= t.watermarkAt(timeMs)
 }
 
-// isAhead reports whether the key's time is further in the future than the clock of a
-// client may be.
+// isAhead reports whether the key's timestamp is ahead of timeMs by more than the clock skew
+// allowed for clients.
 func (t *idempotency) isAhead(f *fingerprint, timeMs int64) bool {
 	return f.timed && f.timeMs-timeMs > t.limits.aheadMaxMs
 }
@@ -201,7 +201,7 @@ func (t *idempotency) isOverfull() bool {
 	return t.entries.count > t.limits.entriesMax || t.resultBytes > t.limits.resultBytesMax
 }
 
-// added updates the fields that are computed from the entries.
+// added updates keyTimes, resultBytes and hash after an entry has been inserted.
 func (t *idempotency) added(e *entry, record []byte) {
 	if e.untimed {
 		t.keyTimes[e.key] = e.timeMs
@@ -210,7 +210,7 @@ func (t *idempotency) added(e *entry, record []byte) {
 	t.hash += entryHash(record)
 }
 
-// evictAged evicts entries that are too old at a log time.
+// evictAged evicts up to evictionsPerCommandMax entries that are too old at log time timeMs.
 func (t *idempotency) evictAged(timeMs int64) {
 	for range t.limits.evictionsPerCommandMax {
 		if t.entries.count == 0 || parseEntry(t.entries.first()).timeMs > timeMs-t.limits.ageMaxMs {

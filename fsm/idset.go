@@ -21,16 +21,16 @@ import (
 //	+----------------+---------------+--------+----------------+---------------+-----+- - -
 //	  "room"                                    "rooms"
 type idSet struct {
-	blocks []idBlock // none is empty
+	blocks []idBlock // no block is empty
 }
 
 type idBlock struct {
-	start idStart // of the first ID, so that a search reads the IDs of few blocks
+	start idStart // prefix of the first ID; lets a search skip most blocks without reading ids
 	ids   []byte
 	count int
 }
 
-// idStart is the beginning of an ID, with zeros after the end of a short one.
+// idStart is a fixed-size prefix of an ID, padded with zeros.
 type idStart [24]byte
 
 func startOf[T []byte | string](id T) (s idStart) {
@@ -38,15 +38,15 @@ func startOf[T []byte | string](id T) (s idStart) {
 	return s
 }
 
-// blockIDsMax is how many IDs a block has at most. Small blocks are good for insertions, which read
-// half of a block on average. Few blocks are good for splits, which move half of the list of blocks.
+// blockIDsMax is the maximum number of IDs in a block. It balances two costs: on average, an
+// insertion scans half a block, and a split moves half the list of blocks.
 const blockIDsMax = 128
 
 // packedID is an ID in a block.
 type packedID struct {
-	common int // with the ID before it
+	common int // length of the prefix shared with the previous ID
 	rest   []byte
-	end    int // where the next one begins
+	end    int // offset of the next ID
 }
 
 func idAt(ids []byte, at int) packedID {
@@ -63,7 +63,7 @@ func appendID[T []byte | string](ids []byte, common int, rest T) []byte {
 	return append(ids, rest...)
 }
 
-// inCommon returns how many bytes are equal before a and b differ.
+// inCommon returns the length of the common prefix of a and b.
 func inCommon[T []byte | string](a string, b T) (n int) {
 	for n < len(a) && n < len(b) && a[n] == b[n] {
 		n++
@@ -71,18 +71,19 @@ func inCommon[T []byte | string](a string, b T) (n int) {
 	return n
 }
 
-// place is where an ID is in a block, or would be.
+// place is the position in a block at which an ID was found or would be inserted.
 type place struct {
-	at    int // of the first ID that is not less
+	at    int // offset of the first ID >= the wanted ID
 	found bool
-	// How many bytes the ID has in common with the ID before that position, and with the one at it.
+	// before and there are the lengths of the prefixes that the wanted ID shares with the preceding
+	// ID and with the ID at this position.
 	before, there int
 }
 
-// find returns the place of an ID. It reads the bytes of an entry only if the entry and the wanted
-// ID have equally many bytes in common with the previous entry. An entry that has more in common
-// with the previous one is less than the wanted ID, as the previous one is. An entry that has less
-// in common is greater.
+// find returns the position of id in a block. Most entries are ordered by prefix length alone.
+// Suppose id shares n bytes with the previous entry. An entry that shares more than n bytes with
+// the previous entry is less than id, and an entry that shares fewer is greater. Bytes are compared
+// only if it shares exactly n.
 func find(ids []byte, id string) (p place) {
 	for p.at < len(ids) {
 		next := idAt(ids, p.at)
@@ -104,7 +105,7 @@ func find(ids []byte, id string) (p place) {
 	return p
 }
 
-// block returns the index of the block that has an ID or would have it, 0 if there is no block.
+// block returns the index of the block in which id belongs, or 0 if the set is empty.
 func (s *idSet) block(id string) int {
 	start := startOf(id)
 	greater := sort.Search(len(s.blocks), func(i int) bool {
@@ -178,7 +179,7 @@ func (s *idSet) remove(id string) {
 	b.start = startOf(idAt(b.ids, 0).rest)
 }
 
-// from returns the IDs that are not less than start. Each is valid until the next is returned.
+// from yields the IDs >= start, in order. Each slice is valid only until the next iteration.
 func (s *idSet) from(start string) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		var id []byte
@@ -194,7 +195,7 @@ func (s *idSet) from(start string) iter.Seq[[]byte] {
 	}
 }
 
-// idRun is a sorted list of IDs of any length, in the encoding of a block.
+// idRun is a sorted list of IDs. It is encoded like a block, but has no size limit.
 type idRun struct {
 	ids  []byte
 	last []byte
@@ -206,7 +207,7 @@ func (r *idRun) add(id string) {
 	r.ids, r.last = appendID(r.ids, common, id[common:]), append(r.last[:common], id[common:]...)
 }
 
-// newIDSet returns the set of the IDs in one or more runs. No ID may be in two of them.
+// newIDSet merges one or more disjoint runs into a set.
 func newIDSet(runs []idRun) *idSet {
 	s := new(idSet)
 	var block idRun
@@ -225,9 +226,9 @@ func newIDSet(runs []idRun) *idSet {
 
 // merge reads the IDs of several runs in order. It is a tournament tree whose leaves are the runs.
 type merge struct {
-	id            []byte // the least unread ID, nil at the end
-	winner, loser *merge // the winner has id; both are nil in a leaf
-	rest          []byte // the run of a leaf, after id
+	id            []byte // the smallest unread ID; nil at the end
+	winner, loser *merge // subtrees; id comes from winner; both are nil in a leaf
+	rest          []byte // in a leaf, the unread part of the run
 }
 
 func newMerge(runs []idRun) *merge {

@@ -2,22 +2,22 @@ package fsm
 
 import "tally/counter"
 
-// Level numbers the formats and rules that the nodes of a cluster share: commands, snapshots,
-// messages between nodes, files in the data directory, and what a command does.
+// Level is the version number of the formats and rules that the nodes of a cluster share: commands,
+// snapshots, messages between nodes, files in the data directory, and what a command does.
 //
-// A build reads every level up to its HighestLevel. The cluster uses the active level, which is
-// part of the state and only rises. Until it rises, nodes with older builds can join and lead,
-// and nodes can go back to an older build. So whatever a new level adds is used only once that
-// level is active. It never changes what an earlier level wrote.
+// A build supports every level up to its HighestLevel. The cluster uses the active level, which is
+// part of the replicated state and never decreases. Until the level is raised, older builds can
+// join and lead, and nodes can be downgraded. A feature must therefore not be used until its level
+// is active. A new level never changes data written at an earlier level.
 //
 //	1  2026-12-17  the first
 //	2  2026-12-17  bounds, expiry, holds, independent operations
 type Level uint8
 
-// HighestLevel is the newest level that this build knows.
+// HighestLevel is the newest level that this build supports.
 const HighestLevel Level = 2
 
-// LevelOf returns the lowest level that has everything that the mutation asks for.
+// LevelOf returns the lowest level that supports every feature that m uses.
 func LevelOf(m *counter.Mutation) Level {
 	if m.Independent {
 		return 2
@@ -30,8 +30,8 @@ func LevelOf(m *counter.Mutation) Level {
 	return 1
 }
 
-// ActiveLevel returns the level that the cluster uses, and whether it is held. A held level
-// does not rise by itself.
+// ActiveLevel returns the level that the cluster uses, and whether it is held. A held level is not
+// raised automatically.
 func (m *Machine) ActiveLevel() (active Level, held bool) {
 	h := m.header()
 	return h.level, h.levelHeld

@@ -2,7 +2,7 @@
 
 package fsm
 
-// How many completed requests are kept, and for how long in log time.
+// The maximum number of entries in the idempotency table, and their maximum age in log time.
 const (
 	IdempotencyEntriesMax = 1 << 20
 	IdempotencyAgeMaxMs   = 10 * 60 * 1000

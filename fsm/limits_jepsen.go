@@ -2,8 +2,8 @@
 
 package fsm
 
-// The test build keeps few requests, so that it evicts some all the time. Its nodes cannot join
-// production nodes or read their data.
+// The jepsen build uses a small idempotency table, so that tests exercise eviction constantly. Its
+// nodes cannot join a production cluster or read production data.
 const (
 	IdempotencyEntriesMax = 1 << 10
 	IdempotencyAgeMaxMs   = 10 * 1000

@@ -19,25 +19,27 @@ import (
 // in log order and without holding a lock. Its methods may read the machine and must not
 // block.
 type Publisher interface {
-	// Publish is called once for each applied entry. A mutation has one event for each expired
-	// counter that it removed, followed by one for each key that it changed. Refused mutations have
-	// only the former. Retries and most other entries have no events. The machine reuses the slice.
-	// The strings in events can be parts of a large command, so clone those that you keep.
+	// Publish is called once for each applied entry. For a mutation, events lists the expired
+	// counters that were removed, followed by the changed keys. A refused mutation reports only
+	// expired counters. Retries and most other entries have no events.
+	//
+	// The machine reuses the slice. Clone any string that you keep, because it may be a substring
+	// of a large command.
 	Publish(revision uint64, events []counter.Event)
 	// Restored is called when a snapshot has replaced the state. Changes up to revision
 	// will never be published.
 	Restored(revision uint64)
 }
 
-// Meter counts the mutations of users under the call limit. The machine calls it
-// on Raft's apply goroutine, in log order, so it must not block.
+// Meter counts the mutations of users who are subject to the call limit. The machine calls it on
+// Raft's apply goroutine, in log order, so it must not block.
 type Meter interface {
-	// Note is called for each such mutation in the log, even if it was refused. atMs is the time in
-	// the command, at which the leader counted the call. Log time may be later.
+	// Note is called for each rate-limited user's mutation in the log, even if it was refused. atMs
+	// is the time in the command, at which the leader counted the call. Log time may be later.
 	Note(user string, atMs int64)
 }
 
-// Config is what a machine needs. The zero value of each field is allowed.
+// Config configures a Machine. All fields are optional.
 type Config struct {
 	Logger    hclog.Logger
 	Publisher Publisher // nil: no events are created
@@ -55,8 +57,8 @@ type Config struct {
 // Machine is the state machine. Raft calls Apply, ApplyBatch, Snapshot and Restore on one
 // goroutine. All other methods may be called concurrently.
 //
-// The machine locks for each entry and not for each batch, so that reads do not wait long.
-// A read returns the state at exactly one revision.
+// The machine takes its lock per entry rather than per batch, so that reads do not wait long. A
+// read returns the state at exactly one revision.
 type Machine struct {
 	logger    hclog.Logger
 	publisher Publisher
@@ -66,8 +68,8 @@ type Machine struct {
 	limits    idempotencyLimits
 	highest   Level
 
-	// command is being applied, lists has the memory of its lists, and events has its events. The
-	// next command reuses the memory. Only the apply goroutine uses these fields.
+	// These fields hold the command being applied, the backing arrays of its slices, and its
+	// events. They are reused for each command and accessed only by the apply goroutine.
 	command Command
 	lists   lists
 	events  []counter.Event
@@ -77,7 +79,7 @@ type Machine struct {
 	checkpoints checkpoints
 	waiters     waiters
 	bytes       uint64 // size of all entries that were applied
-	covered     uint64 // the part of bytes that the last snapshot covers
+	covered     uint64 // value of bytes when the last snapshot was taken
 	configured  uint64 // index of the last configuration that was applied, 0 for none
 	failed      error  // not nil once an entry could not be applied
 }
@@ -102,8 +104,8 @@ func newMachine(config Config, limits idempotencyLimits) *Machine {
 // Apply applies one entry. It returns *Applied for a command and nil for other entries.
 func (m *Machine) Apply(entry *raft.Log) any { return m.ApplyBatch([]*raft.Log{entry})[0] }
 
-// ApplyBatch applies entries in log order. A configuration changes only the applied index, so that
-// callers can wait for it.
+// ApplyBatch applies entries in log order. A Raft configuration entry advances the applied index,
+// so WaitApplied works for it too, but changes no other state.
 func (m *Machine) ApplyBatch(entries []*raft.Log) []any {
 	defer m.metrics.time(m.metrics.apply)()
 	responses := make([]any, len(entries))
@@ -187,8 +189,8 @@ func (m *Machine) advance(entry *raft.Log, command *Command) (*Applied, error) {
 // errStopped is the failure that Stop sets.
 var errStopped = errors.New("this node stops")
 
-// Stop makes the machine refuse everything except reads. Raft ends only after it has applied the
-// entries that it has read from the log. Without Stop, that can take many seconds.
+// Stop makes the machine refuse everything except reads. It speeds up shutdown: Raft first applies
+// all entries that it has read from the log, which could otherwise take many seconds.
 func (m *Machine) Stop() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -197,8 +199,8 @@ func (m *Machine) Stop() {
 	}
 }
 
-// fail stops the machine permanently and returns the answer to the entry. Other nodes may have
-// applied it, so its outcome is unknown.
+// fail stops the machine permanently and returns the result for the entry that failed. Other nodes
+// may have applied the entry, so its outcome is unknown.
 func (m *Machine) fail(err error) *Applied {
 	m.mu.Lock()
 	first := m.failed == nil
@@ -242,8 +244,8 @@ func (m *Machine) Snapshot() (raft.FSMSnapshot, error) {
 	return &snapshot{view: view, release: release, written: written, metrics: m.metrics}, nil
 }
 
-// Backup writes the state as it is now, in the format of a snapshot. The state can change
-// meanwhile. Changed parts are copied, so a slow writer costs memory.
+// Backup writes the current state in snapshot format, without blocking changes. Parts that change
+// during the backup are copied, so a slow writer increases memory use.
 func (m *Machine) Backup(to io.Writer) error {
 	taken, err := m.Snapshot()
 	if err != nil {
@@ -284,8 +286,8 @@ func (m *Machine) replace(restored *state) error {
 	return nil
 }
 
-// WaitApplied waits until the entry at index has been applied or a snapshot that includes
-// it restored. If ctx ends first, it returns the cause.
+// WaitApplied waits until the applied index reaches index, through the log or a snapshot. If ctx is
+// done first, it returns context.Cause(ctx).
 func (m *Machine) WaitApplied(ctx context.Context, index uint64) error {
 	if m.AppliedIndex() >= index {
 		return nil

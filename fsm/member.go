@@ -7,7 +7,8 @@ import (
 	"tally/counter"
 )
 
-// Member pins a node ID to an incarnation: no other data directory may use the ID.
+// Member pins a node ID to one data directory, identified by its incarnation. No other data
+// directory may use the ID.
 type Member struct {
 	ID          string // the node ID
 	Incarnation string // random ID of the data directory
@@ -17,8 +18,8 @@ type Member struct {
 
 // Limits on members. They are constants because every node must refuse the same commands.
 const (
-	// MembersMax is how many members a cluster can ever have had: tombstones count and
-	// are never deleted.
+	// MembersMax limits the number of members over a cluster's lifetime. Removed members count,
+	// because their tombstones are never deleted.
 	MembersMax = 1000
 	// IdentityBytesMax is the longest node ID, incarnation and cluster ID in a command. For
 	// node IDs, counter.CheckNodeID is stricter.
@@ -46,8 +47,9 @@ func (ms members) find(id string) (at int, found bool) {
 	return slices.BinarySearchFunc(ms, id, func(m Member, id string) int { return strings.Compare(m.ID, id) })
 }
 
-// pin returns the list with m, or a refusal if the ID belongs to another incarnation or was
-// removed. A removal without an incarnation keeps the pinned one.
+// pin returns a copy of the list with m added or updated. It fails if the ID belongs to another
+// incarnation or was removed. If m is a removal without an incarnation, the recorded incarnation is
+// kept.
 func (ms members) pin(m Member) (members, *counter.Error) {
 	at, found := ms.find(m.ID)
 	if !found {

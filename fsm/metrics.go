@@ -4,8 +4,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// metrics are the machine's Prometheus metrics. Only they use a clock, and the state never
-// depends on them.
+// metrics are the machine's Prometheus metrics. They are the only part of the package that reads a
+// clock, and the state never depends on them.
 type metrics struct {
 	apply    prometheus.Histogram
 	entries  prometheus.Counter

@@ -20,19 +20,19 @@ type undo struct {
 	before group
 }
 
-// mutate applies all operations of a mutation in order, or none of them. If they are independent, it
-// leaves out those that are refused. Operations and their conditions see the changes of earlier
-// operations in the batch. After such a change the modRevision of the group is the revision of this
-// mutation.
+// mutate applies the operations of m in order and atomically. If m is Independent, refused
+// operations are skipped instead. Each operation and its condition see the effects of earlier
+// operations. In particular, a group changed earlier in m already has m's revision as its
+// modRevision.
 //
-// Before that, it removes the expired counters of all groups that the mutation names. They stay
+// mutate first removes the expired counters of all groups that the mutation names. They stay
 // removed even if the mutation is refused.
 func (s *state) mutate(m *counter.Mutation, events *[]counter.Event) ([]counter.Outcome, *refusal) {
 	s.expireNamed(m, events)
 	kept := s.keepChanges(events)
 	changed, deleted := named(m)
 	outcomes := make([]counter.Outcome, len(m.Operations))
-	results := make([]counter.Counter, changed) // of all outcomes, one after the other
+	results := make([]counter.Counter, changed) // backing array for the Counters of all outcomes
 	if events != nil {
 		*events = slices.Grow(*events, changed+deleted)
 	}
@@ -66,8 +66,8 @@ func (s *state) mutate(m *counter.Mutation, events *[]counter.Event) ([]counter.
 	return outcomes, nil
 }
 
-// keepChanges makes all changes until now permanent: rollBack undoes only later ones. It returns the
-// number of their events.
+// keepChanges commits the changes made so far, so that rollBack does not undo them. It returns the
+// current number of events.
 func (s *state) keepChanges(events *[]counter.Event) int {
 	s.scratch.undo = s.scratch.undo[:0]
 	s.keepHolds()
@@ -97,8 +97,8 @@ func (s *state) rollBack() {
 }
 
 // applyOperation applies one operation and fills in its outcome. outcome.Counters already has the
-// length of o.Counters. outcome.Deleted gets every deleted key, because events need them. Only
-// operations that name a hold append their events here.
+// length of o.Counters. outcome.Deleted gets every deleted key, because events need them. Events
+// are appended here only for operations on holds; mutate appends all others.
 func (s *state) applyOperation(m *counter.Mutation, o *counter.Operation, outcome *counter.Outcome, events *[]counter.Event) *refusal {
 	name := nameOf(o.Group)
 	old := s.groups.get(name)
@@ -147,8 +147,8 @@ func (s *state) applyOperation(m *counter.Mutation, o *counter.Operation, outcom
 	return nil
 }
 
-// change changes one counter. It returns the counter, which is valid until the next change, and how
-// much of the operand was applied.
+// change applies o to one counter. It returns the counter's cell, valid until c changes again, and
+// how much of the operand was applied.
 func (c *cells) change(o *counter.Operation, given counter.Counter, revision uint64, timeMs int64) (changed *cell, applied int64, _ *refusal) {
 	at, found := c.find(given.Key)
 	old := o.Kind.Info().Missing
@@ -184,8 +184,8 @@ func (c *cells) change(o *counter.Operation, given counter.Counter, revision uin
 	return &c.cells[at], applied, nil
 }
 
-// crosses reports whether a change from old to value crosses one of the operation's bounds, and how
-// far the value can go: up to the bound, or not at all if it is outside already. fits is false if
+// crosses reports whether a change from old to value crosses one of o's bounds. limit is the value
+// to clamp to: the bound, or old if old is already beyond it. The caller sets fits to false if
 // value overflowed.
 func crosses(o *counter.Operation, old, operand, value int64, fits bool) (limit int64, crossed bool) {
 	b := &o.Bounds
@@ -199,7 +199,7 @@ func crosses(o *counter.Operation, old, operand, value int64, fits bool) (limit 
 	}
 }
 
-// raises reports whether an increase or decrease by the operand, which is not 0, raises a counter.
+// raises reports whether the operation makes a counter larger. operand must not be 0.
 func raises(kind counter.Kind, operand int64) bool {
 	return (operand > 0) == (kind == counter.Increase)
 }

@@ -1,14 +1,16 @@
 package fsm
 
-// LogStartInterval separates the log of a new cluster from that of its source: the new log starts
-// after a multiple of it. No cluster ever writes that many entries.
+// LogStartInterval keeps the log indexes of a restored cluster apart from the indexes of its source
+// cluster. The new log starts after the next multiple of LogStartInterval, which the source will
+// never reach.
 const LogStartInterval = 1 << 40
 
-// BeginCluster turns the state into that of a new cluster with one member. It returns the index and
-// the term of the entry after which the log of that cluster starts. The index is the next multiple
-// of LogStartInterval. It becomes the revision of every group and counter. So every revision that a
-// client knows from the source cluster is too old, as a position of a watch and as an ETag. Two
-// clusters that are restored from the same source start at the same index.
+// BeginCluster converts the state for use by a new single-member cluster. It returns the index and
+// term after which the new log starts.
+//
+// The index is the next multiple of LogStartInterval, and becomes the revision of every group and
+// counter. This invalidates all watch positions and ETags that clients got from the source cluster.
+// Two clusters restored from the same source start at the same index.
 //
 // Log time, expiry times and the idempotency table stay as they are. The machine must have no
 // Publisher.
@@ -40,20 +42,19 @@ func (s *state) setRevisions(revision uint64) {
 	}
 }
 
-// Contents says what the state of a machine, or a backup of it, contains.
+// Contents summarizes the state of a machine or a backup.
 type Contents struct {
 	ClusterID string
 	Level     Level
-	Index     uint64 // of the last log entry
-	TimeMs    int64  // of the last command, Unix milliseconds
+	Index     uint64 // index of the last log entry
+	TimeMs    int64  // log time, Unix milliseconds
 	Groups    int
 	Counters  int
 	Holds     int
 	Keys      int // idempotency keys
 }
 
-// Contents counts what the state contains. It takes time in proportion to the number of groups, and
-// blocks changes meanwhile.
+// Contents returns a summary of the state. It visits every group and blocks changes while it runs.
 func (m *Machine) Contents() Contents {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

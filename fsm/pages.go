@@ -9,22 +9,22 @@ import (
 )
 
 const (
-	// pageBytes is the size at which a page is split. Small pages are fast to search and
-	// copy; large ones keep the list of pages short. A larger record has its own page.
+	// pageBytes is the size at which a page is split. Small pages are fast to search and copy;
+	// large ones keep the list of pages short. A record larger than pageBytes gets its own page.
 	pageBytes = 4 << 10
 )
 
-// pages is a sorted set of records, copy on write. A record is a byte string, and usually begins
+// pages is a sorted, copy-on-write set of records. A record is a byte string, and usually begins
 // with a unique key. Adding at the end and removing at the start, the usual operations, move only a
 // few bytes. Other insertions and removals move the bytes of at most two pages.
 //
 // Records are packed without pointers, so the garbage collector does not scan them. freeze copies
 // only the list of pages. The first change of a page that is shared with a view copies that page.
 //
-// The owner must hold its lock for all methods. Views are immutable and need no lock.
+// The caller must hold Machine.mu. Views are immutable and need no lock.
 type pages struct {
 	list   []page // sorted; no page is empty
-	count  int    // of records
+	count  int    // number of records
 	epochs epochs
 
 	framed []byte // scratch memory for insertions
@@ -37,7 +37,7 @@ type pages struct {
 //	+----------------+-------------------+----------------+- - -
 type page struct {
 	data  []byte
-	epoch uint64 // in which data was created
+	epoch uint64 // epoch in which data was allocated
 }
 
 func newPages() pages { return pages{epochs: newEpochs()} }
@@ -66,8 +66,8 @@ func (p *pages) find(key []byte) (record []byte, found bool) {
 	return record, bytes.HasPrefix(record, key)
 }
 
-// locate returns the page and the offset at which to insert a record. The record that follows is
-// the first one that is not less. It may be on the next page.
+// locate returns the page and offset at which record would be inserted. If the offset is the end of
+// the page, the first record >= record is on the next page.
 func (p *pages) locate(record []byte) (at, offset int) {
 	after := sort.Search(len(p.list), func(i int) bool {
 		first, _ := recordAt(p.list[i].data, 0)
@@ -87,7 +87,7 @@ func (p *pages) locate(record []byte) (at, offset int) {
 	return after - 1, offset
 }
 
-// from yields the records that are not less than start, in order. Nothing may change meanwhile.
+// from yields the records >= start, in order. The set must not change during the iteration.
 func (p *pages) from(start []byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		for at, offset := p.locate(start); at < len(p.list); at, offset = at+1, 0 {
@@ -176,8 +176,8 @@ func (p *pages) split(at int) {
 	p.list = slices.Insert(p.list, at+1, second)
 }
 
-// first returns the record with the smallest key, valid until the next change. There must be a
-// record.
+// first returns the record with the smallest key, valid until the next change. The set must not be
+// empty.
 func (p *pages) first() []byte {
 	record, _ := recordAt(p.list[0].data, 0)
 	return record
@@ -190,7 +190,7 @@ func (p *pages) removeFirst() {
 	_, next := recordAt(first.data, 0)
 	first.data = first.data[next:]
 	if len(first.data) == 0 {
-		*first = page{} // releases the page; the list may keep this element for a long time
+		*first = page{} // let the data be collected; the backing array still holds this element
 		p.list = p.list[1:]
 	}
 	p.count--

@@ -8,9 +8,9 @@ import (
 	"tally/counter"
 )
 
-// Read returns the counters with the given keys, or all counters of the group if there are
-// no keys. It reads the state of this node; the caller decides whether that is recent
-// enough. Keys are not validated: no counter has an invalid one. Expired counters are missing.
+// Read returns the counters with the given keys, or all counters of the group if there are no keys.
+// It reads the state of this node; the caller decides whether that is recent enough. Invalid keys
+// simply match nothing. Expired counters are omitted.
 func (m *Machine) Read(groupID string, keys []string) counter.Reading {
 	name := nameOf(groupID)
 	m.mu.RLock()
@@ -73,7 +73,7 @@ func (m *Machine) List(prefix, after string, limit int, counters bool) counter.G
 // long.
 const listStepMax = 25
 
-// listed are some groups at one revision.
+// listed is a range of groups, all read at the same revision.
 type listed struct {
 	revision uint64
 	timeMs   int64
@@ -102,16 +102,16 @@ func (m *Machine) listSome(prefix, after string, limit int) (l listed, more bool
 	return l, false
 }
 
-// Lookup recognises retries: it returns the answer to a mutation with an idempotency key
-// if no log entry is needed for it. That is so if an earlier attempt was completed, if the
-// key belongs to another request, or if the key is a UUIDv7 that may have been evicted.
+// Lookup returns the result of a mutation with an idempotency key, if it can be determined without
+// a log entry. This is the case if an earlier attempt completed, the key belongs to another
+// request, or the key is a UUIDv7 that may have been evicted.
 //
-// An answer that is found never changes. If none is found, an earlier attempt may still be in an
-// entry that this node has not applied. So only a leader that has applied a command of its own
-// term may propose the mutation.
+// A result that Lookup finds is final. If it finds none, an earlier attempt may still be in an
+// entry that this node has not applied. So only a leader that has applied a command of its own term
+// may propose the mutation.
 //
-// Lookup finds nothing for a key from the future. Log time stands still while nothing is
-// proposed, so such a key can be refused only when the mutation is applied.
+// Lookup does not refuse a key with a future timestamp. Log time does not advance in an idle
+// cluster, so that check must wait until the mutation is applied.
 func (m *Machine) Lookup(mutation *counter.Mutation) (applied *Applied, found bool) {
 	if mutation.IdempotencyKey == "" {
 		return nil, false
@@ -123,15 +123,15 @@ func (m *Machine) Lookup(mutation *counter.Mutation) (applied *Applied, found bo
 	return applied, applied != nil
 }
 
-// Bytes returns about how much memory all counters and holds take.
+// Bytes estimates how much memory all counters and holds take.
 func (m *Machine) Bytes() uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return uint64(m.state.bytes())
 }
 
-// HasAll reports whether every counter and hold exists that the mutation changes.
-// Otherwise the mutation needs more memory.
+// HasAll reports whether all counters and holds that the mutation changes already exist. If not,
+// applying the mutation would use more memory.
 func (m *Machine) HasAll(mutation *counter.Mutation) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
@@ -166,11 +166,11 @@ func (m *Machine) ConfigurationIndex() uint64 {
 	return m.configured
 }
 
-// AppliedTermCommand returns the Raft term of the last term command applied, 0 for none. If
-// it is a leader's own term, the leader has applied everything committed before it.
+// AppliedTermCommand returns the Raft term of the last term command applied, 0 for none. Once this
+// equals a leader's current term, the leader has applied everything committed in earlier terms.
 func (m *Machine) AppliedTermCommand() uint64 { return m.header().termCommand }
 
-// ClusterID returns the ID that the cluster has adopted, "" before that.
+// ClusterID returns the cluster ID, or "" if none has been set yet.
 func (m *Machine) ClusterID() string { return m.header().clusterID }
 
 // Members returns the pinned members and the tombstones in the order of their IDs.

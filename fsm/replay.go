@@ -8,8 +8,8 @@ import (
 	"tally/counter"
 )
 
-// The idempotency table stores only the parts of a result that the request does not contain.
-// A retry is an equal request, so the answer can be built from both.
+// The idempotency table stores only the parts of a result that the request does not contain. A
+// retry repeats the request, which supplies the remaining parts.
 //
 // The result of an applied request, for each operation in order:
 //
@@ -42,10 +42,10 @@ type refusal struct {
 	code      counter.Code
 	operation int   // position in the mutation
 	counter   int   // position in the operation; not for revision_mismatch and hold_not_found
-	found     int64 // as described above
+	found     int64 // depends on code; see the format above
 }
 
-// explain returns the refusal of m as an error for its caller.
+// explain converts r into the error that is returned to the sender of m.
 func (r *refusal) explain(m *counter.Mutation) *counter.Error {
 	err := r.explainOperation(&m.Operations[r.operation])
 	if m.Batch {
@@ -147,7 +147,8 @@ func appendOutcomes(dst []byte, m *counter.Mutation, outcomes []counter.Outcome)
 	return dst
 }
 
-// appendExpiries appends when the counters of a result expire, and reports whether any does.
+// appendExpiries appends the expiry times of all counters in outcomes, if any counter has an
+// expiry. It reports whether it appended them.
 func appendExpiries(dst []byte, outcomes []counter.Outcome) (_ []byte, expires bool) {
 	for i := range outcomes {
 		expires = expires || outcomes[i].Expires != nil
@@ -188,7 +189,7 @@ func appendDeleted(dst []byte, keys, deleted []string) []byte {
 
 func bitBytes(bits int) int { return (bits + 7) / 8 }
 
-// replay returns the stored answer for a retry m of the request.
+// replay rebuilds the stored result for m, which must be a retry of the entry's request.
 func (e *entry) replay(m *counter.Mutation) *Applied {
 	r := reader{text: string(e.result)}
 	var (
@@ -206,8 +207,8 @@ func (e *entry) replay(m *counter.Mutation) *Applied {
 	err := r.end()
 	switch {
 	case err != nil:
-		// Only a bug can cause this: the entry is protected by checksums and belongs to an
-		// equal request. Any other answer could be wrong.
+		// Only a bug can cause this, because the entry is checksummed and matches the request.
+		// Report an internal error rather than guess the result.
 		return &Applied{Err: &counter.Error{Code: counter.Internal, Revision: e.revision,
 			Detail: fmt.Sprintf("the result of an earlier attempt cannot be read (%v); read the counters", err)}}
 	case e.refused:
@@ -218,7 +219,7 @@ func (e *entry) replay(m *counter.Mutation) *Applied {
 	return &Applied{Result: counter.Result{Revision: e.revision, Outcomes: outcomes, Replayed: true}}
 }
 
-// refusal reads the refusal of a request equal to m.
+// refusal decodes the stored refusal of an earlier attempt at m.
 func (r *reader) refusal(m *counter.Mutation) refusal {
 	var found refusal
 	switch code := r.byte(); code {
@@ -258,7 +259,7 @@ func (r *reader) refusal(m *counter.Mutation) refusal {
 	return found
 }
 
-// outcomes reads the outcomes of a request equal to m.
+// outcomes decodes the stored outcomes of an earlier attempt at m.
 func (r *reader) outcomes(m *counter.Mutation) []counter.Outcome {
 	outcomes := make([]counter.Outcome, len(m.Operations))
 	for i := range outcomes {
@@ -291,7 +292,7 @@ func (r *reader) outcomes(m *counter.Mutation) []counter.Outcome {
 	return outcomes
 }
 
-// counterCount reads a number of counters of one group.
+// counterCount reads a count, which must not exceed counter.GroupCountersMax.
 func (r *reader) counterCount() int {
 	count := r.uvarint()
 	if count > counter.GroupCountersMax {
@@ -333,7 +334,7 @@ func expired(keyTimeMs, watermarkMs, timeMs int64) *counter.Error {
 		counter.TimeText(keyTimeMs), counter.TimeText(watermarkMs))
 }
 
-// ahead returns the refusal for a key from the future.
+// ahead returns the refusal for a key whose timestamp is too far in the future.
 func ahead(keyTimeMs, timeMs int64) *counter.Error {
 	return keyRefusal(counter.IdempotencyKeyExpired, timeMs,
 		"the idempotency key was made at %s, but it is %s; this attempt has changed nothing; correct the clock and make a new key",

@@ -14,8 +14,8 @@ import (
 	"tally/counter"
 )
 
-// ErrSnapshot means that a snapshot was refused and the state is unchanged. The text says what
-// is wrong.
+// ErrSnapshot means that a snapshot was refused and the state is unchanged. The error that wraps it
+// says what is wrong.
 var ErrSnapshot = errors.New("the snapshot is not usable")
 
 // readState reads a snapshot and verifies all of it: checksums, order, canonical encoding,
@@ -30,14 +30,14 @@ func readState(source io.Reader, limits idempotencyLimits, highest Level) (*stat
 
 // loader builds a state section by section.
 type loader struct {
-	highest  Level // that this build knows
+	highest  Level // highest level that this build supports
 	sections sectionReader
 	state    *state
-	// ids has the group IDs of each shard, which a snapshot lists in order. Merging them at the end
-	// is several times as fast as inserting or sorting them.
+	// ids collects the group IDs of each shard, which are already sorted in the snapshot. Merging
+	// these runs at the end is several times faster than inserting or sorting the IDs.
 	ids [shardCount]idRun
 
-	// From the meta section, to check the result.
+	// Expected values from the meta section, which finish verifies.
 	groupCount   uint64
 	requestCount uint64
 	stateHash    uint64
@@ -183,7 +183,8 @@ func (a groupName) less(b groupName) bool {
 	return a.id < b.id
 }
 
-// group reads a group after its ID. lists are the lists of keys in this section so far.
+// group reads the rest of a group whose ID has been read. lists holds the shapes seen so far in
+// this section, which later groups refer to by number.
 func (l *loader) group(r *reader, name groupName, lists *[]*shape) {
 	number := r.uvarint()
 	if r.err != nil {
@@ -279,7 +280,7 @@ func (l *loader) requests(r *reader) {
 	}
 }
 
-// holds reads holds. The sections before have their counters.
+// holds reads a section of holds. Their counters must have been loaded already.
 func (l *loader) holds(r *reader) {
 	for r.err == nil && r.remaining() > 0 {
 		record := r.string()
@@ -309,13 +310,13 @@ func (l *loader) holds(r *reader) {
 	}
 }
 
-// sameHold reports whether a record is of the same hold.
+// sameHold reports whether record has the same group, key and ID as h.
 func sameHold(record string, h *hold) bool {
 	return strings.HasPrefix(record, string(holdKey(nil, h.group, h.key, h.id)))
 }
 
-// checkEntry validates a record of the idempotency table. The result cannot be checked without
-// the request.
+// checkEntry validates a record of the idempotency table. It skips the stored result, which cannot
+// be decoded without the original request.
 func (l *loader) checkEntry(record []byte) error {
 	if len(record) < entryResultAt {
 		return fmt.Errorf("a request of %d bytes", len(record))
@@ -376,8 +377,8 @@ type sectionReader struct {
 	content bytes.Buffer
 }
 
-// read returns the next length bytes, valid until the next read. The buffer grows as data
-// arrives, so a wrong length does not allocate memory.
+// read returns the next length bytes, valid until the next read. The buffer grows as data arrives,
+// so a corrupt length cannot cause a large allocation.
 func (s *sectionReader) read(length int64, what string) ([]byte, error) {
 	s.content.Reset()
 	n, err := io.CopyN(&s.content, s.source, length)

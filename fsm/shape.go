@@ -2,20 +2,21 @@ package fsm
 
 import "github.com/cespare/xxhash/v2"
 
-// A shape is a sorted list of unique keys, and says which of the counters expire. Groups with the
-// same keys share one shape. Most applications use the same few keys in every group, and keys need
-// more memory than values.
+// A shape is a sorted list of unique keys, plus a record of which counters have an expiry. Groups
+// with the same keys share one shape. Most applications use the same few keys in every group, and
+// keys need more memory than values.
 //
 // All fields except references are immutable and may be read without a lock.
 type shape struct {
-	// keys has all keys, each encoded as text. If some of the counters expire, a 0 byte and
-	// expiring as uvarint follow. The 0 byte cannot begin a key, because no key is empty.
+	// keys is the concatenation of the length-prefixed keys. If any counter has an expiry, the keys
+	// are followed by a 0 byte and the expiring mask as a uvarint. The 0 byte is unambiguous,
+	// because no key is empty.
 	keys     string
-	hash     uint64 // of keys
-	count    int    // of keys
-	expiring uint32 // one bit for each counter, the lowest for the first: it has an expiry
+	hash     uint64 // hash of keys
+	count    int    // number of keys
+	expiring uint32 // bit i is set if counter i has an expiry
 
-	references int // number of groups with this shape; changed only by shapes
+	references int // number of groups with this shape; see acquire and release
 }
 
 // expires reports whether the counter at a position has an expiry.
@@ -35,19 +36,20 @@ func (s *shape) find(key string) int {
 	return -1
 }
 
-// shapeOverheadBytes is about how much memory a shape takes in addition to its keys.
+// shapeOverheadBytes is the approximate memory that a shape uses in addition to its keys.
 const shapeOverheadBytes = 96
 
 // shapes has one copy of each shape that is in use.
 type shapes struct {
 	byKeys map[string]*shape
-	bytes  int64 // about how much memory they take
+	bytes  int64 // approximate memory used by all shapes
 }
 
 func newShapes() shapes { return shapes{byKeys: make(map[string]*shape)} }
 
 // intern returns the shape with these keys, which are encoded as in shape.keys. A new shape is not
-// stored before acquire, so the caller must acquire it within the same change, or drop it.
+// registered until acquire is called. The caller must either acquire it during the same change or
+// discard it.
 func (s *shapes) intern(keys []byte, count int, expiring uint32) *shape {
 	if known := s.byKeys[string(keys)]; known != nil {
 		return known
@@ -56,7 +58,7 @@ func (s *shapes) intern(keys []byte, count int, expiring uint32) *shape {
 	return &shape{keys: text, hash: xxhash.Sum64String(text), count: count, expiring: expiring}
 }
 
-// acquire records that one more group has the shape.
+// acquire increments the reference count of sh, and registers sh on first use.
 func (s *shapes) acquire(sh *shape) {
 	if sh.references == 0 {
 		s.byKeys[sh.keys] = sh
@@ -65,8 +67,8 @@ func (s *shapes) acquire(sh *shape) {
 	sh.references++
 }
 
-// release records that one group fewer has the shape, and drops unused shapes. A view may
-// still refer to them.
+// release decrements the reference count of sh, and unregisters sh when the count reaches 0. Frozen
+// views can continue to use sh.
 func (s *shapes) release(sh *shape) {
 	sh.references--
 	if sh.references == 0 {

@@ -6,9 +6,9 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// shardCount is the number of maps that hold the groups. With more maps, copying one is
-// faster, and copying the list of all is slower. A group has the same shard on every node, so
-// that snapshots are identical.
+// shardCount is the number of maps that hold the groups. More shards make each copy-on-write
+// cheaper, but make freeze slower. A group has the same shard on every node, so that snapshots are
+// identical.
 const shardCount = 1024
 
 // groupName is the ID of a group with its hash, which selects the shard and is part of the
@@ -22,20 +22,20 @@ func nameOf(id string) groupName { return groupName{id: id, hash: xxhash.Sum64St
 
 func (n groupName) shard() int { return int(n.hash % shardCount) }
 
-// shards holds all groups, copy on write. freeze copies only shardCount pointers. The first
+// shards is a copy-on-write map of all groups. freeze copies only shardCount pointers. The first
 // change of a map that is shared with a view copies that map.
 //
-// The owner must hold its lock for all methods. Views are immutable and need no lock.
+// The caller must hold Machine.mu. Views are immutable and need no lock.
 type shards struct {
 	shards [shardCount]shard
-	count  int    // of groups
-	ids    *idSet // of all groups; nil while a snapshot is loaded
+	count  int    // number of groups
+	ids    *idSet // IDs of all groups; nil while a snapshot is being loaded
 	epochs epochs
 }
 
 type shard struct {
 	groups map[string]group
-	epoch  uint64 // in which the map was created
+	epoch  uint64 // epoch in which the map was created
 }
 
 // view holds all groups as they were when freeze was called.
@@ -55,7 +55,8 @@ func (s *shards) put(name groupName, g group) {
 	sh := &s.shards[name.shard()]
 	switch {
 	case sh.groups == nil:
-		// A snapshot fills one shard after the other, and all get about equally many groups.
+		// Use the previous shard's size as a hint. A restore fills the shards in order, and they
+		// are about equally large.
 		expected := len(s.shards[max(0, name.shard()-1)].groups)
 		sh.groups, sh.epoch = make(map[string]group, expected), s.epochs.current
 	case s.epochs.isShared(sh.epoch):

@@ -22,7 +22,7 @@ const snapshotMagic = "TALLYFSM"
 //	+----------+--------------+---------+- - -+---------+---------------+
 //	                                                      of all before it
 //
-// level is the active one, and decides which sections there are.
+// level is the active cluster level, which determines the kinds of sections that can appear.
 //
 // A section:
 //
@@ -31,8 +31,8 @@ const snapshotMagic = "TALLYFSM"
 //	+------+---------------+---------------+---------+
 //	                         of kind, length and content
 //
-// Sections are sorted by kind. There may be several of groups, of requests and of holds. Their
-// content, in the encodings of wire.go:
+// Sections are sorted by kind. Groups, requests and holds may each span several sections. The
+// contents are encoded as in wire.go:
 //
 //	 1 meta     applied index uvarint, applied term uvarint, log time varint,
 //	            term of the last term command uvarint,
@@ -68,8 +68,8 @@ const (
 	sectionHeaderBytes = 9
 	// sectionBytes is the size at which a section of groups, requests or holds ends.
 	sectionBytes = 256 << 10
-	// sectionBytesMax is the largest section that is read. The largest possible one ends with a
-	// request whose result has BatchOperationsMax * GroupCountersMax values of 30 bytes.
+	// sectionBytesMax is the largest section that a reader accepts. It allows for a full section
+	// plus the largest possible result: BatchOperationsMax * GroupCountersMax values of 30 bytes.
 	sectionBytesMax = 1 << 20
 )
 
@@ -181,8 +181,8 @@ func appendGroup(dst []byte, id string, g group, lists map[*shape]uint64) []byte
 	return append(dst, g.packed...)
 }
 
-// write writes the records in sections of a kind. Sections must not end at page boundaries, because
-// these differ between nodes with equal state.
+// write writes the records as sections of the given kind. Section boundaries must not depend on
+// page boundaries, which differ even between nodes with equal state.
 func (v *pagesView) write(w *sectionWriter, kind sectionKind) {
 	var content []byte
 	for record := range v.all {

@@ -6,7 +6,7 @@ import (
 	"tally/counter"
 )
 
-// state is a pure function of the applied commands. Its owner does the locking.
+// state is a pure function of the applied commands. It is guarded by Machine.mu.
 type state struct {
 	header
 	groups      *shards
@@ -21,14 +21,14 @@ type state struct {
 	scratch scratch
 }
 
-// header is the small part of the state, which snapshots copy.
+// header holds the small fields of the state, which a snapshot copies by value.
 type header struct {
-	appliedIndex uint64 // of the last entry: a command or a configuration
-	appliedTerm  uint64 // Raft term of that entry
+	appliedIndex uint64 // index of the last applied command or configuration
+	appliedTerm  uint64 // Raft term of the entry at appliedIndex
 	timeMs       int64  // log time, Unix milliseconds; never goes back
 	termCommand  uint64 // Raft term of the last term command
 	clusterID    string
-	level        Level // the active one, at least 1
+	level        Level // active cluster level, at least 1
 	levelHeld    bool
 	members      members
 	membersHash  uint64 // sum of memberHash over all members
@@ -37,8 +37,9 @@ type header struct {
 // Applied is the state machine's answer to a command: Err if it is not nil, else Result.
 type Applied struct {
 	Result counter.Result
-	// Err is a refusal and equal on every node. Its Revision is the index of the entry
-	// that was refused. For a retry this is the entry of the first attempt.
+	// Err is the reason why the command was refused, and is identical on every node. Its Revision
+	// is the index of the entry that was refused. For a retry this is the entry of the first
+	// attempt.
 	Err *counter.Error
 }
 
@@ -54,8 +55,8 @@ func newState(limits idempotencyLimits) *state {
 // advance sets the applied index. Call it before applying the entry.
 func (s *state) advance(index, term uint64) { s.appliedIndex, s.appliedTerm = index, term }
 
-// apply applies the command of the entry at the applied index. It appends events to
-// events unless that is nil.
+// apply applies c at the current applied index. If events is not nil, apply appends the resulting
+// events to it.
 func (s *state) apply(c *Command, events *[]counter.Event) *Applied {
 	// Log time never goes back, even if a new leader's clock is behind the old leader's.
 	s.timeMs = max(s.timeMs, c.TimeMs)
@@ -72,8 +73,8 @@ func (s *state) apply(c *Command, events *[]counter.Event) *Applied {
 		s.expire(c.ExpireMax, events)
 		return s.answer(nil, nil)
 	}
-	// The leader validated the mutation. Limits on names and lengths are not checked
-	// again: builds may differ in them, and their nodes must still agree.
+	// The leader has validated the mutation. Do not check names and lengths again here: those
+	// limits may differ between builds, and all nodes must reach the same result.
 	m := &c.Mutation
 	if m.IdempotencyKey != "" {
 		return s.mutateOnce(m, events)
@@ -105,9 +106,9 @@ func (s *state) mutateOnce(m *counter.Mutation, events *[]counter.Event) *Applie
 	return s.answerMutation(m, outcomes, refusal)
 }
 
-// recall returns the answer to a request that must not be applied: it is in the idempotency
-// table, or its key is too old. It returns nil for any other request, and changes nothing.
-// Later log time does not change an answer.
+// recall returns the result for a request whose key is in the idempotency table or is too old. Such
+// a request must not be applied, now or at any later log time. For any other request, recall
+// returns nil. It does not modify the state.
 func (s *state) recall(f *fingerprint, m *counter.Mutation) *Applied {
 	switch e, found := s.idempotency.find(f); {
 	case found && e.request == f.request:
@@ -128,7 +129,7 @@ func (s *state) answerMutation(m *counter.Mutation, outcomes []counter.Outcome, 
 	return s.answer(outcomes, nil)
 }
 
-// answer returns the refusal if err is not nil, else the result, with the revision.
+// answer wraps err, or outcomes if err is nil, in an Applied with the current revision.
 func (s *state) answer(outcomes []counter.Outcome, err *counter.Error) *Applied {
 	if err != nil {
 		err.Revision = s.appliedIndex
@@ -137,7 +138,7 @@ func (s *state) answer(outcomes []counter.Outcome, err *counter.Error) *Applied 
 	return &Applied{Result: counter.Result{Revision: s.appliedIndex, Outcomes: outcomes}}
 }
 
-// beginTerm stores the leader's term. The first term of a cluster also brings its ID and its
+// beginTerm stores the leader's term. A cluster's first term command also sets the cluster ID and
 // level.
 func (s *state) beginTerm(clusterID string, level Level) *counter.Error {
 	if len(clusterID) > IdentityBytesMax {
@@ -151,7 +152,7 @@ func (s *state) beginTerm(clusterID string, level Level) *counter.Error {
 	return nil
 }
 
-// pin puts a member into the table.
+// pin validates m and records it in the list of members.
 func (s *state) pin(m Member) *counter.Error {
 	if err := m.check(); err != nil {
 		return err
@@ -171,8 +172,8 @@ func (s *state) setMembers(list members) {
 	}
 }
 
-// put replaces a group, or removes it if g does not exist. Only put changes groups, so it
-// updates everything that is computed from them.
+// put replaces a group, or removes it if g does not exist. All changes to groups go through put,
+// which keeps the derived shapes, hash, size and deadlines up to date.
 func (s *state) put(name groupName, old, g group) {
 	// Acquire before releasing: old and new shape may be the same.
 	if g.exists() {
@@ -189,12 +190,11 @@ func (s *state) put(name groupName, old, g group) {
 	}
 }
 
-// bytes returns about how much memory all counters and holds take. No decision of the state machine
+// bytes estimates how much memory all counters and holds take. No decision of the state machine
 // depends on it.
 func (s *state) bytes() int64 { return s.groupBytes + s.shapes.bytes + s.holds.bytes }
 
-// hasAll reports whether every counter exists that the mutation sets, increases or
-// decreases, and every hold that it renews.
+// hasAll reports whether m can be applied without creating a counter or a hold.
 func (s *state) hasAll(m *counter.Mutation) bool {
 	for i := range m.Operations {
 		o := &m.Operations[i]
@@ -223,7 +223,7 @@ type stateView struct {
 	groups    *view
 	requests  *pagesView
 	holds     *pagesView
-	watermark int64 // of the idempotency table
+	watermark int64 // eviction watermark of the idempotency table
 	hash      uint64
 }
 

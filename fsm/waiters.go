@@ -2,8 +2,8 @@ package fsm
 
 import "container/heap"
 
-// waiters holds the callers that wait for an index to be applied, lowest index first. The
-// lock of the applied index guards it, so that no caller misses its index.
+// waiters holds the callers that wait for an index to be applied, lowest index first. Machine.mu
+// guards both the waiters and the applied index, so no wakeup is missed.
 type waiters struct {
 	heap waiterHeap
 }
@@ -11,7 +11,7 @@ type waiters struct {
 type waiter struct {
 	index    uint64
 	reached  chan struct{} // closed when index has been applied
-	position int           // in the heap, -1 after removal
+	position int           // index in the heap; -1 after removal
 }
 
 func (w *waiters) add(index uint64) *waiter {
@@ -20,14 +20,14 @@ func (w *waiters) add(index uint64) *waiter {
 	return added
 }
 
-// remove removes a waiter that may have been reached already.
+// remove removes a waiter. It does nothing if the waiter has already been woken.
 func (w *waiters) remove(removed *waiter) {
 	if removed.position >= 0 {
 		heap.Remove(&w.heap, removed.position)
 	}
 }
 
-// reach wakes all waiters for an index up to the given one.
+// reach wakes all waiters whose index is at most index.
 func (w *waiters) reach(index uint64) {
 	for len(w.heap) > 0 && w.heap[0].index <= index {
 		close(heap.Pop(&w.heap).(*waiter).reached)

@@ -17,7 +17,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 //	text      uvarint length, then that many bytes
 //	uint32, uint64, int64   fixed size, big-endian
 //
-// Each number has exactly one encoding, so that equal content has equal bytes. Longer varints
+// Each number has exactly one encoding, so that equal content has equal bytes. Non-minimal varints
 // are refused.
 
 func appendText(dst []byte, text string) []byte {
@@ -48,8 +48,8 @@ func unzigzag(value uint64) int64 { return int64(value>>1) ^ -int64(value&1) }
 
 var errEnds = errors.New("it is cut off")
 
-// reader decodes a text. After the first failure it returns zeros, so callers need to check
-// err only at the end. They must not allocate more than count allows.
+// reader decodes values from a string. After the first error it returns zero values, so callers
+// need to check err only at the end. Any length used for an allocation must be read with count.
 type reader struct {
 	text string
 	at   int
@@ -96,7 +96,7 @@ func (r *reader) uint64() uint64 {
 }
 
 func (r *reader) uvarint() uint64 {
-	if r.at < len(r.text) && r.text[r.at] < 0x80 { // most are small
+	if r.at < len(r.text) && r.text[r.at] < 0x80 { // fast path for one-byte values
 		r.at++
 		return uint64(r.text[r.at-1])
 	}
@@ -111,7 +111,8 @@ func (r *reader) uvarint() uint64 {
 
 func (r *reader) varint() int64 { return unzigzag(r.uvarint()) }
 
-// string returns a substring, which keeps the whole text in memory.
+// string reads a length-prefixed string. The result is a substring of r.text, and keeps all of
+// r.text in memory.
 func (r *reader) string() string {
 	length := r.uvarint()
 	if length > uint64(r.remaining()) {

@@ -10,18 +10,18 @@ import (
 const DefaultConnectionsMax = 512
 
 const (
-	// One host may have a quarter of the connections without a hello, or
-	// unfinishedPerHostMin if that is more. So it cannot shut out the others.
+	// One host may use a quarter of the slots for unfinished handshakes, but at least
+	// unfinishedPerHostMin. The limit keeps a single host from locking out the others.
 	unfinishedPerHostPart = 4
 	unfinishedPerHostMin  = 16
 
-	// After a failed accept (no file descriptors left, for example) the next one waits,
-	// twice as long each time.
+	// Bounds of the exponential backoff after Accept fails, for example for lack of file
+	// descriptors.
 	acceptWaitMin = 5 * time.Millisecond
 	acceptWaitMax = time.Second
 )
 
-// accept runs on a goroutine of its own until the port is closed.
+// accept accepts connections until the port is closed. It runs in its own goroutine.
 func (p *Port) accept() {
 	wait := acceptWaitMin
 	for {
@@ -44,8 +44,8 @@ func (p *Port) accept() {
 	}
 }
 
-// accepted starts the exchange of hellos. If too many others are unfinished, it closes the
-// oldest: nodes finish in milliseconds, and anything else may never finish.
+// accepted starts the handshake on a new connection. If too many handshakes are pending, it closes
+// the oldest. Real nodes finish in milliseconds, so the oldest is unlikely to be a node.
 func (p *Port) accepted(raw net.Conn) {
 	c, ok := p.track(raw, false)
 	if !ok {
@@ -60,8 +60,8 @@ func (p *Port) accepted(raw net.Conn) {
 	}
 }
 
-// limit counts the accepted connections that match. If there are more than most, it closes
-// the one that has been idle for longest.
+// limit caps the number of inbound connections that satisfy match. If the cap is exceeded, it
+// closes the connection that has been idle longest.
 func (p *Port) limit(most int, match func(*conn) bool) {
 	p.mu.Lock()
 	count := 0

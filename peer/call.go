@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// errDone is why CallAddr closes its connection.
+// errDone is the cause with which CallAddr closes its connection after the call.
 var errDone = errors.New("peer: the call is over")
 
 // Call sends a request to a node and returns the reply. All calls to a node share one
@@ -33,9 +33,8 @@ func (p *Port) Call(ctx context.Context, nodeID string, method Method, payload [
 	return conn.call(ctx, method, payload)
 }
 
-// CallAddr is like Call, but for whichever node is at an address. It opens a connection for
-// this call alone. from is that node's hello. If it was received, it is returned even with
-// an error.
+// CallAddr is like Call, but calls whichever node listens at addr, over a single-use connection. It
+// returns that node's hello if one was received, even if the call fails.
 func (p *Port) CallAddr(ctx context.Context, addr string, method Method, payload []byte) (reply []byte, from Hello, err error) {
 	start := time.Now()
 	defer func() { p.metrics.called(start, err) }()
@@ -51,8 +50,8 @@ func (p *Port) CallAddr(ctx context.Context, addr string, method Method, payload
 	return reply, from, err
 }
 
-// openCalls opens a connection for calls and starts its goroutines. nodeID is the node that
-// has to answer, or empty for any.
+// openCalls opens a call connection and starts its goroutines. If nodeID is not empty, the peer
+// must have that ID.
 func (p *Port) openCalls(ctx context.Context, addr, nodeID string) (*outgoing, Hello, error) {
 	c, remote, err := p.dial(ctx, addr, kindCalls, nodeID)
 	if err != nil {

@@ -14,18 +14,18 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// conn is a connection of the port. Port.Close and the limits on connections can close it.
-// After the hellos it also counts bytes.
+// conn is a connection that the port tracks, so that it can be closed at shutdown or to enforce a
+// limit. After the handshake, conn also counts bytes for metrics.
 type conn struct {
-	net.Conn // raw, or tls on top of it
+	net.Conn // tls if TLS is enabled, otherwise raw
 	raw      net.Conn
 	tls      *tls.Conn // nil without TLS
 	port     *Port
 	once     sync.Once
 
-	host        string           // of the other end
+	host        string           // remote host
 	dialed      bool             // this node opened the connection
-	number      uint64           // ascending, in the order in which connections were made
+	number      uint64           // sequence number, in order of creation
 	lastRead    atomic.Int64     // Unix nanoseconds
 	remoteUsage x509.ExtKeyUsage // what the other node's certificate must allow
 
@@ -33,8 +33,8 @@ type conn struct {
 	received, sent prometheus.Counter
 
 	// Guarded by port.mu.
-	chain   []*x509.Certificate // of the other node
-	greeted bool                // the hellos are exchanged
+	chain   []*x509.Certificate // the peer's certificate chain
+	greeted bool                // the handshake is complete
 	evicted bool                // closed because there were too many connections
 	remote  Hello               // empty until greeted
 	open    prometheus.Gauge    // counts the connection while it is open
@@ -64,8 +64,8 @@ func (p *Port) track(raw net.Conn, dialed bool) (*conn, bool) {
 	return c, true
 }
 
-// established is called when the hellos are exchanged. A node runs as one process, so
-// established closes connections to an earlier process of the same node.
+// established is called when the handshake completes. A node runs as one process, so established
+// closes connections to an earlier process of the same node.
 func (c *conn) established(kind StreamKind, remote Hello) {
 	m, name := c.port.metrics, c.port.kindName(kind)
 	c.received = m.bytes.WithLabelValues(name, "in")
@@ -107,8 +107,8 @@ func (c *conn) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// Close may be called more than once. It does not send the closing alert of TLS, which could
-// block. Nothing relies on it: messages contain their lengths.
+// Close closes the connection and may be called more than once. It skips the TLS close_notify
+// alert, which could block. Truncation is still detected, because messages carry their lengths.
 func (c *conn) Close() error {
 	err := net.ErrClosed
 	c.once.Do(func() {
@@ -123,9 +123,9 @@ func (c *conn) Close() error {
 	return err
 }
 
-// dial opens a connection and exchanges hellos. nodeID is the node that has to answer, or
-// empty for any. An error means that no request was sent. If the other node's hello was
-// received, it is returned even with an error.
+// dial opens a connection and exchanges hellos. If nodeID is not empty, the peer must have that ID.
+// An error means that no request was sent. If the other node's hello was received, it is returned
+// even with an error.
 func (p *Port) dial(ctx context.Context, addr string, kind StreamKind, nodeID string) (*conn, Hello, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
@@ -145,7 +145,7 @@ func (p *Port) dial(ctx context.Context, addr string, kind StreamKind, nodeID st
 	stop := context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) })
 	remote, err := h.client(nodeID)
 	if !stop() && err == nil {
-		err = ctx.Err() // the connection has that deadline now, or will have it in a moment
+		err = ctx.Err() // the AfterFunc has started, so the connection is unusable
 	}
 	if err != nil {
 		p.handshakeFailed("out", c, err)
@@ -158,8 +158,7 @@ func (p *Port) dial(ctx context.Context, addr string, kind StreamKind, nodeID st
 	return c, remote, nil
 }
 
-// Identify returns the hello of the node at an address. Neither node decides whether to
-// admit the other.
+// Identify returns the hello of the node at an address. Both nodes skip their admission checks.
 func (p *Port) Identify(ctx context.Context, addr string) (Hello, error) {
 	c, remote, err := p.dial(ctx, addr, kindIdentify, "")
 	if err != nil {
@@ -171,8 +170,8 @@ func (p *Port) Identify(ctx context.Context, addr string) (Hello, error) {
 // httpTimeout bounds AnswersHTTP.
 const httpTimeout = time.Second
 
-// AnswersHTTP reports whether an HTTP server is at an address, such as the port of a node for
-// clients. Servers with TLS also answer an unencrypted request, with an error.
+// AnswersHTTP reports whether an HTTP server, such as a node's client port, listens at addr. It
+// also detects HTTPS servers, which answer a plaintext request with an HTTP error.
 func (p *Port) AnswersHTTP(ctx context.Context, addr string) bool {
 	ctx, cancel := context.WithTimeout(ctx, httpTimeout)
 	defer cancel()

@@ -1,5 +1,6 @@
-// Package peer is the port between nodes: one listening address for calls, and for streams
-// of other packages (rafttransport).
+// Package peer implements communication between nodes. A single port carries request-reply calls,
+// and raw streams for other packages such as rafttransport. Each connection begins with a handshake
+// in which both nodes send a [Hello].
 //
 //	accept.go / conn.go      connections from and to other nodes, with their limits
 //	tls.go                   TLS, if it is on: both nodes show certificates
@@ -7,13 +8,14 @@
 //	call.go                  calls: link.go -> outgoing.go -> frame.go -> incoming.go
 //	stream.go                streams: the connection belongs to another package
 //
-// Nothing is read from a connection for calls or streams before both nodes have accepted each
-// other. Without TLS, anyone who can reach the port can change the cluster.
+// No call or stream data is read until both nodes have accepted each other. Without TLS, anyone who
+// can reach the port can change the cluster.
 //
-// For every failed call, [Definite] tells whether the other node may have seen it. That
-// answer alone decides whether a forwarded command is repeated. The port never repeats a
-// call, and stores nothing.
+// [Definite] reports whether a failed call certainly had no effect. Callers use it to decide
+// whether a forwarded command is safe to retry. The port itself never retries a call, and stores
+// nothing.
 //
-// Goroutines, all of which Close waits for: one accepts; one reads each connection, and for
-// calls another one writes; one opens each connection for calls; one watches the TLS files.
+// A port runs one goroutine to accept connections, one to watch the TLS files, and one to read each
+// connection. Call connections also have goroutines for dialing and writing. Close waits for all of
+// them.
 package peer

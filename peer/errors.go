@@ -6,26 +6,26 @@ import (
 )
 
 var (
-	// ErrNotSent means that the request certainly did not leave this node. The cause is one
-	// of these: no connection could be made, one node refused the other, the payload is too
-	// large, or the call ended before the request was written. Definite.
+	// ErrNotSent means that the request certainly did not leave this node. The cause is one of
+	// these: no connection could be made, one node refused the other, the payload is too large, or
+	// the call ended before the request was written. See [Definite].
 	ErrNotSent = errors.New("peer: the request was not sent")
 
-	// ErrUnknownMethod means that the other node received the request, has no handler for
-	// its method, and did nothing. Definite.
+	// ErrUnknownMethod means that the other node received the request, has no handler for its
+	// method, and did nothing. See [Definite].
 	ErrUnknownMethod = errors.New("peer: the remote node does not know the method")
 
-	// ErrBusy means that the other node received the request, had too many unanswered
-	// calls from this node, and did nothing. Definite.
+	// ErrBusy means that the other node received the request, had too many unanswered calls from
+	// this node, and did nothing. See [Definite].
 	ErrBusy = errors.New("peer: the remote node has too many unanswered calls from this node")
 
 	// ErrBroken means that the connection failed after the request was written and before a
 	// reply came. The other node may or may not have seen the request.
 	ErrBroken = errors.New("peer: the connection broke before the reply")
 
-	// ErrOutdated is wrapped by the errors with which Config.Admit refuses a node whose data
-	// is an older copy. That node gets a message of its own type, since it must never start
-	// with this data again.
+	// ErrOutdated means that a node runs on an old copy of its data. Config.Admit wraps it to
+	// refuse such a node. The node then receives a distinct handshake message, because it must
+	// never start with this data again.
 	ErrOutdated = errors.New("its data is outdated")
 )
 
@@ -38,14 +38,14 @@ func Definite(err error) bool {
 
 // RefusedError means that one node did not accept the other's hello.
 type RefusedError struct {
-	// NodeID is the other node's, or empty if it is unknown.
+	// NodeID is the ID of the other node, or "" if it is unknown.
 	NodeID string
 	// ByRemote is true if the other node refused this one, and false in the reverse case.
 	ByRemote bool
-	// Reason is a sentence that both nodes get.
+	// Reason is a human-readable explanation, reported on both nodes.
 	Reason string
-	// Outdated is true if the other node knows that this node's data is an older copy. Both
-	// belong to the same cluster, and this node accepts the other one.
+	// Outdated is true if the other node knows that this node's data is an older copy. It is set
+	// only if the other node belongs to the same cluster and passes this node's admission checks.
 	Outdated bool
 }
 

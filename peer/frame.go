@@ -7,9 +7,8 @@ import (
 	"io"
 )
 
-// After the hellos a connection for calls carries frames in both directions.
-// Requests go from the side that dialed to the side that accepted; replies and
-// errors come back in any order.
+// After the handshake, a call connection carries frames in both directions. Requests go from the
+// side that dialed to the side that accepted; replies and errors come back in any order.
 //
 //	 0        4      5        6                14               18
 //	+--------+------+--------+----------------+----------------+---------
@@ -28,7 +27,7 @@ import (
 // their own.
 const (
 	frameLengthBytes = 4
-	frameFixedBytes  = 14 // after the length
+	frameFixedBytes  = 14 // header size, excluding the length field
 	frameHeaderBytes = frameLengthBytes + frameFixedBytes
 
 	// PayloadBytesMax bounds the payload of a request and of a reply.
@@ -45,7 +44,7 @@ const (
 	framePong    frameKind = 5
 )
 
-// The reasons in error frames, in the field of the method.
+// Error codes, sent in the method field of an error frame.
 const (
 	failUnknownMethod Method = 1
 	failBusy          Method = 2
@@ -112,8 +111,8 @@ func frameLength(data []byte) int { return frameLengthBytes + int(binary.BigEndi
 // readAheadBytesMax is how much memory ReadBytes allocates before any byte has arrived.
 const readAheadBytesMax = 64 << 10
 
-// ReadBytes reads n bytes. It allocates memory as they arrive, because n is only what
-// the other node says.
+// ReadBytes reads n bytes. It allocates memory as they arrive, because n comes from the peer and
+// cannot be trusted.
 func ReadBytes(r io.Reader, n int) ([]byte, error) {
 	data := make([]byte, min(n, readAheadBytesMax))
 	for read := 0; ; {

@@ -15,15 +15,14 @@ import (
 // sides.
 const handshakeTimeout = 5 * time.Second
 
-// refusal is why a connection ended before both nodes had accepted each other. It is a
-// label in metrics.
+// refusal classifies a failed handshake. It is used as a metric label.
 type refusal string
 
 const (
 	refusedGarbage    refusal = "garbage"    // another protocol; closed without an answer
 	refusedIncomplete refusal = "incomplete" // no complete hello in time, or the connection ended
 	refusedTLS        refusal = "tls"        // no TLS, or a certificate that is not accepted
-	refusedBusy       refusal = "busy"       // too many unfinished hellos; closed without an answer
+	refusedBusy       refusal = "busy"       // too many pending handshakes; closed without an answer
 	refusedKind       refusal = "kind"       // a stream that this node does not serve
 	refusedCluster    refusal = "cluster"    // another cluster ID
 	refusedNodeID     refusal = "node_id"    // not the node that was expected, or no node ID
@@ -31,7 +30,7 @@ const (
 	refusedByRemote   refusal = "by_remote"  // the other node refused this one
 )
 
-// refusals returns all values, so that metrics also show those that never happened.
+// refusals returns all refusal classes, so that their metrics can be initialized to zero.
 func refusals() []refusal {
 	return []refusal{
 		refusedTLS, refusedGarbage, refusedIncomplete, refusedBusy, refusedKind,
@@ -39,7 +38,7 @@ func refusals() []refusal {
 	}
 }
 
-// handshakeError is why an exchange of hellos failed.
+// handshakeError describes a failed handshake.
 type handshakeError struct {
 	class refusal
 	cause error // a *RefusedError if one node refused the other
@@ -58,8 +57,8 @@ type handshake struct {
 	kind    StreamKind
 }
 
-// client runs the handshake on the side that dialed. nodeID is the node that has to answer, or
-// empty for any. If the other node's hello was received, it is returned even with an error.
+// client runs the handshake on the side that dialed. If nodeID is not empty, the peer must have
+// that ID. If the other node's hello was received, it is returned even with an error.
 func (h *handshake) client(nodeID string) (Hello, error) {
 	if err := h.authenticate(); err != nil {
 		return Hello{}, err
@@ -90,8 +89,8 @@ func (h *handshake) client(nodeID string) (Hello, error) {
 	if err := h.check(remote); err != nil {
 		return remote, err
 	}
-	// This comes before the IDs are compared, so that nodes that have swapped their addresses
-	// find each other.
+	// Report the hello before comparing IDs, so that nodes that have swapped addresses still find
+	// each other.
 	h.onHello(remote)
 	if nodeID != "" && remote.NodeID != nodeID {
 		return remote, h.refuse(refusedNodeID, remote.NodeID,
@@ -153,7 +152,8 @@ func (h *handshake) awaitConfirmation(remote Hello) error {
 	return nil
 }
 
-// authenticate completes the TLS handshake. Nothing is decoded before.
+// authenticate performs the TLS handshake, if TLS is enabled. It must run before any message is
+// decoded.
 func (h *handshake) authenticate() error {
 	if h.tls == nil {
 		return nil
@@ -169,7 +169,7 @@ func (h *handshake) certified(nodeID string) bool {
 	return h.tls == nil || slices.Contains(h.tls.ConnectionState().PeerCertificates[0].DNSNames, nodeID)
 }
 
-// check decides whether to accept the other node, and tells it if not.
+// check decides whether to accept the other node. If not, it sends a refusal and returns an error.
 func (h *handshake) check(remote Hello) error {
 	switch {
 	case remote.NodeID == "":
@@ -196,13 +196,14 @@ func (h *handshake) check(remote Hello) error {
 
 // refuse sends the reason to the other node and returns it as an error.
 func (h *handshake) refuse(class refusal, nodeID, reason string) error {
-	// The connection is closed even if this cannot be sent.
+	// Ignore the error: the connection is about to be closed anyway.
 	_ = h.send(message{typ: typeRefused, kind: h.kind, body: encodeReason(reason)})
 	return &handshakeError{class, &RefusedError{NodeID: nodeID, Reason: reason}}
 }
 
 // refuseOutdated refuses a node whose data is an older copy. The message includes this node's
-// hello, because the other node stops using its data only if its own cluster says so.
+// hello, because the other node marks its data as unusable only if the refusal comes from its own
+// cluster.
 func (h *handshake) refuseOutdated(nodeID, reason string) error {
 	if body, err := h.self.appendTo(encodeReason(reason)); err == nil {
 		_ = h.send(message{typ: typeOutdated, kind: h.kind, body: body})
@@ -210,8 +211,8 @@ func (h *handshake) refuseOutdated(nodeID, reason string) error {
 	return &handshakeError{refusedAdmit, &RefusedError{NodeID: nodeID, Reason: reason}}
 }
 
-// outdatedBy handles the message of refuseOutdated on the other side. It ignores a node that
-// this one would refuse: that node's own data may be an older copy.
+// outdatedBy handles a message sent by refuseOutdated. It disregards the claim if the sender fails
+// this node's admission checks, because the sender's own data may be outdated.
 func (h *handshake) outdatedBy(m message) error {
 	reason, remote, err := decodeOutdated(m.body)
 	if err != nil {
@@ -262,7 +263,7 @@ func (h *handshake) receive() (message, error) {
 	return m, &handshakeError{refusedIncomplete, err}
 }
 
-// unanswered adds the usual causes to the error of a hello that got no answer.
+// unanswered adds troubleshooting advice to err if the peer did not answer the hello.
 func unanswered(err error) error {
 	var failed *handshakeError
 	if !errors.As(err, &failed) || failed.class != refusedIncomplete {

@@ -10,24 +10,24 @@ import (
 	"strings"
 )
 
-// Hello is what a node says about itself at the start of a connection.
+// Hello is the handshake message with which a node identifies itself.
 type Hello struct {
 	NodeID       string
-	Incarnation  string // of the data directory
+	Incarnation  string // random ID of the data directory
 	ClusterID    string // empty until the node belongs to a cluster
 	PeerAddr     string // where other nodes reach this port, host:port
 	HTTPURL      string // where clients reach the node
-	HighestLevel uint8  // the highest cluster level that the node's build knows
-	Progress            // of the data when the process started
+	HighestLevel uint8  // the highest cluster level that the node's build supports
+	Progress            // state of the node's data when the process started
 }
 
-// Progress says how far the data of a node has come. A crash or a power loss never
-// reduces it.
+// Progress describes how recent a node's data is. It never goes backwards, even after a crash or
+// power loss.
 type Progress struct {
 	StartID string `json:"startId"` // random, new at each start of the process
 	Starts  uint64 `json:"starts"`  // number of starts with this data
-	Term    uint64 `json:"term"`    // of Raft
-	Index   uint64 `json:"index"`   // of the last log entry, or of the last applied one
+	Term    uint64 `json:"term"`    // Raft term
+	Index   uint64 `json:"index"`   // last log index in a Hello, else the applied index
 }
 
 // A connection begins with three messages. The side that dialed sends its hello. The other
@@ -101,8 +101,8 @@ func (m message) encode() ([]byte, error) {
 	return binary.BigEndian.AppendUint32(data, checksum(data)), nil
 }
 
-// readMessage reads one message and no byte more: the rest is for the reader of the stream.
-// It does not check the type and kind.
+// readMessage reads exactly one message, without reading ahead into the stream that follows. It
+// does not check the type or kind.
 func readMessage(r io.Reader) (message, error) {
 	data := make([]byte, messageHeaderBytes, 256)
 	if _, err := io.ReadFull(r, data); err != nil {
@@ -180,7 +180,7 @@ func decodeReason(body []byte) (string, error) {
 	return strings.ToValidUTF8(reason, "\uFFFD"), nil
 }
 
-// decodeOutdated reads the body of a typeOutdated.
+// decodeOutdated reads the body of a typeOutdated message.
 func decodeOutdated(body []byte) (reason string, from Hello, err error) {
 	reason, rest, ok := cutString(body)
 	if !ok {

@@ -15,7 +15,7 @@ const inFlightMax = 16384
 
 var errUnexpectedFrame = errors.New("peer: a frame that callers do not send")
 
-// Method is the number of a call's method. The package that uses the port assigns them.
+// Method identifies the handler for a call. The package that uses the port assigns the numbers.
 type Method uint8
 
 // Handler answers calls. It runs on the goroutine that reads the connection, so it must not
@@ -39,9 +39,9 @@ type Call struct {
 	replied atomic.Bool
 }
 
-// Reply answers the call. Any goroutine may call it. Further calls do nothing, and neither
-// does a reply after the connection was lost. The payload is copied. If it is larger than
-// PayloadBytesMax, the caller gets an error.
+// Reply answers the call. Any goroutine may call it. Reply does nothing if it was called before or
+// if the connection is lost. The payload is copied. If it is larger than PayloadBytesMax, the
+// caller gets an error.
 func (c *Call) Reply(payload []byte) {
 	if c.replied.Swap(true) {
 		return
@@ -54,7 +54,7 @@ func (c *Call) Reply(payload []byte) {
 	c.conn.out.put(frame{kind: frameReply, id: c.id, payload: payload})
 }
 
-// incoming is a connection for calls that another node opened: requests in, replies out.
+// incoming is the server side of a call connection. It reads requests and writes replies.
 type incoming struct {
 	conn     net.Conn
 	from     Hello
@@ -63,13 +63,13 @@ type incoming struct {
 	inFlight atomic.Int64
 }
 
-// serve answers calls until the connection ends, and returns why it did. The goroutine that
-// writes the replies has ended by then.
+// serve answers calls until the connection ends, and returns the cause. It waits for its writer
+// goroutine before returning.
 func (in *incoming) serve() error {
 	written := make(chan error, 1)
 	go func() {
 		err := in.out.run()
-		in.conn.Close() // ends read
+		in.conn.Close() // unblocks in.read
 		written <- err
 	}()
 	err := in.read()

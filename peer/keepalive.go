@@ -13,13 +13,13 @@ const (
 	// ping.
 	pingInterval = time.Second
 
-	// callerIdleInterval is the idle interval on the other side, which only listens. A
-	// caller that receives nothing sends a ping every second.
+	// callerIdleInterval is the idle interval on the accepting side, which sends no pings. It
+	// relies on the dialing side, which pings every second when idle.
 	callerIdleInterval = 4 * time.Second
 
-	// idleIntervalsMax is how many intervals in a row without a byte end a connection.
-	// Intervals are counted, not measured: after a pause of this process (SIGSTOP, a
-	// suspended machine) only one has passed.
+	// idleIntervalsMax is the number of consecutive intervals without data after which a connection
+	// is closed. Intervals are counted rather than timed, so that pausing this process (SIGSTOP, a
+	// suspended machine) uses up only one.
 	idleIntervalsMax = 3
 
 	// frameTimeout bounds the time from the first byte of a frame to its last. Otherwise
@@ -27,10 +27,9 @@ const (
 	frameTimeout = 15 * time.Second
 )
 
-// keepAliveReader reads frames from a connection. It returns an error when the other node
-// has been silent for too long. A partition or a dead machine does not end a connection.
-// Without this, each call on it would wait for its own deadline, even if a new connection
-// would work.
+// keepAliveReader reads from a connection, and fails when the peer has been silent for too long. A
+// partition or a dead machine does not close a TCP connection. Without this check, calls would keep
+// timing out on the dead connection even if a new one would work.
 type keepAliveReader struct {
 	conn     net.Conn
 	interval time.Duration
@@ -45,7 +44,7 @@ func (r *keepAliveReader) startFrame() { r.frameEnd = time.Now().Add(frameTimeou
 // endFrame is called when a frame is complete.
 func (r *keepAliveReader) endFrame() { r.frameEnd = time.Time{} }
 
-// Read implements io.Reader. It returns time-outs only when the connection is to be closed.
+// Read implements io.Reader. A timeout error is final: the caller must close the connection.
 func (r *keepAliveReader) Read(p []byte) (int, error) {
 	for idle := 1; ; idle++ {
 		deadline := time.Now().Add(r.interval)

@@ -8,29 +8,29 @@ import (
 )
 
 const (
-	// callDialTimeout bounds the opening of a connection for calls. It is short, because an
-	// attempt that began during a partition delays the calls after the partition.
+	// callDialTimeout is the timeout for opening a call connection. It is short, because a dial
+	// that began during a partition keeps calls waiting after the partition heals.
 	callDialTimeout = time.Second
 
-	// redialInterval is how long calls fail at once after a dial has failed. It need not
-	// grow: a refused dial is cheap, and an unanswered one takes callDialTimeout.
+	// redialInterval is how long calls fail at once after a dial has failed. No backoff is needed:
+	// a refused dial is cheap, and an unanswered one takes callDialTimeout.
 	redialInterval = 50 * time.Millisecond
 )
 
-// link is the connection for calls to one other node. It is opened when a call needs it.
+// link manages the call connection to one node, which it opens on demand.
 type link struct {
 	port   *Port
 	nodeID string
 
 	mu       sync.Mutex
-	conn     *outgoing // nil before the first one; may be broken
+	conn     *outgoing // nil until a dial succeeds; may be broken
 	dialing  *dialing  // nil if no connection is being opened
-	lastErr  error     // of the last dial, nil if it succeeded
-	redialAt time.Time // until then calls fail with lastErr
+	lastErr  error     // error of the last dial; nil if it succeeded
+	redialAt time.Time // calls fail with lastErr until this time
 }
 
-// dialing is the opening of a connection, for which any number of calls wait. conn and err
-// may be read once done is closed.
+// dialing is a dial in progress, shared by all calls that wait for it. conn and err may be read
+// once done is closed.
 type dialing struct {
 	done chan struct{}
 	conn *outgoing

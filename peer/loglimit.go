@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// logInterval is how often events of one kind are logged.
+// logInterval is the minimum time between log messages of the same kind.
 const logInterval = 10 * time.Second
 
 // logLimit limits the log lines that other nodes can cause. Otherwise anyone who can

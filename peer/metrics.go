@@ -16,7 +16,7 @@ type metrics struct {
 	calls          *prometheus.CounterVec // by outcome
 	callSeconds    prometheus.Histogram
 	framesPerWrite prometheus.Histogram
-	tls            []prometheus.Collector // of the certificates; none without TLS
+	tls            []prometheus.Collector // certificate metrics; empty without TLS
 
 	// The counters of calls, by outcome.
 	ok, notSent, refusedCalls, broken, expired prometheus.Counter

@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// Network makes and accepts connections. They must keep bytes in order, support deadlines, and
-// end blocked reads and writes when they are closed.
+// Network makes and accepts connections. The connections must keep bytes in order, support
+// deadlines, and end blocked reads and writes when they are closed.
 type Network interface {
 	Listen(addr string) (net.Listener, error)
-	// Dial returns when ctx ends.
+	// Dial connects to addr. It must return early if ctx is done.
 	Dial(ctx context.Context, addr string) (net.Conn, error)
 }
 
@@ -20,8 +20,8 @@ type TCP struct{}
 
 var _ Network = TCP{}
 
-// keepAlive returns settings with which TCP detects within half a minute that the other
-// machine is gone. They are for idle streams. Connections for calls have their own pings.
+// keepAlive returns settings with which TCP detects within half a minute that the other machine is
+// gone. The settings matter only for idle streams, because call connections have their own pings.
 func keepAlive() net.KeepAliveConfig {
 	return net.KeepAliveConfig{Enable: true, Idle: 10 * time.Second, Interval: 5 * time.Second, Count: 3}
 }

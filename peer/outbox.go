@@ -15,12 +15,11 @@ const (
 	outboxReuseBytesMax = 1 << 20
 )
 
-// outbox writes frames to one connection in batches: each write takes all frames that were
-// put during the one before.
+// outbox writes frames to one connection in batches: each write takes all frames that were queued
+// during the previous write.
 //
-// It separates the requests that were sent from those that were not. A frame in the outbox can
-// be taken back, and then it was certainly not sent. A frame that a write has taken counts as
-// sent.
+// The outbox also determines whether a request counts as sent. A queued frame can be withdrawn, and
+// is then certain not to have been sent. A frame counts as sent as soon as a write takes it.
 type outbox struct {
 	conn    net.Conn
 	metrics *metrics
@@ -28,7 +27,7 @@ type outbox struct {
 
 	mu      sync.Mutex
 	pending []byte // whole frames that no write has taken yet
-	frames  int    // in pending
+	frames  int    // number of frames in pending
 	closed  bool
 }
 
@@ -91,9 +90,10 @@ func (o *outbox) signal() {
 	}
 }
 
-// run writes frames until close, and then returns nil, or until a write fails.
+// run writes frames until the outbox is closed or a write fails. It returns the write error, if
+// any.
 func (o *outbox) run() error {
-	var spare []byte // the buffer that pending does not use
+	var spare []byte // swapped with o.pending for each write
 	for range o.wake {
 		// Let goroutines that are ready to put a frame run first. The larger writes give
 		// 25% more calls per second with 64 callers on two cores.

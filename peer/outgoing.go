@@ -12,13 +12,14 @@ import (
 	"time"
 )
 
-// readBufferBytes is the read buffer of a connection for calls. It holds about a hundred
-// forwarded commands.
+// readBufferBytes is the read buffer size of a call connection. It holds about a hundred forwarded
+// commands.
 const readBufferBytes = 16 << 10
 
-// outgoing is a connection for calls that this node opened: requests out, replies in.
+// outgoing is the client side of a call connection. It writes requests and reads replies.
 //
-// Every call gets exactly one result, from the code that removes it from pending.
+// Every call gets exactly one result, from the goroutine that removes the call from the pending
+// map.
 type outgoing struct {
 	conn net.Conn
 	out  *outbox
@@ -60,7 +61,7 @@ func (o *outgoing) call(ctx context.Context, method Method, payload []byte) ([]b
 	}
 	request := frame{kind: frameRequest, method: method, id: id, timeoutMs: timeoutMs(ctx), payload: payload}
 	if !o.out.put(request) {
-		// fail may have given this call ErrBroken, but it is certain that nothing was sent.
+		// The request was never queued, so ignore any ErrBroken that o.fail delivered for it.
 		o.remove(id)
 		return nil, notSent(o.failure())
 	}
@@ -77,9 +78,9 @@ func (o *outgoing) cancel(ctx context.Context, id uint64, results chan result) (
 	takenBack := o.out.takeBack(id)
 	pending := o.remove(id)
 	switch {
-	case takenBack: // certain, even if the connection has failed in the meantime
+	case takenBack: // never sent, even if the connection has since failed
 		return nil, notSent(ctx.Err())
-	case !pending: // the result came when ctx ended, and says more
+	case !pending: // a result arrived just as ctx ended; prefer it to ctx.Err()
 		r := <-results
 		return r.payload, r.err
 	}
@@ -119,14 +120,14 @@ func (o *outgoing) complete(id uint64, r result) {
 	}
 }
 
-// write runs on a goroutine of its own until the connection ends.
+// write sends queued requests until the connection ends. It runs in its own goroutine.
 func (o *outgoing) write() {
 	if err := o.out.run(); err != nil {
 		o.fail(err)
 	}
 }
 
-// read runs on a goroutine of its own until the connection ends.
+// read delivers replies to pending calls until the connection ends. It runs in its own goroutine.
 func (o *outgoing) read() {
 	ping := func() { o.out.put(frame{kind: framePing}) }
 	r := bufio.NewReaderSize(&keepAliveReader{conn: o.conn, interval: pingInterval, onIdle: ping}, readBufferBytes)
@@ -144,7 +145,7 @@ func (o *outgoing) read() {
 			o.complete(f.id, result{payload: f.payload})
 		case frameError:
 			o.complete(f.id, result{err: errorOf(f)})
-		case framePong: // it has reset the idle time
+		case framePong: // reading the frame has already reset the idle timeout
 		default:
 			o.fail(fmt.Errorf("a frame of kind %d where a reply should be", f.kind))
 			return
@@ -162,11 +163,11 @@ func (o *outgoing) fail(cause error) {
 	}
 	o.err = cause
 	pending := o.pending
-	o.pending = nil // reading and deleting still work
+	o.pending = nil // lookups and deletes are safe on a nil map
 	o.mu.Unlock()
 
-	// A call that has registered, but has not yet put its request, will find the outbox
-	// closed and ignore its result here.
+	// A call that has registered but not yet queued its request will find the outbox closed. It
+	// then ignores the result sent below.
 	unsent := o.out.close()
 	o.conn.Close()
 	for id, results := range pending {
@@ -189,7 +190,8 @@ func errorOf(f frame) error {
 	return fmt.Errorf("%w: the remote node could not reply (%d)", ErrBroken, f.method)
 }
 
-// timeoutMs returns the time that is left of ctx, at least 1, or 0 if it has no deadline.
+// timeoutMs returns the milliseconds until ctx's deadline, but at least 1. It returns 0 if ctx has
+// no deadline.
 func timeoutMs(ctx context.Context) uint32 {
 	deadline, ok := ctx.Deadline()
 	if !ok {

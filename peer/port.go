@@ -15,23 +15,23 @@ import (
 
 var errClosed = errors.New("peer: the port is closed")
 
-// Config is what a Port needs. Its functions are called from many goroutines at the same
-// time, and only after Open has returned.
+// Config configures a Port. Its functions are called from many goroutines at the same time, and
+// only after Open has returned.
 type Config struct {
 	// Network makes the connections; required.
 	Network Network
-	// ListenAddr is where to listen, in the network's form; required.
+	// ListenAddr is the address passed to Network.Listen; required.
 	ListenAddr string
 	// Self returns this node's current hello; required.
 	Self func() Hello
-	// Admit returns why the node at the other end of a connection is refused, or nil. Both
-	// nodes learn the text of the error. Cluster IDs were compared before. Nil admits all.
+	// Admit returns an error to refuse a peer. The error text is reported on both nodes. Admit is
+	// called after the cluster IDs have been checked. If Admit is nil, all peers are admitted.
 	Admit func(Hello) error
 	// OnHello is called with the other node's hello when both nodes have accepted each
 	// other, even if another node was expected at that address. May be nil.
 	OnHello func(Hello)
-	// OnRefused is called when a node has dialed this one and then refused it. May be nil;
-	// both nodes also log it.
+	// OnRefused is called when a node has dialed this one and then refused it. It may be nil. Both
+	// nodes log the refusal in any case.
 	OnRefused func(*RefusedError)
 	// Resolve returns the current address of a node. If it is nil, no address is known.
 	Resolve func(nodeID string) (addr string, ok bool)
@@ -39,9 +39,9 @@ type Config struct {
 	TLS tlsfiles.Files
 	// NodeID is the node ID that the certificate must have; required with TLS.
 	NodeID string
-	// ConnectionsMax limits the connections that others have opened to this port: one half
-	// is for those without a hello, the other half for the rest. Beyond that, the port closes
-	// the connection that has been idle for longest. 0 means DefaultConnectionsMax.
+	// ConnectionsMax limits inbound connections. Half of the limit is for connections still in the
+	// handshake, and half for established ones. When either half is full, the port closes the
+	// connection in it that has been idle longest. 0 means DefaultConnectionsMax.
 	ConnectionsMax int
 	// Logger may be nil.
 	Logger hclog.Logger
@@ -64,18 +64,18 @@ type Port struct {
 
 	ctx    context.Context // ends when Close begins
 	cancel context.CancelFunc
-	wg     sync.WaitGroup // of all goroutines; mu is held while one is added
+	wg     sync.WaitGroup // tracks all goroutines; add to it only while holding mu
 
 	mu       sync.Mutex
 	serving  bool
 	closed   bool
 	conns    map[*conn]struct{} // open connections
-	lastConn uint64             // the number of the last one
+	lastConn uint64             // sequence number of the newest connection
 	links    map[string]*link   // by node ID; never removed
 }
 
-// Open listens, but accepts nothing before Serve: connections wait until the handlers are
-// set.
+// Open starts listening. Connections are not accepted until Serve is called, so that handlers can
+// be registered first.
 func Open(config Config) (*Port, error) {
 	if config.Logger == nil {
 		config.Logger = hclog.NewNullLogger()

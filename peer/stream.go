@@ -5,8 +5,8 @@ import (
 	"net"
 )
 
-// StreamKind says what a connection carries after the hellos: calls, or the protocol
-// of a package that uses the port.
+// StreamKind says what a connection carries after the handshake: calls, or the protocol of a
+// package that uses the port.
 type StreamKind uint8
 
 const (
@@ -16,19 +16,19 @@ const (
 	kindIdentify StreamKind = 4
 )
 
-// StreamHandler serves a connection that another node opened. When it returns, the port
-// closes the connection and logs the error, if there is one. It must return soon after
-// the connection is closed.
+// StreamHandler serves a connection that another node opened. When it returns, the port closes the
+// connection and logs the error, if there is one. The handler must return soon after the connection
+// is closed.
 type StreamHandler func(conn net.Conn, from Hello) error
 
-// stream is how the port treats one kind of streams.
+// stream holds the metric label and the handler registered for a StreamKind.
 type stream struct {
 	name    string
 	handler StreamHandler
 }
 
-// HandleStreams sets the handler of one kind of streams. name is the kind's label in
-// metrics. All calls of HandleStreams come before Serve.
+// HandleStreams registers the handler for streams of the given kind. name is the kind's metric
+// label. HandleStreams must be called before Serve.
 func (p *Port) HandleStreams(kind StreamKind, name string, handler StreamHandler) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -14,7 +14,7 @@ import (
 	"tally/internal/tlsfiles"
 )
 
-// CheckTLS returns why a node cannot use the files, or nil.
+// CheckTLS returns an error if the TLS files cannot be loaded or the certificate is not for nodeID.
 func CheckTLS(files tlsfiles.Files, nodeID string) error {
 	if !files.Enabled() {
 		return nil
@@ -44,7 +44,7 @@ func describeNames(leaf *x509.Certificate) string {
 }
 
 // tlsConfig returns the TLS configuration of one connection. verify checks the other node's
-// certificates. It replaces the check of host names, which say nothing about nodes.
+// certificates. It replaces host name verification, because nodes are identified by node ID.
 func tlsConfig(k *tlsfiles.Keyring, verify func(tls.ConnectionState) error) *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,
@@ -57,8 +57,8 @@ func tlsConfig(k *tlsfiles.Keyring, verify func(tls.ConnectionState) error) *tls
 		},
 		InsecureSkipVerify:     true, // VerifyConnection verifies the certificate instead
 		VerifyConnection:       verify,
-		SessionTicketsDisabled: true, // every connection shows its certificate
-		// Otherwise TLS would split a message into many small records.
+		SessionTicketsDisabled: true, // require a certificate on every connection
+		// Keep TLS from splitting a message into many small records.
 		DynamicRecordSizingDisabled: true,
 	}
 }
@@ -75,9 +75,9 @@ func (c *conn) encrypt(k *tlsfiles.Keyring) {
 	c.Conn = c.tls
 }
 
-// verify is called in the TLS handshake. It stores the certificates before it loads the CA.
-// closeUntrusted loads them in the reverse order, so together they catch every connection
-// whose certificate a new CA does not trust.
+// verify checks the peer's certificate chain during the TLS handshake. It must store the chain
+// before loading the CA. If the CA is replaced concurrently, either verify sees the new CA or
+// closeUntrusted sees the chain.
 func (c *conn) verify(state tls.ConnectionState) error {
 	c.port.mu.Lock()
 	c.chain = state.PeerCertificates
@@ -93,7 +93,7 @@ func (p *Port) closeUntrusted() {
 	p.mu.Lock()
 	chains := make(map[*conn][]*x509.Certificate, len(p.conns))
 	for c := range p.conns {
-		if c.chain != nil { // otherwise verify will use the new CA
+		if c.chain != nil { // if nil, verify has yet to run and will use the new CA
 			chains[c] = c.chain
 		}
 	}
@@ -118,8 +118,9 @@ func isAlert(err error) bool {
 	return errors.As(err, &failed) && failed.Op == "remote error"
 }
 
-// tlsFailure classifies a failed TLS handshake. Certificates that do not match are refusals:
-// they last until somebody changes the files. All other failures may be temporary.
+// tlsFailure classifies a failed TLS handshake. A rejected certificate becomes a RefusedError,
+// because the failure persists until somebody changes the files. All other failures may be
+// temporary.
 func tlsFailure(err error) error {
 	switch {
 	case errors.As(err, new(untrustedError)):

@@ -13,8 +13,8 @@ import (
 const termJumpMax = 1 << 32
 
 // check returns why a request from a node must not reach Raft, or nil. The library does not
-// validate requests. It panics on a configuration that it cannot decode, and again at every
-// start once that is in the log.
+// validate requests. It panics on a configuration that it cannot decode, and again at every start
+// once the configuration is in the log.
 func (t *Transport) check(request any, from string) error {
 	headed, ok := request.(raft.WithRPCHeader)
 	if !ok {

@@ -5,8 +5,8 @@
 //	votes, transfers, snapshots           raft.NetworkTransport (library.go)
 //
 // Every request is checked before it reaches Raft (check.go). The library does not validate
-// requests, and some would end the process.
+// requests, and a malformed request could crash the process.
 //
-// All workarounds for faults of the library's transport and of its followers are in
-// workarounds.go, each with its reason.
+// workarounds.go contains and explains all workarounds for bugs in the library's transport and
+// follower code.
 package rafttransport

@@ -13,9 +13,9 @@ import (
 	"tally/peer"
 )
 
-// A connection for entries carries Raft's AppendEntries (figure 2 of the paper), heartbeats
-// included: a request of the node that dialed, its reply, the next request. Each message
-// begins with its length (4 bytes).
+// An entries connection carries AppendEntries RPCs (Raft paper, figure 2), including heartbeats.
+// The dialing node sends one request at a time and waits for the reply. Each message begins with a
+// 4-byte length.
 //
 // A request, followed by its entries (package logentry):
 //
@@ -37,8 +37,8 @@ import (
 //
 //	flags:       1 success, 2 no need to wait before the next request
 //
-// Numbers are big endian. The library would encode the same in MessagePack by reflection,
-// which took 5% of the processor time of a change.
+// Numbers are big-endian. This encoding replaces the library's reflection-based MessagePack, which
+// accounts for 5% of the CPU time per change.
 const (
 	lengthBytes = 4
 
@@ -48,8 +48,8 @@ const (
 	flagSuccess        = 1
 	flagNoRetryBackoff = 2
 
-	// messageBytesMax bounds the length of a message. The largest one has a single entry: a
-	// change that another node forwarded in a call. The rest is for headers and names.
+	// messageBytesMax limits the length of a message. It allows for one entry of the maximum size,
+	// plus headers and node IDs.
 	messageBytesMax = peer.PayloadBytesMax + 64<<10
 )
 
@@ -61,7 +61,7 @@ type remoteError struct{ text string }
 
 func (e *remoteError) Error() string { return e.text }
 
-// encodeRequest writes a request into buffer, which may be reused, and returns it.
+// encodeRequest returns the encoding of r, reusing the memory of buffer.
 func encodeRequest(buffer []byte, r *raft.AppendEntriesRequest) ([]byte, error) {
 	data := append(buffer[:0], make([]byte, lengthBytes)...)
 	data = append(data, byte(r.ProtocolVersion))
@@ -108,7 +108,7 @@ func decodeRequest(message []byte) (*raft.AppendEntriesRequest, error) {
 	return r, d.end()
 }
 
-// encodeReply writes Raft's reply into buffer, which may be reused, and returns it.
+// encodeReply returns the encoding of reply, reusing the memory of buffer.
 func encodeReply(buffer []byte, reply raft.RPCResponse) []byte {
 	data := append(buffer[:0], make([]byte, lengthBytes)...)
 	answer, ok := reply.Response.(*raft.AppendEntriesResponse)
@@ -131,8 +131,8 @@ func encodeReply(buffer []byte, reply raft.RPCResponse) []byte {
 	return setLength(appendName(appendName(data, answer.ID), answer.Addr))
 }
 
-// decodeReply reads the answer in a message. It returns a *remoteError if the message has
-// an error instead.
+// decodeReply decodes message into answer. It returns a *remoteError if the peer replied with an
+// error.
 func decodeReply(message []byte, answer *raft.AppendEntriesResponse) error {
 	d := decoder{rest: message}
 	switch d.byte() {
@@ -190,7 +190,7 @@ func (d *decoder) take(n int) []byte {
 	if n == 0 || d.failed {
 		return nil
 	}
-	taken := d.rest[:n:n] // appending to it leaves the next field alone
+	taken := d.rest[:n:n] // clip the capacity, so that append cannot overwrite the next field
 	d.rest = d.rest[n:]
 	return taken
 }

@@ -18,35 +18,32 @@ import (
 // Votes, leadership transfers and snapshots are rare, so raft.NetworkTransport encodes,
 // sends and decodes them. This file connects it to the port.
 //
-// It also limits how long a snapshot may stall. The library sends a whole snapshot with one
-// deadline of several minutes. A follower that was unreachable and has come back gets
-// nothing else until that deadline. The library receives a snapshot without any deadline, on
-// Raft's main goroutine. If the leader is paused meanwhile, the follower could not vote for
-// another one.
+// This file also limits how long a snapshot transfer may stall. The library sends a snapshot under
+// a single deadline of several minutes, and a follower that reconnects gets nothing else until
+// then. The library receives a snapshot on Raft's main goroutine with no deadline. A leader that
+// pauses mid-transfer would therefore keep the follower from voting.
 
 const (
 	// idleConnectionsMax is how many idle connections the library keeps to one node. It
 	// sends votes and leadership transfers one at a time.
 	idleConnectionsMax = 1
 
-	// snapshotWriteTimeout bounds the sending of one buffer of a snapshot. The follower
-	// reads nothing while it writes to a busy disk, for as long as its watchdog allows.
+	// snapshotWriteTimeout limits each network write of snapshot data. It is generous because a
+	// follower stops reading while it waits for its disk, for up to the storage timeout.
 	snapshotWriteTimeout = 15 * time.Second
 
-	// The receiver aborts a snapshot after silentIntervalsMax intervals in a row without a
-	// byte. Intervals are counted, not measured: after a pause of this process, only one has
-	// passed.
+	// The receiver aborts a snapshot after silentIntervalsMax consecutive intervals without data.
+	// Intervals are counted rather than timed, so that pausing this process uses up only one.
 	silentInterval     = time.Second
 	silentIntervalsMax = 3
 
-	// libraryRequestBytesMax bounds a request without the data of a snapshot: a
-	// configuration and some names. The library reads up to 256 KiB at once, which may
-	// include data after the request.
+	// libraryRequestBytesMax limits the size of a request, excluding snapshot data. Requests are
+	// small, but the library reads ahead by up to 256 KiB, which also counts towards the limit.
 	libraryRequestBytesMax = 1 << 20
 )
 
-// route returns a name for a node and its address. The library keeps idle connections by
-// this name, so it opens a new one when the address changes.
+// route returns "id@address" for a node. The library pools connections by this string, so it opens
+// a new connection when the node's address changes.
 func (t *Transport) route(id raft.ServerID, configured raft.ServerAddress) raft.ServerAddress {
 	return raft.ServerAddress(string(id) + "@" + t.address(id, configured))
 }
@@ -57,7 +54,7 @@ type dialer struct{ transport *Transport }
 
 var _ raft.StreamLayer = dialer{}
 
-// Dial connects to a route.
+// Dial connects to an "id@address" string returned by Transport.route.
 func (d dialer) Dial(route raft.ServerAddress, _ time.Duration) (net.Conn, error) {
 	at := strings.LastIndexByte(string(route), '@') // an address has no @
 	conn, err := d.transport.connect(libraryStreams, raft.ServerID(route[:at]), string(route[at+1:]))
@@ -84,11 +81,11 @@ type localAddr string
 func (localAddr) Network() string  { return "tcp" }
 func (a localAddr) String() string { return string(a) }
 
-// sendingConn is a connection that the library sends on. It ends at the library's deadline,
-// and also when one write takes longer than snapshotWriteTimeout.
+// sendingConn is an outgoing connection used by the library. It limits each write to
+// snapshotWriteTimeout, in addition to the library's own deadline.
 type sendingConn struct {
 	net.Conn
-	deadline time.Time // the library's
+	deadline time.Time // deadline set by the library
 }
 
 func (c *sendingConn) SetDeadline(t time.Time) error {
@@ -107,10 +104,9 @@ func (c *sendingConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// serveLibrary hands the requests of one connection to Raft. The library decodes them and
-// sends the replies. Each connection has a library transport of its own, because a decoded
-// request does not say over which connection it came. It must be in the name of the node at
-// the other end.
+// serveLibrary passes the requests on one connection to Raft. The library decodes them and sends
+// the replies. A request's sender ID must match the peer, but a decoded request does not identify
+// its connection. Each connection therefore gets its own raft.NetworkTransport.
 func (t *Transport) serveLibrary(raw net.Conn, from peer.Hello) error {
 	conn := &receivingConn{Conn: raw, transport: t, closed: make(chan struct{})}
 	decoder := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
@@ -180,17 +176,17 @@ func (l *singleListener) Dial(raft.ServerAddress, time.Duration) (net.Conn, erro
 // snapshot may follow; it may take any time, but must not stall. The library sends one reply
 // for each request.
 //
-// It is used by the library's goroutine for the connection, and by Raft's main goroutine
-// while the former waits for the reply.
+// Two goroutines take turns using a receivingConn. Raft's main goroutine reads snapshot data only
+// while the library's connection goroutine is waiting for the reply.
 type receivingConn struct {
 	net.Conn
 	transport *Transport
 	closed    chan struct{}
 	once      sync.Once
 
-	bytes      int       // received of the request
-	deadline   time.Time // of the request; zero before its first byte
-	inSnapshot bool      // the request is complete, and data may follow
+	bytes      int       // bytes of the current request received so far
+	deadline   time.Time // deadline for the current request; zero before its first byte
+	inSnapshot bool      // the request is complete, and snapshot data may follow
 }
 
 // endRequest is called when the library has decoded a request.
@@ -203,7 +199,7 @@ func (c *receivingConn) Read(p []byte) (n int, err error) {
 		n, err = c.readRequest(p)
 	}
 	if err != nil {
-		_ = c.Close() // the library reads on after an error, and would wait again
+		_ = c.Close() // otherwise the library would read again and block
 		if c.transport.isClosed() {
 			err = io.EOF // the only error that the library does not log
 		}

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// receiveBufferBytes is the read buffer of a connection for entries.
+	// receiveBufferBytes is the read buffer size of an AppendEntries connection.
 	receiveBufferBytes = 16 << 10
 
 	// requestReadTimeout bounds the time from the first byte of a request to its last.
@@ -21,13 +21,12 @@ const (
 	requestReadTimeout = 15 * time.Second
 )
 
-// serveEntries hands the requests of one connection for entries to Raft, and sends the
-// replies.
+// serveEntries passes the AppendEntries requests on conn to Raft and sends the replies.
 func (t *Transport) serveEntries(conn net.Conn, from peer.Hello) error {
 	reader := bufio.NewReaderSize(conn, receiveBufferBytes)
 	var data []byte
 	for {
-		if err := conn.SetReadDeadline(time.Time{}); err != nil { // it may be idle for any time
+		if err := conn.SetReadDeadline(time.Time{}); err != nil { // no timeout between requests
 			return err
 		}
 		if _, err := reader.Peek(1); errors.Is(err, io.EOF) {

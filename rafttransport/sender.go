@@ -13,16 +13,16 @@ import (
 )
 
 const (
-	// idleEntriesMax is how many idle connections for entries are kept to one node: one
-	// for replication and one for heartbeats, which the library sends at the same time.
+	// idleEntriesMax is how many idle AppendEntries connections are kept per node: one for
+	// replication and one for heartbeats, which the library sends at the same time.
 	idleEntriesMax = 2
 	// keptRequestBytesMax is the largest buffer that is kept for the next request.
 	keptRequestBytesMax = 1 << 20
-	// replyBufferBytes has room for a usual reply.
+	// replyBufferBytes is the read buffer size for replies, enough for a typical reply.
 	replyBufferBytes = 512
 )
 
-// connections are this node's connections for entries.
+// connections is a pool of outgoing AppendEntries connections.
 type connections struct {
 	connect func(peer.StreamKind, raft.ServerID, string) (net.Conn, error)
 
@@ -66,8 +66,8 @@ func (p *connections) take(id raft.ServerID, addr string) (*connection, error) {
 	return &connection{Conn: conn, id: id, addr: addr, replies: bufio.NewReaderSize(conn, replyBufferBytes)}, nil
 }
 
-// takeIdle returns an idle connection, or nil. It closes those to an earlier address of the
-// node: they would never be used again, and nothing would detect that they have ended.
+// takeIdle returns an idle connection to the node at addr, or nil. It closes connections to the
+// node's previous addresses, which would otherwise leak.
 func (p *connections) takeIdle(id raft.ServerID, addr string) *connection {
 	p.mu.Lock()
 	defer p.mu.Unlock()

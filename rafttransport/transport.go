@@ -18,10 +18,10 @@ import (
 // snapshotTimeoutMin. While a node does not answer, each request to it takes this long.
 const RequestTimeout = 2 * time.Second
 
-// snapshotTimeoutMin is how long a follower may take to install the smallest snapshot. It writes,
-// syncs and restores the snapshot before it replies, and a busy disk needs seconds for each step.
-// If the leader stopped waiting, it would not learn that the follower has the snapshot. With a short
-// log, it would send a newer one each time, forever.
+// snapshotTimeoutMin is the minimum timeout for installing a snapshot. A follower writes, syncs and
+// restores the snapshot before it replies, and a busy disk needs seconds for each step. If the
+// leader stopped waiting, it would not learn that the follower has the snapshot. With a short log,
+// it would send a newer one each time, forever.
 const snapshotTimeoutMin = 30 * time.Second
 
 // The kinds of streams that Raft uses; their numbers are part of the protocol.
@@ -30,8 +30,8 @@ const (
 	entriesStreams peer.StreamKind = 3 // AppendEntries in the encoding of this package
 )
 
-// Config is what a Transport needs. Every field is required. The functions are called
-// from many goroutines, also while raft.NewRaft runs.
+// Config configures a Transport. Every field is required. The functions are called concurrently,
+// possibly before raft.NewRaft has returned.
 type Config struct {
 	Port *peer.Port
 	// LocalAddr is the address that Raft uses for this node.
@@ -45,8 +45,8 @@ type Config struct {
 	Voters func() []string
 	// HasEntry reports whether Raft's log has the entry.
 	HasEntry func(index, term uint64) bool
-	// CheckSnapshot returns why Raft must not install a snapshot that a node sends, or nil. index
-	// is that of the snapshot's last entry. CheckSnapshot may block.
+	// CheckSnapshot returns an error if Raft must not install the snapshot from nodeID that ends at
+	// index. It may block.
 	CheckSnapshot func(nodeID string, index uint64) error
 	// SendSnapshot is called when this node begins to send a snapshot that ends at index. The
 	// transport calls end when the other node has installed the snapshot, or when the transfer has
@@ -65,7 +65,7 @@ type Transport struct {
 	config    Config
 	snapshots *raft.NetworkTransport
 	entries   *connections
-	requests  chan raft.RPC // from all nodes, for Raft
+	requests  chan raft.RPC // incoming requests, consumed by Raft
 	closed    <-chan struct{}
 	cancel    context.CancelFunc
 }
@@ -95,7 +95,7 @@ func New(config Config) *Transport {
 	return t
 }
 
-// newLibrary returns a transport of the library whose requests take at most timeout, except for large
+// newLibrary returns a raft.NetworkTransport whose requests take at most timeout, except for large
 // snapshots.
 func (t *Transport) newLibrary(timeout time.Duration) *raft.NetworkTransport {
 	library := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
@@ -141,10 +141,10 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 		part = limitCommitIndex(part)
 		err := t.retryUntilReachable(id, args.Term, func() error { return t.entries.send(id, t.address(id, target), part, resp) })
 		if err != nil {
-			return err // for the whole request: Raft knows nothing of the parts
+			return err // fail the whole request: Raft does not know that it was split
 		}
 		if !resp.Success {
-			// If one rejection asks for a pause, the leader must not repeat the request at once.
+			// Back off before retrying if any of the rejections asked for it.
 			noBackoff = noBackoff && resp.NoRetryBackoff
 			resp.NoRetryBackoff = noBackoff
 			rest = skipStored(all, resp.LastLog)
@@ -178,7 +178,7 @@ func (t *Transport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args
 func (t *Transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	content := &snapshotData{Reader: data, begin: func() func() { return t.config.SendSnapshot(args.LastLogIndex) }}
 	defer content.close()
-	// While the node is unreachable nothing is read from data, so it can be sent again.
+	// Retrying is safe, because nothing is read from data while the node is unreachable.
 	return t.retryUntilReachable(id, args.Term, func() error {
 		return t.snapshots.InstallSnapshot(id, t.route(id, target), args, resp, content)
 	})
@@ -205,8 +205,8 @@ func (d *snapshotData) close() {
 	}
 }
 
-// address returns where a node is now. Raft's own configuration has the address that the
-// node had when it became a member.
+// address returns a node's current address. It falls back to the address in the Raft configuration,
+// which may be out of date.
 func (t *Transport) address(id raft.ServerID, configured raft.ServerAddress) string {
 	if addr, ok := t.config.Port.Resolve(string(id)); ok {
 		return addr

@@ -14,16 +14,18 @@ import (
 // SetHeartbeatHandler does nothing, so that heartbeats reach Raft the same way as all
 // other requests: through its main goroutine.
 //
-// The handler that the library sets runs on the goroutine of the connection. There it changes state
-// and term while the leader is about to append an entry. The deposed leader then writes its entry
-// under the term of the new one, and the replicas differ forever (hashicorp/raft#695).
+// The handler that the library sets runs on the goroutine of the connection. It can therefore
+// change state and term while the leader is about to append an entry. The deposed leader then
+// writes its entry under the term of the new one, and the replicas differ forever
+// (hashicorp/raft#695).
 func (t *Transport) SetHeartbeatHandler(func(raft.RPC)) {}
 
 // EncodePeer returns the name of a node in Raft's messages: its ID.
 //
 // The library would use the address, and a follower stores that address as its vote. If another
-// node with the same address asks for a vote, the follower takes that for a repeated request, and
-// votes a second time. So two nodes could lead in one term, and acknowledged changes would be lost.
+// node with the same address asks for a vote, the follower mistakes the request for a duplicate,
+// and votes a second time. So two nodes could lead in one term, and acknowledged changes would be
+// lost.
 func (t *Transport) EncodePeer(id raft.ServerID, _ raft.ServerAddress) []byte { return []byte(id) }
 
 // AppendEntriesPipeline turns pipelining off. With it, one rejected append can stop replication to
@@ -33,12 +35,12 @@ func (t *Transport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (ra
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
-// limitCommitIndex returns the request with a commit index no later than the last entry
-// that the request confirms.
+// limitCommitIndex returns args with the commit index capped at the request's last entry, or at
+// PrevLogEntry if there are no entries.
 //
-// Raft commits up to the last new entry (the paper's figure 2). The library's followers
-// commit up to the end of their own log instead. After the entries of the request, that
-// log may have entries of a deposed leader, which were never committed.
+// According to the Raft paper (figure 2), a follower commits no further than the last new entry.
+// The library's followers commit up to the end of their own log instead. That log may end with
+// uncommitted entries from a deposed leader.
 func limitCommitIndex(args *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
 	last := args.PrevLogEntry
 	if n := len(args.Entries); n > 0 {
@@ -47,18 +49,18 @@ func limitCommitIndex(args *raft.AppendEntriesRequest) *raft.AppendEntriesReques
 	if args.LeaderCommitIndex <= last {
 		return args
 	}
-	limited := *args // the library keeps using its own
+	limited := *args // copy, because Raft still uses args
 	limited.LeaderCommitIndex = last
 	return &limited
 }
 
-// partBytesMax bounds the entries of one message, except for a single larger entry. A part must be
-// sent and stored within RequestTimeout, even over a slow network. The follower also has a time
-// limit for one write to its disk.
+// partBytesMax limits the total size of the entries in one message; a larger entry is sent alone.
+// Each message must be sent and stored within RequestTimeout, even over a slow network. The write
+// must also finish within the follower's storage timeout.
 const partBytesMax = 1 << 20
 
-// splitRequest returns the next part of a request and what is left after it, or nil. Each
-// part names the entry before it, as the whole request does.
+// splitRequest splits args into a first part, limited by partBytesMax, and the rest, which is nil
+// if everything fits. Both are valid requests with their own PrevLogEntry.
 //
 // The library limits the number of entries in a request, but not their bytes.
 func splitRequest(args *raft.AppendEntriesRequest) (part, rest *raft.AppendEntriesRequest) {
@@ -68,7 +70,7 @@ func splitRequest(args *raft.AppendEntriesRequest) (part, rest *raft.AppendEntri
 		if size <= partBytesMax || i == 0 {
 			continue
 		}
-		first := *args // the library keeps using its own
+		first := *args // copy, because Raft still uses args
 		first.Entries = args.Entries[:i]
 		return &first, after(args, i)
 	}
@@ -78,10 +80,10 @@ func splitRequest(args *raft.AppendEntriesRequest) (part, rest *raft.AppendEntri
 // skipStored returns the part of a rejected request after the follower's last entry. It returns nil
 // if the follower's log does not reach into the request.
 //
-// If a reply was lost, the follower may have stored the entries already. It may also have deleted
-// the entry before them, because a snapshot covers that. Then it rejects them, and the library
-// would send older and older entries forever. But if the follower's last entry is the same as the
-// leader's, all entries before it are the same too.
+// If a reply was lost, the follower may already have stored the entries and compacted the preceding
+// entry. It then rejects the retry, and the library would send ever older entries without success.
+// Skipping ahead is safe: if the follower's last entry matches the leader's, so do all earlier
+// entries.
 func skipStored(args *raft.AppendEntriesRequest, lastLog uint64) *raft.AppendEntriesRequest {
 	if lastLog <= args.PrevLogEntry || len(args.Entries) == 0 {
 		return nil
@@ -90,10 +92,10 @@ func skipStored(args *raft.AppendEntriesRequest, lastLog uint64) *raft.AppendEnt
 	return after(args, int(stored))
 }
 
-// after returns a request without its first count entries. The last of these becomes the entry
-// before the request.
+// after returns a copy of args without its first count entries, with PrevLogEntry and PrevLogTerm
+// adjusted to match.
 func after(args *raft.AppendEntriesRequest, count int) *raft.AppendEntriesRequest {
-	rest := *args // the library keeps using its own
+	rest := *args // copy, because Raft still uses args
 	rest.Entries = args.Entries[count:]
 	rest.PrevLogEntry, rest.PrevLogTerm = args.Entries[count-1].Index, args.Entries[count-1].Term
 	return &rest
@@ -102,12 +104,11 @@ func after(args *raft.AppendEntriesRequest, count int) *raft.AppendEntriesReques
 // reconnectInterval is the time between two attempts to reach a node for replication.
 const reconnectInterval = 100 * time.Millisecond
 
-// retryUntilReachable sends a request that replicates the log. While the node cannot be
-// reached, it tries again, for as long as this node has to replicate to it. It does not
-// wait for a node that refuses the connection.
+// retryUntilReachable calls send, and retries for as long as the follower is unreachable and this
+// node still replicates to it. A refused handshake is not retried.
 //
-// After each failed request, the library waits up to 10.24 s, and nothing can end that wait early.
-// A node that is reachable again would get its first entry only then.
+// Returning the error would make the library back off for up to 10.24 s. The backoff cannot be
+// interrupted, so a follower that came back would wait that long for entries.
 func (t *Transport) retryUntilReachable(id raft.ServerID, term uint64, send func() error) error {
 	for {
 		err := send()
@@ -123,7 +124,8 @@ func (t *Transport) retryUntilReachable(id raft.ServerID, term uint64, send func
 	}
 }
 
-// staleMax is the longest time after which a request fails on a connection that had already ended.
+// staleMax is how quickly a request must fail for the failure to be attributed to a stale
+// connection.
 const staleMax = 100 * time.Millisecond
 
 // retryStale sends a request again if it failed at once. Sending twice must be harmless.
@@ -140,13 +142,12 @@ func retryStale(send func() error) error {
 	return send()
 }
 
-// deliver returns Raft's reply to a request for entries, or false if Raft has shut down.
+// deliver returns Raft's reply to an AppendEntries request, or false if Raft has shut down.
 //
-// A follower of the library looks for the entry before the request only in its log. If that entry
-// is the last one of the follower's snapshot, the log may have another entry there, or none. The
-// follower would refuse the request, and the leader would send the snapshot again and again
-// (hashicorp/raft#697). The snapshot proves that the entry is right, so the request is repeated
-// without it.
+// The library looks for a request's PrevLogEntry only in the log. If that entry is the last one in
+// the follower's snapshot, the log may have a different entry there, or none. The follower would
+// reject the request, and the leader would resend the snapshot forever (hashicorp/raft#697). If the
+// snapshot matches PrevLogEntry, deliver therefore retries with that check disabled.
 func (t *Transport) deliver(request *raft.AppendEntriesRequest) (raft.RPCResponse, bool) {
 	reply, ok := t.ask(request)
 	response, isResponse := reply.Response.(*raft.AppendEntriesResponse)
@@ -167,12 +168,12 @@ func (t *Transport) followsSnapshot(request *raft.AppendEntriesRequest) bool {
 }
 
 // skipOldSnapshot acknowledges an old snapshot without installing it, and reports whether it did
-// so. A snapshot is old if this node has a newer one, or has its last entry. A leader that missed a
-// reply may send such a snapshot.
+// so. A snapshot is old if this node has a newer one, or if its log contains the snapshot's last
+// entry. A leader that missed a reply may send such a snapshot.
 //
-// The library would install it, and continue with the entry that follows. This node may have
-// deleted that entry, and would receive the snapshot again and again, or panic. If it has the
-// entries, it would not reapply their membership changes.
+// The library would install the old snapshot and resume at the next entry. If this node has deleted
+// that entry, it would panic or receive the snapshot repeatedly. If it still has the later entries,
+// it would not reapply their membership changes.
 func (t *Transport) skipOldSnapshot(rpc raft.RPC) bool {
 	request, ok := rpc.Command.(*raft.InstallSnapshotRequest)
 	if !ok {
@@ -182,7 +183,7 @@ func (t *Transport) skipOldSnapshot(rpc raft.RPC) bool {
 	if newest <= request.LastLogIndex && !t.config.HasEntry(request.LastLogIndex, request.LastLogTerm) {
 		return false
 	}
-	_, err := io.Copy(io.Discard, rpc.Reader) // the reply comes after the data
+	_, err := io.Copy(io.Discard, rpc.Reader) // drain the snapshot data before replying
 	rpc.Respond(&raft.InstallSnapshotResponse{Term: t.config.CurrentTerm(), Success: true}, err)
 	return true
 }

@@ -9,8 +9,9 @@ import "slices"
 //	| Unix ms % 2^31|o |   o: open
 //	+---------------+--+
 //
-// An open call was admitted here and is not yet confirmed by the log. The time is unambiguous,
-// because calls are always less than two windows old when it is read: see caller.expire.
+// A call is open if this node admitted it and it has not yet appeared in the log. The truncated
+// time is unambiguous, because it is read only for calls less than two windows old; see
+// caller.expire.
 type call uint32
 
 const (
@@ -33,19 +34,18 @@ func (c call) age(nowMs int64) int64 {
 // probability of such a pair is 10^-26.
 type userID [2]uint64
 
-// caller is one user with the calls in the window. It fits one cache line.
+// caller holds one user's calls in the current window. The struct fits in one cache line.
 type caller struct {
 	id        userID
 	calls     []call // sorted by time
 	touchedMs int64  // time of the last addition; no call is later
-	term      uint32 // the term of the open calls
+	term      uint32 // Limiter.term in which the open calls were admitted
 
 	queued uint32  // when it was last added to the queue, in Unix ms % 2^32
-	next   *caller // in the queue
+	next   *caller // next caller in the queue
 }
 
-// expire removes the calls that no longer count: those outside the window, and open ones of earlier
-// terms.
+// expire removes calls that are outside the window, and unconfirmed calls from earlier terms.
 func (c *caller) expire(nowMs, windowMs int64, term uint32) {
 	if nowMs-c.touchedMs >= windowMs {
 		c.calls = c.calls[:0] // also keeps ages far below 2^31 ms, where they wrap around
@@ -74,7 +74,8 @@ func (c *caller) add(added call, nowMs int64, callsMax int) {
 	c.calls = slices.Insert(c.calls, at, added)
 }
 
-// grow makes room for one more call. append would allocate room for 32 calls when a user has 20.
+// grow makes room for one more call. It avoids the overallocation of append, which would reserve 32
+// slots for a limit of 20 calls.
 func (c *caller) grow(callsMax int) {
 	if len(c.calls) < cap(c.calls) {
 		return

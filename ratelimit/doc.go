@@ -13,10 +13,10 @@
 // Admit counts the call at once, so calls in flight count too. Note then only confirms the call and
 // does not count it again. Reads have a separate limiter that uses only Admit.
 //
-// Times are in Unix milliseconds and never go back: a time before the latest one counts as the
-// latest. A call at t counts until t+Window exactly. So there are at most CallsMax calls in any
-// interval [t, t+Window), and a call at t+Window no longer counts the one at t.
+// Times are in Unix milliseconds. A time earlier than the latest time seen is treated as the latest
+// time. A call at t counts during the half-open interval [t, t+Window), and any such interval
+// contains at most CallsMax calls.
 //
-// The package does not read a clock or start goroutines. Do not pass it callers without a limit. It
-// removes idle users gradually, a few with each call.
+// The package does not read a clock or start goroutines. It has no notion of exempt users, so do
+// not pass it their calls. Idle users are removed gradually, a few with each call.
 package ratelimit

@@ -16,9 +16,11 @@ const (
 
 // Limits of Config.
 const (
-	// CallsMaxMax limits the memory of one user, which is 4 bytes per call.
+	// CallsMaxMax is the largest allowed CallsMax. It bounds the memory per user, at 4 bytes per
+	// call.
 	CallsMaxMax = 10_000
-	// WindowMax is far below 2^31 ms, at which the packed times of calls wrap around.
+	// WindowMax is the largest allowed Window. It is far below 2^31 ms, at which the packed times
+	// of calls wrap around.
 	WindowMax = time.Hour
 )
 
@@ -40,14 +42,14 @@ type Config struct {
 type Verdict struct {
 	// OK means that the call is admitted and counted.
 	OK bool
-	// AtMs is the time at which the call counts, in Unix ms. It is the given time. But times never go
-	// back: if an earlier call had a greater time, it is that one. The command must contain this
-	// time, because Note and Return find the call by it.
+	// AtMs is the time at which the call was counted, in Unix milliseconds. It is the time passed
+	// to Admit or the latest time seen, whichever is later. The command must be stamped with AtMs,
+	// because Note and Return use it to find the call.
 	AtMs int64
 	// Remaining is how many more calls the user may make now.
 	Remaining int
 	// RetryAfter is the time until Remaining increases. It is positive and at most the window. A
-	// refused call is admitted then, unless the user makes another one first.
+	// refused call will succeed after this delay, unless the user makes another call first.
 	RetryAfter time.Duration
 }
 
@@ -59,10 +61,10 @@ type Limiter struct {
 	seeds    [2]maphash.Seed
 
 	mu      sync.Mutex
-	nowMs   int64  // the latest time; no call is later
-	term    uint32 // number of calls of BeginTerm
+	nowMs   int64  // latest time seen
+	term    uint32 // incremented by BeginTerm
 	callers map[userID]*caller
-	queue   queue // has the same callers
+	queue   queue // all values of callers, queued for idle checks
 }
 
 // New returns a limiter without any calls.
@@ -99,8 +101,8 @@ func (l *Limiter) Admit(user string, nowMs int64) Verdict {
 	if admitted {
 		c.add(openCall(l.nowMs), l.nowMs, l.callsMax)
 	}
-	// Remaining increases when fewer than callsMax calls are left. Normally, this is when the
-	// oldest call expires. But Note may have added more calls than the limit.
+	// Find the call whose expiry will increase Remaining. This is normally the oldest call, but
+	// Note can add calls beyond the limit, and those must expire first.
 	expiring := c.calls[max(0, len(c.calls)-l.callsMax)]
 	return Verdict{
 		OK:         admitted,
@@ -128,16 +130,16 @@ func (l *Limiter) Note(user string, atMs int64) {
 	c := l.callerLocked(id)
 	c.remove(openCall(atMs))
 	c.add(confirmedCall(atMs), l.nowMs, l.callsMax)
-	// At most callsMax calls are open, so callsMax confirmed calls follow the oldest one. It cannot
-	// influence a decision any more.
+	// Drop the oldest call once it can no longer affect a verdict. At most callsMax calls are
+	// unconfirmed, so at least callsMax confirmed calls follow it.
 	if len(c.calls) > 2*l.callsMax {
 		c.calls = slices.Delete(c.calls, 0, 1)
 	}
 }
 
-// Return uncounts a call that Admit counted at atMs. The call must definitely not be in the log,
-// now or later. Do not return calls with an unknown outcome: BeginTerm uncounts them if they are
-// not in the log.
+// Return refunds a call that Admit counted at atMs. The caller must be certain that the call is not
+// in the log and never will be. Do not return a call with an unknown outcome: BeginTerm refunds it
+// if it is not in the log.
 func (l *Limiter) Return(user string, atMs int64) {
 	id := l.identify(user)
 	l.mu.Lock()
@@ -155,8 +157,8 @@ func (l *Limiter) BeginTerm() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.term++
-	// All times are now later than in earlier terms. So a late Return of an earlier term cannot
-	// match a call of this one.
+	// Advance the time, so that a late Return from an earlier term cannot match a call admitted in
+	// this term.
 	l.nowMs++
 }
 
@@ -189,7 +191,7 @@ func (l *Limiter) identify(user string) userID {
 	return userID{maphash.String(l.seeds[0], user), maphash.String(l.seeds[1], user)}
 }
 
-// callerLocked returns a user with the calls in the window.
+// callerLocked returns the caller for id, creating it if needed and removing its expired calls.
 func (l *Limiter) callerLocked(id userID) *caller {
 	c := l.callers[id]
 	if c != nil {

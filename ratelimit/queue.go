@@ -1,14 +1,13 @@
 package ratelimit
 
 // queue has all callers, in the order in which they are checked for being idle. A new call does not
-// move its caller, because that would access the memory of two others. Instead, a caller that is
-// still active when it is checked moves to the end. So idle users are removed after at most two
+// move its caller, because relinking would touch two other callers' memory. Instead, a caller that
+// is still active when it is checked moves to the end. So idle users are removed after at most two
 // windows.
 type queue struct {
 	first, last *caller
 }
 
-// push adds c at the end.
 func (q *queue) push(c *caller) {
 	if q.last == nil {
 		q.first = c

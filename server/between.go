@@ -5,8 +5,8 @@ import (
 	"tally/httpapi"
 )
 
-// Between has functions with which tests wrap the interfaces between the parts of a node.
-// A nil function wraps nothing.
+// Between holds test hooks that wrap the interfaces between a node's components. Nil hooks are
+// ignored.
 type Between struct {
 	Backend   func(httpapi.Backend) httpapi.Backend // what the HTTP API calls
 	Publisher func(fsm.Publisher) fsm.Publisher     // receives events

@@ -68,8 +68,8 @@ func (c *Config) validateHTTPTLS() error {
 	return nil
 }
 
-// openAddr returns an address for clients that others on the network can reach, or "" if there is
-// none.
+// openAddr returns the HTTP or Redis listen address if it is not a loopback address, and ""
+// otherwise.
 func (c *Config) openAddr() string {
 	for _, addr := range []string{c.HTTPAddr, c.RedisAddr} {
 		if host, _, _ := net.SplitHostPort(addr); addr != "" && !isLoopback(host) {
@@ -83,7 +83,8 @@ func (c *Config) httpTLS() tlsfiles.Files {
 	return tlsfiles.Files{Cert: c.HTTPTLSCert, Key: c.HTTPTLSKey}
 }
 
-// validatePeerTLS returns an error if others than the nodes could write to the log.
+// validatePeerTLS returns an error if the peer TLS files are unusable, or if the peer port is
+// exposed to the network without TLS.
 func (c *Config) validatePeerTLS() error {
 	f := c.peerTLS()
 	if host, _, _ := net.SplitHostPort(c.PeerAddr); !f.Enabled() && !c.Insecure && !isLoopback(host) {
@@ -102,8 +103,8 @@ func (c *Config) peerTLS() tlsfiles.Files {
 	return tlsfiles.Files{CA: c.PeerTLSCA, Cert: c.PeerTLSCert, Key: c.PeerTLSKey}
 }
 
-// authenticate reads the key files and returns the function that authenticates clients of
-// the HTTP API. It is nil for IdentityNone, as httpapi.Config requires.
+// authenticate reads the key files and returns the function that authenticates clients of the HTTP
+// API. The function is nil for IdentityNone, as httpapi.Config requires.
 func (c *Config) authenticate() (func(http.Header) (identity.Principal, error), error) {
 	switch c.Identity {
 	case IdentityNone:

@@ -24,8 +24,8 @@ import (
 	"tally/watch"
 )
 
-// ProposalsMaxMax is the largest allowed ProposalsMax. The queue allocates memory for all
-// of them at the start.
+// ProposalsMaxMax is the largest allowed ProposalsMax. The proposal queue is allocated at full size
+// on startup.
 const ProposalsMaxMax = 1 << 20
 
 // LogBytesMaxMin is the smallest allowed LogBytesMax, which is the size of one batch.
@@ -45,11 +45,11 @@ type Config struct {
 	// AdvertiseHTTPURL is the URL at which clients reach the node. The default is the
 	// address of the listener.
 	AdvertiseHTTPURL string
-	// HTTPTLSCert and HTTPTLSKey are the files with the certificate that clients see: both or
-	// none. See tlsfiles.Files.
+	// HTTPTLSCert and HTTPTLSKey are the certificate and key files for client connections. Set both
+	// or neither. See tlsfiles.Files.
 	HTTPTLSCert, HTTPTLSKey string
 	// RedisAddr is the host:port to listen on for Redis clients, or "" for none. Redis clients use
-	// the same certificate and tokens.
+	// the same certificate and tokens as HTTP clients.
 	RedisAddr string
 	// TLSTerminated means that clients reach the node through a proxy that does TLS.
 	TLSTerminated bool
@@ -62,15 +62,15 @@ type Config struct {
 	// each other: all three or none. See tlsfiles.Files.
 	PeerTLSCA, PeerTLSCert, PeerTLSKey string
 
-	// InitialCluster has all initial members, including this node, and is the same on
-	// each of them. Without InitialCluster and Join, the node bootstraps a cluster of its
-	// own. Once the node is a member, both are compared with its cluster, and help to
-	// find members that have moved.
+	// InitialCluster has all initial members, including this node, and is the same on each of them.
+	// Without InitialCluster and Join, the node bootstraps a cluster of its own. Once the node is a
+	// member, both settings are used only to detect a wrong cluster and to find members whose
+	// addresses have changed.
 	InitialCluster []Member
 	// Join has peer addresses of members through which to join, tried in order.
 	Join []string
-	// NonVoter, with Join, joins without a vote. A non-voter that is started with Join but without
-	// NonVoter becomes a voter.
+	// NonVoter makes the node join as a non-voter, and requires Join. Restarting a non-voter with
+	// Join but without NonVoter promotes it to a voter.
 	NonVoter bool
 
 	cluster.Settings
@@ -94,12 +94,14 @@ type Config struct {
 
 	// UserMutationsMax and UserReadsMax are the maximum numbers of changes and reads that a user
 	// may make in a UserCallsWindow. More are refused as rate_limited. The leader's values apply to
-	// all nodes, except for stale reads. They are 1 to ratelimit.CallsMaxMax; 0 is no limit.
+	// all nodes, except for stale reads. Valid values are 1 to ratelimit.CallsMaxMax, or 0 for no
+	// limit.
 	UserMutationsMax, UserReadsMax int
-	// UserOperationsMax is the maximum number of operations in one batch of a user.
-	// Larger batches are refused as body_too_large. 0 is no limit.
+	// UserOperationsMax is the maximum number of operations in one batch of a user. Larger batches
+	// are refused as body_too_large. 0 means no limit.
 	UserOperationsMax int
-	// UserCallsWindow is in whole seconds, 1 s to ratelimit.WindowMax.
+	// UserCallsWindow is the sliding window of the call limits. It must be a whole number of
+	// seconds, from 1 s to ratelimit.WindowMax.
 	UserCallsWindow time.Duration
 
 	// WatchEventsMax and WatchBytesMax limit the recent events that the node keeps for
@@ -108,7 +110,7 @@ type Config struct {
 	// MaxWatchers is the maximum number of watched groups, over all connections. More are
 	// refused as too_many_watchers.
 	MaxWatchers int
-	// UserWatchersMax is the maximum number of watched groups of one user with a call limit. 0 is
+	// UserWatchersMax is the maximum number of groups that one rate-limited user can watch. 0 means
 	// no limit.
 	UserWatchersMax int
 	// WatchInterval is the minimum time between replies to a busy watcher. Changes within
@@ -127,12 +129,12 @@ type Config struct {
 	// MetricsFor says who may read /metrics: MetricsForAnyone, MetricsForAdmins or
 	// MetricsForNobody.
 	MetricsFor string
-	// Insecure allows IdentityNone, tokens without TLS, and nodes without TLS on addresses
-	// other than loopback.
+	// Insecure allows listening on non-loopback addresses with IdentityNone, without client TLS, or
+	// without peer TLS.
 	Insecure bool
-	// UserSigKeyFile has the key of UserSigs, for the API compatible with Tencent Cloud
-	// Chat. SDKAppID is the application ID in them. Set both or neither. Without them,
-	// clients of that API authenticate like all others.
+	// UserSigKeyFile holds the key that verifies UserSigs, the credentials of the API compatible
+	// with Tencent Cloud Chat. SDKAppID is the application ID that a UserSig must contain. Set both
+	// or neither. If they are unset, clients of that API authenticate like all others.
 	UserSigKeyFile string
 	SDKAppID       uint64
 	// UserSigAdmins are the users whose UserSigs are accepted.
@@ -166,8 +168,8 @@ type Config struct {
 	Network     peer.Network
 	OpenStorage func(storage.Config) (*storage.Store, error)
 	Clock       func() time.Time
-	// HighestLevel is the highest cluster level that the node knows, or 0 for that of this build.
-	// Only tests set it, to act as another build.
+	// HighestLevel overrides the highest cluster level that the node supports; 0 means
+	// fsm.HighestLevel. Tests set it to imitate another build.
 	HighestLevel fsm.Level
 }
 

@@ -12,10 +12,9 @@ const (
 	// cannot use. The node needs them for files and outgoing connections, for example to
 	// write a snapshot.
 	descriptorsReserved = 128
-	// descriptorsMin is the smallest limit with which a node starts.
+	// descriptorsMin is the smallest open file limit with which a node starts.
 	descriptorsMin = 256
-	// peerPart is the divisor for the share of the peer port in the remaining
-	// descriptors: a third.
+	// The peer port gets up to 1/peerPart of the descriptors that are not reserved.
 	peerPart = 3
 )
 

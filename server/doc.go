@@ -2,5 +2,6 @@
 // server. Open starts them in the order of their dependencies, and Close stops them in
 // reverse. "tally serve", "tally demo" and the tests all run this Node.
 //
-// The caller reads flags, the environment and configuration files.
+// The package does not read flags, the environment or configuration files; that is left to the
+// caller.
 package server

@@ -66,7 +66,7 @@ func Open(config Config) (*Node, error) {
 }
 
 func (n *Node) open() (err error) {
-	var undo []func() error // closes what is open if a later step fails, in reverse order
+	var undo []func() error // cleanup functions, run in reverse order if a later step fails
 	defer func() {
 		for i := len(undo) - 1; i >= 0 && err != nil; i-- {
 			err = errors.Join(err, undo[i]())
@@ -76,8 +76,8 @@ func (n *Node) open() (err error) {
 	if n.accepts, err = n.config.connectionLimits(); err != nil {
 		return err
 	}
-	// Open the HTTP port first. If it is in use, nothing else was started, and the other
-	// nodes need its address.
+	// Open the HTTP port first, so that a port conflict is reported before anything else starts.
+	// The address is also needed for the URL advertised to other nodes.
 	listener, err := n.listen(n.config.HTTPAddr, "http-addr")
 	if err != nil {
 		return err
@@ -98,8 +98,8 @@ func (n *Node) open() (err error) {
 		}
 		undo = append(undo, redis.Close)
 	}
-	// Package cluster opens the peer port later, so only check here whether it is free. If it is
-	// not, this start must not leave a data directory, because a directory belongs to one node ID.
+	// Package cluster opens the peer port later, but check now that the port is free. Failing later
+	// would leave behind a data directory that is bound to this node ID.
 	peers, err := n.listen(n.config.PeerAddr, "peer-addr")
 	if err != nil {
 		return err
@@ -142,7 +142,7 @@ func (n *Node) open() (err error) {
 	return n.serve(listener, redis)
 }
 
-// listen opens a port. setting is the name of its setting, for the error.
+// listen listens on addr. setting names the corresponding option in error messages.
 func (n *Node) listen(addr, setting string) (net.Listener, error) {
 	listener, err := n.config.Network.Listen(addr)
 	if errors.Is(err, syscall.EADDRINUSE) {
@@ -209,7 +209,7 @@ func (n *Node) clusterConfig() cluster.Config {
 	}
 }
 
-// serve opens the servers for clients. redis is nil if there are no Redis clients.
+// serve starts the HTTP and Redis servers. redis is nil if the Redis API is disabled.
 func (n *Node) serve(listener, redis net.Listener) error {
 	callers, err := n.config.readCallers()
 	if err != nil {
@@ -269,7 +269,8 @@ func (n *Node) serve(listener, redis net.Listener) error {
 }
 
 // checkCertificate logs a warning if clients would refuse the certificate at the node's URL. This
-// is not an error, because the URL may be that of a proxy, which checks another name.
+// is not an error, because the URL may belong to a proxy that expects a different name in the
+// certificate.
 func (n *Node) checkCertificate(c *tlsfiles.Credentials) error {
 	u, err := url.Parse(n.httpURL)
 	if err != nil {
@@ -315,7 +316,7 @@ func (n *Node) AnnounceStop() { n.cluster.AnnounceStop() }
 // Close stops the node cleanly: it finishes requests in flight, transfers leadership
 // and closes the storage. When ctx ends, it stops waiting for clients and other nodes.
 func (n *Node) Close(ctx context.Context) error {
-	// Watchers get their reply now and continue at other nodes.
+	// End all watches first, so that their clients can resume on other nodes.
 	n.hub.Close()
 	// Requests in flight need Raft, so the server drains while Raft is still running.
 	drained := make(chan error, 1)
@@ -331,7 +332,7 @@ func (n *Node) Close(ctx context.Context) error {
 	return errors.Join(err, n.storage.Close())
 }
 
-// withDependencies sets dependencies that are nil to the real ones. Tests set their own.
+// withDependencies returns c with nil dependencies replaced by their production defaults.
 func (c Config) withDependencies() Config {
 	if c.Network == nil {
 		c.Network = peer.TCP{}

@@ -17,8 +17,8 @@ import (
 )
 
 // Restore creates the data directory of a node from a backup. The node is the only member of a new
-// cluster. It returns what the new cluster contains. If the directory has data, or the backup is
-// damaged, the directory stays as it is.
+// cluster. Restore returns a summary of the restored state. If the directory has data, or the
+// backup is damaged, the directory stays as it is.
 func Restore(backup io.Reader, dir, nodeID string, logStore storage.LogStore) (fsm.Contents, error) {
 	var contents fsm.Contents
 	err := storage.Create(offline(dir, nodeID, logStore), func(store *storage.Store) error {
@@ -39,12 +39,12 @@ var ErrMembersRun = errors.New("other members still run")
 // Recovery is the result of Recover.
 type Recovery struct {
 	NodeID   string
-	Survivor cluster.Survivor // what the node had of its old cluster
-	Contents fsm.Contents     // of the new cluster
+	Survivor cluster.Survivor // the node's data from the old cluster
+	Contents fsm.Contents     // state of the new cluster
 }
 
 // Recover turns a member of a cluster that has lost its majority into a new cluster of its own. The
-// new cluster has all changes in the member's data directory. The node must not run. If Recover
+// new cluster has all changes in the member's data directory. The node must be stopped. If Recover
 // fails or is interrupted, it can be repeated.
 //
 // Unless force is set, it fails if another member can be reached. Otherwise two clusters would
@@ -63,7 +63,7 @@ func Recover(ctx context.Context, dir string, force bool) (Recovery, error) {
 		if running := reachable(ctx, r.Survivor.Others); len(running) > 0 && !force {
 			return fmt.Errorf("%w: %s", ErrMembersRun, strings.Join(running, ", "))
 		}
-		if err := ctx.Err(); err != nil { // the members may not have been asked
+		if err := ctx.Err(); err != nil { // cancellation may have cut the reachability check short
 			return err
 		}
 		err = cluster.BeginCluster(replacement, machine)
@@ -86,8 +86,8 @@ func reachable(ctx context.Context, addresses map[string]string) []string {
 	return found
 }
 
-// offline returns the storage configuration for a node that does not run. No client waits for it,
-// so the timeout for the disk is long.
+// offline returns the storage configuration for working on a stopped node's data. No clients are
+// waiting, so the disk timeout is generous.
 func offline(dir, nodeID string, logStore storage.LogStore) storage.Config {
 	return storage.Config{
 		Dir:          dir,
@@ -95,7 +95,7 @@ func offline(dir, nodeID string, logStore storage.LogStore) storage.Config {
 		LogStore:     logStore,
 		HighestLevel: uint8(fsm.HighestLevel),
 		Timeout:      time.Minute,
-		Fatal:        func(error) {}, // the call fails, too
+		Fatal:        func(error) {}, // the failing store call also returns the error
 		Verify:       fsm.VerifyEntry,
 	}
 }

@@ -12,7 +12,8 @@ import (
 	"tally/redisapi"
 )
 
-// openRedis serves Redis clients, with the callers, permissions and certificate of the HTTP API.
+// openRedis serves Redis clients, with the same authentication, permissions and certificate as the
+// HTTP API.
 func (n *Node) openRedis(listener net.Listener, handler *httpapi.Handler, authenticate func(http.Header) (identity.Principal, error), certificate *tlsfiles.Keyring) {
 	config := redisapi.Config{
 		Backend:           n.cluster,

@@ -31,7 +31,7 @@ func (n *Node) authenticate() func(http.Header) (identity.Principal, error) {
 	return func(header http.Header) (identity.Principal, error) { return n.callers.Load().byHeader(header) }
 }
 
-// authenticateOriginal is authenticate for the API compatible with Tencent Cloud Chat.
+// authenticateOriginal is like authenticate, but for the API compatible with Tencent Cloud Chat.
 func (n *Node) authenticateOriginal() func(url.Values) (identity.Principal, error) {
 	if n.callers.Load().byQuery == nil {
 		return nil

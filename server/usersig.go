@@ -8,8 +8,7 @@ import (
 	"tally/identity"
 )
 
-// validateUserSig returns an error if the configuration is incomplete, because the node
-// could then not verify signatures.
+// validateUserSig returns an error if the UserSig settings are incomplete.
 func (c *Config) validateUserSig() error {
 	if (c.UserSigKeyFile == "") != (c.SDKAppID == 0) {
 		return errors.New("usersig-key-file and sdkappid belong together; set both or neither")

@@ -16,10 +16,11 @@ import (
 const (
 	// boltLockWait is how long to wait for another process that has the file open.
 	boltLockWait = time.Second
-	// boltMmapBytes is the address space reserved for a file. Only a file that outgrows it has
-	// to be mapped again, which waits for all readers. It costs neither memory nor disk space.
+	// boltMmapBytes is the address space reserved for a file, which costs neither memory nor disk
+	// space. A file that outgrows it must be remapped, and remapping waits for all readers.
 	boltMmapBytes = 1 << 30
-	// stableReservedBytes is more than the stable store ever needs.
+	// stableReservedBytes is the disk space preallocated for the stable store, more than it ever
+	// needs.
 	stableReservedBytes = 1 << 20
 )
 
@@ -70,9 +71,9 @@ func openBoltLog(path string) (_ logFile, err error) {
 	return log, nil
 }
 
-// checkBolt returns an error, or panics, if a file is truncated or has damaged pages. bbolt finds
-// them too when it opens the file, but it panics on a goroutine of its own, so that panic cannot
-// be recovered. The callers of checkBolt recover.
+// checkBolt returns an error, or panics, if a file is truncated or has damaged pages. Callers must
+// recover. Opening the file for writing would also find the damage, but bbolt would then panic on
+// its own goroutine, where recovery is impossible.
 func checkBolt(path string) (err error) {
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && info.Size() == 0 {

@@ -21,18 +21,18 @@ const (
 	// reusedBufferBytesMax is the size of the largest buffer that is reused for the next batch.
 	reusedBufferBytesMax = 1 << 20
 
-	// touchedBytesMax is how much of the file is read and written before its pages are released.
-	// Otherwise the whole file would be resident, which is 50 MB more for a node with 200,000
+	// touchedBytesMax is the amount of I/O after which the file's mapped pages are released.
+	// Otherwise the whole file would stay resident, costing an extra 50 MB on a node with 200,000
 	// groups.
 	touchedBytesMax = 8 << 20
 	// logReservedBytes is how much disk space is reserved after the end of the file.
 	logReservedBytes = 2 * touchedBytesMax
-	// commitBytes is about how much a transaction touches in addition to its entries.
+	// commitBytes is the approximate I/O overhead of a transaction, excluding its entries.
 	commitBytes = 32 << 10
 )
 
-// boltLog is the log in log.bolt. raft-boltdb has such a log too, but it needs twice the
-// processor time for a large batch, and leaves pages half full.
+// boltLog stores the Raft log in log.bolt. It replaces the log store of raft-boltdb, which needs
+// twice the CPU time for a large batch and leaves pages half full.
 type boltLog struct {
 	db      *bbolt.DB
 	buffer  []byte       // the encoded entries of a batch; used only in a write transaction
@@ -41,7 +41,7 @@ type boltLog struct {
 
 var _ logFile = (*boltLog)(nil)
 
-// newBoltLog returns the log in a file. Its Close closes db.
+// newBoltLog returns the log stored in db. Closing the log closes db.
 func newBoltLog(db *bbolt.DB) (*boltLog, error) {
 	err := db.Update(func(tx *bbolt.Tx) error {
 		for _, name := range [][]byte{entriesBucket, valuesBucket} {
@@ -60,14 +60,14 @@ func newBoltLog(db *bbolt.DB) (*boltLog, error) {
 }
 
 // touch counts bytes that were read or written. After touchedBytesMax it releases the pages of the
-// file and reserves disk space. The caller is not in a transaction.
+// file and reserves disk space. It must not be called inside a transaction.
 func (l *boltLog) touch(bytes int) {
 	if l.touched.Add(int64(bytes)) < touchedBytesMax {
 		return
 	}
 	l.touched.Store(0)
-	// During a transaction, bbolt does not move the mapping. View fails if the file is closed, and
-	// then there is nothing to release.
+	// The transaction keeps bbolt from remapping the file. View fails only if the file is closed,
+	// in which case there is nothing to release.
 	_ = l.db.View(func(tx *bbolt.Tx) error {
 		releaseMapped(l.db.Info().Data, uintptr(tx.Size()))
 		reserveDisk(l.db.Path(), tx.Size()+logReservedBytes)
@@ -103,7 +103,7 @@ func (l *boltLog) GetLog(index uint64, entry *raft.Log) error {
 		if encoded == nil {
 			return raft.ErrLogNotFound
 		}
-		// A copy, because encoded is part of the mapped file.
+		// Decode a copy, because encoded points into the mapped file.
 		decoded, rest, ok := logentry.Decode(bytes.Clone(encoded))
 		if !ok || len(rest) > 0 || decoded.Index != index {
 			return damaged("log entry %d cannot be read", index)
@@ -126,8 +126,8 @@ func (l *boltLog) StoreLogs(entries []*raft.Log) error {
 		// Entries are only appended. By default, bbolt leaves half of each page free for
 		// insertions, and would write a file twice as long.
 		bucket.FillPercent = 1
-		// bbolt reads the values when the transaction is committed. If the buffer has grown
-		// by then, the earlier values are still in the old one.
+		// bbolt requires the values to stay valid until the commit. Growing the buffer is safe,
+		// because earlier values still point into the old array.
 		buffer := l.buffer[:0]
 		for _, entry := range entries {
 			start := len(buffer)

@@ -13,7 +13,8 @@ import (
 //	Extensions   CRC-32C of Data, uint32, big-endian
 const configurationChecksumBytes = 4
 
-// withChecksums returns the entries with checksums. It does not change the caller's entries.
+// withChecksums returns entries with a checksum added to each configuration entry. It does not
+// modify its argument.
 func withChecksums(entries []*raft.Log) []*raft.Log {
 	stored := entries
 	for i, entry := range entries {

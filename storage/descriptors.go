@@ -12,12 +12,12 @@ import (
 const descriptorWait = 50 * time.Millisecond
 
 // outOfDescriptors reports whether a file could not be opened because this process or the system
-// has too many open files. The disk is not at fault, and closed connections free descriptors.
+// has too many open files. This is not a disk failure, and it clears up as connections close.
 func outOfDescriptors(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 }
 
-// withDescriptor repeats a call until there are enough file descriptors for it. The call must be
+// withDescriptor retries call for as long as it fails for lack of file descriptors. call must be
 // safe to repeat.
 func withDescriptor(call func() error) error {
 	for {
@@ -29,8 +29,8 @@ func withDescriptor(call func() error) error {
 	}
 }
 
-// segmentFiles waits for file descriptors when it opens a file. Without it, the library would lose
-// the segment that it writes to.
+// segmentFiles is a file system for raft-wal that retries when file descriptors run out. Otherwise
+// raft-wal would lose its active segment.
 type segmentFiles struct{ types.VFS }
 
 func (f segmentFiles) Create(dir, name string, size uint64) (file types.WritableFile, err error) {

@@ -24,7 +24,7 @@ const (
 	stableFile   = "stable.bolt"
 	snapshotsDir = "snapshots" // the name is fixed in raft.FileSnapshotStore
 
-	// temporarySuffix is that of files and directories that are not complete yet.
+	// temporarySuffix marks files and directories that are still being written.
 	temporarySuffix = ".tmp"
 )
 
@@ -58,8 +58,8 @@ type logFile interface {
 	Close() error
 }
 
-// keyValueStore has a few values, among them the incarnation. Get returns ErrKeyNotFound for
-// an unknown key.
+// keyValueStore stores a few metadata values, such as Identity.Incarnation. Get returns
+// ErrKeyNotFound for an unknown key.
 type keyValueStore interface {
 	Get(key []byte) ([]byte, error)
 	Set(key, value []byte) error
@@ -81,7 +81,7 @@ func newDirectory(config Config) *directory {
 }
 
 // takeLock creates the directory if it is missing, and locks it. Call it before anything is read,
-// because another process may be changing it.
+// because another process may be changing the directory.
 func (d *directory) takeLock() (err error) {
 	if d.path == "" {
 		return errors.New("no data directory")
@@ -112,8 +112,8 @@ func openDirectory(config Config) (d *directory, err error) {
 	if err := d.takeLock(); err != nil {
 		return d, err
 	}
-	// This comes before Raft's files are created. If there are such files without an identity,
-	// the identity was lost.
+	// Create the identity before Raft's files. Finding Raft's files without an identity then proves
+	// that the identity was lost.
 	identity, err := loadOrCreateIdentity(d.identity, config, d.findData)
 	if err != nil {
 		return d, err
@@ -130,8 +130,8 @@ func openDirectory(config Config) (d *directory, err error) {
 // lostAndFound is a directory at the root of each ext4 file system.
 const lostAndFound = "lost+found"
 
-// check returns an error if every user can change the directory, or if it has files but none of
-// them is a node's. It changes nothing.
+// check returns an error if the directory is world-writable or contains only files unrelated to
+// Tally. It changes nothing.
 func (d *directory) check() error {
 	info, err := os.Stat(d.path)
 	if err != nil {
@@ -176,7 +176,7 @@ func (d *directory) findData() (string, error) {
 }
 
 // openFiles opens the log and the stable store. It creates them only on the first start, which
-// is over when both are durable.
+// counts as complete once both files are durable.
 func (d *directory) openFiles(identity Identity, logger hclog.Logger) error {
 	firstStart := !d.identity.filesCreated
 	if firstStart {
@@ -202,8 +202,8 @@ func (d *directory) openFiles(identity Identity, logger hclog.Logger) error {
 	return d.identity.markFilesCreated(identity)
 }
 
-// openLog opens the log. It fails if the directory has a log of another kind, because the node
-// would lack the entries in that log.
+// openLog opens the log. It fails if the directory has a log in a different format than configured,
+// because the node would lose that log's entries.
 func (d *directory) openLog(identity Identity, firstStart bool, logger hclog.Logger) (err error) {
 	for _, other := range LogStores() {
 		exists, err := exists(filepath.Join(d.path, other.name()))
@@ -250,7 +250,7 @@ func (d *directory) openStable(identity Identity, firstStart bool) (err error) {
 	return checkIncarnation(d.stable, stableFile, identity, firstStart)
 }
 
-// mustExist returns an error if a file is missing that an earlier start has created.
+// mustExist returns an error if path is missing, unless this is the first start.
 func mustExist(path, name string, firstStart bool) error {
 	exists, err := exists(path)
 	if err == nil && !exists && !firstStart {

@@ -1,6 +1,6 @@
-// Package storage stores what Raft needs on disk. If the disk fails or hangs, it stops the node:
-// Raft itself continues after most errors of its stores, so a leader whose disk fails would stay
-// leader.
+// Package storage stores what Raft needs on disk. If the disk fails or hangs, the package stops the
+// node. Raft itself continues after most storage errors, so a leader with a failed disk would
+// otherwise stay leader.
 //
 // Open opens a data directory:
 //
@@ -11,8 +11,8 @@
 //	              wait for a transaction of the log
 //	snapshots/    the newest two snapshots
 //
-// Assemble uses stores that a test provides instead. Both put these wrappers around the stores,
-// the outermost first:
+// Assemble is like Open, but uses stores provided by a test. Both functions wrap the stores in
+// these layers, outermost first:
 //
 //	logCache        the newest entries in memory
 //	logStore        verifies entries, deletes old ones in chunks, records metrics
@@ -24,10 +24,10 @@
 // Store.Machine also wraps the state machine, so that the log is consistent with each snapshot
 // that is restored.
 //
-// After the first failure no store works again. After a failed fsync, the kernel may report
-// success for pages that never reached the disk. See Config.Fatal.
+// After the first failure, all further store calls fail. Retrying is unsafe: after a failed fsync,
+// the kernel may report success for pages that never reached the disk. See Config.Fatal.
 //
-// The package starts one goroutine, the watchdog's, and Store.Close waits for it. It never
-// repeats a write, and never interprets the data of log entries. Config.Verify checks their
+// The package starts one goroutine, the watchdog, which Store.Close waits for. The package never
+// retries a write and never interprets the data in log entries. Config.Verify checks the entries'
 // checksums.
 package storage

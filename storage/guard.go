@@ -9,22 +9,23 @@ import (
 	"time"
 )
 
-// guard makes every call to a store. After the first failure it makes no more calls
+// guard wraps every call to a store. After the first failure, it lets no more calls through
 // (fail-stop).
 type guard struct {
 	config   Config
 	metrics  *metrics
 	watchdog *watchdog
 
-	failure atomic.Pointer[error] // the first one; set once, never cleared
+	failure atomic.Pointer[error] // the first failure; set once, never cleared
 	closed  atomic.Bool
 	// snapshotsStopped makes all further writes of snapshots fail.
 	snapshotsStopped atomic.Bool
-	// snapshotUnreadable is set when a snapshot cannot be opened, until another one is complete.
+	// snapshotUnreadable is set when opening a snapshot fails, and cleared when a new snapshot has
+	// been written.
 	snapshotUnreadable atomic.Bool
 
 	closing  sync.Once
-	closeErr error // written inside closing
+	closeErr error // set by closing.Do
 }
 
 func newGuard(config Config, m *metrics) *guard {
@@ -33,8 +34,8 @@ func newGuard(config Config, m *metrics) *guard {
 	return g
 }
 
-// do makes one call to a store. It returns the error of the call if that is harmless, and
-// otherwise the error that stopped the node.
+// do runs one store call. A harmless error (see Operation.harmless) is returned as is. Any other
+// error stops the node, and do returns the error that caused the stop.
 func (g *guard) do(op Operation, call func() error) error {
 	if g.closed.Load() {
 		return ErrClosed
@@ -49,8 +50,8 @@ func (g *guard) do(op Operation, call func() error) error {
 	case err != nil && !op.harmless(err):
 		return g.fail(op, err)
 	case g.failure.Load() != nil:
-		// The watchdog or another call has stopped the node in the meantime. Raft must not get
-		// this success, because it would acknowledge it.
+		// The watchdog or another call has stopped the node in the meantime. Do not report success,
+		// or Raft would acknowledge the write.
 		return g.stop()
 	case err != nil && op.counted():
 		g.metrics.failed(op)
@@ -58,9 +59,9 @@ func (g *guard) do(op Operation, call func() error) error {
 	return err
 }
 
-// watched makes the call under the watchdog, and turns a panic into an error. Package bbolt
-// panics on a damaged page. It reads its file through mmap(2), so a bad sector is a fault and
-// not an error.
+// watched makes the call under the watchdog, and turns a panic into an error. Package bbolt panics
+// on a damaged page. It reads its file through mmap(2), so a bad sector causes a memory fault
+// rather than an I/O error.
 func (g *guard) watched(op Operation, call func() error) (err error) {
 	slot := g.watchdog.begin(op)
 	defer g.watchdog.end(slot)
@@ -68,7 +69,8 @@ func (g *guard) watched(op Operation, call func() error) (err error) {
 	return call()
 }
 
-// recoverFault is deferred with the result of debug.SetPanicOnFault(true).
+// recoverFault turns a panic or memory fault into an ErrDamaged in *err. Defer it with the result
+// of debug.SetPanicOnFault(true), so that it restores the previous setting.
 func recoverFault(panicOnFault bool, err *error) {
 	debug.SetPanicOnFault(panicOnFault)
 	if reason := recover(); reason != nil {

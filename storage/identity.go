@@ -9,8 +9,8 @@ import (
 
 // Identity says which node a data directory belongs to.
 type Identity struct {
-	// Level is the level of the cluster, at least 1. Builds that do not know it must not use the
-	// data.
+	// Level is the active cluster level, at least 1. Builds that do not support this level must not
+	// use the data.
 	Level uint8 `json:"level"`
 	// NodeID is the node's name in the cluster.
 	NodeID string `json:"nodeId"`
@@ -20,9 +20,10 @@ type Identity struct {
 	Incarnation string `json:"incarnation"`
 	// ClusterID is empty until the node knows its cluster.
 	ClusterID string `json:"clusterId,omitempty"`
-	// Incarnations are those of the members, by node ID. A member with another one is refused.
+	// Incarnations maps each member's node ID to its incarnation. A member that presents a
+	// different incarnation is refused.
 	Incarnations map[string]string `json:"incarnations,omitempty"`
-	// Unusable says why no node may start with this data again. It is empty if one may.
+	// Unusable, if not empty, is the reason why no node may start with this data again.
 	Unusable string `json:"unusable,omitempty"`
 }
 
@@ -35,8 +36,8 @@ type IdentityStore interface {
 	Save(Identity) error
 }
 
-// loadOrCreateIdentity returns the identity of the node's data. It creates one if there is no
-// data yet. findData says what data of Raft exists, or returns "".
+// loadOrCreateIdentity returns the identity of the node's data. It creates one if there is no data
+// yet. findData describes any existing Raft data, or returns "" if there is none.
 func loadOrCreateIdentity(store IdentityStore, config Config, findData func() (string, error)) (Identity, error) {
 	identity, ok, err := store.Load()
 	if err != nil {
@@ -84,7 +85,7 @@ func damaged(format string, arguments ...any) error {
 		ErrDamaged, fmt.Sprintf(format, arguments...))
 }
 
-// identityStore calls an identity store through the guard.
+// identityStore wraps an IdentityStore, so that every call goes through the guard.
 type identityStore struct {
 	guard *guard
 	inner IdentityStore

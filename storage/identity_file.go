@@ -22,12 +22,13 @@ import (
 //	  "filesCreated": true
 //	}
 //
-// It needs no checksum. The file is replaced as a whole. Before the node may vote, each
-// value is compared with the configuration, the other files or the other members.
+// The file needs no checksum, because it is replaced atomically and its values are cross-checked.
+// Before the node may vote, each value is compared with the configuration, the other files or the
+// other members.
 type identityDocument struct {
 	Identity
-	// FilesCreated is true once log.bolt and stable.bolt exist. From then on, a missing file
-	// was lost and is not created again.
+	// FilesCreated is true once log.bolt and stable.bolt exist. From then on, a missing file means
+	// data loss and is not recreated.
 	FilesCreated bool `json:"filesCreated"`
 }
 
@@ -83,7 +84,7 @@ func (s *identityFileStore) saveLocked(identity Identity) error {
 	return replaceFile(s.dir, identityFile, append(data, '\n'))
 }
 
-// decodeIdentity ignores unknown fields, which a newer build has written.
+// decodeIdentity parses node.json. It ignores unknown fields, which a newer build may have added.
 func decodeIdentity(data []byte) (identityDocument, error) {
 	var document identityDocument
 	if err := json.Unmarshal(data, &document); err != nil {

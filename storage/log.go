@@ -11,17 +11,17 @@ const (
 	// milliseconds. Nothing can be appended in that time. Deleting all entries of a compaction at
 	// once would take seconds (hashicorp/consul#5181).
 	deleteChunkEntries = 2048
-	// deletePause is the time between two chunks. Without it, the next chunk would usually get
-	// the lock before an append that waits for it.
+	// deletePause is the pause between deleting two chunks. It lets a waiting append take the write
+	// lock, which the next chunk would otherwise usually get first.
 	deletePause = time.Millisecond
 
-	// storedBytesMax bounds the data of one write, except for a single larger entry. Raft
-	// can pass up to 32 MiB to a leader's log at once. A slow disk could not write them within
-	// Config.Timeout, and would be taken for a hung one.
+	// storedBytesMax bounds the data of one write, except for a single larger entry. Raft can pass
+	// up to 32 MiB to a leader's log at once. A slow disk could not write them within
+	// Config.Timeout, and would appear to hang.
 	storedBytesMax = 4 << 20
 )
 
-// logStore calls a log through the guard.
+// logStore wraps a raft.LogStore, so that every call goes through the guard.
 //
 // It does not implement raft.MonotonicLogStore, even if inner does. Otherwise Raft would empty the
 // log after it has installed a snapshot, and lose acknowledged entries that follow the snapshot.
@@ -44,8 +44,8 @@ func (s *logStore) LastIndex() (uint64, error) {
 	return guarded(s.guard, OpLastIndex, s.inner.LastIndex)
 }
 
-// GetLog implements raft.LogStore. A damaged entry stops the node. A leader would otherwise send it
-// to the followers, and stop them too.
+// GetLog implements raft.LogStore. A damaged entry stops the node. A leader would otherwise
+// replicate the entry, which would stop the followers too.
 func (s *logStore) GetLog(index uint64, entry *raft.Log) error {
 	return s.guard.do(OpGetLog, func() error {
 		if err := s.inner.GetLog(index, entry); err != nil {
@@ -61,7 +61,7 @@ func (s *logStore) StoreLog(entry *raft.Log) error {
 }
 
 // StoreLogs implements raft.LogStore. The entries are durable when it returns. After a crash during
-// the call, the log may have only the first of them.
+// the call, the log may have only a prefix of the entries.
 func (s *logStore) StoreLogs(entries []*raft.Log) error {
 	size := 0
 	for i, entry := range entries {
@@ -84,10 +84,9 @@ func (s *logStore) storeAtOnce(entries []*raft.Log) error {
 	return err
 }
 
-// DeleteRange implements raft.LogStore. Old entries, which a snapshot covers, are deleted in
-// chunks. A log with segments does not need that, because segments are fast to delete. Entries at
-// the end, which conflict with the leader's, are deleted at once: a crash in between would leave a
-// gap in the log.
+// DeleteRange implements raft.LogStore. A prefix of the log (compaction) is deleted in chunks,
+// except in a WAL, where deletion is fast. A suffix (entries that conflict with the leader's) is
+// deleted atomically, because a crash between chunks would leave a gap in the log.
 func (s *logStore) DeleteRange(minimum, maximum uint64) error {
 	first, err := s.FirstIndex()
 	if err != nil {

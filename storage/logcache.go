@@ -14,14 +14,14 @@ const (
 	// A new ring has room for logCacheEntriesMax / logCacheStart entries. Its size doubles
 	// when it is full.
 	logCacheStart = 64
-	// logCacheBytesMax limits their data, because a single batch can have a megabyte. Reading
-	// an older entry from the file takes some microseconds.
+	// logCacheBytesMax limits the total size of the cached entries, because one entry can be as
+	// large as a megabyte. A cache miss costs only a few microseconds.
 	logCacheBytesMax = 8 << 20
 )
 
-// logCache keeps the newest entries of a log in memory. Unlike raft.LogCache, it limits their
-// bytes, and it copies the entries. The leader's entries are parts of futures, so keeping them
-// would keep all results in memory too.
+// logCache keeps the newest entries of a log in memory. Unlike raft.LogCache, it limits their total
+// size and stores copies. On the leader, each entry is embedded in a future, so a pointer to the
+// entry would keep the future's result in memory.
 type logCache struct {
 	inner      raft.LogStore
 	entriesMax int
@@ -31,7 +31,7 @@ type logCache struct {
 	ring   []raft.Log // the entry with index i is at i modulo the length
 	oldest uint64     // index of the first cached entry
 	next   uint64     // index after the last cached entry
-	bytes  int        // of their data
+	bytes  int        // total data size of the cached entries
 }
 
 var _ raft.LogStore = (*logCache)(nil)

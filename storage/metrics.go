@@ -7,7 +7,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// metrics are the metrics of one Store.
 type metrics struct {
 	storeLogsSeconds prometheus.Histogram
 	storeLogsEntries prometheus.Histogram
@@ -34,7 +33,8 @@ func newMetrics() *metrics {
 	}
 }
 
-// register also registers gauges that read b. They show -1 if that fails.
+// register registers the metrics, including gauges that query b. A gauge reports -1 if its query
+// fails.
 func (m *metrics) register(registerer prometheus.Registerer, b Backing) error {
 	if list, err := b.Snapshots.List(); err == nil && len(list) > 0 {
 		m.snapshotBytes.Store(uint64(list[0].Size))

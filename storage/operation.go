@@ -42,9 +42,10 @@ const (
 	OpClose Operation = "close"
 )
 
-// The time limits for calls to the snapshot store, as multiples of Config.Timeout. Writing a
-// part of a snapshot, or creating its directory, waits for other writes to a busy disk. Closing a
-// snapshot syncs hundreds of megabytes at once. Opening one reads all of it for its checksum.
+// The time limits for calls to the snapshot store, as multiples of Config.Timeout. Writing a part
+// of a snapshot, or creating its directory, waits for other writes to a busy disk. Closing a
+// snapshot syncs hundreds of megabytes at once. Opening a snapshot reads it in full to verify its
+// checksum.
 const (
 	snapshotPartTimeouts  = 5
 	wholeSnapshotTimeouts = 30
@@ -95,9 +96,8 @@ func (op Operation) timeouts() uint64 {
 //   - there are no file descriptors left: the store repeats the call, or Raft tries the snapshot
 //     again later.
 //
-// Any other error of a snapshot stops the node. After a failed fsync, the next one may succeed
-// without having written anything. Raft would then delete log entries that the snapshot on disk
-// lacks.
+// Any other snapshot error stops the node. After a failed fsync, the next one may succeed without
+// having written anything. Raft would then delete log entries that the snapshot on disk lacks.
 func (op Operation) harmless(err error) bool {
 	switch op {
 	case OpGetLog:

@@ -7,10 +7,10 @@ import (
 	"path/filepath"
 )
 
-// A data directory gets new content all at once. The new files are written to replacementDir with
-// temporarySuffix. Renaming that directory to replacementDir commits the replacement. After that,
-// the files are moved to their places, if necessary by the next process that opens the data
-// directory. Before that, nothing has changed.
+// replacementDir is used to replace the contents of a data directory atomically. The new files are
+// first written to replacementDir+temporarySuffix, leaving the old data untouched. Renaming that
+// directory to replacementDir is the commit point. The files are then moved into place. After a
+// crash, the next process to open the data directory finishes the move.
 const replacementDir = "replacement"
 
 // ErrNotEmpty means that a data directory has data, which Create does not overwrite.
@@ -80,7 +80,7 @@ func Replace(config Config, fill func(old, replacement *Store) error) error {
 	if err != nil {
 		return err
 	}
-	// The old store stays open to the end, because it has the lock.
+	// Keep the old store open until the end, because it holds the directory lock.
 	err = replace(config, func(replacement *Store) error { return fill(old, replacement) })
 	return inDirectory(config, errors.Join(err, old.Close()))
 }
@@ -131,9 +131,9 @@ func finishReplacement(dir string) error {
 	return nil
 }
 
-// replacementSteps returns the steps of finishReplacement. Each step has an effect only while its
-// file is still in the replacement. node.json is removed first and replaced last, because without
-// it no build uses the other files.
+// replacementSteps returns the steps of finishReplacement. The steps are safe to repeat: each does
+// nothing once its file has left replacementDir. node.json is removed first and replaced last,
+// because without it no build uses the other files.
 func replacementSteps(dir string) []func() error {
 	path := filepath.Join(dir, replacementDir)
 	sync := func() error { return syncPath(dir) }

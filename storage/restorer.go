@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// restorer is a state machine. After it has restored a snapshot, it also makes the log consistent
-// with it. Raft waits for Restore, both at the start and when a leader sends a snapshot.
+// restorer wraps a state machine, and makes the log consistent with each snapshot that is restored.
+// Raft waits for Restore to return, both at startup and when a leader sends a snapshot.
 type restorer struct {
 	raft.BatchingFSM
 	log      raft.LogStore
@@ -17,8 +17,8 @@ type restorer struct {
 }
 
 // Machine wraps a state machine for raft.NewRaft. The log is changed only after the state machine
-// has restored a snapshot without an error. Otherwise Raft uses the previous snapshot, and needs
-// the entries after that one.
+// has restored a snapshot without an error. If the restore fails, Raft falls back to the previous
+// snapshot and needs the entries that follow it.
 func (s *Store) Machine(machine raft.BatchingFSM) raft.FSM {
 	return &restorer{BatchingFSM: machine, log: s.Log}
 }
@@ -32,16 +32,16 @@ func (r *restorer) Snapshot() (raft.FSMSnapshot, error) {
 	return &ownSnapshot{FSMSnapshot: snapshot, restorer: r, restores: r.restores.Load()}, nil
 }
 
-// ownSnapshot is a snapshot that this node takes.
+// ownSnapshot is a snapshot taken by this node, as opposed to one received from the leader.
 type ownSnapshot struct {
 	raft.FSMSnapshot
 	restorer *restorer
-	restores uint64 // restorer.restores when it was taken
+	restores uint64 // value of restorer.restores when the snapshot was taken
 }
 
-// Persist writes the snapshot. It fails if a snapshot of the leader was restored meanwhile, because
-// Raft would record the older one as its newest. As the leader, it could then not send the entries
-// that follow the newer one.
+// Persist writes the snapshot. It fails if a snapshot from the leader has been installed since s
+// was taken. Otherwise Raft would record s as its latest snapshot. If this node then became leader,
+// it could not send the entries that follow the installed snapshot.
 func (s *ownSnapshot) Persist(sink raft.SnapshotSink) error {
 	err := s.FSMSnapshot.Persist(sink)
 	if err == nil && s.restorer.restores.Load() != s.restores {
@@ -60,11 +60,12 @@ func (r *restorer) Restore(source io.ReadCloser) error {
 	return followSnapshot(r.log, snapshot.index, snapshot.term)
 }
 
-// followSnapshot makes the log consistent with a snapshot. index and term are those of the last
-// entry in the snapshot. If the log lacks that entry, followSnapshot deletes the entries up to
-// index. In that case the log is too short, or it has entries of a deposed leader that were never
-// committed. Raft would keep them, and this node would send them to others if it became leader. A
-// log with consecutive indexes would also refuse the entries after the snapshot.
+// followSnapshot makes the log consistent with a snapshot that ends at the given index and term. If
+// the log has no such entry, followSnapshot deletes all entries up to index.
+//
+// Such a log is either too short or contains uncommitted entries from a deposed leader. Raft would
+// keep those entries, and this node would replicate them if it became leader. A log that requires
+// consecutive indexes would also refuse the entries after the snapshot.
 //
 // Entries after index stay, because they may be acknowledged. If they are from the deposed
 // leader, Raft replaces them with the next entries that it receives. Until then this node cannot
@@ -84,8 +85,8 @@ func followSnapshot(log raft.LogStore, index, term uint64) error {
 	if err != nil {
 		return err
 	}
-	// The last entry is deleted separately, because logStore deletes a whole log in one long
-	// transaction, but a part of it in short ones.
+	// Delete the last entry separately. logStore deletes a prefix in short transactions, but would
+	// delete the entire log in a single long one.
 	if err := log.DeleteRange(first, min(index, last-1)); err != nil || last > index {
 		return err
 	}

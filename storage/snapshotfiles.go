@@ -19,7 +19,7 @@ const (
 	snapshotSyncBytes = 1 << 20
 )
 
-// snapshotFiles works around three faults of raft.FileSnapshotStore:
+// snapshotFiles works around three problems in raft.FileSnapshotStore:
 //
 //   - It does not delete the temporary directory of a snapshot that did not fit on the disk, so
 //     that each further attempt needs more space.
@@ -39,8 +39,8 @@ func (s *snapshotFiles) Create(version raft.SnapshotVersion, index, term uint64,
 	configuration raft.Configuration, configurationIndex uint64, transport raft.Transport) (raft.SnapshotSink, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	// Removing temporary directories when a snapshot fails is not enough. That can fail too, if
-	// there are no file descriptors left.
+	// Remove leftovers of failed snapshots. Their own cleanup may have failed for lack of file
+	// descriptors.
 	if err := removeTemporary(s.path, s.writing, nil); err != nil {
 		return nil, err
 	}
@@ -49,9 +49,9 @@ func (s *snapshotFiles) Create(version raft.SnapshotVersion, index, term uint64,
 		return nil, errors.Join(err, removeTemporary(s.path, s.writing, nil))
 	}
 	temporary := sink.ID() + temporarySuffix
-	// The library has created all files, but does not sync their names (hashicorp/raft#744). After
-	// Close it would be too late: the library deletes the snapshot at once if there are enough
-	// newer ones.
+	// Raft has created the snapshot's files, but does not sync their directory
+	// (hashicorp/raft#744). Sync it now, because Close deletes the snapshot immediately if there
+	// are enough newer ones.
 	if err := syncPath(filepath.Join(s.path, temporary)); err != nil {
 		return nil, errors.Join(err, sink.Cancel())
 	}

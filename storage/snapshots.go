@@ -7,8 +7,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// snapshotStore calls a snapshot store through the guard. The time limits apply to single calls.
-// A whole snapshot may take any time.
+// snapshotStore wraps a raft.SnapshotStore, so that every call goes through the guard. Timeouts
+// apply to individual calls, not to a snapshot as a whole.
 type snapshotStore struct {
 	guard   *guard
 	inner   raft.SnapshotStore
@@ -56,7 +56,7 @@ func (s *snapshotStore) Open(id string) (meta *raft.SnapshotMeta, content io.Rea
 // snapshotContent is an open snapshot. restorer needs its index and term.
 type snapshotContent struct {
 	io.ReadCloser
-	index, term uint64 // of the last entry that it covers
+	index, term uint64 // last entry that the snapshot covers
 }
 
 var errSnapshotsStopped = errors.New("the node stops")

@@ -2,7 +2,7 @@ package storage
 
 import "github.com/hashicorp/raft"
 
-// guarded makes a call that returns a value through the guard.
+// guarded is like guard.do for a call that returns a value.
 func guarded[T any](g *guard, op Operation, call func() (T, error)) (value T, err error) {
 	err = g.do(op, func() (err error) {
 		value, err = call()
@@ -11,7 +11,7 @@ func guarded[T any](g *guard, op Operation, call func() (T, error)) (value T, er
 	return value, err
 }
 
-// stableStore calls a stable store through the guard.
+// stableStore wraps a raft.StableStore, so that every call goes through the guard.
 type stableStore struct {
 	guard *guard
 	inner raft.StableStore

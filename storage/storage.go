@@ -14,15 +14,15 @@ import (
 // TimeoutDefault is the default of Config.Timeout.
 const TimeoutDefault = 2 * time.Second
 
-// LogStore is the kind of the Raft log on disk.
+// LogStore is the on-disk format of the Raft log.
 type LogStore string
 
-// The kinds of logs. They are values of a flag: never rename one.
+// The log formats. Users pass these names in a flag, so never rename them.
 const (
 	// LogStoreBolt is one bbolt file, log.bolt.
 	LogStoreBolt LogStore = "boltdb"
-	// LogStoreWAL is a directory of segment files, log.wal (hashicorp/raft-wal). It is
-	// faster, but can forget damaged entries.
+	// LogStoreWAL is a directory of segment files, log.wal (hashicorp/raft-wal). It is faster, but
+	// can silently drop damaged entries; see walLog.
 	LogStoreWAL LogStore = "wal"
 )
 
@@ -42,11 +42,10 @@ var (
 	ErrInUse = errors.New("the data directory is in use")
 	// ErrOtherNode means that the data directory belongs to another node ID.
 	ErrOtherNode = errors.New("the data directory belongs to another node")
-	// ErrHigherLevel means that the data directory belongs to a cluster whose level this build
-	// does not know.
+	// ErrHigherLevel means that the data directory belongs to a cluster whose level this build does
+	// not support.
 	ErrHigherLevel = errors.New("the build is too old for the data directory")
-	// ErrOtherLogStore means that the data directory has another kind of log than
-	// Config.LogStore.
+	// ErrOtherLogStore means that the format of the existing log differs from Config.LogStore.
 	ErrOtherLogStore = errors.New("the data directory has another log store")
 	// ErrDamaged means that data is missing, unreadable or inconsistent. The node may have
 	// forgotten votes or acknowledged entries, so it must not start under its old ID.
@@ -57,16 +56,16 @@ var (
 	ErrClosed = errors.New("storage is closed")
 )
 
-// Config says where a node keeps its data and what happens when that fails.
+// Config specifies where a node keeps its data and how storage failures are handled.
 type Config struct {
 	// Dir is the data directory. Open creates it. Assemble uses it only in messages.
 	Dir string
 	// NodeID is the ID of the node that owns the data. Required.
 	NodeID string
-	// LogStore is the kind of log that Open uses. "" means the kind that the directory has, or
-	// LogStoreBolt for a new directory. It cannot be changed for an existing directory.
+	// LogStore is the log format that Open uses. "" means the existing format, or LogStoreBolt for
+	// a new directory. The format of an existing directory cannot be changed.
 	LogStore LogStore
-	// HighestLevel is the highest cluster level that this build knows. 0 means 1.
+	// HighestLevel is the highest cluster level that this build supports. 0 means 1.
 	HighestLevel uint8
 	// Timeout limits one call to the log or stable store. 0 means TimeoutDefault. Creating or
 	// writing a snapshot may take 5 times as long, other calls to the snapshot store 30 times.
@@ -78,14 +77,14 @@ type Config struct {
 	// the same error. So Fatal may be called concurrently. These goroutines must not return to
 	// Raft, which would panic because it cannot save its term.
 	//
-	// In tests, Fatal may end the goroutine (runtime.Goexit). If it returns, the store call
-	// returns the error. Fatal must not wait for Store.Close: that waits for the watchdog,
-	// which may be the caller.
+	// In tests, Fatal may end the goroutine (runtime.Goexit). If it returns, the store call returns
+	// the error. Fatal must not wait for Store.Close. That could deadlock, because Close waits for
+	// the watchdog, which also calls Fatal.
 	Fatal func(error)
 	// Verify returns an error if an entry that was read from disk is damaged. That stops the
 	// node before the entry is applied or sent to another node. May be nil.
 	Verify func(*raft.Log) error
-	// Logger may be nil. Nothing is logged before Fatal is called.
+	// Logger may be nil. Fatal errors are passed to Fatal without being logged first.
 	Logger hclog.Logger
 	// Registerer may be nil. Two nodes in one process need two registries.
 	Registerer prometheus.Registerer
@@ -116,8 +115,8 @@ func (c Config) withDefaults() (Config, error) {
 	return c, nil
 }
 
-// Backing has the stores that Assemble wraps: the files of a data directory, or the stores of
-// a test in memory. The functions may be nil.
+// Backing holds the underlying stores that Assemble wraps, either on disk or, in tests, in memory.
+// The function fields may be nil.
 type Backing struct {
 	// Log returns raft.ErrLogNotFound for a missing entry. It may be a
 	// raft.MonotonicLogStore.
@@ -149,7 +148,7 @@ type Store struct {
 
 // Assemble returns a Store that uses b. If b is empty, it creates the node's identity. It fails
 // with ErrOtherNode or ErrDamaged, as Open does. Store.Close closes b. If Assemble fails, the
-// caller must close it.
+// caller must close b.
 func Assemble(b Backing, config Config) (*Store, error) {
 	config, err := config.withDefaults()
 	if err != nil {
@@ -186,7 +185,7 @@ func assemble(b Backing, config Config) (*Store, error) {
 	}, nil
 }
 
-// findData says what data of Raft is in b, or returns "" if there is none.
+// findData describes the Raft data in b, such as "a log", or returns "" if there is none.
 func findData(b Backing) (string, error) {
 	last, err := b.Log.LastIndex()
 	if err != nil {
@@ -210,11 +209,12 @@ func findData(b Backing) (string, error) {
 	return "a term", err
 }
 
-// SnapshotUnreadable reports whether a snapshot could not be opened since the last one was written.
+// SnapshotUnreadable reports whether opening a snapshot has failed and no new snapshot has been
+// written since.
 func (s *Store) SnapshotUnreadable() bool { return s.guard.snapshotUnreadable.Load() }
 
-// StopSnapshots makes the current snapshots and all later ones fail. Raft waits for snapshots
-// before it ends, and a large one can take minutes.
+// StopSnapshots makes all further snapshot writes fail. It speeds up shutdown, because Raft waits
+// for snapshots in progress, which can take minutes.
 func (s *Store) StopSnapshots() { s.guard.snapshotsStopped.Store(true) }
 
 // Close closes the stores. Raft must have shut down. If closing takes longer than Config.Timeout,

@@ -68,8 +68,8 @@ func checkUser(path string) error {
 	return fmt.Errorf("%s belongs to the user %s; run the command as this user, for example with: runuser -u %[2]s -- tally ...; or change the owner of the whole directory with chown -R", path, owner)
 }
 
-// writeHolder overwrites the file before it truncates it, because a full disk may have no space for
-// an empty file.
+// writeHolder writes the process ID to the lock file. It writes before it truncates: truncating
+// first would free the file's block, which a full disk might not allocate again.
 func writeHolder(file *os.File) error {
 	n, err := fmt.Fprintln(file, os.Getpid())
 	if err != nil {

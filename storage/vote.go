@@ -18,8 +18,8 @@ const (
 
 // voteStore writes the term and the candidate of a vote together. Raft writes the term first and
 // then the candidate. A crash in between leaves the new term with the candidate of the previous
-// vote. If that candidate asks for a vote in the new term, Raft takes that for a repeated
-// request. It grants the vote without comparing the logs. So a leader that lacks committed
+// vote. If that candidate asks for a vote in the new term, Raft mistakes the request for a
+// duplicate. It grants the vote without comparing the logs. So a leader that lacks committed
 // entries may be elected (hashicorp/raft#661).
 //
 // voteStore keeps the term in memory until the candidate arrives. Until then, and after a crash,
@@ -100,8 +100,8 @@ func (s *voteStore) last() (vote, error) {
 //	| 1       | uint64, big-endian | n-13 bytes     | big-endian     |
 //	+---------+--------------------+----------------+----------------+
 //
-// The candidate is the address that Raft uses. The checksum covers everything before it. If the
-// record changed on disk, the node could vote twice in a term.
+// The candidate is the address that Raft uses. The checksum covers everything before it. Undetected
+// corruption could make the node vote twice in a term.
 type vote struct {
 	term      uint64
 	candidate []byte
@@ -121,8 +121,8 @@ func (v vote) append(dst []byte) []byte {
 	return binary.BigEndian.AppendUint32(dst, castagnoli(dst[start:]))
 }
 
-// decodeVote returns the vote in a record. Its candidate uses the memory of the record. It is
-// never nil, because Raft takes nil for no vote.
+// decodeVote decodes a vote record. The returned candidate aliases record. The candidate is never
+// nil, because Raft treats nil as not having voted.
 func decodeVote(record []byte) (vote, error) {
 	if len(record) < voteHeaderBytes+voteChecksumBytes {
 		return vote{}, damaged("the vote's record has only %d bytes", len(record))

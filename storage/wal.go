@@ -18,9 +18,9 @@ import (
 // batch, where bbolt needs two, and deletes old entries by deleting files. Indexes must be
 // consecutive.
 //
-// If it cannot read an entry of its last segment, it assumes that a crash interrupted the write. It
-// drops that entry and all after it. So it does not notice damage to that segment, as bbolt would:
-// the node would forget acknowledged entries.
+// If raft-wal cannot read an entry in its last segment, it assumes a torn write and drops that
+// entry and all later ones. Unlike bbolt, it therefore does not report damage there, and the node
+// can lose acknowledged entries.
 type walLog struct{ *wal.WAL }
 
 var (
@@ -38,7 +38,7 @@ func openWAL(path string, logger hclog.Logger) (logFile, error) {
 	if err == nil {
 		return walLog{log}, nil
 	}
-	if closeErr := list.Close(); closeErr != nil { // the library leaves it open
+	if closeErr := list.Close(); closeErr != nil { // a failed wal.Open leaves list open
 		logger.Warn("the list of segments was not closed", "path", path, "error", closeErr)
 	}
 	if errors.Is(err, wal.ErrCorrupt) || errors.Is(err, fs.ErrNotExist) {
@@ -60,8 +60,8 @@ func openSegments(path string, list *metadb.BoltMetaDB, logger hclog.Logger) (lo
 // walListPath returns the path of the list of segments, which exists in every opened log.
 func walListPath(path string) string { return filepath.Join(path, metadb.FileName) }
 
-// Get returns ErrKeyNotFound for an unknown key. The library returns no value and no error. The
-// library panics if the list of segments lacks a bucket.
+// Get implements keyValueStore. It returns ErrKeyNotFound for an unknown key, where raft-wal
+// returns nil, nil. It also recovers from the panic in raft-wal when a metadata bucket is missing.
 func (l walLog) Get(key []byte) (value []byte, err error) {
 	defer recoverFault(debug.SetPanicOnFault(true), &err)
 	value, err = l.WAL.Get(key)

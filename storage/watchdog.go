@@ -9,25 +9,26 @@ import (
 // ticksPerTimeout is how often the watchdog checks the calls within one timeout.
 const ticksPerTimeout = 20
 
-// turnsBeforeOverdue is how often the watchdog yields the processor before it reports a call. The
-// disk may have answered already, while the call's goroutine still waits for a processor. A call
-// makes up to four disk operations, and may have to wait after each. Yielding takes microseconds in
-// an idle process, and 2 s with 400 busy goroutines on two processors. A hung disk is noticed that
-// much later.
+// turnsBeforeOverdue is the number of times that the watchdog yields the processor before it
+// reports a call as hung. The I/O may have completed while the calling goroutine is still waiting
+// to be scheduled. This can happen after each of a call's up to four disk operations.
+//
+// Yielding delays detection by microseconds in an idle process, and by 2 s with 400 busy goroutines
+// on two processors.
 const turnsBeforeOverdue = 5
 
 // watchdog finds calls that do not return. It counts its own ticks instead of reading a clock.
 // While the process is paused (SIGSTOP, a suspended machine) there are no ticks, and time.Ticker
-// does not repeat them later. So a pause does not look like a slow disk.
+// does not make up for missed ticks. So a pause does not look like a slow disk.
 type watchdog struct {
-	overdue func(Operation) // called at most once, without mu
+	overdue func(Operation) // called at most once, without holding mu
 	stop    chan struct{}   // closed by close
 	done    chan struct{}   // closed when run has returned
 
 	mu    sync.Mutex
 	ticks uint64
-	calls []watchedCall // unused ones have no operation
-	free  []int         // indexes of the unused ones, so that a call allocates nothing
+	calls []watchedCall // unused slots have an empty operation
+	free  []int         // unused slots in calls, reused to avoid allocation
 }
 
 type watchedCall struct {
@@ -101,7 +102,7 @@ func (w *watchdog) find() (Operation, bool) {
 func (w *watchdog) begin(op Operation) int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	// One tick more than a timeout has, because the first one may come at once.
+	// Add one tick, because the first tick may arrive immediately.
 	call := watchedCall{operation: op, overdue: w.ticks + ticksPerTimeout*op.timeouts() + 1}
 	if len(w.free) == 0 {
 		w.calls = append(w.calls, call)

@@ -10,9 +10,9 @@ import (
 
 // Batch is the result of one Poll.
 type Batch struct {
-	// Position is the revision up to which the watcher has seen everything. A new watch can
-	// start after it, on any node. It also advances when no watched group has changed. If the
-	// hub has not reached the position given to Watch yet, Position is that one.
+	// Position is the revision up to which the watcher has seen everything. A new watch can resume
+	// from it on any node. Position advances even if no watched group has changed. If the hub is
+	// still behind the watch's starting position, Position is the starting position.
 	Position uint64
 	// Changes are in log order and never contain only part of a revision. A reset is sorted by
 	// its revision, so it comes before all later events of its group.
@@ -23,8 +23,8 @@ type Batch struct {
 	Backlog bool
 }
 
-// Change is a reset, or neighbouring events of one group and one revision. If a revision
-// changes a, then b, then a again, it has two changes of a.
+// Change is either a reset or a sequence of consecutive events with the same group and revision. A
+// revision that changes group a, then b, then a again produces two Changes for a.
 type Change struct {
 	Group    string
 	Revision uint64
@@ -75,7 +75,7 @@ func (h head) before(other head) bool {
 	return h.run.start < other.run.start
 }
 
-// appendChanges appends h as Changes, none if none of its keys or groups is watched.
+// appendChanges appends the Changes for h, omitting keys and groups that are not watched.
 func (h head) appendChanges(changes []Change, hub *Hub) []Change {
 	if h.run == nil {
 		return append(changes, Change{Group: h.chain.group, Revision: h.reset.Revision, Reset: h.reset})
@@ -95,8 +95,8 @@ func (h head) appendChanges(changes []Change, hub *Hub) []Change {
 	return changes
 }
 
-// watched returns the events with the subscription's keys. It copies them only if there are
-// others.
+// watched filters events by the subscription's keys. It copies the slice only if an event must be
+// removed.
 func (s *subscription) watched(events []counter.Event) []counter.Event {
 	other := func(e counter.Event) bool { return !slices.Contains(s.keys, e.Key) }
 	if !slices.ContainsFunc(events, other) {
@@ -106,7 +106,7 @@ func (s *subscription) watched(events []counter.Event) []counter.Event {
 }
 
 // merge returns the changes of all subscriptions up to the published revision, in log order.
-// If a batch cannot hold them all, more is true, and upTo is the last revision in it. read
+// If a batch cannot hold them all, more is true, and upTo is the last revision returned. read
 // counts the events of the watched groups, whatever their keys.
 func (w *Watcher) merge(published uint64) (changes []Change, upTo uint64, read int, more bool) {
 	heads := w.heads(published)

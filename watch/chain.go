@@ -6,16 +6,16 @@ import (
 	"sync/atomic"
 )
 
-// chain has the runs and the watchers of one group, or of all groups. The chain of a group exists
-// as long as it has runs or watchers.
+// A chain is the linked list of one group's runs, together with the group's watchers. It exists as
+// long as it has runs or watchers. The special chain Hub.all covers all groups.
 //
 // "The indexer" below is the goroutine that holds index.mu.
 type chain struct {
 	group string
-	// uses counts the watchers, plus one if there are runs. A chain without uses is dead
-	// (deadChain): it is being removed from Hub.chains and is never used again.
+	// uses is a reference count: one per watcher, plus one if the chain has runs. When it reaches
+	// zero, it is set to deadChain. The chain is then removed from Hub.chains and never reused.
 	uses atomic.Int64
-	runs int // how many; guarded by index.mu
+	runs int // number of runs; guarded by index.mu
 
 	// newest is the newest run, nil if there is none. The indexer sets it.
 	newest atomic.Pointer[run]
@@ -24,20 +24,21 @@ type chain struct {
 	// any.
 	dropped atomic.Uint64
 
-	// queued is true while the chain is on the waker's stack, and below is the next one there.
+	// queued is true while the chain is on the waker's stack. below is the next chain on the stack.
 	queued atomic.Bool
 	below  *chain
 
-	// watched reports whether there are watchers. It is written under mu. The indexer reads
-	// it without mu, because it can be the writer, which must not wait.
+	// watched reports whether there are watchers. It is written under mu. The indexer reads it
+	// without mu, because the indexer may be the goroutine that applies the log, which must not
+	// block.
 	watched atomic.Bool
 
 	mu       sync.Mutex
 	watchers map[*Watcher]struct{}
 }
 
-// acquire returns the chain of a group and counts one more use of it. It takes no lock,
-// because the writer calls it.
+// acquire returns a group's chain, creating it if needed, and increments its reference count. It
+// takes no lock, because Publish must not block.
 func (h *Hub) acquire(group string) *chain {
 	for {
 		if found, ok := h.chains.Load(group); ok {
@@ -45,7 +46,7 @@ func (h *Hub) acquire(group string) *chain {
 			if c.use() {
 				return c
 			}
-			h.chains.CompareAndDelete(group, c) // dead, and release may not have removed it yet
+			h.chains.CompareAndDelete(group, c) // dead, but not yet removed by release
 		}
 		c := &chain{group: strings.Clone(group)}
 		c.uses.Store(1)
@@ -56,7 +57,7 @@ func (h *Hub) acquire(group string) *chain {
 	}
 }
 
-// release ends one use of a chain.
+// release drops a reference to c, and removes c from the hub if that was the last.
 func (h *Hub) release(c *chain) {
 	if c.unuse() {
 		h.chains.CompareAndDelete(c.group, c)
@@ -73,7 +74,7 @@ func newChainOfAll() *chain {
 
 const deadChain = -1
 
-// use counts one more use. It returns false if the chain is dead.
+// use increments the reference count. It reports false if the chain is dead.
 func (c *chain) use() bool {
 	for {
 		n := c.uses.Load()
@@ -86,7 +87,7 @@ func (c *chain) use() bool {
 	}
 }
 
-// unuse counts one use less and reports whether the chain is dead now.
+// unuse decrements the reference count and reports whether the chain is now dead.
 func (c *chain) unuse() (dead bool) {
 	return c.uses.Add(-1) == 0 && c.uses.CompareAndSwap(0, deadChain)
 }

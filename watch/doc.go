@@ -8,10 +8,10 @@
 //
 // # Types
 //
-// The goroutine that applies the log, the writer, publishes events to a Hub. A Watcher has
-// a position, and the groups that are watched, each with an optional choice of keys. It is
-// not a queue: it copies nothing before Poll, so a client that stops reading costs the
-// writer nothing, and a fixed amount of memory. Poll returns a Batch of Changes.
+// The goroutine that applies the log, called the writer, publishes events to a Hub. A Watcher
+// consists of a position and a set of groups, each with an optional key filter. A Watcher has no
+// queue and copies nothing until Poll returns a Batch of Changes. A client that stops reading
+// therefore uses a fixed amount of memory and never slows the writer.
 //
 // # Ring and index
 //
@@ -19,9 +19,9 @@
 // ring has all records in log order and drops the oldest when it exceeds a limit. Most
 // events are never read, so without watchers nothing else happens.
 //
-// With watchers, records are indexed: the events of a record are split into runs, each with
-// neighbouring events of one group. Each run is appended to the chain of its group, where a
-// watcher finds the events of that group only:
+// With watchers, records are indexed: the events of a record are split into runs, each holding
+// consecutive events of one group. Each run is appended to its group's chain, a linked list that
+// lets a watcher skip all other groups:
 //
 //	ring, oldest first    [7 a] -> [8 b] -> [9 a c a] -> [12 b]
 //	index, oldest first   [7 a] -> [8 b] -> [9 a] -> [9 c] -> [9 a] -> [12 b]
@@ -29,12 +29,12 @@
 //	chain of b                     [8 b] <--------------------------> [12 b]
 //	chain of c                                       [9 c]
 //
-// Watchers of a prefix read one more chain, that of all groups. It has one run for each record,
-// which refers to the other runs of the record. There is no reset for them: if events are missing,
+// Prefix watchers read an additional chain that covers all groups. It has one run per record, which
+// points to the record's per-group runs. Prefix watchers cannot be reset: if events are missing,
 // Poll fails.
 //
-// The writer indexes what it publishes. If there were no watchers for a while, the next one
-// indexes the backlog, which takes tens of milliseconds for a full ring. The writer never
+// The writer indexes what it publishes. If there were no watchers for a while, the next call to
+// Watch indexes the backlog, which takes tens of milliseconds for a full ring. The writer never
 // waits for the index: if another goroutine has it locked, the waker does the work later.
 //
 // # Order of steps
@@ -51,14 +51,14 @@
 // revision. Poll then waits for the writer, which publishes each entry right after it is
 // applied, and merges the other groups up to the same revision.
 //
-// Dropped records and runs are unlinked in both directions. So a goroutine that still holds
-// one keeps only that one in memory, not all later ones.
+// Dropped records and runs are unlinked in both directions. So a goroutine that still references a
+// dropped element does not keep the rest of the list in memory.
 //
 // # Waking watchers
 //
-// The writer takes constant time for an event, however many watchers there are. It takes no
-// lock that a watcher holds, and wakes no watcher itself: even closing one channel on which
-// 10,000 goroutines wait makes each of them runnable on the goroutine that closes it.
-// Indexing a run puts the group's chain on a lock-free stack. The waker, the only goroutine of a
-// Hub, takes it from there and signals the watchers of that group. Close waits for the waker.
+// The writer spends constant time per event, however many watchers there are. It never waits for a
+// watcher's lock and never wakes a watcher itself. Even closing a shared channel would take time
+// proportional to the number of waiting goroutines. Instead, indexing a run pushes the group's
+// chain onto a lock-free stack. The waker, the Hub's only goroutine, pops the chain and signals its
+// watchers. Close waits for the waker.
 package watch

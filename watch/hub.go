@@ -23,23 +23,24 @@ type Config struct {
 	// EventsMax is how many events the ring can hold. 0 means DefaultEventsMax.
 	EventsMax int
 	// BytesMax is how many bytes of memory the ring and the index can take. 0 means
-	// DefaultBytesMax. Each event counts with its encoding, even if it is never encoded.
-	// Only whole revisions are dropped, even the newest if it alone exceeds a limit.
+	// DefaultBytesMax. An event's size includes its encoded form, even if it is never encoded.
+	// Revisions are dropped whole. A revision that exceeds a limit by itself is dropped
+	// immediately.
 	BytesMax int
 	// WatchersMax is how many groups can be watched, summed over all watchers. 0 means
 	// DefaultWatchersMax.
 	WatchersMax int
-	// BatchEventsMax is after how many events a batch ends, at the end of a revision. 0
-	// means DefaultBatchEventsMax. It limits the memory for a watcher with a backlog, about
-	// 70 bytes for each event. There can be many such watchers.
+	// BatchEventsMax is a soft limit on the events in a Batch; a revision is never split. 0 means
+	// DefaultBatchEventsMax. It bounds the memory used by each watcher with a backlog, at about 70
+	// bytes per event.
 	BatchEventsMax int
 
 	// State reads the named counters of a group, or all if keys is nil, at one revision. That
-	// revision must not be older than the published one, except after an older snapshot. It can
-	// be newer if it will be published next. Watchers call State on their own goroutines.
+	// revision must be at least Hub.Published, unless an older snapshot was just restored. It may
+	// be a revision that is about to be published. Watchers call State on their own goroutines.
 	State func(group string, keys []string) counter.Reading
-	// Encode encodes one or more events for clients. It is called once for all watchers of
-	// the same events, on the goroutine of the first.
+	// Encode encodes one or more events for clients. Watchers of the same events share one result,
+	// computed by the first watcher that needs it.
 	Encode func(events []counter.Event) []byte
 
 	// Registerer registers the metrics. Nil means none. Each hub needs its own registry.
@@ -51,7 +52,7 @@ type Config struct {
 type Hub struct {
 	config  Config
 	metrics *metrics
-	ring    ring // written by the writer
+	ring    ring // modified only by Publish and Restored
 
 	index index
 
@@ -61,8 +62,8 @@ type Hub struct {
 	// dropped is the newest revision that the ring has dropped. It is stored before the
 	// record is unlinked.
 	dropped atomic.Uint64
-	// missing is the newest revision whose events never were in the index, because they came
-	// with a snapshot or were dropped before. A watcher with an older position needs a reset.
+	// missing is the newest revision whose events were never indexed, because a snapshot skipped
+	// them or the ring dropped them first. A watcher with an older position needs a reset.
 	missing atomic.Uint64
 
 	all      *chain       // a run for each record, for watchers of a prefix
@@ -72,12 +73,13 @@ type Hub struct {
 
 	waker  waker
 	closed atomic.Bool
-	// excluded is why the cluster continues without this node, nil if it does not.
+	// excluded is the reason passed to Exclude, or nil if this node is not excluded from the
+	// cluster.
 	excluded atomic.Pointer[string]
 }
 
-// Open starts an empty hub for a log that begins with its first entry. For any other log,
-// the writer must call Restored before the first Publish.
+// Open starts an empty hub. If the log is not applied from its first entry, call Restored before
+// the first Publish.
 func Open(config Config) *Hub {
 	setDefault(&config.EventsMax, DefaultEventsMax)
 	setDefault(&config.BytesMax, DefaultBytesMax)
@@ -95,16 +97,16 @@ func setDefault(limit *int, value int) {
 	}
 }
 
-// Close wakes all watchers, whose Poll fails from now on, and waits until the hub's
-// goroutine has ended. Publish may still be called.
+// Close wakes all watchers and waits for the hub's goroutine to exit. After Close, Poll fails, but
+// Publish may still be called.
 func (h *Hub) Close() {
 	h.closed.Store(true)
 	h.waker.wakeAll()
 	<-h.waker.done
 }
 
-// Exclude ends all watches, because the cluster continues without this node for the given reason, and
-// no more events will come. Watch and Poll fail until Exclude is called with "".
+// Exclude ends all watches, because this node has been excluded from the cluster and will receive
+// no more events. Watch and Poll fail until Exclude is called with "".
 func (h *Hub) Exclude(reason string) {
 	if reason == "" {
 		h.excluded.Store(nil)
@@ -126,7 +128,7 @@ func (h *Hub) refusal() error {
 	return nil
 }
 
-// WakeAll wakes all watchers, also those without events.
+// WakeAll wakes all watchers, even if they have no new events.
 func (h *Hub) WakeAll() { h.waker.wakeAll() }
 
 // Publish appends the events of a revision, possibly none. The waker then signals their watchers.
@@ -136,7 +138,8 @@ func (h *Hub) WakeAll() { h.waker.wakeAll() }
 // Publish never blocks, and its time does not depend on the number of watchers. It copies the
 // events and their strings.
 //
-// It ignores revisions that were published before. They are applied again after an older snapshot.
+// Publish ignores revisions that were already published. This happens when the log is reapplied
+// after an older snapshot is restored.
 func (h *Hub) Publish(revision uint64, events []counter.Event) {
 	if revision <= h.published.Load() {
 		return
@@ -164,12 +167,12 @@ func (h *Hub) dropOldest() {
 	h.ring.removeOldest()
 }
 
-// Restored must be called when a snapshot has replaced the state: events up to revision that
-// were not published never will be. It empties the ring, and every watcher with an older
-// position gets a reset. Its time is proportional to the size of the ring.
+// Restored must be called when a snapshot has replaced the state. Any unpublished events up to
+// revision are lost. Restored empties the ring, in time proportional to its size, and every watcher
+// with an older position gets a reset.
 //
-// A snapshot that is older than the published revision changes nothing: its watchers have seen
-// what follows, and the same events will be applied again.
+// Restored ignores a snapshot older than the published revision. The events after the snapshot have
+// already been published, and reapplying the log produces the same events.
 func (h *Hub) Restored(revision uint64) {
 	if revision < h.published.Load() {
 		return
@@ -184,7 +187,7 @@ func (h *Hub) Restored(revision uint64) {
 	h.waker.wakeAll()
 }
 
-// setMissing raises missing to revision.
+// setMissing sets h.missing to revision, unless it is already greater.
 func (h *Hub) setMissing(revision uint64) {
 	for {
 		missing := h.missing.Load()
@@ -214,7 +217,7 @@ func (h *Hub) behind(revision uint64) error {
 	return err
 }
 
-// tooOld returns the error for the position of a watcher of a prefix that has missed events.
+// tooOld returns the error for a prefix watcher that has missed events.
 func (h *Hub) tooOld(position uint64) error {
 	return counter.Errorf(counter.PositionTooOld,
 		"this node no longer has all changes after revision %d; list the groups again, and watch from the new position", position)

@@ -6,26 +6,26 @@ import (
 	"sync/atomic"
 )
 
-// index has the runs of all records up to last, each in the chain of its group. Without
-// watchers it is not extended, and only loses what the ring drops.
+// index organizes the ring's records into per-group chains of runs. While there are no watchers, no
+// records are added, but records dropped from the ring are still removed.
 //
-// All methods in this file need mu, except for those that lock it. The writer never waits
-// for mu: if another goroutine holds it, the waker does the writer's work.
+// The methods in this file require mu to be held, unless they lock it themselves. Publish never
+// waits for mu: if another goroutine holds it, the work is deferred to the waker.
 type index struct {
-	// complete is a published revision. Everything up to it has been indexed or dropped.
+	// complete is the revision up to which every record has been indexed or dropped.
 	complete atomic.Uint64
-	// pending is true if the waker must do what the writer could not.
+	// pending is true if updateIndex has deferred work to the waker.
 	pending atomic.Bool
 
 	mu             sync.Mutex
 	last           *record           // the newest indexed record, nil if there is none
 	seen           uint64            // revision of the newest record that was indexed or missed
-	oldest, newest *run              // in log order
-	chains         map[string]*chain // those with runs
+	oldest, newest *run              // ends of the list of all runs, in log order
+	chains         map[string]*chain // chains that have runs, by group
 }
 
-// recordsAtOnce is how many records the writer indexes at most in one go. There are more
-// only if there was no watcher for a while, and then Watch indexes them.
+// recordsAtOnce is the maximum number of records that one call to updateIndex indexes. A larger
+// backlog builds up only while there are no watchers, and the next Watch indexes it.
 const recordsAtOnce = 16
 
 // completeIndex makes sure that everything published has been indexed or dropped.
@@ -38,7 +38,8 @@ func (h *Hub) completeIndex() {
 	h.extendIndex(math.MaxInt)
 }
 
-// updateIndex is called by the writer after each change of the ring.
+// updateIndex updates the index after a change to the ring. It never blocks, and defers to the
+// waker any work that it cannot finish.
 func (h *Hub) updateIndex() {
 	done := false
 	if h.index.mu.TryLock() {
@@ -98,11 +99,11 @@ func (h *Hub) nextRecord() *record {
 		}
 	}
 	// last has been dropped and unlinked, so continue with the oldest record that is left.
-	missed := h.ring.appended.Load() // if none is left
+	missed := h.ring.appended.Load() // used if the ring is empty
 	next := h.ring.oldest.Load()
 	if next != nil {
 		if next.revision <= x.seen {
-			return nil // the writer is about to drop it
+			return nil // already indexed, and about to be dropped
 		}
 		missed = next.before
 	}
@@ -176,8 +177,8 @@ func (h *Hub) trimIndex() {
 	}
 }
 
-// chainForRun returns the chain of a group and counts one more run in it. A chain with runs
-// stays alive, so it is usually found without looking at what watchers share.
+// chainForRun returns a group's chain and increments its run count. It tries index.chains first,
+// which usually avoids a lookup in the concurrent map Hub.chains.
 func (h *Hub) chainForRun(group string) *chain {
 	c := h.index.chains[group]
 	if c == nil {

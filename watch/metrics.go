@@ -6,7 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// metrics are the counters that the methods of a hub increase.
+// metrics holds a hub's Prometheus counters.
 type metrics struct {
 	resets  prometheus.Counter
 	refused prometheus.Counter

@@ -7,13 +7,13 @@ import (
 	"tally/counter"
 )
 
-// record has the events of one revision in a packed form. There are very many records, and
-// most are never read. So a record takes two allocations, and its events are unpacked only
-// when there are watchers. Except for next, nothing changes once it is in the ring.
+// record has the events of one revision in a packed form. There are very many records, and most are
+// never read. So a record takes two allocations, and its events are unpacked only when there are
+// watchers. Once in the ring, a record is immutable except for next.
 type record struct {
 	revision uint64
-	before   uint64 // revision of the record before it, 0 for the first
-	packed   string // with copies of all strings, because a key can be part of a much larger request
+	before   uint64 // revision of the previous record; 0 for the first
+	packed   string // strings are copied, so that they do not keep a large request in memory
 	events   int
 	runs     int
 	bytes    int64 // estimated memory, see Config.BytesMax
@@ -43,7 +43,7 @@ const (
 	hasHold     = 64
 )
 
-// The estimated memory of a run and of an event with its encoding, without the strings.
+// Estimated memory use of a run, and of an event plus its encoded form, excluding strings.
 const (
 	runBytes   = 144
 	eventBytes = 240
@@ -127,7 +127,8 @@ func (r *record) unpack() []counter.Event {
 // unpacker is the unread rest of a packed record.
 type unpacker string
 
-// event reads the next event. e is the event before, which it overwrites.
+// event decodes the next event into e. e must hold the previous event, which supplies the omitted
+// fields.
 func (u *unpacker) event(e *counter.Event) {
 	fields := u.byte()
 	if fields&hasGroup != 0 {

@@ -6,8 +6,8 @@ import (
 	"tally/counter"
 )
 
-// ring has all records in log order. Only the writer changes it. The goroutine that indexes
-// reads it at the same time, from oldest or from the last indexed record on.
+// ring is a linked list of records in log order. Only Publish and Restored modify it. The goroutine
+// that holds index.mu may read it concurrently.
 type ring struct {
 	oldest atomic.Pointer[record]
 	newest *record // used by the writer only
@@ -35,9 +35,9 @@ func (q *ring) append(revision uint64, events []counter.Event) {
 	q.appended.Store(revision)
 }
 
-// removeOldest removes and unlinks the oldest record. So a goroutine that still holds it does
-// not keep all later records in memory. Both the newest record and a removed one have no next:
-// a removed one is not newer than Hub.dropped, which is stored before.
+// removeOldest removes the oldest record and clears its next link, so that a lingering reference
+// does not keep later records in memory. The caller must update Hub.dropped first. Readers use
+// Hub.dropped to tell a removed record from the newest record, whose next is also nil.
 func (q *ring) removeOldest() {
 	r := q.oldest.Load()
 	next := r.next.Load()

@@ -7,9 +7,9 @@ import (
 	"tally/counter"
 )
 
-// run has neighbouring events of one group in one revision. In the chain of all groups, it has the
-// other runs of the revision instead. Only the links and the encoding change after watchers can
-// find it.
+// A run holds consecutive events with the same group and revision. A run in Hub.all instead holds
+// the revision's per-group runs, in parts. Once visible to watchers, a run is immutable except for
+// its links and cached encoding.
 type run struct {
 	revision uint64
 	start    int // index of the first event within its revision
@@ -27,7 +27,7 @@ type run struct {
 	encoded    []byte
 }
 
-// encode returns all events of the run in encoded form. The first caller encodes them.
+// encode returns the run's events in encoded form. The result is computed once and cached.
 func (r *run) encode(encode func([]counter.Event) []byte) []byte {
 	r.encodeOnce.Do(func() { r.encoded = encode(r.events) })
 	return r.encoded

@@ -2,10 +2,10 @@ package watch
 
 import "sync/atomic"
 
-// waker signals watchers on a goroutine of its own, so that the writer need not. Each chain is
-// on its stack at most once, however many events arrive before its watchers are signalled.
+// waker signals watchers on a goroutine of its own, which keeps that work out of Publish. Each
+// chain is on its stack at most once, however many events arrive before its watchers are signalled.
 type waker struct {
-	top      atomic.Pointer[chain] // of the stack of chains whose watchers must be signalled
+	top      atomic.Pointer[chain] // top of the stack of chains whose watchers must be signalled
 	everyone atomic.Bool           // signal the watchers of all chains
 	work     chan struct{}         // holds one element when there is something to do
 	done     chan struct{}         // closed when the goroutine has ended
@@ -41,11 +41,11 @@ func (w *waker) start() {
 	}
 }
 
-// wakeWatchers runs on the hub's goroutine.
+// wakeWatchers is the waker's main loop. It signals watchers until the hub is closed.
 func (h *Hub) wakeWatchers() {
 	defer close(h.waker.done)
 	for range h.waker.work {
-		closed := h.closed.Load() // before all watchers are signalled for the last time
+		closed := h.closed.Load() // load first, so that all watchers are signalled after Close
 		h.finishIndex()
 		for c := h.waker.top.Swap(nil); c != nil; {
 			below := c.below

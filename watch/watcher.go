@@ -14,17 +14,17 @@ const Now uint64 = math.MaxUint64
 // Selection is one group to watch, or all groups whose IDs begin with a prefix.
 type Selection struct {
 	Group string
-	// Prefix makes Group the prefix of all watched groups. Such a selection must be the only one
-	// of its watcher, and has no keys and no reset. If events are missing, Poll fails.
+	// Prefix selects all groups whose IDs begin with Group. A prefix selection must be the
+	// watcher's only selection, and cannot use Keys or Reset. If events are missing, Poll fails.
 	Prefix bool
 	Keys   []string // which counters; nil for all of them
-	// Reset makes the group begin with a reset, because the client does not know its
-	// state at the position of the watch.
+	// Reset requests the group's current state before any events. Set it if the client does not
+	// know the group's state at the starting position.
 	Reset bool
 }
 
-// Watcher watches some groups from a position on, which is a revision and the same for all
-// of them. Only one goroutine may use it at a time.
+// A Watcher follows the changes to a set of groups. Its position is a single revision, shared by
+// all of the groups. It is not safe for concurrent use.
 type Watcher struct {
 	hub           *Hub
 	ready         chan struct{}
@@ -32,15 +32,15 @@ type Watcher struct {
 	subscriptions []subscription
 }
 
-// subscription is one group of a watcher.
+// subscription is a watcher's state for one Selection.
 type subscription struct {
 	chain  *chain
-	prefix string // of the watched groups if chain is Hub.all
+	prefix string // group ID prefix; used only if chain is Hub.all
 	keys   []string
 	// needsReset is true if the next batch must have a reset for the group. Either events after the
 	// position are missing, or the client asked for a reset.
 	needsReset bool
-	// reset is that reset while a batch is made, otherwise nil.
+	// reset is the group state to send. It is set only while Poll builds a batch.
 	reset *counter.Reading
 	// last is the newest run that was returned, if there is a backlog. The next batch
 	// continues there and need not search the chain. It is nil without a backlog, because a
@@ -52,9 +52,9 @@ type subscription struct {
 // position. The caller must close it.
 //
 // If events after the position have been dropped, the groups begin with a reset. If the hub has not
-// reached the position yet, the first event comes after it has. If only some selections ask for a
-// reset, Watch waits until the hub has reached the position or ctx ends. An older state would not
-// match what the client knows of the other groups.
+// reached the position yet, no events are delivered until it does. If only some selections ask for
+// a reset, Watch waits until the hub has reached the position or ctx ends. Otherwise the resets
+// would be older than what the client knows of the other groups.
 //
 // Errors are counter.TooManyWatchers, counter.Overloaded, counter.ShuttingDown and counter.NoLeader.
 func (h *Hub) Watch(ctx context.Context, position uint64, selections ...Selection) (*Watcher, error) {
@@ -107,7 +107,7 @@ func (h *Hub) Watch(ctx context.Context, position uint64, selections ...Selectio
 	return w, nil
 }
 
-// How often waitPublished checks.
+// Bounds of the polling interval in waitPublished.
 const (
 	publishedIntervalMin = 50 * time.Microsecond
 	publishedIntervalMax = 50 * time.Millisecond
@@ -140,8 +140,8 @@ func (w *Watcher) Close() {
 	w.subscriptions = nil
 }
 
-// Ready returns a channel that has an element when Poll may have something new, or when the
-// hub has been closed or excluded.
+// Ready returns a channel that receives a value when Poll may have something new, or when the hub
+// has been closed or excluded.
 func (w *Watcher) Ready() <-chan struct{} { return w.ready }
 
 func (w *Watcher) signal() {
@@ -151,8 +151,8 @@ func (w *Watcher) signal() {
 	}
 }
 
-// pollRoundsMax is how often Poll starts again because events were dropped while it read
-// them. Two rounds are rare if the ring holds more than some milliseconds.
+// pollRoundsMax limits how often Poll restarts because events were dropped while it was reading
+// them. Even one restart is rare if the ring holds more than a few milliseconds of events.
 const pollRoundsMax = 100
 
 // Poll returns the changes after the watcher's position, possibly none, and moves the
@@ -166,7 +166,7 @@ const pollRoundsMax = 100
 //     than the events in the ring, after an older snapshot.
 //   - counter.PositionTooOld: the watcher watches a prefix and has missed events.
 func (w *Watcher) Poll() (Batch, error) {
-	select { // first of all, so that a signal from now on is kept for the next Poll
+	select { // clear the signal first, so that any later signal is kept for the next Poll
 	case <-w.ready:
 	default:
 	}
@@ -196,8 +196,8 @@ func (w *Watcher) Poll() (Batch, error) {
 	return Batch{}, counter.Errorf(counter.Overloaded, "events are dropped faster than this watcher can read them; give the node a larger ring")
 }
 
-// findGaps marks the groups with dropped events that the watcher still needs, and reports
-// whether there are any.
+// findGaps marks for a reset each group whose unread events have been dropped, and reports whether
+// it found any.
 func (w *Watcher) findGaps() (found bool) {
 	for i := range w.subscriptions {
 		s := &w.subscriptions[i]
@@ -238,9 +238,9 @@ func (w *Watcher) readResets() (found bool, err error) {
 	return found, w.hub.waitPublished(context.Background(), newest)
 }
 
-// resetBacklog gives a reset to every group with events after the position. A batch with
-// resets must be complete: one position cannot say that some groups have had their reset and
-// others have events left.
+// resetBacklog marks for a reset every group with unread events. A batch that contains resets must
+// not be cut short. All groups share one position, which cannot express that some were reset while
+// others still have a backlog.
 func (w *Watcher) resetBacklog() {
 	for i := range w.subscriptions {
 		s := &w.subscriptions[i]
