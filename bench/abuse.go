@@ -15,16 +15,16 @@ import (
 )
 
 const (
-	abuseInterval     = 50 * time.Millisecond // between two attempts of a kind on a node
-	abuseOperations   = 20                    // of a batch of a user with a call limit
+	abuseInterval     = 50 * time.Millisecond // between repetitions of each attack on each node
+	abuseOperations   = 20                    // the largest batch that a rate-limited user may send
 	brokenConnections = 10_000
 )
 
 // unfinished is a request whose body does not end.
 var unfinished = "POST /v1/batch HTTP/1.1\r\nHost: localhost\r\nX-Tally-User: mallory\r\nContent-Type: application/json\r\nContent-Length: 1000000\r\n\r\n" + strings.Repeat(" ", 5000)
 
-// abuse measures the changes of many users while one does everything that could hurt them, and while
-// 10,000 connections with broken requests are opened.
+// abuse measures normal write traffic under two attacks: one abusive user, and 10,000 connections
+// with broken requests.
 func (b *bench) abuse(ctx context.Context) error {
 	tally, err := b.tally(ctx, "tally", b.program)
 	if err != nil {
@@ -75,7 +75,8 @@ func attackAsUser(ctx context.Context, s *system, attackers *sync.WaitGroup) {
 	}
 }
 
-// sendAs sends a request of the user and returns the status of the reply, 0 without one.
+// sendAs sends a request as the abusive user. It returns the HTTP status, or 0 if there is no
+// reply.
 func sendAs(ctx context.Context, url, body, key string) int {
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, url, strings.NewReader(body))
 	if err != nil {
@@ -112,7 +113,7 @@ func attackAsStranger(ctx context.Context, s *system, attackers *sync.WaitGroup)
 	})
 }
 
-// hold opens a connection until ctx ends, and sends the beginning of a request.
+// hold sends the beginning of a request and keeps the connection open until ctx ends.
 func hold(ctx context.Context, addr, begin string) {
 	conn, err := net.Dial("tcp", addr)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"tally/internal/load"
 )
 
-// contender is one line of a table.
+// contender is one of the systems being compared. Its turn function takes one measurement.
 type contender struct {
 	name string
 	turn func(ctx context.Context) (load.Report, error)

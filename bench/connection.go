@@ -10,11 +10,11 @@ import (
 	"time"
 )
 
-// sender sends the request with a number and waits for its reply.
+// sender sends the request with the given sequence number and waits for the reply.
 type sender func(ctx context.Context, number int) error
 
-// connection sends one request at a time. It writes complete requests to a TCP connection, because
-// the client of net/http would need as much of the processor as the measured system.
+// connection sends one request at a time. It writes raw bytes to a TCP connection, because the
+// net/http client would use as much CPU as the measured system.
 type connection struct {
 	addr    string
 	tcp     net.Conn // nil before the first request and after an error
@@ -48,8 +48,8 @@ func (c *connection) send(ctx context.Context, request []byte, read func(*bufio.
 	return read(c.replies)
 }
 
-// over returns a function that sends requests over idle connections, count to each address. They
-// are closed when the context of the first request ends.
+// over returns a sender that uses a pool of count connections per address. A connection is closed
+// when the context of its first request ends.
 func over(addrs []string, count int, request func(number int) []byte, read func(*bufio.Reader) error) sender {
 	idle := make(chan *connection, count*len(addrs))
 	for range count {
@@ -64,7 +64,7 @@ func over(addrs []string, count int, request func(number int) []byte, read func(
 	}
 }
 
-// overHTTP returns a kind of request that is answered with status 200.
+// overHTTP returns a request type that sends content and expects status 200.
 func overHTTP(content func(number int) []byte) request {
 	return func(connections int, addrs ...string) sender { return over(addrs, connections, content, readHTTP) }
 }

@@ -8,8 +8,8 @@
 // Systems that are compared run at the same time and are measured in turns (A B A B). So other load
 // on the machine affects all of them. Only ratios within one run mean anything.
 //
-// Where to look: system.go starts nodes, and tally.go, etcd.go and redis.go say how, and what their
-// requests are. connection.go sends requests. compare.go takes the turns and prints a table. Each
-// measurement has a file with its name. Package internal/load generates the load and records
-// latencies, as for "tally bench".
+// Where to look: system.go starts nodes, and tally.go, etcd.go and redis.go define each system's
+// command line and requests. connection.go sends requests. compare.go alternates between the
+// systems and prints a table. Each measurement has a file with its name. Package internal/load
+// generates the load and records latencies, as for "tally bench".
 package main

@@ -40,7 +40,8 @@ func (b *bench) etcd(ctx context.Context) (*system, error) {
 	}}
 	s.leader = func(ctx context.Context) (int, error) {
 		for i, n := range nodes {
-			if leads, err := leadsEtcd(ctx, n.URL()); err == nil && leads { // a killed one returns an error
+			// A killed member returns an error.
+			if leads, err := leadsEtcd(ctx, n.URL()); err == nil && leads {
 				return i, nil
 			}
 		}
@@ -72,7 +73,8 @@ func leadsEtcd(ctx context.Context, url string) (bool, error) {
 // grpcConnections is how many connections the requests share, as in etcd's own benchmark.
 const grpcConnections = 16
 
-// overGRPC returns the same cluster with changes over gRPC, etcd's own protocol.
+// overGRPC returns a view of the etcd cluster s that sends changes over gRPC, etcd's native
+// protocol.
 func overGRPC(s *system) *system {
 	clients := make([]http.Client, grpcConnections)
 	for i := range clients {
@@ -88,7 +90,7 @@ func overGRPC(s *system) *system {
 	return &system{name: "etcd, gRPC", nodes: s.nodes, leader: s.leader, requests: map[string]request{"increase": put}}
 }
 
-// putOverGRPC sends an HTTP/2 request whose body is a length and a message in Protocol Buffers.
+// putOverGRPC sends an HTTP/2 request whose body is a length-prefixed protobuf message.
 func putOverGRPC(ctx context.Context, client *http.Client, addr, key string) error {
 	const value = "12345"
 	message := fmt.Sprintf("\x0a%c%s\x12%c%s", len(key), key, len(value), value) // fields 1 and 2

@@ -81,7 +81,7 @@ func (s *system) killLeader(ctx context.Context) (pause time.Duration, err error
 	if err := errors.Join(err, <-killed, ctx.Err()); err != nil {
 		return 0, err
 	}
-	pause = max(pause, time.Since(last)) // if no change has succeeded since
+	pause = max(pause, time.Since(last)) // covers an outage that lasts until the end
 	if err := s.nodes[leader].Start(); err != nil {
 		return 0, err
 	}

@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	filledBatches = 8 // at the same time
+	filledBatches = 8 // batches in flight
 	idleTime      = 5 * time.Second
 )
 
@@ -51,8 +51,8 @@ func (b *bench) filled(ctx context.Context) error {
 	return table.Flush()
 }
 
-// provide gives a node its data: that of an earlier run, or else new data. Afterwards the node is
-// stopped.
+// provide fills a node's data directory, reusing data kept from an earlier run if possible. It
+// leaves the node stopped.
 func (b *bench) provide(ctx context.Context, n *launch.Node, groups int) error {
 	kept := filepath.Join(b.keep, fmt.Sprintf("%d-%d", groups, b.counters))
 	if _, err := os.Stat(kept); b.keep != "" && err == nil {
@@ -103,7 +103,7 @@ func (b *bench) fillAndRestart(ctx context.Context, groups int) (t filledTurn, e
 	return t, errors.Join(t.addMemory(ctx, second), first.Kill(), second.Kill())
 }
 
-// joiner returns a node that will join the cluster of the other.
+// joiner returns a node that is configured to join member's cluster.
 func (b *bench) joiner(member *launch.Node) (*launch.Node, error) {
 	nodes, err := b.newNodes(1, b.program, "--log-level", "warn")
 	if err != nil {
@@ -153,7 +153,7 @@ func (b *bench) fill(ctx context.Context, n *launch.Node, groups int) error {
 
 // awaitShortLog waits for the snapshot that a node takes when it is idle after many changes.
 func awaitShortLog(ctx context.Context, n *launch.Node) error {
-	const short = 4 << 20 // such a log needs no snapshot
+	const short = 4 << 20 // a shorter log triggers no snapshot
 	for {
 		bytes, err := metric(ctx, n, "tally_fsm_replay_bytes")
 		if err != nil || bytes < short {
@@ -207,8 +207,7 @@ func metric(ctx context.Context, n *launch.Node, name string) (value float64, er
 	return value, err
 }
 
-// memory is the resident memory of a process in bytes: after it was idle for a while, and the most
-// since its start.
+// memory holds the idle and peak resident memory of a process, in bytes.
 type memory struct{ idle, peak int64 }
 
 // addMemory waits until the node has been idle for a while, and records its memory.
@@ -221,7 +220,7 @@ func (t *filledTurn) addMemory(ctx context.Context, n *launch.Node) error {
 	return err
 }
 
-// memoryOf reads the memory of a node. Only Linux has the file.
+// memoryOf reads a node's memory usage from /proc. It works only on Linux.
 func memoryOf(n *launch.Node) (m memory, err error) {
 	file, err := os.Open(fmt.Sprintf("/proc/%d/status", n.Process.PID))
 	if err != nil {

@@ -20,15 +20,15 @@ import (
 // bench is a run of this program.
 type bench struct {
 	rounds   int
-	duration time.Duration // of a turn
+	duration time.Duration // length of one measurement
 	works    []string      // empty means all
 	old      string        // a commit; empty means none
-	groups   []int         // of a filled node
-	counters int           // of each group
+	groups   []int         // group counts for the "filled" benchmark
+	counters int           // counters per group
 	keep     string        // directory with filled nodes; empty means none
 
 	dir     string // temporary
-	program string // of a node
+	program string // path of the node binary
 	nodes   []*launch.Node
 }
 

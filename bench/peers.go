@@ -11,7 +11,7 @@ import (
 	"tally/internal/load"
 )
 
-// work is one table. It compares all systems that support the request.
+// work is a workload. It yields one table, comparing all systems that support its request type.
 type work struct {
 	name        string
 	what        string
@@ -119,7 +119,7 @@ func installed(program, debianPackage string) bool {
 	return err == nil
 }
 
-// turn does the work with one system.
+// turn measures workload w once on system s.
 func (b *bench) turn(ctx context.Context, w work, s *system) (load.Report, error) {
 	node, err := s.leader(ctx)
 	if err != nil {

@@ -60,8 +60,8 @@ func (b *bench) redisClients(ctx context.Context) error {
 // redisContender is a port that speaks the protocol of Redis.
 type redisContender struct{ name, addr string }
 
-// turn runs redis-benchmark. It takes a number of requests and no duration, so a short run finds out
-// how many fit.
+// turn runs redis-benchmark for about duration. That tool takes a request count, so a short trial
+// run first estimates the throughput.
 func (c *redisContender) turn(ctx context.Context, connections, pipeline int, duration time.Duration) (load.Report, error) {
 	trial, err := c.run(ctx, connections, pipeline, 100*connections*pipeline)
 	if err != nil {

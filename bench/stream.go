@@ -27,7 +27,7 @@ const (
 	openingMax = 64 // streams that are opened at the same time
 	// timeDigits is the length of a Unix time in nanoseconds, until the year 2286.
 	timeDigits = 19
-	// lineBytesMax is more than a line with a full batch of events, which can have over 64 KiB.
+	// lineBytesMax is large enough for a line with a full batch of events, which can exceed 64 KiB.
 	lineBytesMax  = 1 << 20
 	awaitInterval = time.Millisecond
 	awaitTimeout  = 15 * time.Second
@@ -66,8 +66,8 @@ func openStreams(ctx context.Context, count int, url func(stream int) string) (*
 	return s, nil
 }
 
-// read ends when the streams are closed. If a node ends a stream, await notices that events are
-// missing.
+// read records the delay of each event until the stream is closed. If a node ends the stream early,
+// await reports the missing events.
 func (s *streams) read(body io.ReadCloser) {
 	defer body.Close()
 	lines := bufio.NewScanner(body)

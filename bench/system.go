@@ -13,7 +13,7 @@ import (
 type system struct {
 	name  string
 	nodes []*launch.Node
-	// leader returns the number of the node that answers without asking others.
+	// leader returns the leader's index in nodes.
 	leader func(ctx context.Context) (int, error)
 	// requests has the kinds of requests that the system knows. "increase" is a durable change.
 	requests map[string]request

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	groups          = 1000 // of Tally, or keys of other systems
+	groups          = 1000 // number of Tally groups, or of keys in other systems
 	batchOperations = 100
 )
 

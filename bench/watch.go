@@ -14,7 +14,7 @@ import (
 const (
 	idleStreams    = 10_000
 	writers        = 64
-	replayDuration = 3 * time.Second // nodes keep the events of about twice this time
+	replayDuration = 3 * time.Second // nodes retain about twice this much event history
 )
 
 // watch measures what event streams cost, how long changes take to reach them, and how fast a client
@@ -32,7 +32,8 @@ func (b *bench) watch(ctx context.Context) error {
 		return err
 	}
 	node := tally.nodes[leader]
-	// Idle streams are first, because a node does not return the memory of earlier streams at once.
+	// Measure idle streams first, because memory left over from earlier streams would distort the
+	// result.
 	if err := b.idle(ctx, tally, node); err != nil {
 		return err
 	}
@@ -77,7 +78,8 @@ func (b *bench) idle(ctx context.Context, watched *system, node *launch.Node) er
 	})
 }
 
-// delays opens streams of some groups each, and makes changes at a fixed rate.
+// delays measures event delivery latency. It opens streams that watch groupsEach groups each, and
+// makes changes at a fixed rate.
 func (b *bench) delays(ctx context.Context, node *launch.Node, streams, groupsEach, groups int, rate float64) error {
 	s, err := openStreams(ctx, streams, func(stream int) string {
 		var query []string

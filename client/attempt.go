@@ -44,7 +44,7 @@ type reply struct {
 // failure is the result of a failed attempt.
 type failure struct {
 	err error
-	// refusal is err if a node refused the request, else nil.
+	// refusal equals err if a node refused the request. Otherwise it is nil.
 	refusal *counter.Error
 	// definite means that this attempt changed nothing.
 	definite bool
@@ -91,8 +91,7 @@ func (c *Client) attemptTime(ctx context.Context, r *request) time.Duration {
 	return min(c.config.attemptTimeout, max(time.Until(deadline)/2, attemptTimeMin))
 }
 
-// attemptTimeMin is the shortest time limit of an attempt. With less, attempts would hardly
-// succeed.
+// attemptTimeMin is the shortest time limit of an attempt. Shorter attempts would rarely succeed.
 const attemptTimeMin = 100 * time.Millisecond
 
 // send sends the request and returns the response with any status, and how many times net/http
@@ -188,8 +187,8 @@ func refused(to *endpoint, r *request, response *http.Response, body []byte) *fa
 		return &failure{err: fmt.Errorf("%s redirects to %s; configure the URL of a node", to.url, location), definite: !r.changes}
 	}
 	if bytes.Contains(body, []byte("HTTP request to an HTTPS server")) {
-		// net/http answers without headers. A proxy adds some, and may have sent the request to
-		// another node before.
+		// net/http sends this reply without headers. If there are headers, a proxy added them, and
+		// it may have tried another node first.
 		return &failure{err: fmt.Errorf("%s uses TLS; configure it as https://", to.url), definite: !r.changes || len(response.Header) == 0}
 	}
 	refusal, definite, err := decodeProblem(response.Header, body)

@@ -22,8 +22,8 @@ func (c *Client) Backup(ctx context.Context, to io.Writer) error {
 	return c.backup(ctx, "/v1/backup", to)
 }
 
-// BackupStale is Backup without a majority: it writes the state of one node, which may lack recent
-// changes.
+// BackupStale is like Backup but needs no majority. It writes the state of one node, which may lack
+// recent changes.
 func (c *Client) BackupStale(ctx context.Context, to io.Writer) error {
 	return c.backup(ctx, "/v1/backup?consistency=stale", to)
 }

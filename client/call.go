@@ -10,10 +10,10 @@ import (
 
 // call is one call with all its attempts.
 //
-// What ends it depends on the earlier attempts. As long as none of them can have changed anything,
-// the first permanent refusal ends the call. After an attempt that may have changed something, only
-// the state machine's answer for the idempotency key ends it: any other refusal says nothing about
-// earlier attempts. Without such an answer the call returns counter.OutcomeUnknown.
+// As long as no attempt can have changed anything, the first permanent refusal ends the call. After
+// an attempt that may have changed something, only the state machine's answer for the idempotency
+// key ends it: any other refusal says nothing about earlier attempts. Without such an answer the
+// call returns counter.OutcomeUnknown.
 type call struct {
 	client  *Client
 	request *request
@@ -21,7 +21,7 @@ type call struct {
 	ownKey  bool // the client created the key, so it may replace it if nothing was changed
 
 	indefinite bool // an attempt may have changed something, in this call or an earlier one with the same key
-	refusals   int  // permanent refusals since then
+	refusals   int  // permanent refusals since indefinite was set
 	keys       int  // number of keys created
 	last       *failure
 	failures   int       // number of failed attempts
@@ -103,7 +103,8 @@ func (c *call) delay(f *failure) {
 
 // judge decides whether the call ends with this failure, and returns its error.
 func (c *call) judge(ctx context.Context, f *failure) (ended bool, _ error) {
-	if c.last == nil || ctx.Err() == nil { // otherwise the previous failure says more
+	// Once ctx has ended, the previous failure is more informative.
+	if c.last == nil || ctx.Err() == nil {
 		c.last = f
 	}
 	switch {
@@ -144,7 +145,7 @@ func (c *call) renew(ctx context.Context, refusal *counter.Error) (ended bool, _
 		// The cluster can no longer tell whether it has seen the key, so retries are useless.
 		return true, withCause(ctx, counter.Errorf(counter.OutcomeUnknown, "the change may have been made, and its idempotency key has expired; read before you make it again").WithParam(keyHeader))
 	}
-	if !c.ownKey || c.keys >= keysMax { // see IdempotencyKey for keys of the caller
+	if !c.ownKey || c.keys >= keysMax { // for caller-supplied keys, see IdempotencyKey
 		return true, fmt.Errorf("client: %w", refusal)
 	}
 	c.newKey()
@@ -167,7 +168,7 @@ type afterPause int
 const (
 	goOn      afterPause = iota // use the endpoint
 	pickAgain                   // another endpoint may be better now
-	outOfTime                   // end
+	outOfTime                   // end the call
 )
 
 // pause waits before the next attempt, or until another endpoint may be better. It returns at once

@@ -15,8 +15,8 @@ var errWithdrawn = errors.New("the addition was withdrawn before it was sent")
 // cell is one operation of a batch: additions to one counter that are all positive or all
 // negative.
 //
-// The coalescer's mutex guards it until its batch is sealed. After that only the batchSender
-// writes to it, until it closes done. Then callers read it.
+// coalescer.mu guards a cell until its batch is sealed. The batchSender then owns the cell until
+// done is closed, after which callers may read it.
 type cell struct {
 	batch   *batch
 	name    name
@@ -31,7 +31,7 @@ type cell struct {
 	done chan struct{} // closed when all additions are answered
 }
 
-// fits reports whether the total plus delta is an int64.
+// fits reports whether the total plus delta fits in an int64.
 func (c *cell) fits(delta int64) bool {
 	if delta < 0 {
 		return c.total >= math.MinInt64-delta
@@ -65,8 +65,8 @@ func (c *cell) operation(places []int) counter.Operation {
 	return counter.Operation{Kind: counter.Increase, Group: c.name.group, Counters: []counter.Counter{{Key: c.name.key, Value: total}}}
 }
 
-// applied answers the additions at the given positions, or all if places is nil. value is the
-// counter's value after the last of them.
+// applied records the results of the additions at the given positions, or all if places is nil.
+// value is the counter's value after the last of them.
 func (c *cell) applied(places []int, value int64) {
 	if places == nil {
 		value -= c.total
@@ -83,7 +83,7 @@ func (c *cell) applied(places []int, value int64) {
 	}
 }
 
-// failed answers the additions at the given positions, or all if places is nil, with an error.
+// failed records err for the additions at the given positions, or for all if places is nil.
 func (c *cell) failed(places []int, err error) {
 	if places == nil {
 		places = c.bySize()

@@ -34,7 +34,7 @@ type Client struct {
 	mu         sync.Mutex
 	closed     bool
 	refreshing bool      // a goroutine is asking for the members
-	refreshed  time.Time // when that ended last
+	refreshed  time.Time // when the last refresh ended
 }
 
 // New returns a client for the given endpoints. An endpoint is host:port, or a URL with http:// or
@@ -105,7 +105,8 @@ func newHTTPClient(given *http.Client, caFile string) (*http.Client, error) {
 	return &client, nil
 }
 
-// readCAFile returns the authorities in a PEM file, or nil for those of the system if path is "".
+// readCAFile returns the CA certificates in a PEM file. If path is "", it returns nil, which
+// selects the system roots.
 func readCAFile(path string) (*x509.CertPool, error) {
 	if path == "" {
 		return nil, nil

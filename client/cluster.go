@@ -52,8 +52,9 @@ func (c *Client) TransferLeadership(ctx context.Context, id string) (counter.Clu
 	return c.cluster(ctx, r)
 }
 
-// ChangeLevel raises the cluster's level to the highest one that all members know, or, with hold,
-// keeps it as it is until the next call. It returns the new state of the cluster.
+// ChangeLevel raises the cluster's level to the highest one that all members support. If hold is
+// true, it instead keeps the current level until the next call. It returns the new state of the
+// cluster.
 func (c *Client) ChangeLevel(ctx context.Context, hold bool) (counter.Cluster, error) {
 	r := &request{method: http.MethodPost, path: "/v1/cluster/level", changes: true}
 	if hold {

@@ -9,8 +9,8 @@ import (
 	"tally/counter"
 )
 
-// inFlightMax is how many batches a coalescer has in flight at once. While it is reached,
-// additions wait for the next batch. So batches grow when the cluster is slow.
+// inFlightMax is how many batches a coalescer has in flight at once. At the limit, additions
+// accumulate in the next batch, so batches grow when the cluster is slow.
 const inFlightMax = 4
 
 // coalescer collects additions and sends them in batches. A batch is sent when its window has
@@ -23,20 +23,20 @@ type coalescer struct {
 	mu       sync.Mutex
 	ended    bool     // the client is closed
 	open     *batch   // the batch that additions join, nil if there are none
-	due      bool     // the window of open has passed
+	due      bool     // the open batch's window has elapsed
 	closed   []*batch // full or too old to join, waiting to be sent, oldest first
 	inFlight int
 }
 
-// joinPart limits how long additions may join a batch that waits to be sent: the timeout divided
-// by joinPart. Later additions start a new batch, which has a later deadline.
+// A batch that is due but cannot be sent yet accepts additions for another timeout/joinPart. Later
+// additions start a new batch, which has a later deadline.
 const joinPart = 8
 
 // batch is a batch of additions: at most counter.BatchOperationsMax cells, each of which becomes
 // one operation.
 type batch struct {
 	deadline time.Time
-	timer    *time.Timer // ends its window, and then the time in which additions may join
+	timer    *time.Timer // fires when the window ends, and again to close a delayed batch
 	closed   bool        // no addition may join
 	sealed   bool        // it has been sent, so no addition can be withdrawn
 	cells    []*cell
@@ -69,7 +69,7 @@ func (c *coalescer) add(ctx context.Context, to *Counter, delta int64) (int64, e
 
 // wait waits for the answers to a cell's additions.
 func (c *coalescer) wait(ctx context.Context, joined *cell, at int) error {
-	if ctx.Done() == nil { // waiting for one channel costs half as much as for two
+	if ctx.Done() == nil { // a plain receive costs half as much as a select
 		<-joined.done
 		return nil
 	}
@@ -98,7 +98,7 @@ func (c *coalescer) join(to *Counter, delta int64) (joined *cell, at int, err er
 	return joined, joined.join(delta), nil
 }
 
-// cellLocked returns a cell of the open batch whose total still fits an int64 with delta.
+// cellLocked returns a cell of the open batch that can take delta without overflowing.
 func (c *coalescer) cellLocked(n name, delta int64) (*cell, error) {
 	if c.ended {
 		return nil, errClosed()
@@ -154,7 +154,7 @@ func (c *coalescer) expire(b *batch) {
 	}
 }
 
-// closeLocked moves the open batch to those waiting to be sent.
+// closeLocked moves the open batch to the send queue.
 func (c *coalescer) closeLocked() {
 	c.open.closed = true
 	c.open.timer.Stop()
@@ -176,7 +176,8 @@ func (c *coalescer) sendLocked() {
 		b.sealed = true
 		// Skip cells whose additions have all been withdrawn.
 		cells := slices.DeleteFunc(b.cells, func(one *cell) bool { return one.waiting == 0 })
-		b.cells, b.newest = nil, nil // a Counter keeps its last cell, and so the batch, in memory
+		// Free these, because a Counter retains the batch through its last cell.
+		b.cells, b.newest = nil, nil
 		if len(cells) == 0 {
 			continue
 		}

@@ -12,8 +12,8 @@ type Counter struct {
 	client     *Client
 	group, key string
 
-	// The cells of the newest positive and negative additions, which saves map lookups.
-	// Guarded by coalescer.mu.
+	// up and down cache the cells of the latest positive and negative additions, to avoid map
+	// lookups. Guarded by coalescer.mu.
 	up, down *cell
 }
 

@@ -50,7 +50,8 @@ func (c *Client) deleteGroups(ctx context.Context, query url.Values) (deleted in
 	}
 }
 
-// deletePage sends one request. It returns the cursor of the next, "" after the last one.
+// deletePage deletes one page of groups. It returns the next page's cursor, or "" after the last
+// page.
 func (c *Client) deletePage(ctx context.Context, query url.Values) (deleted int, next string, err error) {
 	err = c.do(ctx, &request{method: http.MethodDelete, path: "/v1/groups?" + query.Encode(), changes: true, decode: func(r *reply) error {
 		var content struct {

@@ -9,14 +9,13 @@ import (
 	"tally/counter"
 )
 
-// The shortest times between two requests for the members and the leader: normally, and after a
-// failure.
+// Minimum intervals between refreshes of the member list.
 const (
 	refreshInterval     = 30 * time.Second
 	refreshAfterFailure = time.Second
 )
 
-// note updates the endpoints after an attempt: whether this one works, and which one leads.
+// note records the result of an attempt: whether the endpoint works, and which node is the leader.
 func (c *Client) note(ctx context.Context, to *endpoint, f *failure) {
 	switch {
 	case f == nil:
@@ -37,8 +36,8 @@ func (c *Client) note(ctx context.Context, to *endpoint, f *failure) {
 	c.refresh(refreshAfterFailure)
 }
 
-// refresh asks a node for the members and the leader in the background. It does nothing if this
-// is already happening or was done within the given time.
+// refresh asks a node for the members and the leader in the background. It does nothing if a
+// refresh is in progress or ended less than age ago.
 func (c *Client) refresh(age time.Duration) {
 	if !c.config.discovery {
 		return
@@ -57,8 +56,8 @@ func (c *Client) refresh(age time.Duration) {
 	})
 }
 
-// refreshNow makes one attempt. If it fails, the client keeps its endpoints. It always fails for
-// callers who may not see the cluster.
+// refreshNow makes one attempt to fetch the members. If it fails, the client keeps its endpoints.
+// It always fails for callers who may not see the cluster.
 func (c *Client) refreshNow() {
 	to, _ := c.endpoints.pick()
 	cluster, f := c.ask(to)
@@ -78,9 +77,9 @@ func (c *Client) ask(to *endpoint) (cluster counter.Cluster, _ *failure) {
 	return cluster, c.attempt(c.life, to, r)
 }
 
-// addMembers adds the members whose URLs lead to a node of the same cluster. From here an
-// advertised URL may be unreachable or lead to another cluster, such as http://127.0.0.1:8101
-// behind a forwarded port.
+// addMembers adds the members whose URLs lead to a node of the same cluster. An advertised URL may
+// be unreachable from the client or lead to another cluster, such as http://127.0.0.1:8101 behind a
+// forwarded port.
 func (c *Client) addMembers() {
 	var asking sync.WaitGroup
 	unknown, clusterID := c.endpoints.unknown()

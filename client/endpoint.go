@@ -26,9 +26,9 @@ type endpoint struct {
 // endpoints are the nodes that the client knows: first those that the caller configured, then those
 // that it found.
 type endpoints struct {
-	secure bool // all configured URLs are https, so others are ignored
-	// hidden means that the client has a token, and that nobody on the network can read it on its way
-	// to the configured URLs.
+	secure bool // all configured URLs are https, so discovered http URLs are ignored
+	// hidden means that the client has a token and every configured URL is https or loopback. The
+	// token then never crosses the network in plain text.
 	hidden bool
 
 	mu      sync.Mutex
@@ -39,7 +39,7 @@ type endpoints struct {
 	changed chan struct{}   // closed and replaced when the list or the leader changes
 }
 
-// newEndpoints parses the configured endpoints. scheme is for those that have none. hasToken says
+// newEndpoints parses the configured endpoints. scheme is the default URL scheme. hasToken says
 // whether the client has a token.
 func newEndpoints(list []string, scheme string, hasToken bool) (*endpoints, error) {
 	e := &endpoints{secure: true, hidden: hasToken, next: rand.IntN(len(list)), changed: make(chan struct{})}
@@ -94,12 +94,11 @@ func (e *endpoints) find(u string) *endpoint {
 	return nil
 }
 
-// pick returns the endpoint to use next: the leader, because it answers without asking another
-// node; otherwise any that has not failed recently; otherwise the one that is avoided for the
-// shortest time. avoided reports the last case.
+// pick returns the endpoint to use next. It prefers the leader, which need not forward requests,
+// and then any endpoint that has not failed recently.
 //
-// An endpoint that is avoided is still used if there is no other: a request that failed for one
-// call may succeed for the next.
+// If all have failed recently, pick returns the endpoint whose backoff ends first and sets avoided.
+// An endpoint that failed for one call may still work for the next.
 func (e *endpoints) pick() (_ *endpoint, avoided bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -166,8 +165,9 @@ func (e *endpoints) failed(one *endpoint, f *failure) {
 	}
 }
 
-// backoff returns how long to wait after the given number of earlier failures. The upper limit
-// starts at shortest, doubles with each failure and ends at longest. The lower limit is half of it.
+// backoff returns how long to wait after the given number of earlier failures. The wait is random
+// between limit/2 and limit, where limit starts at shortest and doubles with each failure, up to
+// longest.
 func backoff(failures int, shortest, longest time.Duration) time.Duration {
 	limit := longest
 	if failures < 16 {
@@ -208,9 +208,9 @@ func (e *endpoints) learn(cluster counter.Cluster) {
 	e.notifyLocked()
 }
 
-// mayUse reports whether the client may send requests to a learned URL. If the configured URLs are
-// https, it must be https. If one of them is a forwarded port on this machine, a token must not go to
-// the URL that the node advertises in its own network.
+// mayUse reports whether the client may use the discovered URL u, which must be as secure as the
+// configured URLs. If they are all https, u must be too. If they keep the token off the network, as
+// a locally forwarded port does, u must be https or loopback.
 func (e *endpoints) mayUse(u string) bool {
 	return isHTTPS(u) || !e.secure && (!e.hidden || isLoopback(u))
 }

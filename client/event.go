@@ -14,8 +14,8 @@ type Event struct {
 	// with a reset unless it has a start position. Later resets replace events that the nodes no
 	// longer have after a long interruption. If you keep a copy of the group, replace it.
 	Reset *counter.Reading
-	// Cursor is the position after this event, for [From]. Of events that belong together, such as
-	// those of a batch, only the last has one, because no watch can start between them.
+	// Cursor is the position after this event, for [From]. In an atomic group of events, such as a
+	// batch, only the last event has a cursor, because a watch cannot resume inside the group.
 	Cursor string
 }
 

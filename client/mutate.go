@@ -37,13 +37,13 @@ func (c *Client) Delete(ctx context.Context, group string, keys ...string) (coun
 	return c.change(ctx, counter.Operation{Kind: counter.Delete, Group: group, Keys: keys}, nil)
 }
 
-// DeleteAll deletes all counters of the group. The result has their number.
+// DeleteAll deletes all counters of the group. The result reports how many were deleted.
 func (c *Client) DeleteAll(ctx context.Context, group string, options ...CallOption) (counter.Result, error) {
 	return c.change(ctx, counter.Operation{Kind: counter.Delete, Group: group, All: true}, options)
 }
 
-// ConfirmHold ends a hold of the group, and its change stays. If the hold does not exist, because its
-// time was up, the error is counter.HoldNotFound.
+// ConfirmHold ends a hold and makes its change permanent. If the hold has expired or does not
+// exist, the error is counter.HoldNotFound.
 func (c *Client) ConfirmHold(ctx context.Context, group, id string, options ...CallOption) (counter.Result, error) {
 	return c.change(ctx, counter.Operation{Kind: counter.Confirm, Group: group, Hold: id}, options)
 }
@@ -106,7 +106,7 @@ func (c *Client) mutate(ctx context.Context, m *counter.Mutation, options []Call
 	var result counter.Result
 	err := c.callWithKey(ctx, mutationRequest(m, &result), m.IdempotencyKey)
 	if refusal, ok := errors.AsType[*counter.Error](err); ok && !m.Batch {
-		refusal.Operation = nil // the caller sent no list
+		refusal.Operation = nil // the index is meaningful only for a batch
 	}
 	return result, err
 }

@@ -61,8 +61,8 @@ func WithAttemptTimeout(timeout time.Duration) Option {
 	return func(c *config) { c.attemptTimeout = timeout }
 }
 
-// WithCAFile trusts only nodes whose certificates are signed by an authority in this PEM file, and
-// not those of the system. Endpoints without a scheme are https then.
+// WithCAFile verifies the nodes' certificates against the CAs in this PEM file instead of the
+// system roots. Endpoints without a scheme then default to https.
 func WithCAFile(path string) Option { return func(c *config) { c.caFile = path } }
 
 // WithHTTPClient sends requests through the given client, for example to configure a proxy. Its
@@ -102,35 +102,35 @@ func IfRevision(modRevision uint64) CallOption {
 // IfAbsent makes Set conditional: the group must have no counters.
 func IfAbsent() CallOption { return IfRevision(0) }
 
-// Min refuses Increase or Decrease with counter.OutOfBounds, all or none, if it would lower a counter
-// below limit. The error has the key and its value. A missing counter counts as 0.
+// Min makes the whole Increase or Decrease fail with counter.OutOfBounds if it would lower a
+// counter below limit. The error has the key and its value. A missing counter counts as 0.
 func Min(limit int64) CallOption {
 	return func(o *callOptions) { o.bounds.Min, o.bounds.HasMin = limit, true }
 }
 
-// Max refuses Increase or Decrease with counter.OutOfBounds, all or none, if it would raise a counter
-// above limit.
+// Max makes the whole Increase or Decrease fail with counter.OutOfBounds if it would raise a
+// counter above limit.
 func Max(limit int64) CallOption {
 	return func(o *callOptions) { o.bounds.Max, o.bounds.HasMax = limit, true }
 }
 
-// Clamp applies as much of a change as [Min] and [Max] allow, instead of refusing it. The Applied of
-// the outcome says how much.
+// Clamp applies as much of a change as [Min] and [Max] allow, instead of refusing it. The outcome's
+// Applied field reports the amount.
 func Clamp() CallOption { return func(o *callOptions) { o.bounds.Clamp = true } }
 
-// TTL makes the counters that Set, Increase or Decrease name expire after a duration of 1 second to
-// 10 years. Without an option, a counter keeps its expiry.
+// TTL makes the counters changed by Set, Increase or Decrease expire after the given duration, from
+// 1 second to 10 years. By default, a counter keeps its expiry.
 func TTL(after time.Duration) CallOption {
 	return Expire(counter.Expiry{Rule: counter.ExpireAfter, Ms: after.Milliseconds()})
 }
 
-// TTLIfNone is [TTL] for counters that have no expiry yet, such as new ones. So a quota ends a fixed
-// time after its first call.
+// TTLIfNone is [TTL] for counters that have no expiry yet, such as new ones. Use it for a quota
+// that resets a fixed time after its first use.
 func TTLIfNone(after time.Duration) CallOption {
 	return Expire(counter.Expiry{Rule: counter.ExpireAfter, Ms: after.Milliseconds(), IfNone: true})
 }
 
-// Expire is the general form of [TTL], for a time or for counter.ExpireNever.
+// Expire is the general form of [TTL]. It also accepts an absolute time or counter.ExpireNever.
 func Expire(e counter.Expiry) CallOption { return func(o *callOptions) { o.expiry = e } }
 
 // Hold undoes an Increase or Decrease when its [TTL] is over, unless the hold is renewed, confirmed or
@@ -150,7 +150,8 @@ func Hold(id string) CallOption {
 // counter.OutcomeUnknown. After counter.IdempotencyKeyExpired further attempts are useless: read
 // the counters before you make the change with a new key.
 //
-// A key belongs to the user of the token: as another user, the change counts again.
+// Keys are scoped to the token's user: if another user sends the same key, the change is applied
+// again.
 //
 // A key has 1 to 128 characters. It must not start or end with a space, because HTTP removes these.
 func IdempotencyKey(key string) CallOption {

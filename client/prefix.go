@@ -103,8 +103,8 @@ func (w *prefixWatch) poll(ctx context.Context, after string) (events []Event, p
 	return events, position, err
 }
 
-// reach returns the changes after a position, and the new position. It polls until that position
-// has reached the revision.
+// reach polls from the position after until it reaches revision. It returns the changes and the new
+// position.
 func (w *prefixWatch) reach(ctx context.Context, after string, revision uint64) (events []Event, position string, err error) {
 	for position = after; revisionOf(position) < revision; {
 		var more []Event
@@ -120,16 +120,17 @@ func (w *prefixWatch) reach(ctx context.Context, after string, revision uint64) 
 	return events, position, nil
 }
 
-// reachInterval is how often copy asks for changes while it lists groups. Nodes keep a limited number
-// of changes, and some callers may not ask often.
+// reachInterval is how often copy asks for changes while it lists groups. Polling too rarely would
+// lose changes, because nodes keep only a limited history. Polling too often would exceed the call
+// limit.
 const reachInterval = time.Second
 
-// copy passes on the state of all groups and then the changes since. It returns the position after
-// the last of them.
+// copy delivers the state of all groups, and the changes made meanwhile, to receive. It returns the
+// position after the last change.
 //
-// It lists the groups page after page, and asks for the changes up to the newest page. A page may
-// already include some of them: a comparison with the group's ModRevision shows this. It uses no
-// stream, because a stream without events reports its position only every 10 seconds.
+// It lists the groups page by page and polls for changes up to the newest page's revision. It skips
+// changes that a page already includes, judging by the group's ModRevision. It polls because an
+// idle stream reports its position only every 10 seconds.
 func (w *prefixWatch) copy(ctx context.Context, receive func([]Event) bool) (position string, err error) {
 	if _, position, err = w.poll(ctx, ""); err != nil {
 		return "", err
@@ -165,7 +166,7 @@ func (w *prefixWatch) copy(ctx context.Context, receive func([]Event) bool) (pos
 		}
 		complete := len(events)
 		if more {
-			complete-- // the next page can be empty, and the last event needs the cursor
+			complete-- // hold one event back to carry the cursor, in case the next page is empty
 		} else {
 			events[complete-1].Cursor = position
 		}
@@ -200,7 +201,7 @@ func (p *listedPage) reset(g counter.GroupSummary) Event {
 	}
 }
 
-// revisionOf returns the revision in a cursor of a prefix, 0 if there is none.
+// revisionOf returns the revision in a prefix watch's cursor, 0 if there is none.
 func revisionOf(cursor string) uint64 {
 	text, _, _ := strings.Cut(cursor, "-") // the rest identifies the cluster
 	revision, _ := strconv.ParseUint(text, 10, 64)

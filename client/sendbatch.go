@@ -15,9 +15,9 @@ type batchSender struct {
 	ctx    context.Context
 }
 
-// send answers all additions of the cells. If a refusal names an operation, nothing was applied
-// because of that one, so the others are sent again. Operations of the same group are sent last:
-// they may be refused, too, and would delay the rest. A batch that is too large is halved.
+// send applies the cells and records a result for every addition. If one operation causes the batch
+// to be refused, the rest are resent without it. Operations on the same group as the refused one go
+// last, because they may also be refused. A batch that is too large is split in half.
 func (s *batchSender) send(cells []*cell) {
 	var deferred []func()
 	for len(cells) > 0 {
@@ -105,7 +105,8 @@ func (s *batchSender) applyAll(cells []*cell) (counter.Result, error) {
 func (s *batchSender) apply(operations []counter.Operation) (result counter.Result, err error) {
 	m := &counter.Mutation{Operations: operations, Batch: true}
 	err = s.client.callWithKey(s.ctx, mutationRequest(m, &result), "")
-	if errors.Is(err, counter.OutcomeUnknown) { // its key is for the whole batch, not for one addition
+	// Replace the error: its idempotency key covers the whole batch.
+	if errors.Is(err, counter.OutcomeUnknown) {
 		err = withCause(s.ctx, counter.Errorf(counter.OutcomeUnknown, "the addition may have been made, or may be made later; read the counter before you repeat it"))
 	}
 	return result, err
@@ -131,9 +132,9 @@ func fail(cells []*cell, err error) {
 	}
 }
 
-// fit applies as many additions of a cell as fit an int64, smallest first, after all of them
-// together did not fit. It halves the number of additions in a request until one fits. If a
-// single addition does not fit, neither do the remaining ones, which are not smaller.
+// fit handles a cell whose total would overflow the counter. It applies as many additions as
+// possible, smallest first, halving the number per request after each refusal. Once a single
+// addition overflows, the rest fail too, because they are at least as large.
 func (s *batchSender) fit(one *cell) {
 	left := one.bySize()
 	for size := max(1, len(left)/2); len(left) > 0; {

@@ -7,8 +7,8 @@ import (
 	"io"
 )
 
-// messageBytesMax is the longest message that is read: three times the state of 1,000 full groups,
-// which is the longest that nodes send.
+// messageBytesMax limits the size of a message. It is three times the largest message that nodes
+// send, the state of 1,000 full groups.
 const messageBytesMax = 64 << 20
 
 // message is one server-sent event (WHATWG HTML, section 9.2).

@@ -17,9 +17,9 @@ import (
 // breaks or the node fails, it continues on another node without a gap. After an interruption that
 // is longer than the history of the nodes, it yields a reset with the current state: see [Event].
 //
-// It starts with a reset unless [After], [FromNow] or [From] is given. It ends with the loop, or
-// after yielding an error: when ctx ends, or after a permanent refusal such as counter.Forbidden.
-// While no node answers, it keeps trying.
+// It starts with a reset unless [After], [FromNow] or [From] is given. It ends when the caller
+// breaks out of the loop, or after yielding an error: when ctx ends, or after a permanent refusal
+// such as counter.Forbidden. While no node answers, it keeps trying.
 func (c *Client) Watch(ctx context.Context, group string, options ...WatchOption) iter.Seq2[Event, error] {
 	var o watchOptions
 	for _, option := range options {
@@ -132,8 +132,8 @@ func yieldTo(yield func(Event, error) bool) func([]Event) bool {
 	}
 }
 
-// run calls receive with the events of each message, possibly none, after it has moved the
-// position. It returns errStopped if receive returns false.
+// run advances the position for each message and then passes its events, possibly none, to receive.
+// It returns errStopped if receive returns false.
 func (w *watch) run(ctx context.Context, receive func([]Event) bool) error {
 	for {
 		err := w.client.open()
@@ -216,8 +216,8 @@ func (w *watch) read(from io.Reader, receive func([]Event) bool) error {
 			return err
 		}
 		if m.event != "" && m.event != "message" && m.event != "progress" {
-			// Other events, such as the end of the token, do not concern counters. The
-			// next connection reports the reason again.
+			// Skip other message types, such as "expired". If the token has expired, the next
+			// connection attempt reports that.
 			continue
 		}
 		if m.id == "" || len(m.data) == 0 {

@@ -39,8 +39,8 @@ type Backend interface {
 	RemoveMember(ctx context.Context, id string) (counter.Cluster, error)
 	// TransferLeadership makes a member the leader, or any other voter if id is "".
 	TransferLeadership(ctx context.Context, id string) (counter.Cluster, error)
-	// ChangeLevel raises the cluster's level to the highest one that all members support. If hold is
-	// true, the level stays as it is until the next call instead.
+	// ChangeLevel raises the cluster's level to the highest one that all members support. If hold
+	// is true, it instead keeps the current level until the next call.
 	ChangeLevel(ctx context.Context, hold bool) (counter.Cluster, error)
 	// Ready returns the checks that decide whether the node is ready for reads, or for writes too.
 	// It is ready if all are OK.

@@ -12,14 +12,14 @@ import (
 	"tally/counter"
 )
 
-// The longest bodies of requests.
+// Maximum sizes of request bodies.
 const (
 	bodyBytesMax  = 64 << 10
 	batchBytesMax = 1 << 20 // of batches and of watches
 )
 
-// Bodies of more than smallBodyBytes count towards bodiesBytesMax until the reply. Those of a user
-// under the call limit also count towards userBodiesBytesMax.
+// A body larger than smallBodyBytes counts towards the node's budget, bodiesBytesMax, until the
+// request is answered. If the user is rate-limited, it also counts towards userBodiesBytesMax.
 const (
 	smallBodyBytes     = 4 << 10
 	bodiesBytesMax     = 64 << 20
@@ -34,8 +34,8 @@ type body struct {
 	json    jsontext.Decoder
 	notJSON bool // set by checkJSON
 
-	unquoted []byte            // scratch of unquote
-	counters []counter.Counter // empty; its capacity is used by the next lists of counters
+	unquoted []byte            // scratch buffer for unquote
+	counters []counter.Counter // always empty; countersField allocates from its capacity
 }
 
 // readBody reads the body. It fails if the route requires one and there is none, or if the route
@@ -102,7 +102,7 @@ func (c *call) readBytes(limit int64) *counter.Error {
 		return err
 	}
 	c.bodyBytes = length
-	c.body.Grow(int(length) - c.body.Len() + bytes.MinRead) // ReadFrom would copy it several times
+	c.body.Grow(int(length) - c.body.Len() + bytes.MinRead) // avoids repeated growth in ReadFrom
 	// Reading one byte beyond the limit distinguishes a chunked body that is too long from one that
 	// just fits.
 	if err := c.body.readUpTo(c.r.Body, limit+1); err != nil {

@@ -16,21 +16,21 @@ import (
 	"tally/identity"
 )
 
-// call is one request with its reply. Calls are pooled, so the backend must get no
-// pointer into one.
+// call is one request with its reply. Calls are pooled, so the backend must never receive a pointer
+// into a call.
 type call struct {
 	handler *Handler
 	route   *route
 	w       http.ResponseWriter
 	r       *http.Request
 
-	// What the request says, in the order in which it is decoded.
+	// The parts of the request, in decoding order.
 	requestID      string
-	principal      identity.Principal // zero if the route is for anyone
+	principal      identity.Principal // zero if the route needs no credentials
 	caller         counter.Caller     // the principal for the backend
 	keyChanges     uint64             // Handler.keyChanges, read before the caller was authenticated
 	group, key, id string             // the parameters of the path, decoded
-	file           string             // of the console
+	file           string             // name of the requested console file
 	condition      counter.Condition
 	idempotencyKey string
 	query          query
@@ -41,7 +41,7 @@ type call struct {
 	out    []byte
 	status int // 0 until the reply has begun
 
-	// watchReply, if not nil, replies after the call.
+	// watchReply is set if the request is a watch. It writes the reply after the call has ended.
 	watchReply *watchReply
 }
 
@@ -67,7 +67,7 @@ func (h *Handler) serveCall(ec echo.Context, rt *route, observer routeMetrics) *
 		observer.observe(c.r.Method, c.status, time.Since(started))
 		c.release()
 	}()
-	defer c.releaseBody() // runs first, because a panic can end the function above
+	defer c.releaseBody() // deferred separately, because the function above may panic again
 	if err := c.run(ec); err != nil {
 		c.delayRefusal(err)
 		c.replyError(err)
@@ -97,7 +97,7 @@ func (c *call) run(ec echo.Context) *counter.Error {
 	if err := c.decodeHeaders(); err != nil {
 		return err
 	}
-	// A preflight request has the query of the request that will follow it.
+	// A CORS preflight request carries the query of the actual request, so its query is ignored.
 	if c.route.method != http.MethodOptions {
 		if err := c.query.decode(c.r.URL.RawQuery, c.route.query); err != nil {
 			return err

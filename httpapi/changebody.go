@@ -40,8 +40,8 @@ func (b *body) valueBody(o *counter.Operation) (value int64, err *counter.Error)
 	return value, err
 }
 
-// option reads a field that says how o changes its counters. others are the other fields of the
-// object, for the error if the name is unknown.
+// option reads an optional field of o, such as "min" or "ttl". others lists the remaining valid
+// field names, which the error for an unknown field suggests.
 func (b *body) option(o *counter.Operation, name []byte, others ...string) (err *counter.Error) {
 	switch string(name) {
 	case "min":
@@ -86,8 +86,8 @@ func (b *body) expiry(name string) (counter.Expiry, *counter.Error) {
 	return expiry, nil
 }
 
-// countersField reads {"key": value, ...}. The order stays that of the request. It stops at the
-// first counter too many, because a long list would take much more memory than the body.
+// countersField reads {"key": value, ...}, preserving the order. It fails as soon as there are too
+// many counters, because a long list would take much more memory than the body.
 func (b *body) countersField(param string) ([]counter.Counter, *counter.Error) {
 	list := b.counters
 	if cap(list) == 0 {
@@ -106,13 +106,12 @@ func (b *body) countersField(param string) ([]counter.Counter, *counter.Error) {
 	return list[:len(list):len(list)], err
 }
 
-// operationBytes is the length of a short operation. It is used to estimate the number of
-// operations in a batch, so that all its lists share two allocations. That saves a third of the
-// decoding time.
+// operationBytes is the size of a short operation in JSON. batchBody uses it to estimate the number
+// of operations and preallocate its slices, which saves a third of the decoding time.
 const operationBytes = len(`{"op":"increase","group":"g","counters":{"a":1}}`)
 
-// batchBody reads {"operations": [...]}. An error in an operation names its index.
-// After operationsMax it does not decode the rest.
+// batchBody reads {"operations": [...]}. An error in an operation names its index. Decoding fails
+// as soon as there are more than operationsMax operations.
 func (b *body) batchBody(operationsMax int) ([]counter.Operation, *counter.Error) {
 	var list []counter.Operation
 	expected := min(b.Len()/operationBytes+1, operationsMax)

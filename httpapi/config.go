@@ -17,7 +17,8 @@ import (
 const (
 	DefaultRequestTimeout = 5 * time.Second
 	DefaultWatchInterval  = 20 * time.Millisecond
-	// TopicGroups matches the IDs of topics in communities, which have no counters.
+	// TopicGroups matches the IDs of community topics in Tencent Cloud Chat, which have no
+	// counters.
 	TopicGroups = "*@TOPIC#*"
 )
 
@@ -37,14 +38,13 @@ type Config struct {
 	// Hub provides the events for watches. Its Encode must be EncodeEvents. Nil means
 	// that nothing can be watched.
 	Hub *watch.Hub
-	// UserOperationsMax is how many operations a batch of a user under the call limit can
-	// have. 0 is no limit.
+	// UserOperationsMax limits the operations in a batch from a rate-limited user. 0 means no
+	// limit.
 	UserOperationsMax int
-	// UserWatchersMax is how many groups a user under the call limit can watch, over all
-	// connections. 0 is no limit.
+	// UserWatchersMax limits the groups that a rate-limited user can watch across all connections.
+	// 0 means no limit.
 	UserWatchersMax int
-	// WatchInterval is the average time between two replies to one watch with many
-	// events; see pacer.
+	// WatchInterval is the average time between replies to a busy watch; see pacer.
 	WatchInterval time.Duration
 	// CORSOrigins are the origins whose web pages may call this node: an origin as a
 	// browser sends it ("https://example.org"), one with any port
@@ -54,14 +54,14 @@ type Config struct {
 	// pattern matches the whole ID, and * matches any text. Nil means TopicGroups, and an
 	// empty slice none.
 	RefuseGroups []string
-	// Authenticate returns the caller with this header. Its errors are *counter.Error.
+	// Authenticate identifies the caller from the request header. Its errors are *counter.Error.
 	// Nil means identity.None. The node then also restricts web pages; see AllowedHosts.
 	Authenticate func(http.Header) (identity.Principal, error)
-	// AuthenticateOriginal returns the caller of the API compatible with Tencent Cloud Chat
-	// (original.go) for the query of a request. Nil means that Authenticate is used instead.
+	// AuthenticateOriginal identifies a caller of the Tencent Cloud Chat API (original.go) from the
+	// request's query. If it is nil, Authenticate is used instead.
 	AuthenticateOriginal func(url.Values) (identity.Principal, error)
-	// AllowedHosts are host names under which clients may call a node without Authenticate,
-	// in addition to localhost, IP addresses, and the host of ListenURL.
+	// AllowedHosts lists the accepted Host header names, in addition to localhost, IP addresses,
+	// and the host of ListenURL. The header is checked only if Authenticate is nil.
 	AllowedHosts []string
 	// ClusterID returns the ID of the node's cluster, "" if it is unknown yet. The positions of
 	// watches contain a hash of it. Nil means that the ID stays unknown.

@@ -13,25 +13,26 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// connections are the open connections of a server. If there are more than max, the least recently
-// busy one is closed. Clients keep connections open that they may never use again, and a new client
-// needs a reply now. A connection is busy only while it has a complete request of an admitted
-// caller. So incomplete requests cannot occupy all connections.
+// connections tracks a server's open connections. When there are more than max, it closes the least
+// recently busy one, because clients keep connections open that they may never use again.
+//
+// A connection is busy only while it serves a fully received, authorized request. Incomplete
+// requests therefore cannot lock other clients out.
 type connections struct {
 	max     int // 0: no limit
 	evicted prometheus.Counter
 
 	mu    sync.Mutex
-	open  map[net.Conn]*list.Element // of order
+	open  map[net.Conn]*list.Element // each connection's element in order
 	order *list.List                 // of *connection; those that are not busy are sorted, oldest first
 }
 
-// connection is one open connection. The context of its requests contains it.
+// connection is one open connection. It is stored in the context of each of its requests.
 type connection struct {
 	net.Conn
-	pacer pacer       // of the long polls
+	pacer pacer       // shared by the connection's long polls
 	idle  bool        // no request is in progress
-	busy  atomic.Bool // a complete request of an admitted caller is in progress
+	busy  atomic.Bool // a fully received, authorized request is in progress
 }
 
 type connectionKey struct{}
@@ -84,7 +85,8 @@ func (c *connections) stateChanged(conn net.Conn, state http.ConnState) {
 	c.order.MoveToBack(element)
 }
 
-// evictLocked closes the least recently busy connection. At least the newest one is not busy.
+// evictLocked closes the least recently busy connection. The loop terminates because the connection
+// that was just opened is not busy.
 func (c *connections) evictLocked() {
 	first := c.order.Front()
 	for first.Value.(*connection).busy.Load() {
@@ -96,8 +98,8 @@ func (c *connections) evictLocked() {
 	c.removeLocked(first)
 }
 
-// end closes the connection without the closing alert of TLS: sending it would wait for a client
-// that does not read.
+// end closes the connection without sending the TLS close_notify alert, which could block if the
+// client is not reading.
 func (c *connection) end() {
 	if encrypted, ok := c.Conn.(*tls.Conn); ok {
 		_ = encrypted.NetConn().Close()

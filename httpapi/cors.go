@@ -10,7 +10,7 @@ import (
 	"tally/counter"
 )
 
-// What web pages of other origins may send and read (CORS, in the Fetch standard).
+// CORS header values: what cross-origin pages may send and read (see the Fetch standard).
 const (
 	corsAllowHeaders  = "Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Last-Event-ID, Prefer, X-Request-Id, X-Tally-User"
 	corsExposeHeaders = "ETag, Retry-After, Idempotent-Replayed, RateLimit, RateLimit-Policy, X-Request-Id"
@@ -63,8 +63,8 @@ func (c *cors) allowed(origin string) bool {
 	return colon > 0 && isDigits(origin[colon+1:]) && c.anyPort[origin[:colon]]
 }
 
-// ofMember reports whether pages of the origin come from a member, such as the console. They can
-// already send every request to their own node, so calling this one gives them no more rights.
+// ofMember reports whether origin belongs to a cluster member. A page served by a member, such as
+// the console, can already send that member any request, so allowing it here grants nothing new.
 func (c *cors) ofMember(origin string) bool {
 	return origin != "" && slices.ContainsFunc(c.members(), func(url string) bool { return originOf(url) == origin })
 }
@@ -78,8 +78,8 @@ func isDigits(text string) bool {
 	return text != ""
 }
 
-// admit adds the headers with which a browser lets a page read the reply. It returns an
-// error if a page of an origin that is not allowed wants to change something.
+// admit adds the CORS headers for an allowed origin. It returns an error for a state-changing
+// request from any other foreign origin.
 func (c *cors) admit(header http.Header, r *http.Request) *counter.Error {
 	origin := r.Header.Get("Origin")
 	if origin != "" || !c.none() {

@@ -10,10 +10,9 @@ import (
 	"tally/counter"
 )
 
-// The JSON of requests is decoded token by token, without reflection. Each field
-// is checked where it is read, so that the error names it. jsontext refuses
-// invalid UTF-8 and duplicate names. Deep nesting is harmless, because only
-// values of the expected type are entered.
+// The JSON of requests is decoded token by token, without reflection. Each field is checked where
+// it is read, so that the error names it. jsontext refuses invalid UTF-8 and duplicate names. Deep
+// nesting is harmless, because the decoder descends only into values of the expected type.
 //
 // The methods here know JSON only. What a request must contain is in
 // changebody.go, watchbody.go, cluster.go and original.go.
@@ -31,8 +30,8 @@ func (b *body) object(field func(name []byte) *counter.Error) *counter.Error {
 	return nil
 }
 
-// fields reads the next value, which must be an object, and calls field for each
-// of its fields. In errors, the object is called what, or param if what is "".
+// fields reads the next value, which must be an object, and calls field for each of its fields. The
+// argument what names the object in errors; it defaults to param.
 func (b *body) fields(param, what string, field func(name []byte) *counter.Error) *counter.Error {
 	if err := b.enter('{', param, what, "object"); err != nil {
 		return err

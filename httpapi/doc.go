@@ -15,6 +15,5 @@
 //	console.go      the web page of package console
 //	server.go       the listener and its connections
 //
-// Between two requests it keeps only metrics, and the pace of the long polls of a
-// connection.
+// The only state kept between requests is the metrics and each connection's long-poll pacer.
 package httpapi

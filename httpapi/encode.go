@@ -39,7 +39,7 @@ func appendReadingHead(out []byte, r *counter.Reading) []byte {
 }
 
 // appendChange appends {"group","revision"} and the fields of appendOutcome. If the request names
-// one key, "key" and "value" come before these.
+// one key, "key" and "value" precede the outcome's fields.
 func appendChange(out []byte, r *counter.Result, o *counter.Operation, namesKey, quoted bool) []byte {
 	outcome := &r.Outcomes[0]
 	out = append(out, `{"group":`...)
@@ -72,7 +72,7 @@ func appendBatch(out []byte, r *counter.Result, operations []counter.Operation, 
 
 // appendOutcome appends the result of one operation. A change has "counters", also "applied" if it
 // was clamped, and "expires" if a counter expires. A deletion has "deleted" with the keys, or
-// "deletedCount" if it was of all counters. The end of a hold has "endedHolds".
+// "deletedCount" if it deleted all counters. Confirming or releasing a hold yields "endedHolds".
 func appendOutcome(out []byte, o *counter.Operation, outcome *counter.Outcome, quoted bool) []byte {
 	switch {
 	case o.Kind.Info().EndsHold:

@@ -11,7 +11,7 @@ import (
 // EncodeEvents is the watch.Config.Encode of the hub. It encodes events as they are in
 // replies, separated by commas. The hub keeps the result for all watchers.
 func EncodeEvents(events []counter.Event) []byte {
-	var scratch [512]byte // the result, which is kept, gets no spare capacity
+	var scratch [512]byte // encode here and copy, so the hub retains no spare capacity
 	return bytes.Clone(appendEvents(scratch[:0], events, false))
 }
 

@@ -8,9 +8,9 @@ import (
 	"tally/counter"
 )
 
-// A watch ends when its caller's token expires, or is refused after the keys of tokens have
-// changed. The last message of a stream says so, with the error that the next request with this
-// token will get. It has no id, so the client resumes after the last message that had one:
+// A watch ends when its caller's token expires, or becomes invalid because the verification keys
+// have changed. A stream then ends with a message that carries the authentication error. This
+// message has no id, so the client resumes after the last message that had one:
 //
 //	event: expired
 //	data: {"type":"urn:tally:error:unauthenticated",...}
@@ -22,7 +22,7 @@ func (w *watchReply) expired() bool {
 	return !w.expires.IsZero() && !time.Now().Before(w.expires)
 }
 
-// untilExpiry returns wait, or less if the token expires before.
+// untilExpiry returns wait, capped at the time left until the token expires.
 func (w *watchReply) untilExpiry(wait time.Duration) time.Duration {
 	if w.expires.IsZero() {
 		return wait

@@ -29,7 +29,7 @@ type Handler struct {
 	scrape      http.Handler // GET /metrics, nil if there is no such route
 	unsupported []counter.Pattern
 
-	// A new request ID is the prefix, which is random for each process, and the next number.
+	// A generated request ID consists of a random per-process prefix and a sequence number.
 	requestIDPrefix string
 	requestIDs      atomic.Uint64
 
@@ -133,8 +133,8 @@ func (h *Handler) add(rt route) {
 	}
 	paths := []string{rt.path}
 	if withoutKey, found := strings.CutSuffix(rt.path, ":key"); found {
-		// A client that fills the template with "" gets the error for an empty key,
-		// not that for an unknown path.
+		// Also match an empty key, so that the client gets an "empty key" error instead of "unknown
+		// path".
 		paths = append(paths, withoutKey)
 	}
 	for _, path := range paths {
@@ -174,8 +174,8 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // decoded URL.Path if that is empty. net/http leaves RawPath empty for a path in its
 // default encoding: "a%252Fb" would reach the router as "a%2Fb" and be decoded again.
 //
-// If RawPath is set, it is the path on the wire. EscapedPath is not always: it changes
-// "é%2Fb" to "%C3%A9/b", which has one more segment.
+// If RawPath is set, it is the path as sent. EscapedPath may differ: it changes "é%2Fb" to
+// "%C3%A9/b", which has one more segment.
 func withRawPath(r *http.Request) *http.Request {
 	if r.URL.RawPath != "" {
 		return r

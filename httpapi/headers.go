@@ -77,7 +77,7 @@ func parseETag(lines []string) (revision uint64, ok bool) {
 	return revision, err == nil
 }
 
-// decodeIdempotencyKey reads the key under which a mutation and its retries count once.
+// decodeIdempotencyKey reads and validates the Idempotency-Key header.
 func (c *call) decodeIdempotencyKey() *counter.Error {
 	keys, given := c.r.Header["Idempotency-Key"]
 	if !given || c.route.class == reads {
@@ -147,6 +147,6 @@ func prefers(header http.Header, wanted string) bool {
 			anything = max(anything, quality)
 		}
 	}
-	// "text/plain, */*" names the type, so it is preferred.
+	// An explicit type wins a tie with a wildcard, as in "text/plain, */*".
 	return other > json && other >= anything
 }

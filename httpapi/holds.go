@@ -9,7 +9,7 @@ import (
 	"tally/identity"
 )
 
-// The routes for holds. An increase or decrease begins one, see changebody.go.
+// The routes for holds. A hold is created by an increase or decrease; see changebody.go.
 
 func (c *call) listHolds() *counter.Error {
 	if err := c.handler.CheckGroup(c.group); err != nil {

@@ -11,7 +11,7 @@ import (
 
 // Limits of GET /v1/groups.
 const (
-	listLimit    = 100 // groups in one reply if the request does not say
+	listLimit    = 100 // default page size
 	listLimitMax = 1000
 )
 
@@ -41,7 +41,7 @@ func (c *call) listGroups() *counter.Error {
 	return c.replyJSON()
 }
 
-// listedBefore returns the group after which the page of this request begins, "" for the
+// listedBefore decodes the cursor and returns the last group of the previous page, or "" for the
 // first page.
 func (c *call) listedBefore() (group string, err *counter.Error) {
 	if c.query.cursor == nil {
@@ -54,7 +54,7 @@ func (c *call) listedBefore() (group string, err *counter.Error) {
 	return group, err
 }
 
-// notACursor returns the error for a cursor that is not the "next" of a page.
+// notACursor returns the error for an invalid page cursor.
 func notACursor(text string) *counter.Error {
 	return counter.Errorf(counter.InvalidRequest, "%s is not a cursor; send \"next\" of an earlier reply unchanged", shorten(text)).WithParam("cursor")
 }
@@ -109,8 +109,8 @@ func (c *call) deleteGroups() *counter.Error {
 	return c.replyJSON()
 }
 
-// deletedPrefix returns the prefix of the groups to delete. "" is accepted only with
-// all=true, because a variable of a script can be empty by mistake.
+// deletedPrefix returns the prefix of the groups to delete. "" is accepted only with all=true,
+// because a script may pass an empty variable by mistake.
 func (c *call) deletedPrefix() (string, *counter.Error) {
 	switch prefix := c.query.prefix; {
 	case c.query.all && prefix != nil:
@@ -124,8 +124,8 @@ func (c *call) deletedPrefix() (string, *counter.Error) {
 	}
 }
 
-// checkPrefix returns an error unless the caller may do all of this with every group whose
-// ID begins with prefix.
+// checkPrefix returns an error unless the caller is allowed each verb on every group whose ID
+// begins with prefix.
 func (c *call) checkPrefix(prefix string, verbs ...identity.Verb) *counter.Error {
 	for _, verb := range verbs {
 		if err := c.principal.CheckPrefix(verb, prefix); err != nil {

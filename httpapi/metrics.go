@@ -74,7 +74,7 @@ func newMetrics(registerer prometheus.Registerer, h *Handler) (*metrics, error) 
 type routeMetrics struct {
 	requests *prometheus.CounterVec    // by method and status
 	method   string                    // of the route
-	ok       func() prometheus.Counter // the element of requests for method and status 200, the most frequent one
+	ok       func() prometheus.Counter // cached counter for the common case: method and status 200
 	seconds  prometheus.Observer       // nil for watches, because they wait for events
 }
 
@@ -102,7 +102,7 @@ func (m routeMetrics) observe(method string, status int, took time.Duration) {
 	m.requests.WithLabelValues(knownMethod(method), strconv.Itoa(status)).Inc()
 }
 
-// knownMethod returns "other" for invented methods, so that clients cannot create time series.
+// knownMethod returns "other" for unrecognized methods, so that clients cannot create time series.
 func knownMethod(method string) string {
 	switch method {
 	case http.MethodGet, http.MethodHead, http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete, http.MethodOptions:

@@ -13,20 +13,19 @@ import (
 	"tally/identity"
 )
 
-// originalCall is a call of the server API of Tencent Cloud Chat, the original
-// whose counters Tally re-implements: its paths, bodies and error codes, over the
-// same backend. Every reply has status 200. docs/original-api.md lists the
-// differences.
+// originalCall is a call to the API that emulates Tencent Cloud Chat ("the original"). That API has
+// Tencent's paths, bodies and error codes, but uses Tally's backend. Every reply has status 200.
+// docs/original-api.md lists the differences.
 type originalCall struct{ *call }
 
-// original makes a handler for the route table.
+// original adapts an originalCall handler to the route table.
 func original(handle func(originalCall) *counter.Error) func(*call) *counter.Error {
 	return func(c *call) *counter.Error { return handle(originalCall{c}) }
 }
 
-// Error codes of the original that no code in package counter has.
+// Tencent Cloud Chat error codes that have no equivalent in package counter.
 const (
-	originalBadHTTP        = 60002 // the request is wrong, but not its JSON
+	originalBadHTTP        = 60002 // invalid request, other than a JSON syntax error
 	originalBadJSON        = 60003
 	originalBadAccount     = 60004 // identifier or usersig
 	originalBadAppID       = 60006
@@ -36,9 +35,8 @@ const (
 	originalNoAppID        = 60012
 )
 
-// authenticate verifies the caller's UserSig. If the node verifies no UserSigs,
-// callers are authenticated like all others, and an anonymous one gets the name in
-// "identifier".
+// authenticate verifies the caller's UserSig. If the node verifies no UserSigs, it falls back to
+// Config.Authenticate and names an anonymous caller after the "identifier" parameter.
 func (c originalCall) authenticate() (identity.Principal, error) {
 	parameters, err := url.ParseQuery(c.r.URL.RawQuery)
 	if err != nil {
@@ -136,8 +134,8 @@ func (c originalCall) replyCounters(counters []counter.Counter) *counter.Error {
 	return c.replyJSON()
 }
 
-// replyError replies as the original would. The metrics count the status that the
-// error has elsewhere, because 200 would hide it.
+// replyError sends e in Tencent's format, with status 200. The metrics record the error's usual
+// HTTP status instead, so that failures remain visible.
 func (c originalCall) replyError(e *counter.Error) {
 	c.out = appendOriginalStatus(c.out[:0], "FAIL", e.Error(), c.errorCode(e))
 	c.out = append(c.out, "}\n"...)
@@ -155,7 +153,7 @@ func appendOriginalStatus(out []byte, status, info string, code int) []byte {
 	return strconv.AppendInt(out, int64(code), 10)
 }
 
-// errorCode returns the original's code with the closest meaning.
+// errorCode returns the Tencent error code that is closest in meaning to e.
 func (c originalCall) errorCode(e *counter.Error) int {
 	if !e.Definite() {
 		return originalUnknownOutcome
@@ -165,7 +163,7 @@ func (c originalCall) errorCode(e *counter.Error) int {
 		return c.credentialsCode(e.Param)
 	case counter.Forbidden:
 		if e.Param == "Origin" || e.Param == "Authorization" {
-			break // an administrator would need another web page or token, too
+			break // the origin or token is at fault, not the caller's role
 		}
 		return originalNoAdmin
 	case counter.BodyTooLarge:
@@ -194,7 +192,7 @@ func (c originalCall) credentialsCode(param string) int {
 	return originalBadAppID
 }
 
-// originalFields are the fields of the original's bodies. Each route takes some of them.
+// originalFields are the fields of Tencent's request bodies. Each route takes some of them.
 type originalFields struct {
 	group    string
 	counters []counter.Counter
@@ -232,8 +230,8 @@ func (b *body) originalBody(known ...string) (fields originalFields, err *counte
 	return fields, err
 }
 
-// checkJSON checks the syntax of the whole body first, because the original has a
-// code of its own for syntax errors.
+// checkJSON checks the syntax of the whole body first, because Tencent's API has a separate error
+// code for syntax errors.
 func (b *body) checkJSON() *counter.Error {
 	decoder := jsontext.NewDecoder(bytes.NewReader(b.Bytes()))
 	_, err := decoder.ReadValue()

@@ -5,10 +5,10 @@ import "time"
 // paceBurst is how many replies may follow each other without delay after a quiet time.
 const paceBurst = 10
 
-// pacer limits the rate of replies to one watch: on average one in each interval, with
-// all events since the last. It is a token bucket: each interval without a reply allows
-// one more reply without delay, up to paceBurst. A fixed interval would delay every event
-// that comes soon after another: one in six at 8 events per second.
+// pacer limits a watch to one reply per interval on average. Each reply carries all pending events.
+// It is a token bucket: each interval without a reply allows one more reply without delay, up to
+// paceBurst. A fixed interval would delay every event that comes soon after another: one in six at
+// 8 events per second.
 //
 // A stream has a pacer of its own. The long polls of a connection share one, because
 // HTTP/1.1 has one request at a time. The zero value is a full bucket.

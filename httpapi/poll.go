@@ -9,9 +9,9 @@ import (
 	"tally/counter"
 )
 
-// servePoll replies when there is an event, when the waiting time is over, or when the node can
-// no longer serve watches. It also replies at once if the caller's token is no longer accepted.
-// That reply has a position like any other, and the next request gets the error.
+// servePoll replies when there is an event, when the waiting time is over, or when the node can no
+// longer serve watches. It also replies at once if the caller's token is no longer accepted. That
+// reply is a normal one; the client's next request gets the authentication error.
 func (w *watchReply) servePoll() {
 	timer := time.NewTimer(w.wait)
 	defer timer.Stop()

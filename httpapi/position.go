@@ -11,9 +11,9 @@ import (
 	"tally/watch"
 )
 
-// position is where a watch continues: after a revision of a cluster. Its text has both, such as
-// "702-5b1c22d9". Every empty cluster starts at revision 1. If such a cluster replaces an older
-// one, a revision alone does not show that the client has missed changes.
+// position is the point at which a watch resumes: a revision and a cluster tag, written as
+// "702-5b1c22d9". The tag is needed because every new cluster starts at revision 1. If a cluster is
+// replaced, the revision alone would not reveal that the client has missed changes.
 type position struct {
 	revision uint64
 	cluster  clusterTag // 0 if the client has sent a revision only

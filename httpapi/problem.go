@@ -9,12 +9,12 @@ import (
 	"tally/identity"
 )
 
-// problemTypePrefix and the error code are the type of a problem (RFC 9457, 3.1.1).
-// It is a URN, because a path would be a different URI on every node.
+// problemTypePrefix, followed by the error code, forms a problem's "type" (RFC 9457, 3.1.1). It is
+// a URN, because a path would be a different URI on every node.
 const problemTypePrefix = "urn:tally:error:"
 
-// replyError replies with an error as application/problem+json, or in the original's
-// form on its routes.
+// replyError replies with an error as application/problem+json, or in Tencent's format on the
+// Tencent-compatible routes.
 func (c *call) replyError(e *counter.Error) {
 	info := e.Code.Info()
 	header := c.w.Header()
@@ -47,8 +47,8 @@ func (c *call) definite(info counter.CodeInfo) bool {
 	return info.Definite || c.route.class == reads
 }
 
-// appendProblem appends the schema Problem of docs/openapi.yaml. Fields that do not
-// apply are absent.
+// appendProblem appends a Problem object as defined in docs/openapi.yaml. Fields that do not apply
+// are absent.
 func appendProblem(out []byte, e *counter.Error, definite, quoted bool, requestID string) []byte {
 	info := e.Code.Info()
 	out = append(out, `{"type":`...)

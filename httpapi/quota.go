@@ -13,9 +13,8 @@ import (
 //	RateLimit-Policy: "mutations";q=20;w=5
 //	RateLimit: "mutations";r=17;t=3
 //
-// This means: 20 mutations in any 5 seconds, of which 17 are left for the next 3
-// seconds. Seconds are rounded up like those of Retry-After, which must not be earlier
-// (section 6).
+// This means: 20 mutations in any 5 seconds, of which 17 are left for the next 3 seconds. Seconds
+// are rounded up as for Retry-After, which must not be less than t (section 6).
 func (c *call) setQuota(q *counter.Quota) {
 	if q == nil {
 		return

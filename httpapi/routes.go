@@ -30,7 +30,7 @@ const (
 	untypedBody                 // a JSON object, whatever Content-Type says
 )
 
-// route is one line of the API.
+// route describes one API endpoint.
 type route struct {
 	// name is the route's label in metrics and its operationId in docs/openapi.yaml.
 	name   string
@@ -42,11 +42,11 @@ type route struct {
 	body   content
 	// query lists the query parameters that the route takes.
 	query []string
-	// conditional routes take If-Match and If-None-Match.
+	// conditional is set if the route accepts If-Match and If-None-Match.
 	conditional bool
-	// watches routes wait for events. They exist only if Config.Hub is set.
+	// watches is set if the route waits for events. Such routes exist only if Config.Hub is set.
 	watches bool
-	// original routes have the original's credentials and errors (original.go).
+	// original is set if the route uses Tencent Cloud Chat's credentials and errors (original.go).
 	original bool
 	handle   func(*call) *counter.Error
 

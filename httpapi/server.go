@@ -24,9 +24,9 @@ const (
 	headerTimeout  = 5 * time.Second  // from the first byte of a request to the end of its header
 	readTimeout    = 15 * time.Second // from the first byte to the end of the body
 	idleTimeout    = 2 * time.Minute  // between two requests
-	headerBytesMax = 32 << 10         // request line and header fields; fits the 20 longest keys of most languages
+	headerBytesMax = 32 << 10         // request line and headers; allows for 20 long keys
 
-	// drainWriteTimeout is how long a write may take that is in progress at shutdown.
+	// drainWriteTimeout limits writes that are in progress at shutdown.
 	drainWriteTimeout = time.Second
 )
 
@@ -77,7 +77,7 @@ func Open(config ServerConfig) *Server {
 		ErrorLog:          log.New(errorLog{config.Logger}, "", 0),
 		Protocols:         new(http.Protocols),
 	}
-	// With HTTP/2, a connection would have many requests at a time. See pacer and connections.
+	// Serve only HTTP/1: pacer and connections assume one request per connection at a time.
 	s.http.Protocols.SetHTTP1(true)
 	go s.serve()
 	return s
@@ -142,8 +142,8 @@ func (s *Server) Err() error {
 // Shutdown stops accepting connections, waits until every request is answered or ctx
 // ends, and closes all connections. It returns the error of ctx if requests were cut off.
 func (s *Server) Shutdown(ctx context.Context) error {
-	// net/http closes idle connections too, but unused ones only when they are 5 s
-	// old. Clients open some in advance that they never use.
+	// net/http also closes idle connections, but waits until a never-used connection is 5 s old.
+	// Clients often open such connections in advance.
 	var drained sync.WaitGroup
 	drained.Go(func() {
 		<-s.done // no more connections are accepted

@@ -6,22 +6,22 @@ import (
 	"tally/counter"
 )
 
-// shares divides something limited, such as memory, among the callers. A user under the
-// call limit gets at most userMax of it, so that some is left for the others.
+// shares divides a limited resource, such as memory, among callers. A rate-limited user gets at
+// most userMax, so that one user cannot exhaust the resource.
 type shares struct {
 	max, userMax int64 // 0: no limit
 
 	mu    sync.Mutex
 	taken int64
-	users map[string]int64 // what the users under the call limit have taken
+	users map[string]int64 // amount reserved by each rate-limited user
 }
 
 func newShares(max, userMax int64) *shares {
 	return &shares{max: max, userMax: userMax, users: make(map[string]int64)}
 }
 
-// take takes n for the caller, or returns false if that would exceed a limit. What was
-// taken must be returned with giveBack.
+// take reserves n units for the caller, or returns false if that would exceed a limit. Release them
+// with giveBack.
 func (s *shares) take(caller counter.Caller, n int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -50,7 +50,7 @@ func (s *shares) giveBack(caller counter.Caller, n int64) {
 	}
 }
 
-// total returns what all callers have taken.
+// total returns the amount reserved by all callers.
 func (s *shares) total() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()

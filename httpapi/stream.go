@@ -73,7 +73,7 @@ func (w *watchReply) serveStream() {
 			return // the client resumes after the last id
 		}
 		if progress && w.batch.Position > w.handler.config.Hub.Published() {
-			return // the position may be of another cluster; the next request finds out
+			return // the position may be from another cluster; reconnecting checks that
 		}
 		if len(w.batch.Changes) == 0 && !progress {
 			w.countPoll()
@@ -101,9 +101,9 @@ func (w *watchReply) appendRetry(out []byte) []byte {
 	return append(out, "\n\n"...)
 }
 
-// send writes the batch as messages, or a progress message if the batch is empty.
-// If first is not nil, what it appends comes before. The result is false if the
-// client has disconnected or does not read.
+// send writes the batch as messages, or a progress message if the batch is empty. If first is not
+// nil, its output precedes the messages. send returns false if the client has disconnected or does
+// not read.
 func (w *watchReply) send(first func([]byte) []byte) bool {
 	buffer := w.handler.takeBuffer()
 	defer w.handler.putBuffer(buffer)

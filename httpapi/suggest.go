@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// suggest returns the end of an error about an unknown word: the known word that was
-// probably meant, or all known words.
+// suggest returns a hint for an error about an unknown word: the closest known word, or a list of
+// all known words.
 func suggest(unknown string, known []string) string {
 	if len(known) == 0 {
 		return "none is allowed here"
@@ -25,7 +25,7 @@ func suggest(unknown string, known []string) string {
 // nearest returns the known word with the smallest edit distance, or "" if more than a
 // third of its letters differ.
 func nearest(unknown string, known []string) string {
-	const bytesMax = 32 // longer words are no typing errors, and slow to compare
+	const bytesMax = 32 // a longer word is not a typo, and is slow to compare
 	if len(unknown) > bytesMax {
 		return ""
 	}

@@ -74,8 +74,8 @@ func (c *call) watchPrefix(prefix string) *counter.Error {
 	return c.watch(prefixFormat{cluster: c.handler.clusterTag()}, after, watch.Selection{Group: prefix, Prefix: true})
 }
 
-// watchMany watches several groups, from a cursor if there is one. param is where
-// the groups were named.
+// watchMany watches several groups, from a cursor if there is one. param names the request
+// parameter that listed the groups, for errors.
 func (c *call) watchMany(param string, selections []watch.Selection, cursor *string) *counter.Error {
 	if len(selections) == 0 {
 		return counter.Errorf(counter.InvalidRequest, "no group is named; name those to watch in %q", param).WithParam(param)
@@ -132,7 +132,7 @@ func (c *call) watch(format watchFormat, after position, selections ...watch.Sel
 	if !c.handler.watchers.take(c.caller, taken) {
 		return counter.Errorf(counter.TooManyWatchers, "a user may watch %d groups on one node (--user-watchers-max); end other watches, or try another node", c.handler.config.UserWatchersMax)
 	}
-	// Counted before the work, so that a refusal costs little.
+	// Charge the call limit before starting the watch, so that a refusal is cheap.
 	counted := wait == 0 && !stream || slices.ContainsFunc(selections, func(s watch.Selection) bool { return s.Reset })
 	if counted {
 		if err := c.countStaleRead(selections[0].Group); err != nil {
@@ -167,11 +167,11 @@ func (c *call) watch(format watchFormat, after position, selections ...watch.Sel
 	return nil
 }
 
-// keyBytesPerGroup is how many bytes of keys count as one more group.
+// keyBytesPerGroup is the total key length that counts as one extra group in watcherShare.
 const keyBytesPerGroup = 2 << 10
 
-// watcherShare returns how much a watch takes of UserWatchersMax: one for each group, and more for many
-// long keys. The node keeps them in memory until the watch ends.
+// watcherShare returns a watch's cost towards UserWatchersMax: one per group, plus one per
+// keyBytesPerGroup of keys. Keys count because they stay in memory until the watch ends.
 func watcherShare(selections []watch.Selection) int64 {
 	keys := 0
 	for i := range selections {
@@ -196,8 +196,8 @@ func hasReset(changes []watch.Change) bool {
 }
 
 // countStaleRead charges the caller one stale read for a watch that replies immediately. Otherwise
-// callers could evade the limit on stale reads with watches. Only the backend can count, so
-// countStaleRead asks it for a read.
+// callers could evade the limit on stale reads with watches. The backend enforces the limit, so
+// countStaleRead performs an actual read.
 func (c *call) countStaleRead(group string) *counter.Error {
 	if !c.caller.UnderLimit() {
 		return nil
@@ -213,16 +213,16 @@ func (c *call) countStaleRead(group string) *counter.Error {
 // neverReachedTimeout is how long a node waits for the cluster's current revision.
 const neverReachedTimeout = time.Second
 
-// neverReached reports whether the cluster has not reached a revision yet. The client then
-// has the revision from another cluster, and would receive no event until this cluster
-// reaches it. If the read fails, the result is false, and the watch waits.
+// neverReached reports whether revision is ahead of the cluster's current revision. Such a revision
+// must come from another cluster, and its watch would get no events until this cluster caught up.
+// If the current revision cannot be read, neverReached returns false.
 func (c *call) neverReached(revision uint64, group string) bool {
 	if revision <= c.handler.config.Hub.Published() {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(c.r.Context(), neverReachedTimeout)
 	defer cancel()
-	// A linearizable read includes everything that any node has replied before.
+	// A linearizable read sees every revision that any node has already reported to a client.
 	reading, err := c.handler.config.Backend.Read(ctx, counter.Caller{}, group, nil, false)
 	return err == nil && reading.Revision < revision
 }
@@ -231,8 +231,8 @@ func (c *call) neverReached(revision uint64, group string) bool {
 const (
 	waitDefault = 30 * time.Second
 	waitMax     = 5 * time.Minute
-	// waitJitter divides the time: up to a sixteenth of it is added at random, as in
-	// Consul's blocking queries. So polls that began together do not end together.
+	// A random extra of up to 1/waitJitter is added to each wait, as in Consul's blocking queries,
+	// so that polls that began together do not end together.
 	waitJitter = 16
 )
 
@@ -270,7 +270,7 @@ func (c *call) lastEventID() string {
 	return c.r.Header.Get("Last-Event-ID")
 }
 
-// pacer returns a new pacer for a stream, and that of the connection for a long poll.
+// pacer returns a new pacer for a stream, or the connection's pacer for a long poll.
 func (c *call) pacer(stream bool) *pacer {
 	if one := connectionOf(c.r); one != nil && !stream {
 		return &one.pacer

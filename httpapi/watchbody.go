@@ -61,7 +61,8 @@ func (b *body) selection() (s watch.Selection, err *counter.Error) {
 	return s, err
 }
 
-// checkWatched returns the error for a group that is named twice or follows too many others.
+// checkWatched returns an error if the group was already named, or if count, the number of groups
+// so far, has reached watchGroupsMax.
 func checkWatched(group string, named bool, count int) *counter.Error {
 	if named {
 		return counter.Errorf(counter.InvalidRequest, "the group %s is named twice; name each group once", shorten(group))

@@ -12,10 +12,10 @@ import (
 	"tally/watch"
 )
 
-// The cursor of a watch of several groups has the revision, and checks that identify the watched
-// groups and their cluster. The checks show which groups are new in the next request, and these
-// begin with a reset. Each message of a stream has a cursor, so the checks are short hashes instead
-// of names:
+// The cursor of a multi-group watch holds a revision and a list of "checks": hashes that identify
+// the watched groups and their cluster. When a client resumes, the checks reveal which groups it
+// has added; those groups begin with a reset. Hashes keep the cursor short, which matters because
+// every stream message carries a cursor:
 //
 //	 0         1          9         11
 //	+---------+----------+---------+---------+-----+---------+-------+
@@ -23,10 +23,9 @@ import (
 //	| 1 byte  | 8        | 2       | 8       |     | 8       | 4     |
 //	+---------+----------+---------+---------+-----+---------+-------+
 //
-// Numbers are big-endian, and the whole is base64 for URLs without padding. groups
-// is the number of groups, and n is that number or checksMax, whichever is smaller.
-// The fingerprint of a group is a hash of the cluster's tag, of its ID, and of the
-// watched keys. In version 2 it is without the tag.
+// Numbers are big-endian, and the whole is base64 for URLs without padding. groups is the number of
+// groups, and n is that number or checksMax, whichever is smaller. The fingerprint of a group is a
+// hash of the cluster tag, the group ID, and the watched keys. Version 2 omits the tag.
 //
 // For up to checksMax groups, the checks are their fingerprints in ascending order.
 // For more groups, they are checksMax sums: check i, counted from 0, is the sum of
@@ -39,7 +38,7 @@ const (
 	cursorUntagged  = 2 // the version of cursors without the cluster
 	cursorHeadBytes = 1 + 8 + 2
 	checksMax       = 64
-	checkShift      = 64 - 6 // a fingerprint shifted right by this is the number of its sum
+	checkShift      = 64 - 6 // a fingerprint shifted right by this is the index of its sum
 )
 
 var (
@@ -49,7 +48,7 @@ var (
 
 // checks are the part of a cursor that identifies the watched groups.
 type checks struct {
-	untagged bool // they do not depend on the cluster
+	untagged bool // the fingerprints omit the cluster tag
 	groups   int
 	values   []uint64
 }
@@ -93,7 +92,8 @@ func newChecks(selections []watch.Selection, cluster clusterTag) checks {
 // perGroup reports whether there is one check for each group, and not sums.
 func (c checks) perGroup() bool { return c.groups <= checksMax }
 
-// cover reports for each selection whether the cursor was made for it in this cluster.
+// cover reports, for each selection, whether it was part of the watch that produced the cursor in
+// this cluster.
 func (c checks) cover(selections []watch.Selection, cluster clusterTag) []bool {
 	if c.untagged {
 		cluster = 0
@@ -117,9 +117,9 @@ func (c checks) cover(selections []watch.Selection, cluster clusterTag) []bool {
 	return covered
 }
 
-// sumCovers reports whether check number includes f. sum is the sum of the groups that are watched
-// now. These may be the groups of the check and one new group. Then the check includes f unless f
-// is the new group.
+// sumCovers reports whether the check at index number includes the fingerprint f. sum is the
+// corresponding sum for the groups watched now. If it exceeds the check by exactly one group's
+// fingerprint, that group is new and the others are covered.
 func (c checks) sumCovers(fingerprints []uint64, number, sum, f uint64) bool {
 	surplus := sum - c.values[number]
 	if surplus == 0 {
@@ -147,8 +147,7 @@ func (c checks) version() byte {
 	return cursorVersion
 }
 
-// decodeWatchCursor reads a cursor. ok is false for everything that appendCursor
-// does not write.
+// decodeWatchCursor reads a cursor. ok is false if appendCursor could not have produced text.
 func decodeWatchCursor(text string) (c watchCursor, ok bool) {
 	raw, err := cursorText.DecodeString(text)
 	if err != nil || strings.ContainsAny(text, "\r\n") || // the base64 package skips line ends

@@ -39,7 +39,7 @@ func (w *watchReply) appendMessage(out []byte, changes []watch.Change, position 
 	return append(out, "\n\n"...)
 }
 
-// firstRevision returns the changes of the first revision, and the revision.
+// firstRevision returns the leading changes that share a revision, and that revision.
 func firstRevision(changes []watch.Change) ([]watch.Change, uint64) {
 	revision := changes[0].Revision
 	other := slices.IndexFunc(changes, func(c watch.Change) bool { return c.Revision != revision })

@@ -9,8 +9,8 @@ import (
 	"tally/watch"
 )
 
-// watchReply replies to one watch: once to a long poll (poll.go), until the end to
-// a stream (stream.go). It runs on the goroutine of the connection.
+// watchReply serves one watch, as a long poll (poll.go) or as a stream (stream.go). It runs on the
+// goroutine of the connection.
 //
 // The call that started the watch is over by then. There can be many thousands of
 // watches, so each holds as little as possible while it waits.
@@ -36,7 +36,7 @@ type watchReply struct {
 	writeDeadline time.Time
 }
 
-// pollFirst polls for the events that are there at the beginning.
+// pollFirst fetches the events that are already available when the watch starts.
 func (w *watchReply) pollFirst() (err error) {
 	if !w.keepPace() {
 		return counter.Errorf(counter.InvalidRequest, "the client has disconnected")
@@ -101,8 +101,8 @@ func (w *watchReply) countReply() {
 	}
 }
 
-// countPoll tells the pacer about a poll. A poll without events counts like a reply:
-// every change wakes the watchers of a prefix, and most may be of other groups.
+// countPoll tells the pacer about a poll. A poll without events counts like a reply: every change
+// wakes the watchers of a prefix, even if it affects none of their groups.
 func (w *watchReply) countPoll() {
 	w.pacer.replied(time.Now(), w.handler.config.WatchInterval)
 }
@@ -143,7 +143,7 @@ func (w *watchReply) boundWrite() {
 // bufferBytesMax is the capacity of the largest buffer that is kept for reuse.
 const bufferBytesMax = 64 << 10
 
-// takeBuffer returns an empty buffer for a reply. Watches that wait hold none.
+// takeBuffer returns an empty buffer for a reply. An idle watch holds no buffer.
 func (h *Handler) takeBuffer() *[]byte { return h.buffers.Get().(*[]byte) }
 
 // putBuffer makes a buffer available again.

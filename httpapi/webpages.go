@@ -15,8 +15,8 @@ import (
 //
 // They protect against DNS rebinding: a web page makes its own host name resolve to 127.0.0.1. The
 // browser then sends the page's requests to a node at that address. It lets the page read the
-// replies, because it considers both to have the same origin. An IP address in the Host header was
-// not resolved.
+// replies, because it considers both to have the same origin. An IP address in the Host header is
+// safe, because it involves no DNS lookup.
 type hosts map[string]bool
 
 // newHosts returns the host of the node's own URL and the allowed ones.
@@ -34,7 +34,7 @@ func newHosts(ownURL string, allowed []string) (hosts, error) {
 	return h, nil
 }
 
-// check returns an error unless clients may call the node at the host of a Host header.
+// check returns an error unless the Host header names an allowed host.
 func (h hosts) check(header string) *counter.Error {
 	host, _, err := net.SplitHostPort(header)
 	if err != nil { // there is no port

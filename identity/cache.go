@@ -8,11 +8,11 @@ import (
 // cacheTokensMax is how many tokens are cached.
 const cacheTokensMax = 1 << 14
 
-// cache has the verified tokens by their hash. Verifying an RSA or Ed25519 signature for every
-// request would cost more than the request.
+// cache holds verified tokens, keyed by hash. Verifying an RSA or Ed25519 signature would cost more
+// than the rest of the request.
 //
-// When the young half is full, it becomes the old half, and tokens of the old half that were not
-// used since are dropped. Only valid tokens are cached, so callers without one cannot evict others.
+// The cache has two generations. When young is full, it replaces old. A hit in old copies the token
+// to young. Only valid tokens are cached, so unauthenticated callers cannot cause evictions.
 type cache struct {
 	mu         sync.Mutex
 	young, old map[[sha256.Size]byte]Principal

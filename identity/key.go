@@ -37,8 +37,8 @@ type Key struct {
 	id     string // the JWK's key ID, "" if it has none
 	method jwt.SigningMethod
 	// material returns the key in the types of the JWT library. sign is nil if the key can only
-	// verify. It is a function because fmt does not print what functions contain: if a struct
-	// has a Key in an unexported field, fmt prints all fields and does not call String.
+	// verify. A closure hides the key from fmt, which bypasses String when a Key is in an
+	// unexported field.
 	material func() (verify, sign any)
 }
 
@@ -99,8 +99,8 @@ func ReadSecret(path string) (Key, error) {
 	return key, nil
 }
 
-// ReadPublicKeys reads the keys in a PEM or JWKS file: see ParsePublicKeys. It refuses files that
-// every user can change, because each could add a key.
+// ReadPublicKeys reads the keys in a PEM or JWKS file: see ParsePublicKeys. It refuses
+// world-writable files, because any user could add a key.
 func ReadPublicKeys(path string) ([]Key, error) {
 	file, err := os.Open(path)
 	if err != nil {

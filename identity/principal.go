@@ -20,7 +20,7 @@ const (
 	RoleAdmin   Role = "admin"
 )
 
-// Roles returns all roles, lowest first. Each may do everything that the ones before it may.
+// Roles returns all roles, lowest first. Each role includes the permissions of the lower roles.
 func Roles() [3]Role { return [...]Role{RoleUser, RoleService, RoleAdmin} }
 
 // Action is what a permission allows. The words complete the sentence "you may ...".
@@ -43,8 +43,8 @@ const (
 type Permission struct {
 	Action Action
 	Least  Role
-	// OnGroups means that the action is about groups, and each of them is checked: see
-	// Principal.CheckGroup. Tokens for some groups or verbs allow no other action.
+	// OnGroups means that the action applies to groups, each of which Principal.CheckGroup checks.
+	// A token restricted by "groups" or "may" allows only such actions.
 	OnGroups bool
 }
 
@@ -108,8 +108,8 @@ func forbidden(role Role, action Action, allowed []Role) *counter.Error {
 const UserHeader = "X-Tally-User"
 
 // None accepts every caller without proof. X-Tally-User has the user name; without it the caller is
-// anonymous. Every caller is an admin, because anybody could claim to be one. Callers with a name
-// are under the call limit, so that applications can be tested with it.
+// anonymous. Every caller is an admin, because anybody could claim to be one. The call limit
+// applies to named callers, so that applications can test how they handle the limit.
 func None(header http.Header) (Principal, error) {
 	names := header.Values(UserHeader)
 	if len(names) == 0 {

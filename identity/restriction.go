@@ -14,7 +14,7 @@ import (
 // Verb is what a caller does with a group. Tokens list verbs in the claim "may".
 type Verb string
 
-// The verbs. Those that change counters are the words of their counter.Kind.
+// The verbs. A verb that changes counters has the same name as its counter.Kind.
 const (
 	Read     Verb = "read"
 	Watch    Verb = "watch"
@@ -28,7 +28,8 @@ const (
 // Verbs returns all verbs.
 func Verbs() []Verb { return []Verb{Read, Watch, Increase, Decrease, Set, Delete, List} }
 
-// action returns what the caller's role must allow. Nobody may do "".
+// action returns the Action that v requires. For an unknown verb it returns "", which no role
+// allows.
 func (v Verb) action() Action {
 	switch v {
 	case Read:
@@ -53,7 +54,7 @@ type restriction struct {
 // userPlaceholder stands for the user in the patterns of groups.
 const userPlaceholder = "{sub}"
 
-// newRestriction returns nil if there is neither of the claims. An empty claim allows nothing.
+// newRestriction returns nil if both claims are absent. An empty claim allows nothing.
 func newRestriction(user string, groups []string, may []Verb) (*restriction, error) {
 	if groups == nil && may == nil {
 		return nil, nil
@@ -73,8 +74,8 @@ func newRestriction(user string, groups []string, may []Verb) (*restriction, err
 	return r, nil
 }
 
-// parseList returns the value of a claim that is a list of text, and nil without the claim. null is
-// an error: an issuer may send it by mistake, and the token would then allow everything.
+// parseList decodes a claim that is a list of strings, or returns nil if the claim is absent. null
+// is an error: an issuer may send it by mistake, and the token would then allow everything.
 func parseList[T ~string](name string, value jsontext.Value) (list []T, err error) {
 	if value == nil {
 		return nil, nil
@@ -90,7 +91,7 @@ func (r *restriction) includes(match func(counter.Pattern) bool) bool {
 	return r == nil || r.groups == nil || slices.ContainsFunc(r.groups, match)
 }
 
-// CheckGroup returns counter.Forbidden if the caller may not do this with the group, else nil.
+// CheckGroup returns counter.Forbidden if the caller may not apply verb to the group, else nil.
 func (p Principal) CheckGroup(verb Verb, group string) *counter.Error {
 	err := p.checkVerb(verb)
 	if err == nil && !p.only.includes(func(allowed counter.Pattern) bool { return allowed.Match(group) }) {
@@ -109,8 +110,9 @@ func (p Principal) CheckPrefix(verb Verb, prefix string) *counter.Error {
 }
 
 // CheckOperation is CheckGroup for a change. A negative increase is a decrease, and vice versa.
-// Changing when counters expire also needs Delete, except for the deadline of a hold, which deletes
-// nothing. Ending a hold needs Increase or Decrease, because a new amount of 0 does the same.
+// Changing an expiry also needs Delete, except for the deadline of a hold, which deletes nothing.
+// Ending a hold needs Increase or Decrease, because either verb can already cancel a hold by
+// renewing it with an amount of 0.
 func (p Principal) CheckOperation(o *counter.Operation) *counter.Error {
 	if o.Expiry.Rule != counter.KeepExpiry && o.Hold == "" {
 		if err := p.CheckGroup(Delete, o.Group); err != nil {
@@ -154,7 +156,7 @@ func (p Principal) checkVerb(verb Verb) *counter.Error {
 	return nil
 }
 
-// insufficient returns the error for a token that would be accepted with other claims.
+// insufficient returns the error for a token whose claims do not allow the request.
 func insufficient(format string, arguments ...any) *counter.Error {
 	return counter.Errorf(counter.Forbidden, format, arguments...).WithParam("Authorization")
 }

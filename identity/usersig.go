@@ -26,7 +26,7 @@ const (
 	// userSigDocumentBytesMax is the largest decompressed UserSig. A valid one has a few hundred
 	// bytes, but 4 KiB could decompress to 4 MB.
 	userSigDocumentBytesMax = 8 << 10
-	// DefaultUserSigAdmin is the administrator that every application of the original has.
+	// DefaultUserSigAdmin is the built-in administrator of every Tencent Cloud Chat application.
 	DefaultUserSigAdmin = "administrator"
 )
 
@@ -86,9 +86,9 @@ func (v *UserSigVerifier) String() string {
 	return fmt.Sprintf("UserSig of SDKAppID %d", v.config.AppID)
 }
 
-// Authenticate returns the caller of a request with this query, which has sdkappid, identifier and
-// usersig. The caller has RoleService. Errors are *counter.Error: counter.Unauthenticated with the
-// name of the invalid parameter, or counter.Forbidden for a user who is not an administrator.
+// Authenticate identifies the caller from the query parameters sdkappid, identifier and usersig.
+// The caller has RoleService. Errors are *counter.Error: counter.Unauthenticated with the name of
+// the invalid parameter, or counter.Forbidden for a user who is not an administrator.
 func (v *UserSigVerifier) Authenticate(query url.Values) (Principal, error) {
 	for _, name := range []string{"sdkappid", "identifier", "usersig"} {
 		if given := query[name]; len(given) != 1 || given[0] == "" {

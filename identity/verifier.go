@@ -68,9 +68,9 @@ func NewVerifier(config Config) (*Verifier, error) {
 	}, nil
 }
 
-// Authenticate returns the caller of a request with this header. It ignores X-Tally-User. Errors
-// are *counter.Error with counter.Unauthenticated; the response to them needs the header of
-// Challenge.
+// Authenticate identifies the caller from the bearer token in header. It ignores X-Tally-User.
+// Errors are *counter.Error with counter.Unauthenticated; the response must then set
+// WWW-Authenticate to the result of Challenge.
 func (v *Verifier) Authenticate(header http.Header) (Principal, error) {
 	token, err := bearer(header)
 	if err != nil {
@@ -151,8 +151,8 @@ func errMalformed() *counter.Error {
 	return refuse("the token is not a valid signed JSON Web Token; get a new one")
 }
 
-// candidates returns the keys that may have signed a token: those with its algorithm and, if both
-// have one, with its key ID.
+// candidates returns the keys that may have signed the token. The algorithms must match, and so
+// must the key IDs if both the key and the token have an ID.
 func (v *Verifier) candidates(token *jwt.Token) (any, error) {
 	// The token requires an extension, and none is supported (RFC 7515, section 4.1.11).
 	if _, critical := token.Header["crit"]; critical {
@@ -198,7 +198,7 @@ var _ json.Unmarshaler = (*claims)(nil)
 // check validates the times, the issuer and the audience.
 func (v *Verifier) check(c *claims, now time.Time) error {
 	for _, date := range []*jwt.NumericDate{c.ExpiresAt, c.NotBefore, c.IssuedAt} {
-		// Decoding changes numbers that do not fit an int64.
+		// A number that overflows int64 decodes to a wrong date, so check the range.
 		if date != nil && (date.Unix() < 0 || date.Year() > 9999) {
 			return refuse("a time in the token is not a number of seconds since 1970; get a new one")
 		}

@@ -9,8 +9,8 @@ import (
 	"tally/jepsen-lite/checker"
 )
 
-// judge checks the records of the run. It adds what the checkers cannot see there: forbidden
-// actions of nodes, and problems of the run itself.
+// judge runs the checkers on the run's files. It adds two results that the files cannot show: node
+// misbehaviour, such as panics, and failures of the test harness.
 func judge(r *record, s settings, folder string) (checker.Verdict, error) {
 	verdict := checker.Verdict{Outcome: checker.Unknown}
 	if !r.Interrupted {

@@ -1,7 +1,7 @@
 //go:build linux
 
 // Command jepsen-lite tests whether a Tally cluster keeps its promises during faults. It starts
-// real nodes, sends requests to each of them, makes and heals faults, and reads everything from
+// real nodes, sends requests to each of them, injects and heals faults, and reads everything from
 // every node. Then it checks the recorded history.
 //
 //	go run ./jepsen-lite --time 5m --seed 7
@@ -49,8 +49,8 @@ func main() {
 // envFolder tells the program inside the namespaces where the run's folder is.
 const envFolder = "JEPSEN_LITE_FOLDER"
 
-// start does what needs the whole machine, such as building the nodes' program. Then it starts the
-// run, in namespaces of its own if the system allows it.
+// start does the setup that needs the host's namespaces, such as building the node binary. Then it
+// starts the run, in namespaces of its own if the system allows it.
 func start() (code int, err error) {
 	s, err := parseSettings(os.Args[1:])
 	if errors.Is(err, errHelp) {

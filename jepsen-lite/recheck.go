@@ -13,8 +13,8 @@ import (
 	"tally/jepsen-lite/history"
 )
 
-// recheck checks an earlier run again from its folder, and replaces its verdict and report. It uses
-// the floors of the original command line.
+// recheck checks an earlier run again from its folder, and replaces its verdict and report. It
+// derives checker.Floors from the original command line.
 func recheck(folder string) (code int, err error) {
 	data, err := os.ReadFile(filepath.Join(folder, "run.json"))
 	if err != nil {

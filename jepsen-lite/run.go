@@ -42,9 +42,10 @@ type record struct {
 	Skipped []nemesis.Skip  `json:"skipped"`
 	Faults  []nemesis.Fault `json:"faults"`
 	Leaders []report.Leader `json:"leaders"`
-	// NeverProved are the possible faults that were not made, or had no effect.
+	// NeverProved are the possible faults that were not injected, or had no effect.
 	NeverProved []string `json:"neverProved"`
-	// Violations are broken promises of nodes. Troubles are reasons why the run proves nothing.
+	// Violations lists guarantees that nodes broke. Troubles lists problems that make the run
+	// inconclusive.
 	Violations []string `json:"violations"`
 	Troubles   []string `json:"troubles"`
 	// Interrupted means that the run was interrupted, so it is not checked.
@@ -52,8 +53,8 @@ type record struct {
 	Seconds     float64 `json:"seconds"`
 }
 
-// run makes one run and returns its exit code. The folder must have the program under test. All
-// processes, mounts and connections have ended when run returns.
+// run executes one test run and returns its exit code. The folder must have the program under test.
+// All processes, mounts and connections have ended when run returns.
 func run(s settings, folder, shared string) (code int, err error) {
 	ctx, release := stopOnSignal()
 	defer release()
@@ -96,8 +97,8 @@ func introduce(r *record, s settings, folder, shared string, kinds []nemesis.Kin
 	}
 }
 
-// play runs the cluster from its start to its end. It returns an error if the run proves nothing.
-// The record has the violations.
+// play starts, exercises and stops the cluster. It records violations in r, and returns an error if
+// the run is inconclusive.
 func play(ctx context.Context, s settings, r *record, folder string, kinds []nemesis.Kind) (err error) {
 	cluster, err := proc.Open(proc.Config{
 		Dir: folder, Binary: proc.BinaryPath(folder), Flags: s.nodeFlags(), TLS: s.TLS,
@@ -168,7 +169,7 @@ func exercise(ctx context.Context, s settings, r *record, cluster *proc.Cluster,
 	return within(ctx, finalLimit, suite.FinalReads)
 }
 
-// makeFaults makes faults until the time is over.
+// makeFaults injects faults until the time is over.
 func makeFaults(ctx context.Context, s settings, r *record, cluster *proc.Cluster, suite *workload.Suite, recorder *history.Recorder, clock history.Clock, kinds []nemesis.Kind) (err error) {
 	proc.Sleep(ctx, quietTime)
 	if len(kinds) == 0 {
@@ -250,7 +251,7 @@ func nodeIDs(cluster *proc.Cluster) []string {
 	return ids
 }
 
-// forbidden describes what no fault excuses: nodes that ended without a reason, panics, and data
+// forbidden lists node behaviour that is a bug under any fault: unexpected exits, panics, and data
 // races.
 func forbidden(cluster *proc.Cluster) []string {
 	found := []string{}

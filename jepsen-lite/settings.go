@@ -132,7 +132,8 @@ func listKinds() {
 	fmt.Println("workloads:", strings.Join(workload.Names(), " "))
 }
 
-// floors returns the least amounts of work for a valid run. They are far below the usual ones.
+// floors returns the minimum activity for a valid run. The values are far below those of a typical
+// run.
 func floors(s settings) checker.Floors {
 	f := checker.Floors{Workloads: s.Workloads, PerKind: 1, Served: 0.2, Operations: int(20 * s.Time.Seconds())}
 	if s.Rate > 0 {

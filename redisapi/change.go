@@ -11,7 +11,8 @@ import (
 	"tally/counter"
 )
 
-// plainKey is the counter of a plain key. Its group has the name of the key.
+// plainKey names the counter that stores a plain (non-hash) Redis key. The Redis key itself is the
+// group ID.
 const plainKey = "value"
 
 // change is a command that changes counters.
@@ -20,12 +21,12 @@ type change struct {
 	// reply appends the reply to a change that was made, given one outcome for each operation.
 	reply func(out []byte, outcomes []counter.Outcome) []byte
 	// expected is the code of a refusal that is not an error in Redis, such as SET NX of an
-	// existing key. refused appends the reply to it. If refused is nil, the reply is null.
+	// existing key. refused appends the reply for that case. If refused is nil, the reply is null.
 	expected counter.Code
 	refused  func(out []byte, refusal *counter.Error) []byte
 }
 
-// changes become one mutation.
+// changes is a list of commands that are proposed as one mutation.
 type changes struct {
 	list []change
 	size int // number of operations
@@ -153,7 +154,7 @@ func hset(a []string) (change, error) {
 		if err != nil {
 			return change{}, err
 		}
-		// The last value of a field counts.
+		// If a field is repeated, its last value wins.
 		o.Counters = slices.DeleteFunc(o.Counters, func(c counter.Counter) bool { return c.Key == fields[i] })
 		o.Counters = append(o.Counters, counter.Counter{Key: fields[i], Value: value})
 	}
@@ -195,7 +196,7 @@ func persist(a []string) (change, error) {
 	return changeExpiry(a[0], counter.Expiry{Rule: counter.ExpireNever})
 }
 
-// changeExpiry changes when an existing key expires.
+// changeExpiry returns a change that sets the expiry of an existing key.
 func changeExpiry(group string, expiry counter.Expiry) (change, error) {
 	expiry.Existing = true
 	o := counter.Operation{Kind: counter.Increase, Group: group, Counters: []counter.Counter{{Key: plainKey}}, Expiry: expiry}
@@ -204,7 +205,8 @@ func changeExpiry(group string, expiry counter.Expiry) (change, error) {
 		reply:      func(out []byte, _ []counter.Outcome) []byte { return appendInt(out, 1) },
 		expected:   counter.CounterNotFound,
 		refused: func(out []byte, refusal *counter.Error) []byte {
-			// Few programs check the reply 0, and their hashes would stay forever.
+			// Hashes cannot expire. Reply with an error, because few programs would notice a reply
+			// of 0.
 			if isHash := refusal.Value > 0; isHash && expiry.Rule != counter.ExpireNever {
 				return appendError(out, "WRONGTYPE", "only plain keys can expire; use one for each counter")
 			}
@@ -271,7 +273,7 @@ func parseInt(text string) (int64, error) {
 	return value, nil
 }
 
-// quote shortens a text from a client for an error.
+// quote truncates and quotes client input for an error message.
 func quote(text string) string {
 	const shown = 64
 	if len(text) > shown {

@@ -7,7 +7,7 @@ import (
 	"tally/counter"
 )
 
-// command is one line of the table of commands. It has either change or run.
+// command describes a Redis command. Exactly one of change and run is set.
 type command struct {
 	name string
 	// arguments is the required number of arguments after the command's name. extra means that more
@@ -16,9 +16,9 @@ type command struct {
 	extra     bool
 	// anyone means that clients can send the command before AUTH.
 	anyone bool
-	// change returns what the command changes. Consecutive changes are proposed together.
+	// change parses a command that modifies counters. Consecutive changes are proposed together.
 	change func(arguments []string) (change, error)
-	// run executes any other command and appends its reply. All changes before it are completed.
+	// run executes any other command and appends its reply. Pending changes are flushed first.
 	run func(p *pipeline, arguments []string) error
 	// inTransaction allows run between MULTI and EXEC.
 	inTransaction bool
@@ -76,7 +76,8 @@ func commands() map[string]*command {
 	return table
 }
 
-// find returns the command that the arguments name. The error says why there is none.
+// find returns the command named by arguments[0]. It fails if the command is unknown or has the
+// wrong number of arguments.
 func (s *Server) find(arguments []string) (*command, error) {
 	name := strings.ToUpper(arguments[0])
 	found := s.commands[name]

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// bufferBytes is the size of a connection's buffer, and so about how much of a pipeline is
-	// executed at a time. It grows for a single command that is larger.
+	// bufferBytes is the initial size of a connection's read buffer, which roughly bounds how much
+	// of a pipeline is executed at once. The buffer grows if a single command does not fit.
 	bufferBytes = 16 << 10
 	// replyBytesMax is how many bytes of replies are collected before they are sent.
 	replyBytesMax = 64 << 10
@@ -19,7 +19,7 @@ const (
 	signInTimeout  = 10 * time.Second // from connecting to AUTH
 	commandTimeout = 15 * time.Second // for the next bytes of a command
 	writeTimeout   = 10 * time.Second // for a client that does not read
-	lingerTimeout  = 2 * time.Second  // for a client to end a connection that the server has ended
+	lingerTimeout  = 2 * time.Second  // for the client to close its side after the server has
 )
 
 // busy is the value of connection.used while commands are executed.
@@ -31,8 +31,9 @@ type connection struct {
 	pipeline pipeline
 	buffer   []byte
 	filled   int // bytes of an unfinished command at the beginning of buffer
-	// used orders connections for eviction. It is the time of the last reply to an authenticated
-	// client, in Unix nanoseconds, or busy. Before that it is the connection's ID, which is smaller.
+	// used orders connections for eviction, lowest first. For an authenticated client it is the
+	// time of the last reply in Unix nanoseconds, or busy. Until then it is the connection's ID, so
+	// unauthenticated connections are evicted first.
 	used atomic.Int64
 }
 
@@ -73,8 +74,8 @@ func (c *connection) receive() bool {
 	} else if c.filled == 0 && len(c.buffer) > bufferBytes {
 		c.buffer = make([]byte, bufferBytes)
 	}
-	// The deadline is set before the check: Shutdown first closes the channel, and then replaces the
-	// deadline.
+	// Set the deadline before checking closing. Shutdown closes the channel and then sets its own
+	// deadline, which this call must not overwrite unnoticed.
 	_ = c.SetReadDeadline(c.deadline())
 	select {
 	case <-c.pipeline.server.closing:
@@ -86,7 +87,7 @@ func (c *connection) receive() bool {
 	return err == nil
 }
 
-// deadline returns until when the next bytes must arrive, the zero time if there is no limit.
+// deadline returns the read deadline, or the zero time if there is none.
 func (c *connection) deadline() time.Time {
 	switch p := &c.pipeline; {
 	case !p.authenticated:
@@ -102,7 +103,7 @@ func (c *connection) deadline() time.Time {
 func (c *connection) execute() bool {
 	p := &c.pipeline
 	p.begin()
-	text := string(c.buffer[:c.filled]) // the commands keep parts of it
+	text := string(c.buffer[:c.filled]) // a copy, because commands retain substrings
 	var arguments []string
 	for {
 		var size int
@@ -123,7 +124,7 @@ func (c *connection) execute() bool {
 		text = text[size:]
 		p.pipelined = p.pipelined || text != ""
 		if p.transaction != nil {
-			for i := range arguments { // kept until EXEC, without the rest of text
+			for i := range arguments { // copied, so that queued commands do not retain all of text
 				arguments[i] = strings.Clone(arguments[i])
 			}
 		}
@@ -139,7 +140,7 @@ func (c *connection) execute() bool {
 	return true
 }
 
-// send writes the replies. It returns false if the client does not take them.
+// send writes the replies. It returns false if the write fails or times out.
 func (c *connection) send() bool {
 	out := c.pipeline.out
 	if len(out) == 0 {

@@ -19,19 +19,20 @@ type pipeline struct {
 
 	// changes have been received but not proposed yet.
 	changes changes
-	// current means that the next read needs no read index. A read that arrived together with it
-	// has waited for one, and this connection has proposed no change since.
+	// current means that the next read can skip the read index. An earlier read that arrived at the
+	// same time has already waited for a read index, and the connection has proposed no change
+	// since.
 	current bool
 	// transaction is nil unless the client has sent MULTI.
 	transaction *transaction
 	// pipelined means that the last commands arrived together.
 	pipelined bool
-	// halted is why no more commands are executed, nil if they are.
+	// halted, if not nil, is the error with which all further commands are refused.
 	halted error
 	closed bool // the connection ends after the replies
 }
 
-// begin is called when commands have arrived.
+// begin prepares the pipeline for newly received commands.
 func (p *pipeline) begin() {
 	p.current, p.pipelined = false, false
 	p.authenticate()
@@ -140,13 +141,14 @@ func (p *pipeline) add(c change) {
 		p.flush()
 	}
 	p.changes.add(c)
-	// Counters expire only between mutations. Later changes in this one would expire with the counter.
+	// The expiry is already past, but counters expire only between mutations. Flush now, or later
+	// changes to this counter would be deleted with it.
 	if e := &c.operations[0].Expiry; e.Rule == counter.ExpireAt && e.Ms <= p.server.config.Now().UnixMilli() {
 		p.flush()
 	}
 }
 
-// flush makes the changes that were received until now, and appends their replies.
+// flush applies the pending changes and appends their replies.
 func (p *pipeline) flush() {
 	if p.changes.size == 0 {
 		return

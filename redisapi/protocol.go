@@ -26,8 +26,8 @@ var (
 	errManyArguments = errors.New("Protocol error: a command has at most " + strconv.Itoa(argumentsMax) + " arguments")
 )
 
-// parseCommand appends the arguments of the first command in text to arguments. size is the number of
-// bytes that the command takes, 0 if its end is missing. The arguments are parts of text.
+// parseCommand appends the arguments of the first command in text to arguments. size is the number
+// of bytes that the command takes, or 0 if it is incomplete. The arguments are substrings of text.
 func parseCommand(text string, arguments []string) (_ []string, size int, err error) {
 	count, at, err := parseLength(text, 0, '*')
 	switch {
@@ -55,7 +55,7 @@ func parseCommand(text string, arguments []string) (_ []string, size int, err er
 }
 
 // parseLength reads a line with a type and a number. It returns the offset after the line, or 0 if
-// its end is missing.
+// the line is incomplete.
 func parseLength(text string, at int, kind byte) (length, next int, err error) {
 	const digitsMax = 7
 	for i := at; i < len(text); i++ {
@@ -126,7 +126,7 @@ func (v version) appendMap(out []byte, length int) []byte {
 	return appendArray(out, 2*length)
 }
 
-// appendError appends an error, which begins with a word in capitals for programs.
+// appendError appends an error reply. word is its machine-readable prefix, such as ERR.
 func appendError(out []byte, word, text string) []byte {
 	text = strings.NewReplacer("\r", " ", "\n", " ").Replace(text)
 	out = append(append(append(out, '-'), word...), ' ')

@@ -116,7 +116,8 @@ func (p *pipeline) exists(a []string) error {
 func (p *pipeline) ttl(a []string) error  { return p.remaining(a[0], 1000) }
 func (p *pipeline) pttl(a []string) error { return p.remaining(a[0], 1) }
 
-// remaining replies with the time until a key expires, -1 if it never does, and -2 if there is none.
+// remaining replies with the time until a key expires, -1 if it never does, and -2 if the key does
+// not exist.
 func (p *pipeline) remaining(group string, unitMs int64) error {
 	reading, err := p.read(group)
 	remaining := int64(-1)

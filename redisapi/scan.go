@@ -12,17 +12,17 @@ import (
 )
 
 const (
-	scanDefault = 10 // keys in a reply if the client does not say
+	scanDefault = 10 // default COUNT
 	scanMax     = 1000
 	// scansMax is how many unfinished scans a node remembers.
 	scansMax = 10_000
 )
 
-// scans remembers how far clients have listed the keys. A cursor of Redis is a number, which has no
-// room for the name of a key.
+// scans maps each SCAN cursor to the last key listed. A Redis cursor is a number, so it cannot hold
+// the key itself.
 type scans struct {
 	mu        sync.Mutex
-	last      uint64 // cursor
+	last      uint64 // the most recently issued cursor
 	positions map[uint64]string
 }
 
@@ -32,7 +32,7 @@ func newScans() *scans {
 	return &scans{last: rand.Uint64N(1 << 48), positions: map[uint64]string{}}
 }
 
-// add returns a cursor for what follows the key. It forgets the oldest one if there are too many.
+// add returns a cursor that resumes after key. It evicts the oldest cursor if there are too many.
 func (s *scans) add(key string) (cursor uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -34,8 +34,7 @@ type Config struct {
 	Authenticate func(token string) (identity.Principal, error)
 	// CheckGroup returns an error if the group is not allowed to have counters.
 	CheckGroup func(group string) *counter.Error
-	// UserOperationsMax is how many keys a command of a user with a call limit can name. 0 is
-	// no limit.
+	// UserOperationsMax limits the keys in a command from a rate-limited user. 0 means no limit.
 	UserOperationsMax int
 	// ConnectionsMax is how many connections are open at a time. 0 is no limit.
 	ConnectionsMax int
@@ -54,11 +53,11 @@ type Server struct {
 	scans    *scans
 	evicted  prometheus.Counter
 
-	ctx     context.Context // ends when the backend must not be asked any more
+	ctx     context.Context // cancelled to abort backend calls
 	cancel  context.CancelFunc
 	closing chan struct{} // closed when no more commands are read
 	serving sync.WaitGroup
-	err     error // why accepting has ended; read it after serving
+	err     error // why accepting ended; valid after serving.Wait
 
 	mu          sync.Mutex
 	connections map[*connection]struct{}
@@ -168,7 +167,7 @@ func (s *Server) Shutdown(ctx context.Context) {
 	_ = s.config.Listener.Close()
 	s.mu.Lock()
 	for c := range s.connections {
-		_ = c.SetReadDeadline(time.Now()) // ends those that wait for a command
+		_ = c.SetReadDeadline(time.Now()) // unblocks connections that wait for a command
 	}
 	s.mu.Unlock()
 	stop := context.AfterFunc(ctx, s.abort)

@@ -10,7 +10,7 @@ import (
 	"tally/identity"
 )
 
-// session is what a connection remembers between commands.
+// session is the state that a connection keeps between commands.
 type session struct {
 	id        int64
 	connected time.Time
@@ -21,7 +21,7 @@ type session struct {
 	authenticated bool // principal is valid
 	principal     identity.Principal
 	token         string
-	refusedToken  error // why it is not valid
+	refusedToken  error // why token was refused
 }
 
 func (s *session) caller() counter.Caller {
@@ -37,7 +37,8 @@ func (p *pipeline) auth(a []string) error {
 	return nil
 }
 
-// signIn takes the arguments of AUTH. The user is ignored, because the token names it.
+// signIn authenticates with the arguments of AUTH. It ignores the user name, because the token
+// identifies the user.
 func (p *pipeline) signIn(a []string) error {
 	if p.server.config.Authenticate == nil {
 		return errors.New("this node requires no credentials; leave them out")
@@ -130,7 +131,7 @@ func (p *pipeline) ping(a []string) error {
 	return nil
 }
 
-// setName names the connection. The log has the name as request ID of the changes.
+// setName names the connection. The name is recorded as the request ID of its changes.
 func (p *pipeline) setName(name string) error {
 	unusual := func(r rune) bool { return r <= ' ' || r > '~' }
 	if len(name) > counter.RequestIDBytesMax || strings.ContainsFunc(name, unusual) {
@@ -140,7 +141,7 @@ func (p *pipeline) setName(name string) error {
 	return nil
 }
 
-// client answers what clients send when they connect.
+// client handles the CLIENT subcommands that client libraries send when they connect.
 func (p *pipeline) client(a []string) error {
 	switch strings.ToUpper(a[0]) {
 	case "ID":
@@ -177,7 +178,8 @@ func (p *pipeline) command(a []string) error {
 	return nil
 }
 
-// info has the lines that clients look for. Some choose commands by redis_version.
+// info replies with the INFO fields that client libraries check. Some libraries choose commands by
+// redis_version.
 func (p *pipeline) info([]string) error {
 	p.out = appendText(p.out, fmt.Sprintf("# Server\r\nserver_name:tally\r\ntally_version:%s\r\nredis_version:7.0.0\r\nredis_mode:standalone\r\n\r\n"+
 		"# Persistence\r\nloading:0\r\n\r\n# Replication\r\nrole:master\r\n", p.server.config.Version))

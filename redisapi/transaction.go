@@ -9,7 +9,7 @@ import (
 // transaction has the changes between MULTI and EXEC. They are applied together or not at all.
 type transaction struct {
 	changes changes
-	failed  bool // a command was refused, so EXEC will be
+	failed  bool // a command was refused, so EXEC will fail
 }
 
 func (t *transaction) add(p *pipeline, c change) {
@@ -42,7 +42,8 @@ func (p *pipeline) discard([]string) error {
 
 func (p *pipeline) exec([]string) error { return p.commit("") }
 
-// commit applies the transaction. With an idempotency key, repeating it counts once.
+// commit applies the transaction. With an idempotency key, it is applied at most once, even if it
+// is retried.
 func (p *pipeline) commit(idempotencyKey string) error {
 	t := p.transaction
 	if t == nil {
@@ -72,7 +73,7 @@ func (p *pipeline) commit(idempotencyKey string) error {
 
 // TALLY.ONCE uuidv7 command...
 //
-// once executes a command that counts once, however often it is repeated with the same UUID.
+// once executes a command at most once, however often it is repeated with the same UUID.
 func (p *pipeline) once(a []string) error {
 	key, arguments := a[0], a[1:]
 	if _, ok := counter.ParseUUIDv7(key); !ok {

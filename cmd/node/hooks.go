@@ -4,5 +4,5 @@ package main
 
 import "tally/server"
 
-// configure changes nothing. The test build has another one; see hooks_jepsen.go.
+// configure does nothing in a normal build. See hooks_jepsen.go for the test build's version.
 func configure(*server.Config, []string) error { return nil }

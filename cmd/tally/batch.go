@@ -48,7 +48,7 @@ The format is that of POST /v1/batch, {"operations": [...]}, or only the array.`
 	return c
 }
 
-// nameOperation adds which operation of a batch was refused.
+// nameOperation adds the index of the refused operation to err.
 func nameOperation(err error) error {
 	refusal := new(counter.Error)
 	if errors.As(err, &refusal) && refusal.Operation != nil {
@@ -82,8 +82,8 @@ func (p *program) readBatch(ctx context.Context, name string) ([]counter.Operati
 	return parseBatch(text)
 }
 
-// readAll reads in until its end or until ctx ends. A read from a terminal or pipe
-// cannot be cancelled, so its goroutine may live as long as the process.
+// readAll is like io.ReadAll but returns when ctx ends. A read from a terminal or pipe cannot be
+// cancelled, so its goroutine may live as long as the process.
 func readAll(ctx context.Context, in io.Reader) ([]byte, error) {
 	type input struct {
 		text []byte
@@ -181,7 +181,7 @@ func (s *nonEmpty) UnmarshalJSONFrom(decoder *jsontext.Decoder) error {
 	return nil
 }
 
-// integer is an int64 in JSON: a number or, as in the HTTP API, a string with one.
+// integer is an int64 in JSON: a number or, as in the HTTP API, a decimal string.
 type integer struct {
 	value int64
 	given bool

@@ -131,7 +131,7 @@ func (p *program) bench(ctx context.Context, b *benchFlags) error {
 		if err != nil {
 			return usageError{err}
 		}
-		// After Ctrl-C, too, print the report and delete the groups.
+		// Print the report and delete the groups even after Ctrl-C.
 		ctx := context.WithoutCancel(ctx)
 		after, clusterErr := calls.Cluster(ctx)
 		report := benchReport{b.work, b.groups, 0, before.Term, after.Term, measured}
@@ -171,7 +171,7 @@ func (b *benchFlags) request(calls *client.Client) (func(context.Context, int) e
 
 func benchWorks() []string { return []string{"increase", "read", "stale", "batch"} }
 
-// classify returns the error code of the HTTP API, or why there is none.
+// classify returns the API error code of err, or else "unreachable", "timeout" or "other".
 func classify(err error) string {
 	refusal := new(counter.Error)
 	switch {
@@ -185,7 +185,7 @@ func classify(err error) string {
 	return "other"
 }
 
-// clean deletes the groups that this number of requests has created.
+// clean deletes the groups that the benchmark created. requests is the number of requests sent.
 func (b *benchFlags) clean(ctx context.Context, calls *client.Client, requests int) error {
 	if b.keep || b.work == "read" || b.work == "stale" {
 		return nil

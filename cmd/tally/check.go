@@ -101,7 +101,7 @@ func (r *checkResult) add(code int, format string, arguments ...any) {
 
 func (r *checkResult) line() string {
 	word := map[int]string{checkOK: "OK", checkWarning: "WARNING", checkCritical: "CRITICAL"}[r.code]
-	// A bar separates the text from the performance data, so the text has none.
+	// "|" separates the text from the performance data, so the text must not contain it.
 	text := strings.NewReplacer("\n", " ", "|", "/").Replace(strings.Join(append(r.problems, r.summary), "; "))
 	return fmt.Sprintf("TALLY %s - %s | %s", word, text, strings.Join(r.performance, " "))
 }

@@ -92,7 +92,7 @@ func (p *program) root(c *cobra.Command, args []string) error {
 	return usagef("%s\nAll commands: tally --help", text)
 }
 
-// adaptStandardCommands adds examples to the commands of the library.
+// adaptStandardCommands adds examples to cobra's built-in help and completion commands.
 func (p *program) adaptStandardCommands(root *cobra.Command) {
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd()
@@ -132,7 +132,7 @@ func exclusive(c *cobra.Command, one, other string) error {
 	return nil
 }
 
-// arguments checks the number of arguments; max -1 is no limit.
+// arguments returns a validator for the number of arguments. A maximum of -1 means no limit.
 func arguments(minimum, maximum int, form string) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
 		if len(args) < minimum || maximum >= 0 && len(args) > maximum {
@@ -224,7 +224,7 @@ func (p *program) clientOf(endpoints []string, options ...client.Option) (*clien
 	return c, nil
 }
 
-// with calls call with a client that it closes afterwards.
+// with creates a client, passes it to call, and closes it.
 func (p *program) with(call func(*client.Client) error) error {
 	c, err := p.clientOf(p.settings.Endpoints)
 	if err != nil {

@@ -16,7 +16,7 @@ const (
 	completionMax     = 200
 )
 
-// complete returns words that ask gets from the cluster, or none if that fails.
+// complete runs ask to fetch shell completions from the cluster. It returns none on failure.
 func (p *program) complete(ctx context.Context, ask func(context.Context, *client.Client) []string) ([]string, cobra.ShellCompDirective) {
 	var words []string
 	if p.settings.resolve(p) == nil {

@@ -163,7 +163,7 @@ With --min, a counter that would become less is not changed, and the exit code i
 	return c
 }
 
-// completeAddition adds what increase and decrease have in common.
+// completeAddition sets up the arguments, flags and action shared by increase and decrease.
 func (p *program) completeAddition(c *cobra.Command, call func(*client.Client, context.Context, string, map[string]int64, ...client.CallOption) (counter.Result, error)) {
 	c.Args = arguments(2, -1, "GROUP KEY[=BY]...")
 	c.ValidArgsFunction = p.completeGroupAndKeys
@@ -214,7 +214,7 @@ func (b *bounds) options() (options []client.CallOption) {
 	return options
 }
 
-// expiry are the flags that say when the counters expire.
+// expiry holds the flags that set when counters expire.
 type expiry struct {
 	command        *cobra.Command
 	always, ifNone string
@@ -344,8 +344,8 @@ type outcome struct {
 	Applied      map[string]int64 `json:"applied,omitempty"` // if the change was clamped
 	Expires      times            `json:"expires,omitempty"`
 	Deleted      []string         `json:"deleted,omitzero"`
-	DeletedCount *int             `json:"deletedCount,omitempty"` // if all counters were to be deleted
-	EndedHolds   *int             `json:"endedHolds,omitempty"`   // if a hold was to end
+	DeletedCount *int             `json:"deletedCount,omitempty"` // set when deleting all counters
+	EndedHolds   *int             `json:"endedHolds,omitempty"`   // for confirm and release
 }
 
 func asOutcome(o counter.Outcome) outcome {
@@ -359,7 +359,7 @@ func asOutcome(o counter.Outcome) outcome {
 	return converted
 }
 
-// byKey returns the counters for JSON, which sorts them by key.
+// byKey converts the counters to a map, which the JSON encoder sorts by key.
 func byKey(list []counter.Counter) map[string]int64 {
 	values := make(map[string]int64, len(list))
 	for _, c := range list {
@@ -400,7 +400,7 @@ func outcomeDocument(o counter.Outcome) document {
 	return d
 }
 
-// times are Unix times in milliseconds by counter. In JSON, they are text as in the HTTP API.
+// times maps counter keys to Unix milliseconds. In JSON, the times are strings, as in the HTTP API.
 type times map[string]int64
 
 // MarshalJSON implements json.Marshaler.
@@ -424,8 +424,9 @@ func idempotencyFlag(c *cobra.Command) *idempotencyKey {
 	return once
 }
 
-// options passes on an empty key, too, so that it is refused. An empty key may come from a shell
-// variable that is not set. If each attempt then got a new key, the change could be applied twice.
+// options returns the call option for --idempotency-key. It passes an empty key on, so that the
+// client rejects it. An empty key may come from an unset shell variable, and generating a new key
+// for each attempt could apply the change twice.
 func (k *idempotencyKey) options() []client.CallOption {
 	if !k.flags.Changed("idempotency-key") {
 		return nil

@@ -52,7 +52,7 @@ Web pages from localhost may call the nodes.`,
 		if flags.duration < 0 {
 			return usagef("--time must not be negative")
 		}
-		// When the reader of the output exits, the files must still be removed.
+		// Survive a closed output pipe, so that the temporary files are still removed.
 		signal.Ignore(syscall.SIGPIPE)
 		ctx := c.Context()
 		if !signal.Ignored(syscall.SIGHUP) { // nohup ignores it

@@ -62,7 +62,7 @@ func (e exitError) Error() string { return fmt.Sprintf("exit code %d", int(e)) }
 // explanation is the message for an error, and the exit code.
 type explanation struct {
 	text string
-	next string // what to do, unless text says it
+	next string // advice for the user, unless text includes it
 	code int
 }
 
@@ -101,7 +101,7 @@ func explain(err error, interrupted bool) explanation {
 const startOne = `Set the address of a node with --endpoints host:port or TALLY_ENDPOINTS.
 To start a cluster on this machine, run "tally demo" or "scripts/cluster.sh up".`
 
-// explainCode adds what to do about an error code.
+// explainCode adds advice for the API error code of err.
 func explainCode(err error, text string) explanation {
 	e := explanation{text, "", exitFailure}
 	switch {

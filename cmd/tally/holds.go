@@ -69,7 +69,7 @@ func (p *program) releaseCommand() *cobra.Command {
 	return c
 }
 
-// completeEndOfHold adds what confirm and release have in common.
+// completeEndOfHold sets up the arguments, flags and action shared by confirm and release.
 func (p *program) completeEndOfHold(c *cobra.Command, kind counter.Kind) {
 	c.Args = arguments(2, 2, "GROUP HOLD")
 	c.ValidArgsFunction = p.completeGroups

@@ -40,7 +40,7 @@ func describeMismatch(e *json.SemanticError) string {
 	return "unknown field"
 }
 
-// within names a location in the JSON, "" for all of it.
+// within formats a JSON location for an error message. It returns "" for the document root.
 func within(location jsontext.Pointer) string {
 	if location == "" {
 		return ""

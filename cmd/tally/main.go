@@ -64,8 +64,8 @@ func isTerminal(stream any) bool {
 	return ok && term.IsTerminal(int(file.Fd()))
 }
 
-// calledAs returns the command that starts this program, for examples to paste.
-// Programs that "go run" has built have no path of their own.
+// calledAs returns the command that starts this program, for examples to paste. Under "go run" the
+// binary is temporary, so it returns the go run command.
 func calledAs() string {
 	path, err := os.Executable()
 	if err == nil && strings.Contains(filepath.ToSlash(path), "/go-build") {

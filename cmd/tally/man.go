@@ -5,7 +5,7 @@ import (
 	"github.com/spf13/cobra/doc"
 )
 
-// manCommand writes the man pages for the packages.
+// manCommand returns the command that writes the man pages for release packages.
 func (p *program) manCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:     "man DIRECTORY",

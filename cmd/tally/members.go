@@ -112,8 +112,8 @@ func (p *program) changeCluster(show func(counter.Cluster) document, change func
 	})
 }
 
-// clusterError is an error of a change of the cluster. Such changes have no
-// idempotency key.
+// clusterError wraps an error from a cluster change, such as adding a member. These changes have no
+// idempotency key, so explain gives different advice.
 type clusterError struct{ error }
 
 func (e clusterError) Unwrap() error { return e.error }

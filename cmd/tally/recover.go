@@ -13,7 +13,7 @@ import (
 	"tally/server"
 )
 
-// nextSteps is what to do with a new cluster of one node.
+// nextSteps tells the user how to proceed after restore or recover.
 const nextSteps = `The node is a new cluster of its own. Start it without --initial-cluster. Then start the others with
 empty data directories and --join.`
 

@@ -29,7 +29,7 @@ func (p *program) serveCommand() *cobra.Command {
 		if err == nil || errors.As(err, new(serve.UsageError)) {
 			return err
 		}
-		// Not wrapped, because explain would treat a wrapped error as that of a call.
+		// Not wrapped, because explain would mistake the cause for a client error.
 		return fmt.Errorf("%v", err)
 	}
 	return c

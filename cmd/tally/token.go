@@ -40,7 +40,7 @@ type tokenFlags struct {
 	user, role          string
 	lifetime            time.Duration
 	issuer, audience    string
-	groups, may         []string // nil for no such claim
+	groups, may         []string // nil omits the claim
 }
 
 func (p *program) tokenCommand() *cobra.Command {

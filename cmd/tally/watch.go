@@ -20,7 +20,7 @@ import (
 
 type watchFlags struct {
 	prefix string
-	all    bool // --prefix is given, which can be empty
+	all    bool // --prefix was given, possibly empty
 	keys   []string
 	after  string
 	count  int
@@ -71,8 +71,8 @@ event has one, except a reset that is followed by others.`,
 			if err != nil {
 				return err
 			}
-			// A watch retries forever. A read first reports wrong endpoints. It may be forbidden where
-			// a watch is allowed.
+			// A watch retries forever, so read once first to report wrong endpoints. Ignore
+			// Forbidden, because a token may allow watching but not reading.
 			if err := w.read(ctx, calls, args); err != nil && !errors.Is(err, counter.Forbidden) && ctx.Err() == nil {
 				return err
 			}
@@ -130,11 +130,11 @@ func (w *watchFlags) start(ctx context.Context, calls *client.Client, groups []s
 	return calls.WatchGroups(ctx, selections, from)
 }
 
-// cursorSeparator separates a cursor of the client from a number of events after it.
+// cursorSeparator separates a client cursor from the number of events to skip after it.
 const cursorSeparator = "+"
 
-// withCursors adds cursors to events that have none. Of events that belong together, such as those
-// of a batch, only the last one has a cursor. The others get the previous cursor and the number of
+// withCursors adds cursors to events that have none. The client sets a cursor only on the last
+// event of an atomic group, such as a batch. The others get the previous cursor and the number of
 // events since then. withCursors leaves out the first skip events.
 func withCursors(events iter.Seq2[client.Event, error], last string, skip int) iter.Seq2[client.Event, error] {
 	return func(yield func(client.Event, error) bool) {
@@ -145,7 +145,7 @@ func withCursors(events iter.Seq2[client.Event, error], last string, skip int) i
 				last = strconv.FormatUint(e.Revision-1, 10)
 			}
 			switch {
-			case e.Reset != nil: // includes everything before it
+			case e.Reset != nil: // a reset supersedes all earlier events
 				last, skip = "", 0
 			case e.Cursor == "" && last != "":
 				e.Cursor = last + cursorSeparator + strconv.Itoa(passed)

@@ -1,4 +1,4 @@
-// Package await waits in tests that run in real time.
+// Package await polls for conditions in tests that run in real time.
 package await
 
 import (

@@ -33,11 +33,11 @@ const (
 	// NodeLifetime is how long a new certificate of a node is valid.
 	NodeLifetime = 2 * 365 * 24 * time.Hour
 
-	// clockSkew is how far the clocks of two machines may be apart when a new
-	// certificate is used at once.
+	// clockSkew is how far new certificates are backdated, to tolerate clock differences between
+	// machines.
 	clockSkew = time.Hour
 
-	authorityName = "ca" // of the files; no node can have this ID here
+	authorityName = "ca" // base name of the CA's files; not allowed as a node ID
 
 	labelBytesMax = 63 // of a label of a DNS name
 )
@@ -51,10 +51,9 @@ func KeyFile(dir, nodeID string) string { return filepath.Join(dir, nodeID+".key
 // CAFile returns the path of the CA's certificate in dir.
 func CAFile(dir string) string { return CertFile(dir, authorityName) }
 
-// Make makes a certificate for each node, signed by the CA in dir, and the CA first if
-// there is none. Certificates that the nodes had are replaced. It changes nothing if one
-// of the names cannot be used. hosts are as for Issue. None of them may be a node ID,
-// because one node could then impersonate another.
+// Make issues a certificate for each node, signed by the CA in dir, and replaces existing ones. It
+// creates the CA if there is none. If any name is invalid, it changes nothing. hosts is passed to
+// Issue. No host may be a node ID, because one node could then impersonate another.
 func Make(dir string, nodeIDs, hosts []string) error {
 	for _, id := range nodeIDs {
 		if err := checkNodeID(id); err != nil {
@@ -84,8 +83,8 @@ type Authority struct {
 	key         crypto.Signer
 }
 
-// OpenAuthority reads the CA in dir, or makes both if neither of its files
-// exists. It never replaces one.
+// OpenAuthority reads the CA in dir, or creates a CA if neither its certificate nor its key exists.
+// It never overwrites either file.
 func OpenAuthority(dir string) (*Authority, error) {
 	certificate, certErr := os.ReadFile(CAFile(dir))
 	key, keyErr := os.ReadFile(KeyFile(dir, authorityName))
@@ -147,9 +146,8 @@ func parseAuthority(certificate, key []byte) (*Authority, error) {
 	return &Authority{certificate: parsed, key: signer}, nil
 }
 
-// Issue makes a certificate and a key for a node and replaces those it had. hosts
-// are names and IP addresses that the certificate carries besides the node ID, for
-// programs that compare host names.
+// Issue creates or replaces a node's certificate and key. hosts are names and IP addresses that the
+// certificate carries besides the node ID, for programs that compare host names.
 func (a *Authority) Issue(nodeID string, hosts []string) error {
 	if err := checkNodeID(nodeID); err != nil {
 		return err
@@ -176,7 +174,7 @@ func (a *Authority) Issue(nodeID string, hosts []string) error {
 	return writePair(a.dir, nodeID, der, key)
 }
 
-// checkNodeID returns an error if no files can be made for a node ID.
+// checkNodeID returns an error if id is invalid or collides with the CA's file names.
 func checkNodeID(id string) error {
 	if err := counter.CheckNodeID(id); err != nil {
 		return errors.New(err.Detail)
@@ -208,8 +206,8 @@ func newTemplate(name string, lifetime time.Duration) *x509.Certificate {
 	}
 }
 
-// writePair writes the key first: a node that reads the files in between keeps
-// the pair that it has.
+// writePair writes the key and then the certificate. A node that reloads between the two writes
+// sees a mismatch and keeps its current pair.
 func writePair(dir, name string, certificate []byte, key crypto.Signer) error {
 	private, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
@@ -221,7 +219,7 @@ func writePair(dir, name string, certificate []byte, key crypto.Signer) error {
 	return replaceFile(CertFile(dir, name), "CERTIFICATE", certificate, 0o644)
 }
 
-// replaceFile never leaves half a file under its final name.
+// replaceFile writes a PEM file atomically.
 func replaceFile(path, kind string, der []byte, mode fs.FileMode) error {
 	temporary := path + ".tmp"
 	if err := os.Remove(temporary); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -30,7 +30,7 @@ type Options struct {
 	// Configure changes the configuration of every node at every start.
 	Configure func(*server.Config)
 	// Observe returns the state machine that Raft uses in a new process, usually a wrapper around
-	// machine. Ignore its calls once alive returns false. nil means machine itself.
+	// machine. The wrapper should ignore calls once alive returns false. nil means machine itself.
 	Observe func(id string, machine *fsm.Machine, alive func() bool) raft.FSM
 	// Ended is called with the reason when a process has ended itself.
 	Ended func(id string, failure error)
@@ -152,8 +152,8 @@ func (c *Cluster) Others(without ...*Node) []*Node {
 	return slices.DeleteFunc(c.Running(), func(n *Node) bool { return slices.Contains(without, n) })
 }
 
-// Leader returns the node that a majority of the given nodes and the node itself report as the
-// leader, or nil. Without arguments it asks all nodes that run.
+// Leader returns the node that claims leadership and is recognized by a majority of the given
+// nodes, or nil. Without arguments it asks all running nodes.
 func (c *Cluster) Leader(among ...*Node) *Node {
 	if len(among) == 0 {
 		among = c.Running()
@@ -171,7 +171,7 @@ func (c *Cluster) Leader(among ...*Node) *Node {
 }
 
 // WaitLeader waits until the given nodes have a leader that serves linearizable reads, and returns
-// it. Without arguments it means all nodes that run.
+// it. Without arguments it uses all running nodes.
 func (c *Cluster) WaitLeader(among ...*Node) *Node {
 	c.t.Helper()
 	var leader *Node
@@ -183,7 +183,7 @@ func (c *Cluster) WaitLeader(among ...*Node) *Node {
 }
 
 // WaitAgree waits until the given nodes have applied the same entries, including everything that
-// was committed before the call. Without arguments it means all nodes that run. The test fails as
+// was committed before the call. Without arguments it uses all running nodes. The test fails as
 // soon as two nodes have different states at the same index.
 func (c *Cluster) WaitAgree(among ...*Node) {
 	c.t.Helper()

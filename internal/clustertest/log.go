@@ -10,8 +10,8 @@ import (
 // logLines is how many log lines a failed test shows.
 const logLines = 300
 
-// logTail keeps the last lines of the nodes' log output, for tests that fail. It writes nothing
-// after the end of the test, which the testing package forbids.
+// logTail keeps the last lines of the nodes' log output, for tests that fail. It avoids t.Log,
+// which must not be called after the test has ended.
 type logTail struct {
 	mu    sync.Mutex
 	lines []string

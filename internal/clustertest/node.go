@@ -80,8 +80,8 @@ func (n *Node) configLocked(p *process) server.Config {
 	config.HTTPAddr = n.ID + ":8101"
 	config.PeerAddr = n.ID + ":9101"
 	config.Insecure = true
-	config.AllowedHosts = []string{"example.com"} // that of httptest.NewRequest
-	config.CommitTimeout = 20 * time.Millisecond  // fewer empty messages in minutes of virtual time
+	config.AllowedHosts = []string{"example.com"} // the default host of httptest.NewRequest
+	config.CommitTimeout = 20 * time.Millisecond  // fewer empty Raft messages to simulate
 	config.Logger = n.cluster.log.logger(n.ID)
 	config.Clock = time.Now
 	config.Fatal = p.fatal
@@ -184,8 +184,8 @@ func (n *Node) PutBack(earlier *memdisk.Disk) {
 	n.disk = earlier
 }
 
-// CopyOf gives the node a copy of another node's disk, and its node ID. The addresses stay
-// different.
+// CopyOf gives the node a copy of original's disk and original's node ID. The node keeps its own
+// addresses.
 func (n *Node) CopyOf(original *Node) {
 	n.Configure(func(config *server.Config) { config.NodeID = original.ID })
 	n.mu.Lock()
@@ -193,8 +193,8 @@ func (n *Node) CopyOf(original *Node) {
 	n.disk = original.Disk().Copy()
 }
 
-// Recover crashes the node and makes its disk that of a new cluster, like "tally recover". The node
-// then starts without its initial members.
+// Recover crashes the node and converts its data into a new single-node cluster, like "tally
+// recover". It also clears InitialCluster for later starts.
 func (n *Node) Recover() cluster.Survivor {
 	t := n.cluster.t
 	t.Helper()

@@ -115,8 +115,8 @@ func (p *process) close() error {
 const shutdownTimeout = 10 * time.Second
 
 // fatal is the node's Config.Fatal. The process is dead before fatal returns, and the calling
-// goroutine ends, as after os.Exit. Only the goroutine that is still opening the node continues,
-// because it must close what it has opened.
+// goroutine ends, as after os.Exit. The exception is a call from within server.Open, which returns
+// so that Open can clean up.
 func (p *process) fatal(failure error) {
 	p.crash(failure)
 	if !within("tally/server.Open") {

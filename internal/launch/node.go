@@ -34,11 +34,11 @@ type Node struct {
 }
 
 // Nodes returns the nodes n1, n2, ... of a new cluster, without starting them. Data and logs will
-// be in dir. httpPort is the port of the first node for clients, and the others use the next ones;
-// 0 selects free ports. command is the program that serves a node, with its first arguments.
+// be in dir. The nodes use consecutive HTTP ports starting at httpPort; 0 selects free ports.
+// command is the program that serves a node, with its first arguments.
 func Nodes(dir string, count, httpPort int, command ...string) (nodes []*Node, err error) {
-	// Systems use higher ports for outgoing connections, so these ports are still free when the nodes
-	// start.
+	// Stay below the ephemeral port range, so that outgoing connections do not take these ports
+	// before the nodes start.
 	all, err := addresses(count, httpPort, 10_000+rand.IntN(20_000))
 	if err != nil {
 		return nil, err
@@ -60,13 +60,13 @@ func Nodes(dir string, count, httpPort int, command ...string) (nodes []*Node, e
 // ErrPortInUse is what Nodes returns, wrapped, if another program uses a port.
 var ErrPortInUse = errors.New("in use by another program")
 
-// firstRedisPort is the one that scripts/cluster.sh uses, too.
+// firstRedisPort matches the default of scripts/cluster.sh.
 const firstRedisPort = 6381
 
-// addresses returns unused addresses on loopback: count for HTTP, as many for Redis clients, and as
-// many for other nodes. If httpPort is 0, all have free ports from freePort on. Otherwise those for
-// HTTP have the ports from httpPort on, and those for Redis clients from firstRedisPort on if they are
-// free. It listens on all of them until the last one is chosen, so no two are equal.
+// addresses returns 3*count unused loopback addresses: first for HTTP, then for Redis, then for
+// peers. It searches for free ports starting at freePort. If httpPort is not 0, the HTTP ports
+// start there instead, and the Redis ports start at firstRedisPort if those are free. Each port is
+// held open until all are chosen, so the addresses are distinct.
 func addresses(count, httpPort, freePort int) (all []string, err error) {
 	var listeners []net.Listener
 	defer func() {
@@ -113,7 +113,7 @@ func addresses(count, httpPort, freePort int) (all []string, err error) {
 // URL returns the URL for clients.
 func (n *Node) URL() string { return "http://" + n.HTTPAddr }
 
-// Start starts the node, also after it has ended. It does not wait until the node is ready.
+// Start starts or restarts the node. It does not wait until the node is ready.
 func (n *Node) Start() (err error) {
 	n.Process, err = Start(n.Log, nil, n.Command[0], n.Command[1:]...)
 	return err
@@ -121,7 +121,7 @@ func (n *Node) Start() (err error) {
 
 const (
 	killTimeout   = 10 * time.Second
-	readyInterval = 20 * time.Millisecond // between two questions to a node
+	readyInterval = 20 * time.Millisecond // between readiness probes
 )
 
 // Kill ends the node with SIGKILL, if it runs.
@@ -133,8 +133,7 @@ func (n *Node) Kill() error {
 	return err
 }
 
-// AwaitReady waits until the node is ready for reads. It returns an error if the node ends
-// before.
+// AwaitReady waits until the node is ready for reads. It returns an error if the node exits first.
 func (n *Node) AwaitReady(ctx context.Context) error {
 	for {
 		_, err := readyz.Ask(ctx, http.DefaultClient, n.URL(), readyz.Reads)

@@ -12,13 +12,13 @@ import (
 	"time"
 )
 
-// Process is a child process. It ends with this program, on Linux even if that is killed.
+// Process is a child process. On Linux, it is killed when this program exits, even after SIGKILL.
 type Process struct {
 	PID int
 
 	cmd    *exec.Cmd
-	exited chan struct{} // closed after the end
-	exit   Exit          // valid after that
+	exited chan struct{} // closed when the process has exited
+	exit   Exit          // valid once exited is closed
 }
 
 // Exit is how a process ended.
@@ -37,14 +37,15 @@ func (e Exit) String() string {
 	return fmt.Sprint("exit code ", e.Code)
 }
 
-// Start starts a program. The output is appended to the file log. env is added to the environment
-// of this program, without its TALLY_ variables: they are settings for other nodes.
+// Start starts a program. The output is appended to the file log. The child inherits this program's
+// environment plus env. Inherited TALLY_ variables are dropped, because they are meant for other
+// nodes.
 func Start(log string, env []string, program string, args ...string) (*Process, error) {
 	file, err := os.OpenFile(log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		return nil, err
 	}
-	defer file.Close() // the child has its own
+	defer file.Close() // the child has its own descriptor
 	begin, err := file.Seek(0, io.SeekEnd)
 	if err != nil {
 		return nil, err
@@ -74,7 +75,7 @@ func (p *Process) reap(log string, begin int64) {
 	}
 }
 
-// endOf returns the end of a file from begin on, at most 2 KiB.
+// endOf returns up to the last 2 KiB of a file, ignoring everything before the offset begin.
 func endOf(path string, begin int64) string {
 	const limit = 2 << 10
 	data, err := os.ReadFile(path)

@@ -84,8 +84,8 @@ func (l *Latencies) Distribution() (points []Percentile) {
 	if count == 0 {
 		return nil
 	}
-	// above is the share of requests above the percentile. When it is less than one
-	// request, only the maximum is left.
+	// The variable above is the percentage of requests slower than the current percentile. Once
+	// that is less than one request, only the maximum is left.
 	for decade := 100.0; decade > 1e-4; decade /= 10 {
 		for step := range 9 {
 			above := decade * (1 - float64(step)/10)

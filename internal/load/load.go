@@ -40,7 +40,7 @@ type Config struct {
 	// Call sends a request and waits for its answer. The requests of all workers are
 	// numbered from 0. Workers call it concurrently.
 	Call func(ctx context.Context, number int) error
-	// Classify returns the key in Report.Failures of an error; nil returns "error".
+	// Classify maps an error to its key in Report.Failures. If it is nil, the key is "error".
 	Classify func(error) string
 	// Progress, if not nil, is called several times per second by one goroutine.
 	Progress func(Progress)

@@ -16,8 +16,8 @@ const (
 	plotLeft, plotRight, plotTop, plotBottom = 90.0, 30.0, 60.0, 60.0
 )
 
-// WritePlot draws the latency distribution as SVG: percentiles to the right, each
-// step adding a "nine", and their latency upward.
+// WritePlot draws the latency distribution as SVG: percentiles (90%, 99%, 99.9%, ...) on the x axis
+// and latency on the y axis.
 func (r *Report) WritePlot(out io.Writer, title string) error {
 	if len(r.Percentiles) == 0 {
 		return errors.New("nothing to plot: no request was acknowledged")

@@ -27,9 +27,8 @@ type Report struct {
 	PerSecond float64           `json:"perSecond"`
 	Failed    uint64            `json:"failed"`
 	Failures  map[string]uint64 `json:"failures"` // by Config.Classify
-	// NotSent counts requests that were due while all workers were busy until the
-	// end of the drain. If there are many, the rate exceeds the capacity, and the
-	// latencies look better than they are.
+	// NotSent counts requests that became due but found no free worker before the drain ended. If
+	// there are many, the rate exceeds the capacity, and the latencies look better than they are.
 	NotSent uint64 `json:"notSent"`
 	// Abandoned counts requests that were in flight when the run was interrupted.
 	Abandoned uint64 `json:"abandoned,omitempty"`

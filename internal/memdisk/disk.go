@@ -38,7 +38,8 @@ func NewMonotonic() *Disk {
 	return d
 }
 
-// Open gives the disk to a new process. It ends the process that has the disk open, as Kill does.
+// Open gives the disk to a new process. If another process has the disk open, Open first ends it as
+// Kill does.
 func (d *Disk) Open() storage.Backing {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -63,9 +64,9 @@ func (d *Disk) Copy() *Disk {
 	return c
 }
 
-// Crash is a power loss: writes that were not synced are lost. Hanging calls of the process
-// that had the disk open return. Its stores still work, but their writes have no effect on the
-// disk, so that a test can shut the process down normally.
+// Crash is a power loss: writes that were not synced are lost. Crash unblocks the current process's
+// hanging calls. That process's stores still work, but their writes have no effect on the disk, so
+// that a test can shut the process down normally.
 func (d *Disk) Crash() {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -6,7 +6,7 @@ import (
 	"tally/storage"
 )
 
-// Fault is what happens to calls of one operation, in the order of the fields.
+// Fault describes how calls of one operation misbehave. Its effects can be combined.
 type Fault struct {
 	// Call is called first. It may crash the disk, cut the network, or end the calling
 	// goroutine.

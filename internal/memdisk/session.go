@@ -53,7 +53,7 @@ func (s *session) do(op storage.Operation, body func(synced bool) error) error {
 	return s.doWrite(op, func() {}, body)
 }
 
-// doWrite is do for a call that a power loss can interrupt. tear writes a part of it.
+// doWrite is like do, for a write that a power loss can interrupt. tear performs the partial write.
 func (s *session) doWrite(op storage.Operation, tear func(), body func(synced bool) error) error {
 	fault := s.disk.call(s, op)
 	if fault == nil {

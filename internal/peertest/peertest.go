@@ -39,7 +39,7 @@ func New(t *testing.T) *Cluster {
 // Address returns the address of a node's port.
 func Address(id string) string { return id + ":9101" }
 
-// Hello returns what a node says about itself.
+// Hello returns a node's handshake message.
 func Hello(id string) peer.Hello {
 	return peer.Hello{
 		NodeID: id, Incarnation: "inc-" + id, Progress: peer.Progress{StartID: "start-" + id}, ClusterID: "c1",

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// bufferBytes is how much one direction holds before a write blocks, like the buffers of two
-// kernels.
+// bufferBytes is how much each direction buffers before a write blocks. It models the send and
+// receive buffers of TCP.
 const bufferBytes = 1 << 20
 
 // conn is one end of a connection. It writes to its own queue, and the other end reads from there.
@@ -18,7 +18,7 @@ type conn struct {
 	network       *Network
 	local, remote addr
 	out           direction // from this end to the other
-	there, back   *link     // the link in that direction, and the one back
+	there, back   *link     // the outgoing and incoming links
 	other         *conn
 	share         float64 // how much of the link's spread is added, 0 to 1
 
@@ -34,8 +34,8 @@ type conn struct {
 	alarmAt       time.Time // when alarm fires; zero if it is not set
 }
 
-// Connections get one of 16 shares of a link's spread. The step and the number of shares have
-// no common divisor, so all shares are used in turn.
+// Each connection is delayed by a fraction k/shares of the link's spread (see Network.Spread). k
+// advances by sharesStep, which is coprime with shares, so every fraction is used in turn.
 const (
 	shares     = 16
 	sharesStep = 7
@@ -137,7 +137,7 @@ func (c *conn) Write(p []byte) (int, error) {
 	}
 }
 
-// dueLocked returns when bytes arrive that are written now.
+// dueLocked returns the arrival time of bytes written now.
 func (c *conn) dueLocked() time.Time {
 	return time.Now().Add(c.there.delay + time.Duration(c.share*float64(c.there.spread)))
 }
@@ -252,8 +252,8 @@ func (c *conn) waitLocked(changed *sync.Cond, until time.Time) {
 
 // alarmLocked wakes readers and writers at the given time. It may also wake them earlier.
 func (c *conn) alarmLocked(at time.Time) {
-	// Every read sets a later deadline. An alarm that fires too early costs less than setting
-	// it each time.
+	// Keep an earlier alarm. Readers extend their deadline on every read, and a spurious wakeup is
+	// cheaper than resetting the timer each time.
 	if !c.alarmAt.IsZero() && !at.Before(c.alarmAt) {
 		return
 	}

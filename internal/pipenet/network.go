@@ -28,7 +28,7 @@ type Network struct {
 	listeners map[string]*listener // by address
 	conns     map[*conn]struct{}   // both ends of each connection
 	pairs     int                  // number of connections so far
-	lastPort  int                  // the last one for port 0 or for the end that dials
+	lastPort  int                  // the last ephemeral port assigned
 	changed   chan struct{}        // closed and replaced when links or listeners change
 }
 

@@ -11,20 +11,20 @@ import (
 )
 
 const (
-	// askTimeout is for a paused node, which accepts connections but never answers.
+	// askTimeout bounds a probe, because a paused node accepts connections but never answers.
 	askTimeout = 2 * time.Second
-	// interval is the time between two questions to a node.
+	// interval is the time between probes.
 	interval = 50 * time.Millisecond
 )
 
-// Paths of a node. Each is ready if its reply has status 200.
+// Readiness endpoints. Each replies with status 200 if the node is ready.
 const (
 	Reads  = "/readyz"
-	Writes = "/readyz/writes" // and reads
+	Writes = "/readyz/writes" // implies Reads
 )
 
-// Ask returns the checks behind a path of a node, one per line, and an error if one of them
-// fails. The endpoint is host:port or a URL.
+// Ask probes a node at path, which is Reads or Writes. It returns the node's checks, one per line,
+// and an error if one of them fails. The endpoint is host:port or a URL.
 func Ask(ctx context.Context, client *http.Client, endpoint, path string) (checks string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
@@ -35,7 +35,7 @@ func Ask(ctx context.Context, client *http.Client, endpoint, path string) (check
 	if err != nil {
 		return "", err
 	}
-	request.Close = true // the node may restart before the next question
+	request.Close = true // the node may restart before the next probe
 	response, err := client.Do(request)
 	if err != nil {
 		return "", err

@@ -21,10 +21,10 @@ type Keyring struct {
 	current atomic.Pointer[Credentials]
 	broken  atomic.Bool   // the files have changed and cannot be used
 	lastErr string        // the last logged failure; used by loadChanges only
-	now     chan struct{} // has an element after Reload
+	now     chan struct{} // signalled by Reload
 }
 
-// Open loads the files. If check is not nil, it returns why credentials cannot be used.
+// Open loads the files. If check is not nil, it validates the credentials on every load.
 func Open(files Files, check func(*Credentials) error, logger hclog.Logger) (*Keyring, error) {
 	if check == nil {
 		check = func(*Credentials) error { return nil }
@@ -75,8 +75,8 @@ func (k *Keyring) Watch(ctx context.Context, changed func()) {
 	}
 }
 
-// loadChanges loads the files if they have changed, and reports whether new credentials are in
-// use. Files that cannot be used change nothing; the next call tries them again.
+// loadChanges loads the files if they have changed, and reports whether new credentials are in use.
+// If the files are invalid, the old credentials stay in use and the next call tries again.
 func (k *Keyring) loadChanges() bool {
 	files, err := k.files.stat()
 	if err == nil && slices.EqualFunc(files, k.Current().files, unchanged) {

@@ -15,10 +15,10 @@ import (
 	"tally/internal/filemode"
 )
 
-// Files are the paths of PEM files. Without any, there is no TLS.
+// Files are the paths of PEM files. The zero value disables TLS.
 type Files struct {
-	// CA has the certificates of the trusted authorities. Those of the system are not
-	// trusted. It is optional for servers whose clients show no certificates.
+	// CA holds the trusted CA certificates; the system roots are not used. It is optional for
+	// servers that do not require client certificates.
 	CA string
 	// Cert has the certificate, followed by intermediate ones if there are any.
 	Cert string
@@ -68,8 +68,8 @@ func unchanged(a, b fs.FileInfo) bool {
 	return os.SameFile(a, b) && a.Size() == b.Size() && a.ModTime().Equal(b.ModTime())
 }
 
-// Load reads the files. If there is a CA, it checks that others with the same CA would accept
-// the certificate.
+// Load reads the files. If there is a CA, it checks that peers with the same CA would accept the
+// certificate.
 func (f Files) Load() (*Credentials, error) {
 	files, err := f.stat() // before reading, so that a change in between is noticed
 	if err != nil {

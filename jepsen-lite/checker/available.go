@@ -13,9 +13,9 @@ const (
 	refusedMaxDefault = 0.2
 )
 
-// checkAvailable checks how the cluster served changes while there was no fault. It limits the
-// longest time without a served change while a change waited, and the share of failed changes. A
-// time without faults starts when the last fault was healed, so it includes the recovery.
+// checkAvailable checks availability during fault-free periods. It bounds the share of failed
+// changes, and the longest gap in which a change was pending but none was served. A fault-free
+// period starts as soon as the last fault is healed, so it includes recovery.
 func checkAvailable(h *history.History, floors Floors) Result {
 	result := newResult("available")
 	quiet := quietPeriods(h)
@@ -61,8 +61,8 @@ func checkAvailable(h *history.History, floors Floors) Result {
 	return *result
 }
 
-// WasServed reports whether the cluster decided a request. Refusals count as served if the state of
-// the cluster is the reason: for example a failed condition, the call limit, or an expired key.
+// WasServed reports whether the cluster processed a request. Refusals count as served if the state
+// of the cluster is the reason: for example a failed condition, the call limit, or an expired key.
 func WasServed(o *history.Operation) bool {
 	code := o.Reply.Code
 	return o.OK() || o.Outcome == history.TypeFail && (decided(code) || code == "rate_limited" || code == keyExpired || code == keyReused)

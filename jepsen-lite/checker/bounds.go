@@ -12,8 +12,7 @@ import (
 // overflow.
 
 // workloadGroup returns the group of a request if the group's name belongs to the workload,
-// otherwise "". It ignores the workload of the request itself, which differs for the reads at the
-// end.
+// otherwise "". It ignores o.Workload, because the final reads belong to a different workload.
 func workloadGroup(o *history.Op, workload string) string {
 	if len(o.Parts) == 1 && strings.HasPrefix(o.Parts[0].Group, workload+"-") {
 		return o.Parts[0].Group
@@ -23,8 +22,8 @@ func workloadGroup(o *history.Op, workload string) string {
 
 // tally has the sums of the changes of one counter.
 type tally struct {
-	// Sums of acknowledged and sent changes, with increases and decreases apart. A change counts as
-	// sent from its invocation on, and as acknowledged from its reply on.
+	// Sums of acknowledged and of sent changes, kept separately for increases and decreases. A
+	// change counts as sent once it is invoked, and as acknowledged once it succeeds.
 	ackUp, ackDown, sentUp, sentDown big.Int
 }
 

@@ -9,8 +9,7 @@ import (
 	"tally/jepsen-lite/history"
 )
 
-// deadlineOf returns the log time at which a counter or a hold expires that was changed at timeMs,
-// or 0 for never.
+// deadlineOf returns the log time at which a ttl set at timeMs expires, or 0 for never.
 func deadlineOf(ttl string, timeMs int64) int64 {
 	if ttl == "none" {
 		return 0
@@ -100,8 +99,8 @@ func (s groups) due(timeMs int64) (list []due) {
 	return list
 }
 
-// expire removes expired counters and undoes expired holds, the earliest first. It stops when it
-// has removed `most` of them or more, because the expired counters of a group are removed together.
+// expire removes expired counters and undoes expired holds, the earliest first. It stops after
+// `most` removals, but may overshoot because a group's expired counters are removed together.
 func (s groups) expire(most uint64, now stamp) (events []history.Event) {
 	list := s.due(now.timeMs)
 	slices.SortFunc(list, due.compare)

@@ -13,7 +13,7 @@ import (
 // hold is a change of one counter that is undone at a deadline.
 type hold struct {
 	key, id    string
-	amount     int64 // by how much it has changed the counter
+	amount     int64 // the hold's net effect on the counter
 	deadlineMs int64
 }
 

@@ -9,8 +9,9 @@ const (
 )
 
 // checkLimit checks that no user made more than limitCalls changes within limitWindowMs of log
-// time. A leader that got its state from a snapshot does not know the calls of the seconds before.
-// Such windows are counted and ignored, as docs/consistency.md explains.
+// time. A leader that got its state from a snapshot does not know about the calls that the snapshot
+// covers. Windows that span a snapshot restore are counted but excused, as docs/consistency.md
+// explains.
 func checkLimit(r *replay) Result {
 	result := newResult("limit")
 	calls := map[string][]*entry{}
@@ -57,8 +58,8 @@ func usesWorkload(h *history.History, name string) bool {
 	return false
 }
 
-// forgot reports whether a node may have accepted the call at index last without knowing the one at
-// first: its snapshot covers first, and it started from that snapshot before last.
+// forgot reports whether a node may have accepted the call at index last without knowing about the
+// call at index first. That is possible if it restored a snapshot that includes first but not last.
 func (l *committedLog) forgot(first, last uint64) bool {
 	for _, r := range l.restores {
 		if first <= r.base && r.base < last {

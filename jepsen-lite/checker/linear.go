@@ -38,7 +38,7 @@ type input struct {
 
 // output is the reply.
 type output struct {
-	outcomes []history.Outcome // also of a refusal because of bounds
+	outcomes []history.Outcome // also set for an out-of-bounds refusal
 	code     string            // the code of a refusal
 	// token is the revision of a change, or the modRevision that a read returned. The model only
 	// compares tokens for equality and does not know that revisions have an order.
@@ -147,8 +147,8 @@ func partitionOf(o *history.Op) string {
 
 // partitions returns the input of porcupine. If the outcome of a request is unknown, the log still
 // shows whether it was applied, and with what result. But the log does not show when, so the
-// request may take effect at any later time. All attempts with one idempotency key are a single
-// operation for each time that the key was executed.
+// request may take effect at any later time. All attempts with one idempotency key are merged into
+// one operation per execution.
 func partitions(r *replay) map[string][]porcupine.Operation {
 	byName := map[string][]porcupine.Operation{}
 	attempts := map[string][]*history.Operation{}

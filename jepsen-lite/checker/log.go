@@ -65,17 +65,17 @@ type restore struct {
 	base uint64
 }
 
-// segment is what one process applied without a gap, starting after base.
+// segment is a run of consecutive entries that one process applied, starting after the index base.
 type segment struct {
 	node       string
 	base, last uint64
 	lines      int
-	begun      bool // a process has started it
+	begun      bool // the segment began with a start or restore line
 	repeated   int  // how often the snapshot at base was installed again without an entry in between
 }
 
-// repeatedMax is how often a node may receive a snapshot that it already has. This happens when the
-// leader does not get its reply.
+// repeatedMax is how often a node may receive a snapshot that it already has. The leader resends a
+// snapshot if the node's reply is lost.
 const repeatedMax = 10
 
 // logReader merges journals into one log.
@@ -143,7 +143,7 @@ func (r *logReader) read(node string, source io.Reader) error {
 	}
 }
 
-// line processes one line and returns the segment that continues.
+// line processes one line and returns the segment that the next line belongs to.
 func (r *logReader) line(current segment, line journal.Line) segment {
 	r.lines++
 	switch {
@@ -272,8 +272,8 @@ func answerText(line journal.Line) string {
 	return fmt.Sprintf("%v %v at %d (replayed: %t)", line.Values, line.Deleted, line.Revision, line.Replayed)
 }
 
-// finish sorts the entries and looks for entries that a process skipped. This finds a lost command
-// whose index has, for example, a configuration on another node.
+// finish sorts the entries and looks for entries that a process skipped. This detects a command
+// that one node applied and another never did.
 func (r *logReader) finish() {
 	for _, e := range r.log.at {
 		r.log.entries = append(r.log.entries, e)

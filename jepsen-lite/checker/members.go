@@ -7,8 +7,8 @@ import (
 	"tally/jepsen-lite/history"
 )
 
-// checkMembers compares the replies to operators with the members in the log. An acknowledged
-// removal is permanent, and a refused one changed nothing.
+// checkMembers compares the replies to member removals with the configurations in the log. An
+// acknowledged removal is permanent, and a refused one changed nothing.
 func checkMembers(r *replay) Result {
 	result := newResult("members")
 	var configurations []*entry

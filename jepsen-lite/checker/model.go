@@ -22,7 +22,7 @@ const (
 	keyExpired       = "idempotency_key_expired"
 )
 
-// groupCountersMax is the most counters of a group.
+// groupCountersMax is the maximum number of counters in a group.
 const groupCountersMax = 20
 
 // stamp is the position of a change in the log.
@@ -211,8 +211,8 @@ func (d *draft) addEvent(key string, value, applied int64) {
 }
 
 // compute returns the new value of a counter and how much of the operand was applied, or the code
-// of a refusal. It compares the old value with a limit minus the operand, so it cannot overflow
-// itself.
+// of a refusal. It compares the old value with a limit minus the operand, so the overflow check
+// cannot itself overflow.
 func compute(p *history.Part, old, operand int64) (value, applied int64, code string) {
 	if p.Min != nil || p.Max != nil {
 		room, crossed := roomFor(p, old, operand)
@@ -241,9 +241,9 @@ func compute(p *history.Part, old, operand int64) (value, applied int64, code st
 // groups maps names to states. It has no entries for groups without counters.
 type groups map[string]group
 
-// change applies the parts of one request in order, or none of them. Before that it removes the
-// expired counters of their groups, also if the request is refused. The events of both are returned
-// apart.
+// change applies the parts of one request atomically and in order. It first removes the expired
+// counters of their groups, even if the request is then refused. It returns the expiry events and
+// the request's own events separately.
 func (s groups) change(parts []history.Part, now stamp) (outcomes []history.Outcome, code string, expired, events []history.Event) {
 	for i := range parts {
 		expired = append(expired, s.expireCounters(parts[i].Group, now)...)

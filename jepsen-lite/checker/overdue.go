@@ -13,7 +13,8 @@ type overdue struct {
 // overdueSecondsMax is longer than a correct leader ever takes to remove something.
 const overdueSecondsMax = 15
 
-// checkOverdue checks once per second of log time.
+// checkOverdue reports counters and holds that stay overdue for too long. It runs at most once per
+// second of log time.
 func (r *replay) checkOverdue(e *entry) {
 	o := &r.overdue
 	if o.term != e.term {

@@ -44,7 +44,7 @@ func copyQueries(h *history.History, result *Result) []query {
 	return queries
 }
 
-// namesIn returns the groups with a prefix that exist, and those of a copy.
+// namesIn returns the union of the existing groups with the prefix and the groups in copied.
 func (r *replay) namesIn(prefix string, copied map[string][]history.Counter) []string {
 	names := slices.Collect(maps.Keys(copied))
 	for name := range r.state {
@@ -127,7 +127,8 @@ func (f *prefixFollower) after(revision uint64) int {
 	return sort.Search(len(f.events), func(i int) bool { return f.events[i].Revision > revision })
 }
 
-// endPrefix checks that a watcher has received everything at the end, up to the last request.
+// endPrefix checks that, by the end of the run, a prefix watcher has received all events up to the
+// last request.
 func (c *watchCheck) endPrefix(f *prefixFollower) {
 	if !f.final {
 		c.result.unknown("%s did not catch up at the end", f.name)

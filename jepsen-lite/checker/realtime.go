@@ -43,8 +43,8 @@ func checkRealTime(r *replay) Result {
 		before := seen[o]
 		if o.Op.Kind == history.Read && o.OK() {
 			checked++
-			// If the reply had no revision, this is that of the group's last change, which can be older.
-			// Then only porcupine checks the time of the read.
+			// For a reply without a revision, findRevisions fills in the group's last change, which
+			// may legitimately be older. Only porcupine checks the timing of such reads.
 			if o.Reply.Revision < before && !o.Reply.NoRevision {
 				result.violation("%s returned the old revision %d, although a client had seen %d before it was sent", describe(o), o.Reply.Revision, before)
 			}
@@ -63,8 +63,8 @@ func checkRealTime(r *replay) Result {
 	return *result
 }
 
-// moments returns all events sorted by time. At equal times, invocations come first, so that
-// nothing counts as returned before them.
+// moments returns all events sorted by time. At equal times, invocations come first, so that the
+// operations count as concurrent.
 func moments(h *history.History) []moment {
 	list := make([]moment, 0, 2*len(h.Operations)+len(h.Messages))
 	for i := range h.Operations {

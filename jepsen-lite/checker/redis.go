@@ -7,8 +7,9 @@ import (
 	"tally/jepsen-lite/history"
 )
 
-// findRevisions adds the revisions to replies that have none, from the log. A change is found by its
-// request ID. A read is found by the counter "n", which every change of these groups increases.
+// findRevisions fills in the revisions that Redis replies lack, using the log. It matches a change
+// by its request ID. It matches a read by the value of the counter "n", which every change in the
+// Redis workload increases.
 func findRevisions(h *history.History, log *committedLog) {
 	type state struct {
 		group string

@@ -189,8 +189,7 @@ func replayedAnswer(e *entry) journal.Line {
 	return line
 }
 
-// publish records the events of an entry for the watchers. Only changes that a user has made have a
-// user.
+// publish records the events of an entry for the watchers. For expiries, user is "".
 func (r *replay) publish(e *entry, user string, events []history.Event) {
 	for _, event := range events {
 		event.Revision, event.TimeMs, event.User = e.index, e.timeMs, user

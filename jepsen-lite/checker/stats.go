@@ -35,7 +35,7 @@ type KindStats struct {
 
 func (k KindStats) total() int { return k.OK + k.Decided + k.Fail + k.Info }
 
-// FaultStats counts how often a fault was made, and how often its effect was proved.
+// FaultStats counts how often a fault was injected, and how often its effect was proved.
 type FaultStats struct {
 	Kind   string `json:"kind"`
 	Begun  int    `json:"begun"`
@@ -97,7 +97,7 @@ func faultsOf(h *history.History) []FaultStats {
 }
 
 // checkFaults checks that every fault ended and had a proven effect. A fault without an effect is
-// no violation, but the run did not test what it should.
+// not a violation, but leaves the outcome unknown.
 func checkFaults(s Stats, floors Floors) Result {
 	result := newResult("faults")
 	proved := 0
@@ -115,13 +115,13 @@ func checkFaults(s Stats, floors Floors) Result {
 	return *result
 }
 
-// Floors are the least amounts of work for a verdict to mean something. With the zero value, only
-// the built-in floors apply.
+// Floors set the minimum activity that a run needs for a meaningful verdict. With the zero value,
+// only the built-in minimums apply.
 type Floors struct {
 	// Operations, Events and Faults are minimums for the whole run.
 	Operations, Events, Faults int
-	// Each of Workloads must have sent requests, and watchers of each of Forms must have received
-	// events.
+	// Workloads lists the workloads that must have sent requests. Forms lists the watch forms that
+	// must have received events.
 	Workloads []string
 	Forms     []history.Form
 	// PerKind is the minimum of served requests (ok or decided) for each kind in each workload. At
@@ -140,8 +140,8 @@ type Floors struct {
 
 const unknownMaxDefault = 0.05
 
-// checkFloors checks that the run did enough. If not, the outcome is unknown, because there is no
-// violation.
+// checkFloors checks that the run had enough activity. Too little makes the outcome unknown, not
+// invalid.
 func checkFloors(s Stats, floors Floors) Result {
 	result := newResult("floors")
 	result.Checked = s.Operations

@@ -32,7 +32,7 @@ type Verdict struct {
 	Failed []Partition `json:"-"`
 }
 
-// Add adds the result of a check from elsewhere.
+// Add adds the result of a check made outside this package.
 func (v *Verdict) Add(result Result) {
 	v.Results = append(v.Results, result)
 	v.Outcome = worse(v.Outcome, result.Outcome)
@@ -46,7 +46,7 @@ type Result struct {
 	Checked int `json:"checked"`
 	// Summary describes in one sentence what was checked.
 	Summary string `json:"summary"`
-	// Violations is the number of violations. Findings describe the first of them.
+	// Violations is the number of violations. Findings describes the first few.
 	Violations int      `json:"violations"`
 	Findings   []string `json:"findings,omitempty"`
 }
@@ -57,7 +57,7 @@ const findingsMax = 20
 // newResult returns a valid result.
 func newResult(name string) *Result { return &Result{Name: name, Outcome: Valid} }
 
-// violation records a broken promise.
+// violation records a violated guarantee and marks the result invalid.
 func (r *Result) violation(format string, arguments ...any) {
 	r.Outcome = Invalid
 	r.Violations++

@@ -35,8 +35,8 @@ type watchCheck struct {
 	events    int
 
 	prefixFollowers map[string]*prefixFollower
-	copies          int // that were compared with the state
-	listings        int // that began a copy
+	copies          int // copies compared with the model's state
+	listings        int // times that a watcher started a new copy
 }
 
 // resetQueries returns a query for the state in each reset. The replay checks it.
@@ -156,7 +156,7 @@ func (c *watchCheck) newFollower(m *history.Message) *follower {
 	return f
 }
 
-// reset moves a watcher to the events after a revision. The query of the reset checks its state.
+// reset moves a watcher to the events after a revision. resetQueries checks the state in the reset.
 func (c *watchCheck) reset(f *follower, g *following, e *history.Event) {
 	c.resets++
 	if e.Revision < g.revision {
@@ -182,8 +182,8 @@ func (c *watchCheck) event(f *follower, g *following, e *history.Event) {
 	g.next = min(g.next+1, len(g.events))
 }
 
-// position checks that a watcher has received everything up to its new position, and no revision in
-// part.
+// position checks that a watcher has received everything up to its new position, and no partial
+// revision.
 func (c *watchCheck) position(f *follower, m *history.Message, newest uint64) {
 	upTo := newest
 	if !f.several {
@@ -234,7 +234,7 @@ func changedAt(events []history.Event, revision uint64) bool {
 	return at < len(events) && events[at].Revision == revision
 }
 
-// end checks that a watcher has received everything at the end, up to the last request.
+// end checks that, by the end of the run, a watcher has received all events up to the last request.
 func (c *watchCheck) end(f *follower) {
 	if !f.final {
 		c.result.unknown("%s did not catch up at the end", f.name)

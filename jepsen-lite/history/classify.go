@@ -1,6 +1,6 @@
 package history
 
-// Transport is how far a request came, as the client saw it.
+// Transport is how far a request got, as the client saw it.
 type Transport int
 
 // The ways in which a request can end.

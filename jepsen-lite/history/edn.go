@@ -72,7 +72,7 @@ func (w *ednWriter) add(e Entry) error {
 	return nil
 }
 
-// A bufio.Writer keeps its first error until Flush returns it.
+// operation writes one line. It ignores write errors, because Flush reports the first one.
 
 func (w *ednWriter) operation(e Entry, op *Op, value, extra string) {
 	_, _ = fmt.Fprintf(w.out, "{:index %d :time %d :process %d :type :%s :f :%s :value %s%s :node %s :workload %s :id %d%s}\n",

@@ -30,7 +30,8 @@ type Entry struct {
 	Type Type          `json:"type"`
 	Time time.Duration `json:"time"` // since the start of the run, in nanoseconds
 
-	// The client process, and the number of the invocation from 1. For invoke, ok, fail and info.
+	// Process identifies the client, and ID numbers the invocations from 1. Both are set for
+	// invoke, ok, fail and info.
 	Process int    `json:"process,omitempty"`
 	ID      uint64 `json:"id,omitempty"`
 
@@ -63,8 +64,8 @@ const (
 	Increase Kind = "increase"
 	Decrease Kind = "decrease"
 	Delete   Kind = "delete"
-	Confirm  Kind = "confirm" // ends a hold, and what it has changed stays
-	Release  Kind = "release" // ends a hold, and undoes what it has changed
+	Confirm  Kind = "confirm" // ends a hold and keeps its change
+	Release  Kind = "release" // ends a hold and undoes its change
 	Batch    Kind = "batch"
 )
 
@@ -110,7 +111,7 @@ type Part struct {
 	Hold string `json:"hold,omitempty"`
 }
 
-// Equal reports whether two parts request the same.
+// Equal reports whether two parts describe the same operation.
 func (p Part) Equal(q Part) bool {
 	return p.Kind == q.Kind && p.Group == q.Group && p.All == q.All && SameNumber(p.IfRevision, q.IfRevision) &&
 		SameNumber(p.Min, q.Min) && SameNumber(p.Max, q.Max) && p.Clamp == q.Clamp &&
@@ -118,7 +119,7 @@ func (p Part) Equal(q Part) bool {
 		slices.Equal(p.Counters, q.Counters) && slices.Equal(p.Keys, q.Keys)
 }
 
-// SameNumber reports whether both numbers are missing or equal.
+// SameNumber reports whether a and b are both nil or point to equal values.
 func SameNumber[T comparable](a, b *T) bool { return a == b || a != nil && b != nil && *a == *b }
 
 // String describes the request briefly.
@@ -231,8 +232,8 @@ func (o Outcome) String() string {
 	return text
 }
 
-// Equal reports whether two outcomes are the same. Only the checker's model knows which keys a
-// delete of all counters has deleted, so their number is compared.
+// Equal reports whether two outcomes are the same. For a delete-all it compares only the count,
+// because replies do not list the deleted keys.
 func (o Outcome) Equal(p Outcome) bool {
 	return o.Group == p.Group && slices.Equal(o.Counters, p.Counters) && slices.Equal(o.Applied, p.Applied) &&
 		slices.Equal(o.Expires, p.Expires) && o.DeletedCount == p.DeletedCount && o.EndedHolds == p.EndedHolds &&
@@ -246,7 +247,7 @@ type Message struct {
 	Node    string `json:"node"`
 	Form    Form   `json:"form"`
 	Watch   []Part `json:"watch,omitempty"` // the groups and keys; only in a watcher's first message
-	// Prefix is that of the watched groups, instead of Watch; only in a watcher's first message.
+	// Prefix replaces Watch for a prefix watch. It is set only in a watcher's first message.
 	Prefix *string `json:"prefix,omitempty"`
 	// After is set in the first message of a connection. It is the position where the connection
 	// starts: a cursor, or a revision for one group. It must equal the Position of the
@@ -299,7 +300,7 @@ func (f Form) Several() bool { return f == GroupPoll || f == GroupStream }
 // Prefix reports whether all groups with a prefix are watched.
 func (f Form) Prefix() bool { return f == PrefixPoll || f == PrefixStream }
 
-// Streams reports whether it is a stream.
+// Streams reports whether f is a stream rather than a long poll.
 func (f Form) Streams() bool { return f == Stream || f == GroupStream || f == PrefixStream }
 
 // Event is an event as it was received.

@@ -31,7 +31,7 @@ type History struct {
 	Duration time.Duration
 }
 
-// Timed is something with the time when it was recorded.
+// Timed is a value with the time at which it was recorded.
 type Timed[T any] struct {
 	At   time.Duration
 	What T

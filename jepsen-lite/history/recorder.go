@@ -20,8 +20,8 @@ func NewClock() Clock {
 	return func() time.Duration { return time.Since(start) }
 }
 
-// Recorder writes a history. It is safe for concurrent use. After an error of the file it records
-// nothing more, and Invoke and Close return that error.
+// Recorder writes a history. It is safe for concurrent use. After a write error it records nothing
+// more, and Invoke and Close return that error.
 type Recorder struct {
 	clock Clock
 
@@ -81,7 +81,7 @@ func (r *Recorder) Hash(h NodeHash) { r.write(Entry{Type: TypeHash, Hash: &h}) }
 // Removal records the outcome of a request to remove a member.
 func (r *Recorder) Removal(m Removal) { r.write(Entry{Type: TypeRemoval, Removal: &m}) }
 
-// Err returns the first error of the file.
+// Err returns the first write error.
 func (r *Recorder) Err() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -19,9 +19,9 @@
 //	{"start":1234}                                   a process starts with an empty state; its ID
 //	{"restored":{"index":1000,"hash":"37fd..."}}     a snapshot has replaced the state
 //
-// The file is not synced. It survives the end of the process, but it must not be on a disk where
-// faults are made. After the incomplete line of a killed process comes the start of the next
-// process.
+// The file is not synced. It survives the end of the process, but it must not be on a disk with
+// injected faults. A killed process may leave an incomplete line, which the next process's start
+// line follows.
 //
 // Only nodes that are built with the tag jepsen write journals.
 package journal

@@ -20,7 +20,7 @@ type Line struct {
 	// Restored is the state of an installed snapshot.
 	Restored *counter.StateHash `json:"restored,omitempty"`
 
-	// Index is the entry's index in the Raft log, 0 for the lines above.
+	// Index is the entry's index in the Raft log, or 0 for Start and Restored lines.
 	Index uint64 `json:"index,omitempty"`
 	Term  uint64 `json:"term,omitempty"`
 	// Members are the IDs of all members if the entry is a Raft configuration.
@@ -30,8 +30,9 @@ type Line struct {
 	Revision uint64       `json:"revision,omitempty"`
 	Code     counter.Code `json:"code,omitempty"` // of a refusal
 	Replayed bool         `json:"replayed,omitempty"`
-	// Values are those of each operation, unless refused. A delete of all counters has their
-	// number, and the end of a hold the number of counters that had it.
+	// Values holds each operation's new counter values, unless the command was refused. For a
+	// delete-all it holds the number of deleted counters, and for a confirm or release the number
+	// of counters that had the hold.
 	Values  [][]int64  `json:"values,omitempty"`
 	Deleted [][]string `json:"deleted,omitempty"` // of each operation, if any operation deletes keys
 
@@ -125,7 +126,7 @@ func newLines(entries []*raft.Log, responses []any, hash counter.StateHash) []Li
 	lines := make([]Line, 0, len(entries))
 	for i, entry := range entries {
 		if entry.Index > hash.Index {
-			break // a machine that was stopped does not apply it
+			break // the state machine was stopped before this entry
 		}
 		var line Line
 		if applied, isCommand := responses[i].(*fsm.Applied); isCommand {

@@ -29,12 +29,11 @@ func clockKinds() []Kind {
 	return kinds
 }
 
-// skewSlack is how far a node's reported skew may be from the true one. It is less than any skew
-// that is made, so neither a correct clock nor an earlier report counts as proof.
+// skewSlack is how far a node's reported skew may be from the true one. It is less than any
+// injected skew, so neither a correct clock nor an earlier report counts as proof.
 const skewSlack = 5 * time.Second
 
-// showsSkew reports whether a node that reports a skew in seconds has noticed that its clock is
-// wrong by offset.
+// showsSkew reports whether the skew that a node reports, in seconds, matches the injected offset.
 func showsSkew(seconds float64, offset time.Duration) bool {
 	return math.Abs(seconds-offset.Seconds()) < skewSlack.Seconds()
 }

@@ -47,7 +47,7 @@ func powerCutLeader(i *Injection) error {
 }
 
 // powerCut cuts the power of machines: their disks lose all unsynced data, and their nodes are
-// killed. Two files prove it. An unsynced one must be lost, and a synced one must survive.
+// killed. As proof, an unsynced canary file must be lost and a synced one must survive.
 func powerCut(i *Injection, machines []*proc.Machine) error {
 	i.Begin(machines, "power cut")
 	var canaries []*canary
@@ -59,7 +59,7 @@ func powerCut(i *Injection, machines []*proc.Machine) error {
 		canaries = append(canaries, c)
 		i.Heal(func() error { return errors.Join(restoreDisk(m), m.Start()) })
 	}
-	// The disks fail first, so that nothing that a node still does has an effect.
+	// Fail the disks before killing the nodes, so that no further write reaches a disk.
 	for n, m := range machines {
 		m.ExpectEnd(true)
 		if err := errors.Join(canaries[n].writeUnsynced(), m.Disk.Lose()); err != nil {
@@ -241,7 +241,7 @@ func diskFull(i *Injection) error {
 }
 
 // reportsFullDisk reports whether a node's readiness checks show that its disk is full. Only a
-// leader is unready then. The others show how much is free.
+// leader fails the disk check; followers just report their free space.
 func reportsFullDisk(checks string) bool {
 	_, disk, _ := strings.Cut(checks, "]disk ")
 	var free, reserve int

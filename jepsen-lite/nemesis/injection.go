@@ -24,7 +24,7 @@ const (
 	proofTimeout = 20 * time.Second
 )
 
-// Injection is one fault in progress. It belongs to the goroutine that makes it.
+// Injection is one fault in progress. It belongs to the goroutine that injects it.
 type Injection struct {
 	Cluster *proc.Cluster
 	// Rand decides the targets and the strength. It depends only on the seed.
@@ -32,9 +32,9 @@ type Injection struct {
 	// Context ends when the run must stop. The fault must then return.
 	Context context.Context
 
-	alone   bool // no other fault is made at the same time
+	alone   bool // no other fault is injected at the same time
 	begin   func(targets []string, detail string)
-	removal func(history.Removal) // records a reply to an operator
+	removal func(history.Removal) // records the outcome of a member removal
 	targets []string
 	detail  string
 	begun   bool
@@ -42,7 +42,7 @@ type Injection struct {
 	heals   []func() error
 }
 
-// Begin records the fault and its targets before it is made.
+// Begin records the fault and its targets before it is injected.
 func (i *Injection) Begin(targets []*proc.Machine, format string, args ...any) {
 	i.begun = true
 	i.detail = fmt.Sprintf(format, args...)
@@ -61,8 +61,8 @@ func (i *Injection) Prove(format string, args ...any) {
 	i.proofs = append(i.proofs, fmt.Sprintf(format, args...))
 }
 
-// brokenPromise marks an error as a broken promise of a node, unless another fault may be the cause
-// or the run must stop.
+// brokenPromise wraps err in ErrPromise, which blames the node. It returns err unchanged if a
+// concurrent fault may be the cause or the run is stopping.
 func (i *Injection) brokenPromise(err error) error {
 	if err == nil || !i.alone || i.Context.Err() != nil {
 		return err
@@ -97,7 +97,8 @@ func (i *Injection) Sleep(d time.Duration) error {
 	return nil
 }
 
-// Await waits for proof of an effect. what describes it in errors.
+// Await polls found until it reports that the fault had an effect. The argument what names the
+// effect in errors.
 func (i *Injection) Await(what string, found func() (bool, error)) error {
 	return i.AwaitFor(proofTimeout, what, found)
 }

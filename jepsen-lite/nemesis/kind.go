@@ -12,7 +12,7 @@ import (
 // Kind is a kind of fault.
 type Kind struct {
 	Name string
-	// Does describes it in one line.
+	// Does is a one-line description of the fault.
 	Does string
 	// Affects has the parts of the cluster that the fault affects. Two faults overlap only if they
 	// affect different parts.
@@ -21,8 +21,8 @@ type Kind struct {
 	Needs []proc.Capability
 	// MachinesMin is the number of machines that the fault needs, 0 for any.
 	MachinesMin int
-	// Inject makes the fault and waits for proof of its effect. When it returns, the fault is
-	// healed. It returns an error if the fault could not be made or had no effect.
+	// Inject injects the fault and waits for proof of its effect. The caller then heals the fault.
+	// Inject returns an error if the fault could not be injected or had no effect.
 	Inject func(*Injection) error
 }
 
@@ -34,7 +34,7 @@ const (
 	Processes Parts = 1 // and their disks
 	Network   Parts = 2
 	Clocks    Parts = 4
-	Members   Parts = 8  // and the majority that is needed to add members
+	Members   Parts = 8  // the membership, and the majority needed to change it
 	Leader    Parts = 16 // the fault needs a certain leader, or a change of leader
 )
 
@@ -43,8 +43,8 @@ func Kinds() []Kind {
 	return slices.Concat(processKinds(), networkKinds(), diskKinds(), clockKinds(), memberKinds())
 }
 
-// Possible returns the kinds that are possible with this number of machines and these capabilities,
-// and the others with the reason.
+// Possible splits kinds into the faults that can run with the given machines and capabilities, and
+// the faults that must be skipped.
 func Possible(kinds []Kind, machines int, can proc.Capabilities) (possible []Kind, skipped []Skip) {
 	for _, k := range kinds {
 		if reason := k.impossible(machines, can); reason != "" {

@@ -15,7 +15,7 @@ import (
 	"tally/jepsen-lite/proc"
 )
 
-// memberKinds returns changes of the members, and nodes that return with old or no data.
+// memberKinds returns faults that change the membership or restart a node with old or no data.
 func memberKinds() []Kind {
 	return []Kind{
 		{Name: "member-replace", Does: "a healthy node is replaced; when it starts again, it must not become a member", MachinesMin: 3,
@@ -108,8 +108,8 @@ func removalOf(id, asked string, err error) history.Removal {
 	return history.Removal{Member: id, Node: asked, Outcome: history.TypeInfo, Error: err.Error()}
 }
 
-// awaitMembers waits until ok accepts the members and this configuration is committed. The view is
-// the leader's, or empty while there is none.
+// awaitMembers waits until ok accepts the members and this configuration is committed. ok receives
+// the leader's view, or an empty view while there is no leader.
 func (i *Injection) awaitMembers(what string, ok func(view counter.Cluster) (bool, error)) error {
 	var s settling
 	return i.Await(what, func() (bool, error) {
@@ -130,7 +130,7 @@ func (i *Injection) awaitMembers(what string, ok func(view counter.Cluster) (boo
 type settling struct {
 	leader string
 	term   uint64
-	end    uint64 // last log index of the leader, in a view after the first one with the change
+	end    uint64 // the leader's last log index, read after it first showed the change
 }
 
 // settled processes the next view and reports whether the change is committed. shown says whether

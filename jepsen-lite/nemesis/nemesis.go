@@ -39,12 +39,12 @@ type Fault struct {
 	Targets []string      `json:"targets"`
 	Detail  string        `json:"detail"`
 	Proof   string        `json:"proof"`
-	With    string        `json:"with,omitempty"` // the kind of the fault made at the same time
+	With    string        `json:"with,omitempty"` // the kind of the concurrent fault, if any
 	Begin   time.Duration `json:"begin"`          // since the start of the run
 	End     time.Duration `json:"end"`
-	// Trouble is why the fault could not be made, had no effect, or could not be healed.
+	// Trouble is why the fault could not be injected, had no effect, or could not be healed.
 	Trouble string `json:"trouble,omitempty"`
-	// Broken means that the trouble is a broken promise of a node.
+	// Broken means that Trouble is a node's violation of a guarantee; see ErrPromise.
 	Broken bool `json:"broken,omitempty"`
 	// Unhealed means that healing failed.
 	Unhealed bool `json:"unhealed,omitempty"`
@@ -52,8 +52,8 @@ type Fault struct {
 	CutShort bool `json:"cutShort,omitempty"`
 }
 
-// ErrPromise means that a node did something forbidden because of a fault. Kind.Inject returns
-// errors that wrap it.
+// ErrPromise means that a node violated a guarantee during a fault. Kind.Inject returns errors that
+// wrap it.
 var ErrPromise = errors.New("a node has broken a promise")
 
 // Proven reports whether the fault had a proven effect and was healed.
@@ -65,8 +65,8 @@ const recoveryTimeout = 30 * time.Second
 // ErrNotRecovered ends a run early: all faults are healed, but the cluster does not serve.
 var ErrNotRecovered = errors.New("the cluster has not recovered from a fault that was healed")
 
-// Run makes faults until the time is over and returns all of them. The last one starts before that
-// time and is completed. If ctx ends, faults in progress are healed at once.
+// Run injects faults until the clock reaches until, and returns their records. A fault in progress
+// at that time runs to completion. If ctx ends, faults in progress are healed at once.
 func Run(ctx context.Context, config Config, until time.Duration) ([]Fault, error) {
 	n := &nemesis{Config: config, order: newOrder(config.Kinds, config.Seed, config.Together)}
 	for config.Clock() < until {
@@ -103,7 +103,7 @@ type nemesis struct {
 	faults []Fault
 }
 
-// makeTurn makes the faults of one turn. A second fault starts shortly after the first.
+// makeTurn injects the one or two faults of a turn. A second fault starts shortly after the first.
 func (n *nemesis) makeTurn(ctx context.Context, turn turn) {
 	var group sync.WaitGroup
 	for k, kind := range turn.kinds {
@@ -122,7 +122,7 @@ func (n *nemesis) makeTurn(ctx context.Context, turn turn) {
 	group.Wait()
 }
 
-// makeOne makes one fault and heals it.
+// makeOne injects one fault and heals it.
 func (n *nemesis) makeOne(ctx context.Context, kind Kind, with string, random *rand.Rand) Fault {
 	fault := Fault{Kind: kind.Name, With: with, Begin: n.Clock()}
 	i := &Injection{Cluster: n.Cluster, Rand: random, Context: ctx, alone: with == "", removal: n.Recorder.Removal}
@@ -144,7 +144,7 @@ func (n *nemesis) makeOne(ctx context.Context, kind Kind, with string, random *r
 		fault.Trouble = "there is no proof that it had an effect"
 	}
 	if i.begun {
-		// A fault with trouble has no proof in the history, even if it had an effect.
+		// If anything went wrong, omit the proof from the history, even if the fault had an effect.
 		proof := fault.Proof
 		if !fault.Proven() {
 			proof = ""

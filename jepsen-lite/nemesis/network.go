@@ -15,8 +15,9 @@ import (
 func networkKinds() []Kind {
 	filter := []proc.Capability{proc.Namespaces}
 	kinds := []Kind{
-		// These two have an effect only between running members. During the replacement of a member
-		// or an election, they could prevent a majority. Then each fault would wait for the other.
+		// The next two partitions need running members to have an effect. If they overlapped with a
+		// member replacement or an election, they could prevent a majority, and each fault would
+		// wait for the other.
 		{Name: "partition-halves", Does: "the cluster is split into two sides", MachinesMin: 3, Affects: Members | Leader, Inject: partitionHalves},
 		{Name: "partition-majorities-ring", Does: "every node reaches a majority, but each a different one", MachinesMin: 5, Affects: Members | Leader, Inject: partitionRing},
 		{Name: "partition-leader", Does: "the leader is cut off until after the next election", MachinesMin: 3, Affects: Leader, Inject: partitionLeader},
@@ -176,8 +177,8 @@ func describe(c proxy.Conditions) string {
 	return fmt.Sprintf("%d duplicates of each connection", c.Duplicates)
 }
 
-// observe waits until a disturbance has had effects on enough links, and often enough in total. It
-// lasts at least for a random time.
+// observe holds a disturbance for a random time. It then waits until at least `places` links show
+// effects, with at least `least` effects in total.
 func observe(i *Injection, d proc.Disturbance, err error, places, least int, next func() error) error {
 	if err != nil {
 		return err

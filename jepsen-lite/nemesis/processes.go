@@ -33,8 +33,9 @@ type targetGroup struct {
 	count      func(*Injection) int
 }
 
-// affects adds Leader if the fault waits for a new leader, so that no other such fault happens at the
-// same time. With three nodes, each could stop one, and no majority would be left.
+// affects returns the parts that the fault affects. It includes Leader if the fault waits for a new
+// leader, so that two such faults never overlap. Together they could stop two of three nodes,
+// leaving no majority.
 func (v targetGroup) affects() Parts {
 	if v.leader {
 		return Processes | Leader

@@ -54,7 +54,7 @@ func writeOverlay(root, patch, dir string) (files []string, err error) {
 		overlay.Replace[original] = changed
 		files = append(files, file)
 	}
-	// -C1 accepts changes nearby, as long as the next line is the same.
+	// -C1 requires only one line of context to match, so nearby edits do not break the patch.
 	apply := exec.Command("git", "apply", "-C1")
 	apply.Dir, apply.Stdin = dir, strings.NewReader(string(text))
 	// If dir is in a repository, git would ignore the copies.

@@ -21,7 +21,7 @@ const (
 	Disks Capability = "ext4 on loop devices"
 )
 
-// Capabilities has the missing capabilities with the reasons.
+// Capabilities records which capabilities the system lacks, and why.
 type Capabilities struct {
 	Missing map[Capability]string `json:"missing"`
 }

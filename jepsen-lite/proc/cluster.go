@@ -43,7 +43,7 @@ type Cluster struct {
 	initial  string // for --initial-cluster
 
 	mu    sync.Mutex
-	nodes int // number of IDs given
+	nodes int // number of node IDs assigned
 }
 
 func (c *Cluster) tlsDir() string { return filepath.Join(c.config.Dir, "tls") }
@@ -136,7 +136,7 @@ func (c *Cluster) AwaitReady(ctx context.Context) error {
 	return nil
 }
 
-// Leader is the leader. If several nodes report that they lead, it is the one with the newest term.
+// Leader identifies the cluster's leader. If several nodes claim leadership, the newest term wins.
 type Leader struct {
 	Machine *Machine
 	Term    uint64
@@ -208,7 +208,8 @@ func (c *Cluster) Disturb(links []Link, conditions proxy.Conditions) (Disturbanc
 	return c.network.disturb(links, conditions)
 }
 
-// UnexpectedExits returns the processes that ended without a reason. Each is a bug in the product.
+// UnexpectedExits returns the processes that exited although no fault was meant to end them. Each
+// is a bug in the product.
 func (c *Cluster) UnexpectedExits() []Exit {
 	var exits []Exit
 	for _, m := range c.machines {

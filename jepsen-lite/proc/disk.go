@@ -14,8 +14,8 @@ import (
 	"syscall"
 )
 
-// Disk is a machine's disk. Either it is a file system in a file, where faults can be made, or a
-// plain folder without faults.
+// Disk is a machine's disk: either a loop-mounted file system, which supports fault injection, or a
+// plain directory, which does not.
 type Disk struct {
 	mount string // mount point, or the folder
 	image string // file of the file system, "" for a plain folder
@@ -41,7 +41,7 @@ func openDisk(dir, name string, bytes int64) (*Disk, error) {
 // Dir returns the node's data directory.
 func (d *Disk) Dir() string { return filepath.Join(d.mount, "data") }
 
-// Root returns the parent of Dir, which has no other files of the node.
+// Root returns the parent of Dir. The node stores nothing there outside Dir.
 func (d *Disk) Root() string { return d.mount }
 
 // Faulty reports whether the disk supports faults.

@@ -1,6 +1,6 @@
 //go:build linux
 
-// Package proc runs a cluster of real processes and makes faults: it ends, pauses and restarts
+// Package proc runs a cluster of real processes and injects faults: it ends, pauses and restarts
 // processes, cuts and disturbs links, makes disks fail, and changes clocks.
 //
 // A Machine has an address, a disk and a clock, and exists during the whole run. A node runs on it.
@@ -13,5 +13,5 @@
 // addresses of the loopback interface with plain folders, and Capabilities says which faults are
 // impossible.
 //
-// Package nemesis decides which faults to make and whether they had an effect.
+// Package nemesis decides which faults to inject and whether they had an effect.
 package proc

@@ -20,9 +20,9 @@ const FreezeLimit = 90 * time.Second
 // FreezeCommand is the first argument that makes this program hold a disk frozen; see HoldFrozen.
 const FreezeCommand = "hold-frozen"
 
-// Freeze is a disk on which every write hangs. Another process holds it, because a process that
-// hangs in a frozen file system cannot even be killed. It thaws the disk on request, when the run
-// has ended, or after FreezeLimit.
+// Freeze represents a frozen disk, on which every write hangs. A process that hangs there cannot
+// even be killed, so a separate helper process owns the freeze. The helper thaws the disk on
+// request, when the run ends, or after FreezeLimit.
 type Freeze struct {
 	disk   *Disk
 	cmd    *exec.Cmd

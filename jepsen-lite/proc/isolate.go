@@ -34,9 +34,9 @@ func Isolate(env ...string) (code int, err error) {
 	cmd.Env = append(append(os.Environ(), envIsolated+"=1"), env...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{
-		// With Unshareflags instead of Cloneflags, the mounts become private first.
+		// Unlike Cloneflags, Unshareflags also makes the mounts private to the child.
 		Unshareflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS,
-		// Its own process group, so that it gets Ctrl-C only once, from here.
+		// In its own process group, the child gets Ctrl-C only once, forwarded by this process.
 		Setpgid: true,
 		// If this process is killed, the run still heals all faults and ends.
 		Pdeathsig: syscall.SIGTERM,
@@ -44,7 +44,7 @@ func Isolate(env ...string) (code int, err error) {
 	signals := make(chan os.Signal, 4)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 	defer signal.Stop(signals)
-	// The parent-death signal depends on the thread that starts the child.
+	// Pdeathsig fires when the thread that started the child exits, so use a dedicated thread.
 	starter, err := startThread(false)
 	if err != nil {
 		return 0, err

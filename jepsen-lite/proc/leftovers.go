@@ -16,9 +16,9 @@ const RunPrefix = "jepsen-lite-run-"
 // binaryName is the name of the nodes' program in the folder of a run.
 const binaryName = "node-under-test"
 
-// RemoveLeftovers removes the disks of earlier runs below parent that were killed, and returns
-// their folders. The kernel has removed everything else with their last process. Runs in progress
-// hold a lock on their folder.
+// RemoveLeftovers removes the disks that killed runs have left under parent, and returns their
+// folders. The kernel has already cleaned up everything else. Runs in progress hold a lock on their
+// folder and are skipped.
 func RemoveLeftovers(parent string) (removed []string, err error) {
 	disks, err := filepath.Glob(filepath.Join(parent, RunPrefix+"*", "disks"))
 	for _, dir := range disks {

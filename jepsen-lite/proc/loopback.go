@@ -24,7 +24,7 @@ type loopback struct {
 	machines []*Machine
 	proxies  map[*Machine]*proxy.Proxy
 	active   map[*conditionSet]bool
-	owners   map[string]*Machine // machines by the address from which they dial, since the last disturbance started
+	owners   map[string]*Machine // machines by source address; cleared when a disturbance starts
 }
 
 func openLoopback() *loopback {
@@ -149,7 +149,7 @@ type conditionSet struct {
 	links      []Link
 	conditions proxy.Conditions
 	cut        bool                     // a stall in the direction of the link, whichever side dialed
-	before     map[*Machine]proxy.Stats // at its start
+	before     map[*Machine]proxy.Stats // proxy statistics when the disturbance began
 	felt       Evidence                 // effects of a cut, by link
 }
 
@@ -190,7 +190,7 @@ func (n *loopback) dropClients([]*Machine) (Disturbance, error) { return nil, er
 
 func (n *loopback) disturb(links []Link, conditions proxy.Conditions) (Disturbance, error) {
 	s := n.begin(&conditionSet{links: links, conditions: conditions})
-	// Duplicates and resets are decided when a connection starts.
+	// Duplicates and resets apply only to new connections, so force the nodes to reconnect.
 	for _, l := range links {
 		n.proxies[l.To].ResetAll()
 	}

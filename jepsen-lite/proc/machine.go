@@ -30,7 +30,7 @@ type Machine struct {
 	host   string // its address
 	http   string // host:port for clients
 	peer   string // host:port that other nodes dial
-	listen string // host:port where the node listens for them; differs from peer if there is a proxy
+	listen string // host:port of the peer listener; differs from peer if there is a proxy
 
 	mu      sync.Mutex
 	node    string   // ID of the current or last node
@@ -254,7 +254,7 @@ func (m *Machine) Replace() error {
 	return nil
 }
 
-// SetClock changes the error of the node's wall clock to offset.
+// SetClock skews the node's wall clock by offset.
 func (m *Machine) SetClock(offset time.Duration) error {
 	// The node may read the file at any time, so replace it atomically.
 	aside := m.clockPath() + ".new"
@@ -280,7 +280,7 @@ func (m *Machine) AwaitReady(ctx context.Context) error {
 	}
 }
 
-// Sleep waits. It returns false if ctx ends before.
+// Sleep waits for d. It returns false if ctx ends first.
 func Sleep(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

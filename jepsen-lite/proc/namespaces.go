@@ -20,7 +20,7 @@ import (
 // disappears with the run.
 type namespaces struct {
 	mu  sync.Mutex
-	seq int // number in the names of rules, so that concurrent faults do not share them
+	seq int // makes rule names unique across concurrent faults
 }
 
 const (
@@ -236,8 +236,7 @@ func (d *detours) Heal() error {
 	return errors.Join(errs...)
 }
 
-// close does nothing. The kernel removes the namespaces with their last process, and machines end
-// theirs.
+// close does nothing. The kernel removes each namespace when its last process or thread exits.
 func (n *namespaces) close() error { return nil }
 
 // namespaceID returns the thread's network namespace in the form that ip(8) takes: the ID of a

@@ -46,7 +46,7 @@ func (e Evidence) String() string {
 	return strings.Join(parts, ", ")
 }
 
-// network connects the machines and makes faults of their links.
+// network connects the machines and injects faults into their links.
 type network interface {
 	// attach gives a machine its address.
 	attach(m *Machine, number int) error
@@ -60,7 +60,7 @@ type network interface {
 	close() error
 }
 
-// The ports of every node. On the loopback interface, each machine has its own.
+// The ports of every node. They do not collide, because each machine has its own IP address.
 const (
 	httpPort  = 8101
 	redisPort = 6381

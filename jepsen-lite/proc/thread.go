@@ -33,7 +33,8 @@ func (t *thread) run(isolated bool, ready chan<- error) {
 	// runs in this namespace.
 	runtime.LockOSThread()
 	if syscall.Gettid() == syscall.Getpid() {
-		// The runtime never ends the main thread. While it is locked here, run gets another one.
+		// The runtime never ends the main thread. Keep it locked here, so that the new goroutine
+		// gets a different thread.
 		defer runtime.UnlockOSThread()
 		go t.run(isolated, ready)
 		<-t.done

@@ -24,8 +24,8 @@ type Conditions struct {
 	// ResetAfter resets each connection at a random time, up to twice this duration. 0 means never.
 	ResetAfter time.Duration
 	// Duplicates is the number of additional connections for each real one. A duplicate sends the
-	// first bytes of the real one, then nothing, and stays open. A node sees the same when another
-	// node reconnects after the network has lost its first attempt.
+	// first bytes of the real one, then nothing, and stays open. This mimics a peer that reconnects
+	// after the network lost its first connection.
 	Duplicates int
 }
 
@@ -197,7 +197,7 @@ type connection struct {
 
 func (c *connection) conditions() Conditions { return c.proxy.judge(c.client.RemoteAddr()) }
 
-// join adds the connection to the server. It returns false if the connection was reset meanwhile.
+// join attaches the server side to c. It returns false if c was reset meanwhile.
 func (c *connection) join(server net.Conn) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -37,7 +37,7 @@ type page struct {
 	Messages      int
 	Picture       template.HTML
 	Families      []string // of faults
-	Sampled       int      // number of operations of which only some are drawn, 0 if all are
+	Sampled       int      // total unanswered operations if only a sample is drawn, else 0
 }
 
 func newPage(run Run, verdict checker.Verdict, h *history.History, failed []failedPage) page {
@@ -62,7 +62,8 @@ func newPage(run Run, verdict checker.Verdict, h *history.History, failed []fail
 	return p
 }
 
-// sentence explains the verdict. A test can only say that it found nothing.
+// sentence puts the verdict into words. It never claims correctness, only that no violation was
+// found.
 func (p *page) sentence() string {
 	seen := fmt.Sprintf("%s operations, %s events and %s log entries, with %s proved faults of %s kinds",
 		count(p.Verdict.Stats.Operations), count(p.Verdict.Stats.Events), count(p.Verdict.Stats.Entries), count(p.Proved), count(len(p.Faults)))

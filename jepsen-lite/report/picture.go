@@ -41,7 +41,7 @@ type panel struct {
 	duration                 time.Duration
 }
 
-// panel adds a panel with the faults below the others.
+// panel adds a panel below the existing ones, with the faults drawn in its background.
 func (d *drawing) panel(h *history.History, height float64) *panel {
 	p := &panel{drawing: d, left: marginLeft, right: pictureWidth - marginRight, top: d.height, bottom: d.height + height, duration: h.Duration}
 	d.height = p.bottom + panelGap
@@ -167,7 +167,7 @@ func drawLeaders(d *drawing, h *history.History, leaders []Leader) {
 	}
 }
 
-// dotsMax is the most dots in a picture.
+// dotsMax is the maximum number of dots in a picture.
 const dotsMax = 4000
 
 // unanswered returns the operations that failed or whose outcome is unknown.

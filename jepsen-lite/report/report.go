@@ -26,14 +26,15 @@ type Run struct {
 	Versions []Version
 	// Skipped are the capabilities and the kinds of faults that are missing here, with the reasons.
 	Skipped []Skipped
-	// NeverProved are the kinds of faults that were not made, or had no effect.
+	// NeverProved are the kinds of faults that were not injected, or had no effect.
 	NeverProved []string
 	// Troubles are problems of the run itself.
 	Troubles []string
 	Leaders  []Leader
 }
 
-// Leader is a time in which a node led. It counts from the start of the history.
+// Leader is a period during which a node was the leader. Times are relative to the start of the
+// history.
 type Leader struct {
 	Machine string        `json:"machine"`
 	Node    string        `json:"node"`

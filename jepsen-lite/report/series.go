@@ -20,7 +20,7 @@ type slot struct {
 	latency        load.Latency // of served operations
 }
 
-// slotsMax is the most intervals of a picture.
+// slotsMax is the maximum number of intervals in a picture.
 const slotsMax = 240
 
 func newSeries(h *history.History) series {

@@ -53,10 +53,10 @@ func randomSkew(f *fault) time.Duration {
 	return time.Duration(least*math.Pow(most/least, f.random.Float64())) * time.Second
 }
 
-// skewSeen is the skew from which a node reports a wrong clock.
+// skewSeen is the smallest reported skew that proves a clock fault had an effect.
 const skewSeen = 5 * time.Second
 
-// skew changes a clock, or makes it drift, until its node reports that.
+// skew changes a clock, or makes it drift, until its node reports the skew.
 func skew(f *fault, offset time.Duration, drift float64) error {
 	n := f.pickUnaffected(1)[0]
 	f.begin(nodes{n}, "its clock is wrong by %v and gains %.1f s per second", offset, drift)

@@ -31,7 +31,8 @@ func damageLog(f *fault) error {
 	f.heal(f.world.expectEnd(n.ID))
 	n.Kill()
 	_, last, snapshot := n.Disk().Extent()
-	index := last - uint64(f.random.Int64N(int64(last-snapshot)+1)) // entries of Raft itself have no data to damage
+	// Raft's internal entries have no data to damage.
+	index := last - uint64(f.random.Int64N(int64(last-snapshot)+1))
 	for index > snapshot && !n.Disk().CorruptLog(index) {
 		index--
 	}

@@ -81,7 +81,7 @@ func fullDisk(f *fault) error {
 	n.Disk().SetFreeBytes(1 << 20)
 	err := f.await("it reports a full disk", func() bool {
 		ok, detail := n.Ready("disk")
-		// Only a leader is unready then. The others report how much is free.
+		// Only a leader fails the disk check. Followers just report their free space.
 		full := !ok || strings.HasPrefix(detail, "1 MiB free")
 		if full {
 			f.prove("%s", detail)

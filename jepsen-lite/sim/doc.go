@@ -21,11 +21,11 @@
 //	processes.go, disks.go, damage.go, network.go, clocks.go, members.go, operators.go
 //
 // In half of the seeds, every other fault is a change of the members by an operator. It need not
-// succeed. Afterwards, the cluster must have the members that follow from its replies.
+// succeed. Afterwards, the cluster must have a membership that is consistent with its replies.
 //
 // A seed decides the faults, their targets and duration, and the requests. It does not decide which
 // goroutine runs first, so a repeated run has the same faults, but not the same steps. A test
-// repeats seeds that have found bugs, because they find them again more often than others.
+// repeats seeds that have found bugs, because such seeds are the most likely to catch a regression.
 //
 // These things are not simulated:
 //

@@ -13,7 +13,7 @@ import (
 
 type nodes = []*clustertest.Node
 
-// fault is one fault in progress. It belongs to the goroutine that makes it.
+// fault is one fault in progress. It belongs to the goroutine that injects it.
 type fault struct {
 	world  *world
 	kind   kind
@@ -35,7 +35,7 @@ const (
 	checkInterval = 20 * time.Millisecond
 )
 
-// begin records the fault and its targets before it is made.
+// begin records the fault and its targets before it is injected.
 func (f *fault) begin(targets nodes, format string, arguments ...any) {
 	for _, n := range targets {
 		f.targets = append(f.targets, n.ID)
@@ -48,7 +48,7 @@ func (f *fault) begin(targets nodes, format string, arguments ...any) {
 // heal registers a function that ends the fault.
 func (f *fault) heal(undo func()) { f.heals = append(f.heals, undo) }
 
-// prove records what shows that the fault had an effect.
+// prove records evidence that the fault had an effect.
 func (f *fault) prove(format string, arguments ...any) {
 	if f.proof != "" {
 		f.proof += "; "
@@ -83,8 +83,8 @@ func (f *fault) shuffled() nodes {
 // pick returns n random members.
 func (f *fault) pick(n int) nodes { return f.shuffled()[:n] }
 
-// pickUnaffected returns n random members without other faults, if there are enough. For example,
-// no fault has an effect on a node that is being removed.
+// pickUnaffected returns n random members, preferring those that no other fault targets. A second
+// fault may have no effect, for example on a node that is being removed.
 func (f *fault) pickUnaffected(n int) nodes {
 	all := f.shuffled()
 	slices.SortStableFunc(all, func(a, b *clustertest.Node) int {

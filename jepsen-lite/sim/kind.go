@@ -10,8 +10,7 @@ type kind struct {
 	byOperator bool // an operator changes the members; two such faults can overlap
 	// possible reports whether the fault is possible now. nil means always.
 	possible func(*world) bool
-	// inject makes the fault and waits for proof of its effect. When it returns, the fault is
-	// healed.
+	// inject injects the fault and waits for proof of its effect. The caller then heals the fault.
 	inject func(*fault) error
 }
 
@@ -27,7 +26,7 @@ const (
 	disks     parts = 32 // the fault needs a node to react to its disk
 )
 
-// allKinds returns the kinds of faults. Their order decides what a seed does.
+// allKinds returns the kinds of faults. Reordering them changes the faults that each seed produces.
 func allKinds() []kind {
 	return slices.Concat(
 		processKinds(), diskKinds(), damageKinds(), networkKinds(), clockKinds(), memberKinds(), operatorKinds(),

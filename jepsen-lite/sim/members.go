@@ -71,7 +71,7 @@ func restoreOldData(f *fault) error {
 	earlier := n.Disk().Copy()
 	n.Kill()
 	f.world.start(n)
-	// The others learn of the newer start from its messages.
+	// Wait until the node has caught up, so that its peers have learned of this restart.
 	if err := f.await("it takes part again", func() bool { ok, _ := n.Ready("caught_up"); return ok }); err != nil {
 		return err
 	}

@@ -56,7 +56,7 @@ func (w *world) newMember() *clustertest.Node {
 	w.mu.Lock()
 	w.created++
 	id := fmt.Sprintf("n%d", w.created)
-	n := w.cluster.Add(id) // before others find it among the members
+	n := w.cluster.Add(id) // must exist before it is listed in w.members
 	w.members = append(w.members, id)
 	w.mu.Unlock()
 	n.Configure(func(config *server.Config) { config.Join = w.peers(id) })
@@ -120,7 +120,7 @@ func (w *world) requestRemoval(through, n *clustertest.Node) history.Type {
 // they do not. It repeats removals that were not acknowledged.
 func (w *world) mismatch() string {
 	members := w.nodes()
-	listed := map[string]bool{} // by any of them
+	listed := map[string]bool{} // IDs that any member lists
 	for _, n := range members {
 		own := map[string]bool{}
 		for _, member := range n.Status().Members {

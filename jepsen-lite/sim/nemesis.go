@@ -12,13 +12,13 @@ import (
 	"tally/jepsen-lite/history"
 )
 
-// Made is a fault that was made.
+// Made records an injected fault.
 type Made struct {
 	Kind string
 	With string // the kind of the other fault at the same time, or ""
 }
 
-// nemesis makes faults, one turn after another.
+// nemesis injects faults in turns of one or two.
 type nemesis struct {
 	world  *world
 	random *rand.Rand
@@ -27,7 +27,7 @@ type nemesis struct {
 
 	mu       sync.Mutex
 	made     []Made
-	troubles []string // faults that could not be made, or had no effect
+	troubles []string // faults that could not be injected, or had no effect
 }
 
 func newNemesis(w *world) *nemesis {
@@ -55,7 +55,7 @@ const (
 	operatorRepeats = 8
 )
 
-// run makes faults for the duration of the plan. An error means that the cluster did not recover.
+// run injects faults for the duration of the plan. An error means that the cluster did not recover.
 func (n *nemesis) run() error {
 	for start := time.Now(); time.Since(start) < n.world.plan.Duration; {
 		turn := n.next()
@@ -96,7 +96,7 @@ func (n *nemesis) next() []kind {
 	return []kind{first}
 }
 
-// allows reports whether a fault is possible now, and would still be with `fewer` members less.
+// allows reports whether a fault is possible now, even if the cluster loses `fewer` members.
 func (w *world) allows(k kind, fewer int) bool {
 	return len(w.nodes())-fewer >= k.membersMin && (k.possible == nil || k.possible(w))
 }
@@ -104,14 +104,14 @@ func (w *world) allows(k kind, fewer int) bool {
 // allowsTogether reports whether two faults can overlap.
 func (w *world) allowsTogether(a, b kind) bool {
 	fewer := 0
-	if a.byOperator || b.byOperator { // one could remove a member that the other needs
+	if a.byOperator || b.byOperator { // an operator may remove a member that the other fault needs
 		fewer = 1
 	}
 	separate := a.affects&b.affects == 0 || a.byOperator && b.byOperator
 	return separate && w.allows(a, fewer) && w.allows(b, fewer)
 }
 
-// make makes one fault and heals it.
+// make injects one fault and heals it.
 func (n *nemesis) make(k kind, with string, random *rand.Rand) {
 	f := &fault{world: n.world, kind: k, random: random}
 	err := k.inject(f)

@@ -86,7 +86,8 @@ func cutLinks(f *fault, targets nodes, links []link) (stopped func() int64) {
 	count := func() (n int64) {
 		for _, l := range links {
 			traffic := net.Traffic(l.from, l.to)
-			// A dial waits for both directions, but is counted only in its own.
+			// A cut in either direction blocks a dial, but Waited counts it only in the dialing
+			// direction.
 			n += traffic.Stalled + traffic.Waited + net.Traffic(l.to, l.from).Waited
 		}
 		return n
@@ -231,8 +232,8 @@ func invalidConnections(f *fault) error {
 	return err
 }
 
-// openInvalid opens such a connection. It returns the number of opened connections: 0 if nothing
-// listens at the address.
+// openInvalid opens a connection that sends nothing or random bytes. It returns 1 if it connected,
+// otherwise 0.
 func openInvalid(f *fault, address string) (opened int) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// membersMax is the most members that operators want.
+	// membersMax is the size up to which operators grow the cluster.
 	membersMax = 5
 	// removalAttempts is how often an operator repeats a refused removal.
 	removalAttempts = 5
@@ -103,9 +103,9 @@ func moveNode(f *fault) error {
 	return nil
 }
 
-// bootstrapAgain makes an operator's mistake: it starts two machines that should join as initial
-// members, together with existing members. They must neither bootstrap another cluster nor change
-// this one.
+// bootstrapAgain simulates an operator's mistake. It starts two new machines with --initial-cluster
+// instead of --join, listing them along with the existing members. They must neither bootstrap
+// another cluster nor change this one.
 func bootstrapAgain(f *fault) error {
 	var initial []server.Member
 	for _, old := range f.world.nodes() {

@@ -12,8 +12,8 @@ import (
 	"tally/server"
 )
 
-// Plan is what a seed decides before a run. The seed also decides the details of each fault, when
-// it is made.
+// Plan holds the parameters of a run, derived from its seed. The seed also determines the details
+// of each fault when it is injected.
 type Plan struct {
 	Seed      uint64
 	Nodes     int           // at the start
@@ -24,8 +24,8 @@ type Plan struct {
 
 	TLS           bool          // nodes authenticate each other
 	MonotonicLogs bool          // logs accept consecutive indexes only
-	ShortLogs     bool          // nodes take snapshots all the time; the next fields say when
-	NoSnapshots   bool          // a start applies the whole log; without this and ShortLogs, a part of it
+	ShortLogs     bool          // nodes take snapshots very often; see SnapshotThreshold
+	NoSnapshots   bool          // no snapshots, so a restart replays the whole log
 	Latency       time.Duration // of the network, in one direction
 	SyncTime      time.Duration // of a write to the log
 	LatePublisher bool          // watchers learn of some changes late
@@ -39,15 +39,17 @@ type Plan struct {
 const (
 	// durationDefault is long enough for about ninety faults.
 	durationDefault = 3 * time.Minute
-	// rateDefault is the number of requests per second, about ten with retries and final reads.
+	// rateDefault is the default number of requests per second. Retries and final reads bring it to
+	// about ten.
 	rateDefault = 8.5
 	// rateLimited is the rate at which users reach the call limit.
 	rateLimited = 20
 )
 
-// commitTimeouts returns the default of Tally, a common value in tests, and the default of the Raft
-// library, weighted by repetition. With a long timeout, followers learn late what is committed,
-// which exposes more bugs. With a short one, empty messages use more of the processor.
+// commitTimeouts returns the timeouts to choose from: Tally's default, the usual test value, and
+// the Raft library's default. Repeated values are chosen more often. With a long timeout, followers
+// learn late what is committed, which exposes more bugs. With a short one, empty messages use more
+// of the processor.
 func commitTimeouts() []time.Duration {
 	product, usual, library := server.Default().CommitTimeout, 20*time.Millisecond, 50*time.Millisecond
 	return []time.Duration{product, usual, usual, library, library, library, library, library}
@@ -90,7 +92,7 @@ func NewPlan(seed uint64) Plan {
 		p.AppendEntriesMax = max(p.AppendEntriesMax, 4)
 	}
 	p.WatchEventsMax = pick(random, 1, 10, 200)
-	p.LatePublisher = p.ShortLogs && random.IntN(2) == 0 // it makes applying a long log take seconds
+	p.LatePublisher = p.ShortLogs && random.IntN(2) == 0 // replaying a long log would take seconds
 	if random.IntN(2) == 0 {
 		p.Operated, p.Nodes = true, 1+random.IntN(3)
 	}

@@ -15,7 +15,8 @@ type Report struct {
 	Virtual time.Duration // the whole run, from the first start to the last read
 	Made    []Made
 	Verdict checker.Verdict
-	// Violations are broken promises of nodes. Troubles are reasons why the run proves nothing.
+	// Violations lists guarantees that nodes broke. Troubles lists problems that make the run
+	// inconclusive.
 	Violations, Troubles []string
 }
 
@@ -86,7 +87,7 @@ func (t *Total) Add(r *Report) {
 	}
 }
 
-// Summary describes all runs. wall and processor are the time that they took.
+// Summary describes all runs. wall and processor are their total wall-clock and CPU time.
 func (t *Total) Summary(wall, processor time.Duration) string {
 	var b strings.Builder
 	line := func(format string, arguments ...any) { fmt.Fprintf(&b, format+"\n", arguments...) }

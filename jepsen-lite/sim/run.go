@@ -27,7 +27,7 @@ type Planted struct {
 	Machine func(id string, machine *fsm.Machine) journal.Machine
 	// UnsyncedLogs makes disks report syncs of the log without doing them.
 	UnsyncedLogs bool
-	// Only has the kinds of faults to make. nil means all.
+	// Only lists the kinds of faults to inject. nil means all.
 	Only []string
 }
 
@@ -36,7 +36,7 @@ const (
 	quietTime = time.Second
 	// finalLimit is the time limit of the final reads.
 	finalLimit = 2 * time.Minute
-	// wallLimit is about a hundred times as long as a run takes.
+	// wallLimit is the real-time limit of a run, about a hundred times its usual duration.
 	wallLimit = 5 * time.Minute
 )
 
@@ -45,7 +45,7 @@ const (
 func Run(t *testing.T, dir string, plan Plan, planted Planted) *Report {
 	t.Helper()
 	r := &Report{Plan: plan}
-	// If virtual time stands still, only timers outside the bubble fire.
+	// Start the watchdog outside the bubble, so that it fires even if virtual time is stuck.
 	defer time.AfterFunc(wallLimit, func() {
 		debug.SetTraceback("all")
 		panic(fmt.Sprintf("seed %d has not ended after %v of wall time\nrepeat it: %s", plan.Seed, wallLimit, plan.Command()))

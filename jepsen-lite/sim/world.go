@@ -138,9 +138,8 @@ func (w *world) observe(id string, machine *fsm.Machine, alive func() bool) raft
 	return oneByOne{observed}
 }
 
-// oneByOne applies one entry at a time, so that the journal has the state hash at every index.
-// Every other process uses it, and the processes between them apply batches. Both must get the same
-// states.
+// oneByOne applies one entry at a time, so that the journal has the state hash at every index. Half
+// of the processes use it, and the rest apply whole batches. Both must reach the same states.
 type oneByOne struct{ raft.BatchingFSM }
 
 func (m oneByOne) ApplyBatch(entries []*raft.Log) []any {

@@ -6,8 +6,9 @@ import (
 	"tally/jepsen-lite/history"
 )
 
-// batch moves amounts between two groups in one request, and sometimes sets both. Some batches end
-// with an operation that must be refused, so the operations before it must have no effect either.
+// The batch workload moves amounts between two groups in one request, and sometimes sets both. Some
+// batches end with an operation that must be refused, so the operations before it must have no
+// effect either.
 type batch struct{ groups *groups }
 
 func (w *batch) turn(ctx context.Context, c *client) {

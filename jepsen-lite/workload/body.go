@@ -149,8 +149,8 @@ func outcome(c *content, part *history.Part) history.Outcome {
 	}
 }
 
-// inOrder sorts numbers by key into the order of the request, because JSON objects have no order.
-// Unexpected ones come last.
+// inOrder lists the numbers in the order of the request's keys, because JSON objects are unordered.
+// Unexpected keys come last.
 func inOrder(part *history.Part, numbers map[string]int64) []history.Counter {
 	var list []history.Counter
 	for _, sent := range part.Counters {

@@ -26,7 +26,7 @@ type client struct {
 	timeout  time.Duration
 	final    bool // all faults are healed
 
-	process int // a new one after each request with an unknown outcome
+	process int // history process ID; replaced after each unknown outcome
 	// revisions are the last modRevisions that the client saw, for conditional sets.
 	revisions map[string]uint64
 }

@@ -26,7 +26,8 @@ type groupCopy struct {
 // listLimit is small, so that a list has several pages.
 const listLimit = 5
 
-// beginCopy lists the groups if the watcher has no copy yet, or can no longer complete it.
+// beginCopy starts a new copy by listing the groups, if a prefix watcher has no copy yet or its
+// position is too old.
 func (w *watcher) beginCopy(ctx context.Context, node Node) error {
 	if !w.form.Prefix() || w.position != "" && !w.tooOld {
 		return nil

@@ -6,8 +6,9 @@ import (
 	"tally/jepsen-lite/history"
 )
 
-// counting increases, decreases and reads one counter, with operands that can be negative or 0.
-// Nothing else changes the counter, so the acknowledged and the sent changes limit its value.
+// The counting workload increases, decreases and reads one counter, with operands that can be
+// negative or 0. Nothing else changes the counter, so the acknowledged and the sent changes limit
+// its value.
 type counting struct{ groups *groups }
 
 func (w *counting) turn(ctx context.Context, c *client) {

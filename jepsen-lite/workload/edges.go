@@ -14,8 +14,8 @@ const (
 	smallest int64 = math.MinInt64
 )
 
-// edges keeps counters near the limits of int64, where many changes must be refused, and groups
-// near the most counters that they can have.
+// The edges workload keeps counters near the limits of int64, where many changes must be refused.
+// It also fills groups to their maximum number of counters.
 type edges struct{ groups *groups }
 
 func (w *edges) turn(ctx context.Context, c *client) {
@@ -32,7 +32,7 @@ func (w *edges) turn(ctx context.Context, c *client) {
 	case 6, 7:
 		c.one(ctx, history.Part{Kind: history.Decrease, Group: group, Counters: []history.Counter{{Key: key, Value: value}}})
 	default:
-		// more names than a group can have
+		// Use more distinct keys than a group can hold.
 		name := "n" + strconv.Itoa(c.random.IntN(counter.GroupCountersMax+5))
 		c.one(ctx, history.Part{Kind: history.Increase, Group: group, Counters: []history.Counter{{Key: name, Value: 1}}})
 	}

@@ -139,7 +139,7 @@ func (w *watcher) drain(ctx context.Context, node Node) error {
 	return nil
 }
 
-// view has the used fields of GET /v1/cluster.
+// view holds the fields of GET /v1/cluster that the suite uses.
 type view struct {
 	Members []struct {
 		ID           string `json:"id"`
@@ -183,7 +183,7 @@ func (v *view) record(recorder *history.Recorder, final bool) {
 	}
 }
 
-// isEven reports whether all members have reported their hash at the end of the same log.
+// isEven reports whether all members have applied the same index and reported their hash for it.
 func (v *view) isEven() bool {
 	for _, m := range v.Members {
 		first := v.Members[0]

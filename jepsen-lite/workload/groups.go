@@ -6,12 +6,12 @@ import (
 	"sync"
 )
 
-// groups assigns groups to clients. The clients of one lane share a group until it has had its
-// number of requests. Lanes limit the concurrent requests to one group, because the time to check
-// linearizability grows exponentially with them.
+// groups assigns groups to clients. The clients of one lane share a group until it has received
+// operationsMax requests. Lanes limit the concurrent requests to one group, because the time to
+// check linearizability grows exponentially with them.
 type groups struct {
 	mu      sync.Mutex
-	numbers map[string]int    // assigned names by workload
+	numbers map[string]int    // number of names assigned, by workload
 	current map[lane]*current // the groups in use
 	used    []string          // all assigned names
 }
@@ -40,8 +40,8 @@ func newGroups() *groups {
 	return &groups{numbers: map[string]int{}, current: map[lane]*current{}}
 }
 
-// take returns the groups for the next count requests of a lane. There is one group for each of
-// parts, or one group if there are none.
+// take returns the groups for the next count requests of a lane. It returns one group per name
+// suffix in parts, or a single group if parts is empty.
 func (g *groups) take(l lane, count int, parts ...string) []string {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -8,8 +8,8 @@ import (
 	"tally/jepsen-lite/history"
 )
 
-// limited sends requests of a few users through all nodes, more often than the call limit allows.
-// The users share counters that no other workload changes.
+// The limited workload sends requests as a few users through all nodes, more often than the call
+// limit allows. The users share counters that no other workload changes.
 type limited struct{ groups *groups }
 
 // limitedUsers is the number of users.

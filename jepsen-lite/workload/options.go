@@ -11,8 +11,8 @@ import (
 
 // The workloads in this file send changes with bounds, an expiry or a hold.
 
-// generated sends the changes that a function returns: one, or several as a batch. Some requests
-// are repeated with an idempotency key, and the others are sent once.
+// generated is a workload that sends the results of its change function, singly or in batches. Some
+// requests are repeated with an idempotency key, and the others are sent once.
 type generated struct {
 	groups *groups
 	repeater
@@ -50,7 +50,7 @@ func (w *generated) turn(ctx context.Context, c *client) {
 	w.repeat(ctx, c, op, attempts)
 }
 
-// boundedMax is the greatest bound. The least is 0.
+// boundedMax is the highest "max" that changes use. Their "min" is always 0.
 const boundedMax = 20
 
 // boundedChange returns an increase or decrease with bounds, or sometimes a set. A set can move a

@@ -13,9 +13,9 @@ import (
 	"tally/jepsen-lite/history"
 )
 
-// counted increases counters and reads them, over the protocol of Redis if the node serves it. Every
-// change increases the counter "n". So its value tells the checker which change a read has seen:
-// replies of this protocol have no revisions.
+// counted is the Redis workload. It increases and reads counters, over the Redis protocol if the
+// node serves it. Redis replies have no revisions, so every change increases the counter "n", whose
+// value tells the checker which change a read saw.
 type counted struct{ groups *groups }
 
 func (w *counted) turn(ctx context.Context, c *client) {
@@ -40,12 +40,12 @@ type silent struct{}
 
 func (silent) Printf(context.Context, string, ...any) {}
 
-// SilenceRedis stops the log of go-redis, which all its clients in a program share.
+// SilenceRedis disables the process-wide logger of go-redis.
 func SilenceRedis() { redis.SetLogger(silent{}) }
 
 // exchangeRedis sends a request over a connection of its own. The name of the connection is the
-// request ID in the log. Several changes are a transaction if there is an idempotency key,
-// otherwise a pipeline.
+// request ID in the log. A batch is sent as a transaction if it has an idempotency key, and
+// otherwise as a pipeline.
 func (c *client) exchangeRedis(ctx context.Context, id uint64, op *history.Op) (history.Transport, history.Reply) {
 	conn := redis.NewClient(&redis.Options{Addr: c.node.Redis, DialTimeout: dialTimeout, DialerRetries: 1, MaxRetries: -1, ReadTimeout: c.timeout, DisableIdentity: true})
 	defer func() { _ = conn.Close() }()

@@ -7,9 +7,9 @@ import (
 	"tally/jepsen-lite/history"
 )
 
-// register sets, reads and deletes one counter. Half of the sets are conditional on the last
-// modRevision that this client or another one has seen. Some are refused because that has changed
-// meanwhile.
+// The register workload sets, reads and deletes one counter. Half of the sets are conditional on
+// the last modRevision that this client or another one has seen. Some are refused because the group
+// has changed meanwhile.
 type register struct {
 	groups *groups
 
@@ -61,8 +61,8 @@ func (r *register) note(group string, c *client, revision uint64) {
 	r.seen[group] = revision
 }
 
-// known returns the modRevision for a conditional set. Usually it is what this client saw,
-// otherwise what any client saw. 0 means no counter.
+// known returns the modRevision for a conditional set. It is usually the last one that this client
+// saw, and otherwise the last that any client saw. 0 requires the group to be empty.
 func (r *register) known(group string, c *client) uint64 {
 	if revision := c.revisions[group]; revision != 0 && c.random.IntN(3) > 0 {
 		return revision

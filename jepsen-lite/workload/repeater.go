@@ -29,7 +29,8 @@ type sent struct {
 
 const (
 	retryAttemptsMax = 4
-	// retryAgeMax is longer than the test build of the nodes keeps idempotency keys.
+	// retryAgeMax is how long a change may still be resent. It exceeds the lifetime of idempotency
+	// keys in the test build.
 	retryAgeMax = 20 * time.Second
 	// retryClockMax is the greatest error of the clients' clocks. It is less than the checkers'
 	// clockSlackMs.
@@ -77,9 +78,8 @@ func (r *repeater) other(c *client) *client {
 }
 
 // newKey returns an idempotency key. Most keys are UUIDv7, whose requests are executed at most
-// once. The others have no timestamp and are protected only until they are evicted. Some clients'
-// clocks are wrong, because keys are evicted in the order of their timestamps, which can differ
-// from the log order.
+// once. The others have no timestamp and are protected only until they are evicted. Half of the
+// timestamps are skewed on purpose, so that the eviction order differs from the log order.
 func newKey(random *rand.Rand) string {
 	now := time.Now()
 	if random.IntN(2) == 0 {

@@ -9,7 +9,7 @@ import (
 	"tally/jepsen-lite/history"
 )
 
-// retry increases and decreases a counter, and sends each change one to four times.
+// The retry workload increases and decreases a counter, and sends each change one to four times.
 type retry struct {
 	groups *groups
 	repeater

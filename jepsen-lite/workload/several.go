@@ -6,8 +6,8 @@ import (
 	"tally/jepsen-lite/history"
 )
 
-// several changes some counters of a group at once. Increases and decreases keep the sum of the
-// counters, so a read with another sum has seen a half-applied change.
+// The several workload changes multiple counters of a group at once. Its increases and decreases
+// preserve the counters' sum, so a read with a different sum has seen a half-applied change.
 type several struct{ groups *groups }
 
 func (w *several) turn(ctx context.Context, c *client) {

@@ -131,15 +131,15 @@ func (s *Suite) SetRate(rate float64) { s.pace.set(rate) }
 // nodesInterval is how often Config.Nodes is called.
 const nodesInterval = 100 * time.Millisecond
 
-// Run sends requests until ctx ends, and returns when the last one has a reply or has timed out.
-// The error is the recorder's.
+// Run sends requests until ctx ends, and returns when the last one has a reply or has timed out. It
+// returns the recorder's error, if any.
 func (s *Suite) Run(ctx context.Context) error {
 	var running sync.WaitGroup
 	for _, w := range s.watchers {
 		running.Go(func() { w.run(ctx) })
 	}
 	running.Go(func() { s.sampleHashes(ctx) })
-	stops := map[Node]context.CancelFunc{} // they stop the clients of a node
+	stops := map[Node]context.CancelFunc{} // each stops one node's clients
 	for number := 0; ctx.Err() == nil && s.config.Recorder.Err() == nil; sleep(ctx, nodesInterval) {
 		nodes := s.config.Nodes()
 		for node, stop := range stops {

@@ -6,7 +6,7 @@ import (
 	"tally/jepsen-lite/history"
 )
 
-// ticket increases one counter by one, so each caller gets a unique value.
+// The ticket workload increases one counter by one, so each caller gets a unique value.
 type ticket struct{ groups *groups }
 
 func (w *ticket) turn(ctx context.Context, c *client) {

@@ -16,8 +16,8 @@ func watchedGroups() []string {
 	return []string{watchedPrefix + "a", watchedPrefix + "b" + awkwardSuffixes()[0], watchedPrefix + "c"}
 }
 
-// watched changes the watched groups in every way that causes events. It also uses new groups,
-// which only watchers of the prefix know.
+// The watch workload changes the watched groups in every way that causes events. It also uses new
+// groups, which only watchers of the prefix know.
 type watched struct{ groups *groups }
 
 func (w *watched) turn(ctx context.Context, c *client) {

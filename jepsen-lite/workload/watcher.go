@@ -24,13 +24,13 @@ type watcher struct {
 	name     string
 	form     history.Form
 	watch    []history.Part
-	prefix   string     // of all watched groups, instead of their names
-	copy     *groupCopy // of these groups
+	prefix   string     // replaces watch for a prefix watch
+	copy     *groupCopy // local copy of the groups with the prefix
 	random   *rand.Rand
 	http     *http.Client
 	position string // "" before the first message
 	began    bool   // a message was recorded
-	tooOld   bool   // a node no longer has what follows position, so the groups must be listed
+	tooOld   bool   // the events after position are gone, so the groups must be listed again
 }
 
 const (
@@ -38,8 +38,8 @@ const (
 	pollWait = time.Second
 	// streamMax is the longest time on one stream.
 	streamMax = 8 * time.Second
-	// napMax is the longest pause between two connections. At a high rate, events are dropped in
-	// this time, so the watcher needs a reset.
+	// napMax is the longest pause between two connections. At a high rate, nodes discard events
+	// during such a pause, so the watcher needs a reset.
 	napMax = 4 * time.Second
 )
 
@@ -155,7 +155,7 @@ type watchEvent struct {
 	Counters map[string]int64 `json:"counters"`
 }
 
-// copyShare is the average number of messages after which the watcher of a prefix records its copy.
+// A prefix watcher records its copy once every copyShare messages on average.
 const copyShare = 16
 
 // record records a message and moves the watcher to its position. after is the position where the

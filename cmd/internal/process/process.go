@@ -1,5 +1,4 @@
-// Package process has what all commands need from their process: signals and the version
-// of the build.
+// Package process provides signal handling and the build version for all commands.
 package process
 
 import (
@@ -11,8 +10,8 @@ import (
 	"time"
 )
 
-// repeatedSignal is how long after the first signal another one is ignored:
-// timeout(1) signals the process and then its process group.
+// repeatedSignal is how long further signals are ignored after the first. timeout(1) sends two: one
+// to the process and one to its process group.
 const repeatedSignal = time.Second
 
 // UntilSignal returns a context that is cancelled by SIGINT or SIGTERM, with the signal as its

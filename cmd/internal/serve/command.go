@@ -83,8 +83,8 @@ func help(groups []flagGroup) string {
 	return text.String()
 }
 
-// ExplainFlagError describes a wrong flag without Go terms, and suggests another one if it does
-// not exist.
+// ExplainFlagError rewrites a flag error without Go jargon. For an unknown flag, it suggests a
+// similar name.
 func ExplainFlagError(c *cobra.Command, err error) error {
 	unknown, invalid := new(pflag.NotExistError), new(pflag.InvalidValueError)
 	switch {
@@ -99,7 +99,8 @@ func ExplainFlagError(c *cobra.Command, err error) error {
 	return err
 }
 
-// explainType returns which values a flag takes, or err if its type is not a common one.
+// explainType returns an error that describes the flag's valid values, or err for an uncommon flag
+// type.
 func explainType(flag *pflag.Flag, err error) error {
 	switch flag.Value.Type() {
 	case "duration":

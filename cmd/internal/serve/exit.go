@@ -22,7 +22,7 @@ const (
 // Restarting without correcting it is useless.
 type UsageError struct{ error }
 
-// Unwrap returns the mistake.
+// Unwrap returns the underlying error.
 func (e UsageError) Unwrap() error { return e.error }
 
 // Run runs a node with these flags and returns the exit code.

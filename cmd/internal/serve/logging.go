@@ -48,8 +48,8 @@ type logWriter struct {
 	dropsLogger hclog.Logger // reports dropped lines; nil reports none
 }
 
-// logItem is a line to write or, with a nil line, a request to close written
-// once all earlier lines are written.
+// logItem is either a line to write or a flush request. For a flush, line is nil, and written is
+// closed once all earlier lines are written.
 type logItem struct {
 	line    []byte
 	written chan struct{}

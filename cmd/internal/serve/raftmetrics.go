@@ -65,7 +65,7 @@ func (m *raftMetrics) AddSampleWithLabels(key []string, val float32, labels []me
 	found.Observe(float64(val))
 }
 
-// find returns the metric of a series. It creates and registers a new one.
+// find returns the metric for a series, creating and registering it on first use.
 func find[M prometheus.Collector](m *raftMetrics, known *sync.Map, key []string, labels []metrics.Label, create func(prometheus.Opts) M) M {
 	var s series
 	copy(s.parts[:], key)

@@ -2,7 +2,7 @@
 // file into a server.Config. It writes the log, exports metrics of the process, and ends with an
 // exit code that supervisors understand.
 //
-// "tally serve" and cmd/node are this package. The node itself is package server.
+// It implements both "tally serve" and cmd/node. The node itself is package server.
 package serve
 
 import (
@@ -61,7 +61,7 @@ func (p *Program) serve(ctx context.Context, s settings) error {
 		return UsageError{err}
 	}
 
-	// Before the node starts, because SIGHUP would end the process.
+	// Catch SIGHUP before the node starts, because by default it ends the process.
 	hangup := make(chan os.Signal, 1)
 	signal.Notify(hangup, syscall.SIGHUP)
 	defer signal.Stop(hangup)
@@ -92,9 +92,9 @@ func (p *Program) serve(ctx context.Context, s settings) error {
 	return closeNode(n, config.ShutdownTimeout)
 }
 
-// addProcessors raises GOMAXPROCS above the number of processors, unless the environment
-// sets it. A goroutine in fsync occupies a processor until the runtime notices. With only a few
-// processors, commits would wait for that.
+// addProcessors raises GOMAXPROCS on machines with few CPUs, unless the environment sets it. A
+// goroutine blocked in fsync keeps its P until the runtime retakes it, which delays commits if
+// there are few Ps.
 func addProcessors() {
 	if os.Getenv("GOMAXPROCS") == "" {
 		runtime.GOMAXPROCS(max(runtime.GOMAXPROCS(0), min(8, 4*runtime.GOMAXPROCS(0))))
@@ -104,8 +104,8 @@ func addProcessors() {
 // startGCPercent is GOGC until the node is ready.
 const startGCPercent = 40
 
-// collectOften limits the garbage while the node reads its snapshot or gets one from another node. It
-// would otherwise need twice the memory that it needs later. Call restore when the node is ready.
+// collectOften lowers GOGC while the node loads or receives a snapshot. Startup would otherwise
+// need twice the node's steady-state memory. Call restore when the node is ready.
 func collectOften() (restore func()) {
 	usual := debug.SetGCPercent(startGCPercent)
 	if usual >= 0 && usual < startGCPercent {
@@ -114,9 +114,10 @@ func collectOften() (restore func()) {
 	return func() { debug.SetGCPercent(usual) }
 }
 
-// newBallast returns memory that counts towards the heap but is never written, so it stays
-// virtual. The collector runs when the heap has doubled: with the ballast, it collects small heaps
-// less often. GOMEMLIMIT would count the ballast as used memory, so there is none with a limit.
+// newBallast returns memory that counts towards the heap but is never written, so it stays virtual.
+// The collector runs when the heap has doubled: with the ballast, it collects small heaps less
+// often. GOMEMLIMIT would count the ballast as used memory, so newBallast returns nil if a limit is
+// set.
 func newBallast() []byte {
 	if debug.SetMemoryLimit(-1) != math.MaxInt64 {
 		return nil
@@ -124,8 +125,7 @@ func newBallast() []byte {
 	return make([]byte, 48<<20)
 }
 
-// closeGrace is how much longer than the shutdown timeout a node may take to
-// notice the timeout and return.
+// closeGrace is the extra time that Node.Close gets to return after the shutdown timeout.
 const closeGrace = time.Second
 
 // closeNode shuts the node down. A node that does not return in time is

@@ -52,9 +52,9 @@ type flagGroup struct {
 	Flags *pflag.FlagSet
 }
 
-// flagGroups returns the flags of all settings. They write into s, and their
-// defaults are its values. A flag's name is also its key in the configuration
-// file; its environment variable follows from the name, see environName.
+// flagGroups returns the flags of all settings. The flags are bound to the fields of s and default
+// to their current values. A flag's name is also its key in the configuration file; its environment
+// variable follows from the name, see environName.
 func (s *settings) flagGroups() []flagGroup {
 	c := &s.Node
 	group := func(title string, define func(*pflag.FlagSet)) flagGroup {

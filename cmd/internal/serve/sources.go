@@ -17,8 +17,8 @@ import (
 
 const environPrefix = "TALLY_"
 
-// ignoredVariables have the prefix but are not settings of a node. They belong to
-// commands that call nodes, and to scripts, whose environment a node may inherit.
+// ignoredVariables start with TALLY_ but are not node settings. Client commands and scripts use
+// them, and a node may inherit them.
 var ignoredVariables = []string{"TALLY_TOKEN", "TALLY_TOKEN_FILE", "TALLY_ENDPOINTS", "TALLY_CA_FILE", "TALLY_USER", "TALLY_CLUSTER_DIR", "TALLY_HTTP_PORT", "TALLY_PEER_PORT", "TALLY_REDIS_PORT"}
 
 // source holds the settings of the environment or of the configuration file.
@@ -144,7 +144,7 @@ func (s source) add(key string, node *yaml.Node) {
 	}
 }
 
-// apply sets the flags that are not in given, and adds them to it.
+// apply sets the flags that are not yet in given, and marks them as given.
 func (s source) apply(flags *pflag.FlagSet, given map[string]bool) error {
 	for _, key := range slices.Sorted(maps.Keys(s.values)) {
 		flag := flags.Lookup(key)

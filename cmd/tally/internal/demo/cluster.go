@@ -23,7 +23,7 @@ type Config struct {
 	// HTTPPort is the port of the first node on 127.0.0.1. The other nodes use the
 	// next two. 0 selects free ports.
 	HTTPPort int
-	// TempDir is the parent of the temporary directory; "" is that of the system.
+	// TempDir is the parent of the temporary directory; "" means the system default.
 	TempDir string
 	// Log receives a sentence for each event. It is called concurrently and must not
 	// call the cluster.
@@ -36,7 +36,7 @@ type Cluster struct {
 	dir    string
 	nodes  []*node
 	client *client.Client
-	failed chan error // why a node has ended that was not killed
+	failed chan error // receives an error when a node exits unexpectedly
 
 	ctx        context.Context // ends with Close
 	cancel     context.CancelFunc
@@ -166,8 +166,8 @@ func (c *Cluster) Resume(id string) error {
 // startTimeout is how long Start waits until a node has caught up.
 const startTimeout = 5 * time.Second
 
-// Start starts a killed node again with its files. It returns when the node has caught
-// up, or after startTimeout: without a majority it cannot.
+// Start starts a killed node again with its files. It returns when the node has caught up, or after
+// startTimeout, because a node cannot catch up without a majority.
 func (c *Cluster) Start(ctx context.Context, id string) error {
 	begin := time.Now()
 	if err := c.change(id, "started", Running, []State{Killed}, c.launch); err != nil {
@@ -182,7 +182,8 @@ func (c *Cluster) Start(ctx context.Context, id string) error {
 	return nil
 }
 
-// change runs an action that changes the state of a node, which must be one of from.
+// change runs action and moves the node to the state to. It fails unless the node's current state
+// is listed in from.
 func (c *Cluster) change(id, what string, to State, from []State, action func(*node) error) error {
 	n, err := c.node(id)
 	if err != nil {

@@ -14,7 +14,7 @@ const commandHelp = "kill, pause, resume, start or lead with a node (n1, n2, n3)
 // errQuit is returned by the command quit.
 var errQuit = errors.New("quit")
 
-// errNotExact means that the cluster does not have what it has acknowledged.
+// errNotExact means that the counters differ from the acknowledged changes.
 var errNotExact = errors.New("the counters differ from the acknowledged changes")
 
 func (s *session) run(ctx context.Context, line string) error {
@@ -57,8 +57,8 @@ func (s *session) act(ctx context.Context, command, id string) error {
 	return s.cluster.Transfer(ctx, id)
 }
 
-// target returns the node that a command means. Without a name that is the leader,
-// or, for resume and start, a node that is paused or killed.
+// target returns the ID of the node that a command applies to. The default is the leader, except
+// that resume picks a paused node and start picks a killed one.
 func (s *session) target(command, argument string) (string, error) {
 	if argument != "" && argument != "leader" {
 		return argument, nil
@@ -93,7 +93,7 @@ func wait(ctx context.Context, argument string) error {
 	return nil
 }
 
-// checkTimeout is for a cluster without a majority, where changes stay in flight.
+// checkTimeout bounds a check, which would otherwise wait forever if the cluster has no majority.
 const checkTimeout = 5 * time.Second
 
 // check compares the counters on all nodes with the acknowledged changes, and

@@ -17,10 +17,10 @@ type Options struct {
 	Config
 	// PerSecond is the total rate of the writers.
 	PerSecond float64
-	// Duration ends the demo, counted from when the nodes run; 0 is no limit.
+	// Duration is how long the demo lasts once the nodes have started. 0 means no limit.
 	Duration time.Duration
-	// Keys shows a screen that is controlled by keys. Otherwise the demo prints
-	// lines and reads commands.
+	// Keys selects the interactive full-screen mode. Otherwise the demo prints lines and reads
+	// commands.
 	Keys bool
 	// Tally is the command that starts this program, for the examples to try.
 	// DefaultEndpoints are the nodes that it calls by default.
@@ -29,14 +29,14 @@ type Options struct {
 	Out                     io.Writer
 }
 
-// session is a running demo. The screen and the lines are two views of it.
+// session is a running demo, shown in either full-screen or line mode.
 type session struct {
 	cluster *Cluster
 	writers *writers
 }
 
-// Run runs the demo until the user quits, Options.Duration is over, or ctx ends. It
-// returns an error if the cluster does not have what it has acknowledged.
+// Run runs the demo until the user quits, Options.Duration is over, or ctx ends. It returns an
+// error if the counters differ from the acknowledged changes.
 func Run(ctx context.Context, o Options) (err error) {
 	out := newLines(o.Out)
 	events := new(eventLog)

@@ -13,11 +13,11 @@ import (
 const (
 	// observeInterval is how often the nodes are asked for their leader.
 	observeInterval = 20 * time.Millisecond
-	// observeTimeout bounds one question. A node may be paused meanwhile.
+	// observeTimeout bounds each request, because a paused node never answers.
 	observeTimeout = 200 * time.Millisecond
 )
 
-// leaderCheck is the check of /readyz that names the leader.
+// leaderCheck matches the line of /readyz that names the leader.
 var leaderCheck = regexp.MustCompile(`(?m)^\[\+\]leader (\S+)`)
 
 // Leader returns the node that a majority of the nodes regards as the leader, or "".

@@ -48,7 +48,7 @@ func (s *session) readCommands(ctx context.Context, in io.Reader, out *lines) er
 	}
 }
 
-// readLines sends the lines of in. A read that blocks cannot be cancelled, so its
+// readLines returns a channel of input lines. A read that blocks cannot be cancelled, so its
 // goroutine may live as long as the process.
 func readLines(ctx context.Context, in io.Reader) <-chan string {
 	read := make(chan string)
@@ -66,7 +66,7 @@ func readLines(ctx context.Context, in io.Reader) <-chan string {
 	return read
 }
 
-// lines is an output for several goroutines. After the first error it prints nothing.
+// lines prints lines and is safe for concurrent use. After the first error it prints nothing.
 type lines struct {
 	closed chan struct{} // closed after an error
 

@@ -93,7 +93,8 @@ func (s *screen) key(key string) (action func()) {
 	}
 	line := command + " " + nodes[s.selected].ID
 	return func() {
-		if err := s.run(s.ctx, line); err != nil && !errors.Is(err, errNotExact) { // check has logged that
+		// check logs errNotExact itself.
+		if err := s.run(s.ctx, line); err != nil && !errors.Is(err, errNotExact) {
 			s.events.add(err.Error())
 		}
 	}

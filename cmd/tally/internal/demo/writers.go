@@ -13,7 +13,8 @@ import (
 	"tally/counter"
 )
 
-// group is the group of the writers. Changes by others look like errors there.
+// group is the group that the writers change. If another client changes it, the demo reports
+// errors.
 const group = "demo"
 
 // writerKeys returns the counters, one for each writer.

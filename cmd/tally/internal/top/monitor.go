@@ -56,8 +56,8 @@ func (m *Monitor) Close() {
 	m.running.Wait()
 }
 
-// run lists the groups periodically. When the list has changed, it replaces the
-// watch by one of the new groups, which continues at the same position.
+// run lists the groups periodically. When the list has changed, it replaces the watch with a watch
+// of the new list, starting at the same position.
 func (m *Monitor) run() {
 	var watch sync.WaitGroup
 	defer watch.Wait()

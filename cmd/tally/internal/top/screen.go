@@ -42,7 +42,7 @@ func newScreen(fetch func(groups int) Snapshot, interval time.Duration) view.Scr
 	}
 }
 
-// screen returns the text for a terminal of this height, with keys as the last line.
+// screen returns the text for a terminal of this height, with the key help as the last line.
 func (s *Snapshot) screen(height int, keys string) string {
 	head := view.Bold(s.headline()) + "\n"
 	if s.Err != nil {

@@ -1,5 +1,5 @@
-// Package view has what "tally top" and "tally demo" share: a terminal screen that
-// refreshes itself, tables, and the table of members, which "tally status" prints too.
+// Package view provides the display code shared by "tally top" and "tally demo": a terminal screen
+// that refreshes itself, tables, and the table of members, which "tally status" prints too.
 package view
 
 import (
