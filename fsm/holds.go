@@ -246,6 +246,7 @@ func (s *state) undoHold(one *cell, ended *hold, user string, events *[]counter.
 	default:
 		value = math.MinInt64
 	}
+	event.Delta = distance(event.Kind, one.value, value)
 	one.value, one.modRevision, event.Value = value, s.appliedIndex, value
 	if events != nil {
 		*events = append(*events, event)

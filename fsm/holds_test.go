@@ -241,3 +241,16 @@ func TestHoldsInSnapshot(t *testing.T) {
 	}
 	wantEqualMachines(t, restored.Machine, n.Machine)
 }
+
+// TestSaturatedUndoReportsItsDelta: an event says by how much the counter really changed.
+func TestSaturatedUndoReportsItsDelta(t *testing.T) {
+	var p published
+	n := newNode(t, fsm.Config{Publisher: &p})
+	n.mutate(held("h", 1000, increase("g", by("a", 5))), held("h", 1000, decrease("g", by("b", 5))))
+	n.mutate(set("g", by("a", math.MinInt64+1), by("b", math.MaxInt64-2)))
+	p.events = nil
+	n.mutate(release("g", "h"))
+	if len(p.events) != 2 || p.events[0].Delta != 1 || p.events[1].Delta != 2 {
+		t.Errorf("events %+v, want the deltas 1 and 2", p.events)
+	}
+}
