@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"testing"
 
 	"tally/counter"
@@ -252,5 +253,17 @@ func TestSaturatedUndoReportsItsDelta(t *testing.T) {
 	n.mutate(release("g", "h"))
 	if len(p.events) != 2 || p.events[0].Delta != 1 || p.events[1].Delta != 2 {
 		t.Errorf("events %+v, want the deltas 1 and 2", p.events)
+	}
+}
+
+// TestRefusedSmallerHoldNamesItsBound: a smaller hold of a decrease raises the counter.
+func TestRefusedSmallerHoldNamesItsBound(t *testing.T) {
+	n := newNode(t, fsm.Config{})
+	n.mutate(held("h", 60_000, decrease("g", by("seats", 5))), set("g", by("seats", 9)))
+	smaller := held("h", 60_000, atMost(10, decrease("g", by("seats", 1))))
+	for want, o := range map[string]counter.Operation{"the bound 10,": smaller, "the bound 2 or 10,": atLeast(2, smaller)} {
+		if err := n.mutate(o).Err; err == nil || !strings.Contains(err.Detail, want) || strings.Contains(err.Detail, "smaller") {
+			t.Errorf("got %v, want %q", err, want)
+		}
 	}
 }

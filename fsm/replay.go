@@ -64,12 +64,9 @@ func (r *refusal) explainOperation(o *counter.Operation) *counter.Error {
 			strconv.QuoteToASCII(given.Key), r.found, o.Kind, given.Value)
 	case counter.OutOfBounds:
 		given := o.Counters[r.counter]
-		bound := o.Bounds.Min
-		if raises(o.Kind, given.Value) {
-			bound = o.Bounds.Max
-		}
-		err := counter.Errorf(r.code, "the counter %s is %d; to %s it by %d would cross the bound %d, and nothing was changed; send a smaller value, or \"clamp\" for as much as fits",
-			strconv.QuoteToASCII(given.Key), r.found, o.Kind, given.Value, bound)
+		bound, advice := explainBound(o, given.Value)
+		err := counter.Errorf(r.code, "the counter %s is %d; to %s it by %d would cross the bound %s, and nothing was changed; send %s, or \"clamp\" for as much as fits",
+			strconv.QuoteToASCII(given.Key), r.found, o.Kind, given.Value, bound, advice)
 		err.Key, err.Value = given.Key, r.found
 		return err
 	case counter.TooManyCounters:
@@ -91,6 +88,25 @@ func (r *refusal) explainOperation(o *counter.Operation) *counter.Error {
 		return counter.Errorf(r.code, "the group exists already, with modRevision %d; read it and decide anew", r.found)
 	}
 	return counter.Errorf(r.code, "the group's modRevision is %d, and %d was asked for; read the group again and decide anew", r.found, asked)
+}
+
+// explainBound returns the bound that o would cross, and what to send instead. A hold that shrinks
+// moves the counter in the opposite direction. A refusal does not store the direction, so both
+// bounds of a hold are named.
+func explainBound(o *counter.Operation, operand int64) (bound, advice string) {
+	b, up := &o.Bounds, raises(o.Kind, operand)
+	if isHeld(o) && b.HasMin && b.HasMax {
+		return fmt.Sprintf("%d or %d", b.Min, b.Max), "another value"
+	}
+	crossesMax := b.HasMax && (up || !b.HasMin)
+	bound = strconv.FormatInt(b.Min, 10)
+	if crossesMax {
+		bound = strconv.FormatInt(b.Max, 10)
+	}
+	if crossesMax != up || operand == 0 {
+		return bound, "another value"
+	}
+	return bound, "a smaller value"
 }
 
 // The numbers of the codes in a result. Never reorder or reuse them.
