@@ -83,6 +83,10 @@ func TestRefusedBatchesDoNotRestoreManyHolds(t *testing.T) {
 		if err := propose(erase, confirm); !errors.Is(err, counter.InvalidRequest) {
 			t.Errorf("a batch that is refused after the delete: %v", err)
 		}
+		eraseOther := counter.Operation{Kind: counter.Delete, Group: "room", Keys: []string{"other"}}
+		if _, err := node.Propose(t.Context(), &counter.Mutation{Operations: []counter.Operation{eraseOther, confirm}, Independent: true}); err != nil {
+			t.Errorf("independent operations: %v", err)
+		}
 		if err := propose(erase, erase); err != nil {
 			t.Errorf("a batch that cannot be refused: %v", err)
 		}

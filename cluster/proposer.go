@@ -276,6 +276,9 @@ func (q *proposer) checkRoom(p *proposal) *counter.Error {
 const batchHoldsMax = 10_000
 
 func (q *proposer) checkHolds(m *counter.Mutation) *counter.Error {
+	if m.Independent { // a refusal does not roll back earlier operations
+		return nil
+	}
 	refusable := false // a later operation can be refused
 	for i := len(m.Operations) - 1; i >= 0; i-- {
 		o := &m.Operations[i]
