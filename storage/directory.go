@@ -44,6 +44,7 @@ func Open(config Config) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("storage: %s: %w", config.Dir, err)
 	}
+	config.LogStore = d.logStore
 	s, err := assemble(d.backing(), config)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("storage: %s: %w", config.Dir, err), d.close())

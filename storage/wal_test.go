@@ -281,3 +281,18 @@ func TestDeleteRangeOfMonotonicLog(t *testing.T) {
 		t.Errorf("the log goes from %d to %d, want %d to %d", got[0], got[1], want[0], want[1])
 	}
 }
+
+// TestFailureNamesTheDetectedLog opens a directory without naming its log store.
+func TestFailureNamesTheDetectedLog(t *testing.T) {
+	config := fileConfig(t, usedWith(t, storage.LogStoreWAL))
+	config.Fatal = func(error) {}
+	store, err := storage.Open(config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer mustClose(t, store)
+	err = store.Log.StoreLogs(entries(2000, 2000)) // a WAL refuses gaps
+	if !strings.Contains(errorText(err), "log.wal") {
+		t.Errorf("got %v, want the name log.wal", err)
+	}
+}
