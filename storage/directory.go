@@ -131,6 +131,8 @@ func openDirectory(config Config) (d *directory, err error) {
 // lostAndFound is a directory at the root of each ext4 file system.
 const lostAndFound = "lost+found"
 
+var errOtherFiles = errors.New("it is not the data directory of a node, because it has other files")
+
 // check returns an error if the directory is world-writable or contains only files unrelated to
 // Tally. It changes nothing.
 func (d *directory) check() error {
@@ -156,7 +158,7 @@ func (d *directory) check() error {
 		}
 	}
 	if other != "" {
-		return fmt.Errorf("it is not the data directory of a node, because it has other files, such as %s; choose a new or an empty directory", other)
+		return fmt.Errorf("%w, such as %s; choose a new or an empty directory", errOtherFiles, other)
 	}
 	return nil
 }

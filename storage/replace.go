@@ -16,6 +16,8 @@ const replacementDir = "replacement"
 // ErrNotEmpty means that a data directory has data, which Create does not overwrite.
 var ErrNotEmpty = errors.New("the data directory is not empty")
 
+var errNoData = errors.New("there is no data of a node; choose the data directory of a node")
+
 // Create creates the data directory of a node with the data that fill writes. If it fails or is
 // interrupted, the directory has all of the data or none; see replacementDir.
 func Create(config Config, fill func(*Store) error) (err error) {
@@ -53,12 +55,15 @@ func Owner(dir string) (nodeID string, logStore LogStore, err error) {
 	}
 	d := newDirectory(config)
 	defer func() { err = errors.Join(err, d.close()) }()
-	if err := d.takeLock(); err != nil {
+	switch err := d.takeLock(); {
+	case errors.Is(err, errOtherFiles):
+		return "", "", errNoData
+	case err != nil:
 		return "", "", err
 	}
 	identity, found, err := d.identity.Load()
 	if err == nil && !found {
-		err = errors.New("there is no data of a node; choose the data directory of a node")
+		err = errNoData
 	}
 	if err != nil {
 		return "", "", err

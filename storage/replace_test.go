@@ -147,3 +147,12 @@ func TestDirectoryOfAnotherUser(t *testing.T) {
 	_, _, err = storage.Owner(config.Dir)
 	refused("owner", err)
 }
+
+// TestOwnerOfAnotherDirectory: recovery needs existing data, so an empty directory would not help.
+func TestOwnerOfAnotherDirectory(t *testing.T) {
+	dir := t.TempDir()
+	mustWrite(t, filepath.Join(dir, "passwd"), nil)
+	if _, _, err := storage.Owner(dir); !strings.Contains(errorText(err), "choose the data directory of a node") {
+		t.Errorf("got %v", err)
+	}
+}
