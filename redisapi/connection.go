@@ -146,6 +146,10 @@ func (c *connection) send() bool {
 	if len(out) == 0 {
 		return true
 	}
+	// A write counts as idle time. Otherwise clients that do not read could fill the port.
+	if c.used.CompareAndSwap(busy, time.Now().UnixNano()) {
+		defer c.used.Store(busy)
+	}
 	_ = c.SetWriteDeadline(time.Now().Add(writeTimeout))
 	_, err := c.Write(out)
 	if c.pipeline.out = out[:0]; cap(out) > bufferBytes {

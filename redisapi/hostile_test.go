@@ -300,3 +300,25 @@ func TestEmptyTokenIsRefused(t *testing.T) {
 		t.Errorf("after the token has expired: %s", got)
 	}
 }
+
+func TestClientsThatDoNotReadMakeRoom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		listener := make(pipes)
+		start(t, newMemory(), func(c *redisapi.Config) {
+			_ = c.Listener.Close()
+			c.Listener, c.ConnectionsMax = listener, 2
+		})
+		var last *client
+		for range 3 {
+			near, far := net.Pipe()
+			defer near.Close()
+			listener <- far
+			last = &client{t, near, bufio.NewReader(near)}
+			_, _ = io.WriteString(last, encode("PING"))
+			synctest.Wait()
+		}
+		if got := last.reply(); got != "PONG" {
+			t.Errorf("the new connection: %s", got)
+		}
+	})
+}
