@@ -84,7 +84,7 @@ func (c *connection) receive() bool {
 	}
 	n, err := c.Read(c.buffer[c.filled:])
 	c.filled += n
-	return err == nil
+	return n > 0 || err == nil // TLS can return the last bytes together with io.EOF
 }
 
 // deadline returns the read deadline, or the zero time if there is none.

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/iotest"
 	"testing/synctest"
 	"time"
 
@@ -322,3 +323,24 @@ func TestClientsThatDoNotReadMakeRoom(t *testing.T) {
 		}
 	})
 }
+
+// With TLS 1.2, one Read can return the last bytes of a client together with io.EOF.
+func TestLastCommandsAreExecuted(t *testing.T) {
+	listener := make(pipes)
+	start(t, newMemory(), func(c *redisapi.Config) { _ = c.Listener.Close(); c.Listener = listener })
+	near, far := net.Pipe()
+	defer near.Close()
+	listener <- readerConn{far, iotest.DataErrReader(strings.NewReader(encode("INCR a")))}
+	c := &client{t, near, bufio.NewReader(near)}
+	if got := c.reply() + " | " + c.reply(); got != "1 | closed" {
+		t.Error(got)
+	}
+}
+
+// readerConn is a connection that receives its bytes from a reader.
+type readerConn struct {
+	net.Conn
+	from io.Reader
+}
+
+func (c readerConn) Read(into []byte) (int, error) { return c.from.Read(into) }
