@@ -16,6 +16,7 @@ export old new folders
 # shellcheck disable=SC2016 # variables of Perl
 git ls-files -z -- '*.go' '*.mod' '*.md' '*.patch' | xargs -0 perl -pi -e '
   s{(?<![\w./-])\Q$ENV{old}\E(?=/(?:$ENV{folders})\b|/")}{$ENV{new}}g;
+  s{-replace \Q$ENV{old}\E=}{-replace $ENV{new}=};
   s{^module \Q$ENV{old}\E$}{module $ENV{new}}'
 
 echo "The module is now $new. Build and test it: scripts/test.sh"
