@@ -439,7 +439,7 @@ await_ready() { # node IDs
   local id said deadline=$((SECONDS + start_seconds))
   for id in "$@"; do
     culprit=$id
-    until said=$("$tally" ready --writes --endpoints "$(url_of "$id")" --wait 500ms 2>&1); do
+    until said=$("$tally" wait --writable --endpoints "$(url_of "$id")" --timeout 500ms 2>&1); do
       case $said in
         *"$id was removed from the cluster"*)
           failure="$id was removed from the cluster"
@@ -517,7 +517,7 @@ lines_to_paste() {
   leader=$(resolve leader) || return 0
   first=$(url_of n1) other=$first
   for id in $ids; do
-    [ "$id" != "$leader" ] && "$tally" ready --endpoints "$(url_of "$id")" >/dev/null 2>&1 && other=$(url_of "$id")
+    [ "$id" != "$leader" ] && "$tally" wait --timeout 0 --endpoints "$(url_of "$id")" >/dev/null 2>&1 && other=$(url_of "$id")
   done
   cat <<TEXT
 

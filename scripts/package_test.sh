@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Makes packages, and installs, runs, upgrades and removes them with the commands in
-# docs/operations.md and docs/upgrading.md. It needs root on Debian, and Python.
+# docs/operations.md and docs/upgrading.md. It needs root on Debian, Python and restic.
 #
-# It starts three machines with the addresses 10.0.0.1 to 10.0.0.3. Each is a container with the
+# It starts four machines with the addresses 10.0.0.1 to 10.0.0.4. Each is a container with the
 # files of this machine, and with its own processes and systemd. What is written there stays in
 # memory, so nothing is installed on this machine. There is no network, so the packages are made
 # offline.
@@ -26,17 +26,16 @@ main() {
   quietly scripts/release.sh 0.9.0-test.2 "$work/new" "linux-$processor"
 
   step "the commands for an installation start a cluster"
-  for n in 1 2 3; do prepare "$n"; done
-  for n in 1 2 3; do boot "$n"; done
-  for n in 1 2 3; do
+  for n in 1 2 3 4; do prepare "$n"; done
+  for n in 1 2 3 4; do boot "$n"; done
+  for n in 1 2 3 4; do
     await "machine $n runs" on "$n" systemctl --quiet is-active multi-user.target
     cp "$work"/old/*.deb "$work/$n/root/root/tally_0.9.0_amd64.deb"
     cp "$work"/new/*.deb "$work/$n/root/root/tally_0.9.1_amd64.deb"
   done
   together operations.md Install 1
-  documented 1 operations.md Install 2
-  together operations.md Install 3
-  documented 1 operations.md Install 4
+  together operations.md Install 2
+  documented 1 operations.md Install 3
   printed "^likes.1$" "^n3.follower\|^n3.leader"
 
   step "the package is complete"
@@ -61,13 +60,55 @@ main() {
     printed "v0.9.0-test.2"
   done
 
-  step "a removed package leaves the data, a purged one leaves nothing"
+  step "a secured cluster needs TLS and tokens"
+  documented 1 operations.md Secure 1
+  together operations.md Secure 2
+  together operations.md Secure 3
+  documented 1 operations.md Secure 4
+  healthy 4 1 2 3
+  quietly on 1 curl --silent --cacert tls/ca.crt https://10.0.0.2:8101/v1/cluster
+  printed '"status":401'
+
+  step "backups are made by hand and by a service"
+  documented 1 operations.md "Back up" 1
+  block operations.md "Every night" 1 >"$work/1/root/etc/systemd/system/tally-backup.service"
+  block operations.md "Every night" 2 >"$work/1/root/etc/systemd/system/tally-backup.timer"
+  shell 1 'export RESTIC_REPOSITORY=/srv/backups RESTIC_PASSWORD=test
+    restic init && chown -R tally /srv/backups
+    env | grep -E "^(RESTIC_|TALLY_CA_FILE|TALLY_TOKEN)" >/etc/tally/backup.env'
+  documented 1 operations.md "Every night" 3
+  shell 1 'restic dump latest tally.backup | tally backup --check -'
+
+  step "a backup is restored"
+  shell 1 'tally increase room likes'
+  for n in 1 2 3; do quietly on "$n" systemctl stop tally; done
+  documented 1 operations.md "From a backup" 1
+  start_new_cluster
+  healthy 4 1 2 3
+
+  step "the last node is recovered"
+  shell 1 'tally increase room likes'
+  healthy 5 1
+  for n in 2 3; do quietly on "$n" systemctl stop tally; done
+  documented 1 operations.md "A majority is lost for good" 1
+  start_new_cluster
+  healthy 5 1 2 3
+
+  step "a removed package leaves the data"
   quietly on 3 apt remove tally
   ! on 3 pgrep tally || fail "the node still runs"
   quietly on 3 apt install ./tally_0.9.1_amd64.deb
   quietly on 3 systemctl start tally
-  quietly on 3 tally -e 10.0.0.3:8101 get room likes --stale
-  printed '^4$'
+  healthy 5 3
+
+  step "a node is replaced"
+  quietly on 3 systemctl disable --now tally
+  documented 4 operations.md Install 1
+  documented 1 operations.md "Replace a node" 1
+  documented 4 operations.md "Replace a node" 2
+  healthy 5 1 2 4
+
+  step "a purged package leaves nothing"
   quietly on 3 apt purge tally
   ! on 3 ls -d /var/lib/tally /etc/tally /usr/bin/tally 2>/dev/null || fail "files are left"
   ! on 3 id tally 2>/dev/null || fail "the user is left"
@@ -91,10 +132,26 @@ main() {
   container=$(unpack "$work"/old/*_image.tar "$work/image")
   # shellcheck disable=SC2086 # words
   env -i $container >"$work/log" 2>&1 &
-  on 1 tally -e 127.0.0.1:8101 ready --wait 30s || fail "it is not ready"
+  on 1 tally -e 127.0.0.1:8101 wait --ready || fail "it is not ready"
   quietly on 1 tally -e 127.0.0.1:8101 increase room likes
   printed '^1$'
   [ "$(stat -c %u "$work/image/var/lib/tally/log.bolt")" = 65532 ] || fail "the data belongs to another user"
+}
+
+start_new_cluster() {
+  documented 1 operations.md "Start the new cluster" 1
+  documented 2 operations.md "Start the new cluster" 2
+  documented 3 operations.md "Start the new cluster" 2
+}
+
+# healthy waits for three voters, and checks the counter on some machines.
+healthy() { # $1: value, then numbers of machines
+  local n
+  await "three voters answer" on 1 bash -c 'source variables && tally status -o table | grep "3 of 3 voters answer"'
+  for n in "${@:2}"; do
+    shell 1 "tally -e 10.0.0.$n:8101 get room likes"
+    printed "^$1$"
+  done
 }
 
 # --- Machines ----------------------------------------------------------------
@@ -116,7 +173,13 @@ prepare() { # $1: number
   mkdir "$dir/root/machines"
   # shellcheck disable=SC2016 # for the script
   printf '%s\n' '#!/bin/bash' 'to=${!#} && host=${to%%:*} && cp "${@:1:$#-1}" "/machines/${host##*.}/root${to#*:}"' >"$dir/root/usr/local/bin/scp"
-  chmod +x "$dir/root/usr/local/bin/scp"
+  # Longer timeouts for commands and nodes, because a busy host stalls them.
+  printf '%s\n' '#!/bin/sh' 'exec /usr/bin/tally --timeout 2m "$@"' >"$dir/root/usr/local/bin/tally"
+  mkdir "$dir/root/etc/systemd/system/tally.service.d"
+  printf '%s\n' '[Service]' Environment=TALLY_{{HEARTBEAT,ELECTION}_TIMEOUT=2s,LEADER_LEASE_TIMEOUT=1900ms,{STORAGE,REQUEST}_TIMEOUT=30s} \
+    >"$dir/root/etc/systemd/system/tally.service.d/test.conf"
+  chmod +x "$dir"/root/usr/local/bin/{scp,tally}
+  touch "$dir/root/root/variables" # for shell
 }
 
 # boot starts a machine.
@@ -145,15 +208,26 @@ on() { # $1: number, then the command
     env -i --chdir=/root HOME=/root PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin DEBIAN_FRONTEND=noninteractive "${@:2}" </dev/null
 }
 
-# documented runs a block of commands from a document on a machine.
-documented() { # $1: number of the machine, $2: document, $3: heading, $4: number of the block
-  local commands
-  commands=$(awk -v heading="$3" -v number="$4" '
+# shell runs commands on a machine, and keeps exported variables for the next call. It limits the
+# time, because systemctl waits forever for a node that does not become ready.
+shell() { # $1: number of the machine, $2: commands
+  quietly on "$1" timeout 10m bash -euc "source variables; $2"$'\n''export -p >variables'
+}
+
+# block prints a block of code from a document.
+block() { # $1: document, $2: heading, $3: number of the block
+  awk -v heading="$2" -v number="$3" '
     /^#/ { here = ($0 ~ "^#+ " heading "$") }
     here && /^ *```/ { inside = !inside; blocks += inside; next }
-    here && inside && blocks == number { sub(/^   /, ""); print }' "docs/$2")
-  [ -n "$commands" ] || fail "$2 has no block $4 of commands below $3"
-  quietly on "$1" bash -euc "${commands/i=1/i=$1}"
+    here && inside && blocks == number { sub(/^   /, ""); print }' "docs/$1" | grep . ||
+    fail "$1 has no block $3 below $2"
+}
+
+# documented runs a block of commands from a document on a machine.
+documented() { # $1: number of the machine, then the arguments of block
+  local commands
+  commands=$(block "${@:2}")
+  shell "$1" "${commands/i=1/i=$1}"
 }
 
 # together runs a block of commands on all machines at the same time.
@@ -192,7 +266,7 @@ step() { echo "  $*"; }
 fail() {
   echo "FAIL: $*" >&2
   cat "$work/out" >&2
-  for n in "${!processes[@]}"; do on "$n" journalctl --no-pager --lines 15 --unit tally >&2 || true; done
+  for n in "${!processes[@]}"; do on "$n" journalctl --no-pager --lines 15 --unit 'tally*' >&2 || true; done
   exit 1
 }
 
@@ -206,11 +280,12 @@ printed() { # patterns
 }
 
 await() { # $1: what, then a command
-  for _ in {1..300}; do
+  local deadline=$((SECONDS + 180))
+  while [ $SECONDS -lt $deadline ]; do
     "${@:2}" >/dev/null 2>&1 && return
     sleep 0.1
   done
-  fail "waited 30 seconds for: $1"
+  fail "waited three minutes for: $1"
 }
 
 # --- Namespaces --------------------------------------------------------------

@@ -91,6 +91,7 @@ check_packages() {
   [ "$(id -u)" = 0 ] && command -v dpkg >/dev/null || skip "only root on Debian can test packages" || return
   { have rpm rpm && have systemctl systemd && have ip iproute2 && have pgrep procps && have curl curl && have python3 python3; } ||
     skip "rpm, systemd, iproute2, procps, curl or Python is missing" || return
+  { have openssl openssl && have restic restic; } || skip "openssl or restic is missing" || return
   go -C deploy/packages vet . && scripts/package_test.sh
 }
 
@@ -166,6 +167,7 @@ have_for_go_tests() {
   [ "$(uname)" != Linux ] || have strace strace || skip "the test that counts syncs needs strace"
   have python3 python3 || skip "the example quota.py needs Python"
   have node nodejs || skip "the example live.html needs Node.js"
+  have redis-cli redis-tools || skip "a part of the test of Redis clients needs redis-cli"
   have promtool prometheus || skip "the tests of the alert rules need promtool"
 }
 

@@ -70,7 +70,7 @@ func newCommand(p *program) *cobra.Command {
 	add(countersGroup, p.getCommand(), p.setCommand(), p.increaseCommand(), p.decreaseCommand(), p.deleteCommand(),
 		p.holdsCommand(), p.confirmCommand(), p.releaseCommand(),
 		p.watchCommand(), p.batchCommand(), p.groupsCommand())
-	add(clusterGroup, p.serveCommand(), p.readyCommand(), p.statusCommand(), p.membersCommand(), p.transferCommand(), p.joinCommand(), p.removeCommand(), p.clusterCommand(),
+	add(clusterGroup, p.serveCommand(), p.waitCommand(), p.statusCommand(), p.membersCommand(), p.transferCommand(), p.joinCommand(), p.removeCommand(), p.clusterCommand(),
 		p.topCommand(), p.checkCommand(), p.backupCommand(), p.restoreCommand(), p.recoverCommand())
 	add(toolsGroup, p.demoCommand(), p.benchCommand(), p.tokenCommand(), p.certsCommand(), p.versionCommand(), p.manCommand())
 	root.SetCompletionCommandGroupID(toolsGroup)

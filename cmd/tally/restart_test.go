@@ -87,7 +87,7 @@ func TestDocumentedRestart(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "ssh"), []byte(ssh), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	run("tally ready --writes --wait 1m")
+	run("tally wait --writable")
 
 	calls, err := client.New(urls, client.WithTimeout(time.Minute))
 	if err != nil {

@@ -17,23 +17,28 @@ import (
 	"tally/internal/tlsfiles"
 )
 
-func (p *program) readyCommand() *cobra.Command {
+func (p *program) waitCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use:   "ready [NODE...]",
+		Use:   "wait",
 		Short: "Wait until nodes are ready for clients",
-		Long: `Ask the named members, or else each of --endpoints, whether they are ready for reads: they know a leader
-and have caught up. With --wait, repeat that until all are. Exit with 1 and the reasons if one is not.
+		Long: `Wait until the members named by --node, or else all of --endpoints, are ready for clients.
+Exit with 1 and the reasons if one is not ready in time.`,
+		Example: `  tally wait --node n2 --ready
+  tally wait --writable --timeout 10s
 
-With --writes, the leader must also accept changes. It refuses them while disks are nearly full.`,
-		Example: `  tally ready --wait 30s
-  tally ready n2 --wait 2m
-  tally ready --writes --endpoints 10.0.0.1:8101`,
-		Args:              arguments(0, -1, "[NODE...]"),
-		ValidArgsFunction: p.completeNodes,
+  # Ask one node, without waiting
+  tally wait --endpoints 10.0.0.1:8101 --timeout 0`,
+		Args: arguments(0, 0, "[--node ID] [--ready | --writable]"),
 	}
-	wait := c.Flags().Duration("wait", 0, "maximum time to wait (default: ask once)")
-	writes := c.Flags().Bool("writes", false, "wait until changes are accepted, too")
-	c.RunE = func(c *cobra.Command, nodes []string) error {
+	nodes := c.Flags().StringSlice("node", nil, "`ID` of a member; repeatable")
+	ready := c.Flags().Bool("ready", true, "wait until the nodes know a leader and have caught up")
+	writable := c.Flags().Bool("writable", false, "also wait until changes are accepted; they are refused while disks are nearly full")
+	// This flag replaces the global one of the same name.
+	timeout := c.Flags().Duration("timeout", 2*time.Minute, "maximum time to wait; 0 asks once")
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		if !*ready {
+			return usagef("--ready cannot be turned off")
+		}
 		asking := http.DefaultClient
 		if p.settings.CAFile != "" {
 			authorities, err := tlsfiles.ReadAuthorities(p.settings.CAFile)
@@ -43,14 +48,14 @@ With --writes, the leader must also accept changes. It refuses them while disks 
 			asking = &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: authorities}}}
 		}
 		path := readyz.Reads
-		if *writes {
+		if *writable {
 			path = readyz.Writes
 		}
-		deadline := time.Now().Add(*wait)
+		deadline := time.Now().Add(*timeout)
 		endpoints := p.settings.Endpoints
-		if len(nodes) > 0 {
+		if len(*nodes) > 0 {
 			var err error
-			if endpoints, err = p.urlsOf(c.Context(), nodes, deadline); err != nil {
+			if endpoints, err = p.urlsOf(c.Context(), *nodes, deadline); err != nil {
 				return err
 			}
 		}
