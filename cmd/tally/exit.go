@@ -78,6 +78,8 @@ func explain(err error, interrupted bool) explanation {
 		return explanation{text, "Find out whether it was made: tally status", exitUnknown}
 	case errors.Is(err, counter.OutcomeUnknown) && errors.As(err, &refusal) && refusal.Param != "": // the key has expired, and the text says what to do
 		return explanation{text, "", exitUnknown}
+	case errors.Is(err, counter.OutcomeUnknown) && !strings.Contains(text, "repeat it with the idempotency key "): // the call had no key
+		return explanation{text, "", exitUnknown}
 	case errors.Is(err, counter.OutcomeUnknown):
 		return explanation{text, "Repeat the command with --idempotency-key and that key; the change is applied only once.", exitUnknown}
 	case errors.Is(err, counter.IdempotencyKeyExpired):
