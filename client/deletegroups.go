@@ -15,7 +15,8 @@ import (
 
 // DeleteGroups deletes all groups whose IDs start with prefix, which must not be empty. It needs one
 // request for each 1,000 groups or counters, so others see some groups deleted before the rest. A
-// group that is created meanwhile may be deleted or not.
+// group that is created meanwhile may be deleted or not. A request whose reply was lost is repeated,
+// and its first attempt can still take effect after DeleteGroups has returned.
 //
 // The client's timeout limits the time without an answer, not the whole call.
 //

@@ -17,7 +17,10 @@ func TestFirstBatchAfterNowHasCursors(t *testing.T) {
 		}
 	}
 	var got []string
-	for e := range withCursors(batch, "now", 0) {
+	for e, err := range withCursors(batch, "now", 0) {
+		if err != nil {
+			t.Fatal(err)
+		}
 		got = append(got, e.Cursor)
 	}
 	if want := []string{"12+1", "12+2", "13-5b1c22d9"}; !slices.Equal(got, want) {
