@@ -43,18 +43,20 @@ func judge(h *history.History, log *committedLog, journals Result, config Config
 		config.LinearTimeout = 30 * time.Second
 	}
 	findRevisions(h, log)
+	stats := statsOf(h, log) // with the replies that joinClusters removes
+	clusters := joinClusters(h, log, &journals)
 	replayed, watched := newResult("replay"), newResult("watch")
 	queries := readQueries(h, replayed)
 	readings := len(queries)
-	queries = slices.Concat(queries, resetQueries(h, watched), copyQueries(h, watched))
+	queries = slices.Concat(queries, withoutLost(resetQueries(h, watched), clusters), withoutLost(copyQueries(h, watched), clusters))
 	r := runReplay(log, h, watchedIn(h), queries, replayed)
 	r.checkAnswers()
 	replayed.Checked = len(h.Operations) + len(log.entries)
 	replayed.summarize("%d entries, %d reads and %d changes compared with a model", len(log.entries), readings, len(h.Operations)-readings)
 	checkWatch(r, watched)
-	linear, failed := checkLinear(r, config.LinearTimeout)
+	linear, failed := checkLinear(r, clusters, config.LinearTimeout)
 
-	v := Verdict{Outcome: Valid, Stats: statsOf(h, log), Failed: failed}
+	v := Verdict{Outcome: Valid, Stats: stats, Failed: failed}
 	v.Results = []Result{
 		journals, checkHashes(log, h), *replayed, checkRealTime(r), linear, checkBounds(h), checkTickets(h),
 		checkOnce(h), *watched, checkLimit(r), checkMembers(r), checkAvailable(h, config.Floors),

@@ -43,7 +43,12 @@ type output struct {
 	// token is the revision of a change, or the modRevision that a read returned. The model only
 	// compares tokens for equality and does not know that revisions have an order.
 	token uint64
+	// noToken means that the reply to a read had no modRevision.
+	noToken bool
 }
+
+// beginCluster is the kind of the step with which a new cluster gives all groups its first revision.
+const beginCluster history.Kind = "new cluster"
 
 // Model is the sequential specification of a partition.
 func Model() porcupine.Model {
@@ -69,9 +74,12 @@ func Model() porcupine.Model {
 }
 
 func step(state groups, in input, out output) (bool, groups) {
+	if in.kind == beginCluster {
+		return true, state.inNewCluster(out.token)
+	}
 	if in.kind == history.Read {
 		g := state[in.parts[0].Group]
-		return g.modRevision == out.token && slices.Equal(selected(g.counters, in.parts[0].Keys), out.outcomes[0].Counters), state
+		return (out.noToken || g.modRevision == out.token) && slices.Equal(selected(g.counters, in.parts[0].Keys), out.outcomes[0].Counters), state
 	}
 	if out.code == "" && (len(out.outcomes) != len(in.parts) || !state.mayAnswer(&in.parts[0], &out.outcomes[0])) {
 		return false, state
@@ -190,7 +198,7 @@ func operationOf(o *history.Operation, from, until time.Duration, out output) po
 func (r *replay) outputOf(o *history.Operation) (out output, until time.Duration, known bool) {
 	switch {
 	case o.OK() && o.Op.Kind == history.Read:
-		return output{outcomes: o.Reply.Outcomes, token: o.Reply.ModRevision}, o.Returned, true
+		return output{outcomes: o.Reply.Outcomes, token: o.Reply.ModRevision, noToken: o.Reply.NoRevision}, o.Returned, true
 	case o.OK():
 		return output{outcomes: o.Reply.Outcomes, token: o.Reply.Revision}, o.Returned, true
 	case o.Outcome == history.TypeFail && decided(o.Reply.Code) && o.Reply.Revision != 0:
@@ -239,9 +247,16 @@ func (r *replay) execution(attempts []*history.Operation, o *history.Operation, 
 }
 
 // checkLinear checks every partition with porcupine, in parallel on all processors.
-func checkLinear(r *replay, timeout time.Duration) (Result, []Partition) {
+func checkLinear(r *replay, clusters []newCluster, timeout time.Duration) (Result, []Partition) {
 	result := newResult("linear")
 	byName := partitions(r)
+	for name := range byName {
+		for _, c := range clusters {
+			byName[name] = append(byName[name], porcupine.Operation{
+				Input: input{kind: beginCluster}, Call: int64(c.fault.begin), Output: output{token: c.start}, Return: int64(c.fault.end),
+			})
+		}
+	}
 	names := make(chan string)
 	var (
 		mu      sync.Mutex

@@ -25,6 +25,7 @@ type committedLog struct {
 	at       map[uint64]*entry
 	hashes   []stateHash
 	restores []restore
+	kept     []uint64        // for each new cluster, the last index that it has of the old one
 	nodes    map[string]bool // nodes that have applied an entry
 }
 
@@ -40,6 +41,8 @@ type entry struct {
 	node  string // the node whose journal had it first
 	// answer is the journal line without the fields that differ between nodes.
 	answer journal.Line
+
+	newCluster bool // the start of a new cluster; added by joinClusters
 
 	members []string // of a configuration
 	command fsm.Command
@@ -150,6 +153,9 @@ func (r *logReader) line(current segment, line journal.Line) segment {
 	case line.Start != 0:
 		r.end(current)
 		return segment{node: current.node, begun: true}
+	case line.NewCluster:
+		r.log.kept = append(r.log.kept, current.last)
+		return current
 	case line.Restored != nil:
 		if line.Restored.Index < current.last {
 			r.result.violation("%s: a snapshot set its state back from entry %d to %d", current.node, current.last, line.Restored.Index)
@@ -280,7 +286,7 @@ func (r *logReader) finish() {
 	}
 	slices.SortFunc(r.log.entries, func(a, b *entry) int { return int(int64(a.index - b.index)) })
 	for i, e := range r.log.entries {
-		if i > 0 && e.term < r.log.entries[i-1].term {
+		if i > 0 && e.term < r.log.entries[i-1].term && sameCluster(e.index, r.log.entries[i-1].index) {
 			r.result.violation("entry %d has term %d, but the earlier entry %d has term %d", e.index, e.term, r.log.entries[i-1].index, r.log.entries[i-1].term)
 		}
 	}

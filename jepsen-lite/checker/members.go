@@ -47,14 +47,14 @@ func checkDepartures(h *history.History, configurations []*entry, result *Result
 			mayLeave[removal.What.Member] = true
 		}
 	}
-	var members []string
+	before := &entry{}
 	for _, c := range configurations {
-		for _, id := range members {
-			if !slices.Contains(c.members, id) && !mayLeave[id] {
+		for _, id := range before.members {
+			if !slices.Contains(c.members, id) && !mayLeave[id] && sameCluster(before.index, c.index) {
 				result.violation("%s was removed by entry %d, but no request to remove it succeeded", id, c.index)
 			}
 		}
-		members = c.members
+		before = c
 	}
 }
 

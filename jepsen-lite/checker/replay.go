@@ -82,6 +82,8 @@ func (r *replay) apply(e *entry) {
 	e.timeMs = r.timeMs
 	now := stamp{e.index, e.timeMs}
 	switch {
+	case e.newCluster:
+		r.state = r.state.inNewCluster(e.index)
 	case e.command.Type == fsm.TypeExpire:
 		r.publish(e, "", r.state.expire(e.command.ExpireMax, now))
 	case e.command.Type == fsm.TypeMutation:

@@ -318,6 +318,12 @@ type Event struct {
 	Counters []Counter `json:"counters,omitempty"` // of a reset, sorted by key
 }
 
+// The kinds of faults after which a new cluster continues.
+const (
+	RecoverSurvivor = "recover-survivor"
+	RestoreBackup   = "restore-backup"
+)
+
 // Fault is the start or the end of a fault.
 type Fault struct {
 	// Kind is the name, such as "kill-leader".

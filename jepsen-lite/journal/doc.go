@@ -19,6 +19,10 @@
 //	{"start":1234}                                   a process starts with an empty state; its ID
 //	{"restored":{"index":1000,"hash":"37fd..."}}     a snapshot has replaced the state
 //
+// A process that restores a backup or recovers a survivor records that state, followed by:
+//
+//	{"newCluster":true}
+//
 // The file is not synced. It survives the end of the process, but it must not be on a disk with
 // injected faults. A killed process may leave an incomplete line, which the next process's start
 // line follows.

@@ -19,6 +19,8 @@ type Line struct {
 	Start int `json:"start,omitempty"`
 	// Restored is the state of an installed snapshot.
 	Restored *counter.StateHash `json:"restored,omitempty"`
+	// NewCluster means that a new cluster begins with the state after the previous line.
+	NewCluster bool `json:"newCluster,omitempty"`
 
 	// Index is the entry's index in the Raft log, or 0 for Start and Restored lines.
 	Index uint64 `json:"index,omitempty"`
@@ -77,6 +79,11 @@ func (j *Journal) endLine() error {
 		j.out = append(j.out, '\n')
 	}
 	return nil
+}
+
+// NewCluster records that a new cluster begins with the current state, and closes the file.
+func (j *Journal) NewCluster() error {
+	return errors.Join(j.write(Line{NewCluster: true}), j.flush(), j.Close())
 }
 
 // Close closes the file.

@@ -40,7 +40,7 @@ const (
 
 // Kinds returns all kinds of faults in the order of the documentation.
 func Kinds() []Kind {
-	return slices.Concat(processKinds(), networkKinds(), diskKinds(), clockKinds(), memberKinds())
+	return slices.Concat(processKinds(), networkKinds(), diskKinds(), clockKinds(), memberKinds(), newClusterKinds())
 }
 
 // Possible splits kinds into the faults that can run with the given machines and capabilities, and

@@ -66,6 +66,18 @@ func kill(i *Injection, group targetGroup) error {
 		return err
 	}
 	i.Begin(machines, "SIGKILL")
+	if err := killAll(i, machines); err != nil {
+		return err
+	}
+	if group.leader {
+		if err := i.proveNewLeader(leader); err != nil {
+			return err
+		}
+	}
+	return i.Hold()
+}
+
+func killAll(i *Injection, machines []*proc.Machine) error {
 	for _, m := range machines {
 		i.Heal(m.Start)
 		exit, err := m.Kill()
@@ -74,12 +86,7 @@ func kill(i *Injection, group targetGroup) error {
 		}
 		i.Prove("%v", exit)
 	}
-	if group.leader {
-		if err := i.proveNewLeader(leader); err != nil {
-			return err
-		}
-	}
-	return i.Hold()
+	return nil
 }
 
 func pause(i *Injection, group targetGroup) error {

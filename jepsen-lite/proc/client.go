@@ -37,7 +37,7 @@ func (c *client) do(ctx context.Context, method, url, body string) (status int, 
 		return 0, nil, err
 	}
 	defer response.Body.Close()
-	reply, err = io.ReadAll(io.LimitReader(response.Body, 4<<20))
+	reply, err = io.ReadAll(io.LimitReader(response.Body, 64<<20))
 	return response.StatusCode, reply, err
 }
 
@@ -65,6 +65,11 @@ func (c *client) view(ctx context.Context, m *Machine) (view counter.Cluster, er
 // View returns the cluster as this machine's node sees it.
 func (m *Machine) View(ctx context.Context) (counter.Cluster, error) {
 	return m.cluster.client.view(ctx, m)
+}
+
+// Backup returns a backup from this machine's node.
+func (m *Machine) Backup(ctx context.Context) ([]byte, error) {
+	return m.cluster.client.get(ctx, m, "/v1/backup")
 }
 
 // Metrics returns the node's metrics by name, including the labels.

@@ -3,10 +3,12 @@
 package proc
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strconv"
 	"sync"
@@ -252,6 +254,28 @@ func (m *Machine) Replace() error {
 	defer m.mu.Unlock()
 	m.node, m.join = id, true
 	return nil
+}
+
+// BeginCluster makes the node a new cluster with the command "recover" or "restore". It wipes the
+// disks of the other nodes, which join at their next start. No node may run.
+func (m *Machine) BeginCluster(ctx context.Context, command string, backup []byte) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, m.cluster.config.Binary, command, m.Disk.Dir())
+	cmd.Env, cmd.Stdin = []string{envJournal + "=" + m.cluster.JournalPath(m.Node())}, bytes.NewReader(backup)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%s on %s: %w: %s", command, m.Name, err, out)
+	}
+	var errs []error
+	for _, other := range m.cluster.machines {
+		other.mu.Lock()
+		other.join = true
+		other.mu.Unlock()
+		if other != m {
+			errs = append(errs, other.Disk.Wipe())
+		}
+	}
+	return errors.Join(errs...)
 }
 
 // SetClock skews the node's wall clock by offset.

@@ -1,0 +1,99 @@
+package checker
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"tally/jepsen-lite/history"
+)
+
+// clusterRevisions is the distance between the first revisions of a cluster and of its successor.
+const clusterRevisions = 1 << 40
+
+func sameCluster(a, b uint64) bool { return a/clusterRevisions == b/clusterRevisions }
+
+// newCluster is a cluster that began with a backup or with the data of a survivor.
+type newCluster struct {
+	kept   uint64 // last index of the old cluster that is in its state
+	start  uint64 // its first revision
+	fault  period
+	backup bool // requested at fault.begin
+}
+
+// lost reports whether a revision of the old cluster is missing in the new one.
+func (c newCluster) lost(revision uint64) bool { return c.kept < revision && revision < c.start }
+
+// mayLose reports whether a revision is lost, and a client that saw it at this time must accept that.
+func (c newCluster) mayLose(revision uint64, seen time.Duration) bool {
+	return c.lost(revision) && c.backup && seen >= c.fault.begin
+}
+
+// joinClusters turns the logs of successive clusters into one. It replaces the lost entries with one
+// entry for the start of the new cluster, and removes the allowed losses from the history. The other
+// checks then report every other loss.
+func joinClusters(h *history.History, l *committedLog, result *Result) (clusters []newCluster) {
+	var begin time.Duration
+	for _, f := range h.Faults {
+		switch kind := f.What.Kind; {
+		case kind != history.RecoverSurvivor && kind != history.RestoreBackup:
+		case f.What.Phase == history.Begin:
+			begin = f.At
+		case f.What.Proof != "":
+			clusters = append(clusters, newCluster{fault: period{begin, f.At}, backup: kind == history.RestoreBackup})
+		}
+	}
+	if len(clusters) != len(l.kept) {
+		result.unknown("the history has %d new clusters, but the journals have %d", len(clusters), len(l.kept))
+		return nil
+	}
+	slices.Sort(l.kept)
+	for i := range clusters {
+		c := &clusters[i]
+		c.kept, c.start = l.kept[i], uint64(i+1)*clusterRevisions
+		if !slices.ContainsFunc(l.restores, func(r restore) bool { return r.base == c.start }) {
+			result.violation("the new cluster after entry %d did not begin at revision %d", c.kept, c.start)
+			return nil
+		}
+		maps.DeleteFunc(l.at, func(index uint64, _ *entry) bool { return c.lost(index) })
+		l.entries = slices.DeleteFunc(l.entries, func(e *entry) bool { return c.lost(e.index) })
+		l.entries = slices.Insert(l.entries, l.after(c.kept), &entry{index: c.start, newCluster: true})
+		c.forgetLosses(h)
+	}
+	return clusters
+}
+
+// forgetLosses removes the replies and events that the new cluster was allowed to lose.
+func (c newCluster) forgetLosses(h *history.History) {
+	for i := range h.Operations {
+		o := &h.Operations[i]
+		// A Redis read is identified by a value, which both clusters may have had.
+		ambiguous := c.backup && o.Reply.NoRevision && o.Op.Kind.IsRead() && o.Returned >= c.fault.begin && o.Invoked <= c.fault.end
+		if ambiguous || c.mayLose(o.Reply.Revision, o.Returned) {
+			o.Outcome, o.Reply = history.TypeInfo, history.Reply{}
+		}
+	}
+	for i := range h.Messages {
+		m := &h.Messages[i]
+		// Resets stay, because they replace earlier events.
+		m.What.Events = slices.DeleteFunc(m.What.Events, func(e history.Event) bool { return e.Type != "reset" && c.mayLose(e.Revision, m.At) })
+	}
+}
+
+// withoutLost returns the queries except for those of states that came after a restored backup.
+func withoutLost(queries []query, clusters []newCluster) []query {
+	for _, c := range clusters {
+		queries = slices.DeleteFunc(queries, func(q query) bool { return c.backup && c.lost(q.revision) })
+	}
+	return queries
+}
+
+// inNewCluster returns the state with which a cluster begins at a revision.
+func (s groups) inNewCluster(revision uint64) groups {
+	after := make(groups, len(s))
+	for name, g := range s {
+		g.modRevision = revision
+		after[name] = g
+	}
+	return after
+}
