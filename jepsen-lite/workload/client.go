@@ -138,8 +138,7 @@ func newRequest(ctx context.Context, nodeURL string, op *history.Op) (*http.Requ
 	if err != nil {
 		return nil, err
 	}
-	// If GetBody is set, net/http repeats a request with an idempotency key when its connection
-	// breaks. The history must have every attempt, so only the workload may repeat requests.
+	// The history must have every attempt, so net/http must not repeat a change.
 	request.GetBody = nil
 	if body != nil {
 		request.Header.Set("Content-Type", "application/json")
@@ -148,7 +147,8 @@ func newRequest(ctx context.Context, nodeURL string, op *history.Op) (*http.Requ
 		request.Header.Set("X-Tally-User", op.User)
 	}
 	if op.Key != "" {
-		request.Header.Set("Idempotency-Key", op.Key)
+		// With the canonical name, net/http repeats a request without a body if its connection breaks.
+		request.Header["idempotency-key"] = []string{op.Key}
 	}
 	if condition := op.Parts[0].IfRevision; condition != nil && op.Kind == history.Set {
 		if *condition == 0 {
