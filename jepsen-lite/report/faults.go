@@ -85,7 +85,7 @@ func (f fault) family() string {
 		{"process", "kill- pause- rolling-"},
 		{"disk", "power- disk-"},
 		{"clock", "clock-"},
-		{"members", "member- snapshot- hand- recover- restore-"},
+		{"members", "member- old-data- snapshot- hand- recover- restore-"},
 	} {
 		for prefix := range strings.FieldsSeq(family.prefixes) {
 			if strings.HasPrefix(f.Kind, prefix) {
