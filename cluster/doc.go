@@ -18,6 +18,8 @@
 //	what removes expired counters?        expire.go
 //	which time does a command get?        clock.go
 //	what shortens the log?                logsize.go, replay.go; sentsnapshots.go delays it
+//	which snapshot does a leader send?    usablesnapshots.go; logsize.go replaces a damaged one
+//	what refuses a change as state_full?  proposer.go
 //	what starts a cluster with old data?  newcluster.go
 //	which nodes are refused?              identity.go (lost disk), outdated.go (old or copied data)
 //

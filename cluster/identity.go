@@ -28,7 +28,7 @@ type identity struct {
 
 	mu    sync.Mutex
 	known storage.Identity
-	// logged has the incarnations that were only in the log at the start, by node ID.
+	// logged has the incarnations that readLog found in unapplied log entries, by node ID.
 	logged map[string]string
 }
 
@@ -83,8 +83,8 @@ func (i *identity) members() []fsm.Member {
 	return members
 }
 
-// confirm stores the plan of a bootstrapping node durably. It fails if this node has
-// confirmed the plan of another node, which may have bootstrapped its cluster since.
+// confirm stores the plan of a bootstrapping node durably. It fails if this node has already
+// confirmed a different node's plan, because that node may have created its cluster by now.
 func (i *identity) confirm(bootstrapper string, plan bootstrapPlan) error {
 	i.mu.Lock()
 	defer i.mu.Unlock()

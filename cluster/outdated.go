@@ -48,8 +48,8 @@ const (
 	earlierProcessTimeout = time.Second
 )
 
-// recordsKey is the key of the records in the stable store, as JSON. Unlike the identity
-// file, that store can be written while the disk is full.
+// recordsKey is the key under which the stable store holds the members' records as JSON. Unlike the
+// identity file, the stable store can be written while the disk is full.
 var recordsKey = []byte("Members")
 
 // record is the furthest progress that a member is known to have made. Index refers to an applied

@@ -13,7 +13,8 @@ type usableSnapshots struct {
 }
 
 // List implements raft.SnapshotStore. Once Raft has started, it omits snapshots that are newer than
-// the one that Raft uses. Raft could not restore them, so another node could not either.
+// the one that Raft uses. Raft could not restore them, so another node could not either. List also
+// sets snapshotMissing if the snapshot in use is gone.
 func (s usableSnapshots) List() ([]*raft.SnapshotMeta, error) {
 	select {
 	case <-s.raft.opened:

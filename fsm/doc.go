@@ -20,6 +20,7 @@
 //	shards.go       all groups
 //	idset.go        their sorted IDs, for lists
 //	idempotency.go  the table of completed requests, and which of them are evicted
+//	limits.go       the limits of that table; limits_jepsen.go has smaller ones for tests
 //	holds.go        changes that undo themselves
 //	deadlines.go    when the next counter or hold expires, and what happens then
 //	fingerprint.go  what makes two requests equal
@@ -34,4 +35,5 @@
 //	newcluster.go   the state of a new cluster that begins with an old one
 //	waiters.go      callers that wait until an index is applied
 //	wire.go         how numbers and texts are encoded
+//	metrics.go      Prometheus metrics
 package fsm

@@ -83,7 +83,7 @@ func run(s settings, folder, shared string) (code int, err error) {
 	return code, nil
 }
 
-// introduce prints what the run will do and what is impossible here.
+// introduce prints the run's settings and the faults that this machine does not support.
 func introduce(r *record, s settings, folder, shared string, kinds []nemesis.Kind) {
 	fmt.Printf("jepsen-lite: %s, seed %d, %d nodes, %v, %d kinds of fault\nfolder: %s\n", r.Version, r.Seed, s.Nodes, s.Time, len(kinds), folder)
 	if shared != "" {

@@ -19,7 +19,7 @@ import (
 	"tally/storage"
 )
 
-// init runs two commands instead of a node, because tally cannot read the data of the test build.
+// init adds two subcommands, because tally cannot read the data of the test build.
 // They call the same functions as tally's commands:
 //
 //	node recover DIR

@@ -25,7 +25,7 @@ type committedLog struct {
 	at       map[uint64]*entry
 	hashes   []stateHash
 	restores []restore
-	kept     []uint64        // for each new cluster, the last index that it has of the old one
+	kept     []uint64        // for each new cluster, the last index kept from the old one
 	nodes    map[string]bool // nodes that have applied an entry
 }
 

@@ -18,13 +18,14 @@ type newCluster struct {
 	kept   uint64 // last index of the old cluster that is in its state
 	start  uint64 // its first revision
 	fault  period
-	backup bool // requested at fault.begin
+	backup bool // it began with a backup, which was requested at fault.begin
 }
 
 // lost reports whether a revision of the old cluster is missing in the new one.
 func (c newCluster) lost(revision uint64) bool { return c.kept < revision && revision < c.start }
 
-// mayLose reports whether a revision is lost, and a client that saw it at this time must accept that.
+// mayLose reports whether a revision is lost and the loss is allowed. It is allowed only if a
+// client saw the revision after the backup was requested.
 func (c newCluster) mayLose(revision uint64, seen time.Duration) bool {
 	return c.lost(revision) && c.backup && seen >= c.fault.begin
 }
@@ -80,7 +81,7 @@ func (c newCluster) forgetLosses(h *history.History) {
 	}
 }
 
-// withoutLost returns the queries except for those of states that came after a restored backup.
+// withoutLost removes the queries for revisions that were lost by restoring a backup.
 func withoutLost(queries []query, clusters []newCluster) []query {
 	for _, c := range clusters {
 		queries = slices.DeleteFunc(queries, func(q query) bool { return c.backup && c.lost(q.revision) })

@@ -22,7 +22,7 @@ type Line struct {
 	// NewCluster means that a new cluster begins with the state after the previous line.
 	NewCluster bool `json:"newCluster,omitempty"`
 
-	// Index is the entry's index in the Raft log, or 0 for Start and Restored lines.
+	// Index is the entry's index in the Raft log, or 0 for Start, Restored and NewCluster lines.
 	Index uint64 `json:"index,omitempty"`
 	Term  uint64 `json:"term,omitempty"`
 	// Members are the IDs of all members if the entry is a Raft configuration.
@@ -32,9 +32,9 @@ type Line struct {
 	Revision uint64       `json:"revision,omitempty"`
 	Code     counter.Code `json:"code,omitempty"` // of a refusal
 	Replayed bool         `json:"replayed,omitempty"`
-	// Values holds each operation's new counter values, unless the command was refused. For a
-	// delete-all it holds the number of deleted counters, and for a confirm or release the number
-	// of counters that had the hold.
+	// Values holds each operation's new counter values, unless the command was refused. A delete-all
+	// has one value: the number of deleted counters. A confirm or release also has one: the number of
+	// counters whose hold ended.
 	Values  [][]int64  `json:"values,omitempty"`
 	Deleted [][]string `json:"deleted,omitempty"` // of each operation, if any operation deletes keys
 

@@ -12,7 +12,8 @@ import (
 
 // newClusterKinds returns faults after which a new cluster continues with the data of the old one.
 func newClusterKinds() []Kind {
-	// Clocks, too: the new cluster begins with one node, which cannot tell that its clock is wrong.
+	// Clocks is included because the new cluster begins with one node, which cannot tell that its
+	// clock is wrong.
 	const all = Processes | Network | Clocks | Members | Leader
 	return []Kind{
 		{Name: history.RecoverSurvivor, Does: "all nodes except for one are lost for good, and it becomes a new cluster", MachinesMin: 3,
