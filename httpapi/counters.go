@@ -103,9 +103,12 @@ func (c *call) operationsMax() int {
 }
 
 func (c *call) batch() *counter.Error {
-	operations, err := c.body.batchBody(c.operationsMax())
-	if err != nil {
-		return err
+	operations := compactBatch(c.body.String(), c.operationsMax())
+	if operations == nil {
+		var err *counter.Error
+		if operations, err = c.body.batchBody(c.operationsMax()); err != nil {
+			return err
+		}
 	}
 	result, err := c.propose(&counter.Mutation{Operations: operations, Batch: true})
 	if err != nil {
