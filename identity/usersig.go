@@ -12,6 +12,7 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	jsonv2 "github.com/go-json-experiment/json"
@@ -184,6 +185,10 @@ func (d *userSig) check(user string, appID uint64, now time.Time) error {
 	// With newlines in names, two documents could have the same signed text.
 	if err := counter.CheckUser(d.Identifier); err != nil {
 		return refuse("the identifier: %s", err.Detail).WithParam("identifier")
+	}
+	// The same holds for field names in the userbuf. Base64 has no colons.
+	if d.UserBuf != nil && strings.Contains(*d.UserBuf, ":") {
+		return refuse("the userbuf of the usersig is not base64; create a new usersig").WithParam("usersig")
 	}
 	switch {
 	case d.AppID != appID:

@@ -162,6 +162,18 @@ func TestUserSigIsRefused(t *testing.T) {
 	}
 }
 
+// An end user chooses a name that begins with the signed text of an administrator. The rest of the
+// user's signed text then passes for a userbuf.
+func TestUserSigCannotHideFieldsInUserBuf(t *testing.T) {
+	rest := fmt.Sprintf("\nTLS.sdkappid:%d\nTLS.time:%d\nTLS.expire:3600", appID, now.Add(-time.Minute).Unix())
+	issued := userSigFields(map[string]any{"TLS.identifier": "administrator" + rest + "\nTLS.userbuf:"})
+	userSig(t, secretText, issued) // adds TLS.sig
+	forged := userSig(t, "no key", userSigFields(map[string]any{"TLS.userbuf": rest, "TLS.sig": issued["TLS.sig"]}))
+	if p, err := userSigVerifier(t).Authenticate(query("administrator", forged)); !errors.Is(err, counter.Unauthenticated) {
+		t.Errorf("got %+v, %v; want %s", p, err, counter.Unauthenticated)
+	}
+}
+
 func TestUserSigVerifierNeedsAll(t *testing.T) {
 	good := identity.UserSigConfig{Key: secret(t), AppID: appID, Admins: []string{"administrator"}}
 	for name, spoil := range map[string]func(*identity.UserSigConfig){
