@@ -40,6 +40,8 @@ type diskSpace struct {
 	// node. If not, a new leader would refuse changes too, and elections would only use up more
 	// space.
 	worthResigning atomic.Bool
+	// reportedFull lists all other voters whose disks are full.
+	reportedFull atomic.Pointer[[]string]
 }
 
 // refuse returns why this node, as the leader, does not accept mutations, or nil.
@@ -85,12 +87,20 @@ func (d *diskSpace) observe(leader string, voters []string, answers map[string]n
 	full := slices.DeleteFunc(slices.Clone(voters), func(id string) bool { return !answers[id].DiskFull })
 	missing := slices.DeleteFunc(slices.Clone(voters), func(id string) bool { _, answered := answers[id]; return answered || id == d.config.NodeID })
 	unusable := len(full) + len(missing)
+	d.reportedFull.Store(&full)
 	d.worthResigning.Store(2*(unusable+1) < len(voters))
 	if len(full) == 0 || 2*unusable < len(voters) {
 		d.fullVoters.Store(nil)
 		return
 	}
 	d.fullVoters.Store(&full)
+}
+
+// badSuccessor reports whether the voter would refuse changes as the leader, while others would
+// accept them.
+func (d *diskSpace) badSuccessor(id string) bool {
+	full := d.reportedFull.Load()
+	return full != nil && slices.Contains(*full, id) && d.worthResigning.Load()
 }
 
 // watch checks the disk until ctx ends.

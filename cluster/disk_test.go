@@ -96,3 +96,20 @@ func TestNearlyFullDisksOfFollowers(t *testing.T) {
 		c.WaitFor("changes to be refused again", func() bool { return leader.Increase(group, key, 1).Code == counter.DiskFull })
 	})
 }
+
+// Two of five disks are nearly full, and these two nodes are closest to each other. They must not
+// pass the leadership back and forth.
+func TestLeadershipGoesToANodeWithDiskSpace(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Nodes: 5}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		full := []*clustertest.Node{leader, c.Others(leader)[0]}
+		for _, n := range full {
+			for _, far := range c.Others(full...) {
+				c.Delay(far, n, 5*time.Millisecond)
+			}
+			n.Disk().SetFreeBytes(server.Default().DiskReserveBytes - 1)
+		}
+		time.Sleep(noticed)
+		c.WaitFor("changes to be accepted", func() bool { return leader.Increase(group, key, 1).OK() })
+	})
+}

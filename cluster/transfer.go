@@ -52,6 +52,9 @@ func (m *membership) successor(ctx context.Context, id string) (raft.Server, *co
 			continue
 		}
 		candidates = append(candidates, candidate)
+		if id == "" && m.exchange.disk.badSuccessor(candidate) {
+			continue
+		}
 		m.raft.tasks.start(func() {
 			if m.waitCaughtUp(ctx, candidate) == nil {
 				caughtUp <- server
