@@ -56,6 +56,11 @@ func (i *identity) clusterID() string {
 	if id := i.machine.ClusterID(); id != "" {
 		return id
 	}
+	return i.savedClusterID()
+}
+
+// savedClusterID returns the cluster ID in the identity store, or "".
+func (i *identity) savedClusterID() string {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	return i.known.ClusterID

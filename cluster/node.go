@@ -204,7 +204,8 @@ func (n *Node) checkReads() {
 		}
 		// The node is not ready until the cluster ID is on disk. If it later restarts with outdated
 		// data, it needs the ID to recognise a refusal from its own cluster and exit.
-		caughtUp := refusal == nil && n.identity.follow() == nil
+		// Later updates of the identity may fail on a full disk, which must not stop reads.
+		caughtUp := refusal == nil && (n.identity.follow() == nil || n.identity.savedClusterID() != "")
 		switch was := n.caughtUp.Swap(caughtUp); {
 		case caughtUp && !was:
 			n.logger.Info("caught up", "node", n.config.NodeID, "index", n.machine.AppliedIndex())

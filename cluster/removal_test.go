@@ -222,6 +222,7 @@ func TestNodeJoinsWhileTheOtherDisksAreFull(t *testing.T) {
 			if !n.Running() {
 				t.Errorf("%s has ended: %v", n.ID, n.Failure())
 			}
+			wantReady(t, n, true, false)
 		}
 		c.WaitAgree()
 	})
