@@ -226,6 +226,9 @@ func (e *exchange) askMember(ctx context.Context, id string) (nodeInfo, error) {
 	switch {
 	case err != nil:
 		return nodeInfo{}, err
+	case answer.ClusterID != "" && question.ClusterID != "" && answer.ClusterID != question.ClusterID:
+		// The connection was made before the node knew its cluster.
+		return nodeInfo{}, fmt.Errorf("%s has joined cluster %s", id, answer.ClusterID)
 	case answer.Refusal != "":
 		e.members.refusedBy(id, answer.Refusal)
 		return nodeInfo{}, &peer.RefusedError{NodeID: id, ByRemote: true, Reason: answer.Refusal}

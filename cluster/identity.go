@@ -93,6 +93,9 @@ func (i *identity) members() []fsm.Member {
 func (i *identity) confirm(bootstrapper string, plan bootstrapPlan) error {
 	i.mu.Lock()
 	defer i.mu.Unlock()
+	if i.known.ClusterID != "" && len(i.known.Incarnations) == 0 { // see adoptCluster
+		return fmt.Errorf("%s has begun to join cluster %s; start it with --join, or with an empty data directory", i.known.NodeID, i.known.ClusterID)
+	}
 	if i.known.ClusterID != "" {
 		earlier := i.known.NodeID
 		for id := range i.known.Incarnations {
@@ -106,6 +109,23 @@ func (i *identity) confirm(bootstrapper string, plan bootstrapPlan) error {
 	next.ClusterID = plan.ClusterID
 	next.Level = plan.Level
 	next.Incarnations = maps.Clone(plan.Incarnations)
+	return i.saveLocked(next)
+}
+
+// adoptCluster saves the cluster ID of the first node that sends Raft messages to this one. It
+// fails for nodes of other clusters. Otherwise two clusters could add a new node before it learns
+// an ID from the log, and the node would mix their entries.
+func (i *identity) adoptCluster(sender peer.Hello) error {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	switch {
+	case sender.ClusterID == "" || sender.ClusterID == i.known.ClusterID:
+		return nil
+	case i.known.ClusterID != "":
+		return fmt.Errorf("%s belongs to cluster %s and %s to cluster %s", i.known.NodeID, i.known.ClusterID, sender.NodeID, sender.ClusterID)
+	}
+	next := i.known
+	next.ClusterID = sender.ClusterID
 	return i.saveLocked(next)
 }
 

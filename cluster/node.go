@@ -96,6 +96,7 @@ func (n *Node) openPort() (err error) {
 		Logger:     n.config.Logger.Named("peer"),
 		Registerer: n.config.Registerer,
 
+		AdmitStream:    n.identity.adoptCluster,
 		ConnectionsMax: n.config.PeerConnectionsMax,
 	})
 	n.data.port = n.port

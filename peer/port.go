@@ -27,6 +27,9 @@ type Config struct {
 	// Admit returns an error to refuse a peer. The error text is reported on both nodes. Admit is
 	// called after the cluster IDs have been checked. If Admit is nil, all peers are admitted.
 	Admit func(Hello) error
+	// AdmitStream is called after the handshake of an incoming stream, before its handler. An error
+	// closes the stream. May be nil.
+	AdmitStream func(Hello) error
 	// OnHello is called with the other node's hello when both nodes have accepted each
 	// other, even if another node was expected at that address. May be nil.
 	OnHello func(Hello)

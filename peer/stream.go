@@ -52,7 +52,13 @@ func (p *Port) OpenStream(ctx context.Context, kind StreamKind, nodeID, addr str
 }
 
 func (p *Port) serveStream(c *conn, remote Hello, kind StreamKind) {
-	err := p.streams[kind].handler(c, remote)
+	var err error
+	if p.config.AdmitStream != nil {
+		err = p.config.AdmitStream(remote)
+	}
+	if err == nil {
+		err = p.streams[kind].handler(c, remote)
+	}
 	_ = c.Close()
 	if err == nil || p.ctx.Err() != nil {
 		return

@@ -1,0 +1,78 @@
+package cluster_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"tally/internal/clustertest"
+	"tally/internal/memdisk"
+	"tally/server"
+	"tally/storage"
+)
+
+// interruptJoin returns a stopped node that is a member of the cluster, but has no log yet. If
+// canSave is false, the node could not save its identity while it joined.
+func interruptJoin(c *clustertest.Cluster, canSave bool) *clustertest.Node {
+	leader, n4 := c.WaitLeader(), c.Add("n4")
+	n4.Configure(func(config *server.Config) { config.Join = []string{leader.ID + ":9101"} })
+	n4.Disk().Inject(storage.OpStoreLogs, hangs)
+	c.Delay(n4, leader, time.Millisecond) // the join begins after the next fault is injected
+	n4.Start()
+	if !canSave {
+		n4.Disk().Inject(storage.OpSaveIdentity, memdisk.Fault{Err: errNoSpace})
+	}
+	c.WaitFor("n4 to be a member", func() bool { return isMember(leader, "n4") })
+	time.Sleep(100 * time.Millisecond)
+	n4.Crash()
+	n4.Disk().Heal()
+	time.Sleep(server.Default().RequestTimeout) // the leader stops waiting to give n4 a vote
+	return n4
+}
+
+// An operator notices that --join names the wrong cluster, and restarts the node with the right
+// one. Both leaders then try to send their logs to the node.
+func TestNodeDoesNotJoinTwoClusters(t *testing.T) {
+	for name, canSave := range map[string]bool{"one after the other": true, "at once": false} {
+		t.Run(name, func(t *testing.T) {
+			clustertest.Run(t, clustertest.Options{Nodes: 1}, func(t *testing.T, c *clustertest.Cluster) {
+				wrong := c.WaitLeader()
+				for range 10 {
+					mustIncrease(t, wrong, 1000)
+				}
+				n4 := interruptJoin(c, canSave)
+				right := c.Add("m1")
+				right.Start()
+				c.WaitLeader(right)
+				for range 20 {
+					mustIncrease(t, right, 1)
+				}
+
+				c.Delay(right, n4, 30*time.Millisecond)
+				n4.Disk().Inject(storage.OpStoreLogs, memdisk.Fault{Delay: 250 * time.Millisecond})
+				n4.Configure(func(config *server.Config) { config.Join = []string{"m1:9101"} })
+				n4.Start()
+				time.Sleep(10 * time.Second)
+				if reply := n4.ReadStale(group); reply.OK() && reply.Counters[key] != 10_000 && reply.Counters[key] != 20 {
+					t.Errorf("n4 has mixed the logs of both clusters: %v", reply)
+				}
+				mustIncrease(t, wrong, 1)
+				mustIncrease(t, right, 1)
+			})
+		})
+	}
+}
+
+// A node that has begun to join must not create a second cluster with the same cluster ID.
+func TestJoiningNodeDoesNotBootstrap(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Nodes: 1}, func(t *testing.T, c *clustertest.Cluster) {
+		n4 := interruptJoin(c, true)
+		c.Isolate(n4)
+		n4.Configure(func(config *server.Config) { config.Join = nil })
+		n4.Start()
+		time.Sleep(5 * time.Second)
+		if ok, detail := n4.Ready("member"); ok || !strings.Contains(detail, "has begun to join") {
+			t.Errorf("n4 is a member: %v (%s)", ok, detail)
+		}
+	})
+}
