@@ -33,6 +33,9 @@ func Restore(backup io.Reader, dir, nodeID string, logStore storage.LogStore) (f
 	return contents, err
 }
 
+// ErrUnfinished means that Restore or Recover failed, but the node may start as a new cluster.
+var ErrUnfinished = storage.ErrUnfinished
+
 // ErrMembersRun means that Recover can reach other members of the cluster.
 var ErrMembersRun = errors.New("other members still run")
 

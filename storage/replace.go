@@ -16,6 +16,10 @@ const replacementDir = "replacement"
 // ErrNotEmpty means that a data directory has data, which Create does not overwrite.
 var ErrNotEmpty = errors.New("the data directory is not empty")
 
+// ErrUnfinished means that Create or Replace failed after the commit point, so the new data may
+// already have replaced the old.
+var ErrUnfinished = errors.New("the new data is complete, but could not be moved into place")
+
 var errNoData = errors.New("there is no data of a node; choose the data directory of a node")
 
 // Create creates the data directory of a node with the data that fill writes. If it fails or is
@@ -116,10 +120,13 @@ func replace(config Config, fill func(*Store) error) error {
 	if err != nil {
 		return errors.Join(err, os.RemoveAll(inner.Dir))
 	}
-	if err := syncPath(config.Dir); err != nil {
-		return err
+	if err = syncPath(config.Dir); err == nil {
+		err = finishReplacement(config.Dir)
 	}
-	return finishReplacement(config.Dir)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrUnfinished, err)
+	}
+	return nil
 }
 
 // finishReplacement puts the files of a complete replacement in place, if there is one. It can be

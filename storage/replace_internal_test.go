@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -40,6 +41,18 @@ func TestInterruptedReplacement(t *testing.T) {
 		if _, err := os.Stat(replacement.Dir); !os.IsNotExist(err) {
 			t.Errorf("after %d of %d steps, files are left: %v", done, steps, err)
 		}
+	}
+}
+
+func TestFailureAfterTheCommitPoint(t *testing.T) {
+	config := Config{Dir: filepath.Join(t.TempDir(), "data"), NodeID: "n1", Fatal: func(err error) { t.Error(err) }}
+	fill(t, config, 7)
+	err := Replace(config, func(_, _ *Store) error {
+		// A link to itself makes the step that moves it fail.
+		return os.Symlink(walLogDir, filepath.Join(config.Dir, replacementDir+temporarySuffix, walLogDir))
+	})
+	if !errors.Is(err, ErrUnfinished) {
+		t.Errorf("got %v", err)
 	}
 }
 

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -189,24 +190,40 @@ func (p *program) completeAddition(c *cobra.Command, call func(*client.Client, c
 // bounds are the flags that limit the new values.
 type bounds struct {
 	flags    *pflag.FlagSet
-	min, max int64
+	min, max bound
 	clamp    bool
+}
+
+// A bound is the value of --min or --max. It is parsed like every other counter value, because
+// pflag's integers take 010 for 8.
+type bound int64
+
+func (b *bound) String() string { return strconv.FormatInt(int64(*b), 10) }
+func (b *bound) Type() string   { return "value" }
+
+func (b *bound) Set(text string) error {
+	value, refusal := counter.ParseValue(text)
+	if refusal != nil {
+		return errors.New(refusal.Detail)
+	}
+	*b = bound(value)
+	return nil
 }
 
 func boundsFlags(c *cobra.Command) *bounds {
 	b := &bounds{flags: c.Flags()}
-	b.flags.Int64Var(&b.min, "min", 0, "lower no counter below this `value`; otherwise nothing is changed, and the exit code is 6")
-	b.flags.Int64Var(&b.max, "max", 0, "raise no counter above this `value`; otherwise nothing is changed, and the exit code is 6")
+	b.flags.Var(&b.min, "min", "lower no counter below this `value`; otherwise nothing is changed, and the exit code is 6")
+	b.flags.Var(&b.max, "max", "raise no counter above this `value`; otherwise nothing is changed, and the exit code is 6")
 	b.flags.BoolVar(&b.clamp, "clamp", false, "apply as much as --min and --max allow")
 	return b
 }
 
 func (b *bounds) options() (options []client.CallOption) {
 	if b.flags.Changed("min") {
-		options = append(options, client.Min(b.min))
+		options = append(options, client.Min(int64(b.min)))
 	}
 	if b.flags.Changed("max") {
-		options = append(options, client.Max(b.max))
+		options = append(options, client.Max(int64(b.max)))
 	}
 	if b.clamp {
 		options = append(options, client.Clamp())

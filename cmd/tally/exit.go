@@ -11,6 +11,7 @@ import (
 	"tally/cmd/internal/serve"
 	"tally/counter"
 	"tally/internal/launch"
+	"tally/server"
 )
 
 // Exit codes, as --help lists them. "tally check" has its own. Scripts match on them:
@@ -84,6 +85,8 @@ func explain(err error, interrupted bool) explanation {
 		return explanation{text, "Repeat the command with --idempotency-key and that key; the change is applied only once.", exitUnknown}
 	case errors.Is(err, counter.IdempotencyKeyExpired):
 		return explanation{text, "Read the counters first. If the change was not made, repeat it without that key.", exitUnknown}
+	case errors.Is(err, server.ErrUnfinished):
+		return explanation{text, "Fix the cause and start the node, which moves the rest. Then check its members: tally status", exitUnknown}
 	case errors.As(err, new(outputError)):
 		return explanation{"the command succeeded, but its result could not be written: " + text, "", exitOutput}
 	case interrupted && errors.Is(err, context.Canceled):
