@@ -10,6 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
+
+	"tally/fsm"
 	"tally/internal/clustertest"
 	"tally/server"
 	"tally/storage"
@@ -158,5 +161,41 @@ func TestLeaderReplacesItsDeletedSnapshot(t *testing.T) {
 		c.Heal()
 		c.WaitAgree()
 		mustIncrease(t, away, 1)
+	})
+}
+
+// damageNewestEntry changes the newest entry in the boltdb log of a stopped node.
+func damageNewestEntry(t *testing.T, dir string, damage func(*raft.Log)) {
+	t.Helper()
+	store, err := storage.Open(storage.Config{Dir: dir, NodeID: filepath.Base(dir), HighestLevel: uint8(fsm.HighestLevel), Fatal: func(error) {}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var entry raft.Log
+	last, err := store.Log.LastIndex()
+	err = errors.Join(err, store.Log.GetLog(last, &entry))
+	damage(&entry)
+	if err := errors.Join(err, store.Log.StoreLog(&entry), store.Close()); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// No checksum covers the type of an entry, and one bit turns a command into a no-op. The node must
+// not skip the command.
+func TestDamagedTypeOfAnEntry(t *testing.T) {
+	dir := t.TempDir()
+	clustertest.Run(t, clustertest.Options{Configure: onFiles(dir, storage.LogStoreBolt)}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		n := c.Others(leader)[0]
+		mustIncrease(t, leader, 1)
+		c.WaitAgree()
+		if err := n.Close(); err != nil {
+			t.Fatal(err)
+		}
+		damageNewestEntry(t, filepath.Join(dir, n.ID), func(entry *raft.Log) { entry.Type ^= 1 })
+		mustIncrease(t, leader, 1)
+		if err := n.TryStart(); !errors.Is(err, storage.ErrDamaged) {
+			t.Errorf("the start returned %v, and after 2 increases the node reads %v", err, n.Read(group))
+		}
 	})
 }

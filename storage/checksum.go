@@ -33,6 +33,10 @@ func withChecksums(entries []*raft.Log) []*raft.Log {
 
 // verify returns an error if an entry is damaged.
 func (s *logStore) verify(entry *raft.Log) error {
+	// No checksum covers the type. Raft would skip a command that seems to be a no-op.
+	if len(entry.Data) > 0 && entry.Type != raft.LogCommand && entry.Type != raft.LogConfiguration {
+		return damaged("log entry %d has data, but its type is %v", entry.Index, entry.Type)
+	}
 	if entry.Type == raft.LogConfiguration && len(entry.Extensions) == configurationChecksumBytes &&
 		binary.BigEndian.Uint32(entry.Extensions) != castagnoli(entry.Data) {
 		return damaged("log entry %d: the configuration's CRC-32C is wrong", entry.Index)
