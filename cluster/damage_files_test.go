@@ -199,3 +199,32 @@ func TestDamagedTypeOfAnEntry(t *testing.T) {
 		}
 	})
 }
+
+// No checksum covers the term of an entry. A node whose newest entry seems to have a later term
+// would win an election, although it lacks acknowledged changes.
+func TestDamagedTermOfTheNewestEntry(t *testing.T) {
+	dir := t.TempDir()
+	clustertest.Run(t, clustertest.Options{Configure: onFiles(dir, storage.LogStoreBolt)}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		n, other := c.Others(leader)[0], c.Others(leader)[1]
+		c.WaitAgree()
+		if err := n.Close(); err != nil {
+			t.Fatal(err)
+		}
+		mustIncrease(t, leader, 1)
+		if err := errors.Join(other.Close(), leader.Close()); err != nil {
+			t.Fatal(err)
+		}
+		damageNewestEntry(t, filepath.Join(dir, n.ID), func(entry *raft.Log) { entry.Term ^= 1 << 8 })
+		if err := n.TryStart(); !errors.Is(err, storage.ErrDamaged) {
+			t.Errorf("the start returned %v", err)
+		}
+		other.Start()
+		time.Sleep(5 * time.Second)
+		leader.Start()
+		c.WaitAgree()
+		if reply := other.Read(group); reply.Counters[key] != 1 {
+			t.Errorf("%s reads %v, want 1", other.ID, reply)
+		}
+	})
+}

@@ -166,8 +166,27 @@ func openDataCheck(config *Config, raft *raftNode, identity *identity) (*dataChe
 	if missing := known.missingFrom(found); missing != "" {
 		return nil, fmt.Errorf("%w: %w", storage.ErrDamaged, outdated(config.NodeID, missing))
 	}
+	if err := checkLastTerm(config, found.Term); err != nil {
+		return nil, err
+	}
 	records.raise(config.NodeID, record{Progress: peer.Progress{StartID: found.StartID, Starts: found.Starts}})
 	return &dataCheck{config: config, raft: raft, identity: identity, records: records, found: found}, records.save(0)
+}
+
+// checkLastTerm returns an error if the newest log entry has a later term than the node. Raft saves
+// a term before its entries, so one of the two is damaged. With such an entry, a node that lacks
+// acknowledged changes could win an election.
+func checkLastTerm(config *Config, term uint64) error {
+	last, err := config.Storage.Log.LastIndex()
+	if err != nil || last == 0 {
+		return err
+	}
+	var entry raft.Log
+	if err := config.Storage.Log.GetLog(last, &entry); err != nil || entry.Term <= term {
+		return err
+	}
+	return fmt.Errorf("%w: %w", storage.ErrDamaged,
+		outdated(config.NodeID, fmt.Sprintf("it ends in term %d, and log entry %d has term %d", term, last, entry.Term)))
 }
 
 // checkRestored returns an error if Raft has restored less than the data directory
