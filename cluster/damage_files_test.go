@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -225,6 +226,44 @@ func TestDamagedTermOfTheNewestEntry(t *testing.T) {
 		c.WaitAgree()
 		if reply := other.Read(group); reply.Counters[key] != 1 {
 			t.Errorf("%s reads %v, want 1", other.ID, reply)
+		}
+	})
+}
+
+// No checksum covers the index in the meta.json of a snapshot. If it is too high, the node must not
+// skip the entries up to that index.
+func TestDamagedIndexOfASnapshot(t *testing.T) {
+	dir := t.TempDir()
+	configure := func(config *server.Config) {
+		onFiles(dir, storage.LogStoreBolt)(config)
+		withSnapshotsNow(1000)(config)
+	}
+	clustertest.Run(t, clustertest.Options{Configure: configure}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		n := c.Others(leader)[0]
+		for range 25 {
+			mustIncrease(t, leader, 1)
+			time.Sleep(200 * time.Millisecond)
+		}
+		if err := n.Close(); err != nil {
+			t.Fatal(err)
+		}
+		paths, err := filepath.Glob(filepath.Join(dir, n.ID, "snapshots", "*", "meta.json"))
+		if err != nil || len(paths) != 1 {
+			t.Fatalf("snapshots %v, %v", paths, err)
+		}
+		meta, err := os.ReadFile(paths[0])
+		if err != nil {
+			t.Fatal(err)
+		}
+		meta = regexp.MustCompile(`"Index":\d+`).ReplaceAll(meta, []byte(`"Index":28`)) // it is about 20
+		if err := os.WriteFile(paths[0], meta, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		n.Start()
+		c.WaitLeader()
+		if reply := n.Read(group); reply.Counters[key] != 25 {
+			t.Errorf("%s reads %v, want 25", n.ID, reply)
 		}
 	})
 }

@@ -2,8 +2,10 @@ package storage
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 
@@ -19,19 +21,30 @@ const (
 	snapshotSyncBytes = 1 << 20
 )
 
-// snapshotFiles works around three problems in raft.FileSnapshotStore:
+// snapshotFiles works around four problems in raft.FileSnapshotStore:
 //
 //   - It does not delete the temporary directory of a snapshot that did not fit on the disk, so
 //     that each further attempt needs more space.
 //   - It does not sync the names of a snapshot's files.
 //   - It syncs a snapshot only at its end. On a slow disk, the log then waits for seconds, and the
 //     watchdog reports that the disk hangs.
+//   - It has no checksum for the index and the term of a snapshot.
 type snapshotFiles struct {
 	raft.SnapshotStore
 	path string
 
 	mu      sync.Mutex
 	writing map[string]bool // the temporary directories of unfinished snapshots
+}
+
+// List implements raft.SnapshotStore. It omits a snapshot whose index or term differs from its
+// name, as the library does if meta.json cannot be decoded. With a wrong index, Raft would skip
+// entries.
+func (s *snapshotFiles) List() ([]*raft.SnapshotMeta, error) {
+	list, err := s.SnapshotStore.List()
+	return slices.DeleteFunc(list, func(meta *raft.SnapshotMeta) bool {
+		return !strings.HasPrefix(meta.ID, fmt.Sprintf("%d-%d-", meta.Term, meta.Index))
+	}), err
 }
 
 // Create implements raft.SnapshotStore.
