@@ -267,3 +267,37 @@ func TestDamagedIndexOfASnapshot(t *testing.T) {
 		}
 	})
 }
+
+// A node loses its snapshots after a restart, while it waits for a majority. Raft takes no snapshot
+// before the next commit, which needs a follower that needs a snapshot.
+func TestRestartedLeaderReplacesItsSnapshot(t *testing.T) {
+	dir := t.TempDir()
+	configure := func(config *server.Config) {
+		onFiles(dir, storage.LogStoreBolt)(config)
+		withSmallLog(config)
+	}
+	clustertest.Run(t, clustertest.Options{Configure: configure}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		away, other := c.Others(leader)[0], c.Others(leader)[1]
+		c.WaitAgree()
+		c.Isolate(away)
+		for range 20 {
+			mustIncrease(t, leader, 1)
+		}
+		time.Sleep(time.Second)
+		mustIncrease(t, leader, 1)
+		if err := errors.Join(other.Close(), leader.Close()); err != nil {
+			t.Fatal(err)
+		}
+		leader.Start()
+		snapshots := filepath.Join(dir, leader.ID, "snapshots")
+		if err := errors.Join(os.RemoveAll(snapshots), os.Mkdir(snapshots, 0o700)); err != nil {
+			t.Fatal(err)
+		}
+		c.Heal()
+		c.WaitAgree()
+		if reply := away.Read(group); reply.Counters[key] != 21 {
+			t.Errorf("%s reads %v, want 21", away.ID, reply)
+		}
+	})
+}

@@ -55,7 +55,11 @@ func replaceUnreadableSnapshot(ctx context.Context, config *Config, r *raftNode,
 		return
 	}
 	defer r.snapshotMissing.Store(false)
-	if err := r.wait(ctx, r.Snapshot()); err != nil {
+	err := r.wait(ctx, r.Snapshot())
+	if errors.Is(err, raft.ErrNothingNewToSnapshot) && r.leads() {
+		err = r.rewriteRestored(config.Storage)
+	}
+	if err != nil {
 		logger.Warn("cannot replace an unreadable snapshot", "error", err)
 		sleep(ctx, config.SnapshotInterval)
 	}

@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"github.com/hashicorp/raft"
+
+	"tally/storage"
 )
 
 // usableSnapshots is Raft's snapshot store. A leader sends the first snapshot that it lists.
@@ -29,4 +31,35 @@ func (s usableSnapshots) List() ([]*raft.SnapshotMeta, error) {
 	list = slices.DeleteFunc(list, func(meta *raft.SnapshotMeta) bool { return meta.Index > used })
 	s.raft.snapshotMissing.Store(len(list) == 0 || list[0].Index < used)
 	return list, nil
+}
+
+// findRestored sets r.restored. It is called when Raft has just started.
+func (r *raftNode) findRestored(store *storage.Store) error {
+	used, _ := r.snapshotEnd()
+	list, err := store.Snapshots.List()
+	if at := slices.IndexFunc(list, func(meta *raft.SnapshotMeta) bool { return meta.Index == used }); at >= 0 {
+		r.restored = list[at]
+	}
+	return err
+}
+
+// rewriteRestored writes the snapshot that Raft started from again, unless the state has changed
+// since. The library takes no snapshot until it has applied an entry.
+func (r *raftNode) rewriteRestored(store *storage.Store) error {
+	snapshot, err := r.machine.Snapshot()
+	if err != nil {
+		return err
+	}
+	defer snapshot.Release()
+	// Read the index after the state was captured, because Raft may apply entries at any time.
+	meta := r.restored
+	if meta == nil || r.machine.AppliedIndex() > meta.Index {
+		return nil
+	}
+	_, transport := raft.NewInmemTransport("") // only encodes the addresses
+	sink, err := store.Snapshots.Create(meta.Version, meta.Index, meta.Term, meta.Configuration, meta.ConfigurationIndex, transport)
+	if err != nil {
+		return err
+	}
+	return snapshot.Persist(sink)
 }
