@@ -315,3 +315,15 @@ func TestOwnSnapshotEndsAfterAnInstalledOne(t *testing.T) {
 		c.WaitAgree()
 	})
 }
+
+// Raft lists the snapshots when it bootstraps a cluster. The empty list does not mean that a
+// snapshot was lost.
+func TestNewClusterMissesNoSnapshot(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Nodes: 1}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		time.Sleep(5 * time.Second)
+		if calls := leader.Disk().Calls(storage.OpCreateSnapshot); calls > 0 {
+			t.Errorf("%s has taken %d snapshots", leader.ID, calls)
+		}
+	})
+}

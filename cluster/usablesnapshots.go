@@ -29,7 +29,7 @@ func (s usableSnapshots) List() ([]*raft.SnapshotMeta, error) {
 		return nil, err
 	}
 	list = slices.DeleteFunc(list, func(meta *raft.SnapshotMeta) bool { return meta.Index > used })
-	s.raft.snapshotMissing.Store(len(list) == 0 || list[0].Index < used)
+	s.raft.snapshotMissing.Store(used > 0 && (len(list) == 0 || list[0].Index < used))
 	return list, nil
 }
 
