@@ -33,6 +33,11 @@ func (h *Handler) clusterTag() clusterTag {
 	return clusterTag(xxhash.Sum64String(id))
 }
 
+// clusterUnknown returns the error for a cursor that names its cluster, on a node without a tag.
+func clusterUnknown() *counter.Error {
+	return counter.Errorf(counter.NoLeader, "this node does not know its cluster yet; watch on another node, or try again")
+}
+
 // parsePosition reads a position, or a revision alone.
 func parsePosition(text string) (position, *counter.Error) {
 	first, second, tagged := strings.Cut(text, "-")

@@ -120,6 +120,9 @@ func (c *call) watch(format watchFormat, after position, selections ...watch.Sel
 		setWatchHeader(header, stream)
 		return c.reply(http.StatusOK, nil)
 	}
+	if after.cluster != 0 && c.handler.clusterTag() == 0 {
+		return clusterUnknown()
+	}
 	if c.isOfAnotherCluster(after, selections[0].Group) {
 		if selections[0].Prefix {
 			return counter.Errorf(counter.PositionTooOld, "the position is of another cluster; list the groups again, and watch from the new position")

@@ -561,6 +561,20 @@ func TestClusterIsNotKnownYet(t *testing.T) {
 	}
 }
 
+// TestPositionKeepsItsCluster: a client reconnects while a new cluster starts in the place of the one
+// that it has watched. If it got its position back without the cluster, it would miss the first
+// changes of the new one.
+func TestPositionKeepsItsCluster(t *testing.T) {
+	lost := newAPI(t, func(c *httpapi.Config) { c.ClusterID = func() string { return "lost" } })
+	lost.increase("g", "x")
+	position := lost.get("/v1/watch?prefix=&wait=0s").many().Cursor
+
+	starting := newAPI(t)
+	starting.backend.fail = func(context.Context) error { return counter.Errorf(counter.NoLeader, "there is no cluster yet") }
+	starting.get("/v1/groups/g/watch?wait=0s&after=" + position).problem(counter.NoLeader)
+	starting.get("/v1/watch?prefix=&wait=0s&cursor=" + position).problem(counter.NoLeader)
+}
+
 // TestGroupIsAddedOnANodeThatIsBehind: the state of a new group must not be older than
 // what the client knows of the others. The watch waits for the node, and fails after a
 // while.

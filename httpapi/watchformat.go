@@ -103,7 +103,7 @@ func resume(selections []watch.Selection, cursor *string, cluster clusterTag) (u
 			return 0, counter.Errorf(counter.InvalidRequest, "%s is not a cursor; send \"cursor\" of an earlier reply unchanged", shorten(*cursor))
 		}
 		if cluster == 0 && !decoded.checks.untagged {
-			return 0, counter.Errorf(counter.NoLeader, "this node does not know its cluster yet; watch on another node, or try again")
+			return 0, clusterUnknown()
 		}
 		covered = decoded.checks.cover(selections, cluster)
 	}
