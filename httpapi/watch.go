@@ -130,6 +130,7 @@ func (c *call) watch(format watchFormat, after position, selections ...watch.Sel
 		for i := range selections {
 			selections[i].Reset = true
 		}
+		after = position{}
 	}
 	taken := watcherShare(selections)
 	if !c.handler.watchers.take(c.caller, taken) {

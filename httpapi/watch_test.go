@@ -609,6 +609,29 @@ func TestGroupIsAddedOnANodeThatIsBehind(t *testing.T) {
 	})
 }
 
+// TestAllGroupsAreResetOnANodeThatIsBehind: a cursor may cover none of the groups, although the client
+// has watched them. An older state would be followed by events that the client already has.
+func TestAllGroupsAreResetOnANodeThatIsBehind(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ahead, behind := newAPI(t), newAPI(t)
+		behind.backend.fail = func(context.Context) error { return counter.Errorf(counter.NoLeader, "this node is cut off") }
+		ahead.increase("g0", "x")
+		var groups []string
+		for i := range 500 {
+			groups = append(groups, fmt.Sprintf("group=g%d", i))
+		}
+		cursor := ahead.get("/v1/watch?" + strings.Join(groups, "&")).many().Cursor
+		target := "/v1/watch?wait=0s&group=g0&cursor=" + cursor
+		behind.get(target).problem(counter.Overloaded)
+
+		behind.backend.fail = nil
+		behind.increase("g0", "x")
+		if got := behind.get(target).many(); got.kinds() != "g0 reset" {
+			t.Errorf("once the node has caught up: %s", got.kinds())
+		}
+	})
+}
+
 // TestPollIsAnsweredAtShutdown: the reply comes at once and has a position. The next
 // request gets an error that names other nodes.
 func TestPollIsAnsweredAtShutdown(t *testing.T) {

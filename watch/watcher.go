@@ -52,9 +52,9 @@ type subscription struct {
 // position. The caller must close it.
 //
 // If events after the position have been dropped, the groups begin with a reset. If the hub has not
-// reached the position yet, no events are delivered until it does. If only some selections ask for
+// reached the position yet, no events are delivered until it does. If any selection asks for
 // a reset, Watch waits until the hub has reached the position or ctx ends. Otherwise the resets
-// would be older than what the client knows of the other groups.
+// would be older than what the client already knows.
 //
 // Errors are counter.TooManyWatchers, counter.Overloaded, counter.ShuttingDown and counter.NoLeader.
 func (h *Hub) Watch(ctx context.Context, position uint64, selections ...Selection) (*Watcher, error) {
@@ -64,13 +64,13 @@ func (h *Hub) Watch(ctx context.Context, position uint64, selections ...Selectio
 			resuming++
 		}
 	}
-	if resuming == 0 {
-		position = 0
-	}
 	if resuming < len(selections) && position != Now {
 		if err := h.waitPublished(ctx, position); err != nil {
 			return nil, err
 		}
+	}
+	if resuming == 0 {
+		position = 0
 	}
 	if err := h.refusal(); err != nil {
 		return nil, err
