@@ -165,8 +165,7 @@ export class Chat {
   async *groups(prefix = '', options) {
     checkPrefix(prefix)
     const { counters: withCounters = false, ...rest } = checkOptions(options)
-    const query = new URLSearchParams({ prefix, counters: String(withCounters), int64: 'string' })
-    for await (const { groups } of this.#pages(`/v1/groups?${query}`, (reply) => Array.isArray(reply.groups), rest)) {
+    for await (const { groups } of this.#groupPages(prefix, withCounters, rest)) {
       for (const { counters, ...group } of groups) yield { ...group, ...(withCounters && { counters: decodeCounters(counters) }) }
     }
   }
@@ -223,7 +222,7 @@ export class Chat {
     const watch = new PrefixWatch({
       ...this.#feed,
       prefix,
-      list: (signal) => this.groups(prefix, { counters: true, signal, timeout: TIMEOUT_MAX_MS }),
+      list: (signal) => this.#groupPages(prefix, true, { signal, timeout: TIMEOUT_MAX_MS }),
       updated: (...update) => this.#callBack(prefix, callback, ...update),
       failed: (error) => {
         this.#prefixWatches.delete(watch)
@@ -446,6 +445,16 @@ export class Chat {
       if (reply.next === undefined) return
       cursor = `&cursor=${encodeURIComponent(reply.next)}`
     }
+  }
+
+  /**
+   * @param {string} prefix
+   * @param {boolean} counters
+   * @param {CallOptions} options
+   */
+  #groupPages(prefix, counters, options) {
+    const query = new URLSearchParams({ prefix, counters: String(counters), int64: 'string' })
+    return this.#pages(`/v1/groups?${query}`, (reply) => Array.isArray(reply.groups), options)
   }
 
   /**

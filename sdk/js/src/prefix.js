@@ -1,25 +1,30 @@
 import { Feed, isWatchReply } from './feed.js'
 import { applyEvent, compare } from './group.js'
+import { decodeCounters } from './int64.js'
 import { isRefused } from './request.js'
 
 /**
  * @typedef {import('./group.js').Counters} Counters
  * @typedef {import('./group.js').WatchEvent} WatchEvent
- * @typedef {import('../types/index.d.ts').Group} Group
+ * @typedef {{revision: number, groups: {group: string, modRevision: number, counters: Record<string, string>}[]}} Page
  * @typedef {import('../types/index.d.ts').GroupChange} GroupChange
  *
  * @typedef {object} PrefixConfig
  * @property {string} prefix
- * @property {(signal: AbortSignal) => AsyncIterable<Group>} list lists the groups with their counters, and retries until a node answers
+ * @property {(signal: AbortSignal) => AsyncIterable<Page>} list lists the groups with their counters, and retries until a node answers
  * @property {(groups: Map<string, Counters>, changes: GroupChange[]) => void} updated
  * @property {(error: any) => void} failed called when the nodes refuse the watch, which then ends
  */
+
+// How long a poll waits while the watch is behind the list. An idle stream would report its position
+// only every 10 seconds.
+const CATCH_UP_MS = 50
 
 /** A copy that is not complete yet. */
 class Draft {
   /** @type {Map<string, Counters>} */
   groups = new Map()
-  /** The revision of the newest change in the list, which the watch must reach. */
+  /** The newest revision in the list, which the watch must reach. */
   newest = 0
   /** True when the last page of the list has arrived. */
   listed = false
@@ -73,6 +78,7 @@ export class PrefixWatch {
       const request = { method: 'GET', path: `/v1/watch?${query}`, mutates: false, accepts: isWatchReply }
       try {
         if (this.#cursor === undefined) await this.#feed.poll(request, 0, ({ cursor }) => this.#begin(cursor), signal)
+        else if (this.#draft?.listed) await this.#feed.poll(request, CATCH_UP_MS, (reply) => this.#take(reply), signal)
         else await this.#feed.receive(request, (reply) => this.#take(reply), signal)
       } catch (error) {
         if (signal.aborted) continue
@@ -101,12 +107,16 @@ export class PrefixWatch {
   /** @param {Draft} draft */
   async #list(draft) {
     try {
-      for await (const { group, counters = {}, modRevision } of this.#config.list(draft.end.signal)) {
-        draft.groups.set(group, counters)
-        draft.newest = Math.max(draft.newest, modRevision)
+      for await (const { revision, groups } of this.#config.list(draft.end.signal)) {
+        draft.newest = Math.max(draft.newest, revision) // groups that are not in the page may have been deleted
+        for (const { group, counters, modRevision } of groups) {
+          draft.groups.set(group, decodeCounters(counters))
+          draft.newest = Math.max(draft.newest, modRevision)
+        }
       }
       draft.listed = true
       this.#finish()
+      if (this.#draft === draft) this.#turn.abort() // the watch is behind the list
     } catch (error) {
       if (!draft.end.signal.aborted) this.#fail(error)
     }

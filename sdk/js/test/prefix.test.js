@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import { connect } from '../src/index.js'
-import { FakeNode, chanceOf, problem, silence, until } from './fakenode.js'
+import { FakeNode, chanceOf, json, problem, silence, stream, until } from './fakenode.js'
 
 const PREFIX = 'room:'
 
@@ -83,6 +83,10 @@ function unreliable(store, chance) {
       store.late++
       return problem('position_too_old', { status: 410 })(request, response)
     }
+    if (searchParams.has('wait')) {
+      const events = store.events.filter(({ revision, group }) => revision > position && group.startsWith(PREFIX))
+      return json({ cursor: cursorOf(store.revision), events })(request, response)
+    }
     response.writeHead(200, { 'Content-Type': 'text/event-stream' })
     response.write('retry: 2\n\n')
     const more = () => {
@@ -154,6 +158,20 @@ for (const seed of seeds) {
     assert.ok(store.late > 0)
   })
 }
+
+test('a copy waits for deletes that only some pages show', async (t) => {
+  // One batch deletes the groups a and b between the two pages.
+  const pages = [{ revision: 100, groups: [{ group: 'a', size: 1, modRevision: 90, counters: { x: '1' } }], next: 'a' }, { revision: 101, groups: [] }]
+  const deletes = { cursor: cursorOf(101), events: ['a', 'b'].map((group) => ({ revision: 101, type: 'delete', group, key: 'x' })) }
+  const node = await FakeNode.start(t, [json({ cursor: cursorOf(100), events: [] })], (request, response) => {
+    if (request.url.startsWith('/v1/groups')) json(pages.shift())(request, response)
+    else if (request.url.includes('wait=')) json(deletes)(request, response)
+    else stream()(request, response)
+  })
+  const tally = connect(node.url)
+  t.after(() => tally.destroy())
+  assert.deepEqual(await new Promise((resolve, reject) => tally.watchPrefix('', resolve, reject)), new Map())
+})
 
 test('a prefix that is refused ends the watch with the reason', async (t) => {
   const node = await FakeNode.start(t, [], problem('forbidden', { status: 403 }))
