@@ -83,7 +83,7 @@ export class Feed {
       this.succeeded()
       take(reply)
     } catch (error) {
-      if (!signal.aborted && !isRefused(error)) endpoints.failed(endpoint, error)
+      if (!signal.aborted && isEndpointFailure(error)) endpoints.failed(endpoint, error)
       throw error
     }
   }
@@ -141,7 +141,7 @@ export class Feed {
       await pause(Math.random() * this.#retryMs, signal)
     } catch (error) {
       if (scope.timedOut && ++this.#stalls >= STALLS_MAX) this.#pollingEnd = performance.now() + POLLING_MS
-      if (!signal.aborted && !isRefused(error)) endpoints.failed(endpoint, error)
+      if (!signal.aborted && isEndpointFailure(error)) endpoints.failed(endpoint, error)
       throw error
     } finally {
       scope.abort()
@@ -200,6 +200,15 @@ export class Feed {
       }
     }
   }
+}
+
+/**
+ * Reports whether another endpoint may succeed. Some proxies answer 404 while their node is down.
+ *
+ * @param {unknown} error
+ */
+function isEndpointFailure(error) {
+  return !isRefused(error) || error.reason === 'unreachable'
 }
 
 /** @param {any} reply */

@@ -6,6 +6,7 @@ import { test } from 'node:test'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { Endpoints } from '../src/endpoints.js'
+import { Feed, isWatchReply } from '../src/feed.js'
 import { Following } from '../src/following.js'
 import { TIM } from '../src/index.js'
 import { Watch } from '../src/watch.js'
@@ -178,6 +179,18 @@ test('a callback that throws harms nobody', async (t) => {
   await until(() => calls > 0)
   await new Promise((resolve) => setImmediate(resolve))
 })
+
+for (const form of /** @type {const} */ (['stream', 'poll'])) {
+  test(`a watch leaves a proxy that has lost its node (${form})`, async (t) => {
+    const proxy = await FakeNode.start(t, [], (_, response) => response.writeHead(404).end('404 page not found'))
+    const endpoints = new Endpoints([`${proxy.url}/n1`, `${proxy.url}/n2`])
+    const first = endpoints.current
+    const feed = new Feed({ endpoints, form, headers: () => ({}), unauthenticated: assert.fail, warn: assert.fail })
+    const request = { method: 'GET', path: '/v1/watch?group=g', mutates: false, accepts: isWatchReply }
+    await assert.rejects(feed.receive(request, () => {}, new AbortController().signal), { reason: 'unreachable' })
+    assert.notEqual(endpoints.current, first)
+  })
+}
 
 test('a refused token refuses all groups at once', async (t) => {
   const node = await FakeNode.start(t, [], problem('unauthenticated', { status: 401 }))
