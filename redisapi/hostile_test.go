@@ -107,6 +107,17 @@ func TestMistakesAbortTransactions(t *testing.T) {
 	}
 }
 
+// A client returns the connection to its pool after EXEC, and may take a later QUEUED for success.
+func TestRefusedExecEndsTheTransaction(t *testing.T) {
+	for _, exec := range []string{"TALLY.ONCE 9b1deb4d-3b7d-4bad-9bdd-2b0d7b3dcb6d EXEC", "tally.once exec", "EXEC now"} {
+		addr, _ := start(t, newMemory())
+		got := dial(t, addr).do("MULTI\nINCR a\n" + exec + "\nSET b 1\nMGET a b")
+		if !strings.HasPrefix(got, "OK | QUEUED | -ERR ") || !strings.HasSuffix(got, ` | OK | [null "1"]`) {
+			t.Errorf("%s: %s", exec, got)
+		}
+	}
+}
+
 func TestStaleReadsEndWithReadWrite(t *testing.T) {
 	backend := newMemory()
 	addr, _ := start(t, backend)

@@ -58,7 +58,9 @@ func (p *pipeline) execute(arguments []string) {
 		err = p.run(command, arguments[1:])
 	}
 	if err != nil {
-		if p.transaction != nil {
+		if isExec(arguments) {
+			p.transaction = nil // as in Redis, even an invalid EXEC ends the transaction
+		} else if p.transaction != nil {
 			p.transaction.failed = true
 		}
 		p.out = p.out[:start]

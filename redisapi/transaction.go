@@ -2,6 +2,7 @@ package redisapi
 
 import (
 	"errors"
+	"strings"
 
 	"tally/counter"
 )
@@ -41,6 +42,15 @@ func (p *pipeline) discard([]string) error {
 }
 
 func (p *pipeline) exec([]string) error { return p.commit("") }
+
+// isExec reports whether a command, which may be invalid, is EXEC or TALLY.ONCE with EXEC.
+func isExec(arguments []string) bool {
+	name := arguments[0]
+	if strings.EqualFold(name, "TALLY.ONCE") {
+		name = arguments[min(2, len(arguments)-1)] // the UUID may be missing
+	}
+	return strings.EqualFold(name, "EXEC")
+}
 
 // commit applies the transaction. With an idempotency key, it is applied at most once, even if it
 // is retried.
