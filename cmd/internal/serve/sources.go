@@ -1,8 +1,10 @@
 package serve
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"os"
 	"regexp"
@@ -101,7 +103,7 @@ func readFile(path string) (source, error) {
 	var settings map[string]yaml.Node
 	text, err := os.ReadFile(path)
 	if err == nil {
-		err = yaml.Unmarshal(text, &settings)
+		settings, err = parseFile(text)
 	}
 	if err != nil {
 		return source{}, fmt.Errorf("configuration file %s: %w", path, err)
@@ -114,6 +116,22 @@ func readFile(path string) (source, error) {
 		s.add(key, &node)
 	}
 	return s, nil
+}
+
+// parseFile refuses settings after the first YAML document, which yaml.Unmarshal would ignore.
+func parseFile(text []byte) (settings map[string]yaml.Node, err error) {
+	decoder := yaml.NewDecoder(bytes.NewReader(text))
+	err = decoder.Decode(&settings)
+	for err == nil {
+		var more any
+		if err = decoder.Decode(&more); more != nil {
+			return nil, errors.New(`it has more than one YAML document; remove the "---" between them`)
+		}
+	}
+	if errors.Is(err, io.EOF) {
+		return settings, nil
+	}
+	return nil, err
 }
 
 // add stores values as they are written, not as YAML interprets them: the node
