@@ -29,8 +29,8 @@ func (c *Config) connectionLimits() (connectionLimits, error) {
 	}
 	limits, err := shareDescriptors(files.Cur, c.ConnectionsMax)
 	if c.RedisAddr != "" {
-		limits.redis = limits.clients / 2
-		limits.clients -= limits.redis
+		limits.redis = max(1, limits.clients/2) // 0 would mean no limit
+		limits.clients -= limits.clients / 2
 	}
 	return limits, err
 }
