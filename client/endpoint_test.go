@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -190,9 +191,11 @@ func TestTokensStayOffTheNetwork(t *testing.T) {
 			node := &script{steps: steps(func(w http.ResponseWriter, _ *http.Request) {
 				_, _ = fmt.Fprintf(w, `{"clusterId":"a","node":"n1","leader":{"id":"n1","url":%q},"members":[{"id":"n1","url":%[1]q}]}`, test.advertised)
 			})}
-			called := false
+			var called atomic.Bool
 			transport := roundTripper(func(r *http.Request) (*http.Response, error) {
-				called = called || strings.HasSuffix(test.advertised, "//"+r.URL.Host)
+				if strings.HasSuffix(test.advertised, "//"+r.URL.Host) {
+					called.Store(true)
+				}
 				return node.RoundTrip(r)
 			})
 			c, err := client.New([]string{test.given}, append(test.options, client.WithHTTPClient(&http.Client{Transport: transport}))...)
@@ -206,8 +209,8 @@ func TestTokensStayOffTheNetwork(t *testing.T) {
 			if err := c.Close(); err != nil {
 				t.Error(err)
 			}
-			if called != test.called {
-				t.Errorf("%s advertises %s: called %v", test.given, test.advertised, called)
+			if called.Load() != test.called {
+				t.Errorf("%s advertises %s: called %v", test.given, test.advertised, called.Load())
 			}
 		})
 	}

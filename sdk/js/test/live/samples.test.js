@@ -13,7 +13,8 @@ import { Cluster, missingForCluster, root, skipFor } from './cluster.js'
 const page = process.env.TALLY_SAMPLES ?? path.join(root, '..', 'shared', 'original', 'group-counters-web-sdk.md')
 const missing = missingForCluster() ?? (existsSync(page) ? undefined : `there is no ${path.basename(page)}; name it in TALLY_SAMPLES`)
 
-describe('the samples of the original', skipFor(missing), () => {
+// No package provides the page, so its absence does not fail CI.
+describe('the samples of the original', existsSync(page) ? skipFor(missing) : { skip: missing }, () => {
   const samples = missing ? [] : [...readFileSync(page, 'utf8').matchAll(/^:::\s+js\n(.*?)^:::/gms)].map(([, code]) => code.trim())
   /** @type {Cluster} */
   let cluster
