@@ -105,7 +105,8 @@ func (s *batchSender) applyAll(cells []*cell) (counter.Result, error) {
 func (s *batchSender) apply(operations []counter.Operation) (result counter.Result, err error) {
 	m := &counter.Mutation{Operations: operations, Batch: true}
 	err = s.client.callWithKey(s.ctx, mutationRequest(m, &result), "")
-	// Replace the error: its idempotency key covers the whole batch.
+	// Return an error without the idempotency key. The key belongs to the whole batch, so a caller
+	// cannot use it to retry one addition.
 	if errors.Is(err, counter.OutcomeUnknown) {
 		err = withCause(s.ctx, counter.Errorf(counter.OutcomeUnknown, "the addition may have been made, or may be made later; read the counter before you repeat it"))
 	}

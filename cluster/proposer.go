@@ -252,8 +252,8 @@ func (q *proposer) check(p *proposal) *counter.Error {
 	return nil
 }
 
-// checkRoom refuses mutations that add counters or holds when the state is full. Rate-limited users
-// are refused at 90%, which reserves the rest for services without a call limit.
+// checkRoom refuses mutations that add counters or holds when the state is full. For users with a
+// call limit, the state is full at 90%. The rest is reserved for services.
 func (q *proposer) checkRoom(p *proposal) *counter.Error {
 	if q.config.StateBytesMax == 0 || p.mutation == nil {
 		return nil

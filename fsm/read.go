@@ -176,7 +176,8 @@ func (m *Machine) ClusterID() string { return m.header().clusterID }
 // Members returns the pinned members and the tombstones in the order of their IDs.
 func (m *Machine) Members() []Member { return slices.Clone(m.header().members) }
 
-// Member returns the pinned member or tombstone with the node ID.
+// Member returns the member with the given node ID. It also finds removed members, which have
+// Removed set.
 func (m *Machine) Member(id string) (Member, bool) {
 	members := m.header().members
 	at, found := members.find(id)

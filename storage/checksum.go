@@ -33,7 +33,8 @@ func withChecksums(entries []*raft.Log) []*raft.Log {
 
 // verify returns an error if an entry is damaged.
 func (s *logStore) verify(entry *raft.Log) error {
-	// No checksum covers the type. Raft would skip a command that seems to be a no-op.
+	// No checksum covers the type, so damage could turn a command into a no-op, which Raft would
+	// skip. Only commands and configurations have data.
 	if len(entry.Data) > 0 && entry.Type != raft.LogCommand && entry.Type != raft.LogConfiguration {
 		return damaged("log entry %d has data, but its type is %v", entry.Index, entry.Type)
 	}

@@ -76,7 +76,8 @@ func (d *Disk) Crash() {
 }
 
 // Kill ends the process that has the disk open, like SIGKILL: all its writes are kept, synced or
-// not. Its stores still work as after a Crash.
+// not. As with Crash, the process can still call its stores, but later writes do not reach the
+// disk.
 func (d *Disk) Kill() {
 	d.mu.Lock()
 	defer d.mu.Unlock()

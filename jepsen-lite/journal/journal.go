@@ -96,8 +96,8 @@ type Machine interface {
 	StateHash() counter.StateHash
 }
 
-// Observe returns a state machine for Raft that writes to the journal what machine applies. It
-// panics if it cannot write, because a run without a journal tests nothing.
+// Observe wraps machine in a raft.FSM that records applied entries and snapshot restores in the
+// journal. It panics if it cannot write, because a run without a journal tests nothing.
 func (j *Journal) Observe(machine Machine) raft.FSM { return &observed{machine, j} }
 
 // observed is a state machine with a journal.

@@ -42,7 +42,8 @@ const (
 	// rateDefault is the default number of requests per second. Retries and final reads bring it to
 	// about ten.
 	rateDefault = 8.5
-	// rateLimited is the rate at which users reach the call limit.
+	// rateLimited is the number of requests per second for the "limit" workload. It is high enough
+	// that users reach the call limit.
 	rateLimited = 20
 )
 
