@@ -460,6 +460,8 @@ func TestMemberIsRemovedWhileANodeJoinsThroughIt(t *testing.T) {
 		n4.Disk().Inject(storage.OpStoreLogs, hangs)
 		n4.Start()
 		c.WaitFor("n4 to be a member", func() bool { _, ok := leader.Member("n4"); return ok })
+		// The removal waits until the request of n4 has timed out, so its own timeout must end later.
+		time.Sleep(time.Second)
 		if reply := leader.RemoveMember(asked.ID); !reply.OK() {
 			t.Fatal(reply)
 		}

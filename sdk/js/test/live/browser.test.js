@@ -180,7 +180,8 @@ const inPage = {
     await tally.set(group, 'b', 1)
     /** @type {object[]} */
     const watched = []
-    const deleted = new Promise((resolve) => tally.watch(group, (counters) => watched.push(counters) === 2 && resolve(undefined)))
+    // The first state may be older than the changes above, so states without b are ignored.
+    const deleted = new Promise((resolve) => tally.watch(group, (counters) => 'b' in counters && watched.push(counters) === 2 && resolve(undefined)))
     /** @type {() => void} */
     let copiedFirst = () => {}
     /** @type {ReadonlyMap<string, object>} */
