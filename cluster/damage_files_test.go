@@ -141,19 +141,10 @@ func TestDamagedNewestEntry(t *testing.T) {
 // runs needs one, so nothing is committed until the leader takes another.
 func TestLeaderReplacesItsDeletedSnapshot(t *testing.T) {
 	dir := t.TempDir()
-	configure := func(config *server.Config) {
-		onFiles(dir, storage.LogStoreBolt)(config)
-		withSmallLog(config)
-	}
-	clustertest.Run(t, clustertest.Options{Configure: configure}, func(t *testing.T, c *clustertest.Cluster) {
+	clustertest.Run(t, clustertest.Options{Configure: smallLogOnFiles(dir)}, func(t *testing.T, c *clustertest.Cluster) {
 		leader := c.WaitLeader()
 		away, other := c.Others(leader)[0], c.Others(leader)[1]
-		c.WaitAgree()
-		c.Isolate(away)
-		for range 20 {
-			mustIncrease(t, leader, 1)
-		}
-		time.Sleep(time.Second)
+		isolateUntilSnapshot(t, c, leader, away)
 		snapshots := filepath.Join(dir, leader.ID, "snapshots")
 		if err := errors.Join(other.Close(), os.RemoveAll(snapshots), os.Mkdir(snapshots, 0o700)); err != nil {
 			t.Fatal(err)
@@ -221,7 +212,7 @@ func TestDamagedTermOfTheNewestEntry(t *testing.T) {
 			t.Errorf("the start returned %v", err)
 		}
 		other.Start()
-		time.Sleep(5 * time.Second)
+		time.Sleep(5 * time.Second) // if n runs, it wins an election meanwhile
 		leader.Start()
 		c.WaitAgree()
 		if reply := other.Read(group); reply.Counters[key] != 1 {
@@ -272,19 +263,10 @@ func TestDamagedIndexOfASnapshot(t *testing.T) {
 // before the next commit, which needs a follower that needs a snapshot.
 func TestRestartedLeaderReplacesItsSnapshot(t *testing.T) {
 	dir := t.TempDir()
-	configure := func(config *server.Config) {
-		onFiles(dir, storage.LogStoreBolt)(config)
-		withSmallLog(config)
-	}
-	clustertest.Run(t, clustertest.Options{Configure: configure}, func(t *testing.T, c *clustertest.Cluster) {
+	clustertest.Run(t, clustertest.Options{Configure: smallLogOnFiles(dir)}, func(t *testing.T, c *clustertest.Cluster) {
 		leader := c.WaitLeader()
 		away, other := c.Others(leader)[0], c.Others(leader)[1]
-		c.WaitAgree()
-		c.Isolate(away)
-		for range 20 {
-			mustIncrease(t, leader, 1)
-		}
-		time.Sleep(time.Second)
+		isolateUntilSnapshot(t, c, leader, away)
 		mustIncrease(t, leader, 1)
 		if err := errors.Join(other.Close(), leader.Close()); err != nil {
 			t.Fatal(err)
@@ -300,4 +282,22 @@ func TestRestartedLeaderReplacesItsSnapshot(t *testing.T) {
 			t.Errorf("%s reads %v, want 21", away.ID, reply)
 		}
 	})
+}
+
+func smallLogOnFiles(dir string) func(*server.Config) {
+	return func(config *server.Config) {
+		onFiles(dir, storage.LogStoreBolt)(config)
+		withSmallLog(config)
+	}
+}
+
+// isolateUntilSnapshot isolates a follower and makes 20 increases, so that it needs a snapshot.
+func isolateUntilSnapshot(t *testing.T, c *clustertest.Cluster, leader, follower *clustertest.Node) {
+	t.Helper()
+	c.WaitAgree()
+	c.Isolate(follower)
+	for range 20 {
+		mustIncrease(t, leader, 1)
+	}
+	time.Sleep(time.Second) // the leader takes a snapshot and truncates its log
 }
