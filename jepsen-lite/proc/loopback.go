@@ -3,6 +3,7 @@
 package proc
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
@@ -13,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"tally/jepsen-lite/proxy"
 )
@@ -25,6 +27,7 @@ type loopback struct {
 	proxies  map[*Machine]*proxy.Proxy
 	active   map[*conditionSet]bool
 	owners   map[string]*Machine // machines by source address; cleared when a disturbance starts
+	listed   time.Time           // when owners was last updated
 }
 
 func openLoopback() *loopback {
@@ -55,12 +58,13 @@ func (n *loopback) attach(m *Machine, number int) (err error) {
 
 // judge finds the machine that dials and returns the current conditions of the link.
 func (n *loopback) judge(from net.Addr, to *Machine) proxy.Conditions {
+	asked := time.Now()
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if len(n.active) == 0 {
 		return proxy.Conditions{}
 	}
-	dialer := n.ownerLocked(from)
+	dialer := n.ownerLocked(from, asked)
 	var sum proxy.Conditions
 	for set := range n.active {
 		for _, l := range set.links {
@@ -77,9 +81,10 @@ func (n *loopback) judge(from net.Addr, to *Machine) proxy.Conditions {
 
 // withheld records that a cut has affected a link.
 func (n *loopback) withheld(from net.Addr, to *Machine, way proxy.Direction) {
+	asked := time.Now()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	link := Link{n.ownerLocked(from), to}
+	link := Link{n.ownerLocked(from, asked), to}
 	if way == proxy.Back {
 		link = Link{to, link.From}
 	}
@@ -91,56 +96,54 @@ func (n *loopback) withheld(from net.Addr, to *Machine, way proxy.Direction) {
 }
 
 // ownerLocked finds the machine whose node has the socket with a local address. This is necessary
-// because all nodes dial from the same loopback address.
-func (n *loopback) ownerLocked(local net.Addr) *Machine {
-	if m := n.owners[local.String()]; m != nil {
-		return m
-	}
-	inode := socketInode(local)
-	if inode == "" {
-		return nil
-	}
-	for _, m := range n.machines {
-		if pid := m.PID(); pid != 0 && hasSocket(pid, inode) {
-			n.owners[local.String()] = m
-			return m
+// because all nodes dial from the same loopback address. It returns nil if the socket is closed.
+//
+// Listing the sockets takes tens of milliseconds. Callers that waited for mu share one list, if it
+// was made after they asked. Otherwise nodes would time out and redial faster than they are found.
+func (n *loopback) ownerLocked(local net.Addr, asked time.Time) *Machine {
+	key := socketAddress(local)
+	if n.owners[key] == nil && !n.listed.After(asked) {
+		n.listed = time.Now()
+		sockets := listSockets()
+		for _, m := range n.machines {
+			for _, address := range sockets.of(m.PID()) {
+				n.owners[address] = m
+			}
 		}
 	}
-	return nil
+	return n.owners[key]
 }
 
-// socketInode finds a connection in /proc/net/tcp by its local address.
-func socketInode(local net.Addr) string {
-	tcp, ok := local.(*net.TCPAddr)
-	if !ok || tcp.IP.To4() == nil {
-		return ""
-	}
-	ip := tcp.IP.To4()
-	wanted := fmt.Sprintf("%02X%02X%02X%02X:%04X", ip[3], ip[2], ip[1], ip[0], tcp.Port)
-	table, err := os.ReadFile("/proc/net/tcp")
-	if err != nil {
-		return ""
-	}
+// socketAddress formats an IPv4 address as /proc/net/tcp does.
+func socketAddress(address net.Addr) string {
+	tcp := address.(*net.TCPAddr)
+	return fmt.Sprintf("%08X:%04X", binary.NativeEndian.Uint32(tcp.IP.To4()), tcp.Port)
+}
+
+// sockets maps the names of TCP sockets in /proc/PID/fd to their local addresses.
+type sockets map[string]string
+
+func listSockets() sockets {
+	found := sockets{}
+	table, _ := os.ReadFile("/proc/net/tcp") // without it, no fault of the network can be proved
 	for line := range strings.Lines(string(table)) {
 		// sl local_address rem_address st queues timers retransmits uid timeout inode
-		if fields := strings.Fields(line); len(fields) > 9 && fields[1] == wanted {
-			return fields[9]
+		if fields := strings.Fields(line); len(fields) > 9 {
+			found["socket:["+fields[9]+"]"] = fields[1]
 		}
 	}
-	return ""
+	return found
 }
 
-func hasSocket(pid int, inode string) bool {
-	links, err := filepath.Glob("/proc/" + strconv.Itoa(pid) + "/fd/*")
-	if err != nil {
-		return false
-	}
+// of returns the local addresses of the sockets of a process.
+func (s sockets) of(pid int) (addresses []string) {
+	links, _ := filepath.Glob("/proc/" + strconv.Itoa(pid) + "/fd/*") // the pattern is valid
 	for _, link := range links {
-		if target, err := os.Readlink(link); err == nil && target == "socket:["+inode+"]" {
-			return true
+		if name, err := os.Readlink(link); err == nil && s[name] != "" {
+			addresses = append(addresses, s[name])
 		}
 	}
-	return false
+	return addresses
 }
 
 // conditionSet is a disturbance that changes the conditions of existing proxies.

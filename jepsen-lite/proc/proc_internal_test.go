@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -71,9 +72,9 @@ func TestSocketsAreFoundByTheirAddress(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	inode := socketInode(c.LocalAddr())
-	if inode == "" || !hasSocket(os.Getpid(), inode) || hasSocket(os.Getpid(), inode+"0") {
-		t.Errorf("inode %q of %v is not found as ours", inode, c.LocalAddr())
+	sockets, address := listSockets(), socketAddress(c.LocalAddr())
+	if !slices.Contains(sockets.of(os.Getpid()), address) || slices.Contains(sockets.of(os.Getppid()), address) {
+		t.Errorf("%v is not found as ours", c.LocalAddr())
 	}
 }
 
