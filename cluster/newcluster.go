@@ -62,7 +62,9 @@ func saveSnapshot(store *storage.Store, machine *fsm.Machine, index, term uint64
 // Survivor describes the data of a surviving member of a cluster that has lost its majority.
 type Survivor struct {
 	ClusterID string
-	LastIndex uint64 // index of the survivor's last entry
+	// LastTerm and LastIndex identify the survivor's last entry. Of several survivors, the one with
+	// the highest term, and then the highest index, has every committed entry that any of them has.
+	LastTerm, LastIndex uint64
 	// Ahead maps each member known to be ahead of the survivor to its last applied index. It may be
 	// incomplete.
 	Ahead map[string]uint64
@@ -94,7 +96,14 @@ func ReadSurvivor(store *storage.Store, machine *fsm.Machine) (Survivor, error) 
 	if err != nil {
 		return Survivor{}, err
 	}
-	s := Survivor{ClusterID: cmp.Or(machine.ClusterID(), identity.ClusterID), LastIndex: last.Index, Ahead: map[string]uint64{}, Others: map[string]string{}, Unusable: identity.Unusable}
+	s := Survivor{
+		ClusterID: cmp.Or(machine.ClusterID(), identity.ClusterID),
+		LastTerm:  last.Term,
+		LastIndex: last.Index,
+		Ahead:     map[string]uint64{},
+		Others:    map[string]string{},
+		Unusable:  identity.Unusable,
+	}
 	if s.LastIndex == 0 {
 		return s, fmt.Errorf("%s has no data of a cluster yet", identity.NodeID)
 	}

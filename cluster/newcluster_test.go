@@ -3,6 +3,7 @@ package cluster_test
 import (
 	"net/http"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -189,6 +190,29 @@ func TestSurvivorIsBehind(t *testing.T) {
 		raiseRecord(t, n1, "n2")
 		if ahead := n1.Recover().Ahead; len(ahead) != 1 || ahead["n2"] != 1_000_000 {
 			t.Errorf("ahead are %v", ahead)
+		}
+	})
+}
+
+// A deposed leader may have the longest log, and still lack acknowledged changes. The term of its
+// last entry shows that.
+func TestSurvivorsAreComparedByTheirLogs(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Nodes: 5}, func(t *testing.T, c *clustertest.Cluster) {
+		deposed := c.WaitLeader()
+		c.WaitAgree()
+		c.Isolate(deposed)
+		var uncommitted sync.WaitGroup
+		for range 50 {
+			uncommitted.Go(func() { deposed.Increase(group, key, 1) })
+		}
+		uncommitted.Wait()
+		current := c.WaitLeader(c.Others(deposed)...)
+		mustIncrease(t, current, 1)
+		for _, n := range c.Nodes() {
+			n.Crash()
+		}
+		if worse, better := deposed.Recover(), current.Recover(); worse.LastTerm >= better.LastTerm {
+			t.Errorf("the deposed leader has %+v, and its successor %+v", worse, better)
 		}
 	})
 }

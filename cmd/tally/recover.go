@@ -65,9 +65,11 @@ func (p *program) recoverCommand() *cobra.Command {
 		Use:   "recover",
 		Short: "Continue with one node after a majority was lost for good",
 		Long: `Make a node a new cluster of its own, with everything that is in its data directory. Do this only if so many
-members are lost for good that the others have no majority. If several are left, take the one that shows the highest
-"APPLIED" in "tally status". Changes that this node had not received are lost, and the command says what it knows
-about them.
+members are lost for good that the others have no majority. Changes that this node had not received are lost, and the
+command says what it knows about them.
+
+If several nodes are left, run it for each, and compare the rows "last entry". Start only the node with the highest
+term there, or with the highest index if the terms are equal.
 
 Stop all nodes first: the command refuses to work while it can reach another member. ` + nextSteps + `
 
@@ -99,12 +101,16 @@ func recoveryDocument(r server.Recovery) document {
 		Node string `json:"node"`
 		contents
 		OldClusterID string            `json:"oldClusterId"`
+		LastTerm     uint64            `json:"lastTerm"`
 		LastEntry    uint64            `json:"lastEntry"`
 		Ahead        map[string]uint64 `json:"ahead"`
 		Missing      string            `json:"missing"`
-	}{r.NodeID, newContents(r.Contents), r.Survivor.ClusterID, r.Survivor.LastIndex, r.Survivor.Ahead, missing(r)}
+	}{r.NodeID, newContents(r.Contents), r.Survivor.ClusterID, r.Survivor.LastTerm, r.Survivor.LastIndex, r.Survivor.Ahead, missing(r)}
 	rows := append([][]string{{"node", r.NodeID}}, value.rows()...)
-	rows = append(rows, []string{"old cluster", value.OldClusterID}, []string{"missing", value.Missing})
+	rows = append(rows,
+		[]string{"old cluster", value.OldClusterID},
+		[]string{"last entry", fmt.Sprintf("term %d, index %d", value.LastTerm, value.LastEntry)},
+		[]string{"missing", value.Missing})
 	return document{value: value, header: contentsHeader, rows: rows, note: nextSteps}
 }
 
