@@ -145,10 +145,10 @@ func TestLeaderReplacesItsDeletedSnapshot(t *testing.T) {
 		leader := c.WaitLeader()
 		away, other := c.Others(leader)[0], c.Others(leader)[1]
 		isolateUntilSnapshot(t, c, leader, away)
-		snapshots := filepath.Join(dir, leader.ID, "snapshots")
-		if err := errors.Join(other.Close(), os.RemoveAll(snapshots), os.Mkdir(snapshots, 0o700)); err != nil {
+		if err := other.Close(); err != nil {
 			t.Fatal(err)
 		}
+		deleteSnapshots(t, dir, leader)
 		time.Sleep(5 * time.Second)
 		c.Heal()
 		c.WaitAgree()
@@ -272,16 +272,50 @@ func TestRestartedLeaderReplacesItsSnapshot(t *testing.T) {
 			t.Fatal(err)
 		}
 		leader.Start()
-		snapshots := filepath.Join(dir, leader.ID, "snapshots")
-		if err := errors.Join(os.RemoveAll(snapshots), os.Mkdir(snapshots, 0o700)); err != nil {
-			t.Fatal(err)
-		}
+		deleteSnapshots(t, dir, leader)
 		c.Heal()
 		c.WaitAgree()
 		if reply := away.Read(group); reply.Counters[key] != 21 {
 			t.Errorf("%s reads %v, want 21", away.ID, reply)
 		}
 	})
+}
+
+// A node knows the latest configuration only from the snapshot that it received. It must still be
+// able to change the members after that snapshot is deleted.
+func TestMembersChangeAfterSnapshotsWereDeleted(t *testing.T) {
+	dir := t.TempDir()
+	clustertest.Run(t, clustertest.Options{Nodes: 5, Configure: smallLogOnFiles(dir)}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		others := c.Others(leader)
+		away := others[0]
+		c.WaitAgree()
+		c.Isolate(away)
+		if reply := leader.RemoveMember(others[1].ID); !reply.OK() {
+			t.Fatal(reply)
+		}
+		for range 20 {
+			mustIncrease(t, leader, 1)
+		}
+		time.Sleep(time.Second) // the leader takes a snapshot and truncates its log
+		c.Heal()
+		c.WaitAgree(leader, away)
+		if reply := leader.TransferLeadership(away.ID); !reply.OK() {
+			t.Fatal(reply)
+		}
+		deleteSnapshots(t, dir, away)
+		if reply := away.RemoveMember(others[2].ID); !reply.OK() {
+			t.Error(reply)
+		}
+	})
+}
+
+func deleteSnapshots(t *testing.T, dir string, n *clustertest.Node) {
+	t.Helper()
+	snapshots := filepath.Join(dir, n.ID, "snapshots")
+	if err := errors.Join(os.RemoveAll(snapshots), os.Mkdir(snapshots, 0o700)); err != nil {
+		t.Fatal(err)
+	}
 }
 
 func smallLogOnFiles(dir string) func(*server.Config) {

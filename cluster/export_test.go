@@ -16,13 +16,7 @@ func (n *Node) Raft() *raft.Raft { return n.raft.Raft }
 
 // ConfigurationIndex returns the index of the Raft configuration that the node's next
 // change is based on.
-func (n *Node) ConfigurationIndex() (uint64, error) {
-	index, err := n.membership.configurationIndex()
-	if err != nil {
-		return 0, err
-	}
-	return index, nil
-}
+func (n *Node) ConfigurationIndex() uint64 { return n.membership.configurationIndex() }
 
 // Port is the node's peer port, for tests that send messages to other nodes in its name.
 func (n *Node) Port() *peer.Port { return n.port }

@@ -321,6 +321,18 @@ type appliedLog struct {
 	sent  *sentSnapshots
 }
 
+// LastIndex implements raft.LogStore. Once Raft has started, it is at least the index of the newest
+// snapshot. The library subtracts the two to decide whether a snapshot is due. With an empty log,
+// the difference would underflow, and an idle node would take snapshots forever.
+func (l *appliedLog) LastIndex() (uint64, error) {
+	last, err := l.LogStore.LastIndex()
+	if r := l.check.raft; r.started() {
+		snapshot, _ := r.snapshotEnd()
+		last = max(last, snapshot)
+	}
+	return last, err
+}
+
 // DeleteRange implements raft.LogStore. It allows compaction, which deletes a prefix covered by a
 // snapshot. Any other deletion of applied entries stops the node. The log may be empty (first is 0)
 // if a snapshot from the leader was just installed.

@@ -31,8 +31,6 @@ type raftNode struct {
 	stopped chan struct{}
 	// snapshotMissing is set when Raft wants to send its snapshot, and the store does not list it.
 	snapshotMissing atomic.Bool
-	// restored describes the snapshot that Raft started from. It is nil if there was none.
-	restored *raft.SnapshotMeta
 
 	id      string
 	machine *fsm.Machine
@@ -94,11 +92,21 @@ func (r *raftNode) open(config *Config, port *peer.Port, exchange *exchange) (er
 		return fmt.Errorf("cannot start Raft: %w", err)
 	}
 	// No other node is admitted before opened is closed.
-	if err := errors.Join(exchange.identity.readLog(store.Log, r), r.findRestored(store)); err != nil {
+	if err := exchange.identity.readLog(store.Log, r); err != nil {
 		r.Shutdown()
 		return err
 	}
 	return nil
+}
+
+// started reports whether open has returned.
+func (r *raftNode) started() bool {
+	select {
+	case <-r.opened:
+		return true
+	default:
+		return false
+	}
 }
 
 // recoverDamage turns a panic of raft.NewRaft into an error that says what to do. The library

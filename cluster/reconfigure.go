@@ -16,19 +16,13 @@ import (
 // addNonVoter adds a member without a vote. If the node already is a member, only its
 // address changes.
 func (m *membership) addNonVoter(ctx context.Context, id, address string) *counter.Error {
-	prevIndex, err := m.configurationIndex()
-	if err != nil {
-		return err
-	}
+	prevIndex := m.configurationIndex()
 	return m.waitCommitted(ctx, m.raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(address), prevIndex, m.config.RequestTimeout))
 }
 
 // changeServer changes the address or the suffrage of a member.
 func (m *membership) changeServer(ctx context.Context, id string, change func(*raft.Server)) *counter.Error {
-	prevIndex, err := m.configurationIndex()
-	if err != nil {
-		return err
-	}
+	prevIndex := m.configurationIndex()
 	server, ok := m.raft.server(id)
 	if !ok {
 		return counter.Errorf(counter.InvalidRequest, "%s is no longer a member", id).WithParam("id")
@@ -42,10 +36,7 @@ func (m *membership) changeServer(ctx context.Context, id string, change func(*r
 }
 
 func (m *membership) removeServer(ctx context.Context, id string) *counter.Error {
-	prevIndex, err := m.configurationIndex()
-	if err != nil {
-		return err
-	}
+	prevIndex := m.configurationIndex()
 	return m.waitCommitted(ctx, m.raft.RemoveServer(raft.ServerID(id), prevIndex, m.config.RequestTimeout))
 }
 
@@ -103,17 +94,13 @@ func (m *membership) freeAddress(ctx context.Context, address, except string) *c
 
 // configurationIndex returns the index of the latest committed Raft configuration that this node
 // knows. The library does not report it: GetConfiguration().Index() is always 0 in v1.7.3. The
-// index is therefore taken from the applied log or from the newest snapshot, whichever is later.
-func (m *membership) configurationIndex() (uint64, *counter.Error) {
+// index is therefore taken from the applied log or from the restored snapshot, whichever is later.
+func (m *membership) configurationIndex() uint64 {
 	index := m.raft.machine.ConfigurationIndex()
-	snapshots, err := m.config.Storage.Snapshots.List()
-	if err != nil {
-		return 0, counter.Errorf(counter.Internal, "the snapshots cannot be listed: %v", err)
+	if snapshot := m.config.Storage.Restored(); snapshot != nil {
+		index = max(index, snapshot.ConfigurationIndex)
 	}
-	if len(snapshots) > 0 {
-		index = max(index, snapshots[0].ConfigurationIndex)
-	}
-	return index, nil
+	return index
 }
 
 // waitCommitted waits until a change of the configuration is committed.

@@ -93,11 +93,7 @@ func TestLeaderKnowsTheIndexOfTheLatestConfiguration(t *testing.T) {
 	clustertest.Run(t, clustertest.Options{Configure: withSmallLog}, func(t *testing.T, c *clustertest.Cluster) {
 		change := func(off uint64) error {
 			leader := c.WaitLeader().Process().Cluster()
-			index, err := leader.ConfigurationIndex()
-			if err != nil {
-				t.Fatal(err)
-			}
-			return leader.Raft().RemoveServer("nobody", index+off, 0).Error()
+			return leader.Raft().RemoveServer("nobody", leader.ConfigurationIndex()+off, 0).Error()
 		}
 		check := func(from string) {
 			t.Helper()

@@ -327,3 +327,19 @@ func TestNewClusterMissesNoSnapshot(t *testing.T) {
 		}
 	})
 }
+
+// A node has an empty log after it has installed a snapshot. That is no reason to take another.
+func TestIdleNodeTakesNoSnapshots(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Configure: withSmallLog}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		away := c.Others(leader)[0]
+		isolateUntilSnapshot(t, c, leader, away)
+		c.Heal()
+		c.WaitAgree()
+		before := away.Disk().Calls(storage.OpCloseSnapshot)
+		time.Sleep(5 * time.Second)
+		if taken := away.Disk().Calls(storage.OpCloseSnapshot) - before; taken > 1 {
+			t.Errorf("%s has taken %d snapshots of the same state", away.ID, taken)
+		}
+	})
+}

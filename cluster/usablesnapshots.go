@@ -18,9 +18,7 @@ type usableSnapshots struct {
 // the one that Raft uses. Raft could not restore them, so another node could not either. List also
 // sets snapshotMissing if the snapshot in use is gone.
 func (s usableSnapshots) List() ([]*raft.SnapshotMeta, error) {
-	select {
-	case <-s.raft.opened:
-	default:
+	if !s.raft.started() {
 		return s.SnapshotStore.List()
 	}
 	used, _ := s.raft.snapshotEnd()
@@ -33,26 +31,16 @@ func (s usableSnapshots) List() ([]*raft.SnapshotMeta, error) {
 	return list, nil
 }
 
-// findRestored sets r.restored. It is called when Raft has just started.
-func (r *raftNode) findRestored(store *storage.Store) error {
-	used, _ := r.snapshotEnd()
-	list, err := store.Snapshots.List()
-	if at := slices.IndexFunc(list, func(meta *raft.SnapshotMeta) bool { return meta.Index == used }); at >= 0 {
-		r.restored = list[at]
-	}
-	return err
-}
-
 // rewriteRestored writes the snapshot that Raft started from again, unless the state has changed
 // since. The library takes no snapshot until it has applied an entry.
 func (r *raftNode) rewriteRestored(store *storage.Store) error {
+	meta := store.Restored()
 	snapshot, err := r.machine.Snapshot()
 	if err != nil {
 		return err
 	}
 	defer snapshot.Release()
 	// Read the index after the state was captured, because Raft may apply entries at any time.
-	meta := r.restored
 	if meta == nil || r.machine.AppliedIndex() > meta.Index {
 		return nil
 	}

@@ -3,7 +3,6 @@ package storage
 import (
 	"errors"
 	"io"
-	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 )
@@ -12,16 +11,19 @@ import (
 // Raft waits for Restore to return, both at startup and when a leader sends a snapshot.
 type restorer struct {
 	raft.BatchingFSM
-	log      raft.LogStore
-	restores atomic.Uint64 // how many snapshots were restored
+	store *Store
 }
 
 // Machine wraps a state machine for raft.NewRaft. The log is changed only after the state machine
 // has restored a snapshot without an error. If the restore fails, Raft falls back to the previous
 // snapshot and needs the entries that follow it.
 func (s *Store) Machine(machine raft.BatchingFSM) raft.FSM {
-	return &restorer{BatchingFSM: machine, log: s.Log}
+	return &restorer{BatchingFSM: machine, store: s}
 }
+
+// Restored describes the snapshot that Raft has restored last, at startup or from a leader. It is
+// nil if there was none. The snapshot itself may no longer exist.
+func (s *Store) Restored() *raft.SnapshotMeta { return s.restored.Load() }
 
 // Snapshot implements raft.FSM.
 func (r *restorer) Snapshot() (raft.FSMSnapshot, error) {
@@ -29,14 +31,14 @@ func (r *restorer) Snapshot() (raft.FSMSnapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &ownSnapshot{FSMSnapshot: snapshot, restorer: r, restores: r.restores.Load()}, nil
+	return &ownSnapshot{FSMSnapshot: snapshot, store: r.store, restored: r.store.Restored()}, nil
 }
 
 // ownSnapshot is a snapshot taken by this node, as opposed to one received from the leader.
 type ownSnapshot struct {
 	raft.FSMSnapshot
-	restorer *restorer
-	restores uint64 // value of restorer.restores when the snapshot was taken
+	store    *Store
+	restored *raft.SnapshotMeta // result of Store.Restored when the snapshot was taken
 }
 
 // Persist writes the snapshot. It fails if a snapshot from the leader has been installed since s
@@ -44,7 +46,7 @@ type ownSnapshot struct {
 // it could not send the entries that follow the installed snapshot.
 func (s *ownSnapshot) Persist(sink raft.SnapshotSink) error {
 	err := s.FSMSnapshot.Persist(sink)
-	if err == nil && s.restorer.restores.Load() != s.restores {
+	if err == nil && s.store.Restored() != s.restored {
 		return errors.New("a newer snapshot was installed meanwhile")
 	}
 	return err
@@ -55,9 +57,9 @@ func (r *restorer) Restore(source io.ReadCloser) error {
 	if err := r.BatchingFSM.Restore(source); err != nil {
 		return err
 	}
-	r.restores.Add(1)
-	snapshot := source.(raft.ReadCloserWrapper).WrappedReadCloser().(*snapshotContent)
-	return followSnapshot(r.log, snapshot.index, snapshot.term)
+	meta := source.(raft.ReadCloserWrapper).WrappedReadCloser().(*snapshotContent).meta
+	r.store.restored.Store(meta)
+	return followSnapshot(r.store.Log, meta.Index, meta.Term)
 }
 
 // followSnapshot makes the log consistent with a snapshot that ends at the given index and term. If

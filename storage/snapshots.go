@@ -50,13 +50,13 @@ func (s *snapshotStore) Open(id string) (meta *raft.SnapshotMeta, content io.Rea
 		s.guard.snapshotUnreadable.Store(true)
 		return nil, nil, err
 	}
-	return meta, &snapshotContent{ReadCloser: content, index: meta.Index, term: meta.Term}, nil
+	return meta, &snapshotContent{ReadCloser: content, meta: meta}, nil
 }
 
-// snapshotContent is an open snapshot. restorer needs its index and term.
+// snapshotContent is an open snapshot. restorer needs its metadata.
 type snapshotContent struct {
 	io.ReadCloser
-	index, term uint64 // last entry that the snapshot covers
+	meta *raft.SnapshotMeta
 }
 
 var errSnapshotsStopped = errors.New("the node stops")

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -142,8 +143,9 @@ type Store struct {
 	Snapshots raft.SnapshotStore
 	Identity  IdentityStore
 
-	backing Backing
-	guard   *guard
+	backing  Backing
+	guard    *guard
+	restored atomic.Pointer[raft.SnapshotMeta]
 }
 
 // Assemble returns a Store that uses b. If b is empty, it creates the node's identity. It fails
