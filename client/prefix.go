@@ -139,7 +139,7 @@ func (w *prefixWatch) copy(ctx context.Context, receive func([]Event) bool) (pos
 	listed := make(map[string]uint64) // ModRevision of the groups that have changed since the start
 	events := []Event{{Reset: &counter.Reading{}}}
 	for cursor, more := "", true; more; {
-		page, err := w.list(ctx, cursor)
+		page, err := w.list(ctx, cursor, groupsLimit)
 		if err != nil {
 			return "", err
 		}
@@ -150,6 +150,15 @@ func (w *prefixWatch) copy(ctx context.Context, receive func([]Event) bool) (pos
 			if g.ModRevision > start {
 				listed[g.Group], newest = g.ModRevision, max(newest, g.ModRevision)
 			}
+		}
+		if !more {
+			// A page can lack groups that were deleted after its revision. The revision of a later
+			// list includes these deletes.
+			end, err := w.list(ctx, "", 1)
+			if err != nil {
+				return "", err
+			}
+			newest = max(newest, end.Revision)
 		}
 		if !more || time.Since(asked) >= reachInterval {
 			var changes []Event
@@ -184,9 +193,9 @@ type listedPage struct {
 	next string // the cursor of the next page
 }
 
-func (w *prefixWatch) list(ctx context.Context, cursor string) (p listedPage, err error) {
+func (w *prefixWatch) list(ctx context.Context, cursor string, limit int) (p listedPage, err error) {
 	err = retry(ctx, func() (err error) {
-		p.GroupPage, p.next, err = w.client.groups(ctx, w.prefix, cursor, true)
+		p.GroupPage, p.next, err = w.client.groups(ctx, w.prefix, cursor, limit, true)
 		return err
 	})
 	return p, err

@@ -200,6 +200,27 @@ func TestCopyIsCompleteAfterTheList(t *testing.T) {
 	}
 }
 
+// TestCopyWaitsForDeletesWithinAPage: a batch deletes two groups while the node reads the last page.
+// The page has the first group and lacks the second, and none of its revisions shows the batch.
+func TestCopyWaitsForDeletesWithinAPage(t *testing.T) {
+	var listed atomic.Bool
+	copied := copyFrom(t, func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case r.URL.Path == "/v1/groups" && !listed.Swap(true):
+			ok(`{"revision":10,"groups":[{"group":"room:1","size":1,"modRevision":5,"counters":{"a":1}}]}`)(w, r)
+		case r.URL.Path == "/v1/groups":
+			ok(`{"revision":11,"groups":[]}`)(w, r)
+		case r.URL.Query().Has("cursor"):
+			ok(`{"cursor":"11","events":[{"revision":11,"type":"delete","group":"room:1","key":"a"},{"revision":11,"type":"delete","group":"room:2","key":"a"}]}`)(w, r)
+		default:
+			ok(`{"cursor":"10","events":[]}`)(w, r)
+		}
+	})
+	if copied.cursor != "11" || len(copied.groups) > 0 {
+		t.Errorf("the copy at %s has %v", copied.cursor, copied.groups)
+	}
+}
+
 // TestCopyOfQuietGroups: a stream without events tells its position only every 10 seconds. If other
 // groups change meanwhile, the copy does not wait for that.
 func TestCopyOfQuietGroups(t *testing.T) {

@@ -89,7 +89,7 @@ func (c *Client) Groups(ctx context.Context, prefix string, options ...GroupsOpt
 	return func(yield func(counter.GroupSummary, error) bool) {
 		cursor := ""
 		for {
-			page, next, err := c.groups(ctx, prefix, cursor, o.counters)
+			page, next, err := c.groups(ctx, prefix, cursor, groupsLimit, o.counters)
 			if err != nil {
 				yield(counter.GroupSummary{}, err)
 				return
@@ -108,8 +108,8 @@ func (c *Client) Groups(ctx context.Context, prefix string, options ...GroupsOpt
 }
 
 // groups returns one page and the cursor of the next, "" for the last page.
-func (c *Client) groups(ctx context.Context, prefix, cursor string, counters bool) (page counter.GroupPage, next string, err error) {
-	query := url.Values{"limit": {strconv.Itoa(groupsLimit)}}
+func (c *Client) groups(ctx context.Context, prefix, cursor string, limit int, counters bool) (page counter.GroupPage, next string, err error) {
+	query := url.Values{"limit": {strconv.Itoa(limit)}}
 	if prefix != "" {
 		query.Set("prefix", prefix)
 	}

@@ -222,7 +222,7 @@ export class Chat {
     const watch = new PrefixWatch({
       ...this.#feed,
       prefix,
-      list: (signal) => this.#groupPages(prefix, true, { signal, timeout: TIMEOUT_MAX_MS }),
+      list: (signal) => this.#pagesToCopy(prefix, { signal, timeout: TIMEOUT_MAX_MS }),
       updated: (...update) => this.#callBack(prefix, callback, ...update),
       failed: (error) => {
         this.#prefixWatches.delete(watch)
@@ -455,6 +455,19 @@ export class Chat {
   #groupPages(prefix, counters, options) {
     const query = new URLSearchParams({ prefix, counters: String(counters), int64: 'string' })
     return this.#pages(`/v1/groups?${query}`, (reply) => Array.isArray(reply.groups), options)
+  }
+
+  /**
+   * Lists groups with their counters, and ends with an empty page that has the current revision. The
+   * other pages can lack groups that were deleted after their revisions.
+   *
+   * @param {string} prefix
+   * @param {CallOptions} options
+   */
+  async *#pagesToCopy(prefix, options) {
+    yield* this.#groupPages(prefix, true, options)
+    const { revision } = await this.#read(`/v1/groups?${new URLSearchParams({ prefix, limit: '1' })}`, (reply) => Array.isArray(reply.groups), options)
+    yield { revision, groups: [] }
   }
 
   /**

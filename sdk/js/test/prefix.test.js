@@ -160,8 +160,9 @@ for (const seed of seeds) {
 }
 
 test('a copy waits for deletes that only some pages show', async (t) => {
-  // One batch deletes the groups a and b between the two pages.
-  const pages = [{ revision: 100, groups: [{ group: 'a', size: 1, modRevision: 90, counters: { x: '1' } }], next: 'a' }, { revision: 101, groups: [] }]
+  // One batch deletes the groups a and b while the node reads the second page, so only a later list
+  // has its revision.
+  const pages = [{ revision: 100, groups: [{ group: 'a', size: 1, modRevision: 90, counters: { x: '1' } }], next: 'a' }, { revision: 100, groups: [] }, { revision: 101, groups: [] }]
   const deletes = { cursor: cursorOf(101), events: ['a', 'b'].map((group) => ({ revision: 101, type: 'delete', group, key: 'x' })) }
   const node = await FakeNode.start(t, [json({ cursor: cursorOf(100), events: [] })], (request, response) => {
     if (request.url.startsWith('/v1/groups')) json(pages.shift())(request, response)
