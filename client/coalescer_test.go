@@ -216,6 +216,29 @@ func TestRefusedCounterFailsAlone(t *testing.T) {
 	callers.Wait()
 }
 
+// TestFullStateRefusesOnlyNewCounters checks that additions to an existing counter succeed in a batch
+// with new counters for which the cluster has no room.
+func TestFullStateRefusesOnlyNewCounters(t *testing.T) {
+	url, stop := startNode(func(config *server.Config) { config.StateBytesMax = 1 << 20 })
+	defer stop()
+	c := gathering(t, 50*time.Millisecond, url)
+	err := c.Counter("g", "old").Set(t.Context(), 1)
+	for round := 0; err == nil; round++ {
+		batch := make([]counter.Operation, counter.BatchOperationsMax)
+		for i := range batch {
+			batch[i] = counter.Operation{Kind: counter.Set, Group: fmt.Sprintf("%d-%0100d", round, i), Counters: []counter.Counter{{Key: "k"}}}
+		}
+		_, err = c.Batch(t.Context(), batch)
+	}
+	list := []addition{{key: "a", delta: 1}, {key: "old", delta: 1}, {key: "b", delta: 1}}
+	addAll(c, "g", list)
+	for _, one := range list {
+		if old := one.key == "old"; old && one.value != 2 || !old && !errors.Is(one.err, counter.StateFull) {
+			t.Errorf("%s: %d, %v", one.key, one.value, one.err)
+		}
+	}
+}
+
 // TestRefusedCountersCostFewBatches checks that hundreds of refusals for the same reason cause
 // little delay.
 func TestRefusedCountersCostFewBatches(t *testing.T) {

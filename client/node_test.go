@@ -11,13 +11,16 @@ import (
 
 // startNode runs a node on free ports of the loopback interface. It returns the URL and a
 // function that stops the node.
-func startNode() (url string, stop func()) {
+func startNode(configure ...func(*server.Config)) (url string, stop func()) {
 	dir, err := os.MkdirTemp("", "tally-client")
 	must(err)
 	config := server.Default()
 	config.DataDir = dir
 	config.HTTPAddr, config.PeerAddr = "127.0.0.1:0", "127.0.0.1:0"
 	config.Fatal = func(err error) { panic(err) }
+	for _, change := range configure {
+		change(&config)
+	}
 	n, err := server.Open(config)
 	must(err)
 	waitReady(n.HTTPURL())

@@ -17,7 +17,8 @@ type batchSender struct {
 
 // send applies the cells and records a result for every addition. If one operation causes the batch
 // to be refused, the rest are resent without it. Operations on the same group as the refused one go
-// last, because they may also be refused. A batch that is too large is split in half.
+// last, because they may also be refused. A batch that is too large is split in half. So is one
+// that is refused with counter.StateFull, which does not say which counters are new.
 func (s *batchSender) send(cells []*cell) {
 	var deferred []func()
 	for len(cells) > 0 {
@@ -29,7 +30,7 @@ func (s *batchSender) send(cells []*cell) {
 			}
 			break
 		}
-		if errors.Is(err, counter.BodyTooLarge) && len(cells) > 1 {
+		if (errors.Is(err, counter.BodyTooLarge) || errors.Is(err, counter.StateFull)) && len(cells) > 1 {
 			first, second := cells[:len(cells)/2], cells[len(cells)/2:]
 			deferred = append(deferred, func() { s.send(second) })
 			cells = first
