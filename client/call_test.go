@@ -38,6 +38,15 @@ func TestKeysThatWouldNotArrive(t *testing.T) {
 	}
 }
 
+// TestExpiryOfExistingCountersIsRefused checks that a change is not sent without its condition.
+func TestExpiryOfExistingCountersIsRefused(t *testing.T) {
+	server := serve(t, increased(7, 1))
+	_, err := like(dial(t, nil, server), client.Expire(counter.Expiry{Rule: counter.ExpireNever, Existing: true}))
+	if sent := len(server.requests()); !errors.Is(err, counter.InvalidRequest) || sent > 0 {
+		t.Errorf("%v after %d requests", err, sent)
+	}
+}
+
 // TestMutationEnds checks the result of a change after each sequence of replies.
 func TestMutationEnds(t *testing.T) {
 	sm := map[string]any{"revision": 9} // decided by the state machine

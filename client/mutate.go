@@ -97,6 +97,11 @@ func (c *Client) mutate(ctx context.Context, m *counter.Mutation, options []Call
 		}
 		m.Operations[0].Hold = o.hold
 	}
+	for i := range m.Operations {
+		if m.Operations[i].Expiry.Existing {
+			return counter.Result{}, invalid(counter.Errorf(counter.InvalidRequest, "the HTTP API does not support Expiry.Existing; leave it out").WithParam("ttl"))
+		}
+	}
 	if err := m.Check(); err != nil {
 		return counter.Result{}, invalid(err)
 	}
