@@ -47,6 +47,16 @@ func TestExpiryOfExistingCountersIsRefused(t *testing.T) {
 	}
 }
 
+// TestCodeOfAProxyIsNoRefusal checks that a read continues after a proxy's error in JSON.
+func TestCodeOfAProxyIsNoRefusal(t *testing.T) {
+	server := serve(t, func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, `{"code":"ServiceUnavailable","message":"no upstream"}`, http.StatusServiceUnavailable)
+	}, ok(`{"group":"room","revision":5,"counters":{}}`))
+	if _, err := dial(t, nil, server).Get(t.Context(), "room"); err != nil {
+		t.Error(err)
+	}
+}
+
 // TestMutationEnds checks the result of a change after each sequence of replies.
 func TestMutationEnds(t *testing.T) {
 	sm := map[string]any{"revision": 9} // decided by the state machine

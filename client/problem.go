@@ -16,7 +16,7 @@ import (
 type problem struct {
 	Code         counter.Code    `json:"code"`
 	Detail       string          `json:"detail"`
-	Definite     bool            `json:"definite"`
+	Definite     *bool           `json:"definite"`
 	Param        string          `json:"param"`
 	Operation    *int            `json:"operation"`
 	Key          string          `json:"key"`
@@ -35,12 +35,15 @@ func decodeProblem(header http.Header, body []byte) (_ *counter.Error, definite 
 	if p.Code == "" {
 		return nil, false, errors.New("it has no code")
 	}
+	if p.Definite == nil { // errors of proxies can have a code, too
+		return nil, false, errors.New(`the field "definite" is missing`)
+	}
 	return &counter.Error{
 		Code: p.Code, Detail: p.Detail, Param: p.Param, Operation: p.Operation, Key: p.Key, Value: p.Value,
 		Revision: p.Revision, ServerTimeMs: p.ServerTimeMs, Leader: p.Leader,
 		RetryAfter: retryAfter(header),
 		Replayed:   header.Get("Idempotent-Replayed") == "true",
-	}, p.Definite, nil
+	}, *p.Definite, nil
 }
 
 // retryAfterMax limits the wait that a response can ask for.
