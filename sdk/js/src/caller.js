@@ -1,5 +1,5 @@
 import { TallyError, givenUp } from './errors.js'
-import { send } from './request.js'
+import { isRefused, send } from './request.js'
 import { Scope, backoff, pause } from './scope.js'
 import { mintUUIDv7 } from './uuidv7.js'
 
@@ -119,6 +119,7 @@ class Attempts {
     // This is the answer of the state machine, which is the same for all attempts.
     if (revision !== undefined) return 'settled'
     if (status === undefined || status >= 500 || !failure.definite) return 'retry'
+    if (reason === 'unreachable' && !isRefused(failure)) return 'retry' // a proxy is busy, or has lost its node
     // The request was refused before it reached the state machine. That says nothing about earlier
     // attempts.
     return earlier ? 'retry' : 'settled'

@@ -203,7 +203,7 @@ export class Feed {
 }
 
 /**
- * Reports whether another endpoint may succeed. Some proxies answer 404 while their node is down.
+ * Reports whether another endpoint may succeed. It may be behind another proxy.
  *
  * @param {unknown} error
  */

@@ -141,13 +141,15 @@ function refusal(response, text, endpoint, request) {
 }
 
 /**
- * Reports whether a node refuses the request permanently.
+ * Reports whether a node or a proxy refuses the request permanently. Some proxies answer 404 while
+ * their node is down.
  *
  * @param {unknown} error
  * @returns {error is TallyError & {status: number}}
  */
 export function isRefused(error) {
-  return error instanceof TallyError && error.status !== undefined && isRefusal(error.status)
+  if (!(error instanceof TallyError) || error.status === undefined) return false
+  return isRefusal(error.status) && !(error.status === 404 && error.reason === 'unreachable')
 }
 
 /**

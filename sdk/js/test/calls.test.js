@@ -40,6 +40,7 @@ const repeated = [
   ['too many calls after an unknown outcome', [unknown, limited]],
   ['a refusal of another attempt after an unknown outcome', [reset, forbidden]],
   ['something in between that fails', [proxy(502), proxy(504), proxy(408)]],
+  ['a proxy that has lost its node', [proxy(404)]],
   ['a full disk', [problem('disk_full', { status: 507, errorCode: 10002 })]],
   ['an answer that is none', [json({}), json({ group: 'h', revision: 7, counters: { a: '3' } }), json({ group: 'g', counters: { a: 3 } }), json({ group: 'g', counters: {} }), json(null)]],
   ['a mistake of the server', [problem('internal', { status: 500, definite: false })]],
@@ -177,6 +178,11 @@ test('reads carry no key, and go on over nodes that fail', async (t) => {
   const { data } = await client(node).getGroupCounters({ groupID: 'g', keyList: ['b', 'none', 'b'] })
   assert.deepEqual(data, { groupID: 'g', counters: { b: 9007199254740993n } })
   assert.deepEqual(node.keys, [undefined, undefined, undefined])
+})
+
+test('a read is repeated when a proxy is busy or has lost its node', async (t) => {
+  const node = await FakeNode.start(t, [proxy(404), proxy(408), proxy(429), increased])
+  assert.deepEqual(await client(node).get('g'), { a: 3 })
 })
 
 test('reads are never answered from here', async (t) => {

@@ -174,6 +174,18 @@ test('a copy waits for deletes that only some pages show', async (t) => {
   assert.deepEqual(await new Promise((resolve, reject) => tally.watchPrefix('', resolve, reject)), new Map())
 })
 
+test('a copy is made although a proxy fails at first', async (t) => {
+  const proxy = (/** @type {number} */ status) => (/** @type {any} */ _, /** @type {any} */ response) => response.writeHead(status).end()
+  const lists = [proxy(429)]
+  const node = await FakeNode.start(t, [proxy(404), json({ cursor: cursorOf(100), events: [] })], (request, response) => {
+    const answer = request.url.startsWith('/v1/groups') ? (lists.shift() ?? json({ revision: 100, groups: [] })) : stream()
+    answer(request, response)
+  })
+  const tally = connect(node.url)
+  t.after(() => tally.destroy())
+  assert.deepEqual(await new Promise((resolve, reject) => tally.watchPrefix('', resolve, reject)), new Map())
+})
+
 test('a prefix that is refused ends the watch with the reason', async (t) => {
   const node = await FakeNode.start(t, [], problem('forbidden', { status: 403 }))
   const tally = connect(node.url)

@@ -311,7 +311,7 @@ test('a join that takes too long or is given up is undone', async (t) => {
 
 test('a join is repeated when a proxy asks to come back later', async (t) => {
   const later = (/** @type {number} */ status) => (/** @type {any} */ _, /** @type {any} */ response) => response.writeHead(status, { 'Retry-After': '0' }).end('later')
-  const node = await FakeNode.start(t, [later(429), later(408)], watchable)
+  const node = await FakeNode.start(t, [later(429), later(408), later(404)], watchable)
   const { tim, heard } = listener(t, node)
   await tim.joinGroup({ groupID: 'g' })
   await until(() => heard.length > 0)
