@@ -76,6 +76,7 @@ func (r *raftNode) open(config *Config, port *peer.Port, exchange *exchange) (er
 		Port:        port,
 		LocalAddr:   config.peerAddr(port),
 		CurrentTerm: func() uint64 { return r.CurrentTerm() },
+		CommitIndex: func() uint64 { <-r.opened; return r.CommitIndex() },
 		SnapshotEnd: r.snapshotEnd,
 		Voters:      r.voters,
 		HasEntry: func(index, term uint64) bool {

@@ -337,3 +337,31 @@ func TestRemovedNodeEndsItsWatches(t *testing.T) {
 		}
 	})
 }
+
+// The leader dies while it removes one of four voters, before the other two have that entry. They
+// need the vote of the node that was to be removed.
+func TestLeaderDiesDuringARemoval(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Nodes: 4}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		c.WaitAgree()
+		gone := c.Others(leader)[0]
+		stay := c.Others(leader, gone)
+		const delay = 60 * time.Millisecond
+		for _, n := range stay {
+			c.Delay(leader, n, delay)
+		}
+		members := func(n *clustertest.Node) int {
+			return len(n.Process().Cluster().Raft().GetConfiguration().Configuration().Servers)
+		}
+		var removal sync.WaitGroup
+		defer removal.Wait()
+		removal.Go(func() { leader.RemoveMember(gone.ID) })
+		c.WaitFor("the leader to begin the removal", func() bool { return members(leader) == 3 })
+		time.Sleep(delay / 4)
+		leader.Crash()
+		if members(stay[0]) < 4 || members(stay[1]) < 4 {
+			t.Fatal("the removal has reached another voter: the test shows nothing")
+		}
+		mustIncrease(t, c.WaitLeader(c.Running()...), 1)
+	})
+}

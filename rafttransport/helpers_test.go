@@ -38,6 +38,7 @@ func transportConfig(id string) rafttransport.Config {
 	return rafttransport.Config{
 		LocalAddr:     peertest.Address(id),
 		CurrentTerm:   func() uint64 { return 0 },
+		CommitIndex:   func() uint64 { return 0 },
 		SnapshotEnd:   func() (index, term uint64) { return 0, 0 },
 		Voters:        func() []string { return nil },
 		HasEntry:      func(index, term uint64) bool { return false },

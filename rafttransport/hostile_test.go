@@ -18,7 +18,7 @@ import (
 // TestRequestsThatHarmRaftDoNotReachIt: the Raft library does not validate requests.
 func TestRequestsThatHarmRaftDoNotReachIt(t *testing.T) {
 	const configuration = raft.LogConfiguration
-	voter := raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: "n1:9101"}}})
+	voter := raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: "n1:9101"}, {ID: "n2", Address: "n2:9101"}}})
 	entry := func(e raft.Log) any {
 		return &raft.AppendEntriesRequest{RPCHeader: header("n1"), Term: 7, PrevLogEntry: 10, PrevLogTerm: 7, Entries: []*raft.Log{&e}}
 	}

@@ -38,6 +38,8 @@ type Config struct {
 	LocalAddr string
 	// CurrentTerm returns Raft's current term.
 	CurrentTerm func() uint64
+	// CommitIndex returns Raft's commit index.
+	CommitIndex func() uint64
 	// SnapshotEnd returns the index and the term of the last entry in the newest
 	// snapshot that Raft has written or restored, 0 for none.
 	SnapshotEnd func() (index, term uint64)
@@ -52,8 +54,8 @@ type Config struct {
 	// transport calls end when the other node has installed the snapshot, or when the transfer has
 	// failed.
 	SendSnapshot func(index uint64) (end func())
-	// ReplicatesTo reports whether this node is the leader of the term and has to keep
-	// the other node up to date.
+	// ReplicatesTo reports whether this node is the leader of the term, and nodeID is a member.
+	// nodeID may be the ID of this node.
 	ReplicatesTo func(nodeID string, term uint64) bool
 	Logger       hclog.Logger
 }
@@ -132,6 +134,9 @@ func (t *Transport) Consumer() <-chan raft.RPC { return t.requests }
 func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if isHeartbeat(args) {
 		return t.entries.send(id, t.address(id, target), args, resp)
+	}
+	if err := t.waitRemovalCommitted(id, args); err != nil {
+		return err
 	}
 	noBackoff := true
 	for rest := args; rest != nil; {

@@ -208,3 +208,38 @@ func (t *Transport) admitCandidate(request any) {
 		header.ID = []byte(voters[0])
 	}
 }
+
+// removalInterval is how often a leader checks whether the removal of a node is committed.
+const removalInterval = time.Millisecond
+
+// waitRemovalCommitted delays a request that tells a node of its own removal until that entry is
+// committed. It fails if the sender's leadership ends first.
+//
+// A node with such an entry refuses to vote for nodes that lack it. So it must start elections
+// itself until the entry is committed (Raft thesis, section 4.2.2), but the library does not. If
+// the leader died, three running voters of four could never elect another one.
+func (t *Transport) waitRemovalCommitted(id raft.ServerID, args *raft.AppendEntriesRequest) error {
+	isTarget := func(server raft.Server) bool { return server.ID == id }
+	var removal uint64
+	for _, e := range args.Entries {
+		if e.Type != raft.LogConfiguration || e.Term != args.Term || checkConfiguration(e.Data) != nil {
+			continue
+		}
+		if !slices.ContainsFunc(raft.DecodeConfiguration(e.Data).Servers, isTarget) {
+			removal = e.Index
+		}
+	}
+	for committed := args.LeaderCommitIndex; committed < removal; {
+		select {
+		case <-time.After(removalInterval):
+		case <-t.closed:
+			return raft.ErrTransportShutdown
+		}
+		// Check leadership last, because a later leader may commit another entry at this index.
+		committed = t.config.CommitIndex()
+		if sender := string(args.ID); !t.config.ReplicatesTo(sender, args.Term) {
+			return raft.ErrLeadershipLost
+		}
+	}
+	return nil
+}
