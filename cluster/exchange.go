@@ -217,7 +217,9 @@ func (e *exchange) askMember(ctx context.Context, id string) (nodeInfo, error) {
 	var refused *peer.RefusedError
 	if errors.As(err, &refused) && refused.ByRemote {
 		e.data.refused(refused)
-		e.members.refusedBy(id, refused.Reason)
+		if e.refusalCounts(ctx, id) {
+			e.members.refusedBy(id, refused.Reason)
+		}
 	}
 	if err != nil {
 		return nodeInfo{}, err
@@ -239,6 +241,18 @@ func (e *exchange) askMember(ctx context.Context, id string) (nodeInfo, error) {
 	e.clock.observe(id, answer.ClockMs, asked, e.clock.elapsed())
 	e.learn(answer)
 	return answer, nil
+}
+
+// refusalCounts reports whether a refusal at a member's address may mean that the cluster continues
+// without this node. The only voter cannot have been removed, so it ignores other clusters. Its own
+// members may refuse it as a copy.
+func (e *exchange) refusalCounts(ctx context.Context, id string) bool {
+	if !slices.Equal(e.raft.voters(), []string{e.config.NodeID}) {
+		return true
+	}
+	address, _ := e.members.peerAddr(id)
+	hello, err := e.port.Identify(ctx, address)
+	return err == nil && hello.ClusterID == e.identity.clusterID()
 }
 
 // checkSnapshot requests the leader's status before Raft installs a snapshot that is older than

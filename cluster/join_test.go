@@ -76,3 +76,20 @@ func TestJoiningNodeDoesNotBootstrap(t *testing.T) {
 		}
 	})
 }
+
+// The only other member is a non-voter that loses its disk and forms a cluster of its own.
+func TestOnlyVoterIgnoresAnotherCluster(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Nodes: 1}, func(t *testing.T, c *clustertest.Cluster) {
+		n1, n2 := c.WaitLeader(), c.Add("n2")
+		n2.Configure(func(config *server.Config) { config.Join, config.NonVoter = []string{"n1:9101"}, true })
+		n2.Start()
+		waitReady(t, c, n2)
+		n2.Crash()
+		n2.Wipe()
+		n2.Configure(func(config *server.Config) { config.Join, config.NonVoter = nil, false })
+		n2.Start()
+		c.WaitLeader(n2)
+		time.Sleep(10 * time.Second) // virtual: n1 asks n2 once a second
+		wantReady(t, n1, true, true)
+	})
+}
