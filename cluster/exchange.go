@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -70,6 +71,9 @@ type exchange struct {
 	disk     *diskSpace
 	data     *dataCheck
 	admit    func(peer.Hello) error
+
+	// unasked counts the rounds since another voter requested the status of this leader.
+	unasked atomic.Int32
 }
 
 // hashes returns the node's current state hash, followed by its checkpoints.
@@ -140,6 +144,7 @@ func (n *Node) exchangePeriodically() {
 		n.clock.update()
 		n.disk.observe(n.raft.leaderID(), n.raft.voters(), answers)
 		n.membership.recordAddresses(n.tasks.ctx, answers)
+		n.membership.resignIfUnreachable(n.tasks.ctx, answers)
 		level.check(n.tasks.ctx)
 		select {
 		case <-n.tasks.ctx.Done():
@@ -300,6 +305,9 @@ func (e *exchange) handle(call *peer.Call) {
 			e.data.records.raise(question.ID, record{Progress: question.Progress})
 		}
 		e.learn(question)
+		if question.ID != e.config.NodeID && slices.Contains(e.raft.voters(), question.ID) {
+			e.unasked.Store(0)
+		}
 	}
 	call.Reply(toJSON(answer))
 }

@@ -197,3 +197,23 @@ func TestOldAddressIsNotWrittenBack(t *testing.T) {
 		c.WaitAgree()
 	})
 }
+
+// A node that advertises a wrong address can win an election, because it opens the connections for
+// that. The other nodes cannot forward requests to it.
+func TestLeaderThatCannotBeReachedHandsOver(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		wrong := c.WaitLeader()
+		c.WaitAgree()
+		others := c.Others(wrong)
+		wrong.Crash()
+		wrong.Configure(func(config *server.Config) { config.AdvertisePeerAddr = wrong.ID + ":9999" })
+		c.Cut(others[0], others[1])
+		c.Cut(others[1], others[0])
+		wrong.Start()
+		c.WaitFor(wrong.ID+" to lead", func() bool { return wrong.Read(group).OK() })
+		c.Heal()
+		for _, n := range others {
+			c.WaitFor(n.ID+" to accept changes", func() bool { return n.Increase(group, key, 1).OK() })
+		}
+	})
+}

@@ -87,3 +87,31 @@ func (m *membership) waitForSuccessor(ctx context.Context) *counter.Error {
 		}
 	}
 }
+
+// unaskedMax is the number of exchanges without a request from another voter after which a leader
+// considers itself unreachable.
+const unaskedMax = 5
+
+// resignIfUnreachable transfers leadership if no other voter can connect to this leader, and those
+// that answered are a majority without it. Raft needs only the connections that the leader opens,
+// but followers open their own to forward requests. It is called after each exchange.
+func (m *membership) resignIfUnreachable(ctx context.Context, answers map[string]nodeInfo) {
+	voters, answering := m.raft.voters(), 0
+	for _, id := range voters {
+		if _, answered := answers[id]; answered {
+			answering++
+		}
+	}
+	if !m.raft.ready() || answering <= len(voters)/2 {
+		m.exchange.unasked.Store(0)
+		return
+	}
+	if m.exchange.unasked.Add(1)%unaskedMax != 0 {
+		return
+	}
+	m.logger.Warn("transferring leadership, because no voter connects to this node; check its address and firewall", "address", m.exchange.peerAddr)
+	ctx, cancel := context.WithTimeout(ctx, exchangeInterval)
+	defer cancel()
+	// Even a successful transfer returns an error, because the successor cannot reach this node.
+	_ = m.serve(ctx, membershipRequest{Action: actionTransfer})
+}
