@@ -20,6 +20,9 @@ const (
 	commandTimeout = 15 * time.Second // for the next bytes of a command
 	writeTimeout   = 10 * time.Second // for a client that does not read
 	lingerTimeout  = 2 * time.Second  // for the client to close its side after the server has
+
+	// pipelineTimeout is how long a refusal waits for further commands of the same pipeline.
+	pipelineTimeout = 10 * time.Millisecond
 )
 
 // busy is the value of connection.used while commands are executed.
@@ -137,7 +140,19 @@ func (c *connection) execute() bool {
 	}
 	p.flush()
 	c.filled = copy(c.buffer, text)
+	if p.refusedAlone && c.sentMore() {
+		p.halt(errAfterRefusal())
+		return c.execute()
+	}
 	return true
+}
+
+// sentMore reports whether the client has sent more without waiting for its reply. It reads those
+// bytes into the buffer, which must be empty.
+func (c *connection) sentMore() bool {
+	_ = c.SetReadDeadline(time.Now().Add(pipelineTimeout))
+	c.filled, _ = c.Read(c.buffer) // receive notices a broken connection
+	return c.filled > 0
 }
 
 // send writes the replies. It returns false if the write fails or times out.

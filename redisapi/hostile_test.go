@@ -55,6 +55,21 @@ func TestNothingFollowsARefusedCommandWhenTheStateIsFull(t *testing.T) {
 	}
 }
 
+// Some clients write each command of a pipeline separately, so the first one arrives alone.
+func TestNothingFollowsARefusedCommandThatArrivedAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		listener := make(pipes)
+		start(t, newLeaderless(1), func(c *redisapi.Config) { _ = c.Listener.Close(); c.Listener = listener })
+		near, far := net.Pipe()
+		defer near.Close()
+		listener <- readerConn{far, io.MultiReader(strings.NewReader(encode("SET a 0")), strings.NewReader(encode("INCR a")))}
+		c := &client{t, near, bufio.NewReader(near)}
+		if got := c.reply() + " | " + c.reply(); !strings.HasPrefix(got, "-TRYAGAIN no leader | -TRYAGAIN an earlier") {
+			t.Error(got)
+		}
+	})
+}
+
 func TestRefusedCommandCanBeRepeated(t *testing.T) {
 	addr, _ := start(t, newLeaderless(1))
 	c := dial(t, addr)

@@ -27,6 +27,8 @@ type pipeline struct {
 	transaction *transaction
 	// pipelined means that the last commands arrived together.
 	pipelined bool
+	// refusedAlone means that the last command arrived alone and got TRYAGAIN.
+	refusedAlone bool
 	// halted, if not nil, is the error with which all further commands are refused.
 	halted error
 	closed bool // the connection ends after the replies
@@ -34,7 +36,7 @@ type pipeline struct {
 
 // begin prepares the pipeline for newly received commands.
 func (p *pipeline) begin() {
-	p.current, p.pipelined = false, false
+	p.current, p.pipelined, p.refusedAlone = false, false, false
 	p.authenticate()
 }
 
@@ -259,12 +261,17 @@ func isTemporary(err *counter.Error) bool {
 // refused handles the refusal of a command that may succeed later. Some clients then repeat the
 // whole pipeline, so none of the commands that follow may take effect.
 func (p *pipeline) refused(failure *counter.Error) {
+	p.refusedAlone = !p.pipelined
 	if p.pipelined {
-		p.halt(counter.Errorf(counter.Overloaded, "an earlier command of this pipeline was refused; this one changed nothing; repeat both on a new connection"))
+		p.halt(errAfterRefusal())
 	}
 	if failure.Code == counter.RateLimited {
 		p.wait(counter.RefusalDelay)
 	}
+}
+
+func errAfterRefusal() error {
+	return counter.Errorf(counter.Overloaded, "an earlier command of this pipeline was refused; this one changed nothing; repeat both on a new connection")
 }
 
 // wait waits for delay, or until the server stops.
