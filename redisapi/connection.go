@@ -1,6 +1,7 @@
 package redisapi
 
 import (
+	"crypto/tls"
 	"io"
 	"math"
 	"net"
@@ -19,6 +20,7 @@ const (
 	signInTimeout  = 10 * time.Second // from connecting to AUTH
 	commandTimeout = 15 * time.Second // for the next bytes of a command
 	writeTimeout   = 10 * time.Second // for a client that does not read
+	drainTimeout   = time.Second      // replaces writeTimeout at shutdown
 	lingerTimeout  = 2 * time.Second  // for the client to close its side after the server has
 
 	// pipelineTimeout is how long a refusal waits for further commands of the same pipeline.
@@ -48,6 +50,7 @@ func (c *connection) serve() {
 			c.used.Store(busy)
 		}
 		if !c.execute() || !c.send() {
+			c.abort()
 			return
 		}
 		if c.pipeline.authenticated {
@@ -58,6 +61,15 @@ func (c *connection) serve() {
 			return
 		}
 	}
+}
+
+// abort closes the connection at once. With TLS, Close would wait for a client that does not read.
+func (c *connection) abort() {
+	conn := c.Conn
+	if encrypted, ok := conn.(*tls.Conn); ok {
+		conn = encrypted.NetConn()
+	}
+	_ = conn.Close()
 }
 
 // linger closes the writing side of the connection, and discards what the client still sends. If a
@@ -166,6 +178,11 @@ func (c *connection) send() bool {
 		defer c.used.Store(busy)
 	}
 	_ = c.SetWriteDeadline(time.Now().Add(writeTimeout))
+	select {
+	case <-c.pipeline.server.closing: // checked after the deadline is set, as in receive
+		_ = c.SetWriteDeadline(time.Now().Add(drainTimeout))
+	default:
+	}
 	_, err := c.Write(out)
 	if c.pipeline.out = out[:0]; cap(out) > bufferBytes {
 		c.pipeline.out = nil

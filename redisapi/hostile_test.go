@@ -350,6 +350,27 @@ func TestClientsThatDoNotReadMakeRoom(t *testing.T) {
 	})
 }
 
+func TestShutdownDoesNotWaitForUnreadReplies(t *testing.T) {
+	for _, delay := range []time.Duration{0, time.Second} { // the write begins before or after Shutdown
+		synctest.Test(t, func(t *testing.T) {
+			backend := newMemory()
+			backend.afterRead = func() { time.Sleep(delay) }
+			listener := make(pipes)
+			_, stop := start(t, backend, func(c *redisapi.Config) { _ = c.Listener.Close(); c.Listener = listener })
+			near, far := net.Pipe()
+			defer near.Close()
+			listener <- far
+			_, _ = io.WriteString(near, encode("GET a"))
+			synctest.Wait()
+			begin := time.Now()
+			stop()
+			if took := time.Since(begin); took > delay+time.Second {
+				t.Errorf("with a read of %v, it took %v", delay, took)
+			}
+		})
+	}
+}
+
 // With TLS 1.2, one Read can return the last bytes of a client together with io.EOF.
 func TestLastCommandsAreExecuted(t *testing.T) {
 	listener := make(pipes)

@@ -146,11 +146,7 @@ func (s *Server) evictLocked() {
 	}
 	s.evicted.Inc()
 	delete(s.connections, idlest)
-	if encrypted, ok := idlest.Conn.(*tls.Conn); ok { // its Close would wait for a client that does not read
-		_ = encrypted.NetConn().Close()
-		return
-	}
-	_ = idlest.Close()
+	idlest.abort()
 }
 
 func (s *Server) close(c *connection) {
@@ -168,6 +164,7 @@ func (s *Server) Shutdown(ctx context.Context) {
 	s.mu.Lock()
 	for c := range s.connections {
 		_ = c.SetReadDeadline(time.Now()) // unblocks connections that wait for a command
+		_ = c.SetWriteDeadline(time.Now().Add(drainTimeout))
 	}
 	s.mu.Unlock()
 	stop := context.AfterFunc(ctx, s.abort)
@@ -182,7 +179,7 @@ func (s *Server) abort() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.connections {
-		_ = c.Close()
+		c.abort()
 	}
 }
 
