@@ -165,7 +165,9 @@ func hset(a []string) (change, error) {
 }
 
 func hdel(a []string) (change, error) {
-	o := counter.Operation{Kind: counter.Delete, Group: a[0], Keys: slices.Compact(slices.Sorted(slices.Values(a[1:])))}
+	// The clone frees the space of repeated fields, which a transaction would retain.
+	keys := slices.Clone(slices.Compact(slices.Sorted(slices.Values(a[1:]))))
+	o := counter.Operation{Kind: counter.Delete, Group: a[0], Keys: keys}
 	return change{operations: []counter.Operation{o}, reply: replyDeleted}, nil
 }
 

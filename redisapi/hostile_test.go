@@ -207,16 +207,18 @@ func (pipes) Addr() net.Addr { return &net.TCPAddr{} }
 // with them.
 func TestTransactionsTakeLittleMemory(t *testing.T) {
 	addr, _ := start(t, newMemory())
-	c := dial(t, addr)
-	c.do("MULTI")
-	before := heap()
-	for i := range 500 {
-		if got := c.do(fmt.Sprintf("HINCRBY group%d key %s1", i, strings.Repeat("0", 60_000))); got != "QUEUED" {
-			t.Fatal(got)
+	for _, command := range []string{"HINCRBY group key " + strings.Repeat("0", 60_000), "HDEL group" + strings.Repeat(" key", 1900)} {
+		c := dial(t, addr)
+		c.do("MULTI")
+		before := heap()
+		for range 500 {
+			if got := c.do(command); got != "QUEUED" {
+				t.Fatal(got)
+			}
 		}
-	}
-	if took := heap() - before; took > 5<<20 {
-		t.Errorf("500 queued commands take %d bytes", took)
+		if took := heap() - before; took > 5<<20 {
+			t.Errorf("%.20s: 500 queued commands take %d bytes", command, took)
+		}
 	}
 }
 
