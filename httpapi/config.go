@@ -95,3 +95,13 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	return c, nil
 }
+
+// CheckOriginsAndHosts returns an error if the values for Config.CORSOrigins or Config.AllowedHosts
+// are malformed.
+func CheckOriginsAndHosts(origins, hosts []string) error {
+	if _, err := newCORS(origins, nil); err != nil {
+		return err
+	}
+	_, err := newHosts("", hosts)
+	return err
+}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"tally/httpapi"
 	"tally/identity"
 	"tally/internal/tlsfiles"
 	"tally/peer"
@@ -40,6 +41,9 @@ func (c *Config) validateCallers() error {
 	}
 	if open := c.openAddr(); c.Identity == IdentityNone && !c.Insecure && open != "" {
 		return fmt.Errorf("with identity none, everyone who can reach %s is an admin; require tokens with identity jwt, listen on 127.0.0.1, or set insecure", open)
+	}
+	if err := httpapi.CheckOriginsAndHosts(c.CORSOrigins, c.AllowedHosts); err != nil {
+		return err
 	}
 	_, err := c.authenticate()
 	return err

@@ -8,7 +8,7 @@ import (
 	"tally/identity"
 )
 
-// validateUserSig returns an error if the UserSig settings are incomplete.
+// validateUserSig returns an error if the UserSig settings are incomplete or the key is unusable.
 func (c *Config) validateUserSig() error {
 	if (c.UserSigKeyFile == "") != (c.SDKAppID == 0) {
 		return errors.New("usersig-key-file and sdkappid belong together; set both or neither")
@@ -16,7 +16,8 @@ func (c *Config) validateUserSig() error {
 	if c.UserSigKeyFile != "" && len(c.UserSigAdmins) == 0 {
 		return errors.New("usersig-admins is empty, so no UserSig would be accepted; name at least one user")
 	}
-	return nil
+	_, err := c.authenticateOriginal()
+	return err
 }
 
 // authenticateOriginal returns the function that authenticates clients of the API

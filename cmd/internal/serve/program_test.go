@@ -66,6 +66,9 @@ func TestUsageErrors(t *testing.T) {
 		{"every address without an advertised one", "--peer-addr=0.0.0.0:9101", "", "advertise-peer-addr"},
 		{"a tiny log", "--log-bytes-max=1000", "", "log bytes max 1000 is too small; use at least 1048576"},
 		{"a URL with a query", "--advertise-http-url=http://example.org/?a=b", "", "want http://host:port"},
+		{"an origin without a scheme", "--cors-origin=example.org", "", "is not an origin"},
+		{"a host with a port", "--allowed-host=example.org:80", "", "is not a host name"},
+		{"a missing UserSig key", "--usersig-key-file=missing --sdkappid=1", "", "UserSig key"},
 		{"bad node ID", "--node-id=n/1", "", "letters, digits"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
