@@ -2,6 +2,7 @@ package httpapi_test
 
 import (
 	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -55,6 +56,18 @@ func TestRefusedGroups(t *testing.T) {
 		}
 	}
 	newAPI(t, func(config *httpapi.Config) { config.RefuseGroups = []string{} }).do("POST", "/v1/groups/g@TOPIC%23/counters/a/increase", "").ok()
+}
+
+// A group can be older than the pattern that refuses it.
+func TestRefusedGroupsAreDeletedByPrefix(t *testing.T) {
+	before := newAPI(t)
+	for _, group := range []string{"test-1", "test-2", "test-3"} {
+		before.do("POST", "/v1/groups/"+group+"/counters/a/increase", "").ok()
+	}
+	after := newAPI(t, func(config *httpapi.Config) { config.Backend, config.RefuseGroups = before.backend, []string{"*-2"} })
+	if got := after.do("DELETE", "/v1/groups?prefix=test-", "").body; !strings.Contains(got, `"deletedGroups":3`) {
+		t.Error(got)
+	}
 }
 
 // TestPrincipalDecides: the caller is the one that Config.Authenticate returns.
