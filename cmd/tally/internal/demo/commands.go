@@ -102,13 +102,15 @@ func (s *session) check(ctx context.Context) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	c, err := s.writers.compare(ctx)
-	switch {
+	switch p := s.writers.progress(); {
 	case err != nil:
 		return "", err
 	case len(c.values) == 0:
 		return fmt.Sprintf("%d changes acknowledged; no node can be read now: are two of three running?", c.acknowledged), nil
 	case !c.exact:
 		return fmt.Sprintf("NOT EXACT: %d changes acknowledged; the nodes count %v", c.acknowledged, c.values), errNotExact
+	case len(p.wrong) > 0: // the writers have continued from the wrong values
+		return "NOT EXACT: " + p.answers(), errNotExact
 	}
 	return fmt.Sprintf("exact: %d changes acknowledged, %d counted on each of %d nodes", c.acknowledged, c.acknowledged, len(c.values)), nil
 }

@@ -196,11 +196,14 @@ func TestWrongCountsAreNoticed(t *testing.T) {
 	if answers := f.writers.progress().answers(); !strings.Contains(answers, "NOT") {
 		t.Error(answers)
 	}
+	if err := f.run(t.Context(), "check"); !errors.Is(err, errNotExact) {
+		t.Errorf("after a wrong answer: got %v", err)
+	}
 	if _, err := f.writers.client.Set(t.Context(), group, map[string]int64{"nobody": 7}); err != nil {
 		t.Fatal(err)
 	}
-	if err := f.run(t.Context(), "check"); !errors.Is(err, errNotExact) {
-		t.Errorf("got %v", err)
+	if verdict, err := f.check(t.Context()); !errors.Is(err, errNotExact) || !strings.Contains(verdict, "the nodes count") {
+		t.Errorf("got %q, %v", verdict, err)
 	}
 }
 
