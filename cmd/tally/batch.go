@@ -40,7 +40,7 @@ The format is that of POST /v1/batch, {"operations": [...]}, or only the array.`
 		return p.with(func(calls *client.Client) error {
 			result, err := calls.Batch(c.Context(), operations, once.options()...)
 			if err != nil {
-				return nameOperation(err)
+				return keyedError{nameOperation(err)}
 			}
 			return p.print(batchDocument(result, operations))
 		})

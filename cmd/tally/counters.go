@@ -333,7 +333,7 @@ func (p *program) change(call func(*client.Client) (counter.Result, error), sing
 	return p.with(func(calls *client.Client) error {
 		result, err := call(calls)
 		if err != nil {
-			return err
+			return keyedError{err}
 		}
 		d := outcomeDocument(result.Outcomes[0])
 		d.value = changed{Group: result.Outcomes[0].Group, Revision: result.Revision, Replayed: result.Replayed, outcome: asOutcome(result.Outcomes[0])}

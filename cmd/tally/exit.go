@@ -55,6 +55,11 @@ type outputError struct{ error }
 
 func (e outputError) Unwrap() error { return e.error }
 
+// keyedError is the error of a change that can be repeated with --idempotency-key.
+type keyedError struct{ error }
+
+func (e keyedError) Unwrap() error { return e.error }
+
 // exitError ends the program with a code and without a message.
 type exitError int
 
@@ -79,7 +84,7 @@ func explain(err error, interrupted bool) explanation {
 		return explanation{text, "Find out whether it was made: tally status", exitUnknown}
 	case errors.Is(err, counter.OutcomeUnknown) && errors.As(err, &refusal) && refusal.Param != "": // the key has expired, and the text says what to do
 		return explanation{text, "", exitUnknown}
-	case errors.Is(err, counter.OutcomeUnknown) && !strings.Contains(text, "repeat it with the idempotency key "): // the call had no key
+	case errors.Is(err, counter.OutcomeUnknown) && !errors.As(err, new(keyedError)):
 		return explanation{text, "", exitUnknown}
 	case errors.Is(err, counter.OutcomeUnknown):
 		return explanation{text, "Repeat the command with --idempotency-key and that key; the change is applied only once.", exitUnknown}

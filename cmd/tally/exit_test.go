@@ -1,15 +1,34 @@
 package main
 
 import (
+	"net/http"
+	"net/http/httptest"
+	"strings"
 	"testing"
-
-	"tally/counter"
 )
 
-// "tally delete --prefix" has no idempotency key, and refuses --idempotency-key.
+// Only commands that take --idempotency-key advise it after an unknown outcome.
 func TestAdviceNamesNoMissingKey(t *testing.T) {
-	err := counter.Errorf(counter.OutcomeUnknown, "5 groups were deleted, and others may be; call it again to delete the rest")
-	if e := explain(err, false); e.code != exitUnknown || e.next != "" {
-		t.Errorf("got %+v", e)
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method != http.MethodGet {
+			panic(http.ErrAbortHandler)
+		}
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = w.Write([]byte(`{"id":"c","node":"n1","members":[{"id":"n1"}]}`))
+	}))
+	t.Cleanup(node.Close)
+	for line, want := range map[string]bool{
+		"increase a b": true, "confirm a b": true, "batch": true,
+		"delete --prefix a": false, "bench --time 500ms --warmup 0 --concurrency 1": false,
+	} {
+		t.Run(line, func(t *testing.T) {
+			t.Parallel()
+			var out strings.Builder
+			p := &program{Stdin: strings.NewReader(`[{"op":"delete","group":"a","all":true}]`), Stdout: &out, Stderr: &out}
+			code := p.Run(t.Context(), strings.Fields(line+" --timeout 1s -e "+node.URL))
+			if code != exitUnknown || strings.Contains(out.String(), "--idempotency-key") != want {
+				t.Errorf("exit code %d: %s", code, &out)
+			}
+		})
 	}
 }

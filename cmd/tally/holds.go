@@ -82,7 +82,7 @@ func (p *program) completeEndOfHold(c *cobra.Command, kind counter.Kind) {
 			}
 			result, err := end(c.Context(), args[0], args[1], once.options()...)
 			if err != nil {
-				return err
+				return keyedError{err}
 			}
 			ended := result.Outcomes[0].EndedHolds
 			d := document{header: []string{"HOLD", "COUNTERS"}, rows: [][]string{{args[1], strconv.Itoa(ended)}}}
