@@ -39,6 +39,9 @@ Exit with 1 and the reasons if one is not ready in time.`,
 		if !*ready {
 			return usagef("--ready cannot be turned off")
 		}
+		if c.Flags().Changed("node") && len(*nodes) == 0 { // perhaps an unset shell variable
+			return usagef("--node is empty; name a member, or leave the flag out")
+		}
 		asking := http.DefaultClient
 		if p.settings.CAFile != "" {
 			authorities, err := tlsfiles.ReadAuthorities(p.settings.CAFile)
