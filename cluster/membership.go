@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"encoding/json"
+	"slices"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -20,7 +21,10 @@ func (n *Node) AddMember(ctx context.Context, m counter.NewMember) (counter.Clus
 // RemoveMember removes a member permanently: neither its data directory nor its ID can be used to
 // rejoin. Repeating it is harmless.
 func (n *Node) RemoveMember(ctx context.Context, id string) (counter.Cluster, error) {
-	return n.changeMembership(ctx, membershipRequest{Action: actionRemove, ID: id})
+	view, err := n.changeMembership(ctx, membershipRequest{Action: actionRemove, ID: id})
+	// If this node was removed, it may never receive the new configuration.
+	view.Members = slices.DeleteFunc(view.Members, func(m counter.Member) bool { return m.ID == id })
+	return view, err
 }
 
 // TransferLeadership makes the voter with the given ID the leader, or any voter that

@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"context"
 	"net/http"
 	"strings"
 	"sync"
@@ -363,5 +364,20 @@ func TestLeaderDiesDuringARemoval(t *testing.T) {
 			t.Fatal("the removal has reached another voter: the test shows nothing")
 		}
 		mustIncrease(t, c.WaitLeader(c.Running()...), 1)
+	})
+}
+
+// A node that is asked to remove itself may answer before it has stored the new configuration.
+func TestRemovedNodeDoesNotListItself(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		n := c.Others(c.WaitLeader())[0]
+		c.WaitAgree()
+		n.Disk().Inject(storage.OpStoreLogs, memdisk.Fault{Delay: time.Second})
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		view, err := n.Process().Cluster().RemoveMember(ctx, n.ID)
+		if err != nil || len(view.Members) != 2 {
+			t.Errorf("the members are %+v, %v", view.Members, err)
+		}
 	})
 }
