@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -255,12 +256,12 @@ func (c *Config) validateNames() error {
 		if addr.name == "Redis address" && addr.value == "" {
 			continue
 		}
-		if _, _, err := net.SplitHostPort(addr.value); err != nil {
+		if !isHostPort(addr.value) {
 			return fmt.Errorf("%s %q: want host:port", addr.name, addr.value)
 		}
 	}
 	if c.AdvertisePeerAddr != "" {
-		if host, port, err := net.SplitHostPort(c.AdvertisePeerAddr); err != nil || host == "" || port == "" {
+		if !isHostPort(c.AdvertisePeerAddr) || strings.HasPrefix(c.AdvertisePeerAddr, ":") {
 			return fmt.Errorf("advertised peer address %q: want host:port", c.AdvertisePeerAddr)
 		}
 	}
@@ -286,7 +287,7 @@ func (c *Config) validateMembers() error {
 		return errors.New("non-voter needs join, with the address of a member")
 	}
 	for _, addr := range c.Join {
-		if _, _, err := net.SplitHostPort(addr); err != nil || strings.Contains(addr, "=") {
+		if !isHostPort(addr) || strings.Contains(addr, "=") {
 			return fmt.Errorf("join address %q: want host:port", addr)
 		}
 	}
@@ -295,7 +296,7 @@ func (c *Config) validateMembers() error {
 		if err := counter.CheckNodeID(m.ID); err != nil {
 			return fmt.Errorf("initial cluster: %w", err)
 		}
-		if _, _, err := net.SplitHostPort(m.PeerAddr); err != nil {
+		if !isHostPort(m.PeerAddr) {
 			return fmt.Errorf("initial cluster: address %q of %s: want host:port", m.PeerAddr, m.ID)
 		}
 		if seen[m.ID] || seen[m.PeerAddr] {
@@ -370,6 +371,15 @@ func (c *Config) validateLimits() error {
 		return fmt.Errorf("user calls window %v is not valid; use whole seconds from 1s to %v", w, ratelimit.WindowMax)
 	}
 	return nil
+}
+
+// isHostPort reports whether addr is host:port with a port from 0 to 65535. The host may be empty.
+func isHostPort(addr string) bool {
+	_, port, err := net.SplitHostPort(addr)
+	if err == nil {
+		_, err = strconv.ParseUint(port, 10, 16)
+	}
+	return err == nil
 }
 
 func isUnspecified(addr string) bool {

@@ -46,8 +46,8 @@ Web pages from localhost may call the nodes.`,
 	c.Flags().DurationVar(&flags.duration, "time", 0, "end after this time (default: run until you quit)")
 	c.Flags().BoolVar(&flags.noKeys, "no-keys", false, "print lines and read commands, even on a terminal")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		if !(flags.rate > 0 && flags.rate <= 10_000) || flags.port < 0 || flags.port > 65533 {
-			return usagef("--rate must be more than 0 and at most 10000, and --http-port 0 to 65533")
+		if !(flags.rate >= 1 && flags.rate <= 10_000) || flags.port < 0 || flags.port > 65533 {
+			return usagef("--rate must be 1 to 10000, and --http-port 0 to 65533")
 		}
 		if flags.duration < 0 {
 			return usagef("--time must not be negative")
