@@ -29,7 +29,7 @@ func (w *watchReply) servePoll() {
 		if w.refusal() != nil {
 			break
 		}
-		batch, err := w.watcher.Poll()
+		batch, err := w.poll()
 		if err != nil {
 			// The position has not moved, so the client loses nothing by an empty reply.
 			if errors.Is(err, counter.ShuttingDown) || errors.Is(err, counter.NoLeader) {

@@ -69,7 +69,7 @@ func (w *watchReply) serveStream() {
 			return
 		}
 		var err error
-		if w.batch, err = w.watcher.Poll(); err != nil {
+		if w.batch, err = w.poll(); err != nil {
 			return // the client resumes after the last id
 		}
 		if progress && w.batch.Position > w.handler.config.Hub.Published() {

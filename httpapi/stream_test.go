@@ -547,3 +547,30 @@ func TestLateStreamIsReplayed(t *testing.T) {
 		s.close()
 	})
 }
+
+// TestWatchBeganBeforeItsCluster: the cursors of such a watch do not name the cluster. It must end
+// before its first event, or another cluster would accept the cursor of that event.
+func TestWatchBeganBeforeItsCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var known atomic.Value
+		known.Store("")
+		a := serveStreams(t, func(c *httpapi.Config) { c.ClusterID = func() string { return known.Load().(string) } })
+		s := a.open(t, "/v1/groups/g/watch")
+		defer s.close()
+		first, _ := s.next()
+		waiting := a.poll("/v1/watch?prefix=")
+		synctest.Wait()
+
+		known.Store("cluster")
+		a.increase("g", "x")
+		(<-waiting).is(200, `{"cursor":"100","events":[]}`+"\n")
+		if got, ok := s.next(); ok {
+			t.Errorf("the stream continues with %+v", got)
+		}
+		again := a.open(t, "/v1/groups/g/watch", "Last-Event-ID", first.id)
+		defer again.close()
+		if got, _ := again.next(); !strings.HasPrefix(got.id, "101-") {
+			t.Errorf("the stream resumes with %+v", got)
+		}
+	})
+}

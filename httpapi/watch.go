@@ -33,7 +33,8 @@ func (c *call) watchGroup() *counter.Error {
 	if after == nil {
 		after = new(position)
 	}
-	return c.watch(&oneGroup{group: c.group, cluster: c.handler.clusterTag()}, *after, selection)
+	cluster := c.handler.clusterTag()
+	return c.watch(&oneGroup{group: c.group, cluster: cluster}, cluster, *after, selection)
 }
 
 func (c *call) watchGroups() *counter.Error {
@@ -71,7 +72,8 @@ func (c *call) watchPrefix(prefix string) *counter.Error {
 			return err.WithParam(param)
 		}
 	}
-	return c.watch(prefixFormat{cluster: c.handler.clusterTag()}, after, watch.Selection{Group: prefix, Prefix: true})
+	cluster := c.handler.clusterTag()
+	return c.watch(prefixFormat{cluster: cluster}, cluster, after, watch.Selection{Group: prefix, Prefix: true})
 }
 
 // watchMany watches several groups, from a cursor if there is one. param names the request
@@ -95,11 +97,12 @@ func (c *call) watchMany(param string, selections []watch.Selection, cursor *str
 	if err != nil {
 		return err.WithParam(param)
 	}
-	return c.watch(&manyGroups{checks: newChecks(selections, cluster)}, position{revision: revision}, selections...)
+	return c.watch(&manyGroups{checks: newChecks(selections, cluster)}, cluster, position{revision: revision}, selections...)
 }
 
-// watch starts a watch and leaves the reply to a watchReply, which outlives the call.
-func (c *call) watch(format watchFormat, after position, selections ...watch.Selection) *counter.Error {
+// watch starts a watch and leaves the reply to a watchReply, which outlives the call. cluster is
+// the tag in the cursors of format.
+func (c *call) watch(format watchFormat, cluster clusterTag, after position, selections ...watch.Selection) *counter.Error {
 	for i := range selections {
 		if err := c.checkWatch(&selections[i]); err != nil {
 			if _, many := format.(*manyGroups); many {
@@ -120,7 +123,7 @@ func (c *call) watch(format watchFormat, after position, selections ...watch.Sel
 		setWatchHeader(header, stream)
 		return c.reply(http.StatusOK, nil)
 	}
-	if after.cluster != 0 && c.handler.clusterTag() == 0 {
+	if after.cluster != 0 && cluster == 0 {
 		return clusterUnknown()
 	}
 	if c.isOfAnotherCluster(after, selections[0].Group) {
@@ -153,7 +156,7 @@ func (c *call) watch(format watchFormat, after position, selections ...watch.Sel
 	}
 	w := &watchReply{
 		handler: c.handler, w: c.w, gone: c.r.Context().Done(), expires: c.principal.Expires,
-		credentials: c.r.Header, keyChanges: c.keyChanges,
+		credentials: c.r.Header, keyChanges: c.keyChanges, cluster: cluster,
 		caller: c.caller, taken: taken, watcher: watcher, format: format, quoted: c.query.quoted, stream: stream, pacer: c.pacer(stream),
 	}
 	w.wait = w.untilExpiry(wait)

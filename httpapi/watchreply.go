@@ -28,7 +28,8 @@ type watchReply struct {
 	watcher *watch.Watcher
 	batch   watch.Batch // the newest events, not yet sent
 	format  watchFormat
-	quoted  bool // values as strings
+	cluster clusterTag // the tag in the cursors of format
+	quoted  bool       // values as strings
 	stream  bool
 	wait    time.Duration // how long a long poll waits
 	pacer   *pacer
@@ -41,8 +42,18 @@ func (w *watchReply) pollFirst() (err error) {
 	if !w.keepPace() {
 		return counter.Errorf(counter.InvalidRequest, "the client has disconnected")
 	}
-	w.batch, err = w.watcher.Poll()
+	w.batch, err = w.poll()
 	return err
+}
+
+// poll returns the next batch. If the watch began before the node knew its cluster, poll fails once
+// the cluster is known. The client then resumes, and gets cursors that name the cluster.
+func (w *watchReply) poll() (watch.Batch, error) {
+	batch, err := w.watcher.Poll()
+	if w.cluster == 0 && w.handler.clusterTag() != 0 {
+		return watch.Batch{}, clusterUnknown()
+	}
+	return batch, err
 }
 
 func (w *watchReply) close() {
