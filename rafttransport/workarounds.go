@@ -168,8 +168,8 @@ func (t *Transport) followsSnapshot(request *raft.AppendEntriesRequest) bool {
 }
 
 // skipOldSnapshot acknowledges an old snapshot without installing it, and reports whether it did
-// so. A snapshot is old if this node has a newer one, or if its log contains the snapshot's last
-// entry. A leader that missed a reply may send such a snapshot.
+// so. A snapshot is old if this node has the same or a newer one, or if its log contains the
+// snapshot's last entry. A leader that missed a reply may send such a snapshot.
 //
 // The library would install the old snapshot and resume at the next entry. If this node has deleted
 // that entry, it would panic or receive the snapshot repeatedly. If it still has the later entries,
@@ -179,8 +179,9 @@ func (t *Transport) skipOldSnapshot(rpc raft.RPC) bool {
 	if !ok {
 		return false
 	}
-	newest, _ := t.config.SnapshotEnd()
-	if newest <= request.LastLogIndex && !t.config.HasEntry(request.LastLogIndex, request.LastLogTerm) {
+	newest, term := t.config.SnapshotEnd()
+	same := newest > 0 && newest == request.LastLogIndex && term == request.LastLogTerm
+	if newest <= request.LastLogIndex && !same && !t.config.HasEntry(request.LastLogIndex, request.LastLogTerm) {
 		return false
 	}
 	_, err := io.Copy(io.Discard, rpc.Reader) // drain the snapshot data before replying
