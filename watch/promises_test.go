@@ -245,7 +245,9 @@ func TestOlderSnapshotIsRestored(t *testing.T) {
 	}
 	publish(hub, log[0])
 	applied = 1
-	wantBatch(t, mustPoll(t, mustWatch(t, hub, state("a"))), "4: reset@1 a[{x 1}] 2 a x=2 3 a x=3 4 a x=4")
+	if _, err := mustWatch(t, hub, state("a")).Poll(); !errors.Is(err, counter.Overloaded) {
+		t.Errorf("a watch began with a state before events that its client may have: %v", err)
+	}
 	publish(hub, log[1:]...)
 	wantBatch(t, mustPoll(t, watcher), "6: 5 a x=5 6 a x=6")
 	wantBatch(t, mustPoll(t, mustWatch(t, hub, after("a", 3))), "6: 4 a x=4 5 a x=5 6 a x=6")

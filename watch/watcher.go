@@ -221,14 +221,14 @@ func (w *Watcher) start(s *subscription) uint64 {
 // get their part of that change later, so readResets waits until it is published.
 func (w *Watcher) readResets() (found bool, err error) {
 	newest := uint64(0)
-	dropped := w.hub.dropped.Load()
+	published := w.hub.published.Load()
 	for i := range w.subscriptions {
 		if s := &w.subscriptions[i]; s.needsReset {
 			if s.chain == w.hub.all {
 				return false, w.hub.tooOld(w.position)
 			}
 			reading := w.hub.config.State(s.chain.group, s.keys)
-			if reading.Revision < dropped {
+			if reading.Revision < published {
 				return false, outdated()
 			}
 			s.reset, s.last = &reading, nil
