@@ -126,7 +126,8 @@ func (t *Transport) serveLibrary(raw net.Conn, from peer.Hello) error {
 				return err
 			}
 			t.admitCandidate(rpc.Command)
-			if t.skipOldSnapshot(rpc) {
+			if request, ok := rpc.Command.(*raft.InstallSnapshotRequest); ok {
+				t.install(rpc, request)
 				continue
 			}
 			select {

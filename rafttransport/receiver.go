@@ -59,11 +59,12 @@ func (t *Transport) serveEntries(conn net.Conn, from peer.Hello) error {
 	}
 }
 
-// ask returns Raft's reply to a request, or false if Raft has shut down.
-func (t *Transport) ask(request *raft.AppendEntriesRequest) (raft.RPCResponse, bool) {
+// ask returns Raft's reply to a request, or false if Raft has shut down. snapshot is the data that
+// follows an InstallSnapshot request, and nil for other requests.
+func (t *Transport) ask(request any, snapshot io.Reader) (raft.RPCResponse, bool) {
 	replies := make(chan raft.RPCResponse, 1)
 	select {
-	case t.requests <- raft.RPC{Command: request, RespChan: replies}:
+	case t.requests <- raft.RPC{Command: request, Reader: snapshot, RespChan: replies}:
 	case <-t.closed:
 		return raft.RPCResponse{}, false
 	}

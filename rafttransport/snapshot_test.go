@@ -2,6 +2,9 @@ package rafttransport_test
 
 import (
 	"io"
+	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,6 +13,7 @@ import (
 
 	"tally/internal/peertest"
 	"tally/internal/pipenet"
+	"tally/peer"
 	"tally/rafttransport"
 )
 
@@ -140,6 +144,36 @@ func TestSlowlyInstalledSnapshotIsConfirmed(t *testing.T) {
 		var answer raft.InstallSnapshotResponse
 		if err := n1.InstallSnapshot("n2", "n2:9101", request, &answer, io.LimitReader(data, 1000)); err != nil || !answer.Success {
 			t.Errorf("%+v, %v", answer, err)
+		}
+	})
+}
+
+// A delayed snapshot arrives while Raft installs a newer one. It must not replace that one.
+func TestOldSnapshotArrivesDuringAnInstallation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		var installed atomic.Uint64
+		n1 := c.open("n1", nil)
+		n2 := c.open("n2", func(_ *peer.Config, config *rafttransport.Config) {
+			config.SnapshotEnd = func() (index, term uint64) { return installed.Load(), 0 }
+		})
+		var sending sync.WaitGroup
+		defer sending.Wait()
+		for _, index := range []uint64{20, 10} {
+			request, _ := snapshotOf("n1")
+			request.LastLogIndex, request.Size = index, 0
+			sending.Go(func() {
+				_ = n1.InstallSnapshot("n2", "n2:9101", request, &raft.InstallSnapshotResponse{}, strings.NewReader(""))
+			})
+			time.Sleep(time.Second)
+		}
+		newer := <-n2.Consumer()
+		installed.Store(20)
+		newer.Respond(&raft.InstallSnapshotResponse{Success: true}, nil)
+		select {
+		case <-n2.Consumer():
+			t.Error("Raft has received the older snapshot")
+		case <-time.After(time.Second):
 		}
 	})
 }

@@ -64,12 +64,13 @@ type Config struct {
 type Transport struct {
 	*raft.NetworkTransport // for votes and leadership transfers
 
-	config    Config
-	snapshots *raft.NetworkTransport
-	entries   *connections
-	requests  chan raft.RPC // incoming requests, consumed by Raft
-	closed    <-chan struct{}
-	cancel    context.CancelFunc
+	config     Config
+	snapshots  *raft.NetworkTransport
+	entries    *connections
+	requests   chan raft.RPC // incoming requests, consumed by Raft
+	installing chan struct{} // semaphore of capacity 1, held while a snapshot is received
+	closed     <-chan struct{}
+	cancel     context.CancelFunc
 }
 
 var (
@@ -83,10 +84,11 @@ var (
 func New(config Config) *Transport {
 	ctx, cancel := context.WithCancel(config.Port.Context())
 	t := &Transport{
-		config:   config,
-		requests: make(chan raft.RPC),
-		closed:   ctx.Done(),
-		cancel:   cancel,
+		config:     config,
+		requests:   make(chan raft.RPC),
+		installing: make(chan struct{}, 1),
+		closed:     ctx.Done(),
+		cancel:     cancel,
 	}
 	t.entries = &connections{connect: t.connect, idle: make(map[raft.ServerID][]*connection)}
 	t.NetworkTransport = t.newLibrary(RequestTimeout)

@@ -149,14 +149,14 @@ func retryStale(send func() error) error {
 // reject the request, and the leader would resend the snapshot forever (hashicorp/raft#697). If the
 // snapshot matches PrevLogEntry, deliver therefore retries with that check disabled.
 func (t *Transport) deliver(request *raft.AppendEntriesRequest) (raft.RPCResponse, bool) {
-	reply, ok := t.ask(request)
+	reply, ok := t.ask(request, nil)
 	response, isResponse := reply.Response.(*raft.AppendEntriesResponse)
 	if !ok || !isResponse || response.Success || !t.followsSnapshot(request) {
 		return reply, ok
 	}
 	unchecked := *request
 	unchecked.PrevLogEntry, unchecked.PrevLogTerm = 0, 0
-	return t.ask(&unchecked)
+	return t.ask(&unchecked, nil)
 }
 
 func (t *Transport) followsSnapshot(request *raft.AppendEntriesRequest) bool {
@@ -167,26 +167,24 @@ func (t *Transport) followsSnapshot(request *raft.AppendEntriesRequest) bool {
 	return request.PrevLogEntry == index && request.PrevLogTerm == term
 }
 
-// skipOldSnapshot acknowledges an old snapshot without installing it, and reports whether it did
-// so. A snapshot is old if this node has the same or a newer one, or if its log contains the
-// snapshot's last entry. A leader that missed a reply may send such a snapshot.
+// install passes a snapshot to Raft and answers rpc. It acknowledges an old snapshot without
+// installing it. A snapshot is old if this node has the same or a newer one, or if its log contains
+// the snapshot's last entry. A leader that missed a reply may send such a snapshot.
 //
 // The library would install the old snapshot and resume at the next entry. If this node has deleted
 // that entry, it would panic or receive the snapshot repeatedly. If it still has the later entries,
 // it would not reapply their membership changes.
-func (t *Transport) skipOldSnapshot(rpc raft.RPC) bool {
-	request, ok := rpc.Command.(*raft.InstallSnapshotRequest)
-	if !ok {
-		return false
-	}
+func (t *Transport) install(rpc raft.RPC, request *raft.InstallSnapshotRequest) {
+	t.installing <- struct{}{}
+	defer func() { <-t.installing }()
 	newest, term := t.config.SnapshotEnd()
 	same := newest > 0 && newest == request.LastLogIndex && term == request.LastLogTerm
-	if newest <= request.LastLogIndex && !same && !t.config.HasEntry(request.LastLogIndex, request.LastLogTerm) {
-		return false
+	if newest > request.LastLogIndex || same || t.config.HasEntry(request.LastLogIndex, request.LastLogTerm) {
+		_, err := io.Copy(io.Discard, rpc.Reader) // drain the snapshot data before replying
+		rpc.Respond(&raft.InstallSnapshotResponse{Term: t.config.CurrentTerm(), Success: true}, err)
+	} else if reply, ok := t.ask(request, rpc.Reader); ok {
+		rpc.Respond(reply.Response, reply.Error)
 	}
-	_, err := io.Copy(io.Discard, rpc.Reader) // drain the snapshot data before replying
-	rpc.Respond(&raft.InstallSnapshotResponse{Term: t.config.CurrentTerm(), Success: true}, err)
-	return true
 }
 
 // admitCandidate makes Raft consider a request for a vote, even if the candidate is not a voter in
