@@ -1,8 +1,6 @@
 package cluster_test
 
 import (
-	"errors"
-	"fmt"
 	"testing"
 	"time"
 
@@ -57,41 +55,5 @@ func TestViewersAreThoseWhoAreThere(t *testing.T) {
 		}
 		time.Sleep(20 * time.Second)
 		wantViewers(t, c, 0)
-	})
-}
-
-// A batch deletes very many holds and is then refused. Repeating it would keep all nodes busy.
-func TestRefusedBatchesDoNotRestoreManyHolds(t *testing.T) {
-	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
-		node := c.WaitLeader().Process().Cluster()
-		propose := func(operations ...counter.Operation) error {
-			_, err := node.Propose(t.Context(), &counter.Mutation{Operations: operations, Batch: true})
-			return err
-		}
-		erase := counter.Operation{Kind: counter.Delete, Group: "room", All: true}
-		confirm := counter.Operation{Kind: counter.Confirm, Group: "room", Hold: "none"}
-		for batch := range 11 {
-			var holds []counter.Operation
-			for i := range counter.BatchOperationsMax {
-				holds = append(holds, counter.Operation{Kind: counter.Increase, Group: "room", Counters: []counter.Counter{{Key: "viewers", Value: 1}},
-					Hold: fmt.Sprint(batch, "-", i), Expiry: counter.Expiry{Rule: counter.ExpireAfter, Ms: 60_000}})
-			}
-			if err := propose(holds...); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if err := propose(erase, confirm); !errors.Is(err, counter.InvalidRequest) {
-			t.Errorf("a batch that is refused after the delete: %v", err)
-		}
-		eraseOther := counter.Operation{Kind: counter.Delete, Group: "room", Keys: []string{"other"}}
-		if _, err := node.Propose(t.Context(), &counter.Mutation{Operations: []counter.Operation{eraseOther, confirm}, Independent: true}); err != nil {
-			t.Errorf("independent operations: %v", err)
-		}
-		if err := propose(erase, erase); err != nil {
-			t.Errorf("a batch that cannot be refused: %v", err)
-		}
-		if err := propose(erase, confirm); !errors.Is(err, counter.HoldNotFound) {
-			t.Errorf("without holds: %v", err)
-		}
 	})
 }

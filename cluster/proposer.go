@@ -269,37 +269,11 @@ func (q *proposer) checkRoom(p *proposal) *counter.Error {
 	return counter.Errorf(counter.StateFull, "the counters and holds of the cluster take more than %d MiB, and the change would add some; delete counters, or raise --state-bytes-max", room>>20)
 }
 
-// batchHoldsMax limits the cost of rolling back a batch. Deleting counters ends their holds, and
-// every node must restore those holds if a later operation is refused. A user could trigger this
-// slow rollback repeatedly. A delete in a group with more than batchHoldsMax holds must therefore
-// not be followed by an operation that can be refused.
-const batchHoldsMax = 10_000
-
-func (q *proposer) checkHolds(m *counter.Mutation) *counter.Error {
-	if m.Independent { // a refusal does not roll back earlier operations
-		return nil
-	}
-	refusable := false // a later operation can be refused
-	for i := len(m.Operations) - 1; i >= 0; i-- {
-		o := &m.Operations[i]
-		if refusable && o.Kind == counter.Delete && q.raft.machine.HoldsExceed(o.Group, batchHoldsMax) {
-			err := counter.Errorf(counter.InvalidRequest, "%q has more than %d holds, so the batch must not change anything after it deletes them; send two requests", o.Group, batchHoldsMax)
-			err.Operation = &i
-			return err
-		}
-		refusable = refusable || o.Kind != counter.Delete || o.Condition.Checked
-	}
-	return nil
-}
-
 // admit checks the disk, the memory and the call limit, and writes the time into the command. It is
 // not called for retries of completed changes, which need neither space nor a timestamp.
 func (q *proposer) admit(p *proposal) *counter.Error {
 	if p.mutation != nil { // membership changes stay allowed, because they may fix a full disk
 		if err := q.disk.refuse(); err != nil {
-			return err
-		}
-		if err := q.checkHolds(p.mutation); err != nil {
 			return err
 		}
 	}

@@ -30,7 +30,13 @@ type holds struct {
 	// record, the record's length as a uint32, and a byte that is 1 for added and 0 for removed.
 	undo   []byte
 	buffer []byte
+
+	// dropped has the counters that were removed since the last keepHolds, and still have records.
+	// Only the records with the IDs in the set are valid: they belong to a new counter.
+	dropped map[counterName]map[string]bool
 }
+
+type counterName struct{ group, key string }
 
 // holdOverheadBytes is the approximate memory that a hold uses in holds and deadlines, excluding
 // its group ID, key and hold ID.
@@ -108,6 +114,7 @@ func (s *state) changeHold(changed *hold, add bool) {
 func (s *state) rollBackHolds() {
 	undo := s.holds.undo
 	s.holds.undo = nil // changeHold appends to this slice
+	s.holds.dropped = nil
 	for len(undo) > 0 {
 		added := undo[len(undo)-1] == 1
 		end := len(undo) - 5
@@ -119,24 +126,62 @@ func (s *state) rollBackHolds() {
 	s.keepHolds()
 }
 
-// keepHolds commits the pending changes to holds by clearing the undo log.
+// keepHolds commits the pending changes to holds, and clears the undo log.
 func (s *state) keepHolds() {
+	for name, valid := range s.holds.dropped { // the order does not affect the result
+		s.removeHolds(name, valid)
+	}
+	s.holds.dropped = nil
 	const keepBytesMax = 1 << 20
 	if s.holds.undo = s.holds.undo[:0]; cap(s.holds.undo) > keepBytesMax {
 		s.holds.undo = nil
 	}
 }
 
-// dropHolds removes all holds on the given counters, which have been deleted or have expired.
+// dropHolds ends all holds on the given counters, which have been deleted or have expired. Their
+// records stay until keepHolds, so that a refused batch need not restore them.
 func (s *state) dropHolds(group string, keys []string) {
 	for _, key := range keys {
-		for {
-			dropped, found := s.findHold(group, key)
-			if !found {
-				break
-			}
-			s.changeHold(&dropped, false)
+		if _, found := s.findHold(group, key); !found {
+			continue
 		}
+		if s.holds.dropped == nil {
+			s.holds.dropped = map[counterName]map[string]bool{}
+		}
+		s.holds.dropped[counterName{group, key}] = map[string]bool{}
+	}
+}
+
+// takeHold removes the record of a hold, so that the caller can end or replace it. It returns the
+// hold, unless there is none or dropHolds has ended it.
+func (s *state) takeHold(group, key, id string) (hold, bool) {
+	taken, found := s.findHold(group, key, id)
+	if found {
+		s.changeHold(&taken, false)
+	}
+	if valid, dropped := s.holds.dropped[counterName{group, key}]; dropped && !valid[id] {
+		valid[id] = true
+		return hold{}, false
+	}
+	return taken, found
+}
+
+// removeHolds removes the records of a counter's holds for good, except those with a valid ID.
+func (s *state) removeHolds(name counterName, valid map[string]bool) {
+	var kept []hold
+	for {
+		first, found := s.findHold(name.group, name.key)
+		if !found {
+			break
+		}
+		s.changeHold(&first, false)
+		s.holds.undo = s.holds.undo[:0]
+		if valid[first.id] {
+			kept = append(kept, first)
+		}
+	}
+	for i := range kept {
+		s.changeHold(&kept[i], true)
 	}
 }
 
@@ -154,7 +199,7 @@ func (s *state) applyHold(m *counter.Mutation, o *counter.Operation, name groupN
 	}
 	changed := false
 	for i, given := range o.Counters {
-		before, held := s.findHold(o.Group, given.Key, o.Hold)
+		before, _ := s.takeHold(o.Group, given.Key, o.Hold)
 		at, exists := cells.find(given.Key)
 		step, fits := compute(counter.Decrease, given.Value, before.amount*sign) // new amount minus old amount
 		if !fits || given.Value == math.MinInt64 {                               // MinInt64 cannot be negated
@@ -171,9 +216,6 @@ func (s *state) applyHold(m *counter.Mutation, o *counter.Operation, name groupN
 			at, _ = cells.find(given.Key)
 		}
 		one := &cells.cells[at]
-		if held {
-			s.changeHold(&before, false)
-		}
 		after := hold{group: o.Group, key: given.Key, id: o.Hold, deadlineMs: expiryTime(&o.Expiry, s.timeMs), amount: before.amount + step*sign}
 		s.changeHold(&after, true)
 		outcome.Counters[i] = counter.Counter{Key: given.Key, Value: one.value}
@@ -209,11 +251,10 @@ func (s *state) endHold(m *counter.Mutation, o *counter.Operation, name groupNam
 	cells := &s.scratch.cells
 	changed := false
 	for i := range cells.list() {
-		ended, found := s.findHold(o.Group, cells.cells[i].key, o.Hold)
+		ended, found := s.takeHold(o.Group, cells.cells[i].key, o.Hold)
 		if !found {
 			continue
 		}
-		s.changeHold(&ended, false)
 		outcome.EndedHolds++
 		if o.Kind == counter.Release && s.undoHold(&cells.cells[i], &ended, m.User, events) {
 			changed = true
@@ -256,8 +297,7 @@ func (s *state) undoHold(one *cell, ended *hold, user string, events *[]counter.
 
 // expireHold undoes a hold whose deadline has passed.
 func (s *state) expireHold(group, key, id string, events *[]counter.Event) {
-	expired, _ := s.findHold(group, key, id)
-	s.changeHold(&expired, false)
+	expired, _ := s.takeHold(group, key, id)
 	s.keepHolds()
 	name := nameOf(group)
 	old := s.groups.get(name)
@@ -268,22 +308,6 @@ func (s *state) expireHold(group, key, id string, events *[]counter.Event) {
 		s.store(name, old)
 		s.scratch.undo = s.scratch.undo[:0]
 	}
-}
-
-// HoldsExceed reports whether a group has more holds than limit.
-func (m *Machine) HoldsExceed(group string, limit int) bool {
-	prefix := string(appendText(nil, group))
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	for record := range m.state.holds.records.from([]byte(prefix)) {
-		if !strings.HasPrefix(string(record), prefix) {
-			return false
-		}
-		if limit--; limit < 0 {
-			return true
-		}
-	}
-	return false
 }
 
 // Holds returns a page with up to limit holds of a group. after is "" for the first page, then the

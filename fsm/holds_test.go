@@ -267,3 +267,27 @@ func TestRefusedSmallerHoldNamesItsBound(t *testing.T) {
 		}
 	}
 }
+
+// TestRefusedBatchesDoNotRestoreManyHolds: the cost of a batch that deletes a counter and is then
+// refused does not depend on the number of holds. A user could repeat it to keep all nodes busy.
+func TestRefusedBatchesDoNotRestoreManyHolds(t *testing.T) {
+	const holds = 1000
+	n := newNode(t, fsm.Config{})
+	for i := range holds {
+		n.mutate(held(fmt.Sprint(i), 60_000, increase("g", by("a", 1))))
+	}
+	again := held("7", 60_000, increase("g", by("a", 5)))
+	allocations := testing.AllocsPerRun(5, func() {
+		if applied := n.mutate(remove("g"), again, confirm("g", "8")); codeOf(applied) != counter.HoldNotFound {
+			t.Errorf("a hold of the deleted counter is confirmed: %+v", applied)
+		}
+	})
+	if left := len(n.Holds("g", "", holds).Holds); allocations > holds/5 || left != holds {
+		t.Errorf("%v allocations, and %d holds are left", allocations, left)
+	}
+	n.mutate(remove("g"), held("new", 60_000, increase("g", by("a", 1))), remove("g"), again, again, release("g", "9"))
+	wantReading(t, n, "g", n.index, by("a", 5))
+	if left := n.Holds("g", "", holds).Holds; len(left) != 1 || left[0].ID != "7" || left[0].Amount != 5 {
+		t.Errorf("the holds of the new counter are %+v", left)
+	}
+}

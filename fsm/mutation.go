@@ -63,6 +63,7 @@ func (s *state) mutate(m *counter.Mutation, events *[]counter.Event) ([]counter.
 			kept = s.keepChanges(events)
 		}
 	}
+	s.keepHolds()
 	return outcomes, nil
 }
 
