@@ -35,14 +35,13 @@ type Limit struct {
 type callVerdict struct {
 	// OK means that the call is admitted and counted.
 	OK bool
-	// AtMs is the time at which the call counts, in Unix milliseconds. A mutation is
-	// stamped with it.
+	// AtMs is the time at which a mutation counts, in Unix milliseconds. It is stamped with it.
 	AtMs int64
 	// Quota is what the user has left.
 	Quota counter.Quota
 }
 
-// callLimits checks calls against the limits, at the time that nowMs returns.
+// callLimits checks calls against the limits.
 type callLimits struct {
 	Limits
 	clock   *clock
@@ -59,8 +58,8 @@ type callLimits struct {
 	since   time.Duration
 }
 
-// nowMs returns the time used for rate limiting and expiry: the agreed time (see clock) or log
-// time, whichever is later.
+// nowMs returns the time used for mutations and expiry: the agreed time (see clock) or log time,
+// whichever is later.
 //
 // If most clocks were ahead and have been corrected, log time is ahead of the agreed time. Until
 // the clocks catch up, nowMs runs at half speed. If it stood still, no call would leave the window
@@ -76,14 +75,20 @@ func (l *callLimits) nowMs() int64 {
 	return max(l.clock.nowMs(), slow)
 }
 
-func (l *callLimits) admit(limit *Limit, user string) callVerdict {
-	decided := limit.Admit(user, l.nowMs())
+func (l *callLimits) admit(limit *Limit, user string, nowMs int64) callVerdict {
+	decided := limit.Admit(user, nowMs)
 	verdict := callVerdict{OK: decided.OK, AtMs: decided.AtMs, Quota: limit.Full}
 	verdict.Quota.Remaining, verdict.Quota.RetryAfter = decided.Remaining, decided.RetryAfter
 	if !verdict.OK {
 		l.metrics.limited.WithLabelValues(verdict.Quota.Name).Inc()
 	}
 	return verdict
+}
+
+// admitRead counts a read in monotonic time. The agreed time can jump back, and no call would leave
+// the window until it has caught up.
+func (l *callLimits) admitRead(limit *Limit, user string) callVerdict {
+	return l.admit(limit, user, l.clock.elapsed().Milliseconds())
 }
 
 // admitMutation returns the time to stamp p with, or a refusal. Only proposer.run calls
@@ -96,7 +101,7 @@ func (l *callLimits) admitMutation(p *proposal) (stampMs int64, refusal *counter
 		l.Mutations.BeginTerm()
 		l.term = term
 	}
-	verdict := l.admit(l.Mutations, p.mutation.User)
+	verdict := l.admit(l.Mutations, p.mutation.User, l.nowMs())
 	p.verdict = &verdict
 	if !verdict.OK {
 		return 0, verdict.Quota.Refusal()
@@ -120,7 +125,7 @@ func (l *callLimits) admitReads(users []string) []callVerdict {
 	}
 	verdicts := make([]callVerdict, len(users))
 	for i, user := range users {
-		verdicts[i] = l.admit(l.Reads, user)
+		verdicts[i] = l.admitRead(l.Reads, user)
 	}
 	return verdicts
 }
@@ -131,7 +136,7 @@ func (l *callLimits) admitCall(limit *Limit, caller counter.Caller) (*counter.Qu
 	if limit == nil || !caller.UnderLimit() {
 		return nil, nil
 	}
-	verdict := l.admit(limit, caller.User)
+	verdict := l.admitRead(limit, caller.User)
 	if !verdict.OK {
 		return nil, verdict.Quota.Refusal()
 	}

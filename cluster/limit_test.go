@@ -460,3 +460,22 @@ func TestRefusedCallsAreInTheMetrics(t *testing.T) {
 		}
 	})
 }
+
+// A node whose clock is ahead answers a stale read before it has learned the time of the others.
+func TestReadLimitSlidesAfterAWrongClock(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		const stale = "?consistency=stale"
+		n1 := c.Node("n1")
+		n1.Crash()
+		giveClock(n1).set(time.Hour)
+		c.Isolate(n1)
+		n1.Start()
+		wantAdmitted(t, readAs(n1, "bob", stale), "stale-reads", callsMax-1)
+		c.Heal()
+		c.WaitAgree()
+		for range 3 {
+			time.Sleep(callsWindow)
+			wantAdmitted(t, readAs(n1, "ann", stale), "stale-reads", callsMax-1)
+		}
+	})
+}
