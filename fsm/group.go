@@ -33,7 +33,9 @@ func (g group) exists() bool { return g.shape != nil }
 // and counters.
 const groupOverheadBytes = 64
 
-// groupBytes estimates how much memory a group takes, without its shape.
+// groupBytes estimates how much memory a group takes, without its shape. The result is at least
+// half the size of the keys. A delete or an expiry can give the group a shape of its own, even if
+// the state is full.
 func groupBytes(name groupName, g group) int64 {
 	if !g.exists() {
 		return 0
@@ -42,7 +44,7 @@ func groupBytes(name groupName, g group) int64 {
 	if g.shape.expiring != 0 {
 		bytes += int64(len(name.id)) + deadlineOverheadBytes
 	}
-	return bytes
+	return max(bytes, int64(len(g.shape.keys)/2))
 }
 
 func (g group) size() int {

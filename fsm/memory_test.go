@@ -59,3 +59,28 @@ func TestBytes(t *testing.T) {
 		})
 	}
 }
+
+// TestSharedKeysDoNotHideMemory: groups share their list of keys until they lose different keys.
+// That needs memory, and a full state does not prevent it.
+func TestSharedKeysDoNotHideMemory(t *testing.T) {
+	const groups = 1000
+	n := newNode(t, fsm.Config{})
+	long := twentyCounters()
+	for i := range long {
+		long[i].Key += strings.Repeat("😀", 100)
+	}
+	for g := range groups {
+		n.mutate(set(fmt.Sprint(g), long...))
+	}
+	before := n.Bytes()
+	for g := range groups {
+		for i, c := range long {
+			if g&(1<<i) != 0 {
+				n.mutate(remove(fmt.Sprint(g), c.Key))
+			}
+		}
+	}
+	if after := n.Bytes(); after > 4*before {
+		t.Errorf("deletes made the state grow from %d to %d bytes", before, after)
+	}
+}
