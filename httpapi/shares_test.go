@@ -164,6 +164,8 @@ func TestRefusedWatchesCostLittle(t *testing.T) {
 	a := newAPI(t, func(config *httpapi.Config) { config.Hub = hub })
 	a.backend.fail = func(context.Context) error { return counter.Errorf(counter.RateLimited, "too many reads") }
 	a.get("/v1/watch?group=a&group=b", identity.UserHeader, "ann").problem(counter.RateLimited)
+	hub.Restored(5) // older positions need a reset
+	a.get("/v1/groups/a/watch?after=1", identity.UserHeader, "ann").problem(counter.RateLimited)
 	if read > 0 {
 		t.Errorf("%d groups were read", read)
 	}
@@ -230,5 +232,26 @@ func TestUnreadEventsAreBounded(t *testing.T) {
 			synctest.Wait()
 			served("ann")
 		})
+	}
+}
+
+// A watch over the limit of stale reads is refused before old events are searched for its keys.
+func TestRefusedWatchesSearchNoEvents(t *testing.T) {
+	const revisions = 5000
+	hub := watch.Open(watch.Config{Encode: httpapi.EncodeEvents, BatchEventsMax: revisions})
+	defer hub.Close()
+	for revision := uint64(1); revision <= revisions; revision++ {
+		hub.Publish(revision, []counter.Event{{Revision: revision, Group: "a", Key: "x"}, {Revision: revision, Group: "a", Key: "y"}})
+	}
+	a := newAPI(t, func(config *httpapi.Config) { config.Hub = hub })
+	a.backend.fail = func(context.Context) error { return counter.Errorf(counter.RateLimited, "too many reads") }
+	allocations := func(query string) float64 {
+		return testing.AllocsPerRun(1, func() {
+			a.get("/v1/groups/a/watch?key=x&"+query, identity.UserHeader, "ann").problem(counter.RateLimited)
+		})
+	}
+	// A search allocates for each revision.
+	if more := allocations("after=0") - allocations("wait=0s"); more > revisions/2 {
+		t.Errorf("%v more allocations than for another refusal", more)
 	}
 }

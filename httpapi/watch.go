@@ -160,17 +160,29 @@ func (c *call) watch(format watchFormat, cluster clusterTag, after position, sel
 		caller: c.caller, taken: taken, watcher: watcher, format: format, quoted: c.query.quoted, stream: stream, pacer: c.pacer(stream),
 	}
 	w.wait = w.untilExpiry(wait)
-	if failure := w.pollFirst(); failure != nil {
+	if err := c.beginWatch(w, selections[0].Group, counted); err != nil {
 		w.close()
-		return c.asError(failure)
-	}
-	if !counted && (w.batch.Backlog || hasReset(w.batch.Changes)) {
-		if err := c.countStaleRead(selections[0].Group); err != nil {
-			w.close()
-			return err
-		}
+		return err
 	}
 	c.watchReply, c.status = w, http.StatusOK
+	return nil
+}
+
+// beginWatch fetches the first batch of w. A reset or a backlog counts as a stale read, unless the
+// watch is counted already. If possible, it is refused before the work is done.
+func (c *call) beginWatch(w *watchReply, group string, counted bool) *counter.Error {
+	if !counted && w.watcher.Behind() {
+		if err := c.countStaleRead(group); err != nil {
+			return err
+		}
+		counted = true
+	}
+	if failure := w.pollFirst(); failure != nil {
+		return c.asError(failure)
+	}
+	if !counted && (w.batch.More || hasReset(w.batch.Changes)) {
+		return c.countStaleRead(group)
+	}
 	return nil
 }
 

@@ -19,8 +19,6 @@ type Batch struct {
 	Changes []Change
 	// More is true if the batch was full. Poll can then return the next one at once.
 	More bool
-	// Backlog is true if Poll has read more than a batch of events, including those of other keys.
-	Backlog bool
 }
 
 // Change is either a reset or a sequence of consecutive events with the same group and revision. A
@@ -95,30 +93,35 @@ func (h head) appendChanges(changes []Change, hub *Hub) []Change {
 	return changes
 }
 
-// watched filters events by the subscription's keys. It copies the slice only if an event must be
-// removed.
-func (s *subscription) watched(events []counter.Event) []counter.Event {
-	other := func(e counter.Event) bool { return !slices.Contains(s.keys, e.Key) }
+// watched filters events by the subscription's keys. It copies events only if some are left out.
+func (s *subscription) watched(events []counter.Event) (kept []counter.Event) {
+	other := func(e counter.Event) bool {
+		_, found := slices.BinarySearch(s.keys, e.Key)
+		return !found
+	}
 	if !slices.ContainsFunc(events, other) {
 		return events
 	}
-	return slices.DeleteFunc(slices.Clone(events), other)
+	for i := range events {
+		if !other(events[i]) {
+			kept = append(kept, events[i])
+		}
+	}
+	return kept
 }
 
 // merge returns the changes of all subscriptions up to the published revision, in log order.
-// If a batch cannot hold them all, more is true, and upTo is the last revision returned. read
-// counts the events of the watched groups, whatever their keys.
-func (w *Watcher) merge(published uint64) (changes []Change, upTo uint64, read int, more bool) {
+// If a batch cannot hold them all, more is true, and upTo is the last revision returned.
+func (w *Watcher) merge(published uint64) (changes []Change, upTo uint64, more bool) {
 	heads := w.heads(published)
 	count := 0
 	for len(heads) > 0 {
 		h := heads[0]
 		if h.run != nil {
 			if count >= w.hub.config.BatchEventsMax && h.run.revision > upTo {
-				return changes, upTo, read, true
+				return changes, upTo, true
 			}
 			upTo = h.run.revision
-			read += len(h.run.events)
 		}
 		before := len(changes)
 		changes = h.appendChanges(changes, w.hub)
@@ -132,7 +135,7 @@ func (w *Watcher) merge(published uint64) (changes []Change, upTo uint64, read i
 			heap.Pop(&heads)
 		}
 	}
-	return changes, published, read, false
+	return changes, published, false
 }
 
 // after returns the run after h in the same subscription, nil if there is none. It also

@@ -3,6 +3,7 @@ package watch
 import (
 	"context"
 	"math"
+	"slices"
 	"time"
 
 	"tally/counter"
@@ -35,8 +36,8 @@ type Watcher struct {
 // subscription is a watcher's state for one Selection.
 type subscription struct {
 	chain  *chain
-	prefix string // group ID prefix; used only if chain is Hub.all
-	keys   []string
+	prefix string   // group ID prefix; used only if chain is Hub.all
+	keys   []string // sorted
 	// needsReset is true if the next batch must have a reset for the group. Either events after the
 	// position are missing, or the client asked for a reset.
 	needsReset bool
@@ -84,7 +85,8 @@ func (h *Hub) Watch(ctx context.Context, position uint64, selections ...Selectio
 	h.completeIndex() // the writer indexes new records from now on, but not the backlog
 	w := &Watcher{hub: h, ready: make(chan struct{}, 1), position: position, subscriptions: make([]subscription, len(selections))}
 	for i, selection := range selections {
-		s := subscription{keys: selection.Keys, needsReset: selection.Reset}
+		s := subscription{keys: slices.Clone(selection.Keys), needsReset: selection.Reset}
+		slices.Sort(s.keys)
 		if selection.Prefix {
 			s.chain, s.prefix = h.all, selection.Group
 			s.chain.use()
@@ -151,6 +153,27 @@ func (w *Watcher) signal() {
 	}
 }
 
+// Behind reports whether the next Poll needs a reset, or must read more than a batch of events,
+// including those of other keys. It reads no events itself, and is false for a prefix.
+func (w *Watcher) Behind() bool {
+	unread := 0
+	for i := range w.subscriptions {
+		s := &w.subscriptions[i]
+		if s.chain == w.hub.all {
+			return false
+		}
+		if s.needsReset {
+			return true
+		}
+		for r := s.chain.newest.Load(); r != nil && r.revision > w.position; r = r.older.Load() {
+			if unread += len(r.events); unread > w.hub.config.BatchEventsMax {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // pollRoundsMax limits how often Poll restarts because events were dropped while it was reading
 // them. Even one restart is rare if the ring holds more than a few milliseconds of events.
 const pollRoundsMax = 100
@@ -181,15 +204,13 @@ func (w *Watcher) Poll() (Batch, error) {
 		}
 		published := w.hub.published.Load()
 		w.hub.completeIndex()
-		changes, upTo, read, more := w.merge(published)
+		changes, upTo, more := w.merge(published)
 		switch {
 		case w.findGaps():
 		case more && resets:
 			w.resetBacklog()
 		default:
-			batch := w.advance(changes, upTo, more)
-			batch.Backlog = more || read > w.hub.config.BatchEventsMax
-			return batch, nil
+			return w.advance(changes, upTo, more), nil
 		}
 		w.forgetLast()
 	}
