@@ -116,6 +116,8 @@ func (p *pages) remove(record []byte) {
 	case len(page.data) < pageBytes/4 && at+1 < len(p.list) && len(p.list[at+1].data) < pageBytes/2:
 		page.data = append(page.data, p.list[at+1].data...)
 		p.list = slices.Delete(p.list, at+1, at+2)
+	case len(page.data) < cap(page.data)/3:
+		page.data = bytes.Clone(page.data) // frees the unused memory
 	}
 }
 

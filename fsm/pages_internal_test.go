@@ -199,3 +199,25 @@ func made(p *pages, others []page) (made []page) {
 	}
 	return made
 }
+
+// TestSparsePagesFreeTheirMemory removes most records in ascending order. The next page is then
+// always too full for joining.
+func TestSparsePagesFreeTheirMemory(t *testing.T) {
+	p := newPages()
+	for i := range uint64(20_000) {
+		p.append(testRecord(i, 20, 0))
+	}
+	for i := range uint64(20_000) {
+		if i%100 != 0 {
+			p.remove(testRecord(i, 20, 0))
+		}
+	}
+	checkPages(t, &p)
+	used, taken := 0, 0
+	for _, page := range p.list {
+		used, taken = used+len(page.data), taken+cap(page.data)
+	}
+	if taken > 4*used {
+		t.Errorf("records of %d bytes take %d", used, taken)
+	}
+}
