@@ -54,32 +54,35 @@ func (c *Client) backup(ctx context.Context, path string, to io.Writer) error {
 	}
 }
 
-// tryBackup asks one node for a backup, which must begin before the deadline.
+// tryBackup asks one node for a backup, which must begin before the deadline. If there are other
+// nodes, it waits for half of the remaining time, so that one of them can be tried.
 func (c *Client) tryBackup(ctx context.Context, deadline time.Time, path string, to io.Writer) (began bool, _ *failure) {
 	from := c.endpoints.pickAny()
 	connection, cancel := context.WithCancel(ctx)
 	defer cancel()
-	idle := time.AfterFunc(time.Until(deadline), cancel)
+	limit := time.Until(deadline)
+	if c.endpoints.count() > 1 {
+		if end, ok := ctx.Deadline(); ok {
+			limit = min(limit, time.Until(end))
+		}
+		limit = max(limit/2, attemptTimeMin)
+	}
+	idle := time.AfterFunc(limit, cancel)
 	defer idle.Stop()
 	response, _, failed := c.send(connection, from, &request{method: http.MethodGet, path: path})
-	idle.Stop()
 	if failed != nil {
 		c.note(ctx, from, failed)
 		return false, failed
 	}
 	defer func() { _ = response.Body.Close() }()
-	body := &idleReader{body: response.Body, idle: idle}
 	if response.StatusCode != http.StatusOK {
-		problem, err := readBounded(body, replyBytesMax)
-		if err != nil {
-			return false, &failure{err: err, definite: true}
-		}
+		problem, _ := readBounded(response.Body, replyBytesMax) // refused reports an incomplete one
 		failed := refused(from, &request{}, response, problem)
 		c.note(ctx, from, failed)
 		return false, failed
 	}
 	checked := &checkedWriter{to: to, sum: sha256.New()}
-	_, err := io.Copy(checked, body)
+	_, err := io.Copy(checked, &idleReader{body: response.Body, idle: idle})
 	if err == nil {
 		err = checked.check()
 	}

@@ -71,3 +71,26 @@ func TestStaleBackup(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestBackupLeavesANodeThatHangs(t *testing.T) {
+	for name, first := range map[string]http.HandlerFunc{
+		"before its reply": hang,
+		"within an error": func(w http.ResponseWriter, r *http.Request) {
+			w.WriteHeader(http.StatusServiceUnavailable)
+			_ = http.NewResponseController(w).Flush()
+			hang(w, r)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			steps := &script{steps: []http.HandlerFunc{first, send(backup("state"))}}
+			a, b := serve(t, steps.ServeHTTP), serve(t, steps.ServeHTTP)
+			if err := dial(t, within(3*time.Second), a, b).Backup(t.Context(), &bytes.Buffer{}); err != nil {
+				t.Error(err)
+			}
+			if len(a.requests()) != 1 || len(b.requests()) != 1 {
+				t.Errorf("the nodes got %d and %d requests", len(a.requests()), len(b.requests()))
+			}
+		})
+	}
+}
