@@ -61,6 +61,11 @@ export class PrefixWatch {
 
   /** Reconnects with the new caller's identity. */
   restart() {
+    if (this.#draft && !this.#draft.listed) {
+      // The request for a page has the old identity.
+      this.#draft.end.abort()
+      this.#cursor = undefined
+    }
     this.#feed.succeeded()
     this.#turn.abort()
   }
@@ -83,10 +88,19 @@ export class PrefixWatch {
       } catch (error) {
         if (signal.aborted) continue
         if (isRefused(error) && error.reason === 'position_too_old') this.#cursor = undefined
-        else if (isRefused(error) && !(error.status === 401 && this.#copied)) this.#fail(error)
+        else if (isRefused(error) && !this.#needsLogin(error)) this.#fail(error)
         else await this.#feed.failed(error, signal)
       }
     }
+  }
+
+  /**
+   * Reports whether a token has expired after the first copy. The watch then waits for a new one.
+   *
+   * @param {unknown} error
+   */
+  #needsLogin(error) {
+    return this.#copied && isRefused(error) && error.status === 401
   }
 
   /** @param {unknown} error */
@@ -118,7 +132,11 @@ export class PrefixWatch {
       this.#finish()
       if (this.#draft === draft) this.#turn.abort() // the watch is behind the list
     } catch (error) {
-      if (!draft.end.signal.aborted) this.#fail(error)
+      const { signal } = draft.end
+      if (signal.aborted) return
+      if (!this.#needsLogin(error)) return this.#fail(error)
+      await this.#feed.failed(error, signal)
+      if (!signal.aborted) this.restart()
     }
   }
 

@@ -186,6 +186,32 @@ test('a copy is made although a proxy fails at first', async (t) => {
   assert.deepEqual(await new Promise((resolve, reject) => tally.watchPrefix('', resolve, reject)), new Map())
 })
 
+for (const when of ['before', 'after']) {
+  test(`a list continues with a new token, given ${when} the old one is refused`, async (t) => {
+    let revision = 100
+    const login = () => tally.login({ userID: 'ann', userSig: 'new' })
+    const node = await FakeNode.start(t, [], async (request, response) => {
+      const { url, headers } = request
+      if (!url.startsWith('/v1/groups')) {
+        if (!url.includes('cursor=')) return json({ cursor: cursorOf(revision), events: [] })(request, response)
+        if (url.includes(cursorOf(200))) return stream()(request, response)
+        await until(() => revision === 200)
+        return problem('position_too_old', { status: 410 })(request, response)
+      }
+      if (revision === 100 || headers.authorization === 'Bearer new') return json({ revision, groups: [] })(request, response)
+      if (when === 'before') await login()
+      problem('unauthenticated', { status: 401 })(request, response)
+    })
+    const tally = connect(node.url, { token: 'old' })
+    tally.setLogLevel(4)
+    t.after(() => tally.destroy())
+    const kickedOut = t.mock.fn(login)
+    tally.on('kickedOut', kickedOut)
+    await new Promise((resolve, reject) => tally.watchPrefix('', (groups) => (revision === 100 ? (revision = 200) : resolve(groups)), reject))
+    assert.equal(kickedOut.mock.callCount(), when === 'before' ? 0 : 1)
+  })
+}
+
 test('a prefix that is refused ends the watch with the reason', async (t) => {
   const node = await FakeNode.start(t, [], problem('forbidden', { status: 403 }))
   const tally = connect(node.url)
