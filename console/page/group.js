@@ -103,7 +103,7 @@ export class GroupView {
       const holds = []
       for await (const hold of this.#tally.holds(this.#group)) if (holds.push(hold) === HOLDS_MAX) break
       if (this.#signal.aborted) return
-      for (const [key, row] of this.#rows) row.querySelector('small').textContent = expires[key] ? `expires ${remaining(expires[key])}` : ''
+      for (const [key, row] of this.#rows) row.querySelector('small').textContent = Object.hasOwn(expires, key) ? `expires ${remaining(expires[key])}` : ''
       this.#showHolds(holds)
     } catch {
       // The token does not allow it, or the next attempt may succeed. The counters work without

@@ -147,6 +147,16 @@ describe('the console', skipFor(missingForBrowser()), () => {
       }
     })
 
+    test('shows an expiry only for counters that have one', async (t) => {
+      await tally.set('words', 'constructor', 1)
+      await tally.set('words', 'brief', 1, { ttl: '1h' })
+      const page = await open(t, cluster.nodes.n1)
+      await page.goto(`${cluster.nodes.n1}/console/#words`)
+      await signIn(page, admin)
+      await page.getByText(/expires in \d+ min/).waitFor()
+      assert.equal(await page.locator('#counters li', { hasText: 'constructor' }).locator('small').textContent(), '')
+    })
+
     test('says that an ID is not valid', async (t) => {
       const page = await open(t, cluster.nodes.n1)
       await page.goto(`${cluster.nodes.n1}/console/#${'%'.repeat(200)}`)
