@@ -6,7 +6,7 @@ import { SDK_NOT_READY, TallyError, givenUp } from './errors.js'
 import { Following } from './following.js'
 import { decodeCounters, decodeInt64 } from './int64.js'
 import { EVENT, TYPES } from './names.js'
-import { TIMEOUT_MAX_MS, checkArray, checkDelete, checkGroup, checkHeader, checkKey, checkOptions, checkPrefix, checkTimeout, encodeConditions, encodeCounters, encodeOperation, groupPath, isTimeout } from './parameters.js'
+import { TIMEOUT_MAX_MS, checkArray, checkDelete, checkGroup, checkHeader, checkKey, checkNoOthers, checkOptions, checkPrefix, checkTimeout, encodeConditions, encodeCounters, encodeOperation, groupPath, isTimeout } from './parameters.js'
 import { PrefixWatch } from './prefix.js'
 import { Scope } from './scope.js'
 import { Watch } from './watch.js'
@@ -295,8 +295,9 @@ export class Chat {
 
   /** @param {{operations: import('../types/index.d.ts').BatchOperation[]} & ChangeOptions} options */
   async batchGroupCounters(options) {
-    const { operations } = options ?? {}
+    const { operations, signal, timeout, idempotencyKey, ...others } = options ?? {}
     checkArray('operations', operations)
+    checkNoOthers(others)
     const sent = operations.map(encodeOperation)
     const body = JSON.stringify({ operations: sent })
     const groupIDs = [...new Set(sent.map(({ group }) => group))]

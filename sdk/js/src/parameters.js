@@ -104,6 +104,16 @@ export function checkDelete(options, known) {
   if (other !== undefined) throw TallyError.refused('invalid_request', `a delete has no ${JSON.stringify(other)}; name the counters in keyList, or leave it out to delete all`)
 }
 
+/**
+ * Refuses options that would have no effect, such as the min of a whole batch.
+ *
+ * @param {object} others the options that remain without the known ones
+ */
+export function checkNoOthers(others) {
+  const [name] = Object.entries(others).find(([, value]) => value !== undefined) ?? []
+  if (name !== undefined) throw TallyError.refused('invalid_request', `there is no option ${JSON.stringify(name)} here; bounds, expiry and holds belong to each increase, decrease or set`)
+}
+
 /** @param {unknown} keyList */
 function checkKeyList(keyList) {
   if (!Array.isArray(keyList) || keyList.length === 0) throw TallyError.refused('invalid_request', 'keyList names no key; leave it out to delete all')
@@ -154,8 +164,11 @@ export function encodeOperation(operation, index) {
         return { op, group, keys }
       }
       case 'confirm':
-      case 'release':
-        return { op: operation.op, group: operation.groupID, hold: operation.hold }
+      case 'release': {
+        const { op, groupID: group, hold, ...others } = operation
+        checkNoOthers(others)
+        return { op, group, hold }
+      }
       default: {
         const { op, groupID: group, counters, ...conditions } = operation
         return { ...encodeConditions(conditions), op, group, counters: encodeCounters(counters) }

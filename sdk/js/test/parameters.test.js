@@ -113,3 +113,15 @@ test('the calls beyond the original', async (t) => {
     ] }],
   ])
 })
+
+test('options without effect are refused', async (t) => {
+  const node = await FakeNode.start(t, [])
+  const tim = /** @type {any} */ (TIM.create({ baseURL: node.url, timeout: 100 }))
+  const refusal = { reason: 'invalid_request', definite: true }
+  for (const other of [{ min: 0 }, { ttl: '1m' }, { idempotencykey: 'k' }]) {
+    await assert.rejects(tim.batchGroupCounters({ operations: [{ op: 'decrease', groupID: 'g', counters: { a: 1 } }], ...other }), refusal)
+    await assert.rejects(tim.batchGroupCounters({ operations: [{ op: 'release', groupID: 'g', hold: 'h', ...other }] }), refusal)
+    await assert.rejects(tim.confirmHold('g', 'h', other), refusal)
+  }
+  assert.equal(node.received.length, 0)
+})
