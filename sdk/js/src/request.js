@@ -70,6 +70,8 @@ export async function open(endpoint, request, headers, scope) {
     }))
     if (response.ok) return response
     text = await scope.wait(response.text())
+    // A proxy can end a truncated reply as if it were complete.
+    if (response.headers.get('Content-Type') === 'application/problem+json') JSON.parse(text)
   } catch (cause) {
     throw broken(cause, endpoint, request, scope)
   }

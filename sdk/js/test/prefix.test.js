@@ -212,6 +212,16 @@ for (const when of ['before', 'after']) {
   })
 }
 
+test('a truncated error does not end the watch', async (t) => {
+  const node = await FakeNode.start(t, [
+    (_, response) => response.writeHead(410, { 'Content-Type': 'application/problem+json' }).end('{"type":"urn:ta'),
+    json({ cursor: cursorOf(100), events: [] }),
+  ], (request, response) => (request.url.startsWith('/v1/groups') ? json({ revision: 100, groups: [] }) : stream())(request, response))
+  const tally = connect(node.url)
+  t.after(() => tally.destroy())
+  assert.deepEqual(await new Promise((resolve, reject) => tally.watchPrefix('', resolve, reject)), new Map())
+})
+
 test('a prefix that is refused ends the watch with the reason', async (t) => {
   const node = await FakeNode.start(t, [], problem('forbidden', { status: 403 }))
   const tally = connect(node.url)
