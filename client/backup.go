@@ -30,6 +30,7 @@ func (c *Client) BackupStale(ctx context.Context, to io.Writer) error {
 
 func (c *Client) backup(ctx context.Context, path string, to io.Writer) error {
 	deadline := time.Now().Add(c.config.timeout)
+	var refusal error // the last one, which says more than an attempt that ran out of time
 	for failures := 0; ; failures++ {
 		if err := c.open(); err != nil {
 			return err
@@ -42,13 +43,15 @@ func (c *Client) backup(ctx context.Context, path string, to io.Writer) error {
 			return fmt.Errorf("client: the backup is incomplete: %w", failed.err)
 		case failed.refusal != nil && !isTemporary(failed.refusal.Code):
 			return fmt.Errorf("client: %w", failed.refusal)
+		case failed.refusal != nil:
+			refusal = failed.refusal
 		}
 		wait := backoff(failures/c.endpoints.count(), backoffMin, backoffMax)
 		if time.Until(deadline) > wait && sleep(ctx, wait) {
 			continue
 		}
-		if failed.refusal != nil {
-			return withCause(ctx, failed.refusal)
+		if refusal != nil {
+			return withCause(ctx, refusal)
 		}
 		return withCause(ctx, fmt.Errorf("%w: %w", ErrUnreachable, failed.err))
 	}

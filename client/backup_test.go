@@ -39,6 +39,7 @@ func TestBackup(t *testing.T) {
 		"damaged":      {[]http.HandlerFunc{send("S" + whole[1:])}, "checksum is wrong", nil},
 		"broken":       {[]http.HandlerFunc{func(w http.ResponseWriter, r *http.Request) { send(whole)(w, r); panic(http.ErrAbortHandler) }}, "incomplete", nil},
 		"not allowed":  {[]http.HandlerFunc{refuse(counter.Forbidden, nil)}, "as told", counter.Forbidden},
+		"then silent":  {[]http.HandlerFunc{busy, hang}, "as told", counter.Overloaded},
 		"never begins": {[]http.HandlerFunc{busy}, "as told", counter.Overloaded},
 	} {
 		t.Run(name, func(t *testing.T) {
