@@ -32,7 +32,7 @@ func (m *membership) transfer(ctx context.Context, id string) *counter.Error {
 		// The successor may have been told to start an election.
 		return counter.Errorf(counter.OutcomeUnknown, "leadership was not transferred in time, but may be later (%v); see GET /v1/cluster before you try again", err)
 	}
-	return m.waitForSuccessor(ctx)
+	return m.waitForSuccessor(ctx, id)
 }
 
 // successor returns the voter with the given ID, or any voter if id is "". It returns
@@ -75,11 +75,15 @@ func (m *membership) successor(ctx context.Context, id string) (raft.Server, *co
 	}
 }
 
-// waitForSuccessor waits until this node knows another leader.
-func (m *membership) waitForSuccessor(ctx context.Context) *counter.Error {
+// waitForSuccessor waits until this node knows another leader. Unless id is "", it fails if that
+// leader has a different ID.
+func (m *membership) waitForSuccessor(ctx context.Context, id string) *counter.Error {
 	for {
 		change := m.leadership.change()
 		if leader := m.raft.leaderID(); leader != "" && leader != m.config.NodeID {
+			if id != "" && leader != id {
+				return counter.Errorf(counter.OutcomeUnknown, "leadership was given up, but %s was elected instead of %s; see GET /v1/cluster before you try again", leader, id)
+			}
 			return nil
 		}
 		if m.leadership.wait(ctx, change) != nil {

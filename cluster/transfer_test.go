@@ -344,3 +344,24 @@ func TestLeadershipGoesToANodeThatHasStartedAgain(t *testing.T) {
 		})
 	}
 }
+
+// The target reaches only the leader. Its election ends the leader's term, but it cannot win.
+func TestTransferFailsIfAnotherNodeWins(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Nodes: 5}, func(t *testing.T, c *clustertest.Cluster) {
+		c.WaitAgree()
+		leader := c.WaitLeader()
+		target := c.Others(leader)[0]
+		rest := c.Others(leader, target)
+		for _, n := range rest {
+			c.Cut(target, n)
+			c.Cut(leader, n) // otherwise the leader would be elected again
+		}
+		transferred := make(chan clustertest.Reply, 1)
+		go func() { transferred <- leader.TransferLeadership(target.ID) }()
+		winner := c.WaitLeader(rest...)
+		c.Network().Heal(leader.ID, winner.ID)
+		if reply := <-transferred; reply.OK() || reply.Definite {
+			t.Errorf("%s leads after a transfer to %s: %v", winner.ID, target.ID, reply)
+		}
+	})
+}
