@@ -93,3 +93,27 @@ func TestOnlyVoterIgnoresAnotherCluster(t *testing.T) {
 		wantReady(t, n1, true, true)
 	})
 }
+
+// A node of another cluster runs at a member's address for a while. Later, the majority is lost.
+func TestRefusalsExpire(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		c.WaitAgree()
+		n1, n3 := c.Node("n1"), c.Node("n3")
+		n3.Wipe()
+		n3.Configure(func(config *server.Config) { config.InitialCluster = nil })
+		c.Isolate(n3)
+		n3.Start()
+		c.WaitLeader(n3)
+		c.Heal()
+		time.Sleep(10 * time.Second) // virtual: n1 asks n3 once a second
+		n3.Crash()
+		c.Node("n2").Crash()
+		c.WaitFor("n1 to name the missing voters", func() bool {
+			_, detail := n1.Ready("leader")
+			return strings.Contains(detail, "start n2 or n3")
+		})
+		if ok, detail := n1.Ready("member"); !ok {
+			t.Errorf("n1 is not a member: %s", detail)
+		}
+	})
+}

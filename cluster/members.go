@@ -36,6 +36,7 @@ type member struct {
 	learned      time.Time // when the address was last known to be right
 	seen         time.Time // when the node last exchanged a message with this one; zero: never
 	refusal      string    // why the node refuses this one, "" if it does not
+	refusedAt    time.Time // when the refusal was last received
 }
 
 // address is where a node can be reached. Nodes tell each other the addresses that
@@ -92,7 +93,7 @@ func (m *members) refusedBy(id, reason string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	node := m.byID[id]
-	node.refusal = reason
+	node.refusal, node.refusedAt = reason, time.Now()
 	m.setLocked(id, node)
 }
 
@@ -152,7 +153,7 @@ func (m *members) url(id string) string {
 func (m member) reachable() bool { return !m.seen.IsZero() && time.Since(m.seen) < lastSeenMax }
 
 // refusal returns why the other nodes refuse this one. It returns "" if any node accepts this node,
-// or if none has answered. Removed nodes do not count.
+// or if none has answered recently. Removed nodes do not count.
 func (m *members) refusal() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -161,7 +162,7 @@ func (m *members) refusal() string {
 		record, _ := m.raft.machine.Member(id)
 		switch {
 		case record.Removed:
-		case node.refusal != "":
+		case node.refusal != "" && time.Since(node.refusedAt) < refusalShown:
 			reason = node.refusal
 		case node.reachable():
 			return ""

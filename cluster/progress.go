@@ -7,8 +7,8 @@ import (
 	"tally/peer"
 )
 
-// refusalShown is how long a refusal is reported after it was received. A member that
-// refuses this node connects to it several times a second.
+// refusalShown is how long a refusal is reported after it was received. A running member repeats
+// its refusal about once a second, or more often.
 const refusalShown = 5 * time.Second
 
 // progress is a status message for operators. It explains what a node that has not joined a cluster
