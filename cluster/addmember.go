@@ -15,9 +15,7 @@ import (
 // failure may be temporary, so a joining node retries when it sees this value.
 const paramPeerAddr = "peerAddr"
 
-// add makes a node a member. It records the node's incarnation and adds the node as a
-// non-voter. Once the node has caught up, it becomes a voter if the request asks for
-// that.
+// add makes a node a member. It records the node's incarnation and adds the node as a non-voter.
 func (m *membership) add(ctx context.Context, request membershipRequest) *counter.Error {
 	if err := counter.CheckNodeID(request.ID); err != nil {
 		return err
@@ -37,9 +35,13 @@ func (m *membership) add(ctx context.Context, request membershipRequest) *counte
 		return err
 	}
 	if err := m.addRecorded(ctx, request); err != nil {
-		return counter.Errorf(counter.OutcomeUnknown, "%s may be a non-voter now (%v); repeat the request to finish adding it", request.ID, err)
+		return partlyAdded(request.ID, err)
 	}
 	return nil
+}
+
+func partlyAdded(id string, reason error) *counter.Error {
+	return counter.Errorf(counter.OutcomeUnknown, "%s may be a non-voter now (%v); repeat the request to finish adding it", id, reason)
 }
 
 // addRecorded adds a node whose incarnation has been recorded in the log. That record has already
@@ -48,16 +50,31 @@ func (m *membership) addRecorded(ctx context.Context, request membershipRequest)
 	if err := m.freeAddress(ctx, request.PeerAddr, request.ID); err != nil {
 		return err
 	}
-	if err := m.addNonVoter(ctx, request.ID, request.PeerAddr); err != nil {
-		return err
-	}
-	if !request.Voter {
+	return m.addNonVoter(ctx, request.ID, request.PeerAddr)
+}
+
+// promote makes a member a voter once it has caught up. It may never catch up, so other requests
+// are served meanwhile.
+func (m *membership) promote(ctx context.Context, id string) *counter.Error {
+	if server, ok := m.raft.server(id); ok && server.Suffrage == raft.Voter {
 		return nil
 	}
-	if err := m.waitCaughtUp(ctx, request.ID); err != nil {
-		return counter.Errorf(counter.OutcomeUnknown, "it is still catching up")
+	if m.waitCaughtUp(ctx, id) != nil {
+		return partlyAdded(id, errors.New("it is still catching up"))
 	}
-	return m.changeServer(ctx, request.ID, func(s *raft.Server) { s.Suffrage = raft.Voter })
+	err := m.exclusively(ctx, func() *counter.Error {
+		// The member may have stopped while another request was served.
+		askCtx, cancel := context.WithTimeout(ctx, exchangeTimeout)
+		defer cancel()
+		if _, err := m.exchange.askMember(askCtx, id); err != nil {
+			return counter.Errorf(counter.OutcomeUnknown, "it does not answer")
+		}
+		return m.changeServer(ctx, id, func(s *raft.Server) { s.Suffrage = raft.Voter })
+	})
+	if err != nil {
+		return partlyAdded(id, err)
+	}
+	return nil
 }
 
 // checkNewMember contacts the node at request.PeerAddr and returns its hello, or an error if the

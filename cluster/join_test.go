@@ -117,3 +117,26 @@ func TestRefusalsExpire(t *testing.T) {
 		}
 	})
 }
+
+// Nodes that do not catch up repeat their requests to join forever.
+func TestSlowJoinersDoNotDelayARemoval(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		ids := []string{"n4", "n5", "n6"}
+		for _, id := range ids {
+			n := c.Add(id)
+			n.Configure(func(config *server.Config) {
+				config.Join, config.StorageTimeout = []string{leader.ID + ":9101"}, time.Hour
+			})
+			n.Disk().Inject(storage.OpStoreLogs, hangs)
+			n.Start()
+			c.WaitFor(id+" to be a member", func() bool { return isMember(leader, id) })
+		}
+		for _, id := range ids {
+			start := time.Now()
+			if reply := leader.RemoveMember(id); !reply.OK() || time.Since(start) > time.Second {
+				t.Errorf("removing %s took %v: %v", id, time.Since(start), reply)
+			}
+		}
+	})
+}

@@ -81,7 +81,7 @@ type membership struct {
 	leadership *leadership
 	proposer   *proposer
 	guard      *transferGuard
-	serving    chan struct{} // semaphore of capacity 1, held while a request is served
+	serving    chan struct{} // semaphore of capacity 1; see exclusively
 }
 
 // route serves the request if this node leads. Otherwise it sends the request to the leader, once.
@@ -114,9 +114,18 @@ func (m *membership) handle(call *peer.Call) {
 	})
 }
 
-// serve handles requests on the leader, one at a time. Each takes several steps, and the
-// library accepts no change of the configuration before the previous one is committed.
+// serve handles a request on the leader.
 func (m *membership) serve(ctx context.Context, request membershipRequest) *counter.Error {
+	err := m.exclusively(ctx, func() *counter.Error { return m.dispatch(ctx, request) })
+	if err == nil && request.Action == actionAdd && request.Voter {
+		return m.promote(ctx, request.ID)
+	}
+	return err
+}
+
+// exclusively runs changes on the leader, one at a time. Each takes several steps, and the
+// library accepts no change of the configuration before the previous one is committed.
+func (m *membership) exclusively(ctx context.Context, change func() *counter.Error) *counter.Error {
 	select {
 	case m.serving <- struct{}{}:
 		defer func() { <-m.serving }()
@@ -126,6 +135,10 @@ func (m *membership) serve(ctx context.Context, request membershipRequest) *coun
 	if !m.raft.ready() {
 		return counter.Errorf(counter.NotLeader, "%s is not ready to lead", m.config.NodeID)
 	}
+	return change()
+}
+
+func (m *membership) dispatch(ctx context.Context, request membershipRequest) *counter.Error {
 	switch request.Action {
 	case actionAdd:
 		return m.add(ctx, request)
