@@ -36,7 +36,7 @@ type diskSpace struct {
 	// leaderRefusal is the leader's last reported reason for refusing changes, or "" if it accepts
 	// them.
 	leaderRefusal atomic.Pointer[string]
-	// worthResigning is true if a majority is reachable and has disk space without counting this
+	// worthResigning is true if a majority runs and may have disk space without counting this
 	// node. If not, a new leader would refuse changes too, and elections would only use up more
 	// space.
 	worthResigning atomic.Bool
@@ -80,7 +80,7 @@ func (d *diskSpace) refusalText(leads bool) string {
 }
 
 // observe records the disk status that the other nodes reported.
-func (d *diskSpace) observe(leader string, voters []string, answers map[string]nodeInfo) {
+func (d *diskSpace) observe(leader string, voters []string, answers map[string]nodeInfo, running func(id string) bool) {
 	if answer, answered := answers[leader]; answered {
 		d.leaderRefusal.Store(&answer.RefusesWrites)
 	}
@@ -88,7 +88,8 @@ func (d *diskSpace) observe(leader string, voters []string, answers map[string]n
 	missing := slices.DeleteFunc(slices.Clone(voters), func(id string) bool { _, answered := answers[id]; return answered || id == d.config.NodeID })
 	unusable := len(full) + len(missing)
 	d.reportedFull.Store(&full)
-	d.worthResigning.Store(2*(unusable+1) < len(voters))
+	down := slices.DeleteFunc(missing, running) // another leader may reach the rest
+	d.worthResigning.Store(2*(len(full)+len(down)+1) < len(voters))
 	if len(full) == 0 || 2*unusable < len(voters) {
 		d.fullVoters.Store(nil)
 		return
@@ -112,7 +113,8 @@ func (d *diskSpace) watch(ctx context.Context, m *membership) {
 	for {
 		// The node tries to resign repeatedly: it can be elected while its disk is full,
 		// and a transfer can fail.
-		if d.check() && m.raft.ready() && d.worthResigning.Load() && time.Since(resigned) >= diskResignInterval && d.resign(ctx, m) {
+		refuses := d.check() || d.fullVoters.Load() != nil
+		if refuses && m.raft.ready() && d.worthResigning.Load() && time.Since(resigned) >= diskResignInterval && d.resign(ctx, m) {
 			resigned = time.Now()
 		}
 		if !sleep(ctx, diskInterval) {

@@ -113,3 +113,26 @@ func TestLeadershipGoesToANodeWithDiskSpace(t *testing.T) {
 		c.WaitFor("changes to be accepted", func() bool { return leader.Increase(group, key, 1).OK() })
 	})
 }
+
+// The leader reaches a bare majority, which includes a full disk. The other voters are connected,
+// and a majority of all voters has space.
+func TestHalfConnectedLeaderWithoutSpaceHandsOver(t *testing.T) {
+	for name, nodes := range map[string]int{"its own disk": 3, "the disk of a follower": 5} {
+		t.Run(name, func(t *testing.T) {
+			clustertest.Run(t, clustertest.Options{Nodes: nodes}, func(t *testing.T, c *clustertest.Cluster) {
+				leader := c.WaitLeader()
+				full, others := leader, c.Others(leader)
+				if nodes == 5 {
+					full = others[1]
+				}
+				for _, n := range others[nodes/2:] {
+					c.Cut(leader, n)
+				}
+				time.Sleep(noticed)
+				full.Disk().SetFreeBytes(server.Default().DiskReserveBytes - 1)
+				time.Sleep(2 * noticed)
+				c.WaitFor("changes to be accepted", func() bool { return others[0].Increase(group, key, 1).OK() })
+			})
+		})
+	}
+}

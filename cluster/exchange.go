@@ -142,7 +142,7 @@ func (n *Node) exchangePeriodically() {
 		}
 		n.config.Excluded(n.members.exclusion())
 		n.clock.update()
-		n.disk.observe(n.raft.leaderID(), n.raft.voters(), answers)
+		n.disk.observe(n.raft.leaderID(), n.raft.voters(), answers, n.members.running)
 		n.membership.recordAddresses(n.tasks.ctx, answers)
 		n.membership.resignIfUnreachable(n.tasks.ctx, answers)
 		level.check(n.tasks.ctx)
