@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -71,9 +70,6 @@ type exchange struct {
 	disk     *diskSpace
 	data     *dataCheck
 	admit    func(peer.Hello) error
-
-	// unasked counts the rounds since another voter requested the status of this leader.
-	unasked atomic.Int32
 }
 
 // hashes returns the node's current state hash, followed by its checkpoints.
@@ -305,9 +301,7 @@ func (e *exchange) handle(call *peer.Call) {
 			e.data.records.raise(question.ID, record{Progress: question.Progress})
 		}
 		e.learn(question)
-		if question.ID != e.config.NodeID && slices.Contains(e.raft.voters(), question.ID) {
-			e.unasked.Store(0)
-		}
+		e.members.askedBy(question.ID)
 	}
 	call.Reply(toJSON(answer))
 }

@@ -35,6 +35,7 @@ type member struct {
 	highestLevel uint8     // highest level that the node supports; 0 until it connects
 	learned      time.Time // when the address was last known to be right
 	seen         time.Time // when the node last exchanged a message with this one; zero: never
+	asked        time.Time // when the node last requested the status of this one
 	refusal      string    // why the node refuses this one, "" if it does not
 	refusedAt    time.Time // when the refusal was last received
 }
@@ -73,7 +74,7 @@ func (m *members) connected(hello peer.Hello) {
 	now := time.Now()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.setLocked(hello.NodeID, member{address: address{PeerAddr: hello.PeerAddr, URL: hello.HTTPURL}, highestLevel: hello.HighestLevel, learned: now, seen: now})
+	m.setLocked(hello.NodeID, member{address: address{PeerAddr: hello.PeerAddr, URL: hello.HTTPURL}, highestLevel: hello.HighestLevel, learned: now, seen: now, asked: m.byID[hello.NodeID].asked})
 }
 
 // sawMessage records a message from a node that has connected before. The message proves that
@@ -84,6 +85,16 @@ func (m *members) sawMessage(id string) {
 	defer m.mu.Unlock()
 	if node, ok := m.byID[id]; ok {
 		node.learned, node.seen, node.refusal = now, now, ""
+		m.byID[id] = node
+	}
+}
+
+// askedBy records a status request, which proves that the node can connect to this one.
+func (m *members) askedBy(id string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if node, ok := m.byID[id]; ok {
+		node.asked = time.Now()
 		m.byID[id] = node
 	}
 }

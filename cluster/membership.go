@@ -82,6 +82,8 @@ type membership struct {
 	proposer   *proposer
 	guard      *transferGuard
 	serving    chan struct{} // semaphore of capacity 1; see exclusively
+
+	unreachable int // number of exchanges; only resignIfUnreachable uses it
 }
 
 // route serves the request if this node leads. Otherwise it sends the request to the leader, once.

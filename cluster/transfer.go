@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"strings"
 	"time"
 
@@ -92,30 +93,36 @@ func (m *membership) waitForSuccessor(ctx context.Context, id string) *counter.E
 	}
 }
 
-// unaskedMax is the number of exchanges without a request from another voter after which a leader
-// considers itself unreachable.
-const unaskedMax = 5
+// unreachableMax is the number of consecutive exchanges after which an unreachable leader resigns.
+const unreachableMax = 3
 
-// resignIfUnreachable transfers leadership if no other voter can connect to this leader, and those
-// that answered are a majority without it. Raft needs only the connections that the leader opens,
-// but followers open their own to forward requests. It is called after each exchange.
+// resignIfUnreachable transfers leadership if a majority of the voters runs, but cannot connect to
+// this leader. Raft needs only the connections that the leader opens, but followers open their own
+// to forward requests. It is called after each exchange.
 func (m *membership) resignIfUnreachable(ctx context.Context, answers map[string]nodeInfo) {
-	voters, answering := m.raft.voters(), 0
+	voters, members := m.raft.voters(), m.exchange.members
+	blocked := 0
+	var successors []string
 	for _, id := range voters {
+		if !members.running(id) || time.Since(members.get(id).asked) < lastSeenMax {
+			continue
+		}
+		blocked++
 		if _, answered := answers[id]; answered {
-			answering++
+			successors = append(successors, id)
 		}
 	}
-	if !m.raft.ready() || answering <= len(voters)/2 {
-		m.exchange.unasked.Store(0)
+	if !m.raft.ready() || blocked <= len(voters)/2 || len(successors) == 0 {
+		m.unreachable = 0
 		return
 	}
-	if m.exchange.unasked.Add(1)%unaskedMax != 0 {
+	if m.unreachable++; m.unreachable%unreachableMax != 0 {
 		return
 	}
-	m.logger.Warn("transferring leadership, because no voter connects to this node; check its address and firewall", "address", m.exchange.peerAddr)
+	m.logger.Warn("transferring leadership, because most voters do not connect to this node; check its address and firewall", "address", m.exchange.peerAddr)
 	ctx, cancel := context.WithTimeout(ctx, exchangeInterval)
 	defer cancel()
 	// Even a successful transfer returns an error, because the successor cannot reach this node.
-	_ = m.serve(ctx, membershipRequest{Action: actionTransfer})
+	// The choice is random, so that one faulty voter cannot make every attempt fail.
+	_ = m.serve(ctx, membershipRequest{Action: actionTransfer, ID: successors[rand.IntN(len(successors))]})
 }

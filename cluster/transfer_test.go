@@ -1,7 +1,10 @@
 package cluster_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -13,6 +16,7 @@ import (
 	"tally/counter"
 	"tally/internal/clustertest"
 	"tally/internal/memdisk"
+	"tally/peer"
 	"tally/server"
 	"tally/storage"
 )
@@ -364,4 +368,49 @@ func TestTransferFailsIfAnotherNodeWins(t *testing.T) {
 			t.Errorf("%s leads after a transfer to %s: %v", winner.ID, target.ID, reply)
 		}
 	})
+}
+
+// firewall is a network that does not open connections to blocked addresses.
+type firewall struct {
+	peer.Network
+	blocks func(address string) bool
+}
+
+func (f firewall) Dial(ctx context.Context, address string) (net.Conn, error) {
+	if f.blocks(address) {
+		return nil, errors.New("blocked by a firewall")
+	}
+	return f.Network.Dial(ctx, address)
+}
+
+// The leader is at a site that accepts no connections from the majority.
+func TestLeaderBehindAFirewallHandsOver(t *testing.T) {
+	for name, nodes := range map[string]int{"and cut off from a voter": 3, "with another voter": 5} {
+		t.Run(name, func(t *testing.T) {
+			var site sync.Map // peer addresses
+			inside := func(address string) bool { _, ok := site.Load(address); return ok }
+			configure := func(config *server.Config) {
+				from := config.PeerAddr
+				config.Network = firewall{config.Network, func(to string) bool { return inside(to) && !inside(from) }}
+			}
+			clustertest.Run(t, clustertest.Options{Nodes: nodes, Configure: configure}, func(t *testing.T, c *clustertest.Cluster) {
+				c.WaitAgree()
+				leader := c.WaitLeader()
+				majority := c.Others(leader)
+				site.Store(leader.ID+":9101", true)
+				if nodes == 5 {
+					site.Store(majority[0].ID+":9101", true)
+					majority = majority[1:]
+				} else {
+					c.Cut(leader, majority[0])
+				}
+				for _, n := range majority {
+					c.Reset(leader, n)
+				}
+				for _, n := range majority {
+					c.WaitFor(n.ID+" to accept changes", func() bool { return n.Increase(group, key, 1).OK() })
+				}
+			})
+		})
+	}
 }
