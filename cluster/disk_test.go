@@ -136,3 +136,20 @@ func TestHalfConnectedLeaderWithoutSpaceHandsOver(t *testing.T) {
 		})
 	}
 }
+
+// The voter that answers first reaches only the leader, so it cannot win an election.
+func TestFullLeaderTriesOtherSuccessors(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Nodes: 5}, func(t *testing.T, c *clustertest.Cluster) {
+		c.WaitAgree()
+		leader := c.WaitLeader()
+		near := c.Others(leader)[0]
+		healthy := c.Others(leader, near)
+		for _, n := range healthy {
+			c.Cut(near, n)
+			c.Delay(n, leader, 5*time.Millisecond)
+		}
+		leader.Disk().SetFreeBytes(server.Default().DiskReserveBytes - 1)
+		c.WaitLeader(healthy...)
+		mustIncrease(t, healthy[0], 1)
+	})
+}

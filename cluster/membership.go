@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
+	"sync"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -83,7 +84,8 @@ type membership struct {
 	guard      *transferGuard
 	serving    chan struct{} // semaphore of capacity 1; see exclusively
 
-	unreachable int // number of exchanges; only resignIfUnreachable uses it
+	unreachable      int      // number of exchanges; only resignIfUnreachable uses it
+	failedSuccessors sync.Map // IDs of voters that did not lead after a transfer to them
 }
 
 // route serves the request if this node leads. Otherwise it sends the request to the leader, once.

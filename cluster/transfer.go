@@ -21,6 +21,7 @@ func (m *membership) transfer(ctx context.Context, id string) *counter.Error {
 	if refusal != nil {
 		return refusal
 	}
+	m.failedSuccessors.Store(string(successor.ID), true) // until it leads
 	undo := m.guard.begin(time.Now())
 	if err := m.raft.wait(ctx, m.raft.LeadershipTransferToServer(successor.ID, successor.Address)); err != nil {
 		switch {
@@ -57,6 +58,10 @@ func (m *membership) successor(ctx context.Context, id string) (raft.Server, *co
 			continue
 		}
 		m.raft.tasks.start(func() {
+			// The fastest voter may be unable to win an election, so let others answer first.
+			if _, failed := m.failedSuccessors.Load(candidate); failed && id == "" {
+				sleep(ctx, rand.N(statusTimeout/2))
+			}
 			if m.waitCaughtUp(ctx, candidate) == nil {
 				caughtUp <- server
 			}
@@ -82,6 +87,7 @@ func (m *membership) waitForSuccessor(ctx context.Context, id string) *counter.E
 	for {
 		change := m.leadership.change()
 		if leader := m.raft.leaderID(); leader != "" && leader != m.config.NodeID {
+			m.failedSuccessors.Delete(leader)
 			if id != "" && leader != id {
 				return counter.Errorf(counter.OutcomeUnknown, "leadership was given up, but %s was elected instead of %s; see GET /v1/cluster before you try again", leader, id)
 			}
