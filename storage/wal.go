@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"path/filepath"
+	"reflect"
 	"runtime/debug"
 
 	"github.com/hashicorp/go-hclog"
@@ -12,6 +13,7 @@ import (
 	walfs "github.com/hashicorp/raft-wal/fs"
 	"github.com/hashicorp/raft-wal/metadb"
 	"github.com/hashicorp/raft-wal/segment"
+	"github.com/hashicorp/raft-wal/types"
 )
 
 // walLog is a log in a directory of segment files (hashicorp/raft-wal). It needs one fsync for each
@@ -54,7 +56,25 @@ func openSegments(path string, list *metadb.BoltMetaDB, logger hclog.Logger) (lo
 		return nil, boltError(err)
 	}
 	return wal.Open(path, wal.WithLogger(logger.Named("wal")), wal.WithMetaStore(list),
-		wal.WithSegmentFiler(segment.NewFiler(path, segmentFiles{walfs.New()})))
+		wal.WithSegmentFiler(segmentFiler{segment.NewFiler(path, segmentFiles{walfs.New()})}))
+}
+
+// segmentFiler opens the segments of a log.
+type segmentFiler struct{ types.SegmentFiler }
+
+// RecoverTail opens the last segment for appending, even if the file is sealed.
+//
+// raft-wal seals a segment by appending an index, and then records that in the list of segments.
+// After a crash in between, it would refuse all further entries. The index may be torn, so it is
+// ignored, and raft-wal writes another one later. The library has no API for this.
+func (f segmentFiler) RecoverTail(info types.SegmentInfo) (types.SegmentWriter, error) {
+	tail, err := f.SegmentFiler.RecoverTail(info)
+	if err != nil {
+		return nil, err
+	}
+	field := reflect.ValueOf(tail).Elem().FieldByName("writer").FieldByName("indexStart")
+	reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).Elem().SetZero()
+	return tail, nil
 }
 
 // walListPath returns the path of the list of segments, which exists in every opened log.
