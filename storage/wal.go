@@ -80,6 +80,16 @@ func (f segmentFiler) RecoverTail(info types.SegmentInfo) (types.SegmentWriter, 
 // walListPath returns the path of the list of segments, which exists in every opened log.
 func walListPath(path string) string { return filepath.Join(path, metadb.FileName) }
 
+// GetLog implements raft.LogStore. It returns raft.ErrLogNotFound for a deleted entry. raft-wal
+// still returns deleted entries of its last segment, and can close a deleted segment during a read.
+func (l walLog) GetLog(index uint64, entry *raft.Log) error {
+	err := l.WAL.GetLog(index, entry)
+	if first, _ := l.FirstIndex(); index < first || errors.Is(err, fs.ErrClosed) {
+		return raft.ErrLogNotFound
+	}
+	return err
+}
+
 // Get implements keyValueStore. It returns ErrKeyNotFound for an unknown key, where raft-wal
 // returns nil, nil. It also recovers from the panic in raft-wal when a metadata bucket is missing.
 func (l walLog) Get(key []byte) (value []byte, err error) {

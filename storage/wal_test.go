@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -295,4 +297,35 @@ func TestFailureNamesTheDetectedLog(t *testing.T) {
 	if !strings.Contains(errorText(err), "log.wal") {
 		t.Errorf("got %v, want the name log.wal", err)
 	}
+}
+
+// TestDeletedEntriesAreNotFound: a leader reads old entries for a follower while it deletes them.
+// That must not look like a failure of the disk.
+func TestDeletedEntriesAreNotFound(t *testing.T) {
+	eachLogStore(t, func(t *testing.T, kind storage.LogStore) {
+		store := mustOpen(t, usedWith(t, kind))
+		defer mustClose(t, store)
+		mustDelete(t, store.Log, 1, 600)
+		if err := store.Log.GetLog(600, &raft.Log{}); !errors.Is(err, raft.ErrLogNotFound) {
+			t.Errorf("a deleted entry: %v, want %v", err, raft.ErrLogNotFound)
+		}
+
+		var readers sync.WaitGroup
+		defer readers.Wait()
+		var done atomic.Bool
+		defer done.Store(true)
+		for range 4 {
+			readers.Go(func() {
+				for !done.Load() && !t.Failed() { // Config.Fatal fails the test
+					first, _ := store.Log.FirstIndex()
+					_ = store.Log.GetLog(first, &raft.Log{})
+				}
+			})
+		}
+		for next := uint64(1001); next <= 1020; next++ {
+			mustStore(t, store.Log, entries(next, next+1))
+			mustDelete(t, store.Log, next+1, next+1) // a WAL begins a new segment
+			mustDelete(t, store.Log, 1, next-1)
+		}
+	})
 }
