@@ -343,3 +343,22 @@ func TestIdleNodeTakesNoSnapshots(t *testing.T) {
 		}
 	})
 }
+
+// The leader sends a snapshot again if the reply is late. The follower must not install it each
+// time, because each reply would be late.
+func TestSnapshotIsNotInstalledAgain(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Configure: withSmallLog}, func(t *testing.T, c *clustertest.Cluster) {
+		const slow = 35 * time.Second // longer than the leader waits
+		leader := c.WaitLeader()
+		away := c.Others(leader)[0]
+		isolateUntilSnapshot(t, c, leader, away)
+		leader.Disk().Inject(storage.OpCreateSnapshot, memdisk.Fault{Err: errNoSpace}) // so that it stays the newest
+		mustIncrease(t, leader, 1)
+		away.Disk().Inject(storage.OpOpenSnapshot, memdisk.Fault{Delay: slow})
+		defer time.Sleep(slow) // the last slow call
+		defer away.Disk().Heal()
+		c.Heal()
+		time.Sleep(2 * slow) // the second copy arrives before the first is installed
+		c.WaitAgree()
+	})
+}
