@@ -83,11 +83,21 @@ type snapshotFile struct {
 // Write implements io.Writer.
 func (s *snapshotFile) Write(p []byte) (int, error) {
 	n, err := s.SnapshotSink.Write(p)
-	if s.unsynced += n; err != nil || s.unsynced < snapshotSyncBytes {
+	if err != nil {
+		// The library now fails all further calls, and never closes the file. Even after it is
+		// deleted, the file would fill the disk until the next garbage collection.
+		_ = os.Truncate(s.contentPath(), 0)
 		return n, err
 	}
+	if s.unsynced += n; s.unsynced < snapshotSyncBytes {
+		return n, nil
+	}
 	s.unsynced = 0
-	return n, syncPath(filepath.Join(s.store.path, s.temporary, snapshotContentFile))
+	return n, syncPath(s.contentPath())
+}
+
+func (s *snapshotFile) contentPath() string {
+	return filepath.Join(s.store.path, s.temporary, snapshotContentFile)
 }
 
 // Close implements io.Closer.

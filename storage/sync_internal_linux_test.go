@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"os"
 	"path/filepath"
 	"syscall"
 	"testing"
@@ -90,5 +91,40 @@ func watchOpened(t *testing.T, dir string) func(name string) bool {
 			events = events[end:]
 		}
 		return found
+	}
+}
+
+// withLimit calls do while a resource of this process is limited.
+func withLimit(t *testing.T, resource int, limit uint64, do func()) {
+	t.Helper()
+	var usual syscall.Rlimit
+	if err := syscall.Getrlimit(resource, &usual); err != nil {
+		t.Fatal(err)
+	}
+	if err := syscall.Setrlimit(resource, &syscall.Rlimit{Cur: limit, Max: usual.Max}); err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = syscall.Setrlimit(resource, &usual) }()
+	do()
+}
+
+// TestFailedSnapshotFreesItsSpace: the library does not close a file that it could not write. The
+// deleted file must not keep the disk full.
+func TestFailedSnapshotFreesItsSpace(t *testing.T) {
+	const room = 4 << 20
+	for name, end := range map[string]func(raft.SnapshotSink) error{"Cancel": raft.SnapshotSink.Cancel, "Close": raft.SnapshotSink.Close} {
+		snapshots := openSnapshotFiles(t)
+		sink := createSnapshot(t, snapshots)
+		link := filepath.Join(t.TempDir(), "link")
+		if err := os.Link(filepath.Join(snapshots.path, sink.ID()+temporarySuffix, snapshotContentFile), link); err != nil {
+			t.Fatal(err)
+		}
+		withLimit(t, syscall.RLIMIT_FSIZE, room, func() { _, _ = sink.Write(make([]byte, 2*room)) })
+		if err := end(sink); err == nil {
+			t.Fatalf("%s has not failed: the test shows nothing", name)
+		}
+		if size, err := bytesUnder(link); size > 0 || err != nil {
+			t.Errorf("after %s, the file has %d bytes: %v", name, size, err)
+		}
 	}
 }
