@@ -33,9 +33,17 @@ func withDescriptor(call func() error) error {
 // raft-wal would lose its active segment.
 type segmentFiles struct{ types.VFS }
 
+// Create creates a segment and opens it again. The library's new file would open its directory
+// during the first sync, which cannot be retried.
 func (f segmentFiles) Create(dir, name string, size uint64) (file types.WritableFile, err error) {
 	err = withDescriptor(func() error { file, err = f.VFS.Create(dir, name, size); return err })
-	return file, err
+	if err == nil {
+		err = file.Close()
+	}
+	if err != nil {
+		return nil, err
+	}
+	return f.OpenWriter(dir, name)
 }
 
 func (f segmentFiles) OpenReader(dir, name string) (file types.ReadableFile, err error) {
@@ -43,7 +51,15 @@ func (f segmentFiles) OpenReader(dir, name string) (file types.ReadableFile, err
 	return file, err
 }
 
+// OpenWriter opens a segment, and makes its content and its name durable. A killed process may have
+// left unsynced entries, which Raft acknowledges without writing them again.
 func (f segmentFiles) OpenWriter(dir, name string) (file types.WritableFile, err error) {
 	err = withDescriptor(func() error { file, err = f.VFS.OpenWriter(dir, name); return err })
-	return file, err
+	if err != nil {
+		return nil, err
+	}
+	if err := errors.Join(file.Sync(), withDescriptor(func() error { return syncPath(dir) })); err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	return file, nil
 }

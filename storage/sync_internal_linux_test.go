@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+	"github.com/hashicorp/raft-wal/types"
 )
 
 // TestDirectoryOfASnapshotIsSynced: the names of the files in a snapshot must be durable
@@ -128,3 +129,39 @@ func TestFailedSnapshotFreesItsSpace(t *testing.T) {
 		}
 	}
 }
+
+// TestAppendingNeedsNoFileDescriptor: raft-wal would open its directory during the first write to
+// each segment.
+func TestAppendingNeedsNoFileDescriptor(t *testing.T) {
+	log, err := openWAL(t.TempDir(), hclog.NewNullLogger())
+	if err != nil {
+		t.Fatal(err)
+	}
+	withLimit(t, syscall.RLIMIT_NOFILE, 0, func() { err = log.StoreLog(&raft.Log{Index: 1}) })
+	if err := errors.Join(err, log.Close()); err != nil {
+		t.Error(err)
+	}
+}
+
+// TestReopenedSegmentIsSynced: a killed process may have left entries that are not durable. Raft
+// acknowledges them without writing them again.
+func TestReopenedSegmentIsSynced(t *testing.T) {
+	dir, fs := t.TempDir(), &unsyncedSegment{}
+	opened := watchOpened(t, filepath.Dir(dir))
+	if _, err := (segmentFiles{fs}).OpenWriter(dir, "segment"); err != nil {
+		t.Fatal(err)
+	}
+	if name := opened(filepath.Base(dir)); !fs.synced || !name {
+		t.Errorf("synced: the file %v, its name %v", fs.synced, name)
+	}
+}
+
+// unsyncedSegment is a file system and its only file.
+type unsyncedSegment struct {
+	types.VFS
+	types.WritableFile
+	synced bool
+}
+
+func (s *unsyncedSegment) OpenWriter(_, _ string) (types.WritableFile, error) { return s, nil }
+func (s *unsyncedSegment) Sync() error                                        { s.synced = true; return nil }
