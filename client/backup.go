@@ -30,7 +30,7 @@ func (c *Client) BackupStale(ctx context.Context, to io.Writer) error {
 
 func (c *Client) backup(ctx context.Context, path string, to io.Writer) error {
 	deadline := time.Now().Add(c.config.timeout)
-	var refusal error // the last one, which says more than an attempt that ran out of time
+	var refusal error // the latest refusal; more useful to report than a later timeout
 	for failures := 0; ; failures++ {
 		if err := c.open(); err != nil {
 			return err
@@ -79,7 +79,7 @@ func (c *Client) tryBackup(ctx context.Context, deadline time.Time, path string,
 	}
 	defer func() { _ = response.Body.Close() }()
 	if response.StatusCode != http.StatusOK {
-		problem, _ := readBounded(response.Body, replyBytesMax) // refused reports an incomplete one
+		problem, _ := readBounded(response.Body, replyBytesMax) // the next call handles a truncated body
 		failed := refused(from, &request{}, response, problem)
 		c.note(ctx, from, failed)
 		return false, failed

@@ -88,7 +88,7 @@ func (d *diskSpace) observe(leader string, voters []string, answers map[string]n
 	missing := slices.DeleteFunc(slices.Clone(voters), func(id string) bool { _, answered := answers[id]; return answered || id == d.config.NodeID })
 	unusable := len(full) + len(missing)
 	d.reportedFull.Store(&full)
-	down := slices.DeleteFunc(missing, running) // another leader may reach the rest
+	down := slices.DeleteFunc(missing, running) // another leader may reach the running voters
 	d.worthResigning.Store(2*(len(full)+len(down)+1) < len(voters))
 	if len(full) == 0 || 2*unusable < len(voters) {
 		d.fullVoters.Store(nil)

@@ -35,7 +35,7 @@ type Limit struct {
 type callVerdict struct {
 	// OK means that the call is admitted and counted.
 	OK bool
-	// AtMs is the time at which a mutation counts, in Unix milliseconds. It is stamped with it.
+	// AtMs is the timestamp of an admitted mutation, in Unix milliseconds.
 	AtMs int64
 	// Quota is what the user has left.
 	Quota counter.Quota

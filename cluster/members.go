@@ -163,8 +163,8 @@ func (m *members) url(id string) string {
 
 func (m member) reachable() bool { return !m.seen.IsZero() && time.Since(m.seen) < lastSeenMax }
 
-// running reports whether any node has recently received a message from the node. Nodes share this
-// as the age of its address.
+// running reports whether any node has recently received a message from member id. Nodes learn this
+// from each other, through the age of that member's address.
 func (m *members) running(id string) bool { return time.Since(m.get(id).learned) < lastSeenMax }
 
 // refusal returns why the other nodes refuse this one. It returns "" if any node accepts this node,

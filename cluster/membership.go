@@ -84,7 +84,7 @@ type membership struct {
 	guard      *transferGuard
 	serving    chan struct{} // semaphore of capacity 1; see exclusively
 
-	unreachable      int      // number of exchanges; only resignIfUnreachable uses it
+	unreachable      int      // consecutive exchanges as an unreachable leader; see resignIfUnreachable
 	failedSuccessors sync.Map // IDs of voters that did not lead after a transfer to them
 }
 

@@ -21,7 +21,7 @@ func (m *membership) transfer(ctx context.Context, id string) *counter.Error {
 	if refusal != nil {
 		return refusal
 	}
-	m.failedSuccessors.Store(string(successor.ID), true) // until it leads
+	m.failedSuccessors.Store(string(successor.ID), true) // waitForSuccessor deletes it on success
 	undo := m.guard.begin(time.Now())
 	if err := m.raft.wait(ctx, m.raft.LeadershipTransferToServer(successor.ID, successor.Address)); err != nil {
 		switch {

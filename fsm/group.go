@@ -34,8 +34,8 @@ func (g group) exists() bool { return g.shape != nil }
 const groupOverheadBytes = 64
 
 // groupBytes estimates how much memory a group takes, without its shape. The result is at least
-// half the size of the keys. A delete or an expiry can give the group a shape of its own, even if
-// the state is full.
+// half the size of the keys, because a delete or an expiry can give the group its own copy of them.
+// That happens even if the state is full.
 func groupBytes(name groupName, g group) int64 {
 	if !g.exists() {
 		return 0

@@ -169,7 +169,7 @@ func (c *call) watch(format watchFormat, cluster clusterTag, after position, sel
 }
 
 // beginWatch fetches the first batch of w. A reset or a backlog counts as a stale read, unless the
-// watch is counted already. If possible, it is refused before the work is done.
+// watch is counted already. Where possible, the call limit is checked before events are read.
 func (c *call) beginWatch(w *watchReply, group string, counted bool) *counter.Error {
 	if !counted && w.watcher.Behind() {
 		if err := c.countStaleRead(group); err != nil {

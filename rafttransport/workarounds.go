@@ -175,6 +175,7 @@ func (t *Transport) followsSnapshot(request *raft.AppendEntriesRequest) bool {
 // that entry, it would panic or receive the snapshot repeatedly. If it still has the later entries,
 // it would not reapply their membership changes.
 func (t *Transport) install(rpc raft.RPC, request *raft.InstallSnapshotRequest) {
+	// Wait for an installation in progress, which may make this snapshot old.
 	t.installing <- struct{}{}
 	defer func() { <-t.installing }()
 	newest, term := t.config.SnapshotEnd()

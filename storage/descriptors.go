@@ -33,8 +33,8 @@ func withDescriptor(call func() error) error {
 // raft-wal would lose its active segment.
 type segmentFiles struct{ types.VFS }
 
-// Create creates a segment and opens it again. The library's new file would open its directory
-// during the first sync, which cannot be retried.
+// Create creates a segment and reopens it. The file that raft-wal creates would open its directory
+// during the first sync. That fails without a free descriptor, and a sync cannot be retried.
 func (f segmentFiles) Create(dir, name string, size uint64) (file types.WritableFile, err error) {
 	err = withDescriptor(func() error { file, err = f.VFS.Create(dir, name, size); return err })
 	if err == nil {
