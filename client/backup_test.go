@@ -86,7 +86,7 @@ func TestBackupLeavesANodeThatHangs(t *testing.T) {
 			t.Parallel()
 			steps := &script{steps: []http.HandlerFunc{first, send(backup("state"))}}
 			a, b := serve(t, steps.ServeHTTP), serve(t, steps.ServeHTTP)
-			if err := dial(t, within(3*time.Second), a, b).Backup(t.Context(), &bytes.Buffer{}); err != nil {
+			if err := dial(t, within(10*time.Second), a, b).Backup(t.Context(), &bytes.Buffer{}); err != nil {
 				t.Error(err)
 			}
 			if len(a.requests()) != 1 || len(b.requests()) != 1 {

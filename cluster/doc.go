@@ -28,7 +28,7 @@
 //	proposer.run          the only caller of raft.Apply: checks, stamps and proposes in one order
 //	proposer.answer       completes the proposals in the same order
 //	watchLeadership       opens each term in which this node leads
-//	exchangePeriodically  asks the other members about themselves once a second
+//	exchangePeriodically  asks the other members for their status once a second, and acts on it
 //	diskSpace.watch       refuses mutations before the disk is full
 //	boundLogSize          takes a snapshot when the log has grown by many bytes
 //	expire                removes expired counters and undoes expired holds while this node leads

@@ -177,7 +177,7 @@ func (m *members) refusal() string {
 		record, _ := m.raft.machine.Member(id)
 		switch {
 		case record.Removed:
-		case node.refusal != "" && time.Since(node.refusedAt) < refusalShown:
+		case node.refusal != "" && time.Since(node.refusedAt) < refusalTTL:
 			reason = node.refusal
 		case node.reachable():
 			return ""

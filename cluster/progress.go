@@ -7,9 +7,9 @@ import (
 	"tally/peer"
 )
 
-// refusalShown is how long a refusal is reported after it was received. A running member repeats
+// refusalTTL is how long a refusal is reported after it was received. A running member repeats
 // its refusal about once a second, or more often.
-const refusalShown = 5 * time.Second
+const refusalTTL = 5 * time.Second
 
 // progress is a status message for operators. It explains what a node that has not joined a cluster
 // is waiting for.
@@ -38,7 +38,7 @@ func (p *progress) refused(refusal *peer.RefusedError) {
 func (p *progress) String() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.refusal != "" && time.Since(p.refusedAt) < refusalShown {
+	if p.refusal != "" && time.Since(p.refusedAt) < refusalTTL {
 		return p.refusal
 	}
 	return p.text
