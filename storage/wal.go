@@ -1,7 +1,9 @@
 package storage
 
 import (
+	"bytes"
 	"errors"
+	"io"
 	"io/fs"
 	"path/filepath"
 	"reflect"
@@ -72,9 +74,44 @@ func (f segmentFiler) RecoverTail(info types.SegmentInfo) (types.SegmentWriter, 
 	if err != nil {
 		return nil, err
 	}
-	field := reflect.ValueOf(tail).Elem().FieldByName("writer").FieldByName("indexStart")
-	reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).Elem().SetZero()
+	fields := reflect.ValueOf(tail).Elem()
+	writer := fields.FieldByName("writer")
+	exported(writer.FieldByName("indexStart")).SetZero()
+	file := exported(fields.FieldByName("wf")).Interface().(types.WritableFile)
+	if err := eraseFrom(file, int64(writer.FieldByName("writeOffset").Uint())); err != nil {
+		return nil, errors.Join(err, tail.Close())
+	}
 	return tail, nil
+}
+
+// exported gives access to an unexported field.
+func exported(field reflect.Value) reflect.Value {
+	return reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).Elem()
+}
+
+// eraseFrom durably overwrites the remains of a torn write with zeros. Truncating the file would
+// free its reserved disk space.
+//
+// raft-wal verifies a batch only if nothing follows it. With old frames after the last batch, it
+// would accept that batch although it is torn, or take the old frames for further entries.
+func eraseFrom(file types.WritableFile, offset int64) error {
+	const blockBytes = 64 << 10
+	block, zeros := make([]byte, blockBytes), make([]byte, blockBytes)
+	for ; ; offset += blockBytes {
+		n, err := file.ReadAt(block, offset)
+		if err != nil && !errors.Is(err, io.EOF) {
+			return err
+		}
+		if n == 0 {
+			return file.Sync()
+		}
+		if bytes.Equal(block[:n], zeros[:n]) {
+			continue
+		}
+		if _, err := file.WriteAt(zeros[:n], offset); err != nil {
+			return err
+		}
+	}
 }
 
 // walListPath returns the path of the list of segments, which exists in every opened log.

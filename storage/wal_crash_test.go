@@ -1,6 +1,7 @@
 package storage_test
 
 import (
+	"bytes"
 	"path/filepath"
 	"testing"
 
@@ -54,5 +55,40 @@ func TestCrashWhileASegmentIsSealed(t *testing.T) {
 				mustClose(t, store)
 			}
 		})
+	}
+}
+
+// TestTornWritesDoNotReappear: two power cuts tear two writes at the same place in a segment. Their
+// remains must not become entries that follow the next write.
+func TestTornWritesDoNotReappear(t *testing.T) {
+	dir := usedWith(t, storage.LogStoreWAL)
+	segments, _ := filepath.Glob(filepath.Join(dir, "log.wal", "*.wal"))
+	// Each write ends where an entry of the previous one begins, because its first entry is shorter
+	// by the size of the frame that ends a write.
+	const commitFrameBytes = 8
+	write := func(last uint64, padding int) {
+		store := mustOpen(t, dir)
+		defer mustClose(t, store)
+		batch := entries(1001, last)
+		batch[0].Data = append(batch[0].Data, make([]byte, padding)...)
+		mustStore(t, store.Log, batch)
+	}
+	before := mustRead(t, segments[0])
+	before = before[:bytes.Index(before, []byte("entry 1000"))+512]
+	loseFirstSector := func() {
+		data := mustRead(t, segments[0])
+		copy(data, before)
+		mustWrite(t, segments[0], data)
+	}
+	write(1009, 1024)
+	loseFirstSector()
+	write(1005, 1024-commitFrameBytes)
+	loseFirstSector()
+	write(1001, 1024-2*commitFrameBytes)
+
+	store := mustOpen(t, dir)
+	defer mustClose(t, store)
+	if last := bounds(t, store.Log)[1]; last != 1001 {
+		t.Errorf("the log ends at %d, want 1001", last)
 	}
 }
