@@ -100,7 +100,22 @@ func (d *directory) takeLock() (err error) {
 	if d.lock, err = lock(path); err != nil {
 		return err
 	}
+	if err := d.syncLeftovers(); err != nil {
+		return err
+	}
 	return finishReplacement(d.path)
+}
+
+// syncLeftovers makes durable what a killed process has written or renamed, but not synced.
+// Otherwise a power cut could remove a segment that has acknowledged entries by then, or a snapshot
+// that has replaced the log. log.bolt, stable.bolt and the last segment are synced when opened.
+func (d *directory) syncLeftovers() error {
+	for _, name := range []string{".", walListPath(walLogDir), snapshotsDir} {
+		if err := syncPath(filepath.Join(d.path, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
 }
 
 func openDirectory(config Config) (d *directory, err error) {

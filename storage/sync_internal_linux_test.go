@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -165,3 +166,23 @@ type unsyncedSegment struct {
 
 func (s *unsyncedSegment) OpenWriter(_, _ string) (types.WritableFile, error) { return s, nil }
 func (s *unsyncedSegment) Sync() error                                        { s.synced = true; return nil }
+
+// TestLeftoversOfAKilledProcessAreSynced: a node must not build on a list of segments or on a
+// snapshot that a power cut can still undo. takeLock opens these files only to sync them.
+func TestLeftoversOfAKilledProcessAreSynced(t *testing.T) {
+	config := Config{Dir: t.TempDir(), NodeID: "n1", LogStore: LogStoreWAL, Fatal: func(err error) { t.Error(err) }}
+	config.Timeout = time.Minute
+	if err := Create(config, func(*Store) error { return nil }); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{walListPath(walLogDir), snapshotsDir} {
+		opened := watchOpened(t, filepath.Join(config.Dir, filepath.Dir(name)))
+		d := newDirectory(config)
+		if err := errors.Join(d.takeLock(), d.close()); err != nil {
+			t.Fatal(err)
+		}
+		if !opened(filepath.Base(name)) {
+			t.Errorf("%s was not synced", name)
+		}
+	}
+}
