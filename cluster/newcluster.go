@@ -88,6 +88,13 @@ func ReadSurvivor(store *storage.Store, machine *fsm.Machine) (Survivor, error) 
 	if err != nil {
 		return Survivor{}, err
 	}
+	list, err := store.Snapshots.List()
+	if err != nil {
+		return Survivor{}, err
+	}
+	if len(list) > 0 && last.Index < list[0].Index {
+		return Survivor{}, fmt.Errorf("%w: its newest snapshot, %s, cannot be read, and its other data ends at entry %d", storage.ErrDamaged, list[0].ID, last.Index)
+	}
 	identity, _, err := store.Identity.Load()
 	if err != nil {
 		return Survivor{}, err

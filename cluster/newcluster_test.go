@@ -1,15 +1,19 @@
 package cluster_test
 
 import (
+	"errors"
 	"net/http"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"tally/cluster"
 	"tally/counter"
+	"tally/fsm"
 	"tally/internal/clustertest"
 	"tally/server"
+	"tally/storage"
 )
 
 // Two of three members are lost, and the third becomes a new cluster with all acknowledged changes.
@@ -213,6 +217,34 @@ func TestSurvivorsAreComparedByTheirLogs(t *testing.T) {
 		}
 		if worse, better := deposed.Recover(), current.Recover(); worse.LastTerm >= better.LastTerm {
 			t.Errorf("the deposed leader has %+v, and its successor %+v", worse, better)
+		}
+	})
+}
+
+// An older snapshot can replace a damaged one only if the log has the entries between them. The log
+// is empty after a snapshot from the leader.
+func TestSurvivorWithADamagedSnapshot(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Nodes: 1, Configure: withSnapshotsNow(1000)}, func(t *testing.T, c *clustertest.Cluster) {
+		n := c.WaitLeader()
+		increaseUntil(c, n, 1)
+		_, _, older := n.Disk().Extent()
+		increaseUntil(c, n, older+1)
+		n.Crash()
+		n.Disk().CorruptSnapshot()
+		first, last, _ := n.Disk().Extent()
+		store, err := storage.Assemble(n.Disk().Open(), storage.Config{NodeID: n.ID, HighestLevel: uint8(fsm.HighestLevel), Fatal: func(err error) { t.Error(err) }})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = store.Close() }()
+		if got, err := cluster.ReadSurvivor(store, fsm.NewMachine(fsm.Config{})); err != nil || got.LastIndex != last {
+			t.Errorf("with a log up to %d: %+v, %v", last, got, err)
+		}
+		if err := store.Log.DeleteRange(first, last); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := cluster.ReadSurvivor(store, fsm.NewMachine(fsm.Config{})); !errors.Is(err, storage.ErrDamaged) {
+			t.Errorf("without a log: %+v, %v", got, err)
 		}
 	})
 }
