@@ -12,6 +12,9 @@ const (
 	// pageBytes is the size at which a page is split. Small pages are fast to search and copy;
 	// large ones keep the list of pages short. A record larger than pageBytes gets its own page.
 	pageBytes = 4 << 10
+	// chunkPagesMax is the most pages in a chunk. Adding or removing a page shifts the rest of its
+	// chunk. With a single list of pages, removing many records would take quadratic time.
+	chunkPagesMax = 256
 )
 
 // pages is a sorted, copy-on-write set of records. A record is a byte string, and usually begins
@@ -23,8 +26,8 @@ const (
 //
 // The caller must hold Machine.mu. Views are immutable and need no lock.
 type pages struct {
-	list   []page // sorted; no page is empty
-	count  int    // number of records
+	chunks [][]page // sorted; no chunk and no page is empty
+	count  int      // number of records
 	epochs epochs
 
 	framed []byte // scratch memory for insertions
@@ -38,6 +41,11 @@ type pages struct {
 type page struct {
 	data  []byte
 	epoch uint64 // epoch in which data was allocated
+}
+
+func (p *page) first() []byte {
+	record, _ := recordAt(p.data, 0)
+	return record
 }
 
 func newPages() pages { return pages{epochs: newEpochs()} }
@@ -55,28 +63,22 @@ func appendRecord(dst, record []byte) []byte {
 
 // find returns the first record that begins with the key. It is valid until the next change.
 func (p *pages) find(key []byte) (record []byte, found bool) {
-	at, offset := p.locate(key)
-	if at < len(p.list) && offset == len(p.list[at].data) {
-		at, offset = at+1, 0
+	for record := range p.from(key) {
+		return record, bytes.HasPrefix(record, key)
 	}
-	if at == len(p.list) {
-		return nil, false
-	}
-	record, _ = recordAt(p.list[at].data, offset)
-	return record, bytes.HasPrefix(record, key)
+	return nil, false
 }
 
-// locate returns the page and offset at which record would be inserted. If the offset is the end of
-// the page, the first record >= record is on the next page.
-func (p *pages) locate(record []byte) (at, offset int) {
-	after := sort.Search(len(p.list), func(i int) bool {
-		first, _ := recordAt(p.list[i].data, 0)
-		return bytes.Compare(first, record) > 0
-	})
-	if after == 0 {
-		return 0, 0
+// locate returns the chunk, page and offset at which record would be inserted. If the offset is the
+// end of the page, the first record >= record is on the next page.
+func (p *pages) locate(record []byte) (chunk, at, offset int) {
+	chunk = sort.Search(len(p.chunks), func(i int) bool { return bytes.Compare(p.chunks[i][0].first(), record) > 0 }) - 1
+	if chunk < 0 {
+		return 0, 0, 0
 	}
-	data := p.list[after-1].data
+	list := p.chunks[chunk]
+	at = sort.Search(len(list), func(i int) bool { return bytes.Compare(list[i].first(), record) > 0 }) - 1
+	data := list[at].data
 	for offset < len(data) {
 		other, next := recordAt(data, offset)
 		if bytes.Compare(other, record) >= 0 {
@@ -84,19 +86,22 @@ func (p *pages) locate(record []byte) (at, offset int) {
 		}
 		offset = next
 	}
-	return after - 1, offset
+	return chunk, at, offset
 }
 
 // from yields the records >= start, in order. The set must not change during the iteration.
 func (p *pages) from(start []byte) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
-		for at, offset := p.locate(start); at < len(p.list); at, offset = at+1, 0 {
-			for data := p.list[at].data; offset < len(data); {
+		for chunk, at, offset := p.locate(start); chunk < len(p.chunks); offset = 0 {
+			for data := p.chunks[chunk][at].data; offset < len(data); {
 				record, next := recordAt(data, offset)
 				if !yield(record) {
 					return
 				}
 				offset = next
+			}
+			if at++; at == len(p.chunks[chunk]) {
+				chunk, at = chunk+1, 0
 			}
 		}
 	}
@@ -104,18 +109,18 @@ func (p *pages) from(start []byte) iter.Seq[[]byte] {
 
 // remove removes a record, which must exist.
 func (p *pages) remove(record []byte) {
-	at, offset := p.locate(record)
-	p.own(at)
-	page := &p.list[at]
+	chunk, at, offset := p.locate(record)
+	list := p.chunks[chunk]
+	page := p.own(chunk, at)
 	_, next := recordAt(page.data, offset)
 	page.data = slices.Delete(page.data, offset, next)
 	p.count--
 	switch {
 	case len(page.data) == 0:
-		p.list = slices.Delete(p.list, at, at+1)
-	case len(page.data) < pageBytes/4 && at+1 < len(p.list) && len(p.list[at+1].data) < pageBytes/2:
-		page.data = append(page.data, p.list[at+1].data...)
-		p.list = slices.Delete(p.list, at+1, at+2)
+		p.removePage(chunk, at)
+	case len(page.data) < pageBytes/4 && at+1 < len(list) && len(list[at+1].data) < pageBytes/2:
+		page.data = append(page.data, list[at+1].data...)
+		p.removePage(chunk, at+1)
 	case len(page.data) < cap(page.data)/3:
 		page.data = bytes.Clone(page.data) // frees the unused memory
 	}
@@ -123,45 +128,70 @@ func (p *pages) remove(record []byte) {
 
 // insert adds a new record.
 func (p *pages) insert(record []byte) {
-	at, offset := p.locate(record)
-	if last := len(p.list) - 1; last < 0 || at == last && offset == len(p.list[last].data) {
+	chunk, at, offset := p.locate(record)
+	if p.count == 0 || chunk == len(p.chunks)-1 && at == len(p.chunks[chunk])-1 && offset == len(p.chunks[chunk][at].data) {
 		p.append(record)
 		return
 	}
-	p.own(at)
-	page := &p.list[at]
+	page := p.own(chunk, at)
 	p.framed = appendRecord(p.framed[:0], record)
 	page.data = slices.Insert(page.data, offset, p.framed...)
 	p.count++
 	if len(page.data) > pageBytes {
-		p.split(at)
+		p.split(chunk, at)
 	}
 }
 
 // append adds a record that sorts after all others. It starts a new page if the last is full,
 // so that records added in order fill their pages.
 func (p *pages) append(record []byte) {
-	size := len(record) + binary.MaxVarintLen32
-	if last := len(p.list) - 1; last < 0 || len(p.list[last].data)+size > pageBytes {
-		p.list = append(p.list, page{data: make([]byte, 0, max(size, pageBytes)), epoch: p.epochs.current})
-	} else {
-		p.own(last)
+	if p.count == 0 {
+		p.chunks = append(p.chunks, nil)
 	}
-	page := &p.list[len(p.list)-1]
-	page.data = appendRecord(page.data, record)
 	p.count++
+	chunk := len(p.chunks) - 1
+	last := len(p.chunks[chunk]) - 1
+	if size := len(record) + binary.MaxVarintLen32; last < 0 || len(p.chunks[chunk][last].data)+size > pageBytes {
+		p.insertPage(chunk, last+1, appendRecord(make([]byte, 0, max(size, pageBytes)), record))
+		return
+	}
+	page := p.own(chunk, last)
+	page.data = appendRecord(page.data, record)
 }
 
-// own copies a page if it is shared, so that it can be changed.
-func (p *pages) own(at int) {
-	if page := &p.list[at]; p.epochs.isShared(page.epoch) {
+// insertPage adds a page with newly allocated data, and splits its chunk if that is too long.
+func (p *pages) insertPage(chunk, at int, data []byte) {
+	list := slices.Insert(p.chunks[chunk], at, page{data: data, epoch: p.epochs.current})
+	p.chunks[chunk] = list
+	if half := len(list) / 2; len(list) > chunkPagesMax {
+		p.chunks = slices.Replace(p.chunks, chunk, chunk+1, slices.Clone(list[:half]), slices.Clone(list[half:]))
+	}
+}
+
+// removePage removes a page, and its chunk if that becomes empty.
+func (p *pages) removePage(chunk, at int) {
+	switch list := slices.Delete(p.chunks[chunk], at, at+1); {
+	case len(list) == 0:
+		p.chunks = slices.Delete(p.chunks, chunk, chunk+1)
+	case len(list) < cap(list)/3:
+		p.chunks[chunk] = slices.Clone(list) // frees the unused memory
+	default:
+		p.chunks[chunk] = list
+	}
+}
+
+// own returns a page that can be changed. It copies the page if it is shared.
+func (p *pages) own(chunk, at int) *page {
+	page := &p.chunks[chunk][at]
+	if p.epochs.isShared(page.epoch) {
 		page.data, page.epoch = bytes.Clone(page.data), p.epochs.current
 	}
+	return page
 }
 
 // split divides a page into two of about the same size, without spare capacity.
-func (p *pages) split(at int) {
-	data := p.list[at].data
+func (p *pages) split(chunk, at int) {
+	data := p.chunks[chunk][at].data
 	start, next := 0, 0 // offsets of the middle record and of the one after it
 	for next < len(data)/2 {
 		start = next
@@ -173,27 +203,22 @@ func (p *pages) split(at int) {
 	if next == 0 {
 		return // the page has only one record
 	}
-	second := page{data: bytes.Clone(data[next:]), epoch: p.epochs.current}
-	p.list[at].data = bytes.Clone(data[:next])
-	p.list = slices.Insert(p.list, at+1, second)
+	p.chunks[chunk][at].data = bytes.Clone(data[:next])
+	p.insertPage(chunk, at+1, bytes.Clone(data[next:]))
 }
 
 // first returns the record with the smallest key, valid until the next change. The set must not be
 // empty.
-func (p *pages) first() []byte {
-	record, _ := recordAt(p.list[0].data, 0)
-	return record
-}
+func (p *pages) first() []byte { return p.chunks[0][0].first() }
 
 // removeFirst removes the record with the smallest key. It writes nothing to the page, so a
 // shared page is not copied.
 func (p *pages) removeFirst() {
-	first := &p.list[0]
+	first := &p.chunks[0][0]
 	_, next := recordAt(first.data, 0)
 	first.data = first.data[next:]
 	if len(first.data) == 0 {
-		*first = page{} // let the data be collected; the backing array still holds this element
-		p.list = p.list[1:]
+		p.removePage(0, 0)
 	}
 	p.count--
 }
@@ -207,7 +232,7 @@ type pagesView struct {
 
 // freeze returns all records as they are now. Call thaw exactly once afterwards.
 func (p *pages) freeze() *pagesView {
-	return &pagesView{list: slices.Clone(p.list), count: p.count, epoch: p.epochs.freeze()}
+	return &pagesView{list: slices.Concat(p.chunks...), count: p.count, epoch: p.epochs.freeze()}
 }
 
 // thaw releases a view.

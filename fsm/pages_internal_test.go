@@ -25,12 +25,14 @@ func collect(v *pagesView) (records [][]byte) {
 	return records
 }
 
+func (p *pages) list() []page { return slices.Concat(p.chunks...) }
+
 // checkPages checks the invariants of pages.
 func checkPages(t testing.TB, p *pages) {
 	t.Helper()
 	var last []byte
 	count := 0
-	for i, page := range p.list {
+	for i, page := range p.list() {
 		records := 0
 		for at := 0; at < len(page.data); {
 			record, next := recordAt(page.data, at)
@@ -131,7 +133,7 @@ func TestPagesAreFull(t *testing.T) {
 			p.insert(testRecord(order(r, i), 52-entryKeyBytes, 0))
 		}
 		bytes := 0
-		for _, page := range p.list {
+		for _, page := range p.list() {
 			bytes += cap(page.data)
 		}
 		each := bytes / p.count
@@ -153,8 +155,8 @@ func TestSparsePagesAreJoined(t *testing.T) {
 		p.remove(testRecord(uint64(i), 20, 0))
 	}
 	checkPages(t, &p)
-	if limit := 8 * 1000 * 45 / pageBytes; len(p.list) > limit {
-		t.Errorf("1,000 records have %d pages, want %d at most", len(p.list), limit)
+	if limit := 8 * 1000 * 45 / pageBytes; len(p.list()) > limit {
+		t.Errorf("1,000 records have %d pages, want %d at most", len(p.list()), limit)
 	}
 }
 
@@ -182,7 +184,7 @@ func TestPagesAreCopiedOnce(t *testing.T) {
 	}
 	p.thaw(view)
 	p.thaw(p.freeze())
-	now := slices.Clone(p.list)
+	now := p.list()
 	change(200<<8 + 9)
 	if got := len(made(&p, now)); got != 0 {
 		t.Errorf("%d pages that no view holds any more were copied", got)
@@ -192,7 +194,7 @@ func TestPagesAreCopiedOnce(t *testing.T) {
 // made returns the pages whose memory is not shared with the others.
 func made(p *pages, others []page) (made []page) {
 	end := func(data []byte) *byte { return &data[:cap(data)][cap(data)-1] } // stays when records are removed
-	for _, one := range p.list {
+	for _, one := range p.list() {
 		if !slices.ContainsFunc(others, func(other page) bool { return end(other.data) == end(one.data) }) {
 			made = append(made, one)
 		}
@@ -214,10 +216,45 @@ func TestSparsePagesFreeTheirMemory(t *testing.T) {
 	}
 	checkPages(t, &p)
 	used, taken := 0, 0
-	for _, page := range p.list {
+	for _, page := range p.list() {
 		used, taken = used+len(page.data), taken+cap(page.data)
 	}
 	if taken > 4*used {
 		t.Errorf("records of %d bytes take %d", used, taken)
+	}
+}
+
+// TestRemovalsMoveFewPages removes large records from a large set in random order. If each removal
+// moved all later pages, deleting a counter with many holds would block a node for minutes.
+func TestRemovalsMoveFewPages(t *testing.T) {
+	const count = 5000
+	r := rand.New(rand.NewPCG(7, 8))
+	record := func(i int) []byte { return testRecord(uint64(i), 1200, 0) }
+	p := newPages()
+	for _, i := range r.Perm(count) {
+		p.insert(record(i))
+	}
+	view := p.freeze()
+	want := collect(view)
+	left := slices.Clone(want)
+	for len(left) > 0 {
+		at := r.IntN(len(left))
+		if len(left)%100 == 0 {
+			checkPages(t, &p)
+			if !slices.EqualFunc(slices.Collect(p.from(left[at])), left[at:], bytes.Equal) {
+				t.Fatal("the records differ")
+			}
+		}
+		if got, _ := p.find(left[at][:entryKeyBytes]); !bytes.Equal(got, left[at]) {
+			t.Fatalf("the record %x is not found", left[at][:entryKeyBytes])
+		}
+		if chunk, page, _ := p.locate(left[at]); len(p.chunks[chunk])-page > count/10 {
+			t.Fatalf("a removal can move %d pages", len(p.chunks[chunk])-page)
+		}
+		p.remove(left[at])
+		left = slices.Delete(left, at, at+1)
+	}
+	if len(want) != count || len(p.chunks) != 0 || !slices.EqualFunc(collect(view), want, bytes.Equal) {
+		t.Errorf("%d records were added and %d chunks are left, or the view has changed", len(want), len(p.chunks))
 	}
 }
