@@ -37,6 +37,8 @@ type Handler struct {
 	watchers *shares // watched groups
 	replies  *shares // bytes of large replies to watches
 
+	encoding [256]sync.Mutex // by hash of the user; see appendChangesInTurn
+
 	keyChanges atomic.Uint64 // how often KeysChanged was called
 
 	calls   sync.Pool // of *call

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http/httptest"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -253,5 +254,46 @@ func TestRefusedWatchesSearchNoEvents(t *testing.T) {
 	// A search allocates for each revision.
 	if more := allocations("after=0") - allocations("wait=0s"); more > revisions/2 {
 		t.Errorf("%v more allocations than for another refusal", more)
+	}
+}
+
+// overlap detects calls that run at the same time.
+type overlap struct {
+	running atomic.Int64
+	found   atomic.Bool
+}
+
+func (o *overlap) call() {
+	if o.running.Add(1) > 1 {
+		o.found.Store(true)
+	}
+	for range 1000 {
+		runtime.Gosched()
+	}
+	o.running.Add(-1)
+}
+
+// TestWatchesOfAUserTakeTurns: one change must not make all watches of a user compete with Raft for
+// the processors.
+func TestWatchesOfAUserTakeTurns(t *testing.T) {
+	var encoding overlap
+	hub := watch.Open(watch.Config{Encode: func(events []counter.Event) []byte {
+		encoding.call()
+		return httpapi.EncodeEvents(events)
+	}})
+	defer hub.Close()
+	hub.Publish(1, []counter.Event{{Revision: 1, Kind: counter.Set, Group: "a", Key: "x"}, {Revision: 1, Kind: counter.Set, Group: "a", Key: "y"}})
+	a := newAPI(t, func(config *httpapi.Config) { config.Hub = hub })
+	var watches sync.WaitGroup
+	for range 20 {
+		watches.Go(func() {
+			if got := a.get("/v1/groups/a/watch?after=0&key=x", identity.UserHeader, "ann"); !strings.Contains(got.body, `"key":"x"`) {
+				t.Error(got.body)
+			}
+		})
+	}
+	watches.Wait()
+	if encoding.found.Load() {
+		t.Error("several watches encoded events at the same time")
 	}
 }

@@ -1,8 +1,11 @@
 package httpapi
 
 import (
+	"runtime"
 	"slices"
 	"strconv"
+
+	"github.com/cespare/xxhash/v2"
 
 	"tally/counter"
 	"tally/watch"
@@ -25,8 +28,23 @@ type watchFormat interface {
 func (w *watchReply) appendData(out []byte, changes []watch.Change, position uint64) []byte {
 	out = w.format.appendHead(out, position)
 	out = append(out, `"events":[`...)
-	out = appendChanges(out, changes, w.quoted)
+	out = w.appendChangesInTurn(out, changes)
 	return append(out, "]}"...)
+}
+
+// appendChangesInTurn appends changes. The watches of a rate-limited user do this one at a time.
+// One large change can wake thousands of them, and Raft would wait seconds for a processor.
+func (w *watchReply) appendChangesInTurn(out []byte, changes []watch.Change) []byte {
+	if !w.caller.UnderLimit() || len(changes) == 0 {
+		return appendChanges(out, changes, w.quoted)
+	}
+	turn := &w.handler.encoding[uint8(xxhash.Sum64String(w.caller.User))]
+	turn.Lock()
+	defer turn.Unlock()
+	if out = appendChanges(out, changes, w.quoted); len(out) > bufferBytesMax {
+		runtime.Gosched() // makes the other watches wait for the lock, even with one processor
+	}
+	return out
 }
 
 // appendMessage appends the fields id and data, and the empty line that ends a
