@@ -26,7 +26,8 @@ type Handler struct {
 	cors        *cors
 	hosts       hosts // nil if callers need credentials
 	metrics     *metrics
-	scrape      http.Handler // GET /metrics, nil if there is no such route
+	scrape      http.Handler  // GET /metrics, nil if there is no such route
+	scraping    chan struct{} // holds a value while scrape runs
 	unsupported []counter.Pattern
 
 	// A generated request ID consists of a random per-process prefix and a sequence number.
@@ -72,6 +73,7 @@ func New(config Config) (*Handler, error) {
 		h.unsupported = append(h.unsupported, counter.ParsePattern(text))
 	}
 	if config.Gatherer != nil {
+		h.scraping = make(chan struct{}, 1)
 		h.scrape = promhttp.HandlerFor(config.Gatherer, promhttp.HandlerOpts{
 			ErrorHandling: promhttp.ContinueOnError, // some metrics are better than none
 			ErrorLog:      config.Logger.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Error}),

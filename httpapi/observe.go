@@ -3,6 +3,7 @@ package httpapi
 import (
 	"fmt"
 	"net/http"
+	"time"
 
 	"tally/counter"
 	"tally/docs"
@@ -53,11 +54,34 @@ func appendCheck(out []byte, check counter.Check) []byte {
 	return append(out, '\n')
 }
 
+// metrics collects the metrics for one caller at a time, because that is expensive and may need no
+// token. The reply is buffered, so that a client that does not read delays nobody.
 func (c *call) metrics() *counter.Error {
-	c.status = http.StatusOK
-	c.boundWrite()
-	c.handler.scrape.ServeHTTP(c.w, c.r)
-	return nil
+	select {
+	case c.handler.scraping <- struct{}{}:
+	case <-time.After(c.handler.config.RequestTimeout):
+		return counter.Errorf(counter.Overloaded, "too many clients read the metrics; try again later")
+	}
+	buffered := &bufferedReply{call: c, status: http.StatusOK}
+	func() {
+		defer func() { <-c.handler.scraping }()
+		c.handler.scrape.ServeHTTP(buffered, c.r)
+	}()
+	return c.reply(buffered.status, c.w.Header()["Content-Type"])
+}
+
+// bufferedReply is an http.ResponseWriter that collects the body in call.out.
+type bufferedReply struct {
+	call   *call
+	status int
+}
+
+func (b *bufferedReply) Header() http.Header    { return b.call.w.Header() }
+func (b *bufferedReply) WriteHeader(status int) { b.status = status }
+
+func (b *bufferedReply) Write(data []byte) (int, error) {
+	b.call.out = append(b.call.out, data...)
+	return len(data), nil
 }
 
 func (c *call) openapi() *counter.Error {

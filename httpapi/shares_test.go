@@ -12,6 +12,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"tally/counter"
 	"tally/httpapi"
 	"tally/identity"
@@ -296,4 +298,25 @@ func TestWatchesOfAUserTakeTurns(t *testing.T) {
 	if encoding.found.Load() {
 		t.Error("several watches encoded events at the same time")
 	}
+}
+
+// TestScrapesTakeTurns: many clients ask for the metrics, and none reads them.
+func TestScrapesTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var collecting overlap
+		a := newAPI(t, func(config *httpapi.Config) {
+			config.Registerer.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "slow"}, func() float64 {
+				collecting.call()
+				return 0
+			}))
+		})
+		var waiting atomic.Int64
+		for range 20 {
+			go a.handler.ServeHTTP(unread{httptest.NewRecorder(), &waiting, t.Context().Done()}, httptest.NewRequest("GET", "/metrics", nil))
+		}
+		synctest.Wait()
+		if collecting.found.Load() || waiting.Load() != 20 {
+			t.Errorf("collected at the same time: %t; %d of 20 replies have begun", collecting.found.Load(), waiting.Load())
+		}
+	})
 }
