@@ -157,6 +157,9 @@ func hset(a []string) (change, error) {
 		// If a field is repeated, its last value wins.
 		o.Counters = slices.DeleteFunc(o.Counters, func(c counter.Counter) bool { return c.Key == fields[i] })
 		o.Counters = append(o.Counters, counter.Counter{Key: fields[i], Value: value})
+		if len(o.Counters) > counter.GroupCountersMax { // checked early, because this loop is quadratic
+			return change{}, counter.Errorf(counter.TooManyCounters, "too many fields are named; a group holds at most %d", counter.GroupCountersMax)
+		}
 	}
 	return change{
 		operations: []counter.Operation{o},

@@ -222,6 +222,20 @@ func TestTransactionsTakeLittleMemory(t *testing.T) {
 	}
 }
 
+// Commands that would take much processor time are refused before the work is done.
+func TestExpensiveCommandsAreRefusedEarly(t *testing.T) {
+	addr, _ := start(t, newMemory())
+	hset := "HSET group"
+	for i := range counter.GroupCountersMax + 1 {
+		hset += " " + strings.Repeat("k", i+1) + " 1"
+	}
+	for _, command := range []string{hset + " never parsed", "SCAN 0 MATCH " + strings.Repeat("*", 60_000)} {
+		if got := dial(t, addr).do(command); !strings.Contains(got, "at most") {
+			t.Errorf("%.20s: %s", command, got)
+		}
+	}
+}
+
 func heap() int64 {
 	runtime.GC()
 	var stats runtime.MemStats

@@ -14,6 +14,8 @@ import (
 const (
 	scanDefault = 10 // default COUNT
 	scanMax     = 1000
+	// patternBytesMax allows the longest key with a * around each byte.
+	patternBytesMax = 2*counter.GroupBytesMax + 1
 	// scansMax is how many unfinished scans a node remembers.
 	scansMax = 10_000
 )
@@ -80,6 +82,9 @@ func (p *pipeline) scan(a []string) error {
 	}
 	if strings.ContainsAny(pattern, `?[\`) {
 		return errors.New("only * has a special meaning in a pattern")
+	}
+	if len(pattern) > patternBytesMax {
+		return errors.New("a pattern has at most " + strconv.Itoa(patternBytesMax) + " bytes")
 	}
 	prefix, _, _ := strings.Cut(pattern, "*")
 	if err := p.principal.CheckPrefix(identity.List, prefix); err != nil {
