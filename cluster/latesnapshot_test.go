@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"tally/internal/clustertest"
+	"tally/internal/memdisk"
 	"tally/peer"
 	"tally/server"
+	"tally/storage"
 )
 
 // stallingNetwork holds back the first snapshot that is sent, as if its packets were lost for a while.
@@ -92,6 +94,46 @@ func TestSnapshotArrivesTwice(t *testing.T) {
 		}
 		if reply := away.Read("g"); !reply.OK() {
 			t.Error(reply)
+		}
+	})
+}
+
+// A follower is writing entries when its connection breaks. The leader has compacted its log
+// meanwhile, and sends a snapshot that covers only some of these entries.
+func TestSnapshotArrivesWhileEntriesAreWritten(t *testing.T) {
+	configure := func(config *server.Config) { config.TrailingLogs = 5 }
+	clustertest.Run(t, clustertest.Options{Nodes: 5, Configure: configure}, func(t *testing.T, c *clustertest.Cluster) {
+		c.WaitAgree()
+		leader := c.WaitLeader()
+		slow, removed := c.Others(leader)[0], c.Others(leader)[1]
+		slow.Disk().Inject(storage.OpStoreLogs, hangs)
+		for range 30 {
+			mustIncrease(t, leader, 1)
+		}
+		leader.Disk().Inject(storage.OpCloseSnapshot, hangs)
+		snapshot := leader.Process().Cluster().Raft().Snapshot()
+		c.WaitFor("the snapshot", func() bool { return leader.Disk().Calls(storage.OpCloseSnapshot) > 0 })
+		if reply := leader.RemoveMember(removed.ID); !reply.OK() {
+			t.Fatal(reply)
+		}
+		removed.Kill()
+
+		var writing atomic.Bool
+		c.Cut(slow, leader) // delay the next request until the fault is in place
+		slow.Disk().Heal()
+		slow.Disk().Inject(storage.OpStoreLogs, memdisk.Fault{Delay: time.Second, Call: func() { writing.Store(true) }})
+		c.Heal()
+		c.WaitFor("a write", writing.Load)
+		leader.Disk().Heal()
+		if err := snapshot.Error(); err != nil {
+			t.Fatal(err)
+		}
+		c.Reset(leader, slow)
+		c.WaitFor("the snapshot to be sent", func() bool { return leader.Disk().Calls(storage.OpOpenSnapshot) > 0 })
+		mustIncrease(t, leader, 1)
+		c.WaitAgree()
+		if isMember(slow, removed.ID) {
+			t.Errorf("%s has forgotten the removal of %s", slow.ID, removed.ID)
 		}
 	})
 }

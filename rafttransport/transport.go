@@ -68,7 +68,7 @@ type Transport struct {
 	snapshots  *raft.NetworkTransport
 	entries    *connections
 	requests   chan raft.RPC // incoming requests, consumed by Raft
-	installing chan struct{} // semaphore of capacity 1, held while a snapshot is received
+	delivering chan struct{} // semaphore of capacity 1, held while Raft gets entries or a snapshot
 	closed     <-chan struct{}
 	cancel     context.CancelFunc
 }
@@ -86,7 +86,7 @@ func New(config Config) *Transport {
 	t := &Transport{
 		config:     config,
 		requests:   make(chan raft.RPC),
-		installing: make(chan struct{}, 1),
+		delivering: make(chan struct{}, 1),
 		closed:     ctx.Done(),
 		cancel:     cancel,
 	}

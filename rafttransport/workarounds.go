@@ -149,6 +149,8 @@ func retryStale(send func() error) error {
 // reject the request, and the leader would resend the snapshot forever (hashicorp/raft#697). If the
 // snapshot matches PrevLogEntry, deliver therefore retries with that check disabled.
 func (t *Transport) deliver(request *raft.AppendEntriesRequest) (raft.RPCResponse, bool) {
+	t.delivering <- struct{}{}
+	defer func() { <-t.delivering }()
 	reply, ok := t.ask(request, nil)
 	response, isResponse := reply.Response.(*raft.AppendEntriesResponse)
 	if !ok || !isResponse || response.Success || !t.followsSnapshot(request) {
@@ -175,15 +177,19 @@ func (t *Transport) followsSnapshot(request *raft.AppendEntriesRequest) bool {
 // that entry, it would panic or receive the snapshot repeatedly. If it still has the later entries,
 // it would not reapply their membership changes.
 func (t *Transport) install(rpc raft.RPC, request *raft.InstallSnapshotRequest) {
-	// Wait for an installation in progress, which may make this snapshot old.
-	t.installing <- struct{}{}
-	defer func() { <-t.installing }()
+	// Wait until Raft has stored earlier entries and snapshots, which may make this snapshot old.
+	t.delivering <- struct{}{}
 	newest, term := t.config.SnapshotEnd()
 	same := newest > 0 && newest == request.LastLogIndex && term == request.LastLogTerm
 	if newest > request.LastLogIndex || same || t.config.HasEntry(request.LastLogIndex, request.LastLogTerm) {
+		// Heartbeats must not wait for the rest of the data.
+		<-t.delivering
 		_, err := io.Copy(io.Discard, rpc.Reader) // drain the snapshot data before replying
 		rpc.Respond(&raft.InstallSnapshotResponse{Term: t.config.CurrentTerm(), Success: true}, err)
-	} else if reply, ok := t.ask(request, rpc.Reader); ok {
+		return
+	}
+	defer func() { <-t.delivering }()
+	if reply, ok := t.ask(request, rpc.Reader); ok {
 		rpc.Respond(reply.Response, reply.Error)
 	}
 }
