@@ -15,9 +15,11 @@ import (
 	"tally/storage"
 )
 
-// stallingNetwork holds back the first snapshot that is sent, as if its packets were lost for a while.
+// stallingNetwork holds back the first request that contains marker, as if its packets were lost
+// for a while.
 type stallingNetwork struct {
 	peer.Network
+	marker  string
 	stalled *atomic.Pointer[stallingConn]
 }
 
@@ -26,17 +28,18 @@ func (n stallingNetwork) Dial(ctx context.Context, addr string) (net.Conn, error
 	if err != nil {
 		return nil, err
 	}
-	return &stallingConn{Conn: conn, stalled: n.stalled, unsent: make(chan []byte, 2)}, nil
+	return &stallingConn{Conn: conn, marker: n.marker, stalled: n.stalled, unsent: make(chan []byte, 2)}, nil
 }
 
 type stallingConn struct {
 	net.Conn
+	marker  string
 	stalled *atomic.Pointer[stallingConn]
 	unsent  chan []byte // the request and the snapshot
 }
 
 func (c *stallingConn) Write(data []byte) (int, error) {
-	if bytes.Contains(data, []byte("SnapshotVersion")) { // a field of the request
+	if bytes.Contains(data, []byte(c.marker)) {
 		c.stalled.CompareAndSwap(nil, c)
 	}
 	if c.stalled.Load() != c {
@@ -60,7 +63,7 @@ func TestSnapshotArrivesTwice(t *testing.T) {
 	var stalled atomic.Pointer[stallingConn]
 	configure := func(config *server.Config) {
 		withSmallLog(config)
-		config.Network = stallingNetwork{config.Network, &stalled}
+		config.Network = stallingNetwork{config.Network, "SnapshotVersion", &stalled} // a field of the request
 	}
 	clustertest.Run(t, clustertest.Options{Configure: configure}, func(t *testing.T, c *clustertest.Cluster) {
 		leader := c.WaitLeader()
@@ -134,6 +137,50 @@ func TestSnapshotArrivesWhileEntriesAreWritten(t *testing.T) {
 		c.WaitAgree()
 		if isMember(slow, removed.ID) {
 			t.Errorf("%s has forgotten the removal of %s", slow.ID, removed.ID)
+		}
+	})
+}
+
+// The first entries for a new member are delayed until it has installed a snapshot.
+func TestFirstEntriesArriveAfterASnapshot(t *testing.T) {
+	var stalled atomic.Pointer[stallingConn]
+	stalled.Store(&stallingConn{}) // nothing stalls yet
+	configure := func(config *server.Config) {
+		config.TrailingLogs = 5
+		config.Network = stallingNetwork{config.Network, group, &stalled}
+	}
+	clustertest.Run(t, clustertest.Options{Configure: configure}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		removed := c.Others(leader)[0]
+		mustIncrease(t, leader, 1)
+		c.WaitAgree()
+		stalled.Store(nil)
+		n4 := c.Add("n4")
+		n4.Configure(func(config *server.Config) { config.Join, config.NonVoter = []string{leader.ID + ":9101"}, true })
+		n4.Start()
+		c.WaitFor("the first entries", func() bool { return stalled.Load() != nil })
+		conn, unsent := stalled.Load().Conn, stalled.Load().unsent
+		defer func() { _ = conn.Close() }()
+		if reply := leader.RemoveMember(removed.ID); !reply.OK() {
+			t.Fatal(reply)
+		}
+		removed.Kill()
+		if err := leader.Process().Cluster().Raft().Snapshot().Error(); err != nil {
+			t.Fatal(err)
+		}
+		c.WaitAgree()
+
+		_ = conn.SetDeadline(time.Now().Add(time.Minute))
+		if _, err := conn.Write(<-unsent); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := conn.Read(make([]byte, 1)); err != nil {
+			t.Fatal(err)
+		}
+		mustIncrease(t, leader, 1)
+		c.WaitAgree()
+		if isMember(n4, removed.ID) {
+			t.Errorf("n4 has forgotten the removal of %s", removed.ID)
 		}
 	})
 }

@@ -151,6 +151,9 @@ func retryStale(send func() error) error {
 func (t *Transport) deliver(request *raft.AppendEntriesRequest) (raft.RPCResponse, bool) {
 	t.delivering <- struct{}{}
 	defer func() { <-t.delivering }()
+	if t.precedesSnapshot(request) {
+		return t.reject(request)
+	}
 	reply, ok := t.ask(request, nil)
 	response, isResponse := reply.Response.(*raft.AppendEntriesResponse)
 	if !ok || !isResponse || response.Success || !t.followsSnapshot(request) {
@@ -167,6 +170,28 @@ func (t *Transport) followsSnapshot(request *raft.AppendEntriesRequest) bool {
 	}
 	index, term := t.config.SnapshotEnd()
 	return request.PrevLogEntry == index && request.PrevLogTerm == term
+}
+
+// precedesSnapshot reports whether a request begins with entry 1, and a snapshot has replaced that
+// entry. Such a request has no PrevLogEntry to check. The library would store it in an empty log,
+// and return to the members that its entries name.
+func (t *Transport) precedesSnapshot(request *raft.AppendEntriesRequest) bool {
+	if request.PrevLogEntry > 0 || len(request.Entries) == 0 {
+		return false
+	}
+	index, _ := t.config.SnapshotEnd()
+	return index > 0 && !t.config.HasEntry(1, request.Entries[0].Term)
+}
+
+// reject passes a request to Raft as a heartbeat, and turns the reply into a rejection.
+func (t *Transport) reject(request *raft.AppendEntriesRequest) (raft.RPCResponse, bool) {
+	heartbeat := *request
+	heartbeat.Entries, heartbeat.LeaderCommitIndex = nil, 0
+	reply, ok := t.ask(&heartbeat, nil)
+	if response, isResponse := reply.Response.(*raft.AppendEntriesResponse); isResponse {
+		response.Success = false
+	}
+	return reply, ok
 }
 
 // install passes a snapshot to Raft and answers rpc. It acknowledges an old snapshot without
