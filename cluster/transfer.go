@@ -82,7 +82,7 @@ func (m *membership) successor(ctx context.Context, id string) (raft.Server, *co
 }
 
 // waitForSuccessor waits until this node knows another leader. Unless id is "", it fails if that
-// leader has a different ID.
+// leader has a different ID. It also fails if this node is elected again.
 func (m *membership) waitForSuccessor(ctx context.Context, id string) *counter.Error {
 	for {
 		change := m.leadership.change()
@@ -92,6 +92,9 @@ func (m *membership) waitForSuccessor(ctx context.Context, id string) *counter.E
 				return counter.Errorf(counter.OutcomeUnknown, "leadership was given up, but %s was elected instead of %s; see GET /v1/cluster before you try again", leader, id)
 			}
 			return nil
+		}
+		if m.raft.ready() {
+			return counter.Errorf(counter.OutcomeUnknown, "leadership was given up, but %s was elected again; see GET /v1/cluster before you try again", m.config.NodeID)
 		}
 		if m.leadership.wait(ctx, change) != nil {
 			return counter.Errorf(counter.OutcomeUnknown, "leadership was given up but no new leader is known yet; see GET /v1/cluster before you try again")

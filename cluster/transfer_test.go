@@ -414,3 +414,22 @@ func TestLeaderBehindAFirewallHandsOver(t *testing.T) {
 		})
 	}
 }
+
+// The target ends the leader's term but cannot win, and the leader is elected again. Other
+// membership requests wait until the transfer has failed.
+func TestTransferFailsIfTheLeaderIsElectedAgain(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Nodes: 5}, func(t *testing.T, c *clustertest.Cluster) {
+		c.WaitAgree()
+		leader := c.WaitLeader()
+		for _, from := range c.Others(leader) {
+			for _, to := range c.Others(leader, from) {
+				c.Cut(from, to)
+			}
+		}
+		began := time.Now()
+		reply := leader.TransferLeadership("")
+		if took := time.Since(began); reply.OK() || took >= server.Default().RequestTimeout {
+			t.Errorf("after %v: %v", took, reply)
+		}
+	})
+}
