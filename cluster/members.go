@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"sync"
@@ -32,6 +33,7 @@ type members struct {
 
 type member struct {
 	address
+	advertised   address   // from the node's last hello; zero until it connects
 	highestLevel uint8     // highest level that the node supports; 0 until it connects
 	learned      time.Time // when the address was last known to be right
 	seen         time.Time // when the node last exchanged a message with this one; zero: never
@@ -74,16 +76,19 @@ func (m *members) connected(hello peer.Hello) {
 	now := time.Now()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.setLocked(hello.NodeID, member{address: address{PeerAddr: hello.PeerAddr, URL: hello.HTTPURL}, highestLevel: hello.HighestLevel, learned: now, seen: now, asked: m.byID[hello.NodeID].asked})
+	advertised := address{PeerAddr: hello.PeerAddr, URL: hello.HTTPURL}
+	m.setLocked(hello.NodeID, member{address: advertised, advertised: advertised, highestLevel: hello.HighestLevel, learned: now, seen: now, asked: m.byID[hello.NodeID].asked})
 }
 
 // sawMessage records a message from a node that has connected before. The message proves that
-// the node does not refuse this one.
+// the node does not refuse this one. It also confirms the address in the node's hello, which a
+// delayed message from a third node may have replaced.
 func (m *members) sawMessage(id string) {
 	now := time.Now()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if node, ok := m.byID[id]; ok {
+		node.address = cmp.Or(node.advertised, node.address)
 		node.learned, node.seen, node.refusal = now, now, ""
 		m.byID[id] = node
 	}

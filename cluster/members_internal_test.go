@@ -3,6 +3,8 @@ package cluster
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -48,4 +50,18 @@ func TestMembersStayInAFullTable(t *testing.T) {
 	if m.get("n2").PeerAddr != "n2:9101" {
 		t.Error("a member was removed from the table")
 	}
+}
+
+// The age of an address excludes the time on the network, so an old address can appear to be new.
+func TestMessageOfAMemberCorrectsItsAddress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMembers(&raftNode{id: "n1"}, nil, "")
+		m.connected(peer.Hello{NodeID: "n2", PeerAddr: "new:9101"})
+		time.Sleep(time.Second)
+		m.learn(map[string]address{"n2": {PeerAddr: "old:9101"}})
+		m.sawMessage("n2")
+		if got := m.get("n2").PeerAddr; got != "new:9101" {
+			t.Errorf("n2 has the address %s", got)
+		}
+	})
 }
