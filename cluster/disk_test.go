@@ -153,3 +153,22 @@ func TestFullLeaderTriesOtherSuccessors(t *testing.T) {
 		mustIncrease(t, healthy[0], 1)
 	})
 }
+
+// Two nodes that are close to each other reach a bare majority, which includes a full disk. They
+// must not pass the leadership back and forth.
+func TestHalfConnectedLeadersTryOtherSuccessors(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Nodes: 7}, func(t *testing.T, c *clustertest.Cluster) {
+		c.WaitAgree()
+		leader := c.WaitLeader()
+		others := c.Others(leader)
+		near, full, healthy := others[0], others[1], others[2:]
+		for _, n := range []*clustertest.Node{leader, near} {
+			c.Delay(healthy[0], n, 5*time.Millisecond)
+			for _, far := range healthy[1:] {
+				c.Cut(n, far)
+			}
+		}
+		full.Disk().SetFreeBytes(server.Default().DiskReserveBytes - 1)
+		mustIncrease(t, c.WaitLeader(healthy...), 1)
+	})
+}

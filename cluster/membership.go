@@ -85,7 +85,7 @@ type membership struct {
 	serving    chan struct{} // semaphore of capacity 1; see exclusively
 
 	unreachable      int      // consecutive exchanges as an unreachable leader; see resignIfUnreachable
-	failedSuccessors sync.Map // IDs of voters that did not lead after a transfer to them
+	failedSuccessors sync.Map // IDs of voters to which a transfer may not have helped
 }
 
 // route serves the request if this node leads. Otherwise it sends the request to the leader, once.

@@ -87,7 +87,10 @@ func (m *membership) waitForSuccessor(ctx context.Context, id string) *counter.E
 	for {
 		change := m.leadership.change()
 		if leader := m.raft.leaderID(); leader != "" && leader != m.config.NodeID {
-			m.failedSuccessors.Delete(leader)
+			// A successor that needs the same full disks returns the leadership. Prefer others then.
+			if m.exchange.disk.fullVoters.Load() == nil {
+				m.failedSuccessors.Delete(leader)
+			}
 			if id != "" && leader != id {
 				return counter.Errorf(counter.OutcomeUnknown, "leadership was given up, but %s was elected instead of %s; see GET /v1/cluster before you try again", leader, id)
 			}
