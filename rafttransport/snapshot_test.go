@@ -2,6 +2,7 @@ package rafttransport_test
 
 import (
 	"io"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -175,6 +176,22 @@ func TestOldSnapshotArrivesDuringAnInstallation(t *testing.T) {
 			t.Error("Raft has received the older snapshot")
 		case <-time.After(time.Second):
 		}
+	})
+}
+
+// In tests, a failed disk ends the goroutine that uses it. Other requests must not wait for that
+// goroutine after the port is closed.
+func TestPortClosesAfterADiskFailedDuringASnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		n1 := c.open("n1", nil)
+		c.open("n2", func(_ *peer.Config, config *rafttransport.Config) {
+			config.HasEntry = func(_, _ uint64) bool { runtime.Goexit(); return false }
+		})
+		request, _ := snapshotOf("n1")
+		request.Size = 0
+		_ = n1.InstallSnapshot("n2", "n2:9101", request, &raft.InstallSnapshotResponse{}, strings.NewReader(""))
+		_ = n1.AppendEntries("n2", "n2:9101", &raft.AppendEntriesRequest{RPCHeader: header("n1"), Term: 7}, &raft.AppendEntriesResponse{})
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -204,16 +205,17 @@ func (t *Transport) reject(request *raft.AppendEntriesRequest) (raft.RPCResponse
 func (t *Transport) install(rpc raft.RPC, request *raft.InstallSnapshotRequest) {
 	// Wait until Raft has stored earlier entries and snapshots, which may make this snapshot old.
 	t.delivering <- struct{}{}
+	release := sync.OnceFunc(func() { <-t.delivering })
+	defer release()
 	newest, term := t.config.SnapshotEnd()
 	same := newest > 0 && newest == request.LastLogIndex && term == request.LastLogTerm
 	if newest > request.LastLogIndex || same || t.config.HasEntry(request.LastLogIndex, request.LastLogTerm) {
 		// Heartbeats must not wait for the rest of the data.
-		<-t.delivering
+		release()
 		_, err := io.Copy(io.Discard, rpc.Reader) // drain the snapshot data before replying
 		rpc.Respond(&raft.InstallSnapshotResponse{Term: t.config.CurrentTerm(), Success: true}, err)
 		return
 	}
-	defer func() { <-t.delivering }()
 	if reply, ok := t.ask(request, rpc.Reader); ok {
 		rpc.Respond(reply.Response, reply.Error)
 	}
