@@ -79,7 +79,7 @@ func (c *Client) tryBackup(ctx context.Context, deadline time.Time, path string,
 	}
 	defer func() { _ = response.Body.Close() }()
 	if response.StatusCode != http.StatusOK {
-		problem, _ := readBounded(response.Body, replyBytesMax) // the next call handles a truncated body
+		problem, _ := readBounded(response.Body, replyBytesMax) // refused handles a truncated body
 		failed := refused(from, &request{}, response, problem)
 		c.note(ctx, from, failed)
 		return false, failed

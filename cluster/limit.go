@@ -130,7 +130,7 @@ func (l *callLimits) admitReads(users []string) []callVerdict {
 	return verdicts
 }
 
-// admitCall checks a call against limit, and returns the remaining quota or a refusal. It returns
+// admitCall checks a read against limit, and returns the remaining quota or a refusal. It returns
 // nil, nil if the call is not subject to a limit.
 func (l *callLimits) admitCall(limit *Limit, caller counter.Caller) (*counter.Quota, *counter.Error) {
 	if limit == nil || !caller.UnderLimit() {

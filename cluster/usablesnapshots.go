@@ -31,7 +31,7 @@ func (s usableSnapshots) List() ([]*raft.SnapshotMeta, error) {
 	return list, nil
 }
 
-// rewriteRestored writes the snapshot that Raft started from again, unless the state has changed
+// rewriteRestored rewrites the most recently restored snapshot, unless the state has changed
 // since. The library takes no snapshot until it has applied an entry.
 func (r *raftNode) rewriteRestored(store *storage.Store) error {
 	meta := store.Restored()

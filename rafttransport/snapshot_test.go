@@ -179,8 +179,8 @@ func TestOldSnapshotArrivesDuringAnInstallation(t *testing.T) {
 	})
 }
 
-// In tests, a failed disk ends the goroutine that uses it. Other requests must not wait for that
-// goroutine after the port is closed.
+// In tests, a failed disk ends the goroutine that uses it. Later requests must not wait for that
+// goroutine. If one does, the port cannot close, and synctest reports a deadlock.
 func TestPortClosesAfterADiskFailedDuringASnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)

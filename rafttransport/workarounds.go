@@ -206,7 +206,7 @@ func (t *Transport) install(rpc raft.RPC, request *raft.InstallSnapshotRequest) 
 	// Wait until Raft has stored earlier entries and snapshots, which may make this snapshot old.
 	t.delivering <- struct{}{}
 	release := sync.OnceFunc(func() { <-t.delivering })
-	defer release()
+	defer release() // a store call may end this goroutine; see storage.Config.Fatal
 	newest, term := t.config.SnapshotEnd()
 	same := newest > 0 && newest == request.LastLogIndex && term == request.LastLogTerm
 	if newest > request.LastLogIndex || same || t.config.HasEntry(request.LastLogIndex, request.LastLogTerm) {
