@@ -86,7 +86,9 @@ func (q *evictedRequest) send(n *clustertest.Node) clustertest.Reply {
 
 const (
 	evictionClients = 13
-	skewMax         = 60 * time.Second
+	// The agreed time is rounded down, so a key exactly at the limit could be refused as from the
+	// future. Such a key is rightly accepted later, unlike a forgotten one.
+	skewMax = fsm.IdempotencyAheadMaxMs*time.Millisecond - time.Second
 )
 
 func (s *evictionSchedule) run(t *testing.T) {
