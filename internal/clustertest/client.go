@@ -79,13 +79,14 @@ func (p *process) serve(header map[string]string, method, path, body string) Rep
 		}
 	}
 	recorded := make(chan *httptest.ResponseRecorder, 1)
-	p.requests.Add(1)
-	go func() {
-		defer p.requests.Done()
+	started := p.startRequest(func() {
 		w := httptest.NewRecorder()
 		p.node.Handler().ServeHTTP(w, request)
 		recorded <- w
-	}()
+	})
+	if !started {
+		return Reply{Definite: true}
+	}
 	select {
 	case w := <-recorded:
 		if p.life.Err() == nil { // a dead process sends no reply

@@ -27,10 +27,12 @@ type process struct {
 	end     context.CancelFunc
 	crashed sync.Once
 
-	node     *server.Node   // set by open; do not read it before started is true
-	started  atomic.Bool    // open has succeeded
-	stopping atomic.Bool    // stop was called
-	stopped  chan struct{}  // closed when the node is closed
+	node     *server.Node  // set by open; do not read it before started is true
+	started  atomic.Bool   // open has succeeded
+	stopping atomic.Bool   // stop was called
+	stopped  chan struct{} // closed when the node is closed
+
+	mu       sync.Mutex     // orders the start of a request before endRequests
 	requests sync.WaitGroup // requests in the HTTP handler
 }
 
@@ -65,9 +67,28 @@ func (p *process) open(config server.Config) error {
 	p.machine.cluster.ended.Go(func() {
 		<-p.life.Done()
 		_ = p.stop(p.life) // errors of a dead process do not matter
-		p.requests.Wait()
+		p.endRequests()
 	})
 	return nil
+}
+
+// startRequest runs handle on a goroutine of its own, unless the process has ended.
+func (p *process) startRequest(handle func()) (started bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.alive() {
+		return false
+	}
+	p.requests.Go(handle)
+	return true
+}
+
+// endRequests ends the life of the process, and waits until its handlers have returned.
+func (p *process) endRequests() {
+	p.mu.Lock()
+	p.end()
+	p.mu.Unlock()
+	p.requests.Wait()
 }
 
 func (p *process) opened() bool { return p.started.Load() }
@@ -106,8 +127,7 @@ func (p *process) close() error {
 	ctx, cancel := context.WithTimeout(p.life, shutdownTimeout)
 	defer cancel()
 	err := p.stop(ctx)
-	p.end()
-	p.requests.Wait()
+	p.endRequests()
 	return err
 }
 

@@ -44,12 +44,13 @@ func (p *process) stream(path, lastEventID string, take func(Message) bool) bool
 	defer func() { _ = reader.Close() }()
 	defer context.AfterFunc(p.life, func() { _ = reader.CloseWithError(errCrashed) })()
 	w := &streamWriter{header: http.Header{}, body: writer}
-	p.requests.Add(1)
-	go func() {
-		defer p.requests.Done()
+	started := p.startRequest(func() {
 		p.node.Handler().ServeHTTP(w, request)
 		_ = writer.Close()
-	}()
+	})
+	if !started {
+		return false
+	}
 	readMessages(reader, func(m Message) bool {
 		return p.life.Err() == nil && take(m) // a dead process sends nothing
 	})
