@@ -45,6 +45,7 @@ func Open(config Config) (*Store, error) {
 		return nil, fmt.Errorf("storage: %s: %w", config.Dir, err)
 	}
 	config.LogStore = d.logStore
+	config.overloaded = isProcessOverloaded
 	s, err := assemble(d.backing(), config)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("storage: %s: %w", config.Dir, err), d.close())

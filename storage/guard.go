@@ -30,7 +30,7 @@ type guard struct {
 
 func newGuard(config Config, m *metrics) *guard {
 	g := &guard{config: config, metrics: m}
-	g.watchdog = startWatchdog(config.Timeout, g.overdue)
+	g.watchdog = startWatchdog(config.Timeout, config.overloaded, g.overdue)
 	return g
 }
 

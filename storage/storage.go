@@ -90,7 +90,8 @@ type Config struct {
 	// Registerer may be nil. Two nodes in one process need two registries.
 	Registerer prometheus.Registerer
 
-	acceptUnusable bool // see Replace
+	acceptUnusable bool        // see Replace
+	overloaded     func() bool // nil with Assemble, because the load says nothing about virtual time
 }
 
 func (c Config) withDefaults() (Config, error) {

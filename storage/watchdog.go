@@ -2,6 +2,7 @@ package storage
 
 import (
 	"runtime"
+	runtimemetrics "runtime/metrics"
 	"sync"
 	"time"
 )
@@ -17,13 +18,28 @@ const ticksPerTimeout = 20
 // on two processors.
 const turnsBeforeOverdue = 5
 
+// In an overloaded process, a call can wait for seconds in the garbage collector. So only every
+// overloadFactor-th tick counts while more than runnableMax goroutines wait for each processor.
+const (
+	overloadFactor = 10
+	runnableMax    = 8
+)
+
+// isProcessOverloaded reports whether too many goroutines wait for a processor.
+func isProcessOverloaded() bool {
+	runnable := []runtimemetrics.Sample{{Name: "/sched/goroutines/runnable:goroutines"}}
+	runtimemetrics.Read(runnable)
+	return runnable[0].Value.Uint64() > uint64(runnableMax*runtime.GOMAXPROCS(0))
+}
+
 // watchdog finds calls that do not return. It counts its own ticks instead of reading a clock.
 // While the process is paused (SIGSTOP, a suspended machine) there are no ticks, and time.Ticker
 // does not make up for missed ticks. So a pause does not look like a slow disk.
 type watchdog struct {
-	overdue func(Operation) // called at most once, without holding mu
-	stop    chan struct{}   // closed by close
-	done    chan struct{}   // closed when run has returned
+	overdue    func(Operation) // called at most once, without holding mu
+	overloaded func() bool     // may be nil
+	stop       chan struct{}   // closed by close
+	done       chan struct{}   // closed when run has returned
 
 	mu    sync.Mutex
 	ticks uint64
@@ -37,8 +53,9 @@ type watchedCall struct {
 }
 
 // startWatchdog starts the goroutine; close ends it.
-func startWatchdog(timeout time.Duration, overdue func(Operation)) *watchdog {
+func startWatchdog(timeout time.Duration, overloaded func() bool, overdue func(Operation)) *watchdog {
 	w := newWatchdog(overdue)
+	w.overloaded = overloaded
 	go func() {
 		defer close(w.done)
 		ticker := time.NewTicker(max(timeout/ticksPerTimeout, 1))
@@ -54,11 +71,14 @@ func newWatchdog(overdue func(Operation)) *watchdog {
 
 // run counts ticks until close, or until a call is overdue.
 func (w *watchdog) run(ticks <-chan time.Time) {
-	for {
+	for n := 1; ; n++ {
 		select {
 		case <-w.stop:
 			return
 		case <-ticks:
+			if n%overloadFactor != 0 && w.overloaded != nil && w.overloaded() {
+				continue
+			}
 			w.tick()
 			if op, found := w.hung(); found {
 				w.overdue(op)

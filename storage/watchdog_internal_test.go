@@ -2,6 +2,7 @@ package storage
 
 import (
 	"runtime"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -64,6 +65,36 @@ func TestWaitingForAProcessorIsNoHang(t *testing.T) {
 		close(w.stop)
 	}()
 	w.run(ticks)
+}
+
+func TestOverloadExtendsTheTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		overdue := make(chan Operation, 1)
+		w := startWatchdog(time.Second, func() bool { return true }, func(op Operation) { overdue <- op })
+		defer w.close()
+		began := time.Now()
+		w.begin(OpStoreLogs)
+		<-overdue
+		if took := time.Since(began); took.Truncate(time.Second) != overloadFactor*time.Second {
+			t.Errorf("the call was overdue after %v", took)
+		}
+	})
+}
+
+func TestManyRunnableGoroutinesAreAnOverload(t *testing.T) {
+	var busy sync.WaitGroup
+	t.Cleanup(busy.Wait)
+	ctx := t.Context()
+	for range 4 * runnableMax * runtime.GOMAXPROCS(0) {
+		busy.Go(func() {
+			for ctx.Err() == nil {
+				runtime.Gosched()
+			}
+		})
+	}
+	if !isProcessOverloaded() {
+		t.Error("the process is not overloaded")
+	}
 }
 
 // TestGuardDoesNotAllocate: the guard is part of every append.
