@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -249,8 +248,8 @@ func (c *Config) validateNames() error {
 	if c.DataDir == "" {
 		return errors.New("data-dir is empty; set it")
 	}
-	if c.LogStore != "" && !slices.Contains(storage.LogStores(), c.LogStore) {
-		return fmt.Errorf("log store %q is unknown; use one of %v", c.LogStore, storage.LogStores())
+	if err := c.LogStore.Check(); err != nil {
+		return err
 	}
 	for _, addr := range []struct{ name, value string }{{"HTTP address", c.HTTPAddr}, {"peer address", c.PeerAddr}, {"Redis address", c.RedisAddr}} {
 		if addr.name == "Redis address" && addr.value == "" {

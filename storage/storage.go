@@ -30,6 +30,14 @@ const (
 // LogStores returns all kinds of logs, the default first.
 func LogStores() []LogStore { return []LogStore{LogStoreBolt, LogStoreWAL} }
 
+// Check returns an error unless s is empty or one of LogStores.
+func (s LogStore) Check() error {
+	if s != "" && !slices.Contains(LogStores(), s) {
+		return fmt.Errorf("log store %q is unknown; use one of %v", s, LogStores())
+	}
+	return nil
+}
+
 // name returns the name of the log in a data directory.
 func (s LogStore) name() string {
 	if s == LogStoreWAL {
@@ -101,8 +109,8 @@ func (c Config) withDefaults() (Config, error) {
 	if c.Fatal == nil {
 		return c, errors.New("storage: no Fatal")
 	}
-	if c.LogStore != "" && !slices.Contains(LogStores(), c.LogStore) {
-		return c, fmt.Errorf("storage: unknown log store %q; use one of %v", c.LogStore, LogStores())
+	if err := c.LogStore.Check(); err != nil {
+		return c, fmt.Errorf("storage: %w", err)
 	}
 	c.HighestLevel = max(1, c.HighestLevel)
 	if c.Timeout < 0 {

@@ -18,7 +18,7 @@ const nextSteps = `The node is a new cluster of its own. Start it without --init
 empty data directories and --join.`
 
 func (p *program) restoreCommand() *cobra.Command {
-	defaults := server.Default()
+	config := server.Default()
 	c := &cobra.Command{
 		Use:   "restore FILE",
 		Short: "Create the data directory of a new cluster from a backup",
@@ -31,9 +31,8 @@ Run it as the user of the node. With "-" the backup is read from standard input.
 		Args: arguments(1, 1, "FILE --data-dir DIR"),
 	}
 	dir := dataDirFlag(c)
-	nodeID := c.Flags().String("node-id", defaults.NodeID, "`ID` of the node")
-	logStore := defaults.LogStore
-	c.Flags().StringVar((*string)(&logStore), "log-store", string(logStore), "format of its log on disk, as for tally serve")
+	nodeID := c.Flags().String("node-id", config.NodeID, "`ID` of the node")
+	c.Flags().StringVar((*string)(&config.LogStore), "log-store", string(config.LogStore), "format of its log on disk, as for tally serve")
 	c.RunE = func(_ *cobra.Command, args []string) error {
 		if *dir == "" {
 			return usagef("set --data-dir to the data directory of the node")
@@ -41,12 +40,15 @@ Run it as the user of the node. With "-" the backup is read from standard input.
 		if err := counter.CheckNodeID(*nodeID); err != nil {
 			return usagef("--node-id: %w", err)
 		}
+		if err := config.LogStore.Check(); err != nil {
+			return usageError{err}
+		}
 		file, err := p.openBackup(args[0])
 		if err != nil {
 			return err
 		}
 		defer func() { _ = file.Close() }() // it was only read
-		restored, err := server.Restore(file, *dir, *nodeID, logStore)
+		restored, err := server.Restore(file, *dir, *nodeID, config.LogStore)
 		if err != nil {
 			return fmt.Errorf("cannot restore %s: %w", args[0], err)
 		}
