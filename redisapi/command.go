@@ -1,7 +1,6 @@
 package redisapi
 
 import (
-	"slices"
 	"strings"
 
 	"tally/counter"
@@ -82,12 +81,7 @@ func (s *Server) find(arguments []string) (*command, error) {
 	name := strings.ToUpper(arguments[0])
 	found := s.commands[name]
 	if found == nil {
-		names := make([]string, 0, len(s.commands))
-		for known := range s.commands {
-			names = append(names, known)
-		}
-		slices.Sort(names)
-		return nil, counter.Errorf(counter.InvalidRequest, "unknown command %s; Tally has: %s", quote(arguments[0]), strings.Join(names, " "))
+		return nil, counter.Errorf(counter.InvalidRequest, "unknown command %s; Tally has: %s", quote(arguments[0]), s.names)
 	}
 	if given := len(arguments) - 1; given < found.arguments || given > found.arguments && !found.extra {
 		return nil, counter.Errorf(counter.InvalidRequest, "wrong number of arguments for %s", name)

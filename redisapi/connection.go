@@ -126,6 +126,8 @@ func (c *connection) execute() bool {
 		arguments, size, err = parseCommand(text, arguments[:0])
 		if err == nil && size == 0 && len(text) >= p.commandBytesMax() {
 			err = errTooLong
+		} else if size > 0 {
+			err = p.countCommand()
 		}
 		if err != nil {
 			p.flush()

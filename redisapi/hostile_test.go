@@ -407,3 +407,26 @@ type readerConn struct {
 }
 
 func (c readerConn) Read(into []byte) (int, error) { return c.from.Read(into) }
+
+func TestStrangersSendFewCommands(t *testing.T) {
+	var verified atomic.Int64
+	addr, _ := start(t, newMemory(), func(c *redisapi.Config) {
+		c.Authenticate = func(string) (identity.Principal, error) {
+			verified.Add(1)
+			return identity.Principal{}, counter.Errorf(counter.Unauthenticated, "get a new token")
+		}
+	})
+	c := dial(t, addr)
+	c.do("AUTH forged")
+	for range 15 {
+		if got := c.do("NONE"); !strings.HasPrefix(got, "-ERR unknown command") {
+			t.Fatal(got)
+		}
+	}
+	if got := c.do("NONE\nNONE"); !strings.HasPrefix(got, "-NOAUTH too many") || !strings.HasSuffix(got, " | closed") {
+		t.Error(got)
+	}
+	if got := verified.Load(); got != 1 {
+		t.Errorf("the token was verified %d times", got)
+	}
+}

@@ -128,7 +128,7 @@ func (v version) appendMap(out []byte, length int) []byte {
 
 // appendError appends an error reply. word is its machine-readable prefix, such as ERR.
 func appendError(out []byte, word, text string) []byte {
-	text = strings.NewReplacer("\r", " ", "\n", " ").Replace(text)
+	text = strings.ReplaceAll(strings.ReplaceAll(text, "\r", " "), "\n", " ")
 	out = append(append(append(out, '-'), word...), ' ')
 	return append(append(out, text...), "\r\n"...)
 }

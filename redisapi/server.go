@@ -4,7 +4,10 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"maps"
 	"net"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -50,6 +53,7 @@ type Config struct {
 type Server struct {
 	config   Config
 	commands map[string]*command
+	names    string // of all commands, for errors
 	scans    *scans
 	evicted  prometheus.Counter
 
@@ -67,6 +71,7 @@ type Server struct {
 // Open starts a server. The caller must call Shutdown.
 func Open(config Config) *Server {
 	s := &Server{config: config, commands: commands(), scans: newScans(), closing: make(chan struct{}), connections: map[*connection]struct{}{}}
+	s.names = strings.Join(slices.Sorted(maps.Keys(s.commands)), " ")
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.evicted = prometheus.NewCounter(prometheus.CounterOpts{Name: "tally_redis_connections_evicted_total", Help: "Connections closed because there were more than allowed."})
 	config.Registerer.MustRegister(s.evicted, prometheus.NewGaugeFunc(

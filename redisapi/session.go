@@ -22,6 +22,23 @@ type session struct {
 	principal     identity.Principal
 	token         string
 	refusedToken  error // why token was refused
+
+	signedIn         bool // a token was accepted, even if it is no longer valid
+	strangerCommands int  // received before signedIn
+}
+
+// strangerCommandsMax is how many commands a client can send until a token is accepted.
+const strangerCommandsMax = 16
+
+// countCommand returns an error if a client has sent too many commands without signing in.
+func (s *session) countCommand() error {
+	if s.authenticated || s.signedIn {
+		return nil
+	}
+	if s.strangerCommands++; s.strangerCommands > strangerCommandsMax {
+		return counter.Errorf(counter.Unauthenticated, "too many commands without a valid token; connect again, and begin with AUTH <token>")
+	}
+	return nil
 }
 
 func (s *session) caller() counter.Caller {
@@ -51,8 +68,10 @@ func (p *pipeline) signIn(a []string) error {
 	}
 	p.token = strings.Clone(a[len(a)-1]) // a copy, so that the received text can be freed
 	if p.authenticate(); !p.authenticated {
+		p.token = "" // otherwise each further byte from the client would cost a verification
 		return p.refusedToken
 	}
+	p.signedIn = true
 	return nil
 }
 
