@@ -96,7 +96,7 @@ func (c *call) readBytes(limit int64) *counter.Error {
 	if err := c.body.readUpTo(c.r.Body, smallBodyBytes+1); err != nil || c.body.Len() <= smallBodyBytes {
 		return err
 	}
-	if !c.handler.bodies.take(c.caller, length) {
+	if !c.handler.bodies.Take(c.caller, length) {
 		err := counter.Errorf(counter.Overloaded, "too many large bodies are being read or processed, of all callers or of yours; send it again later, or in smaller parts")
 		err.RetryAfter = bodiesRetryAfter
 		return err
@@ -128,7 +128,7 @@ func (b *body) readUpTo(source io.Reader, limit int64) *counter.Error {
 // releaseBody lets other callers use the memory of a large body.
 func (c *call) releaseBody() {
 	if c.bodyBytes > 0 {
-		c.handler.bodies.giveBack(c.caller, c.bodyBytes)
+		c.handler.bodies.GiveBack(c.caller, c.bodyBytes)
 		c.bodyBytes = 0
 	}
 }

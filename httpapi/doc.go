@@ -9,7 +9,6 @@
 //	counters.go     reads and changes of counters
 //	watch.go        starts a watch; watchreply.go, poll.go and stream.go reply to it
 //	watchcursor.go  what a watch of several groups resumes from
-//	shares.go       how much memory and how many watches one user can take
 //	original.go     the server API of Tencent Cloud Chat
 //	problem.go      errors
 //	console.go      the web page of package console

@@ -17,6 +17,7 @@ import (
 
 	"tally/counter"
 	"tally/identity"
+	"tally/internal/fair"
 )
 
 // Handler serves the HTTP API. It starts no goroutines and is safe for concurrent use.
@@ -34,9 +35,9 @@ type Handler struct {
 	requestIDPrefix string
 	requestIDs      atomic.Uint64
 
-	bodies   *shares // bytes of large bodies
-	watchers *shares // watched groups
-	replies  *shares // bytes of large replies to watches
+	bodies   *fair.Shares // bytes of large bodies
+	watchers *fair.Shares // watched groups
+	replies  *fair.Shares // bytes of large replies to watches
 
 	encoding [256]sync.Mutex // by hash of the user; see appendChangesInTurn
 
@@ -54,8 +55,8 @@ func New(config Config) (*Handler, error) {
 	}
 	h := &Handler{
 		config: config, requestIDPrefix: randomPrefix(),
-		bodies: newShares(bodiesBytesMax, userBodiesBytesMax), watchers: newShares(0, int64(config.UserWatchersMax)),
-		replies: newShares(0, userRepliesBytesMax),
+		bodies: fair.NewShares(bodiesBytesMax, userBodiesBytesMax), watchers: fair.NewShares(0, int64(config.UserWatchersMax)),
+		replies: fair.NewShares(0, userRepliesBytesMax),
 	}
 	if h.cors, err = newCORS(config.CORSOrigins, config.Backend.MemberURLs); err != nil {
 		return nil, err

@@ -58,7 +58,7 @@ func newMetrics(registerer prometheus.Registerer, h *Handler) (*metrics, error) 
 	bodies := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "tally_http_body_bytes",
 		Help: "Bytes of bodies over 4 KiB whose requests are in progress.",
-	}, func() float64 { return float64(h.bodies.total()) })
+	}, func() float64 { return float64(h.bodies.Total()) })
 	if registerer == nil {
 		return m, nil
 	}

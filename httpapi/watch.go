@@ -136,14 +136,14 @@ func (c *call) watch(format watchFormat, cluster clusterTag, after position, sel
 		after = position{}
 	}
 	taken := watcherShare(selections)
-	if !c.handler.watchers.take(c.caller, taken) {
+	if !c.handler.watchers.Take(c.caller, taken) {
 		return counter.Errorf(counter.TooManyWatchers, "a user may watch %d groups on one node (--user-watchers-max); end other watches, or try another node", c.handler.config.UserWatchersMax)
 	}
 	// Charge the call limit before starting the watch, so that a refusal is cheap.
 	counted := wait == 0 && !stream || slices.ContainsFunc(selections, func(s watch.Selection) bool { return s.Reset })
 	if counted {
 		if err := c.countStaleRead(selections[0].Group); err != nil {
-			c.handler.watchers.giveBack(c.caller, taken)
+			c.handler.watchers.GiveBack(c.caller, taken)
 			return err
 		}
 	}
@@ -151,7 +151,7 @@ func (c *call) watch(format watchFormat, cluster clusterTag, after position, sel
 	defer cancel()
 	watcher, failure := c.handler.config.Hub.Watch(ctx, after.revision, selections...)
 	if failure != nil {
-		c.handler.watchers.giveBack(c.caller, taken)
+		c.handler.watchers.GiveBack(c.caller, taken)
 		return c.asError(failure)
 	}
 	w := &watchReply{

@@ -58,7 +58,7 @@ func (w *watchReply) poll() (watch.Batch, error) {
 
 func (w *watchReply) close() {
 	w.watcher.Close()
-	w.handler.watchers.giveBack(w.caller, w.taken)
+	w.handler.watchers.GiveBack(w.caller, w.taken)
 }
 
 // serve replies until the watch is over.
@@ -129,10 +129,10 @@ var errUnread = errors.New("the user has too many unread replies")
 func (w *watchReply) write(reply []byte) error {
 	if len(reply) > bufferBytesMax {
 		share := min(int64(len(reply)), userRepliesBytesMax) // a single reply always fits
-		if !w.handler.replies.take(w.caller, share) {
+		if !w.handler.replies.Take(w.caller, share) {
 			return errUnread
 		}
-		defer w.handler.replies.giveBack(w.caller, share)
+		defer w.handler.replies.GiveBack(w.caller, share)
 	}
 	return writePieces(w.w, reply, w.boundWrite)
 }

@@ -26,6 +26,23 @@ type change struct {
 	refused  func(out []byte, refusal *counter.Error) []byte
 }
 
+// bytes estimates the memory of c.
+func (c *change) bytes() int64 {
+	const operationBytes, keyBytes = 256, 32 // without the names
+	total := 0
+	for i := range c.operations {
+		o := &c.operations[i]
+		total += operationBytes + len(o.Group)
+		for _, key := range o.Keys {
+			total += keyBytes + len(key)
+		}
+		for _, named := range o.Counters {
+			total += keyBytes + len(named.Key)
+		}
+	}
+	return int64(total)
+}
+
 // changes is a list of commands that are proposed as one mutation.
 type changes struct {
 	list []change

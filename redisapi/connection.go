@@ -43,6 +43,7 @@ type connection struct {
 }
 
 func (c *connection) serve() {
+	defer c.pipeline.endTransaction()
 	c.buffer = make([]byte, bufferBytes)
 	c.pipeline.authenticate() // succeeds without a token if the node requires none
 	for c.receive() {

@@ -430,3 +430,62 @@ func TestStrangersSendFewCommands(t *testing.T) {
 		t.Errorf("the token was verified %d times", got)
 	}
 }
+
+// startForUsers starts a server without a network, whose tokens are the names of rate-limited users.
+// It returns a function that connects, and signs in unless user is "".
+func startForUsers(t *testing.T) (connect func(user string) *client) {
+	listener := make(pipes)
+	start(t, newMemory(), func(c *redisapi.Config) {
+		_ = c.Listener.Close()
+		c.Listener = listener
+		c.Authenticate = func(token string) (identity.Principal, error) {
+			return identity.Principal{User: token, Role: identity.RoleUser, Limited: true}, nil
+		}
+	})
+	return func(user string) *client {
+		near, far := net.Pipe()
+		t.Cleanup(func() { _ = near.Close() })
+		listener <- far
+		c := &client{t, near, bufio.NewReader(near)}
+		if user != "" {
+			c.do("AUTH " + user)
+		}
+		return c
+	}
+}
+
+func TestOpenTransactionsAreBounded(t *testing.T) {
+	large := []byte(encode("DEL" + strings.Repeat(" a", 1000))) // takes 235 KiB of the limits
+	synctest.Test(t, func(t *testing.T) {
+		connect := startForUsers(t)
+		open := func(user string, count int, want string) (last *client) {
+			t.Helper()
+			for i := range count {
+				last = connect(user)
+				last.do("MULTI")
+				_, _ = last.Write(large)
+				if got := last.reply(); !strings.HasPrefix(got, want) {
+					t.Fatalf("transaction %d of %s: %s", i, user, got)
+				}
+			}
+			return last
+		}
+		ann := open("ann", 34, "QUEUED")
+		if got := open("ann", 1, "-TRYAGAIN").do("EXEC"); !strings.HasPrefix(got, "-EXECABORT") {
+			t.Fatal(got)
+		}
+		for _, end := range []string{"DISCARD", "EXEC", "EXEC now", "QUIT"} {
+			ann.do(end)
+			synctest.Wait()
+			ann = open("ann", 1, "QUEUED")
+		}
+		for i := range 7 {
+			open(fmt.Sprint("user", i), 34, "QUEUED")
+		}
+		open("bob", 6, "QUEUED")
+		open("bob", 1, "-TRYAGAIN")
+		if got := connect("ann").do("MULTI\nINCR a\nEXEC"); got != "OK | QUEUED | [1]" {
+			t.Errorf("a small transaction: %s", got)
+		}
+	})
+}

@@ -61,7 +61,7 @@ func (p *pipeline) execute(arguments []string) {
 	}
 	if err != nil {
 		if isExec(arguments) {
-			p.transaction = nil // as in Redis, even an invalid EXEC ends the transaction
+			p.endTransaction() // as in Redis, even an invalid EXEC ends the transaction
 		} else if p.transaction != nil {
 			p.transaction.failed = true
 		}

@@ -16,6 +16,7 @@ import (
 
 	"tally/counter"
 	"tally/identity"
+	"tally/internal/fair"
 )
 
 // Backend is the node behind the server. cluster.Node describes the methods.
@@ -55,6 +56,7 @@ type Server struct {
 	commands map[string]*command
 	names    string // of all commands, for errors
 	scans    *scans
+	queued   *fair.Shares // bytes of large transactions
 	evicted  prometheus.Counter
 
 	ctx     context.Context // cancelled to abort backend calls
@@ -72,6 +74,7 @@ type Server struct {
 func Open(config Config) *Server {
 	s := &Server{config: config, commands: commands(), scans: newScans(), closing: make(chan struct{}), connections: map[*connection]struct{}{}}
 	s.names = strings.Join(slices.Sorted(maps.Keys(s.commands)), " ")
+	s.queued = fair.NewShares(transactionsBytesMax, userTransactionsBytesMax)
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.evicted = prometheus.NewCounter(prometheus.CounterOpts{Name: "tally_redis_connections_evicted_total", Help: "Connections closed because there were more than allowed."})
 	config.Registerer.MustRegister(s.evicted, prometheus.NewGaugeFunc(

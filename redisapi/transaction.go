@@ -7,10 +7,22 @@ import (
 	"tally/counter"
 )
 
+// The memory that a transaction takes beyond smallTransactionBytes counts towards the node's budget,
+// transactionsBytesMax. If the user is rate-limited, it also counts towards userTransactionsBytesMax.
+const (
+	smallTransactionBytes    = 16 << 10
+	transactionsBytesMax     = 64 << 20
+	userTransactionsBytesMax = 8 << 20
+)
+
 // transaction has the changes between MULTI and EXEC. They are applied together or not at all.
 type transaction struct {
 	changes changes
 	failed  bool // a command was refused, so EXEC will fail
+
+	caller counter.Caller // who sent MULTI; the session forgets it when the token expires
+	bytes  int64          // memory of changes
+	taken  int64          // from Server.queued
 }
 
 func (t *transaction) add(p *pipeline, c change) {
@@ -19,15 +31,33 @@ func (t *transaction) add(p *pipeline, c change) {
 		p.fail(counter.Errorf(counter.InvalidRequest, "a transaction may change at most %d keys", limit))
 		return
 	}
+	bytes := t.bytes + c.bytes()
+	if more := bytes - smallTransactionBytes - t.taken; more > 0 {
+		if !p.server.queued.Take(t.caller, more) {
+			t.failed = true
+			p.fail(counter.Errorf(counter.Overloaded, "too many large transactions are open, of all callers or of yours; send this one again later, or in smaller parts"))
+			return
+		}
+		t.taken += more
+	}
+	t.bytes = bytes
 	t.changes.add(c)
 	p.out = appendStatus(p.out, "QUEUED")
+}
+
+// endTransaction frees the transaction, if there is one.
+func (p *pipeline) endTransaction() {
+	if t := p.transaction; t != nil && t.taken > 0 {
+		p.server.queued.GiveBack(t.caller, t.taken)
+	}
+	p.transaction = nil
 }
 
 func (p *pipeline) multi([]string) error {
 	if p.transaction != nil {
 		return errors.New("MULTI calls cannot be nested")
 	}
-	p.transaction = &transaction{}
+	p.transaction = &transaction{caller: p.caller()}
 	p.out = appendStatus(p.out, "OK")
 	return nil
 }
@@ -36,7 +66,7 @@ func (p *pipeline) discard([]string) error {
 	if p.transaction == nil {
 		return errors.New("DISCARD without MULTI")
 	}
-	p.transaction = nil
+	p.endTransaction()
 	p.out = appendStatus(p.out, "OK")
 	return nil
 }
@@ -59,7 +89,7 @@ func (p *pipeline) commit(idempotencyKey string) error {
 	if t == nil {
 		return errors.New("EXEC without MULTI")
 	}
-	p.transaction = nil
+	defer p.endTransaction()
 	if t.failed {
 		p.out = appendError(p.out, "EXECABORT", "Transaction discarded because of previous errors.")
 		return nil

@@ -1,4 +1,4 @@
-package httpapi
+package fair
 
 import (
 	"sync"
@@ -6,9 +6,9 @@ import (
 	"tally/counter"
 )
 
-// shares divides a limited resource, such as memory, among callers. A rate-limited user gets at
+// Shares divides a limited resource, such as memory, among callers. A rate-limited user gets at
 // most userMax, so that one user cannot exhaust the resource.
-type shares struct {
+type Shares struct {
 	max, userMax int64 // 0: no limit
 
 	mu    sync.Mutex
@@ -16,13 +16,14 @@ type shares struct {
 	users map[string]int64 // amount reserved by each rate-limited user
 }
 
-func newShares(max, userMax int64) *shares {
-	return &shares{max: max, userMax: userMax, users: make(map[string]int64)}
+// NewShares returns a resource of max units. A limit of 0 means none.
+func NewShares(max, userMax int64) *Shares {
+	return &Shares{max: max, userMax: userMax, users: make(map[string]int64)}
 }
 
-// take reserves n units for the caller, or returns false if that would exceed a limit. Release them
-// with giveBack.
-func (s *shares) take(caller counter.Caller, n int64) bool {
+// Take reserves n units for the caller, or returns false if that would exceed a limit. Release them
+// with GiveBack.
+func (s *Shares) Take(caller counter.Caller, n int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.max > 0 && s.taken+n > s.max {
@@ -38,7 +39,7 @@ func (s *shares) take(caller counter.Caller, n int64) bool {
 	return true
 }
 
-func (s *shares) giveBack(caller counter.Caller, n int64) {
+func (s *Shares) GiveBack(caller counter.Caller, n int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.taken -= n
@@ -50,8 +51,8 @@ func (s *shares) giveBack(caller counter.Caller, n int64) {
 	}
 }
 
-// total returns the amount reserved by all callers.
-func (s *shares) total() int64 {
+// Total returns the amount reserved by all callers.
+func (s *Shares) Total() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.taken
