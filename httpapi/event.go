@@ -74,7 +74,7 @@ func appendChanges(out []byte, changes []watch.Change, quoted bool) []byte {
 		case change.Reset != nil:
 			out = appendReset(out, change.Reset, quoted)
 		case quoted:
-			out = appendEvents(out, change.Events, quoted)
+			out = appendEvents(out, change.Events(), quoted)
 		default:
 			out = append(out, change.Encoded()...)
 		}

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http/httptest"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -319,4 +320,29 @@ func TestScrapesTakeTurns(t *testing.T) {
 			t.Errorf("collected at the same time: %t; %d of 20 replies have begun", collecting.found.Load(), waiting.Load())
 		}
 	})
+}
+
+// A watch can wait long with its batch: for its turn, or for a client that does not read.
+func TestKeyFiltersCopyNoEvents(t *testing.T) {
+	hub := watch.Open(watch.Config{Encode: httpapi.EncodeEvents})
+	defer hub.Close()
+	events := slices.Repeat([]counter.Event{{Revision: 1, Group: "a", Key: "x"}}, 1000)
+	events[0].Key = "y"
+	hub.Publish(1, events)
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	for range 200 {
+		w, err := hub.Watch(t.Context(), 0, watch.Selection{Group: "a", Keys: []string{"x"}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if batch, err := w.Poll(); err != nil || len(batch.Changes) != 1 {
+			t.Fatal(batch, err)
+		}
+		w.Close()
+	}
+	runtime.ReadMemStats(&after)
+	if took := after.TotalAlloc - before.TotalAlloc; took > 5<<20 {
+		t.Errorf("200 batches take %d bytes", took)
+	}
 }

@@ -29,12 +29,30 @@ type Change struct {
 	// Reset is the state of the group at Revision, and replaces everything that the client
 	// knows of the group. Nil for events.
 	Reset *counter.Reading
-	// Events are the events with the watched keys. They are shared and must not be changed.
-	// Nil for a reset.
-	Events []counter.Event
 
-	run *run
-	hub *Hub
+	run   *run
+	keys  []string // sorted; nil for all
+	count int      // how many events of run have one of keys
+	hub   *Hub
+}
+
+// Events returns the events with the watched keys, nil for a reset. They may be shared and must not
+// be changed. If some are left out, each call copies the others. A Change holds no copy, because
+// thousands of watchers can keep theirs while their clients do not read.
+func (c *Change) Events() []counter.Event {
+	switch {
+	case c.Reset != nil:
+		return nil
+	case c.count == len(c.run.events):
+		return c.run.events
+	}
+	kept := make([]counter.Event, 0, c.count)
+	for i := range c.run.events {
+		if _, found := slices.BinarySearch(c.keys, c.run.events[i].Key); found {
+			kept = append(kept, c.run.events[i])
+		}
+	}
+	return kept
 }
 
 // Encoded returns the events as encoded by Config.Encode, nil for a reset. The bytes are
@@ -43,10 +61,10 @@ func (c *Change) Encoded() []byte {
 	switch {
 	case c.Reset != nil:
 		return nil
-	case len(c.Events) == len(c.run.events):
+	case c.count == len(c.run.events):
 		return c.run.encode(c.hub.config.Encode)
 	}
-	return c.hub.config.Encode(c.Events)
+	return c.hub.config.Encode(c.Events())
 }
 
 // head is the next change of one subscription: its reset or a run.
@@ -80,34 +98,26 @@ func (h head) appendChanges(changes []Change, hub *Hub) []Change {
 	}
 	for i := range h.run.parts {
 		if part := &h.run.parts[i]; strings.HasPrefix(part.chain.group, h.prefix) {
-			changes = append(changes, Change{Group: part.chain.group, Revision: part.revision, Events: part.events, run: part, hub: hub})
+			changes = append(changes, Change{Group: part.chain.group, Revision: part.revision, run: part, count: len(part.events), hub: hub})
 		}
 	}
-	events := h.run.events
-	if h.keys != nil {
-		events = h.watched(events)
-	}
-	if len(events) > 0 {
-		changes = append(changes, Change{Group: h.chain.group, Revision: h.run.revision, Events: events, run: h.run, hub: hub})
+	if count := h.countWatched(h.run.events); count > 0 {
+		changes = append(changes, Change{Group: h.chain.group, Revision: h.run.revision, run: h.run, keys: h.keys, count: count, hub: hub})
 	}
 	return changes
 }
 
-// watched filters events by the subscription's keys. It copies events only if some are left out.
-func (s *subscription) watched(events []counter.Event) (kept []counter.Event) {
-	other := func(e counter.Event) bool {
-		_, found := slices.BinarySearch(s.keys, e.Key)
-		return !found
-	}
-	if !slices.ContainsFunc(events, other) {
-		return events
+// countWatched returns how many events have one of the subscription's keys.
+func (s *subscription) countWatched(events []counter.Event) (count int) {
+	if s.keys == nil {
+		return len(events)
 	}
 	for i := range events {
-		if !other(events[i]) {
-			kept = append(kept, events[i])
+		if _, found := slices.BinarySearch(s.keys, events[i].Key); found {
+			count++
 		}
 	}
-	return kept
+	return count
 }
 
 // merge returns the changes of all subscriptions up to the published revision, in log order.
@@ -126,7 +136,7 @@ func (w *Watcher) merge(published uint64) (changes []Change, upTo uint64, more b
 		before := len(changes)
 		changes = h.appendChanges(changes, w.hub)
 		for _, change := range changes[before:] {
-			count += len(change.Events)
+			count += change.count
 		}
 		if next := w.after(h); next != nil && next.revision <= published {
 			heads[0].run = next

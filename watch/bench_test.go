@@ -161,7 +161,7 @@ func replay(b *testing.B, hub *watch.Hub, events int) {
 	for got < events {
 		for _, change := range mustPoll(b, watcher).Changes {
 			change.Encoded()
-			got += len(change.Events)
+			got += len(change.Events())
 		}
 	}
 }

@@ -166,7 +166,7 @@ func text(batch watch.Batch) string {
 		if change.Reset != nil {
 			fmt.Fprintf(&b, " reset@%d %s%v", change.Revision, change.Group, change.Reset.Counters)
 		}
-		for _, e := range change.Events {
+		for _, e := range change.Events() {
 			fmt.Fprintf(&b, " %d %s %s=%d", e.Revision, e.Group, e.Key, e.Value)
 		}
 	}

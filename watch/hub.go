@@ -31,7 +31,7 @@ type Config struct {
 	// DefaultWatchersMax.
 	WatchersMax int
 	// BatchEventsMax is a soft limit on the events in a Batch; a revision is never split. 0 means
-	// DefaultBatchEventsMax. It bounds the memory used by each watcher with a backlog, at about 70
+	// DefaultBatchEventsMax. It bounds the memory used by each watcher with a backlog, at about 80
 	// bytes per event.
 	BatchEventsMax int
 

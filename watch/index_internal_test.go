@@ -61,7 +61,7 @@ func TestWriterFindsIndexBusy(t *testing.T) {
 				}
 				events, resets := 0, 0
 				for _, change := range batch.Changes {
-					if events += len(change.Events); change.Reset != nil {
+					if events += len(change.Events()); change.Reset != nil {
 						resets++
 					}
 				}

@@ -403,7 +403,7 @@ func checkOrder(t *rapid.T, log history, batch watch.Batch) {
 		if change.Revision > revision {
 			revision, index = change.Revision, -1
 		}
-		for _, e := range change.Events {
+		for _, e := range change.Events() {
 			at := index + 1
 			for at < len(log[revision-1].events) && log[revision-1].events[at] != e {
 				at++
@@ -413,8 +413,8 @@ func checkOrder(t *rapid.T, log history, batch watch.Batch) {
 			}
 			index = at
 		}
-		if change.Reset == nil && string(change.Encoded()) != string(encode(change.Events)) {
-			t.Fatalf("events %+v are encoded as %s", change.Events, change.Encoded())
+		if change.Reset == nil && string(change.Encoded()) != string(encode(change.Events())) {
+			t.Fatalf("events %+v are encoded as %s", change.Events(), change.Encoded())
 		}
 	}
 }
@@ -428,7 +428,7 @@ func (w *modelWatcher) checkLength(t *rapid.T, batch watch.Batch) {
 		if change.Reset == nil && change.Revision > last {
 			before, last = events, change.Revision
 		}
-		events += len(change.Events)
+		events += len(change.Events())
 		if change.Reset != nil {
 			resets++
 		}
@@ -458,7 +458,7 @@ func (w *modelWatcher) checkGroup(t *rapid.T, log history, g *modelGroup, batch 
 			}
 			position, gotReset = change.Revision, true
 		default:
-			got = append(got, change.Events...)
+			got = append(got, change.Events()...)
 		}
 	}
 	if gotReset != wantReset {
@@ -474,7 +474,7 @@ func (w *modelWatcher) checkGroup(t *rapid.T, log history, g *modelGroup, batch 
 func (w *modelWatcher) checkPrefix(t *rapid.T, log history, batch watch.Batch) {
 	var got, want []counter.Event
 	for _, change := range batch.Changes {
-		got = append(got, change.Events...)
+		got = append(got, change.Events()...)
 	}
 	for _, entry := range log {
 		for _, e := range entry.events {

@@ -272,7 +272,7 @@ func TestBacklog(t *testing.T) {
 			t.Fatalf("changes but no progress at %d", position)
 		}
 		for _, change := range batch.Changes {
-			got = append(got, change.Events...)
+			got = append(got, change.Events()...)
 		}
 		if position = batch.Position; position == revisions-1 {
 			publish(hub, log[revisions-1])
@@ -332,7 +332,7 @@ func TestEncodingIsShared(t *testing.T) {
 		t.Errorf("encoded %d times", calls)
 	}
 	filtered := mustPoll(t, mustWatch(t, hub, after("a", 0, "y"))).Changes[0]
-	if got, want := string(filtered.Encoded()), string(encode(filtered.Events)); got != want {
+	if got, want := string(filtered.Encoded()), string(encode(filtered.Events())); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

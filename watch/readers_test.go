@@ -162,7 +162,7 @@ func checkReceived(t *testing.T, log history, reader int, s watch.Selection, cha
 	}
 	for _, change := range changes {
 		if change.Reset == nil {
-			got = append(got, change.Events...)
+			got = append(got, change.Events()...)
 			continue
 		}
 		if len(got) > 0 { // only events between the last one and the reset may be missing
