@@ -39,6 +39,7 @@ type Handler struct {
 	watchers *fair.Shares // watched groups
 	replies  *fair.Shares // bytes of large replies to watches
 
+	users    *fair.Queues    // before each request, and each poll of a watch
 	encoding [256]sync.Mutex // by hash of the user; see appendChangesInTurn
 
 	keyChanges atomic.Uint64 // how often KeysChanged was called
@@ -56,7 +57,7 @@ func New(config Config) (*Handler, error) {
 	h := &Handler{
 		config: config, requestIDPrefix: randomPrefix(),
 		bodies: fair.NewShares(bodiesBytesMax, userBodiesBytesMax), watchers: fair.NewShares(0, int64(config.UserWatchersMax)),
-		replies: fair.NewShares(0, userRepliesBytesMax),
+		replies: fair.NewShares(0, userRepliesBytesMax), users: fair.NewQueues(),
 	}
 	if h.cors, err = newCORS(config.CORSOrigins, config.Backend.MemberURLs); err != nil {
 		return nil, err

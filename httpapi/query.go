@@ -24,9 +24,10 @@ type query struct {
 	counters bool // counters=true
 	all      bool // all=true
 
-	groups []string       // group=, in the order of the request
-	after  *position      // nil if there is none
-	wait   *time.Duration // nil if there is none
+	groups []string        // group=, in the order of the request
+	named  map[string]bool // the elements of groups
+	after  *position       // nil if there is none
+	wait   *time.Duration  // nil if there is none
 }
 
 // decode reads the query of a URL. Parameters that are not in taken are errors. Only

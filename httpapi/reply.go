@@ -38,6 +38,7 @@ func (c *call) replyText(status int) *counter.Error {
 // reply sends c.out. It always returns nil, because a client that has disconnected
 // cannot be told of an error.
 func (c *call) reply(status int, contentType []string) *counter.Error {
+	c.turn.End()
 	header := c.w.Header()
 	header["Cache-Control"] = noStore
 	if contentType != nil {

@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -40,9 +39,13 @@ func (q *query) setWait(text string) *counter.Error {
 
 // addGroup reads one group=.
 func (q *query) addGroup(group string) *counter.Error {
-	if err := checkWatched(group, slices.Contains(q.groups, group), len(q.groups)); err != nil {
+	if err := checkWatched(group, q.named[group], len(q.groups)); err != nil {
 		return err
 	}
+	if q.named == nil {
+		q.named = make(map[string]bool)
+	}
+	q.named[group] = true
 	q.groups = append(q.groups, group)
 	return nil
 }
