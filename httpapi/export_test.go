@@ -1,6 +1,9 @@
 package httpapi
 
-import "tally/identity"
+import (
+	"tally/counter"
+	"tally/identity"
+)
 
 // Anyone is the action of routes that need no credentials.
 const Anyone = anyone
@@ -23,3 +26,8 @@ func Routes() []Route {
 
 // OriginOf returns the origin of a URL.
 func OriginOf(url string) string { return originOf(url) }
+
+// TakeReplies counts bytes as unread replies of a user.
+func (h *Handler) TakeReplies(user string, bytes int64) {
+	h.replies.Take(counter.Caller{User: user, Limited: true}, bytes)
+}

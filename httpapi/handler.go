@@ -37,7 +37,7 @@ type Handler struct {
 
 	bodies   *fair.Shares // bytes of large bodies
 	watchers *fair.Shares // watched groups
-	replies  *fair.Shares // bytes of large replies to watches
+	replies  *fair.Shares // bytes of large replies with events or holds
 
 	users    *fair.Queues    // before each request, and each poll of a watch
 	encoding [256]sync.Mutex // by hash of the user; see appendChangesInTurn

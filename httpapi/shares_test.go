@@ -378,3 +378,31 @@ func TestWaitingRequestsKeepNoTurn(t *testing.T) {
 		a.get("/v1/watch", identity.UserHeader, "ann").problem(counter.InvalidRequest)
 	})
 }
+
+// longHolds is a backend whose pages of holds have about 100 KiB.
+type longHolds struct{ httpapi.Backend }
+
+func (longHolds) Holds(_ context.Context, _ counter.Caller, group, _ string, _ int) (counter.HoldPage, error) {
+	name := strings.Repeat("\U0001F600", counter.KeyCharactersMax)
+	return counter.HoldPage{Group: group, Holds: slices.Repeat([]counter.Hold{{ID: name, Key: name, ExpiresMs: 1}}, 100)}, nil
+}
+
+func TestUnreadHoldsAreBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newAPI(t, func(config *httpapi.Config) { config.Backend = longHolds{config.Backend} })
+		const target = "/v1/groups/a/holds?limit=1000"
+		ctx, disconnect := context.WithCancel(t.Context())
+		defer disconnect()
+		a.handler.(*httpapi.Handler).TakeReplies("ann", 32<<20-250<<10)
+		for range 2 {
+			r := httptest.NewRequest("GET", target, nil)
+			r.Header.Set(identity.UserHeader, "ann")
+			go a.handler.ServeHTTP(unread{httptest.NewRecorder(), new(atomic.Int64), ctx.Done()}, r)
+		}
+		synctest.Wait()
+		a.get(target, identity.UserHeader, "ann").problem(counter.Overloaded)
+		disconnect()
+		synctest.Wait()
+		a.get(target, identity.UserHeader, "ann").ok()
+	})
+}

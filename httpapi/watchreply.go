@@ -119,7 +119,7 @@ func (w *watchReply) countPoll() {
 	w.pacer.replied(time.Now(), w.handler.config.WatchInterval)
 }
 
-// userRepliesBytesMax limits the large replies that the watches of a user under the call limit write
+// userRepliesBytesMax limits the large replies that are written to a user under the call limit
 // at the same time. Each stays in memory until the client has read it.
 const userRepliesBytesMax = 32 << 20
 
