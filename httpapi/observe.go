@@ -84,9 +84,11 @@ func (b *bufferedReply) Write(data []byte) (int, error) {
 	return len(data), nil
 }
 
+// openAPI is shared by all replies, because it is large and needs no token. Nothing changes it.
+var openAPI = []byte(docs.OpenAPI)
+
 func (c *call) openapi() *counter.Error {
-	c.out = append(c.out, docs.OpenAPI...)
-	return c.reply(http.StatusOK, yamlType)
+	return c.replyWith(http.StatusOK, yamlType, openAPI)
 }
 
 // welcome replies with commands to paste into a terminal.

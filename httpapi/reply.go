@@ -38,18 +38,23 @@ func (c *call) replyText(status int) *counter.Error {
 // reply sends c.out. It always returns nil, because a client that has disconnected
 // cannot be told of an error.
 func (c *call) reply(status int, contentType []string) *counter.Error {
+	return c.replyWith(status, contentType, c.out)
+}
+
+// replyWith is like reply, but sends body.
+func (c *call) replyWith(status int, contentType []string, body []byte) *counter.Error {
 	c.turn.End()
 	header := c.w.Header()
 	header["Cache-Control"] = noStore
 	if contentType != nil {
 		header["Content-Type"] = contentType
-		header["Content-Length"] = []string{strconv.Itoa(len(c.out))}
+		header["Content-Length"] = []string{strconv.Itoa(len(body))}
 	}
 	c.status = status
 	c.boundWrite()
 	c.w.WriteHeader(status)
-	if len(c.out) > 0 && c.r.Method != http.MethodHead {
-		_ = writePieces(c.w, c.out, c.boundWrite)
+	if len(body) > 0 && c.r.Method != http.MethodHead {
+		_ = writePieces(c.w, body, c.boundWrite)
 	}
 	return nil
 }

@@ -406,3 +406,17 @@ func TestUnreadHoldsAreBounded(t *testing.T) {
 		a.get(target, identity.UserHeader, "ann").ok()
 	})
 }
+
+func TestDescriptionIsNotCopied(t *testing.T) {
+	a := newAPI(t)
+	r := httptest.NewRequest("GET", "/openapi.yaml", nil)
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	for range 200 {
+		a.handler.ServeHTTP(new(httptest.ResponseRecorder), r) // discards the body
+	}
+	runtime.ReadMemStats(&after)
+	if took := after.TotalAlloc - before.TotalAlloc; took > 5<<20 {
+		t.Errorf("200 replies take %d bytes", took)
+	}
+}
