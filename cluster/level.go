@@ -53,7 +53,7 @@ func (i *identity) admitLevel(hello peer.Hello) error {
 
 // commonLevel returns the highest level that all members support. The error lists the members that
 // prevent a raise because they are unreachable or not upgraded.
-func (m *membership) commonLevel() (fsm.Level, *counter.Error) {
+func (m *membership) commonLevel(reachable func(id string) bool) (fsm.Level, *counter.Error) {
 	active, _ := m.raft.machine.ActiveLevel()
 	common := m.raft.machine.HighestLevel()
 	if common == active {
@@ -65,9 +65,8 @@ func (m *membership) commonLevel() (fsm.Level, *counter.Error) {
 		if id == m.config.NodeID {
 			continue
 		}
-		member := m.exchange.members.get(id)
-		switch known := fsm.Level(member.highestLevel); {
-		case !member.reachable():
+		switch known := fsm.Level(m.exchange.members.get(id).highestLevel); {
+		case !reachable(id):
 			missing = append(missing, id)
 		case known <= active:
 			older = append(older, id)
@@ -87,7 +86,11 @@ func (m *membership) commonLevel() (fsm.Level, *counter.Error) {
 // raiseLevel is the leader's part of ChangeLevel. The leader serves one membership request at a
 // time, so no member that lacks the new level can be added meanwhile.
 func (m *membership) raiseLevel(ctx context.Context) *counter.Error {
-	level, err := m.commonLevel()
+	// Ask the members now. One that answered a second ago may have stopped for a downgrade.
+	askCtx, cancel := context.WithTimeout(ctx, exchangeTimeout)
+	defer cancel()
+	answers := m.exchange.askAll(askCtx)
+	level, err := m.commonLevel(func(id string) bool { _, ok := answers[id]; return ok })
 	if err != nil {
 		return err
 	}
@@ -114,7 +117,7 @@ type levelTimer struct {
 func (t *levelTimer) check(ctx context.Context) {
 	m := t.membership
 	active, held := m.raft.machine.ActiveLevel()
-	level, err := m.commonLevel()
+	level, err := m.commonLevel(func(id string) bool { return m.exchange.members.get(id).reachable() })
 	if !m.raft.ready() || held || err != nil || level == active {
 		t.since = time.Time{}
 		return

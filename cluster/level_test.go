@@ -145,9 +145,7 @@ func TestStoppedNodeKnowsTheNewLevel(t *testing.T) {
 		runBuild(c.Node("n3"), 2)
 		c.WaitAgree()
 		n1 := c.Node("n1")
-		if _, err := changeLevel(t, n1, false); err != nil {
-			t.Fatal(err)
-		}
+		c.WaitFor("the level to rise", func() bool { _, err := changeLevel(t, n1, false); return err == nil })
 		if err := n1.Close(); err != nil {
 			t.Fatal(err)
 		}
@@ -183,6 +181,24 @@ func TestChangeLevel(t *testing.T) {
 		}
 		c.WaitAgree()
 		wantLevel(t, c, 2, false)
+	})
+}
+
+// A member has just stopped, perhaps to return to its older build.
+func TestLevelDoesNotRiseDuringADowngrade(t *testing.T) {
+	clustertest.Run(t, stopped, func(t *testing.T, c *clustertest.Cluster) {
+		newClusterOf(c, 2, 2, 1)
+		runBuild(c.Node("n3"), 2)
+		c.WaitAgree()
+		leader := c.WaitLeader()
+		n := c.Others(leader)[0]
+		n.Crash()
+		if _, err := changeLevel(t, leader, false); !errors.Is(err, counter.InvalidRequest) || !strings.Contains(err.Error(), "must answer") {
+			t.Fatalf("without %s: %v", n.ID, err)
+		}
+		runBuild(n, 1)
+		c.WaitAgree()
+		wantLevel(t, c, 1, false)
 	})
 }
 
