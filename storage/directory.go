@@ -141,7 +141,10 @@ func openDirectory(config Config) (d *directory, err error) {
 	if err := d.openFiles(identity, config.Logger); err != nil {
 		return d, err
 	}
-	return d, d.openSnapshots(config.Logger)
+	if err := d.openSnapshots(config.Logger); err != nil {
+		return d, err
+	}
+	return d, d.checkUnlistedSnapshots()
 }
 
 // lostAndFound is a directory at the root of each ext4 file system.
@@ -311,6 +314,31 @@ func (d *directory) openSnapshots(logger hclog.Logger) error {
 		return fmt.Errorf("%s: %w", snapshotsDir, err)
 	}
 	d.snapshots = &snapshotFiles{SnapshotStore: inner, path: path, writing: map[string]bool{}}
+	return nil
+}
+
+// checkUnlistedSnapshots looks for snapshots that the store omits because their meta.json is
+// missing or damaged. It returns an error if one is newer than all other data.
+func (d *directory) checkUnlistedSnapshots() error {
+	path := filepath.Join(d.path, snapshotsDir)
+	entries, dirErr := os.ReadDir(path)
+	list, listErr := d.snapshots.List()
+	last, logErr := d.log.LastIndex()
+	if err := errors.Join(dirErr, listErr, logErr); err != nil {
+		return err
+	}
+	if len(list) > 0 {
+		last = max(last, list[0].Index)
+	}
+	for _, entry := range entries {
+		var term, index uint64
+		if _, err := fmt.Sscanf(entry.Name(), "%d-%d-", &term, &index); err != nil || !entry.IsDir() {
+			continue
+		}
+		if index > last {
+			return damaged("the meta.json of snapshot %s is missing or damaged, and the other data ends at entry %d", entry.Name(), last)
+		}
+	}
 	return nil
 }
 

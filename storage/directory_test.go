@@ -478,3 +478,31 @@ func TestFreeBytes(t *testing.T) {
 		t.Errorf("%d bytes free, %v", n, err)
 	}
 }
+
+// The library ignores a snapshot whose meta.json is damaged. An older snapshot can replace it only
+// if the log has the entries between them. The log is empty after a snapshot from the leader.
+func TestNewestSnapshotWithDamagedMetadata(t *testing.T) {
+	for _, withLog := range []bool{true, false} {
+		dir := t.TempDir()
+		store := mustOpen(t, dir)
+		if withLog {
+			mustStore(t, store.Log, entries(1, 9))
+		}
+		if err := errors.Join(snapshot(store.Snapshots, 5, "older"), snapshot(store.Snapshots, 9, "newest"), store.Close()); err != nil {
+			t.Fatal(err)
+		}
+		paths, err := filepath.Glob(filepath.Join(dir, "snapshots", "*-9-*", "meta.json"))
+		if err != nil || len(paths) != 1 {
+			t.Fatalf("snapshots %v, %v", paths, err)
+		}
+		if err := os.Truncate(paths[0], 10); err != nil {
+			t.Fatal(err)
+		}
+		if store, err = storage.Open(fileConfig(t, dir)); err == nil {
+			mustClose(t, store)
+		}
+		if withLog && err != nil || !withLog && !errors.Is(err, storage.ErrDamaged) {
+			t.Errorf("with a log: %t, error %v", withLog, err)
+		}
+	}
+}
