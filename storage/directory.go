@@ -318,7 +318,8 @@ func (d *directory) openSnapshots(logger hclog.Logger) error {
 }
 
 // checkUnlistedSnapshots looks for snapshots that the store omits because their meta.json is
-// missing or damaged. It returns an error if one is newer than all other data.
+// missing or damaged. It returns an error if one is newer than all other data. It removes those that
+// are older than the retained ones, which a crash during their removal leaves behind.
 func (d *directory) checkUnlistedSnapshots() error {
 	path := filepath.Join(d.path, snapshotsDir)
 	entries, dirErr := os.ReadDir(path)
@@ -337,6 +338,11 @@ func (d *directory) checkUnlistedSnapshots() error {
 		}
 		if index > last {
 			return damaged("the meta.json of snapshot %s is missing or damaged, and the other data ends at entry %d", entry.Name(), last)
+		}
+		if len(list) == snapshotsRetained && index < list[snapshotsRetained-1].Index {
+			if err := os.RemoveAll(filepath.Join(path, entry.Name())); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

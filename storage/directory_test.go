@@ -506,3 +506,21 @@ func TestNewestSnapshotWithDamagedMetadata(t *testing.T) {
 		}
 	}
 }
+
+// A crash interrupts the removal of an old snapshot. Without meta.json, the library never finds it
+// again.
+func TestPartlyRemovedSnapshot(t *testing.T) {
+	dir := t.TempDir()
+	store := mustOpen(t, dir)
+	old := filepath.Join(dir, "snapshots", "1-3-1")
+	err := errors.Join(snapshot(store.Snapshots, 5, "older"), snapshot(store.Snapshots, 9, "newest"), store.Close(),
+		os.Mkdir(old, 0o700), os.WriteFile(filepath.Join(old, "state.bin"), []byte("oldest"), 0o600))
+	if err != nil {
+		t.Fatal(err)
+	}
+	mustClose(t, mustOpen(t, dir))
+	left, err := filepath.Glob(filepath.Join(dir, "snapshots", "*"))
+	if err != nil || len(left) != 2 || left[0] == old {
+		t.Errorf("snapshots %v, %v", left, err)
+	}
+}
