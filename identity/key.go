@@ -147,6 +147,7 @@ func ParsePublicKeys(data []byte) ([]Key, error) {
 		return parseKeySet(text)
 	}
 	var keys []Key
+	blocks := strings.Count("\n"+string(data), "\n-----BEGIN")
 	for {
 		var block *pem.Block
 		block, data = pem.Decode(data)
@@ -164,6 +165,9 @@ func ParsePublicKeys(data []byte) ([]Key, error) {
 	}
 	if len(bytes.TrimSpace(data)) > 0 {
 		return nil, errors.New("there is other data after the last PEM block; remove it")
+	}
+	if len(keys) < blocks { // pem.Decode skips damaged blocks
+		return nil, errors.New("a PEM block is cut short or damaged; correct or remove it")
 	}
 	return keys, nil
 }

@@ -143,6 +143,7 @@ func TestPublicKeys(t *testing.T) {
 		{"empty", nil, "", "neither a PEM block nor"},
 		{"text", []byte(secretText), "", "neither a PEM block nor"},
 		{"something after it", append(append([]byte{}, r.publicPEM...), "-----BEGIN PUBLIC KEY-----\nbroken"...), "", "after the last PEM block"},
+		{"half a key before it", append([]byte("-----BEGIN PUBLIC KEY-----\nbroken\n"), r.publicPEM...), "", "cut short or damaged"},
 		{"broken", block("PUBLIC KEY", []byte("x")), "", "PEM block PUBLIC KEY"},
 		{"RSA of 2047 bits", pkix(short), "", "2047 bits"},
 		{"RSA of 8193 bits", pkix(long), "", "8193 bits"},

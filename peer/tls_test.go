@@ -211,6 +211,13 @@ func TestBrokenTLSFilesChangeNothing(t *testing.T) {
 			}
 			write(t, certs.CAFile(dir), append(whole, whole[:len(whole)/2]...))
 		}},
+		{"half a CA before a whole one", func(t *testing.T, dir, _ string) {
+			whole, err := os.ReadFile(certs.CAFile(dir))
+			if err != nil {
+				t.Fatal(err)
+			}
+			write(t, certs.CAFile(dir), []byte(string(whole[:len(whole)/2])+"\n"+string(whole)))
+		}},
 		{"an empty certificate", func(t *testing.T, dir, _ string) { write(t, certs.CertFile(dir, "n1"), nil) }},
 		{"no key", func(t *testing.T, dir, _ string) {
 			if err := os.Remove(certs.KeyFile(dir, "n1")); err != nil {

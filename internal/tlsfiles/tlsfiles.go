@@ -114,7 +114,8 @@ func ReadAuthorities(path string) (*x509.CertPool, error) {
 	for found := false; ; found = true {
 		block, rest := pem.Decode(data)
 		switch {
-		case block == nil && bytes.Contains(data, []byte("-----BEGIN")):
+		case block == nil && bytes.Contains(data, []byte("-----BEGIN")),
+			bytes.Count(data[:len(data)-len(rest)], []byte("-----BEGIN")) > 1: // pem.Decode skipped a block
 			return nil, fmt.Errorf("%s is cut short or damaged", path)
 		case block == nil && !found:
 			return nil, fmt.Errorf("%s has no certificate in PEM", path)
