@@ -22,7 +22,7 @@ const turnsBeforeOverdue = 5
 // overloadFactor-th tick counts while more than runnableMax goroutines wait for each processor.
 const (
 	overloadFactor = 10
-	runnableMax    = 8
+	runnableMax    = 2
 )
 
 // isProcessOverloaded reports whether too many goroutines wait for a processor.

@@ -85,7 +85,7 @@ func TestManyRunnableGoroutinesAreAnOverload(t *testing.T) {
 	var busy sync.WaitGroup
 	t.Cleanup(busy.Wait)
 	ctx := t.Context()
-	for range 4 * runnableMax * runtime.GOMAXPROCS(0) {
+	for range 20 * runnableMax * runtime.GOMAXPROCS(0) {
 		busy.Go(func() {
 			for ctx.Err() == nil {
 				runtime.Gosched()
