@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"tally/internal/clustertest"
 	"tally/internal/memdisk"
 	"tally/peer"
@@ -182,5 +184,44 @@ func TestFirstEntriesArriveAfterASnapshot(t *testing.T) {
 		if isMember(n4, removed.ID) {
 			t.Errorf("n4 has forgotten the removal of %s", removed.ID)
 		}
+	})
+}
+
+// A snapshot is the last message of a leader, and arrives when the follower is already a candidate.
+// The third node has the longer log, and needs the candidate's vote.
+func TestSnapshotArrivesDuringAnElection(t *testing.T) {
+	var stalled atomic.Pointer[stallingConn]
+	configure := func(config *server.Config) {
+		config.TrailingLogs = 5
+		config.Network = stallingNetwork{config.Network, "SnapshotVersion", &stalled}
+	}
+	clustertest.Run(t, clustertest.Options{Configure: configure}, func(t *testing.T, c *clustertest.Cluster) {
+		c.WaitAgree()
+		leader := c.WaitLeader()
+		away, third := c.Others(leader)[0], c.Others(leader)[1]
+		away.Kill()
+		for range 30 {
+			mustIncrease(t, leader, 1)
+		}
+		if err := leader.Process().Cluster().Raft().Snapshot().Error(); err != nil {
+			t.Fatal(err)
+		}
+		mustIncrease(t, leader, 1)
+		away.Start()
+		c.WaitFor("the snapshot", func() bool { return stalled.Load() != nil })
+		conn, unsent := stalled.Load().Conn, stalled.Load().unsent
+		defer func() { _ = conn.Close() }()
+
+		c.Isolate(third)
+		c.Cut(away, leader)
+		c.WaitFor("an election", func() bool { return away.Process().Cluster().Raft().State() == raft.Candidate })
+		leader.Process().Cluster().Raft().Shutdown()
+		if _, err := conn.Write(append(<-unsent, <-unsent...)); err != nil {
+			t.Fatal(err)
+		}
+		c.WaitFor("the installation", func() bool { return away.Disk().Calls(storage.OpCloseSnapshot) > 0 })
+		leader.Kill()
+		c.Heal()
+		mustIncrease(t, c.WaitLeader(), 1)
 	})
 }

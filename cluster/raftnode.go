@@ -79,6 +79,10 @@ func (r *raftNode) open(config *Config, port *peer.Port, exchange *exchange) (er
 		CommitIndex: func() uint64 { <-r.opened; return r.CommitIndex() },
 		SnapshotEnd: r.snapshotEnd,
 		Voters:      r.voters,
+		CandidateHasLeader: func() bool {
+			<-r.opened
+			return r.leaderID() != "" && r.State() == raft.Candidate
+		},
 		HasEntry: func(index, term uint64) bool {
 			var entry raft.Log
 			return store.Log.GetLog(index, &entry) == nil && entry.Term == term

@@ -46,6 +46,8 @@ func transportConfig(id string) rafttransport.Config {
 		SendSnapshot:  func(uint64) func() { return func() {} },
 		ReplicatesTo:  func(string, uint64) bool { return false },
 		Logger:        hclog.NewNullLogger(),
+
+		CandidateHasLeader: func() bool { return false },
 	}
 }
 

@@ -45,6 +45,8 @@ type Config struct {
 	SnapshotEnd func() (index, term uint64)
 	// Voters returns the IDs of the voters in Raft's latest configuration.
 	Voters func() []string
+	// CandidateHasLeader reports whether Raft is a candidate, and still names a leader.
+	CandidateHasLeader func() bool
 	// HasEntry reports whether Raft's log has the entry.
 	HasEntry func(index, term uint64) bool
 	// CheckSnapshot returns an error if Raft must not install the snapshot from nodeID that ends at
@@ -173,6 +175,7 @@ func (t *Transport) RequestVote(id raft.ServerID, target raft.ServerAddress, arg
 
 // RequestPreVote implements raft.WithPreVote.
 func (t *Transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	t.forgetLeader(args)
 	return retryStale(func() error { return t.NetworkTransport.RequestPreVote(id, t.route(id, target), args, resp) })
 }
 

@@ -242,6 +242,19 @@ func (t *Transport) admitCandidate(request any) {
 	}
 }
 
+// forgetLeader makes a candidate that begins another election forget its leader. It passes Raft a
+// heartbeat without a sender, which Raft ignores if its term has changed meanwhile.
+//
+// The library stays a candidate when it receives a snapshot, or entries during a leadership
+// transfer. It records the sender as its leader, and only followers notice that a leader is gone.
+// The candidate would refuse to vote for any other node, forever.
+func (t *Transport) forgetLeader(preVote *raft.RequestPreVoteRequest) {
+	if t.config.CandidateHasLeader() {
+		header := raft.RPCHeader{ProtocolVersion: preVote.ProtocolVersion}
+		t.ask(&raft.AppendEntriesRequest{RPCHeader: header, Term: preVote.Term - 1}, nil)
+	}
+}
+
 // removalInterval is how often a leader checks whether the removal of a node is committed.
 const removalInterval = time.Millisecond
 
