@@ -52,6 +52,7 @@ func (t *Transport) serveEntries(conn net.Conn, from peer.Hello) error {
 		if !ok {
 			return nil
 		}
+		t.suggestPrevious(request, reply)
 		data = encodeReply(data, reply)
 		if _, err := conn.Write(data); err != nil {
 			return err

@@ -70,6 +70,9 @@ func TestEntriesGoInMessagesOfBoundedSize(t *testing.T) {
 				err := n1.AppendEntries("n2", "n2:9101", &request, &answer)
 				close(stop)
 				<-follower
+				if !test.accepted {
+					stored-- // a rejection names the previous entry to try next
+				}
 				switch {
 				case (err != nil) != test.failed:
 					t.Errorf("error %v", err)

@@ -78,13 +78,12 @@ func splitRequest(args *raft.AppendEntriesRequest) (part, rest *raft.AppendEntri
 	return args, nil
 }
 
-// skipStored returns the part of a rejected request after the follower's last entry. It returns nil
-// if the follower's log does not reach into the request.
+// skipStored returns the part of a rejected request after lastLog, the entry that the follower
+// named in its reply. It returns nil if that entry precedes the request.
 //
 // If a reply was lost, the follower may already have stored the entries and compacted the preceding
 // entry. It then rejects the retry, and the library would send ever older entries without success.
-// Skipping ahead is safe: if the follower's last entry matches the leader's, so do all earlier
-// entries.
+// Skipping ahead is safe: if an entry matches the leader's, so do all earlier entries.
 func skipStored(args *raft.AppendEntriesRequest, lastLog uint64) *raft.AppendEntriesRequest {
 	if lastLog <= args.PrevLogEntry || len(args.Entries) == 0 {
 		return nil
@@ -193,6 +192,22 @@ func (t *Transport) reject(request *raft.AppendEntriesRequest) (raft.RPCResponse
 		response.Success = false
 	}
 	return reply, ok
+}
+
+// suggestPrevious lowers LastLog in a rejection to the PrevLogEntry that the leader should try next.
+// The distance from the end of this node's log doubles with each rejection. The search ends at the
+// last committed entry, which always matches.
+//
+// The library goes back one entry for each rejection. A deposed leader may have thousands of
+// uncommitted entries, and would not count for a majority for minutes.
+func (t *Transport) suggestPrevious(request *raft.AppendEntriesRequest, reply raft.RPCResponse) {
+	response, ok := reply.Response.(*raft.AppendEntriesResponse)
+	if !ok || response.Success || response.LastLog < request.PrevLogEntry {
+		return
+	}
+	step := min(response.LastLog-request.PrevLogEntry+1, request.PrevLogEntry)
+	snapshot, _ := t.config.SnapshotEnd()
+	response.LastLog = max(request.PrevLogEntry-step, snapshot, t.config.CommitIndex())
 }
 
 // install passes a snapshot to Raft and answers rpc. It acknowledges an old snapshot without
