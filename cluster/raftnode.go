@@ -75,7 +75,7 @@ func (r *raftNode) open(config *Config, port *peer.Port, exchange *exchange) (er
 	transport := rafttransport.New(rafttransport.Config{
 		Port:        port,
 		LocalAddr:   config.peerAddr(port),
-		CurrentTerm: func() uint64 { return r.CurrentTerm() },
+		CurrentTerm: func() uint64 { <-r.opened; return r.CurrentTerm() },
 		CommitIndex: func() uint64 { <-r.opened; return r.CommitIndex() },
 		SnapshotEnd: r.snapshotEnd,
 		Voters:      r.voters,
