@@ -179,6 +179,24 @@ func TestOldSnapshotArrivesDuringAnInstallation(t *testing.T) {
 	})
 }
 
+// A follower takes a newer snapshot and compacts its log while it checks the leader's snapshot.
+func TestOldSnapshotArrivesDuringACompaction(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		var taken atomic.Uint64
+		n1 := c.open("n1", nil)
+		c.open("n2", func(_ *peer.Config, config *rafttransport.Config) {
+			config.SnapshotEnd = func() (index, term uint64) { return taken.Load(), 0 }
+			config.HasEntry = func(_, _ uint64) bool { taken.Store(20); return false }
+		})
+		request, _ := snapshotOf("n1")
+		request.LastLogIndex, request.Size = 10, 0
+		if err := n1.InstallSnapshot("n2", "n2:9101", request, &raft.InstallSnapshotResponse{}, strings.NewReader("")); err != nil {
+			t.Errorf("the snapshot was not acknowledged without Raft: %v", err)
+		}
+	})
+}
+
 // In tests, a failed disk ends the goroutine that uses it. Later requests must not wait for that
 // goroutine. If one does, the port cannot close, and synctest reports a deadlock.
 func TestPortClosesAfterADiskFailedDuringASnapshot(t *testing.T) {

@@ -222,9 +222,11 @@ func (t *Transport) install(rpc raft.RPC, request *raft.InstallSnapshotRequest) 
 	t.delivering <- struct{}{}
 	release := sync.OnceFunc(func() { <-t.delivering })
 	defer release() // a store call may end this goroutine; see storage.Config.Fatal
+	// Read the log first, because a compaction may move the entry into a snapshot at any time.
+	logged := t.config.HasEntry(request.LastLogIndex, request.LastLogTerm)
 	newest, term := t.config.SnapshotEnd()
 	same := newest > 0 && newest == request.LastLogIndex && term == request.LastLogTerm
-	if newest > request.LastLogIndex || same || t.config.HasEntry(request.LastLogIndex, request.LastLogTerm) {
+	if newest > request.LastLogIndex || same || logged {
 		// Heartbeats must not wait for the rest of the data.
 		release()
 		_, err := io.Copy(io.Discard, rpc.Reader) // drain the snapshot data before replying
