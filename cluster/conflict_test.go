@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"tally/internal/clustertest"
+	"tally/server"
+	"tally/storage"
 )
 
 // A deposed leader returns with many uncommitted entries, and is needed for a majority.
@@ -38,6 +40,43 @@ func TestManyEntriesOfADeposedLeaderAreReplacedQuickly(t *testing.T) {
 		if took := time.Since(began); took > entries*2*latency { // a round trip for each entry
 			t.Errorf("the first change succeeded after %v", took)
 		}
+		c.WaitAgree()
+	})
+}
+
+// Only the first leader has the entry that promotes n4. The second leader dies before another voter
+// has stored an entry of its term. If n4 had such an entry, it would refuse to vote for the first
+// leader, which refuses the remaining voter.
+func TestLeadersDieDuringAPromotion(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		first := c.WaitLeader()
+		second, voter := c.Others(first)[0], c.Others(first)[1]
+		n4 := c.Add("n4")
+		n4.Configure(func(config *server.Config) { config.Join, config.NonVoter = []string{first.ID + ":9101"}, true })
+		n4.Start()
+		c.WaitFor("n4 to join", func() bool { return isMember(n4, "n4") })
+		mustIncrease(t, first, 1)
+		c.WaitAgree()
+
+		voter.Crash()
+		c.Isolate(first)
+		if first.Process().Cluster().Raft().AddVoter("n4", "n4:9101", 0, 0).Error() == nil {
+			t.Fatal("the promotion was committed")
+		}
+		first.Crash()
+		voter.Configure(func(config *server.Config) { // lets second win
+			config.HeartbeatTimeout, config.ElectionTimeout = 10*time.Second, 10*time.Second
+		})
+		voter.Disk().Inject(storage.OpStoreLogs, hangs)
+		voter.Start()
+		_ = voter.WaitFailure()
+		second.Crash()
+
+		c.Heal()
+		voter.Disk().Heal()
+		voter.Start()
+		first.Start()
+		mustIncrease(t, c.WaitLeader(), 1)
 		c.WaitAgree()
 	})
 }

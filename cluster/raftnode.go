@@ -78,7 +78,7 @@ func (r *raftNode) open(config *Config, port *peer.Port, exchange *exchange) (er
 		CurrentTerm: func() uint64 { <-r.opened; return r.CurrentTerm() },
 		CommitIndex: func() uint64 { <-r.opened; return r.CommitIndex() },
 		SnapshotEnd: r.snapshotEnd,
-		Voters:      r.voters,
+		Voters:      func() []string { <-r.opened; return r.voters() },
 		CandidateHasLeader: func() bool {
 			<-r.opened
 			return r.leaderID() != "" && r.State() == raft.Candidate

@@ -144,7 +144,7 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 	if t.config.CurrentTerm() > args.Term {
 		return raft.ErrLeadershipLost
 	}
-	if err := t.waitRemovalCommitted(id, args); err != nil {
+	if err := t.waitCommitted(args, max(removalIndex(id, args), t.nonVoterTermStart(id, args))); err != nil {
 		return err
 	}
 	noBackoff := true

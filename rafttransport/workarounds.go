@@ -272,16 +272,13 @@ func (t *Transport) forgetLeader(preVote *raft.RequestPreVoteRequest) {
 	}
 }
 
-// removalInterval is how often a leader checks whether the removal of a node is committed.
-const removalInterval = time.Millisecond
-
-// waitRemovalCommitted delays a request that tells a node of its own removal until that entry is
-// committed. It fails if the sender's leadership ends first.
+// removalIndex returns the index of the entry in args that removes the receiver, or 0. The receiver
+// must not get that entry before it is committed.
 //
 // A node with such an entry refuses to vote for nodes that lack it. So it must start elections
 // itself until the entry is committed (Raft thesis, section 4.2.2), but the library does not. If
 // the leader died, three running voters of four could never elect another one.
-func (t *Transport) waitRemovalCommitted(id raft.ServerID, args *raft.AppendEntriesRequest) error {
+func removalIndex(id raft.ServerID, args *raft.AppendEntriesRequest) uint64 {
 	isTarget := func(server raft.Server) bool { return server.ID == id }
 	var removal uint64
 	for _, e := range args.Entries {
@@ -292,9 +289,34 @@ func (t *Transport) waitRemovalCommitted(id raft.ServerID, args *raft.AppendEntr
 			removal = e.Index
 		}
 	}
-	for committed := args.LeaderCommitIndex; committed < removal; {
+	return removal
+}
+
+// nonVoterTermStart returns the index of the first entry of the leader's term, if args takes it to
+// a non-voter, or 0. The non-voter must not get that entry before it is committed.
+//
+// A deposed leader may have an uncommitted entry that promotes the non-voter, and then needs its
+// vote. With an entry of a later term, the non-voter would refuse, but never start an election.
+func (t *Transport) nonVoterTermStart(id raft.ServerID, args *raft.AppendEntriesRequest) uint64 {
+	first := slices.IndexFunc(args.Entries, func(e *raft.Log) bool { return e.Term == args.Term })
+	if first < 0 || args.PrevLogTerm == args.Term {
+		return 0
+	}
+	if voters := t.config.Voters(); len(voters) == 0 || slices.Contains(voters, string(id)) {
+		return 0
+	}
+	return args.Entries[first].Index
+}
+
+// commitInterval is how often waitCommitted checks the commit index.
+const commitInterval = time.Millisecond
+
+// waitCommitted delays a request until the entry at index is committed. It fails if the sender's
+// leadership ends first.
+func (t *Transport) waitCommitted(args *raft.AppendEntriesRequest, index uint64) error {
+	for committed := args.LeaderCommitIndex; committed < index; {
 		select {
-		case <-time.After(removalInterval):
+		case <-time.After(commitInterval):
 		case <-t.closed:
 			return raft.ErrTransportShutdown
 		}
