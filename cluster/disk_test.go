@@ -20,7 +20,7 @@ func TestNearlyFullDisks(t *testing.T) {
 		mustIncrease(t, leader, 1)
 
 		leader.Disk().SetFreeBytes(reserve - 1)
-		c.WaitFor("leadership to move", func() bool { l := c.Leader(); return l != nil && l != leader })
+		c.WaitFor("leadership to move", func() bool { l := c.Leader(); return l != nil && l != leader && leader.LeaderID() == l.ID })
 		mustIncrease(t, leader, 1) // it forwards changes to the new leader
 		time.Sleep(noticed)        // by then, no node reports the refusal of the earlier leader any more
 		for _, n := range c.Nodes() {
@@ -64,7 +64,7 @@ func TestLeaderElectedWithAFullDiskHandsOver(t *testing.T) {
 		if reply := leader.TransferLeadership(full.ID); !reply.OK() {
 			t.Fatalf("handing leadership to %s: %v", full.ID, reply)
 		}
-		c.WaitFor("leadership to move on", func() bool { l := c.Leader(); return l != nil && l != full })
+		c.WaitFor("leadership to move on", func() bool { l := c.Leader(); return l != nil && l != full && full.LeaderID() == l.ID })
 		mustIncrease(t, full, 1)
 	})
 }
