@@ -158,6 +158,14 @@ func (c *conn) writeLocked(p []byte) (int, error) {
 		return 0, nil
 	}
 	due := c.dueLocked()
+	if c.there.lag != nil {
+		lag := c.there.lag(n)
+		due = due.Add(lag.Delay)
+		if lag.HangUp {
+			c.other.queue.addEnd(time.Now())
+			c.readable.Broadcast()
+		}
+	}
 	c.queue.add(due, p[:n])
 	c.there.traffic.Written += int64(n)
 	if c.there.cut {

@@ -40,6 +40,8 @@ type link struct {
 	delay   time.Duration
 	spread  time.Duration
 	cut     bool
+	blocked bool
+	lag     func(bytes int) Lag // may be nil
 	traffic Traffic
 }
 
@@ -128,6 +130,30 @@ func (n *Network) Spread(from, to string, d time.Duration) {
 	n.linkLocked(from, to).spread = d
 }
 
+// Lag delays one write, and with it all later bytes of its connection.
+type Lag struct {
+	Delay time.Duration
+	// HangUp ends the stream that the sender reads, as a proxy may do. Its bytes still arrive.
+	HangUp bool
+}
+
+// Lag calls choose for each write from one host to another; nil ends that. The network is locked
+// during the call.
+func (n *Network) Lag(from, to string, choose func(bytes int) Lag) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.linkLocked(from, to).lag = choose
+}
+
+// Block sets whether dials from one host to another wait, as behind a firewall. Unlike Cut, it
+// affects neither open connections nor dials in the other direction.
+func (n *Network) Block(from, to string, blocked bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.linkLocked(from, to).blocked = blocked
+	n.announceLocked()
+}
+
 // Reset breaks the connections between two hosts. Both ends see a reset, even if the link is cut.
 func (n *Network) Reset(a, b string) {
 	n.mu.Lock()
@@ -202,7 +228,7 @@ func (h *Host) dial(ctx context.Context, address string) (net.Conn, error) {
 	for {
 		n.mu.Lock()
 		there, back := n.linkLocked(h.name, n.hostOfLocked(address)), n.linkLocked(n.hostOfLocked(address), h.name)
-		changed, trip, cut := n.changed, there.delay+back.delay, there.cut || back.cut
+		changed, trip, cut := n.changed, there.delay+back.delay, there.cut || back.cut || there.blocked
 		if cut && !counted {
 			there.traffic.Waited++
 			counted = true

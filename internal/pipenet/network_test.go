@@ -282,3 +282,39 @@ func TestReadersDoNotWakeEachOther(t *testing.T) {
 		readers.Wait()
 	})
 }
+
+func TestLateBytesOutliveTheirConnection(t *testing.T) {
+	inBubble(t, func(t *testing.T, n *pipenet.Network, a, b net.Conn) {
+		start := time.Now()
+		n.Lag("a", "b", func(int) pipenet.Lag { return pipenet.Lag{Delay: time.Minute, HangUp: true} })
+		send(t, a, "late")
+		n.Lag("a", "b", nil)
+		send(t, a, "r")
+		if _, err := a.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
+			t.Fatal(err)
+		}
+		a.Close()
+		newA, newB := dialed(t, n)
+		send(t, newA, "new")
+		receive(t, newB, "new")
+		overtook := time.Since(start)
+		receive(t, b, "later")
+		if overtook != 0 || time.Since(start) != time.Minute {
+			t.Errorf("the new bytes took %v, and the old ones %v", overtook, time.Since(start))
+		}
+	})
+}
+
+func TestBlockStopsOnlyDialsInOneDirection(t *testing.T) {
+	inBubble(t, func(t *testing.T, n *pipenet.Network, _, _ net.Conn) {
+		n.Block("b", "a", true)
+		a, b := dialed(t, n)
+		send(t, b, "hello")
+		receive(t, a, "hello")
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, err := n.Host("b").Dial(ctx, "a:1"); !errors.Is(err, context.DeadlineExceeded) {
+			t.Error(err)
+		}
+	})
+}
