@@ -110,17 +110,19 @@ const unreachableMax = 3
 
 // resignIfUnreachable transfers leadership if a majority of the voters runs, but cannot connect to
 // this leader. Raft needs only the connections that the leader opens, but followers open their own
-// to forward requests. It is called after each exchange.
+// to forward requests. A voter that the leader cannot connect to counts too, because it knows no
+// leader. resignIfUnreachable is called after each exchange.
 func (m *membership) resignIfUnreachable(ctx context.Context, answers map[string]nodeInfo) {
 	voters, members := m.raft.voters(), m.exchange.members
 	blocked := 0
 	var successors []string
 	for _, id := range voters {
-		if !members.running(id) || time.Since(members.get(id).asked) < lastSeenMax {
+		_, answered := answers[id]
+		if !members.running(id) || answered && time.Since(members.get(id).asked) < lastSeenMax {
 			continue
 		}
 		blocked++
-		if _, answered := answers[id]; answered {
+		if answered {
 			successors = append(successors, id)
 		}
 	}

@@ -433,3 +433,20 @@ func TestTransferFailsIfTheLeaderIsElectedAgain(t *testing.T) {
 		}
 	})
 }
+
+// One follower cannot forward changes. The other could, but does not learn who leads.
+func TestLeaderWithOneWayConnectionsHandsOver(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		c.WaitAgree()
+		leader := c.WaitLeader()
+		majority := c.Others(leader)
+		c.Network().Block(majority[0].ID, leader.ID, true)
+		c.Network().Block(leader.ID, majority[1].ID, true)
+		for _, n := range majority {
+			c.Reset(leader, n)
+		}
+		for _, n := range majority {
+			c.WaitFor(n.ID+" to accept changes", func() bool { return n.Increase(group, key, 1).OK() })
+		}
+	})
+}
