@@ -58,7 +58,7 @@ func rules() []rule {
 		{"internal/peertest", "peer internal/pipenet modules"},
 		{"internal/memdisk", "storage raft"},
 		{"internal/clustertest", parts + " server internal/certs internal/pipenet internal/memdisk raft modules"},
-		{"jepsen-lite/sim", parts + " server internal/clustertest internal/memdisk jepsen-lite raft modules"},
+		{"jepsen-lite/sim", parts + " server internal/clustertest internal/memdisk internal/pipenet jepsen-lite raft modules"},
 		{"jepsen-lite", "counter fsm internal/certs internal/launch internal/load raft modules"},
 		{"examples", "counter client"},
 		{"bench", "counter client internal/launch internal/load modules"},

@@ -19,6 +19,8 @@
 //	fault.go       one fault, with its targets and the proof of its effect
 //	kind.go        what is known about each kind of fault
 //	processes.go, disks.go, damage.go, network.go, clocks.go, members.go, operators.go
+//	late.go        messages that arrive after their sender has given up
+//	liveness.go    faults of a minority that last until the majority serves
 //
 // In half of the seeds, every other fault is a change of the members by an operator. It need not
 // succeed. Afterwards, the cluster must have a membership that is consistent with its replies.

@@ -94,8 +94,10 @@ func (f *fault) pickUnaffected(n int) nodes {
 }
 
 // others returns the members except for these.
-func (f *fault) others(these ...*clustertest.Node) nodes {
-	return slices.DeleteFunc(f.world.nodes(), func(n *clustertest.Node) bool { return slices.Contains(these, n) })
+func (f *fault) others(these ...*clustertest.Node) nodes { return without(f.world.nodes(), these...) }
+
+func without(all nodes, these ...*clustertest.Node) nodes {
+	return slices.DeleteFunc(slices.Clone(all), func(n *clustertest.Node) bool { return slices.Contains(these, n) })
 }
 
 // awaitEnd waits until a node ends itself, which must be for the wanted reason.

@@ -30,5 +30,6 @@ const (
 func allKinds() []kind {
 	return slices.Concat(
 		processKinds(), diskKinds(), damageKinds(), networkKinds(), clockKinds(), memberKinds(), operatorKinds(),
+		lateKinds(), livenessKinds(),
 	)
 }

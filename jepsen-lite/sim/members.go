@@ -22,7 +22,9 @@ func memberKinds() []kind {
 		// The node is down until the others have committed more entries, and they need a leader for
 		// this. So this fault must not overlap with one that isolates the leader until another is
 		// elected: each would wait for the other.
-		{name: "snapshot-install", affects: processes | network | leaders, membersMin: 3, inject: installSnapshot, possible: hasShortLogs},
+		{name: "snapshot-install", affects: processes | network | leaders, membersMin: 3, possible: hasShortLogs, inject: func(f *fault) error {
+			return installSnapshot(f, f.world.start)
+		}},
 	}
 }
 
@@ -111,8 +113,9 @@ func handOver(f *fault) error {
 	})
 }
 
-// installSnapshot stops a node until the others have deleted the log entries that it needs.
-func installSnapshot(f *fault) error {
+// installSnapshot stops a node until the others have deleted the log entries that it needs. Then
+// it calls start.
+func installSnapshot(f *fault, start func(*clustertest.Node)) error {
 	n := f.pick(1)[0]
 	f.begin(nodes{n}, "it is down until the others have deleted entries that it needs")
 	f.heal(func() { f.world.start(n) })
@@ -129,7 +132,7 @@ func installSnapshot(f *fault) error {
 	if err != nil {
 		return err
 	}
-	f.world.start(n)
+	start(n)
 	err = f.await("a snapshot is installed", func() bool {
 		_, _, snapshot := n.Disk().Extent()
 		return snapshot > last

@@ -17,10 +17,12 @@ func (w *world) endpoints() []workload.Node {
 	defer w.mu.Unlock()
 	var nodes []workload.Node
 	for _, id := range w.members {
-		nodes = append(nodes, workload.Node{ID: id, URL: "http://" + id + ":8101"})
+		nodes = append(nodes, endpoint(id))
 	}
 	return nodes
 }
+
+func endpoint(id string) workload.Node { return workload.Node{ID: id, URL: "http://" + id + ":8101"} }
 
 // nodes returns the members, running or not.
 func (w *world) nodes() nodes {

@@ -48,18 +48,26 @@ func (s *Suite) FinalReads(ctx context.Context) error {
 // succeeds, because readiness alone proves too little. It returns an error if a node did not serve
 // before ctx ended.
 func (s *Suite) Probe(ctx context.Context) error {
+	for _, node := range s.config.Nodes() {
+		if err := s.ProbeNode(ctx, node); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// ProbeNode is Probe for one node.
+func (s *Suite) ProbeNode(ctx context.Context, node Node) error {
 	transport := s.newTransport()
 	defer transport.CloseIdleConnections()
-	for _, node := range s.config.Nodes() {
-		c := s.newClient(lane{workload: "probe"}, node, transport, rand.New(rand.NewPCG(s.config.Seed, 0)))
-		group := s.groups.take(c.lane, 2)[0]
-		for _, part := range []history.Part{
-			{Kind: history.Increase, Group: group, Counters: []history.Counter{{Key: "probes", Value: 1}}},
-			{Kind: history.Read, Group: group},
-		} {
-			if err := untilOK(ctx, func() (history.Type, history.Reply) { return c.one(ctx, part) }); err != nil {
-				return fmt.Errorf("%s through %s: %w", part, node.ID, err)
-			}
+	c := s.newClient(lane{workload: "probe"}, node, transport, rand.New(rand.NewPCG(s.config.Seed, 0)))
+	group := s.groups.take(c.lane, 2)[0]
+	for _, part := range []history.Part{
+		{Kind: history.Increase, Group: group, Counters: []history.Counter{{Key: "probes", Value: 1}}},
+		{Kind: history.Read, Group: group},
+	} {
+		if err := untilOK(ctx, func() (history.Type, history.Reply) { return c.one(ctx, part) }); err != nil {
+			return fmt.Errorf("%s through %s: %w", part, node.ID, err)
 		}
 	}
 	return nil
