@@ -6,6 +6,7 @@ import (
 
 	"tally/internal/clustertest"
 	"tally/internal/memdisk"
+	"tally/server"
 	"tally/storage"
 )
 
@@ -74,6 +75,24 @@ func TestPowerLossWithoutSyncs(t *testing.T) {
 		if reply := c.WaitLeader().Read("live:1"); !reply.OK() || reply.Counters["likes"] != 0 {
 			t.Errorf("%v, want nothing: nothing was synced", reply)
 		}
+	})
+}
+
+// In a simulation, one fault may stop a node that another is starting.
+func TestCloseDuringStart(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Nodes: 1, Stopped: true}, func(t *testing.T, c *clustertest.Cluster) {
+		n := c.Node("n1")
+		n.Configure(func(config *server.Config) {
+			open := config.OpenStorage
+			config.OpenStorage = func(settings storage.Config) (*storage.Store, error) {
+				if err := n.Close(); err != nil {
+					t.Error(err)
+				}
+				return open(settings)
+			}
+		})
+		n.Start()
+		c.WaitLeader()
 	})
 }
 

@@ -142,11 +142,10 @@ func (n *Node) Restart() {
 	n.Start()
 }
 
-// Close stops the node like SIGTERM, within its shutdown timeout.
+// Close stops the node like SIGTERM, within its shutdown timeout. It does nothing if the node is
+// still starting.
 func (n *Node) Close() error {
-	n.mu.Lock()
-	p := n.process
-	n.mu.Unlock()
+	p := n.current()
 	if p == nil {
 		return nil
 	}
