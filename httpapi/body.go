@@ -41,9 +41,6 @@ type body struct {
 // readBody reads the body. It fails if the route requires one and there is none, or if the route
 // takes none and there is one.
 func (c *call) readBody() *counter.Error {
-	if c.r.ContentLength != 0 {
-		c.turn.End()
-	}
 	if c.route.body == noBody {
 		return c.checkNoBody()
 	}

@@ -14,7 +14,6 @@ import (
 
 	"tally/counter"
 	"tally/identity"
-	"tally/internal/fair"
 )
 
 // call is one request with its reply. Calls are pooled, so the backend must never receive a pointer
@@ -24,8 +23,6 @@ type call struct {
 	route   *route
 	w       http.ResponseWriter
 	r       *http.Request
-
-	turn fair.Turn
 
 	// The parts of the request, in decoding order.
 	requestID      string
@@ -91,8 +88,6 @@ func (c *call) run(ec echo.Context) *counter.Error {
 	if err := c.admitCaller(); err != nil {
 		return err
 	}
-	c.takeTurn()
-	defer c.turn.End()
 	if err := c.decodePath(ec); err != nil {
 		return err
 	}
@@ -111,20 +106,10 @@ func (c *call) run(ec echo.Context) *counter.Error {
 	if err := c.readBody(); err != nil {
 		return err
 	}
-	c.takeTurn() // again, if there was a body
 	if connection := connectionOf(c.r); connection != nil && c.route.action != anyone {
 		connection.busy.Store(true)
 	}
 	return c.route.handle(c)
-}
-
-// takeTurn waits until no other request of the same rate-limited user is being decoded. It applies
-// to the routes of the role user, whose handlers must end the turn before they block.
-func (c *call) takeTurn() {
-	switch c.route.action {
-	case identity.ReadCounters, identity.WriteCounters, identity.WatchCounters:
-		c.turn.Take(c.handler.users.Of(c.caller))
-	}
 }
 
 // identifyRequest takes the request ID from the client if it is valid, or makes one.
@@ -201,9 +186,8 @@ func (c *call) decodePath(ec echo.Context) *counter.Error {
 	return nil
 }
 
-// context ends the turn, and limits how long the backend may take for this request.
+// context limits how long the backend may take for this request.
 func (c *call) context() (context.Context, context.CancelFunc) {
-	c.turn.End()
 	return context.WithTimeout(c.r.Context(), c.handler.config.RequestTimeout)
 }
 

@@ -11,8 +11,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-
-	"tally/internal/fair"
 )
 
 // connections tracks a server's open connections. When there are more than max, it closes the least
@@ -21,9 +19,8 @@ import (
 // A connection is busy only while it serves a fully received, authorized request. Incomplete
 // requests therefore cannot lock other clients out.
 type connections struct {
-	max       int // 0: no limit
-	evicted   prometheus.Counter
-	strangers fair.Queue
+	max     int // 0: no limit
+	evicted prometheus.Counter
 
 	mu    sync.Mutex
 	open  map[net.Conn]*list.Element // each connection's element in order
@@ -70,30 +67,22 @@ func (c *connections) opened(ctx context.Context, conn net.Conn) context.Context
 	return context.WithValue(ctx, connectionKey{}, one)
 }
 
-// stateChanged is the http.Server.ConnState of the server. After a request that was not authorized,
-// the connection waits for the turn of all strangers. The reply has been sent by then, so a health
-// check on a new connection does not wait.
+// stateChanged is the http.Server.ConnState of the server.
 func (c *connections) stateChanged(conn net.Conn, state http.ConnState) {
-	if wasBusy := c.setState(conn, state); state == http.StateIdle && !wasBusy {
-		c.strangers.Pass()
-	}
-}
-
-func (c *connections) setState(conn net.Conn, state http.ConnState) (wasBusy bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	element := c.open[conn]
 	if element == nil {
-		return false // it has been evicted
+		return // it has been evicted
 	}
 	if state == http.StateClosed || state == http.StateHijacked {
 		c.removeLocked(element)
-		return false
+		return
 	}
 	one := element.Value.(*connection)
 	one.idle = state != http.StateActive
+	one.busy.Store(false)
 	c.order.MoveToBack(element)
-	return one.busy.Swap(false)
 }
 
 // evictLocked closes the least recently busy connection. The loop terminates because the connection

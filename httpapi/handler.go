@@ -39,7 +39,6 @@ type Handler struct {
 	watchers *fair.Shares // watched groups
 	replies  *fair.Shares // bytes of large replies with events or holds
 
-	users    *fair.Queues    // before each request, and each poll of a watch
 	encoding [256]sync.Mutex // by hash of the user; see appendChangesInTurn
 
 	keyChanges atomic.Uint64 // how often KeysChanged was called
@@ -57,7 +56,7 @@ func New(config Config) (*Handler, error) {
 	h := &Handler{
 		config: config, requestIDPrefix: randomPrefix(),
 		bodies: fair.NewShares(bodiesBytesMax, userBodiesBytesMax), watchers: fair.NewShares(0, int64(config.UserWatchersMax)),
-		replies: fair.NewShares(0, userRepliesBytesMax), users: fair.NewQueues(),
+		replies: fair.NewShares(0, userRepliesBytesMax),
 	}
 	if h.cors, err = newCORS(config.CORSOrigins, config.Backend.MemberURLs); err != nil {
 		return nil, err

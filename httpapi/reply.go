@@ -43,7 +43,6 @@ func (c *call) reply(status int, contentType []string) *counter.Error {
 
 // replyWith is like reply, but sends body.
 func (c *call) replyWith(status int, contentType []string, body []byte) *counter.Error {
-	c.turn.End()
 	header := c.w.Header()
 	header["Cache-Control"] = noStore
 	if contentType != nil {

@@ -18,7 +18,6 @@ import (
 	"tally/counter"
 	"tally/httpapi"
 	"tally/identity"
-	"tally/internal/await"
 	"tally/watch"
 )
 
@@ -346,37 +345,6 @@ func TestKeyFiltersCopyNoEvents(t *testing.T) {
 	if took := after.TotalAlloc - before.TotalAlloc; took > 5<<20 {
 		t.Errorf("200 batches take %d bytes", took)
 	}
-}
-
-// Other goroutines, such as Raft's, must run between the requests of one user.
-func TestRequestsOfAUserTakeTurns(t *testing.T) {
-	a := newAPI(t)
-	rounds := await.Rounds(200, func(int) {
-		r := httptest.NewRequest("GET", "/v1/watch?group=a&group=a", nil)
-		r.Header.Set(identity.UserHeader, "ann")
-		a.handler.ServeHTTP(httptest.NewRecorder(), r)
-	})
-	if rounds < 50 {
-		t.Errorf("others ran %d times during 200 requests", rounds)
-	}
-}
-
-// A request that kept its turn would block the next one, and this test with it.
-func TestWaitingRequestsKeepNoTurn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		a := newAPI(t)
-		a.backend.fail = func(context.Context) error {
-			<-t.Context().Done()
-			return counter.Errorf(counter.NoLeader, "no leader")
-		}
-		for _, route := range httpapi.Routes() {
-			r := httptest.NewRequestWithContext(t.Context(), route.Method, route.Path, nil)
-			r.Header.Set(identity.UserHeader, "ann")
-			go a.handler.ServeHTTP(unread{httptest.NewRecorder(), new(atomic.Int64), t.Context().Done()}, r)
-			synctest.Wait()
-		}
-		a.get("/v1/watch", identity.UserHeader, "ann").problem(counter.InvalidRequest)
-	})
 }
 
 // longHolds is a backend whose pages of holds have about 100 KiB.

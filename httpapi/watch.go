@@ -126,7 +126,6 @@ func (c *call) watch(format watchFormat, cluster clusterTag, after position, sel
 	if after.cluster != 0 && cluster == 0 {
 		return clusterUnknown()
 	}
-	c.turn.End()
 	if c.isOfAnotherCluster(after, selections[0].Group) {
 		if selections[0].Prefix {
 			return counter.Errorf(counter.PositionTooOld, "the position is of another cluster; list the groups again, and watch from the new position")

@@ -87,10 +87,9 @@ func setWatchHeader(header http.Header, stream bool) {
 	}
 }
 
-// keepPace waits until the pacer allows the next reply, and then for the user's turn. It returns
-// false if the client disconnects meanwhile.
+// keepPace waits until the pacer allows the next reply. It returns false if the
+// client disconnects meanwhile.
 func (w *watchReply) keepPace() bool {
-	defer w.handler.users.Of(w.caller).Pass()
 	delay := w.untilExpiry(w.pacer.delay(time.Now(), w.handler.config.WatchInterval))
 	if delay <= 0 {
 		return true

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
-	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -43,12 +42,7 @@ type Verifier struct {
 	parser     *jwt.Parser
 	algorithms string // for error messages
 	verified   cache
-	parsing    chan struct{} // holds a value for each token that is being verified
 }
-
-// verificationsMax returns how many tokens are verified at a time. Anyone can send forged tokens,
-// which are expensive and never cached. They must leave processors for Raft.
-func verificationsMax() int { return max(1, runtime.GOMAXPROCS(0)/2) }
 
 // NewVerifier returns a verifier or an error if there is no key.
 func NewVerifier(config Config) (*Verifier, error) {
@@ -71,7 +65,6 @@ func NewVerifier(config Config) (*Verifier, error) {
 		config:     config,
 		parser:     jwt.NewParser(jwt.WithValidMethods(algorithms), jwt.WithStrictDecoding(), jwt.WithoutClaimsValidation()),
 		algorithms: strings.Join(algorithms, ", "),
-		parsing:    make(chan struct{}, verificationsMax()),
 	}, nil
 }
 
@@ -96,9 +89,6 @@ func (v *Verifier) Verify(token string) (Principal, error) {
 	if p, ok := v.verified.get(sum); ok && now.Before(p.Expires) {
 		return p, nil
 	}
-	v.parsing <- struct{}{}
-	defer func() { <-v.parsing }()
-	runtime.Gosched() // moves other callers from the run queue to the channel
 	var c claims
 	if _, err := v.parser.ParseWithClaims(token, &c, v.candidates); err != nil {
 		return Principal{}, v.unverified(err)

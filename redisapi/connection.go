@@ -47,7 +47,6 @@ func (c *connection) serve() {
 	c.buffer = make([]byte, bufferBytes)
 	c.pipeline.authenticate() // succeeds without a token if the node requires none
 	for c.receive() {
-		c.pipeline.takeTurn()
 		if c.pipeline.authenticated {
 			c.used.Store(busy)
 		}
@@ -140,7 +139,6 @@ func (c *connection) execute() bool {
 		if size == 0 {
 			break
 		}
-		p.takeTurn() // the previous command may have ended it
 		text = text[size:]
 		p.pipelined = p.pipelined || text != ""
 		if p.transaction != nil {
@@ -167,7 +165,6 @@ func (c *connection) execute() bool {
 // sentMore reports whether the client has sent more without waiting for its reply. It reads those
 // bytes into the buffer, which must be empty.
 func (c *connection) sentMore() bool {
-	c.pipeline.turn.End()
 	_ = c.SetReadDeadline(time.Now().Add(pipelineTimeout))
 	c.filled, _ = c.Read(c.buffer) // receive notices a broken connection
 	return c.filled > 0
@@ -175,7 +172,6 @@ func (c *connection) sentMore() bool {
 
 // send writes the replies. It returns false if the write fails or times out.
 func (c *connection) send() bool {
-	c.pipeline.turn.End()
 	out := c.pipeline.out
 	if len(out) == 0 {
 		return true

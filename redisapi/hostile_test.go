@@ -16,7 +16,6 @@ import (
 
 	"tally/counter"
 	"tally/identity"
-	"tally/internal/await"
 	"tally/redisapi"
 )
 
@@ -489,21 +488,4 @@ func TestOpenTransactionsAreBounded(t *testing.T) {
 			t.Errorf("a small transaction: %s", got)
 		}
 	})
-}
-
-// Other goroutines, such as Raft's, must run between the commands of one user, or of strangers.
-func TestConnectionsTakeTurns(t *testing.T) {
-	for _, user := range []string{"ann", ""} {
-		synctest.Test(t, func(t *testing.T) {
-			connect := startForUsers(t)
-			_, _ = io.WriteString(connect(user), encode("PING")) // an unread reply keeps no turn
-			clients := make([]*client, 200)
-			for i := range clients {
-				clients[i] = connect(user)
-			}
-			if rounds := await.Rounds(len(clients), func(i int) { clients[i].do("NONE") }); rounds < 50 {
-				t.Errorf("user %q: others ran %d times during 200 commands", user, rounds)
-			}
-		})
-	}
 }

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"tally/counter"
-	"tally/internal/fair"
 )
 
 // pipeline executes the commands of one connection in order. Clients can send many commands before
@@ -16,8 +15,7 @@ type pipeline struct {
 	server *Server
 	session
 
-	turn fair.Turn
-	out  []byte // replies that have not been sent
+	out []byte // replies that have not been sent
 
 	// changes have been received but not proposed yet.
 	changes changes
@@ -40,16 +38,6 @@ type pipeline struct {
 func (p *pipeline) begin() {
 	p.current, p.pipelined, p.refusedAlone = false, false, false
 	p.authenticate()
-}
-
-// takeTurn waits until no other connection of the same rate-limited user computes. Clients without
-// a token count as one user.
-func (p *pipeline) takeTurn() {
-	if p.authenticated {
-		p.turn.Take(p.server.users.Of(p.caller()))
-	} else {
-		p.turn.Take(&p.server.strangers)
-	}
 }
 
 // halt refuses all commands that follow. The connection then ends, because only the client knows which
@@ -288,15 +276,13 @@ func errAfterRefusal() error {
 
 // wait waits for delay, or until the server stops.
 func (p *pipeline) wait(delay time.Duration) {
-	p.turn.End()
 	select {
 	case <-time.After(delay):
 	case <-p.server.ctx.Done():
 	}
 }
 
-// context ends the turn, and limits how long the backend may take for a command.
+// context limits how long the backend may take for a command.
 func (p *pipeline) context() (context.Context, context.CancelFunc) {
-	p.turn.End()
 	return context.WithTimeout(p.server.ctx, p.server.config.RequestTimeout)
 }

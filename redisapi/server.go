@@ -52,14 +52,12 @@ type Config struct {
 
 // Server owns a listener, its connections, and their goroutines.
 type Server struct {
-	config    Config
-	commands  map[string]*command
-	names     string // of all commands, for errors
-	scans     *scans
-	queued    *fair.Shares // bytes of large transactions
-	users     *fair.Queues
-	strangers fair.Queue
-	evicted   prometheus.Counter
+	config   Config
+	commands map[string]*command
+	names    string // of all commands, for errors
+	scans    *scans
+	queued   *fair.Shares // bytes of large transactions
+	evicted  prometheus.Counter
 
 	ctx     context.Context // cancelled to abort backend calls
 	cancel  context.CancelFunc
@@ -74,7 +72,7 @@ type Server struct {
 
 // Open starts a server. The caller must call Shutdown.
 func Open(config Config) *Server {
-	s := &Server{config: config, commands: commands(), scans: newScans(), users: fair.NewQueues(), closing: make(chan struct{}), connections: map[*connection]struct{}{}}
+	s := &Server{config: config, commands: commands(), scans: newScans(), closing: make(chan struct{}), connections: map[*connection]struct{}{}}
 	s.names = strings.Join(slices.Sorted(maps.Keys(s.commands)), " ")
 	s.queued = fair.NewShares(transactionsBytesMax, userTransactionsBytesMax)
 	s.ctx, s.cancel = context.WithCancel(context.Background())

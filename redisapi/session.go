@@ -72,7 +72,6 @@ func (p *pipeline) signIn(a []string) error {
 		return p.refusedToken
 	}
 	p.signedIn = true
-	p.turn.End() // further commands must not delay other clients that sign in
 	return nil
 }
 
