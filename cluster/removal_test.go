@@ -235,6 +235,7 @@ func TestNodeRemovedWhileItWasDownSaysSoAtOnce(t *testing.T) {
 		if reply := leader.RemoveMember(gone.ID); !reply.OK() {
 			t.Fatal(reply)
 		}
+		c.WaitAgree() // a follower accepts the node until it has applied the removal
 		gone.Start()
 		const why = "was removed from the cluster"
 		c.WaitFor(gone.ID+" to know", func() bool {
