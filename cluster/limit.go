@@ -85,9 +85,9 @@ func (l *callLimits) admit(limit *Limit, user string, nowMs int64) callVerdict {
 	return verdict
 }
 
-// admitRead counts a read in monotonic time. The agreed time can jump back, and no call would leave
-// the window until it has caught up.
-func (l *callLimits) admitRead(limit *Limit, user string) callVerdict {
+// countRead counts a read if the limit allows it. It uses monotonic time, because the agreed time
+// can jump back. No call would then leave the window until that time has caught up.
+func (l *callLimits) countRead(limit *Limit, user string) callVerdict {
 	return l.admit(limit, user, l.clock.elapsed().Milliseconds())
 }
 
@@ -125,18 +125,18 @@ func (l *callLimits) admitReads(users []string) []callVerdict {
 	}
 	verdicts := make([]callVerdict, len(users))
 	for i, user := range users {
-		verdicts[i] = l.admitRead(l.Reads, user)
+		verdicts[i] = l.countRead(l.Reads, user)
 	}
 	return verdicts
 }
 
-// admitCall checks a read against limit, and returns the remaining quota or a refusal. It returns
+// admitRead checks a read against limit, and returns the remaining quota or a refusal. It returns
 // nil, nil if the call is not subject to a limit.
-func (l *callLimits) admitCall(limit *Limit, caller counter.Caller) (*counter.Quota, *counter.Error) {
+func (l *callLimits) admitRead(limit *Limit, caller counter.Caller) (*counter.Quota, *counter.Error) {
 	if limit == nil || !caller.UnderLimit() {
 		return nil, nil
 	}
-	verdict := l.admitRead(limit, caller.User)
+	verdict := l.countRead(limit, caller.User)
 	if !verdict.OK {
 		return nil, verdict.Quota.Refusal()
 	}

@@ -84,8 +84,12 @@ type membership struct {
 	guard      *transferGuard
 	serving    chan struct{} // semaphore of capacity 1; see exclusively
 
-	unreachable      int      // consecutive exchanges as an unreachable leader; see resignIfUnreachable
-	failedSuccessors sync.Map // IDs of voters to which a transfer may not have helped
+	// unreachableRounds counts the consecutive status exchanges in which this node was an
+	// unreachable leader. Only resignIfUnreachable uses it.
+	unreachableRounds int
+	// failedSuccessors is the set of voter IDs whose last transfer is not known to have helped.
+	// successor prefers other voters.
+	failedSuccessors sync.Map
 }
 
 // route serves the request if this node leads. Otherwise it sends the request to the leader, once.

@@ -302,7 +302,7 @@ func (q *proposer) refuse(p *proposal, err *counter.Error) {
 // replay answers a retry with the result that the state machine remembers. The retry
 // counts as a read, not as a mutation, because it adds no entry to the log.
 func (q *proposer) replay(p *proposal, applied *fsm.Applied) {
-	quota, refusal := q.limits.admitCall(q.limits.Reads, p.mutation.Caller)
+	quota, refusal := q.limits.admitRead(q.limits.Reads, p.mutation.Caller)
 	if refusal != nil {
 		q.refuse(p, refusal)
 		return

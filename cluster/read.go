@@ -61,7 +61,7 @@ func (n *Node) Holds(ctx context.Context, caller counter.Caller, group, after st
 // to serve the read.
 func (n *Node) admitRead(ctx context.Context, caller counter.Caller, stale bool) (*counter.Quota, *counter.Error) {
 	if stale {
-		return n.limits.admitCall(n.limits.StaleReads, caller)
+		return n.limits.admitRead(n.limits.StaleReads, caller)
 	}
 	return n.waitLinearizable(ctx, caller)
 }

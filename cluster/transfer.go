@@ -105,8 +105,9 @@ func (m *membership) waitForSuccessor(ctx context.Context, id string) *counter.E
 	}
 }
 
-// unreachableMax is the number of consecutive exchanges after which an unreachable leader resigns.
-const unreachableMax = 3
+// unreachableRoundsMax is how many status exchanges in a row an unreachable leader waits before
+// each attempt to resign.
+const unreachableRoundsMax = 3
 
 // resignIfUnreachable transfers leadership if a majority of the voters runs, but cannot connect to
 // this leader. Raft needs only the connections that the leader opens, but followers open their own
@@ -127,10 +128,10 @@ func (m *membership) resignIfUnreachable(ctx context.Context, answers map[string
 		}
 	}
 	if !m.raft.ready() || blocked <= len(voters)/2 || len(successors) == 0 {
-		m.unreachable = 0
+		m.unreachableRounds = 0
 		return
 	}
-	if m.unreachable++; m.unreachable%unreachableMax != 0 {
+	if m.unreachableRounds++; m.unreachableRounds%unreachableRoundsMax != 0 {
 		return
 	}
 	m.logger.Warn("transferring leadership, because most voters do not connect to this node; check its address and firewall", "address", m.exchange.peerAddr)

@@ -128,7 +128,7 @@ func (b *body) readUpTo(source io.Reader, limit int64) *counter.Error {
 // releaseBody lets other callers use the memory of a large body.
 func (c *call) releaseBody() {
 	if c.bodyBytes > 0 {
-		c.handler.bodies.GiveBack(c.caller, c.bodyBytes)
+		c.handler.bodies.Release(c.caller, c.bodyBytes)
 		c.bodyBytes = 0
 	}
 }

@@ -39,7 +39,7 @@ type Handler struct {
 	watchers *fair.Shares // watched groups
 	replies  *fair.Shares // bytes of large replies with events or holds
 
-	encoding [256]sync.Mutex // by hash of the user; see appendChangesInTurn
+	encodingLocks [256]sync.Mutex // indexed by one byte of the hash of the user; see appendChangesInTurn
 
 	keyChanges atomic.Uint64 // how often KeysChanged was called
 

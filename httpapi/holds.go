@@ -39,7 +39,7 @@ func (c *call) listHolds() *counter.Error {
 			c.out = nil // the error may not be read either
 			return counter.Errorf(counter.Overloaded, "you have too many large replies that are not read yet; read them first")
 		}
-		defer c.handler.replies.GiveBack(c.caller, size)
+		defer c.handler.replies.Release(c.caller, size)
 	}
 	return c.replyJSON()
 }

@@ -143,7 +143,7 @@ func (c *call) watch(format watchFormat, cluster clusterTag, after position, sel
 	counted := wait == 0 && !stream || slices.ContainsFunc(selections, func(s watch.Selection) bool { return s.Reset })
 	if counted {
 		if err := c.countStaleRead(selections[0].Group); err != nil {
-			c.handler.watchers.GiveBack(c.caller, taken)
+			c.handler.watchers.Release(c.caller, taken)
 			return err
 		}
 	}
@@ -151,7 +151,7 @@ func (c *call) watch(format watchFormat, cluster clusterTag, after position, sel
 	defer cancel()
 	watcher, failure := c.handler.config.Hub.Watch(ctx, after.revision, selections...)
 	if failure != nil {
-		c.handler.watchers.GiveBack(c.caller, taken)
+		c.handler.watchers.Release(c.caller, taken)
 		return c.asError(failure)
 	}
 	w := &watchReply{

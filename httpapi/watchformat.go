@@ -38,7 +38,7 @@ func (w *watchReply) appendChangesInTurn(out []byte, changes []watch.Change) []b
 	if !w.caller.UnderLimit() || len(changes) == 0 {
 		return appendChanges(out, changes, w.quoted)
 	}
-	turn := &w.handler.encoding[uint8(xxhash.Sum64String(w.caller.User))]
+	turn := &w.handler.encodingLocks[uint8(xxhash.Sum64String(w.caller.User))]
 	turn.Lock()
 	defer turn.Unlock()
 	if out = appendChanges(out, changes, w.quoted); len(out) > bufferBytesMax {

@@ -58,7 +58,7 @@ func (w *watchReply) poll() (watch.Batch, error) {
 
 func (w *watchReply) close() {
 	w.watcher.Close()
-	w.handler.watchers.GiveBack(w.caller, w.taken)
+	w.handler.watchers.Release(w.caller, w.taken)
 }
 
 // serve replies until the watch is over.
@@ -132,7 +132,7 @@ func (w *watchReply) write(reply []byte) error {
 		if !w.handler.replies.Take(w.caller, share) {
 			return errUnread
 		}
-		defer w.handler.replies.GiveBack(w.caller, share)
+		defer w.handler.replies.Release(w.caller, share)
 	}
 	return writePieces(w.w, reply, w.boundWrite)
 }

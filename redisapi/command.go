@@ -81,7 +81,7 @@ func (s *Server) find(arguments []string) (*command, error) {
 	name := strings.ToUpper(arguments[0])
 	found := s.commands[name]
 	if found == nil {
-		return nil, counter.Errorf(counter.InvalidRequest, "unknown command %s; Tally has: %s", quote(arguments[0]), s.names)
+		return nil, counter.Errorf(counter.InvalidRequest, "unknown command %s; Tally has: %s", quote(arguments[0]), s.commandNames)
 	}
 	if given := len(arguments) - 1; given < found.arguments || given > found.arguments && !found.extra {
 		return nil, counter.Errorf(counter.InvalidRequest, "wrong number of arguments for %s", name)

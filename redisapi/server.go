@@ -52,12 +52,12 @@ type Config struct {
 
 // Server owns a listener, its connections, and their goroutines.
 type Server struct {
-	config   Config
-	commands map[string]*command
-	names    string // of all commands, for errors
-	scans    *scans
-	queued   *fair.Shares // bytes of large transactions
-	evicted  prometheus.Counter
+	config       Config
+	commands     map[string]*command
+	commandNames string // sorted, for the error about an unknown command
+	scans        *scans
+	transactions *fair.Shares // bytes of large transactions
+	evicted      prometheus.Counter
 
 	ctx     context.Context // cancelled to abort backend calls
 	cancel  context.CancelFunc
@@ -73,8 +73,8 @@ type Server struct {
 // Open starts a server. The caller must call Shutdown.
 func Open(config Config) *Server {
 	s := &Server{config: config, commands: commands(), scans: newScans(), closing: make(chan struct{}), connections: map[*connection]struct{}{}}
-	s.names = strings.Join(slices.Sorted(maps.Keys(s.commands)), " ")
-	s.queued = fair.NewShares(transactionsBytesMax, userTransactionsBytesMax)
+	s.commandNames = strings.Join(slices.Sorted(maps.Keys(s.commands)), " ")
+	s.transactions = fair.NewShares(transactionsBytesMax, userTransactionsBytesMax)
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.evicted = prometheus.NewCounter(prometheus.CounterOpts{Name: "tally_redis_connections_evicted_total", Help: "Connections closed because there were more than allowed."})
 	config.Registerer.MustRegister(s.evicted, prometheus.NewGaugeFunc(

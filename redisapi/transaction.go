@@ -22,7 +22,7 @@ type transaction struct {
 
 	caller counter.Caller // who sent MULTI; the session forgets it when the token expires
 	bytes  int64          // memory of changes
-	taken  int64          // from Server.queued
+	taken  int64          // from Server.transactions
 }
 
 func (t *transaction) add(p *pipeline, c change) {
@@ -33,7 +33,7 @@ func (t *transaction) add(p *pipeline, c change) {
 	}
 	bytes := t.bytes + c.bytes()
 	if more := bytes - smallTransactionBytes - t.taken; more > 0 {
-		if !p.server.queued.Take(t.caller, more) {
+		if !p.server.transactions.Take(t.caller, more) {
 			t.failed = true
 			p.fail(counter.Errorf(counter.Overloaded, "too many large transactions are open, of all callers or of yours; send this one again later, or in smaller parts"))
 			return
@@ -48,7 +48,7 @@ func (t *transaction) add(p *pipeline, c change) {
 // endTransaction frees the transaction, if there is one.
 func (p *pipeline) endTransaction() {
 	if t := p.transaction; t != nil && t.taken > 0 {
-		p.server.queued.GiveBack(t.caller, t.taken)
+		p.server.transactions.Release(t.caller, t.taken)
 	}
 	p.transaction = nil
 }

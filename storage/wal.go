@@ -76,16 +76,17 @@ func (f segmentFiler) RecoverTail(info types.SegmentInfo) (types.SegmentWriter, 
 	}
 	fields := reflect.ValueOf(tail).Elem()
 	writer := fields.FieldByName("writer")
-	exported(writer.FieldByName("indexStart")).SetZero()
-	file := exported(fields.FieldByName("wf")).Interface().(types.WritableFile)
+	privateField(writer, "indexStart").SetZero()
+	file := privateField(fields, "wf").Interface().(types.WritableFile)
 	if err := eraseFrom(file, int64(writer.FieldByName("writeOffset").Uint())); err != nil {
 		return nil, errors.Join(err, tail.Close())
 	}
 	return tail, nil
 }
 
-// exported gives access to an unexported field.
-func exported(field reflect.Value) reflect.Value {
+// privateField returns an unexported field of a struct as a value that can be read and set.
+func privateField(of reflect.Value, name string) reflect.Value {
+	field := of.FieldByName(name)
 	return reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).Elem()
 }
 

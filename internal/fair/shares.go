@@ -21,8 +21,7 @@ func NewShares(max, userMax int64) *Shares {
 	return &Shares{max: max, userMax: userMax, users: make(map[string]int64)}
 }
 
-// Take reserves n units for the caller, or returns false if that would exceed a limit. Release them
-// with GiveBack.
+// Take reserves n units for the caller, or returns false if that would exceed a limit.
 func (s *Shares) Take(caller counter.Caller, n int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -39,7 +38,8 @@ func (s *Shares) Take(caller counter.Caller, n int64) bool {
 	return true
 }
 
-func (s *Shares) GiveBack(caller counter.Caller, n int64) {
+// Release frees n units that Take has reserved for the same caller.
+func (s *Shares) Release(caller counter.Caller, n int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.taken -= n
