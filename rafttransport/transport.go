@@ -139,12 +139,7 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 	if isHeartbeat(args) {
 		return t.entries.send(id, t.address(id, target), args, resp)
 	}
-	// The library reads entries one by one, even while the next leader replaces them. The request
-	// may then mix two logs.
-	if t.config.CurrentTerm() > args.Term {
-		return raft.ErrLeadershipLost
-	}
-	if err := t.waitCommitted(args, max(removalIndex(id, args), t.nonVoterTermStart(id, args))); err != nil {
+	if err := t.waitUntilSendable(id, args); err != nil {
 		return err
 	}
 	noBackoff := true

@@ -272,6 +272,18 @@ func (t *Transport) forgetLeader(preVote *raft.RequestPreVoteRequest) {
 	}
 }
 
+// waitUntilSendable delays a request until its receiver may get all of its entries; see
+// removalIndex and nonVoterTermStart. It fails if the term of the request has ended.
+//
+// The library reads entries one by one, even while the next leader replaces them. A request of an
+// earlier term may therefore mix two logs.
+func (t *Transport) waitUntilSendable(id raft.ServerID, args *raft.AppendEntriesRequest) error {
+	if t.config.CurrentTerm() > args.Term {
+		return raft.ErrLeadershipLost
+	}
+	return t.waitCommitted(args, max(removalIndex(id, args), t.nonVoterTermStart(id, args)))
+}
+
 // removalIndex returns the index of the entry in args that removes the receiver, or 0. The receiver
 // must not get that entry before it is committed.
 //
