@@ -16,6 +16,7 @@ import (
 const paramPeerAddr = "peerAddr"
 
 // add makes a node a member. It records the node's incarnation and adds the node as a non-voter.
+// If the request asks for a voter, serve then calls promote.
 func (m *membership) add(ctx context.Context, request membershipRequest) *counter.Error {
 	if err := counter.CheckNodeID(request.ID); err != nil {
 		return err
@@ -40,6 +41,7 @@ func (m *membership) add(ctx context.Context, request membershipRequest) *counte
 	return nil
 }
 
+// partlyAdded returns the error for a request that failed after it had changed the cluster.
 func partlyAdded(id string, reason error) *counter.Error {
 	return counter.Errorf(counter.OutcomeUnknown, "%s may be a non-voter now (%v); repeat the request to finish adding it", id, reason)
 }

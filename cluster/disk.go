@@ -16,8 +16,8 @@ import (
 const (
 	// diskInterval is how often the free space is checked.
 	diskInterval = time.Second
-	// diskResignInterval is the minimum time between leadership transfers by a node with a full
-	// disk. Otherwise leadership could keep moving between nodes whose disks are all full.
+	// diskResignInterval is the minimum time between a node's leadership transfers for lack of disk
+	// space. Otherwise leadership could keep moving between nodes that all refuse changes.
 	diskResignInterval = 10 * time.Second
 )
 
@@ -111,8 +111,8 @@ func (d *diskSpace) watch(ctx context.Context, m *membership) {
 	}
 	var resigned time.Time
 	for {
-		// The node tries to resign repeatedly: it can be elected while its disk is full,
-		// and a transfer can fail.
+		// The node resigns if its own disk is full, or if its majority needs a full disk. It tries
+		// repeatedly: it can be elected in that state, and a transfer can fail.
 		refuses := d.check() || d.fullVoters.Load() != nil
 		if refuses && m.raft.ready() && d.worthResigning.Load() && time.Since(resigned) >= diskResignInterval && d.resign(ctx, m) {
 			resigned = time.Now()

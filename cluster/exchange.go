@@ -113,7 +113,7 @@ func (e *exchange) self() nodeInfo {
 
 // exchangePeriodically requests the status of the other members once a second until the node
 // closes. After each round it updates the identity, clock, disk status, addresses, metrics and
-// cluster level.
+// cluster level. A leader that most voters cannot connect to also resigns.
 func (n *Node) exchangePeriodically() {
 	level := levelTimer{membership: n.membership}
 	ticker := time.NewTicker(exchangeInterval)
@@ -245,8 +245,9 @@ func (e *exchange) askMember(ctx context.Context, id string) (nodeInfo, error) {
 }
 
 // refusalCounts reports whether a refusal at a member's address may mean that the cluster continues
-// without this node. The only voter cannot have been removed, so it ignores other clusters. Its own
-// members may refuse it as a copy.
+// without this node. If this node is the only voter, it cannot have been removed, so it ignores
+// refusals from other clusters. A refusal from its own cluster counts, because this node may be a
+// copy of the real voter.
 func (e *exchange) refusalCounts(ctx context.Context, id string) bool {
 	if !slices.Equal(e.raft.voters(), []string{e.config.NodeID}) {
 		return true

@@ -122,7 +122,8 @@ func (m *membership) handle(call *peer.Call) {
 	})
 }
 
-// serve handles a request on the leader.
+// serve handles a request on the leader. It does not block other requests while a new voter catches
+// up.
 func (m *membership) serve(ctx context.Context, request membershipRequest) *counter.Error {
 	err := m.exclusively(ctx, func() *counter.Error { return m.dispatch(ctx, request) })
 	if err == nil && request.Action == actionAdd && request.Voter {

@@ -58,7 +58,7 @@ func (m *membership) successor(ctx context.Context, id string) (raft.Server, *co
 			continue
 		}
 		m.raft.tasks.start(func() {
-			// The fastest voter may be unable to win an election, so let others answer first.
+			// A voter that failed before may be unable to win an election. Let others answer first.
 			if _, failed := m.failedSuccessors.Load(candidate); failed && id == "" {
 				sleep(ctx, rand.N(statusTimeout/2))
 			}
@@ -87,7 +87,8 @@ func (m *membership) waitForSuccessor(ctx context.Context, id string) *counter.E
 	for {
 		change := m.leadership.change()
 		if leader := m.raft.leaderID(); leader != "" && leader != m.config.NodeID {
-			// A successor that needs the same full disks returns the leadership. Prefer others then.
+			// If this node's majority needed a full disk, the new leader may need it too, and
+			// transfer the leadership back. So it stays in failedSuccessors.
 			if m.exchange.disk.fullVoters.Load() == nil {
 				m.failedSuccessors.Delete(leader)
 			}
@@ -111,15 +112,16 @@ const unreachableRoundsMax = 3
 
 // resignIfUnreachable transfers leadership if a majority of the voters runs, but cannot connect to
 // this leader. Raft needs only the connections that the leader opens, but followers open their own
-// to forward requests. A voter that the leader cannot connect to counts too, because it knows no
-// leader. resignIfUnreachable is called after each exchange.
+// to forward requests. A running voter that the leader cannot connect to counts too, because it
+// knows no leader. resignIfUnreachable is called after each exchange.
 func (m *membership) resignIfUnreachable(ctx context.Context, answers map[string]nodeInfo) {
 	voters, members := m.raft.voters(), m.exchange.members
 	blocked := 0
 	var successors []string
 	for _, id := range voters {
 		_, answered := answers[id]
-		if !members.running(id) || answered && time.Since(members.get(id).asked) < lastSeenMax {
+		connectedBothWays := answered && time.Since(members.get(id).asked) < lastSeenMax
+		if connectedBothWays || !members.running(id) {
 			continue
 		}
 		blocked++

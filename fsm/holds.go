@@ -19,8 +19,8 @@ import (
 //	+----------+----------+--------------+-------------+---------------+
 //	                                       deadline      what undoing subtracts from the counter
 //
-// Each hold also has a record in deadlines. The counter of a hold always exists, because removing a
-// counter ends its holds.
+// Each hold also has a record in deadlines. Removing a counter ends its holds, so between commands
+// the counter of each record exists.
 type holds struct {
 	records pages
 	hash    uint64 // sum of the hashes of all records
@@ -32,7 +32,8 @@ type holds struct {
 	buffer []byte
 
 	// dropped has the counters that were removed since the last keepHolds, and still have records.
-	// Only the records with the IDs in the set are valid: they belong to a new counter.
+	// A later operation may create such a counter again. So each maps to the hold IDs whose old
+	// records takeHold has removed. A record with such an ID is valid; all others have ended.
 	dropped map[counterName]map[string]bool
 }
 
@@ -160,13 +161,14 @@ func (s *state) takeHold(group, key, id string) (hold, bool) {
 		s.changeHold(&taken, false)
 	}
 	if valid, dropped := s.holds.dropped[counterName{group, key}]; dropped && !valid[id] {
-		valid[id] = true
+		valid[id] = true // any later record with this ID is a new hold
 		return hold{}, false
 	}
 	return taken, found
 }
 
-// removeHolds removes the records of a counter's holds for good, except those with a valid ID.
+// removeHolds removes the records of a counter's holds, except those whose ID is in valid. This
+// cannot be rolled back.
 func (s *state) removeHolds(name counterName, valid map[string]bool) {
 	var kept []hold
 	for {

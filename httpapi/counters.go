@@ -158,7 +158,7 @@ func (c *call) checkMutation(m *counter.Mutation) *counter.Error {
 		return err
 	}
 	if c.route.action == identity.DeleteGroups {
-		return nil // also deletes groups that were created before Config.RefuseGroups matched them
+		return nil // a delete by prefix includes groups that Config.RefuseGroups matches
 	}
 	for i := range m.Operations {
 		if err := c.handler.CheckGroup(m.Operations[i].Group); err != nil {

@@ -36,7 +36,7 @@ func (c *call) listHolds() *counter.Error {
 	c.out = appendHolds(c.out, &page, c.query.quoted)
 	if size := int64(len(c.out)); size > bufferBytesMax {
 		if !c.handler.replies.Take(c.caller, size) {
-			c.out = nil // the error may not be read either
+			c.out = nil // frees the page, because the client may not read the error either
 			return counter.Errorf(counter.Overloaded, "you have too many large replies that are not read yet; read them first")
 		}
 		defer c.handler.replies.Release(c.caller, size)

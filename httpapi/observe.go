@@ -54,8 +54,9 @@ func appendCheck(out []byte, check counter.Check) []byte {
 	return append(out, '\n')
 }
 
-// metrics collects the metrics for one caller at a time, because that is expensive and may need no
-// token. The reply is buffered, so that a client that does not read delays nobody.
+// metrics replies with the metrics. Collecting them is expensive and the route may be open to
+// everyone, so only one call collects at a time. The reply is buffered, so that a client that does
+// not read delays nobody.
 func (c *call) metrics() *counter.Error {
 	select {
 	case c.handler.scraping <- struct{}{}:
@@ -84,7 +85,8 @@ func (b *bufferedReply) Write(data []byte) (int, error) {
 	return len(data), nil
 }
 
-// openAPI is shared by all replies, because it is large and needs no token. Nothing changes it.
+// openAPI is the body of GET /openapi.yaml, and must not be changed. All replies share it, because
+// it is large and callers need no token.
 var openAPI = []byte(docs.OpenAPI)
 
 func (c *call) openapi() *counter.Error {

@@ -36,7 +36,7 @@ import (
 //	+---+---------+-------+------+----------+----+---------+      +---+------------+
 //
 //	flags:       1 success, 2 no need to wait before the next request
-//	last log:    in a rejection, the previous index to try next; see suggestPrevious
+//	last log:    in a rejection, the PrevLogEntry to try next; see suggestPrevious
 //
 // Numbers are big-endian. This encoding replaces the library's reflection-based MessagePack, which
 // accounts for 5% of the CPU time per change.

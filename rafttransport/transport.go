@@ -57,7 +57,7 @@ type Config struct {
 	// failed.
 	SendSnapshot func(index uint64) (end func())
 	// ReplicatesTo reports whether this node is the leader of the term, and nodeID is a member.
-	// nodeID may be the ID of this node.
+	// With the ID of this node, it reports whether this node still leads the term.
 	ReplicatesTo func(nodeID string, term uint64) bool
 	Logger       hclog.Logger
 }

@@ -183,7 +183,8 @@ func (t *Transport) precedesSnapshot(request *raft.AppendEntriesRequest) bool {
 	return index > 0 && !t.config.HasEntry(1, request.Entries[0].Term)
 }
 
-// reject passes a request to Raft as a heartbeat, and turns the reply into a rejection.
+// reject passes a request to Raft as a heartbeat, and turns the reply into a rejection. So Raft
+// still checks the term and reports its last index, but stores no entries.
 func (t *Transport) reject(request *raft.AppendEntriesRequest) (raft.RPCResponse, bool) {
 	heartbeat := *request
 	heartbeat.Entries, heartbeat.LeaderCommitIndex = nil, 0
@@ -194,9 +195,9 @@ func (t *Transport) reject(request *raft.AppendEntriesRequest) (raft.RPCResponse
 	return reply, ok
 }
 
-// suggestPrevious lowers LastLog in a rejection to the PrevLogEntry that the leader should try next.
-// The distance from the end of this node's log doubles with each rejection. The search ends at the
-// last committed entry, which always matches.
+// suggestPrevious lowers LastLog in a rejection to the PrevLogEntry that the leader should try
+// next. The distance from the end of this node's log doubles with each rejection. The search ends
+// at the last committed entry, which always matches.
 //
 // The library goes back one entry for each rejection. A deposed leader may have thousands of
 // uncommitted entries, and would not count for a majority for minutes.
@@ -268,7 +269,8 @@ func (t *Transport) admitCandidate(request any) {
 func (t *Transport) forgetLeader(preVote *raft.RequestPreVoteRequest) {
 	if t.config.CandidateHasLeader() {
 		header := raft.RPCHeader{ProtocolVersion: preVote.ProtocolVersion}
-		t.ask(&raft.AppendEntriesRequest{RPCHeader: header, Term: preVote.Term - 1}, nil)
+		term := preVote.Term - 1 // a pre-vote names the next term
+		t.ask(&raft.AppendEntriesRequest{RPCHeader: header, Term: term}, nil)
 	}
 }
 
@@ -304,11 +306,13 @@ func removalIndex(id raft.ServerID, args *raft.AppendEntriesRequest) uint64 {
 	return removal
 }
 
-// nonVoterTermStart returns the index of the first entry of the leader's term, if args takes it to
-// a non-voter, or 0. The non-voter must not get that entry before it is committed.
+// nonVoterTermStart returns the index of the first entry of the leader's term, if args contains
+// that entry and the receiver is a non-voter. Otherwise it returns 0. A non-voter must not get that
+// entry before it is committed.
 //
-// A deposed leader may have an uncommitted entry that promotes the non-voter, and then needs its
-// vote. With an entry of a later term, the non-voter would refuse, but never start an election.
+// A deposed leader may have an uncommitted entry that promotes the non-voter. It then needs that
+// node's vote. A non-voter with an entry of a later term would refuse the vote, and would never
+// start an election itself.
 func (t *Transport) nonVoterTermStart(id raft.ServerID, args *raft.AppendEntriesRequest) uint64 {
 	first := slices.IndexFunc(args.Entries, func(e *raft.Log) bool { return e.Term == args.Term })
 	if first < 0 || args.PrevLogTerm == args.Term {

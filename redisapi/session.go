@@ -24,7 +24,7 @@ type session struct {
 	refusedToken  error // why token was refused
 
 	signedIn         bool // a token was accepted, even if it is no longer valid
-	strangerCommands int  // received before signedIn
+	strangerCommands int  // number of commands received while signedIn was false
 }
 
 // strangerCommandsMax is how many commands a client can send until a token is accepted.

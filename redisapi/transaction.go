@@ -7,8 +7,9 @@ import (
 	"tally/counter"
 )
 
-// The memory that a transaction takes beyond smallTransactionBytes counts towards the node's budget,
-// transactionsBytesMax. If the user is rate-limited, it also counts towards userTransactionsBytesMax.
+// The memory that a transaction takes beyond smallTransactionBytes counts towards the node's
+// budget, transactionsBytesMax. For a rate-limited user, it also counts towards
+// userTransactionsBytesMax.
 const (
 	smallTransactionBytes    = 16 << 10
 	transactionsBytesMax     = 64 << 20
@@ -20,9 +21,9 @@ type transaction struct {
 	changes changes
 	failed  bool // a command was refused, so EXEC will fail
 
-	caller counter.Caller // who sent MULTI; the session forgets it when the token expires
+	caller counter.Caller // the sender of MULTI; the session forgets it when the token expires
 	bytes  int64          // memory of changes
-	taken  int64          // from Server.transactions
+	taken  int64          // bytes reserved in Server.transactions
 }
 
 func (t *transaction) add(p *pipeline, c change) {

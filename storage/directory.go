@@ -108,8 +108,8 @@ func (d *directory) takeLock() (err error) {
 }
 
 // syncLeftovers makes durable what a killed process has written or renamed, but not synced.
-// Otherwise a power cut could remove a segment that has acknowledged entries by then, or a snapshot
-// that has replaced the log. log.bolt, stable.bolt and the last segment are synced when opened.
+// Otherwise a later power cut could remove a segment with acknowledged entries, or a snapshot that
+// has replaced the log. log.bolt, stable.bolt and the last segment are synced when opened.
 func (d *directory) syncLeftovers() error {
 	for _, name := range []string{".", walListPath(walLogDir), snapshotsDir} {
 		if err := syncPath(filepath.Join(d.path, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -318,8 +318,8 @@ func (d *directory) openSnapshots(logger hclog.Logger) error {
 }
 
 // checkUnlistedSnapshots looks for snapshots that the store omits because their meta.json is
-// missing or damaged. It returns an error if one is newer than all other data. It removes those that
-// are older than the retained ones, which a crash during their removal leaves behind.
+// missing or damaged. It returns an error if one is newer than all other data. It removes any that
+// are older than the retained snapshots: they remain if a crash interrupts their removal.
 func (d *directory) checkUnlistedSnapshots() error {
 	path := filepath.Join(d.path, snapshotsDir)
 	entries, dirErr := os.ReadDir(path)

@@ -21,8 +21,8 @@ func (s *Store) Machine(machine raft.BatchingFSM) raft.FSM {
 	return &restorer{BatchingFSM: machine, store: s}
 }
 
-// Restored describes the snapshot that Raft has restored last, at startup or from a leader. It is
-// nil if there was none. The snapshot itself may no longer exist.
+// Restored returns the metadata of the last snapshot that Raft restored, at startup or from a
+// leader. It returns nil if there was none. The snapshot itself may no longer exist.
 func (s *Store) Restored() *raft.SnapshotMeta { return s.restored.Load() }
 
 // Snapshot implements raft.FSM.

@@ -78,6 +78,7 @@ type Config struct {
 	HighestLevel uint8
 	// Timeout limits one call to the log or stable store. 0 means TimeoutDefault. Creating or
 	// writing a snapshot may take 5 times as long, other calls to the snapshot store 30 times.
+	// With Open, these limits are up to 10 times as long while the process is overloaded.
 	Timeout time.Duration
 	// Fatal is called with the first error of a store, or when a call takes too long. It must
 	// end the process. Required.

@@ -18,8 +18,9 @@ const ticksPerTimeout = 20
 // on two processors.
 const turnsBeforeOverdue = 5
 
-// In an overloaded process, a call can wait for seconds in the garbage collector. So only every
-// overloadFactor-th tick counts while more than runnableMax goroutines wait for each processor.
+// A process is overloaded while more than runnableMax goroutines per processor wait to run. A call
+// can then wait for seconds in the garbage collector. So the watchdog counts only one tick in
+// overloadFactor, which multiplies the timeout by that factor.
 const (
 	overloadFactor = 10
 	runnableMax    = 2

@@ -37,8 +37,8 @@ type Change struct {
 }
 
 // Events returns the events with the watched keys, nil for a reset. They may be shared and must not
-// be changed. If some are left out, each call copies the others. A Change holds no copy, because
-// thousands of watchers can keep theirs while their clients do not read.
+// be changed. If the keys exclude some events, each call allocates a filtered copy. The Change does
+// not keep it, because thousands of watchers can hold a batch while their clients do not read.
 func (c *Change) Events() []counter.Event {
 	switch {
 	case c.Reset != nil:

@@ -108,7 +108,7 @@ func breakNode(f *fault, n *clustertest.Node, peers nodes) {
 		f.heal(func() { f.world.start(n) })
 		n.Crash()
 	case "slow":
-		// A slow leader stays, so its disk must keep up with the requests.
+		// A leader with a slow disk does not resign, so the disk must keep up with the requests.
 		delay := between(f.random, 10*time.Millisecond, time.Duration(f.world.plan.AppendEntriesMax)*time.Second/rateLimited)
 		f.prove("%s needs %v for a write", n.ID, delay)
 		f.heal(func() { f.world.healDisk(n) })

@@ -203,7 +203,8 @@ export class Feed {
 }
 
 /**
- * Reports whether another endpoint may succeed. It may be behind another proxy.
+ * Reports whether another endpoint may succeed. That includes a proxy's refusal, because other
+ * endpoints may be behind other proxies.
  *
  * @param {unknown} error
  */
