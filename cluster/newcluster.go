@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"tally/counter"
 	"tally/fsm"
 	"tally/storage"
 )
@@ -113,6 +114,10 @@ func ReadSurvivor(store *storage.Store, machine *fsm.Machine) (Survivor, error) 
 	}
 	if s.LastIndex == 0 {
 		return s, fmt.Errorf("%s has no data of a cluster yet", identity.NodeID)
+	}
+	if s.LastIndex%fsm.LogStartInterval == 0 { // not an index of the old cluster; see BeginCluster
+		return s, fmt.Errorf("%s is already recovered or restored, and can be started; to compare it with other nodes, use its term, %d, and then the time of its last change, %s",
+			identity.NodeID, last.Term, counter.TimeText(machine.TimeMs()))
 	}
 	for id, record := range records.byNode {
 		if record.Index > last.Index {

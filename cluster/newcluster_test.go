@@ -221,6 +221,20 @@ func TestSurvivorsAreComparedByTheirLogs(t *testing.T) {
 	})
 }
 
+// A second recovery would report the first index of the new cluster as the last entry. The node
+// would then seem to be ahead of survivors that have more changes.
+func TestSurvivorIsRecoveredOnce(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Nodes: 1}, func(t *testing.T, c *clustertest.Cluster) {
+		n := c.WaitLeader()
+		mustIncrease(t, n, 1)
+		n.Recover()
+		got, err := cluster.ReadSurvivor(openStopped(t, n), fsm.NewMachine(fsm.Config{}))
+		if err == nil || !strings.Contains(err.Error(), "already recovered") {
+			t.Errorf("got %+v, %v", got, err)
+		}
+	})
+}
+
 // An older snapshot can replace a damaged one only if the log has the entries between them. The log
 // is empty after a snapshot from the leader.
 func TestSurvivorWithADamagedSnapshot(t *testing.T) {
@@ -232,11 +246,7 @@ func TestSurvivorWithADamagedSnapshot(t *testing.T) {
 		n.Crash()
 		n.Disk().CorruptSnapshot()
 		first, last, _ := n.Disk().Extent()
-		store, err := storage.Assemble(n.Disk().Open(), storage.Config{NodeID: n.ID, HighestLevel: uint8(fsm.HighestLevel), Fatal: func(err error) { t.Error(err) }})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer func() { _ = store.Close() }()
+		store := openStopped(t, n)
 		if got, err := cluster.ReadSurvivor(store, fsm.NewMachine(fsm.Config{})); err != nil || got.LastIndex != last {
 			t.Errorf("with a log up to %d: %+v, %v", last, got, err)
 		}
@@ -247,6 +257,17 @@ func TestSurvivorWithADamagedSnapshot(t *testing.T) {
 			t.Errorf("without a log: %+v, %v", got, err)
 		}
 	})
+}
+
+// openStopped opens the disk of a stopped node until the test ends.
+func openStopped(t *testing.T, n *clustertest.Node) *storage.Store {
+	t.Helper()
+	store, err := storage.Assemble(n.Disk().Open(), storage.Config{NodeID: n.ID, HighestLevel: uint8(fsm.HighestLevel), Fatal: func(err error) { t.Error(err) }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = store.Close() })
+	return store
 }
 
 func waitReady(t *testing.T, c *clustertest.Cluster, n *clustertest.Node) {

@@ -48,7 +48,8 @@ type Recovery struct {
 
 // Recover turns a member of a cluster that has lost its majority into a new cluster of its own. The
 // new cluster has all changes in the member's data directory. The node must be stopped. If Recover
-// fails or is interrupted, it can be repeated.
+// fails or is interrupted, it can be repeated. It fails if the node is already recovered and has not
+// run since.
 //
 // Unless force is set, it fails if another member can be reached. Otherwise two clusters would
 // serve the same clients, and each would lack changes that the other has acknowledged.
