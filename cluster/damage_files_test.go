@@ -239,24 +239,45 @@ func TestDamagedIndexOfASnapshot(t *testing.T) {
 		if err := n.Close(); err != nil {
 			t.Fatal(err)
 		}
-		paths, err := filepath.Glob(filepath.Join(dir, n.ID, "snapshots", "*", "meta.json"))
-		if err != nil || len(paths) != 1 {
-			t.Fatalf("snapshots %v, %v", paths, err)
-		}
-		meta, err := os.ReadFile(paths[0])
-		if err != nil {
-			t.Fatal(err)
-		}
-		meta = regexp.MustCompile(`"Index":\d+`).ReplaceAll(meta, []byte(`"Index":28`)) // it is about 20
-		if err := os.WriteFile(paths[0], meta, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		damageMetadata(t, dir, n, `"Index":\d+`, `"Index":28`) // it is about 20
 		n.Start()
 		c.WaitLeader()
 		if reply := n.Read(group); reply.Counters[key] != 25 {
 			t.Errorf("%s reads %v, want 25", n.ID, reply)
 		}
 	})
+}
+
+// No checksum covers the size in the meta.json of a snapshot. If the leader announced too few bytes,
+// the follower would store a truncated snapshot, and could neither catch up nor start again.
+func TestDamagedSizeOfASnapshot(t *testing.T) {
+	dir := t.TempDir()
+	clustertest.Run(t, clustertest.Options{Configure: smallLogOnFiles(dir)}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		away := c.Others(leader)[0]
+		isolateUntilSnapshot(t, c, leader, away)
+		damageMetadata(t, dir, leader, `"Size":\d+`, `"Size":100`)
+		c.Heal()
+		c.WaitAgree()
+	})
+}
+
+// damageMetadata replaces a pattern in the meta.json of each snapshot of a node.
+func damageMetadata(t *testing.T, dir string, n *clustertest.Node, pattern, replacement string) {
+	t.Helper()
+	paths, err := filepath.Glob(filepath.Join(dir, n.ID, "snapshots", "*", "meta.json"))
+	if err != nil || len(paths) == 0 {
+		t.Fatalf("snapshots %v, %v", paths, err)
+	}
+	for _, path := range paths {
+		meta, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(path, regexp.MustCompile(pattern).ReplaceAll(meta, []byte(replacement)), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
 }
 
 // A node loses its snapshots after a restart, while it waits for a majority. Raft takes no snapshot

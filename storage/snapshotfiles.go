@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -28,7 +29,7 @@ const (
 //   - It does not sync the names of a snapshot's files.
 //   - It syncs a snapshot only at its end. On a slow disk, the log then waits for seconds, and the
 //     watchdog reports that the disk hangs.
-//   - It has no checksum for the index and the term of a snapshot.
+//   - It has no checksum for the index, the term and the size of a snapshot.
 type snapshotFiles struct {
 	raft.SnapshotStore
 	path string
@@ -45,6 +46,20 @@ func (s *snapshotFiles) List() ([]*raft.SnapshotMeta, error) {
 	return slices.DeleteFunc(list, func(meta *raft.SnapshotMeta) bool {
 		return !strings.HasPrefix(meta.ID, fmt.Sprintf("%d-%d-", meta.Term, meta.Index))
 	}), err
+}
+
+// Open implements raft.SnapshotStore. It takes the size from the content, whose checksum the library
+// has verified. If a leader announced too few bytes, followers would store truncated snapshots.
+func (s *snapshotFiles) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+	info, err := os.Stat(filepath.Join(s.path, id, snapshotContentFile))
+	if err != nil {
+		return nil, nil, err
+	}
+	meta, content, err := s.SnapshotStore.Open(id)
+	if err == nil {
+		meta.Size = info.Size()
+	}
+	return meta, content, err
 }
 
 // Create implements raft.SnapshotStore.
