@@ -276,6 +276,18 @@ func TestInterruptedFirstStart(t *testing.T) {
 	}
 }
 
+// One damaged bit can turn filesCreated into an unknown field. The next start must not be taken for
+// the first one, which deletes the log and the votes.
+func TestDamagedIdentityKeepsTheLog(t *testing.T) {
+	dir := used(t)
+	editIdentity(t, dir, map[string]any{"clusterId": "c1", "filesCreated": nil})
+	store := mustOpen(t, dir)
+	defer mustClose(t, store)
+	if got, want := bounds(t, store.Log), [2]uint64{1, 1000}; got != want {
+		t.Errorf("the log goes from %d to %d", got[0], got[1])
+	}
+}
+
 // identityOf returns the identity in a data directory.
 func identityOf(t *testing.T, config storage.Config) storage.Identity {
 	t.Helper()

@@ -57,7 +57,9 @@ func (s *identityFileStore) Load() (Identity, bool, error) {
 	if err != nil {
 		return Identity{}, false, err
 	}
-	s.filesCreated = document.FilesCreated
+	// A node learns its cluster only after the files were created. Damage to FilesCreated alone
+	// must not make it delete them.
+	s.filesCreated = document.FilesCreated || document.ClusterID != ""
 	return document.Identity, true, nil
 }
 
