@@ -173,7 +173,7 @@ func applyLog(log raft.LogStore, machine *fsm.Machine, snapshot raft.Log, member
 		if err := log.GetLog(index, &entry); err != nil {
 			return last, members, fmt.Errorf("log entry %d: %w", index, err)
 		}
-		if entry.Term < last.Term {
+		if index == snapshot.Index+1 && entry.Term < snapshot.Term {
 			return last, members, nil // the rest is from a deposed leader; see storage.restorer
 		}
 		machine.Apply(&entry) // a failure is reported later, by Machine.Snapshot

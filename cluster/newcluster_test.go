@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"tally/cluster"
 	"tally/counter"
 	"tally/fsm"
@@ -255,6 +257,29 @@ func TestSurvivorWithADamagedSnapshot(t *testing.T) {
 		}
 		if got, err := cluster.ReadSurvivor(store, fsm.NewMachine(fsm.Config{})); !errors.Is(err, storage.ErrDamaged) {
 			t.Errorf("without a log: %+v, %v", got, err)
+		}
+	})
+}
+
+// No checksum covers the term of an entry. If it is damaged, the later entries must not be taken
+// for those of a deposed leader.
+func TestSurvivorWithADamagedTerm(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Nodes: 1}, func(t *testing.T, c *clustertest.Cluster) {
+		n := c.WaitLeader()
+		for range 5 {
+			mustIncrease(t, n, 1)
+		}
+		n.Crash()
+		_, last, _ := n.Disk().Extent()
+		store := openStopped(t, n)
+		var entry raft.Log
+		err := store.Log.GetLog(last-3, &entry)
+		entry.Term ^= 1 << 8
+		if err := errors.Join(err, store.Log.StoreLog(&entry)); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := cluster.ReadSurvivor(store, fsm.NewMachine(fsm.Config{})); err != nil || got.LastIndex != last {
+			t.Errorf("with a log up to %d: %+v, %v", last, got, err)
 		}
 	})
 }
