@@ -169,9 +169,9 @@ func (d *directory) check() error {
 	other := ""
 	for _, entry := range entries {
 		switch entry.Name() {
-		case identityFile, boltLogFile, walLogDir, stableFile, snapshotsDir, replacementDir:
+		case identityFile, boltLogFile, walLogDir, stableFile, snapshotsDir:
 			return nil
-		case lockFile, identityFile + temporarySuffix, replacementDir + temporarySuffix, lostAndFound:
+		case lockFile, identityFile + temporarySuffix, replacementDir, replacementDir + temporarySuffix, lostAndFound:
 		default:
 			other = cmp.Or(other, entry.Name())
 		}

@@ -365,6 +365,7 @@ func TestOtherDirectoriesAreLeftAlone(t *testing.T) {
 		"a new file system":    {[]string{"lost+found"}, 0o755, ""},
 		"an interrupted start": {[]string{"LOCK", "node.json.tmp"}, 0o755, ""},
 		"files of others":      {[]string{"lost+found", "passwd", "passwd.tmp"}, 0o755, "such as passwd; choose a new or an empty directory"},
+		"one name of a node":   {[]string{"passwd", "replacement"}, 0o755, "such as passwd"},
 		"writable by everyone": {nil, 0o777, "chmod o-w"},
 	} {
 		t.Run(name, func(t *testing.T) {
