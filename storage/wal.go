@@ -125,6 +125,9 @@ func (l walLog) GetLog(index uint64, entry *raft.Log) error {
 	if first, _ := l.FirstIndex(); index < first || errors.Is(err, fs.ErrClosed) {
 		return raft.ErrLogNotFound
 	}
+	if err == nil && entry.Index != index {
+		return damaged("log entry %d has the index %d", index, entry.Index)
+	}
 	return err
 }
 

@@ -329,3 +329,30 @@ func TestDeletedEntriesAreNotFound(t *testing.T) {
 		}
 	})
 }
+
+// raft-wal verifies only its newest batch. An older entry with a damaged index must not be applied
+// or sent to another node.
+func TestDamagedIndexInAWAL(t *testing.T) {
+	dir := t.TempDir()
+	store := mustOpenWith(t, dir, storage.LogStoreWAL)
+	for index := uint64(1); index <= 3; index++ {
+		mustStore(t, store.Log, entries(index, index))
+	}
+	mustClose(t, store)
+	segments, err := filepath.Glob(filepath.Join(dir, "log.wal", "*.wal"))
+	if err != nil || len(segments) != 1 {
+		t.Fatalf("segments %v, %v", segments, err)
+	}
+	data := mustRead(t, segments[0])
+	data[bytes.Index(data, []byte("entry 2"))-4] ^= 1 // index, term, type and size have one byte each
+	mustWrite(t, segments[0], data)
+
+	if store, err = storage.Open(storage.Config{Dir: dir, NodeID: "n1", Fatal: func(error) {}}); err != nil {
+		t.Fatal(err)
+	}
+	defer mustClose(t, store)
+	var entry raft.Log
+	if err := store.Log.GetLog(2, &entry); !errors.Is(err, storage.ErrDamaged) {
+		t.Errorf("got entry %d, %v", entry.Index, err)
+	}
+}
