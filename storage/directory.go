@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 
@@ -27,10 +28,6 @@ const (
 	// temporarySuffix marks files and directories that are still being written.
 	temporarySuffix = ".tmp"
 )
-
-// snapshotsRetained is how many snapshots are kept: the newest, and the previous one in case the
-// newest cannot be read.
-const snapshotsRetained = 2
 
 // Open opens the data directory of a node, or creates it, and locks it until Close. The
 // error is ErrInUse, ErrOtherNode, ErrOtherLogStore, ErrHigherLevel, ErrDamaged or the
@@ -75,7 +72,7 @@ type directory struct {
 	logStore  LogStore
 	log       logFile
 	stable    *raftboltdb.BoltStore
-	snapshots raft.SnapshotStore
+	snapshots *snapshotFiles
 }
 
 func newDirectory(config Config) *directory {
@@ -309,20 +306,19 @@ func (d *directory) openSnapshots(logger hclog.Logger) error {
 	if err := removeTemporary(path, nil, logger); err != nil {
 		return err
 	}
-	inner, err := raft.NewFileSnapshotStoreWithLogger(d.path, snapshotsRetained, logger.Named("snapshots"))
+	const retainAll = math.MaxInt // see snapshotFiles.removeOld
+	inner, err := raft.NewFileSnapshotStoreWithLogger(d.path, retainAll, logger.Named("snapshots"))
 	if err != nil {
 		return fmt.Errorf("%s: %w", snapshotsDir, err)
 	}
 	d.snapshots = &snapshotFiles{SnapshotStore: inner, path: path, writing: map[string]bool{}}
-	return nil
+	return d.snapshots.removeOld() // a crash may have interrupted it
 }
 
-// checkUnlistedSnapshots looks for snapshots that the store omits because their meta.json is
-// missing or damaged. It returns an error if one is newer than all other data. It removes any that
-// are older than the retained snapshots: they remain if a crash interrupts their removal.
+// checkUnlistedSnapshots returns an error if a snapshot is newer than all data that can be read.
+// The store omits a snapshot whose meta.json is missing or damaged.
 func (d *directory) checkUnlistedSnapshots() error {
-	path := filepath.Join(d.path, snapshotsDir)
-	entries, dirErr := os.ReadDir(path)
+	indexes, dirErr := d.snapshots.indexes()
 	list, listErr := d.snapshots.List()
 	last, logErr := d.log.LastIndex()
 	if err := errors.Join(dirErr, listErr, logErr); err != nil {
@@ -331,18 +327,9 @@ func (d *directory) checkUnlistedSnapshots() error {
 	if len(list) > 0 {
 		last = max(last, list[0].Index)
 	}
-	for _, entry := range entries {
-		var term, index uint64
-		if _, err := fmt.Sscanf(entry.Name(), "%d-%d-", &term, &index); err != nil || !entry.IsDir() {
-			continue
-		}
+	for name, index := range indexes {
 		if index > last {
-			return damaged("the meta.json of snapshot %s is missing or damaged, and the other data ends at entry %d", entry.Name(), last)
-		}
-		if len(list) == snapshotsRetained && index < list[snapshotsRetained-1].Index {
-			if err := os.RemoveAll(filepath.Join(path, entry.Name())); err != nil {
-				return err
-			}
+			return damaged("the meta.json of snapshot %s is missing or damaged, and the other data ends at entry %d", name, last)
 		}
 	}
 	return nil

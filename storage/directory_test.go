@@ -1,6 +1,7 @@
 package storage_test
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -535,5 +536,31 @@ func TestPartlyRemovedSnapshot(t *testing.T) {
 	left, err := filepath.Glob(filepath.Join(dir, "snapshots", "*"))
 	if err != nil || len(left) != 2 || left[0] == old {
 		t.Errorf("snapshots %v, %v", left, err)
+	}
+}
+
+// If the name of the field "ID" is damaged, the library reads an empty ID. To remove that snapshot,
+// it would remove the directory of all snapshots.
+func TestSnapshotWithoutAnID(t *testing.T) {
+	dir := t.TempDir()
+	store := mustOpen(t, dir)
+	defer mustClose(t, store)
+	if err := snapshot(store.Snapshots, 3, "oldest"); err != nil {
+		t.Fatal(err)
+	}
+	paths, err := filepath.Glob(filepath.Join(dir, "snapshots", "*", "meta.json"))
+	if err != nil || len(paths) != 1 {
+		t.Fatalf("snapshots %v, %v", paths, err)
+	}
+	meta, err := os.ReadFile(paths[0])
+	err = errors.Join(err, os.WriteFile(paths[0], bytes.Replace(meta, []byte(`"ID"`), []byte(`"HD"`), 1), 0o600),
+		snapshot(store.Snapshots, 5, "older"), snapshot(store.Snapshots, 9, "newest"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	list, err := store.Snapshots.List()
+	left, _ := filepath.Glob(filepath.Join(dir, "snapshots", "*"))
+	if err != nil || len(list) != 2 || len(left) != 2 {
+		t.Errorf("%d snapshots in the directories %v, %v; want the newest two", len(list), left, err)
 	}
 }

@@ -17,12 +17,15 @@ import (
 const (
 	snapshotContentFile = "state.bin" // the name is fixed in raft.FileSnapshotStore
 
+	// snapshotsRetained is how many snapshots are kept: the newest, and the previous one in case the
+	// newest cannot be read.
+	snapshotsRetained = 2
 	// snapshotSyncBytes is how much of a snapshot is written between two syncs. A sync of the log
 	// waits for everything that was written to the disk before it.
 	snapshotSyncBytes = 1 << 20
 )
 
-// snapshotFiles works around four problems in raft.FileSnapshotStore:
+// snapshotFiles works around five problems in raft.FileSnapshotStore:
 //
 //   - It does not delete the temporary directory of a snapshot that did not fit on the disk, so
 //     that each further attempt needs more space.
@@ -30,6 +33,8 @@ const (
 //   - It syncs a snapshot only at its end. On a slow disk, the log then waits for seconds, and the
 //     watchdog reports that the disk hangs.
 //   - It has no checksum for the index, the term and the size of a snapshot.
+//   - It removes an old snapshot by the ID in its meta.json. If damage makes that ID empty, it
+//     removes all snapshots.
 type snapshotFiles struct {
 	raft.SnapshotStore
 	path string
@@ -78,13 +83,47 @@ func (s *snapshotFiles) Create(version raft.SnapshotVersion, index, term uint64,
 	}
 	temporary := sink.ID() + temporarySuffix
 	// Raft has created the snapshot's files, but does not sync their directory
-	// (hashicorp/raft#744). Sync it now, because Close deletes the snapshot immediately if there
-	// are enough newer ones.
+	// (hashicorp/raft#744).
 	if err := syncPath(filepath.Join(s.path, temporary)); err != nil {
 		return nil, errors.Join(err, sink.Cancel())
 	}
 	s.writing[temporary] = true
 	return &snapshotFile{SnapshotSink: sink, store: s, temporary: temporary}, nil
+}
+
+// indexes returns the index of each complete snapshot by the name of its directory. It includes the
+// snapshots that List omits.
+func (s *snapshotFiles) indexes() (map[string]uint64, error) {
+	entries, err := os.ReadDir(s.path)
+	indexes := map[string]uint64{}
+	for _, entry := range entries {
+		var term, index uint64
+		_, err := fmt.Sscanf(entry.Name(), "%d-%d-", &term, &index)
+		if err == nil && entry.IsDir() && !strings.HasSuffix(entry.Name(), temporarySuffix) {
+			indexes[entry.Name()] = index
+		}
+	}
+	return indexes, err
+}
+
+// removeOld removes all snapshots that are not newer than the retained ones, including damaged ones.
+func (s *snapshotFiles) removeOld() error {
+	indexes, dirErr := s.indexes() // before List, so that a snapshot that ends meanwhile stays
+	list, listErr := s.List()
+	if err := errors.Join(dirErr, listErr); err != nil || len(list) < snapshotsRetained {
+		return err
+	}
+	for _, retained := range list[:snapshotsRetained] {
+		delete(indexes, retained.ID)
+	}
+	for name, index := range indexes {
+		if index <= list[0].Index {
+			if err := os.RemoveAll(filepath.Join(s.path, name)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // snapshotFile is a snapshot that is being written.
@@ -116,7 +155,12 @@ func (s *snapshotFile) contentPath() string {
 }
 
 // Close implements io.Closer.
-func (s *snapshotFile) Close() error { return s.clean(s.SnapshotSink.Close()) }
+func (s *snapshotFile) Close() error {
+	if err := s.clean(s.SnapshotSink.Close()); err != nil {
+		return err
+	}
+	return s.store.removeOld()
+}
 
 // Cancel implements raft.SnapshotSink.
 func (s *snapshotFile) Cancel() error { return s.clean(s.SnapshotSink.Cancel()) }

@@ -56,7 +56,7 @@ func openSnapshotFiles(t *testing.T) *snapshotFiles {
 	if err := d.openSnapshots(hclog.NewNullLogger()); err != nil {
 		t.Fatal(err)
 	}
-	return d.snapshots.(*snapshotFiles)
+	return d.snapshots
 }
 
 func createSnapshot(t *testing.T, snapshots *snapshotFiles) raft.SnapshotSink {
