@@ -50,6 +50,7 @@ type call struct {
 func (h *Handler) serve(ec echo.Context, rt *route, observer routeMetrics) {
 	if w := h.serveCall(ec, rt, observer); w != nil {
 		w.serve()
+		setBusy(ec.Request(), false) // net/http still has to write the end of the reply
 	}
 }
 
@@ -106,9 +107,7 @@ func (c *call) run(ec echo.Context) *counter.Error {
 	if err := c.readBody(); err != nil {
 		return err
 	}
-	if connection := connectionOf(c.r); connection != nil && c.route.action != anyone {
-		connection.busy.Store(true)
-	}
+	setBusy(c.r, c.route.action != anyone)
 	return c.route.handle(c)
 }
 

@@ -17,7 +17,8 @@ import (
 // recently busy one, because clients keep connections open that they may never use again.
 //
 // A connection is busy only while it serves a fully received, authorized request. Incomplete
-// requests therefore cannot lock other clients out.
+// requests therefore cannot lock other clients out. Neither can a rate-limited user with refused
+// calls or unread replies, because such connections are no longer busy.
 type connections struct {
 	max     int // 0: no limit
 	evicted prometheus.Counter
@@ -41,6 +42,13 @@ type connectionKey struct{}
 func connectionOf(r *http.Request) *connection {
 	one, _ := r.Context().Value(connectionKey{}).(*connection)
 	return one
+}
+
+// setBusy sets whether the connection of a request is protected from eviction.
+func setBusy(r *http.Request, busy bool) {
+	if one := connectionOf(r); one != nil {
+		one.busy.Store(busy)
+	}
 }
 
 func newConnections(max int) *connections {

@@ -28,6 +28,7 @@ func (c *call) delayRefusal(err *counter.Error) {
 	if err.Code != counter.RateLimited {
 		return
 	}
+	setBusy(c.r, false)
 	select {
 	case <-time.After(counter.RefusalDelay):
 	case <-c.r.Context().Done():

@@ -49,6 +49,9 @@ func (c *call) replyWith(status int, contentType []string, body []byte) *counter
 		header["Content-Type"] = contentType
 		header["Content-Length"] = []string{strconv.Itoa(len(body))}
 	}
+	if c.caller.UnderLimit() {
+		setBusy(c.r, false) // the client decides how long the write takes
+	}
 	c.status = status
 	c.boundWrite()
 	c.w.WriteHeader(status)

@@ -10,12 +10,14 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
 
 	"tally/counter"
 	"tally/httpapi"
+	"tally/internal/pipenet"
 )
 
 // openServer serves a new API on a free port until the test ends. No goroutine may be
@@ -230,6 +232,53 @@ func TestUnfinishedRequestsDoNotFillThePort(t *testing.T) {
 	close(release)
 	if response := readResponse(t, busy); response.StatusCode != 503 {
 		t.Errorf("the request in progress got %d", response.StatusCode)
+	}
+}
+
+// A user cannot keep connections busy with refused calls, or by not reading the replies.
+func TestOneUserDoesNotFillThePort(t *testing.T) {
+	for _, test := range []struct {
+		name, target string
+		refusal      error
+	}{
+		{"refused calls", "/v1/groups/g/counters", counter.Errorf(counter.RateLimited, "too many calls")},
+		{"unread counters", "/v1/groups/g/counters", nil},
+		{"unread events", "/v1/groups/g/watch", nil},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				defer time.Sleep(counter.RefusalDelay) // until the last handler has returned
+				a := newAPI(t)
+				a.backend.fail = func(context.Context) error { return test.refusal }
+				network := pipenet.New()
+				listener, err := network.Host("server").Listen("server:80")
+				if err != nil {
+					t.Fatal(err)
+				}
+				server := httpapi.Open(httpapi.ServerConfig{Handler: a.handler, Listener: listener, ConnectionsMax: 1})
+				defer func() { _ = server.Close() }()
+				connect := func(requests string) net.Conn {
+					conn, err := network.Host("client").Dial(t.Context(), "server:80")
+					if err != nil {
+						t.Fatal(err)
+					}
+					send(t, conn, requests)
+					return conn
+				}
+				// The replies do not fit into the buffer of the network.
+				user := connect(strings.Repeat("GET "+test.target+" HTTP/1.1\r\nHost: h\r\nX-Tally-User: ann\r\n\r\n", 5000))
+				defer user.Close()
+				for sent := int64(-1); sent != network.Traffic("server", "client").Written; {
+					sent = network.Traffic("server", "client").Written
+					time.Sleep(2 * httpapi.DefaultWatchInterval)
+				}
+				client := connect("GET /livez HTTP/1.1\r\nHost: h\r\n\r\n")
+				defer client.Close()
+				if response := readResponse(t, client); response.StatusCode != 200 {
+					t.Errorf("a new client is answered %d", response.StatusCode)
+				}
+			})
+		})
 	}
 }
 
