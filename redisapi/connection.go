@@ -37,8 +37,8 @@ type connection struct {
 	buffer   []byte
 	filled   int // bytes of an unfinished command at the beginning of buffer
 	// used orders connections for eviction, lowest first. For an authenticated client it is the
-	// time of the last reply in Unix nanoseconds, or busy. Until then it is the connection's ID, so
-	// unauthenticated connections are evicted first.
+	// time of its last activity in Unix nanoseconds, or busy. Until then it is the connection's ID,
+	// so unauthenticated connections are evicted first.
 	used atomic.Int64
 }
 

@@ -279,6 +279,31 @@ func TestIdleConnectionsMakeRoom(t *testing.T) {
 	}
 }
 
+// A pool opens several connections before it sends the first command.
+func TestNewConnectionsDoNotReplaceEachOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		listener := make(pipes)
+		start(t, newMemory(), func(c *redisapi.Config) {
+			_ = c.Listener.Close()
+			c.Listener, c.ConnectionsMax = listener, 2
+		})
+		connect := func() *client {
+			time.Sleep(time.Second)
+			near, far := net.Pipe()
+			t.Cleanup(func() { _ = near.Close() })
+			listener <- far
+			return &client{t, near, bufio.NewReader(near)}
+		}
+		connect().do("PING")
+		connect().do("PING")
+		first, second := connect(), connect()
+		synctest.Wait()
+		if got := first.do("PING") + " " + second.do("PING"); got != "PONG PONG" {
+			t.Error(got)
+		}
+	})
+}
+
 func TestStrangersDoNotReplaceClients(t *testing.T) {
 	addr, _ := start(t, newMemory(), func(c *redisapi.Config) {
 		c.ConnectionsMax = 2

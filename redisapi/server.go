@@ -136,15 +136,19 @@ func (s *Server) open(conn net.Conn) {
 	if s.config.ConnectionsMax > 0 && len(s.connections) > s.config.ConnectionsMax {
 		s.evictLocked()
 	}
-	c.used.Store(s.lastID)
+	if s.config.Authenticate == nil {
+		c.used.Store(time.Now().UnixNano())
+	} else {
+		c.used.Store(s.lastID)
+	}
 	s.serving.Go(func() {
 		defer s.close(c)
 		c.serve()
 	})
 }
 
-// evictLocked closes the oldest connection that has sent no authenticated command, or else the one
-// that has been idle longest.
+// evictLocked closes the oldest connection that still needs a token, or else the one that has been
+// idle longest.
 func (s *Server) evictLocked() {
 	var idlest *connection
 	for c := range s.connections {
