@@ -79,7 +79,7 @@ func (b *body) enter(begin jsontext.Kind, param, what, wanted string) *counter.E
 	case begin:
 		_, err := b.json.ReadToken()
 		return syntaxError(err)
-	case 0:
+	case 0, '}', ']':
 		return b.malformed()
 	default:
 		if what == "" {
@@ -111,7 +111,7 @@ func (b *body) text(param string) (string, *counter.Error) {
 	case '"':
 		text, err := b.unquote()
 		return string(text), err
-	case 0:
+	case 0, '}', ']':
 		return "", b.malformed()
 	default:
 		return "", counter.Errorf(counter.InvalidRequest, "%s is %s; send a string", shorten(param), kindName(kind)).WithParam(param)
@@ -124,7 +124,7 @@ func (b *body) boolean(param string) (bool, *counter.Error) {
 	case 't', 'f':
 		_, err := b.json.ReadToken()
 		return kind == 't', syntaxError(err)
-	case 0:
+	case 0, '}', ']':
 		return false, b.malformed()
 	default:
 		return false, counter.Errorf(counter.InvalidRequest, "%s is %s; send true or false", shorten(param), kindName(kind)).WithParam(param)
@@ -149,7 +149,7 @@ func (b *body) value(path ...string) (int64, *counter.Error) {
 			return 0, err
 		}
 		digits = text
-	case 0:
+	case 0, '}', ']':
 		return 0, b.malformed()
 	default:
 		return 0, counter.Errorf(counter.InvalidValue, "a value is %s; send a whole number such as 7, -7 or \"7\"", kindName(kind)).WithParam(fieldPath(path))
