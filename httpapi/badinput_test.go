@@ -322,6 +322,7 @@ func TestDetailsSayWhatToDo(t *testing.T) {
 		{a.do("POST", "/v1/batch", `{"operations":[}`), `the body is not JSON`},
 		{a.get("/v1/groups/g/counters?Keys=a"), `did you mean "key"?`},
 		{a.get("/v1/groups?lmit=5"), `did you mean "limit"?`},
+		{a.get("/v1/watch?prefix=a&cursor=now"), `of an earlier reply","code"`},
 		{a.get("/livez?pretty"), `none is allowed here`},
 		{a.do("POST", "/v1/batch", `{"operations":[{"op":"increse"}]}`), `did you mean "increase"?`},
 		{a.do("POST", "/v1/groups/g/counters/a", ""), `it takes OPTIONS, DELETE, GET, HEAD, PUT`},

@@ -50,7 +50,7 @@ func parsePosition(text string) (position, *counter.Error) {
 		valid = valid && err == nil && len(second) == clusterTagDigits
 	}
 	if !valid {
-		return position{}, counter.Errorf(counter.InvalidRequest, "%s is not a position; send \"cursor\" or \"revision\" of an earlier reply, or \"now\"", shorten(text))
+		return position{}, counter.Errorf(counter.InvalidRequest, "%s is not a position; send \"cursor\" or \"revision\" of an earlier reply", shorten(text))
 	}
 	return position{revision: uint64(revision), cluster: clusterTag(tag)}, nil
 }

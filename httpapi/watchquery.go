@@ -17,6 +17,7 @@ func (q *query) setAfter(text string) *counter.Error {
 	if text != "now" {
 		var err *counter.Error
 		if after, err = parsePosition(text); err != nil {
+			err.Detail += `, or "now"`
 			return err
 		}
 	}
