@@ -134,3 +134,14 @@ func (c *connections) drain(writeTimeout time.Duration) {
 		}
 	}
 }
+
+// endUnlessBusy closes the connections that wait for their client, such as for the rest of a body.
+func (c *connections) endUnlessBusy() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, element := range c.open {
+		if conn := element.Value.(*connection); !conn.busy.Load() {
+			conn.end()
+		}
+	}
+}

@@ -26,8 +26,8 @@ const (
 	idleTimeout    = 2 * time.Minute  // between two requests
 	headerBytesMax = 32 << 10         // request line and headers; allows for 20 long keys
 
-	// drainWriteTimeout limits writes that are in progress at shutdown.
-	drainWriteTimeout = time.Second
+	// drainTimeout limits writes and incomplete requests that are in progress at shutdown.
+	drainTimeout = time.Second
 )
 
 // ServerConfig is what a Server needs. Handler and Listener are required.
@@ -147,8 +147,9 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	var drained sync.WaitGroup
 	drained.Go(func() {
 		<-s.done // no more connections are accepted
-		s.connections.drain(drainWriteTimeout)
+		s.connections.drain(drainTimeout)
 	})
+	defer time.AfterFunc(drainTimeout, s.connections.endUnlessBusy).Stop()
 	err := s.http.Shutdown(ctx)
 	err = errors.Join(err, s.Close())
 	drained.Wait()

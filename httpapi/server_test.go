@@ -142,6 +142,41 @@ func TestShutdownDoesNotWaitForSilentConnections(t *testing.T) {
 	}
 }
 
+// The time to send a body is longer than a shutdown may take, and net/http also waits for the bodies
+// of strangers. A request that the backend is working on still gets its reply.
+func TestShutdownDoesNotWaitForUnfinishedRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := serveStreams(t, withTokens(t))
+		s.backend.fail = func(context.Context) error {
+			time.Sleep(2 * time.Second)
+			return nil
+		}
+		token := "Authorization: " + restricted(t, nil, nil) + "\r\n"
+		var last net.Conn
+		for _, request := range []string{
+			"POST /v1/batch HTTP/1.1\r\nHost: h\r\nContent-Length: 1000\r\n\r\n{",
+			"POST /v1/batch HTTP/1.1\r\nHost: h\r\n" + token + "Content-Length: 1000\r\n\r\n{",
+			"GET /v1/groups/g/counters HTTP/1.1\r\nHost: h\r\n" + token + "\r\n",
+		} {
+			conn, err := s.network.Host("client").Dial(t.Context(), "server:80")
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer conn.Close()
+			send(t, conn, request)
+			last = conn
+		}
+		synctest.Wait()
+		began := time.Now()
+		if err := s.server.Shutdown(t.Context()); err != nil || time.Since(began) > 3*time.Second {
+			t.Errorf("shutdown took %v: %v", time.Since(began), err)
+		}
+		if response := readResponse(t, last); response.StatusCode != 200 {
+			t.Errorf("the request in progress got %d", response.StatusCode)
+		}
+	})
+}
+
 // TestNewClientsAreAnsweredWhereIdleOnesFillTheServer: idle connections are closed for
 // new ones. One with a request in progress stays.
 func TestNewClientsAreAnsweredWhereIdleOnesFillTheServer(t *testing.T) {

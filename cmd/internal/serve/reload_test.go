@@ -123,7 +123,7 @@ func TestDrainTime(t *testing.T) {
 
 // TestShutdownTimeout: a request that does not end is abandoned, and the node says so.
 func TestShutdownTimeout(t *testing.T) {
-	p := start(t, append(onFreePorts(t), "--shutdown-timeout=1s")...)
+	p := start(t, append(onFreePorts(t), "--shutdown-timeout=200ms")...)
 	base, _, _ := strings.Cut(p.urls[0], "/v1/")
 	conn, err := net.Dial("tcp", strings.TrimPrefix(base, "http://"))
 	if err != nil {
@@ -137,7 +137,7 @@ func TestShutdownTimeout(t *testing.T) {
 	if line, err := bufio.NewReader(conn).ReadString('\n'); !strings.Contains(line, "100 Continue") {
 		t.Fatalf("got %q: %v", line, err)
 	}
-	if exit, err := p.End(syscall.SIGTERM, endTimeout); exit.Code != 1 || !strings.Contains(p.output(t), "did not end within 1s (--shutdown-timeout)") {
+	if exit, err := p.End(syscall.SIGTERM, endTimeout); exit.Code != 1 || !strings.Contains(p.output(t), "did not end within 200ms (--shutdown-timeout)") {
 		t.Errorf("%v: %v", exit, err)
 	}
 }
