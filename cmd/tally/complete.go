@@ -2,7 +2,10 @@ package main
 
 import (
 	"context"
+	"slices"
+	"strings"
 	"time"
+	"unicode"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -27,7 +30,16 @@ func (p *program) complete(ctx context.Context, ask func(context.Context, *clien
 			return nil
 		})
 	}
-	return words, cobra.ShellCompDirectiveNoFileComp
+	return slices.DeleteFunc(words, isUnsafeWord), cobra.ShellCompDirectiveNoFileComp
+}
+
+// isUnsafeWord reports whether a name could be taken for a flag or for shell syntax. Any user can
+// choose names. Bash inserts the common prefix of several completions without quotes, and cobra's
+// script evaluates the command line at the next Tab.
+func isUnsafeWord(name string) bool {
+	return strings.HasPrefix(name, "-") || strings.ContainsFunc(name, func(c rune) bool {
+		return !unicode.In(c, unicode.Letter, unicode.Mark, unicode.Digit) && !strings.ContainsRune("-_.:/@#+", c)
+	})
 }
 
 func (p *program) completeGroups(c *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
