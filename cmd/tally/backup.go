@@ -77,7 +77,7 @@ func (p *program) writeBackup(ctx context.Context, name string, write func(conte
 // createFile creates or replaces a file atomically and durably. Only the owner can read it. If
 // write fails, an existing file is unchanged.
 func createFile(name string, write func(io.Writer) error) (err error) {
-	if info, err := os.Stat(name); err == nil && !info.Mode().IsRegular() {
+	if info, err := os.Lstat(name); err == nil && !info.Mode().IsRegular() {
 		return usagef("%s exists and is not a file; choose another name, or - for standard output", name)
 	}
 	dir := filepath.Dir(name)
