@@ -138,7 +138,10 @@ func (p *program) bench(ctx context.Context, b *benchFlags) error {
 		if b.work == "batch" {
 			report.Batch = b.batch
 		}
-		return errors.Join(p.print(benchDocument(&report)), b.writePlot(&report), clusterErr, b.clean(ctx, calls, int(sent.Load())))
+		if err = errors.Join(p.write(benchDocument(&report)), b.writePlot(&report), clusterErr); err != nil {
+			err = outputError{err}
+		}
+		return errors.Join(err, b.clean(ctx, calls, int(sent.Load())))
 	})
 }
 
@@ -200,7 +203,7 @@ func (b *benchFlags) clean(ctx context.Context, calls *client.Client, requests i
 			operations = append(operations, counter.Operation{Kind: counter.Delete, Group: fmt.Sprintf("%s%06d", b.prefix, i), All: true})
 		}
 		if _, err := calls.Batch(ctx, operations); err != nil {
-			return fmt.Errorf("not all groups that begin with %q were deleted: %w", b.prefix, err)
+			return counter.Errorf(counter.OutcomeUnknown, "groups that begin with %q may remain: %v", b.prefix, err)
 		}
 	}
 	return nil
