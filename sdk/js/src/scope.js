@@ -11,7 +11,8 @@ export class Scope {
   #controller = new AbortController()
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   #timer
-  #end = new AbortController()
+  /** @type {(() => void)[]} remove the listeners from the given signals */
+  #removals = []
 
   /**
    * @param {(AbortSignal | undefined)[]} signals
@@ -20,7 +21,10 @@ export class Scope {
   constructor(signals, ms) {
     for (const signal of signals) {
       if (signal?.aborted) this.abort(signal.reason)
-      signal?.addEventListener('abort', () => this.abort(signal.reason), { signal: this.#end.signal })
+      const abort = () => this.abort(signal?.reason)
+      // Node.js 20 forgets the option signal of addEventListener when it collects garbage.
+      signal?.addEventListener('abort', abort)
+      this.#removals.push(() => signal?.removeEventListener('abort', abort))
     }
     this.extend(ms)
   }
@@ -69,7 +73,7 @@ export class Scope {
 
   end() {
     clearTimeout(this.#timer)
-    this.#end.abort()
+    for (const remove of this.#removals) remove()
   }
 }
 

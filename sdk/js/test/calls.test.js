@@ -1,7 +1,10 @@
 // Calls when nodes and connections fail: docs/api.md, "After a timeout".
 
 import assert from 'node:assert/strict'
+import { getEventListeners } from 'node:events'
 import { test } from 'node:test'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import { Endpoints } from '../src/endpoints.js'
 import { TIM } from '../src/index.js'
 import { send } from '../src/request.js'
@@ -225,6 +228,19 @@ test('the reason of an abort says nothing about the call', async (t) => {
   assert.deepEqual([unknown.reason, unknown.definite], ['outcome_unknown', false])
   const aborted = await tim.increaseGroupCounter({ ...increase, signal: AbortSignal.abort(unknown) }).catch((error) => error)
   assert.deepEqual([aborted.reason, aborted.definite, aborted.idempotencyKey], ['aborted', true, undefined])
+})
+
+test('calls that share a signal leave no listeners', async (t) => {
+  setFlagsFromString('--expose-gc')
+  const collectGarbage = runInNewContext('gc')
+  const node = await FakeNode.start(t, [], (request, response) => {
+    collectGarbage()
+    increased(request, response)
+  })
+  const tim = client(node)
+  const { signal } = new AbortController()
+  await Promise.all([1, 2, 3].map(() => tim.increaseGroupCounter({ ...increase, signal })))
+  assert.equal(getEventListeners(signal, 'abort').length, 0)
 })
 
 test('a client that is destroyed ends its calls', async (t) => {
