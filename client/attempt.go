@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptrace"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -162,6 +163,12 @@ func (c *Client) newRequest(ctx context.Context, to *endpoint, r *request) (*htt
 	}
 	if c.config.user != "" {
 		request.Header.Set("X-Tally-User", c.config.user)
+	}
+	// A node that finds no leader must say so before the attempt ends. Otherwise the outcome is
+	// unknown. A tenth of the time is left for the network.
+	if deadline, ok := ctx.Deadline(); ok {
+		ms := max(time.Until(deadline).Milliseconds()*9/10, 1)
+		request.Header.Set("X-Tally-Timeout", strconv.FormatInt(ms, 10)+"ms")
 	}
 	return request, nil
 }

@@ -2,6 +2,7 @@ package client_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"math/rand/v2"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"tally/client"
+	"tally/counter"
 	"tally/internal/clustertest"
 )
 
@@ -185,6 +187,22 @@ func TestClusterIsLearned(t *testing.T) {
 		c.Node("n1").Crash()
 		if value, err := made.Counter("g", "k").Add(t.Context(), 1); err != nil || value != 1 {
 			t.Errorf("%d, %v", value, err)
+		}
+	})
+}
+
+// A node waits for a leader longer than an attempt lasts. It must answer before the client gives up,
+// or the outcome of every change would be unknown.
+func TestWithoutAMajorityTheErrorIsDefinite(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		c.Node("n2").Crash()
+		c.Node("n3").Crash()
+		c.WaitFor("n1 to know no leader", func() bool { return c.Node("n1").LeaderID() == "" })
+		likes := dialCluster(t, c, "client", client.WithoutDiscovery()).Counter("room", "likes")
+		ctx, cancel := context.WithTimeout(t.Context(), client.DefaultTimeout)
+		defer cancel()
+		if _, err := likes.Add(ctx, 1); !errors.Is(err, counter.NoLeader) {
+			t.Errorf("%v, want no_leader", err)
 		}
 	})
 }

@@ -10,6 +10,8 @@ info:
     key `a%2Fb`. Unknown query parameters and fields, duplicate names, data after the JSON object, and a body where
     none is expected are errors. HEAD works wherever GET does, and OPTIONS on every path.
 
+    The header `X-Tally-Timeout`, such as `500ms`, shortens how long the node waits for the cluster.
+
     Every error is an `application/problem+json` (RFC 9457). `definite` says whether *this attempt* certainly changed
     nothing; see docs/api.md.
 servers:

@@ -32,6 +32,7 @@ type call struct {
 	group, key, id string             // the parameters of the path, decoded
 	file           string             // name of the requested console file
 	condition      counter.Condition
+	timeout        time.Duration // how long the backend may take
 	idempotencyKey string
 	query          query
 	body           *body
@@ -187,7 +188,7 @@ func (c *call) decodePath(ec echo.Context) *counter.Error {
 
 // context limits how long the backend may take for this request.
 func (c *call) context() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(c.r.Context(), c.handler.config.RequestTimeout)
+	return context.WithTimeout(c.r.Context(), c.timeout)
 }
 
 // asError returns the *counter.Error in err. Any other error is a bug in the server:

@@ -61,7 +61,7 @@ func TestCrossOrigin(t *testing.T) {
 				}
 			}
 			if preflight.header.Get("Access-Control-Allow-Methods") != "POST, OPTIONS" ||
-				preflight.header.Get("Access-Control-Allow-Headers") != "Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Last-Event-ID, Prefer, X-Request-Id, X-Tally-User" {
+				preflight.header.Get("Access-Control-Allow-Headers") != "Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Last-Event-ID, Prefer, X-Request-Id, X-Tally-Timeout, X-Tally-User" {
 				t.Errorf("preflight: %v", preflight.header)
 			}
 		})

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"time"
 
 	"tally/counter"
 )
@@ -17,6 +18,9 @@ func (c *call) decodeHeaders() *counter.Error {
 		return counter.Errorf(counter.InvalidRequest, "the watch has more than %d header fields; send fewer", watchFieldsMax)
 	}
 	if err := c.decodeCondition(); err != nil {
+		return err
+	}
+	if err := c.decodeTimeout(); err != nil {
 		return err
 	}
 	return c.decodeIdempotencyKey()
@@ -75,6 +79,25 @@ func parseETag(lines []string) (revision uint64, ok bool) {
 	}
 	revision, err := strconv.ParseUint(text[1:len(text)-1], 10, 64)
 	return revision, err == nil
+}
+
+// decodeTimeout reads the X-Tally-Timeout header, which can only shorten the node's own timeout.
+func (c *call) decodeTimeout() *counter.Error {
+	c.timeout = c.handler.config.RequestTimeout
+	lines, given := c.r.Header["X-Tally-Timeout"]
+	if !given {
+		return nil
+	}
+	timeout, err := time.ParseDuration(lines[0])
+	if err != nil || timeout <= 0 || len(lines) > 1 {
+		return counter.Errorf(counter.InvalidRequest, "X-Tally-Timeout takes one positive duration, such as 500ms or 2s").WithParam("X-Tally-Timeout")
+	}
+	if c.caller.UnderLimit() {
+		// Otherwise a user could fill the queues with calls that end before the limit refuses them.
+		timeout = max(timeout, counter.RefusalDelay)
+	}
+	c.timeout = min(c.timeout, timeout)
+	return nil
 }
 
 // decodeIdempotencyKey reads and validates the Idempotency-Key header.

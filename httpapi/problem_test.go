@@ -125,6 +125,33 @@ func TestBackendHasADeadline(t *testing.T) {
 	})
 }
 
+func TestClientShortensTheDeadline(t *testing.T) {
+	for _, c := range []struct {
+		header, user string
+		code         counter.Code
+		took         time.Duration
+	}{
+		{"1ms", "", counter.NoLeader, time.Millisecond},
+		{"1ms", "ann", counter.NoLeader, counter.RefusalDelay},
+		{"1h", "", counter.NoLeader, httpapi.DefaultRequestTimeout},
+		{"0s", "", counter.InvalidRequest, 0},
+		{"3", "", counter.InvalidRequest, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			a := newAPI(t)
+			a.backend.fail = func(ctx context.Context) error {
+				<-ctx.Done()
+				return counter.Errorf(counter.NoLeader, "no leader is known")
+			}
+			started := time.Now()
+			a.do("POST", "/v1/groups/g/counters/a/increase", "", "X-Tally-Timeout", c.header, "X-Tally-User", c.user).problem(c.code)
+			if took := time.Since(started); took != c.took {
+				t.Errorf("%s: took %v, want %v", c.header, took, c.took)
+			}
+		})
+	}
+}
+
 func TestRequestIDs(t *testing.T) {
 	a := newAPI(t)
 	for id, kept := range map[string]bool{
