@@ -18,8 +18,8 @@ func (n *Node) Backup(ctx context.Context, stale bool) (write func(io.Writer) er
 			return nil, err
 		}
 	}
-	if n.machine.ClusterID() == "" {
-		return nil, counter.Errorf(counter.NoLeader, "%s has not applied any data of its cluster, so the backup would be empty; ask another node", n.config.NodeID)
+	if err := n.checkHasState(); err != nil {
+		return nil, err
 	}
 	return func(to io.Writer) error { return n.machine.Backup(untilDone{n.tasks.ctx, to}) }, nil
 }

@@ -60,10 +60,22 @@ func (n *Node) Holds(ctx context.Context, caller counter.Caller, group, after st
 // admitRead counts a read against the call limit, and waits until the local state is recent enough
 // to serve the read.
 func (n *Node) admitRead(ctx context.Context, caller counter.Caller, stale bool) (*counter.Quota, *counter.Error) {
-	if stale {
-		return n.limits.admitRead(n.limits.StaleReads, caller)
+	if !stale {
+		return n.waitLinearizable(ctx, caller)
 	}
-	return n.waitLinearizable(ctx, caller)
+	if err := n.checkHasState(); err != nil {
+		return nil, err
+	}
+	return n.limits.admitRead(n.limits.StaleReads, caller)
+}
+
+// checkHasState refuses a stale read if the node has applied nothing, such as after a restart without
+// a snapshot or a leader. The read would say that no counter exists.
+func (n *Node) checkHasState() *counter.Error {
+	if n.machine.ClusterID() == "" {
+		return counter.Errorf(counter.NoLeader, "%s has not applied any data of its cluster; ask another node", n.config.NodeID)
+	}
+	return nil
 }
 
 // waitLinearizable waits until this node has applied every change that was acknowledged before the

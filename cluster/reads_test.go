@@ -129,3 +129,18 @@ func TestEveryNodeShowsAcknowledgedChanges(t *testing.T) {
 		}
 	})
 }
+
+// A restarted node applies its log only after it has heard from a leader. Until then, it must not
+// answer that the counters do not exist.
+func TestStaleReadOfANodeThatHasAppliedNothing(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		n := c.WaitLeader()
+		mustIncrease(t, n, 1)
+		n.Crash()
+		c.Isolate(n)
+		n.Start()
+		if reply := n.ReadStale(group); reply.Code != "no_leader" {
+			t.Errorf("%v, want no_leader", reply)
+		}
+	})
+}
