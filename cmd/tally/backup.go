@@ -45,6 +45,9 @@ program that reads it there must look at the exit code.`,
 		if *check {
 			return p.checkBackup(args[0])
 		}
+		if err := p.checkOneCluster(c.Context()); err != nil {
+			return err
+		}
 		return p.with(func(calls *client.Client) error {
 			write := calls.Backup
 			if *stale {

@@ -54,7 +54,7 @@ a shell script.
 Exit codes:
   0  OK        there is a leader, all members answer, and their data agrees
   1  WARNING   a member does not answer or is behind, but everything works
-  2  CRITICAL  no node answers, no leader, too few voters, data that differs, or a failed probe
+  2  CRITICAL  no node answers, no leader, too few voters, data that differs, two clusters, or a failed probe
   3  UNKNOWN   the check was not possible: wrong arguments, or no permission
 
 --probe also makes a change and reads it back: it increases the counter "probe" of the given group.`,
@@ -74,6 +74,9 @@ Exit codes:
 			return err
 		}
 		result := flags.judge(assess(cluster))
+		if err := p.checkOneCluster(c.Context()); err != nil {
+			result.add(checkCritical, "%v", err)
+		}
 		if flags.probe != "" {
 			flags.runProbe(c, p, &result)
 		}

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -136,20 +138,9 @@ func statusDocument(cluster counter.Cluster) document {
 func (p *program) askCluster(ctx context.Context) (counter.Cluster, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	type answer struct {
-		cluster counter.Cluster
-		err     error
-	}
-	answers := make(chan answer, len(p.settings.Endpoints))
-	for _, endpoint := range p.settings.Endpoints {
-		calls, err := p.clientOf([]string{endpoint}, client.WithoutDiscovery())
-		if err != nil {
-			return counter.Cluster{}, err
-		}
-		go func() {
-			cluster, err := calls.Cluster(ctx)
-			answers <- answer{cluster, errors.Join(err, calls.Close())}
-		}()
+	answers, err := p.askEndpoints(ctx)
+	if err != nil {
+		return counter.Cluster{}, err
 	}
 	best := <-answers
 	for range len(p.settings.Endpoints) - 1 {
@@ -162,4 +153,57 @@ func (p *program) askCluster(ctx context.Context) (counter.Cluster, error) {
 		}
 	}
 	return best.cluster, best.err
+}
+
+// compareTimeout is how long checkOneCluster waits for an endpoint. Nodes answer within half a
+// second, even if other members do not.
+const compareTimeout = 2 * time.Second
+
+// checkOneCluster returns an error if the endpoints that answer belong to different clusters. A node
+// that has lost its disk may have started one of its own.
+func (p *program) checkOneCluster(ctx context.Context) error {
+	endpoints := p.settings.Endpoints
+	if len(endpoints) == 1 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, min(compareTimeout, p.settings.Timeout))
+	defer cancel()
+	answers, err := p.askEndpoints(ctx)
+	if err != nil {
+		return err
+	}
+	var first endpointAnswer
+	for range endpoints {
+		switch next := <-answers; {
+		case next.cluster.ClusterID == "":
+		case first.cluster.ClusterID == "":
+			first = next
+		case next.cluster.ClusterID != first.cluster.ClusterID:
+			return fmt.Errorf("%s and %s belong to different clusters; compare them with: tally status --endpoints ADDRESS", first.endpoint, next.endpoint)
+		}
+	}
+	return nil
+}
+
+// endpointAnswer is the cluster as one endpoint sees it.
+type endpointAnswer struct {
+	endpoint string
+	cluster  counter.Cluster
+	err      error
+}
+
+// askEndpoints asks all endpoints at once. The channel receives one answer for each of them.
+func (p *program) askEndpoints(ctx context.Context) (<-chan endpointAnswer, error) {
+	answers := make(chan endpointAnswer, len(p.settings.Endpoints))
+	for _, endpoint := range p.settings.Endpoints {
+		calls, err := p.clientOf([]string{endpoint}, client.WithoutDiscovery())
+		if err != nil {
+			return nil, err
+		}
+		go func() {
+			cluster, err := calls.Cluster(ctx)
+			answers <- endpointAnswer{endpoint, cluster, errors.Join(err, calls.Close())}
+		}()
+	}
+	return answers, nil
 }

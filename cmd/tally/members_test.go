@@ -4,6 +4,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -32,5 +33,25 @@ func TestEndpointsAreAskedAtOnce(t *testing.T) {
 	cluster, err := p.askCluster(t.Context())
 	if err != nil || cluster.Leader == nil {
 		t.Errorf("%+v, %v", cluster, err)
+	}
+}
+
+// A node that has lost its disk may have started a cluster of its own.
+func TestEndpointsOfTwoClusters(t *testing.T) {
+	var endpoints []string
+	for _, id := range []string{"first", "second"} {
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			_, _ = io.WriteString(w, `{"clusterId":"`+id+`","node":"n1","leader":{"id":"n1","url":""},"members":[{"id":"n1","voter":true,"reachable":true}]}`)
+		}))
+		t.Cleanup(node.Close)
+		endpoints = append(endpoints, node.URL)
+	}
+	for line, want := range map[string]int{"check": checkCritical, "backup -": exitFailure} {
+		var out strings.Builder
+		p := &program{Stdout: &out, Stderr: &out}
+		code := p.Run(t.Context(), strings.Fields(line+" --timeout 1m -e "+strings.Join(endpoints, ",")))
+		if code != want || !strings.Contains(out.String(), "different clusters") {
+			t.Errorf("%s: exit code %d, want %d: %s", line, code, want, &out)
+		}
 	}
 }
