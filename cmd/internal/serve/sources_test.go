@@ -102,6 +102,7 @@ func TestWrongSources(t *testing.T) {
 		{"unknown key", nil, nil, "data-dri: x", "tally.yaml: data-dri is not a setting; did you mean data-dir?"},
 		{"nested key", nil, nil, "node:\n  id: n1", "tally.yaml: node.id is not a setting; did you mean node-id?"},
 		{"duplicate key", nil, nil, "node-id: n1\nnode-id: n2", `mapping key "node-id" already defined`},
+		{"a mapping that contains itself", nil, nil, "a: &x {b: *x}", "tally.yaml: a.b is not a setting"},
 		{"two documents", nil, nil, "node-id: n1\n---\nidentity: jwt", "more than one YAML document"},
 		{"broken file", nil, nil, "node-id: [n1", "tally.yaml: yaml:"},
 		{"not a mapping", nil, nil, "- node-id", "tally.yaml: yaml:"},
