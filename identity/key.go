@@ -69,8 +69,8 @@ func NewSecret(data []byte) (Key, error) {
 	if text := bytes.TrimRight(data, "\r\n"); isText(text) {
 		data = text
 	}
-	if bytes.Contains(data, []byte("-----BEGIN ")) {
-		return Key{}, errors.New("it is a PEM file and not a secret; HS256 needs random bytes: openssl rand -base64 48")
+	if bytes.Contains(data, []byte("-----BEGIN ")) || bytes.Contains(data, []byte(`"kty"`)) {
+		return Key{}, errors.New("it is a PEM or JWKS file and not a secret; HS256 needs random bytes: openssl rand -base64 48")
 	}
 	if len(data) < SecretBytesMin {
 		return Key{}, fmt.Errorf("it has %d bytes, but at least %d are needed; create one: openssl rand -base64 48", len(data), SecretBytesMin)

@@ -76,6 +76,7 @@ func TestSecretFiles(t *testing.T) {
 		{"31 characters and a line end", 0o600, strings.Repeat("x", 31) + "\n", "31 bytes"},
 		{"empty", 0o600, "", "0 bytes"},
 		{"open to all", 0o604, secretText, "chmod o="},
+		{"a set of public keys", 0o600, `{"keys":[{"kty":"OKP","x":"` + secretText + `"}]}`, "JWKS"},
 		{"a public key", 0o600, "-----BEGIN PUBLIC KEY-----\n" + secretText, "PEM"},
 		{"too large", 0o600, strings.Repeat("x", identity.FileBytesMax+1), "larger than"},
 	} {
