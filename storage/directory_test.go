@@ -564,3 +564,15 @@ func TestSnapshotWithoutAnID(t *testing.T) {
 		t.Errorf("%d snapshots in the directories %v, %v; want the newest two", len(list), left, err)
 	}
 }
+
+// Operators may let the node's user enter the parent directory, but not list it. Root can list every
+// directory, so this test shows the problem only for other users.
+func TestParentThatCannotBeRead(t *testing.T) {
+	parent := t.TempDir()
+	dir := filepath.Join(parent, "data")
+	if err := errors.Join(os.Mkdir(dir, 0o700), os.Chmod(parent, 0o100)); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.Chmod(parent, 0o700) })
+	mustClose(t, mustOpen(t, dir))
+}
