@@ -36,6 +36,9 @@ func Restore(backup io.Reader, dir, nodeID string, logStore storage.LogStore) (f
 // ErrUnfinished means that Restore or Recover failed, but the node may start as a new cluster.
 var ErrUnfinished = storage.ErrUnfinished
 
+// ErrDamaged means that Recover cannot read all data of the node.
+var ErrDamaged = storage.ErrDamaged
+
 // ErrMembersRun means that Recover can reach other members of the cluster.
 var ErrMembersRun = errors.New("other members still run")
 
