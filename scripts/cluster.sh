@@ -155,6 +155,8 @@ start_node() {
     paused) die "$id is paused: $self resume $id" ;;
   esac
   require_free_ports "$id"
+  # shellcheck disable=SC2086 # IDs are words
+  [ "$nodes" -eq 1 ] || ! await_down 0 $ids || die "all nodes are down: $self up"
   started=$id
   trap 'abandon "interrupted"' INT TERM HUP
   launch "$id" || abandon "$id could not be started"
@@ -403,7 +405,7 @@ state_of() { # $1: node ID
 
 signal_node() { # $1: signal, $2: node ID
   local pid
-  pid=$(pid_of "$2") && kill "-$1" "$pid"
+  pid=$(pid_of "$2") && kill "-$1" "$pid" 2>/dev/null # it may have ended meanwhile
 }
 
 # stop_nodes stops all nodes at once, and kills those that do not stop in time.

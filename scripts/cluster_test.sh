@@ -125,6 +125,7 @@ main() {
   wait $! || fail "down failed"
   ! grep -l "did not stop\|stopped itself" "$TALLY_CLUSTER_DIR"/n?/log || fail "a node did not stop cleanly"
   ports_are_free
+  refuses "all nodes are down: .*scripts/cluster.sh up" "$cluster" start n1
   quietly "$cluster" up
   reads ${http}2
 
