@@ -44,10 +44,11 @@ type Config struct {
 	ConnectionsMax int
 	// RequestTimeout is how long the backend may take for one command.
 	RequestTimeout time.Duration
-	Now            func() time.Time
-	Version        string
-	Logger         hclog.Logger
-	Registerer     prometheus.Registerer
+	// Now returns the cluster's time, by which counters expire.
+	Now        func() time.Time
+	Version    string
+	Logger     hclog.Logger
+	Registerer prometheus.Registerer
 }
 
 // Server owns a listener, its connections, and their goroutines.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"time"
 
 	"tally/httpapi"
 	"tally/identity"
@@ -22,7 +23,7 @@ func (n *Node) openRedis(listener net.Listener, handler *httpapi.Handler, authen
 		UserOperationsMax: n.config.UserOperationsMax,
 		ConnectionsMax:    n.accepts.redis,
 		RequestTimeout:    n.config.RequestTimeout,
-		Now:               n.config.Clock,
+		Now:               func() time.Time { return n.config.Clock().Add(-n.cluster.ClockSkew()) },
 		Version:           n.config.Version,
 		Logger:            n.config.Logger.Named("redisapi"),
 		Registerer:        n.config.Metrics,
