@@ -22,7 +22,10 @@ func (m *membership) add(ctx context.Context, request membershipRequest) *counte
 		return err
 	}
 	if server, ok := m.raft.server(request.ID); ok && string(server.Address) == request.PeerAddr && (server.Suffrage == raft.Voter || !request.Voter) {
-		return nil
+		// The configuration may be uncommitted. It is committed once a later entry is, so repeat
+		// this node's record, which changes nothing.
+		self, _ := m.raft.machine.Member(m.config.NodeID)
+		return m.proposer.proposeCommand(ctx, &fsm.Command{Type: fsm.TypeMember, Member: self}, false)
 	}
 	if request.ID == m.config.NodeID {
 		return counter.Errorf(counter.InvalidRequest, "%s leads this cluster and cannot be added to it", request.ID).WithParam("id")

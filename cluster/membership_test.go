@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -9,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"tally/counter"
 	"tally/internal/certs"
@@ -201,6 +204,30 @@ func TestHalfAddedMemberIsNoDefiniteError(t *testing.T) {
 			t.Error(reply)
 		}
 		waitVoter(t, c, "n4")
+	})
+}
+
+// The leader is cut off just before it promotes a new node. The client gives up, and repeats its
+// request while the uncommitted promotion is in the leader's configuration.
+func TestUncommittedPromotionIsNotAcknowledged(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		n4 := c.Add("n4")
+		joinThrough(n4, "nobody:9101")
+		n4.Start()
+		c.Delay(n4, leader, 30*time.Millisecond) // the leader learns late that n4 has caught up
+		node := leader.Process().Cluster()
+		ctx, cancel := context.WithCancel(t.Context())
+		go func() { _, _ = node.AddMember(ctx, counter.NewMember{ID: "n4", PeerAddr: "n4:9101", Voter: true}) }()
+		c.WaitFor("n4 to be a non-voter", func() bool { return node.ConfigurationIndex() > 1 })
+		c.Isolate(leader, n4)
+		c.WaitFor("the promotion", func() bool {
+			return node.Raft().GetConfiguration().Configuration().Servers[3].Suffrage == raft.Voter
+		})
+		cancel()
+		if reply := leader.AddMember("n4", "n4:9101"); reply.OK() {
+			t.Error("the promotion was acknowledged without a majority")
+		}
 	})
 }
 
