@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"tally/internal/memdisk"
 	"tally/storage"
 )
 
@@ -83,3 +84,22 @@ func (machine) Apply(*raft.Log) any                  { return nil }
 func (machine) ApplyBatch(entries []*raft.Log) []any { return make([]any, len(entries)) }
 func (machine) Snapshot() (raft.FSMSnapshot, error)  { return nil, errors.New("no snapshots") }
 func (m machine) Restore(io.ReadCloser) error        { return m.restore }
+
+// Raft closes a snapshot again after Persist, and then records it as its newest one. If that waited
+// for the disk, a newer snapshot of the leader could be installed meanwhile.
+func TestSecondCloseOfASnapshotDoesNotUseTheDisk(t *testing.T) {
+	disk := memdisk.New()
+	store, err := storage.Assemble(disk.Open(), storage.Config{NodeID: "n1", Fatal: func(err error) { t.Error(err) }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer mustClose(t, store)
+	sink, err := store.Snapshots.Create(raft.SnapshotVersionMax, 7, 1, raft.Configuration{}, 1, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = errors.Join(sink.Close(), sink.Close())
+	if calls := disk.Calls(storage.OpCloseSnapshot); err != nil || calls != 1 {
+		t.Errorf("%d calls of the disk, %v; want 1", calls, err)
+	}
+}

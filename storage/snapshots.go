@@ -64,8 +64,9 @@ var errSnapshotsStopped = errors.New("the node stops")
 // snapshotSink writes one snapshot through the guard. It is used by one goroutine.
 type snapshotSink struct {
 	raft.SnapshotSink
-	store *snapshotStore
-	bytes uint64
+	store  *snapshotStore
+	bytes  uint64
+	closed bool
 }
 
 // Write implements io.Writer.
@@ -79,9 +80,16 @@ func (s *snapshotSink) Write(p []byte) (n int, err error) {
 }
 
 // Close implements io.Closer. The snapshot is durable when it returns nil.
+//
+// Raft calls it again after ownSnapshot.Persist. That call must not wait for the disk, because a
+// newer snapshot could be installed meanwhile.
 func (s *snapshotSink) Close() error {
+	if s.closed {
+		return nil
+	}
 	err := s.store.guard.do(OpCloseSnapshot, s.SnapshotSink.Close)
 	if err == nil {
+		s.closed = true
 		s.store.guard.snapshotUnreadable.Store(false)
 		s.store.metrics.snapshotBytes.Store(s.bytes)
 	}
