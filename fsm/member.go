@@ -54,7 +54,7 @@ func (ms members) pin(m Member) (members, *counter.Error) {
 	at, found := ms.find(m.ID)
 	if !found {
 		if len(ms) >= MembersMax {
-			return ms, counter.Errorf(counter.InvalidRequest, "the cluster has had %d members, which is the limit; reuse the ID of a current member", len(ms))
+			return ms, counter.Errorf(counter.InvalidRequest, "the cluster has had %d members, which is the limit; move the data to a new cluster with tally backup and tally restore", len(ms))
 		}
 		return slices.Insert(slices.Clone(ms), at, m), nil
 	}
