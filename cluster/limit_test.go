@@ -466,6 +466,10 @@ func TestReadLimitSlidesAfterAWrongClock(t *testing.T) {
 	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 		const stale = "?consistency=stale"
 		n1 := c.Node("n1")
+		c.WaitAgree()
+		if err := n1.Process().Cluster().Raft().Snapshot().Error(); err != nil {
+			t.Fatal(err)
+		}
 		n1.Crash()
 		giveClock(n1).set(time.Hour)
 		c.Isolate(n1)

@@ -127,8 +127,7 @@ func readReply(response *http.Response, body []byte, op *history.Op) (history.Re
 	if op.Kind == history.Batch {
 		results = c.Results
 	}
-	// Only a stale read on a node that has applied nothing yet has revision 0.
-	if len(results) != len(op.Parts) || c.Revision == 0 && op.Kind != history.Stale {
+	if len(results) != len(op.Parts) || c.Revision == 0 {
 		return reply, fmt.Errorf("%d results for %d operations, revision %d", len(results), len(op.Parts), c.Revision)
 	}
 	for i := range results {
