@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -103,8 +104,10 @@ func (c *call) delay(f *failure) {
 
 // judge decides whether the call ends with this failure, and returns its error.
 func (c *call) judge(ctx context.Context, f *failure) (ended bool, _ error) {
-	// Once ctx has ended, the previous failure is more informative.
-	if c.last == nil || ctx.Err() == nil {
+	// Once ctx has ended, the previous failure is more informative. So is no_leader, compared to a
+	// node that is down.
+	down := f.refusal == nil && f.definite
+	if c.last == nil || ctx.Err() == nil && !(down && errors.Is(c.last.err, counter.NoLeader)) {
 		c.last = f
 	}
 	switch {

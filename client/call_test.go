@@ -370,6 +370,17 @@ func TestNobodyAnswers(t *testing.T) {
 	}
 }
 
+// Without a majority, the last attempt often goes to a node that is down. The error must still be
+// that of the node that answers, because it says what to do.
+func TestNoLeaderIsNotHiddenByNodesThatAreDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := &script{steps: steps(refuse(counter.NoLeader, nil), reset)}
+		if _, err := virtually(t, server).Get(t.Context(), "room"); !errors.Is(err, counter.NoLeader) {
+			t.Errorf("got %v, want no_leader", err)
+		}
+	})
+}
+
 // TestForeignTransport checks that a transport without tracing makes the outcome unknown.
 func TestForeignTransport(t *testing.T) {
 	silent := &http.Client{Transport: roundTripper(func(*http.Request) (*http.Response, error) { return nil, errors.New("broken") })}
