@@ -32,6 +32,8 @@ type request struct {
 	body   []byte // JSON; nil for none
 	// changes means that the request changes counters or the cluster.
 	changes bool
+	// beginBy is when the reply must have begun, if that may be before the deadline of the context.
+	beginBy time.Time
 	// decode decodes a successful reply. After an error the outcome is unknown.
 	decode func(*reply) error
 }
@@ -166,7 +168,11 @@ func (c *Client) newRequest(ctx context.Context, to *endpoint, r *request) (*htt
 	}
 	// A node that finds no leader must say so before the attempt ends. Otherwise the outcome is
 	// unknown. A tenth of the time is left for the network.
-	if deadline, ok := ctx.Deadline(); ok {
+	deadline, ok := ctx.Deadline()
+	if !r.beginBy.IsZero() && (!ok || r.beginBy.Before(deadline)) {
+		deadline, ok = r.beginBy, true
+	}
+	if ok {
 		ms := max(time.Until(deadline).Milliseconds()*9/10, 1)
 		request.Header.Set("X-Tally-Timeout", strconv.FormatInt(ms, 10)+"ms")
 	}

@@ -72,7 +72,7 @@ func (c *Client) tryBackup(ctx context.Context, deadline time.Time, path string,
 	}
 	idle := time.AfterFunc(limit, cancel)
 	defer idle.Stop()
-	response, _, failed := c.send(connection, from, &request{method: http.MethodGet, path: path})
+	response, _, failed := c.send(connection, from, &request{method: http.MethodGet, path: path, beginBy: time.Now().Add(limit)})
 	if failed != nil {
 		c.note(ctx, from, failed)
 		return false, failed

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"iter"
 	"math/rand/v2"
 	"net"
@@ -24,7 +25,7 @@ func dialCluster(t *testing.T, c *clustertest.Cluster, name string, options ...c
 	transport := &http.Transport{MaxIdleConnsPerHost: 64, DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
 		return c.Network().Host(name).Dial(ctx, addr)
 	}}
-	made, err := client.New([]string{"n1:8101"}, append(options, client.WithHTTPClient(&http.Client{Transport: transport}), client.WithTimeout(30*time.Second))...)
+	made, err := client.New([]string{"n1:8101"}, append([]client.Option{client.WithHTTPClient(&http.Client{Transport: transport}), client.WithTimeout(30 * time.Second)}, options...)...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -198,11 +199,16 @@ func TestWithoutAMajorityTheErrorIsDefinite(t *testing.T) {
 		c.Node("n2").Crash()
 		c.Node("n3").Crash()
 		c.WaitFor("n1 to know no leader", func() bool { return c.Node("n1").LeaderID() == "" })
-		likes := dialCluster(t, c, "client", client.WithoutDiscovery()).Counter("room", "likes")
+		calls := dialCluster(t, c, "client", client.WithoutDiscovery(), client.WithTimeout(4*time.Second))
 		ctx, cancel := context.WithTimeout(t.Context(), client.DefaultTimeout)
 		defer cancel()
-		if _, err := likes.Add(ctx, 1); !errors.Is(err, counter.NoLeader) {
+		if _, err := calls.Counter("room", "likes").Add(ctx, 1); !errors.Is(err, counter.NoLeader) {
 			t.Errorf("%v, want no_leader", err)
+		}
+		ctx, cancel = context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if err := calls.Backup(ctx, io.Discard); !errors.Is(err, counter.NoLeader) {
+			t.Errorf("backup: %v, want no_leader", err)
 		}
 	})
 }
