@@ -169,7 +169,10 @@ func (s *settings) addFlags(f *pflag.FlagSet) {
 
 // resolve completes the settings from the environment and checks them.
 func (s *settings) resolve(p *program) error {
-	if len(s.Endpoints) == 0 {
+	if s.Endpoints != nil && len(s.Endpoints) == 0 { // perhaps an unset shell variable
+		return usagef("--endpoints is empty; name a node, or leave the flag out")
+	}
+	if s.Endpoints == nil {
 		s.Endpoints = strings.Split(cmp.Or(p.getenv("TALLY_ENDPOINTS"), defaultEndpoints), ",")
 	}
 	s.CAFile = cmp.Or(s.CAFile, p.getenv("TALLY_CA_FILE"))
