@@ -48,8 +48,11 @@ export class Caller {
     const attempts = new Attempts(request, idempotencyKey ?? (request.mutates ? mintUUIDv7(this.#clock.now()) : undefined), idempotencyKey !== undefined)
     while (!scope.signal.aborted) {
       const endpoint = this.#endpoints.current
+      // A node that finds no leader must say so before the attempt ends. Otherwise the outcome is
+      // unknown. A tenth of the time is left for the network.
+      const waitMs = Math.max(1, Math.floor(0.9 * Math.min(this.#attemptMs, scope.remainingMs)))
       try {
-        return await send(endpoint, request, attempts.headers(headers), scope.signal, this.#attemptMs)
+        return await send(endpoint, request, { ...attempts.headers(headers), 'X-Tally-Timeout': `${waitMs}ms` }, scope.signal, this.#attemptMs)
       } catch (error) {
         if (!(error instanceof TallyError)) throw error
         if (error.serverTimeMs !== undefined && error.reason === 'idempotency_key_expired') this.#clock.correct(error.serverTimeMs)

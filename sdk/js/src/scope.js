@@ -11,6 +11,8 @@ export class Scope {
   #controller = new AbortController()
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   #timer
+  /** When the time is over, by performance.now. */
+  #endMs = 0
   /** @type {(() => void)[]} remove the listeners from the given signals */
   #removals = []
 
@@ -38,6 +40,11 @@ export class Scope {
     return this.signal.reason instanceof TimeOver
   }
 
+  /** Milliseconds until its own time is over. */
+  get remainingMs() {
+    return this.#endMs - performance.now()
+  }
+
   /** @param {unknown} [reason] */
   abort(reason) {
     this.#controller.abort(reason)
@@ -50,6 +57,7 @@ export class Scope {
    */
   extend(ms) {
     clearTimeout(this.#timer)
+    this.#endMs = performance.now() + ms
     this.#timer = setTimeout(() => this.abort(new TimeOver(`${ms} ms are over`)), ms)
   }
 
