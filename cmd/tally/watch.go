@@ -42,8 +42,8 @@ In the plain format, each line has these fields, separated by tabs: revision, ty
 group, key, value, delta, user, and time in Unix milliseconds. A reset has one line for
 each counter, or a line without a key if there are none. In the json format, each event is a line; in the
 yaml format, a document. To continue after an event later, pass its "cursor" to --after. Every
-event has one, except a reset that is followed by others. A cursor that ends with +N counts events, so use
-it only with the same groups, prefix and keys.`,
+event has one, but of those that arrive together with resets, only the last. A cursor that ends with +N
+counts events, so use it only with the same groups, prefix and keys.`,
 		Example: `  tally watch room
   tally watch room lobby -o json
   tally watch --prefix room: -o json
@@ -137,30 +137,36 @@ const cursorSeparator = "+"
 // withCursors adds cursors to events that have none. The client sets a cursor only on the last
 // event of an atomic group, such as a batch. The others get the previous cursor and the number of
 // events since then. withCursors leaves out the first skip events.
+//
+// Events that arrive together with a reset are neither counted nor skipped. Another node may send
+// the events that the reset replaces, and the count would then mean other events.
 func withCursors(events iter.Seq2[client.Event, error], last string, skip int) iter.Seq2[client.Event, error] {
 	return func(yield func(client.Event, error) bool) {
-		passed := 0
+		var pending []client.Event // the events since last
 		for e, err := range events {
-			passed++
-			if last == "now" && e.Revision > 0 {
-				last = strconv.FormatUint(e.Revision-1, 10)
-			}
-			switch {
-			case e.Reset != nil: // a reset supersedes all earlier events
-				last, skip = "", 0
-			case e.Cursor == "" && last != "":
-				e.Cursor = last + cursorSeparator + strconv.Itoa(passed)
-			}
-			if e.Cursor != "" && !strings.Contains(e.Cursor, cursorSeparator) {
-				last, passed = e.Cursor, 0
-			}
-			if skip > 0 && err == nil {
-				skip--
-				continue
-			}
-			if !yield(e, err) {
+			if err != nil {
+				yield(e, err)
 				return
 			}
+			if e.Reset != nil {
+				last, skip = "", 0
+			} else if last == "now" {
+				last = strconv.FormatUint(e.Revision-1, 10)
+			}
+			if pending = append(pending, e); e.Cursor == "" && last != "" {
+				continue // a reset may follow
+			}
+			for i, one := range pending {
+				if one.Cursor == "" && last != "" {
+					one.Cursor = last + cursorSeparator + strconv.Itoa(i+1)
+				}
+				if skip > 0 {
+					skip--
+				} else if !yield(one, nil) {
+					return
+				}
+			}
+			last, pending = e.Cursor, pending[:0]
 		}
 	}
 }
