@@ -1,6 +1,6 @@
 // Seats sells 100 seats. Enter "reserve ORDER", and within 10 minutes "pay ORDER" or "cancel ORDER".
-// After an error, repeat the command: it counts once. Start a cluster with scripts/cluster.sh up,
-// and run: go run ./examples/seats 127.0.0.1:8101
+// After an error, repeat the command: it counts once. An expired order needs a new name. Start a
+// cluster with scripts/cluster.sh up, and run: go run ./examples/seats 127.0.0.1:8101
 package main
 
 import (

@@ -49,10 +49,12 @@ export class Caller {
     while (!scope.signal.aborted) {
       const endpoint = this.#endpoints.current
       // A node that finds no leader must say so before the attempt ends. Otherwise the outcome is
-      // unknown. A tenth of the time is left for the network.
+      // unknown. A tenth of the time is left for the network. Reads do not send the header, because
+      // browsers would need a preflight request for it.
       const waitMs = Math.max(1, Math.floor(0.9 * Math.min(this.#attemptMs, scope.remainingMs)))
+      if (request.mutates) headers = { ...headers, 'X-Tally-Timeout': `${waitMs}ms` }
       try {
-        return await send(endpoint, request, { ...attempts.headers(headers), 'X-Tally-Timeout': `${waitMs}ms` }, scope.signal, this.#attemptMs)
+        return await send(endpoint, request, attempts.headers(headers), scope.signal, this.#attemptMs)
       } catch (error) {
         if (!(error instanceof TallyError)) throw error
         if (error.serverTimeMs !== undefined && error.reason === 'idempotency_key_expired') this.#clock.correct(error.serverTimeMs)

@@ -11,7 +11,7 @@ export class Scope {
   #controller = new AbortController()
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   #timer
-  /** When the time is over, by performance.now. */
+  /** When the time is over, by Date.now. */
   #endMs = 0
   /** @type {(() => void)[]} remove the listeners from the given signals */
   #removals = []
@@ -42,7 +42,7 @@ export class Scope {
 
   /** Milliseconds until its own time is over. */
   get remainingMs() {
-    return this.#endMs - performance.now()
+    return this.#endMs - Date.now()
   }
 
   /** @param {unknown} [reason] */
@@ -57,7 +57,7 @@ export class Scope {
    */
   extend(ms) {
     clearTimeout(this.#timer)
-    this.#endMs = performance.now() + ms
+    this.#endMs = Date.now() + ms
     this.#timer = setTimeout(() => this.abort(new TimeOver(`${ms} ms are over`)), ms)
   }
 

@@ -115,10 +115,10 @@ test('a call whose attempts certainly did nothing ends with the last of them', a
 test('a node is told to answer before the attempt or the call ends', async (t) => {
   const node = await FakeNode.start(t, [], increased)
   await client(node, { timeout: 60_000 }).increaseGroupCounter(increase)
-  await client(node).getGroupCounters({ groupID: 'g', timeout: 10_000 })
-  const [change, read] = node.received.map(({ headers }) => String(headers['x-tally-timeout']))
-  assert.equal(change, '18000ms')
-  assert.ok(Number.parseInt(read, 10) <= 9000, read)
+  await client(node).increaseGroupCounter({ ...increase, timeout: 10_000 })
+  const [attempt, call] = node.received.map(({ headers }) => String(headers['x-tally-timeout']))
+  assert.equal(attempt, '18000ms')
+  assert.ok(Number.parseInt(call, 10) <= 9000, call)
 })
 
 test('nodes that are not there have done nothing', async (t) => {
