@@ -149,8 +149,12 @@ func (c *connection) execute() bool {
 		if len(arguments) > 0 {
 			p.execute(arguments)
 		}
-		if len(p.out) > replyBytesMax && !c.send() {
-			return false
+		if len(p.out) > replyBytesMax {
+			p.flush() // while the caller of the changes is still known
+			if !c.send() {
+				return false
+			}
+			p.authenticate() // the client decides how long the write takes
 		}
 	}
 	p.flush()

@@ -369,6 +369,41 @@ func TestEmptyTokenIsRefused(t *testing.T) {
 	}
 }
 
+// A client that reads its replies slowly decides when its later commands are executed.
+func TestUnreadRepliesDoNotExtendAToken(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var expired atomic.Bool
+		listener := make(pipes)
+		start(t, newMemory(), func(c *redisapi.Config) {
+			_ = c.Listener.Close()
+			c.Listener = listener
+			c.Authenticate = func(string) (identity.Principal, error) {
+				if expired.Load() {
+					return identity.Principal{}, counter.Errorf(counter.Unauthenticated, "get a new token")
+				}
+				return identity.Principal{User: "ann", Role: identity.RoleUser}, nil
+			}
+		})
+		near, far := net.Pipe()
+		defer near.Close()
+		listener <- far
+		c := &client{t, near, bufio.NewReader(near)}
+		c.do("AUTH token")
+		const unknown = 500 // their errors are too long for one write
+		_, _ = io.WriteString(c, encode(strings.Repeat("X\n", unknown)+"GET a\nINCR a"))
+		synctest.Wait()
+		expired.Store(true)
+		for range unknown {
+			c.reply()
+		}
+		for _, want := range []string{"-NOAUTH", "-NOAUTH", "closed"} {
+			if got := c.reply(); !strings.HasPrefix(got, want) {
+				t.Fatalf("got %s, want %s", got, want)
+			}
+		}
+	})
+}
+
 func TestClientsThatDoNotReadMakeRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		listener := make(pipes)
