@@ -304,6 +304,28 @@ func TestNewConnectionsDoNotReplaceEachOther(t *testing.T) {
 	})
 }
 
+// After a refused token, the server waits for the client to close the connection.
+func TestConnectionsThatLostTheirTokenMakeRoom(t *testing.T) {
+	addr, _ := start(t, newMemory(), func(c *redisapi.Config) {
+		c.ConnectionsMax = 1
+		c.Authenticate = func(token string) (identity.Principal, error) {
+			if token != "good" {
+				return identity.Principal{}, counter.Errorf(counter.Unauthenticated, "get a new token")
+			}
+			return identity.Principal{}, nil
+		}
+	})
+	c := dial(t, addr)
+	c.do("AUTH good")
+	c.do("AUTH bad")
+	if got := c.reply(); got != "closed" {
+		t.Fatalf("after the refused token: %s", got)
+	}
+	if got := dial(t, addr).do("AUTH good"); got != "OK" {
+		t.Errorf("the new connection: %s", got)
+	}
+}
+
 func TestStrangersDoNotReplaceClients(t *testing.T) {
 	addr, _ := start(t, newMemory(), func(c *redisapi.Config) {
 		c.ConnectionsMax = 2
