@@ -216,11 +216,8 @@ func hasReset(changes []watch.Change) bool {
 
 // countStaleRead charges the caller one stale read for a watch that replies immediately. Otherwise
 // callers could evade the limit on stale reads with watches. The backend enforces the limit, so
-// countStaleRead performs an actual read.
+// countStaleRead performs an actual read. This also refuses a reset on a node that has no state.
 func (c *call) countStaleRead(group string) *counter.Error {
-	if !c.caller.UnderLimit() {
-		return nil
-	}
 	reading, err := c.handler.config.Backend.Read(c.r.Context(), c.caller, group, nil, true)
 	if err != nil {
 		return c.asError(err)

@@ -521,6 +521,20 @@ func TestRestartedNodeResumes(t *testing.T) {
 	})
 }
 
+// TestNodeThatHasAppliedNothingSendsNoReset: the reset would say that the group has no counters.
+func TestNodeThatHasAppliedNothingSendsNoReset(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		n := c.WaitLeader()
+		n.Increase("g", "a", 1)
+		n.Crash()
+		c.Isolate(n)
+		n.Start()
+		if reply := n.Do("GET", "/v1/groups/g/watch", ""); reply.Code != "no_leader" {
+			t.Errorf("%v, want no_leader", reply)
+		}
+	})
+}
+
 // TestFollowerIsWaitedFor: a follower that is behind does not answer a watch until it has
 // reached its position.
 func TestFollowerIsWaitedFor(t *testing.T) {
