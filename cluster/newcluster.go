@@ -81,20 +81,19 @@ type Survivor struct {
 // Some of these entries may never have been committed. They are applied anyway, because the lost
 // members may have acknowledged them, and nobody can ask these members any more.
 func ReadSurvivor(store *storage.Store, machine *fsm.Machine) (Survivor, error) {
-	snapshot, servers, err := restoreNewest(store.Snapshots, machine)
-	if err != nil {
-		return Survivor{}, err
-	}
+	// No snapshot is needed if the log still begins with the first entry.
+	snapshot, servers, unreadable := restoreNewest(store.Snapshots, machine)
 	last, servers, err := applyLog(store.Log, machine, snapshot, servers)
 	if err != nil {
-		return Survivor{}, err
+		return Survivor{}, errors.Join(unreadable, err)
 	}
 	list, err := store.Snapshots.List()
 	if err != nil {
 		return Survivor{}, err
 	}
 	if len(list) > 0 && last.Index < list[0].Index {
-		return Survivor{}, fmt.Errorf("%w: its newest snapshot, %s, cannot be read, and its other data ends at entry %d", storage.ErrDamaged, list[0].ID, last.Index)
+		err := fmt.Errorf("%w: its newest snapshot, %s, cannot be read, and its other data ends at entry %d", storage.ErrDamaged, list[0].ID, last.Index)
+		return Survivor{}, errors.Join(unreadable, err)
 	}
 	identity, _, err := store.Identity.Load()
 	if err != nil {

@@ -261,6 +261,32 @@ func TestSurvivorWithADamagedSnapshot(t *testing.T) {
 	})
 }
 
+// A log that still begins with the first entry needs no snapshot.
+func TestSurvivorWithoutAnIntactSnapshot(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Nodes: 1}, func(t *testing.T, c *clustertest.Cluster) {
+		n := c.WaitLeader()
+		mustIncrease(t, n, 1)
+		n.Crash()
+		_, last, _ := n.Disk().Extent()
+		store := openStopped(t, n)
+		_, transport := raft.NewInmemTransport("")
+		empty, err := store.Snapshots.Create(raft.SnapshotVersionMax, last, 2, raft.Configuration{}, 1, transport)
+		if err != nil || empty.Close() != nil {
+			t.Fatal("cannot write a snapshot", err)
+		}
+		machine := fsm.NewMachine(fsm.Config{})
+		if got, err := cluster.ReadSurvivor(store, machine); err != nil || machine.Read(group, nil).Revision != last {
+			t.Errorf("with a log up to %d: %+v, %v", last, got, err)
+		}
+		if err := store.Log.DeleteRange(1, 1); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := cluster.ReadSurvivor(store, fsm.NewMachine(fsm.Config{})); !errors.Is(err, storage.ErrDamaged) {
+			t.Errorf("without the first entry: %+v, %v", got, err)
+		}
+	})
+}
+
 // No checksum covers the term of an entry. If it is damaged, the later entries must not be taken
 // for those of a deposed leader.
 func TestSurvivorWithADamagedTerm(t *testing.T) {
