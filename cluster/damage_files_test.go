@@ -356,3 +356,36 @@ func isolateUntilSnapshot(t *testing.T, c *clustertest.Cluster, leader, follower
 	}
 	time.Sleep(time.Second) // the leader takes a snapshot and truncates its log
 }
+
+// An operator undoes a restore by copying the old data directory over the new one. The snapshot of
+// the restored cluster stays, and must not be used in place of the old data.
+func TestSnapshotOfAnotherCluster(t *testing.T) {
+	dir := t.TempDir()
+	clustertest.Run(t, clustertest.Options{Nodes: 1, Configure: onFiles(dir, storage.LogStoreBolt)}, func(t *testing.T, c *clustertest.Cluster) {
+		n := c.WaitLeader()
+		mustIncrease(t, n, 1)
+		var backup bytes.Buffer
+		if err := n.Machine().Backup(&backup); err != nil {
+			t.Fatal(err)
+		}
+		mustIncrease(t, n, 1)
+		if err := n.Close(); err != nil {
+			t.Fatal(err)
+		}
+		own, restored := filepath.Join(dir, n.ID), filepath.Join(dir, "restored")
+		if _, err := server.Restore(&backup, restored, n.ID, ""); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.CopyFS(filepath.Join(own, "snapshots"), os.DirFS(filepath.Join(restored, "snapshots"))); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := server.Recover(t.Context(), own, false); !errors.Is(err, storage.ErrDamaged) {
+			t.Errorf("recovery: %v", err)
+		}
+		for range 2 {
+			if err := n.TryStart(); !errors.Is(err, storage.ErrDamaged) {
+				t.Fatalf("start: %v", err)
+			}
+		}
+	})
+}

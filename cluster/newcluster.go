@@ -99,6 +99,9 @@ func ReadSurvivor(store *storage.Store, machine *fsm.Machine) (Survivor, error) 
 	if err != nil {
 		return Survivor{}, err
 	}
+	if err := checkSnapshotOwner(machine, identity.ClusterID); err != nil {
+		return Survivor{}, err
+	}
 	records, err := loadRecords(store.Stable)
 	if err != nil {
 		return Survivor{}, err

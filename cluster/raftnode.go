@@ -97,7 +97,8 @@ func (r *raftNode) open(config *Config, port *peer.Port, exchange *exchange) (er
 		return fmt.Errorf("cannot start Raft: %w", err)
 	}
 	// No other node is admitted before opened is closed.
-	if err := exchange.identity.readLog(store.Log, r); err != nil {
+	identity := exchange.identity
+	if err := errors.Join(checkSnapshotOwner(r.machine, identity.savedClusterID()), identity.readLog(store.Log, r)); err != nil {
 		r.Shutdown()
 		return err
 	}
