@@ -437,6 +437,17 @@ func TestMemberChangesAreWaitedFor(t *testing.T) {
 	})
 }
 
+// TestStatusOfAWaitingNode checks the error for a node that waits for the other initial members.
+func TestStatusOfAWaitingNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := &script{steps: steps(ok(`{"node":"n1","members":[]}`))}
+		_, err := virtually(t, server).Cluster(t.Context())
+		if err == nil || !strings.Contains(err.Error(), "n1 belongs to no cluster yet") {
+			t.Errorf("got %v", err)
+		}
+	})
+}
+
 // TestContextEnds checks that the error contains the end of the context and whether the change
 // may have been made.
 func TestContextEnds(t *testing.T) {

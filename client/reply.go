@@ -208,8 +208,11 @@ func decodeCluster(body []byte) (counter.Cluster, error) {
 	if err := json.Unmarshal(body, &cluster); err != nil {
 		return counter.Cluster{}, err
 	}
-	if cluster.Node == "" || len(cluster.Members) == 0 {
-		return counter.Cluster{}, fmt.Errorf("the node or the members are missing")
+	if cluster.Node == "" {
+		return counter.Cluster{}, fmt.Errorf("the field \"node\" is missing")
+	}
+	if len(cluster.Members) == 0 {
+		return counter.Cluster{}, fmt.Errorf("%s belongs to no cluster yet; its /readyz?verbose says what it waits for", cluster.Node)
 	}
 	return cluster, nil
 }
