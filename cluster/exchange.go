@@ -286,9 +286,13 @@ func (e *exchange) identify(ctx context.Context, address string) (peer.Hello, no
 	return from, answer, err
 }
 
+// learn records a message from another node, and the addresses in it. A node without a cluster ID
+// may have addresses of another cluster with the same node IDs, so its addresses are ignored.
 func (e *exchange) learn(other nodeInfo) {
 	e.members.sawMessage(other.ID)
-	e.members.learn(other.Addresses)
+	if other.ClusterID != "" {
+		e.members.learn(other.Addresses)
+	}
 }
 
 // handle serves a status request from another node.

@@ -140,3 +140,27 @@ func TestSlowJoinersDoNotDelayARemoval(t *testing.T) {
 		}
 	})
 }
+
+// A new node that cannot join yet keeps asking all nodes in --join. By mistake, two of them belong
+// to another cluster with the same node IDs.
+func TestNewNodeDoesNotSpreadAddressesOfAnotherCluster(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		term := leader.Status().Term
+		join := []string{leader.ID + ":9101"}
+		for _, follower := range c.Others(leader) {
+			other := c.Add("other-" + follower.ID)
+			other.Configure(func(config *server.Config) { config.NodeID = follower.ID })
+			other.Start()
+			join = append(join, other.ID+":9101")
+		}
+		n4 := c.Add("n4")
+		n4.Configure(func(config *server.Config) { config.Join, config.AdvertisePeerAddr = join, "n4:9999" })
+		c.Delay(n4, leader, 5*time.Millisecond) // so the addresses from n4 arrive last
+		n4.Start()
+		time.Sleep(10 * time.Second)
+		if now := leader.Status().Term; now != term {
+			t.Errorf("the term rose from %d to %d", term, now)
+		}
+	})
+}
