@@ -29,7 +29,7 @@ func boundLogSize(ctx context.Context, config *Config, r *raftNode, logger hclog
 		index, bytes := r.machine.AppliedBytes()
 		grown := bytes - lastBytes
 		limit := replay.outgrown()
-		if config.LogBytesMax > 0 && grown >= config.LogBytesMax {
+		if config.LogBytesMax > 0 && max(grown, limit) >= config.LogBytesMax {
 			limit = config.LogBytesMax
 		}
 		if limit == 0 {

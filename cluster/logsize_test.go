@@ -81,6 +81,29 @@ func TestLogIsShorterThanTheSnapshot(t *testing.T) {
 	})
 }
 
+// A node takes a snapshot in each pause between large changes. The limit must hold for these
+// snapshots too, even if they are larger than it.
+func TestLogIsBoundedAfterPauses(t *testing.T) {
+	const limit = 5 << 20
+	bound := func(config *server.Config) { config.LogBytesMax = limit }
+	clustertest.Run(t, clustertest.Options{Nodes: 1, Configure: bound}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		batch, bytes := largeBatch()
+		for round := range 6 {
+			for i := range limit * 9 / 10 / bytes {
+				newGroups := strings.ReplaceAll(batch, strings.Repeat("g", 60), fmt.Sprintf("%030d%030d", round, i))
+				if reply := leader.Do(http.MethodPost, "/v1/batch", newGroups); !reply.OK() {
+					t.Fatal(reply)
+				}
+			}
+			time.Sleep(3 * time.Second) // virtual: several checks
+		}
+		if first, last, _ := leader.Disk().Extent(); int(last-first)*bytes > 2*limit {
+			t.Errorf("the log has %d bytes, and the limit is %d", int(last-first)*bytes, limit)
+		}
+	})
+}
+
 // largeBatch returns a batch with as many operations as are allowed, and its approximate
 // size in the log.
 func largeBatch() (body string, bytes int) {
