@@ -16,6 +16,7 @@ import (
 	"tally/counter"
 	"tally/internal/certs"
 	"tally/internal/clustertest"
+	"tally/internal/memdisk"
 	"tally/server"
 	"tally/storage"
 )
@@ -332,6 +333,28 @@ func TestRemovalThatWouldStopTheClusterIsRefused(t *testing.T) {
 		mustIncrease(t, stays, 1)
 		if reply := leader.RemoveMember(down.ID); !reply.OK() {
 			t.Errorf("removing the one that is down: %v", reply)
+		}
+		mustIncrease(t, stays, 1)
+	})
+}
+
+// A voter that cannot install a snapshot still answers, but stores no further entries.
+func TestVoterThatIsBehindDoesNotCountForARemoval(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Configure: withSmallLog}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		c.WaitAgree()
+		stays, behind := c.Others(leader)[0], c.Others(leader)[1]
+		behind.Crash()
+		for range 100 {
+			mustIncrease(t, leader, 1)
+		}
+		waitSnapshot(c, leader)
+		behind.Disk().Inject(storage.OpWriteSnapshot, memdisk.Fault{Err: errNoSpace})
+		time.Sleep(time.Second) // the leader compacts its log
+		behind.Start()
+		c.WaitFor("a failed snapshot", func() bool { return behind.Disk().Calls(storage.OpCancelSnapshot) > 0 })
+		if reply := leader.RemoveMember(stays.ID); reply.Code != "invalid_request" {
+			t.Errorf("removing one of the two that have the log: %v", reply)
 		}
 		mustIncrease(t, stays, 1)
 	})

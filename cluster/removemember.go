@@ -45,9 +45,9 @@ func (m *membership) remove(ctx context.Context, id string) *counter.Error {
 	return err
 }
 
-// checkRemoval refuses to remove a voter unless a majority of the remaining voters is reachable.
-// The cluster would stop, and nobody could undo the removal. It asks the voters now, because one
-// that answered a second ago may be down.
+// checkRemoval refuses to remove a voter unless a majority of the remaining voters answers and has
+// caught up. The cluster would stop, and nobody could undo the removal. It asks the voters now,
+// because one that answered a second ago may be down.
 func (m *membership) checkRemoval(ctx context.Context, server raft.Server) *counter.Error {
 	if server.Suffrage != raft.Voter {
 		return nil
@@ -58,16 +58,20 @@ func (m *membership) checkRemoval(ctx context.Context, server raft.Server) *coun
 	}
 	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
-	answering := 0
-	if slices.Contains(remaining, m.config.NodeID) {
-		answering++
+	caughtUp := make(chan struct{}, len(remaining))
+	for _, id := range remaining {
+		m.raft.tasks.start(func() {
+			if id == m.config.NodeID || m.waitCaughtUp(ctx, id) == nil {
+				caughtUp <- struct{}{}
+			}
+		})
 	}
-	answers := m.exchange.ask(ctx, remaining)
-	for answering < len(remaining)/2+1 {
-		if _, more := <-answers; !more {
-			return counter.Errorf(counter.InvalidRequest, "without %s only %d of %d voters would answer and the cluster would stop; start the others first", server.ID, answering, len(remaining)).WithParam("id")
+	for count := range len(remaining)/2 + 1 {
+		select {
+		case <-caughtUp:
+		case <-ctx.Done():
+			return counter.Errorf(counter.InvalidRequest, "without %s only %d of %d voters would be up to date and the cluster would stop; start the others first, and wait until they are ready", server.ID, count, len(remaining)).WithParam("id")
 		}
-		answering++
 	}
 	return nil
 }
