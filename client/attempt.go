@@ -32,7 +32,7 @@ type request struct {
 	body   []byte // JSON; nil for none
 	// changes means that the request changes counters or the cluster.
 	changes bool
-	// beginBy is when the reply must have begun, if that may be before the deadline of the context.
+	// beginBy, if set, is the deadline for the start of the reply. The body may take longer.
 	beginBy time.Time
 	// decode decodes a successful reply. After an error the outcome is unknown.
 	decode func(*reply) error
@@ -166,17 +166,25 @@ func (c *Client) newRequest(ctx context.Context, to *endpoint, r *request) (*htt
 	if c.config.user != "" {
 		request.Header.Set("X-Tally-User", c.config.user)
 	}
-	// A node that finds no leader must say so before the attempt ends. Otherwise the outcome is
-	// unknown. A tenth of the time is left for the network.
+	if timeout := r.timeoutHeader(ctx); timeout != "" {
+		request.Header.Set("X-Tally-Timeout", timeout)
+	}
+	return request, nil
+}
+
+// timeoutHeader returns the value of X-Tally-Timeout, or "" if the attempt has no deadline. A node
+// that finds no leader must say so before the attempt ends. Otherwise the outcome is unknown. A
+// tenth of the time is left for the network.
+func (r *request) timeoutHeader(ctx context.Context) string {
 	deadline, ok := ctx.Deadline()
 	if !r.beginBy.IsZero() && (!ok || r.beginBy.Before(deadline)) {
 		deadline, ok = r.beginBy, true
 	}
-	if ok {
-		ms := max(time.Until(deadline).Milliseconds()*9/10, 1)
-		request.Header.Set("X-Tally-Timeout", strconv.FormatInt(ms, 10)+"ms")
+	if !ok {
+		return ""
 	}
-	return request, nil
+	ms := max(time.Until(deadline).Milliseconds()*9/10, 1)
+	return strconv.FormatInt(ms, 10) + "ms"
 }
 
 // fitsHeader reports whether text is a valid header value. net/http checks this, too, but its error

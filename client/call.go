@@ -102,14 +102,19 @@ func (c *call) delay(f *failure) {
 	c.retryAt = time.Now().Add(wait)
 }
 
+// record stores f in c.last, unless the previous failure is more informative. That is the case once
+// ctx has ended, or if one node has answered no_leader and the next one does not answer.
+func (c *call) record(ctx context.Context, f *failure) {
+	unanswered := f.refusal == nil && f.definite
+	if c.last != nil && (ctx.Err() != nil || unanswered && errors.Is(c.last.err, counter.NoLeader)) {
+		return
+	}
+	c.last = f
+}
+
 // judge decides whether the call ends with this failure, and returns its error.
 func (c *call) judge(ctx context.Context, f *failure) (ended bool, _ error) {
-	// Once ctx has ended, the previous failure is more informative. So is no_leader, compared to a
-	// node that is down.
-	down := f.refusal == nil && f.definite
-	if c.last == nil || ctx.Err() == nil && !(down && errors.Is(c.last.err, counter.NoLeader)) {
-		c.last = f
-	}
+	c.record(ctx, f)
 	switch {
 	case !f.definite:
 		c.indefinite = true

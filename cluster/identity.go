@@ -66,9 +66,9 @@ func (i *identity) savedClusterID() string {
 	return i.known.ClusterID
 }
 
-// checkSnapshotOwner returns an error if the machine was restored from a snapshot of another cluster
-// than the saved one. Such a snapshot remains if one data directory is copied over another.
-func checkSnapshotOwner(machine *fsm.Machine, saved string) error {
+// checkSnapshotCluster returns an error if the restored snapshot and node.json name different
+// clusters. This happens if one data directory is copied over another.
+func checkSnapshotCluster(machine *fsm.Machine, saved string) error {
 	if found := machine.ClusterID(); found != "" && saved != "" && found != saved {
 		return fmt.Errorf("%w: its snapshot belongs to cluster %s, but node.json to cluster %s; if it was copied over other data, copy it again into an empty directory",
 			storage.ErrDamaged, found, saved)

@@ -82,10 +82,10 @@ type Survivor struct {
 // members may have acknowledged them, and nobody can ask these members any more.
 func ReadSurvivor(store *storage.Store, machine *fsm.Machine) (Survivor, error) {
 	// No snapshot is needed if the log still begins with the first entry.
-	snapshot, servers, unreadable := restoreNewest(store.Snapshots, machine)
+	snapshot, servers, snapshotErr := restoreNewest(store.Snapshots, machine)
 	last, servers, err := applyLog(store.Log, machine, snapshot, servers)
 	if err != nil {
-		return Survivor{}, errors.Join(unreadable, err)
+		return Survivor{}, errors.Join(snapshotErr, err)
 	}
 	list, err := store.Snapshots.List()
 	if err != nil {
@@ -93,13 +93,13 @@ func ReadSurvivor(store *storage.Store, machine *fsm.Machine) (Survivor, error) 
 	}
 	if len(list) > 0 && last.Index < list[0].Index {
 		err := fmt.Errorf("%w: its newest snapshot, %s, cannot be read, and its other data ends at entry %d", storage.ErrDamaged, list[0].ID, last.Index)
-		return Survivor{}, errors.Join(unreadable, err)
+		return Survivor{}, errors.Join(snapshotErr, err)
 	}
 	identity, _, err := store.Identity.Load()
 	if err != nil {
 		return Survivor{}, err
 	}
-	if err := checkSnapshotOwner(machine, identity.ClusterID); err != nil {
+	if err := checkSnapshotCluster(machine, identity.ClusterID); err != nil {
 		return Survivor{}, err
 	}
 	records, err := loadRecords(store.Stable)

@@ -98,7 +98,7 @@ func (r *raftNode) open(config *Config, port *peer.Port, exchange *exchange) (er
 	}
 	// No other node is admitted before opened is closed.
 	identity := exchange.identity
-	if err := errors.Join(checkSnapshotOwner(r.machine, identity.savedClusterID()), identity.readLog(store.Log, r)); err != nil {
+	if err := errors.Join(checkSnapshotCluster(r.machine, identity.savedClusterID()), identity.readLog(store.Log, r)); err != nil {
 		r.Shutdown()
 		return err
 	}

@@ -142,7 +142,7 @@ func (c *call) watch(format watchFormat, cluster clusterTag, after position, sel
 	// Charge the call limit before starting the watch, so that a refusal is cheap.
 	counted := wait == 0 && !stream || slices.ContainsFunc(selections, func(s watch.Selection) bool { return s.Reset })
 	if counted {
-		if err := c.countStaleRead(selections[0].Group); err != nil {
+		if err := c.admitStaleRead(selections[0].Group); err != nil {
 			c.handler.watchers.Release(c.caller, taken)
 			return err
 		}
@@ -172,7 +172,7 @@ func (c *call) watch(format watchFormat, cluster clusterTag, after position, sel
 // watch is counted already. Where possible, the call limit is checked before events are read.
 func (c *call) beginWatch(w *watchReply, group string, counted bool) *counter.Error {
 	if !counted && w.watcher.Behind() {
-		if err := c.countStaleRead(group); err != nil {
+		if err := c.admitStaleRead(group); err != nil {
 			return err
 		}
 		counted = true
@@ -181,7 +181,7 @@ func (c *call) beginWatch(w *watchReply, group string, counted bool) *counter.Er
 		return c.asError(failure)
 	}
 	if !counted && (w.batch.More || hasReset(w.batch.Changes)) {
-		return c.countStaleRead(group)
+		return c.admitStaleRead(group)
 	}
 	return nil
 }
@@ -214,10 +214,13 @@ func hasReset(changes []watch.Change) bool {
 	return slices.ContainsFunc(changes, func(change watch.Change) bool { return change.Reset != nil })
 }
 
-// countStaleRead charges the caller one stale read for a watch that replies immediately. Otherwise
+// admitStaleRead charges the caller one stale read for a watch that replies immediately. Otherwise
 // callers could evade the limit on stale reads with watches. The backend enforces the limit, so
-// countStaleRead performs an actual read. This also refuses a reset on a node that has no state.
-func (c *call) countStaleRead(group string) *counter.Error {
+// admitStaleRead performs an actual read.
+//
+// The read also fails if the node has applied nothing, so callers without a limit need it too.
+// Otherwise they would get a reset without counters.
+func (c *call) admitStaleRead(group string) *counter.Error {
 	reading, err := c.handler.config.Backend.Read(c.r.Context(), c.caller, group, nil, true)
 	if err != nil {
 		return c.asError(err)

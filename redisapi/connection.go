@@ -54,7 +54,7 @@ func (c *connection) serve() {
 			c.abort()
 			return
 		}
-		if c.pipeline.authenticated || c.pipeline.signedIn {
+		if !c.pipeline.isStranger() {
 			c.used.Store(time.Now().UnixNano())
 		}
 		if c.pipeline.closed {

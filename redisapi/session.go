@@ -30,9 +30,12 @@ type session struct {
 // strangerCommandsMax is how many commands a client can send until a token is accepted.
 const strangerCommandsMax = 16
 
+// isStranger reports whether the client needs a token and has never sent a valid one.
+func (s *session) isStranger() bool { return !s.authenticated && !s.signedIn }
+
 // countCommand returns an error if a client has sent too many commands without signing in.
 func (s *session) countCommand() error {
-	if s.authenticated || s.signedIn {
+	if !s.isStranger() {
 		return nil
 	}
 	if s.strangerCommands++; s.strangerCommands > strangerCommandsMax {

@@ -156,7 +156,9 @@ start_node() {
   esac
   require_free_ports "$id"
   # shellcheck disable=SC2086 # IDs are words
-  [ "$nodes" -eq 1 ] || ! await_down 0 $ids || die "all nodes are down: $self up"
+  if [ "$nodes" -ne 1 ] && await_down 0 $ids; then
+    die "all nodes are down: $self up"
+  fi
   started=$id
   trap 'abandon "interrupted"' INT TERM HUP
   launch "$id" || abandon "$id could not be started"

@@ -153,7 +153,8 @@ func withCursors(events iter.Seq2[client.Event, error], last string, skip int) i
 			} else if last == "now" {
 				last = strconv.FormatUint(e.Revision-1, 10)
 			}
-			if pending = append(pending, e); e.Cursor == "" && last != "" {
+			pending = append(pending, e)
+			if e.Cursor == "" && last != "" {
 				continue // a reset may follow
 			}
 			for i, one := range pending {
