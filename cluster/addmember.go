@@ -22,8 +22,8 @@ func (m *membership) add(ctx context.Context, request membershipRequest) *counte
 		return err
 	}
 	if server, ok := m.raft.server(request.ID); ok && string(server.Address) == request.PeerAddr && (server.Suffrage == raft.Voter || !request.Voter) {
-		// The configuration may be uncommitted. It is committed once a later entry is, so repeat
-		// this node's record, which changes nothing.
+		// The node is already a member, but that configuration may be uncommitted. Committing a later
+		// entry commits it too. So propose the leader's own record again, which changes nothing.
 		self, _ := m.raft.machine.Member(m.config.NodeID)
 		return m.proposer.proposeCommand(ctx, &fsm.Command{Type: fsm.TypeMember, Member: self}, false)
 	}

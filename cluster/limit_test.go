@@ -467,6 +467,7 @@ func TestReadLimitSlidesAfterAWrongClock(t *testing.T) {
 		const stale = "?consistency=stale"
 		n1 := c.Node("n1")
 		c.WaitAgree()
+		// Without a snapshot, n1 would refuse stale reads just after its restart.
 		if err := n1.Process().Cluster().Raft().Snapshot().Error(); err != nil {
 			t.Fatal(err)
 		}

@@ -29,6 +29,7 @@ func boundLogSize(ctx context.Context, config *Config, r *raftNode, logger hclog
 		index, bytes := r.machine.AppliedBytes()
 		grown := bytes - lastBytes
 		limit := replay.outgrown()
+		// LogBytesMax triggers a snapshot, and also caps the limit that outgrown returns.
 		if config.LogBytesMax > 0 && max(grown, limit) >= config.LogBytesMax {
 			limit = config.LogBytesMax
 		}

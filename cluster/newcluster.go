@@ -76,12 +76,13 @@ type Survivor struct {
 }
 
 // ReadSurvivor restores the state of a stopped member: its newest snapshot and all entries of its
-// log. The machine must be empty.
+// log. The machine must be empty. It fails if the member was recovered or restored and has not run
+// since.
 //
 // Some of these entries may never have been committed. They are applied anyway, because the lost
 // members may have acknowledged them, and nobody can ask these members any more.
 func ReadSurvivor(store *storage.Store, machine *fsm.Machine) (Survivor, error) {
-	// No snapshot is needed if the log still begins with the first entry.
+	// snapshotErr alone is no failure: a log that begins with the first entry needs no snapshot.
 	snapshot, servers, snapshotErr := restoreNewest(store.Snapshots, machine)
 	last, servers, err := applyLog(store.Log, machine, snapshot, servers)
 	if err != nil {
@@ -117,7 +118,7 @@ func ReadSurvivor(store *storage.Store, machine *fsm.Machine) (Survivor, error) 
 	if s.LastIndex == 0 {
 		return s, fmt.Errorf("%s has no data of a cluster yet", identity.NodeID)
 	}
-	if s.LastIndex%fsm.LogStartInterval == 0 { // not an index of the old cluster; see BeginCluster
+	if s.LastIndex%fsm.LogStartInterval == 0 { // the index of the snapshot that BeginCluster wrote
 		return s, fmt.Errorf("%s is already recovered or restored, and can be started; to compare it with other nodes, use its term, %d, and then the time of its last change, %s",
 			identity.NodeID, last.Term, counter.TimeText(machine.TimeMs()))
 	}

@@ -69,8 +69,8 @@ func (n *Node) admitRead(ctx context.Context, caller counter.Caller, stale bool)
 	return n.limits.admitRead(n.limits.StaleReads, caller)
 }
 
-// checkHasState refuses a stale read if the node has applied nothing, such as after a restart without
-// a snapshot or a leader. The read would say that no counter exists.
+// checkHasState returns no_leader if the node has applied nothing, such as after a restart without
+// a snapshot or a leader. A stale read or a backup would otherwise say that no counter exists.
 func (n *Node) checkHasState() *counter.Error {
 	if n.machine.ClusterID() == "" {
 		return counter.Errorf(counter.NoLeader, "%s has not applied any data of its cluster; ask another node", n.config.NodeID)

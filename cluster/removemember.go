@@ -46,8 +46,8 @@ func (m *membership) remove(ctx context.Context, id string) *counter.Error {
 }
 
 // checkRemoval refuses to remove a voter unless a majority of the remaining voters answers and has
-// caught up. The cluster would stop, and nobody could undo the removal. It asks the voters now,
-// because one that answered a second ago may be down.
+// caught up. Otherwise the cluster would stop, and nobody could undo the removal. It asks the
+// voters now, because one that answered a second ago may be down.
 func (m *membership) checkRemoval(ctx context.Context, server raft.Server) *counter.Error {
 	if server.Suffrage != raft.Voter {
 		return nil

@@ -51,7 +51,7 @@ type call struct {
 func (h *Handler) serve(ec echo.Context, rt *route, observer routeMetrics) {
 	if w := h.serveCall(ec, rt, observer); w != nil {
 		w.serve()
-		setBusy(ec.Request(), false) // net/http still has to write the end of the reply
+		setBusy(ec.Request(), false) // the client could delay net/http's last write by not reading
 	}
 }
 

@@ -17,8 +17,8 @@ import (
 // recently busy one, because clients keep connections open that they may never use again.
 //
 // A connection is busy only while it serves a fully received, authorized request. Incomplete
-// requests therefore cannot lock other clients out. Neither can a rate-limited user with refused
-// calls or unread replies, because such connections are no longer busy.
+// requests therefore cannot lock other clients out. A rate-limited user's connection stops being
+// busy when the reply is ready, so refused calls and unread replies cannot do that either.
 type connections struct {
 	max     int // 0: no limit
 	evicted prometheus.Counter
@@ -33,7 +33,7 @@ type connection struct {
 	net.Conn
 	pacer pacer       // shared by the connection's long polls
 	idle  bool        // no request is in progress
-	busy  atomic.Bool // a fully received, authorized request is in progress
+	busy  atomic.Bool // protected from eviction; see connections
 }
 
 type connectionKey struct{}
@@ -56,7 +56,7 @@ func newConnections(max int) *connections {
 		max: max,
 		evicted: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "tally_http_connections_evicted_total",
-			Help: "Connections closed because there were more than allowed, and they had no complete request of an admitted caller.",
+			Help: "Connections closed because there were more than allowed.",
 		}),
 		open:  map[net.Conn]*list.Element{},
 		order: list.New(),
@@ -135,7 +135,7 @@ func (c *connections) drain(writeTimeout time.Duration) {
 	}
 }
 
-// endUnlessBusy closes the connections that wait for their client, such as for the rest of a body.
+// endUnlessBusy closes all connections that are not busy, such as those with an unfinished body.
 func (c *connections) endUnlessBusy() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

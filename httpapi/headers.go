@@ -12,7 +12,8 @@ import (
 
 // decodeHeaders reads the headers that change what a request means. Such a header is an
 // error if the route does not support it, because the client relies on its effect. Only
-// reads ignore an idempotency key, because repeating a read is harmless.
+// reads ignore an idempotency key, because repeating a read is harmless. Every route accepts
+// X-Tally-Timeout.
 func (c *call) decodeHeaders() *counter.Error {
 	if c.route.watches && countFields(c.r.Header) > watchFieldsMax {
 		return counter.Errorf(counter.InvalidRequest, "the watch has more than %d header fields; send fewer", watchFieldsMax)
@@ -81,7 +82,7 @@ func parseETag(lines []string) (revision uint64, ok bool) {
 	return revision, err == nil
 }
 
-// decodeTimeout reads the X-Tally-Timeout header, which can only shorten the node's own timeout.
+// decodeTimeout sets c.timeout to Config.RequestTimeout, or to X-Tally-Timeout if that is shorter.
 func (c *call) decodeTimeout() *counter.Error {
 	c.timeout = c.handler.config.RequestTimeout
 	lines, given := c.r.Header["X-Tally-Timeout"]

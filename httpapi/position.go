@@ -38,7 +38,7 @@ func clusterUnknown() *counter.Error {
 	return counter.Errorf(counter.NoLeader, "this node does not know its cluster yet; watch on another node, or try again")
 }
 
-// parsePosition reads a position, or a revision alone.
+// parsePosition reads a position, or a revision alone. setAfter appends to the text of its error.
 func parsePosition(text string) (position, *counter.Error) {
 	first, second, tagged := strings.Cut(text, "-")
 	revision, failure := counter.ParseValue(first)

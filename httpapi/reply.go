@@ -50,7 +50,7 @@ func (c *call) replyWith(status int, contentType []string, body []byte) *counter
 		header["Content-Length"] = []string{strconv.Itoa(len(body))}
 	}
 	if c.caller.UnderLimit() {
-		setBusy(c.r, false) // the client decides how long the write takes
+		setBusy(c.r, false) // the client can block the write by not reading
 	}
 	c.status = status
 	c.boundWrite()

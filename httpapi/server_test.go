@@ -142,8 +142,8 @@ func TestShutdownDoesNotWaitForSilentConnections(t *testing.T) {
 	}
 }
 
-// The time to send a body is longer than a shutdown may take, and net/http also waits for the bodies
-// of strangers. A request that the backend is working on still gets its reply.
+// A client may take longer to send a body than a shutdown may take, even without a token. A request
+// that the backend is working on still gets its reply.
 func TestShutdownDoesNotWaitForUnfinishedRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := serveStreams(t, withTokens(t))

@@ -36,9 +36,9 @@ type connection struct {
 	pipeline pipeline
 	buffer   []byte
 	filled   int // bytes of an unfinished command at the beginning of buffer
-	// used orders connections for eviction, lowest first. For an authenticated client it is the
-	// time of its last activity in Unix nanoseconds, or busy. Until then it is the connection's ID,
-	// so unauthenticated connections are evicted first.
+	// used orders connections for eviction, lowest first. It is the time of the last activity in
+	// Unix nanoseconds, or busy. For a stranger it is the connection's ID, so strangers are evicted
+	// first; see isStranger.
 	used atomic.Int64
 }
 
@@ -150,11 +150,13 @@ func (c *connection) execute() bool {
 			p.execute(arguments)
 		}
 		if len(p.out) > replyBytesMax {
-			p.flush() // while the caller of the changes is still known
+			// The client can block the write until its token has expired. So apply the queued changes
+			// while their caller is known, and check the token again after the write.
+			p.flush()
 			if !c.send() {
 				return false
 			}
-			p.authenticate() // the client decides how long the write takes
+			p.authenticate()
 		}
 	}
 	p.flush()

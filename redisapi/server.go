@@ -148,8 +148,8 @@ func (s *Server) open(conn net.Conn) {
 	})
 }
 
-// evictLocked closes the oldest connection that still needs a token, or else the one that has been
-// idle longest.
+// evictLocked closes the oldest connection of a stranger, or else the one that has been idle
+// longest.
 func (s *Server) evictLocked() {
 	var idlest *connection
 	for c := range s.connections {

@@ -312,7 +312,7 @@ func (d *directory) openSnapshots(logger hclog.Logger) error {
 		return fmt.Errorf("%s: %w", snapshotsDir, err)
 	}
 	d.snapshots = &snapshotFiles{SnapshotStore: inner, path: path, writing: map[string]bool{}}
-	return d.snapshots.removeOld() // a crash may have interrupted it
+	return d.snapshots.removeOld() // a crash may have interrupted the last removal
 }
 
 // checkUnlistedSnapshots returns an error if a snapshot is newer than all data that can be read.
@@ -362,7 +362,8 @@ func (d *directory) close() error {
 	return errors.Join(errs...)
 }
 
-// makeDir creates a directory that only the node's user can read, and makes its name durable.
+// makeDir creates a directory that only the node's user can read, and makes its name durable. It
+// skips the sync if the user may not read the parent. An operator has then created the directory.
 func makeDir(path string) error {
 	if err := os.MkdirAll(path, 0o700); err != nil {
 		return err
@@ -370,7 +371,7 @@ func makeDir(path string) error {
 	if err := syncPath(filepath.Dir(path)); !errors.Is(err, fs.ErrPermission) {
 		return err
 	}
-	return nil // the parent belongs to another user, who has created the directory
+	return nil
 }
 
 func exists(path string) (bool, error) {

@@ -57,8 +57,8 @@ func (s *identityFileStore) Load() (Identity, bool, error) {
 	if err != nil {
 		return Identity{}, false, err
 	}
-	// A node learns its cluster only after the files were created. Damage to FilesCreated alone
-	// must not make it delete them.
+	// A node saves its cluster ID only after the files were created. So a cluster ID proves that they
+	// existed, even if FilesCreated is damaged. Otherwise Open would delete them.
 	s.filesCreated = document.FilesCreated || document.ClusterID != ""
 	return document.Identity, true, nil
 }

@@ -106,9 +106,11 @@ func (s *snapshotFiles) indexes() (map[string]uint64, error) {
 	return indexes, err
 }
 
-// removeOld removes all snapshots that are not newer than the retained ones, including damaged ones.
+// removeOld keeps the newest snapshotsRetained snapshots that List returns, and removes the others,
+// including damaged ones. A damaged snapshot that is newer than all of them stays, so that
+// checkUnlistedSnapshots finds it.
 func (s *snapshotFiles) removeOld() error {
-	indexes, dirErr := s.indexes() // before List, so that a snapshot that ends meanwhile stays
+	indexes, dirErr := s.indexes() // before List, so that a snapshot that is completed meanwhile stays
 	list, listErr := s.List()
 	if err := errors.Join(dirErr, listErr); err != nil || len(list) < snapshotsRetained {
 		return err

@@ -138,6 +138,7 @@ func (p *program) bench(ctx context.Context, b *benchFlags) error {
 		if b.work == "batch" {
 			report.Batch = b.batch
 		}
+		// The run has changed counters, so no exit code may say that nothing was changed.
 		if err = errors.Join(p.write(benchDocument(&report)), b.writePlot(&report), clusterErr); err != nil {
 			err = outputError{err}
 		}

@@ -159,8 +159,8 @@ func (p *program) askCluster(ctx context.Context) (counter.Cluster, error) {
 // second, even if other members do not.
 const compareTimeout = 2 * time.Second
 
-// checkOneCluster returns an error if the endpoints that answer belong to different clusters. A node
-// that has lost its disk may have started one of its own.
+// checkOneCluster returns an error if the endpoints that answer belong to different clusters. A
+// node that has lost its disk may have started a cluster of its own.
 func (p *program) checkOneCluster(ctx context.Context) error {
 	endpoints := p.settings.Endpoints
 	if len(endpoints) == 1 {
@@ -175,7 +175,7 @@ func (p *program) checkOneCluster(ctx context.Context) error {
 	var first endpointAnswer
 	for range endpoints {
 		switch next := <-answers; {
-		case next.cluster.ClusterID == "":
+		case next.cluster.ClusterID == "": // no answer, or no cluster yet
 		case first.cluster.ClusterID == "":
 			first = next
 		case next.cluster.ClusterID != first.cluster.ClusterID:

@@ -142,7 +142,7 @@ const cursorSeparator = "+"
 // the events that the reset replaces, and the count would then mean other events.
 func withCursors(events iter.Seq2[client.Event, error], last string, skip int) iter.Seq2[client.Event, error] {
 	return func(yield func(client.Event, error) bool) {
-		var pending []client.Event // the events since last
+		var pending []client.Event // the events after the cursor in last
 		for e, err := range events {
 			if err != nil {
 				yield(e, err)

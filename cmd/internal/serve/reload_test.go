@@ -123,6 +123,7 @@ func TestDrainTime(t *testing.T) {
 
 // TestShutdownTimeout: a request that does not end is abandoned, and the node says so.
 func TestShutdownTimeout(t *testing.T) {
+	// The timeout must be shorter than httpapi's drainTimeout, which ends unfinished requests.
 	p := start(t, append(onFreePorts(t), "--shutdown-timeout=200ms")...)
 	base, _, _ := strings.Cut(p.urls[0], "/v1/")
 	conn, err := net.Dial("tcp", strings.TrimPrefix(base, "http://"))

@@ -137,7 +137,8 @@ func parseFile(text []byte) (settings map[string]yaml.Node, err error) {
 // add stores values as they are written, not as YAML interprets them: the node
 // ID 010 must not become 8.
 func (s source) add(key string, node *yaml.Node) {
-	if node.Kind == yaml.AliasNode && node.Alias.Kind != yaml.MappingNode { // a mapping could contain itself
+	// An alias of a mapping is not followed, because the mapping could contain that alias.
+	if node.Kind == yaml.AliasNode && node.Alias.Kind != yaml.MappingNode {
 		node = node.Alias
 	}
 	switch {

@@ -13,7 +13,7 @@ export class Scope {
   #timer
   /** When the time is over, by Date.now. */
   #endMs = 0
-  /** @type {(() => void)[]} remove the listeners from the given signals */
+  /** @type {(() => void)[]} functions that remove the listeners from the given signals */
   #removals = []
 
   /**
@@ -24,7 +24,8 @@ export class Scope {
     for (const signal of signals) {
       if (signal?.aborted) this.abort(signal.reason)
       const abort = () => this.abort(signal?.reason)
-      // Node.js 20 forgets the option signal of addEventListener when it collects garbage.
+      // The `signal` option of addEventListener cannot remove this listener: in Node.js 20, the
+      // option stops working after a garbage collection.
       signal?.addEventListener('abort', abort)
       this.#removals.push(() => signal?.removeEventListener('abort', abort))
     }
