@@ -42,8 +42,8 @@ In the plain format, each line has these fields, separated by tabs: revision, ty
 group, key, value, delta, user, and time in Unix milliseconds. A reset has one line for
 each counter, or a line without a key if there are none. In the json format, each event is a line; in the
 yaml format, a document. To continue after an event later, pass its "cursor" to --after. Every
-event has one, but of those that arrive together with resets, only the last. A cursor that ends with +N
-counts events, so use it only with the same groups, prefix and keys.`,
+event has a cursor, with one exception: if events arrive together with a reset, only the last one does.
+A cursor that ends with +N counts events, so use it only with the same groups, prefix and keys.`,
 		Example: `  tally watch room
   tally watch room lobby -o json
   tally watch --prefix room: -o json
