@@ -45,6 +45,7 @@ type connection struct {
 func (c *connection) serve() {
 	defer c.pipeline.endTransaction()
 	c.buffer = make([]byte, bufferBytes)
+	c.pipeline.markIdle = c.markIdle
 	c.pipeline.authenticate() // succeeds without a token if the node requires none
 	for c.receive() {
 		if c.pipeline.authenticated {
@@ -55,7 +56,7 @@ func (c *connection) serve() {
 			return
 		}
 		if !c.pipeline.isStranger() {
-			c.used.Store(time.Now().UnixNano())
+			c.markIdle()
 		}
 		if c.pipeline.closed {
 			c.linger()
@@ -63,6 +64,8 @@ func (c *connection) serve() {
 		}
 	}
 }
+
+func (c *connection) markIdle() { c.used.Store(time.Now().UnixNano()) }
 
 // abort closes the connection at once. With TLS, Close would wait for a client that does not read.
 func (c *connection) abort() {

@@ -448,6 +448,31 @@ func TestClientsThatDoNotReadMakeRoom(t *testing.T) {
 	})
 }
 
+// The refusal of a user over the call limit is delayed. The connection is not busy meanwhile.
+func TestRefusedClientsMakeRoom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		backend := newMemory()
+		backend.refuse = func(*counter.Mutation) *counter.Error { return counter.Errorf(counter.RateLimited, "too many") }
+		listener := make(pipes)
+		start(t, backend, func(c *redisapi.Config) {
+			_ = c.Listener.Close()
+			c.Listener, c.ConnectionsMax = listener, 1
+		})
+		var last *client
+		for _, command := range []string{"INCR a", "PING"} {
+			near, far := net.Pipe()
+			defer near.Close()
+			listener <- far
+			last = &client{t, near, bufio.NewReader(near)}
+			_, _ = io.WriteString(last, encode(command))
+			synctest.Wait()
+		}
+		if got := last.reply(); got != "PONG" {
+			t.Errorf("the new connection: %s", got)
+		}
+	})
+}
+
 func TestShutdownDoesNotWaitForUnreadReplies(t *testing.T) {
 	for _, delay := range []time.Duration{0, time.Second} { // the write begins before or after Shutdown
 		synctest.Test(t, func(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 type pipeline struct {
 	server *Server
 	session
+	markIdle func() // lets a full port close the connection
 
 	out []byte // replies that have not been sent
 
@@ -261,6 +262,7 @@ func isTemporary(err *counter.Error) bool {
 // refused handles the refusal of a command that may succeed later. Some clients then repeat the
 // whole pipeline, so none of the commands that follow may take effect.
 func (p *pipeline) refused(failure *counter.Error) {
+	p.markIdle() // otherwise a user could fill the port with refused commands
 	p.refusedAlone = !p.pipelined
 	if p.pipelined {
 		p.halt(errAfterRefusal())
