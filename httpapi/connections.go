@@ -34,6 +34,8 @@ type connection struct {
 	pacer pacer       // shared by the connection's long polls
 	idle  bool        // no request is in progress
 	busy  atomic.Bool // protected from eviction; see connections
+
+	evicted chan struct{} // closed when the connection has made room for another
 }
 
 type connectionKey struct{}
@@ -65,7 +67,7 @@ func newConnections(max int) *connections {
 
 // opened is the http.Server.ConnContext of the server.
 func (c *connections) opened(ctx context.Context, conn net.Conn) context.Context {
-	one := &connection{Conn: conn, idle: true}
+	one := &connection{Conn: conn, idle: true, evicted: make(chan struct{})}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.open[conn] = c.order.PushBack(one)
@@ -102,7 +104,9 @@ func (c *connections) evictLocked() {
 		first = c.order.Front()
 	}
 	c.evicted.Inc()
-	first.Value.(*connection).end()
+	one := first.Value.(*connection)
+	one.end()
+	close(one.evicted)
 	c.removeLocked(first)
 }
 

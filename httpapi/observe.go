@@ -58,8 +58,16 @@ func appendCheck(out []byte, check counter.Check) []byte {
 // everyone, so only one call collects at a time. The reply is buffered, so that a client that does
 // not read delays nobody.
 func (c *call) metrics() *counter.Error {
+	// Wait for the eviction, not for the request's context. A client can keep the context from
+	// ending by sending one more byte.
+	var evicted <-chan struct{}
+	if one := connectionOf(c.r); one != nil {
+		evicted = one.evicted
+	}
 	select {
 	case c.handler.scraping <- struct{}{}:
+	case <-evicted:
+		return counter.Errorf(counter.Overloaded, "the connection was closed to make room for another")
 	case <-time.After(c.handler.config.RequestTimeout):
 		return counter.Errorf(counter.Overloaded, "too many clients read the metrics; try again later")
 	}

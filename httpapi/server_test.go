@@ -9,10 +9,12 @@ import (
 	"net/http"
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/goleak"
 
 	"tally/counter"
@@ -315,6 +317,43 @@ func TestOneUserDoesNotFillThePort(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Requests for the metrics need no token, and keep their headers in memory while they wait for their
+// turn. Only the limit of connections bounds their number.
+func TestEvictedScrapesDoNotWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var scrapes atomic.Int64
+		finish := make(chan struct{})
+		a := newAPI(t, func(config *httpapi.Config) {
+			config.Registerer.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "slow"}, func() float64 {
+				scrapes.Add(1)
+				<-finish
+				return 0
+			}))
+		})
+		network := pipenet.New()
+		listener, err := network.Host("server").Listen("server:80")
+		if err != nil {
+			t.Fatal(err)
+		}
+		server := httpapi.Open(httpapi.ServerConfig{Handler: a.handler, Listener: listener, ConnectionsMax: 1})
+		defer func() { _ = server.Close() }()
+		for range 10 {
+			conn, err := network.Host("client").Dial(t.Context(), "server:80")
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer conn.Close()
+			send(t, conn, "GET /metrics HTTP/1.1\r\nHost: h\r\n\r\n")
+			synctest.Wait()
+		}
+		close(finish)
+		synctest.Wait()
+		if got := scrapes.Load(); got != 2 {
+			t.Errorf("%d requests were served; want the first and the last", got)
+		}
+	})
 }
 
 // TestRefusedBodiesAreNotWaitedFor: the error for a long body comes before the body is
