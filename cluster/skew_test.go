@@ -184,19 +184,33 @@ func TestRedisTTLOnANodeWithAWrongClock(t *testing.T) {
 		c.Node("n2").Configure(func(config *server.Config) { config.RedisAddr = "n2:6379" })
 		startAll(c)
 		c.WaitFor("n2 to compare its clock", func() bool { return c.Node("n2").Process().Cluster().ClockSkew() < -time.Second })
-		conn, err := c.Network().Host("client").Dial(t.Context(), "n2:6379")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer conn.Close()
-		const commands = "*5\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\n5\r\n$2\r\nEX\r\n$2\r\n10\r\n" + "*2\r\n$3\r\nTTL\r\n$1\r\nk\r\n"
-		const want = "+OK\r\n:10\r\n"
-		got := make([]byte, len(want))
-		if _, err = io.WriteString(conn, commands); err == nil {
-			_, err = io.ReadFull(conn, got)
-		}
-		if string(got) != want {
-			t.Errorf("got %q, %v; want %q", got, err, want)
-		}
+		checkRedisTTL(t, c)
 	})
+}
+
+func TestRedisTTLWhileLogTimeIsAhead(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Stopped: true}, func(t *testing.T, c *clustertest.Cluster) {
+		c.Node("n2").Configure(func(config *server.Config) { config.RedisAddr = "n2:6379" })
+		startWithLogTimeAhead(t, c)
+		checkRedisTTL(t, c)
+	})
+}
+
+// checkRedisTTL sets a key that expires through n2, and checks its TTL there.
+func checkRedisTTL(t *testing.T, c *clustertest.Cluster) {
+	t.Helper()
+	conn, err := c.Network().Host("client").Dial(t.Context(), "n2:6379")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	const commands = "*5\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\n5\r\n$2\r\nEX\r\n$2\r\n10\r\n" + "*2\r\n$3\r\nTTL\r\n$1\r\nk\r\n"
+	const want = "+OK\r\n:10\r\n"
+	got := make([]byte, len(want))
+	if _, err = io.WriteString(conn, commands); err == nil {
+		_, err = io.ReadFull(conn, got)
+	}
+	if string(got) != want {
+		t.Errorf("got %q, %v; want %q", got, err, want)
+	}
 }

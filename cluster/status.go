@@ -21,6 +21,9 @@ func (n *Node) ReloadTLS() { n.port.ReloadTLS() }
 // clocks, as of the last exchange with them.
 func (n *Node) ClockSkew() time.Duration { return n.clock.ownSkew() }
 
+// Now estimates the cluster's time, by which counters expire.
+func (n *Node) Now() time.Time { return time.UnixMilli(n.limits.nowMs()) }
+
 // Cluster requests and returns the status of every member. A member that does not answer within
 // half a second is shown as unreachable.
 func (n *Node) Cluster(ctx context.Context) (counter.Cluster, error) {

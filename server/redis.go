@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"time"
 
 	"tally/httpapi"
 	"tally/identity"
@@ -23,7 +22,7 @@ func (n *Node) openRedis(listener net.Listener, handler *httpapi.Handler, authen
 		UserOperationsMax: n.config.UserOperationsMax,
 		ConnectionsMax:    n.accepts.redis,
 		RequestTimeout:    n.config.RequestTimeout,
-		Now:               func() time.Time { return n.config.Clock().Add(-n.cluster.ClockSkew()) },
+		Now:               n.cluster.Now,
 		Version:           n.config.Version,
 		Logger:            n.config.Logger.Named("redisapi"),
 		Registerer:        n.config.Metrics,
