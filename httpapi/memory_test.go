@@ -255,7 +255,7 @@ func combine(kind counter.Kind, old, operand int64) (value int64, ok bool) {
 }
 
 func (b *memory) Read(ctx context.Context, caller counter.Caller, group string, keys []string, stale bool) (counter.Reading, error) {
-	if b.fail != nil && !stale { // a stale read needs no cluster
+	if b.fail != nil && (!stale || caller.UnderLimit()) { // only the call limit refuses a stale read
 		return counter.Reading{}, b.fail(ctx)
 	}
 	b.mu.Lock()
