@@ -16,7 +16,7 @@ const (
 	scanMax     = 1000
 	// patternBytesMax allows the longest key with a * around each byte.
 	patternBytesMax = 2*counter.GroupBytesMax + 1
-	// scansMax is how many unfinished scans a node remembers.
+	// scansMax is how many cursors a node remembers. Each page of a scan has one.
 	scansMax = 10_000
 )
 
