@@ -116,9 +116,13 @@ func unquote(node *yaml.Node) {
 	}
 }
 
-// ambiguous reports whether a YAML 1.1 parser reads unquoted text as another type: yes
-// as true, 12:30 as 750. The encoder checks that for strings, but not for nodes.
+// ambiguous reports whether a YAML 1.1 parser may read unquoted text as another type: yes
+// as true, 12:30 as 750. The encoder checks that for strings, but not for nodes. It also misses =,
+// and numbers and times that Go cannot represent.
 func ambiguous(text string) bool {
+	if strings.IndexAny(text, "0123456789+-.=") == 0 {
+		return true
+	}
 	written, err := yaml.Marshal(text)
 	return err != nil || bytes.HasPrefix(written, []byte{'"'})
 }

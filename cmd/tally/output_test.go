@@ -107,3 +107,14 @@ func TestYAMLHasEveryKey(t *testing.T) {
 		t.Errorf("got %q, %v", out.String(), err)
 	}
 }
+
+// TestYAMLQuotesPossibleNumbers: Go cannot parse these names as numbers or times, but other
+// languages can, or fail when they try.
+func TestYAMLQuotesPossibleNumbers(t *testing.T) {
+	for _, name := range []string{"0x52908400098527886e0f7030069857d2e4169ee7", "2001-13-45", "-1.0e+999", "="} {
+		var out bytes.Buffer
+		if err := writeYAML(&out, name); err != nil || out.String() != `"`+name+`"`+"\n" {
+			t.Errorf("got %q, %v", out.String(), err)
+		}
+	}
+}
