@@ -42,14 +42,15 @@ Exit with 1 and the reasons if one is not ready in time.`,
 		if c.Flags().Changed("node") && len(*nodes) == 0 { // perhaps an unset shell variable
 			return usagef("--node is empty; name a member, or leave the flag out")
 		}
-		asking := http.DefaultClient
+		transport := new(http.Transport) // without the proxy of the environment, as in package client
 		if p.settings.CAFile != "" {
 			authorities, err := tlsfiles.ReadAuthorities(p.settings.CAFile)
 			if err != nil {
 				return usagef("--ca-file: %w", err)
 			}
-			asking = &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: authorities}}}
+			transport.TLSClientConfig = &tls.Config{RootCAs: authorities}
 		}
+		asking := &http.Client{Transport: transport}
 		path := readyz.Reads
 		if *writable {
 			path = readyz.Writes
