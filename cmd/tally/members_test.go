@@ -55,3 +55,24 @@ func TestEndpointsOfTwoClusters(t *testing.T) {
 		}
 	}
 }
+
+// Members can advertise the same URL, such as that of a load balancer. A node that is ready there
+// says nothing about the others.
+func TestWaitIsAnsweredByAnotherMember(t *testing.T) {
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/readyz" {
+			_, _ = io.WriteString(w, "[+]leader n1\n[+]member n10\nok\n")
+			return
+		}
+		url := `"url":"http://` + r.Host + `"`
+		_, _ = io.WriteString(w, `{"node":"n10","members":[{"id":"n1",`+url+`},{"id":"n10",`+url+`}]}`)
+	}))
+	defer node.Close()
+	for id, want := range map[string]int{"n1": exitFailure, "n10": exitOK} {
+		var out strings.Builder
+		p := &program{Stdout: &out, Stderr: &out}
+		if code := p.Run(t.Context(), []string{"wait", "--node", id, "--timeout", "0", "-e", node.URL}); code != want {
+			t.Errorf("%s: exit code %d, want %d: %s", id, code, want, &out)
+		}
+	}
+}

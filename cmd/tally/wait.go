@@ -56,15 +56,16 @@ Exit with 1 and the reasons if one is not ready in time.`,
 			path = readyz.Writes
 		}
 		deadline := time.Now().Add(*timeout)
-		endpoints := p.settings.Endpoints
+		endpoints, ids := p.settings.Endpoints, make([]string, len(p.settings.Endpoints))
 		if len(*nodes) > 0 {
+			ids = *nodes
 			var err error
 			if endpoints, err = p.urlsOf(c.Context(), *nodes, deadline); err != nil {
 				return err
 			}
 		}
-		for _, endpoint := range endpoints {
-			if err := readyz.Wait(c.Context(), asking, endpoint, path, time.Until(deadline)); err != nil {
+		for i, endpoint := range endpoints {
+			if err := readyz.WaitForMember(c.Context(), asking, endpoint, path, ids[i], time.Until(deadline)); err != nil {
 				return err
 			}
 		}

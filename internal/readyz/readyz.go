@@ -52,9 +52,18 @@ func Ask(ctx context.Context, client *http.Client, endpoint, path string) (check
 // Wait asks until the node is ready, but no longer than timeout. It asks at least once
 // and returns the last error.
 func Wait(ctx context.Context, client *http.Client, endpoint, path string, timeout time.Duration) error {
+	return WaitForMember(ctx, client, endpoint, path, "", timeout)
+}
+
+// WaitForMember is like Wait, but accepts only the member with this ID, or any node if id is "".
+// Several members can have the same URL, such as that of a load balancer.
+func WaitForMember(ctx context.Context, client *http.Client, endpoint, path, id string, timeout time.Duration) error {
 	deadline := time.Now().Add(timeout)
 	for {
-		_, err := Ask(ctx, client, endpoint, path)
+		checks, err := Ask(ctx, client, endpoint, path)
+		if err == nil && id != "" && !strings.Contains(checks, "[+]member "+id+"\n") {
+			err = fmt.Errorf("another node than %s answers at %s; name its own address with --endpoints instead of --node", id, endpoint)
+		}
 		if err == nil || time.Now().Add(interval).After(deadline) {
 			return err
 		}
