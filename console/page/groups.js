@@ -4,6 +4,8 @@ import { $, announce, element, format, repeat } from './dom.js'
 const COPIED_MAX = 10_000
 const SHOWN_MAX = 100
 const ACTIVITY_SECONDS = 60
+// The longest timeout of the client. The list waits until an outage is over.
+const LIST_MS = 2 ** 31 - 1
 
 /** Lists the groups with a prefix, those first that have changed most within the last minute. */
 export class GroupList {
@@ -60,7 +62,7 @@ export class GroupList {
     }
     try {
       let count = 0
-      for await (const _ of this.#tally.groups(prefix, { signal })) {
+      for await (const _ of this.#tally.groups(prefix, { signal, timeout: LIST_MS })) {
         if (++count > COPIED_MAX) throw new Error(`There are more than ${format(COPIED_MAX)} such groups. Enter more of the ID.`)
       }
     } catch (error) {

@@ -157,6 +157,19 @@ describe('the console', skipFor(missingForBrowser()), () => {
       assert.equal(await page.locator('#counters li', { hasText: 'constructor' }).locator('small').textContent(), '')
     })
 
+    test('lists the groups after a long outage', async (t) => {
+      await tally.set('outage', 'likes', 1)
+      const page = await open(t, cluster.nodes.n1)
+      await page.clock.install()
+      await page.route('**/v1/groups?*', (route) => route.fulfill({ status: 503 }))
+      await page.reload()
+      await signIn(page, admin)
+      await page.getByRole('searchbox').fill('outage')
+      await page.clock.fastForward(60_000)
+      await page.unrouteAll()
+      await page.getByRole('link', { name: 'outage' }).waitFor()
+    })
+
     test('says that an ID is not valid', async (t) => {
       const page = await open(t, cluster.nodes.n1)
       await page.goto(`${cluster.nodes.n1}/console/#${'%'.repeat(200)}`)
