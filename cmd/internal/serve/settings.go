@@ -145,7 +145,7 @@ func (s *settings) flagGroups() []flagGroup {
 	}
 }
 
-// memberList is the flag value of --initial-cluster.
+// memberList is the flag value of --initial-cluster. A repeated flag adds members, as --join does.
 type memberList []server.Member
 
 func (l *memberList) Set(text string) error {
@@ -154,7 +154,7 @@ func (l *memberList) Set(text string) error {
 		return nil
 	}
 	members, err := server.ParseInitialCluster(text)
-	*l = members
+	*l = append(*l, members...)
 	return err
 }
 

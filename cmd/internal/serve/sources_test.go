@@ -66,6 +66,8 @@ func TestPrecedence(t *testing.T) {
 		{"a value that is used twice", nil, nil, "storage-timeout: &long 3s\nelection-timeout: *long", func(s settings) any { return s.Node.ElectionTimeout }, 3 * time.Second},
 		{"members as a list", nil, nil, "node-id: n2\ninitial-cluster: [n1=h1:1, n2=h2:2]",
 			func(s settings) any { return (*memberList)(&s.Node.InitialCluster).String() }, "n1=h1:1,n2=h2:2"},
+		{"members in repeated flags", []string{"--node-id=n2", "--initial-cluster=n1=h1:1", "--initial-cluster=n2=h2:2"}, nil, "",
+			func(s settings) any { return (*memberList)(&s.Node.InitialCluster).String() }, "n1=h1:1,n2=h2:2"},
 		{"other programs' variables", nil, []string{"TALLYHO=1", "PATH=/bin"}, "", storageTimeout, 2 * time.Second},
 		{"the scripts' variables", nil, []string{"TALLY_HTTP_PORT=8300"}, "", storageTimeout, 2 * time.Second},
 		{"a Kubernetes service called tally", nil, []string{
