@@ -43,7 +43,7 @@ program that reads it there must look at the exit code.`,
 			return err
 		}
 		if *check {
-			return p.checkBackup(args[0])
+			return p.checkBackup(c.Context(), args[0])
 		}
 		if err := p.checkOneCluster(c.Context()); err != nil {
 			return err
@@ -110,16 +110,23 @@ func syncDirectory(path string) error {
 	return errors.Join(dir.Sync(), dir.Close())
 }
 
-// openBackup opens a file, or standard input for "-".
-func (p *program) openBackup(name string) (io.ReadCloser, error) {
-	if name == "-" {
-		return io.NopCloser(p.Stdin), nil
+// openBackup opens a file, or standard input for "-". Reads from standard input fail when ctx ends.
+// As in readAll, a goroutine may then wait for input as long as the process lives.
+func (p *program) openBackup(ctx context.Context, name string) (io.ReadCloser, error) {
+	if name != "-" {
+		return os.Open(name)
 	}
-	return os.Open(name)
+	reader, writer := io.Pipe()
+	context.AfterFunc(ctx, func() { writer.CloseWithError(ctx.Err()) })
+	go func() {
+		_, err := io.Copy(writer, p.Stdin)
+		writer.CloseWithError(err)
+	}()
+	return reader, nil
 }
 
-func (p *program) checkBackup(name string) error {
-	file, err := p.openBackup(name)
+func (p *program) checkBackup(ctx context.Context, name string) error {
+	file, err := p.openBackup(ctx, name)
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"context"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -30,5 +32,19 @@ func TestAdviceNamesNoMissingKey(t *testing.T) {
 				t.Errorf("exit code %d: %s", code, &out)
 			}
 		})
+	}
+}
+
+func TestInterruptWhileABackupIsRead(t *testing.T) {
+	for _, line := range []string{"backup --check -", "restore - --data-dir " + t.TempDir()} {
+		stalled, writer := io.Pipe()
+		defer writer.Close()
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		var out strings.Builder
+		p := &program{Stdin: stalled, Stdout: &out, Stderr: &out}
+		if code := p.Run(ctx, strings.Fields(line)); code != exitInterrupted {
+			t.Errorf("%s: exit code %d: %s", line, code, &out)
+		}
 	}
 }

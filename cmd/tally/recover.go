@@ -33,7 +33,7 @@ Run it as the user of the node. With "-" the backup is read from standard input.
 	dir := dataDirFlag(c)
 	nodeID := c.Flags().String("node-id", config.NodeID, "`ID` of the node")
 	c.Flags().StringVar((*string)(&config.LogStore), "log-store", string(config.LogStore), "format of its log on disk, as for tally serve")
-	c.RunE = func(_ *cobra.Command, args []string) error {
+	c.RunE = func(c *cobra.Command, args []string) error {
 		if *dir == "" {
 			return usagef("set --data-dir to the data directory of the node")
 		}
@@ -43,7 +43,7 @@ Run it as the user of the node. With "-" the backup is read from standard input.
 		if err := config.LogStore.Check(); err != nil {
 			return usageError{err}
 		}
-		file, err := p.openBackup(args[0])
+		file, err := p.openBackup(c.Context(), args[0])
 		if err != nil {
 			return err
 		}
