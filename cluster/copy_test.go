@@ -68,6 +68,24 @@ func TestCopyThatStartsFirstIsTheMember(t *testing.T) {
 	}
 }
 
+// An old copy replaces a member whose machine is gone. Dials to that machine time out.
+func TestOldCopyOnAnotherMachineIsToldWhy(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		n2 := c.Node("n2")
+		c.WaitAgree()
+		duplicate := copyOf(c, n2)
+		mustIncrease(t, n2, 1)
+		time.Sleep(noticed)
+		n2.Crash()
+		c.Isolate(n2)
+		for _, n := range c.Running() {
+			c.Delay(n, duplicate, time.Millisecond)
+		}
+		duplicate.Start()
+		wantRefusal(t, duplicate, "its data is outdated")
+	})
+}
+
 func copyOf(c *clustertest.Cluster, original *clustertest.Node) *clustertest.Node {
 	duplicate := c.Add("duplicate")
 	duplicate.CopyOf(original)

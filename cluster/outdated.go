@@ -242,14 +242,19 @@ func (d *dataCheck) admitProcess(hello peer.Hello) error {
 		return nil
 	}
 	address := cmp.Or(last.PeerAddr, string(server.Address))
-	ctx, cancel := context.WithTimeout(d.raft.tasks.ctx, earlierProcessTimeout)
+	missing, timeout := last.missingFrom(hello.Progress), earlierProcessTimeout
+	if missing != "" {
+		// The process is refused in any case. It must get the reason before its request times out.
+		timeout = exchangeTimeout / 2
+	}
+	ctx, cancel := context.WithTimeout(d.raft.tasks.ctx, timeout)
 	defer cancel()
 	found, err := d.port.Identify(ctx, address)
 	if err == nil && found.Incarnation == hello.Incarnation && found.StartID != hello.StartID {
 		return fmt.Errorf("another process runs on a copy of the data directory of %s, at %s; stop one of them, and start a new node with an empty data directory and an ID of its own",
 			hello.NodeID, address)
 	}
-	if missing := last.missingFrom(hello.Progress); missing != "" {
+	if missing != "" {
 		return outdated(hello.NodeID, missing)
 	}
 	admitted := record{Progress: hello.Progress, PeerAddr: hello.PeerAddr}
