@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -164,33 +166,43 @@ func (i *identity) follow() error {
 	return i.saveLocked(next)
 }
 
-// readLog finds the incarnations of members that joined just before this node stopped. The identity
-// store may lack them, and the log is applied only after an election in which these members vote.
+// readLog looks for a member's incarnation in the unapplied log entries, unless it is known. After
+// a restart of this node or of the leader, these entries are applied only after the next commit.
+// The member may be asked for its vote before.
 //
 // The first record of a member is final, because it is committed before the member is added.
-func (i *identity) readLog(log raft.LogStore, r *raftNode) error {
-	unknown := map[string]bool{}
-	for _, server := range r.configuration() {
-		unknown[string(server.ID)] = true
-	}
-	for _, member := range slices.Concat(i.members(), i.machine.Members()) {
-		delete(unknown, member.ID)
-	}
-	snapshot, _ := r.snapshotEnd()
-	for index, last := snapshot+1, r.LastIndex(); index <= last && len(unknown) > 0; index++ {
+func (i *identity) readLog(log raft.LogStore, last uint64, id string) error {
+	for index := i.machine.AppliedIndex() + 1; index <= last; index++ {
+		if _, known := i.lookup(id); known {
+			return nil
+		}
 		var entry raft.Log
-		if err := log.GetLog(index, &entry); err != nil {
+		err := log.GetLog(index, &entry)
+		if errors.Is(err, raft.ErrLogNotFound) { // compacted or truncated meanwhile
+			continue
+		}
+		if err != nil {
 			return fmt.Errorf("log entry %d: %w", index, err)
 		}
 		command, err := fsm.DecodeCommand(entry.Data) // fails for Raft's own entries
-		if err == nil && command.Type == fsm.TypeMember && unknown[command.Member.ID] {
-			delete(unknown, command.Member.ID)
+		if err == nil && command.Type == fsm.TypeMember && command.Member.ID == id {
 			i.mu.Lock()
-			i.logged[command.Member.ID] = command.Member.Incarnation
+			i.logged[id] = command.Member.Incarnation
 			i.mu.Unlock()
 		}
 	}
 	return nil
+}
+
+// lookup returns what this node knows of a node ID. Only applied records say whether it is removed.
+func (i *identity) lookup(id string) (member fsm.Member, known bool) {
+	if member, recorded := i.machine.Member(id); recorded {
+		return member, true
+	}
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	incarnation := cmp.Or(i.known.Incarnations[id], i.logged[id])
+	return fsm.Member{ID: id, Incarnation: incarnation}, incarnation != ""
 }
 
 // markUnusable prevents later starts with the data of this node.
@@ -213,21 +225,14 @@ func (i *identity) saveLocked(next storage.Identity) error {
 // admit returns why the node at the other end of a connection is refused, or nil. Both
 // nodes show the error to their operators, so it says what to do.
 func (i *identity) admit(hello peer.Hello) error {
-	if member, recorded := i.machine.Member(hello.NodeID); recorded {
-		if member.Removed {
-			return fmt.Errorf("%s was removed from the cluster; start the node with an empty data directory and join it under a new ID", hello.NodeID)
-		}
-		return compareIncarnation(hello, member.Incarnation)
+	member, known := i.lookup(hello.NodeID)
+	switch {
+	case !known:
+		return nil
+	case member.Removed:
+		return fmt.Errorf("%s was removed from the cluster; start the node with an empty data directory and join it under a new ID", hello.NodeID)
 	}
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	if known, ok := i.known.Incarnations[hello.NodeID]; ok {
-		return compareIncarnation(hello, known)
-	}
-	if logged, ok := i.logged[hello.NodeID]; ok {
-		return compareIncarnation(hello, logged)
-	}
-	return nil
+	return compareIncarnation(hello, member.Incarnation)
 }
 
 func compareIncarnation(hello peer.Hello, known string) error {

@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"tally/internal/clustertest"
+	"tally/internal/memdisk"
 	"tally/server"
+	"tally/storage"
 )
 
 // An acknowledged change is on n1 and n3 only. n3 loses its disk and n1 its power. Now n2
@@ -169,6 +171,48 @@ func TestWipedVoterIsRefusedBeforeItsJoinIsApplied(t *testing.T) {
 		c.WaitAgree(leader, away)
 		if reply := away.Read(group); reply.Counters[key] != 1 {
 			t.Errorf("%s reads %v, want 1", away.ID, reply)
+		}
+	})
+}
+
+// A voter that was away receives the entries that add another one. The leader has restarted, so it
+// sends no commit index, and it dies before the voter has caught up. The new voter has lost its
+// disk. The two must not elect a leader.
+func TestWipedVoterIsRefusedByAVoterThatCatchesUp(t *testing.T) {
+	options := clustertest.Options{Configure: func(config *server.Config) { config.AppendEntriesMax = 4 }}
+	clustertest.Run(t, options, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		c.WaitAgree()
+		away, replaced := c.Others(leader)[0], c.Others(leader)[1]
+		away.Crash()
+		wiped := joining(c, "n4", leader.ID+":9101")
+		waitVoter(t, c, wiped.ID)
+		if reply := leader.RemoveMember(replaced.ID); !reply.OK() {
+			t.Fatal(reply)
+		}
+		replaced.Crash()
+		for range 100 {
+			mustIncrease(t, leader, 1)
+		}
+
+		wiped.Wipe()
+		leader.Restart()
+		away.Disk().Inject(storage.OpStoreLogs, memdisk.Fault{Delay: 100 * time.Millisecond})
+		away.Start()
+		c.WaitFor("the removal to arrive", func() bool {
+			_, listed := away.Member(replaced.ID)
+			return !listed
+		})
+		leader.Crash()
+		wiped.Start()
+		time.Sleep(5 * time.Second)
+		if reply := away.Read(group); reply.OK() || away.LeaderID() != "" {
+			t.Errorf("the leader is %q, and %s reads %v", away.LeaderID(), away.ID, reply)
+		}
+		leader.Start()
+		c.WaitAgree(leader, away)
+		if reply := away.Read(group); reply.Counters[key] != 100 {
+			t.Errorf("%s reads %v, want 100", away.ID, reply)
 		}
 	})
 }

@@ -133,6 +133,11 @@ func (n *Node) admit(hello peer.Hello) error {
 	if err := n.identity.admitLevel(hello); err != nil {
 		return err
 	}
+	if n.raft.isMember(hello.NodeID) {
+		if err := n.identity.readLog(n.config.Storage.Log, n.raft.LastIndex(), hello.NodeID); err != nil {
+			return err
+		}
+	}
 	if err := n.identity.admit(hello); err != nil {
 		return err
 	}

@@ -97,8 +97,7 @@ func (r *raftNode) open(config *Config, port *peer.Port, exchange *exchange) (er
 		return fmt.Errorf("cannot start Raft: %w", err)
 	}
 	// No other node is admitted before opened is closed.
-	identity := exchange.identity
-	if err := errors.Join(checkSnapshotCluster(r.machine, identity.savedClusterID()), identity.readLog(store.Log, r)); err != nil {
+	if err := checkSnapshotCluster(r.machine, exchange.identity.savedClusterID()); err != nil {
 		r.Shutdown()
 		return err
 	}
