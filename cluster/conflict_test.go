@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"tally/internal/clustertest"
+	"tally/internal/memdisk"
 	"tally/server"
 	"tally/storage"
 )
@@ -47,7 +48,12 @@ func TestManyEntriesOfADeposedLeaderAreReplacedQuickly(t *testing.T) {
 // Only the first leader has the entry that promotes n4. The second leader dies before another voter
 // has stored an entry of its term. If n4 had such an entry, it would refuse to vote for the first
 // leader, which refuses the remaining voter.
-func TestLeadersDieDuringAPromotion(t *testing.T) {
+func TestLeadersDieDuringAPromotion(t *testing.T) { leadersDieDuringAPromotion(t, 1) }
+
+// The second leader is elected twice. In its second term, n4 must not get the entry of its first.
+func TestLeaderIsElectedTwiceDuringAPromotion(t *testing.T) { leadersDieDuringAPromotion(t, 2) }
+
+func leadersDieDuringAPromotion(t *testing.T, terms int) {
 	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 		first := c.WaitLeader()
 		second, voter := c.Others(first)[0], c.Others(first)[1]
@@ -67,9 +73,13 @@ func TestLeadersDieDuringAPromotion(t *testing.T) {
 		voter.Configure(func(config *server.Config) { // lets second win
 			config.HeartbeatTimeout, config.ElectionTimeout = 10*time.Second, 10*time.Second
 		})
-		voter.Disk().Inject(storage.OpStoreLogs, hangs)
-		voter.Start()
-		_ = voter.WaitFailure()
+		// A new leader begins to replicate while it still writes the first entry of its term.
+		second.Disk().Inject(storage.OpStoreLogs, memdisk.Fault{Delay: 10 * time.Millisecond})
+		for range terms {
+			voter.Disk().Inject(storage.OpStoreLogs, hangs)
+			voter.Start()
+			_ = voter.WaitFailure()
+		}
 		second.Crash()
 
 		c.Heal()

@@ -306,22 +306,27 @@ func removalIndex(id raft.ServerID, args *raft.AppendEntriesRequest) uint64 {
 	return removal
 }
 
-// nonVoterTermStart returns the index of the first entry of the leader's term, if args contains
-// that entry and the receiver is a non-voter. Otherwise it returns 0. A non-voter must not get that
-// entry before it is committed.
+// nonVoterTermStart returns the index of the last entry in args that begins a term, if there is one
+// and the receiver is a non-voter. Otherwise it returns 0. A non-voter must not get that entry
+// before it is committed, even if it is from an earlier leader.
 //
 // A deposed leader may have an uncommitted entry that promotes the non-voter. It then needs that
 // node's vote. A non-voter with an entry of a later term would refuse the vote, and would never
 // start an election itself.
 func (t *Transport) nonVoterTermStart(id raft.ServerID, args *raft.AppendEntriesRequest) uint64 {
-	first := slices.IndexFunc(args.Entries, func(e *raft.Log) bool { return e.Term == args.Term })
-	if first < 0 || args.PrevLogTerm == args.Term {
+	start, term := uint64(0), args.PrevLogTerm
+	for _, e := range args.Entries {
+		if e.Term != term {
+			start, term = e.Index, e.Term
+		}
+	}
+	if start == 0 {
 		return 0
 	}
 	if voters := t.config.Voters(); len(voters) == 0 || slices.Contains(voters, string(id)) {
 		return 0
 	}
-	return args.Entries[first].Index
+	return start
 }
 
 // commitInterval is how often waitCommitted checks the commit index.
