@@ -305,7 +305,8 @@ func (d *dataCheck) checkLeader(applied, term uint64, leader nodeInfo) {
 }
 
 // reportLoss stops this node because the leader lacks entries that this node has applied. It
-// returns the reason.
+// returns the reason. It marks the data as unusable, because a supervisor would restart the node
+// until a snapshot of the leader replaces these entries.
 func (d *dataCheck) reportLoss(from, applied uint64) error {
 	id := d.config.NodeID
 	d.records.raise(id, record{Progress: peer.Progress{Index: applied}})
@@ -313,7 +314,8 @@ func (d *dataCheck) reportLoss(from, applied uint64) error {
 		"a member has probably returned with an older copy of its data. The data directory of %s still has the changes, so keep it. "+
 		"To go on without them, remove %s from the cluster, then join a node under a new ID with an empty data directory",
 		from, id, applied, id, id)
-	err = errors.Join(err, d.records.save(0)) // remember the applied index across a restart
+	// The records can be saved on a full disk, where the mark cannot.
+	err = errors.Join(err, d.records.save(0), d.identity.markUnusable(err.Error()))
 	d.config.Fatal(err)
 	return err
 }

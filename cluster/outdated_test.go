@@ -235,14 +235,10 @@ func TestLostChangesAreReported(t *testing.T) {
 				mustIncrease(t, n2, 1)
 
 				c.Heal()
-				for range 2 {
-					if !n1.Running() {
-						n1.Start()
-					}
-					if err := n1.WaitFailure(); !strings.Contains(err.Error(), "the cluster has lost changes") {
-						t.Errorf("n1 ended itself because of %v", err)
-					}
+				if name == "down" {
+					n1.Start()
 				}
+				wantLossReported(t, n1)
 			})
 		})
 	}
@@ -272,15 +268,21 @@ func TestLostChangesAreReportedWithAShortLog(t *testing.T) {
 				since(c, c.WaitLeader(n2, n3))
 
 				c.Heal()
-				for range 2 {
-					if !n1.Running() {
-						n1.Start()
-					}
-					if err := n1.WaitFailure(); !strings.Contains(err.Error(), "the cluster has lost changes") {
-						t.Errorf("n1 ended itself because of %v", err)
-					}
-				}
+				wantLossReported(t, n1)
 			})
 		})
+	}
+}
+
+// wantLossReported checks that n stops because the cluster has lost changes, and does not start
+// again. After a restart, a later snapshot of the leader could replace these changes.
+func wantLossReported(t *testing.T, n *clustertest.Node) {
+	t.Helper()
+	const want = "the cluster has lost changes"
+	if err := n.WaitFailure(); !strings.Contains(err.Error(), want) {
+		t.Errorf("%s ended itself because of %v", n.ID, err)
+	}
+	if err := n.TryStart(); err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("the next start of %s returned %v, want %q", n.ID, err, want)
 	}
 }
