@@ -32,8 +32,8 @@ program that reads it there must look at the exit code.`,
   # Without a majority: what one node has
   tally -e 10.0.0.1:8101 backup --stale tally.backup
 
-  # To another machine
-  tally backup - | ssh backup@10.0.0.9 'cat > tally.backup'`,
+  # To another machine, under a new name, so that a failure does not replace the last backup
+  tally backup - | ssh backup@10.0.0.9 'cat > tally-$(date +%s).backup'`,
 		Args: arguments(1, 1, "FILE"),
 	}
 	stale := c.Flags().Bool("stale", false, "write what one node has, without asking the others; recent changes may be missing")
