@@ -8,6 +8,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -363,12 +364,13 @@ func (d *directory) close() error {
 }
 
 // makeDir creates a directory that only the node's user can read, and makes its name durable. It
-// skips the sync if the user may not read the parent. An operator has then created the directory.
+// skips the sync if the user may not read the parent, or if its file system is a read-only image.
+// An operator has then created the directory.
 func makeDir(path string) error {
 	if err := os.MkdirAll(path, 0o700); err != nil {
 		return err
 	}
-	if err := syncPath(filepath.Dir(path)); !errors.Is(err, fs.ErrPermission) {
+	if err := syncPath(filepath.Dir(path)); !errors.Is(err, fs.ErrPermission) && !errors.Is(err, syscall.EINVAL) {
 		return err
 	}
 	return nil

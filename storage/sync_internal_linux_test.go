@@ -186,3 +186,11 @@ func TestLeftoversOfAKilledProcessAreSynced(t *testing.T) {
 		}
 	}
 }
+
+// TestParentThatCannotBeSynced: the data directory may be mounted on a read-only image, such as
+// squashfs. Like /proc, these file systems have no fsync.
+func TestParentThatCannotBeSynced(t *testing.T) {
+	if err := makeDir("/proc/self"); err != nil {
+		t.Error(err)
+	}
+}
