@@ -38,7 +38,7 @@ func TestAdviceNamesNoMissingKey(t *testing.T) {
 func TestInterruptWhileABackupIsRead(t *testing.T) {
 	for _, line := range []string{"backup --check -", "restore - --data-dir " + t.TempDir()} {
 		stalled, writer := io.Pipe()
-		defer writer.Close()
+		t.Cleanup(func() { _ = writer.Close() })
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		var out strings.Builder
