@@ -12,6 +12,10 @@ import (
 
 var errStuckTransfer = errors.New("the Raft library refuses every proposal because of a leadership transfer that ended long ago (hashicorp/raft#696); restarting the node clears it")
 
+// refusalGapMax limits how much of the time between two refusals counts. So pausing this process
+// during a transfer does not make the transfer look stuck.
+const refusalGapMax = time.Second
+
 // transferGuard detects a flag that the library forgets to clear (hashicorp/raft#696).
 // The flag says that a leadership transfer is in progress. It stays set if a leader steps
 // down while it brings the target of the transfer up to date. If this former leader
@@ -22,7 +26,8 @@ type transferGuard struct {
 	// longest is the maximum duration of a transfer that fails: an election timeout, and
 	// one message to the target over a new connection.
 	longest time.Duration
-	since   time.Time                 // start of the current streak of refusals, or zero
+	streak  time.Duration             // duration of the current streak of refusals
+	last    time.Time                 // last refusal of that streak, or zero
 	begun   atomic.Pointer[time.Time] // when the last transfer was requested
 }
 
@@ -42,14 +47,13 @@ func (g *transferGuard) begin(now time.Time) (undo func()) {
 // than a real transfer could.
 func (g *transferGuard) stuck(err error, now time.Time) bool {
 	if !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
-		g.since = time.Time{}
+		g.last = time.Time{}
 		return false
 	}
-	if g.since.IsZero() {
-		g.since = now
+	if begun := g.begun.Load(); g.last.IsZero() || begun != nil && begun.After(g.last) {
+		g.streak, g.last = 0, now
 	}
-	if begun := g.begun.Load(); begun != nil && begun.After(g.since) {
-		g.since = *begun
-	}
-	return now.Sub(g.since) > g.longest
+	g.streak += min(now.Sub(g.last), refusalGapMax)
+	g.last = now
+	return g.streak > g.longest
 }

@@ -15,6 +15,13 @@ func TestTransferGuard(t *testing.T) {
 		// begins means that another transfer starts just before this answer.
 		begins bool
 	}
+	// refusals returns one refusal for each second from first to last.
+	refusals := func(first, last time.Duration) (answers []answer) {
+		for at := first; at <= last; at += time.Second {
+			answers = append(answers, answer{at, transferring, false})
+		}
+		return answers
+	}
 	for _, test := range []struct {
 		name    string
 		answers []answer
@@ -22,12 +29,13 @@ func TestTransferGuard(t *testing.T) {
 	}{
 		{"no refusal", []answer{{0, fine, false}, {time.Hour, fine, false}}, false},
 		{"one refusal", []answer{{0, transferring, false}}, false},
-		{"a transfer that takes its time", []answer{{0, transferring, false}, {3 * time.Second, transferring, false}}, false},
-		{"a flag that stays", []answer{{0, transferring, false}, {time.Second, transferring, false}, {3*time.Second + 1, transferring, false}}, true},
-		{"two transfers apart", []answer{{0, transferring, false}, {time.Second, fine, false}, {4 * time.Second, transferring, false}}, false},
-		{"leadership lost in between", []answer{{0, transferring, false}, {time.Second, raft.ErrNotLeader, false}, {4 * time.Second, transferring, false}}, false},
-		{"two transfers apart and nobody between", []answer{{0, transferring, false}, {time.Hour, transferring, true}}, false},
-		{"a flag that stays after the second", []answer{{0, transferring, false}, {time.Hour, transferring, true}, {time.Hour + 3*time.Second + 1, transferring, false}}, true},
+		{"a transfer that takes its time", refusals(0, 3*time.Second), false},
+		{"a flag that stays", refusals(0, 4*time.Second), true},
+		{"a pause during a transfer", []answer{{0, transferring, false}, {time.Hour, transferring, false}}, false},
+		{"two transfers apart", append(refusals(0, 3*time.Second), answer{3 * time.Second, fine, false}, answer{4 * time.Second, transferring, false}), false},
+		{"leadership lost in between", append(refusals(0, 3*time.Second), answer{3 * time.Second, raft.ErrNotLeader, false}, answer{4 * time.Second, transferring, false}), false},
+		{"two transfers apart and nobody between", append(refusals(0, 3*time.Second), answer{time.Hour, transferring, true}), false},
+		{"a flag that stays after the second", append([]answer{{0, transferring, false}, {time.Hour, transferring, true}}, refusals(time.Hour, time.Hour+4*time.Second)...), true},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			guard := transferGuard{longest: 3 * time.Second}
