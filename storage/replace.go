@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 )
 
 // replacementDir is used to replace the contents of a data directory atomically. The new files are
@@ -54,8 +55,13 @@ func Create(config Config, fill func(*Store) error) (err error) {
 func Owner(dir string) (nodeID string, logStore LogStore, err error) {
 	config := Config{Dir: dir}
 	defer func() { err = inDirectory(config, err) }()
-	if _, err := os.Stat(dir); err != nil {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
 		return "", "", err
+	}
+	// Leave no lock file where there is no data. If root owned it, no node could start there.
+	if !slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() == identityFile || e.Name() == replacementDir }) {
+		return "", "", errNoData
 	}
 	d := newDirectory(config)
 	defer func() { err = errors.Join(err, d.close()) }()

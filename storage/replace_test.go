@@ -134,6 +134,9 @@ func TestDirectoryOfAnotherUser(t *testing.T) {
 		t.Fatal(err)
 	}
 	refused("create", storage.Create(config, renew))
+	if _, _, err := storage.Owner(config.Dir); err == nil {
+		t.Error("an empty directory has an owner")
+	}
 	if files, err := os.ReadDir(config.Dir); len(files) > 0 || err != nil {
 		t.Errorf("left behind: %v %v", files, err)
 	}
