@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/base64"
 	"strconv"
+	"time"
 
 	"tally/counter"
 	"tally/identity"
@@ -93,6 +94,8 @@ func (c *call) deleteGroups() *counter.Error {
 	}
 	revision := page.Revision
 	if len(m.Operations) > 0 {
+		deadline, _ := ctx.Deadline()
+		c.timeout = time.Until(deadline) // the listing has used the rest
 		result, err := c.propose(&m)
 		if err != nil {
 			return err

@@ -306,7 +306,9 @@ func (b *memory) Holds(ctx context.Context, caller counter.Caller, group, after 
 
 func (b *memory) List(ctx context.Context, prefix, after string, limit int, counters bool) (counter.GroupPage, error) {
 	if b.fail != nil {
-		return counter.GroupPage{}, b.fail(ctx)
+		if err := b.fail(ctx); err != nil {
+			return counter.GroupPage{}, err
+		}
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()

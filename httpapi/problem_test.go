@@ -152,6 +152,22 @@ func TestClientShortensTheDeadline(t *testing.T) {
 	}
 }
 
+func TestListingAndDeletingShareOneDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newAPI(t)
+		a.backend.mustIncrease(t, "g", "a")
+		a.backend.fail = func(ctx context.Context) error {
+			select {
+			case <-time.After(2 * time.Second):
+				return nil
+			case <-ctx.Done():
+				return counter.Errorf(counter.NoLeader, "no leader is known")
+			}
+		}
+		a.do("DELETE", "/v1/groups?prefix=g", "", "X-Tally-Timeout", "3s").problem(counter.NoLeader)
+	})
+}
+
 func TestRequestIDs(t *testing.T) {
 	a := newAPI(t)
 	for id, kept := range map[string]bool{
