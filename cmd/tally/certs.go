@@ -1,6 +1,8 @@
 package main
 
 import (
+	"os"
+
 	"github.com/spf13/cobra"
 
 	"tally/internal/certs"
@@ -29,10 +31,14 @@ Copy ca.crt, ID.crt and ID.key to each node. Keep ca.key secret: it can sign cer
 			return usagef("set --nodes, for example --nodes n1,n2,n3")
 		}
 		dir := args[0]
+		note := "Certificate authority for all nodes: " + certs.CAFile(dir)
+		if _, err := os.Stat(certs.CAFile(dir)); err != nil {
+			note = "Created the certificate authority " + certs.CAFile(dir) + ". Nodes that use another one refuse these certificates."
+		}
 		if err := certs.Make(dir, *nodes, *hosts); err != nil {
 			return usageError{err}
 		}
-		d := document{header: []string{"NODE", "CERTIFICATE", "KEY"}, note: "Certificate authority for all nodes: " + certs.CAFile(dir)}
+		d := document{header: []string{"NODE", "CERTIFICATE", "KEY"}, note: note}
 		var files []map[string]string
 		for _, id := range *nodes {
 			cert, key := certs.CertFile(dir, id), certs.KeyFile(dir, id)
