@@ -12,8 +12,8 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer"
           description: >-
-            If the process has ended, read the last line of its output. Exit code 70 means that its disk
-            failed or hung, or that the cluster has lost changes: do not restart it before you know which.
+            If the process has ended or keeps restarting, its output says why. Exit code 70 means that its
+            disk failed or hung, or that the cluster has lost changes. In the second case, keep its data.
             If the process runs, check the network between it and Prometheus.
 
       - alert: TallyNodeNotReady
