@@ -30,7 +30,7 @@ program that reads it there must look at the exit code.`,
   tally backup --check tally.backup
 
   # Without a majority: what one node has
-  tally -e 10.0.0.1:8101 backup --stale tally.backup
+  tally -e 10.0.0.1:8101 backup --stale stale.backup
 
   # To another machine, under a new name, so that a failure does not replace the last backup
   tally backup - | ssh backup@10.0.0.9 'cat > tally-$(date +%s).backup'`,
