@@ -194,3 +194,15 @@ func TestParentThatCannotBeSynced(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// TestNameOfANewDirectoryIsSynced: the path of a data directory may end with a slash.
+func TestNameOfANewDirectoryIsSynced(t *testing.T) {
+	parent := t.TempDir()
+	opened := watchOpened(t, filepath.Dir(parent))
+	if err := makeDir(parent + "/data/"); err != nil {
+		t.Fatal(err)
+	}
+	if !opened(filepath.Base(parent)) {
+		t.Error("the parent was not synced")
+	}
+}
