@@ -286,7 +286,7 @@ func (c *Config) validateMembers() error {
 		return errors.New("non-voter needs join, with the address of a member")
 	}
 	for _, addr := range c.Join {
-		if !isHostPort(addr) || strings.Contains(addr, "=") {
+		if !isHostPort(addr) || strings.ContainsAny(addr, "= ") {
 			return fmt.Errorf("join address %q: want host:port", addr)
 		}
 	}

@@ -58,6 +58,16 @@ func TestWatchLimitsMustMakeSense(t *testing.T) {
 	}
 }
 
+// TestJoinAddressWithASpace: --join "a:1, b:2" gives such an address, which can never be dialed.
+func TestJoinAddressWithASpace(t *testing.T) {
+	config := server.Default()
+	config.Fatal = func(error) {}
+	config.Join = []string{"10.0.0.1:9101", " 10.0.0.2:9101"}
+	if err := config.Validate(); err == nil || !strings.Contains(err.Error(), `" 10.0.0.2:9101"`) {
+		t.Errorf("got %v", err)
+	}
+}
+
 // TestQueueOfProposalsIsBounded: the queue's memory is allocated when the node starts, so its
 // length has a limit.
 func TestQueueOfProposalsIsBounded(t *testing.T) {
