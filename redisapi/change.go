@@ -288,7 +288,7 @@ func replyDeleted(out []byte, outcomes []counter.Outcome) []byte {
 }
 
 func parseInt(text string) (int64, error) {
-	value, err := strconv.ParseInt(text, 10, 64)
+	value, err := counter.ParseValue(text)
 	if err != nil {
 		return 0, errors.New("value is not an integer or out of range")
 	}

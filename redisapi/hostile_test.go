@@ -207,7 +207,7 @@ func (pipes) Addr() net.Addr { return &net.TCPAddr{} }
 // with them.
 func TestTransactionsTakeLittleMemory(t *testing.T) {
 	addr, _ := start(t, newMemory())
-	for _, command := range []string{"HINCRBY group key " + strings.Repeat("0", 60_000), "HDEL group" + strings.Repeat(" key", 1900)} {
+	for _, command := range []string{"SET key 1" + strings.Repeat(" KEEPTTL", 1900), "HDEL group" + strings.Repeat(" key", 1900)} {
 		c := dial(t, addr)
 		c.do("MULTI")
 		before := heap()

@@ -202,6 +202,7 @@ func TestCommands(t *testing.T) {
 		{"increx", "INCREX k\nINCREX k BYINT 5 UBOUND 10\nINCREX k BYINT 5 UBOUND 10\nINCREX k BYINT 5 UBOUND 10 SATURATE\nINCREX k BYINT -20 LBOUND 0 SATURATE", "[1 1] | [6 5] | [6 0] | [10 4] | [0 -10]"},
 		{"increx with an expiry", "INCREX k EX 100 ENX\nTTL k\nINCREX k EX 50 ENX\nTTL k\nINCREX k EX 50\nTTL k\nINCREX k PERSIST\nTTL k", "[1 1] | 100 | [2 1] | 100 | [3 1] | 50 | [4 1] | -1"},
 		{"increx at the end", "SET k 9223372036854775806\nINCREX k BYINT 2\nINCREX k BYINT 2 SATURATE", "OK | [9223372036854775806 0] | [9223372036854775807 1]"},
+		{"only plain decimal", "SET k 007\nHSET k a +7\nEXISTS k", "-ERR value is not an integer or out of range | -ERR value is not an integer or out of range | 0"},
 		{"overflow", "SET k 9223372036854775807\nINCR k\nGET k", `OK | -ERR the counter "value" is 9223372036854775807; to increase it by 1 gives no signed 64-bit integer, and nothing was changed; send a smaller value, or set the counter | "9223372036854775807"`},
 		{"a refusal stops no other change", "SET k 9223372036854775807\nINCR a\nINCR k\nINCR a", `OK | 1 | -ERR the counter "value" is 9223372036854775807; to increase it by 1 gives no signed 64-bit integer, and nothing was changed; send a smaller value, or set the counter | 2`},
 		{"reads see the changes before them", "INCR k\nGET k\nINCR k\nGET k", `1 | "1" | 2 | "2"`},
