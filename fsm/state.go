@@ -198,7 +198,7 @@ func (s *state) bytes() int64 { return s.groupBytes + s.shapes.bytes + s.holds.b
 func (s *state) hasAll(m *counter.Mutation) bool {
 	for i := range m.Operations {
 		o := &m.Operations[i]
-		if len(o.Counters) == 0 {
+		if len(o.Counters) == 0 || o.Expiry.Existing {
 			continue
 		}
 		g := s.groups.get(nameOf(o.Group))

@@ -330,6 +330,9 @@ func TestOneOperationIsTheReason(t *testing.T) {
 	if got := c.do("INCR old\nINCR new\nINCR old"); got != "2 | -TRYAGAIN full | 3" && got != "2 | -ERR full | 3" {
 		t.Error(got)
 	}
+	if got := c.do("EXPIRE new 100\nPERSIST new"); got != "0 | 0" { // these never create a key
+		t.Error(got)
+	}
 }
 
 func TestTokens(t *testing.T) {
