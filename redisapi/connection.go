@@ -63,6 +63,10 @@ func (c *connection) serve() {
 			return
 		}
 	}
+	// A shutdown can interrupt a client that is still sending. Idle clients do not delay it.
+	if c.sentMore() {
+		c.linger()
+	}
 }
 
 func (c *connection) markIdle() { c.used.Store(time.Now().UnixNano()) }
@@ -171,8 +175,8 @@ func (c *connection) execute() bool {
 	return true
 }
 
-// sentMore reports whether the client has sent more without waiting for its reply. It reads those
-// bytes into the buffer, which must be empty.
+// sentMore reports whether the client has sent more without waiting for its reply. Those bytes
+// replace the contents of the buffer.
 func (c *connection) sentMore() bool {
 	_ = c.SetReadDeadline(time.Now().Add(pipelineTimeout))
 	c.filled, _ = c.Read(c.buffer) // receive notices a broken connection

@@ -169,6 +169,44 @@ func TestLastRepliesArrive(t *testing.T) {
 	}
 }
 
+// Some clients drop their unread replies if a write fails, and send those commands again. So a
+// shutdown must not reset the connection of a client that is still sending.
+func TestLastRepliesArriveAtAShutdown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		backend := newMemory()
+		proceed := make(chan bool)
+		backend.refuse = func(*counter.Mutation) *counter.Error { <-proceed; return nil }
+		listener := make(pipes)
+		_, stop := start(t, backend, func(c *redisapi.Config) { _ = c.Listener.Close(); c.Listener = listener })
+		near, far := net.Pipe()
+		defer near.Close()
+		listener <- halfClosingConn{far}
+		c := &client{t, near, bufio.NewReader(near)}
+		_, _ = io.WriteString(c, encode("INCR a"))
+		go stop()
+		synctest.Wait()
+		close(proceed)
+		if got := c.reply(); got != "1" {
+			t.Errorf("the change in progress: %s", got)
+		}
+		for range 2 {
+			if _, err := io.WriteString(c, encode("INCR b")); err != nil {
+				t.Error(err)
+			}
+		}
+		_ = near.Close()
+		stop()
+		if got := backend.Read("b", nil).Counters; len(got) > 0 {
+			t.Errorf("a command without a reply was executed: %v", got)
+		}
+	})
+}
+
+// halfClosingConn has the method CloseWrite, as connections of TCP and TLS do.
+type halfClosingConn struct{ net.Conn }
+
+func (halfClosingConn) CloseWrite() error { return nil }
+
 // A user over the call limit waits once for a pipeline, not for each of its commands.
 func TestRefusedPipelinesWaitOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
