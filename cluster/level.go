@@ -56,16 +56,19 @@ func (i *identity) admitLevel(hello peer.Hello) error {
 func (m *membership) commonLevel(reachable func(id string) bool) (fsm.Level, *counter.Error) {
 	active, _ := m.raft.machine.ActiveLevel()
 	common := m.raft.machine.HighestLevel()
-	if common == active {
-		return active, nil
-	}
+	highest := common
 	var older, missing []string
+	if common == active {
+		older = append(older, m.config.NodeID)
+	}
 	for _, server := range m.raft.servers() {
 		id := string(server.ID)
 		if id == m.config.NodeID {
 			continue
 		}
-		switch known := fsm.Level(m.exchange.members.get(id).highestLevel); {
+		known := fsm.Level(m.exchange.members.get(id).highestLevel)
+		highest = max(highest, known)
+		switch {
 		case !reachable(id):
 			missing = append(missing, id)
 		case known <= active:
@@ -75,6 +78,8 @@ func (m *membership) commonLevel(reachable func(id string) bool) (fsm.Level, *co
 		}
 	}
 	switch {
+	case highest == active: // no upgrade is in progress
+		return active, nil
 	case len(missing) > 0:
 		return active, counter.Errorf(counter.InvalidRequest, "%s must answer before the level can rise; start it", strings.Join(missing, " and "))
 	case len(older) > 0:

@@ -184,6 +184,31 @@ func TestChangeLevel(t *testing.T) {
 	})
 }
 
+// The only member with an older build leads. It must refuse as any other leader would.
+func TestOlderLeaderRefusesToRaiseTheLevel(t *testing.T) {
+	clustertest.Run(t, stopped, func(t *testing.T, c *clustertest.Cluster) {
+		newClusterOf(c, 2, 2, 1)
+		n3 := c.Node("n3")
+		c.WaitFor("n3 to lead", func() bool { return n3.TransferLeadership("n3").OK() })
+		if _, err := changeLevel(t, n3, true); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := changeLevel(t, n3, false); !errors.Is(err, counter.InvalidRequest) || !strings.Contains(err.Error(), "n3 must know a higher level than 1 first") {
+			t.Errorf("before n3 was upgraded: %v", err)
+		}
+		c.WaitAgree()
+		wantLevel(t, c, 1, true)
+
+		// Once all upgrades are undone, the request only ends the hold.
+		runBuild(c.Node("n1"), 1)
+		runBuild(c.Node("n2"), 1)
+		c.WaitAgree()
+		if cluster, err := changeLevel(t, n3, false); err != nil || cluster.Level != 1 || cluster.LevelHeld {
+			t.Errorf("level %d, held: %t, %v", cluster.Level, cluster.LevelHeld, err)
+		}
+	})
+}
+
 // A member has just stopped, perhaps to return to its older build.
 func TestLevelDoesNotRiseDuringADowngrade(t *testing.T) {
 	clustertest.Run(t, stopped, func(t *testing.T, c *clustertest.Cluster) {
