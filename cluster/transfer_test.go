@@ -16,6 +16,7 @@ import (
 	"tally/counter"
 	"tally/internal/clustertest"
 	"tally/internal/memdisk"
+	"tally/internal/pipenet"
 	"tally/peer"
 	"tally/server"
 	"tally/storage"
@@ -448,5 +449,31 @@ func TestLeaderWithOneWayConnectionsHandsOver(t *testing.T) {
 		for _, n := range majority {
 			c.WaitFor(n.ID+" to accept changes", func() bool { return n.Increase(group, key, 1).OK() })
 		}
+	})
+}
+
+// The leader's large packets are lost, as with a wrong MTU. Its heartbeats arrive, but one large
+// entry blocks all later ones.
+func TestLeaderThatCannotSendEntriesStepsDown(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		const packetBytesMax = 1400
+		leader := c.WaitLeader()
+		others := c.Others(leader)
+		for _, n := range others {
+			c.Network().Lag(leader.ID, n.ID, func(bytes int) pipenet.Lag {
+				if bytes > packetBytesMax {
+					return pipenet.Lag{Delay: time.Hour}
+				}
+				return pipenet.Lag{}
+			})
+		}
+		var counters []string
+		for i := range 20 {
+			counters = append(counters, fmt.Sprintf(`"%0100d":1`, i))
+		}
+		if reply := leader.Do(http.MethodPost, "/v1/groups/large/increase", `{"counters":{`+strings.Join(counters, ",")+`}}`); reply.OK() {
+			t.Fatalf("the large entry has arrived: %v", reply)
+		}
+		c.WaitFor("a change to be accepted", func() bool { return others[0].Increase(group, key, 1).OK() })
 	})
 }

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"io"
 	"net"
+	"os"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -71,6 +73,7 @@ type Transport struct {
 	entries    *connections
 	requests   chan raft.RPC // incoming requests, consumed by Raft
 	delivering chan struct{} // semaphore of capacity 1, held while Raft gets entries or a snapshot
+	stalled    sync.Map      // term in which the last entries timed out, by raft.ServerID; see heartbeat
 	closed     <-chan struct{}
 	cancel     context.CancelFunc
 }
@@ -137,7 +140,7 @@ func (t *Transport) Consumer() <-chan raft.RPC { return t.requests }
 // AppendEntries implements raft.Transport.
 func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if isHeartbeat(args) {
-		return t.entries.send(id, t.address(id, target), args, resp)
+		return t.heartbeat(id, target, args, resp)
 	}
 	if err := t.waitUntilSendable(id, args); err != nil {
 		return err
@@ -149,6 +152,9 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 		part, rest = splitRequest(all)
 		part = limitCommitIndex(part)
 		err := t.retryUntilReachable(id, args.Term, func() error { return t.entries.send(id, t.address(id, target), part, resp) })
+		if errors.Is(err, os.ErrDeadlineExceeded) {
+			t.stalled.Store(id, args.Term)
+		}
 		if err != nil {
 			return err // fail the whole request: Raft does not know that it was split
 		}
@@ -159,6 +165,7 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 			rest = skipStored(all, resp.LastLog)
 		}
 	}
+	t.stalled.Delete(id)
 	return nil
 }
 

@@ -21,6 +21,19 @@ import (
 // (hashicorp/raft#695).
 func (t *Transport) SetHeartbeatHandler(func(raft.RPC)) {}
 
+var errStalled = errors.New("the node did not confirm log entries in time; if it runs, check the network, including its MTU")
+
+// heartbeat sends a heartbeat, unless the last entries for this node have timed out in this term.
+//
+// The library keeps a leader as long as a majority answers its heartbeats. If the network loses
+// only large packets, that leader would commit nothing, and its heartbeats would prevent elections.
+func (t *Transport) heartbeat(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if term, stalled := t.stalled.Load(id); stalled && term == args.Term {
+		return errStalled
+	}
+	return t.entries.send(id, t.address(id, target), args, resp)
+}
+
 // EncodePeer returns the name of a node in Raft's messages: its ID.
 //
 // The library would use the address, and a follower stores that address as its vote. If another
