@@ -1,7 +1,7 @@
 import { TallyError, givenUp } from './errors.js'
 import { isRefused, send } from './request.js'
 import { Scope, backoff, pause } from './scope.js'
-import { mintUUIDv7 } from './uuidv7.js'
+import { mintUUIDv7, timeOfUUIDv7 } from './uuidv7.js'
 
 /**
  * @typedef {import('./request.js').Request} Request
@@ -16,6 +16,8 @@ import { mintUUIDv7 } from './uuidv7.js'
 // How often a call may take a new key because the old one has a wrong time. The first time
 // corrects the clock. The second is for a device whose clock was set in between.
 const NEW_KEYS_MAX = 2
+// The age at which the cluster forgets a key, unless its table is full earlier.
+const KEY_AGE_MAX_MS = 600_000
 
 /**
  * Completes one call, with several nodes and attempts but one idempotency key. docs/api.md, "After
@@ -53,12 +55,13 @@ export class Caller {
       // browsers would need a preflight request for it.
       const waitMs = Math.max(1, Math.floor(0.9 * Math.min(this.#attemptMs, scope.remainingMs)))
       if (request.mutates) headers = { ...headers, 'X-Tally-Timeout': `${waitMs}ms` }
+      const sentMs = Date.now() // unlike timers, it includes the time that the device sleeps
       try {
         return await send(endpoint, request, attempts.headers(headers), scope.signal, this.#attemptMs)
       } catch (error) {
         if (!(error instanceof TallyError)) throw error
         if (error.serverTimeMs !== undefined && error.reason === 'idempotency_key_expired') this.#clock.correct(error.serverTimeMs)
-        switch (attempts.failed(error)) {
+        switch (attempts.failed(error, Date.now() - sentMs)) {
           case 'settled':
             throw error
           case 'forgotten':
@@ -108,18 +111,24 @@ class Attempts {
    * Records a failed attempt and returns what follows for the call.
    *
    * @param {TallyError} failure
+   * @param {number} tookMs duration of the attempt
    * @returns {'settled' | 'forgotten' | 'new key' | 'retry'}
    */
-  failed(failure) {
+  failed(failure, tookMs) {
     this.#count++
     this.#last = failure
     const earlier = this.#uncertain
     this.#uncertain ||= !failure.definite
-    const { reason, revision, status } = failure
+    const { reason, revision, status, serverTimeMs } = failure
     if (reason === 'idempotency_key_expired') {
       // An earlier attempt may have been applied, and the cluster may have forgotten its key since.
       if (earlier) return 'forgotten'
-      return failure.serverTimeMs !== undefined && this.#newKeys++ < NEW_KEYS_MAX ? 'new key' : 'settled'
+      if (serverTimeMs === undefined || this.#key === undefined) return 'settled'
+      // Browsers repeat a request if its connection breaks. If the key has expired during this
+      // attempt, the first request may have been applied.
+      const expiredForMs = serverTimeMs - timeOfUUIDv7(this.#key) - KEY_AGE_MAX_MS
+      if (expiredForMs >= 0 && expiredForMs <= tookMs) return 'forgotten'
+      return this.#newKeys++ < NEW_KEYS_MAX ? 'new key' : 'settled'
     }
     // This is the answer of the state machine, which is the same for all attempts.
     if (revision !== undefined) return 'settled'

@@ -26,3 +26,11 @@ export function mintUUIDv7(timeMs) {
   const hex = Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('')
   return [hex.slice(0, 8), hex.slice(8, 12), hex.slice(12, 16), hex.slice(16, 20), hex.slice(20)].join('-')
 }
+
+/**
+ * @param {string} key
+ * @returns {number} Unix milliseconds
+ */
+export function timeOfUUIDv7(key) {
+  return Number.parseInt(key.slice(0, 8) + key.slice(9, 13), 16)
+}

@@ -156,6 +156,27 @@ test('no new key after an attempt that may have been applied', async (t) => {
   }
 })
 
+test('no new key if the old one has expired during the attempt', async (t) => {
+  // The node has applied the change. The browser has sent it again, when its key was 10 minutes old.
+  const now = Date.now()
+  t.mock.method(Date, 'now', () => now)
+  const node = await FakeNode.start(t, [expired(now + 600_000)], increased)
+  await assert.rejects(client(node).increaseGroupCounter(increase), { reason: 'idempotency_key_expired', definite: false })
+  assert.equal(node.received.length, 1)
+
+  // This key had expired before it was sent.
+  node.script = [expired(now + 600_001)]
+  assert.deepEqual(await client(node).increaseGroupCounter(increase), wholeResponse)
+})
+
+test('no new key if the device has slept during the attempt', async (t) => {
+  let now = Date.now()
+  t.mock.method(Date, 'now', () => now)
+  const node = await FakeNode.start(t, [(...exchange) => expired((now += 3_600_000))(...exchange)], increased)
+  await assert.rejects(client(node).increaseGroupCounter(increase), { reason: 'idempotency_key_expired', definite: false })
+  assert.equal(node.received.length, 1)
+})
+
 test('a call that is repeated until its outcome is known ends when its key has expired', async (t) => {
   const node = await FakeNode.start(t, [forbidden], expired(Date.now()))
   const tim = client(node)
