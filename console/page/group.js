@@ -12,6 +12,7 @@ export class GroupView {
   #may
   #signal
   #rows = new Map()
+  #holdIDs // those in the list, joined
 
   /**
    * @param {import('./history.js').History} history
@@ -114,7 +115,9 @@ export class GroupView {
   #showHolds(holds) {
     const list = $('#holds ul')
     $('#holds').hidden = holds.length === 0
-    if (list.matches(':focus-within') && list.children.length === holds.length) return
+    const ids = holds.map(({ hold }) => hold).join('\n')
+    if (list.matches(':focus-within') && ids === this.#holdIDs) return
+    this.#holdIDs = ids
     const end = (text, hold, run) => element('button', { ariaLabel: `${text} ${hold}`, onclick: () => this.#change(run) }, text)
     list.replaceChildren(...holds.map(({ hold, key, value, expires }) => element('li', {},
       element('p', {}, element('b', {}, hold), element('small', {}, `${key} ${value > 0 ? '+' : '−'}${format(value < 0 ? -value : value)}, expires ${remaining(expires)}`)),

@@ -157,6 +157,16 @@ describe('the console', skipFor(missingForBrowser()), () => {
       assert.equal(await page.locator('#counters li', { hasText: 'constructor' }).locator('small').textContent(), '')
     })
 
+    test('removes a released hold from a full list', async (t) => {
+      await tally.batchGroupCounters({ operations: Array.from({ length: 101 }, (_, i) => ({ op: 'increase', groupID: 'orders', counters: { sold: 1 }, hold: `order-${100 + i}`, ttl: '1h' })) })
+      const page = await open(t, cluster.nodes.n1)
+      await page.goto(`${cluster.nodes.n1}/console/#orders`)
+      await signIn(page, admin)
+      const release = page.getByRole('button', { name: 'Release order-100' })
+      await release.click()
+      await release.waitFor({ state: 'detached' })
+    })
+
     test('lists the groups after a long outage', async (t) => {
       await tally.set('outage', 'likes', 1)
       const page = await open(t, cluster.nodes.n1)
