@@ -108,7 +108,11 @@ $('#sign-in').addEventListener('submit', (event) => {
   const { token } = event.target.elements
   const text = token.value.trim()
   token.value = ''
-  begin(text)
+  try {
+    begin(text)
+  } catch (error) {
+    askForToken(error.message)
+  }
 })
 $('#sign-out').addEventListener('click', () => askForToken())
 begin()

@@ -97,6 +97,14 @@ describe('the console', skipFor(missingForBrowser()), () => {
       await page.getByLabel('Token').waitFor() // the token was nowhere but in memory
     })
 
+    test('says that a shortened token is not valid', async (t) => {
+      const page = await open(t, cluster.nodes.n1)
+      await signIn(page, `${admin.slice(0, 20)}…`)
+      await page.getByText('the token is not a string of printable ASCII characters').waitFor()
+      await signIn(page, admin)
+      await page.getByRole('row', { name: 'n1' }).waitFor()
+    })
+
     test('hides what a token does not allow', async (t) => {
       await tally.set('room:1', 'likes', 5)
       const page = await open(t, cluster.nodes.n2)
