@@ -134,7 +134,8 @@ func statusDocument(cluster counter.Cluster) document {
 }
 
 // askCluster asks all endpoints at once, so that a node that hangs delays nothing.
-// It returns the first answer with a leader: a node without one may be partitioned.
+// It returns the first answer with a leader: a node without one may be partitioned. If there is no
+// leader, it returns the answer of the node that reaches the most voters.
 func (p *program) askCluster(ctx context.Context) (counter.Cluster, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -148,7 +149,8 @@ func (p *program) askCluster(ctx context.Context) (counter.Cluster, error) {
 			break
 		}
 		next := <-answers
-		if next.err == nil || errors.Is(best.err, client.ErrUnreachable) {
+		better := next.cluster.Leader != nil || assess(next.cluster).reachable >= assess(best.cluster).reachable
+		if next.err == nil && better || errors.Is(best.err, client.ErrUnreachable) {
 			best = next
 		}
 	}

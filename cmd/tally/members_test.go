@@ -2,6 +2,7 @@ package main
 
 import (
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -32,6 +33,31 @@ func TestEndpointsAreAskedAtOnce(t *testing.T) {
 	}
 	cluster, err := p.askCluster(t.Context())
 	if err != nil || cluster.Leader == nil {
+		t.Errorf("%+v, %v", cluster, err)
+	}
+}
+
+// A removed node reaches no member. Its answer must not replace an earlier one of a member.
+func TestStatusWithoutALeader(t *testing.T) {
+	member := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, `{"node":"n1","members":[{"id":"n1","voter":true,"reachable":true},{"id":"n2","voter":true}]}`)
+	}))
+	answered := make(chan struct{})
+	closed := sync.OnceFunc(func() { close(answered) })
+	member.Config.ConnState = func(_ net.Conn, state http.ConnState) {
+		if state == http.StateClosed {
+			closed()
+		}
+	}
+	member.Start()
+	defer member.Close()
+	removed := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		<-answered
+		_, _ = io.WriteString(w, `{"node":"n3","members":[{"id":"n1","voter":true},{"id":"n2","voter":true}]}`)
+	}))
+	defer removed.Close()
+	p := &program{settings: settings{Timeout: time.Minute, Endpoints: []string{member.URL, removed.URL}}}
+	if cluster, err := p.askCluster(t.Context()); err != nil || cluster.Node != "n1" {
 		t.Errorf("%+v, %v", cluster, err)
 	}
 }
