@@ -90,8 +90,8 @@ func writeYAML(out io.Writer, value any) error {
 	if err := writeJSON(&text, value); err != nil {
 		return err
 	}
-	// YAML allows these two characters only as escapes.
-	escaped := strings.NewReplacer("\uFFFE", `\uFFFE`, "\uFFFF", `\uFFFF`).Replace(text.String())
+	// YAML allows U+FFFE and U+FFFF only as escapes. The library can misread the text after U+FEFF.
+	escaped := strings.NewReplacer("\uFEFF", `\uFEFF`, "\uFFFE", `\uFFFE`, "\uFFFF", `\uFFFF`).Replace(text.String())
 	var node yaml.Node
 	if err := yaml.Unmarshal([]byte(escaped), &node); err != nil {
 		return err

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"strings"
 	"testing"
 
 	"tally/counter"
@@ -105,6 +106,14 @@ func TestYAMLHasEveryKey(t *testing.T) {
 	var out bytes.Buffer
 	if err := writeYAML(&out, "a\uFFFE\uFFFF"); err != nil || out.String() != `"a\uFFFE\uFFFF"`+"\n" {
 		t.Errorf("got %q, %v", out.String(), err)
+	}
+}
+
+// The library reads in blocks, and misreads a block that begins with a byte order mark.
+func TestYAMLWithByteOrderMarks(t *testing.T) {
+	var out bytes.Buffer
+	if err := writeYAML(&out, []string{strings.Repeat("\uFEFF", 1000)}); err != nil {
+		t.Error(err)
 	}
 }
 
