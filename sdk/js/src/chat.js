@@ -6,7 +6,7 @@ import { SDK_NOT_READY, TallyError, givenUp } from './errors.js'
 import { Following } from './following.js'
 import { decodeCounters, decodeInt64 } from './int64.js'
 import { EVENT, TYPES } from './names.js'
-import { TIMEOUT_MAX_MS, checkArray, checkDelete, checkGroup, checkHeader, checkKey, checkNoOthers, checkOptions, checkPrefix, checkTimeout, encodeConditions, encodeCounters, encodeOperation, groupPath, isTimeout } from './parameters.js'
+import { TIMEOUT_MAX_MS, checkArray, checkDelete, checkGroup, checkHeader, checkIdempotencyKey, checkKey, checkNoOthers, checkOptions, checkPrefix, checkTimeout, encodeConditions, encodeCounters, encodeOperation, groupPath, isTimeout } from './parameters.js'
 import { PrefixWatch } from './prefix.js'
 import { Scope } from './scope.js'
 import { Watch } from './watch.js'
@@ -506,7 +506,7 @@ export class Chat {
    */
   async #change(groupIDs, request, options) {
     this.#requireReady()
-    if (options.idempotencyKey !== undefined) checkHeader('invalid_request', 'idempotencyKey', options.idempotencyKey)
+    if (options.idempotencyKey !== undefined) checkIdempotencyKey(options.idempotencyKey)
     const identity = this.#identity
     const scope = this.#begin(options)
     const first = new Scope([scope.signal], Math.min(WATCH_FIRST_MS, (options.timeout ?? this.#timeoutMs) / 2))

@@ -93,6 +93,16 @@ export function checkHeader(reason, what, text) {
 }
 
 /**
+ * Refuses a key that nodes would refuse. Their refusal says nothing about an earlier call, so the
+ * outcome would stay unknown.
+ *
+ * @param {unknown} key
+ */
+export function checkIdempotencyKey(key) {
+  if (checkHeader('invalid_request', 'idempotencyKey', key).length > 128) throw TallyError.refused('invalid_request', 'idempotencyKey has more than 128 characters; use a UUID')
+}
+
+/**
  * Refuses unknown options of a delete. Otherwise a typing error in keyList would delete
  * everything.
  *
