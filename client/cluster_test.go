@@ -96,6 +96,41 @@ func TestCountsOnceUnderFaults(t *testing.T) {
 	})
 }
 
+// TestUnreachableLeaderDelaysOneCall: the client reaches only the followers, which name the leader
+// again and again. It returns to the leader when that answers.
+func TestUnreachableLeaderDelaysOneCall(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		likes := dialCluster(t, c, "client").Counter("room", "likes")
+		leader := c.WaitLeader()
+		addFor := func(duration time.Duration) (slow int) {
+			for end := time.Now().Add(duration); time.Now().Before(end); time.Sleep(time.Second) { // virtual
+				start := time.Now()
+				if _, err := likes.Add(t.Context(), 1); err != nil {
+					t.Fatal(err)
+				}
+				if time.Since(start) > time.Second {
+					slow++
+				}
+			}
+			return slow
+		}
+		addFor(time.Second)
+		c.Network().Cut("client", leader.ID)
+		if slow := addFor(time.Minute); slow != 1 {
+			t.Errorf("%d calls have waited for the leader", slow)
+		}
+
+		c.Heal()
+		addFor(time.Minute)
+		for _, follower := range c.Others(leader) {
+			c.Network().Cut("client", follower.ID)
+		}
+		if slow := addFor(time.Second); slow != 0 {
+			t.Error("the client has not returned to the leader")
+		}
+	})
+}
+
 // torment injects one fault after the other until the context ends, and then heals them.
 func torment(t *testing.T, c *clustertest.Cluster, over <-chan struct{}) (faults int) {
 	for {

@@ -21,6 +21,7 @@ type endpoint struct {
 	// Guarded by endpoints.mu.
 	avoidUntil time.Time // after failures; other endpoints are preferred until then
 	failures   int       // since it last answered
+	silent     bool      // its last attempt got no answer
 }
 
 // endpoints are the nodes that the client knows: first those that the caller configured, then those
@@ -95,7 +96,8 @@ func (e *endpoints) find(u string) *endpoint {
 }
 
 // pick returns the endpoint to use next. It prefers the leader, which need not forward requests,
-// and then any endpoint that has not failed recently.
+// and then any endpoint that has not failed recently. A silent leader is not preferred, because
+// perhaps only the other nodes can reach it.
 //
 // If all have failed recently, pick returns the endpoint whose backoff ends first and sets avoided.
 // An endpoint that failed for one call may still work for the next.
@@ -103,7 +105,7 @@ func (e *endpoints) pick() (_ *endpoint, avoided bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	now := time.Now()
-	if leader := e.find(e.leader); leader != nil && !leader.avoidUntil.After(now) {
+	if leader := e.find(e.leader); leader != nil && !leader.silent && !leader.avoidUntil.After(now) {
 		return leader, false
 	}
 	best := e.pickLocked(now)
@@ -136,7 +138,7 @@ func later(a, b, now time.Time) bool { return a.After(now) && a.After(b) }
 func (e *endpoints) answered(one *endpoint) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	one.failures, one.avoidUntil = 0, time.Time{}
+	one.failures, one.avoidUntil, one.silent = 0, time.Time{}, false
 }
 
 // Waits after failures. They double each time and are partly random, so that many clients do not
@@ -156,6 +158,7 @@ func (e *endpoints) failed(one *endpoint, f *failure) {
 		wait = max(wait, f.refusal.RetryAfter)
 	}
 	one.failures++
+	one.silent = f.refusal == nil
 	one.avoidUntil = time.Now().Add(wait)
 	if i := slices.Index(e.list, one); i >= 0 {
 		e.next = (i + 1) % len(e.list)
@@ -215,8 +218,8 @@ func (e *endpoints) mayUse(u string) bool {
 	return isHTTPS(u) || !e.secure && (!e.hidden || isLoopback(u))
 }
 
-// unknown returns endpoints for the members that are not in the list, and the ID of their cluster.
-// It skips those that may not be used; see mayUse.
+// unknown returns endpoints for the members that are not in the list, the leader if it is silent,
+// and the ID of their cluster. It skips those that may not be used; see mayUse.
 func (e *endpoints) unknown() (found []*endpoint, clusterID string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -225,6 +228,9 @@ func (e *endpoints) unknown() (found []*endpoint, clusterID string) {
 		if err == nil && e.find(u) == nil && e.mayUse(u) {
 			found = append(found, &endpoint{url: u})
 		}
+	}
+	if leader := e.find(e.leader); leader != nil && leader.silent {
+		found = append(found, leader)
 	}
 	return found, e.cluster.ClusterID
 }
