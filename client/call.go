@@ -103,10 +103,10 @@ func (c *call) delay(f *failure) {
 }
 
 // record stores f in c.last, unless the previous failure is more informative. That is the case once
-// ctx has ended, or if one node has answered no_leader and the next one does not answer.
+// ctx has ended, or if one node has answered no_leader or disk_full and the next one does not answer.
 func (c *call) record(ctx context.Context, f *failure) {
 	unanswered := f.refusal == nil && f.definite
-	if c.last != nil && (ctx.Err() != nil || unanswered && errors.Is(c.last.err, counter.NoLeader)) {
+	if c.last != nil && (ctx.Err() != nil || unanswered && (errors.Is(c.last.err, counter.NoLeader) || errors.Is(c.last.err, counter.DiskFull))) {
 		return
 	}
 	c.last = f

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"net/http/httptrace"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -377,6 +378,22 @@ func TestNoLeaderIsNotHiddenByNodesThatAreDown(t *testing.T) {
 		server := &script{steps: steps(refuse(counter.NoLeader, nil), reset)}
 		if _, err := virtually(t, server).Get(t.Context(), "room"); !errors.Is(err, counter.NoLeader) {
 			t.Errorf("got %v, want no_leader", err)
+		}
+	})
+}
+
+func TestFullDiskIsNotHiddenByNodesThatAreDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := &script{steps: steps(refuse(counter.DiskFull, nil))}
+		transport := roundTripper(func(r *http.Request) (*http.Response, error) {
+			if len(server.requests()) == 0 {
+				return server.RoundTrip(r)
+			}
+			httptrace.ContextClientTrace(r.Context()).GetConn("")
+			return nil, errors.New("connection refused")
+		})
+		if _, err := like(virtually(t, server, client.WithHTTPClient(&http.Client{Transport: transport}))); !errors.Is(err, counter.DiskFull) {
+			t.Errorf("got %v, want disk_full", err)
 		}
 	})
 }

@@ -87,6 +87,8 @@ class Attempts {
   #newKeys = 0
   /** @type {TallyError | undefined} */
   #last
+  /** @type {TallyError | undefined} the last refusal that says what the cluster needs */
+  #outage
   // True when an attempt with this key may have changed something. From then on, the error of a
   // later attempt does not decide the call.
   #uncertain
@@ -120,6 +122,7 @@ class Attempts {
     const earlier = this.#uncertain
     this.#uncertain ||= !failure.definite
     const { reason, revision, status, serverTimeMs } = failure
+    if (reason === 'no_leader' || reason === 'disk_full') this.#outage = failure
     if (reason === 'idempotency_key_expired') {
       // An earlier attempt may have been applied, and the cluster may have forgotten its key since.
       if (earlier) return 'forgotten'
@@ -162,7 +165,8 @@ class Attempts {
 
   /** The error of a call that has run out of time. */
   outcome() {
-    const last = this.#last ?? new TallyError('timeout', 'the time was over before the first attempt')
+    // The last attempt may have gone to a node that is down.
+    const last = (this.#last?.reason === 'unreachable' ? this.#outage : undefined) ?? this.#last ?? new TallyError('timeout', 'the time was over before the first attempt')
     return this.#uncertain && this.#key !== undefined ? TallyError.outcomeUnknown(last, this.#key) : last
   }
 

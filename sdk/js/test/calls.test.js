@@ -112,6 +112,14 @@ test('a call whose attempts certainly did nothing ends with the last of them', a
   await assert.rejects(client(node).increaseGroupCounter({ ...increase, timeout: 2000 }), { reason: 'no_leader', code: 10002, definite: true })
 })
 
+test('a node that is down does not hide why the others refuse', async () => {
+  for (const [code, status] of /** @type {const} */ ([['no_leader', 503], ['disk_full', 507]])) {
+    const replies = [Response.json({ type: `urn:tally:error:${code}`, code, status, definite: true }, { status })]
+    const fetch = async () => replies.pop() ?? Promise.reject(new Error('fetch failed', { cause: { code: 'ECONNREFUSED' } }))
+    await assert.rejects(TIM.connect('http://a', { fetch, timeout: 300 }).increase('g', 'a'), { reason: code, definite: true })
+  }
+})
+
 test('a node is told to answer before the attempt or the call ends', async (t) => {
   const node = await FakeNode.start(t, [], increased)
   await client(node, { timeout: 60_000 }).increaseGroupCounter(increase)
