@@ -42,6 +42,11 @@ Exit with 1 and the reasons if one is not ready in time.`,
 		if c.Flags().Changed("node") && len(*nodes) == 0 { // perhaps an unset shell variable
 			return usagef("--node is empty; name a member, or leave the flag out")
 		}
+		checked, err := client.New(p.settings.Endpoints) // only checks the endpoints
+		if err != nil {
+			return usageError{err}
+		}
+		_ = checked.Close()
 		transport := new(http.Transport) // without the proxy of the environment, as in package client
 		if p.settings.CAFile != "" {
 			authorities, err := tlsfiles.ReadAuthorities(p.settings.CAFile)
@@ -59,7 +64,6 @@ Exit with 1 and the reasons if one is not ready in time.`,
 		endpoints, ids := p.settings.Endpoints, make([]string, len(p.settings.Endpoints))
 		if len(*nodes) > 0 {
 			ids = *nodes
-			var err error
 			if endpoints, err = p.urlsOf(c.Context(), *nodes, deadline); err != nil {
 				return err
 			}
