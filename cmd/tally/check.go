@@ -69,6 +69,9 @@ Exit codes:
 	c.Flags().StringVar(&flags.probe, "probe", "", "also change and read a counter of this `group`")
 	c.Flags().DurationVar(&flags.warnProbe, "warn-probe", time.Second, "warn if the probe takes longer")
 	c.RunE = func(c *cobra.Command, _ []string) error {
+		if c.Flags().Changed("probe") && flags.probe == "" { // perhaps an unset shell variable
+			return usagef("--probe is empty; name a group, or leave the flag out")
+		}
 		cluster, err := p.askCluster(c.Context())
 		if err != nil {
 			return err
