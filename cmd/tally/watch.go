@@ -135,8 +135,8 @@ func (w *watchFlags) start(ctx context.Context, calls *client.Client, groups []s
 const cursorSeparator = "+"
 
 // withCursors adds cursors to events that have none. The client sets a cursor only on the last
-// event of an atomic group, such as a batch. The others get the previous cursor and the number of
-// events since then. withCursors leaves out the first skip events.
+// event of an atomic group, such as a batch. The others get a cursor before the atomic group and
+// the number of events since then. withCursors leaves out the first skip events.
 //
 // Events that arrive together with a reset are neither counted nor skipped. Another node may send
 // the events that the reset replaces, and the count would then mean other events.
@@ -150,12 +150,13 @@ func withCursors(events iter.Seq2[client.Event, error], last string, skip int) i
 			}
 			if e.Reset != nil {
 				last, skip = "", 0
-			} else if last == "now" {
-				last = strconv.FormatUint(e.Revision-1, 10)
 			}
 			pending = append(pending, e)
 			if e.Cursor == "" && last != "" {
 				continue // a reset may follow
+			}
+			if last != "" {
+				last = cmp.Or(cursorBefore(pending[0].Revision, e.Cursor), last)
 			}
 			for i, one := range pending {
 				if one.Cursor == "" && last != "" {
@@ -170,6 +171,17 @@ func withCursors(events iter.Seq2[client.Event, error], last string, skip int) i
 			last, pending = e.Cursor, pending[:0]
 		}
 	}
+}
+
+// cursorBefore returns the cursor just before revision, in the cluster of another cursor. Unlike the
+// cursor of the previous event, it is recent even if the group has been quiet. It returns "" for a
+// watch of several groups, whose cursors are opaque.
+func cursorBefore(revision uint64, other string) string {
+	number, _, _ := strings.Cut(other, "-") // the rest identifies the cluster
+	if _, err := strconv.ParseUint(number, 10, 64); err != nil {
+		return ""
+	}
+	return strconv.FormatUint(revision-1, 10) + other[len(number):]
 }
 
 // showEvents prints events until there are count of them, or until ctx ends.

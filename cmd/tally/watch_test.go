@@ -23,8 +23,27 @@ func TestFirstBatchAfterNowHasCursors(t *testing.T) {
 		}
 		got = append(got, e.Cursor)
 	}
-	if want := []string{"12+1", "12+2", "13-5b1c22d9"}; !slices.Equal(got, want) {
+	if want := []string{"12-5b1c22d9+1", "12-5b1c22d9+2", "13-5b1c22d9"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// The previous event of a quiet group can be older than the history of the nodes.
+func TestCursorsWithinABatchAreRecent(t *testing.T) {
+	for final, want := range map[string]string{
+		"900-5b1c22d9": "899-5b1c22d9+1",
+		"Aw-opaque":    "previous+1", // of several groups
+	} {
+		batch := func(yield func(client.Event, error) bool) {
+			_ = yield(client.Event{Event: counter.Event{Revision: 900}}, nil) &&
+				yield(client.Event{Event: counter.Event{Revision: 900}, Cursor: final}, nil)
+		}
+		for e, err := range withCursors(batch, "previous", 0) {
+			if err != nil || e.Cursor != want {
+				t.Errorf("got %q, %v, want %q", e.Cursor, err, want)
+			}
+			break
+		}
 	}
 }
 
