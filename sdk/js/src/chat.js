@@ -187,6 +187,7 @@ export class Chat {
     const join = this.#following.join(group, { endsWithQuit: false })
     let told = false
     const tell = (/** @type {{data: {changes: import('./group.js').Change[], error?: TallyError}}} */ { data: { changes, error } }) => {
+      if (stopped) return // perhaps by an earlier callback for the same event
       if (error) {
         stop()
         return failed(error)
@@ -204,7 +205,7 @@ export class Chat {
     this.#watchers.on(group, tell)
     join.watched.then(
       // If the group was watched already, there is no event with its state.
-      () => told || stopped || this.#callBack(group, tell, { data: { changes: [] } }),
+      () => told || this.#callBack(group, tell, { data: { changes: [] } }),
       () => {}, // tell gets the error if the group is refused
     )
     return stop

@@ -476,3 +476,18 @@ for (const form of /** @type {const} */ (['stream', 'poll'])) {
     await until(() => hungUp)
   })
 }
+
+test('a watch that another callback has ended is not called again', async (t) => {
+  const node = await FakeNode.start(t, [json({ cursor: 'c', events: [{ type: 'reset', group: 'g', revision: 1, counters: {} }] })], stream())
+  const tally = TIM.connect(node.url)
+  t.after(() => tally.destroy())
+  /** @type {string[]} */
+  const called = []
+  tally.watch('g', () => {
+    called.push('first')
+    stopSecond()
+  })
+  const stopSecond = tally.watch('g', () => called.push('second'))
+  await until(() => called.length > 0)
+  assert.deepEqual(called, ['first'])
+})
