@@ -85,18 +85,17 @@ func expiryTime(e *counter.Expiry, timeMs int64) int64 {
 }
 
 // expire removes expired counters and undoes expired holds, earliest deadline first. It stops after
-// about countMax of them: the expired counters of one group are always removed together.
+// about countMax of them, because it never stops inside expireGroup or expireHold.
 func (s *state) expire(countMax uint64, events *[]counter.Event) {
 	for expired := uint64(0); expired < countMax && s.deadlines.first() <= s.timeMs; {
 		r := reader{text: string(s.deadlines.records.first())}
-		r.uint64()
+		deadlineMs := int64(r.uint64())
 		group := r.string()
 		if r.remaining() == 0 {
 			expired += uint64(s.expireGroup(nameOf(group), events))
 			continue
 		}
-		s.expireHold(group, r.string(), r.string(), events)
-		expired++
+		expired += uint64(s.expireHold(hold{group: group, key: r.string(), id: r.string(), deadlineMs: deadlineMs}, events))
 	}
 }
 

@@ -297,19 +297,34 @@ func (s *state) undoHold(one *cell, ended *hold, user string, events *[]counter.
 	return true
 }
 
-// expireHold undoes a hold whose deadline has passed.
-func (s *state) expireHold(group, key, id string, events *[]counter.Event) {
-	expired, _ := s.takeHold(group, key, id)
-	s.keepHolds()
-	name := nameOf(group)
+// expireHold undoes a hold whose deadline has passed, and returns on how many counters. It includes
+// the other counters on which the hold has the same deadline, so that a client cannot confirm a part
+// of it. Level 2 undoes the hold only on due.key.
+func (s *state) expireHold(due hold, events *[]counter.Event) (undone int) {
+	name := nameOf(due.group)
 	old := s.groups.get(name)
 	cells := &s.scratch.cells
 	cells.unpack(old)
-	at, _ := cells.find(key)
-	if s.undoHold(&cells.cells[at], &expired, "", events) {
+	changed := false
+	for i := range cells.list() {
+		one := &cells.cells[i]
+		if s.level < 3 && one.key != due.key {
+			continue
+		}
+		expired, found := s.findHold(due.group, one.key, due.id)
+		if !found || expired.deadlineMs != due.deadlineMs {
+			continue
+		}
+		s.changeHold(&expired, false)
+		changed = s.undoHold(one, &expired, "", events) || changed
+		undone++
+	}
+	s.keepHolds()
+	if changed {
 		s.store(name, old)
 		s.scratch.undo = s.scratch.undo[:0]
 	}
+	return undone
 }
 
 // Holds returns a page with up to limit holds of a group. after is "" for the first page, then the

@@ -291,3 +291,30 @@ func TestRefusedBatchesDoNotRestoreManyHolds(t *testing.T) {
 		t.Errorf("the holds of the new counter are %+v", left)
 	}
 }
+
+// TestHoldExpiresOnAllCountersAtOnce: if many holds are due, they need several commands. Between
+// two of them, a client must not be able to confirm a hold that is undone on some counters.
+func TestHoldExpiresOnAllCountersAtOnce(t *testing.T) {
+	// begin makes three holds on two counters, and lets the first of several commands undo them.
+	begin := func(level fsm.Level) *node {
+		n := newNode(t, fsm.Config{})
+		n.apply(raise(level))
+		both := decrease("g", by("seats", 1), by("snacks", 1))
+		n.mutate(held("h1", 1000, both), held("h2", 1000, both), held("h3", 1000, both), held("h1", 9000, decrease("g", by("later", 1))))
+		n.time += 1000
+		n.apply(expireUpTo(3))
+		return n
+	}
+	n := begin(3)
+	wantReading(t, n, "g", n.index, by("later", -1), by("seats", -1), by("snacks", -1))
+	if applied := n.mutate(confirm("g", "h2")); codeOf(applied) != counter.HoldNotFound {
+		t.Errorf("a hold that was undone is confirmed: %+v", applied.Result)
+	}
+	if applied := n.mutate(confirm("g", "h3")); applied.Err != nil || applied.Result.Outcomes[0].EndedHolds != 2 {
+		t.Errorf("the last hold is not confirmed on both counters: %+v", applied)
+	}
+
+	// Entries of level 2 keep their meaning, or nodes with different builds would diverge.
+	n = begin(2)
+	wantReading(t, n, "g", n.index, by("later", -1), by("seats", 0), by("snacks", -3))
+}

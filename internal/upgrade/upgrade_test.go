@@ -6,7 +6,6 @@ package upgrade
 
 import (
 	"context"
-	"errors"
 	"flag"
 	"fmt"
 	"io/fs"
@@ -36,9 +35,7 @@ func TestUpgrade(t *testing.T) {
 	c := startCluster(t, older)
 	n1, n2, n3 := c.nodes[0], c.nodes[1], c.nodes[2]
 	stopLoad := c.startLoad()
-	if _, err := c.client.Set(t.Context(), "show", map[string]int64{"seats": 1}); err != nil {
-		t.Fatal(err)
-	}
+	oldLevel := c.status().Level
 
 	c.run(n1, newer)
 	c.lead(n1)
@@ -50,24 +47,19 @@ func TestUpgrade(t *testing.T) {
 	c.run(n3, newer)
 	c.lead(n3)
 
-	if err := c.sellSeat(); !errors.Is(err, counter.UpgradeNeeded) {
-		t.Errorf("a request that needs the new level, before the cluster uses it: %v", err)
+	if level := c.status().Level; level != oldLevel {
+		t.Errorf("the level has changed from %d to %d during the upgrade", oldLevel, level)
 	}
 	if output, err := exec.Command(newer, "--endpoints", n1.HTTPAddr, "cluster", "level", "raise").CombinedOutput(); err != nil {
 		t.Fatalf("raise the level: %v\n%s", err, output)
 	}
-	if err := c.sellSeat(); err != nil {
-		t.Errorf("a request that needs the new level: %v", err)
+	c.check()
+	if level := c.status().Level; level <= oldLevel {
+		t.Errorf("the level is %d after it was raised", level)
 	}
 	c.wantRefused(n1, older)
 	c.run(n1, newer)
 	stopLoad()
-}
-
-// sellSeat sends a request that needs the newest level. Change it with each new level.
-func (c *cluster) sellSeat() error {
-	_, err := c.client.Decrease(c.t.Context(), "show", map[string]int64{"seats": 1}, client.Min(0))
-	return err
 }
 
 const (

@@ -100,7 +100,8 @@ func (s groups) due(timeMs int64) (list []due) {
 }
 
 // expire removes expired counters and undoes expired holds, the earliest first. It stops after
-// `most` removals, but may overshoot because a group's expired counters are removed together.
+// `most` removals, but may overshoot because a group's expired counters are removed together, and
+// a hold is undone together on all counters where it has the same deadline.
 func (s groups) expire(most uint64, now stamp) (events []history.Event) {
 	list := s.due(now.timeMs)
 	slices.SortFunc(list, due.compare)
@@ -117,11 +118,15 @@ func (s groups) expire(most uint64, now stamp) (events []history.Event) {
 		}
 		g := s[d.group].clone()
 		if _, held := g.findHold(d.hold.key, d.hold.id); !held {
-			continue // the hold was removed together with its expired counter
+			continue // the hold has ended with its expired counter, or was undone with another one
 		}
-		events = append(events, g.undo(d.hold, d.group, now)...)
+		for _, h := range s[d.group].holds {
+			if h.id == d.hold.id && h.deadlineMs == d.timeMs {
+				events = append(events, g.undo(h, d.group, now)...)
+				taken++
+			}
+		}
 		s.put(d.group, g)
-		taken++
 	}
 	return events
 }
