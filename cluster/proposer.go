@@ -104,9 +104,6 @@ func (q *proposer) propose(ctx context.Context, p *proposal) (*fsm.Applied, *cou
 // submit queues p or returns the reason for refusing it, which is definite. It never
 // blocks.
 func (q *proposer) submit(p *proposal) *counter.Error {
-	if q.closing.Load() && !p.opensTerm { // a leader must open its term before it can resign
-		return q.shuttingDown()
-	}
 	// The leader validates mutations only here. The state machine does not validate them.
 	if p.mutation != nil {
 		if err := p.mutation.Check(); err != nil {
@@ -120,6 +117,11 @@ func (q *proposer) submit(p *proposal) *counter.Error {
 	if q.unanswered.Add(1) > int64(q.config.ProposalsMax) {
 		q.forget(p)
 		return counter.Errorf(counter.Overloaded, "%d changes wait for the log; try again later", q.config.ProposalsMax)
+	}
+	// This check follows the counting, so that drain waits for every proposal that passes it.
+	if q.closing.Load() && !p.opensTerm { // a leader must open its term before it can resign
+		q.forget(p)
+		return q.shuttingDown()
 	}
 	q.queue <- p
 	return nil
