@@ -260,8 +260,13 @@ func (c *Config) validateNames() error {
 		}
 	}
 	if c.AdvertisePeerAddr != "" {
-		if !isHostPort(c.AdvertisePeerAddr) || strings.HasPrefix(c.AdvertisePeerAddr, ":") {
-			return fmt.Errorf("advertised peer address %q: want host:port", c.AdvertisePeerAddr)
+		if !isHostPort(c.AdvertisePeerAddr) || isUnspecified(c.AdvertisePeerAddr) || strings.HasSuffix(c.AdvertisePeerAddr, ":0") {
+			return fmt.Errorf("advertised peer address %q: want host:port that other nodes can reach", c.AdvertisePeerAddr)
+		}
+	}
+	for _, pattern := range c.RefuseGroups {
+		if strings.HasPrefix(pattern, " ") {
+			return fmt.Errorf("refuse-groups %q: remove the space after the comma", pattern)
 		}
 	}
 	if c.AdvertiseHTTPURL != "" {

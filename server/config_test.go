@@ -58,13 +58,20 @@ func TestWatchLimitsMustMakeSense(t *testing.T) {
 	}
 }
 
-// TestJoinAddressWithASpace: --join "a:1, b:2" gives such an address, which can never be dialed.
-func TestJoinAddressWithASpace(t *testing.T) {
-	config := server.Default()
-	config.Fatal = func(error) {}
-	config.Join = []string{"10.0.0.1:9101", " 10.0.0.2:9101"}
-	if err := config.Validate(); err == nil || !strings.Contains(err.Error(), `" 10.0.0.2:9101"`) {
-		t.Errorf("got %v", err)
+// TestValuesThatCannotWork: the spaces come from lists such as --join "a:1, b:2".
+func TestValuesThatCannotWork(t *testing.T) {
+	for value, change := range map[string]func(*server.Config){
+		`" 10.0.0.2:9101"`: func(c *server.Config) { c.Join = []string{"10.0.0.1:9101", " 10.0.0.2:9101"} },
+		`" b*"`:            func(c *server.Config) { c.RefuseGroups = []string{"a*", " b*"} },
+		`"0.0.0.0:9101"`:   func(c *server.Config) { c.AdvertisePeerAddr = "0.0.0.0:9101" },
+		`"10.0.0.1:0"`:     func(c *server.Config) { c.AdvertisePeerAddr = "10.0.0.1:0" },
+	} {
+		config := server.Default()
+		config.Fatal = func(error) {}
+		change(&config)
+		if err := config.Validate(); err == nil || !strings.Contains(err.Error(), value) {
+			t.Errorf("%s: got %v", value, err)
+		}
 	}
 }
 
