@@ -286,11 +286,11 @@ export class Chat {
 
   /** @param {{groupID: string, keyList?: string[]} & ChangeOptions} options */
   async deleteGroupCounters(options) {
-    const { groupID, keyList, ...rest } = options ?? {}
-    checkDelete(rest, ['signal', 'timeout', 'idempotencyKey'])
+    const { signal, timeout, idempotencyKey, ...what } = options ?? {}
+    checkDelete(what, ['groupID', 'keyList'])
     // A batch, because it has no names in its path. Some proxies decode paths, and then all counters
     // of the group "a/counters" are the counter "counters" of the group "a".
-    const { data } = await this.batchGroupCounters({ ...rest, operations: [{ op: 'delete', groupID, keyList }] })
+    const { data } = await this.batchGroupCounters({ signal, timeout, idempotencyKey, operations: [{ op: 'delete', ...what }] })
     return respond(data.results[0])
   }
 

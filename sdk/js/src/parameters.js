@@ -169,7 +169,7 @@ export function encodeOperation(operation, index) {
       case 'delete': {
         const { op, groupID: group, keyList: keys } = operation
         checkDelete(operation, ['op', 'groupID', 'keyList'])
-        if (keys === undefined) return { op, group, all: true }
+        if (!('keyList' in operation)) return { op, group, all: true } // undefined may be a mistake
         checkKeyList(keys)
         return { op, group, keys }
       }
