@@ -148,17 +148,17 @@ resume_node() {
 }
 
 start_node() {
-  local id
+  local id other alive=1
   id=$(resolve "$1") || exit 1
   case $(state_of "$id") in
     running) echo "$id runs already."; return ;;
     paused) die "$id is paused: $self resume $id" ;;
   esac
   require_free_ports "$id"
-  # shellcheck disable=SC2086 # IDs are words
-  if [ "$nodes" -ne 1 ] && await_down 0 $ids; then
-    die "all nodes are down: $self up"
-  fi
+  for other in $ids; do
+    pid_of "$other" >/dev/null && alive=$((alive + 1))
+  done
+  [ $((2 * alive)) -gt "$nodes" ] || die "no majority would run with $id; start all nodes: $self up"
   started=$id
   trap 'abandon "interrupted"' INT TERM HUP
   launch "$id" || abandon "$id could not be started"
@@ -352,6 +352,13 @@ make_certificates() {
 launch() { # $1: node ID
   local id=$1 data=$dir/$1/data log=$dir/$1/log
   mkdir -p "$dir/$id" && echo "--- start $(date)" >>"$log" || return 1
+  # Another terminal may lack the variables, and the node would then accept any client.
+  if [ -n "${TALLY_IDENTITY:-}" ]; then
+    echo "$TALLY_IDENTITY" >"$dir/$id/identity"
+  elif grep -qs jwt "$dir/$id/identity"; then
+    echo "$id has required tokens so far; set the same variables as then, or TALLY_IDENTITY=none" >&2
+    return 1
+  fi
   (
     unset TALLY_TOKEN TALLY_TOKEN_FILE # they are for commands that call nodes
     export TALLY_LOG_FORMAT="${TALLY_LOG_FORMAT:-text}" # people read this log

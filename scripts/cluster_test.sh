@@ -110,6 +110,8 @@ main() {
   request GET ${http}1 /readyz "Origin: https://example.org"
   [ "$allowed" = https://example.org ] || fail "the allowed origin is '$allowed'"
   refuses "port ${http}1 is taken" "$cluster" start n1
+  quietly second down
+  refuses "required tokens" env TALLY_CLUSTER_DIR="$work/second" TALLY_PEER_PORT=${peer}5 TALLY_REDIS_PORT=${redis}5 "$cluster" start n1
   quietly second clean
   mv "$work/n1" "$TALLY_CLUSTER_DIR/n1" || fail "cannot move the node back"
   quietly "$cluster" start n1
@@ -125,7 +127,7 @@ main() {
   wait $! || fail "down failed"
   ! grep -l "did not stop\|stopped itself" "$TALLY_CLUSTER_DIR"/n?/log || fail "a node did not stop cleanly"
   ports_are_free
-  refuses "all nodes are down: .*scripts/cluster.sh up" "$cluster" start n1
+  refuses "no majority .*: .*scripts/cluster.sh up" "$cluster" start n1
   quietly "$cluster" up
   reads ${http}2
 
