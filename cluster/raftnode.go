@@ -91,6 +91,8 @@ func (r *raftNode) open(config *Config, port *peer.Port, exchange *exchange) (er
 		SendSnapshot:  sent.begin,
 		ReplicatesTo:  r.replicatesTo,
 		Logger:        config.Logger.Named("rafttransport"),
+
+		HeartbeatTimeout: config.HeartbeatTimeout,
 	})
 	r.Raft, err = raft.NewRaft(options, store.Machine(machine), &appliedLog{LogStore: store.Log, check: exchange.data, sent: sent}, store.Stable, usableSnapshots{store.Snapshots, r}, transport)
 	if err != nil {

@@ -477,3 +477,35 @@ func TestLeaderThatCannotSendEntriesStepsDown(t *testing.T) {
 		c.WaitFor("a change to be accepted", func() bool { return others[0].Increase(group, key, 1).OK() })
 	})
 }
+
+// The timeouts were raised, because the disks stall for seconds. The entries that accumulate
+// meanwhile need several messages.
+func TestLongTimeoutsAllowSlowDisks(t *testing.T) {
+	const stall = 4500 * time.Millisecond
+	options := clustertest.Options{Configure: func(config *server.Config) {
+		config.LeaderLeaseTimeout = 6 * time.Second
+		config.HeartbeatTimeout, config.ElectionTimeout = 7*time.Second, 7*time.Second
+		config.StorageTimeout, config.RequestTimeout = 20*time.Second, time.Minute
+	}}
+	clustertest.Run(t, options, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		term := leader.Status().Term
+		for _, n := range c.Nodes() {
+			n.Disk().Inject(storage.OpStoreLogs, memdisk.Fault{Delay: stall})
+			defer n.Disk().Heal()
+		}
+		body, _ := largeBatch()
+		var clients sync.WaitGroup
+		for range 30 {
+			clients.Go(func() {
+				if reply := leader.Do(http.MethodPost, "/v1/batch", body); !reply.OK() {
+					t.Errorf("a batch failed: %v", reply)
+				}
+			})
+		}
+		clients.Wait()
+		if now := leader.Status().Term; now != term {
+			t.Errorf("the term has changed from %d to %d", term, now)
+		}
+	})
+}

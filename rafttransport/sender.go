@@ -25,6 +25,7 @@ const (
 // connections is a pool of outgoing AppendEntries connections.
 type connections struct {
 	connect func(peer.StreamKind, raft.ServerID, string) (net.Conn, error)
+	timeout time.Duration // for one request with its reply
 
 	mu     sync.Mutex
 	idle   map[raft.ServerID][]*connection // empty once closed
@@ -40,13 +41,13 @@ type connection struct {
 	request []byte
 }
 
-// send sends a request to a node and reads its answer, within RequestTimeout.
+// send sends a request to a node and reads its answer, within p.timeout.
 func (p *connections) send(id raft.ServerID, addr string, request *raft.AppendEntriesRequest, answer *raft.AppendEntriesResponse) error {
 	c, err := p.take(id, addr)
 	if err != nil {
 		return err
 	}
-	err = c.exchange(request, answer)
+	err = c.exchange(request, answer, p.timeout)
 	if err != nil && !errors.As(err, new(*remoteError)) {
 		_ = c.Close()
 		return err
@@ -105,7 +106,7 @@ func (p *connections) close() {
 	clear(p.idle)
 }
 
-func (c *connection) exchange(request *raft.AppendEntriesRequest, answer *raft.AppendEntriesResponse) error {
+func (c *connection) exchange(request *raft.AppendEntriesRequest, answer *raft.AppendEntriesResponse, timeout time.Duration) error {
 	data, err := encodeRequest(c.request, request)
 	if err != nil {
 		return err
@@ -113,7 +114,7 @@ func (c *connection) exchange(request *raft.AppendEntriesRequest, answer *raft.A
 	if c.request = data; cap(data) > keptRequestBytesMax {
 		c.request = nil
 	}
-	if err := c.SetDeadline(time.Now().Add(RequestTimeout)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(timeout)); err != nil {
 		return err
 	}
 	if _, err := c.Write(data); err != nil {

@@ -38,6 +38,9 @@ type Config struct {
 	Port *peer.Port
 	// LocalAddr is the address that Raft uses for this node.
 	LocalAddr string
+	// HeartbeatTimeout replaces RequestTimeout for entries and heartbeats if it is longer. Operators
+	// raise it for slow disks, which must not look like a network that loses entries; see heartbeat.
+	HeartbeatTimeout time.Duration
 	// CurrentTerm returns Raft's current term.
 	CurrentTerm func() uint64
 	// CommitIndex returns Raft's commit index.
@@ -95,7 +98,11 @@ func New(config Config) *Transport {
 		closed:     ctx.Done(),
 		cancel:     cancel,
 	}
-	t.entries = &connections{connect: t.connect, idle: make(map[raft.ServerID][]*connection)}
+	t.entries = &connections{
+		connect: t.connect,
+		timeout: max(RequestTimeout, config.HeartbeatTimeout),
+		idle:    make(map[raft.ServerID][]*connection),
+	}
 	t.NetworkTransport = t.newLibrary(RequestTimeout)
 	t.snapshots = t.newLibrary(snapshotTimeoutMin)
 	context.AfterFunc(ctx, func() { _ = t.Close() })

@@ -69,7 +69,7 @@ func limitCommitIndex(args *raft.AppendEntriesRequest) *raft.AppendEntriesReques
 }
 
 // partBytesMax limits the total size of the entries in one message; a larger entry is sent alone.
-// Each message must be sent and stored within RequestTimeout, even over a slow network. The write
+// Each message must be sent and stored before it times out, even over a slow network. The write
 // must also finish within the follower's storage timeout.
 const partBytesMax = 1 << 20
 
