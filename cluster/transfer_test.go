@@ -478,16 +478,17 @@ func TestLeaderThatCannotSendEntriesStepsDown(t *testing.T) {
 	})
 }
 
+func longTimeouts(config *server.Config) {
+	config.LeaderLeaseTimeout = 6 * time.Second
+	config.HeartbeatTimeout, config.ElectionTimeout = 7*time.Second, 7*time.Second
+	config.StorageTimeout, config.RequestTimeout = 20*time.Second, time.Minute
+}
+
 // The timeouts were raised, because the disks stall for seconds. The entries that accumulate
 // meanwhile need several messages.
 func TestLongTimeoutsAllowSlowDisks(t *testing.T) {
 	const stall = 4500 * time.Millisecond
-	options := clustertest.Options{Configure: func(config *server.Config) {
-		config.LeaderLeaseTimeout = 6 * time.Second
-		config.HeartbeatTimeout, config.ElectionTimeout = 7*time.Second, 7*time.Second
-		config.StorageTimeout, config.RequestTimeout = 20*time.Second, time.Minute
-	}}
-	clustertest.Run(t, options, func(t *testing.T, c *clustertest.Cluster) {
+	clustertest.Run(t, clustertest.Options{Configure: longTimeouts}, func(t *testing.T, c *clustertest.Cluster) {
 		leader := c.WaitLeader()
 		term := leader.Status().Term
 		for _, n := range c.Nodes() {
@@ -507,5 +508,23 @@ func TestLongTimeoutsAllowSlowDisks(t *testing.T) {
 		if now := leader.Status().Term; now != term {
 			t.Errorf("the term has changed from %d to %d", term, now)
 		}
+	})
+}
+
+// A voter stores the term and its vote before it replies. It lacks an entry, so it does not
+// compete with the other candidate.
+func TestLongTimeoutsAllowSlowVotes(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Configure: longTimeouts}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		c.WaitAgree()
+		voter := c.Others(leader)[0]
+		c.Cut(leader, voter)
+		mustIncrease(t, leader, 1)
+		for _, op := range []storage.Operation{storage.OpSet, storage.OpSetUint64} {
+			voter.Disk().Inject(op, memdisk.Fault{Delay: 1200 * time.Millisecond})
+		}
+		defer voter.Disk().Heal()
+		leader.Crash()
+		c.WaitLeader()
 	})
 }

@@ -38,8 +38,8 @@ type Config struct {
 	Port *peer.Port
 	// LocalAddr is the address that Raft uses for this node.
 	LocalAddr string
-	// HeartbeatTimeout replaces RequestTimeout for entries and heartbeats if it is longer. Operators
-	// raise it for slow disks, which must not look like a network that loses entries; see heartbeat.
+	// HeartbeatTimeout replaces RequestTimeout for a request and its reply if it is longer.
+	// Operators raise it for slow disks, and a node stores entries and votes before it replies.
 	HeartbeatTimeout time.Duration
 	// CurrentTerm returns Raft's current term.
 	CurrentTerm func() uint64
@@ -98,12 +98,9 @@ func New(config Config) *Transport {
 		closed:     ctx.Done(),
 		cancel:     cancel,
 	}
-	t.entries = &connections{
-		connect: t.connect,
-		timeout: max(RequestTimeout, config.HeartbeatTimeout),
-		idle:    make(map[raft.ServerID][]*connection),
-	}
-	t.NetworkTransport = t.newLibrary(RequestTimeout)
+	timeout := max(RequestTimeout, config.HeartbeatTimeout)
+	t.entries = &connections{connect: t.connect, timeout: timeout, idle: make(map[raft.ServerID][]*connection)}
+	t.NetworkTransport = t.newLibrary(timeout)
 	t.snapshots = t.newLibrary(snapshotTimeoutMin)
 	context.AfterFunc(ctx, func() { _ = t.Close() })
 	config.Port.HandleStreams(libraryStreams, "raft", t.serveLibrary)
