@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -61,9 +62,12 @@ func levelDocument(cluster counter.Cluster) document {
 		d.rows = append(d.rows, []string{m.ID, known})
 	}
 	d.note = fmt.Sprintf("\nThe cluster uses level %d", cluster.Level)
+	active := []string{"cluster level", fmt.Sprint(cluster.Level)}
 	if cluster.LevelHeld {
 		d.note += " and keeps it"
+		active = append(active, "held")
 	}
 	d.note += "."
+	d.plain = slices.Concat(d.rows, [][]string{active})
 	return d
 }
