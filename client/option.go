@@ -135,7 +135,8 @@ func Expire(e counter.Expiry) CallOption { return func(o *callOptions) { o.expir
 
 // Hold undoes an Increase or Decrease when its [TTL] is over, unless the hold is renewed, confirmed or
 // released before. Using the same ID again replaces the change and the TTL of the hold, so repeated
-// heartbeats count once. An ID has 1 to 128 characters and is unique within the group.
+// heartbeats count once. Counters that the call does not name keep their earlier TTL. An ID has 1
+// to 128 characters and is unique within the group.
 func Hold(id string) CallOption {
 	return func(o *callOptions) { o.hold, o.held = id, true }
 }

@@ -1381,7 +1381,8 @@ components:
     HoldID:
       description: |
         For `increase` and `decrease`: undo the change when `ttl` is over, unless this hold is renewed, confirmed or
-        released before. The same hold again replaces its change and its `ttl`.
+        released before. The same hold again replaces its change and its `ttl`, but only on the
+        counters that it names.
       type: string
       minLength: 1
       maxLength: 128
