@@ -2,7 +2,6 @@ package redisapi
 
 import (
 	"crypto/tls"
-	"io"
 	"math"
 	"net"
 	"strings"
@@ -86,8 +85,9 @@ func (c *connection) linger() {
 	if half, ok := c.Conn.(interface{ CloseWrite() error }); !ok || half.CloseWrite() != nil {
 		return
 	}
-	_ = c.SetReadDeadline(time.Now().Add(lingerTimeout))
-	_, _ = io.Copy(io.Discard, c.Conn)
+	end := time.Now().Add(lingerTimeout)
+	for c.sendsBefore(end) {
+	}
 }
 
 // receive waits for more bytes. It returns false if there will be none.
@@ -177,10 +177,17 @@ func (c *connection) execute() bool {
 
 // sentMore reports whether the client has sent more without waiting for its reply. Those bytes
 // replace the contents of the buffer.
-func (c *connection) sentMore() bool {
-	_ = c.SetReadDeadline(time.Now().Add(pipelineTimeout))
-	c.filled, _ = c.Read(c.buffer) // receive notices a broken connection
-	return c.filled > 0
+func (c *connection) sentMore() bool { return c.sendsBefore(time.Now().Add(pipelineTimeout)) }
+
+// sendsBefore reads into the buffer, and reports whether any bytes arrived before end.
+func (c *connection) sendsBefore(end time.Time) bool {
+	for range 2 { // Shutdown can interrupt one read by overwriting its deadline
+		_ = c.SetReadDeadline(end)
+		if c.filled, _ = c.Read(c.buffer); c.filled > 0 { // receive notices a broken connection
+			return true
+		}
+	}
+	return false
 }
 
 // send writes the replies. It returns false if the write fails or times out.

@@ -202,6 +202,27 @@ func TestLastRepliesArriveAtAShutdown(t *testing.T) {
 	})
 }
 
+// A connection can already be ending when Shutdown interrupts all reads. It must not be reset either.
+func TestShutdownDoesNotResetEndingConnections(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		listener := make(pipes)
+		_, stop := start(t, newLeaderless(1), func(c *redisapi.Config) { _ = c.Listener.Close(); c.Listener = listener })
+		near, far := net.Pipe()
+		defer near.Close()
+		listener <- halfClosingConn{far}
+		c := &client{t, near, bufio.NewReader(near)}
+		c.do("INCR a\nINCR a") // a refused pipeline ends the connection
+		synctest.Wait()
+		go stop()
+		synctest.Wait()
+		if _, err := io.WriteString(c, encode("INCR a")); err != nil {
+			t.Error(err)
+		}
+		_ = near.Close()
+		stop()
+	})
+}
+
 // halfClosingConn has the method CloseWrite, as connections of TCP and TLS do.
 type halfClosingConn struct{ net.Conn }
 
