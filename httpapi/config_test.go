@@ -26,6 +26,7 @@ func TestBadConfigurationIsRefused(t *testing.T) {
 		"origin with star":      {Backend: newMemory(), CORSOrigins: []string{"https://*.example.org"}},
 		"origin in capitals":    {Backend: newMemory(), CORSOrigins: []string{"https://Example.org"}},
 		"origin with two ports": {Backend: newMemory(), CORSOrigins: []string{"http://h:1:*"}},
+		"origin with port 443":  {Backend: newMemory(), CORSOrigins: []string{"https://example.org:443"}},
 		"null origin":           {Backend: newMemory(), CORSOrigins: []string{"null"}},
 	} {
 		if _, err := httpapi.New(config); err == nil {

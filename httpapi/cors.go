@@ -36,8 +36,8 @@ func newCORS(origins []string, members func() []string) (*cors, error) {
 		}
 		host, anyPort := strings.CutSuffix(origin, ":*")
 		u, err := url.Parse(host)
-		if err != nil || u.Host == "" || host != u.Scheme+"://"+u.Host || anyPort && u.Port() != "" || strings.ToLower(host) != host || strings.Contains(host, "*") {
-			return nil, fmt.Errorf("httpapi: %q is not an origin; write one as browsers send it, such as https://example.org, http://localhost:*, or *", origin)
+		if err != nil || host == "" || host != originOf(host) || anyPort && u.Port() != "" || strings.Contains(host, "*") {
+			return nil, fmt.Errorf("httpapi: %q is not an origin; write one as browsers send it, without a path or a default port, such as https://example.org, http://localhost:*, or *", origin)
 		}
 		if anyPort {
 			c.anyPort[host] = true
