@@ -134,6 +134,24 @@ func TestWatchersOfAUser(t *testing.T) {
 	})
 }
 
+// TestTooManyWatchesDoNotAskTheLeader: a position that the node has not reached needs a read from the
+// leader. The connection is busy meanwhile, so a user could fill the port with refused watches.
+func TestTooManyWatchesDoNotAskTheLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newAPI(t, func(config *httpapi.Config) { config.UserWatchersMax = 1 })
+		a.get("/v1/watch?prefix=a&cursor=999", identity.UserHeader, "ann").problem(counter.PositionTooOld)
+		var watches sync.WaitGroup
+		defer watches.Wait()
+		watches.Go(func() { a.get("/v1/groups/a/watch?after=now", identity.UserHeader, "ann").ok() })
+		synctest.Wait()
+		a.backend.fail = func(context.Context) error {
+			t.Error("the refused watch has made a read")
+			return nil
+		}
+		a.get("/v1/groups/a/watch?after=999", identity.UserHeader, "ann").problem(counter.TooManyWatchers)
+	})
+}
+
 // TestWatchedKeysTakeLittleMemory: a node remembers the keys of a watch until it ends, so many long
 // keys count as further groups.
 func TestWatchedKeysTakeLittleMemory(t *testing.T) {

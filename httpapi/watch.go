@@ -126,18 +126,20 @@ func (c *call) watch(format watchFormat, cluster clusterTag, after position, sel
 	if after.cluster != 0 && cluster == 0 {
 		return clusterUnknown()
 	}
+	// Take the share before anything waits, so that it also limits the user's busy connections.
+	taken := watcherShare(selections)
+	if !c.handler.watchers.Take(c.caller, taken) {
+		return counter.Errorf(counter.TooManyWatchers, "a user may watch %d groups on one node (--user-watchers-max); end other watches, or try another node", c.handler.config.UserWatchersMax)
+	}
 	if c.isOfAnotherCluster(after, selections[0].Group) {
 		if selections[0].Prefix {
+			c.handler.watchers.Release(c.caller, taken)
 			return counter.Errorf(counter.PositionTooOld, "the position is of another cluster; list the groups again, and watch from the new position")
 		}
 		for i := range selections {
 			selections[i].Reset = true
 		}
 		after = position{}
-	}
-	taken := watcherShare(selections)
-	if !c.handler.watchers.Take(c.caller, taken) {
-		return counter.Errorf(counter.TooManyWatchers, "a user may watch %d groups on one node (--user-watchers-max); end other watches, or try another node", c.handler.config.UserWatchersMax)
 	}
 	// Charge the call limit before starting the watch, so that a refusal is cheap.
 	counted := wait == 0 && !stream || slices.ContainsFunc(selections, func(s watch.Selection) bool { return s.Reset })
