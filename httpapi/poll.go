@@ -52,6 +52,7 @@ func (w *watchReply) replyPoll() {
 	if len(w.batch.Changes) > 0 {
 		w.handler.metrics.polls.replies.Inc()
 	}
+	w.batch.Changes = nil // frees the events while the client reads
 	w.w.Header()["Content-Length"] = []string{strconv.Itoa(len(*buffer))}
 	w.boundWrite()
 	w.w.WriteHeader(http.StatusOK)

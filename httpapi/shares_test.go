@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"weak"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -253,6 +254,35 @@ func TestUnreadEventsAreBounded(t *testing.T) {
 			disconnect()
 			synctest.Wait()
 			served("ann")
+		})
+	}
+}
+
+// TestUnreadRepliesKeepNoEvents: one event keeps all events of its revision in memory, so a small
+// reply could keep as many as the hub does.
+func TestUnreadRepliesKeepNoEvents(t *testing.T) {
+	for _, accept := range []string{"application/json", "text/event-stream"} {
+		synctest.Test(t, func(t *testing.T) {
+			var first weak.Pointer[counter.Event]
+			hub := watch.Open(watch.Config{Encode: func(events []counter.Event) []byte {
+				first = weak.Make(&events[0])
+				return httpapi.EncodeEvents(events)
+			}})
+			defer hub.Close()
+			hub.Publish(1, []counter.Event{{Revision: 1, Kind: counter.Set, Group: "a", Key: "x"}})
+			a := newAPI(t, func(config *httpapi.Config) { config.Hub = hub })
+			r := httptest.NewRequestWithContext(t.Context(), "GET", "http://127.0.0.1/v1/groups/a/watch?after=0", nil)
+			r.Header.Set("Accept", accept)
+			go a.handler.ServeHTTP(unread{httptest.NewRecorder(), new(atomic.Int64), t.Context().Done()}, r)
+			synctest.Wait()
+			if first.Value() == nil {
+				t.Fatalf("%s: the event was not sent", accept)
+			}
+			hub.Restored(2) // drops all events
+			synctest.Wait()
+			if runtime.GC(); first.Value() != nil {
+				t.Errorf("%s: the dropped event is still in memory", accept)
+			}
 		})
 	}
 }

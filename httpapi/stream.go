@@ -138,9 +138,9 @@ func (w *watchReply) writeMessages(buffer *[]byte) error {
 		w.countReply()
 		w.handler.metrics.streams.replies.Inc()
 	}
+	w.batch.Changes = nil // frees the events while the client reads and the stream waits
 	if err := w.write(*buffer); err != nil {
 		return err
 	}
-	w.batch.Changes = nil // frees the events while the stream waits
 	return http.NewResponseController(w.w).Flush()
 }
