@@ -30,6 +30,8 @@ export class Chat {
   #emitter
   /** The callbacks of watch, by group. */
   #watchers
+  /** @type {Set<() => void>} the functions that end the calls of watch */
+  #stops = new Set()
   /** @type {import('./feed.js').FeedConfig} */
   #feed
   #watch
@@ -199,9 +201,11 @@ export class Chat {
     const stop = () => {
       if (stopped) return
       stopped = true
+      this.#stops.delete(stop)
       this.#watchers.off(group, tell)
       join.undo()
     }
+    this.#stops.add(stop)
     this.#watchers.on(group, tell)
     join.watched.then(
       // If the group was watched already, there is no event with its state.
@@ -384,8 +388,7 @@ export class Chat {
     this.#ready = this.#loggedIn = false
     this.#identity = {}
     this.#following.quitAll()
-    this.#watchers.clear()
-    this.#endPrefixWatches()
+    this.#endWatches()
     this.#emitter.emit(EVENT.SDK_NOT_READY, {})
     return respond({})
   }
@@ -396,10 +399,9 @@ export class Chat {
     this.#ready = false
     for (const scope of this.#calls) scope.abort(notReady())
     this.#watch.close()
-    this.#endPrefixWatches()
+    this.#endWatches()
     this.#emitter.emit(EVENT.SDK_DESTROY, {})
     this.#emitter.clear()
-    this.#watchers.clear()
   }
 
   isReady() {
@@ -591,7 +593,8 @@ export class Chat {
     this.#log(3, `a callback for ${JSON.stringify(group)} has thrown`, error)
   }
 
-  #endPrefixWatches() {
+  #endWatches() {
+    for (const stop of this.#stops) stop()
     for (const watch of this.#prefixWatches) watch.close()
     this.#prefixWatches.clear()
   }

@@ -491,3 +491,17 @@ test('a watch that another callback has ended is not called again', async (t) =>
   await until(() => called.length > 0)
   assert.deepEqual(called, ['first'])
 })
+
+for (const end of /** @type {const} */ (['destroy', 'logout'])) {
+  test(`no callback is called after ${end}`, async (t) => {
+    const node = await FakeNode.start(t, [json({ cursor: 'c', events: [{ type: 'reset', group: 'g', revision: 1, counters: { a: '1' } }] })], stream())
+    const tally = TIM.connect(node.url)
+    t.after(() => tally.destroy())
+    /** @type {unknown[]} */
+    const late = []
+    tally.watch('g', () => void tally[end]())
+    tally.watch('g', (counters) => late.push(counters))
+    await until(() => !tally.isReady())
+    assert.deepEqual(late, [])
+  })
+}
