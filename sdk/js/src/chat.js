@@ -508,7 +508,7 @@ export class Chat {
    * @param {ChangeOptions} options
    */
   async #change(groupIDs, request, options) {
-    this.#requireReady()
+    this.#requireReady(options.idempotencyKey)
     if (options.idempotencyKey !== undefined) checkIdempotencyKey(options.idempotencyKey)
     const identity = this.#identity
     const scope = this.#begin(options)
@@ -542,8 +542,9 @@ export class Chat {
     this.#calls.delete(scope)
   }
 
-  #requireReady() {
-    if (!this.#ready) throw notReady()
+  /** @param {string} [idempotencyKey] */
+  #requireReady(idempotencyKey) {
+    if (!this.#ready) throw notReady(idempotencyKey)
   }
 
   #listening() {
@@ -714,6 +715,7 @@ function checkCallback(callback) {
   if (typeof callback !== 'function') throw new TypeError('the callback is not a function')
 }
 
-function notReady() {
-  return new TallyError('not_ready', 'the client was destroyed or is logged out; log in first', { code: SDK_NOT_READY })
+/** @param {string} [idempotencyKey] of an earlier call, whose outcome stays unknown */
+function notReady(idempotencyKey) {
+  return new TallyError('not_ready', 'the client was destroyed or is logged out; log in first', { code: SDK_NOT_READY, definite: idempotencyKey === undefined, idempotencyKey })
 }

@@ -290,6 +290,13 @@ test('a client that is destroyed ends its calls', async (t) => {
   await assert.rejects(tim.login({ userID: 'ann' }), { code: 2999 })
 })
 
+test('a client that is not ready does not settle an earlier call', async (t) => {
+  const tim = client(await FakeNode.start(t, []))
+  await tim.logout()
+  await assert.rejects(tim.increaseGroupCounter(increase), { reason: 'not_ready', definite: true })
+  await assert.rejects(tim.increaseGroupCounter({ ...increase, idempotencyKey: 'k' }), { code: 2999, reason: 'not_ready', definite: false, idempotencyKey: 'k' })
+})
+
 test('what is given may be changed once the call is made', async (t) => {
   const node = await FakeNode.start(t, [increased])
   /** @type {Record<string, number>} */
