@@ -1,4 +1,5 @@
 import { TallyError } from './errors.js'
+import { TIMEOUT_MAX_MS } from './parameters.js'
 import { isRefused, open, parseProblem, send } from './request.js'
 import { Scope, backoff, pause } from './scope.js'
 import { MessageReader } from './sse.js'
@@ -78,7 +79,8 @@ export class Feed {
     const endpoint = endpoints.current
     try {
       // A node may wait up to a sixteenth longer.
-      const reply = await send(endpoint, { ...request, path: `${request.path}&wait=${waitMs}ms` }, headers(), signal, waitMs + waitMs / 16 + attemptMs)
+      const timeoutMs = Math.min(waitMs + waitMs / 16 + attemptMs, TIMEOUT_MAX_MS)
+      const reply = await send(endpoint, { ...request, path: `${request.path}&wait=${waitMs}ms` }, headers(), signal, timeoutMs)
       if (signal.aborted) return
       this.succeeded()
       take(reply)

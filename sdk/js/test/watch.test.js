@@ -505,3 +505,14 @@ for (const end of /** @type {const} */ (['destroy', 'logout'])) {
     assert.deepEqual(late, [])
   })
 }
+
+test('a long poll works with the longest attemptTimeout', async (t) => {
+  const timers = t.mock.method(globalThis, 'setTimeout')
+  const node = await FakeNode.start(t, [json({ cursor: 'c', events: [] })], () => {})
+  const tally = TIM.connect(node.url, { watch: 'poll', attemptTimeout: 2 ** 31 - 1 })
+  t.after(() => tally.destroy())
+  await tally.joinGroup({ groupID: 'g' })
+  await until(() => node.received.length > 1)
+  // Longer timers fire at once.
+  assert.deepEqual(timers.mock.calls.map((call) => Number(call.arguments[1])).filter((ms) => ms >= 2 ** 31), [])
+})
