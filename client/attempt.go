@@ -207,12 +207,12 @@ func refused(to *endpoint, r *request, response *http.Response, body []byte) *fa
 	if location := response.Header.Get("Location"); location != "" { // http to https, for instance
 		return &failure{err: fmt.Errorf("%s redirects to %s; configure the URL of a node", to.url, location), definite: !r.changes}
 	}
-	if bytes.Contains(body, []byte("HTTP request to an HTTPS server")) {
+	refusal, definite, err := decodeProblem(response.Header, body)
+	if err != nil && bytes.Contains(body, []byte("HTTP request to an HTTPS server")) {
 		// net/http sends this reply without headers. If there are headers, a proxy added them, and
 		// it may have tried another node first.
 		return &failure{err: fmt.Errorf("%s uses TLS; configure it as https://", to.url), definite: !r.changes || len(response.Header) == 0}
 	}
-	refusal, definite, err := decodeProblem(response.Header, body)
 	if err != nil {
 		// For example the error page of a proxy. The request may have been applied.
 		return &failure{err: fmt.Errorf("%s answered %s, which is not the answer of a node: %w", to.url, response.Status, err), definite: !r.changes}

@@ -82,6 +82,16 @@ func TestChangeWithoutTLS(t *testing.T) {
 	}
 }
 
+// Errors of nodes quote keys, and a key can be any text, such as a line of a log.
+func TestRefusalThatMentionsTLS(t *testing.T) {
+	const key = "Client sent an HTTP request to an HTTPS server."
+	node := serve(t, refuse(counter.OutOfBounds, map[string]any{"key": key, "revision": 7}))
+	_, err := dial(t, nil, node).Decrease(t.Context(), "log", map[string]int64{key: 1}, client.Min(0))
+	if !errors.Is(err, counter.OutOfBounds) {
+		t.Errorf("got %v, want out_of_bounds", err)
+	}
+}
+
 // TestUnusableCAFile: New fails if the file has no certificate of an authority.
 func TestUnusableCAFile(t *testing.T) {
 	empty := filepath.Join(t.TempDir(), "empty")
