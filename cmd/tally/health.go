@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 
 	"tally/cmd/tally/internal/view"
 	"tally/counter"
@@ -23,7 +24,6 @@ func assess(cluster counter.Cluster) health {
 	if cluster.Leader != nil {
 		h.leader = cluster.Leader.ID
 	}
-	hashes := make(map[uint64]string) // by index
 	for _, m := range cluster.Members {
 		if m.Voter {
 			h.voters++
@@ -36,15 +36,16 @@ func assess(cluster counter.Cluster) health {
 			h.reachable++
 		}
 		h.lag = max(h.lag, view.Behind(m, h.committed))
-		if m.StateHash == nil {
-			continue
-		}
-		if hash, found := hashes[m.StateHash.Index]; found && hash != m.StateHash.Hash {
+		if slices.ContainsFunc(cluster.Members, func(other counter.Member) bool { return differ(m.StateHash, other.StateHash) }) {
 			h.diverged = append(h.diverged, m.ID)
 		}
-		hashes[m.StateHash.Index] = m.StateHash.Hash
 	}
 	return h
+}
+
+// differ reports whether two hashes show different data at the same index.
+func differ(a, b *counter.StateHash) bool {
+	return a != nil && b != nil && a.Index == b.Index && a.Hash != b.Hash
 }
 
 func (h health) majority() int { return h.voters/2 + 1 }
@@ -65,7 +66,7 @@ func (h health) summary() string {
 		text += fmt.Sprintf(", and %d can be lost", spare)
 	}
 	if len(h.diverged) > 0 {
-		text += fmt.Sprintf("; DATA DIFFERS on %v at the same index", h.diverged)
+		text += fmt.Sprintf("; DATA DIFFERS among %v at the same index", h.diverged)
 	}
 	return text
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -80,6 +81,17 @@ func TestCheckJudges(t *testing.T) {
 		if v := flags.judge(assess(c.cluster)); v.code != c.want {
 			t.Errorf("%s: %d, want %d: %s", name, v.code, c.want, v.line())
 		}
+	}
+}
+
+// The summary must not name only members whose data is that of the majority.
+func TestDifferentDataNamesAllSides(t *testing.T) {
+	var cluster counter.Cluster
+	for i, hash := range []counter.StateHash{{Index: 7, Hash: "odd"}, {Index: 7, Hash: "a"}, {Index: 7, Hash: "a"}, {Index: 6, Hash: "b"}} {
+		cluster.Members = append(cluster.Members, counter.Member{ID: fmt.Sprint("n", i+1), Reachable: true, StateHash: &hash})
+	}
+	if got := assess(cluster).summary(); !strings.Contains(got, "[n1 n2 n3]") {
+		t.Error(got)
 	}
 }
 
