@@ -187,7 +187,7 @@ func checkNodeID(id string) error {
 
 func isDNSName(name string) bool {
 	for label := range strings.SplitSeq(name, ".") {
-		if label == "" || len(label) > labelBytesMax || strings.HasPrefix(label, "-") || strings.HasSuffix(label, "-") || strings.ContainsAny(label, "/ *") {
+		if label == "" || len(label) > labelBytesMax || strings.HasPrefix(label, "-") || strings.HasSuffix(label, "-") || strings.ContainsAny(label, "/ *:") {
 			return false
 		}
 	}
