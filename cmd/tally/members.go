@@ -54,7 +54,9 @@ func (p *program) transferCommand() *cobra.Command {
 		RunE: func(c *cobra.Command, args []string) error {
 			id := ""
 			if len(args) == 1 {
-				id = args[0]
+				if id = args[0]; id == "" { // perhaps an unset shell variable
+					return usagef("NODE is empty; name a voter, or leave it out for any")
+				}
 			}
 			return p.changeCluster(statusDocument, func(calls *client.Client) (counter.Cluster, error) { return calls.TransferLeadership(c.Context(), id) })
 		},
