@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -100,5 +101,30 @@ func TestWaitIsAnsweredByAnotherMember(t *testing.T) {
 		if code := p.Run(t.Context(), []string{"wait", "--node", id, "--timeout", "0", "-e", node.URL}); code != want {
 			t.Errorf("%s: exit code %d, want %d: %s", id, code, want, &out)
 		}
+	}
+}
+
+// The other members report the old URL of a node until it has restarted.
+func TestWaitForAMemberWithANewURL(t *testing.T) {
+	var lookups atomic.Int32
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case "/v1/cluster":
+			url := "http://" + r.Host
+			if lookups.Add(1) == 1 {
+				url += "/old"
+			}
+			_, _ = io.WriteString(w, `{"node":"n1","members":[{"id":"n2","url":"`+url+`"}]}`)
+		case "/readyz":
+			_, _ = io.WriteString(w, "[+]member n2\nok\n")
+		default:
+			http.NotFound(w, r)
+		}
+	}))
+	defer node.Close()
+	var out strings.Builder
+	p := &program{Stdout: &out, Stderr: &out}
+	if code := p.Run(t.Context(), []string{"wait", "--node", "n2", "--timeout", "30s", "-e", node.URL}); code != exitOK {
+		t.Errorf("exit code %d: %s", code, &out)
 	}
 }

@@ -61,15 +61,12 @@ Exit with 1 and the reasons if one is not ready in time.`,
 			path = readyz.Writes
 		}
 		deadline := time.Now().Add(*timeout)
-		endpoints, ids := p.settings.Endpoints, make([]string, len(p.settings.Endpoints))
+		targets, wait := p.settings.Endpoints, readyz.Wait
 		if len(*nodes) > 0 {
-			ids = *nodes
-			if endpoints, err = p.urlsOf(c.Context(), *nodes, deadline); err != nil {
-				return err
-			}
+			targets, wait = *nodes, p.waitForMember
 		}
-		for i, endpoint := range endpoints {
-			if err := readyz.WaitForMember(c.Context(), asking, endpoint, path, ids[i], time.Until(deadline)); err != nil {
+		for _, target := range targets {
+			if err := wait(c.Context(), asking, target, path, time.Until(deadline)); err != nil {
 				return err
 			}
 		}
@@ -78,41 +75,43 @@ Exit with 1 and the reasons if one is not ready in time.`,
 	return c
 }
 
-// urlsInterval is the time between two attempts to find the addresses of members.
-const urlsInterval = 200 * time.Millisecond
+// memberInterval is the time between two probes of a member.
+const memberInterval = 200 * time.Millisecond
 
 // errUnknownMember means that the cluster does not know the address of a node. It may be joining.
 var errUnknownMember = errors.New("is not a member of the cluster, or its address is not known yet; list the members with: tally members")
 
-// urlsOf returns the URLs of members. It retries until the deadline, because members may still be
-// starting.
-func (p *program) urlsOf(ctx context.Context, nodes []string, deadline time.Time) ([]string, error) {
+// waitForMember is like readyz.Wait for the member with this ID. It looks up the URL before each
+// probe, because the member may still be starting, or may restart with another URL.
+func (p *program) waitForMember(ctx context.Context, asking *http.Client, id, path string, timeout time.Duration) error {
+	deadline := time.Now().Add(timeout)
 	for {
-		urls, err := p.lookUp(ctx, nodes)
-		temporary := errors.Is(err, errUnknownMember) || errors.Is(err, client.ErrUnreachable)
-		if !temporary || time.Now().Add(urlsInterval).After(deadline) {
-			return urls, err
+		url, err := p.lookUp(ctx, id)
+		if err == nil {
+			err = readyz.WaitForMember(ctx, asking, url, path, id, 0)
+		} else if !errors.Is(err, errUnknownMember) && !errors.Is(err, client.ErrUnreachable) {
+			return err
+		}
+		if err == nil || time.Now().Add(memberInterval).After(deadline) {
+			return err
 		}
 		select {
 		case <-ctx.Done():
-			return nil, ctx.Err()
-		case <-time.After(urlsInterval):
+			return ctx.Err()
+		case <-time.After(memberInterval):
 		}
 	}
 }
 
-// lookUp asks the cluster once for the URLs of members.
-func (p *program) lookUp(ctx context.Context, nodes []string) (urls []string, err error) {
+// lookUp asks the cluster once for the URL of a member.
+func (p *program) lookUp(ctx context.Context, id string) (url string, err error) {
 	cluster, err := p.askCluster(ctx)
 	if err != nil {
-		return nil, err
+		return "", err
 	}
-	for _, id := range nodes {
-		i := slices.IndexFunc(cluster.Members, func(m counter.Member) bool { return m.ID == id && m.URL != "" })
-		if i < 0 {
-			return nil, fmt.Errorf("%s %w", id, errUnknownMember)
-		}
-		urls = append(urls, cluster.Members[i].URL)
+	i := slices.IndexFunc(cluster.Members, func(m counter.Member) bool { return m.ID == id && m.URL != "" })
+	if i < 0 {
+		return "", fmt.Errorf("%s %w", id, errUnknownMember)
 	}
-	return urls, nil
+	return cluster.Members[i].URL, nil
 }
