@@ -17,6 +17,7 @@ import (
 	"tally/client"
 	"tally/counter"
 	"tally/internal/clustertest"
+	"tally/server"
 )
 
 // dialCluster returns a client of a cluster in virtual time. It knows only n1.
@@ -244,6 +245,48 @@ func TestWithoutAMajorityTheErrorIsDefinite(t *testing.T) {
 		defer cancel()
 		if err := calls.Backup(ctx, io.Discard); !errors.Is(err, counter.NoLeader) {
 			t.Errorf("backup: %v, want no_leader", err)
+		}
+	})
+}
+
+// A removed node that still runs reports the members of an earlier time. The client must not forget
+// those that have joined since.
+func TestRemovedNodeDoesNotHideNewMembers(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		made := dialCluster(t, c, "client")
+		learn := func() {
+			if _, err := made.Cluster(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(2 * time.Second) // virtual: the client asks the new members
+		}
+		remove := func(id string) {
+			c.WaitFor("the removal of "+id, func() bool { return c.WaitLeader().RemoveMember(id).OK() })
+		}
+		c.WaitFor("n2 to lead", func() bool { return c.WaitLeader().TransferLeadership("n2").OK() })
+		learn()
+		remove("n1")
+		for _, id := range []string{"n4", "n5", "n6"} {
+			joiner := c.Add(id)
+			joiner.Configure(func(config *server.Config) { config.Join = []string{"n2:9101"} })
+			joiner.Start()
+			c.WaitFor(id+" to vote", func() bool { m, _ := c.WaitLeader().Member(id); return m.Voter })
+			learn()
+		}
+		c.WaitFor("n6 to lead", func() bool { return c.WaitLeader().TransferLeadership("n6").OK() })
+		learn()
+		for _, id := range []string{"n2", "n3"} {
+			remove(id)
+			c.Node(id).Crash()
+		}
+		learn()
+
+		c.Node("n6").Crash() // n1 follows it in the client's list
+		for range 3 {
+			if _, err := made.Get(t.Context(), "room"); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Second) // virtual: the client asks for the members
 		}
 	})
 }

@@ -191,7 +191,8 @@ func (e *endpoints) leads(leader *counter.Leader) {
 
 // learn records the leader and removes endpoints that are no longer members, except configured
 // ones. If the URL of a member is unknown, nothing is removed: an endpoint could belong to that
-// member.
+// member. Nothing is removed without a leader either: the node may have been removed or cut off
+// before the current members joined.
 func (e *endpoints) learn(cluster counter.Cluster) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -201,7 +202,7 @@ func (e *endpoints) learn(cluster counter.Cluster) {
 		u, _ := parseEndpoint(m.URL, "")
 		members[u] = true
 	}
-	if !members[""] {
+	if cluster.Leader != nil && !members[""] {
 		e.list = slices.DeleteFunc(e.list, func(one *endpoint) bool { return !one.given && !members[one.url] })
 	}
 	e.leader = ""
