@@ -85,7 +85,8 @@ func parseEndpoint(text, scheme string) (string, error) {
 	case u.User != nil, u.RawQuery != "", u.Fragment != "":
 		return "", fmt.Errorf("client: endpoint %q: leave out user, query and fragment; tokens go into WithToken", text)
 	}
-	return u.Scheme + "://" + u.Host + strings.TrimRight(u.EscapedPath(), "/"), nil
+	origin := url.URL{Scheme: u.Scheme, Host: u.Host} // escapes the zone of an IPv6 address
+	return origin.String() + strings.TrimRight(u.EscapedPath(), "/"), nil
 }
 
 func (e *endpoints) find(u string) *endpoint {

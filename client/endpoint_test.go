@@ -230,6 +230,20 @@ func TestWithoutDiscoveryNobodyElseIsCalled(t *testing.T) {
 	}
 }
 
+func TestEndpointWithAZone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		server := &script{steps: steps(increased(7, 1))}
+		c, err := client.New([]string{"[fe80::1%25eth0]:8101"}, client.WithoutDiscovery(), client.WithHTTPClient(&http.Client{Transport: server}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = c.Close() }()
+		if _, err := like(c); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
 // TestRedirectsAreTold checks that redirects are reported and not followed.
 func TestRedirectsAreTold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
