@@ -290,3 +290,30 @@ func TestRemovedNodeDoesNotHideNewMembers(t *testing.T) {
 		}
 	})
 }
+
+// A client that only watches makes no calls, but must still learn of new members.
+func TestWatchOutlivesTheFirstMembers(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Nodes: 1}, func(t *testing.T, c *clustertest.Cluster) {
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+		defer cancel()
+		events := dialCluster(t, c, "client").Watch(ctx, "room")
+		var watching sync.WaitGroup
+		defer watching.Wait()
+		watching.Go(func() {
+			if err := follow(events, 1, "room"); err != nil {
+				t.Error(err)
+			}
+		})
+		time.Sleep(time.Minute) // virtual: the watch begins
+
+		n2 := c.Add("n2")
+		n2.Configure(func(config *server.Config) { config.Join = []string{"n1:9101"} })
+		n2.Start()
+		time.Sleep(time.Minute) // virtual: n2 joins, and the client learns of it
+		c.WaitFor("the removal of n1", func() bool { return n2.RemoveMember("n1").OK() })
+		c.Node("n1").Crash()
+		if reply := n2.Increase("room", "n", 1); !reply.OK() {
+			t.Error(reply)
+		}
+	})
+}

@@ -228,6 +228,7 @@ func (w *watch) read(from io.Reader, receive func([]Event) bool) error {
 			return err
 		}
 		w.position, w.failures = m.id, 0
+		w.client.refresh(refreshInterval) // the client may make no other calls
 		if !receive(events) {
 			return errStopped
 		}
