@@ -69,6 +69,8 @@ func TestPowerLossWithoutSyncs(t *testing.T) {
 		c.WaitAgree()
 		for _, n := range c.Nodes() {
 			n.Disk().Inject(storage.OpStoreLogs, memdisk.Fault{Unsynced: true})
+			// Otherwise a node may save its progress, notice the loss, and refuse to start.
+			n.Disk().Inject(storage.OpSet, memdisk.Fault{Unsynced: true})
 		}
 		mustIncrease(t, c.Node("n2"), "likes", 7)
 		powerLoss(c)
