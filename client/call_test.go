@@ -583,8 +583,11 @@ func TestClosedClient(t *testing.T) {
 		watchErr = err
 	}
 	for _, err := range []error{err, addErr, watchErr} {
-		if !errors.Is(err, client.ErrClosed) {
+		if !errors.Is(err, client.ErrClosed) || errors.Is(err, counter.OutcomeUnknown) {
 			t.Errorf("got %v", err)
 		}
+	}
+	if _, err := like(c, client.IdempotencyKey("order-17")); !errors.Is(err, client.ErrClosed) || !errors.Is(err, counter.OutcomeUnknown) {
+		t.Errorf("a repeated change: %v, want an unknown outcome, because an earlier call may have made it", err)
 	}
 }

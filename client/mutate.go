@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
@@ -106,6 +107,9 @@ func (c *Client) mutate(ctx context.Context, m *counter.Mutation, options []Call
 		return counter.Result{}, invalid(err)
 	}
 	if err := c.open(); err != nil {
+		if m.IdempotencyKey != "" {
+			err = fmt.Errorf("%w: %w", err, counter.Errorf(counter.OutcomeUnknown, "an earlier call with this idempotency key may have made the change"))
+		}
 		return counter.Result{}, err
 	}
 	var result counter.Result
