@@ -57,8 +57,8 @@ func (p *program) topOnce(ctx context.Context, m *top.Monitor, interval time.Dur
 	if s.Err != nil {
 		return s.Err
 	}
-	if p.structured() {
-		return p.print(document{value: s})
+	if p.form() == formTable {
+		return s.Print(p.Stdout)
 	}
-	return s.Print(p.Stdout)
+	return p.print(document{value: s, rows: s.GroupRows()})
 }

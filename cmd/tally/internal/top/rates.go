@@ -65,6 +65,7 @@ func (r *rates) busiest(limit int, now time.Time) (groups []Group, total float64
 	defer r.mu.Unlock()
 	seconds := max(now.Sub(r.since), time.Millisecond).Seconds()
 	r.since = now
+	groups = make([]Group, 0, len(r.groups)) // not nil, which is null in JSON
 	for name, g := range r.groups {
 		perSecond := float64(g.changes-g.before) / seconds
 		g.before = g.changes

@@ -78,9 +78,13 @@ func (s *Snapshot) members() string {
 }
 
 func (s *Snapshot) groups() string {
-	rows := [][]string{{"GROUP", "CHANGES/S", "CHANGES", "COUNTERS"}}
+	return view.Table(append([][]string{{"GROUP", "CHANGES/S", "CHANGES", "COUNTERS"}}, s.GroupRows()...))
+}
+
+// GroupRows returns the table of groups without its header.
+func (s *Snapshot) GroupRows() (rows [][]string) {
 	for _, g := range s.Groups {
 		rows = append(rows, []string{g.Group, fmt.Sprintf("%.1f", g.PerSecond), fmt.Sprint(g.Changes), fmt.Sprint(g.Counters)})
 	}
-	return view.Table(rows)
+	return rows
 }
