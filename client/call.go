@@ -106,7 +106,8 @@ func (c *call) delay(f *failure) {
 // ctx has ended, or if one node has answered no_leader or disk_full and the next one does not answer.
 func (c *call) record(ctx context.Context, f *failure) {
 	unanswered := f.refusal == nil && f.definite
-	if c.last != nil && (ctx.Err() != nil || unanswered && (errors.Is(c.last.err, counter.NoLeader) || errors.Is(c.last.err, counter.DiskFull))) {
+	outage := c.last != nil && (errors.Is(c.last.err, counter.NoLeader) || errors.Is(c.last.err, counter.DiskFull))
+	if c.last != nil && ctx.Err() != nil || outage && unanswered {
 		return
 	}
 	c.last = f

@@ -79,11 +79,12 @@ func (c *Client) ask(to *endpoint) (cluster counter.Cluster, _ *failure) {
 
 // addMembers adds the members whose URLs lead to a node of the same cluster. An advertised URL may
 // be unreachable from the client or lead to another cluster, such as http://127.0.0.1:8101 behind a
-// forwarded port. It also finds out whether a silent leader answers again.
+// forwarded port. addMembers also asks an unreachable leader, so that pick prefers it again once it
+// answers.
 func (c *Client) addMembers() {
 	var asking sync.WaitGroup
-	unknown, clusterID := c.endpoints.unknown()
-	for _, one := range unknown {
+	probed, clusterID := c.endpoints.toProbe()
+	for _, one := range probed {
 		asking.Go(func() {
 			// A new cluster has no ID for a moment.
 			if other, f := c.ask(one); f == nil && (clusterID == "" || other.ClusterID == clusterID) {

@@ -19,9 +19,9 @@ type endpoint struct {
 	given bool   // configured by the caller, so it is never removed
 
 	// Guarded by endpoints.mu.
-	avoidUntil time.Time // after failures; other endpoints are preferred until then
-	failures   int       // since it last answered
-	silent     bool      // its last attempt got no answer
+	avoidUntil  time.Time // after failures; other endpoints are preferred until then
+	failures    int       // since it last answered
+	unreachable bool      // the last attempt got no answer from the node
 }
 
 // endpoints are the nodes that the client knows: first those that the caller configured, then those
@@ -97,8 +97,8 @@ func (e *endpoints) find(u string) *endpoint {
 }
 
 // pick returns the endpoint to use next. It prefers the leader, which need not forward requests,
-// and then any endpoint that has not failed recently. A silent leader is not preferred, because
-// perhaps only the other nodes can reach it.
+// and then any endpoint that has not failed recently. It does not prefer an unreachable leader,
+// because the other nodes may still reach it and forward requests.
 //
 // If all have failed recently, pick returns the endpoint whose backoff ends first and sets avoided.
 // An endpoint that failed for one call may still work for the next.
@@ -106,7 +106,7 @@ func (e *endpoints) pick() (_ *endpoint, avoided bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	now := time.Now()
-	if leader := e.find(e.leader); leader != nil && !leader.silent && !leader.avoidUntil.After(now) {
+	if leader := e.find(e.leader); leader != nil && !leader.unreachable && !leader.avoidUntil.After(now) {
 		return leader, false
 	}
 	best := e.pickLocked(now)
@@ -139,7 +139,7 @@ func later(a, b, now time.Time) bool { return a.After(now) && a.After(b) }
 func (e *endpoints) answered(one *endpoint) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	one.failures, one.avoidUntil, one.silent = 0, time.Time{}, false
+	one.failures, one.avoidUntil, one.unreachable = 0, time.Time{}, false
 }
 
 // Waits after failures. They double each time and are partly random, so that many clients do not
@@ -159,7 +159,7 @@ func (e *endpoints) failed(one *endpoint, f *failure) {
 		wait = max(wait, f.refusal.RetryAfter)
 	}
 	one.failures++
-	one.silent = f.refusal == nil
+	one.unreachable = f.refusal == nil
 	one.avoidUntil = time.Now().Add(wait)
 	if i := slices.Index(e.list, one); i >= 0 {
 		e.next = (i + 1) % len(e.list)
@@ -192,8 +192,8 @@ func (e *endpoints) leads(leader *counter.Leader) {
 
 // learn records the leader and removes endpoints that are no longer members, except configured
 // ones. If the URL of a member is unknown, nothing is removed: an endpoint could belong to that
-// member. Nothing is removed without a leader either: the node may have been removed or cut off
-// before the current members joined.
+// member. A node that knows no leader may have an outdated list of members, so its answer also
+// removes nothing.
 func (e *endpoints) learn(cluster counter.Cluster) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -220,9 +220,9 @@ func (e *endpoints) mayUse(u string) bool {
 	return isHTTPS(u) || !e.secure && (!e.hidden || isLoopback(u))
 }
 
-// unknown returns endpoints for the members that are not in the list, the leader if it is silent,
-// and the ID of their cluster. It skips those that may not be used; see mayUse.
-func (e *endpoints) unknown() (found []*endpoint, clusterID string) {
+// toProbe returns the endpoints that addMembers asks, and the ID of their cluster. These are the
+// members that are not in the list and may be used (see mayUse), and the leader if it is unreachable.
+func (e *endpoints) toProbe() (found []*endpoint, clusterID string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, m := range e.cluster.Members {
@@ -231,7 +231,7 @@ func (e *endpoints) unknown() (found []*endpoint, clusterID string) {
 			found = append(found, &endpoint{url: u})
 		}
 	}
-	if leader := e.find(e.leader); leader != nil && leader.silent {
+	if leader := e.find(e.leader); leader != nil && leader.unreachable {
 		found = append(found, leader)
 	}
 	return found, e.cluster.ClusterID
