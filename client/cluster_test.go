@@ -97,8 +97,8 @@ func TestCountsOnceUnderFaults(t *testing.T) {
 	})
 }
 
-// TestUnreachableLeaderDelaysOneCall: the client reaches only the followers, which name the leader
-// again and again. It returns to the leader when that answers.
+// TestUnreachableLeaderDelaysOneCall: the client reaches only the followers, which keep naming the
+// leader. The client returns to the leader once it is reachable.
 func TestUnreachableLeaderDelaysOneCall(t *testing.T) {
 	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 		likes := dialCluster(t, c, "client").Counter("room", "likes")

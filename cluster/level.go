@@ -52,7 +52,8 @@ func (i *identity) admitLevel(hello peer.Hello) error {
 }
 
 // commonLevel returns the highest level that all members support. The error lists the members that
-// prevent a raise because they are unreachable or not upgraded.
+// prevent a raise because they are unreachable or not upgraded. It is nil if no member knows a level
+// above the active one.
 func (m *membership) commonLevel(reachable func(id string) bool) (fsm.Level, *counter.Error) {
 	active, _ := m.raft.machine.ActiveLevel()
 	common := m.raft.machine.HighestLevel()

@@ -118,7 +118,7 @@ func (q *proposer) submit(p *proposal) *counter.Error {
 		q.forget(p)
 		return counter.Errorf(counter.Overloaded, "%d changes wait for the log; try again later", q.config.ProposalsMax)
 	}
-	// This check follows the counting, so that drain waits for every proposal that passes it.
+	// Check closing only after p is counted. Otherwise drain could miss an accepted proposal.
 	if q.closing.Load() && !p.opensTerm { // a leader must open its term before it can resign
 		q.forget(p)
 		return q.shuttingDown()

@@ -12,8 +12,8 @@ import (
 
 var errStuckTransfer = errors.New("the Raft library refuses every proposal because of a leadership transfer that ended long ago (hashicorp/raft#696); restarting the node clears it")
 
-// refusalGapMax limits how much of the time between two refusals counts. So pausing this process
-// during a transfer does not make the transfer look stuck.
+// refusalGapMax is the most that one refusal adds to a streak. Otherwise a transfer would look stuck
+// after this process was paused.
 const refusalGapMax = time.Second
 
 // transferGuard detects a flag that the library forgets to clear (hashicorp/raft#696).

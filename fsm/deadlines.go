@@ -85,7 +85,7 @@ func expiryTime(e *counter.Expiry, timeMs int64) int64 {
 }
 
 // expire removes expired counters and undoes expired holds, earliest deadline first. It stops after
-// about countMax of them, because it never stops inside expireGroup or expireHold.
+// countMax of them, or a few more: each call of expireGroup or expireHold runs to its end.
 func (s *state) expire(countMax uint64, events *[]counter.Event) {
 	for expired := uint64(0); expired < countMax && s.deadlines.first() <= s.timeMs; {
 		r := reader{text: string(s.deadlines.records.first())}

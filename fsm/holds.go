@@ -297,9 +297,9 @@ func (s *state) undoHold(one *cell, ended *hold, user string, events *[]counter.
 	return true
 }
 
-// expireHold undoes a hold whose deadline has passed, and returns on how many counters. It includes
-// the other counters on which the hold has the same deadline, so that a client cannot confirm a part
-// of it. Level 2 undoes the hold only on due.key.
+// expireHold undoes an expired hold on all counters where it has the deadline of due, and returns
+// their number. So a client cannot confirm a hold that is partly undone. Before level 3, it undoes
+// the hold only on due.key.
 func (s *state) expireHold(due hold, events *[]counter.Event) (undone int) {
 	name := nameOf(due.group)
 	old := s.groups.get(name)

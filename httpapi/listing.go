@@ -95,7 +95,7 @@ func (c *call) deleteGroups() *counter.Error {
 	revision := page.Revision
 	if len(m.Operations) > 0 {
 		deadline, _ := ctx.Deadline()
-		c.timeout = time.Until(deadline) // the listing has used the rest
+		c.timeout = time.Until(deadline) // listing and deleting share one timeout
 		result, err := c.propose(&m)
 		if err != nil {
 			return err

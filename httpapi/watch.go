@@ -126,7 +126,8 @@ func (c *call) watch(format watchFormat, cluster clusterTag, after position, sel
 	if after.cluster != 0 && cluster == 0 {
 		return clusterUnknown()
 	}
-	// Take the share before anything waits, so that it also limits the user's busy connections.
+	// Check the user's limit before isOfAnotherCluster, which can wait for the leader. Otherwise
+	// watches over the limit would keep connections busy.
 	taken := watcherShare(selections)
 	if !c.handler.watchers.Take(c.caller, taken) {
 		return counter.Errorf(counter.TooManyWatchers, "a user may watch %d groups on one node (--user-watchers-max); end other watches, or try another node", c.handler.config.UserWatchersMax)

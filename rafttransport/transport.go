@@ -18,6 +18,7 @@ import (
 // RequestTimeout bounds one request to another node: connecting, if there is no idle connection,
 // and then the request with its reply. A snapshot may take this long for each 256 KiB, and at least
 // snapshotTimeoutMin. While a node does not answer, each request to it takes this long.
+// Config.HeartbeatTimeout can extend the time for the request and its reply.
 const RequestTimeout = 2 * time.Second
 
 // snapshotTimeoutMin is the minimum timeout for installing a snapshot. A follower writes, syncs and
@@ -38,8 +39,8 @@ type Config struct {
 	Port *peer.Port
 	// LocalAddr is the address that Raft uses for this node.
 	LocalAddr string
-	// HeartbeatTimeout replaces RequestTimeout for a request and its reply if it is longer.
-	// Operators raise it for slow disks, and a node stores entries and votes before it replies.
+	// HeartbeatTimeout is Raft's heartbeat timeout. If it exceeds RequestTimeout, a request and its
+	// reply may take this long. Operators raise it for slow disks, which also delay replies.
 	HeartbeatTimeout time.Duration
 	// CurrentTerm returns Raft's current term.
 	CurrentTerm func() uint64
@@ -76,7 +77,7 @@ type Transport struct {
 	entries    *connections
 	requests   chan raft.RPC // incoming requests, consumed by Raft
 	delivering chan struct{} // semaphore of capacity 1, held while Raft gets entries or a snapshot
-	stalled    sync.Map      // term in which the last entries timed out, by raft.ServerID; see heartbeat
+	stalled    sync.Map      // raft.ServerID to the term in which its last entries timed out; see heartbeat
 	closed     <-chan struct{}
 	cancel     context.CancelFunc
 }

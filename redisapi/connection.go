@@ -22,7 +22,7 @@ const (
 	drainTimeout   = time.Second      // replaces writeTimeout at shutdown
 	lingerTimeout  = 2 * time.Second  // for the client to close its side after the server has
 
-	// pipelineTimeout is how long a refusal waits for further commands of the same pipeline.
+	// pipelineTimeout is how long a refusal or a shutdown waits for the rest of a pipeline.
 	pipelineTimeout = 10 * time.Millisecond
 )
 
@@ -62,7 +62,8 @@ func (c *connection) serve() {
 			return
 		}
 	}
-	// A shutdown can interrupt a client that is still sending. Idle clients do not delay it.
+	// A shutdown can interrupt a client that is still sending. Linger only for such a client, because
+	// an idle one would delay the shutdown by lingerTimeout.
 	if c.sentMore() {
 		c.linger()
 	}
@@ -86,7 +87,7 @@ func (c *connection) linger() {
 		return
 	}
 	end := time.Now().Add(lingerTimeout)
-	for c.sendsBefore(end) {
+	for c.sendsBefore(end) { // discards the bytes
 	}
 }
 

@@ -148,7 +148,7 @@ resume_node() {
 }
 
 start_node() {
-  local id other alive=1
+  local id other alive=1 # counts this node
   id=$(resolve "$1") || exit 1
   case $(state_of "$id") in
     running) echo "$id runs already."; return ;;
@@ -352,7 +352,7 @@ make_certificates() {
 launch() { # $1: node ID
   local id=$1 data=$dir/$1/data log=$dir/$1/log
   mkdir -p "$dir/$id" && echo "--- start $(date)" >>"$log" || return 1
-  # Another terminal may lack the variables, and the node would then accept any client.
+  # Remember TALLY_IDENTITY. If another terminal lacks it, the node would accept any client.
   if [ -n "${TALLY_IDENTITY:-}" ]; then
     echo "$TALLY_IDENTITY" >"$dir/$id/identity"
   elif grep -qs jwt "$dir/$id/identity"; then

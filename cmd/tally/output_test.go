@@ -84,7 +84,7 @@ func TestCheckJudges(t *testing.T) {
 	}
 }
 
-// The summary must not name only members whose data is that of the majority.
+// The summary names all members with a hash at the index, not only those that agree with each other.
 func TestDifferentDataNamesAllSides(t *testing.T) {
 	var cluster counter.Cluster
 	for i, hash := range []counter.StateHash{{Index: 7, Hash: "odd"}, {Index: 7, Hash: "a"}, {Index: 7, Hash: "a"}, {Index: 6, Hash: "b"}} {

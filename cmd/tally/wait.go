@@ -88,7 +88,7 @@ func (p *program) waitForMember(ctx context.Context, asking *http.Client, id, pa
 	for {
 		url, err := p.lookUp(ctx, id)
 		if err == nil {
-			err = readyz.WaitForMember(ctx, asking, url, path, id, 0)
+			err = readyz.WaitForMember(ctx, asking, url, path, id, 0) // asks once
 		} else if !errors.Is(err, errUnknownMember) && !errors.Is(err, client.ErrUnreachable) {
 			return err
 		}

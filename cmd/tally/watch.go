@@ -173,9 +173,9 @@ func withCursors(events iter.Seq2[client.Event, error], last string, skip int) i
 	}
 }
 
-// cursorBefore returns the cursor just before revision, in the cluster of another cursor. Unlike the
-// cursor of the previous event, it is recent even if the group has been quiet. It returns "" for a
-// watch of several groups, whose cursors are opaque.
+// cursorBefore returns the cursor just before revision. It takes the cluster from the cursor other,
+// and returns "" if that is opaque, as in a watch of several groups. Unlike the cursor of the
+// previous event, the result is recent even if the group has been quiet.
 func cursorBefore(revision uint64, other string) string {
 	number, _, _ := strings.Cut(other, "-") // the rest identifies the cluster
 	if _, err := strconv.ParseUint(number, 10, 64); err != nil {

@@ -12,7 +12,7 @@ export class GroupView {
   #may
   #signal
   #rows = new Map()
-  #holdIDs // those in the list, joined
+  #holdIDs // the IDs of the listed holds, one per line
 
   /**
    * @param {import('./history.js').History} history

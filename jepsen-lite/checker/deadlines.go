@@ -100,8 +100,8 @@ func (s groups) due(timeMs int64) (list []due) {
 }
 
 // expire removes expired counters and undoes expired holds, the earliest first. It stops after
-// `most` removals, but may overshoot because a group's expired counters are removed together, and
-// a hold is undone together on all counters where it has the same deadline.
+// `most` removals, but may overshoot. A group's expired counters are removed together, and a hold
+// is undone on all counters where it has the same deadline.
 func (s groups) expire(most uint64, now stamp) (events []history.Event) {
 	list := s.due(now.timeMs)
 	slices.SortFunc(list, due.compare)
@@ -118,7 +118,7 @@ func (s groups) expire(most uint64, now stamp) (events []history.Event) {
 		}
 		g := s[d.group].clone()
 		if _, held := g.findHold(d.hold.key, d.hold.id); !held {
-			continue // the hold has ended with its expired counter, or was undone with another one
+			continue // the hold has ended with its expired counter, or is already undone
 		}
 		for _, h := range s[d.group].holds {
 			if h.id == d.hold.id && h.deadlineMs == d.timeMs {

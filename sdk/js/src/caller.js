@@ -87,7 +87,7 @@ class Attempts {
   #newKeys = 0
   /** @type {TallyError | undefined} */
   #last
-  /** @type {TallyError | undefined} the last refusal that says what the cluster needs */
+  /** @type {TallyError | undefined} the last no_leader or disk_full */
   #outage
   // True when an attempt with this key may have changed something. From then on, the error of a
   // later attempt does not decide the call.

@@ -30,7 +30,7 @@ export class Chat {
   #emitter
   /** The callbacks of watch, by group. */
   #watchers
-  /** @type {Set<() => void>} the functions that end the calls of watch */
+  /** @type {Set<() => void>} the stop function of each running watch */
   #stops = new Set()
   /** @type {import('./feed.js').FeedConfig} */
   #feed

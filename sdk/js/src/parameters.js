@@ -93,8 +93,8 @@ export function checkHeader(reason, what, text) {
 }
 
 /**
- * Refuses a key that nodes would refuse. Their refusal says nothing about an earlier call, so the
- * outcome would stay unknown.
+ * Refuses an invalid key before it is sent. A node's refusal says nothing about an earlier call with
+ * this key, so the call would end with outcome_unknown.
  *
  * @param {unknown} key
  */
@@ -169,7 +169,7 @@ export function encodeOperation(operation, index) {
       case 'delete': {
         const { op, groupID: group, keyList: keys } = operation
         checkDelete(operation, ['op', 'groupID', 'keyList'])
-        if (!('keyList' in operation)) return { op, group, all: true } // undefined may be a mistake
+        if (!('keyList' in operation)) return { op, group, all: true } // keyList: undefined is refused: it may be a mistake
         checkKeyList(keys)
         return { op, group, keys }
       }
