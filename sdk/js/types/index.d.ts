@@ -389,7 +389,8 @@ export interface TallyError extends Error {
   reason: string
   /**
    * Whether the call has certainly changed nothing. False for `outcome_unknown`, for
-   * `idempotency_key_expired` if a retry came too late, and for `not_ready` if the call is a retry.
+   * `idempotency_key_expired` if a retry came too late, and for `not_ready` if the call was given
+   * an `idempotencyKey`.
    */
   definite: boolean
   /** Retry an `outcome_unknown` call with this key until the outcome is known. */
