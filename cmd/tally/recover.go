@@ -91,7 +91,7 @@ Members of the old cluster that return cannot disturb the new one: both refuse e
 			err = fmt.Errorf("%w\nIf a majority can run, nothing is lost: start this node again instead. Otherwise stop the others first.\nIf something else has these addresses now, add --force", err)
 		}
 		if errors.Is(err, server.ErrDamaged) {
-			err = fmt.Errorf("%w\nThat works only with a majority. Without one, keep this directory: it may be the last copy.\nRecover another node, or run tally restore with a backup or with the newest snapshots/*/state.bin", err)
+			err = fmt.Errorf("%w\nA node can be replaced only while a majority runs. Without one, keep this directory: it may be the last copy.\nRecover another node, or run tally restore with a backup or with the newest snapshots/*/state.bin", err)
 		}
 		if err != nil {
 			return fmt.Errorf("cannot recover: %w", err)

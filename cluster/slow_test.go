@@ -1,0 +1,93 @@
+package cluster_test
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"tally/internal/clustertest"
+	"tally/internal/memdisk"
+	"tally/internal/pipenet"
+	"tally/server"
+	"tally/storage"
+)
+
+// The leader's large packets are lost, as with a wrong MTU. Its heartbeats arrive, but one large
+// entry blocks all later ones.
+func TestLeaderThatCannotSendEntriesStepsDown(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		const packetBytesMax = 1400
+		leader := c.WaitLeader()
+		others := c.Others(leader)
+		for _, n := range others {
+			c.Network().Lag(leader.ID, n.ID, func(bytes int) pipenet.Lag {
+				if bytes > packetBytesMax {
+					return pipenet.Lag{Delay: time.Hour}
+				}
+				return pipenet.Lag{}
+			})
+		}
+		var counters []string
+		for i := range 20 {
+			counters = append(counters, fmt.Sprintf(`"%0100d":1`, i))
+		}
+		if reply := leader.Do(http.MethodPost, "/v1/groups/large/increase", `{"counters":{`+strings.Join(counters, ",")+`}}`); reply.OK() {
+			t.Fatalf("the large entry has arrived: %v", reply)
+		}
+		c.WaitFor("a change to be accepted", func() bool { return others[0].Increase(group, key, 1).OK() })
+	})
+}
+
+func longTimeouts(config *server.Config) {
+	config.LeaderLeaseTimeout = 6 * time.Second
+	config.HeartbeatTimeout, config.ElectionTimeout = 7*time.Second, 7*time.Second
+	config.StorageTimeout, config.RequestTimeout = 20*time.Second, time.Minute
+}
+
+// The timeouts were raised, because the disks stall for seconds. The entries that accumulate
+// meanwhile need several messages.
+func TestLongTimeoutsAllowSlowDisks(t *testing.T) {
+	const stall = 4500 * time.Millisecond
+	clustertest.Run(t, clustertest.Options{Configure: longTimeouts}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		term := leader.Status().Term
+		for _, n := range c.Nodes() {
+			n.Disk().Inject(storage.OpStoreLogs, memdisk.Fault{Delay: stall})
+			defer n.Disk().Heal()
+		}
+		body, _ := largeBatch()
+		var clients sync.WaitGroup
+		for range 30 {
+			clients.Go(func() {
+				if reply := leader.Do(http.MethodPost, "/v1/batch", body); !reply.OK() {
+					t.Errorf("a batch failed: %v", reply)
+				}
+			})
+		}
+		clients.Wait()
+		if now := leader.Status().Term; now != term {
+			t.Errorf("the term has changed from %d to %d", term, now)
+		}
+	})
+}
+
+// A voter stores the term and its vote before it replies. It lacks an entry, so it does not
+// compete with the other candidate.
+func TestLongTimeoutsAllowSlowVotes(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Configure: longTimeouts}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		c.WaitAgree()
+		voter := c.Others(leader)[0]
+		c.Cut(leader, voter)
+		mustIncrease(t, leader, 1)
+		for _, op := range []storage.Operation{storage.OpSet, storage.OpSetUint64} {
+			voter.Disk().Inject(op, memdisk.Fault{Delay: 1200 * time.Millisecond})
+		}
+		defer voter.Disk().Heal()
+		leader.Crash()
+		c.WaitLeader()
+	})
+}
