@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -172,21 +173,31 @@ func (m member) reachable() bool { return !m.seen.IsZero() && time.Since(m.seen)
 // from each other, through the age of that member's address.
 func (m *members) running(id string) bool { return time.Since(m.get(id).learned) < lastSeenMax }
 
-// refusal returns why the other nodes refuse this one. It returns "" if any node accepts this node,
-// or if none has answered recently. Removed nodes do not count.
+// refusal returns why the other nodes refuse this one, or "" if none has done so recently. Nodes
+// that are known to be removed do not count.
+//
+// Refusals are ignored if another node accepts this one, unless no leader is known and at least
+// half of the voters refuse. The accepting node may have been removed too, without knowing it.
 func (m *members) refusal() string {
+	voters := m.raft.voters()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	reason := ""
+	reason, refusing, accepted := "", 0, false
 	for id, node := range m.byID {
 		record, _ := m.raft.machine.Member(id)
 		switch {
 		case record.Removed:
 		case node.refusal != "" && time.Since(node.refusedAt) < refusalTTL:
 			reason = node.refusal
+			if slices.Contains(voters, id) {
+				refusing++
+			}
 		case node.reachable():
-			return ""
+			accepted = true
 		}
+	}
+	if accepted && (m.raft.leaderID() != "" || 2*refusing < len(voters)) {
+		return ""
 	}
 	return reason
 }

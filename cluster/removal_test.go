@@ -258,6 +258,31 @@ func TestNodeRemovedWhileItWasDownSaysSoAtOnce(t *testing.T) {
 	})
 }
 
+// Two nodes are removed while they are cut off together. Neither learns of it from its log, so they
+// still accept each other.
+func TestNodesRemovedTogetherSaySo(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Nodes: 5}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		c.WaitAgree()
+		gone := c.Others(leader)[:2]
+		c.Isolate(gone...)
+		time.Sleep(10 * time.Second) // virtual: the leader's connections time out
+		for _, n := range gone {
+			if reply := leader.RemoveMember(n.ID); !reply.OK() {
+				t.Fatal(reply)
+			}
+		}
+		c.WaitAgree(c.Others(gone...)...)
+		c.Heal()
+		for _, n := range gone {
+			c.WaitFor(n.ID+" to know", func() bool {
+				ok, detail := n.Ready("member")
+				return !ok && strings.Contains(detail, "was removed from the cluster")
+			})
+		}
+	})
+}
+
 // The leader still confirms reads of a node that was just removed, but that node will never apply
 // the read index. So the removed node must refuse reads at once instead of waiting.
 func TestReadJustAfterTheRemovalIsRefusedAtOnce(t *testing.T) {
