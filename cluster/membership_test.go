@@ -2,6 +2,7 @@ package cluster_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -228,6 +229,29 @@ func TestUncommittedPromotionIsNotAcknowledged(t *testing.T) {
 		cancel()
 		if reply := leader.AddMember("n4", "n4:9101"); reply.OK() {
 			t.Error("the promotion was acknowledged without a majority")
+		}
+	})
+}
+
+// The request to add a node ends while the leader writes the new configuration. A removal begins
+// before that write has ended, so it does not find the node among the members.
+func TestRemovalOvertakesAnAddition(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		const write = 200 * time.Millisecond
+		leader := c.WaitLeader()
+		joining(c, "n4", "nobody:9101")
+		leader.Disk().Inject(storage.OpStoreLogs, memdisk.Fault{Delay: write, Times: 2})
+		ctx, cancel := context.WithTimeout(t.Context(), write+write/2)
+		defer cancel()
+		_, err := leader.Process().Cluster().AddMember(ctx, counter.NewMember{ID: "n4", PeerAddr: "n4:9101"})
+		if !errors.Is(err, counter.OutcomeUnknown) {
+			t.Fatalf("the addition has ended with %v; the test shows nothing", err)
+		}
+		if reply := leader.RemoveMember("n4"); !reply.OK() {
+			t.Fatal(reply)
+		}
+		if _, ok := leader.Member("n4"); ok {
+			t.Error("n4 is still a member")
 		}
 	})
 }

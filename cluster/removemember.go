@@ -42,6 +42,10 @@ func (m *membership) remove(ctx context.Context, id string) *counter.Error {
 	if err != nil && isMember {
 		return counter.Errorf(counter.OutcomeUnknown, "%s is out of the cluster, but could join again (%v); repeat the removal", id, err)
 	}
+	if err == nil && m.raft.isMember(id) {
+		// An addition had timed out, and Raft was still writing it. changeMembership retries.
+		return counter.Errorf(counter.OutcomeUnknown, "%s was added during its removal; repeat the removal", id)
+	}
 	return err
 }
 
