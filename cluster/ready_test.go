@@ -9,6 +9,8 @@ import (
 
 	"tally/fsm"
 	"tally/internal/clustertest"
+	"tally/internal/memdisk"
+	"tally/storage"
 )
 
 // wantReady checks what load balancers see.
@@ -94,6 +96,24 @@ func TestStopWhileTheLogIsApplied(t *testing.T) {
 		began := time.Now()
 		if err := n.Close(); err != nil || time.Since(began) > 5*time.Second {
 			t.Errorf("it stopped after %v: %v", time.Since(began), err)
+		}
+	})
+}
+
+// Raft reads all committed entries before it notices a stop. On a slow disk that takes a while, and
+// Raft panics if the storage is closed meanwhile.
+func TestStopWhileTheLogIsReadSlowly(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Nodes: 1}, func(t *testing.T, c *clustertest.Cluster) {
+		n := c.WaitLeader()
+		for range 20 {
+			mustIncrease(t, n, 1)
+		}
+		n.Restart()
+		reads := n.Disk().Calls(storage.OpGetLog)
+		n.Disk().Inject(storage.OpGetLog, memdisk.Fault{Delay: 400 * time.Millisecond, Times: 20})
+		c.WaitFor("the log to be read", func() bool { return n.Disk().Calls(storage.OpGetLog) > reads+1 })
+		if err := n.Close(); err != nil {
+			t.Error(err)
 		}
 	})
 }

@@ -15,8 +15,8 @@ const (
 	// Otherwise each message to an unresponsive node would delay shutdown until the message times
 	// out.
 	raftStopTimeout = 100 * time.Millisecond
-	// raftStopTimeoutClosed is how long to wait for Raft to stop after closing its connections.
-	// Raft may be reading hundreds of megabytes from the log.
+	// raftStopTimeoutClosed is the minimum time to wait for Raft to stop after closing its
+	// connections. Raft may be reading hundreds of megabytes from the log.
 	raftStopTimeoutClosed = 5 * time.Second
 )
 
@@ -34,7 +34,7 @@ func (n *Node) Close(ctx context.Context) error {
 	}
 	n.resign(ctx)
 	n.tasks.cancel()
-	err := n.stopRaft()
+	err := n.stopRaft(ctx)
 	if err == nil {
 		// Save the level, because it may have risen just now and older builds must not start. Save
 		// the records, so that the next start notices if the newest changes are missing. Use a
@@ -90,9 +90,9 @@ func (n *Node) resign(ctx context.Context) {
 	}
 }
 
-// stopRaft ends Raft and then closes the connections. It waits for Raft only for a limited time,
-// because a node that does not answer, or a storage call that hangs, can keep Raft from ending.
-func (n *Node) stopRaft() error {
+// stopRaft ends Raft and then closes the connections. It gives up when ctx has ended and
+// raftStopTimeoutClosed has passed, because a storage call that hangs can keep Raft from ending.
+func (n *Node) stopRaft(ctx context.Context) error {
 	n.config.Storage.StopSnapshots()
 	n.machine.Stop()
 	ended := make(chan struct{})
@@ -105,7 +105,11 @@ func (n *Node) stopRaft() error {
 	go func() { portClosed <- n.port.Close() }()
 	var err error
 	if !closedWithin(ended, raftStopTimeoutClosed) {
-		err = errors.New("Raft did not end in time")
+		select {
+		case <-ended:
+		case <-ctx.Done():
+			err = errors.New("Raft did not end in time")
+		}
 	}
 	close(n.raft.stopped)
 	return errors.Join(err, <-portClosed)
