@@ -384,6 +384,30 @@ func TestVoterThatIsBehindDoesNotCountForARemoval(t *testing.T) {
 	})
 }
 
+// The request for one removal ends while the leader writes it. The next removal still counts that
+// voter, whose answer arrives after the first removal is committed.
+func TestRemovalDoesNotCountAVoterThatIsBeingRemoved(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Nodes: 4}, func(t *testing.T, c *clustertest.Cluster) {
+		const write = 100 * time.Millisecond
+		leader := c.WaitLeader()
+		c.WaitAgree()
+		others := c.Others(leader)
+		first, second, dead := others[0], others[1], others[2]
+		dead.Crash()
+		leader.Disk().Inject(storage.OpStoreLogs, memdisk.Fault{Delay: write, Times: 1})
+		ctx, cancel := context.WithTimeout(t.Context(), write/2)
+		defer cancel()
+		if _, err := leader.Process().Cluster().RemoveMember(ctx, first.ID); !errors.Is(err, counter.OutcomeUnknown) {
+			t.Fatalf("the first removal has ended with %v; the test shows nothing", err)
+		}
+		c.Delay(first, leader, write)
+		if reply := leader.RemoveMember(second.ID); reply.Code != counter.InvalidRequest {
+			t.Errorf("the second removal has ended with %v", reply)
+		}
+		mustIncrease(t, leader, 1)
+	})
+}
+
 func TestLeadershipGoesWhereItIsSent(t *testing.T) {
 	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 		for range 3 {

@@ -35,8 +35,8 @@ func (m *membership) changeServer(ctx context.Context, id string, change func(*r
 	return m.waitCommitted(ctx, add(server.ID, server.Address, prevIndex, m.config.RequestTimeout))
 }
 
-func (m *membership) removeServer(ctx context.Context, id string) *counter.Error {
-	prevIndex := m.configurationIndex()
+// removeServer removes a member, unless there is a newer configuration than the one at prevIndex.
+func (m *membership) removeServer(ctx context.Context, id string, prevIndex uint64) *counter.Error {
 	return m.waitCommitted(ctx, m.raft.RemoveServer(raft.ServerID(id), prevIndex, m.config.RequestTimeout))
 }
 

@@ -13,6 +13,8 @@ import (
 // remove takes a member out of the Raft configuration and then records that its ID must never be
 // reused.
 func (m *membership) remove(ctx context.Context, id string) *counter.Error {
+	// checkRemoval is valid only for this configuration. A request that timed out may still change it.
+	prevIndex := m.configurationIndex()
 	server, isMember := m.raft.server(id)
 	if isMember {
 		if err := m.checkRemoval(ctx, server); err != nil {
@@ -26,7 +28,7 @@ func (m *membership) remove(ctx context.Context, id string) *counter.Error {
 			}
 			return counter.Errorf(counter.NotLeader, "%s has transferred leadership before its removal", id)
 		}
-		if err := m.removeServer(ctx, id); err != nil {
+		if err := m.removeServer(ctx, id, prevIndex); err != nil {
 			return err
 		}
 	}
