@@ -42,8 +42,7 @@ type Config struct {
 
 	// HTTPAddr is the host:port to listen on for clients. Port 0 selects a free one.
 	HTTPAddr string
-	// AdvertiseHTTPURL is the URL at which clients reach the node. The default is the
-	// address of the listener.
+	// AdvertiseHTTPURL is the URL at which clients reach the node. The default is HTTPAddr.
 	AdvertiseHTTPURL string
 	// HTTPTLSCert and HTTPTLSKey are the certificate and key files for client connections. Set both
 	// or neither. See tlsfiles.Files.

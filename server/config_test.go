@@ -90,22 +90,33 @@ func TestQueueOfProposalsIsBounded(t *testing.T) {
 
 // TestAdvertisedURLHasNoTrailingSlash: clients append paths to the URL.
 func TestAdvertisedURLHasNoTrailingSlash(t *testing.T) {
+	if got := advertisedURL(t, "127.0.0.1:0", "https://example.org/tally/"); got != "https://example.org/tally" {
+		t.Errorf("the advertised URL is %s", got)
+	}
+}
+
+// TestAdvertisedURLKeepsTheHostName: a certificate for the name is not valid for its IP address.
+func TestAdvertisedURLKeepsTheHostName(t *testing.T) {
+	if got := advertisedURL(t, "localhost:0", ""); !strings.HasPrefix(got, "http://localhost:") || strings.HasSuffix(got, ":0") {
+		t.Errorf("the advertised URL is %s", got)
+	}
+}
+
+// advertisedURL starts a node with these settings, and returns its URL.
+func advertisedURL(t *testing.T, httpAddr, advertised string) string {
+	t.Helper()
 	config := server.Default()
-	config.DataDir, config.HTTPAddr, config.PeerAddr = t.TempDir(), "127.0.0.1:0", "127.0.0.1:0"
-	config.AdvertiseHTTPURL = "https://example.org/tally/"
+	config.DataDir, config.HTTPAddr, config.PeerAddr = t.TempDir(), httpAddr, "127.0.0.1:0"
+	config.AdvertiseHTTPURL = advertised
 	config.Fatal = func(err error) { t.Error(err) }
 	n, err := server.Open(config)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() {
-		if err := n.Close(context.Background()); err != nil {
-			t.Error(err)
-		}
-	}()
-	if got := n.HTTPURL(); got != "https://example.org/tally" {
-		t.Errorf("the advertised URL is %s", got)
+	if err := n.Close(context.Background()); err != nil {
+		t.Error(err)
 	}
+	return n.HTTPURL()
 }
 
 // TestUserSigSettingsAreComplete: incomplete settings are refused.

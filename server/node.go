@@ -83,13 +83,7 @@ func (n *Node) open() (err error) {
 		return err
 	}
 	undo = append(undo, listener.Close)
-	n.httpURL = strings.TrimRight(n.config.AdvertiseHTTPURL, "/") // clients append paths
-	if n.httpURL == "" {
-		n.httpURL = "http://" + listener.Addr().String()
-		if n.config.httpTLS().Enabled() {
-			n.httpURL = "https://" + listener.Addr().String()
-		}
-	}
+	n.httpURL = n.config.httpURL(listener)
 
 	var redis net.Listener
 	if n.config.RedisAddr != "" {
@@ -152,6 +146,21 @@ func (n *Node) listen(addr, setting string) (net.Listener, error) {
 		return nil, fmt.Errorf("cannot listen on %s (%s): %w", addr, setting, err)
 	}
 	return listener, nil
+}
+
+// httpURL returns the URL at which clients reach the node. A host name in HTTPAddr is not resolved,
+// because certificates and the Host header of requests contain the name.
+func (c *Config) httpURL(listener net.Listener) string {
+	if c.AdvertiseHTTPURL != "" {
+		return strings.TrimRight(c.AdvertiseHTTPURL, "/") // clients append paths
+	}
+	host, _, _ := net.SplitHostPort(c.HTTPAddr)
+	_, port, _ := net.SplitHostPort(listener.Addr().String()) // HTTPAddr may have port 0
+	u := url.URL{Scheme: "http", Host: net.JoinHostPort(host, port)}
+	if c.httpTLS().Enabled() {
+		u.Scheme = "https"
+	}
+	return u.String()
 }
 
 func (n *Node) watchConfig() watch.Config {
