@@ -84,3 +84,25 @@ func TestSharedKeysDoNotHideMemory(t *testing.T) {
 		t.Errorf("deletes made the state grow from %d to %d bytes", before, after)
 	}
 }
+
+// TestDeletedGroupsFreeTheirMemory: a user can choose IDs that fall into one shard. If shards kept
+// their memory, each of them could grow to the limit of the whole state in turn.
+func TestDeletedGroupsFreeTheirMemory(t *testing.T) {
+	n := newNode(t, fsm.Config{})
+	n.mutate(set("g", by("a", 1))) // allocates buffers
+	before := heapBytes()
+	const groups = 200_000
+	for i := range groups {
+		n.mutate(set(fmt.Sprint(i), by("a", 1)))
+	}
+	counted := int64(n.Bytes())
+	for i := range groups {
+		if i%100 != 0 {
+			n.mutate(remove(fmt.Sprint(i), "a"))
+		}
+	}
+	if kept := int64(heapBytes()) - int64(before); kept > counted/10 {
+		t.Errorf("%d of %d bytes are kept for 1%% of the groups", kept, counted)
+	}
+	runtime.KeepAlive(n)
+}

@@ -36,6 +36,7 @@ type shards struct {
 type shard struct {
 	groups map[string]group
 	epoch  uint64 // epoch in which the map was created
+	peak   int    // the most groups that the map has held
 }
 
 // view holds all groups as they were when freeze was called.
@@ -55,9 +56,10 @@ func (s *shards) put(name groupName, g group) {
 	sh := &s.shards[name.shard()]
 	switch {
 	case sh.groups == nil:
-		// Use the previous shard's size as a hint. A restore fills the shards in order, and they
-		// are about equally large.
-		expected := len(s.shards[max(0, name.shard()-1)].groups)
+		expected := 0
+		if s.ids == nil { // a restore fills the shards in order, and they are about equally large
+			expected = len(s.shards[max(0, name.shard()-1)].groups)
+		}
 		sh.groups, sh.epoch = make(map[string]group, expected), s.epochs.current
 	case s.epochs.isShared(sh.epoch):
 		sh.groups, sh.epoch = maps.Clone(sh.groups), s.epochs.current
@@ -67,6 +69,10 @@ func (s *shards) put(name groupName, g group) {
 		sh.groups[name.id] = g
 	} else {
 		delete(sh.groups, name.id)
+	}
+	// A map never frees the memory of deleted entries, and maps.Clone keeps its capacity.
+	if sh.peak = max(sh.peak, len(sh.groups)); len(sh.groups) < sh.peak/3 {
+		sh.groups, sh.peak = maps.Collect(maps.All(sh.groups)), len(sh.groups)
 	}
 	added := len(sh.groups) - sizeBefore
 	s.count += added
