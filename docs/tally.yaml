@@ -42,7 +42,8 @@ initial-cluster: []
 join: []
 
 # Join without a vote. A non-voter has all data and serves clients, but does not
-# count for a majority. "tally join" makes it a voter later.
+# count for a majority. "tally join" makes it a voter later. So does a restart with
+# join, but without this setting.
 non-voter: false
 
 # --- TLS between nodes -------------------------------------------------------

@@ -74,10 +74,10 @@ func (s *settings) flagGroups() []flagGroup {
 			f.StringVar(&c.AdvertisePeerAddr, "advertise-peer-addr", c.AdvertisePeerAddr, "`host:port` at which other nodes reach the node (default: --peer-addr)")
 			f.StringVar(&s.ConfigFile, "config", s.ConfigFile, "YAML `file` with settings; its keys are the names of these flags")
 		}),
-		group("Cluster (used only while the data directory is empty; by default the node is a cluster of its own)", func(f *pflag.FlagSet) {
+		group("Cluster (a node with data stays in its cluster; by default a new node is a cluster of its own)", func(f *pflag.FlagSet) {
 			f.Var((*memberList)(&c.InitialCluster), "initial-cluster", "IDs and peer addresses of all initial members as `n1=host:port,...`; the same on each of them")
 			f.StringSliceVar(&c.Join, "join", c.Join, "peer address `host:port` of a member through which to join; repeatable, tried in order")
-			f.BoolVar(&c.NonVoter, "non-voter", c.NonVoter, "with --join: join without a vote")
+			f.BoolVar(&c.NonVoter, "non-voter", c.NonVoter, "with --join: join without a vote; a later start without this flag asks for a vote")
 		}),
 		group("TLS between nodes (set all three or none; the node reloads files that change)", func(f *pflag.FlagSet) {
 			f.StringVar(&c.PeerTLSCA, "peer-tls-ca", c.PeerTLSCA, "PEM `file` with the trusted certificate authorities")
