@@ -48,7 +48,7 @@ type Node struct {
 	redis   *redisapi.Server // nil without Config.RedisAddr
 	httpURL string
 
-	serving sync.WaitGroup // the goroutines that wait for errors of the servers
+	serving sync.WaitGroup // the goroutines that wait for the servers to end
 }
 
 // Open starts a node. It returns when the node accepts connections. The node may not have
@@ -327,14 +327,12 @@ func (n *Node) AnnounceStop() { n.cluster.AnnounceStop() }
 func (n *Node) Close(ctx context.Context) error {
 	// End all watches first, so that their clients can resume on other nodes.
 	n.hub.Close()
-	// Requests in flight need Raft, so the server drains while Raft is still running.
+	// Requests in flight need Raft, so the servers drain while Raft is still running.
+	if n.redis != nil {
+		n.serving.Go(func() { n.redis.Shutdown(ctx) })
+	}
 	drained := make(chan error, 1)
-	go func() {
-		if n.redis != nil {
-			n.redis.Shutdown(ctx)
-		}
-		drained <- n.server.Shutdown(ctx)
-	}()
+	go func() { drained <- n.server.Shutdown(ctx) }()
 	err := n.cluster.Close(ctx)
 	err = errors.Join(err, <-drained)
 	n.serving.Wait()
