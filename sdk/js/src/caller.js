@@ -27,26 +27,29 @@ export class Caller {
   #endpoints
   #clock
   #attemptMs
+  #unauthenticated
 
   /**
    * @param {import('./endpoints.js').Endpoints} endpoints
    * @param {import('./clock.js').Clock} clock
    * @param {number} attemptMs how long to wait for the reply of one node
+   * @param {(identity: Headers) => void} unauthenticated called when a node refuses the identity of a call
    */
-  constructor(endpoints, clock, attemptMs) {
+  constructor(endpoints, clock, attemptMs, unauthenticated) {
     this.#endpoints = endpoints
     this.#clock = clock
     this.#attemptMs = attemptMs
+    this.#unauthenticated = unauthenticated
   }
 
   /**
    * @param {Request} request
-   * @param {Headers} headers the caller's identity; the same for every attempt, because a key belongs to its caller
+   * @param {Headers} identity of the caller; the same for every attempt, because a key belongs to its caller
    * @param {Scope} scope of the whole call
    * @param {string} [idempotencyKey]
    * @returns {Promise<any>} the reply
    */
-  async call(request, headers, scope, idempotencyKey) {
+  async call(request, identity, scope, idempotencyKey) {
     const attempts = new Attempts(request, idempotencyKey ?? (request.mutates ? mintUUIDv7(this.#clock.now()) : undefined), idempotencyKey !== undefined)
     while (!scope.signal.aborted) {
       const endpoint = this.#endpoints.current
@@ -54,12 +57,13 @@ export class Caller {
       // unknown. A tenth of the time is left for the network. Reads do not send the header, because
       // browsers would need a preflight request for it.
       const waitMs = Math.max(1, Math.floor(0.9 * Math.min(this.#attemptMs, scope.remainingMs)))
-      if (request.mutates) headers = { ...headers, 'X-Tally-Timeout': `${waitMs}ms` }
+      const headers = request.mutates ? { ...identity, 'X-Tally-Timeout': `${waitMs}ms` } : identity
       const sentMs = Date.now() // unlike timers, it includes the time that the device sleeps
       try {
         return await send(endpoint, request, attempts.headers(headers), scope.signal, this.#attemptMs)
       } catch (error) {
         if (!(error instanceof TallyError)) throw error
+        if (error.reason === 'unauthenticated') this.#unauthenticated(identity)
         if (error.serverTimeMs !== undefined && error.reason === 'idempotency_key_expired') this.#clock.correct(error.serverTimeMs)
         switch (attempts.failed(error, Date.now() - sentMs)) {
           case 'settled':

@@ -59,7 +59,9 @@ export class Chat {
     const nodes = new Endpoints(endpoints ?? (baseURL === undefined ? [] : [baseURL]), fetch, (error) => this.#netStateChanged(error))
     this.#identity = identityOf(userID, token)
     this.#timeoutMs = timeout
-    this.#caller = new Caller(nodes, new Clock(), attemptTimeout)
+    this.#caller = new Caller(nodes, new Clock(), attemptTimeout, (identity) => {
+      if (identity === this.#identity && identity.Authorization) this.#kickedOut()
+    })
     this.#emitter = new Emitter((error, name) => this.#log(3, `a handler of ${name} has thrown`, error))
     this.#watchers = new Emitter((error, group) => this.#callbackFailed(group, error))
     this.#feed = {

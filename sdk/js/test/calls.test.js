@@ -297,6 +297,28 @@ test('a client that is not ready does not settle an earlier call', async (t) => 
   await assert.rejects(tim.increaseGroupCounter({ ...increase, idempotencyKey: 'k' }), { code: 2999, reason: 'not_ready', definite: false, idempotencyKey: 'k' })
 })
 
+test('a client without watches reports an expired token', async (t) => {
+  const node = await FakeNode.start(t, [], problem('unauthenticated', { status: 401 }))
+  const tim = client(node)
+  const kickedOut = t.mock.fn()
+  tim.on(TIM.EVENT.KICKED_OUT, kickedOut)
+  const login = () => tim.login({ userID: 'ann', userSig: 'token' })
+  await assert.rejects(tim.get('g'))
+  assert.equal(kickedOut.mock.callCount(), 0, 'there was no token')
+  await login()
+  await Promise.all([assert.rejects(tim.get('g')), login()])
+  assert.equal(kickedOut.mock.callCount(), 0, 'the token was replaced during the call')
+  await assert.rejects(tim.get('g'), { reason: 'unauthenticated' })
+  assert.equal(kickedOut.mock.callCount(), 1)
+
+  // A repeated change does not end with the refusal.
+  await login()
+  const repeating = new AbortController()
+  node.script = [problem('unauthenticated', { status: 401 }), () => repeating.abort()]
+  await assert.rejects(tim.increase('g', 'a', { idempotencyKey: 'k', signal: repeating.signal }), { reason: 'outcome_unknown' })
+  assert.equal(kickedOut.mock.callCount(), 2)
+})
+
 test('what is given may be changed once the call is made', async (t) => {
   const node = await FakeNode.start(t, [increased])
   /** @type {Record<string, number>} */
