@@ -123,6 +123,13 @@ func (m *Monitor) watch(ctx context.Context, groups []string, cursor *string) {
 		options = append(options, client.From(*cursor))
 	}
 	for event, err := range m.config.Client.WatchGroups(ctx, selections, options...) {
+		if refusal, ok := errors.AsType[*counter.Error](err); ok && refusal.Code == counter.UnsupportedGroup && refusal.Operation != nil {
+			// The group is older than its pattern in --refuse-groups, so it is listed but never changed.
+			if i := *refusal.Operation; i >= 0 && i < len(groups) && len(groups) > 1 {
+				m.watch(ctx, slices.Concat(groups[:i], groups[i+1:]), cursor)
+			}
+			return
+		}
 		if err != nil {
 			if !errors.Is(err, context.Canceled) {
 				m.update(func() { m.err = err })

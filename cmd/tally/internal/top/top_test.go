@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -111,6 +112,34 @@ func TestRefusedWatchIsRepeated(t *testing.T) {
 	m := Open(Config{Client: calls})
 	defer m.Close()
 	await.True(t, "a second watch", func() bool { return watches.Load() > 1 })
+}
+
+// A group that was created before --refuse-groups named it is listed, but cannot be watched.
+func TestRefusedGroupHidesNoOthers(t *testing.T) {
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		switch {
+		case r.URL.Path == "/v1/groups":
+			fmt.Fprint(w, `{"revision":1,"groups":[{"group":"room"},{"group":"spam"}]}`)
+		case strings.Contains(string(body), "spam"):
+			w.WriteHeader(http.StatusForbidden)
+			fmt.Fprint(w, `{"code":"unsupported_group","definite":true,"operation":1}`)
+		default:
+			fmt.Fprint(w, "id: 2\ndata: "+`{"events":[{"revision":2,"type":"set","group":"room","key":"a","value":1}]}`+"\n\n")
+		}
+	}))
+	defer node.Close()
+	calls, err := client.New([]string{node.URL}, client.WithoutDiscovery())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = calls.Close() }()
+	m := Open(Config{Client: calls})
+	defer m.Close()
+	await.True(t, "a change of room", func() bool {
+		groups, _ := m.rates.busiest(1, time.Now())
+		return len(groups) > 0
+	})
 }
 
 func changesSeen(s Snapshot, group string) bool {
