@@ -169,6 +169,11 @@ func (s *settings) addFlags(f *pflag.FlagSet) {
 
 // resolve completes the settings from the environment and checks them.
 func (s *settings) resolve(p *program) error {
+	for _, arg := range p.args {
+		if strings.Contains(arg, "\n") { // pflag would use only the first line of a list
+			return usagef("the argument %q has several lines; separate the values of a list with commas", arg)
+		}
+	}
 	if s.Endpoints != nil && len(s.Endpoints) == 0 { // perhaps an unset shell variable
 		return usagef("--endpoints is empty; name a node, or leave the flag out")
 	}

@@ -24,11 +24,13 @@ type program struct {
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
 
+	args     []string
 	settings settings
 }
 
 // Run runs one command line and returns the exit code.
 func (p *program) Run(ctx context.Context, args []string) int {
+	p.args = args
 	root := newCommand(p)
 	root.SetArgs(args)
 	command, err := root.ExecuteContextC(ctx)
