@@ -138,20 +138,27 @@ func set(a []string) (change, error) {
 	if err != nil {
 		return change{}, err
 	}
-	o := counter.Operation{Kind: counter.Set, Group: a[0], Counters: []counter.Counter{{Key: plainKey, Value: value}}, Expiry: counter.Expiry{Rule: counter.ExpireNever}}
+	o := counter.Operation{Kind: counter.Set, Group: a[0], Counters: []counter.Counter{{Key: plainKey, Value: value}}}
+	keep := false
 	for options := a[2:]; len(options) > 0; {
 		switch strings.ToUpper(options[0]) {
 		case "NX":
 			o.Condition.Checked = true
 			options = options[1:]
 		case "KEEPTTL":
-			o.Expiry = counter.Expiry{}
+			keep = true
 			options = options[1:]
 		default:
 			if options, err = parseExpiry(&o.Expiry, options); err != nil {
 				return change{}, err
 			}
 		}
+	}
+	switch named := o.Expiry != (counter.Expiry{}); {
+	case keep && named:
+		return change{}, errTwoExpiries
+	case !keep && !named:
+		o.Expiry.Rule = counter.ExpireNever
 	}
 	return change{
 		operations: []counter.Operation{o},
@@ -237,26 +244,28 @@ func changeExpiry(group string, expiry counter.Expiry) (change, error) {
 	}, nil
 }
 
+var errTwoExpiries = errors.New("the options name more than one expiry")
+
 // parseExpiry reads EX, PX, EXAT, PXAT or PERSIST, and returns the options after it.
 func parseExpiry(expiry *counter.Expiry, options []string) ([]string, error) {
 	name := strings.ToUpper(options[0])
-	if name == "PERSIST" {
+	switch {
+	case !slices.Contains([]string{"EX", "PX", "EXAT", "PXAT", "PERSIST"}, name):
+		return nil, errors.New("the option " + quote(options[0]) + " is not supported")
+	case expiry.Rule != counter.KeepExpiry:
+		return nil, errTwoExpiries
+	case name == "PERSIST":
 		expiry.Rule = counter.ExpireNever
 		return options[1:], nil
+	case len(options) < 2:
+		return nil, errors.New(name + " needs a number")
 	}
 	rule, unit := counter.ExpireAfter, time.Second
 	if strings.HasSuffix(name, "AT") {
 		rule = counter.ExpireAt
 	}
-	switch name {
-	case "EX", "EXAT":
-	case "PX", "PXAT":
+	if strings.HasPrefix(name, "PX") {
 		unit = time.Millisecond
-	default:
-		return nil, errors.New("the option " + quote(options[0]) + " is not supported")
-	}
-	if len(options) < 2 {
-		return nil, errors.New(name + " needs a number")
 	}
 	count, err := parseInt(options[1])
 	expiry.Rule, expiry.Ms = rule, milliseconds(count, unit)

@@ -200,6 +200,7 @@ func TestCommands(t *testing.T) {
 		{"a change after a time in the past", "SET k 5 PXAT 1000\nINCR k\nGET k", `OK | 1 | "1"`},
 		{"del", "INCR k\nHSET h a 1 b 2\nDEL k h none\nEXISTS k h", "1 | 2 | 2 | 0"},
 		{"increx", "INCREX k\nINCREX k BYINT 5 UBOUND 10\nINCREX k BYINT 5 UBOUND 10\nINCREX k BYINT 5 UBOUND 10 SATURATE\nINCREX k BYINT -20 LBOUND 0 SATURATE", "[1 1] | [6 5] | [6 0] | [10 4] | [0 -10]"},
+		{"two expiries", "SET k 1 EX 100 KEEPTTL\nSET k 1 KEEPTTL EX 100\nSET k 1 EX 100 PX 5000\nINCREX k EX 100 PERSIST\nEXISTS k", strings.Repeat("-ERR the options name more than one expiry | ", 4) + "0"},
 		{"increx with an expiry", "INCREX k EX 100 ENX\nTTL k\nINCREX k EX 50 ENX\nTTL k\nINCREX k EX 50\nTTL k\nINCREX k PERSIST\nTTL k", "[1 1] | 100 | [2 1] | 100 | [3 1] | 50 | [4 1] | -1"},
 		{"increx at the end", "SET k 9223372036854775806\nINCREX k BYINT 2\nINCREX k BYINT 2 SATURATE", "OK | [9223372036854775806 0] | [9223372036854775807 1]"},
 		{"only plain decimal", "SET k 007\nHSET k a +7\nEXISTS k", "-ERR value is not an integer or out of range | -ERR value is not an integer or out of range | 0"},
@@ -211,8 +212,8 @@ func TestCommands(t *testing.T) {
 		{"a transaction does not read", "MULTI\nINCR a\nGET a\nEXEC\nEXISTS a", "OK | QUEUED | -ERR a transaction only changes counters; send this command before MULTI or after EXEC | -EXECABORT Transaction discarded because of previous errors. | 0"},
 		{"discard", "MULTI\nINCR a\nDISCARD\nEXISTS a\nEXEC\nDISCARD\nMULTI\nMULTI\nEXEC", "OK | QUEUED | OK | 0 | -ERR EXEC without MULTI | -ERR DISCARD without MULTI | OK | -ERR MULTI calls cannot be nested | -EXECABORT Transaction discarded because of previous errors."},
 		{"connection", "PING\nPING hi\nSELECT 0\nSELECT 1\nCLIENT GETNAME\nCLIENT SETNAME x\nCLIENT GETNAME\nCLIENT KILL\nCOMMAND DOCS\nREADONLY\nREADWRITE\nHELLO 4", `PONG | "hi" | OK | -ERR there is only the database 0 | null | OK | "x" | -ERR CLIENT "KILL" is not supported; use ID, GETNAME, SETNAME or SETINFO | [] | OK | OK | -NOPROTO only the versions 2 and 3 of the protocol are supported`},
-		{"hello", "HELLO 2 SETNAME x", `["server" "tally" "version" "1.0.0" "proto" 2 "id" 1 "mode" "standalone" "role" "master" "modules" []]`},
-		{"version 3", "HELLO 3\nHSET h a 1\nHGETALL h\nHGET h b\nSET h 1 NX\nHELLO 2\nHGET h b", `{"server" "tally" "version" "1.0.0" "proto" 3 "id" 1 "mode" "standalone" "role" "master" "modules" []} | 1 | {"a" "1"} | null3 | null3 | ["server" "tally" "version" "1.0.0" "proto" 2 "id" 1 "mode" "standalone" "role" "master" "modules" []] | null`},
+		{"hello", "HELLO 2 SETNAME x", `["server" "tally" "version" "7.0.0" "proto" 2 "id" 1 "mode" "standalone" "role" "master" "modules" []]`},
+		{"version 3", "HELLO 3\nHSET h a 1\nHGETALL h\nHGET h b\nSET h 1 NX\nHELLO 2\nHGET h b", `{"server" "tally" "version" "7.0.0" "proto" 3 "id" 1 "mode" "standalone" "role" "master" "modules" []} | 1 | {"a" "1"} | null3 | null3 | ["server" "tally" "version" "7.0.0" "proto" 2 "id" 1 "mode" "standalone" "role" "master" "modules" []] | null`},
 		{"quit", "QUIT", "OK"},
 		{"mistakes", "INCR\nGET a b\nINCR a b\nHSET h a\nINCRBY k 1.5\nSET k x\nSET k 1 XX\nSET k 1 EX\nINCREX k ENX\nEXPIRE k 99999999999", "-ERR wrong number of arguments for INCR | -ERR wrong number of arguments for GET | -ERR wrong number of arguments for INCR | " +
 			"-ERR wrong number of arguments for HSET | -ERR value is not an integer or out of range | -ERR value is not an integer or out of range | " +

@@ -126,7 +126,7 @@ func (p *pipeline) hello(a []string) error {
 	}
 	p.protocol = protocol
 	p.out = p.protocol.appendMap(p.out, 7)
-	for _, pair := range [][2]string{{"server", "tally"}, {"version", p.server.config.Version}} {
+	for _, pair := range [][2]string{{"server", "tally"}, {"version", redisVersion}} {
 		p.out = appendText(appendText(p.out, pair[0]), pair[1])
 	}
 	p.out = appendInt(appendText(p.out, "proto"), max(2, int64(p.protocol)))
@@ -200,11 +200,14 @@ func (p *pipeline) command(a []string) error {
 	return nil
 }
 
-// info replies with the INFO fields that client libraries check. Some libraries choose commands by
-// redis_version.
+// redisVersion is the version in the replies to HELLO and INFO. Some libraries parse it to choose
+// their commands.
+const redisVersion = "7.0.0"
+
+// info replies with the INFO fields that client libraries check.
 func (p *pipeline) info([]string) error {
-	p.out = appendText(p.out, fmt.Sprintf("# Server\r\nserver_name:tally\r\ntally_version:%s\r\nredis_version:7.0.0\r\nredis_mode:standalone\r\n\r\n"+
-		"# Persistence\r\nloading:0\r\n\r\n# Replication\r\nrole:master\r\n", p.server.config.Version))
+	p.out = appendText(p.out, fmt.Sprintf("# Server\r\nserver_name:tally\r\ntally_version:%s\r\nredis_version:%s\r\nredis_mode:standalone\r\n\r\n"+
+		"# Persistence\r\nloading:0\r\n\r\n# Replication\r\nrole:master\r\n", p.server.config.Version, redisVersion))
 	return nil
 }
 

@@ -179,7 +179,7 @@ func checkNodeID(id string) error {
 	if err := counter.CheckNodeID(id); err != nil {
 		return errors.New(err.Detail)
 	}
-	if id == authorityName {
+	if strings.EqualFold(id, authorityName) { // some file systems ignore the case
 		return fmt.Errorf("the node ID %q is the name of the CA's files; choose another ID", id)
 	}
 	return nil

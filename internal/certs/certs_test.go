@@ -46,6 +46,7 @@ func TestMakeChangesNothingForNamesThatCannotBeUsed(t *testing.T) {
 	}{
 		{"no node ID", []string{"n1", "n/2"}, nil, "letters, digits"},
 		{"the files of the CA", []string{"ca"}, nil, "choose another ID"},
+		{"the same files on macOS", []string{"CA"}, nil, "choose another ID"},
 		{"a host that is a node", []string{"n1", "n2"}, []string{"n2"}, "also a node ID"},
 		{"a host that is none", []string{"n1"}, []string{"*"}, "neither a DNS name"},
 	} {

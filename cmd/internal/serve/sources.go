@@ -193,6 +193,10 @@ func setFlag(flag *pflag.Flag, value any) error {
 			return errors.New("takes one value, not a list")
 		}
 		return flag.Value.Set(strings.Join(v, ","))
+	case string:
+		if strings.Contains(strings.TrimSpace(v), "\n") { // pflag would use only the first line of a list
+			return errors.New("has several lines; separate the values of a list with commas")
+		}
 	}
 	if err := flag.Value.Set(value.(string)); err != nil {
 		return explainType(flag, err)

@@ -111,6 +111,8 @@ func TestWrongSources(t *testing.T) {
 		{"no value", nil, nil, "node-id:", "tally.yaml: node-id: has no value"},
 		{"list for one value", nil, nil, "node-id: [n1, n2]", "tally.yaml: node-id: takes one value"},
 		{"a list of something else", nil, nil, "node-id: n1\ninitial-cluster:\n- n1: h1:1", "tally.yaml: initial-cluster: has an element that is not a string"},
+		{"a list with a value on each line", nil, nil, "refuse-groups: |\n  a*\n  b*", "tally.yaml: refuse-groups: has several lines"},
+		{"a variable with several lines", nil, []string{"TALLY_CORS_ORIGIN=http://a\nhttp://b"}, "", "TALLY_CORS_ORIGIN: has several lines"},
 		{"a file that names a file", nil, nil, "config: other.yaml", "cannot include another"},
 		{"missing file", nil, []string{"TALLY_CONFIG=/nowhere/tally.yaml"}, "", "configuration file /nowhere/tally.yaml"},
 		{"duration without unit in the environment", nil, []string{"TALLY_STORAGE_TIMEOUT=5"}, "", "TALLY_STORAGE_TIMEOUT: want a duration such as 500ms"},
