@@ -3,11 +3,13 @@ package cluster_test
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"tally/counter"
 	"tally/internal/clustertest"
 	"tally/internal/memdisk"
 	"tally/internal/pipenet"
@@ -89,5 +91,30 @@ func TestLongTimeoutsAllowSlowVotes(t *testing.T) {
 		defer voter.Disk().Heal()
 		leader.Crash()
 		c.WaitLeader()
+	})
+}
+
+// A link must carry 1 MiB within rafttransport.RequestTimeout. A transaction of a Redis client can
+// be a larger entry, which cannot be split.
+func TestLargeEntryCrossesASlowLink(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		const bytesPerSecond = 1 << 20
+		leader := c.WaitLeader()
+		busyUntil := time.Now()
+		c.Network().Lag(leader.ID, c.Others(leader)[0].ID, func(bytes int) pipenet.Lag {
+			delay := max(0, time.Until(busyUntil)) + time.Duration(bytes)*time.Second/bytesPerSecond
+			busyUntil = time.Now().Add(delay)
+			return pipenet.Lag{Delay: delay}
+		})
+		o := counter.Operation{Kind: counter.Set, Group: "large"}
+		for i := range counter.GroupCountersMax {
+			o.Counters = append(o.Counters, counter.Counter{Key: fmt.Sprintf("%0128d", i)})
+		}
+		m := &counter.Mutation{Batch: true, Operations: slices.Repeat([]counter.Operation{o}, counter.BatchOperationsMax)} // 2.5 MiB
+		if _, err := leader.Process().Cluster().Propose(t.Context(), m); err != nil {
+			t.Fatal(err)
+		}
+		mustIncrease(t, leader, 1)
+		c.WaitAgree()
 	})
 }

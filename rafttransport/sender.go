@@ -25,7 +25,7 @@ const (
 // connections is a pool of outgoing AppendEntries connections.
 type connections struct {
 	connect func(peer.StreamKind, raft.ServerID, string) (net.Conn, error)
-	timeout time.Duration // for one request with its reply
+	timeout time.Duration // for a request of up to partBytesMax with its reply
 
 	mu     sync.Mutex
 	idle   map[raft.ServerID][]*connection // empty once closed
@@ -41,7 +41,7 @@ type connection struct {
 	request []byte
 }
 
-// send sends a request to a node and reads its answer, within p.timeout.
+// send sends a request to a node and reads its answer.
 func (p *connections) send(id raft.ServerID, addr string, request *raft.AppendEntriesRequest, answer *raft.AppendEntriesResponse) error {
 	c, err := p.take(id, addr)
 	if err != nil {
@@ -113,6 +113,9 @@ func (c *connection) exchange(request *raft.AppendEntriesRequest, answer *raft.A
 	}
 	if c.request = data; cap(data) > keptRequestBytesMax {
 		c.request = nil
+	}
+	if len(data) > partBytesMax { // a single large entry, which cannot be split
+		timeout = timeout / partBytesMax * time.Duration(len(data))
 	}
 	if err := c.SetDeadline(time.Now().Add(timeout)); err != nil {
 		return err
