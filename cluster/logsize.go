@@ -9,8 +9,12 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// logSizeInterval is how often the size of the log is checked.
-const logSizeInterval = time.Second
+const (
+	// logSizeInterval is how often the size of the log is checked.
+	logSizeInterval = time.Second
+	// snapshotRetryMax is the longest pause after a snapshot has failed.
+	snapshotRetryMax = 10 * time.Second
+)
 
 // boundLogSize takes a snapshot whenever the log has grown by Config.LogBytesMax, and then keeps
 // about that many bytes of log. The library only counts entries, but an entry may have a few bytes
@@ -41,7 +45,7 @@ func boundLogSize(ctx context.Context, config *Config, r *raftNode, logger hclog
 		logger.Info("the log is long; taking a snapshot", "node", config.NodeID, "index", index, "bytes", grown, "bytes_kept", limit, "trailing_logs", trailing)
 		if err := truncateLog(ctx, r, trailing, config.TrailingLogs); err != nil {
 			logger.Warn("cannot truncate the log", "error", err)
-			sleep(ctx, config.SnapshotInterval)
+			sleep(ctx, min(config.SnapshotInterval, snapshotRetryMax))
 			continue
 		}
 		lastIndex, lastBytes = index, bytes
@@ -62,7 +66,7 @@ func replaceUnreadableSnapshot(ctx context.Context, config *Config, r *raftNode,
 	}
 	if err != nil {
 		logger.Warn("cannot replace an unreadable snapshot", "error", err)
-		sleep(ctx, config.SnapshotInterval)
+		sleep(ctx, min(config.SnapshotInterval, snapshotRetryMax))
 	}
 }
 

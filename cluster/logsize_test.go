@@ -4,11 +4,14 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"tally/internal/clustertest"
+	"tally/internal/memdisk"
 	"tally/server"
+	"tally/storage"
 )
 
 // Large entries are deleted after a snapshot, long before their number reaches TrailingLogs. Small
@@ -101,6 +104,24 @@ func TestLogIsBoundedAfterPauses(t *testing.T) {
 		if first, last, _ := leader.Disk().Extent(); int(last-first)*bytes > 2*limit {
 			t.Errorf("the log has %d bytes, and the limit is %d", int(last-first)*bytes, limit)
 		}
+	})
+}
+
+// An operator who sets a long snapshot interval relies on the limit in bytes.
+func TestLogIsBoundedAfterAFailedSnapshot(t *testing.T) {
+	bound := func(config *server.Config) {
+		config.LogBytesMax, config.SnapshotInterval = server.LogBytesMaxMin, time.Hour
+	}
+	clustertest.Run(t, clustertest.Options{Nodes: 1, Configure: bound}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		leader.Disk().Inject(storage.OpCreateSnapshot, memdisk.Fault{Err: syscall.ENOSPC, Times: 1})
+		batch, bytes := largeBatch()
+		for range 2 * server.LogBytesMaxMin / bytes {
+			if reply := leader.Do(http.MethodPost, "/v1/batch", batch); !reply.OK() {
+				t.Fatal(reply)
+			}
+		}
+		c.WaitFor("the log to be truncated", func() bool { first, _, _ := leader.Disk().Extent(); return first > 1 })
 	})
 }
 
