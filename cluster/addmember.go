@@ -64,7 +64,7 @@ func (m *membership) promote(ctx context.Context, id string) *counter.Error {
 	if server, ok := m.raft.server(id); ok && server.Suffrage == raft.Voter {
 		return nil
 	}
-	if m.waitCaughtUp(ctx, id) != nil {
+	if m.waitCaughtUp(ctx, id, 0) != nil {
 		return partlyAdded(id, errors.New("it is still catching up"))
 	}
 	err := m.exclusively(ctx, func() *counter.Error {
@@ -113,12 +113,12 @@ func (m *membership) checkNewMember(ctx context.Context, request membershipReque
 	return hello, refusal
 }
 
-// waitCaughtUp waits until the member has applied all entries that are committed now. A
-// voter that lags behind counts for the majority, and would delay every commit.
-func (m *membership) waitCaughtUp(ctx context.Context, id string) error {
+// waitCaughtUp waits until the member has applied all entries that are committed now, and its log
+// reaches lastIndex. A voter that lags behind counts for the majority, and would delay every commit.
+func (m *membership) waitCaughtUp(ctx context.Context, id string, lastIndex uint64) error {
 	target := m.raft.CommitIndex()
 	for {
-		if answer, err := m.exchange.askMember(ctx, id); err == nil && answer.AppliedIndex >= target {
+		if answer, err := m.exchange.askMember(ctx, id); err == nil && answer.AppliedIndex >= target && answer.LastIndex >= lastIndex {
 			return nil
 		}
 		if !sleep(ctx, leaderRetry) {

@@ -67,7 +67,7 @@ func (m *membership) checkRemoval(ctx context.Context, server raft.Server) *coun
 	caughtUp := make(chan struct{}, len(remaining))
 	for _, id := range remaining {
 		m.raft.tasks.start(func() {
-			if id == m.config.NodeID || m.waitCaughtUp(ctx, id) == nil {
+			if id == m.config.NodeID || m.waitCaughtUp(ctx, id, 0) == nil {
 				caughtUp <- struct{}{}
 			}
 		})

@@ -38,10 +38,11 @@ func (m *membership) transfer(ctx context.Context, id string) *counter.Error {
 }
 
 // successor returns the voter with the given ID, or any voter if id is "". It returns
-// only a voter that has answered and has applied all committed entries.
+// only a voter that has answered, has applied all committed entries, and has stored the others.
 //
-// The library would also start a transfer to a voter that is down. It refuses every
-// proposal until the transfer fails, which may take longer than an election.
+// The library would also start a transfer to a voter that is down or behind. It refuses every
+// proposal until the transfer fails, which may take longer than an election. A second transfer
+// lasts until the voter has received all entries.
 func (m *membership) successor(ctx context.Context, id string) (raft.Server, *counter.Error) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
@@ -62,7 +63,7 @@ func (m *membership) successor(ctx context.Context, id string) (raft.Server, *co
 			if _, failed := m.failedSuccessors.Load(candidate); failed && id == "" {
 				sleep(ctx, rand.N(statusTimeout/2))
 			}
-			if m.waitCaughtUp(ctx, candidate) == nil {
+			if m.waitCaughtUp(ctx, candidate, m.raft.LastIndex()) == nil {
 				caughtUp <- server
 			}
 		})

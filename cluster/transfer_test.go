@@ -125,6 +125,34 @@ func TestSlowTransferEndsNobody(t *testing.T) {
 	})
 }
 
+// The target has applied all committed entries, but needs many seconds to store the others. A second
+// transfer would make the library refuse changes until then.
+func TestTransfersToASlowVoterEndNobody(t *testing.T) {
+	oneByOne := func(config *server.Config) { config.AppendEntriesMax = 1 }
+	clustertest.Run(t, clustertest.Options{Configure: oneByOne}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		slow, fast := c.Others(leader)[0], c.Others(leader)[1]
+		c.WaitAgree()
+		slow.Disk().Inject(storage.OpStoreLogs, memdisk.Fault{Delay: 100 * time.Millisecond})
+		c.Cut(leader, fast)
+		changes := newTally(t)
+		for range 150 {
+			changes.send(leader)
+		}
+		time.Sleep(200 * time.Millisecond) // the leader has begun to send all entries
+		for range 2 {
+			if reply := leader.TransferLeadership(slow.ID); reply.OK() {
+				t.Fatalf("leadership was transferred: %v; the test shows nothing", reply)
+			}
+		}
+		c.Heal()
+		changes.wait()
+		mustIncrease(t, leader, 1)
+		slow.Disk().Heal()
+		c.WaitAgree()
+	})
+}
+
 // A leader that stops transfers leadership to a node that is up.
 func TestCleanStopHandsOverToANodeThatIsThere(t *testing.T) {
 	for _, gone := range []int{0, 1} {
