@@ -106,9 +106,6 @@ func (d *diskSpace) badSuccessor(id string) bool {
 
 // watch checks the disk until ctx ends.
 func (d *diskSpace) watch(ctx context.Context, m *membership) {
-	if d.config.DiskReserveBytes == 0 {
-		return
-	}
 	var resigned time.Time
 	for {
 		// The node resigns if its own disk is full, or if its majority needs a full disk. It tries

@@ -172,3 +172,17 @@ func TestHalfConnectedLeadersTryOtherSuccessors(t *testing.T) {
 		mustIncrease(t, c.WaitLeader(healthy...), 1)
 	})
 }
+
+// A node without a reserve accepts changes on a nearly full disk, and still reports its free space.
+func TestDiskWithoutAReserve(t *testing.T) {
+	noReserve := func(config *server.Config) { config.DiskReserveBytes = 0 }
+	clustertest.Run(t, clustertest.Options{Nodes: 1, Configure: noReserve}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		leader.Disk().SetFreeBytes(5 << 20)
+		time.Sleep(noticed)
+		mustIncrease(t, leader, 1)
+		if ok, detail := leader.Ready("disk"); !ok || !strings.HasPrefix(detail, "5 MiB free") {
+			t.Errorf("the disk is ready: %v, %s", ok, detail)
+		}
+	})
+}
