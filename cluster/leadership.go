@@ -9,9 +9,13 @@ import (
 	"tally/counter"
 )
 
-// leaderRetry is the longest time that a request waits before it looks for a leader
-// again.
-const leaderRetry = 20 * time.Millisecond
+const (
+	// leaderRetry is the longest time that a request waits before it tries the same leader again.
+	leaderRetry = 20 * time.Millisecond
+	// noLeaderRetry replaces leaderRetry while no leader is known. A new leader wakes all requests
+	// anyway, and thousands of polling requests would delay its election.
+	noLeaderRetry = 200 * time.Millisecond
+)
 
 // leadership makes requests wait for a leader.
 type leadership struct {
@@ -44,13 +48,17 @@ func (l *leadership) notify() {
 // errExcluded ends the search for a leader.
 var errExcluded = errors.New("the cluster continues without this node")
 
-// wait waits for a leadership change, but no longer than leaderRetry. It fails when ctx ends. On a
+// wait waits for a leadership change, or until the next attempt is due. It fails when ctx ends. On a
 // removed node it fails at once, so that the client has time left for another node.
 func (l *leadership) wait(ctx context.Context, change <-chan struct{}) error {
 	if l.members.exclusion() != "" {
 		return errExcluded
 	}
-	timer := time.NewTimer(leaderRetry)
+	retry := leaderRetry
+	if l.raft.leaderID() == "" {
+		retry = noLeaderRetry
+	}
+	timer := time.NewTimer(retry)
 	defer timer.Stop()
 	select {
 	case <-ctx.Done():
