@@ -2,6 +2,7 @@ package fsm_test
 
 import (
 	"fmt"
+	"math"
 	"runtime"
 	"strings"
 	"testing"
@@ -103,6 +104,30 @@ func TestDeletedGroupsFreeTheirMemory(t *testing.T) {
 	}
 	if kept := int64(heapBytes()) - int64(before); kept > counted/10 {
 		t.Errorf("%d of %d bytes are kept for 1%% of the groups", kept, counted)
+	}
+	runtime.KeepAlive(n)
+}
+
+// TestRefusedBatchesKeepNoMemory: the ID of a group shares a string with its counters. A restored
+// group must not keep the counters of the refused change through its ID.
+func TestRefusedBatchesKeepNoMemory(t *testing.T) {
+	n := newNode(t, fsm.Config{})
+	large := twentyCounters()
+	for i := range large {
+		large[i].Value = math.MaxInt64
+	}
+	n.mutate(set("g", large...)) // allocates buffers
+	before := heapBytes()
+	for i := range 50_000 {
+		grow := set(fmt.Sprint(i), large...)
+		grow.Expiry = counter.Expiry{Rule: counter.ExpireAt, Ms: 1 << 47}
+		n.mutate(set(grow.Group, by(large[0].Key, 1)))
+		if n.mutate(grow, increase("g", large[0])).Err == nil {
+			t.Fatal("the batch was applied")
+		}
+	}
+	if taken := heapBytes() - before; taken > 2*n.Bytes() {
+		t.Errorf("%d bytes are counted, and %d taken", n.Bytes(), taken)
 	}
 	runtime.KeepAlive(n)
 }

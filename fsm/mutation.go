@@ -91,8 +91,10 @@ func named(m *counter.Mutation) (changed, deleted int) {
 // rollBack restores every changed group and hold, starting with the last change.
 func (s *state) rollBack() {
 	for i := len(s.scratch.undo) - 1; i >= 0; i-- {
-		change := &s.scratch.undo[i]
-		s.put(change.name, s.groups.get(change.name), change.before)
+		name, g := s.scratch.undo[i].name, s.scratch.undo[i].before
+		both := name.id + g.packed // a copy, because name.id keeps the refused counters in memory
+		name.id, g.packed = both[:len(name.id)], both[len(name.id):]
+		s.put(name, s.groups.get(name), g)
 	}
 	s.rollBackHolds()
 }
