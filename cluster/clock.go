@@ -125,8 +125,9 @@ func (c *clock) agree(ctx context.Context, exchange *exchange) error {
 	if c.known(voters) < len(voters) {
 		c.askVoters(ctx, exchange, voters)
 	}
+	known := c.known(voters) // before update, which must use all of these clocks
 	c.update()
-	if known := c.known(voters); known < len(voters)/2+1 {
+	if known < len(voters)/2+1 {
 		return fmt.Errorf("%d of %d voters have reported their time", known, len(voters))
 	}
 	return nil
