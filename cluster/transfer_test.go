@@ -175,6 +175,34 @@ func TestCleanStopHandsOverToANodeThatIsThere(t *testing.T) {
 	}
 }
 
+// A distant member forwards changes to the old leader until the new one has connected to it.
+func TestCleanStopWaitsForADistantMember(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		const latency = 40 * time.Millisecond
+		leader, distant := c.WaitLeader(), c.Add("n4")
+		for _, n := range c.Others(distant) {
+			c.Delay(n, distant, latency)
+			c.Delay(distant, n, latency)
+		}
+		distant.Configure(func(config *server.Config) { config.Join, config.NonVoter = []string{"n1:9101"}, true })
+		distant.Start()
+		waitReady(t, c, distant)
+		var clients sync.WaitGroup
+		for i := range 50 {
+			clients.Go(func() {
+				time.Sleep(time.Duration(i) * latency / 2)
+				if reply := distant.Increase(group, key, 1); !reply.OK() {
+					t.Errorf("during the stop: %v", reply)
+				}
+			})
+		}
+		if err := leader.Close(); err != nil {
+			t.Error(err)
+		}
+		clients.Wait()
+	})
+}
+
 // When all nodes stop at once, the new leader may end before it leads. The others must not
 // wait for it.
 func TestCleanStopDoesNotWaitForASuccessorThatIsGone(t *testing.T) {
