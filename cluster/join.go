@@ -35,6 +35,8 @@ type joiner struct {
 	startID  string // random ID of this process
 	exchange *exchange
 	progress *progress
+	// askLeader is membership.route.
+	askLeader func(context.Context, membershipRequest) *counter.Error
 	// otherCluster holds an error message if --join is known to point to a different cluster than
 	// this node belongs to. Otherwise it is nil.
 	otherCluster atomic.Pointer[string]
@@ -42,12 +44,18 @@ type joiner struct {
 
 // run joins the cluster. If this node already is a member, it only checks --join.
 func (j *joiner) run(ctx context.Context) {
-	server, isMember := j.raft.server(j.config.NodeID)
-	if isMember && (server.Suffrage == raft.Voter || j.config.NonVoter) {
+	if j.inConfiguration() {
 		j.checkAddresses(ctx)
 		return
 	}
 	j.join(ctx)
+}
+
+// inConfiguration reports whether the latest Raft configuration has this node, with a vote if it
+// wants one.
+func (j *joiner) inConfiguration() bool {
+	server, isMember := j.raft.server(j.config.NodeID)
+	return isMember && (server.Suffrage == raft.Voter || j.config.NonVoter)
 }
 
 // join asks the members in Config.Join to add this node, and retries until one succeeds.
@@ -84,10 +92,14 @@ func (j *joiner) join(ctx context.Context) {
 	}
 }
 
-// ask sends the request to one address.
+// ask sends the request to one address. If this node has been added meanwhile, perhaps by an
+// operator, it asks the leader first. The address may never answer.
 func (j *joiner) ask(ctx context.Context, address string, request membershipRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, j.config.RequestTimeout)
 	defer cancel()
+	if j.inConfiguration() && j.askLeader(ctx, request) == nil {
+		return nil
+	}
 	reply, from, err := j.port.CallAddr(ctx, address, methodMembership, toJSON(request))
 	if err != nil {
 		return err

@@ -164,3 +164,20 @@ func TestNewNodeDoesNotSpreadAddressesOfAnotherCluster(t *testing.T) {
 		}
 	})
 }
+
+// The node in --join is gone, so an operator adds the new node. Later, another cluster uses that
+// address.
+func TestNodeThatWasAddedStopsJoining(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		n4 := joining(c, "n4", "m1:9101")
+		if reply := c.WaitLeader().AddMember("n4", "n4:9101"); !reply.OK() {
+			t.Fatal(reply)
+		}
+		time.Sleep(10 * time.Second)
+		c.Add("m1").Start()
+		time.Sleep(10 * time.Second)
+		if err := n4.Failure(); err != nil {
+			t.Errorf("n4 has ended: %v", err)
+		}
+	})
+}

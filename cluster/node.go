@@ -163,7 +163,7 @@ func (n *Node) connectParts() *bootstrapper {
 	}
 	n.joiner = &joiner{
 		config: config, logger: logger, raft: n.raft, port: n.port, startID: n.data.found.StartID,
-		exchange: n.exchange, progress: &n.progress,
+		exchange: n.exchange, progress: &n.progress, askLeader: n.membership.route,
 	}
 	return &bootstrapper{
 		config: config, logger: logger, raft: n.raft, port: n.port, exchange: n.exchange,
