@@ -13,7 +13,7 @@ type Event struct {
 	// Reset is the state of the group at Revision, nil unless this is a reset. A watch starts
 	// with a reset unless it has a start position. Later resets replace events that the nodes no
 	// longer have after a long interruption. If you keep a copy of the group, replace it.
-	// Only [Client.WatchPrefix] sets its ModRevision and Expires.
+	// Only [Client.WatchPrefix] sets Reset.ModRevision and Reset.Expires.
 	Reset *counter.Reading
 	// Cursor is the position after this event, for [From]. In an atomic group of events, such as a
 	// batch, only the last event has a cursor, because a watch cannot resume inside the group.

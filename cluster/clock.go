@@ -125,7 +125,7 @@ func (c *clock) agree(ctx context.Context, exchange *exchange) error {
 	if c.known(voters) < len(voters) {
 		c.askVoters(ctx, exchange, voters)
 	}
-	known := c.known(voters) // before update, which must use all of these clocks
+	known := c.known(voters) // count first, so that the median includes every counted clock
 	c.update()
 	if known < len(voters)/2+1 {
 		return fmt.Errorf("%d of %d voters have reported their time", known, len(voters))

@@ -35,7 +35,7 @@ type joiner struct {
 	startID  string // random ID of this process
 	exchange *exchange
 	progress *progress
-	// askLeader is membership.route.
+	// askLeader sends a request to the current leader, once.
 	askLeader func(context.Context, membershipRequest) *counter.Error
 	// otherCluster holds an error message if --join is known to point to a different cluster than
 	// this node belongs to. Otherwise it is nil.
@@ -92,8 +92,8 @@ func (j *joiner) join(ctx context.Context) {
 	}
 }
 
-// ask sends the request to one address. If this node has been added meanwhile, perhaps by an
-// operator, it asks the leader first. The address may never answer.
+// ask sends the request to one address. If an operator or an earlier attempt has already added this
+// node, ask tries the leader first, because the address may never answer.
 func (j *joiner) ask(ctx context.Context, address string, request membershipRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, j.config.RequestTimeout)
 	defer cancel()

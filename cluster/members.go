@@ -176,8 +176,9 @@ func (m *members) running(id string) bool { return time.Since(m.get(id).learned)
 // refusal returns why the other nodes refuse this one, or "" if none has done so recently. Nodes
 // that are known to be removed do not count.
 //
-// Refusals are ignored if another node accepts this one, unless no leader is known and at least
-// half of the voters refuse. The accepting node may have been removed too, without knowing it.
+// A node that accepts this one normally overrides all refusals. But that node may have been removed
+// too, without knowing it. So the refusals count if no leader is known and at least half of the
+// voters refuse.
 func (m *members) refusal() string {
 	voters := m.raft.voters()
 	m.mu.Lock()

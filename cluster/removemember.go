@@ -13,7 +13,8 @@ import (
 // remove takes a member out of the Raft configuration and then records that its ID must never be
 // reused.
 func (m *membership) remove(ctx context.Context, id string) *counter.Error {
-	// checkRemoval is valid only for this configuration. A request that timed out may still change it.
+	// The result of checkRemoval holds only for the current configuration, which an earlier request
+	// may still change after its timeout.
 	prevIndex := m.configurationIndex()
 	server, isMember := m.raft.server(id)
 	if isMember {

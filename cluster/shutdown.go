@@ -10,7 +10,7 @@ const (
 	// successorDelay is how long a node keeps serving after it has transferred leadership.
 	// Followers forward changes to it until they learn of the new leader. They can safely retry a
 	// change that it refuses, whereas a closed connection would leave the outcome unknown.
-	// The new leader needs several round trips to connect to a distant member.
+	// The delay allows for the round trips that the new leader needs to reach a distant member.
 	successorDelay = 500 * time.Millisecond
 	// raftStopTimeout is how long to wait for Raft to stop before closing its connections.
 	// Otherwise each message to an unresponsive node would delay shutdown until the message times
@@ -86,7 +86,7 @@ func (n *Node) resign(ctx context.Context) {
 			continue
 		}
 		n.logger.Info("leadership transferred")
-		sleep(ctx, successorDelay) // this node may be elected again meanwhile
+		sleep(ctx, successorDelay) // then check again: this node may have been reelected
 	}
 }
 

@@ -38,11 +38,11 @@ func (m *membership) transfer(ctx context.Context, id string) *counter.Error {
 }
 
 // successor returns the voter with the given ID, or any voter if id is "". It returns
-// only a voter that has answered, has applied all committed entries, and has stored the others.
+// only a voter that has answered, has applied all committed entries, and has stored the whole log.
 //
 // The library would also start a transfer to a voter that is down or behind. It refuses every
-// proposal until the transfer fails, which may take longer than an election. A second transfer
-// lasts until the voter has received all entries.
+// proposal until the transfer fails, which may take longer than an election. After a second
+// transfer to a slow voter, it refuses them until that voter has received all entries.
 func (m *membership) successor(ctx context.Context, id string) (raft.Server, *counter.Error) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()

@@ -125,8 +125,8 @@ func TestSlowTransferEndsNobody(t *testing.T) {
 	})
 }
 
-// The target has applied all committed entries, but needs many seconds to store the others. A second
-// transfer would make the library refuse changes until then.
+// The target has applied all committed entries, but needs many seconds to store the uncommitted
+// ones. A second transfer would make the library refuse changes until then.
 func TestTransfersToASlowVoterEndNobody(t *testing.T) {
 	oneByOne := func(config *server.Config) { config.AppendEntriesMax = 1 }
 	clustertest.Run(t, clustertest.Options{Configure: oneByOne}, func(t *testing.T, c *clustertest.Cluster) {

@@ -30,8 +30,8 @@ advertise-peer-addr: ""
 
 # --- Cluster -----------------------------------------------------------------
 # How a node with an empty data directory begins. Without initial-cluster and join it
-# bootstraps a cluster of its own. A node with data uses them only to find members that
-# have moved, and to notice that they name another cluster.
+# bootstraps a cluster of its own. A node with data uses them to find members that
+# have moved, and to notice that they name another cluster. See also non-voter.
 
 # All initial members, the same list on each of them:
 #   [n1=10.0.0.1:9101, n2=10.0.0.2:9101, n3=10.0.0.3:9101]
@@ -42,8 +42,8 @@ initial-cluster: []
 join: []
 
 # Join without a vote. A non-voter has all data and serves clients, but does not
-# count for a majority. "tally join" makes it a voter later. So does a restart with
-# join, but without this setting.
+# count for a majority. "tally join" makes it a voter later. Keep this setting while
+# join is set: otherwise the node asks for a vote at its next start.
 non-voter: false
 
 # --- TLS between nodes -------------------------------------------------------

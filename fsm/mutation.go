@@ -92,7 +92,8 @@ func named(m *counter.Mutation) (changed, deleted int) {
 func (s *state) rollBack() {
 	for i := len(s.scratch.undo) - 1; i >= 0; i-- {
 		name, g := s.scratch.undo[i].name, s.scratch.undo[i].before
-		both := name.id + g.packed // a copy, because name.id keeps the refused counters in memory
+		// name.id shares a string with the refused counters. Copy it, so that they can be freed.
+		both := name.id + g.packed
 		name.id, g.packed = both[:len(name.id)], both[len(name.id):]
 		s.put(name, s.groups.get(name), g)
 	}

@@ -70,7 +70,8 @@ func (s *shards) put(name groupName, g group) {
 	} else {
 		delete(sh.groups, name.id)
 	}
-	// A map never frees the memory of deleted entries, and maps.Clone keeps its capacity.
+	// Rebuild a map that has shrunk. A map never frees the memory of deleted entries, and
+	// maps.Clone keeps its capacity.
 	if sh.peak = max(sh.peak, len(sh.groups)); len(sh.groups) < sh.peak/3 {
 		sh.groups, sh.peak = maps.Collect(maps.All(sh.groups)), len(sh.groups)
 	}

@@ -18,8 +18,8 @@ import (
 // RequestTimeout bounds one request to another node: connecting, if there is no idle connection,
 // and then the request with its reply. A snapshot may take this long for each 256 KiB, and at least
 // snapshotTimeoutMin. While a node does not answer, each request to it takes this long.
-// Config.HeartbeatTimeout can extend the time for the request and its reply, and so does an entry
-// that is larger than partBytesMax.
+// Config.HeartbeatTimeout can extend the time for the request and its reply. An entry that is
+// larger than partBytesMax extends it in proportion to its size.
 const RequestTimeout = 2 * time.Second
 
 // snapshotTimeoutMin is the minimum timeout for installing a snapshot. A follower writes, syncs and

@@ -42,7 +42,8 @@ type Config struct {
 
 	// HTTPAddr is the host:port to listen on for clients. Port 0 selects a free one.
 	HTTPAddr string
-	// AdvertiseHTTPURL is the URL at which clients reach the node. The default is HTTPAddr.
+	// AdvertiseHTTPURL is the URL at which clients reach the node. The default has the host of
+	// HTTPAddr and the port of the listener.
 	AdvertiseHTTPURL string
 	// HTTPTLSCert and HTTPTLSKey are the certificate and key files for client connections. Set both
 	// or neither. See tlsfiles.Files.

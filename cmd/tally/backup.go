@@ -102,8 +102,8 @@ func createFile(name string, write func(io.Writer) error) (err error) {
 	return syncDirectory(dir)
 }
 
-// syncDirectory makes the names in a directory durable. It does nothing if the user may not read the
-// directory, because a sync is impossible then.
+// syncDirectory makes the names in a directory durable. It does nothing if the user may not read
+// the directory, because a sync is impossible then.
 func syncDirectory(path string) error {
 	dir, err := os.Open(path)
 	if errors.Is(err, os.ErrPermission) {

@@ -124,7 +124,8 @@ func (m *Monitor) watch(ctx context.Context, groups []string, cursor *string) {
 	}
 	for event, err := range m.config.Client.WatchGroups(ctx, selections, options...) {
 		if refusal, ok := errors.AsType[*counter.Error](err); ok && refusal.Code == counter.UnsupportedGroup && refusal.Operation != nil {
-			// The group is older than its pattern in --refuse-groups, so it is listed but never changed.
+			// A group that existed before --refuse-groups matched it is listed, but cannot be
+			// watched. Watch the other groups.
 			if i := *refusal.Operation; i >= 0 && i < len(groups) && len(groups) > 1 {
 				m.watch(ctx, slices.Concat(groups[:i], groups[i+1:]), cursor)
 			}
