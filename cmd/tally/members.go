@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -132,7 +133,11 @@ func membersDocument(cluster counter.Cluster) document {
 }
 
 func statusDocument(cluster counter.Cluster) document {
-	return document{value: cluster, header: view.MembersHeader(), rows: view.MemberRows(cluster), note: "\n" + assess(cluster).summary()}
+	summary := assess(cluster).summary()
+	if !slices.ContainsFunc(cluster.Members, func(m counter.Member) bool { return m.ID == cluster.Node }) {
+		summary = cluster.Node + " has answered, but is not a member; ask a member with --endpoints"
+	}
+	return document{value: cluster, header: view.MembersHeader(), rows: view.MemberRows(cluster), note: "\n" + summary}
 }
 
 // askCluster asks all endpoints at once, so that a node that hangs delays nothing.
