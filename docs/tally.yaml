@@ -43,7 +43,7 @@ join: []
 
 # Join without a vote. A non-voter has all data and serves clients, but does not
 # count for a majority. "tally join" makes it a voter later. Keep this setting while
-# join is set: otherwise the node asks for a vote at its next start.
+# join is set: otherwise the node becomes a voter at its next start.
 non-voter: false
 
 # --- TLS between nodes -------------------------------------------------------

@@ -154,10 +154,10 @@ func set(a []string) (change, error) {
 			}
 		}
 	}
-	switch named := o.Expiry != (counter.Expiry{}); {
-	case keep && named:
+	switch hasExpiry := o.Expiry != (counter.Expiry{}); {
+	case keep && hasExpiry:
 		return change{}, errTwoExpiries
-	case !keep && !named:
+	case !keep && !hasExpiry:
 		o.Expiry.Rule = counter.ExpireNever
 	}
 	return change{

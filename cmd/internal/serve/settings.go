@@ -77,7 +77,7 @@ func (s *settings) flagGroups() []flagGroup {
 		group("Cluster (a node with data stays in its cluster; by default a new node is a cluster of its own)", func(f *pflag.FlagSet) {
 			f.Var((*memberList)(&c.InitialCluster), "initial-cluster", "IDs and peer addresses of all initial members as `n1=host:port,...`; the same on each of them")
 			f.StringSliceVar(&c.Join, "join", c.Join, "peer address `host:port` of a member through which to join; repeatable, tried in order")
-			f.BoolVar(&c.NonVoter, "non-voter", c.NonVoter, "with --join: join without a vote; a later start without this flag asks for a vote")
+			f.BoolVar(&c.NonVoter, "non-voter", c.NonVoter, "with --join: join without a vote; after a start without this flag, the node becomes a voter")
 		}),
 		group("TLS between nodes (set all three or none; the node reloads files that change)", func(f *pflag.FlagSet) {
 			f.StringVar(&c.PeerTLSCA, "peer-tls-ca", c.PeerTLSCA, "PEM `file` with the trusted certificate authorities")
