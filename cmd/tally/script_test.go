@@ -39,6 +39,8 @@ func TestMain(m *testing.M) {
 //	code N COMMAND...    run a command that must end with this exit code
 //	eventually COMMAND   run a command again and again until it succeeds
 //	[hangup]             whether SIGHUP ends a process; it does not under nohup
+//
+// The scripts run in parallel, so each one that starts "tally serve" needs ports of its own.
 func TestScripts(t *testing.T) {
 	documents, err := filepath.Abs("../../docs")
 	if err != nil {
