@@ -16,7 +16,7 @@ import (
 
 	"tally/client"
 	"tally/counter"
-	"tally/internal/clustertest"
+	"tally/internal/testkit/clustertest"
 	"tally/server"
 )
 

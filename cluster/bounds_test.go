@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"tally/counter"
-	"tally/internal/clustertest"
+	"tally/internal/testkit/clustertest"
 )
 
 // Older builds cannot apply bounds, so bounds are refused until the level has risen.

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"tally/internal/clustertest"
+	"tally/internal/testkit/clustertest"
 )
 
 // A node that was away receives the missing entries as soon as it is reachable. The library

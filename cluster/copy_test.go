@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"tally/internal/clustertest"
+	"tally/internal/testkit/clustertest"
 	"tally/server"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"tally/fsm"
-	"tally/internal/clustertest"
+	"tally/internal/testkit/clustertest"
 	"tally/server"
 	"tally/storage"
 )

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"tally/counter"
-	"tally/internal/clustertest"
+	"tally/internal/testkit/clustertest"
 	"tally/server"
 )
 

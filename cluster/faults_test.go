@@ -3,7 +3,7 @@ package cluster_test
 import (
 	"math/rand/v2"
 
-	"tally/internal/clustertest"
+	"tally/internal/testkit/clustertest"
 )
 
 // randomFault makes a random fault, mostly on the leader.

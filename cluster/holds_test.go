@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"tally/counter"
-	"tally/internal/clustertest"
+	"tally/internal/testkit/clustertest"
 )
 
 // heartbeat holds one viewer of the group "room" for 45 seconds.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"tally/internal/clustertest"
-	"tally/internal/memdisk"
+	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/memdisk"
 	"tally/peer"
 	"tally/server"
 	"tally/storage"

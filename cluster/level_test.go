@@ -8,7 +8,7 @@ import (
 
 	"tally/counter"
 	"tally/fsm"
-	"tally/internal/clustertest"
+	"tally/internal/testkit/clustertest"
 	"tally/server"
 	"tally/storage"
 )

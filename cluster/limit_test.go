@@ -10,8 +10,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"tally/counter"
-	"tally/internal/clustertest"
-	"tally/internal/metrictest"
+	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/metrictest"
 	"tally/ratelimit"
 	"tally/server"
 )

@@ -16,8 +16,8 @@ import (
 
 	"tally/counter"
 	"tally/internal/certs"
-	"tally/internal/clustertest"
-	"tally/internal/memdisk"
+	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/memdisk"
 	"tally/server"
 	"tally/storage"
 )

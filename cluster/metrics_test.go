@@ -9,8 +9,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"tally/fsm"
-	"tally/internal/clustertest"
-	"tally/internal/metrictest"
+	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/metrictest"
 	"tally/server"
 )
 

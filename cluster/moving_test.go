@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"tally/internal/clustertest"
+	"tally/internal/testkit/clustertest"
 	"tally/peer"
 	"tally/server"
 )

@@ -13,7 +13,7 @@ import (
 	"tally/cluster"
 	"tally/counter"
 	"tally/fsm"
-	"tally/internal/clustertest"
+	"tally/internal/testkit/clustertest"
 	"tally/server"
 	"tally/storage"
 )

@@ -12,7 +12,7 @@ import (
 
 	"tally/counter"
 	"tally/fsm"
-	"tally/internal/clustertest"
+	"tally/internal/testkit/clustertest"
 	"tally/storage"
 )
 

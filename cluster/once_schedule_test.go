@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"tally/internal/clustertest"
+	"tally/internal/testkit/clustertest"
 	"tally/server"
 )
 

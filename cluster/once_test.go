@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"tally/counter"
-	"tally/internal/clustertest"
-	"tally/internal/memdisk"
+	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/memdisk"
 	"tally/server"
 	"tally/storage"
 )

@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"tally/internal/clustertest"
+	"tally/internal/testkit/clustertest"
 	"tally/server"
 )
 

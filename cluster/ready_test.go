@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"tally/fsm"
-	"tally/internal/clustertest"
-	"tally/internal/memdisk"
+	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/memdisk"
 	"tally/storage"
 )
 

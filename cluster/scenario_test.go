@@ -3,7 +3,7 @@ package cluster_test
 import (
 	"testing"
 
-	"tally/internal/clustertest"
+	"tally/internal/testkit/clustertest"
 )
 
 // The counter that most scenarios use.

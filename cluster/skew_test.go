@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"tally/internal/clustertest"
+	"tally/internal/testkit/clustertest"
 	"tally/server"
 )
 

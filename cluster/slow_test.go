@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"tally/counter"
-	"tally/internal/clustertest"
-	"tally/internal/memdisk"
-	"tally/internal/pipenet"
+	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/memdisk"
+	"tally/internal/testkit/pipenet"
 	"tally/server"
 	"tally/storage"
 )

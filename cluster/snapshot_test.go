@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"tally/internal/clustertest"
-	"tally/internal/memdisk"
+	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/memdisk"
 	"tally/server"
 	"tally/storage"
 )

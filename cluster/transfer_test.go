@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"tally/counter"
-	"tally/internal/clustertest"
-	"tally/internal/memdisk"
+	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/memdisk"
 	"tally/peer"
 	"tally/server"
 	"tally/storage"

@@ -18,10 +18,10 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"tally/internal/await"
 	"tally/internal/certs"
 	"tally/internal/launch"
 	"tally/internal/readyz"
+	"tally/internal/testkit/await"
 )
 
 // timeout is long, so that a busy machine does not fail a test.

@@ -16,7 +16,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"tally/internal/await"
+	"tally/internal/testkit/await"
 )
 
 // TestRedisClients counts with clients of Redis while ten leaders are killed. The reply to an

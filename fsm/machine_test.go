@@ -18,7 +18,7 @@ import (
 
 	"tally/counter"
 	"tally/fsm"
-	"tally/internal/metrictest"
+	"tally/internal/testkit/metrictest"
 )
 
 // node is a machine with its log. Each call appends an entry.

@@ -19,7 +19,7 @@ import (
 
 	"tally/counter"
 	"tally/httpapi"
-	"tally/internal/pipenet"
+	"tally/internal/testkit/pipenet"
 )
 
 // openServer serves a new API on a free port until the test ends. No goroutine may be

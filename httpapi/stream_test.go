@@ -18,7 +18,7 @@ import (
 
 	"tally/counter"
 	"tally/httpapi"
-	"tally/internal/pipenet"
+	"tally/internal/testkit/pipenet"
 )
 
 // streams is a server on a network in memory. It needs a synctest bubble.

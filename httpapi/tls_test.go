@@ -18,7 +18,7 @@ import (
 
 	"tally/httpapi"
 	"tally/internal/certs"
-	"tally/internal/pipenet"
+	"tally/internal/testkit/pipenet"
 	"tally/internal/tlsfiles"
 )
 

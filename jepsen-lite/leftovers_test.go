@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"tally/internal/await"
 	"tally/internal/launch"
+	"tally/internal/testkit/await"
 )
 
 // TestInterruptedRunLeavesNothing: a run that is stopped or killed during a fault leaves no

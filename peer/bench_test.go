@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"tally/internal/load"
-	"tally/internal/peertest"
+	"tally/internal/testkit/peertest"
 	"tally/peer"
 )
 

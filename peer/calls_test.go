@@ -14,8 +14,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"tally/internal/metrictest"
-	"tally/internal/peertest"
+	"tally/internal/testkit/metrictest"
+	"tally/internal/testkit/peertest"
 	"tally/peer"
 )
 

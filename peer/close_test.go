@@ -13,7 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/goleak"
 
-	"tally/internal/peertest"
+	"tally/internal/testkit/peertest"
 	"tally/peer"
 )
 

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"tally/internal/pipenet"
+	"tally/internal/testkit/pipenet"
 	"tally/peer"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"tally/internal/peertest"
+	"tally/internal/testkit/peertest"
 	"tally/peer"
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"tally/internal/certs"
-	"tally/internal/metrictest"
-	"tally/internal/peertest"
+	"tally/internal/testkit/metrictest"
+	"tally/internal/testkit/peertest"
 	"tally/internal/tlsfiles"
 	"tally/peer"
 )

@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"tally/internal/peertest"
+	"tally/internal/testkit/peertest"
 	"tally/peer"
 	"tally/rafttransport"
 )

@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"tally/internal/peertest"
+	"tally/internal/testkit/peertest"
 	"tally/peer"
 	"tally/rafttransport"
 )

@@ -12,8 +12,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"tally/internal/peertest"
-	"tally/internal/pipenet"
+	"tally/internal/testkit/peertest"
+	"tally/internal/testkit/pipenet"
 	"tally/peer"
 	"tally/rafttransport"
 )

@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"testing"
 
-	"tally/internal/clustertest"
+	"tally/internal/testkit/clustertest"
 )
 
 // An empty backup could replace the last good one just when the disks are lost.

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"tally/internal/clustertest"
+	"tally/internal/testkit/clustertest"
 	"tally/server"
 )
 

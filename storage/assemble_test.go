@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"tally/internal/memdisk"
+	"tally/internal/testkit/memdisk"
 	"tally/storage"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"tally/internal/load"
-	"tally/internal/memdisk"
+	"tally/internal/testkit/memdisk"
 	"tally/storage"
 )
 

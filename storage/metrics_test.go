@@ -7,8 +7,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"tally/internal/memdisk"
-	"tally/internal/metrictest"
+	"tally/internal/testkit/memdisk"
+	"tally/internal/testkit/metrictest"
 	"tally/storage"
 )
 

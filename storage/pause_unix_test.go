@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"tally/internal/memdisk"
+	"tally/internal/testkit/memdisk"
 	"tally/storage"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"tally/internal/memdisk"
+	"tally/internal/testkit/memdisk"
 	"tally/storage"
 )
 

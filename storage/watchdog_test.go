@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"tally/internal/memdisk"
+	"tally/internal/testkit/memdisk"
 	"tally/storage"
 )
 

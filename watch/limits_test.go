@@ -10,7 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"tally/counter"
-	"tally/internal/metrictest"
+	"tally/internal/testkit/metrictest"
 	"tally/watch"
 )
 

@@ -13,7 +13,7 @@ import (
 	"pgregory.net/rapid"
 
 	"tally/counter"
-	"tally/internal/metrictest"
+	"tally/internal/testkit/metrictest"
 	"tally/watch"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"tally/counter"
-	"tally/internal/metrictest"
+	"tally/internal/testkit/metrictest"
 	"tally/watch"
 )
 

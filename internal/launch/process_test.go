@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"tally/internal/await"
+	"tally/internal/testkit/await"
 )
 
 const waitTimeout = 20 * time.Second

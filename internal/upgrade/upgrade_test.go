@@ -24,8 +24,8 @@ import (
 
 	"tally/client"
 	"tally/counter"
-	"tally/internal/await"
 	"tally/internal/launch"
+	"tally/internal/testkit/await"
 )
 
 // TestUpgrade takes the paths of two builds of tally as arguments: an earlier one, and one that knows

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"tally/internal/await"
 	"tally/internal/launch"
+	"tally/internal/testkit/await"
 )
 
 // TestNodesEndWithTheirThread: if a thread ends, for example because the run was killed, its node

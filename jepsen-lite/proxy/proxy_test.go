@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"tally/internal/await"
+	"tally/internal/testkit/await"
 	"tally/jepsen-lite/proxy"
 )
 

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"tally/internal/clustertest"
+	"tally/internal/testkit/clustertest"
 )
 
 // clock is the wall clock of one machine, which can be wrong.

@@ -6,8 +6,8 @@ import (
 	"syscall"
 	"time"
 
-	"tally/internal/clustertest"
-	"tally/internal/memdisk"
+	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/memdisk"
 	"tally/storage"
 )
 

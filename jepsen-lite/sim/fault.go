@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"tally/internal/clustertest"
+	"tally/internal/testkit/clustertest"
 	"tally/jepsen-lite/history"
 )
 

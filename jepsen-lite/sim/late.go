@@ -4,8 +4,8 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"tally/internal/clustertest"
-	"tally/internal/pipenet"
+	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/pipenet"
 	"tally/rafttransport"
 )
 

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"tally/internal/clustertest"
-	"tally/internal/memdisk"
+	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/memdisk"
 	"tally/storage"
 )
 

@@ -3,7 +3,7 @@ package sim
 import (
 	"errors"
 
-	"tally/internal/clustertest"
+	"tally/internal/testkit/clustertest"
 	"tally/jepsen-lite/history"
 	"tally/server"
 )

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"tally/internal/clustertest"
+	"tally/internal/testkit/clustertest"
 	"tally/jepsen-lite/history"
 	"tally/jepsen-lite/workload"
 	"tally/server"

@@ -3,7 +3,7 @@ package sim
 import (
 	"time"
 
-	"tally/internal/clustertest"
+	"tally/internal/testkit/clustertest"
 	"tally/jepsen-lite/history"
 	"tally/server"
 )

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"tally/internal/clustertest"
+	"tally/internal/testkit/clustertest"
 )
 
 func processKinds() []kind {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"tally/internal/clustertest"
+	"tally/internal/testkit/clustertest"
 )
 
 // readyLimit limits two waits after the faults are healed: for all nodes to be ready, and for each

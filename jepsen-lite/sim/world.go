@@ -15,8 +15,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"tally/fsm"
-	"tally/internal/clustertest"
-	"tally/internal/memdisk"
+	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/memdisk"
 	"tally/jepsen-lite/checker"
 	"tally/jepsen-lite/history"
 	"tally/jepsen-lite/journal"

@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"tally/internal/await"
 	"tally/internal/launch"
+	"tally/internal/testkit/await"
 	"tally/storage"
 )
 

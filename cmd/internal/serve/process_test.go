@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"tally/cmd/internal/process"
-	"tally/internal/await"
 	"tally/internal/launch"
+	"tally/internal/testkit/await"
 )
 
 // asProcess makes the test binary run a node, so that signals and exit codes are

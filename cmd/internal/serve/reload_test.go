@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"tally/identity"
-	"tally/internal/await"
+	"tally/internal/testkit/await"
 )
 
 // write replaces a file atomically, as operators should.

@@ -19,9 +19,9 @@ import (
 
 	"tally/client"
 	"tally/identity"
-	"tally/internal/await"
 	"tally/internal/certs"
 	"tally/internal/launch"
+	"tally/internal/testkit/await"
 )
 
 // processes is a cluster of three nodes, each a process of its own.

@@ -16,8 +16,8 @@ import (
 
 	"tally/cmd/internal/process"
 	"tally/cmd/internal/serve"
-	"tally/internal/await"
 	"tally/internal/launch"
+	"tally/internal/testkit/await"
 )
 
 // TestMain runs a node when the demo starts this program as "tally serve".

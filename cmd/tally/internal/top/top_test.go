@@ -14,7 +14,7 @@ import (
 
 	"tally/client"
 	"tally/counter"
-	"tally/internal/await"
+	"tally/internal/testkit/await"
 	"tally/server"
 )
 

@@ -11,7 +11,7 @@ import (
 	"tally/cluster"
 	"tally/fsm"
 	"tally/internal/certs"
-	"tally/internal/memdisk"
+	"tally/internal/testkit/memdisk"
 	"tally/server"
 	"tally/storage"
 )

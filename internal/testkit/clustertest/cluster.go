@@ -12,8 +12,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"tally/fsm"
-	"tally/internal/memdisk"
-	"tally/internal/pipenet"
+	"tally/internal/testkit/memdisk"
+	"tally/internal/testkit/pipenet"
 	"tally/server"
 )
 

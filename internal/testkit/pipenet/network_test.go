@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/net/nettest"
 
-	"tally/internal/pipenet"
+	"tally/internal/testkit/pipenet"
 )
 
 // TestConnIsANetConn runs the standard suite for implementations of net.Conn.

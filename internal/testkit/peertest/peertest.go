@@ -11,7 +11,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"tally/internal/pipenet"
+	"tally/internal/testkit/pipenet"
 	"tally/peer"
 )
 

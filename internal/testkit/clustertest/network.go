@@ -5,7 +5,7 @@ import (
 	"errors"
 	"net"
 
-	"tally/internal/pipenet"
+	"tally/internal/testkit/pipenet"
 	"tally/peer"
 )
 

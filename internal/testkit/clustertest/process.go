@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"tally/internal/memdisk"
+	"tally/internal/testkit/memdisk"
 	"tally/server"
 	"tally/storage"
 )
