@@ -1,0 +1,30 @@
+#!/usr/bin/env bash
+# Prints a directory with the source of each release, for the checks that compare with releases. If
+# the history lacks one of the commits, as in a shallow clone, the exit code is 200.
+
+set -euo pipefail
+unset CDPATH
+cd "$(dirname "$0")/.."
+
+# Add a line for each release. Never remove one.
+releases=(
+  0.9.0-b2a22451852c82a8725645532a12d5234cf7c1c2
+)
+
+# The directories stay, because Go's build cache finds a package only under the same path.
+cache=${XDG_CACHE_HOME:-$HOME/.cache}/tally/releases
+mkdir -p "$cache"
+work=$(mktemp -d "$cache/.XXXXXX")
+trap 'rm -rf "$work"' EXIT
+
+for release in "${releases[@]}"; do
+  commit=${release##*-}
+  git cat-file -e "$commit^{commit}" 2>/dev/null ||
+    { echo "the history lacks the release $release; run git fetch --unshallow" >&2; exit 200; }
+  if [ ! -d "$cache/$release" ]; then
+    mkdir "$work/$release"
+    git archive "$commit" | tar -x -C "$work/$release"
+    mv "$work/$release" "$cache" || [ -d "$cache/$release" ] # another run may have been faster
+  fi
+  echo "$cache/$release"
+done
