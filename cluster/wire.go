@@ -9,6 +9,7 @@ import (
 
 	"tally/counter"
 	"tally/fsm"
+	"tally/internal/wire"
 	"tally/peer"
 )
 
@@ -222,16 +223,16 @@ func decodeReply(data []byte) (result counter.Result, refusal *counter.Error, er
 		}
 		return counter.Result{}, refusal, nil
 	}
-	d := replyDecoder{rest: data}
-	kind := d.byte()
+	d := newReplyDecoder(data)
+	kind := d.Byte()
 	var quota *counter.Quota
 	if kind == replyQuota {
 		quota = d.quota()
-		kind = d.byte()
+		kind = d.Byte()
 	}
 	result = d.result()
 	result.Quota = quota
-	if d.failed || kind != replyResult || len(d.rest) > 0 {
+	if d.End() != nil || kind != replyResult {
 		return counter.Result{}, nil, errReply
 	}
 	return result, nil, nil
@@ -251,13 +252,13 @@ func decodeUsers(data []byte) ([]string, error) {
 	if len(data) == 0 {
 		return nil, nil
 	}
-	d := replyDecoder{rest: data}
+	d := newReplyDecoder(data)
 	count := d.countUpTo(readersMax)
 	users := make([]string, 0, count)
-	for i := 0; i < count && !d.failed; i++ {
+	for i := 0; i < count && d.Err == nil; i++ {
 		users = append(users, d.text())
 	}
-	if d.failed || len(d.rest) > 0 || count == 0 {
+	if d.End() != nil || count == 0 {
 		return nil, errReply
 	}
 	return users, nil
@@ -273,38 +274,41 @@ func decodeReadIndex(data []byte) (index uint64, verdicts []callVerdict, err err
 		}
 		return result.Revision, nil, err
 	}
-	d := replyDecoder{rest: data[1:]}
-	index = d.number()
+	d := newReplyDecoder(data[1:])
+	index = d.Uvarint()
 	count := d.countUpTo(readersMax)
 	verdicts = make([]callVerdict, 0, count)
-	for i := 0; i < count && !d.failed; i++ {
-		admitted := d.byte()
-		d.failed = d.failed || admitted > 1
+	for i := 0; i < count && d.Err == nil; i++ {
+		admitted := d.Byte()
+		if admitted > 1 {
+			d.Fail(errReply)
+		}
 		verdicts = append(verdicts, callVerdict{OK: admitted == 1, Quota: *d.quota()})
 	}
-	if d.failed || len(d.rest) > 0 || count == 0 {
+	if d.End() != nil || count == 0 {
 		return 0, nil, errReply
 	}
 	return index, verdicts, nil
 }
 
-// replyDecoder decodes from rest. After a failure all values are zero.
-type replyDecoder struct {
-	rest   []byte
-	failed bool
+// replyDecoder decodes the messages of this file.
+type replyDecoder struct{ wire.Reader[[]byte] }
+
+func newReplyDecoder(data []byte) replyDecoder {
+	return replyDecoder{wire.Reader[[]byte]{Data: data, AllowPadding: true}}
 }
 
 func (d *replyDecoder) result() counter.Result {
-	result := counter.Result{Revision: d.number()}
+	result := counter.Result{Revision: d.Uvarint()}
 	count := d.countUpTo(counter.BatchOperationsMax)
-	for i := 0; i < count && !d.failed; i++ {
+	for i := 0; i < count && d.Err == nil; i++ {
 		o := counter.Outcome{Group: d.text()}
-		flags := d.byte()
+		flags := d.Byte()
 		result.Replayed = result.Replayed || flags&outcomeReplayed != 0
 		if counters := d.countUpTo(counter.GroupCountersMax); flags&outcomeHasCounters != 0 {
 			o.Counters = make([]counter.Counter, counters)
 		} else if counters > 0 {
-			d.failed = true
+			d.Fail(errReply)
 		}
 		if flags&outcomeHasApplied != 0 {
 			o.Applied = make(map[string]int64, len(o.Counters))
@@ -313,12 +317,12 @@ func (d *replyDecoder) result() counter.Result {
 			o.Expires = make(map[string]int64, len(o.Counters))
 		}
 		for j := range o.Counters {
-			o.Counters[j] = counter.Counter{Key: d.text(), Value: d.signed()}
+			o.Counters[j] = counter.Counter{Key: d.text(), Value: d.Varint()}
 			if o.Applied != nil {
-				o.Applied[o.Counters[j].Key] = d.signed()
+				o.Applied[o.Counters[j].Key] = d.Varint()
 			}
 			if o.Expires != nil {
-				if expiresMs := d.number(); expiresMs != 0 {
+				if expiresMs := d.Uvarint(); expiresMs != 0 {
 					o.Expires[o.Counters[j].Key] = int64(expiresMs)
 				}
 			}
@@ -338,8 +342,8 @@ func (d *replyDecoder) result() counter.Result {
 		}
 		if flags&outcomeRefused != 0 {
 			o.Refused = &counter.Error{}
-			if json.Unmarshal([]byte(d.text()), o.Refused) != nil {
-				d.failed, d.rest = true, nil
+			if json.Unmarshal(d.Text(), o.Refused) != nil {
+				d.Fail(errReply)
 			}
 		}
 		result.Outcomes = append(result.Outcomes, o)
@@ -359,71 +363,23 @@ func (d *replyDecoder) quota() *counter.Quota {
 
 // small decodes a number that fits an int on every machine.
 func (d *replyDecoder) small() int {
-	value := d.number()
+	value := d.Uvarint()
 	if value > math.MaxInt32 {
-		d.failed, d.rest = true, nil
+		d.Fail(errReply)
 		return 0
 	}
 	return int(value)
 }
 
-func (d *replyDecoder) byte() byte {
-	if len(d.rest) == 0 {
-		d.failed = true
-		return 0
-	}
-	b := d.rest[0]
-	d.rest = d.rest[1:]
-	return b
-}
-
-func (d *replyDecoder) number() uint64 {
-	value, size := binary.Uvarint(d.rest)
-	return value * d.advance(size)
-}
-
-func (d *replyDecoder) signed() int64 {
-	value, size := binary.Varint(d.rest)
-	return value * int64(d.advance(size))
-}
-
-// advance consumes a varint of the given size. It returns 1 on success and 0 on failure, so that
-// callers can multiply by the result to zero an invalid value.
-func (d *replyDecoder) advance(size int) uint64 {
-	if size <= 0 || d.failed {
-		d.failed, d.rest = true, nil
-		return 0
-	}
-	d.rest = d.rest[size:]
-	return 1
-}
-
-// count decodes a number of elements. It fails if the number exceeds the remaining bytes,
-// because each element takes at least one. So a short message cannot make the caller
-// allocate much memory.
-func (d *replyDecoder) count() int {
-	count := d.number()
-	if count > uint64(len(d.rest)) {
-		d.failed, d.rest = true, nil
-		return 0
-	}
-	return int(count)
-}
-
 // countUpTo decodes a number of elements that is at most max. Use it for elements that
 // take much more memory than their bytes in the message.
 func (d *replyDecoder) countUpTo(max int) int {
-	count := d.count()
+	count := d.Count(1)
 	if count > max {
-		d.failed, d.rest = true, nil
+		d.Fail(errReply)
 		return 0
 	}
 	return count
 }
 
-func (d *replyDecoder) text() string {
-	length := d.count()
-	text := string(d.rest[:length])
-	d.rest = d.rest[length:]
-	return text
-}
+func (d *replyDecoder) text() string { return string(d.Text()) }

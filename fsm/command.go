@@ -72,9 +72,9 @@ var (
 //	                                                               the last 4 bytes
 //
 // level is the lowest cluster level that supports the command. Fixed-size numbers are big-endian.
-// wire.go describes uvarint, varint and text. The CRC covers everything before it. Only the body
-// depends on the level. The rest never changes, so that any build can verify and stamp the commands
-// of any other.
+// Package wire describes uvarint, varint and text. The CRC covers everything before it. Only the
+// body depends on the level. The rest never changes, so that any build can verify and stamp the
+// commands of any other.
 //
 //	body of a mutation:
 //	  flags byte                       1: batch, 2: the user's call limit applies;
@@ -302,26 +302,26 @@ func (l *lists) decode(data []byte, highest Level) (Command, error) {
 		return Command{}, fmt.Errorf("%w: it is of level %d and this build knows levels up to %d; upgrade this node first", ErrUnknownLevel, level, highest)
 	}
 	c := Command{Type: CommandType(data[typeAt]), TimeMs: int64(binary.BigEndian.Uint64(data[timeAt:]))}
-	body := reader{text: string(data[bodyAt : len(data)-checksumBytes])}
+	body := newReader(string(data[bodyAt : len(data)-checksumBytes]))
 	switch c.Type {
 	case TypeMutation:
 		c.Mutation = body.mutation(l)
 	case TypeTerm:
 		c.Level = level
-		c.ClusterID = body.string()
+		c.ClusterID = body.Text()
 	case TypeMember:
 		c.Member.Removed = body.flags(flagRemoved) != 0
-		c.Member.ID = body.string()
-		c.Member.Incarnation = body.string()
+		c.Member.ID = body.Text()
+		c.Member.Incarnation = body.Text()
 	case TypeLevel:
 		c.Level = level
 		c.Held = body.flags(flagHeld) != 0
 	case TypeExpire:
-		c.ExpireMax = body.uvarint()
+		c.ExpireMax = body.Uvarint()
 	default:
 		return Command{}, fmt.Errorf("%w: %d", ErrUnknownType, c.Type)
 	}
-	if err := body.end(); err != nil {
+	if err := body.End(); err != nil {
 		if errors.Is(err, ErrUnknownType) {
 			return Command{}, err
 		}
@@ -346,10 +346,10 @@ func (r *reader) mutation(l *lists) counter.Mutation {
 	m.Batch = flags&flagBatch != 0
 	m.Limited = flags&flagLimited != 0
 	m.Independent = flags&flagIndependent != 0
-	m.User = r.string()
-	m.RequestID = r.string()
-	m.IdempotencyKey = r.string()
-	if count := r.count(operationBytesMin); count > 0 {
+	m.User = r.Text()
+	m.RequestID = r.Text()
+	m.IdempotencyKey = r.Text()
+	if count := r.Count(operationBytesMin); count > 0 {
 		if cap(l.operations) < count {
 			l.operations = make([]counter.Operation, count)
 		}
@@ -363,23 +363,23 @@ func (r *reader) mutation(l *lists) counter.Mutation {
 }
 
 func (r *reader) operation(o *counter.Operation, l *lists) {
-	o.Kind = counter.Kind(r.byte())
-	if r.err == nil && o.Kind.String() == "" {
-		r.fail(fmt.Errorf("%w: operation kind %d", ErrUnknownType, o.Kind))
+	o.Kind = counter.Kind(r.Byte())
+	if r.Err == nil && o.Kind.String() == "" {
+		r.Fail(fmt.Errorf("%w: operation kind %d", ErrUnknownType, o.Kind))
 	}
-	flags := r.byte()
+	flags := r.Byte()
 	o.All = flags&flagAll != 0
 	o.Condition.Checked = flags&flagChecked != 0
-	o.Group = r.string()
-	o.Condition.ModRevision = r.uvarint()
+	o.Group = r.Text()
+	o.Condition.ModRevision = r.Uvarint()
 	start := len(l.counters)
-	for range r.count(counterBytesMin) {
-		l.counters = append(l.counters, counter.Counter{Key: r.string(), Value: r.varint()})
+	for range r.Count(counterBytesMin) {
+		l.counters = append(l.counters, counter.Counter{Key: r.Text(), Value: r.Varint()})
 	}
 	o.Counters = since(l.counters, start)
 	start = len(l.keys)
-	for range r.count(keyBytesMin) {
-		l.keys = append(l.keys, r.string())
+	for range r.Count(keyBytesMin) {
+		l.keys = append(l.keys, r.Text())
 	}
 	o.Keys = since(l.keys, start)
 	if flags&^(flagAll|flagChecked) != 0 {
@@ -391,30 +391,30 @@ func (r *reader) operation(o *counter.Operation, l *lists) {
 func (r *reader) options(o *counter.Operation, flags byte) {
 	o.Bounds = counter.Bounds{HasMin: flags&flagMin != 0, HasMax: flags&flagMax != 0, Clamp: flags&flagClamp != 0}
 	if o.Bounds.HasMin {
-		o.Bounds.Min = r.varint()
+		o.Bounds.Min = r.Varint()
 	}
 	if o.Bounds.HasMax {
-		o.Bounds.Max = r.varint()
+		o.Bounds.Max = r.Varint()
 	}
 	o.Expiry = counter.Expiry{IfNone: flags&flagIfNone != 0}
 	if flags&flagExpiry != 0 {
 		r.expiry(&o.Expiry)
 	}
 	if flags&flagHold != 0 {
-		if o.Hold = r.string(); o.Hold == "" {
-			r.failf("the ID of a hold is empty")
+		if o.Hold = r.Text(); o.Hold == "" {
+			r.Failf("the ID of a hold is empty")
 		}
 	}
 }
 
 func (r *reader) expiry(e *counter.Expiry) {
-	rule := r.byte()
+	rule := r.Byte()
 	e.Rule, e.Existing = counter.ExpiryRule(rule&^flagExisting), rule&flagExisting != 0
-	if r.err == nil && (e.Rule == counter.KeepExpiry || !e.Rule.Known()) {
-		r.fail(fmt.Errorf("%w: expiry rule %d", ErrUnknownType, e.Rule))
+	if r.Err == nil && (e.Rule == counter.KeepExpiry || !e.Rule.Known()) {
+		r.Fail(fmt.Errorf("%w: expiry rule %d", ErrUnknownType, e.Rule))
 	}
 	if e.Rule > counter.ExpireNever {
-		e.Ms = r.varint()
+		e.Ms = r.Varint()
 	}
 }
 
@@ -429,9 +429,9 @@ func since[T any](list []T, start int) []T {
 
 // flags reads a byte in which only the known bits may be set.
 func (r *reader) flags(known byte) byte {
-	flags := r.byte()
+	flags := r.Byte()
 	if flags&^known != 0 {
-		r.failf("flags %#x are unknown", flags&^known)
+		r.Failf("flags %#x are unknown", flags&^known)
 		return 0
 	}
 	return flags

@@ -88,14 +88,14 @@ func expiryTime(e *counter.Expiry, timeMs int64) int64 {
 // countMax of them, or a few more: each call of expireGroup or expireHold runs to its end.
 func (s *state) expire(countMax uint64, events *[]counter.Event) {
 	for expired := uint64(0); expired < countMax && s.deadlines.first() <= s.timeMs; {
-		r := reader{text: string(s.deadlines.records.first())}
-		deadlineMs := int64(r.uint64())
-		group := r.string()
-		if r.remaining() == 0 {
+		r := newReader(string(s.deadlines.records.first()))
+		deadlineMs := int64(r.Uint64())
+		group := r.Text()
+		if r.Remaining() == 0 {
 			expired += uint64(s.expireGroup(nameOf(group), events))
 			continue
 		}
-		expired += uint64(s.expireHold(hold{group: group, key: r.string(), id: r.string(), deadlineMs: deadlineMs}, events))
+		expired += uint64(s.expireHold(hold{group: group, key: r.Text(), id: r.Text(), deadlineMs: deadlineMs}, events))
 	}
 }
 

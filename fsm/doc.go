@@ -34,6 +34,6 @@
 //	restore.go      reading and verifying them
 //	newcluster.go   the state of a new cluster that begins with an old one
 //	waiters.go      callers that wait until an index is applied
-//	wire.go         how numbers and texts are encoded
+//	wire.go         what the encodings share
 //	metrics.go      Prometheus metrics
 package fsm

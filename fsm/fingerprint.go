@@ -29,8 +29,8 @@ type fingerprint struct {
 	request digest // digest of the operations
 }
 
-// The digests are computed from the bytes below, encoded as in wire.go. Digests are part of the
-// replicated state, so this layout must be the same at every cluster level.
+// The digests are computed from the bytes below, encoded as in package wire. Digests are part of
+// the replicated state, so this layout must be the same at every cluster level.
 //
 //	key      user text, 1, key text
 //	         user text, 7, the 16 bytes of a UUIDv7, so that upper and lower case are equal

@@ -7,6 +7,7 @@ import (
 	"sort"
 
 	"tally/counter"
+	"tally/internal/wire"
 )
 
 // group holds the counters of one group. It is immutable: a change creates a new one. So
@@ -58,7 +59,7 @@ func (g group) modRevision() uint64 {
 	if !g.exists() {
 		return 0
 	}
-	revision, _ := uvarintAt(g.packed, 0)
+	revision, _ := wire.UvarintAt(g.packed, 0)
 	return revision
 }
 
@@ -71,19 +72,19 @@ func (g group) value(key string) (value, expiresMs int64, found bool) {
 	if position < 0 {
 		return 0, 0, false
 	}
-	_, at := uvarintAt(g.packed, 0)
+	_, at := wire.UvarintAt(g.packed, 0)
 	for i := range position {
 		at = skipUvarint(g.packed, skipUvarint(g.packed, at))
 		if g.shape.expires(i) {
 			at = skipUvarint(g.packed, at)
 		}
 	}
-	zigzag, at := uvarintAt(g.packed, at)
+	zigzag, at := wire.UvarintAt(g.packed, at)
 	if g.shape.expires(position) {
-		ms, _ := uvarintAt(g.packed, skipUvarint(g.packed, at))
+		ms, _ := wire.UvarintAt(g.packed, skipUvarint(g.packed, at))
 		expiresMs = int64(ms)
 	}
-	return unzigzag(zigzag), expiresMs, true
+	return wire.Unzigzag(zigzag), expiresMs, true
 }
 
 // expires reports whether any counter in g has an expiry.
@@ -95,12 +96,12 @@ func (g group) firstExpiry() int64 {
 		return 0
 	}
 	first := uint64(math.MaxInt64)
-	_, at := uvarintAt(g.packed, 0)
+	_, at := wire.UvarintAt(g.packed, 0)
 	for i := range g.shape.count {
 		at = skipUvarint(g.packed, skipUvarint(g.packed, at))
 		if g.shape.expires(i) {
 			var ms uint64
-			ms, at = uvarintAt(g.packed, at)
+			ms, at = wire.UvarintAt(g.packed, at)
 			first = min(first, ms)
 		}
 	}
@@ -198,18 +199,18 @@ func (c *cells) unpack(g group) {
 	if !g.exists() {
 		return
 	}
-	modRevision, at := uvarintAt(g.packed, 0)
+	modRevision, at := wire.UvarintAt(g.packed, 0)
 	keys := g.shape.keys
 	for i := range c.list() {
-		length, keyAt := uvarintAt(keys, 0)
+		length, keyAt := wire.UvarintAt(keys, 0)
 		keyEnd := keyAt + int(length)
-		zigzag, deltaAt := uvarintAt(g.packed, at)
-		delta, next := uvarintAt(g.packed, deltaAt)
+		zigzag, deltaAt := wire.UvarintAt(g.packed, at)
+		delta, next := wire.UvarintAt(g.packed, deltaAt)
 		expiresMs := uint64(0)
 		if g.shape.expires(i) {
-			expiresMs, next = uvarintAt(g.packed, next)
+			expiresMs, next = wire.UvarintAt(g.packed, next)
 		}
-		c.cells[i] = cell{key: keys[keyAt:keyEnd], value: unzigzag(zigzag), modRevision: modRevision - delta, expiresMs: int64(expiresMs)}
+		c.cells[i] = cell{key: keys[keyAt:keyEnd], value: wire.Unzigzag(zigzag), modRevision: modRevision - delta, expiresMs: int64(expiresMs)}
 		keys, at = keys[keyEnd:], next
 	}
 }

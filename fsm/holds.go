@@ -53,12 +53,12 @@ type hold struct {
 }
 
 func parseHold(record []byte) hold {
-	r := reader{text: string(record)}
+	r := newReader(string(record))
 	return r.hold()
 }
 
 func (r *reader) hold() hold {
-	return hold{group: r.string(), key: r.string(), id: r.string(), deadlineMs: int64(r.uint64()), amount: r.varint()}
+	return hold{group: r.Text(), key: r.Text(), id: r.Text(), deadlineMs: int64(r.Uint64()), amount: r.Varint()}
 }
 
 // holdKey appends the prefix that identifies a hold's record: group, key and ID. If id is omitted,

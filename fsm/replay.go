@@ -184,7 +184,7 @@ func appendExpiries(dst []byte, outcomes []counter.Outcome) (_ []byte, expires b
 func (r *reader) expiries(outcomes []counter.Outcome) {
 	for i := range outcomes {
 		for _, c := range outcomes[i].Counters {
-			outcomes[i].Expires = addExpiry(outcomes[i].Expires, c.Key, int64(r.uvarint()))
+			outcomes[i].Expires = addExpiry(outcomes[i].Expires, c.Key, int64(r.Uvarint()))
 		}
 	}
 }
@@ -207,7 +207,7 @@ func bitBytes(bits int) int { return (bits + 7) / 8 }
 
 // replay rebuilds the stored result for m, which must be a retry of the entry's request.
 func (e *entry) replay(m *counter.Mutation) *Applied {
-	r := reader{text: string(e.result)}
+	r := newReader(string(e.result))
 	var (
 		refusal  refusal
 		outcomes []counter.Outcome
@@ -220,7 +220,7 @@ func (e *entry) replay(m *counter.Mutation) *Applied {
 	if e.expires {
 		r.expiries(outcomes)
 	}
-	err := r.end()
+	err := r.End()
 	switch {
 	case err != nil:
 		// Only a bug can cause this, because the entry is checksummed and matches the request.
@@ -238,7 +238,7 @@ func (e *entry) replay(m *counter.Mutation) *Applied {
 // refusal decodes the stored refusal of an earlier attempt at m.
 func (r *reader) refusal(m *counter.Mutation) refusal {
 	var found refusal
-	switch code := r.byte(); code {
+	switch code := r.Byte(); code {
 	case refusedOutOfRange:
 		found.code = counter.OutOfRange
 	case refusedTooManyCounters:
@@ -252,15 +252,15 @@ func (r *reader) refusal(m *counter.Mutation) refusal {
 	case refusedCounterNotFound:
 		found.code = counter.CounterNotFound
 	default:
-		r.failf("refusal %d is unknown", code)
+		r.Failf("refusal %d is unknown", code)
 	}
-	operation, at := r.uvarint(), r.uvarint()
-	found.found = r.varint()
-	if r.err != nil {
+	operation, at := r.Uvarint(), r.Uvarint()
+	found.found = r.Varint()
+	if r.Err != nil {
 		return refusal{}
 	}
 	if operation >= uint64(len(m.Operations)) {
-		r.failf("operation %d of %d was refused", operation, len(m.Operations))
+		r.Failf("operation %d of %d was refused", operation, len(m.Operations))
 		return refusal{}
 	}
 	found.operation = int(operation)
@@ -268,7 +268,7 @@ func (r *reader) refusal(m *counter.Mutation) refusal {
 		return found
 	}
 	if counters := len(m.Operations[operation].Counters); at >= uint64(counters) {
-		r.failf("counter %d of %d was refused", at, counters)
+		r.Failf("counter %d of %d was refused", at, counters)
 		return refusal{}
 	}
 	found.counter = int(at)
@@ -294,9 +294,9 @@ func (r *reader) outcomes(m *counter.Mutation) []counter.Outcome {
 				outcome.Applied = make(map[string]int64, len(o.Counters))
 			}
 			for j := range outcome.Counters {
-				outcome.Counters[j].Value = r.varint()
+				outcome.Counters[j].Value = r.Varint()
 				if o.Bounds.Clamp {
-					outcome.Applied[o.Counters[j].Key] = r.varint()
+					outcome.Applied[o.Counters[j].Key] = r.Varint()
 				}
 			}
 		case o.All:
@@ -310,9 +310,9 @@ func (r *reader) outcomes(m *counter.Mutation) []counter.Outcome {
 
 // counterCount reads a count, which must not exceed counter.GroupCountersMax.
 func (r *reader) counterCount() int {
-	count := r.uvarint()
+	count := r.Uvarint()
 	if count > counter.GroupCountersMax {
-		r.failf("one group with %d counters", count)
+		r.Failf("one group with %d counters", count)
 		return 0
 	}
 	return int(count)
@@ -324,7 +324,7 @@ func (r *reader) deleted(keys []string) []string {
 	var bits byte
 	for i, key := range keys {
 		if i%8 == 0 {
-			bits = r.byte()
+			bits = r.Byte()
 		}
 		if bits&1 != 0 {
 			deleted = append(deleted, key)
@@ -332,7 +332,7 @@ func (r *reader) deleted(keys []string) []string {
 		bits >>= 1
 	}
 	if bits != 0 {
-		r.failf("more keys were deleted than the %d named", len(keys))
+		r.Failf("more keys were deleted than the %d named", len(keys))
 	}
 	return deleted
 }

@@ -37,7 +37,7 @@ func FuzzReplay(f *testing.F) {
 			t.Fatalf("replay = %+v, %+v", applied.Result, applied.Err)
 		}
 		if refused {
-			r := reader{text: string(result)}
+			r := newReader(string(result))
 			refusal := r.refusal(&m)
 			if again := (&entry{revision: 7, refused: true, result: refusal.append(nil)}).replay(&m); !reflect.DeepEqual(again, applied) {
 				t.Fatalf("%x: packed again it says %+v, was %+v", result, again.Err, applied.Err)

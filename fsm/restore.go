@@ -99,9 +99,9 @@ func (l *loader) section(kind sectionKind, take func(*reader)) error {
 }
 
 func (l *loader) read(kind sectionKind, content string, take func(*reader)) error {
-	r := reader{text: content}
+	r := newReader(content)
 	take(&r)
-	if err := r.end(); err != nil {
+	if err := r.End(); err != nil {
 		return fmt.Errorf("the section of kind %d that ends at byte %d is malformed: %w", kind, l.sections.at, err)
 	}
 	return nil
@@ -109,45 +109,45 @@ func (l *loader) read(kind sectionKind, content string, take func(*reader)) erro
 
 func (l *loader) meta(r *reader) {
 	h := &l.state.header
-	h.appliedIndex = r.uvarint()
-	h.appliedTerm = r.uvarint()
-	h.timeMs = r.varint()
-	h.termCommand = r.uvarint()
+	h.appliedIndex = r.Uvarint()
+	h.appliedTerm = r.Uvarint()
+	h.timeMs = r.Varint()
+	h.termCommand = r.Uvarint()
 	h.levelHeld = r.flags(flagHeld) != 0
-	h.clusterID = strings.Clone(r.string())
-	l.groupCount = r.uvarint()
-	l.requestCount = r.uvarint()
-	watermark := r.uvarint()
-	l.stateHash = r.uint64()
+	h.clusterID = strings.Clone(r.Text())
+	l.groupCount = r.Uvarint()
+	l.requestCount = r.Uvarint()
+	watermark := r.Uvarint()
+	l.stateHash = r.Uint64()
 	l.state.idempotency.watermark = int64(watermark)
 	if h.timeMs < 0 {
-		r.failf("log time is %d", h.timeMs)
+		r.Failf("log time is %d", h.timeMs)
 	}
 	if watermark > math.MaxInt64 {
-		r.failf("the eviction watermark is %d", watermark)
+		r.Failf("the eviction watermark is %d", watermark)
 	}
 	if len(h.clusterID) > IdentityBytesMax {
-		r.failf("the cluster ID has %d bytes", len(h.clusterID))
+		r.Failf("the cluster ID has %d bytes", len(h.clusterID))
 	}
 }
 
 func (l *loader) members(r *reader) {
-	count := r.count(3)
+	count := r.Count(3)
 	if count > MembersMax {
-		r.failf("%d members are more than %d", count, MembersMax)
+		r.Failf("%d members are more than %d", count, MembersMax)
 	}
 	var list members
 	for range count {
-		m := Member{Removed: r.flags(flagRemoved) != 0, ID: strings.Clone(r.string()), Incarnation: strings.Clone(r.string())}
-		if r.err != nil {
+		m := Member{Removed: r.flags(flagRemoved) != 0, ID: strings.Clone(r.Text()), Incarnation: strings.Clone(r.Text())}
+		if r.Err != nil {
 			return
 		}
 		if err := m.check(); err != nil {
-			r.fail(err)
+			r.Fail(err)
 			return
 		}
 		if len(list) > 0 && list[len(list)-1].ID >= m.ID {
-			r.failf("member %q is out of order", m.ID)
+			r.Failf("member %q is out of order", m.ID)
 			return
 		}
 		list = append(list, m)
@@ -157,17 +157,17 @@ func (l *loader) members(r *reader) {
 
 func (l *loader) groups(r *reader) {
 	var lists []*shape
-	for r.err == nil && r.remaining() > 0 {
-		name := nameOf(r.string())
-		if r.err != nil {
+	for r.Err == nil && r.Remaining() > 0 {
+		name := nameOf(r.Text())
+		if r.Err != nil {
 			return
 		}
 		if name.id == "" {
-			r.failf("a group ID is empty")
+			r.Failf("a group ID is empty")
 			return
 		}
 		if !l.last.less(name) {
-			r.failf("group %q is out of order", name.id)
+			r.Failf("group %q is out of order", name.id)
 			return
 		}
 		l.last = name
@@ -186,8 +186,8 @@ func (a groupName) less(b groupName) bool {
 // group reads the rest of a group whose ID has been read. lists holds the shapes seen so far in
 // this section, which later groups refer to by number.
 func (l *loader) group(r *reader, name groupName, lists *[]*shape) {
-	number := r.uvarint()
-	if r.err != nil {
+	number := r.Uvarint()
+	if r.Err != nil {
 		return
 	}
 	if number == 0 {
@@ -195,19 +195,19 @@ func (l *loader) group(r *reader, name groupName, lists *[]*shape) {
 		number = uint64(len(*lists))
 	}
 	if number > uint64(len(*lists)) {
-		r.failf("group %q has the keys of list %d of %d", name.id, number, len(*lists))
+		r.Failf("group %q has the keys of list %d of %d", name.id, number, len(*lists))
 	}
-	if r.err != nil {
+	if r.Err != nil {
 		return
 	}
 	g := group{shape: (*lists)[number-1]}
-	start := r.at
+	start := r.At
 	r.packed(g.shape, l.state.appliedIndex)
-	if r.err != nil {
-		r.err = fmt.Errorf("group %q: %w", name.id, r.err)
+	if r.Err != nil {
+		r.Err = fmt.Errorf("group %q: %w", name.id, r.Err)
 		return
 	}
-	both := name.id + r.text[start:r.at] // a copy, so that the section does not stay in memory
+	both := name.id + r.Data[start:r.At] // a copy, so that the section does not stay in memory
 	name.id, g.packed = both[:len(name.id)], both[len(name.id):]
 	l.state.put(name, group{}, g)
 	l.ids[name.shard()].add(name.id)
@@ -215,48 +215,48 @@ func (l *loader) group(r *reader, name groupName, lists *[]*shape) {
 
 // shape reads a list of keys.
 func (l *loader) shape(r *reader) *shape {
-	count := r.count(keyBytesMin)
-	if r.err == nil && (count == 0 || count > counter.GroupCountersMax) {
-		r.failf("a group of %d counters", count)
+	count := r.Count(keyBytesMin)
+	if r.Err == nil && (count == 0 || count > counter.GroupCountersMax) {
+		r.Failf("a group of %d counters", count)
 	}
-	start, last := r.at, ""
+	start, last := r.At, ""
 	for range count {
-		key := r.string()
-		if r.err != nil {
+		key := r.Text()
+		if r.Err != nil {
 			return nil
 		}
 		if key <= last {
-			r.failf("key %q is out of order", key)
+			r.Failf("key %q is out of order", key)
 			return nil
 		}
 		last = key
 	}
 	var expiring uint64
-	if r.remaining() > 0 && r.text[r.at] == 0 {
-		r.at++
-		if expiring = r.uvarint(); r.err == nil && (expiring == 0 || expiring >= 1<<count) {
-			r.failf("the counters %#x of %d expire", expiring, count)
+	if r.Remaining() > 0 && r.Data[r.At] == 0 {
+		r.At++
+		if expiring = r.Uvarint(); r.Err == nil && (expiring == 0 || expiring >= 1<<count) {
+			r.Failf("the counters %#x of %d expire", expiring, count)
 		}
 	}
-	return l.state.shapes.intern([]byte(r.text[start:r.at]), count, uint32(expiring))
+	return l.state.shapes.intern([]byte(r.Data[start:r.At]), count, uint32(expiring))
 }
 
 // packed skips the packed counters of a group and checks their revisions.
 func (r *reader) packed(shape *shape, appliedIndex uint64) {
-	modRevision := r.uvarint()
-	if r.err == nil && (modRevision == 0 || modRevision > appliedIndex) {
-		r.failf("modRevision %d, and the applied index is %d", modRevision, appliedIndex)
+	modRevision := r.Uvarint()
+	if r.Err == nil && (modRevision == 0 || modRevision > appliedIndex) {
+		r.Failf("modRevision %d, and the applied index is %d", modRevision, appliedIndex)
 	}
 	for i := range shape.count {
-		r.varint()
-		if delta := r.uvarint(); r.err == nil && delta >= modRevision {
-			r.failf("a counter changed %d revisions before %d", delta, modRevision)
+		r.Varint()
+		if delta := r.Uvarint(); r.Err == nil && delta >= modRevision {
+			r.Failf("a counter changed %d revisions before %d", delta, modRevision)
 		}
 		if !shape.expires(i) {
 			continue
 		}
-		if expiresMs := r.uvarint(); r.err == nil && (expiresMs == 0 || expiresMs > math.MaxInt64) {
-			r.failf("a counter expires at %d", expiresMs)
+		if expiresMs := r.Uvarint(); r.Err == nil && (expiresMs == 0 || expiresMs > math.MaxInt64) {
+			r.Failf("a counter expires at %d", expiresMs)
 		}
 	}
 }
@@ -264,13 +264,13 @@ func (r *reader) packed(shape *shape, appliedIndex uint64) {
 // requests reads entries of the idempotency table.
 func (l *loader) requests(r *reader) {
 	table := l.state.idempotency
-	for r.err == nil && r.remaining() > 0 {
-		record := []byte(r.string())
-		if r.err != nil {
+	for r.Err == nil && r.Remaining() > 0 {
+		record := []byte(r.Text())
+		if r.Err != nil {
 			return
 		}
 		if err := l.checkEntry(record); err != nil {
-			r.fail(err)
+			r.Fail(err)
 			return
 		}
 		l.lastRequest = [entryKeyBytes]byte(record)
@@ -282,26 +282,26 @@ func (l *loader) requests(r *reader) {
 
 // holds reads a section of holds. Their counters must have been loaded already.
 func (l *loader) holds(r *reader) {
-	for r.err == nil && r.remaining() > 0 {
-		record := r.string()
-		content := reader{text: record}
+	for r.Err == nil && r.Remaining() > 0 {
+		record := r.Text()
+		content := newReader(record)
 		h := content.hold()
-		if err := content.end(); r.err == nil && err != nil {
-			r.fail(fmt.Errorf("a hold: %w", err))
+		if err := content.End(); r.Err == nil && err != nil {
+			r.Fail(fmt.Errorf("a hold: %w", err))
 		}
-		if r.err != nil {
+		if r.Err != nil {
 			return
 		}
 		_, _, exists := l.state.groups.get(nameOf(h.group)).value(h.key)
 		switch {
 		case record <= l.lastHold:
-			r.failf("hold %q is out of order", h.id)
+			r.Failf("hold %q is out of order", h.id)
 		case !exists:
-			r.failf("hold %q has no counter", h.id)
+			r.Failf("hold %q has no counter", h.id)
 		case h.deadlineMs <= 0 || h.amount == math.MinInt64:
-			r.failf("hold %q of %d ends at %d", h.id, h.amount, h.deadlineMs)
+			r.Failf("hold %q of %d ends at %d", h.id, h.amount, h.deadlineMs)
 		case l.lastHold != "" && sameHold(l.lastHold, &h):
-			r.failf("hold %q is there twice", h.id)
+			r.Failf("hold %q is there twice", h.id)
 		default:
 			l.state.changeHold(&h, true)
 			l.state.keepHolds()

@@ -1,6 +1,10 @@
 package fsm
 
-import "github.com/cespare/xxhash/v2"
+import (
+	"github.com/cespare/xxhash/v2"
+
+	"tally/internal/wire"
+)
 
 // A shape is a sorted list of unique keys, plus a record of which counters have an expiry. Groups
 // with the same keys share one shape. Most applications use the same few keys in every group, and
@@ -26,7 +30,7 @@ func (s *shape) expires(position int) bool { return s.expiring&(1<<position) != 
 func (s *shape) find(key string) int {
 	text := s.keys
 	for position := 0; position < s.count; position++ {
-		length, at := uvarintAt(text, 0)
+		length, at := wire.UvarintAt(text, 0)
 		end := at + int(length)
 		if text[at:end] == key {
 			return position

@@ -32,7 +32,7 @@ const snapshotMagic = "TALLYFSM"
 //	                         of kind, length and content
 //
 // Sections are sorted by kind. Groups, requests and holds may each span several sections. The
-// contents are encoded as in wire.go:
+// contents are encoded as in package wire:
 //
 //	 1 meta     applied index uvarint, applied term uvarint, log time varint,
 //	            term of the last term command uvarint,

@@ -8,6 +8,8 @@ import (
 	"io"
 	"math"
 	"strings"
+
+	"tally/internal/wire"
 )
 
 // Hello is the handshake message with which a node identifies itself.
@@ -63,7 +65,6 @@ const (
 	messageBytesMax    = 4096
 	messageBodyMax     = messageBytesMax - messageHeaderBytes - crc32.Size
 	refusalReasonBytes = 1024 // longer reasons are cut
-	helloNumbersBytes  = 1 + 3*8
 
 	tlsHandshake = 0x16 // the first byte of a TLS connection
 )
@@ -149,18 +150,13 @@ func (h Hello) appendTo(dst []byte) ([]byte, error) {
 
 func decodeHello(body []byte) (Hello, error) {
 	var h Hello
-	var ok bool
+	r := wire.Reader[[]byte]{Data: body}
 	for _, field := range []*string{&h.NodeID, &h.Incarnation, &h.StartID, &h.ClusterID, &h.PeerAddr, &h.HTTPURL} {
-		if *field, body, ok = cutString(body); !ok {
-			return Hello{}, fmt.Errorf("%w: its body is cut short", errGarbage)
-		}
+		*field = string(r.ShortText())
 	}
-	if len(body) < helloNumbersBytes {
-		return Hello{}, fmt.Errorf("%w: %d bytes of numbers, there should be at least %d", errGarbage, len(body), helloNumbersBytes)
-	}
-	h.HighestLevel = body[0]
-	for i, number := range []*uint64{&h.Starts, &h.Term, &h.Index} {
-		*number = binary.BigEndian.Uint64(body[1+8*i:])
+	h.HighestLevel, h.Starts, h.Term, h.Index = r.Byte(), r.Uint64(), r.Uint64(), r.Uint64()
+	if r.Err != nil {
+		return Hello{}, fmt.Errorf("%w: its body is cut short", errGarbage)
 	}
 	return h, nil
 }
@@ -173,8 +169,9 @@ func encodeReason(reason string) []byte {
 }
 
 func decodeReason(body []byte) (string, error) {
-	reason, rest, ok := cutString(body)
-	if !ok || len(rest) != 0 {
+	r := wire.Reader[[]byte]{Data: body}
+	reason := string(r.ShortText())
+	if r.End() != nil {
 		return "", fmt.Errorf("%w: its reason is cut short", errGarbage)
 	}
 	return strings.ToValidUTF8(reason, "\uFFFD"), nil
@@ -182,27 +179,16 @@ func decodeReason(body []byte) (string, error) {
 
 // decodeOutdated reads the body of a typeOutdated message.
 func decodeOutdated(body []byte) (reason string, from Hello, err error) {
-	reason, rest, ok := cutString(body)
-	if !ok {
+	r := wire.Reader[[]byte]{Data: body}
+	if reason = string(r.ShortText()); r.Err != nil {
 		return "", Hello{}, fmt.Errorf("%w: its reason is cut short", errGarbage)
 	}
-	from, err = decodeHello(rest)
+	from, err = decodeHello(body[r.At:])
 	return strings.ToValidUTF8(reason, "\uFFFD"), from, err
 }
 
 func appendString(dst []byte, s string) []byte {
 	return append(binary.BigEndian.AppendUint16(dst, uint16(len(s))), s...)
-}
-
-func cutString(data []byte) (s string, rest []byte, ok bool) {
-	if len(data) < 2 {
-		return "", nil, false
-	}
-	n := int(binary.BigEndian.Uint16(data))
-	if len(data) < 2+n {
-		return "", nil, false
-	}
-	return string(data[2 : 2+n]), data[2+n:], true
 }
 
 func checksum(data []byte) uint32 {

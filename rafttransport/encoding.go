@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/hashicorp/raft"
 
 	"tally/internal/logentry"
+	"tally/internal/wire"
 	"tally/peer"
 )
 
@@ -83,16 +85,17 @@ func encodeRequest(buffer []byte, r *raft.AppendEntriesRequest) ([]byte, error) 
 
 // decodeRequest returns the request in a message. Its entries share the message's memory.
 func decodeRequest(message []byte) (*raft.AppendEntriesRequest, error) {
-	d := decoder{rest: message}
+	d := wire.Reader[[]byte]{Data: message}
 	r := &raft.AppendEntriesRequest{}
-	r.ProtocolVersion = raft.ProtocolVersion(d.byte())
-	r.Term = d.uint64()
-	r.PrevLogEntry = d.uint64()
-	r.PrevLogTerm = d.uint64()
-	r.LeaderCommitIndex = d.uint64()
-	count := int(d.uint32())
-	r.ID, r.Addr = d.name(), d.name()
-	if d.failed || count > len(d.rest)/logentry.HeaderBytes {
+	r.ProtocolVersion = raft.ProtocolVersion(d.Byte())
+	r.Term = d.Uint64()
+	r.PrevLogEntry = d.Uint64()
+	r.PrevLogTerm = d.Uint64()
+	r.LeaderCommitIndex = d.Uint64()
+	count := int(d.Uint32())
+	r.ID, r.Addr = readName(&d), readName(&d)
+	rest := message[d.At:]
+	if d.Err != nil || count > len(rest)/logentry.HeaderBytes {
 		return nil, errMalformed
 	}
 	if count > 0 {
@@ -101,12 +104,15 @@ func decodeRequest(message []byte) (*raft.AppendEntriesRequest, error) {
 	entries := make([]raft.Log, count)
 	for i := range entries {
 		var ok bool
-		if entries[i], d.rest, ok = logentry.Decode(d.rest); !ok {
+		if entries[i], rest, ok = logentry.Decode(rest); !ok {
 			return nil, errMalformed
 		}
 		r.Entries[i] = &entries[i]
 	}
-	return r, d.end()
+	if len(rest) > 0 {
+		return nil, errMalformed
+	}
+	return r, nil
 }
 
 // encodeReply returns the encoding of reply, reusing the memory of buffer.
@@ -135,22 +141,25 @@ func encodeReply(buffer []byte, reply raft.RPCResponse) []byte {
 // decodeReply decodes message into answer. It returns a *remoteError if the peer replied with an
 // error.
 func decodeReply(message []byte, answer *raft.AppendEntriesResponse) error {
-	d := decoder{rest: message}
-	switch d.byte() {
+	d := wire.Reader[[]byte]{Data: message}
+	switch d.Byte() {
 	case replyAnswer:
 	case replyError:
-		return &remoteError{string(d.rest)}
+		return &remoteError{string(message[d.At:])}
 	default:
 		return errMalformed
 	}
-	answer.ProtocolVersion = raft.ProtocolVersion(d.byte())
-	flags := d.byte()
+	answer.ProtocolVersion = raft.ProtocolVersion(d.Byte())
+	flags := d.Byte()
 	answer.Success = flags&flagSuccess != 0
 	answer.NoRetryBackoff = flags&flagNoRetryBackoff != 0
-	answer.Term = d.uint64()
-	answer.LastLog = d.uint64()
-	answer.ID, answer.Addr = d.name(), d.name()
-	return d.end()
+	answer.Term = d.Uint64()
+	answer.LastLog = d.Uint64()
+	answer.ID, answer.Addr = readName(&d), readName(&d)
+	if d.End() != nil {
+		return errMalformed
+	}
+	return nil
 }
 
 func appendName(data, name []byte) []byte {
@@ -176,58 +185,10 @@ func readMessage(r *bufio.Reader) ([]byte, error) {
 	return peer.ReadBytes(r, int(n))
 }
 
-// decoder reads the fields of a message. If the message is too short for one, that field
-// and all after it are zero, and end returns an error.
-type decoder struct {
-	rest   []byte
-	failed bool
-}
-
-// take returns the next n bytes, or nil if n is 0 or the message is too short.
-func (d *decoder) take(n int) []byte {
-	if n > len(d.rest) {
-		d.rest, d.failed = nil, true
-	}
-	if n == 0 || d.failed {
-		return nil
-	}
-	taken := d.rest[:n:n] // clip the capacity, so that append cannot overwrite the next field
-	d.rest = d.rest[n:]
-	return taken
-}
-
-func (d *decoder) byte() byte {
-	if b := d.take(1); b != nil {
-		return b[0]
-	}
-	return 0
-}
-
-func (d *decoder) uint32() uint32 {
-	if b := d.take(4); b != nil {
-		return binary.BigEndian.Uint32(b)
-	}
-	return 0
-}
-
-func (d *decoder) uint64() uint64 {
-	if b := d.take(8); b != nil {
-		return binary.BigEndian.Uint64(b)
-	}
-	return 0
-}
-
-func (d *decoder) name() []byte {
-	if b := d.take(2); b != nil {
-		return d.take(int(binary.BigEndian.Uint16(b)))
-	}
-	return nil
-}
-
-// end returns an error unless the message was read exactly to its end.
-func (d *decoder) end() error {
-	if d.failed || len(d.rest) > 0 {
-		return errMalformed
+// readName returns the next name, or nil if it is empty.
+func readName(d *wire.Reader[[]byte]) []byte {
+	if name := d.ShortText(); len(name) > 0 {
+		return slices.Clip(name) // so that append cannot overwrite the next field
 	}
 	return nil
 }

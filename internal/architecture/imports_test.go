@@ -33,7 +33,7 @@ func rules() []rule {
 		{"internal/connlimit", "modules"},
 		{"storage", "raft modules internal/logentry internal/filemode"},
 		{"internal/tlsfiles", "modules internal/filemode"},
-		{"peer", "modules internal/tlsfiles internal/connlimit"},
+		{"peer", "modules internal/tlsfiles internal/connlimit internal/wire"},
 		{"rafttransport", "peer raft modules internal/logentry internal/wire"},
 		{"ratelimit", ""},
 		{"cluster", "counter fsm storage peer rafttransport ratelimit raft modules internal/tlsfiles internal/wire"},
