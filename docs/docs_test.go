@@ -14,7 +14,17 @@ import (
 const (
 	lineCharactersMax = 100
 	tableColumnsMax   = 5
+	pageLinesMax      = 350
 )
+
+// TestPagesAreShort checks the length of every document, with its blocks of code.
+func TestPagesAreShort(t *testing.T) {
+	walk(t, ".md", func(file, content string) {
+		if lines := strings.Count(content, "\n"); lines > pageLinesMax {
+			t.Errorf("%s has %d lines; split it by topic into pages of at most %d", file, lines, pageLinesMax)
+		}
+	})
+}
 
 // TestDocumentsAreReadable checks the width of lines and tables. Code may be wider, because
 // replies of the server are shown as they are.
@@ -80,6 +90,24 @@ func TestDocumentsAreLinked(t *testing.T) {
 	}
 }
 
+// TestContentsAreComplete checks that docs/README.md lists every page of the manual. The decisions
+// are listed as one folder.
+func TestContentsAreComplete(t *testing.T) {
+	contents, err := os.ReadFile("README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for file := range documents(t) {
+		page, inManual := strings.CutPrefix(file, "docs/")
+		if !inManual || page == "README.md" || strings.HasPrefix(page, "decisions/") {
+			continue
+		}
+		if !strings.Contains(string(contents), "]("+page+")") {
+			t.Errorf("docs/README.md does not list %s", page)
+		}
+	}
+}
+
 // hasHeading reports whether a document has a heading with this anchor, as GitHub forms it.
 func hasHeading(lines map[int]string, anchor string) bool {
 	for _, line := range lines {
@@ -130,6 +158,26 @@ func TestNamedTestsExist(t *testing.T) {
 				if !exists[name] {
 					t.Errorf("%s:%d names %s, which does not exist", file, number, name)
 				}
+			}
+		}
+	}
+}
+
+var (
+	forMaintainers = regexp.MustCompile(`^(ARCHITECTURE\.md|CONTRIBUTING\.md|docs/(internals|decisions)/)`)
+	anyTest        = regexp.MustCompile(`\b(Test|Benchmark|Fuzz)[A-Z]\w*|\w+(_test\.(go|sh)|\.test\.js|\.txtar)\b`)
+)
+
+// TestUsersPagesNameNoTests checks that only the pages for maintainers name tests and their files.
+// A link may lead to such a file, as to the examples of the Go client.
+func TestUsersPagesNameNoTests(t *testing.T) {
+	for file, lines := range documents(t) {
+		if forMaintainers.MatchString(file) {
+			continue
+		}
+		for number, line := range lines {
+			if name := anyTest.FindString(link.ReplaceAllString(line, "]")); name != "" {
+				t.Errorf("%s:%d names the test %s; say what holds, or move it to docs/internals", file, number, name)
 			}
 		}
 	}

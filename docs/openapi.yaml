@@ -13,7 +13,7 @@ info:
     The header `X-Tally-Timeout`, such as `500ms`, shortens how long the node waits for the cluster.
 
     Every error is an `application/problem+json` (RFC 9457). `definite` says whether *this attempt* certainly changed
-    nothing; see docs/api.md.
+    nothing; see docs/using/retries.md.
 servers:
   - url: http://127.0.0.1:8101
     description: A node started without flags
@@ -36,7 +36,7 @@ tags:
     description: Show the cluster and change its members.
   - name: original
     description: |
-      The server API of Tencent Cloud Chat, for programs written for it; see docs/original-api.md. All replies have status
+      The server API of Tencent Cloud Chat, for programs written for it; see docs/using/original-api.md. All replies have status
       200, even errors.
   - name: process
     description: Show the state of one node. These need no token.

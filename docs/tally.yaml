@@ -48,7 +48,7 @@ non-voter: false
 
 # --- TLS between nodes -------------------------------------------------------
 # PEM files: all three or none, and the same choice on every node. The node reloads
-# files that change. "tally certs" creates them; see docs/operations.md.
+# files that change. "tally certs" creates them; see docs/operating/secure.md.
 
 # Trusted certificate authorities.
 peer-tls-ca: ""
@@ -93,8 +93,8 @@ jwt-audience: ""
 # Who may read /metrics: anyone, admin or nobody.
 metrics-for: anyone
 
-# For the API compatible with Tencent Cloud Chat (docs/original-api.md): the file
-# with the key of UserSigs, the application ID in them, and the users that are
+# For the API compatible with Tencent Cloud Chat (docs/using/original-api.md): the
+# file with the key of UserSigs, the application ID in them, and the users that are
 # accepted. Without key and application ID its clients authenticate like all others.
 usersig-key-file: ""
 sdkappid: 0

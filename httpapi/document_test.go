@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/http"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -15,58 +16,99 @@ import (
 	"tally/httpapi"
 )
 
-var update = flag.Bool("update", false, "write the replies to the examples into docs/api.md")
+var update = flag.Bool("update", false, "write the replies to the examples into the manual")
 
-// TestDocument runs the examples of docs/api.md in their order and compares the
-// replies. It also compares the table of errors with counter.Codes.
-//
-// The revisions of each section start at the next multiple of 100, so a new example
-// changes those of its own section only. With -update the test writes the replies.
+type manualPage struct {
+	path string
+	// The revisions of each part start at the next multiple of 100, so a new example changes those
+	// of its own part only. A part is a section, or else the whole page.
+	bySection bool
+}
+
+var pagesWithExamples = []manualPage{
+	{"../docs/using/counters.md", true},
+	{"../docs/using/watches.md", false}, // all sections use the same positions
+	{"../docs/reference/cluster-api.md", true},
+	{"../docs/using/http.md", true},
+}
+
+// TestDocument runs the examples of the manual, page after page on one state, and compares the
+// replies. With -update the test writes the replies.
 func TestDocument(t *testing.T) {
-	const path = "../docs/api.md"
-	content, err := os.ReadFile(path)
+	a := newAPI(t, func(c *httpapi.Config) { c.ClusterID = func() string { return "documented" } })
+	count := 0
+	for _, page := range pagesWithExamples {
+		document := readPage(t, page.path)
+		if len(exampleCommands(document)) == 0 {
+			t.Errorf("%s has no examples", page.path)
+		}
+		parts := []string{document}
+		if page.bySection {
+			parts = strings.SplitAfter(document, "\n## ")
+		}
+		updated := ""
+		for _, part := range parts {
+			examples := exampleCommands(part)
+			if len(examples) > 0 && count > 0 {
+				a.backend.advance((a.backend.revision/100 + 1) * 100)
+			}
+			count += len(examples)
+			for _, e := range examples {
+				reply := a.curl(strings.Replace(e.command, " -i ", " ", 1))
+				output := reply.body
+				if strings.Contains(e.command, " -i ") {
+					output = withHeaders(reply)
+				}
+				if got, want := withoutRandom(output), withoutRandom(e.output); got == want {
+					output = e.output
+				} else if !*update {
+					t.Errorf("%s: $ %s\ngot  %swant %s", page.path, e.command, got, want)
+				}
+				command := "$ " + e.command + "\n"
+				before, after, _ := strings.Cut(part, command+e.output)
+				updated, part = updated+before+command+output, after
+			}
+			updated += part
+		}
+		if *update {
+			if err := os.WriteFile(page.path, []byte(updated), 0o644); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+}
+
+// TestAllExamplesRun fails for a page with examples that no test runs.
+func TestAllExamplesRun(t *testing.T) {
+	const runByScript = "../docs/using/local-cluster.md" // scripts/cluster_test.sh
+	paths, err := filepath.Glob("../docs/*/*.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	document := string(content)
-	a := newAPI(t, func(c *httpapi.Config) { c.ClusterID = func() string { return "documented" } })
-	count := 0
-	updated, rest := "", document
-	for _, section := range strings.Split(document, "\n## ") {
-		examples := exampleCommands(section)
-		if len(examples) > 0 && count > 0 {
-			a.backend.advance((a.backend.revision/100 + 1) * 100)
-		}
-		count += len(examples)
-		for _, e := range examples {
-			reply := a.curl(strings.Replace(e.command, " -i ", " ", 1))
-			output := reply.body
-			if strings.Contains(e.command, " -i ") {
-				output = withHeaders(reply)
-			}
-			if got, want := withoutRandom(output), withoutRandom(e.output); got == want {
-				output = e.output
-			} else if !*update {
-				t.Errorf("$ %s\ngot  %swant %s", e.command, got, want)
-			}
-			command := "$ " + e.command + "\n"
-			before, after, _ := strings.Cut(rest, command+e.output)
-			updated, rest = updated+before+command+output, after
+	for _, path := range paths {
+		listed := slices.ContainsFunc(pagesWithExamples, func(p manualPage) bool { return p.path == path })
+		if !listed && path != runByScript && strings.Contains(readPage(t, path), "```console\n$ curl") {
+			t.Errorf("add %s to pagesWithExamples", path)
 		}
 	}
-	if count < 30 {
-		t.Errorf("found %d examples only", count)
-	}
-	if *update {
-		if err := os.WriteFile(path, []byte(updated+rest), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	_, table, _ := strings.Cut(document, "compares this table with the code -->\n")
+}
+
+// TestErrorTable compares the table of errors in the manual with counter.Codes.
+func TestErrorTable(t *testing.T) {
+	_, table, _ := strings.Cut(readPage(t, "../docs/reference/errors.md"), "compares this table with the code -->\n")
 	table, _, _ = strings.Cut(table, "<!-- end of errors -->")
 	if want := errorTable(); table != want {
 		t.Errorf("the table of errors should be\n%s", want)
 	}
+}
+
+func readPage(t *testing.T, path string) string {
+	t.Helper()
+	content, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(content)
 }
 
 // example is one command of a console block with its output.

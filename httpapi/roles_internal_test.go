@@ -65,7 +65,7 @@ func leastRole(action identity.Action) string {
 }
 
 func TestRoleTableIsDocumented(t *testing.T) {
-	data, err := os.ReadFile("../docs/api.md")
+	data, err := os.ReadFile("../docs/using/permissions.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,11 +80,11 @@ func TestRoleTableIsDocumented(t *testing.T) {
 		}
 		line += "\n"
 		if !strings.Contains(text, line) {
-			t.Errorf("docs/api.md lacks %s", line)
+			t.Errorf("docs/using/permissions.md lacks %s", line)
 		}
 		lines++
 	}
 	if got := strings.Count(text, "\n| ") - 1; got != lines { // without the header
-		t.Errorf("docs/api.md has %d lines of roles, there are %d", got, lines)
+		t.Errorf("docs/using/permissions.md has %d lines of roles, there are %d", got, lines)
 	}
 }

@@ -200,7 +200,7 @@ finish() { # $1: exit code
   exit "$1"
 }
 
-# readme runs the commands in README.md and compares what they print.
+# readme runs the commands in README.md, and in the page that continues it, and compares what they print.
 readme() {
   local line port="s/:810([0-9])/:${http}\\1/g" # the ports of this test
   cd "$scripts/.." || fail "cannot enter the checkout"
@@ -213,9 +213,9 @@ readme() {
           *" up") go run ./cmd/tally -e "127.0.0.1:${http}1" transfer-leader n1 >/dev/null || fail "n1 does not lead" ;;
           *" kill") await "another node leads" leader_id >/dev/null ;;
         esac ;;
-      *) grep -qF -- "$(without_numbers <<<"$line")" "$work/out" || fail "README.md promises: $line" ;;
+      *) grep -qF -- "$(without_numbers <<<"$line")" "$work/out" || fail "the manual promises: $line" ;;
     esac
-  done < <(awk '/^```/ { console = /console/; next } console' README.md)
+  done < <(awk '/^```/ { console = /console/; next } console' README.md docs/using/local-cluster.md)
 }
 
 # without_numbers replaces what differs between two runs of a command.

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Makes packages, and installs, runs, upgrades and removes them with the commands in
-# docs/operations.md and docs/upgrading.md. It needs root on Debian, Python and restic.
+# docs/operating. It needs root on Debian, Python and restic.
 #
 # It starts four machines with the addresses 10.0.0.1 to 10.0.0.4. Each is a container with the
 # files of this machine, and with its own processes and systemd. What is written there stays in
@@ -33,9 +33,9 @@ main() {
     cp "$work"/old/*.deb "$work/$n/root/root/tally_0.9.0_amd64.deb"
     cp "$work"/new/*.deb "$work/$n/root/root/tally_0.9.1_amd64.deb"
   done
-  together operations.md Install 1
-  together operations.md Install 2
-  documented 1 operations.md Install 3
+  together install.md Install 1
+  together install.md Install 2
+  documented 1 install.md Install 3
   printed "^likes.1$" "^n3.follower\|^n3.leader"
 
   step "the package is complete"
@@ -61,28 +61,28 @@ main() {
   done
 
   step "a secured cluster needs TLS and tokens"
-  documented 1 operations.md Secure 1
-  together operations.md Secure 2
-  together operations.md Secure 3
-  documented 1 operations.md Secure 4
+  documented 1 secure.md Secure 1
+  together secure.md Secure 2
+  together secure.md Secure 3
+  documented 1 secure.md Secure 4
   healthy 4 1 2 3
   quietly on 1 curl --silent --cacert tls/ca.crt https://10.0.0.2:8101/v1/cluster
   printed '"status":401'
 
   step "backups are made by hand and by a service"
-  documented 1 operations.md "Back up" 1
-  block operations.md "Every night" 1 >"$work/1/root/etc/systemd/system/tally-backup.service"
-  block operations.md "Every night" 2 >"$work/1/root/etc/systemd/system/tally-backup.timer"
+  documented 1 backup.md "Back up" 1
+  block backup.md "Every night" 1 >"$work/1/root/etc/systemd/system/tally-backup.service"
+  block backup.md "Every night" 2 >"$work/1/root/etc/systemd/system/tally-backup.timer"
   shell 1 'export RESTIC_REPOSITORY=/srv/backups RESTIC_PASSWORD=test
     restic init && chown -R tally /srv/backups
     env | grep -E "^(RESTIC_|TALLY_CA_FILE|TALLY_TOKEN)" >/etc/tally/backup.env'
-  documented 1 operations.md "Every night" 3
+  documented 1 backup.md "Every night" 3
   shell 1 'restic dump latest tally.backup | tally backup --check -'
 
   step "a backup is restored"
   shell 1 'tally increase room likes'
   for n in 1 2 3; do quietly on "$n" systemctl stop tally; done
-  documented 1 operations.md "From a backup" 1
+  documented 1 recover.md "From a backup" 1
   start_new_cluster
   healthy 4 1 2 3
 
@@ -90,7 +90,7 @@ main() {
   shell 1 'tally increase room likes'
   healthy 5 1
   for n in 2 3; do quietly on "$n" systemctl stop tally; done
-  documented 1 operations.md "A majority is lost for good" 1
+  documented 1 recover.md "A majority is lost for good" 1
   start_new_cluster
   healthy 5 1 2 3
 
@@ -103,9 +103,9 @@ main() {
 
   step "a node is replaced"
   quietly on 3 systemctl disable --now tally
-  documented 4 operations.md Install 1
-  documented 1 operations.md "Replace a node" 1
-  documented 4 operations.md "Replace a node" 2
+  documented 4 install.md Install 1
+  documented 1 members.md "Replace a node" 1
+  documented 4 members.md "Replace a node" 2
   healthy 5 1 2 4
 
   step "a purged package leaves nothing"
@@ -139,9 +139,9 @@ main() {
 }
 
 start_new_cluster() {
-  documented 1 operations.md "Start the new cluster" 1
-  documented 2 operations.md "Start the new cluster" 2
-  documented 3 operations.md "Start the new cluster" 2
+  documented 1 recover.md "Start the new cluster" 1
+  documented 2 recover.md "Start the new cluster" 2
+  documented 3 recover.md "Start the new cluster" 2
 }
 
 # healthy waits for three voters, and checks the counter on some machines.
@@ -219,7 +219,7 @@ block() { # $1: document, $2: heading, $3: number of the block
   awk -v heading="$2" -v number="$3" '
     /^#/ { here = ($0 ~ "^#+ " heading "$") }
     here && /^ *```/ { inside = !inside; blocks += inside; next }
-    here && inside && blocks == number { sub(/^   /, ""); print }' "docs/$1" | grep . ||
+    here && inside && blocks == number { sub(/^   /, ""); print }' "docs/operating/$1" | grep . ||
     fail "$1 has no block $3 below $2"
 }
 

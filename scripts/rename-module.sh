@@ -20,4 +20,4 @@ git ls-files -z -- '*.go' '*.mod' '*.md' '*.patch' | xargs -0 perl -pi -e '
   s{^module \Q$ENV{old}\E$}{module $ENV{new}}'
 
 echo "The module is now $new. Build and test it: scripts/test.sh"
-grep -n "no public path" docs/clients.md || true
+grep -n "no public path" docs/using/go.md || true

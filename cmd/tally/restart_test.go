@@ -47,10 +47,10 @@ kill -TERM "$pid"
 while kill -0 "$pid" 2>/dev/null; do sleep 0.02; done
 `
 
-// TestDocumentedRestart runs the loop in docs/operations.md against real nodes. No request of the Go
-// client may fail meanwhile.
+// TestDocumentedRestart runs the loop in docs/operating/restart.md against real nodes. No request of
+// the Go client may fail meanwhile.
 func TestDocumentedRestart(t *testing.T) {
-	text, err := os.ReadFile("../../docs/operations.md")
+	text, err := os.ReadFile("../../docs/operating/restart.md")
 	if err != nil {
 		t.Fatal(err)
 	}

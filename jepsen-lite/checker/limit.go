@@ -10,8 +10,8 @@ const (
 
 // checkLimit checks that no user made more than limitCalls changes within limitWindowMs of log
 // time. A leader that got its state from a snapshot does not know about the calls that the snapshot
-// covers. Windows that span a snapshot restore are counted but excused, as docs/consistency.md
-// explains.
+// covers. Windows that span a snapshot restore are counted but excused, as
+// docs/concepts/consistency.md explains.
 func checkLimit(r *replay) Result {
 	result := newResult("limit")
 	calls := map[string][]*entry{}

@@ -13,8 +13,9 @@ import (
 	"tally/jepsen-lite/history"
 )
 
-// groupCopy is a watcher's copy of all groups with a prefix. It is built as docs/clients.md says:
-// from a list of the groups, and from the events after a position that is older than the list.
+// groupCopy is a watcher's copy of all groups with a prefix. It is built as
+// docs/using/other-clients.md says: from a list of the groups, and from the events after a position
+// that is older than the list.
 type groupCopy struct {
 	groups map[string]map[string]int64
 	listed map[string]uint64 // the modRevision of each group in the list

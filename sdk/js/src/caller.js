@@ -20,8 +20,8 @@ const NEW_KEYS_MAX = 2
 const KEY_AGE_MAX_MS = 600_000
 
 /**
- * Completes one call, with several nodes and attempts but one idempotency key. docs/api.md, "After
- * a time-out", has the rules.
+ * Completes one call, with several nodes and attempts but one idempotency key.
+ * docs/using/retries.md, "After a timeout", has the rules.
  */
 export class Caller {
   #endpoints

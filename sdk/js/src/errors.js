@@ -37,7 +37,7 @@ const NUMBERS = new Map([
  */
 
 /**
- * `code` is a number of the original SDK. `reason` is an error code of docs/api.md, or one of
+ * `code` is a number of the original SDK. `reason` is an error code of docs/reference/errors.md, or one of
  * not_ready, unreachable, timeout, aborted, invalid_user. `definite` means that the whole call
  * changed nothing.
  */

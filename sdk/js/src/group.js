@@ -4,7 +4,7 @@ import { decodeCounters, decodeInt64 } from './int64.js'
  * @typedef {{type: 'reset', group: string, revision: number, counters: Record<string, string>}} ResetEvent
  * @typedef {{type: 'set' | 'increase' | 'decrease', group: string, key: string, value: string, revision: number, hold?: string}} UpdateEvent
  * @typedef {{type: 'delete', group: string, key: string, revision: number, expired?: true}} DeleteEvent
- * @typedef {ResetEvent | UpdateEvent | DeleteEvent} WatchEvent as docs/api.md describes it, with int64=string
+ * @typedef {ResetEvent | UpdateEvent | DeleteEvent} WatchEvent as docs/using/watches.md describes it, with int64=string
  *
  * @typedef {import('../types/index.d.ts').Int64} Int64
  * @typedef {import('../types/index.d.ts').Change} Change

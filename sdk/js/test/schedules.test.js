@@ -1,5 +1,5 @@
 // Tests the shared watch with random schedules: groups are added and removed, counters change, and
-// connections break anywhere. The fake hub has cursors as in docs/api.md. TALLY_SEED repeats a
+// connections break anywhere. The fake hub has cursors as in docs/using/watches.md. TALLY_SEED repeats a
 // schedule.
 
 import assert from 'node:assert/strict'

@@ -383,7 +383,7 @@ export interface TallyError extends Error {
   /** The original SDK's number, such as 2996 for too many calls. */
   code: number
   /**
-   * An error code of docs/api.md, or `not_ready`, `unreachable`, `timeout`, `aborted`,
+   * An error code of docs/reference/errors.md, or `not_ready`, `unreachable`, `timeout`, `aborted`,
    * `invalid_user`.
    */
   reason: string

@@ -11,15 +11,15 @@ import (
 	"tally/client"
 )
 
-// TestProgramInReadme builds the Go program in README.md and runs it against a node.
-func TestProgramInReadme(t *testing.T) {
-	readme, err := os.ReadFile("../README.md")
+// TestProgramInManual builds the program in docs/using/go.md and runs it against a node.
+func TestProgramInManual(t *testing.T) {
+	page, err := os.ReadFile("../docs/using/go.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	url, stop := startNode()
 	defer stop()
-	_, program, _ := strings.Cut(string(readme), "```go\n")
+	_, program, _ := strings.Cut(string(page), "```go\n")
 	program, _, _ = strings.Cut(program, "```")
 	program = strings.Replace(program, `"127.0.0.1:8101"`, `"`+url+`"`, 1)
 	source := filepath.Join(t.TempDir(), "main.go")
