@@ -1,7 +1,7 @@
 //go:build upgrade
 
-// Package upgrade tests that a cluster can be upgraded from an earlier build while it is used.
-// scripts/upgrade_test.sh runs it.
+// Package upgrade tests that a cluster of a release can be upgraded while it is used, and that the
+// data of a release opens in the checkout. scripts/upgrade_test.sh runs it.
 package upgrade
 
 import (
@@ -24,17 +24,57 @@ import (
 
 	"tally/client"
 	"tally/counter"
+	"tally/fsm"
 	"tally/internal/launch"
 	"tally/internal/testkit/await"
 )
 
-// TestUpgrade takes the paths of two builds of tally as arguments: an earlier one, and one that knows
-// a higher cluster level.
-func TestUpgrade(t *testing.T) {
-	older, newer := flag.Arg(0), flag.Arg(1)
+// The paths of builds of tally. The other arguments are the builds of the releases.
+var (
+	checkout  = flag.String("checkout", "", "the build of the checkout")
+	nextLevel = flag.String("next-level", "", "the same, with a higher fsm.HighestLevel")
+)
+
+// eachRelease runs a subtest for the build of each release.
+func eachRelease(t *testing.T, test func(t *testing.T, release string)) {
+	if flag.NArg() == 0 {
+		t.Fatal("no release to start from; run scripts/upgrade_test.sh")
+	}
+	t.Parallel()
+	for _, release := range flag.Args() {
+		t.Run(filepath.Base(release), func(t *testing.T) { test(t, release) })
+	}
+}
+
+// taken has the addresses of all nodes. A port that is free can belong to a stopped node of a test
+// that runs in parallel.
+var taken sync.Map
+
+// newNodes returns three nodes with ports of their own.
+func newNodes(t *testing.T, command ...string) []*launch.Node {
+	for {
+		nodes, err := launch.Nodes(t.TempDir(), 3, 0, command...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !slices.ContainsFunc(nodes, func(n *launch.Node) bool {
+			_, http := taken.LoadOrStore(n.HTTPAddr, true)
+			_, peer := taken.LoadOrStore(n.PeerAddr, true)
+			return http || peer
+		}) {
+			return nodes
+		}
+	}
+}
+
+func TestUpgrade(t *testing.T) { eachRelease(t, testUpgrade) }
+
+func testUpgrade(t *testing.T, older string) {
+	newer := *checkout
 	c := startCluster(t, older)
 	n1, n2, n3 := c.nodes[0], c.nodes[1], c.nodes[2]
 	stopLoad := c.startLoad()
+	c.tally(older, "cluster", "level", "hold")
 	oldLevel := c.status().Level
 
 	c.run(n1, newer)
@@ -47,15 +87,21 @@ func TestUpgrade(t *testing.T) {
 	c.run(n3, newer)
 	c.lead(n3)
 
-	if level := c.status().Level; level != oldLevel {
-		t.Errorf("the level has changed from %d to %d during the upgrade", oldLevel, level)
+	if oldLevel == int(fsm.HighestLevel) { // the checkout has no level to rise to
+		newer = *nextLevel
+		for _, n := range c.nodes {
+			c.run(n, newer)
+		}
+		c.run(n1, older) // all members have known the higher level, but it is not active
+		c.run(n1, newer)
 	}
-	if output, err := exec.Command(newer, "--endpoints", n1.HTTPAddr, "cluster", "level", "raise").CombinedOutput(); err != nil {
-		t.Fatalf("raise the level: %v\n%s", err, output)
+	if status := c.status(); status.Level != oldLevel || !status.LevelHeld {
+		t.Errorf("level %d was held, and after the upgrade the cluster is %+v", oldLevel, status)
 	}
+	c.tally(newer, "cluster", "level", "raise")
 	c.check()
-	if level := c.status().Level; level <= oldLevel {
-		t.Errorf("the level is %d after it was raised", level)
+	if status := c.status(); status.Level <= oldLevel || status.LevelHeld {
+		t.Errorf("level %d was raised, and the cluster is %+v", oldLevel, status)
 	}
 	c.wantRefused(n1, older)
 	c.run(n1, newer)
@@ -77,17 +123,14 @@ type cluster struct {
 }
 
 func startCluster(t *testing.T, build string) *cluster {
-	nodes, err := launch.Nodes(t.TempDir(), 3, 0, build, "serve")
-	if err != nil {
-		t.Fatal(err)
-	}
+	nodes := newNodes(t, build, "serve")
 	c := &cluster{t: t, nodes: nodes}
 	var urls []string
 	for _, n := range nodes {
 		// Snapshots are frequent, so that nodes of different builds send them to each other. The
 		// limits of users are high but not off, so that the nodes count calls for each other.
 		n.Command = append(n.Command, "--snapshot-interval", "200ms", "--snapshot-threshold", "50", "--trailing-logs", fmt.Sprint(trailingLogs),
-			"--user-mutations-max", "10000", "--user-reads-max", "10000")
+			"--user-mutations-max", "10000", "--user-reads-max", "10000", "--storage-timeout", callTimeout.String())
 		t.Cleanup(func() { _ = n.Kill() })
 		if err := n.Start(); err != nil {
 			t.Fatal(err)
@@ -107,7 +150,17 @@ func (c *cluster) connect(user string, urls []string, options ...client.Option) 
 	if err != nil {
 		c.t.Fatal(err)
 	}
+	c.t.Cleanup(func() { _ = calls.Close() })
 	return calls
+}
+
+// tally runs a command of a build. A command that calls the cluster calls the first node.
+func (c *cluster) tally(build string, args ...string) {
+	c.t.Helper()
+	cmd := exec.Command(build, append(args, "--endpoints", c.nodes[0].HTTPAddr, "--timeout", callTimeout.String())...)
+	if output, err := cmd.CombinedOutput(); err != nil {
+		c.t.Fatalf("%v: %v\n%s", cmd, err, output)
+	}
 }
 
 func (c *cluster) awaitReady(n *launch.Node) {
@@ -211,6 +264,11 @@ func (c *cluster) check() {
 	}
 	c.load.Lock()
 	defer c.load.Unlock()
+	c.awaitSameState()
+}
+
+func (c *cluster) awaitSameState() {
+	c.t.Helper()
 	await.True(c.t, "all nodes to have applied the same entries", func() bool {
 		members := c.status().Members
 		for _, m := range members {
