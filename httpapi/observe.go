@@ -62,7 +62,7 @@ func (c *call) metrics() *counter.Error {
 	// ending by sending one more byte.
 	var evicted <-chan struct{}
 	if one := connectionOf(c.r); one != nil {
-		evicted = one.evicted
+		evicted = one.Evicted
 	}
 	select {
 	case c.handler.scraping <- struct{}{}:

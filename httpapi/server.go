@@ -61,7 +61,7 @@ func Open(config ServerConfig) *Server {
 	}
 	s := &Server{listener: config.Listener, connections: newConnections(config.ConnectionsMax), tls: config.TLS, done: make(chan struct{})}
 	if config.Registerer != nil {
-		config.Registerer.MustRegister(s.connections.evicted)
+		config.Registerer.MustRegister(s.connections.Evictions)
 		if s.tls != nil {
 			config.Registerer.MustRegister(s.tls.Collectors("http")...)
 		}

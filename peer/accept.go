@@ -4,6 +4,8 @@ import (
 	"errors"
 	"net"
 	"time"
+
+	"tally/internal/connlimit"
 )
 
 // DefaultConnectionsMax is the default of Config.ConnectionsMax.
@@ -14,33 +16,12 @@ const (
 	// unfinishedPerHostMin. The limit keeps a single host from locking out the others.
 	unfinishedPerHostPart = 4
 	unfinishedPerHostMin  = 16
-
-	// Bounds of the exponential backoff after Accept fails, for example for lack of file
-	// descriptors.
-	acceptWaitMin = 5 * time.Millisecond
-	acceptWaitMax = time.Second
 )
 
 // accept accepts connections until the port is closed. It runs in its own goroutine.
 func (p *Port) accept() {
-	wait := acceptWaitMin
-	for {
-		raw, err := p.listener.Accept()
-		if err == nil {
-			wait = acceptWaitMin
-			p.accepted(raw)
-			continue
-		}
-		if p.ctx.Err() != nil {
-			return
-		}
-		p.logger.Error("cannot accept a connection", "error", err, "wait", wait)
-		select {
-		case <-time.After(wait):
-			wait = min(2*wait, acceptWaitMax)
-		case <-p.ctx.Done():
-			return
-		}
+	if err := connlimit.Accept(p.listener, p.ctx.Done(), p.logger.Error, p.accepted); err != nil {
+		p.logger.Error("cannot accept a connection", "error", err)
 	}
 }
 

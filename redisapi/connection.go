@@ -1,12 +1,11 @@
 package redisapi
 
 import (
-	"crypto/tls"
 	"math"
-	"net"
 	"strings"
-	"sync/atomic"
 	"time"
+
+	"tally/internal/connlimit"
 )
 
 const (
@@ -26,19 +25,17 @@ const (
 	pipelineTimeout = 10 * time.Millisecond
 )
 
-// busy is the value of connection.used while commands are executed.
+// busy is the value of connection.Rank while commands are executed.
 const busy = math.MaxInt64
 
 // connection reads commands and writes their replies.
 type connection struct {
-	net.Conn
+	// The rank is the time of the last activity in Unix nanoseconds, or busy. For a stranger it is
+	// the connection's ID, so strangers are evicted first; see isStranger.
+	*connlimit.Conn
 	pipeline pipeline
 	buffer   []byte
 	filled   int // bytes of an unfinished command at the beginning of buffer
-	// used orders connections for eviction, lowest first. It is the time of the last activity in
-	// Unix nanoseconds, or busy. For a stranger it is the connection's ID, so strangers are evicted
-	// first; see isStranger.
-	used atomic.Int64
 }
 
 func (c *connection) serve() {
@@ -48,10 +45,10 @@ func (c *connection) serve() {
 	c.pipeline.authenticate() // succeeds without a token if the node requires none
 	for c.receive() {
 		if c.pipeline.authenticated {
-			c.used.Store(busy)
+			c.Rank.Store(busy)
 		}
 		if !c.execute() || !c.send() {
-			c.abort()
+			c.Abort()
 			return
 		}
 		if !c.pipeline.isStranger() {
@@ -69,21 +66,12 @@ func (c *connection) serve() {
 	}
 }
 
-func (c *connection) markIdle() { c.used.Store(time.Now().UnixNano()) }
-
-// abort closes the connection at once. With TLS, Close would wait for a client that does not read.
-func (c *connection) abort() {
-	conn := c.Conn
-	if encrypted, ok := conn.(*tls.Conn); ok {
-		conn = encrypted.NetConn()
-	}
-	_ = conn.Close()
-}
+func (c *connection) markIdle() { c.Rank.Store(time.Now().UnixNano()) }
 
 // linger closes the writing side of the connection, and discards what the client still sends. If a
 // connection is closed with unread bytes, the client can lose the last replies.
 func (c *connection) linger() {
-	if half, ok := c.Conn.(interface{ CloseWrite() error }); !ok || half.CloseWrite() != nil {
+	if half, ok := c.Conn.Conn.(interface{ CloseWrite() error }); !ok || half.CloseWrite() != nil {
 		return
 	}
 	end := time.Now().Add(lingerTimeout)
@@ -198,8 +186,8 @@ func (c *connection) send() bool {
 		return true
 	}
 	// A write counts as idle time. Otherwise clients that do not read could fill the port.
-	if c.used.CompareAndSwap(busy, time.Now().UnixNano()) {
-		defer c.used.Store(busy)
+	if c.Rank.CompareAndSwap(busy, time.Now().UnixNano()) {
+		defer c.Rank.Store(busy)
 	}
 	_ = c.SetWriteDeadline(time.Now().Add(writeTimeout))
 	select {

@@ -16,6 +16,7 @@ import (
 
 	"tally/counter"
 	"tally/identity"
+	"tally/internal/connlimit"
 	"tally/internal/fair"
 )
 
@@ -58,37 +59,30 @@ type Server struct {
 	commandNames string // sorted, for the error about an unknown command
 	scans        *scans
 	transactions *fair.Shares // bytes of large transactions
-	evicted      prometheus.Counter
+	connections  *connlimit.Set
+	lastID       int64 // of the newest connection; only open uses it
 
 	ctx     context.Context // cancelled to abort backend calls
 	cancel  context.CancelFunc
 	closing chan struct{} // closed when no more commands are read
 	serving sync.WaitGroup
 	err     error // why accepting ended; valid after serving.Wait
-
-	mu          sync.Mutex
-	connections map[*connection]struct{}
-	lastID      int64
 }
 
 // Open starts a server. The caller must call Shutdown.
 func Open(config Config) *Server {
-	s := &Server{config: config, commands: commands(), scans: newScans(), closing: make(chan struct{}), connections: map[*connection]struct{}{}}
+	s := &Server{config: config, commands: commands(), scans: newScans(), closing: make(chan struct{})}
 	s.commandNames = strings.Join(slices.Sorted(maps.Keys(s.commands)), " ")
 	s.transactions = fair.NewShares(transactionsBytesMax, userTransactionsBytesMax)
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	s.evicted = prometheus.NewCounter(prometheus.CounterOpts{Name: "tally_redis_connections_evicted_total", Help: "Connections closed because there were more than allowed."})
-	config.Registerer.MustRegister(s.evicted, prometheus.NewGaugeFunc(
+	s.connections = connlimit.NewSet(config.ConnectionsMax, "tally_redis_connections_evicted_total")
+	config.Registerer.MustRegister(s.connections.Evictions, prometheus.NewGaugeFunc(
 		prometheus.GaugeOpts{Name: "tally_redis_connections_open", Help: "Open connections of Redis clients."},
-		func() float64 {
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			return float64(len(s.connections))
-		}))
+		func() float64 { return float64(s.connections.Len()) }))
 	if config.TLS != nil {
 		s.config.Listener = tls.NewListener(config.Listener, config.TLS)
 	}
-	s.serving.Go(s.accept)
+	s.serving.Go(func() { s.err = connlimit.Accept(s.config.Listener, s.closing, config.Logger.Warn, s.open) })
 	return s
 }
 
@@ -101,72 +95,21 @@ func (s *Server) Err() error {
 	return s.err
 }
 
-func (s *Server) accept() {
-	const retryDelay = 100 * time.Millisecond
-	for {
-		conn, err := s.config.Listener.Accept()
-		switch {
-		case err == nil:
-			s.open(conn)
-		case errors.Is(err, net.ErrClosed):
-			select {
-			case <-s.closing:
-			default:
-				s.err = err
-			}
-			return
-		default: // for example too many open files
-			s.config.Logger.Warn("cannot accept a connection", "error", err)
-			select {
-			case <-time.After(retryDelay):
-			case <-s.closing:
-				return
-			}
-		}
-	}
-}
-
 // open serves a new connection. If there are too many, it closes one.
 func (s *Server) open(conn net.Conn) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	s.lastID++
-	c := &connection{Conn: conn, pipeline: pipeline{server: s, session: session{id: s.lastID, connected: time.Now()}}}
-	c.used.Store(busy - 1) // the new connection is closed only if all others are busy
-	s.connections[c] = struct{}{}
-	if s.config.ConnectionsMax > 0 && len(s.connections) > s.config.ConnectionsMax {
-		s.evictLocked()
-	}
+	added := s.connections.Add(conn, busy-1) // the new connection is closed only if all others are busy
+	c := &connection{Conn: added, pipeline: pipeline{server: s, session: session{id: s.lastID, connected: time.Now()}}}
 	if s.config.Authenticate == nil {
-		c.used.Store(time.Now().UnixNano())
+		c.Rank.Store(time.Now().UnixNano())
 	} else {
-		c.used.Store(s.lastID)
+		c.Rank.Store(s.lastID)
 	}
 	s.serving.Go(func() {
-		defer s.close(c)
+		defer s.connections.Remove(conn)
+		defer conn.Close()
 		c.serve()
 	})
-}
-
-// evictLocked closes the oldest connection of a stranger, or else the one that has been idle
-// longest.
-func (s *Server) evictLocked() {
-	var idlest *connection
-	for c := range s.connections {
-		if idlest == nil || c.used.Load() < idlest.used.Load() {
-			idlest = c
-		}
-	}
-	s.evicted.Inc()
-	delete(s.connections, idlest)
-	idlest.abort()
-}
-
-func (s *Server) close(c *connection) {
-	_ = c.Close()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.connections, c)
 }
 
 // Shutdown stops reading commands, waits until those in progress are answered or ctx ends, and closes
@@ -174,12 +117,10 @@ func (s *Server) close(c *connection) {
 func (s *Server) Shutdown(ctx context.Context) {
 	close(s.closing)
 	_ = s.config.Listener.Close()
-	s.mu.Lock()
-	for c := range s.connections {
+	for c := range s.connections.All {
 		_ = c.SetReadDeadline(time.Now()) // unblocks connections that wait for a command
 		_ = c.SetWriteDeadline(time.Now().Add(drainTimeout))
 	}
-	s.mu.Unlock()
 	stop := context.AfterFunc(ctx, s.abort)
 	s.serving.Wait()
 	stop()
@@ -189,10 +130,8 @@ func (s *Server) Shutdown(ctx context.Context) {
 // abort cuts off commands in progress.
 func (s *Server) abort() {
 	s.cancel()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for c := range s.connections {
-		c.abort()
+	for c := range s.connections.All {
+		c.Abort()
 	}
 }
 
