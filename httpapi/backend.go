@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"context"
+	"errors"
 	"io"
 
 	"tally/counter"
@@ -45,4 +46,11 @@ type Backend interface {
 	// Ready returns the checks that decide whether the node is ready for reads, or for writes too.
 	// It is ready if all are OK.
 	Ready(writes bool) []counter.Check
+}
+
+// serviceBackend adds the method of service.Backend that the HTTP API never uses.
+type serviceBackend struct{ Backend }
+
+func (serviceBackend) ReadGroups(context.Context, counter.Caller, []string, []string, bool) ([]counter.Reading, error) {
+	return nil, errors.ErrUnsupported
 }

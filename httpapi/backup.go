@@ -1,23 +1,28 @@
 package httpapi
 
 import (
+	"context"
+	"io"
 	"net/http"
 
 	"tally/counter"
+	"tally/httpapi/internal/encode"
+	"tally/identity"
+	"tally/service"
 )
 
 // backup sends the state of the node as a file. Its length is not known in advance. If the backup
 // cannot be completed, the connection is closed, so that the client notices.
 func (c *call) backup() *counter.Error {
-	ctx, cancel := c.context()
-	defer cancel()
-	write, err := c.handler.config.Backend.Backup(ctx, c.query.stale)
+	write, err := service.Administer(c.r.Context(), c.handler.service, &c.caller, identity.Backup, func(ctx context.Context) (func(io.Writer) error, error) {
+		return c.handler.config.Backend.Backup(ctx, c.query.stale)
+	})
 	if err != nil {
-		return c.asError(err)
+		return err
 	}
 	header := c.w.Header()
-	header["Cache-Control"] = noStore
-	header["Content-Type"] = binaryType
+	header["Cache-Control"] = encode.NoStore
+	header["Content-Type"] = encode.BinaryType
 	c.status = http.StatusOK
 	c.boundWrite()
 	c.w.WriteHeader(c.status)
@@ -25,7 +30,7 @@ func (c *call) backup() *counter.Error {
 		return nil
 	}
 	if err := write(pacedWriter{c}); err != nil {
-		c.handler.config.Logger.Warn("a backup was interrupted", "request_id", c.requestID, "error", err)
+		c.handler.config.Logger.Warn("a backup was interrupted", "request_id", c.caller.RequestID, "error", err)
 		panic(http.ErrAbortHandler)
 	}
 	c.handler.metrics.backedUp.SetToCurrentTime()

@@ -1,8 +1,6 @@
 package httpapi
 
 import (
-	"context"
-	"errors"
 	"net/http"
 	"net/url"
 	"runtime/debug"
@@ -13,7 +11,11 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"tally/counter"
+	"tally/httpapi/internal/decode"
+	"tally/httpapi/internal/original"
+	"tally/httpapi/internal/watching"
 	"tally/identity"
+	"tally/service"
 )
 
 // call is one request with its reply. Calls are pooled, so the backend must never receive a pointer
@@ -25,38 +27,34 @@ type call struct {
 	r       *http.Request
 
 	// The parts of the request, in decoding order.
-	requestID      string
-	principal      identity.Principal // zero if the route needs no credentials
-	caller         counter.Caller     // the principal for the backend
-	keyChanges     uint64             // Handler.keyChanges, read before the caller was authenticated
-	group, key, id string             // the parameters of the path, decoded
-	file           string             // name of the requested console file
+	caller         service.Caller // without a principal if the route needs no credentials
+	group, key, id string         // the parameters of the path, decoded
+	file           string         // name of the requested console file
 	condition      counter.Condition
-	timeout        time.Duration // how long the backend may take
 	idempotencyKey string
 	query          query
-	body           *body
-	bodyBytes      int64 // bytes taken from Handler.bodies for a large body
+	body           *decode.Body
+	bodyBytes      int64 // bytes taken from service.Budgets.Bodies for a large body
 
 	// The reply.
 	out    []byte
 	status int // 0 until the reply has begun
 
 	// watchReply is set if the request is a watch. It writes the reply after the call has ended.
-	watchReply *watchReply
+	watchReply *watching.Reply
 }
 
 // serve answers one request. A watch is served after its call has returned to the pool,
 // so that waiting watches keep no calls in memory.
 func (h *Handler) serve(ec echo.Context, rt *route, observer routeMetrics) {
 	if w := h.serveCall(ec, rt, observer); w != nil {
-		w.serve()
+		w.Serve()
 		setBusy(ec.Request(), false) // the client could delay net/http's last write by not reading
 	}
 }
 
-// serveCall replies to a request, or returns the watchReply that will.
-func (h *Handler) serveCall(ec echo.Context, rt *route, observer routeMetrics) *watchReply {
+// serveCall replies to a request, or returns the watching.Reply that will.
+func (h *Handler) serveCall(ec echo.Context, rt *route, observer routeMetrics) *watching.Reply {
 	started := time.Now()
 	c := h.calls.Get().(*call)
 	c.route, c.w, c.r = rt, ec.Response().Writer, ec.Request()
@@ -71,7 +69,7 @@ func (h *Handler) serveCall(ec echo.Context, rt *route, observer routeMetrics) *
 	}()
 	defer c.releaseBody() // deferred separately, because the function above may panic again
 	if err := c.run(ec); err != nil {
-		c.delayRefusal(err)
+		service.DelayRefusal(c.r.Context(), err, func() { setBusy(c.r, false) })
 		c.replyError(err)
 	}
 	return c.watchReply
@@ -87,8 +85,10 @@ func (c *call) run(ec echo.Context) *counter.Error {
 	if err := c.handler.cors.admit(c.w.Header(), c.r); err != nil {
 		return err
 	}
-	if err := c.admitCaller(); err != nil {
-		return err
+	if c.route.action != anyone {
+		if err := c.handler.service.Admit(&c.caller, c.route.action, c.authenticate); err != nil {
+			return err
+		}
 	}
 	if err := c.decodePath(ec); err != nil {
 		return err
@@ -115,11 +115,11 @@ func (c *call) run(ec echo.Context) *counter.Error {
 // identifyRequest takes the request ID from the client if it is valid, or makes one.
 func (c *call) identifyRequest() {
 	if ids := c.r.Header["X-Request-Id"]; len(ids) == 1 && validRequestID(ids[0]) {
-		c.requestID = ids[0]
+		c.caller.RequestID = ids[0]
 	} else {
-		c.requestID = c.handler.requestIDPrefix + strconv.FormatUint(c.handler.requestIDs.Add(1), 10)
+		c.caller.RequestID = c.handler.requestIDPrefix + strconv.FormatUint(c.handler.requestIDs.Add(1), 10)
 	}
-	c.w.Header()["X-Request-Id"] = []string{c.requestID}
+	c.w.Header()["X-Request-Id"] = []string{c.caller.RequestID}
 }
 
 // validRequestID accepts visible ASCII only, so that an ID cannot break log lines
@@ -133,29 +133,9 @@ func validRequestID(id string) bool {
 	return id != "" && len(id) <= counter.RequestIDBytesMax
 }
 
-// admitCaller authenticates the caller and checks that its role allows the route's
-// action. The routes' handlers check the permission for each group. There are no later
-// checks: a node trusts the requests that other nodes forward.
-func (c *call) admitCaller() *counter.Error {
-	if c.route.action == anyone {
-		return nil
-	}
-	c.keyChanges = c.handler.keyChanges.Load()
-	principal, err := c.authenticate()
-	if err != nil {
-		return c.asError(err)
-	}
-	if err := principal.Check(c.route.action); err != nil {
-		return err
-	}
-	c.principal = principal
-	c.caller = counter.Caller{User: principal.User, Limited: principal.Limited}
-	return nil
-}
-
 func (c *call) authenticate() (identity.Principal, error) {
 	if c.route.original {
-		return originalCall{c}.authenticate()
+		return original.Authenticate(c.r, c.handler.config.AuthenticateOriginal, c.handler.config.Authenticate)
 	}
 	return c.handler.config.Authenticate(c.r.Header)
 }
@@ -186,35 +166,16 @@ func (c *call) decodePath(ec echo.Context) *counter.Error {
 	return nil
 }
 
-// context limits how long the backend may take for this request.
-func (c *call) context() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(c.r.Context(), c.timeout)
-}
-
-// asError returns the *counter.Error in err. Any other error is a bug in the server:
-// it is logged, and the client is told only that there was one.
-func (c *call) asError(err error) *counter.Error {
-	if known, ok := errors.AsType[*counter.Error](err); ok && known != nil {
-		return known
-	}
-	c.handler.config.Logger.Error("backend returned an unknown error", "route", c.route.name, "request_id", c.requestID, "error", err)
-	return internalError()
-}
-
-func internalError() *counter.Error {
-	return counter.Errorf(counter.Internal, "the server has a bug; its log has the details under this request ID")
-}
-
 // panicked ends a call whose handler panicked.
 func (c *call) panicked(fault any) {
 	if fault == http.ErrAbortHandler {
 		panic(fault)
 	}
-	c.handler.config.Logger.Error("handler panicked", "route", c.route.name, "request_id", c.requestID, "panic", fault, "stack", string(debug.Stack()))
+	c.handler.config.Logger.Error("handler panicked", "route", c.route.name, "request_id", c.caller.RequestID, "panic", fault, "stack", string(debug.Stack()))
 	if c.status != 0 {
 		panic(http.ErrAbortHandler) // closes the connection, so that half a reply does not look complete
 	}
-	c.replyError(internalError())
+	c.replyError(service.Bug(&c.caller))
 }
 
 // release returns the call to the pool, unless its buffers have grown too large.
@@ -223,7 +184,7 @@ func (c *call) release() {
 	if c.body.Cap() > keepBytesMax || cap(c.out) > keepBytesMax {
 		return
 	}
-	c.body.reset()
+	c.body.Reset()
 	*c = call{handler: c.handler, body: c.body, out: c.out[:0]}
 	c.handler.calls.Put(c)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"tally/identity"
+	"tally/service"
 	"tally/watch"
 )
 
@@ -19,13 +20,16 @@ const (
 	DefaultWatchInterval  = 20 * time.Millisecond
 	// TopicGroups matches the IDs of community topics in Tencent Cloud Chat, which have no
 	// counters.
-	TopicGroups = "*@TOPIC#*"
+	TopicGroups = service.TopicGroups
 )
 
 // Config is what a Handler needs. Backend is required; the zero value of every
 // other field is a sensible default.
 type Config struct {
 	Backend Backend
+	// Service admits the requests. Nil means one that is made from Backend, Hub, RequestTimeout,
+	// UserOperationsMax, UserWatchersMax and RefuseGroups. The last three have no other use.
+	Service *service.Service
 	Logger  hclog.Logger
 	// Registerer registers the metrics of this package. Nil means none.
 	Registerer prometheus.Registerer
@@ -57,7 +61,7 @@ type Config struct {
 	// Authenticate identifies the caller from the request header. Its errors are *counter.Error.
 	// Nil means identity.None. The node then also restricts web pages; see AllowedHosts.
 	Authenticate func(http.Header) (identity.Principal, error)
-	// AuthenticateOriginal identifies a caller of the Tencent Cloud Chat API (original.go) from the
+	// AuthenticateOriginal identifies a caller of the Tencent Cloud Chat API from the
 	// request's query. If it is nil, Authenticate is used instead.
 	AuthenticateOriginal func(url.Values) (identity.Principal, error)
 	// AllowedHosts lists the accepted Host header names, in addition to localhost, IP addresses,
@@ -90,8 +94,11 @@ func (c Config) withDefaults() (Config, error) {
 	if c.WatchInterval == 0 {
 		c.WatchInterval = DefaultWatchInterval
 	}
-	if c.RefuseGroups == nil {
-		c.RefuseGroups = []string{TopicGroups}
+	if c.Service == nil {
+		c.Service = service.New(service.Config{
+			Backend: serviceBackend{c.Backend}, Hub: c.Hub, RequestTimeout: c.RequestTimeout, Refuse: service.RefuseGroups(c.RefuseGroups),
+			UserOperationsMax: c.UserOperationsMax, UserWatchersMax: c.UserWatchersMax, Logger: c.Logger,
+		})
 	}
 	return c, nil
 }

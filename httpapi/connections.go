@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"time"
 
+	"tally/httpapi/internal/watching"
 	"tally/internal/connlimit"
 )
 
@@ -19,8 +20,8 @@ type connections struct{ *connlimit.Set }
 
 // connection is one open connection. It is stored in the context of each of its requests.
 type connection struct {
-	*connlimit.Conn       // its rank is 1 while it is busy, and otherwise 0
-	pacer           pacer // shared by the connection's long polls
+	*connlimit.Conn                // its rank is 1 while it is busy, and otherwise 0
+	pacer           watching.Pacer // shared by the connection's long polls
 }
 
 type connectionKey struct{}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"tally/counter"
+	"tally/httpapi/internal/decode"
 )
 
 // CORS header values: what cross-origin pages may send and read (see the Fetch standard).
@@ -60,22 +61,13 @@ func (c *cors) allowed(origin string) bool {
 		return true
 	}
 	colon := strings.LastIndexByte(origin, ':')
-	return colon > 0 && isDigits(origin[colon+1:]) && c.anyPort[origin[:colon]]
+	return colon > 0 && decode.IsDigits(origin[colon+1:]) && c.anyPort[origin[:colon]]
 }
 
 // ofMember reports whether origin belongs to a cluster member. A page served by a member, such as
 // the console, can already send that member any request, so allowing it here grants nothing new.
 func (c *cors) ofMember(origin string) bool {
 	return origin != "" && slices.ContainsFunc(c.members(), func(url string) bool { return originOf(url) == origin })
-}
-
-func isDigits(text string) bool {
-	for i := range len(text) {
-		if text[i] < '0' || text[i] > '9' {
-			return false
-		}
-	}
-	return text != ""
 }
 
 // admit adds the CORS headers for an allowed origin. It returns an error for a state-changing

@@ -1,8 +1,8 @@
 package httpapi
 
 import (
-	"tally/counter"
 	"tally/identity"
+	"tally/service"
 )
 
 // Anyone is the action of routes that need no credentials.
@@ -29,5 +29,5 @@ func OriginOf(url string) string { return originOf(url) }
 
 // TakeReplies counts bytes as unread replies of a user.
 func (h *Handler) TakeReplies(user string, bytes int64) {
-	h.replies.Take(counter.Caller{User: user, Limited: true}, bytes)
+	_ = h.service.Replies.Take(&service.Caller{Principal: identity.Principal{User: user, Limited: true}}, bytes)
 }

@@ -13,38 +13,34 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/labstack/echo/v4"
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"tally/counter"
+	"tally/httpapi/internal/decode"
+	"tally/httpapi/internal/watching"
 	"tally/identity"
-	"tally/internal/fair"
+	"tally/internal/hint"
+	"tally/service"
 )
 
 // Handler serves the HTTP API. It starts no goroutines and is safe for concurrent use.
 type Handler struct {
-	config      Config
-	echo        *echo.Echo
-	cors        *cors
-	hosts       hosts // nil if callers need credentials
-	metrics     *metrics
-	scrape      http.Handler  // GET /metrics, nil if there is no such route
-	scraping    chan struct{} // holds a value while scrape runs
-	unsupported []counter.Pattern
+	config   Config
+	service  *service.Service
+	watching *watching.Server
+	echo     *echo.Echo
+	cors     *cors
+	hosts    hosts // nil if callers need credentials
+	metrics  *metrics
+	scrape   http.Handler  // GET /metrics, nil if there is no such route
+	scraping chan struct{} // holds a value while scrape runs
 
 	// A generated request ID consists of a random per-process prefix and a sequence number.
 	requestIDPrefix string
 	requestIDs      atomic.Uint64
 
-	bodies   *fair.Shares // bytes of large bodies
-	watchers *fair.Shares // watched groups
-	replies  *fair.Shares // bytes of large replies with events or holds
-
-	encodingLocks [256]sync.Mutex // indexed by one byte of the hash of the user; see appendChangesInTurn
-
-	keyChanges atomic.Uint64 // how often KeysChanged was called
-
-	calls   sync.Pool // of *call
-	buffers sync.Pool // of *[]byte, for replies to watches
+	calls sync.Pool // of *call
 }
 
 // New returns the handler of the API. It fails if the configuration is invalid.
@@ -53,11 +49,7 @@ func New(config Config) (*Handler, error) {
 	if err != nil {
 		return nil, err
 	}
-	h := &Handler{
-		config: config, requestIDPrefix: randomPrefix(),
-		bodies: fair.NewShares(bodiesBytesMax, userBodiesBytesMax), watchers: fair.NewShares(0, int64(config.UserWatchersMax)),
-		replies: fair.NewShares(0, userRepliesBytesMax),
-	}
+	h := &Handler{config: config, service: config.Service, requestIDPrefix: randomPrefix()}
 	if h.cors, err = newCORS(config.CORSOrigins, config.Backend.MemberURLs); err != nil {
 		return nil, err
 	}
@@ -67,11 +59,10 @@ func New(config Config) (*Handler, error) {
 			return nil, err
 		}
 	}
-	if h.metrics, err = newMetrics(config.Registerer, h); err != nil {
+	var watchMetrics []prometheus.Collector
+	h.watching, watchMetrics = watching.NewServer(watching.Config{Service: h.service, Interval: config.WatchInterval, ClusterID: config.ClusterID, Authenticate: h.config.Authenticate})
+	if h.metrics, err = newMetrics(config.Registerer, h.service.Bodies, watchMetrics); err != nil {
 		return nil, err
-	}
-	for _, text := range config.RefuseGroups {
-		h.unsupported = append(h.unsupported, counter.ParsePattern(text))
 	}
 	if config.Gatherer != nil {
 		h.scraping = make(chan struct{}, 1)
@@ -81,9 +72,8 @@ func New(config Config) (*Handler, error) {
 		})
 	}
 	h.calls.New = func() any {
-		return &call{handler: h, body: new(body)}
+		return &call{handler: h, body: new(decode.Body)}
 	}
-	h.buffers.New = func() any { return new([]byte) }
 	h.echo = echo.New()
 	h.echo.IPExtractor = echo.ExtractIPDirect()
 	h.echo.HTTPErrorHandler = h.serveUnrouted
@@ -92,6 +82,9 @@ func New(config Config) (*Handler, error) {
 	}
 	return h, nil
 }
+
+// CheckGroup returns why the group can have no counters, nil if it can.
+func (h *Handler) CheckGroup(group string) *counter.Error { return h.service.CheckGroup(group) }
 
 // randomPrefix makes the request IDs of this process differ from those of all others.
 func randomPrefix() string {
@@ -161,12 +154,12 @@ func (h *Handler) serveUnrouted(err error, c echo.Context) {
 }
 
 func (c *call) notFound() *counter.Error {
-	return counter.Errorf(counter.RouteNotFound, "there is nothing at %s; GET / shows examples, and GET /openapi.yaml lists all paths", shorten(c.r.URL.Path))
+	return counter.Errorf(counter.RouteNotFound, "there is nothing at %s; GET / shows examples, and GET /openapi.yaml lists all paths", hint.Shorten(c.r.URL.Path))
 }
 
 func (c *call) methodNotAllowed() *counter.Error {
 	c.w.Header()["Allow"] = []string{c.route.allow}
-	return counter.Errorf(counter.MethodNotAllowed, "the path does not take %s; it takes %s", shorten(c.r.Method), c.route.allow)
+	return counter.Errorf(counter.MethodNotAllowed, "the path does not take %s; it takes %s", hint.Shorten(c.r.Method), c.route.allow)
 }
 
 // ServeHTTP answers one request.

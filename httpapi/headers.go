@@ -1,13 +1,13 @@
 package httpapi
 
 import (
-	"mime"
 	"net/http"
 	"strconv"
 	"strings"
 	"time"
 
 	"tally/counter"
+	"tally/httpapi/internal/decode"
 )
 
 // decodeHeaders reads the headers that change what a request means. Such a header is an
@@ -75,16 +75,15 @@ func parseETag(lines []string) (revision uint64, ok bool) {
 		return 0, false
 	}
 	text := strings.TrimSpace(lines[0])
-	if len(text) < 3 || text[0] != '"' || text[len(text)-1] != '"' || !isDigits(text[1:len(text)-1]) {
+	if len(text) < 3 || text[0] != '"' || text[len(text)-1] != '"' || !decode.IsDigits(text[1:len(text)-1]) {
 		return 0, false
 	}
 	revision, err := strconv.ParseUint(text[1:len(text)-1], 10, 64)
 	return revision, err == nil
 }
 
-// decodeTimeout sets c.timeout to Config.RequestTimeout, or to X-Tally-Timeout if that is shorter.
+// decodeTimeout reads X-Tally-Timeout.
 func (c *call) decodeTimeout() *counter.Error {
-	c.timeout = c.handler.config.RequestTimeout
 	lines, given := c.r.Header["X-Tally-Timeout"]
 	if !given {
 		return nil
@@ -93,11 +92,7 @@ func (c *call) decodeTimeout() *counter.Error {
 	if err != nil || timeout <= 0 || len(lines) > 1 {
 		return counter.Errorf(counter.InvalidRequest, "X-Tally-Timeout takes one positive duration, such as 500ms or 2s").WithParam("X-Tally-Timeout")
 	}
-	if c.caller.UnderLimit() {
-		// Otherwise a user could fill the queues with calls that end before the limit refuses them.
-		timeout = max(timeout, counter.RefusalDelay)
-	}
-	c.timeout = min(c.timeout, timeout)
+	c.caller.Timeout = timeout
 	return nil
 }
 
@@ -124,53 +119,4 @@ func (c *call) checkIdempotencyKey(keys []string) *counter.Error {
 		return counter.Errorf(counter.InvalidRequest, "the idempotency key is empty; send 1 to %d characters", counter.IdempotencyKeyCharactersMax)
 	}
 	return counter.CheckIdempotencyKey(keys[0])
-}
-
-// checkContentType returns an error unless the headers declare the body as plain JSON.
-func checkContentType(header http.Header) *counter.Error {
-	if encoding := header.Get("Content-Encoding"); encoding != "" && !strings.EqualFold(encoding, "identity") {
-		return counter.Errorf(counter.UnsupportedMediaType, "the body is encoded as %s; send it without Content-Encoding", shorten(encoding)).WithParam("Content-Encoding")
-	}
-	contentType := header.Get("Content-Type")
-	if contentType == "application/json" {
-		return nil
-	}
-	mediaType, parameters, err := mime.ParseMediaType(contentType)
-	charset := parameters["charset"]
-	if err != nil || mediaType != "application/json" || charset != "" && !strings.EqualFold(charset, "utf-8") {
-		return counter.Errorf(counter.UnsupportedMediaType, "the body is said to be %s; add the header \"Content-Type: application/json\"", shorten(contentType)).WithParam("Content-Type")
-	}
-	return nil
-}
-
-// wantsPlainText reports whether the client prefers text/plain to JSON.
-func wantsPlainText(header http.Header) bool { return prefers(header, "text/plain") }
-
-// prefers reports whether the client prefers a media type to JSON (RFC 9110, 12.5.1).
-func prefers(header http.Header, wanted string) bool {
-	lines := header["Accept"]
-	if len(lines) == 0 || len(lines) == 1 && lines[0] == "*/*" {
-		return false
-	}
-	var other, json, anything float64
-	for _, item := range strings.Split(strings.Join(lines, ","), ",") {
-		mediaType, parameters, err := mime.ParseMediaType(item)
-		if err != nil {
-			continue
-		}
-		quality := 1.0
-		if q, err := strconv.ParseFloat(parameters["q"], 64); err == nil {
-			quality = q
-		}
-		switch mediaType {
-		case wanted:
-			other = quality
-		case "application/json":
-			json = quality
-		case "application/*", "*/*":
-			anything = max(anything, quality)
-		}
-	}
-	// An explicit type wins a tie with a wildcard, as in "text/plain, */*".
-	return other > json && other >= anything
 }

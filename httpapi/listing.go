@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"encoding/base64"
 	"strconv"
-	"time"
 
 	"tally/counter"
-	"tally/identity"
+	"tally/httpapi/internal/encode"
+	"tally/internal/hint"
 )
 
 // Limits of GET /v1/groups.
@@ -21,22 +21,13 @@ func (c *call) listGroups() *counter.Error {
 	if c.query.prefix != nil {
 		prefix = *c.query.prefix
 	}
-	verbs := []identity.Verb{identity.List}
-	if c.query.counters {
-		verbs = append(verbs, identity.Read)
-	}
-	if err := c.checkPrefix(prefix, verbs...); err != nil {
-		return err
-	}
 	after, err := c.listedBefore()
 	if err != nil {
 		return err
 	}
-	ctx, cancel := c.context()
-	defer cancel()
-	page, failure := c.handler.config.Backend.List(ctx, prefix, after, cmp.Or(c.query.limit, listLimit), c.query.counters)
-	if failure != nil {
-		return c.asError(failure)
+	page, err := c.handler.service.List(c.r.Context(), &c.caller, prefix, after, cmp.Or(c.query.limit, listLimit), c.query.counters)
+	if err != nil {
+		return err
 	}
 	c.out = appendGroups(c.out, &page, c.query.quoted)
 	return c.replyJSON()
@@ -57,13 +48,8 @@ func (c *call) listedBefore() (group string, err *counter.Error) {
 
 // notACursor returns the error for an invalid page cursor.
 func notACursor(text string) *counter.Error {
-	return counter.Errorf(counter.InvalidRequest, "%s is not a cursor; send \"next\" of an earlier reply unchanged", shorten(text)).WithParam("cursor")
+	return counter.Errorf(counter.InvalidRequest, "%s is not a cursor; send \"next\" of an earlier reply unchanged", hint.Shorten(text)).WithParam("cursor")
 }
-
-// deleteCountersMax limits a request to delete groups. After deleting this many counters, it
-// stops at the end of the current group. Each deleted counter is an event, and watchers must
-// keep up.
-const deleteCountersMax = 1000
 
 // deleteGroups deletes the first groups with a prefix, in one batch. The client repeats the
 // request with the cursor of the reply until there are no more.
@@ -72,40 +58,17 @@ func (c *call) deleteGroups() *counter.Error {
 	if err != nil {
 		return err
 	}
-	if err := c.checkPrefix(prefix, identity.Delete); err != nil {
-		return err
-	}
 	after, err := c.listedBefore()
 	if err != nil {
 		return err
 	}
-	ctx, cancel := c.context()
-	defer cancel()
-	limit := min(cmp.Or(c.query.limit, listLimitMax), c.operationsMax())
-	page, failure := c.handler.config.Backend.List(ctx, prefix, after, limit, false)
-	if failure != nil {
-		return c.asError(failure)
+	page, quota, err := c.handler.service.DeleteGroups(c.r.Context(), &c.caller, prefix, after, cmp.Or(c.query.limit, listLimitMax))
+	if err != nil {
+		return err
 	}
-	m := counter.Mutation{Batch: true}
-	for counters := 0; len(m.Operations) < len(page.Groups) && counters < deleteCountersMax; {
-		g := &page.Groups[len(m.Operations)]
-		m.Operations = append(m.Operations, counter.Operation{Kind: counter.Delete, Group: g.Group, All: true})
-		counters += g.Size
-	}
-	revision := page.Revision
-	if len(m.Operations) > 0 {
-		deadline, _ := ctx.Deadline()
-		c.timeout = time.Until(deadline) // listing and deleting share one timeout
-		result, err := c.propose(&m)
-		if err != nil {
-			return err
-		}
-		revision = result.Revision
-	}
-	page.More = page.More || len(m.Operations) < len(page.Groups)
-	page.Groups = page.Groups[:len(m.Operations)]
+	encode.SetQuota(c.w.Header(), quota)
 	c.out = append(c.out, `{"revision":`...)
-	c.out = strconv.AppendUint(c.out, revision, 10)
+	c.out = strconv.AppendUint(c.out, page.Revision, 10)
 	c.out = append(c.out, `,"deletedGroups":`...)
 	c.out = strconv.AppendInt(c.out, int64(len(page.Groups)), 10)
 	c.out = append(appendNext(c.out, &page), "}\n"...)
@@ -127,17 +90,6 @@ func (c *call) deletedPrefix() (string, *counter.Error) {
 	}
 }
 
-// checkPrefix returns an error unless the caller is allowed each verb on every group whose ID
-// begins with prefix.
-func (c *call) checkPrefix(prefix string, verbs ...identity.Verb) *counter.Error {
-	for _, verb := range verbs {
-		if err := c.principal.CheckPrefix(verb, prefix); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // appendGroups appends {"revision","groups","next"}. "next" is absent if there are no more.
 func appendGroups(out []byte, page *counter.GroupPage, quoted bool) []byte {
 	out = append(out, `{"revision":`...)
@@ -148,14 +100,14 @@ func appendGroups(out []byte, page *counter.GroupPage, quoted bool) []byte {
 			out = append(out, ',')
 		}
 		out = append(out, `{"group":`...)
-		out = appendString(out, g.Group)
+		out = encode.AppendString(out, g.Group)
 		out = append(out, `,"size":`...)
 		out = strconv.AppendInt(out, int64(g.Size), 10)
 		out = append(out, `,"modRevision":`...)
 		out = strconv.AppendUint(out, g.ModRevision, 10)
 		if g.Counters != nil {
-			out = appendCounters(out, g.Counters, quoted)
-			out = appendExpires(out, g.Counters, g.Expires)
+			out = encode.AppendCounters(out, g.Counters, quoted)
+			out = encode.AppendExpires(out, g.Counters, g.Expires)
 		}
 		out = append(out, '}')
 	}
@@ -167,7 +119,7 @@ func appendNext(out []byte, page *counter.GroupPage) []byte {
 	if !page.More {
 		return out
 	}
-	return appendStringField(out, "next", encodeListCursor(page.Groups[len(page.Groups)-1].Group))
+	return encode.AppendStringField(out, "next", encodeListCursor(page.Groups[len(page.Groups)-1].Group))
 }
 
 // The cursor of a listing is the last group ID that the client has, in base64, so

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"tally/service"
+
 	"github.com/prometheus/client_golang/prometheus"
 )
 
@@ -14,19 +16,10 @@ type metrics struct {
 	requests *prometheus.CounterVec
 	seconds  *prometheus.HistogramVec
 	inFlight prometheus.Gauge
-	polls    watchMetrics
-	streams  watchMetrics
-	dropped  prometheus.Counter
 	backedUp prometheus.Gauge
 }
 
-// watchMetrics are the metrics of long polls or of streams.
-type watchMetrics struct {
-	open    prometheus.Gauge
-	replies prometheus.Counter
-}
-
-func newMetrics(registerer prometheus.Registerer, h *Handler) (*metrics, error) {
+func newMetrics(registerer prometheus.Registerer, bodies *service.Budget, others []prometheus.Collector) (*metrics, error) {
 	m := &metrics{
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "tally_http_requests_total",
@@ -41,28 +34,19 @@ func newMetrics(registerer prometheus.Registerer, h *Handler) (*metrics, error) 
 			Name: "tally_http_requests_in_flight",
 			Help: "Requests in progress, without watches that wait for events.",
 		}),
-		dropped: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "tally_http_streams_dropped_total",
-			Help: "Streams closed because the client did not read.",
-		}),
 		backedUp: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "tally_http_last_backup_time_seconds",
 			Help: "When this node last sent a complete backup, as Unix time. 0 if it has not since its start. The client may have failed to save it.",
 		}),
 	}
-	open := prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "tally_http_watches_open", Help: "Open watches, by form (poll or stream)."}, []string{"form"})
-	replies := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "tally_http_watch_replies_total", Help: "Replies with events, by form. A stream has many."}, []string{"form"})
-	for form, figures := range map[string]*watchMetrics{"poll": &m.polls, "stream": &m.streams} {
-		*figures = watchMetrics{open: open.WithLabelValues(form), replies: replies.WithLabelValues(form)}
-	}
-	bodies := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+	bodyBytes := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "tally_http_body_bytes",
 		Help: "Bytes of bodies over 4 KiB whose requests are in progress.",
-	}, func() float64 { return float64(h.bodies.Total()) })
+	}, func() float64 { return float64(bodies.Total()) })
 	if registerer == nil {
 		return m, nil
 	}
-	for _, collector := range []prometheus.Collector{m.requests, m.seconds, m.inFlight, open, replies, m.dropped, m.backedUp, bodies} {
+	for _, collector := range append(others, m.requests, m.seconds, m.inFlight, m.backedUp, bodyBytes) {
 		if err := registerer.Register(collector); err != nil {
 			return nil, err
 		}

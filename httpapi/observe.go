@@ -7,6 +7,7 @@ import (
 
 	"tally/counter"
 	"tally/docs"
+	"tally/httpapi/internal/encode"
 )
 
 // The routes about this process.
@@ -98,7 +99,7 @@ func (b *bufferedReply) Write(data []byte) (int, error) {
 var openAPI = []byte(docs.OpenAPI)
 
 func (c *call) openapi() *counter.Error {
-	return c.replyWith(http.StatusOK, yamlType, openAPI)
+	return c.replyWith(http.StatusOK, encode.YAMLType, openAPI)
 }
 
 // welcome replies with commands to paste into a terminal.

@@ -5,10 +5,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 	"unicode/utf8"
 
 	"tally/counter"
+	"tally/httpapi/internal/decode"
+	"tally/httpapi/internal/watching"
+	"tally/internal/hint"
 )
 
 // query holds the decoded query parameters of a request.
@@ -24,10 +26,7 @@ type query struct {
 	counters bool // counters=true
 	all      bool // all=true
 
-	groups []string        // group=, in the order of the request
-	named  map[string]bool // the elements of groups
-	after  *position       // nil if there is none
-	wait   *time.Duration  // nil if there is none
+	watch watching.Query
 }
 
 // decode reads the query of a URL. Parameters that are not in taken are errors. Only
@@ -47,7 +46,7 @@ func (q *query) decode(raw string, taken []string) *counter.Error {
 			return counter.Errorf(counter.InvalidRequest, "the query has a %% that is not followed by two hexadecimal digits")
 		}
 		if !slices.Contains(taken, name) {
-			return counter.Errorf(counter.InvalidRequest, "unknown query parameter %s; %s", shorten(name), suggest(name, taken)).WithParam(printable(name))
+			return counter.Errorf(counter.InvalidRequest, "unknown query parameter %s; %s", hint.Shorten(name), hint.Suggest(name, taken)).WithParam(hint.Printable(name))
 		}
 		if name != "key" && name != "group" && slices.Contains(seen, name) {
 			return counter.Errorf(counter.InvalidRequest, "the query parameter %q is given twice; give it once", name).WithParam(name)
@@ -82,11 +81,11 @@ func (q *query) set(name, value string) *counter.Error {
 	case "limit":
 		return q.setLimit(value)
 	case "group":
-		return q.addGroup(value)
+		return q.watch.AddGroup(value)
 	case "after":
-		return q.setAfter(value)
+		return q.watch.SetAfter(value)
 	case "wait":
-		return q.setWait(value)
+		return q.watch.SetWait(value)
 	case "contenttype":
 		return choose(new(bool), value, "json", "")
 	case "sdkappid", "identifier", "usersig", "random":
@@ -98,14 +97,14 @@ func (q *query) set(name, value string) *counter.Error {
 // choose sets *chosen to true if value is yes or one of alsoYes, and to false if it is no.
 func choose(chosen *bool, value, yes, no string, alsoYes ...string) *counter.Error {
 	if value != yes && value != no && !slices.Contains(alsoYes, value) {
-		return counter.Errorf(counter.InvalidRequest, "%s is neither %q nor %q", shorten(value), yes, no)
+		return counter.Errorf(counter.InvalidRequest, "%s is neither %q nor %q", hint.Shorten(value), yes, no)
 	}
 	*chosen = value != no
 	return nil
 }
 
 func (q *query) addKey(key string) (err *counter.Error) {
-	q.keys, err = appendKey(q.keys, key)
+	q.keys, err = decode.AppendKey(q.keys, key)
 	return err
 }
 
@@ -120,14 +119,8 @@ func (q *query) setPrefix(prefix string) *counter.Error {
 func (q *query) setLimit(text string) *counter.Error {
 	limit, err := strconv.Atoi(text)
 	if err != nil || limit < 1 || limit > listLimitMax {
-		return counter.Errorf(counter.InvalidRequest, "%s is not a number from 1 to %d", shorten(text), listLimitMax)
+		return counter.Errorf(counter.InvalidRequest, "%s is not a number from 1 to %d", hint.Shorten(text), listLimitMax)
 	}
 	q.limit = limit
 	return nil
-}
-
-// printable returns a name from the request in a form that is safe in an error.
-func printable(name string) string {
-	const bytesMax = 60
-	return strings.ToValidUTF8(name[:min(len(name), bytesMax)], "\uFFFD")
 }

@@ -1,38 +1,22 @@
 package httpapi
 
 import (
-	"io"
 	"net/http"
 	"strconv"
 	"time"
 
 	"tally/counter"
+	"tally/httpapi/internal/encode"
+	"tally/httpapi/internal/original"
+	"tally/identity"
 )
 
-// A client has writeTimeout to read each piece of a reply. So a slow client gets even a
-// long reply, and one that does not read loses its connection.
-const (
-	writeTimeout  = 10 * time.Second
-	pieceBytesMax = 64 << 10
-)
-
-// Header values that all replies share. Nothing changes them.
-var (
-	jsonType    = []string{"application/json"}
-	problemType = []string{"application/problem+json"}
-	streamType  = []string{"text/event-stream"}
-	textType    = []string{"text/plain; charset=utf-8"}
-	binaryType  = []string{"application/octet-stream"}
-	yamlType    = []string{"application/yaml"}
-	noStore     = []string{"no-store"} // a cached counter would be wrong
-)
-
-func (c *call) replyJSON() *counter.Error { return c.reply(http.StatusOK, jsonType) }
+func (c *call) replyJSON() *counter.Error { return c.reply(http.StatusOK, encode.JSONType) }
 
 // replyText adds a newline to the text in c.out and sends it.
 func (c *call) replyText(status int) *counter.Error {
 	c.out = append(c.out, '\n')
-	return c.reply(status, textType)
+	return c.reply(status, encode.TextType)
 }
 
 // reply sends c.out. It always returns nil, because a client that has disconnected
@@ -44,7 +28,7 @@ func (c *call) reply(status int, contentType []string) *counter.Error {
 // replyWith is like reply, but sends body.
 func (c *call) replyWith(status int, contentType []string, body []byte) *counter.Error {
 	header := c.w.Header()
-	header["Cache-Control"] = noStore
+	header["Cache-Control"] = encode.NoStore
 	if contentType != nil {
 		header["Content-Type"] = contentType
 		header["Content-Length"] = []string{strconv.Itoa(len(body))}
@@ -56,26 +40,41 @@ func (c *call) replyWith(status int, contentType []string, body []byte) *counter
 	c.boundWrite()
 	c.w.WriteHeader(status)
 	if len(body) > 0 && c.r.Method != http.MethodHead {
-		_ = writePieces(c.w, body, c.boundWrite)
+		_ = encode.WritePieces(c.w, body, c.boundWrite)
 	}
 	return nil
-}
-
-// writePieces writes a reply in pieces, and calls bound before each piece except the first.
-func writePieces(w io.Writer, reply []byte, bound func()) error {
-	for len(reply) > pieceBytesMax {
-		if _, err := w.Write(reply[:pieceBytesMax]); err != nil {
-			return err
-		}
-		reply = reply[pieceBytesMax:]
-		bound()
-	}
-	_, err := w.Write(reply)
-	return err
 }
 
 // boundWrite sets the write deadline. The error is ignored, because only the
 // ResponseWriters of tests have no deadlines.
 func (c *call) boundWrite() {
-	_ = http.NewResponseController(c.w).SetWriteDeadline(time.Now().Add(writeTimeout))
+	_ = http.NewResponseController(c.w).SetWriteDeadline(time.Now().Add(encode.WriteTimeout))
+}
+
+// replyError replies with an error as application/problem+json, or in Tencent's format on the
+// Tencent-compatible routes.
+func (c *call) replyError(e *counter.Error) {
+	info := e.Code.Info()
+	header := c.w.Header()
+	switch info.Status {
+	case http.StatusServiceUnavailable, http.StatusTooManyRequests:
+		header["Retry-After"] = []string{strconv.FormatInt(encode.RetryAfterSeconds(e.RetryAfter), 10)}
+	case http.StatusUnauthorized:
+		header["Www-Authenticate"] = []string{identity.Challenge(c.r.Header)}
+	}
+	encode.SetQuota(c.w.Header(), e.Quota)
+	if e.Replayed {
+		header["Idempotent-Replayed"] = []string{"true"}
+	}
+	if c.route.original {
+		// The status is 200. The metrics record the error's usual status instead, so that failures
+		// remain visible.
+		c.out = original.AppendError(c.out[:0], e, c.body, c.r.URL)
+		_ = c.replyJSON()
+		c.status = info.Status
+		return
+	}
+	definite := info.Definite || c.route.class == reads // a read never changes anything
+	c.out = encode.AppendProblem(c.out[:0], e, definite, c.query.quoted, c.caller.RequestID)
+	_ = c.reply(info.Status, encode.ProblemType)
 }

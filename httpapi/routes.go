@@ -4,6 +4,8 @@ import (
 	"net/http"
 
 	"tally/counter"
+	"tally/httpapi/internal/original"
+	"tally/httpapi/internal/watching"
 	"tally/identity"
 )
 
@@ -46,7 +48,7 @@ type route struct {
 	conditional bool
 	// watches is set if the route waits for events. Such routes exist only if Config.Hub is set.
 	watches bool
-	// original is set if the route uses Tencent Cloud Chat's credentials and errors (original.go).
+	// original is set if the route uses Tencent Cloud Chat's credentials and errors (package original).
 	original bool
 	handle   func(*call) *counter.Error
 
@@ -87,9 +89,9 @@ func routes() []route {
 		{name: "listGroups", method: GET, path: "/v1/groups", action: identity.ListGroups, class: reads, query: q("prefix", "limit", "cursor", "counters", "int64"), handle: (*call).listGroups},
 		{name: "deleteGroups", method: DELETE, path: "/v1/groups", action: identity.DeleteGroups, class: administers, query: q("prefix", "all", "limit", "cursor"), handle: (*call).deleteGroups},
 
-		{name: "watchGroup", method: GET, path: group + "/watch", action: identity.WatchCounters, class: reads, watches: true, query: q("after", "wait", "key", "int64"), handle: (*call).watchGroup},
-		{name: "watchGroups", method: GET, path: "/v1/watch", action: identity.WatchCounters, class: reads, watches: true, query: q("group", "prefix", "cursor", "wait", "int64"), handle: (*call).watchGroups},
-		{name: "watchGroupsByBody", method: POST, path: "/v1/watch", action: identity.WatchCounters, class: reads, watches: true, body: batchBody, query: q("wait", "int64"), handle: (*call).watchGroupsByBody},
+		{name: "watchGroup", method: GET, path: group + "/watch", action: identity.WatchCounters, class: reads, watches: true, query: q("after", "wait", "key", "int64"), handle: watchRoute((*watching.Call).WatchGroup)},
+		{name: "watchGroups", method: GET, path: "/v1/watch", action: identity.WatchCounters, class: reads, watches: true, query: q("group", "prefix", "cursor", "wait", "int64"), handle: watchRoute((*watching.Call).WatchGroups)},
+		{name: "watchGroupsByBody", method: POST, path: "/v1/watch", action: identity.WatchCounters, class: reads, watches: true, body: batchBody, query: q("wait", "int64"), handle: watchRoute((*watching.Call).WatchGroupsByBody)},
 
 		{name: "backup", method: GET, path: "/v1/backup", action: identity.Backup, class: reads, query: q("consistency"), handle: (*call).backup},
 		{name: "readCluster", method: GET, path: "/v1/cluster", action: identity.SeeCluster, class: reads, handle: (*call).readCluster},
@@ -98,9 +100,9 @@ func routes() []route {
 		{name: "transferLeadership", method: POST, path: "/v1/cluster/leader", action: identity.ChangeCluster, class: administers, body: optionalBody, handle: (*call).transferLeadership},
 		{name: "changeLevel", method: POST, path: "/v1/cluster/level", action: identity.ChangeCluster, class: administers, body: optionalBody, handle: (*call).changeLevel},
 
-		{name: "originalUpdate", method: POST, path: tencent + "/update_group_counter", action: identity.CallOriginal, class: mutates, body: untypedBody, query: originalQuery, original: true, handle: original(originalCall.update)},
-		{name: "originalGet", method: POST, path: tencent + "/get_group_counter", action: identity.CallOriginal, class: reads, body: untypedBody, query: originalQuery, original: true, handle: original(originalCall.get)},
-		{name: "originalDelete", method: POST, path: tencent + "/delete_group_counter", action: identity.CallOriginal, class: mutates, body: untypedBody, query: originalQuery, original: true, handle: original(originalCall.delete)},
+		{name: "originalUpdate", method: POST, path: tencent + "/update_group_counter", action: identity.CallOriginal, class: mutates, body: untypedBody, query: originalQuery, original: true, handle: originalRoute(original.Update)},
+		{name: "originalGet", method: POST, path: tencent + "/get_group_counter", action: identity.CallOriginal, class: reads, body: untypedBody, query: originalQuery, original: true, handle: originalRoute(original.Get)},
+		{name: "originalDelete", method: POST, path: tencent + "/delete_group_counter", action: identity.CallOriginal, class: mutates, body: untypedBody, query: originalQuery, original: true, handle: originalRoute(original.Delete)},
 
 		{name: "livez", method: GET, path: "/livez", action: anyone, class: reads, handle: (*call).livez},
 		{name: "readyz", method: GET, path: "/readyz", action: anyone, class: reads, query: q("verbose"), handle: (*call).readyForReads},

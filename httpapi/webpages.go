@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"tally/counter"
+	"tally/internal/hint"
 )
 
 // hosts are the host names under which clients may call a node that needs no credentials, in
@@ -46,7 +47,7 @@ func (h hosts) check(header string) *counter.Error {
 	if _, err := netip.ParseAddr(host); err == nil {
 		return nil
 	}
-	return counter.Errorf(counter.WrongHost, "this node is not known as %s; call it by its IP address, or start it with --allowed-host and this name", shorten(host)).WithParam("Host")
+	return counter.Errorf(counter.WrongHost, "this node is not known as %s; call it by its IP address, or start it with --allowed-host and this name", hint.Shorten(host)).WithParam("Host")
 }
 
 // admitPage protects nodes without access control from web pages. Such a node treats every caller

@@ -107,7 +107,7 @@ func (c *connection) deadline() time.Time {
 	case c.filled > 0:
 		return time.Now().Add(commandTimeout)
 	default:
-		return p.principal.Expires
+		return p.caller.Principal.Expires
 	}
 }
 

@@ -12,5 +12,6 @@
 //	protocol.go     the encoding of commands and replies
 //	server.go       the listener and its connections
 //
-// It decides nothing about counters and never repeats a change that may have been made.
+// It decides nothing about counters or permissions: package service does. It never repeats a change
+// that may have been made.
 package redisapi

@@ -1,11 +1,11 @@
 package redisapi
 
 import (
-	"context"
 	"errors"
-	"time"
+	"fmt"
 
 	"tally/counter"
+	"tally/service"
 )
 
 // pipeline executes the commands of one connection in order. Clients can send many commands before
@@ -102,21 +102,11 @@ func (p *pipeline) parseChange(command *command, arguments []string) (change, er
 	if err != nil {
 		return c, err
 	}
-	if limit := p.operationsMax(); len(c.operations) > limit {
-		return c, counter.Errorf(counter.InvalidRequest, "%s may name at most %d keys", command.name, limit)
-	}
-	m := counter.Mutation{Operations: c.operations}
-	if err := m.Check(); err != nil {
+	if err := p.server.service.Check(&p.caller, &counter.Mutation{Operations: c.operations}); err != nil {
+		if err.Code == counter.BodyTooLarge {
+			err.Detail = fmt.Sprintf("%s may name at most %d keys", command.name, p.operationsMax())
+		}
 		return c, err
-	}
-	for i := range c.operations {
-		o := &c.operations[i]
-		if err := p.server.config.CheckGroup(o.Group); err != nil {
-			return c, err
-		}
-		if err := p.principal.CheckOperation(o); err != nil {
-			return c, err
-		}
 	}
 	return c, nil
 }
@@ -129,12 +119,7 @@ func (p *pipeline) commandBytesMax() int {
 	return CommandBytesMax
 }
 
-func (p *pipeline) operationsMax() int {
-	if limit := p.server.config.UserOperationsMax; limit > 0 && p.caller().UnderLimit() {
-		return min(limit, counter.BatchOperationsMax)
-	}
-	return counter.BatchOperationsMax
-}
+func (p *pipeline) operationsMax() int { return p.server.service.OperationsMax(&p.caller) }
 
 // add queues a change for the transaction or the next flush.
 func (p *pipeline) add(c change) {
@@ -183,21 +168,14 @@ func (p *pipeline) apply(all changes) {
 // propose asks the backend to apply a mutation.
 func (p *pipeline) propose(m *counter.Mutation) (counter.Result, *counter.Error) {
 	if p.halted != nil {
-		return counter.Result{}, p.server.asError(p.halted)
+		return counter.Result{}, p.server.service.Classify(&p.caller, p.halted)
 	}
-	m.Caller, m.RequestID = p.caller(), p.name
-	ctx, cancel := p.context()
-	defer cancel()
 	p.current = false
-	result, failure := p.server.config.Backend.Propose(ctx, m)
-	if failure == nil {
-		return result, nil
-	}
-	err := p.server.asError(failure)
-	if !err.Definite() {
+	result, err := p.server.service.Change(p.server.ctx, &p.caller, m)
+	if err != nil && !err.Definite() {
 		p.halt(counter.Errorf(counter.Overloaded, "an earlier command of this connection may still take effect; this one changed nothing; repeat it on a new connection"))
 	}
-	return counter.Result{}, err
+	return result, err
 }
 
 // replyAll appends the replies to changes, given the outcomes of all their operations.
@@ -244,19 +222,13 @@ func (p *pipeline) fail(err error) {
 		word = "NOAUTH"
 	case failure.Code == counter.Forbidden:
 		word = "NOPERM"
-	case isTemporary(failure):
+	case service.IsTemporary(failure):
 		word = "TRYAGAIN"
 	}
 	if word == "TRYAGAIN" && p.halted == nil {
 		p.refused(failure)
 	}
 	p.out = appendError(p.out, word, failure.Detail)
-}
-
-// isTemporary reports whether the same command may succeed later.
-func isTemporary(err *counter.Error) bool {
-	status := err.Code.Info().Status
-	return status == 429 || status >= 500
 }
 
 // refused handles the refusal of a command that may succeed later. Some clients then repeat the
@@ -267,24 +239,9 @@ func (p *pipeline) refused(failure *counter.Error) {
 	if p.pipelined {
 		p.halt(errAfterRefusal())
 	}
-	if failure.Code == counter.RateLimited {
-		p.wait(counter.RefusalDelay)
-	}
+	service.DelayRefusal(p.server.ctx, failure, p.markIdle)
 }
 
 func errAfterRefusal() error {
 	return counter.Errorf(counter.Overloaded, "an earlier command of this pipeline was refused; this one changed nothing; repeat both on a new connection")
-}
-
-// wait waits for delay, or until the server stops.
-func (p *pipeline) wait(delay time.Duration) {
-	select {
-	case <-time.After(delay):
-	case <-p.server.ctx.Done():
-	}
-}
-
-// context limits how long the backend may take for a command.
-func (p *pipeline) context() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(p.server.ctx, p.server.config.RequestTimeout)
 }

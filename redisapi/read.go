@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"tally/counter"
-	"tally/identity"
 )
 
 // readGroups returns counters of groups at one revision, all counters if keys is nil.
@@ -13,27 +12,12 @@ import (
 // reads waits until this node has applied everything that was acknowledged when they arrived.
 // The others then read its state directly.
 func (p *pipeline) readGroups(groups []string, keys ...string) ([]counter.Reading, error) {
-	if limit := p.operationsMax(); len(groups) > limit {
-		return nil, counter.Errorf(counter.InvalidRequest, "a read may name at most %d keys", limit)
+	readings, err := p.server.service.ReadGroups(p.server.ctx, &p.caller, groups, keys, p.stale, p.current)
+	if err != nil {
+		return nil, err
 	}
-	for _, group := range groups {
-		if err := p.server.config.CheckGroup(group); err != nil {
-			return nil, err
-		}
-		if err := p.principal.CheckGroup(identity.Read, group); err != nil {
-			return nil, err
-		}
-	}
-	for _, key := range keys {
-		if err := counter.CheckKey(key); err != nil {
-			return nil, err
-		}
-	}
-	ctx, cancel := p.context()
-	defer cancel()
-	readings, err := p.server.config.Backend.ReadGroups(ctx, p.caller(), groups, keys, p.stale || p.current)
-	p.current = p.current || err == nil && !p.stale
-	return readings, err
+	p.current = p.current || !p.stale
+	return readings, nil
 }
 
 func (p *pipeline) read(group string, keys ...string) (counter.Reading, error) {

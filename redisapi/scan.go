@@ -8,7 +8,6 @@ import (
 	"sync"
 
 	"tally/counter"
-	"tally/identity"
 )
 
 const (
@@ -87,14 +86,9 @@ func (p *pipeline) scan(a []string) error {
 		return errors.New("a pattern has at most " + strconv.Itoa(patternBytesMax) + " bytes")
 	}
 	prefix, _, _ := strings.Cut(pattern, "*")
-	if err := p.principal.CheckPrefix(identity.List, prefix); err != nil {
-		return err
-	}
-	ctx, cancel := p.context()
-	defer cancel()
-	page, err := p.server.config.Backend.List(ctx, prefix, after, int(min(max(count, 1), scanMax)), false)
-	if err != nil {
-		return err
+	page, refusal := p.server.service.List(p.server.ctx, &p.caller, prefix, after, int(min(max(count, 1), scanMax)), false)
+	if refusal != nil {
+		return refusal
 	}
 	next := uint64(0)
 	if page.More {

@@ -17,7 +17,7 @@ import (
 	"tally/counter"
 	"tally/identity"
 	"tally/internal/connlimit"
-	"tally/internal/fair"
+	"tally/service"
 )
 
 // Backend is the node behind the server. cluster.Node describes the methods.
@@ -27,8 +27,22 @@ type Backend interface {
 	List(ctx context.Context, prefix, after string, limit int, counters bool) (counter.GroupPage, error)
 }
 
+// serviceBackend adds the methods of service.Backend that no command uses.
+type serviceBackend struct{ Backend }
+
+func (serviceBackend) Read(context.Context, counter.Caller, string, []string, bool) (counter.Reading, error) {
+	return counter.Reading{}, errors.ErrUnsupported
+}
+
+func (serviceBackend) Holds(context.Context, counter.Caller, string, string, int) (counter.HoldPage, error) {
+	return counter.HoldPage{}, errors.ErrUnsupported
+}
+
 // Config is what a Server needs. All fields are required unless their comment says otherwise.
 type Config struct {
+	// Service admits the commands. Nil means one that is made from Backend, CheckGroup,
+	// UserOperationsMax and RequestTimeout, which have no other use.
+	Service *service.Service
 	Backend Backend
 	// Listener accepts the clients' connections. The server closes it.
 	Listener net.Listener
@@ -55,10 +69,10 @@ type Config struct {
 // Server owns a listener, its connections, and their goroutines.
 type Server struct {
 	config       Config
+	service      *service.Service
 	commands     map[string]*command
 	commandNames string // sorted, for the error about an unknown command
 	scans        *scans
-	transactions *fair.Shares // bytes of large transactions
 	connections  *connlimit.Set
 	lastID       int64 // of the newest connection; only open uses it
 
@@ -71,9 +85,14 @@ type Server struct {
 
 // Open starts a server. The caller must call Shutdown.
 func Open(config Config) *Server {
-	s := &Server{config: config, commands: commands(), scans: newScans(), closing: make(chan struct{})}
+	if config.Service == nil {
+		config.Service = service.New(service.Config{
+			Backend: serviceBackend{config.Backend}, Refuse: config.CheckGroup,
+			UserOperationsMax: config.UserOperationsMax, RequestTimeout: config.RequestTimeout, Logger: config.Logger,
+		})
+	}
+	s := &Server{config: config, service: config.Service, commands: commands(), scans: newScans(), closing: make(chan struct{})}
 	s.commandNames = strings.Join(slices.Sorted(maps.Keys(s.commands)), " ")
-	s.transactions = fair.NewShares(transactionsBytesMax, userTransactionsBytesMax)
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.connections = connlimit.NewSet(config.ConnectionsMax, "tally_redis_connections_evicted_total")
 	config.Registerer.MustRegister(s.connections.Evictions, prometheus.NewGaugeFunc(
@@ -133,13 +152,4 @@ func (s *Server) abort() {
 	for c := range s.connections.All {
 		c.Abort()
 	}
-}
-
-// asError returns the *counter.Error in err. Any other error is a bug in the server.
-func (s *Server) asError(err error) *counter.Error {
-	if known, ok := errors.AsType[*counter.Error](err); ok && known != nil {
-		return known
-	}
-	s.config.Logger.Error("backend returned an unknown error", "error", err)
-	return counter.Errorf(counter.Internal, "the server has a bug; its log has the details")
 }

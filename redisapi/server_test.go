@@ -474,3 +474,31 @@ func newUUIDv7() string {
 	ms := time.Now().UnixMilli()
 	return fmt.Sprintf("%08x-%04x-7000-8000-%012x", ms>>16, ms&0xffff, lastUUID.Add(1))
 }
+
+// TestPipelinedReadsOfUsersAreLinearizable: the backend counts a local read as a stale one.
+func TestPipelinedReadsOfUsersAreLinearizable(t *testing.T) {
+	backend := newMemory()
+	addr, _ := start(t, backend, func(c *redisapi.Config) {
+		c.Authenticate = func(user string) (identity.Principal, error) {
+			return identity.Principal{User: user, Role: identity.RoleUser, Limited: true}, nil
+		}
+	})
+	dial(t, addr).do("AUTH ann\nGET a\nGET a\nREADONLY\nGET a")
+	if got := fmt.Sprint(backend.stale); got != "[false false true]" {
+		t.Errorf("stale reads: %s", got)
+	}
+}
+
+// noOutcomes is a backend with a bug.
+type noOutcomes struct{ *memory }
+
+func (noOutcomes) Propose(context.Context, *counter.Mutation) (counter.Result, error) {
+	return counter.Result{}, nil
+}
+
+func TestMissingOutcomesAreUnknown(t *testing.T) {
+	addr, _ := start(t, noOutcomes{newMemory()})
+	if got := dial(t, addr).do("INCR a"); !strings.HasPrefix(got, "-UNKNOWN") {
+		t.Errorf("got %s", got)
+	}
+}

@@ -8,6 +8,7 @@ import (
 
 	"tally/counter"
 	"tally/identity"
+	"tally/service"
 )
 
 // session is the state that a connection keeps between commands.
@@ -15,11 +16,10 @@ type session struct {
 	id        int64
 	connected time.Time
 	protocol  version
-	name      string // from CLIENT SETNAME; the request ID in the log
-	stale     bool   // READONLY was sent
+	stale     bool // READONLY was sent
 
-	authenticated bool // principal is valid
-	principal     identity.Principal
+	authenticated bool           // caller.Principal is valid
+	caller        service.Caller // its RequestID is the name from CLIENT SETNAME
 	token         string
 	refusedToken  error // why token was refused
 
@@ -42,10 +42,6 @@ func (s *session) countCommand() error {
 		return counter.Errorf(counter.Unauthenticated, "too many commands without a valid token; connect again, and begin with AUTH <token>")
 	}
 	return nil
-}
-
-func (s *session) caller() counter.Caller {
-	return counter.Caller{User: s.principal.User, Limited: s.principal.Limited}
 }
 
 // AUTH [user] token
@@ -83,7 +79,7 @@ func (p *pipeline) signIn(a []string) error {
 // sign in again.
 func (p *pipeline) authenticate() {
 	if p.server.config.Authenticate == nil {
-		p.authenticated, p.principal = true, identity.Principal{Role: identity.RoleAdmin}
+		p.authenticated, p.caller.Principal = true, identity.Principal{Role: identity.RoleAdmin}
 		return
 	}
 	if p.token == "" {
@@ -91,7 +87,7 @@ func (p *pipeline) authenticate() {
 	}
 	principal, err := p.server.config.Authenticate(p.token)
 	p.closed = p.closed || p.authenticated && err != nil
-	p.authenticated, p.principal, p.refusedToken = err == nil, principal, err
+	p.authenticated, p.caller.Principal, p.refusedToken = err == nil, principal, err
 }
 
 // HELLO [2 | 3 [AUTH user token] [SETNAME name]]
@@ -159,7 +155,7 @@ func (p *pipeline) setName(name string) error {
 	if len(name) > counter.RequestIDBytesMax || strings.ContainsFunc(name, unusual) {
 		return fmt.Errorf("a name has at most %d visible ASCII characters and no spaces", counter.RequestIDBytesMax)
 	}
-	p.name = strings.Clone(name)
+	p.caller.RequestID = strings.Clone(name)
 	return nil
 }
 
@@ -169,11 +165,11 @@ func (p *pipeline) client(a []string) error {
 	case "ID":
 		p.out = appendInt(p.out, p.id)
 	case "GETNAME":
-		if p.name == "" {
+		if p.caller.RequestID == "" {
 			p.out = p.protocol.appendNull(p.out)
 			break
 		}
-		p.out = appendText(p.out, p.name)
+		p.out = appendText(p.out, p.caller.RequestID)
 	case "SETNAME":
 		if len(a) != 2 {
 			return errors.New("CLIENT SETNAME takes a name")

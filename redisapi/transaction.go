@@ -5,25 +5,20 @@ import (
 	"strings"
 
 	"tally/counter"
+	"tally/service"
 )
 
-// The memory that a transaction takes beyond smallTransactionBytes counts towards the node's
-// budget, transactionsBytesMax. For a rate-limited user, it also counts towards
-// userTransactionsBytesMax.
-const (
-	smallTransactionBytes    = 16 << 10
-	transactionsBytesMax     = 64 << 20
-	userTransactionsBytesMax = 8 << 20
-)
+// The memory that a transaction takes beyond smallTransactionBytes counts towards a budget.
+const smallTransactionBytes = 16 << 10
 
 // transaction has the changes between MULTI and EXEC. They are applied together or not at all.
 type transaction struct {
 	changes changes
 	failed  bool // a command was refused, so EXEC will fail
 
-	caller counter.Caller // the sender of MULTI; the session forgets it when the token expires
+	caller service.Caller // the sender of MULTI; the session forgets it when the token expires
 	bytes  int64          // memory of changes
-	taken  int64          // bytes reserved in Server.transactions
+	taken  int64          // bytes reserved in service.Budgets.Transactions
 }
 
 func (t *transaction) add(p *pipeline, c change) {
@@ -34,9 +29,9 @@ func (t *transaction) add(p *pipeline, c change) {
 	}
 	bytes := t.bytes + c.bytes()
 	if more := bytes - smallTransactionBytes - t.taken; more > 0 {
-		if !p.server.transactions.Take(t.caller, more) {
+		if err := p.server.service.Transactions.Take(&t.caller, more); err != nil {
 			t.failed = true
-			p.fail(counter.Errorf(counter.Overloaded, "too many large transactions are open, of all callers or of yours; send this one again later, or in smaller parts"))
+			p.fail(err)
 			return
 		}
 		t.taken += more
@@ -49,7 +44,7 @@ func (t *transaction) add(p *pipeline, c change) {
 // endTransaction frees the transaction, if there is one.
 func (p *pipeline) endTransaction() {
 	if t := p.transaction; t != nil && t.taken > 0 {
-		p.server.transactions.Release(t.caller, t.taken)
+		p.server.service.Transactions.Release(&t.caller, t.taken)
 	}
 	p.transaction = nil
 }
@@ -58,7 +53,7 @@ func (p *pipeline) multi([]string) error {
 	if p.transaction != nil {
 		return errors.New("MULTI calls cannot be nested")
 	}
-	p.transaction = &transaction{caller: p.caller()}
+	p.transaction = &transaction{caller: p.caller}
 	p.out = appendStatus(p.out, "OK")
 	return nil
 }
@@ -98,7 +93,7 @@ func (p *pipeline) commit(idempotencyKey string) error {
 	var outcomes []counter.Outcome
 	if t.changes.size > 0 {
 		result, err := p.propose(&counter.Mutation{Operations: t.changes.operations(), Batch: true, IdempotencyKey: idempotencyKey})
-		if err != nil && err.Definite() && !isTemporary(err) {
+		if err != nil && err.Definite() && !service.IsTemporary(err) {
 			p.out = appendError(p.out, "EXECABORT", err.Detail)
 			return nil
 		}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/http"
 	"os"
 	"strings"
 
@@ -45,7 +44,7 @@ func (c *Config) validateCallers() error {
 	if err := httpapi.CheckOriginsAndHosts(c.CORSOrigins, c.AllowedHosts); err != nil {
 		return err
 	}
-	_, err := c.authenticate()
+	_, err := c.verifier()
 	return err
 }
 
@@ -107,9 +106,8 @@ func (c *Config) peerTLS() tlsfiles.Files {
 	return tlsfiles.Files{CA: c.PeerTLSCA, Cert: c.PeerTLSCert, Key: c.PeerTLSKey}
 }
 
-// authenticate reads the key files and returns the function that authenticates clients of the HTTP
-// API. The function is nil for IdentityNone, as httpapi.Config requires.
-func (c *Config) authenticate() (func(http.Header) (identity.Principal, error), error) {
+// verifier reads the key files and returns the verifier of tokens, or nil for IdentityNone.
+func (c *Config) verifier() (*identity.Verifier, error) {
 	switch c.Identity {
 	case IdentityNone:
 		if c.JWTSecretFile != "" || len(c.JWTKeyFiles) > 0 || c.JWTIssuer != "" || c.JWTAudience != "" {
@@ -121,11 +119,7 @@ func (c *Config) authenticate() (func(http.Header) (identity.Principal, error), 
 		if err != nil {
 			return nil, err
 		}
-		verifier, err := identity.NewVerifier(identity.Config{Keys: keys, Issuer: c.JWTIssuer, Audience: c.JWTAudience, Now: c.Clock})
-		if err != nil {
-			return nil, err
-		}
-		return verifier.Authenticate, nil
+		return identity.NewVerifier(identity.Config{Keys: keys, Issuer: c.JWTIssuer, Audience: c.JWTAudience, Now: c.Clock})
 	}
 	return nil, fmt.Errorf("identity %q is unknown; use none or jwt", c.Identity)
 }

@@ -24,6 +24,7 @@ import (
 	"tally/internal/tlsfiles"
 	"tally/peer"
 	"tally/redisapi"
+	"tally/service"
 	"tally/storage"
 	"tally/watch"
 )
@@ -42,6 +43,7 @@ type Node struct {
 	accepts connectionLimits
 	machine *fsm.Machine
 	cluster *cluster.Node
+	service *service.Service
 	handler *httpapi.Handler
 	callers atomic.Pointer[callers]
 	server  *httpapi.Server
@@ -225,23 +227,32 @@ func (n *Node) serve(listener, redis net.Listener) error {
 		return err
 	}
 	n.callers.Store(callers)
-	handler, err := httpapi.New(httpapi.Config{
-		Backend:           between(n.config.Between.Backend, httpapi.Backend(n.cluster)),
+	backend := between(n.config.Between.Backend, httpapi.Backend(n.cluster))
+	n.service = service.New(service.Config{
+		Backend:           hookedBackend{backend, n.cluster},
 		Hub:               n.hub,
-		WatchInterval:     n.config.WatchInterval,
+		RequestTimeout:    n.config.RequestTimeout,
+		Refuse:            service.RefuseGroups(n.config.RefuseGroups),
 		UserOperationsMax: n.config.UserOperationsMax,
 		UserWatchersMax:   n.config.UserWatchersMax,
-		Logger:            n.config.Logger.Named("httpapi"),
-		Registerer:        n.config.Metrics,
-		Gatherer:          n.config.gatherer(),
-		RequestTimeout:    n.config.RequestTimeout,
-		CORSOrigins:       n.config.CORSOrigins,
-		RefuseGroups:      n.config.RefuseGroups,
-		AllowedHosts:      n.config.AllowedHosts,
-		ClusterID:         n.cluster.ID,
-		NodeID:            n.config.NodeID,
-		Version:           n.config.Version,
-		ListenURL:         n.httpURL,
+		FreeReads:         n.limits.Reads == nil,
+		Logger:            n.config.Logger.Named("service"),
+	})
+	handler, err := httpapi.New(httpapi.Config{
+		Service:        n.service,
+		Backend:        backend,
+		Hub:            n.hub,
+		WatchInterval:  n.config.WatchInterval,
+		Logger:         n.config.Logger.Named("httpapi"),
+		Registerer:     n.config.Metrics,
+		Gatherer:       n.config.gatherer(),
+		RequestTimeout: n.config.RequestTimeout,
+		CORSOrigins:    n.config.CORSOrigins,
+		AllowedHosts:   n.config.AllowedHosts,
+		ClusterID:      n.cluster.ID,
+		NodeID:         n.config.NodeID,
+		Version:        n.config.Version,
+		ListenURL:      n.httpURL,
 
 		Authenticate:         n.authenticate(),
 		AuthenticateOriginal: n.authenticateOriginal(),
@@ -272,7 +283,7 @@ func (n *Node) serve(listener, redis net.Listener) error {
 	})
 	n.logger.Info("serving", "node", n.config.NodeID, "url", n.httpURL)
 	if redis != nil {
-		n.openRedis(redis, handler, n.authenticate(), certificate)
+		n.openRedis(redis, certificate)
 	}
 	return nil
 }

@@ -4,9 +4,8 @@ import (
 	"crypto/tls"
 	"fmt"
 	"net"
-	"net/http"
+	"strings"
 
-	"tally/httpapi"
 	"tally/identity"
 	"tally/internal/tlsfiles"
 	"tally/redisapi"
@@ -14,22 +13,19 @@ import (
 
 // openRedis serves Redis clients, with the same authentication, permissions and certificate as the
 // HTTP API.
-func (n *Node) openRedis(listener net.Listener, handler *httpapi.Handler, authenticate func(http.Header) (identity.Principal, error), certificate *tlsfiles.Keyring) {
+func (n *Node) openRedis(listener net.Listener, certificate *tlsfiles.Keyring) {
 	config := redisapi.Config{
-		Backend:           n.cluster,
-		Listener:          listener,
-		CheckGroup:        handler.CheckGroup,
-		UserOperationsMax: n.config.UserOperationsMax,
-		ConnectionsMax:    n.accepts.redis,
-		RequestTimeout:    n.config.RequestTimeout,
-		Now:               n.cluster.Now,
-		Version:           n.config.Version,
-		Logger:            n.config.Logger.Named("redisapi"),
-		Registerer:        n.config.Metrics,
+		Service:        n.service,
+		Listener:       listener,
+		ConnectionsMax: n.accepts.redis,
+		Now:            n.cluster.Now,
+		Version:        n.config.Version,
+		Logger:         n.config.Logger.Named("redisapi"),
+		Registerer:     n.config.Metrics,
 	}
-	if authenticate != nil {
+	if n.callers.Load().tokens != nil {
 		config.Authenticate = func(token string) (identity.Principal, error) {
-			return authenticate(http.Header{"Authorization": {"Bearer " + token}})
+			return n.callers.Load().tokens.Verify(strings.Trim(token, " ")) // as in a header
 		}
 	}
 	if certificate != nil {

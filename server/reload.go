@@ -7,28 +7,30 @@ import (
 	"tally/identity"
 )
 
-// callers are the functions that authenticate clients. They use the keys in the key files, so
+// callers authenticate clients. They use the keys in the key files, so
 // Reload replaces them together.
 type callers struct {
-	byHeader func(http.Header) (identity.Principal, error) // nil for IdentityNone
-	byQuery  func(url.Values) (identity.Principal, error)  // nil without UserSigs
+	tokens  *identity.Verifier                           // nil for IdentityNone
+	byQuery func(url.Values) (identity.Principal, error) // nil without UserSigs
 }
 
 func (c *Config) readCallers() (*callers, error) {
-	byHeader, err := c.authenticate()
+	tokens, err := c.verifier()
 	if err != nil {
 		return nil, err
 	}
 	byQuery, err := c.authenticateOriginal()
-	return &callers{byHeader, byQuery}, err
+	return &callers{tokens, byQuery}, err
 }
 
 // authenticate returns a function that always uses the current keys. It is nil for IdentityNone.
 func (n *Node) authenticate() func(http.Header) (identity.Principal, error) {
-	if n.callers.Load().byHeader == nil {
+	if n.callers.Load().tokens == nil {
 		return nil
 	}
-	return func(header http.Header) (identity.Principal, error) { return n.callers.Load().byHeader(header) }
+	return func(header http.Header) (identity.Principal, error) {
+		return n.callers.Load().tokens.Authenticate(header)
+	}
 }
 
 // authenticateOriginal is like authenticate, but for the API compatible with Tencent Cloud Chat.
@@ -52,7 +54,7 @@ func (n *Node) Reload() error {
 		return err
 	}
 	n.callers.Store(callers)
-	n.handler.KeysChanged()
+	n.service.KeysChanged()
 	n.server.ReloadTLS()
 	n.cluster.ReloadTLS()
 	return nil

@@ -23,7 +23,7 @@ type rule struct{ folder, imports string }
 
 // rules has lower layers first. The first rule that matches a package applies.
 func rules() []rule {
-	const parts = "counter fsm storage peer rafttransport ratelimit cluster watch identity httpapi redisapi"
+	const parts = "counter fsm storage peer rafttransport ratelimit cluster watch identity service httpapi redisapi"
 	return []rule{
 		{"counter", ""},
 		{"fsm", "counter raft modules internal/wire"},
@@ -39,12 +39,13 @@ func rules() []rule {
 		{"cluster", "counter fsm storage peer rafttransport ratelimit raft modules internal/tlsfiles internal/wire"},
 		{"watch", "counter modules"},
 		{"identity", "counter modules internal/filemode"},
-		{"internal/fair", "counter"},
+		{"internal/hint", ""},
+		{"service", "counter identity watch modules internal/hint"},
 		{"docs", ""},
 		{"sdk", ""},
 		{"console", "sdk"},
-		{"httpapi", "counter identity watch docs console echo modules internal/fair internal/tlsfiles internal/connlimit"},
-		{"redisapi", "counter identity modules internal/fair internal/connlimit"},
+		{"httpapi", "counter identity watch service docs console echo modules internal/hint internal/tlsfiles internal/connlimit"},
+		{"redisapi", "counter identity service modules internal/connlimit"},
 		{"server", parts + " raft modules internal/tlsfiles"},
 		{"client", "counter modules"},
 		{"cmd", "counter fsm client identity server internal/certs internal/launch internal/load internal/readyz internal/tlsfiles modules"},

@@ -1,0 +1,61 @@
+// Package decode reads the JSON bodies and the headers of HTTP requests.
+package decode
+
+import (
+	"bytes"
+
+	"errors"
+	"io"
+	"os"
+
+	"github.com/go-json-experiment/json/jsontext"
+
+	"tally/counter"
+)
+
+// Body is the body of a request. It is read into memory first (ReadUpTo), then
+// decoded (json.go). It is reused for many requests.
+type Body struct {
+	bytes.Buffer
+	limited io.LimitedReader
+	json    jsontext.Decoder
+	NotJSON bool // set by CheckJSON
+
+	unquoted []byte            // scratch buffer for unquote
+	counters []counter.Counter // always empty; countersField allocates from its capacity
+}
+
+// Reset makes the body ready for another request.
+func (b *Body) Reset() {
+	b.Buffer.Reset()
+	b.limited.R, b.counters, b.NotJSON = nil, nil, false
+}
+
+// ReadUpTo reads until the body has limit bytes or source ends.
+func (b *Body) ReadUpTo(source io.Reader, limit int64) *counter.Error {
+	b.limited = io.LimitedReader{R: source, N: limit - int64(b.Len())}
+	if _, err := b.ReadFrom(&b.limited); err != nil {
+		return incomplete(err)
+	}
+	return nil
+}
+
+// incomplete returns the error for a body that could not be read to its end.
+func incomplete(err error) *counter.Error {
+	switch {
+	case errors.Is(err, io.ErrUnexpectedEOF):
+		return counter.Errorf(counter.InvalidRequest, "the body is shorter than its Content-Length says; send all of it")
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return counter.Errorf(counter.InvalidRequest, "the body took too long to arrive; send it without pauses")
+	}
+	return counter.Errorf(counter.InvalidRequest, "the body could not be read; send it again")
+}
+
+// CheckJSON checks the syntax of the whole body first, because Tencent's API has a separate error
+// code for syntax errors.
+func (b *Body) CheckJSON() *counter.Error {
+	decoder := jsontext.NewDecoder(bytes.NewReader(b.Bytes()))
+	_, err := decoder.ReadValue()
+	b.NotJSON = err != nil
+	return syntaxError(err)
+}

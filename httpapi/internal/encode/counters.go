@@ -1,0 +1,178 @@
+// Package encode writes the JSON and the headers of HTTP replies.
+//
+// Replies are appended to the call's buffer, field by field in the order of the
+// documentation. Revisions are always JSON numbers: as log indexes they stay below
+// 2^53, which JavaScript reads exactly. Values can be any int64; quoted writes
+// them as decimal strings.
+package encode
+
+import (
+	"strconv"
+
+	"github.com/go-json-experiment/json/jsontext"
+
+	"tally/counter"
+)
+
+// AppendReading appends {"group","revision","modRevision","counters","expires"}.
+func AppendReading(out []byte, r *counter.Reading, quoted bool) []byte {
+	out = appendReadingHead(out, r)
+	out = AppendCounters(out, r.Counters, quoted)
+	out = AppendExpires(out, r.Counters, r.Expires)
+	return append(out, "}\n"...)
+}
+
+// AppendCounterReading appends {"group","revision","modRevision","key","value","expires"}.
+func AppendCounterReading(out []byte, r *counter.Reading, quoted bool) []byte {
+	out = appendReadingHead(out, r)
+	out = AppendKeyValue(out, r.Counters[0], quoted)
+	out = AppendExpires(out, r.Counters, r.Expires)
+	return append(out, "}\n"...)
+}
+
+func appendReadingHead(out []byte, r *counter.Reading) []byte {
+	out = append(out, `{"group":`...)
+	out = AppendString(out, r.Group)
+	out = append(out, `,"revision":`...)
+	out = strconv.AppendUint(out, r.Revision, 10)
+	out = append(out, `,"modRevision":`...)
+	return strconv.AppendUint(out, r.ModRevision, 10)
+}
+
+// AppendChange appends {"group","revision"} and the fields of appendOutcome. If the request names
+// one key, "key" and "value" precede the outcome's fields.
+func AppendChange(out []byte, r *counter.Result, o *counter.Operation, namesKey, quoted bool) []byte {
+	outcome := &r.Outcomes[0]
+	out = append(out, `{"group":`...)
+	out = AppendString(out, outcome.Group)
+	out = append(out, `,"revision":`...)
+	out = strconv.AppendUint(out, r.Revision, 10)
+	if namesKey && len(outcome.Counters) == 1 {
+		out = AppendKeyValue(out, outcome.Counters[0], quoted)
+	}
+	out = appendOutcome(out, o, outcome, quoted)
+	return append(out, "}\n"...)
+}
+
+// AppendBatch appends {"revision","results"}.
+func AppendBatch(out []byte, r *counter.Result, operations []counter.Operation, quoted bool) []byte {
+	out = append(out, `{"revision":`...)
+	out = strconv.AppendUint(out, r.Revision, 10)
+	out = append(out, `,"results":[`...)
+	for i := range r.Outcomes {
+		if i > 0 {
+			out = append(out, ',')
+		}
+		out = append(out, `{"group":`...)
+		out = AppendString(out, r.Outcomes[i].Group)
+		out = appendOutcome(out, &operations[i], &r.Outcomes[i], quoted)
+		out = append(out, '}')
+	}
+	return append(out, "]}\n"...)
+}
+
+// appendOutcome appends the result of one operation. A change has "counters", also "applied" if it
+// was clamped, and "expires" if a counter expires. A deletion has "deleted" with the keys, or
+// "deletedCount" if it deleted all counters. Confirming or releasing a hold yields "endedHolds".
+func appendOutcome(out []byte, o *counter.Operation, outcome *counter.Outcome, quoted bool) []byte {
+	switch {
+	case o.Kind.Info().EndsHold:
+		return strconv.AppendInt(append(out, `,"endedHolds":`...), int64(outcome.EndedHolds), 10)
+	case outcome.Counters != nil:
+		out = AppendCounters(out, outcome.Counters, quoted)
+		out = appendApplied(out, outcome, quoted)
+		return AppendExpires(out, outcome.Counters, outcome.Expires)
+	case outcome.Deleted == nil:
+		return strconv.AppendInt(append(out, `,"deletedCount":`...), int64(outcome.DeletedCount), 10)
+	}
+	out = append(out, `,"deleted":[`...)
+	for i, key := range outcome.Deleted {
+		if i > 0 {
+			out = append(out, ',')
+		}
+		out = AppendString(out, key)
+	}
+	return append(out, ']')
+}
+
+func AppendCounters(out []byte, list []counter.Counter, quoted bool) []byte {
+	out = append(out, `,"counters":{`...)
+	for i, one := range list {
+		if i > 0 {
+			out = append(out, ',')
+		}
+		out = AppendString(out, one.Key)
+		out = append(out, ':')
+		out = AppendValue(out, one.Value, quoted)
+	}
+	return append(out, '}')
+}
+
+// appendApplied appends "applied", or nothing if the change was not clamped.
+func appendApplied(out []byte, outcome *counter.Outcome, quoted bool) []byte {
+	if outcome.Applied == nil {
+		return out
+	}
+	out = append(out, `,"applied":{`...)
+	for i, one := range outcome.Counters {
+		if i > 0 {
+			out = append(out, ',')
+		}
+		out = AppendString(out, one.Key)
+		out = append(out, ':')
+		out = AppendValue(out, outcome.Applied[one.Key], quoted)
+	}
+	return append(out, '}')
+}
+
+// AppendExpires appends "expires" with the times of the counters that expire, or nothing.
+func AppendExpires(out []byte, list []counter.Counter, expires map[string]int64) []byte {
+	if len(expires) == 0 {
+		return out
+	}
+	separator := `,"expires":{`
+	for _, one := range list {
+		if expiresMs := expires[one.Key]; expiresMs != 0 {
+			out = append(out, separator...)
+			out = AppendString(out, one.Key)
+			out = append(out, ':')
+			out = AppendString(out, counter.TimeText(expiresMs))
+			separator = ","
+		}
+	}
+	return append(out, '}')
+}
+
+func AppendKeyValue(out []byte, one counter.Counter, quoted bool) []byte {
+	out = append(out, `,"key":`...)
+	out = AppendString(out, one.Key)
+	out = append(out, `,"value":`...)
+	return AppendValue(out, one.Value, quoted)
+}
+
+func AppendValue(out []byte, value int64, quoted bool) []byte {
+	if !quoted {
+		return strconv.AppendInt(out, value, 10)
+	}
+	out = append(out, '"')
+	out = strconv.AppendInt(out, value, 10)
+	return append(out, '"')
+}
+
+// AppendString appends a JSON string. Invalid UTF-8, which only error texts can
+// contain, becomes U+FFFD.
+func AppendString(out []byte, text string) []byte {
+	out, _ = jsontext.AppendQuote(out, text) // the error only reports the invalid UTF-8
+	return out
+}
+
+// AppendStringField appends ,"name":"text", or nothing if text is empty.
+func AppendStringField(out []byte, name, text string) []byte {
+	if text == "" {
+		return out
+	}
+	out = append(out, `,"`...)
+	out = append(out, name...)
+	out = append(out, `":`...)
+	return AppendString(out, text)
+}

@@ -1,0 +1,54 @@
+package encode
+
+import (
+	"strconv"
+
+	"tally/counter"
+)
+
+// problemTypePrefix, followed by the error code, forms a problem's "type" (RFC 9457, 3.1.1). It is
+// a URN, because a path would be a different URI on every node.
+const problemTypePrefix = "urn:tally:error:"
+
+// AppendProblem appends a Problem object as defined in docs/openapi.yaml. Fields that do not apply
+// are absent.
+func AppendProblem(out []byte, e *counter.Error, definite, quoted bool, requestID string) []byte {
+	info := e.Code.Info()
+	out = append(out, `{"type":`...)
+	out = AppendString(out, problemTypePrefix+string(info.Code))
+	out = AppendStringField(out, "title", info.Title)
+	out = append(out, `,"status":`...)
+	out = strconv.AppendInt(out, int64(info.Status), 10)
+	out = AppendStringField(out, "detail", e.Detail)
+	out = AppendStringField(out, "code", string(info.Code))
+	if info.ErrorCode != 0 {
+		out = append(out, `,"errorCode":`...)
+		out = strconv.AppendInt(out, int64(info.ErrorCode), 10)
+	}
+	out = append(out, `,"definite":`...)
+	out = strconv.AppendBool(out, definite)
+	if e.Key != "" {
+		out = AppendKeyValue(out, counter.Counter{Key: e.Key, Value: e.Value}, quoted)
+	}
+	if e.Revision != 0 {
+		out = append(out, `,"revision":`...)
+		out = strconv.AppendUint(out, e.Revision, 10)
+	}
+	if e.ServerTimeMs != 0 {
+		out = append(out, `,"serverTimeMs":`...)
+		out = strconv.AppendInt(out, e.ServerTimeMs, 10)
+	}
+	if e.Leader != nil {
+		out = append(out, `,"leader":{"id":`...)
+		out = AppendString(out, e.Leader.ID)
+		out = AppendStringField(out, "url", e.Leader.URL)
+		out = append(out, '}')
+	}
+	out = AppendStringField(out, "param", e.Param)
+	if e.Operation != nil {
+		out = append(out, `,"operation":`...)
+		out = strconv.AppendInt(out, int64(*e.Operation), 10)
+	}
+	out = AppendStringField(out, "requestId", requestID)
+	return append(out, "}\n"...)
+}

@@ -1,0 +1,278 @@
+// Package original emulates the server API of Tencent Cloud Chat ("the original"). It has Tencent's
+// bodies and error codes, but uses Tally's backend. Every reply has status 200.
+// docs/using/original-api.md lists the differences.
+package original
+
+import (
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+
+	"tally/counter"
+	"tally/httpapi/internal/decode"
+	"tally/httpapi/internal/encode"
+	"tally/identity"
+	"tally/internal/hint"
+)
+
+// Call is a request of an admitted caller.
+type Call interface {
+	Propose(*counter.Mutation) (counter.Result, *counter.Error)
+	// Read returns all counters of the group if keys is nil.
+	Read(group string, keys []string) (counter.Reading, *counter.Error)
+}
+
+// Tencent Cloud Chat error codes that have no equivalent in package counter.
+const (
+	originalBadHTTP        = 60002 // invalid request, other than a JSON syntax error
+	originalBadJSON        = 60003
+	originalBadAccount     = 60004 // identifier or usersig
+	originalBadAppID       = 60006
+	originalTooOften       = 60007
+	originalUnknownOutcome = 60008 // a time-out; the only code that does not mean "nothing was changed"
+	originalNoAdmin        = 60010
+	originalNoAppID        = 60012
+)
+
+// Authenticate verifies the caller's UserSig. If the node verifies no UserSigs, it falls back to
+// byHeader and names an anonymous caller after the "identifier" parameter.
+func Authenticate(r *http.Request, verify func(url.Values) (identity.Principal, error), byHeader func(http.Header) (identity.Principal, error)) (identity.Principal, error) {
+	parameters, err := url.ParseQuery(r.URL.RawQuery)
+	if err != nil {
+		return identity.Principal{}, counter.Errorf(counter.InvalidRequest, "the query cannot be read; encode it as application/x-www-form-urlencoded")
+	}
+	if verify == nil {
+		verify = func(url.Values) (identity.Principal, error) { return byHeader(r.Header) }
+	}
+	principal, err := verify(parameters)
+	if err != nil || principal.User != "" {
+		return principal, err
+	}
+	principal.User = parameters.Get("identifier")
+	if err := counter.CheckUser(principal.User); err != nil {
+		return principal, err.WithParam("identifier")
+	}
+	return principal, nil
+}
+
+// Update answers update_group_counter. Like Get and Delete, it appends the reply to out.
+func Update(c Call, b *decode.Body, out []byte) ([]byte, *counter.Error) {
+	fields, err := originalBody(b, "GroupId", "GroupCounter", "Mode")
+	switch {
+	case err != nil:
+		return out, err
+	case fields.counters == nil:
+		return out, decode.MissingField("GroupCounter")
+	case len(fields.counters) == 0:
+		return out, counter.Errorf(counter.InvalidRequest, "\"GroupCounter\" is empty; name at least one counter").WithParam("GroupCounter")
+	case fields.mode == 0:
+		return out, decode.MissingField("Mode")
+	}
+	operation := counter.Operation{Kind: fields.mode, Group: fields.group, Counters: fields.counters}
+	result, err := c.Propose(&counter.Mutation{Operations: []counter.Operation{operation}})
+	if err != nil {
+		return out, err
+	}
+	return appendGroupCounter(out, result.Outcomes[0].Counters), nil
+}
+
+// Get answers get_group_counter.
+func Get(c Call, b *decode.Body, out []byte) ([]byte, *counter.Error) {
+	fields, err := originalBody(b, "GroupId", "GroupCounterKeys")
+	if err != nil {
+		return out, err
+	}
+	keys := fields.keys
+	if len(keys) == 0 {
+		keys = nil // clients of the original send an empty list for all keys
+	}
+	reading, err := c.Read(fields.group, keys)
+	if err != nil {
+		return out, err
+	}
+	if keys != nil {
+		slices.SortFunc(reading.Counters, func(a, b counter.Counter) int {
+			return slices.Index(keys, a.Key) - slices.Index(keys, b.Key)
+		})
+	}
+	return appendGroupCounter(out, reading.Counters), nil
+}
+
+// Delete answers delete_group_counter.
+func Delete(c Call, b *decode.Body, out []byte) ([]byte, *counter.Error) {
+	fields, err := originalBody(b, "GroupId", "GroupCounterKeys")
+	if err != nil {
+		return out, err
+	}
+	if fields.keys != nil && len(fields.keys) == 0 {
+		// A client that computed an empty list does not want to delete every counter.
+		return out, counter.Errorf(counter.InvalidRequest, "\"GroupCounterKeys\" is empty; name at least one key, or leave the field out to delete all counters").WithParam("GroupCounterKeys")
+	}
+	operation := counter.Operation{Kind: counter.Delete, Group: fields.group, Keys: fields.keys, All: fields.keys == nil}
+	if _, err := c.Propose(&counter.Mutation{Operations: []counter.Operation{operation}}); err != nil {
+		return out, err
+	}
+	return append(appendOriginalStatus(out, "OK", "", 0), "}\n"...), nil
+}
+
+func appendGroupCounter(out []byte, counters []counter.Counter) []byte {
+	out = appendOriginalStatus(out, "OK", "", 0)
+	out = append(out, `,"GroupCounter":[`...)
+	for i, one := range counters {
+		if i > 0 {
+			out = append(out, ',')
+		}
+		out = append(out, `{"Key":`...)
+		out = encode.AppendString(out, one.Key)
+		out = append(out, `,"Value":`...)
+		out = strconv.AppendInt(out, one.Value, 10)
+		out = append(out, '}')
+	}
+	return append(out, "]}\n"...)
+}
+
+// AppendError appends e in Tencent's format. b and u are the body and the URL of the request.
+func AppendError(out []byte, e *counter.Error, b *decode.Body, u *url.URL) []byte {
+	return append(appendOriginalStatus(out, "FAIL", e.Error(), errorCode(e, b, u)), "}\n"...)
+}
+
+// appendOriginalStatus appends the three fields that every reply begins with.
+func appendOriginalStatus(out []byte, status, info string, code int) []byte {
+	out = append(out, `{"ActionStatus":"`...)
+	out = append(out, status...)
+	out = append(out, `","ErrorInfo":`...)
+	out = encode.AppendString(out, info)
+	out = append(out, `,"ErrorCode":`...)
+	return strconv.AppendInt(out, int64(code), 10)
+}
+
+// errorCode returns the Tencent error code that is closest in meaning to e.
+func errorCode(e *counter.Error, b *decode.Body, u *url.URL) int {
+	if !e.Definite() {
+		return originalUnknownOutcome
+	}
+	switch e.Code {
+	case counter.Unauthenticated:
+		return credentialsCode(e.Param, u)
+	case counter.Forbidden:
+		if e.Param == "Origin" || e.Param == "Authorization" {
+			break // the origin or token is at fault, not the caller's role
+		}
+		return originalNoAdmin
+	case counter.BodyTooLarge:
+		return originalBadHTTP
+	case counter.RateLimited:
+		return originalTooOften
+	case counter.InvalidRequest:
+		if b.NotJSON {
+			return originalBadJSON
+		}
+	}
+	if code := e.Code.Info().ErrorCode; code != 0 {
+		return code
+	}
+	return counter.InvalidRequest.Info().ErrorCode
+}
+
+// credentialsCode returns the code for the query parameter that is wrong.
+func credentialsCode(param string, u *url.URL) int {
+	switch {
+	case param != "sdkappid":
+		return originalBadAccount
+	case u.Query().Get("sdkappid") == "":
+		return originalNoAppID
+	}
+	return originalBadAppID
+}
+
+// originalFields are the fields of Tencent's request bodies. Each route takes some of them.
+type originalFields struct {
+	group    string
+	counters []counter.Counter
+	keys     []string // nil if the field is absent
+	mode     counter.Kind
+}
+
+// originalBody reads a body that has only fields from known. GroupId is required.
+func originalBody(b *decode.Body, known ...string) (fields originalFields, err *counter.Error) {
+	if err := b.CheckJSON(); err != nil {
+		return fields, err
+	}
+	groupGiven := false
+	err = b.Object(func(name []byte) (err *counter.Error) {
+		field := string(name)
+		if !slices.Contains(known, field) {
+			return decode.UnknownField(name, known...)
+		}
+		switch field {
+		case "GroupId":
+			groupGiven = true
+			fields.group, err = b.Text(field)
+		case "GroupCounter":
+			fields.counters, err = originalCounters(b)
+		case "GroupCounterKeys":
+			fields.keys, err = b.DistinctKeys(field)
+		case "Mode":
+			fields.mode, err = originalMode(b)
+		}
+		return err
+	})
+	if err == nil && !groupGiven {
+		err = decode.MissingField("GroupId")
+	}
+	return fields, err
+}
+
+// originalCounters reads [{"Key": "like", "Value": 5}, ...].
+func originalCounters(b *decode.Body) ([]counter.Counter, *counter.Error) {
+	list := []counter.Counter{}
+	err := b.Elements("GroupCounter", func(int) *counter.Error {
+		one, err := originalCounter(b)
+		list = append(list, one)
+		return err
+	})
+	return list, err
+}
+
+func originalCounter(b *decode.Body) (one counter.Counter, err *counter.Error) {
+	keyGiven, valueGiven := false, false
+	err = b.Fields("GroupCounter", "a counter", func(name []byte) (err *counter.Error) {
+		switch string(name) {
+		case "Key":
+			keyGiven = true
+			one.Key, err = b.Text("Key")
+		case "Value":
+			valueGiven = true
+			one.Value, err = b.Value("Value")
+		default:
+			err = decode.UnknownField(name, "Key", "Value")
+		}
+		return err
+	})
+	switch {
+	case err != nil:
+		return one, err
+	case !keyGiven:
+		return one, decode.MissingField("Key")
+	case !valueGiven:
+		return one, decode.MissingField("Value")
+	}
+	return one, nil
+}
+
+func originalMode(b *decode.Body) (counter.Kind, *counter.Error) {
+	word, err := b.Text("Mode")
+	if err != nil {
+		return 0, err
+	}
+	switch word {
+	case "Set":
+		return counter.Set, nil
+	case "Increase":
+		return counter.Increase, nil
+	case "Decrease":
+		return counter.Decrease, nil
+	}
+	return 0, counter.Errorf(counter.InvalidRequest, "unknown mode %s; %s", hint.Shorten(word), hint.Suggest(word, []string{"Set", "Increase", "Decrease"})).WithParam("Mode")
+}

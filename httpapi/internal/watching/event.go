@@ -1,0 +1,77 @@
+package watching
+
+import (
+	"strconv"
+
+	"tally/counter"
+	"tally/httpapi/internal/encode"
+	"tally/watch"
+)
+
+// AppendEvents appends events, separated by commas.
+func AppendEvents(out []byte, events []counter.Event, quoted bool) []byte {
+	for i := range events {
+		if i > 0 {
+			out = append(out, ',')
+		}
+		out = appendEvent(out, &events[i], quoted)
+	}
+	return out
+}
+
+// appendEvent appends {"revision","type","group","key","value","delta","hold","expired","user","timeMs"}.
+// A delete has no value, only increases and decreases have a delta, and changes by
+// anonymous callers have no user. Only the delete of an expired counter has "expired".
+func appendEvent(out []byte, e *counter.Event, quoted bool) []byte {
+	out = append(out, `{"revision":`...)
+	out = strconv.AppendUint(out, e.Revision, 10)
+	out = append(out, `,"type":"`...)
+	out = append(out, e.Kind.String()...)
+	out = append(out, `","group":`...)
+	out = encode.AppendString(out, e.Group)
+	out = append(out, `,"key":`...)
+	out = encode.AppendString(out, e.Key)
+	if !e.Kind.Info().TakesKeys {
+		out = append(out, `,"value":`...)
+		out = encode.AppendValue(out, e.Value, quoted)
+	}
+	if e.Kind.Info().HasDelta {
+		out = append(out, `,"delta":`...)
+		out = encode.AppendValue(out, e.Delta, quoted)
+	}
+	out = encode.AppendStringField(out, "hold", e.Hold)
+	if e.Expired {
+		out = append(out, `,"expired":true`...)
+	}
+	out = encode.AppendStringField(out, "user", e.User)
+	out = append(out, `,"timeMs":`...)
+	out = strconv.AppendInt(out, e.TimeMs, 10)
+	return append(out, '}')
+}
+
+// appendReset appends {"type":"reset","group","revision","counters"}.
+func appendReset(out []byte, r *counter.Reading, quoted bool) []byte {
+	out = append(out, `{"type":"reset","group":`...)
+	out = encode.AppendString(out, r.Group)
+	out = append(out, `,"revision":`...)
+	out = strconv.AppendUint(out, r.Revision, 10)
+	out = encode.AppendCounters(out, r.Counters, quoted)
+	return append(out, '}')
+}
+
+func appendChanges(out []byte, changes []watch.Change, quoted bool) []byte {
+	for i := range changes {
+		if i > 0 {
+			out = append(out, ',')
+		}
+		switch change := &changes[i]; {
+		case change.Reset != nil:
+			out = appendReset(out, change.Reset, quoted)
+		case quoted:
+			out = AppendEvents(out, change.Events(), quoted)
+		default:
+			out = append(out, change.Encoded()...)
+		}
+	}
+	return out
+}

@@ -1,0 +1,78 @@
+package watching
+
+import (
+	"strconv"
+	"strings"
+	"time"
+
+	"tally/counter"
+	"tally/internal/hint"
+	"tally/watch"
+)
+
+// Query holds the query parameters that only watches have.
+type Query struct {
+	groups []string        // group=, in the order of the request
+	named  map[string]bool // the elements of groups
+	after  *position       // nil if there is none
+	wait   *time.Duration  // nil if there is none
+}
+
+// SetAfter reads after=105-5b1c22d9, after=105 or after=now.
+func (q *Query) SetAfter(text string) *counter.Error {
+	after := position{revision: watch.Now}
+	if text != "now" {
+		var err *counter.Error
+		if after, err = parsePosition(text); err != nil {
+			err.Detail += `, or "now"`
+			return err
+		}
+	}
+	q.after = &after
+	return nil
+}
+
+// SetWait reads how long a long poll waits: wait=30s.
+func (q *Query) SetWait(text string) *counter.Error {
+	wait, err := time.ParseDuration(text)
+	switch {
+	case err != nil:
+		return counter.Errorf(counter.InvalidRequest, "%s is not a duration; write it like 500ms, 30s or 5m", hint.Shorten(text))
+	case wait < 0 || wait > waitMax:
+		return counter.Errorf(counter.InvalidRequest, "%s is not between 0s and 5m", hint.Shorten(text))
+	}
+	q.wait = &wait
+	return nil
+}
+
+// AddGroup reads one group=.
+func (q *Query) AddGroup(group string) *counter.Error {
+	if err := checkWatched(group, q.named[group], len(q.groups)); err != nil {
+		return err
+	}
+	if q.named == nil {
+		q.named = make(map[string]bool)
+	}
+	q.named[group] = true
+	q.groups = append(q.groups, group)
+	return nil
+}
+
+// preferredWait reads "wait=30" of the Prefer header, in seconds (RFC 7240,
+// section 4.3). A preference is never an error: a time that is too long is shortened,
+// and an invalid one is ignored.
+func preferredWait(lines []string) (time.Duration, bool) {
+	for _, preference := range strings.Split(strings.Join(lines, ","), ",") {
+		preference, _, _ = strings.Cut(preference, ";") // parameters
+		name, value, _ := strings.Cut(preference, "=")
+		if !strings.EqualFold(strings.TrimSpace(name), "wait") {
+			continue
+		}
+		seconds, err := strconv.ParseUint(strings.Trim(strings.TrimSpace(value), `"`), 10, 31)
+		if err != nil {
+			return 0, false // only the first preference with the name counts (RFC 7240, section 2)
+		}
+		return min(time.Duration(seconds)*time.Second, waitMax), true
+	}
+	return 0, false
+}

@@ -1,0 +1,53 @@
+// Package watching serves watches over HTTP. Each is a long poll (poll.go), or a stream (stream.go)
+// if the client sends "Accept: text/event-stream". A Call decodes the request and starts the watch,
+// and a Reply sends its events.
+package watching
+
+import (
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"tally/identity"
+	"tally/service"
+)
+
+// Config is what a Server needs. All fields are required; httpapi.Config describes them.
+type Config struct {
+	Service      *service.Service
+	Interval     time.Duration
+	ClusterID    func() string
+	Authenticate func(http.Header) (identity.Principal, error)
+}
+
+// Server is what all watches of a node share.
+type Server struct {
+	Config
+	polls, streams watchMetrics
+	dropped        prometheus.Counter
+	encodingLocks  [256]sync.Mutex // indexed by one byte of the hash of the user; see appendChangesInTurn
+	buffers        sync.Pool       // of *[]byte, for replies
+}
+
+// watchMetrics are the metrics of long polls or of streams.
+type watchMetrics struct {
+	open    prometheus.Gauge
+	replies prometheus.Counter
+}
+
+// NewServer returns a server and its metrics.
+func NewServer(config Config) (*Server, []prometheus.Collector) {
+	s := &Server{Config: config, dropped: prometheus.NewCounter(prometheus.CounterOpts{
+		Name: "tally_http_streams_dropped_total",
+		Help: "Streams closed because the client did not read.",
+	})}
+	s.buffers.New = func() any { return new([]byte) }
+	open := prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "tally_http_watches_open", Help: "Open watches, by form (poll or stream)."}, []string{"form"})
+	replies := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "tally_http_watch_replies_total", Help: "Replies with events, by form. A stream has many."}, []string{"form"})
+	for form, figures := range map[string]*watchMetrics{"poll": &s.polls, "stream": &s.streams} {
+		*figures = watchMetrics{open: open.WithLabelValues(form), replies: replies.WithLabelValues(form)}
+	}
+	return s, []prometheus.Collector{open, replies, s.dropped}
+}

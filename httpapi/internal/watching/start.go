@@ -1,0 +1,191 @@
+package watching
+
+import (
+	"math/rand/v2"
+	"net/http"
+	"strconv"
+	"time"
+
+	"tally/counter"
+	"tally/httpapi/internal/decode"
+	"tally/httpapi/internal/encode"
+	"tally/identity"
+	"tally/service"
+	"tally/watch"
+)
+
+// Call is a request to watch. Its methods return a nil Reply for HEAD.
+type Call struct {
+	Server *Server
+	W      http.ResponseWriter
+	R      *http.Request
+	Caller *service.Caller
+	Body   *decode.Body
+	Pacer  *Pacer // of the connection
+
+	// The parameters of the path and the query.
+	Query
+	Group          string
+	Keys           []string
+	Prefix, Cursor *string
+	Quoted         bool
+}
+
+// WatchGroup watches the group in the path.
+func (c *Call) WatchGroup() (*Reply, *counter.Error) {
+	after := c.after
+	if id, param := c.cursor(nil); id != nil {
+		position, err := parsePosition(*id)
+		if err != nil {
+			return nil, err.WithParam(param)
+		}
+		after = &position
+	}
+	selection := watch.Selection{Group: c.Group, Keys: c.Keys, Reset: after == nil}
+	if after == nil {
+		after = new(position)
+	}
+	cluster := c.Server.clusterTag()
+	return c.watch(&oneGroup{group: c.Group, cluster: cluster}, cluster, *after, "", selection)
+}
+
+// WatchGroups watches the groups or the prefix in the query.
+func (c *Call) WatchGroups() (*Reply, *counter.Error) {
+	if c.Prefix != nil {
+		return c.watchPrefix(*c.Prefix)
+	}
+	selections := make([]watch.Selection, len(c.groups))
+	for i, group := range c.groups {
+		selections[i].Group = group
+	}
+	return c.watchMany("group", selections, c.Cursor)
+}
+
+// WatchGroupsByBody watches the groups in the body.
+func (c *Call) WatchGroupsByBody() (*Reply, *counter.Error) {
+	selections, cursor, err := watchBody(c.Body)
+	if err != nil {
+		return nil, err
+	}
+	return c.watchMany("groups", selections, cursor)
+}
+
+// watchPrefix watches all groups whose IDs begin with prefix. Without a cursor it
+// starts with the next event.
+func (c *Call) watchPrefix(prefix string) (*Reply, *counter.Error) {
+	if len(c.groups) > 0 {
+		return nil, counter.Errorf(counter.InvalidRequest, "both a prefix and groups are named; send two requests").WithParam("prefix")
+	}
+	after := position{revision: watch.Now}
+	if cursor, param := c.cursor(c.Cursor); cursor != nil {
+		var err *counter.Error
+		if after, err = parsePosition(*cursor); err != nil {
+			return nil, err.WithParam(param)
+		}
+	}
+	cluster := c.Server.clusterTag()
+	return c.watch(prefixFormat{cluster: cluster}, cluster, after, "", watch.Selection{Group: prefix, Prefix: true})
+}
+
+// watchMany watches several groups, from a cursor if there is one. param names the request
+// parameter that listed the groups, for errors.
+func (c *Call) watchMany(param string, selections []watch.Selection, cursor *string) (*Reply, *counter.Error) {
+	if len(selections) == 0 {
+		return nil, counter.Errorf(counter.InvalidRequest, "no group is named; name those to watch in %q", param).WithParam(param)
+	}
+	cursor, cursorParam := c.cursor(cursor)
+	cluster := c.Server.clusterTag()
+	revision, err := resume(selections, cursor, cluster)
+	if err != nil {
+		return nil, err.WithParam(cursorParam)
+	}
+	return c.watch(&manyGroups{checks: newChecks(selections, cluster)}, cluster, position{revision: revision}, param, selections...)
+}
+
+// watch starts a watch and leaves the reply to a Reply, which outlives the call. cluster is
+// the tag in the cursors of format. param names the list of groups, if there is one.
+func (c *Call) watch(format watchFormat, cluster clusterTag, after position, param string, selections ...watch.Selection) (*Reply, *counter.Error) {
+	s, header, credentials := c.Server, c.W.Header(), c.R.Header
+	request := service.WatchRequest{
+		Selections: selections, Param: param, After: after.revision, Foreign: after.cluster != 0 && after.cluster != cluster,
+		Authenticate: func() (identity.Principal, error) { return s.Authenticate(credentials) },
+	}
+	if err := s.Service.CheckWatch(c.Caller, &request); err != nil { // also for HEAD
+		return nil, err
+	}
+	header.Add("Vary", "Accept")
+	header.Add("Vary", "Prefer")
+	stream := c.wantsStream()
+	wait, err := c.waitingTime(stream)
+	if err != nil {
+		return nil, err
+	}
+	if c.R.Method == http.MethodHead {
+		setWatchHeader(header, stream)
+		return nil, nil
+	}
+	if after.cluster != 0 && cluster == 0 {
+		return nil, clusterUnknown()
+	}
+	request.Immediate = wait == 0 && !stream
+	watcher, err := s.Service.Watch(c.R.Context(), c.Caller, &request)
+	if err != nil {
+		return nil, err
+	}
+	w := &Reply{server: s, w: c.W, gone: c.R.Context().Done(), watcher: watcher, format: format, cluster: cluster, quoted: c.Quoted, stream: stream, pacer: c.Pacer}
+	if stream || w.pacer == nil {
+		w.pacer = new(Pacer)
+	}
+	w.wait = w.untilExpiry(wait)
+	err = w.pollFirst(c.R.Context())
+	encode.SetQuota(header, watcher.Quota)
+	if err != nil {
+		watcher.Close()
+		return nil, err
+	}
+	return w, nil
+}
+
+// Limits of the time that a long poll waits.
+const (
+	waitDefault = 30 * time.Second
+	waitMax     = 5 * time.Minute
+	// A random extra of up to 1/waitJitter is added to each wait, as in Consul's blocking queries,
+	// so that polls that began together do not end together.
+	waitJitter = 16
+)
+
+// waitingTime returns how long a long poll waits for an event.
+func (c *Call) waitingTime(stream bool) (time.Duration, *counter.Error) {
+	if c.wait != nil && stream {
+		return 0, counter.Errorf(counter.InvalidRequest, "a stream does not end after a time; leave wait out").WithParam("wait")
+	}
+	wait := waitDefault
+	if c.wait != nil {
+		wait = *c.wait
+	} else if preferred, ok := preferredWait(c.R.Header["Prefer"]); ok && !stream {
+		wait = preferred
+		c.W.Header()["Preference-Applied"] = []string{"wait=" + strconv.FormatInt(int64(wait/time.Second), 10)}
+	}
+	return wait + jitter(wait/waitJitter), nil
+}
+
+// jitter returns a random time below d.
+func jitter(d time.Duration) time.Duration {
+	if d <= 0 {
+		return 0
+	}
+	return rand.N(d)
+}
+
+func (c *Call) wantsStream() bool { return decode.Prefers(c.R.Header, "text/event-stream") }
+
+// cursor returns the position or cursor from which a watch resumes, and its parameter. The
+// Last-Event-ID of a stream overrides the given one, because browsers reconnect to the URL of the
+// first request.
+func (c *Call) cursor(given *string) (cursor *string, param string) {
+	if id := c.R.Header.Get("Last-Event-ID"); id != "" && c.wantsStream() {
+		return &id, "Last-Event-ID"
+	}
+	return given, "cursor"
+}

@@ -1,0 +1,117 @@
+package service
+
+import (
+	"context"
+	"fmt"
+
+	"tally/counter"
+	"tally/identity"
+)
+
+// OperationsMax returns how many operations a mutation of the caller can have. Protocols use it to
+// stop decoding early.
+func (s *Service) OperationsMax(c *Caller) int {
+	if limit := s.config.UserOperationsMax; limit > 0 && c.UnderLimit() {
+		return min(limit, counter.BatchOperationsMax)
+	}
+	return counter.BatchOperationsMax
+}
+
+// Change checks a mutation and asks the backend to apply it. The result has one outcome for each
+// operation.
+func (s *Service) Change(ctx context.Context, c *Caller, m *counter.Mutation) (counter.Result, *counter.Error) {
+	m.Caller, m.RequestID = c.counted(), c.RequestID
+	if err := s.Check(c, m); err != nil {
+		return counter.Result{}, err
+	}
+	ctx, cancel := s.limitTime(ctx, c)
+	defer cancel()
+	return s.propose(ctx, c, m)
+}
+
+// Check returns the error for a mutation that the caller can never apply, with the parameter that
+// is wrong. Change checks this, too. Check is for protocols that combine several requests.
+func (s *Service) Check(c *Caller, m *counter.Mutation) *counter.Error {
+	if limit := s.OperationsMax(c); len(m.Operations) > limit {
+		return TooManyOperations(limit)
+	}
+	if err := m.Check(); err != nil {
+		switch err.Code {
+		case counter.InvalidGroup:
+			err.Param = "group"
+		case counter.InvalidKey:
+			err.Param = "key"
+		}
+		return err
+	}
+	for i := range m.Operations {
+		if err := s.config.Refuse(m.Operations[i].Group); err != nil {
+			return at(i, m.Batch, err.WithParam("group"))
+		}
+	}
+	for i := range m.Operations {
+		if err := c.Principal.CheckOperation(&m.Operations[i]); err != nil {
+			return at(i, m.Batch, err)
+		}
+	}
+	return nil
+}
+
+// TooManyOperations returns the error for a mutation with more than limit operations.
+func TooManyOperations(limit int) *counter.Error {
+	return counter.Errorf(counter.BodyTooLarge, "the batch has more than %d operations; send several batches", limit).WithParam("operations")
+}
+
+// at adds the index of the refused element to the error if the caller sent a list.
+func at(index int, list bool, err *counter.Error) *counter.Error {
+	if list {
+		err.Operation = new(index)
+	}
+	return err
+}
+
+func (s *Service) propose(ctx context.Context, c *Caller, m *counter.Mutation) (counter.Result, *counter.Error) {
+	operations := len(m.Operations)
+	result, err := s.config.Backend.Propose(ctx, m)
+	if err == nil && len(result.Outcomes) != operations {
+		err = fmt.Errorf("wrong number of outcomes at index %d: %d for %d operations", result.Revision, len(result.Outcomes), operations)
+	}
+	if err != nil {
+		return counter.Result{}, s.Classify(c, err)
+	}
+	return result, nil
+}
+
+// deleteCountersMax limits a request to delete groups. After deleting this many counters, it
+// stops at the end of the current group. Each deleted counter is an event, and watchers must
+// keep up.
+const deleteCountersMax = 1000
+
+// DeleteGroups deletes up to limit groups in one batch, chosen as by List. That includes groups
+// that Config.Refuse refuses. The page has the deleted groups. The client continues after the last
+// one until there are no more.
+func (s *Service) DeleteGroups(ctx context.Context, c *Caller, prefix, after string, limit int) (counter.GroupPage, *counter.Quota, *counter.Error) {
+	if err := c.Principal.Check(identity.DeleteGroups); err != nil {
+		return counter.GroupPage{}, nil, err
+	}
+	if err := checkPrefix(c, prefix, identity.Delete); err != nil {
+		return counter.GroupPage{}, nil, err
+	}
+	ctx, cancel := s.limitTime(ctx, c) // listing and deleting share one timeout
+	defer cancel()
+	page, failure := s.config.Backend.List(ctx, prefix, after, min(limit, s.OperationsMax(c)), false)
+	if failure != nil || len(page.Groups) == 0 {
+		return page, nil, s.Classify(c, failure)
+	}
+	m := counter.Mutation{Batch: true, Caller: c.counted(), RequestID: c.RequestID}
+	for counters := 0; len(m.Operations) < len(page.Groups) && counters < deleteCountersMax; {
+		g := &page.Groups[len(m.Operations)]
+		m.Operations = append(m.Operations, counter.Operation{Kind: counter.Delete, Group: g.Group, All: true})
+		counters += g.Size
+	}
+	page.More = page.More || len(m.Operations) < len(page.Groups)
+	page.Groups = page.Groups[:len(m.Operations)]
+	result, err := s.propose(ctx, c, &m)
+	page.Revision = result.Revision
+	return page, result.Quota, err
+}

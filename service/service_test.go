@@ -1,0 +1,212 @@
+package service_test
+
+import (
+	"context"
+	"reflect"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"tally/counter"
+	"tally/identity"
+	"tally/service"
+	"tally/watch"
+)
+
+// backend records what it is asked.
+type backend struct {
+	calls    int
+	stale    bool
+	timeout  time.Duration
+	outcomes int // added to the right number
+}
+
+func (b *backend) note(ctx context.Context, stale bool) {
+	deadline, _ := ctx.Deadline()
+	b.calls, b.stale, b.timeout = b.calls+1, stale, time.Until(deadline)
+}
+
+func (b *backend) Propose(ctx context.Context, m *counter.Mutation) (counter.Result, error) {
+	b.note(ctx, false)
+	return counter.Result{Outcomes: make([]counter.Outcome, len(m.Operations)+b.outcomes)}, nil
+}
+
+func (b *backend) Read(ctx context.Context, _ counter.Caller, _ string, _ []string, stale bool) (counter.Reading, error) {
+	b.note(ctx, stale)
+	return counter.Reading{}, nil
+}
+
+func (b *backend) ReadGroups(ctx context.Context, _ counter.Caller, _, _ []string, stale bool) ([]counter.Reading, error) {
+	b.note(ctx, stale)
+	return nil, nil
+}
+
+func (b *backend) List(ctx context.Context, _, _ string, _ int, _ bool) (counter.GroupPage, error) {
+	b.note(ctx, false)
+	return counter.GroupPage{}, nil
+}
+
+func (b *backend) Holds(ctx context.Context, _ counter.Caller, _, _ string, _ int) (counter.HoldPage, error) {
+	b.note(ctx, false)
+	return counter.HoldPage{}, nil
+}
+
+func open(t *testing.T, config service.Config) (*service.Service, *backend) {
+	b := new(backend)
+	config.Backend, config.RequestTimeout, config.Logger = b, time.Second, hclog.NewNullLogger()
+	config.Hub = watch.Open(watch.Config{
+		State:  func(string, []string) counter.Reading { return counter.Reading{} },
+		Encode: func([]counter.Event) []byte { return nil },
+	})
+	t.Cleanup(config.Hub.Close)
+	return service.New(config), b
+}
+
+func admin() *service.Caller {
+	return &service.Caller{Principal: identity.Principal{Role: identity.RoleAdmin}}
+}
+
+func user(name string) *service.Caller {
+	return &service.Caller{Principal: identity.Principal{User: name, Role: identity.RoleUser, Limited: true}}
+}
+
+func increase(groups ...string) *counter.Mutation {
+	m := new(counter.Mutation)
+	for _, group := range groups {
+		m.Operations = append(m.Operations, counter.Operation{Kind: counter.Increase, Group: group, Counters: []counter.Counter{{Key: "a", Value: 1}}})
+	}
+	return m
+}
+
+func second[T any](_ T, err *counter.Error) *counter.Error { return err }
+
+func wantCode(t *testing.T, err *counter.Error, code counter.Code) {
+	t.Helper()
+	if err == nil && code != "" || err != nil && err.Code != code {
+		t.Errorf("got %v, want %q", err, code)
+	}
+}
+
+// TestEveryRequestIsChecked: no method relies on a check of the protocol.
+func TestEveryRequestIsChecked(t *testing.T) {
+	ctx := t.Context()
+	s, b := open(t, service.Config{Refuse: service.RefuseGroups([]string{"refused*"})})
+	requests := map[string]func(c *service.Caller, group string) *counter.Error{
+		"Change": func(c *service.Caller, g string) *counter.Error { return second(s.Change(ctx, c, increase("g", g))) },
+		"Read":   func(c *service.Caller, g string) *counter.Error { return second(s.Read(ctx, c, g, nil, false)) },
+		"ReadGroups": func(c *service.Caller, g string) *counter.Error {
+			return second(s.ReadGroups(ctx, c, []string{"g", g}, nil, false, false))
+		},
+		"Holds": func(c *service.Caller, g string) *counter.Error { return second(s.Holds(ctx, c, g, "", 1)) },
+		"List":  func(c *service.Caller, g string) *counter.Error { return second(s.List(ctx, c, g, "", 1, true)) },
+		"DeleteGroups": func(c *service.Caller, g string) *counter.Error {
+			_, _, err := s.DeleteGroups(ctx, c, g, "", 1)
+			return err
+		},
+		"Watch": func(c *service.Caller, g string) *counter.Error {
+			w, err := s.Watch(ctx, c, &service.WatchRequest{Selections: []watch.Selection{{Group: g}}, After: watch.Now, Immediate: true})
+			if err == nil {
+				w.Close()
+			}
+			return err
+		},
+	}
+	for method := range reflect.TypeOf(s).Methods() {
+		if method.Type.NumIn() < 2 || method.Type.In(1) != reflect.TypeFor[context.Context]() {
+			continue
+		}
+		t.Run(method.Name, func(t *testing.T) {
+			request := requests[method.Name]
+			if request == nil {
+				t.Fatal("add this method to the requests of this test")
+			}
+			b.calls = 0
+			wantCode(t, request(new(service.Caller), "g"), counter.Forbidden)
+			if takesPrefix := method.Name == "List" || method.Name == "DeleteGroups"; !takesPrefix {
+				wantCode(t, request(admin(), "refused:1"), counter.UnsupportedGroup)
+				wantCode(t, request(admin(), strings.Repeat("g", counter.GroupBytesMax+1)), counter.InvalidGroup)
+			}
+			if b.calls != 0 {
+				t.Error("a refused request reached the backend")
+			}
+			if wantCode(t, request(admin(), "g"), ""); b.calls != 1 {
+				t.Errorf("an allowed request made %d calls", b.calls)
+			}
+		})
+	}
+	call := func(context.Context) (bool, error) { return true, nil }
+	wantCode(t, second(service.Administer(ctx, s, user("ann"), identity.Backup, call)), counter.Forbidden)
+	wantCode(t, second(service.Administer(ctx, s, admin(), identity.Backup, call)), "")
+}
+
+func TestOperationsOfUsersAreLimited(t *testing.T) {
+	s, _ := open(t, service.Config{UserOperationsMax: 2})
+	wantCode(t, second(s.Change(t.Context(), user("ann"), increase("a", "b"))), "")
+	wantCode(t, second(s.Change(t.Context(), user("ann"), increase("a", "b", "c"))), counter.BodyTooLarge)
+	wantCode(t, second(s.Change(t.Context(), admin(), increase("a", "b", "c"))), "")
+	wantCode(t, second(s.ReadGroups(t.Context(), user("ann"), []string{"a", "b", "c"}, nil, false, false)), counter.InvalidRequest)
+}
+
+func TestWrongNumberOfOutcomesIsIndefinite(t *testing.T) {
+	s, b := open(t, service.Config{})
+	for _, b.outcomes = range []int{-1, 1} {
+		if _, err := s.Change(t.Context(), admin(), increase("g")); err == nil || err.Definite() {
+			t.Errorf("%+d outcomes: got %v", b.outcomes, err)
+		}
+	}
+}
+
+// TestCurrentReadsCountAsLinearizable: the backend counts a local read as a stale one.
+func TestCurrentReadsCountAsLinearizable(t *testing.T) {
+	for _, c := range []struct {
+		name             string
+		caller           *service.Caller
+		freeReads, local bool
+	}{
+		{"limited user", user("ann"), false, false},
+		{"no limit for reads", user("ann"), true, true},
+		{"caller without a limit", admin(), false, true},
+	} {
+		s, b := open(t, service.Config{FreeReads: c.freeReads})
+		if _, err := s.ReadGroups(t.Context(), c.caller, []string{"g"}, nil, false, true); err != nil || b.stale != c.local {
+			t.Errorf("%s: local is %t, error %v", c.name, b.stale, err)
+		}
+	}
+}
+
+func TestTimeouts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, b := open(t, service.Config{})
+		for _, c := range []struct {
+			caller      *service.Caller
+			asked, want time.Duration
+		}{
+			{admin(), 0, time.Second},
+			{admin(), time.Hour, time.Second},
+			{admin(), time.Millisecond, time.Millisecond},
+			{user("ann"), time.Millisecond, counter.RefusalDelay},
+		} {
+			c.caller.Timeout = c.asked
+			if _, err := s.Read(t.Context(), c.caller, "g", nil, false); err != nil || b.timeout != c.want {
+				t.Errorf("%+v: the backend had %v, want %v; error %v", c.caller, b.timeout, c.want, err)
+			}
+		}
+	})
+}
+
+func TestBudgetIsDividedAmongUsers(t *testing.T) {
+	const mib = 1 << 20
+	s, _ := open(t, service.Config{})
+	wantCode(t, s.Bodies.Take(user("ann"), 8*mib), "")
+	wantCode(t, s.Bodies.Take(user("ann"), 1), counter.Overloaded)
+	wantCode(t, s.Bodies.Take(admin(), 56*mib), "")
+	wantCode(t, s.Bodies.Take(user("bob"), 1), counter.Overloaded)
+	s.Bodies.Release(user("ann"), 8*mib)
+	wantCode(t, s.Bodies.Take(user("bob"), 8*mib), "")
+	if got := s.Bodies.Total(); got != 64*mib {
+		t.Errorf("%d bytes are taken", got)
+	}
+}

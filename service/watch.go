@@ -1,0 +1,205 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"tally/counter"
+	"tally/identity"
+	"tally/watch"
+)
+
+// WatchRequest says what to watch.
+type WatchRequest struct {
+	Selections []watch.Selection
+	// Param names the request's list of groups in errors. It is "" if there is no list.
+	Param string
+	// After is the revision after which the events begin, or watch.Now.
+	After uint64
+	// Foreign means that After is known to be a revision of another cluster.
+	Foreign bool
+	// Immediate means that the caller does not wait for events.
+	Immediate bool
+	// Authenticate checks the caller's credentials again, after KeysChanged.
+	Authenticate func() (identity.Principal, error)
+}
+
+// Watch is an admitted watch. One goroutine calls First, then Poll whenever the watcher is ready,
+// and at last Close. It checks Refusal before each reply.
+type Watch struct {
+	*watch.Watcher
+	Caller Caller
+	// Quota is what is left of the caller's call limit, nil if the watch was not counted.
+	Quota *counter.Quota
+
+	service      *Service
+	authenticate func() (identity.Principal, error)
+	group        string // is read to count the watch
+	counted      bool
+	taken        int64 // from Budgets.watchers
+}
+
+// CheckWatch returns an error unless the caller may watch the selections. A watch of a prefix
+// also needs the permission to list groups, because it shows their IDs.
+func (s *Service) CheckWatch(c *Caller, r *WatchRequest) *counter.Error {
+	if first := &r.Selections[0]; first.Prefix { // there are no others
+		return checkPrefix(c, first.Group, identity.List, identity.Watch)
+	}
+	for i := range r.Selections {
+		if err := s.CheckGroup(r.Selections[i].Group); err != nil {
+			return at(i, r.Param != "", err.WithParam(cmp.Or(r.Param, "group")))
+		}
+	}
+	for i := range r.Selections {
+		if err := c.Principal.CheckGroup(identity.Watch, r.Selections[i].Group); err != nil {
+			return at(i, r.Param != "", err) // the client can continue with the other groups
+		}
+	}
+	return nil
+}
+
+// Watch starts a watch of one or more selections.
+func (s *Service) Watch(ctx context.Context, c *Caller, r *WatchRequest) (*Watch, *counter.Error) {
+	if err := s.CheckWatch(c, r); err != nil {
+		return nil, err
+	}
+	// Check the user's limit before neverReached, which can wait for the leader. Otherwise
+	// watches over the limit would keep connections busy.
+	w := &Watch{Caller: *c, service: s, authenticate: r.Authenticate, group: r.Selections[0].Group, taken: watcherShare(r.Selections)}
+	if err := s.watchers.Take(c, w.taken); err != nil {
+		return nil, err
+	}
+	if err := w.start(ctx, r); err != nil {
+		s.watchers.Release(c, w.taken)
+		return nil, err
+	}
+	// A backlog counts as a stale read. Where possible, the call limit is checked before events
+	// are read.
+	if err := w.countIf(ctx, w.Behind()); err != nil {
+		w.Close()
+		return nil, err
+	}
+	return w, nil
+}
+
+func (w *Watch) start(ctx context.Context, r *WatchRequest) *counter.Error {
+	s, after := w.service, r.After
+	if r.Foreign || s.neverReached(ctx, after, w.group) {
+		if r.Selections[0].Prefix {
+			return counter.Errorf(counter.PositionTooOld, "the position is of another cluster; list the groups again, and watch from the new position")
+		}
+		for i := range r.Selections {
+			r.Selections[i].Reset = true
+		}
+		after = 0
+	}
+	// Charge the call limit before starting the watch, so that a refusal is cheap.
+	if err := w.countIf(ctx, r.Immediate || slices.ContainsFunc(r.Selections, func(s watch.Selection) bool { return s.Reset })); err != nil {
+		return err
+	}
+	ctx, cancel := s.limitTime(ctx, &w.Caller)
+	defer cancel()
+	var err error
+	if w.Watcher, err = s.config.Hub.Watch(ctx, after, r.Selections...); err != nil {
+		refusal := *s.Classify(&w.Caller, err)
+		refusal.Quota = w.Quota
+		return &refusal
+	}
+	return nil
+}
+
+// First returns the events that are already available. A reset or a backlog counts as a stale read.
+func (w *Watch) First(ctx context.Context) (watch.Batch, *counter.Error) {
+	batch, err := w.Poll()
+	if err != nil {
+		return batch, w.service.Classify(&w.Caller, err)
+	}
+	return batch, w.countIf(ctx, batch.More || HasReset(batch.Changes))
+}
+
+// HasReset reports whether one of the changes is a reset.
+func HasReset(changes []watch.Change) bool {
+	return slices.ContainsFunc(changes, func(change watch.Change) bool { return change.Reset != nil })
+}
+
+// countIf charges the caller one stale read, once, for a watch that replies immediately. Otherwise
+// callers could evade the limit on stale reads with watches. The backend enforces the limit, so
+// countIf performs an actual read.
+//
+// The read also fails if the node has applied nothing, so callers without a limit need it too.
+// Otherwise they would get a reset without counters.
+func (w *Watch) countIf(ctx context.Context, immediate bool) *counter.Error {
+	if !immediate || w.counted {
+		return nil
+	}
+	reading, err := w.service.config.Backend.Read(ctx, w.Caller.counted(), w.group, nil, true)
+	w.counted, w.Quota = true, reading.Quota
+	return w.service.Classify(&w.Caller, err)
+}
+
+// Close ends the watch.
+func (w *Watch) Close() {
+	w.Watcher.Close()
+	w.service.watchers.Release(&w.Caller, w.taken)
+}
+
+// KeysChanged makes open watches authenticate again. Call it after the keys that verify tokens
+// have changed.
+func (s *Service) KeysChanged() {
+	s.keyChanges.Add(1)
+	s.config.Hub.WakeAll()
+}
+
+// Refusal returns why the watch must end, or nil. A watch ends when its caller's token expires, or
+// becomes invalid because the verification keys have changed.
+func (w *Watch) Refusal() *counter.Error {
+	if expires := w.Caller.Principal.Expires; !expires.IsZero() && !time.Now().Before(expires) {
+		return counter.Errorf(counter.Unauthenticated, "the token expired at %s; get a new one, and resume after the last id", expires.UTC().Format(time.RFC3339))
+	}
+	changes := w.service.keyChanges.Load()
+	if changes == w.Caller.keyChanges {
+		return nil
+	}
+	w.Caller.keyChanges = changes
+	if _, err := w.authenticate(); err != nil {
+		return counter.Errorf(counter.Unauthenticated, "the key of the token was removed; get a new token, and resume after the last id")
+	}
+	return nil
+}
+
+// Published returns the newest revision that watches can have seen on this node.
+func (s *Service) Published() uint64 { return s.config.Hub.Published() }
+
+// keyBytesPerGroup is the total key length that counts as one extra group in watcherShare.
+const keyBytesPerGroup = 2 << 10
+
+// watcherShare returns a watch's cost towards UserWatchersMax: one per group, plus one per
+// keyBytesPerGroup of keys. Keys count because they stay in memory until the watch ends.
+func watcherShare(selections []watch.Selection) int64 {
+	keys := 0
+	for i := range selections {
+		for _, key := range selections[i].Keys {
+			keys += len(key)
+		}
+	}
+	return int64(len(selections) + keys/keyBytesPerGroup)
+}
+
+// neverReachedTimeout is how long a node waits for the cluster's current revision.
+const neverReachedTimeout = time.Second
+
+// neverReached reports whether revision is ahead of the cluster's current revision. Such a revision
+// must come from another cluster, and its watch would get no events until this cluster caught up.
+// If the current revision cannot be read, neverReached returns false.
+func (s *Service) neverReached(ctx context.Context, revision uint64, group string) bool {
+	if revision == watch.Now || revision <= s.Published() {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, neverReachedTimeout)
+	defer cancel()
+	// A linearizable read sees every revision that any node has already reported to a client.
+	reading, err := s.config.Backend.Read(ctx, counter.Caller{}, group, nil, false)
+	return err == nil && reading.Revision < revision
+}
