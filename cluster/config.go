@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"cmp"
+	"fmt"
 	"strings"
 	"time"
 
@@ -9,9 +10,12 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"tally/cluster/internal/olddata"
+	"tally/counter"
 	"tally/fsm"
 	"tally/internal/tlsfiles"
 	"tally/peer"
+	"tally/ratelimit"
 	"tally/storage"
 )
 
@@ -67,6 +71,28 @@ type Settings struct {
 	AppendEntriesMax int
 }
 
+// Limits are the call limits of users. A nil limit is off. Callers without a name and exempt
+// callers are not counted.
+type Limits struct {
+	// Mutations limits changes while this node leads. The state machine must call Mutations.Note
+	// for every limited mutation that it applies, on the goroutine that applies it. A leader uses
+	// the limit only after it has applied a command of its term, so by then all earlier mutations
+	// are counted.
+	Mutations *Limit
+	// Reads limits the linearizable reads of the whole cluster while this node leads. It
+	// also counts retries that are answered with an earlier result.
+	Reads *Limit
+	// StaleReads limits the stale reads that this node answers.
+	StaleReads *Limit
+}
+
+// Limit counts the calls of each user.
+type Limit struct {
+	*ratelimit.Limiter
+	// Full is the quota of a user who has made no recent calls.
+	Full counter.Quota
+}
+
 // Config configures a Node. Every field is required unless its comment says otherwise.
 type Config struct {
 	NodeID  string
@@ -110,11 +136,31 @@ type Config struct {
 	Registerer prometheus.Registerer // nil: no metrics
 }
 
-// peerAddr returns the address at which other nodes reach this one. Host names are not resolved,
+// PeerAddr returns the address at which other nodes reach this one. Host names are not resolved,
 // because their IP addresses may change across restarts.
 func (c *Config) peerAddr(port *peer.Port) string {
 	if c.AdvertisePeerAddr == "" && strings.HasSuffix(c.PeerAddr, ":0") {
 		return port.Addr().String()
 	}
 	return cmp.Or(c.AdvertisePeerAddr, c.PeerAddr)
+}
+
+// ErrNotAdmitted means that this node is exiting because it cannot become a member. Either the
+// other nodes refuse it, or its configured addresses are wrong. Restarting alone does not help.
+var ErrNotAdmitted = olddata.ErrNotAdmitted
+
+// checkOwnAddress returns an error if this node's advertised peer address differs from its address
+// in the initial cluster. It does not check nodes that already belong to a cluster, because they
+// may have moved since the list was written.
+func checkOwnAddress(config *Config, identity *olddata.Identity) error {
+	if identity.ClusterID() != "" {
+		return nil
+	}
+	advertised := cmp.Or(config.AdvertisePeerAddr, config.PeerAddr)
+	for _, member := range config.InitialCluster {
+		if member.ID == config.NodeID && member.PeerAddr != advertised {
+			return fmt.Errorf("%s advertises the peer address %s, but the initial cluster has %s for it; make them equal", member.ID, advertised, member.PeerAddr)
+		}
+	}
+	return nil
 }

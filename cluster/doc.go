@@ -2,43 +2,36 @@
 // bootstraps or joins a cluster, tracks the leader, proposes or forwards mutations, and serves
 // linearizable reads.
 //
-// A write passes through propose.go (which forwards it to the leader), proposer.go (which
-// calls raft.Apply) and fsm.Machine. A read passes through read.go and readindex.go.
+// This package has the API, and connects the packages below internal/. Only it knows the whole
+// Config. Each package imports only those further down in this list:
 //
-//	where is a retry recognised?          inflightkeys.go, and fsm/idempotency.go when the
-//	                                      first attempt is completed
-//	what repeats an attempt?              retry.go
-//	what does an error of Raft mean?      outcome.go
-//	when is a batch proposed?             batching.go
-//	is a read current?                    readindex.go
-//	which address does a node have?       members.go
-//	what changes the Raft configuration?  reconfigure.go
-//	what does a new leader do first?      term.go
-//	when does the level rise?             level.go
-//	what removes expired counters?        expire.go
-//	which time does a command get?        clock.go
-//	what shortens the log?                logsize.go, replay.go; sentsnapshots.go delays it
-//	which snapshot does a leader send?    usablesnapshots.go; logsize.go replaces a damaged one
-//	what refuses a change as state_full?  proposer.go
-//	what starts a cluster with old data?  newcluster.go
-//	which nodes are refused?              identity.go (lost disk), outdated.go (old or copied data)
+//	members     bootstrap, join, add, remove, transfer of leadership, cluster level
+//	compaction  what shortens the log, which snapshot is sent, and what a full disk refuses
+//	status      the exchange with the other members, their addresses, and waiting for a leader
+//	olddata     which nodes are refused, because their data is lost, old or copied
+//	writes      batches, retries in flight, forwarding, and the only call of raft.Apply
+//	reads       whether a read is current
+//	message     the bytes of calls between nodes
+//	limits      the call limits of users
+//	logtime     which time a command gets
+//	raftnode    the library's node, and what its errors mean
 //
 // The goroutines of a Node, all of which have ended when Close returns:
 //
-//	proposer.run          the only caller of raft.Apply: checks, stamps and proposes in one order
-//	proposer.answer       completes the proposals in the same order
+//	Proposer.Run          checks, stamps and proposes in one order
+//	Proposer.Answer       completes the proposals in the same order
 //	watchLeadership       opens each term in which this node leads
-//	exchangePeriodically  asks the other members for their status once a second, and acts on it
-//	diskSpace.watch       refuses mutations before the disk is full
-//	boundLogSize          takes a snapshot when the log has grown by many bytes
+//	exchangePeriodically  asks the other members for their status, and publishes a status.View
+//	watchDisk             refuses mutations before the disk is full
+//	BoundLogSize          takes a snapshot when the log has grown by many bytes
 //	expire                removes expired counters and undoes expired holds while this node leads
 //	checkReads            checks once a second whether the node can serve linearizable reads
-//	joiner.run            until the node has joined, or --join names its own cluster
-//	bootstrapper.run      until the node has a Raft configuration
+//	Joiner.Run            until the node has joined, or --join names its own cluster
+//	Bootstrapper.Run      until the node has a Raft configuration
 //
 // The package never calls raft.Barrier, raft.VerifyLeader or raft.Restore. The log entries of
 // raft.Barrier and raft.Restore do not reach the state machine, so waiting for their index would
-// never end. VerifyLeader accepts acknowledgements that are older than the call; see readindex.go.
+// never end. VerifyLeader accepts acknowledgements that are older than the call; see package reads.
 //
 // A mutation that may already have been applied is retried only if it has an idempotency key.
 package cluster

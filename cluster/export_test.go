@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"tally/cluster/internal/message"
 	"tally/counter"
 	"tally/peer"
 )
@@ -16,16 +17,18 @@ func (n *Node) Raft() *raft.Raft { return n.raft.Raft }
 
 // ConfigurationIndex returns the index of the Raft configuration that the node's next
 // change is based on.
-func (n *Node) ConfigurationIndex() uint64 { return n.membership.configurationIndex() }
+func (n *Node) ConfigurationIndex() uint64 { return n.membership.ConfigurationIndex() }
 
 // Port is the node's peer port, for tests that send messages to other nodes in its name.
 func (n *Node) Port() *peer.Port { return n.port }
 
 // MethodPropose is the method of forwarded commands.
-const MethodPropose = methodPropose
+const MethodPropose = message.MethodPropose
 
 // DecodeReply reads the reply to a forwarded command.
-func DecodeReply(data []byte) (counter.Result, *counter.Error, error) { return decodeReply(data) }
+func DecodeReply(data []byte) (counter.Result, *counter.Error, error) {
+	return message.DecodeReply(data)
+}
 
 // LeaveTransferFlag sets the flag that the library forgets to clear if a leader steps
 // down during a transfer (hashicorp/raft#696). It reports whether the library has such a

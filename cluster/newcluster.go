@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"tally/cluster/internal/olddata"
 	"tally/counter"
 	"tally/fsm"
 	"tally/storage"
@@ -26,7 +27,7 @@ func BeginCluster(store *storage.Store, machine *fsm.Machine) error {
 		return err
 	}
 	member := fsm.Member{ID: identity.NodeID, Incarnation: identity.Incarnation}
-	identity.ClusterID = newID()
+	identity.ClusterID = olddata.NewID()
 	index, term := machine.BeginCluster(identity.ClusterID, member)
 	level, _ := machine.ActiveLevel()
 	identity.Level = uint8(level)
@@ -35,7 +36,7 @@ func BeginCluster(store *storage.Store, machine *fsm.Machine) error {
 		return err
 	}
 	// The first election must have a later term than the snapshot.
-	if err := store.Stable.SetUint64(currentTermKey, term); err != nil {
+	if err := store.Stable.SetUint64(olddata.CurrentTermKey, term); err != nil {
 		return err
 	}
 	return store.Identity.Save(identity)
@@ -43,7 +44,7 @@ func BeginCluster(store *storage.Store, machine *fsm.Machine) error {
 
 // saveSnapshot saves the state as a snapshot whose configuration has one voter. The voter's ID
 // serves as a placeholder address until the voter becomes leader and records its real address; see
-// membership.freeAddress.
+// members.Membership.freeAddress.
 func saveSnapshot(store *storage.Store, machine *fsm.Machine, index, term uint64, id string) error {
 	servers := []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(id), Address: raft.ServerAddress(id)}}
 	// The store needs a transport only to encode the addresses.
@@ -100,10 +101,10 @@ func ReadSurvivor(store *storage.Store, machine *fsm.Machine) (Survivor, error) 
 	if err != nil {
 		return Survivor{}, err
 	}
-	if err := checkSnapshotCluster(machine, identity.ClusterID); err != nil {
+	if err := olddata.CheckSnapshotCluster(machine, identity.ClusterID); err != nil {
 		return Survivor{}, err
 	}
-	records, err := loadRecords(store.Stable)
+	records, err := olddata.ReadRecords(store.Stable)
 	if err != nil {
 		return Survivor{}, err
 	}
@@ -122,7 +123,7 @@ func ReadSurvivor(store *storage.Store, machine *fsm.Machine) (Survivor, error) 
 		return s, fmt.Errorf("%s is already recovered or restored, and can be started; to compare it with other nodes, use its term, %d, and then the time of its last change, %s",
 			identity.NodeID, last.Term, counter.TimeText(machine.TimeMs()))
 	}
-	for id, record := range records.byNode {
+	for id, record := range records {
 		if record.Index > last.Index {
 			s.Ahead[id] = record.Index
 		}

@@ -1,15 +1,29 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"sync/atomic"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 
-	"tally/counter"
+	"tally/cluster/internal/compaction"
+	"tally/cluster/internal/limits"
+	"tally/cluster/internal/logtime"
+	"tally/cluster/internal/members"
+	"tally/cluster/internal/message"
+	"tally/cluster/internal/olddata"
+	"tally/cluster/internal/raftnode"
+	"tally/cluster/internal/reads"
+	"tally/cluster/internal/status"
+	"tally/cluster/internal/writes"
 	"tally/fsm"
 	"tally/peer"
+	"tally/rafttransport"
+	"tally/storage"
 )
 
 // Node is one member of a cluster. Its methods may be called from any goroutine.
@@ -17,25 +31,23 @@ type Node struct {
 	config   Config
 	logger   hclog.Logger
 	metrics  *metrics
-	tasks    *tasks
 	machine  *fsm.Machine
-	raft     *raftNode
+	raft     *raftnode.Node
 	port     *peer.Port
-	identity *identity
-	data     *dataCheck
-	progress progress
+	identity *olddata.Identity
+	data     *olddata.Check
 
-	members     *members
-	clock       *clock
-	leadership  *leadership
-	limits      *callLimits
-	disk        *diskSpace
-	proposer    *proposer
-	exchange    *exchange
-	readIndexes *readIndexes
-	membership  *membership
-	joiner      *joiner
-	forwarded   atomic.Int64 // changes that were sent to the leader and not answered yet
+	members     *status.Members
+	clock       *logtime.Clock
+	leadership  *status.Leadership
+	limits      *limits.Calls
+	disk        *compaction.DiskSpace
+	compactor   *compaction.Compactor
+	proposer    *writes.Proposer
+	exchange    *status.Exchange
+	readIndexes *reads.Indexes
+	membership  *members.Membership
+	joiner      *members.Joiner
 	reading     atomic.Int64 // reads of clients that were not answered yet
 	caughtUp    atomic.Bool  // the last check of checkReads succeeded
 	stopping    atomic.Bool  // see AnnounceStop
@@ -48,35 +60,32 @@ func Open(config Config) (_ *Node, err error) {
 		config:  config,
 		logger:  config.Logger.Named("cluster"),
 		metrics: newMetrics(),
-		tasks:   newTasks(),
+		raft:    raftnode.New(config.NodeID, config.Machine),
 		machine: config.Machine,
 	}
-	if n.identity, err = loadIdentity(config.Storage.Identity, config.Machine); err != nil {
+	if n.identity, err = olddata.LoadIdentity(config.Storage.Identity, config.Machine); err != nil {
 		return nil, err
 	}
 	if err := checkOwnAddress(&config, n.identity); err != nil {
 		return nil, err
 	}
-	n.raft = newRaftNode(&n.config, n.tasks)
-	if n.data, err = openDataCheck(&n.config, n.raft, n.identity); err != nil {
+	if n.data, err = olddata.Open(config.Storage, n.raft, n.identity, config.Fatal); err != nil {
 		return nil, err
 	}
-	n.members = newMembers(n.raft, &n.progress, config.HTTPURL)
-	n.leadership = newLeadership(n.raft, n.members)
+	n.members = status.NewMembers(n.raft, config.HTTPURL)
+	n.leadership = status.NewLeadership(n.raft, n.members)
 	if err := n.openPort(); err != nil {
 		return nil, err
 	}
 	bootstrapper := n.connectParts()
-	if err := n.raft.open(&n.config, n.port, n.exchange); err != nil {
+	if err := n.openRaft(); err != nil {
 		return nil, errors.Join(err, n.port.Close())
 	}
-	if err := n.data.checkRestored(); err != nil {
-		return nil, errors.Join(err, n.Close(context.Background()))
+	if err = n.data.CheckRestored(); err == nil && config.Registerer != nil {
+		err = n.metrics.register(n, config.Registerer)
 	}
-	if config.Registerer != nil {
-		if err := n.metrics.register(n, config.Registerer); err != nil {
-			return nil, errors.Join(err, n.Close(context.Background()))
-		}
+	if err != nil {
+		return nil, errors.Join(err, n.Close(context.Background()))
 	}
 	n.start(bootstrapper)
 	return n, nil
@@ -90,35 +99,105 @@ func (n *Node) openPort() (err error) {
 		NodeID:     n.config.NodeID,
 		Self:       n.hello,
 		Admit:      n.admit,
-		OnHello:    n.members.connected,
+		OnHello:    n.members.Connected,
 		OnRefused:  n.refused,
-		Resolve:    n.members.peerAddr,
+		Resolve:    n.members.PeerAddr,
 		Logger:     n.config.Logger.Named("peer"),
 		Registerer: n.config.Registerer,
 
-		AdmitStream:    n.identity.adoptCluster,
+		AdmitStream:    n.identity.AdoptCluster,
 		ConnectionsMax: n.config.PeerConnectionsMax,
 	})
-	n.data.port = n.port
+	n.data.Port = n.port
 	return err
+}
+
+// openRaft starts Raft.
+func (n *Node) openRaft() (err error) {
+	config, r := &n.config, n.raft
+	defer close(r.Opened)
+	options := raft.DefaultConfig()
+	options.LocalID = raft.ServerID(config.NodeID)
+	options.Logger = config.Logger.Named("raft")
+	options.HeartbeatTimeout = config.HeartbeatTimeout
+	options.ElectionTimeout = config.ElectionTimeout
+	options.LeaderLeaseTimeout = config.LeaderLeaseTimeout
+	options.CommitTimeout = config.CommitTimeout
+	options.SnapshotInterval = config.SnapshotInterval
+	options.SnapshotThreshold = config.SnapshotThreshold
+	options.TrailingLogs = config.TrailingLogs
+	options.MaxAppendEntries = cmp.Or(config.AppendEntriesMax, writes.BatchSizeMax)
+	options.BatchApplyCh = true // the library's queue has room for MaxAppendEntries proposals
+	options.NoLegacyTelemetry = true
+	options.ShutdownOnRemove = false // keep running, so that the node can report its removal
+
+	var machine raft.BatchingFSM = config.Machine
+	if config.Observe != nil {
+		machine = config.Observe(config.Machine).(raft.BatchingFSM)
+	}
+	defer recoverDamage(&err)
+	store := config.Storage
+	sent := &compaction.SentSnapshots{Machine: config.Machine, LogBytesMax: config.LogBytesMax}
+	transport := rafttransport.New(rafttransport.Config{
+		Port:        n.port,
+		LocalAddr:   config.peerAddr(n.port),
+		CurrentTerm: func() uint64 { <-r.Opened; return r.CurrentTerm() },
+		CommitIndex: func() uint64 { <-r.Opened; return r.CommitIndex() },
+		SnapshotEnd: r.SnapshotEnd,
+		Voters:      func() []string { <-r.Opened; return r.Voters() },
+		CandidateHasLeader: func() bool {
+			<-r.Opened
+			return r.LeaderID() != "" && r.State() == raft.Candidate
+		},
+		HasEntry: func(index, term uint64) bool {
+			var entry raft.Log
+			return store.Log.GetLog(index, &entry) == nil && entry.Term == term
+		},
+		CheckSnapshot: n.exchange.CheckSnapshot,
+		SendSnapshot:  sent.Begin,
+		ReplicatesTo:  r.ReplicatesTo,
+		Logger:        config.Logger.Named("rafttransport"),
+
+		HeartbeatTimeout: config.HeartbeatTimeout,
+	})
+	log := &olddata.AppliedLog{LogStore: store.Log, Check: n.data, Deletable: sent.Deletable}
+	r.Raft, err = raft.NewRaft(options, store.Machine(machine), log, store.Stable, n.compactor.Snapshots(), transport)
+	if err != nil {
+		return fmt.Errorf("cannot start Raft: %w", err)
+	}
+	// No other node is admitted before Opened is closed.
+	if err := olddata.CheckSnapshotCluster(r.Machine, n.identity.SavedClusterID()); err != nil {
+		r.Shutdown()
+		return err
+	}
+	return nil
+}
+
+// recoverDamage turns a panic of raft.NewRaft into an error that says what to do. The library
+// panics if a required log entry is missing. This happens if the newest snapshot cannot be read,
+// and there is a gap between the previous snapshot and the log.
+func recoverDamage(err *error) {
+	if reason := recover(); reason != nil {
+		*err = fmt.Errorf("cannot start Raft: %w: the log does not follow the newest snapshot that can be read (%v); the node must not vote again under this ID: remove it from the cluster, then join it under a new ID with an empty data directory", storage.ErrDamaged, reason)
+	}
 }
 
 // refused is called when another node has connected to this one and then refused it.
 func (n *Node) refused(refusal *peer.RefusedError) {
-	n.data.refused(refusal)
-	n.progress.refused(refusal)
+	n.data.Refused(refusal)
+	n.members.Progress.Refused(refusal)
 }
 
 // hello returns the handshake message that this node sends on every peer connection.
 func (n *Node) hello() peer.Hello {
 	return peer.Hello{
 		NodeID:       n.config.NodeID,
-		Incarnation:  n.identity.incarnation(),
-		ClusterID:    n.identity.clusterID(),
+		Incarnation:  n.identity.Incarnation(),
+		ClusterID:    n.identity.ClusterID(),
 		PeerAddr:     n.config.peerAddr(n.port),
 		HTTPURL:      n.config.HTTPURL,
 		HighestLevel: uint8(n.machine.HighestLevel()),
-		Progress:     n.data.found,
+		Progress:     n.data.Found,
 	}
 }
 
@@ -126,104 +205,82 @@ func (n *Node) hello() peer.Hello {
 // without a Raft configuration admits all nodes. It has no data to protect, and the
 // incarnations that it knows may come from a bootstrap that has to be repeated.
 func (n *Node) admit(hello peer.Hello) error {
-	<-n.raft.opened
-	if !n.raft.bootstrapped() {
+	<-n.raft.Opened
+	if !n.raft.Bootstrapped() {
 		return nil
 	}
-	if err := n.identity.admitLevel(hello); err != nil {
+	if err := n.identity.AdmitLevel(hello); err != nil {
 		return err
 	}
-	if n.raft.isMember(hello.NodeID) {
-		if err := n.identity.readLog(n.config.Storage.Log, n.raft.LastIndex(), hello.NodeID); err != nil {
+	if n.raft.IsMember(hello.NodeID) {
+		if err := n.identity.ReadLog(n.config.Storage.Log, n.raft.LastIndex(), hello.NodeID); err != nil {
 			return err
 		}
 	}
-	if err := n.identity.admit(hello); err != nil {
+	if err := n.identity.Admit(hello); err != nil {
 		return err
 	}
-	return n.data.admitProcess(hello)
+	return n.data.AdmitProcess(hello)
 }
 
 // connectParts creates the components that depend on the peer port.
-func (n *Node) connectParts() *bootstrapper {
+func (n *Node) connectParts() *members.Bootstrapper {
 	config, logger := &n.config, n.logger
-	guard := newTransferGuard(config.ElectionTimeout)
-	n.clock = newClock(n.raft, config.Clock, logger)
-	n.limits = &callLimits{Limits: config.Limits, clock: n.clock, machine: n.machine, metrics: n.metrics}
-	n.disk = &diskSpace{config: config, logger: logger}
-	n.proposer = newProposer(config, n.raft, n.clock, n.limits, n.disk, guard, n.metrics)
-	n.exchange = &exchange{
-		config: config, logger: logger, raft: n.raft, port: n.port, peerAddr: n.config.peerAddr(n.port),
-		identity: n.identity, members: n.members, clock: n.clock, disk: n.disk, data: n.data, admit: n.admit,
+	var initial []message.InitialMember
+	for _, member := range config.InitialCluster {
+		initial = append(initial, message.InitialMember(member))
 	}
-	n.readIndexes = newReadIndexes(config, n.raft, n.port, n.leadership, n.limits)
-	n.membership = &membership{
-		config: config, logger: logger, raft: n.raft, port: n.port, exchange: n.exchange,
-		leadership: n.leadership, proposer: n.proposer, guard: guard, serving: make(chan struct{}, 1),
+	guard := raftnode.NewTransferGuard(config.ElectionTimeout)
+	n.clock = logtime.New(config.NodeID, config.Clock, logger)
+	n.limits = &limits.Calls{
+		Mutations: (*limits.Limit)(config.Limits.Mutations), Reads: (*limits.Limit)(config.Limits.Reads), StaleReads: (*limits.Limit)(config.Limits.StaleReads),
+		Elapsed: n.clock.Elapsed, AppliedTerm: n.machine.AppliedTermCommand, Limited: n.metrics.limited,
 	}
-	n.joiner = &joiner{
-		config: config, logger: logger, raft: n.raft, port: n.port, startID: n.data.found.StartID,
-		exchange: n.exchange, progress: &n.progress, askLeader: n.membership.route,
+	n.disk = &compaction.DiskSpace{NodeID: config.NodeID, ReserveBytes: config.DiskReserveBytes, Measure: config.Storage.FreeBytes, Logger: logger}
+	n.compactor = &compaction.Compactor{
+		LogBytesMax: config.LogBytesMax, TrailingLogs: config.TrailingLogs, SnapshotInterval: config.SnapshotInterval,
+		Raft: n.raft, Storage: config.Storage, Logger: logger,
 	}
-	return &bootstrapper{
-		config: config, logger: logger, raft: n.raft, port: n.port, exchange: n.exchange,
-		identity: n.identity, progress: &n.progress,
+	n.proposer = writes.New(writes.Config{
+		ProposalsMax: config.ProposalsMax, StateBytesMax: config.StateBytesMax, Raft: n.raft, Port: n.port,
+		Clock: n.clock, Limits: n.limits, Disk: n.disk, Transfer: guard, Metrics: n.metrics.Metrics, Fatal: config.Fatal,
+	})
+	n.exchange = &status.Exchange{
+		PeerAddr: config.peerAddr(n.port), Join: config.Join, InitialCluster: initial, Logger: logger, Raft: n.raft, Port: n.port,
+		Members: n.members, Clock: n.clock, Wall: config.Clock, Disk: n.disk, Data: n.data, ClusterID: n.identity.ClusterID, Admit: n.admit,
 	}
+	n.readIndexes = reads.New(n.raft, n.port, n.leadership, n.limits, config.ElectionTimeout)
+	n.membership = members.New(members.Config{
+		RequestTimeout: config.RequestTimeout, Logger: logger, Raft: n.raft, Port: n.port, Exchange: n.exchange, Members: n.members,
+		Leadership: n.leadership, Proposer: n.proposer, Disks: n.disk, Guard: guard, Restored: config.Storage.Restored, Fatal: config.Fatal,
+	})
+	n.joiner = &members.Joiner{Membership: n.membership, Join: config.Join, NonVoter: config.NonVoter, StartID: n.data.Found.StartID}
+	return &members.Bootstrapper{Membership: n.membership, InitialCluster: initial, Identity: n.identity}
 }
 
-func (n *Node) start(bootstrapper *bootstrapper) {
-	n.port.Handle(methodPropose, n.handlePropose)
-	n.port.Handle(methodReadIndex, n.readIndexes.handleReadIndex)
-	n.port.Handle(methodTerm, n.readIndexes.handleTerm)
-	n.port.Handle(methodInfo, n.exchange.handle)
-	n.port.Handle(methodMembership, n.membership.handle)
-	n.port.Handle(methodBootstrap, bootstrapper.handlePlan)
+func (n *Node) start(bootstrapper *members.Bootstrapper) {
+	n.port.Handle(message.MethodPropose, n.proposer.HandlePropose)
+	n.port.Handle(message.MethodReadIndex, n.readIndexes.HandleReadIndex)
+	n.port.Handle(message.MethodTerm, n.readIndexes.HandleTerm)
+	n.port.Handle(message.MethodInfo, n.exchange.Handle)
+	n.port.Handle(message.MethodMembership, n.membership.Handle)
+	n.port.Handle(message.MethodBootstrap, bootstrapper.HandlePlan)
 	n.port.Serve()
 
-	ctx := n.tasks.ctx
-	n.tasks.start(func() { n.proposer.run(ctx) })
-	n.tasks.start(n.proposer.answer)
-	n.tasks.start(n.watchLeadership)
-	n.tasks.start(n.exchangePeriodically)
-	n.tasks.start(func() { n.disk.watch(ctx, n.membership) })
-	n.tasks.start(func() { boundLogSize(ctx, &n.config, n.raft, n.logger) })
-	n.tasks.start(func() { n.expire(ctx) })
-	n.tasks.start(n.checkReads)
+	ctx := n.raft.Tasks.Ctx
+	n.raft.Tasks.Start(func() { n.proposer.Run(ctx) })
+	n.raft.Tasks.Start(n.proposer.Answer)
+	n.raft.Tasks.Start(n.watchLeadership)
+	n.raft.Tasks.Start(n.exchangePeriodically)
+	n.raft.Tasks.Start(func() { n.watchDisk(ctx) })
+	n.raft.Tasks.Start(func() { n.compactor.BoundLogSize(ctx) })
+	n.raft.Tasks.Start(func() { n.expire(ctx) })
+	n.raft.Tasks.Start(n.checkReads)
 	// An interrupted join or bootstrap continues where it stopped.
 	switch {
 	case len(n.config.Join) > 0:
-		n.tasks.start(func() { n.joiner.run(ctx) })
-	case !n.raft.bootstrapped():
-		n.tasks.start(func() { bootstrapper.run(ctx) })
-	}
-}
-
-// checkReads periodically probes whether a linearizable read would succeed within RequestTimeout,
-// and records the result in caughtUp.
-func (n *Node) checkReads() {
-	for {
-		ctx, cancel := context.WithTimeout(n.tasks.ctx, n.config.RequestTimeout)
-		_, refusal := n.waitLinearizable(ctx, counter.Caller{})
-		cancel()
-		if n.tasks.ctx.Err() != nil {
-			return
-		}
-		// The node is not ready until the cluster ID is on disk. If it later restarts with outdated
-		// data, it needs the ID to recognise a refusal from its own cluster and exit.
-		// Later updates of the identity may fail on a full disk, which must not stop reads.
-		caughtUp := refusal == nil && (n.identity.follow() == nil || n.identity.savedClusterID() != "")
-		switch was := n.caughtUp.Swap(caughtUp); {
-		case caughtUp && !was:
-			n.logger.Info("caught up", "node", n.config.NodeID, "index", n.machine.AppliedIndex())
-		case was && !caughtUp:
-			n.logger.Warn("not ready: a linearizable read failed", "node", n.config.NodeID, "error", refusal)
-		}
-		pause := joinRetry
-		if caughtUp {
-			pause = exchangeInterval
-		}
-		if !sleep(n.tasks.ctx, pause) {
-			return
-		}
+		n.raft.Tasks.Start(func() { n.joiner.Run(ctx) })
+	case !n.raft.Bootstrapped():
+		n.raft.Tasks.Start(func() { bootstrapper.Run(ctx) })
 	}
 }

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 
+	"tally/cluster/internal/writes"
 	"tally/counter"
 	"tally/fsm"
 	"tally/peer"
@@ -10,14 +11,14 @@ import (
 
 // Propose puts the mutation into the log and returns the result of the state machine. A
 // follower sends the encoded command to the leader. Propose repeats attempts until ctx
-// ends; see retry.go.
+// ends; see status.Leadership.Retry.
 //
 // Errors are of type *counter.Error. After a definite one, nothing was changed. After
 // counter.OutcomeUnknown, the change may have been made or may be made later.
 func (n *Node) Propose(ctx context.Context, m *counter.Mutation) (counter.Result, error) {
 	hasKey := m.IdempotencyKey != ""
 	var result counter.Result
-	err := n.leadership.retry(ctx, hasKey, isFinal, func() (err *counter.Error) {
+	err := n.leadership.Retry(ctx, hasKey, writes.IsFinal, func() (err *counter.Error) {
 		result, err = n.proposeOnce(ctx, m)
 		return err
 	})
@@ -39,7 +40,7 @@ const (
 
 // proposeOnce submits the mutation here or sends it to the leader.
 func (n *Node) proposeOnce(ctx context.Context, m *counter.Mutation) (counter.Result, *counter.Error) {
-	leader := n.raft.leaderID()
+	leader := n.raft.LeaderID()
 	if leader == "" {
 		return counter.Result{}, counter.Errorf(counter.NoLeader, "no leader is known")
 	}
@@ -53,41 +54,25 @@ func (n *Node) proposeOnce(ctx context.Context, m *counter.Mutation) (counter.Re
 		return counter.Result{}, counter.Errorf(counter.BodyTooLarge, "the change has more than %d MiB; send it in several parts", peer.PayloadBytesMax>>20)
 	}
 	if leader != n.config.NodeID {
-		return n.forward(ctx, leader, command)
+		return n.proposer.Forward(ctx, leader, command)
 	}
-	applied, err := n.proposer.propose(ctx, &proposal{command: command, mutation: m})
-	if err != nil {
-		return counter.Result{}, err
-	}
-	return applied.Result, applied.Err
+	return n.proposer.ProposeMutation(ctx, command, m)
 }
 
-// forward sends the command to the leader. It increments n.forwarded before it checks whether the
-// node is closing, so that drain waits for every command that is sent.
-func (n *Node) forward(ctx context.Context, leader string, command []byte) (counter.Result, *counter.Error) {
-	n.forwarded.Add(1)
-	defer n.forwarded.Add(-1)
-	if n.proposer.closing.Load() {
-		return counter.Result{}, n.proposer.shuttingDown()
+// checkLevel refuses a mutation that needs a higher level than the active one. Older builds cannot
+// apply it, so it must not get into the log. A level that this node has applied is committed, so no
+// leader has to check the mutation again.
+func (n *Node) checkLevel(ctx context.Context, m *counter.Mutation) *counter.Error {
+	needed := fsm.LevelOf(m)
+	if active, _ := n.machine.ActiveLevel(); needed <= active {
+		return nil
 	}
-	return callLeader(ctx, n.port, leader, methodPropose, command)
-}
-
-// handlePropose proposes a command that another node has forwarded. It never forwards the command
-// again.
-func (n *Node) handlePropose(call *peer.Call) {
-	command, err := fsm.DecodeCommand(call.Payload)
-	if err != nil {
-		call.Reply(appendRefusal(nil, counter.Errorf(counter.InvalidRequest, "the forwarded command cannot be decoded: %v", err)))
-		return
+	if _, err := n.readIndexes.WaitLinearizable(ctx, counter.Caller{}); err != nil { // this node may be behind
+		return err
 	}
-	if command.Type != fsm.TypeMutation {
-		call.Reply(appendRefusal(nil, counter.Errorf(counter.InvalidRequest, "commands of type %d are not forwarded", command.Type)))
-		return
+	active, _ := n.machine.ActiveLevel()
+	if needed <= active {
+		return nil
 	}
-	p := &proposal{command: call.Payload, mutation: &command.Mutation, deadline: call.Deadline}
-	p.complete = func(applied *fsm.Applied, err *counter.Error) { call.Reply(appendApplied(nil, applied, err)) }
-	if err := n.proposer.submit(p); err != nil {
-		call.Reply(appendRefusal(nil, err))
-	}
+	return counter.Errorf(counter.UpgradeNeeded, "this needs cluster level %d, and the cluster uses level %d; nothing was changed; upgrade all nodes, then run: tally cluster level raise", needed, active)
 }

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"io"
 
 	"tally/counter"
 )
@@ -37,7 +38,7 @@ func (n *Node) ReadGroups(ctx context.Context, caller counter.Caller, groups, ke
 func (n *Node) List(ctx context.Context, prefix, after string, limit int, counters bool) (counter.GroupPage, error) {
 	n.reading.Add(1)
 	defer n.reading.Add(-1)
-	if _, err := n.waitLinearizable(ctx, counter.Caller{}); err != nil {
+	if _, err := n.readIndexes.WaitLinearizable(ctx, counter.Caller{}); err != nil {
 		return counter.GroupPage{}, err
 	}
 	return n.machine.List(prefix, after, limit, counters), nil
@@ -48,7 +49,7 @@ func (n *Node) List(ctx context.Context, prefix, after string, limit int, counte
 func (n *Node) Holds(ctx context.Context, caller counter.Caller, group, after string, limit int) (counter.HoldPage, error) {
 	n.reading.Add(1)
 	defer n.reading.Add(-1)
-	quota, err := n.waitLinearizable(ctx, caller)
+	quota, err := n.readIndexes.WaitLinearizable(ctx, caller)
 	if err != nil {
 		return counter.HoldPage{}, err
 	}
@@ -57,16 +58,16 @@ func (n *Node) Holds(ctx context.Context, caller counter.Caller, group, after st
 	return page, nil
 }
 
-// admitRead counts a read against the call limit, and waits until the local state is recent enough
+// AdmitRead counts a read against the call limit, and waits until the local state is recent enough
 // to serve the read.
 func (n *Node) admitRead(ctx context.Context, caller counter.Caller, stale bool) (*counter.Quota, *counter.Error) {
 	if !stale {
-		return n.waitLinearizable(ctx, caller)
+		return n.readIndexes.WaitLinearizable(ctx, caller)
 	}
 	if err := n.checkHasState(); err != nil {
 		return nil, err
 	}
-	return n.limits.admitRead(n.limits.StaleReads, caller)
+	return n.limits.AdmitRead(n.limits.StaleReads, caller)
 }
 
 // checkHasState returns no_leader if the node has applied nothing, such as after a restart without
@@ -78,15 +79,33 @@ func (n *Node) checkHasState() *counter.Error {
 	return nil
 }
 
-// waitLinearizable waits until this node has applied every change that was acknowledged before the
-// call. It returns the caller's quota, or nil if the read is not subject to a limit.
-func (n *Node) waitLinearizable(ctx context.Context, caller counter.Caller) (*counter.Quota, *counter.Error) {
-	index, quota, refusal := n.readIndexes.get(ctx, caller)
-	if refusal != nil {
-		return nil, refusal
+// Backup returns a function that writes the state of this node, as fsm.Machine.Backup does. Unless
+// stale is set, the state has every change that was acknowledged anywhere before Backup was called.
+// The function fails when the node closes, so that a slow reader does not delay Close.
+func (n *Node) Backup(ctx context.Context, stale bool) (write func(io.Writer) error, err error) {
+	if !stale {
+		n.reading.Add(1)
+		defer n.reading.Add(-1)
+		if _, err := n.readIndexes.WaitLinearizable(ctx, counter.Caller{}); err != nil {
+			return nil, err
+		}
 	}
-	if err := n.machine.WaitApplied(ctx, index); err != nil {
-		return nil, counter.Errorf(counter.Overloaded, "%s has applied the log up to %d of %d by the deadline; ask another node or accept consistency=stale", n.config.NodeID, n.machine.AppliedIndex(), index)
+	if err := n.checkHasState(); err != nil {
+		return nil, err
 	}
-	return quota, nil
+	return func(to io.Writer) error { return n.machine.Backup(untilDone{n.raft.Tasks.Ctx, to}) }, nil
+}
+
+// untilDone is a writer that fails once the context has ended.
+type untilDone struct {
+	ctx context.Context
+	to  io.Writer
+}
+
+// Write implements io.Writer.
+func (w untilDone) Write(p []byte) (int, error) {
+	if err := context.Cause(w.ctx); err != nil {
+		return 0, err
+	}
+	return w.to.Write(p)
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"tally/cluster/internal/raftnode"
 )
 
 const (
@@ -31,33 +33,33 @@ func (n *Node) AnnounceStop() { n.stopping.Store(true) }
 func (n *Node) Close(ctx context.Context) error {
 	n.AnnounceStop()
 	if !n.drain(ctx) {
-		n.logger.Warn("stopping with requests in flight", "proposed", n.proposer.unanswered.Load(), "forwarded", n.forwarded.Load(), "reads", n.reading.Load())
+		n.logger.Warn("stopping with requests in flight", "proposed", n.proposer.Unanswered.Load(), "forwarded", n.proposer.Forwarded.Load(), "reads", n.reading.Load())
 	}
 	n.resign(ctx)
-	n.tasks.cancel()
+	n.raft.Tasks.Cancel()
 	err := n.stopRaft(ctx)
 	if err == nil {
 		// Save the level, because it may have risen just now and older builds must not start. Save
 		// the records, so that the next start notices if the newest changes are missing. Use a
 		// separate goroutine, because on a disk failure Config.Fatal may exit the goroutine that
 		// calls it.
-		n.tasks.start(func() { err = errors.Join(n.identity.follow(), n.data.saveRecords(0)) })
+		n.raft.Tasks.Start(func() { err = errors.Join(n.identity.Follow(), n.data.SaveRecords(0)) })
 	}
-	n.tasks.close()
+	n.raft.Tasks.Close()
 	return err
 }
 
 // drain refuses new changes and waits until all pending changes are answered, here or by the
 // leader. It also waits for reads, unless there is no leader. It reports false if ctx ends first.
 func (n *Node) drain(ctx context.Context) bool {
-	n.proposer.closing.Store(true)
-	for n.changing() || n.reading.Load() > 0 && n.raft.leaderID() != "" {
+	n.proposer.Closing.Store(true)
+	for n.changing() || n.reading.Load() > 0 && n.raft.LeaderID() != "" {
 		// A draining leader blocks all changes in the cluster, so resign as soon as possible. Check
 		// on every iteration, because this node can be elected while it drains.
-		if n.raft.ready() && n.proposer.unanswered.Load() == 0 {
+		if n.raft.Ready() && n.proposer.Unanswered.Load() == 0 {
 			n.resign(ctx)
 		}
-		if !sleep(ctx, time.Millisecond) {
+		if !raftnode.Sleep(ctx, time.Millisecond) {
 			return false
 		}
 	}
@@ -67,8 +69,8 @@ func (n *Node) drain(ctx context.Context) bool {
 // changing reports whether a change is in flight. It ignores the internal commands with which a new
 // leader opens its term.
 func (n *Node) changing() bool {
-	opening := n.raft.leads() && !n.raft.ready()
-	return n.forwarded.Load() > 0 || n.proposer.unanswered.Load() > 0 && !opening
+	opening := n.raft.Leads() && !n.raft.Ready()
+	return n.proposer.Forwarded.Load() > 0 || n.proposer.Unanswered.Load() > 0 && !opening
 }
 
 // resign transfers leadership to another voter, if this node leads.
@@ -78,15 +80,15 @@ func (n *Node) resign(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 4*n.config.ElectionTimeout)
 	defer cancel()
 	for range attemptsMax {
-		if !n.raft.leads() || len(n.raft.voters()) < 2 || ctx.Err() != nil {
+		if !n.raft.Leads() || len(n.raft.Voters()) < 2 || ctx.Err() != nil {
 			return
 		}
-		if err := n.membership.transfer(ctx, ""); err != nil {
+		if err := n.membership.Transfer(ctx, ""); err != nil {
 			n.logger.Warn("cannot transfer leadership", "error", err)
 			continue
 		}
 		n.logger.Info("leadership transferred")
-		sleep(ctx, successorDelay) // then check again: this node may have been reelected
+		raftnode.Sleep(ctx, successorDelay) // then check again: this node may have been reelected
 	}
 }
 
@@ -95,34 +97,22 @@ func (n *Node) resign(ctx context.Context) {
 func (n *Node) stopRaft(ctx context.Context) error {
 	n.config.Storage.StopSnapshots()
 	n.machine.Stop()
-	ended := make(chan struct{})
+	ended, end := context.WithCancel(context.Background())
 	go func() {
-		defer close(ended)
+		defer end()
 		_ = n.raft.Shutdown().Error() // always nil in v1.7.3
 	}()
-	closedWithin(ended, raftStopTimeout)
+	raftnode.Sleep(ended, raftStopTimeout)
 	portClosed := make(chan error, 1)
 	go func() { portClosed <- n.port.Close() }()
 	var err error
-	if !closedWithin(ended, raftStopTimeoutClosed) {
+	if raftnode.Sleep(ended, raftStopTimeoutClosed) {
 		select {
-		case <-ended:
+		case <-ended.Done():
 		case <-ctx.Done():
 			err = errors.New("Raft did not end in time")
 		}
 	}
-	close(n.raft.stopped)
+	close(n.raft.Stopped)
 	return errors.Join(err, <-portClosed)
-}
-
-// closedWithin reports whether the channel is closed within the limit.
-func closedWithin(c <-chan struct{}, limit time.Duration) bool {
-	timer := time.NewTimer(limit)
-	defer timer.Stop()
-	select {
-	case <-c:
-		return true
-	case <-timer.C:
-		return false
-	}
 }

@@ -4,40 +4,43 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"tally/cluster/internal/message"
+	"tally/cluster/internal/status"
 	"tally/counter"
 )
 
 // Leader returns the leader that this node knows, or nil.
-func (n *Node) Leader() *counter.Leader { return n.leadership.leader() }
+func (n *Node) Leader() *counter.Leader { return n.leadership.Leader() }
 
 // ReloadTLS makes the node reload the certificates that it uses with other nodes.
 func (n *Node) ReloadTLS() { n.port.ReloadTLS() }
 
 // ClockSkew returns how far this node's wall clock is ahead of the median of the voters'
 // clocks, as of the last exchange with them.
-func (n *Node) ClockSkew() time.Duration { return n.clock.ownSkew() }
+func (n *Node) ClockSkew() time.Duration { return n.clock.OwnSkew() }
 
 // Now estimates the cluster's time, by which counters expire.
-func (n *Node) Now() time.Time { return time.UnixMilli(n.limits.nowMs()) }
+func (n *Node) Now() time.Time { return time.UnixMilli(n.clock.NowMs(n.machine.TimeMs())) }
 
 // Cluster requests and returns the status of every member. A member that does not answer within
 // half a second is shown as unreachable.
 func (n *Node) Cluster(ctx context.Context) (counter.Cluster, error) {
-	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	ctx, cancel := context.WithTimeout(ctx, status.StatusTimeout)
 	defer cancel()
-	// Read this node's status first. An unresponsive member delays askAll, and a status read
+	// Read this node's status first. An unresponsive member delays AskAll, and a status read
 	// afterwards would make the other members appear to lag.
-	self := n.exchange.self()
-	answers := n.exchange.askAll(ctx)
+	self := n.exchange.Self()
+	answers := n.exchange.AskAll(ctx)
 	answers[n.config.NodeID] = self
 
 	active, held := n.machine.ActiveLevel()
 	cluster := counter.Cluster{
-		ClusterID: n.identity.clusterID(),
+		ClusterID: n.identity.ClusterID(),
 		Node:      n.config.NodeID,
 		Leader:    n.Leader(),
 		Term:      n.raft.CurrentTerm(),
@@ -46,12 +49,15 @@ func (n *Node) Cluster(ctx context.Context) (counter.Cluster, error) {
 		Members:   []counter.Member{},
 	}
 	hashes := comparableHashes(answers)
-	for _, server := range n.raft.servers() {
+	for _, server := range n.raft.Servers() {
 		id := string(server.ID)
-		member := counter.Member{ID: id, URL: n.members.url(id), PeerAddr: string(server.Address), Voter: server.Suffrage == raft.Voter}
+		member := counter.Member{ID: id, URL: n.members.URL(id), PeerAddr: string(server.Address), Voter: server.Suffrage == raft.Voter}
 		if answer, ok := answers[id]; ok {
 			member.Reachable = true
-			member.HighestLevel = n.highestLevel(id)
+			member.HighestLevel = int(n.members.Get(id).HighestLevel)
+			if id == n.config.NodeID {
+				member.HighestLevel = int(n.machine.HighestLevel())
+			}
 			member.Role = answer.Role
 			member.LastIndex, member.CommitIndex, member.AppliedIndex = answer.LastIndex, answer.CommitIndex, answer.AppliedIndex
 			member.StateHash = hashes[id]
@@ -64,28 +70,20 @@ func (n *Node) Cluster(ctx context.Context) (counter.Cluster, error) {
 // MemberURLs returns the URLs at which clients reach the members, as far as this node knows them.
 func (n *Node) MemberURLs() []string {
 	var urls []string
-	for _, server := range n.raft.servers() {
-		if url := n.members.url(string(server.ID)); url != "" {
+	for _, server := range n.raft.Servers() {
+		if url := n.members.URL(string(server.ID)); url != "" {
 			urls = append(urls, url)
 		}
 	}
 	return urls
 }
 
-// highestLevel returns the highest level that a member's build supports.
-func (n *Node) highestLevel(id string) int {
-	if id == n.config.NodeID {
-		return int(n.machine.HighestLevel())
-	}
-	return int(n.members.get(id).highestLevel)
-}
-
 // comparableHashes returns each member's state hash at the newest index for which every member
 // reported a hash. It returns nil if there is no such index.
-func comparableHashes(answers map[string]nodeInfo) map[string]*counter.StateHash {
+func comparableHashes(answers map[string]message.NodeInfo) map[string]*counter.StateHash {
 	byIndex := map[uint64]map[string]*counter.StateHash{}
 	for id, answer := range answers {
-		for _, hash := range answer.hashes() {
+		for _, hash := range answer.Hashes() {
 			if byIndex[hash.Index] == nil {
 				byIndex[hash.Index] = map[string]*counter.StateHash{}
 			}
@@ -103,22 +101,22 @@ func comparableHashes(answers map[string]nodeInfo) map[string]*counter.StateHash
 }
 
 // ID returns the ID of the cluster, "" before it is known.
-func (n *Node) ID() string { return n.identity.clusterID() }
+func (n *Node) ID() string { return n.identity.ClusterID() }
 
 // Ready returns the results of the readiness checks for reads, and also for writes if writes is
 // true. The node is ready if all checks are OK.
 func (n *Node) Ready(writes bool) []counter.Check {
-	leader := counter.Check{Name: "leader", OK: true, Detail: n.raft.leaderID()}
+	leader := counter.Check{Name: "leader", OK: true, Detail: n.raft.LeaderID()}
 	if leader.Detail == "" {
 		leader.OK = false
-		if leader.Detail = n.members.missingQuorum(); leader.Detail == "" {
+		if leader.Detail = n.members.MissingQuorum(); leader.Detail == "" {
 			leader.Detail = "an election is in progress"
 		}
 	}
 	caughtUp := counter.Check{Name: "caught_up", OK: n.caughtUp.Load(), Detail: fmt.Sprintf("applied %d, committed %d", n.machine.AppliedIndex(), n.raft.CommitIndex())}
-	checks := []counter.Check{leader, caughtUp, n.memberCheck(), n.clock.check()}
+	checks := []counter.Check{leader, caughtUp, n.memberCheck(), n.clock.Check()}
 	if writes {
-		checks = append(checks, n.disk.readiness(n.raft.leads()))
+		checks = append(checks, n.disk.Readiness(n.raft.Leads()))
 	}
 	if n.stopping.Load() {
 		checks = append(checks, counter.Check{Name: "shutdown", Detail: "this node is about to stop"})
@@ -134,17 +132,43 @@ func (n *Node) IsReady() bool {
 // memberCheck reports whether this node is a member that the other members can find.
 func (n *Node) memberCheck() counter.Check {
 	check := counter.Check{Name: "member", OK: true, Detail: n.config.NodeID}
-	server, isMember := n.raft.server(n.config.NodeID)
+	server, isMember := n.raft.Server(n.config.NodeID)
 	if !isMember {
-		check.OK, check.Detail = false, n.progress.String()
-	} else if recorded, current := string(server.Address), n.exchange.peerAddr; recorded != current {
+		check.OK, check.Detail = false, n.members.Progress.String()
+	} else if recorded, current := string(server.Address), n.exchange.PeerAddr; recorded != current {
 		// After a restart, other nodes would look for this node at the recorded address.
 		check.OK, check.Detail = false, fmt.Sprintf("the cluster still has %s at %s, not at %s; move no other node until it has", n.config.NodeID, recorded, current)
 	} else if problem := n.wrongCluster(); problem != "" {
 		check.OK, check.Detail = false, problem
 	}
-	if reason := n.members.exclusion(); reason != "" {
+	if reason := n.members.Exclusion(); reason != "" {
 		check.OK, check.Detail = false, reason
 	}
 	return check
+}
+
+// wrongCluster returns an error message if --join or --initial-cluster describes a different
+// cluster than this node belongs to, and "" otherwise. The initial cluster may list former members.
+func (n *Node) wrongCluster() string {
+	if problem := n.joiner.OtherCluster.Load(); problem != nil {
+		return *problem
+	}
+	known := map[string]bool{}
+	for _, id := range n.raft.MemberIDs() {
+		known[id] = true
+	}
+	for _, member := range slices.Concat(n.machine.Members(), n.identity.Members()) {
+		known[member.ID] = true
+	}
+	var unknown []string
+	for _, member := range n.config.InitialCluster {
+		if !known[member.ID] {
+			unknown = append(unknown, member.ID)
+		}
+	}
+	if len(unknown) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("the initial cluster names %s, never a member of the cluster that %s has data of; to add a node, start it with an empty data directory and --join %s",
+		strings.Join(unknown, " and "), n.config.NodeID, n.exchange.PeerAddr)
 }

@@ -24,6 +24,7 @@ type rule struct{ folder, imports string }
 // rules has lower layers first. The first rule that matches a package applies.
 func rules() []rule {
 	const parts = "counter fsm storage peer rafttransport ratelimit cluster watch identity service httpapi redisapi"
+	const clusterBase = "counter fsm peer raft modules cluster/internal/raftnode cluster/internal/message"
 	return []rule{
 		{"counter", ""},
 		{"fsm", "counter raft modules internal/wire"},
@@ -36,6 +37,16 @@ func rules() []rule {
 		{"peer", "modules internal/tlsfiles internal/connlimit internal/wire"},
 		{"rafttransport", "peer raft modules internal/logentry internal/wire"},
 		{"ratelimit", ""},
+		{"cluster/internal/raftnode", "counter fsm rafttransport raft"},
+		{"cluster/internal/logtime", "counter modules"},
+		{"cluster/internal/limits", "counter ratelimit modules"},
+		{"cluster/internal/message", "counter fsm peer internal/wire cluster/internal/limits"},
+		{"cluster/internal/reads", clusterBase + " cluster/internal/limits"},
+		{"cluster/internal/writes", clusterBase + " cluster/internal/limits cluster/internal/logtime"},
+		{"cluster/internal/olddata", clusterBase + " storage"},
+		{"cluster/internal/status", clusterBase + " cluster/internal/logtime"},
+		{"cluster/internal/compaction", clusterBase + " storage cluster/internal/status"},
+		{"cluster/internal/members", clusterBase + " cluster/internal/olddata cluster/internal/status"},
 		{"cluster", "counter fsm storage peer rafttransport ratelimit raft modules internal/tlsfiles internal/wire"},
 		{"watch", "counter modules"},
 		{"identity", "counter modules internal/filemode"},

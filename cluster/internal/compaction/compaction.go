@@ -1,0 +1,246 @@
+// Package compaction keeps the log short, and refuses changes before a disk is full.
+package compaction
+
+import (
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+
+	"tally/cluster/internal/raftnode"
+	"tally/fsm"
+	"tally/storage"
+)
+
+const (
+	// logSizeInterval is how often the size of the log is checked.
+	logSizeInterval = time.Second
+	// snapshotRetryMax is the longest pause after a snapshot has failed.
+	snapshotRetryMax = 10 * time.Second
+	// replayBytesMin is the log size below which replay time never triggers a snapshot.
+	replayBytesMin = 4 << 20
+	// replayIdlePart limits the log of an idle cluster to 1/16 of the snapshot's size.
+	replayIdlePart = 16
+)
+
+// Compactor takes the snapshots that the library would not take. See cluster.Settings.
+type Compactor struct {
+	LogBytesMax, TrailingLogs uint64
+	SnapshotInterval          time.Duration
+
+	Raft    *raftnode.Node
+	Storage *storage.Store
+	Logger  hclog.Logger
+
+	// snapshotMissing is set when Raft wants to send its snapshot, and the store does not list it.
+	snapshotMissing atomic.Bool
+	replayBytes     uint64 // size of the log after the snapshot, as of the last check
+}
+
+// BoundLogSize takes a snapshot whenever the log has grown by LogBytesMax, and then keeps
+// about that many bytes of log. The library only counts entries, but an entry may have a few bytes
+// or a megabyte.
+//
+// It also takes a snapshot when replaying the log would take too long (see outgrown), so that nodes
+// start and join fast after a few large batches.
+func (c *Compactor) BoundLogSize(ctx context.Context) {
+	// lastIndex and lastBytes are the applied index and byte count at the last truncation.
+	// Initially they refer to the end of the newest snapshot.
+	lastIndex, _ := c.Raft.SnapshotEnd()
+	lastBytes := uint64(0)
+	for raftnode.Sleep(ctx, logSizeInterval) {
+		c.replaceUnreadableSnapshot(ctx)
+		index, bytes := c.Raft.Machine.AppliedBytes()
+		grown := bytes - lastBytes
+		limit := c.outgrown()
+		// LogBytesMax triggers a snapshot, and also caps the limit that outgrown returns.
+		if c.LogBytesMax > 0 && max(grown, limit) >= c.LogBytesMax {
+			limit = c.LogBytesMax
+		}
+		if limit == 0 {
+			continue
+		}
+		fitting := float64(index-lastIndex) * float64(limit) / float64(grown)
+		trailing := min(max(1, uint64(fitting)), c.TrailingLogs)
+		c.Logger.Info("the log is long; taking a snapshot", "node", c.Raft.ID, "index", index, "bytes", grown, "bytes_kept", limit, "trailing_logs", trailing)
+		if err := truncateLog(ctx, c.Raft, trailing, c.TrailingLogs); err != nil {
+			c.Logger.Warn("cannot truncate the log", "error", err)
+			raftnode.Sleep(ctx, min(c.SnapshotInterval, snapshotRetryMax))
+			continue
+		}
+		lastIndex, lastBytes = index, bytes
+	}
+}
+
+// replaceUnreadableSnapshot takes a snapshot if the last one is missing or cannot be opened.
+// Otherwise a node that needs it would wait until the log has grown, which may be impossible without
+// that node.
+func (c *Compactor) replaceUnreadableSnapshot(ctx context.Context) {
+	if !c.Storage.SnapshotUnreadable() && !c.snapshotMissing.Load() {
+		return
+	}
+	defer c.snapshotMissing.Store(false)
+	err := c.Raft.Wait(ctx, c.Raft.Snapshot())
+	if errors.Is(err, raft.ErrNothingNewToSnapshot) && c.Raft.Leads() {
+		err = c.rewriteRestored()
+	}
+	if err != nil {
+		c.Logger.Warn("cannot replace an unreadable snapshot", "error", err)
+		raftnode.Sleep(ctx, min(c.SnapshotInterval, snapshotRetryMax))
+	}
+}
+
+// outgrown returns how many bytes of log to keep if the log is too long, and 0 if it is not. The
+// log is too long if it has more bytes than the snapshot. An idle cluster has a lower limit; see
+// replayIdlePart. A node applies the log after the last snapshot again at each start.
+func (c *Compactor) outgrown() uint64 {
+	bytes := c.Raft.Machine.BytesAfterSnapshot()
+	idle := bytes == c.replayBytes
+	c.replayBytes = bytes
+	if bytes < replayBytesMin {
+		return 0
+	}
+	list, err := c.Storage.Snapshots.List()
+	if err != nil {
+		c.Logger.Warn("cannot read the size of the last snapshot", "error", err)
+		return 0
+	}
+	size := uint64(replayBytesMin)
+	if len(list) > 0 {
+		size = max(size, uint64(list[0].Size))
+	}
+	if bytes < size && !(idle && bytes >= size/replayIdlePart) {
+		return 0
+	}
+	return size
+}
+
+// truncateLog takes a snapshot and keeps only the given number of trailing entries. It then resets
+// Raft's TrailingLogs to usual.
+func truncateLog(ctx context.Context, r *raftnode.Node, trailing, usual uint64) error {
+	if err := keepTrailing(r, trailing); err != nil {
+		return err
+	}
+	err := r.Wait(ctx, r.Snapshot())
+	if errors.Is(err, raft.ErrNothingNewToSnapshot) {
+		err = nil
+	}
+	return errors.Join(err, keepTrailing(r, usual))
+}
+
+func keepTrailing(r *raftnode.Node, entries uint64) error {
+	config := r.ReloadableConfig()
+	config.TrailingLogs = entries
+	return r.ReloadConfig(config)
+}
+
+// usableSnapshots is Raft's snapshot store. A leader sends the first snapshot that it lists.
+type usableSnapshots struct {
+	raft.SnapshotStore
+	*Compactor
+}
+
+// Snapshots returns the snapshot store to pass to Raft.
+func (c *Compactor) Snapshots() raft.SnapshotStore { return usableSnapshots{c.Storage.Snapshots, c} }
+
+// List implements raft.SnapshotStore. Once Raft has started, it omits snapshots that are newer than
+// the one that Raft uses. Raft could not restore them, so another node could not either. List also
+// sets snapshotMissing if the snapshot in use is gone.
+func (s usableSnapshots) List() ([]*raft.SnapshotMeta, error) {
+	if !s.Raft.Started() {
+		return s.SnapshotStore.List()
+	}
+	used, _ := s.Raft.SnapshotEnd()
+	list, err := s.SnapshotStore.List()
+	if err != nil {
+		return nil, err
+	}
+	list = slices.DeleteFunc(list, func(meta *raft.SnapshotMeta) bool { return meta.Index > used })
+	s.snapshotMissing.Store(used > 0 && (len(list) == 0 || list[0].Index < used))
+	return list, nil
+}
+
+// rewriteRestored rewrites the most recently restored snapshot, unless the state has changed
+// since. The library takes no snapshot until it has applied an entry.
+func (c *Compactor) rewriteRestored() error {
+	meta := c.Storage.Restored()
+	snapshot, err := c.Raft.Machine.Snapshot()
+	if err != nil {
+		return err
+	}
+	defer snapshot.Release()
+	// Read the index after the state was captured, because Raft may apply entries at any time.
+	if meta == nil || c.Raft.Machine.AppliedIndex() > meta.Index {
+		return nil
+	}
+	_, transport := raft.NewInmemTransport("") // only encodes the addresses
+	sink, err := c.Storage.Snapshots.Create(meta.Version, meta.Index, meta.Term, meta.Configuration, meta.ConfigurationIndex, transport)
+	if err != nil {
+		return err
+	}
+	return snapshot.Persist(sink)
+}
+
+// SentSnapshots tracks the snapshots that this leader is sending to followers. The log entries that
+// follow such a snapshot are retained, so that the follower can catch up.
+//
+// Under load, sending a large snapshot can take so long that the log no longer has the entries
+// after it. The node would then need the next snapshot, and never catch up.
+type SentSnapshots struct {
+	Machine *fsm.Machine
+	// LogBytesMax limits how much the log may grow while entries are retained for a follower. 0
+	// means no limit.
+	LogBytesMax uint64
+
+	mu   sync.Mutex
+	list []*sentSnapshot
+}
+
+type sentSnapshot struct {
+	lastIndex uint64 // index of the snapshot's last entry
+	began     time.Time
+	bytes     uint64    // Machine.AppliedBytes when the transfer began
+	keepUntil time.Time // zero during the transfer
+}
+
+// Begin is called when another node begins to receive a snapshot. end is called when that node has
+// installed the snapshot, or when the transfer has failed. The log then keeps the entries for as
+// long as the transfer took, so that the node can catch up.
+func (s *SentSnapshots) Begin(lastIndex uint64) (end func()) {
+	_, bytes := s.Machine.AppliedBytes()
+	sent := &sentSnapshot{lastIndex: lastIndex, bytes: bytes, began: time.Now()}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.list = append(s.list, sent)
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		now := time.Now()
+		sent.keepUntil = now.Add(now.Sub(sent.began))
+	}
+}
+
+// Deletable returns the highest log index that can be deleted without affecting a snapshot
+// transfer. A snapshot's last entry must stay, because Raft refers to it when sending the next
+// entry.
+func (s *SentSnapshots) Deletable() uint64 {
+	_, bytes := s.Machine.AppliedBytes()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.list = slices.DeleteFunc(s.list, func(sent *sentSnapshot) bool {
+		return !sent.keepUntil.IsZero() && time.Now().After(sent.keepUntil)
+	})
+	last := uint64(math.MaxUint64)
+	for _, sent := range s.list {
+		if s.LogBytesMax == 0 || bytes-sent.bytes < s.LogBytesMax {
+			last = min(last, sent.lastIndex-1)
+		}
+	}
+	return last
+}

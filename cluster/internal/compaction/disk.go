@@ -1,0 +1,136 @@
+package compaction
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/hashicorp/go-hclog"
+
+	"tally/cluster/internal/status"
+	"tally/counter"
+)
+
+// DiskSpace makes this node refuse mutations and transfer leadership before its disk fills up. A
+// node exits if it cannot write its log, so nodes with equally large disks would otherwise all exit
+// at once.
+type DiskSpace struct {
+	NodeID       string
+	ReserveBytes uint64
+	Measure      func() (freeBytes uint64, err error)
+	Logger       hclog.Logger
+
+	freeBytes atomic.Uint64
+	full      atomic.Bool  // free space is below ReserveBytes
+	reported  atomic.Value // the otherDisks of the last view
+}
+
+// otherDisks is what a view says about the disks of the other nodes.
+type otherDisks struct {
+	// fullVoters lists the other voters whose disks are full, if the cluster needs them for a
+	// majority. Further changes could then stop those voters, and the cluster with them. It is nil
+	// if no other voter is full, or if a majority is reachable and has space.
+	fullVoters []string
+	// leaderRefusal is the leader's last reported reason for refusing changes, or "" if it accepts
+	// them.
+	leaderRefusal string
+	// worthResigning is true if a majority runs and may have disk space without counting this
+	// node. If not, a new leader would refuse changes too, and elections would only use up more
+	// space.
+	worthResigning bool
+	// reportedFull lists all other voters whose disks are full.
+	reportedFull []string
+}
+
+// Refuse returns why this node, as the leader, does not accept mutations, or nil.
+func (d *DiskSpace) Refuse() *counter.Error {
+	if d.full.Load() {
+		return counter.Errorf(counter.DiskFull, "%s has less than %d MiB of disk left; free space or add a bigger disk", d.NodeID, d.ReserveBytes>>20)
+	}
+	if ids := d.others().fullVoters; ids != nil {
+		return counter.Errorf(counter.DiskFull, "the disks of %s are nearly full, and the cluster would stop without these nodes; free space or add bigger disks", strings.Join(ids, " and "))
+	}
+	return nil
+}
+
+// Readiness reports whether the leader has the disk space to accept changes. A node that does not
+// lead forwards changes, so its own disk may be full.
+func (d *DiskSpace) Readiness(leads bool) counter.Check {
+	check := counter.Check{Name: "disk", OK: true, Detail: fmt.Sprintf("%d MiB free, reserve %d MiB", d.freeBytes.Load()>>20, d.ReserveBytes>>20)}
+	if reason := d.RefusalText(leads); reason != "" {
+		check.OK, check.Detail = false, reason
+	}
+	return check
+}
+
+// RefusalText returns why the leader refuses changes, or "".
+func (d *DiskSpace) RefusalText(leads bool) string {
+	if !leads {
+		return d.others().leaderRefusal
+	}
+	if refusal := d.Refuse(); refusal != nil {
+		return refusal.Detail
+	}
+	return ""
+}
+
+// Observe records the disk status that the other nodes reported.
+func (d *DiskSpace) Observe(view status.View) {
+	voters, answers := view.Voters, view.Answers
+	full := slices.DeleteFunc(slices.Clone(voters), func(id string) bool { return !answers[id].DiskFull })
+	missing := slices.DeleteFunc(slices.Clone(voters), func(id string) bool { _, answered := answers[id]; return answered || id == d.NodeID })
+	unusable := len(full) + len(missing)
+	// Another leader may reach the running voters.
+	down := slices.DeleteFunc(missing, func(id string) bool { return slices.Contains(view.Running, id) })
+	others := otherDisks{leaderRefusal: d.others().leaderRefusal, reportedFull: full, worthResigning: 2*(len(full)+len(down)+1) < len(voters)}
+	if answer, answered := answers[view.Leader]; answered {
+		others.leaderRefusal = answer.RefusesWrites
+	}
+	if len(full) > 0 && 2*unusable >= len(voters) {
+		others.fullVoters = full
+	}
+	d.reported.Store(others)
+}
+
+// BadSuccessor reports whether the voter would refuse changes as the leader, while others would
+// accept them.
+func (d *DiskSpace) BadSuccessor(id string) bool {
+	others := d.others()
+	return slices.Contains(others.reportedFull, id) && others.worthResigning
+}
+
+// Full reports whether this node's free space was below the reserve at the last check.
+func (d *DiskSpace) Full() bool { return d.full.Load() }
+
+// NeedsFullVoters reports whether this node's majority needs another voter whose disk is full.
+func (d *DiskSpace) NeedsFullVoters() bool { return d.others().fullVoters != nil }
+
+// ShouldResign measures the free space, and reports whether a leader should resign: if its own disk
+// is full, or if its majority needs a full disk.
+func (d *DiskSpace) ShouldResign() bool {
+	return (d.check() || d.NeedsFullVoters()) && d.others().worthResigning
+}
+
+func (d *DiskSpace) others() otherDisks {
+	others, _ := d.reported.Load().(otherDisks)
+	return others
+}
+
+// check measures the free space and reports whether the disk is full.
+func (d *DiskSpace) check() bool {
+	free, err := d.Measure()
+	if err != nil {
+		d.Logger.Warn("cannot measure free disk space", "error", err)
+		return false
+	}
+	d.freeBytes.Store(free)
+	full := free < d.ReserveBytes
+	switch was := d.full.Swap(full); {
+	case full && !was:
+		d.Logger.Error("disk is nearly full; mutations are refused", "free_bytes", free, "reserve_bytes", d.ReserveBytes)
+	case was && !full:
+		d.Logger.Info("disk has room again", "free_bytes", free)
+	}
+	return full
+}

@@ -1,0 +1,174 @@
+// Package members forms a cluster, and changes its members, its leader and its level.
+package members
+
+import (
+	"context"
+	"encoding/json"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+
+	"tally/cluster/internal/message"
+	"tally/cluster/internal/raftnode"
+	"tally/cluster/internal/status"
+	"tally/counter"
+	"tally/fsm"
+	"tally/peer"
+)
+
+// Request asks the leader to change the members or the level, or to transfer leadership.
+type Request struct {
+	Action   string `json:"action"`
+	ID       string `json:"id"`
+	PeerAddr string `json:"peerAddr,omitempty"`
+	Voter    bool   `json:"voter,omitempty"`
+	// FromClient is false if the new node itself asks to be added.
+	FromClient bool `json:"fromClient,omitempty"`
+	// Forwarded requests are not forwarded again.
+	Forwarded bool `json:"forwarded,omitempty"`
+}
+
+const (
+	ActionAdd      = "add"
+	ActionRemove   = "remove"
+	ActionTransfer = "transfer"
+
+	ActionRaiseLevel       = "raise-level"
+	actionRaiseUnheldLevel = "raise-unheld-level"
+	ActionHoldLevel        = "hold-level"
+)
+
+// Proposer puts internal commands into the log. See writes.Proposer.
+type Proposer interface {
+	ProposeCommand(ctx context.Context, command *fsm.Command, opensTerm bool) *counter.Error
+}
+
+// Disks describes the disks of the voters, as of the last view. See compaction.DiskSpace.
+type Disks interface {
+	BadSuccessor(id string) bool
+	NeedsFullVoters() bool
+}
+
+// Config configures a membership.
+type Config struct {
+	RequestTimeout time.Duration
+
+	Logger     hclog.Logger
+	Raft       *raftnode.Node
+	Port       *peer.Port
+	Exchange   *status.Exchange
+	Members    *status.Members
+	Leadership *status.Leadership
+	Proposer   Proposer
+	Disks      Disks
+	Guard      *raftnode.TransferGuard
+	Restored   func() *raft.SnapshotMeta // the snapshot that was restored last, or nil
+	Fatal      func(error)
+}
+
+// Membership changes the members and the level of the cluster, and transfers leadership. Every node
+// accepts requests; the leader serves them.
+type Membership struct {
+	Config
+	serving chan struct{} // semaphore of capacity 1; see exclusively
+
+	// unreachableRounds counts the consecutive status exchanges in which this node was an
+	// unreachable leader. Only resignIfUnreachable uses it.
+	unreachableRounds int
+	// failedSuccessors is the set of voter IDs whose last transfer is not known to have helped.
+	// successor prefers other voters.
+	failedSuccessors sync.Map
+
+	// Only raiseLevelIfDue uses these.
+	pendingLevel fsm.Level // the higher level that all members support
+	pendingSince time.Time // when that support was first seen; zero if no raise is pending
+}
+
+func New(config Config) *Membership {
+	return &Membership{Config: config, serving: make(chan struct{}, 1)}
+}
+
+// Observe does the leader's periodic work with the view of a round that has just ended.
+func (m *Membership) Observe(ctx context.Context, view status.View) {
+	m.recordAddresses(ctx, view.Answers)
+	m.resignIfUnreachable(ctx, view.Answers)
+	m.raiseLevelIfDue(ctx)
+}
+
+// Route serves the request if this node leads. Otherwise it sends the request to the leader, once.
+func (m *Membership) Route(ctx context.Context, request Request) *counter.Error {
+	leader := m.Raft.LeaderID()
+	switch {
+	case leader == m.Raft.ID:
+		return m.Serve(ctx, request)
+	case leader == "":
+		return counter.Errorf(counter.NoLeader, "no leader is known")
+	case request.Forwarded:
+		return counter.Errorf(counter.NotLeader, "%s is not the leader", m.Raft.ID)
+	}
+	request.Forwarded = true
+	_, refusal := message.CallLeader(ctx, m.Port, leader, message.MethodMembership, message.ToJSON(request))
+	return refusal
+}
+
+// Handle answers a request of another node, which may be one that wants to join.
+func (m *Membership) Handle(call *peer.Call) {
+	m.Raft.Tasks.Start(func() {
+		ctx, cancel := context.WithDeadline(m.Raft.Tasks.Ctx, call.Deadline)
+		defer cancel()
+		var request Request
+		if err := json.Unmarshal(call.Payload, &request); err != nil {
+			message.ReplyEmpty(call, counter.Errorf(counter.InvalidRequest, "the membership request cannot be decoded: %v", err))
+			return
+		}
+		message.ReplyEmpty(call, m.Route(ctx, request))
+	})
+}
+
+// Serve handles a request on the leader. It does not block other requests while a new voter catches
+// up.
+func (m *Membership) Serve(ctx context.Context, request Request) *counter.Error {
+	err := m.exclusively(ctx, func() *counter.Error { return m.dispatch(ctx, request) })
+	if err == nil && request.Action == ActionAdd && request.Voter {
+		return m.promote(ctx, request.ID)
+	}
+	return err
+}
+
+// exclusively runs changes on the leader, one at a time. Each takes several steps, and the
+// library accepts no change of the configuration before the previous one is committed.
+func (m *Membership) exclusively(ctx context.Context, change func() *counter.Error) *counter.Error {
+	select {
+	case m.serving <- struct{}{}:
+		defer func() { <-m.serving }()
+	case <-ctx.Done():
+		return counter.Errorf(counter.Overloaded, "another membership change is in progress; try again later")
+	}
+	if !m.Raft.Ready() {
+		return counter.Errorf(counter.NotLeader, "%s is not ready to lead", m.Raft.ID)
+	}
+	return change()
+}
+
+func (m *Membership) dispatch(ctx context.Context, request Request) *counter.Error {
+	switch request.Action {
+	case ActionAdd:
+		return m.add(ctx, request)
+	case ActionRemove:
+		return m.remove(ctx, request.ID)
+	case ActionTransfer:
+		return m.Transfer(ctx, request.ID)
+	case ActionRaiseLevel:
+		return m.raiseLevel(ctx)
+	case actionRaiseUnheldLevel:
+		if _, held := m.Raft.Machine.ActiveLevel(); held {
+			return nil
+		}
+		return m.raiseLevel(ctx)
+	case ActionHoldLevel:
+		return m.holdLevel(ctx)
+	}
+	return counter.Errorf(counter.InvalidRequest, "the membership action %q is unknown", request.Action)
+}

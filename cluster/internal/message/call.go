@@ -1,0 +1,139 @@
+// Package message has the methods of the peer port, and encodes their requests and replies.
+package message
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"tally/counter"
+	"tally/peer"
+)
+
+// Methods of the peer port. The numbers are on the wire, so never reuse one. During an upgrade,
+// nodes with older builds send and receive these messages too, so a new format needs a new cluster
+// level.
+const (
+	MethodPropose    peer.Method = 1 // an encoded command -> a reply
+	MethodReadIndex  peer.Method = 2 // users -> a read index
+	MethodTerm       peer.Method = 3 // nothing -> the node's current term, 8 bytes big endian
+	MethodInfo       peer.Method = 4 // a NodeInfo, JSON -> a NodeInfo, JSON
+	MethodMembership peer.Method = 5 // a members.Request, JSON -> a reply whose result is empty
+	MethodBootstrap  peer.Method = 7 // a BootstrapPlan, JSON -> a reply whose result is empty
+)
+
+// ExchangeTimeout is the timeout for one status request.
+const ExchangeTimeout = 800 * time.Millisecond
+
+// NodeInfo is a node's status. Both a status request and its reply carry the sender's NodeInfo. It
+// is encoded as JSON, because it is sent rarely and should be readable in a packet capture.
+type NodeInfo struct {
+	ID           string              `json:"id"`
+	ClusterID    string              `json:"clusterId"`
+	Role         counter.Role        `json:"role"`
+	Leader       string              `json:"leader"`
+	Term         uint64              `json:"term"`
+	LastIndex    uint64              `json:"lastIndex"`
+	CommitIndex  uint64              `json:"commitIndex"`
+	AppliedIndex uint64              `json:"appliedIndex"`
+	Hash         counter.StateHash   `json:"hash"`        // at AppliedIndex
+	Checkpoints  []counter.StateHash `json:"checkpoints"` // at multiples of 1,000, ascending
+	Addresses    map[string]Address  `json:"addresses"`   // of other nodes, by ID
+	ClockMs      int64               `json:"clockMs"`     // the node's wall clock, Unix milliseconds
+	Members      []string            `json:"members"`     // IDs in its Raft configuration, if any
+	// InitialCluster is the list that the node was started with, as ListOf returns it.
+	InitialCluster []string `json:"initialCluster"`
+	// DiskFull means that the node's free disk space is below its reserve.
+	DiskFull bool `json:"diskFull,omitempty"`
+	// RefusesWrites, if set, explains why this leader refuses changes for lack of disk space.
+	RefusesWrites string `json:"refusesWrites,omitempty"`
+	// Progress holds the sender's start count, term and applied index.
+	Progress peer.Progress `json:"progress"`
+	// KnownProgress, set only in replies, is the progress that the sender has on record for the
+	// requesting node.
+	KnownProgress peer.Progress `json:"knownProgress"`
+	// Refusal, if set, is the reason why the sender would refuse a new connection from the
+	// requesting node. Existing connections stay open.
+	Refusal string `json:"refusal,omitempty"`
+}
+
+// Hashes returns the node's current state hash, followed by its checkpoints.
+func (i *NodeInfo) Hashes() []counter.StateHash {
+	return append([]counter.StateHash{i.Hash}, i.Checkpoints...)
+}
+
+// DecodeInfo decodes a NodeInfo and checks that it describes the node with the given ID.
+func DecodeInfo(data []byte, id string) (NodeInfo, error) {
+	var info NodeInfo
+	if err := json.Unmarshal(data, &info); err != nil {
+		return NodeInfo{}, fmt.Errorf("information about %s: %w", id, err)
+	}
+	if info.ID != id {
+		return NodeInfo{}, fmt.Errorf("information about %s came from %q", id, info.ID)
+	}
+	return info, nil
+}
+
+// Address is where a node can be reached. Nodes tell each other the addresses that
+// they know, so two nodes that have both moved find each other through a third.
+type Address struct {
+	PeerAddr string `json:"peerAddr"`
+	URL      string `json:"url"`
+	AgeMs    int64  `json:"ageMs"` // time since the address was last confirmed
+}
+
+// BootstrapPlan describes the cluster to be created. Every initial member stores the plan before
+// the first log entry is written.
+type BootstrapPlan struct {
+	ClusterID      string            `json:"clusterId"`
+	InitialCluster []string          `json:"initialCluster"`
+	Incarnations   map[string]string `json:"incarnations"` // of all initial members, by ID
+	Level          uint8             `json:"level"`        // highest level that all of them support
+}
+
+// InitialMember is an initial member of the cluster.
+type InitialMember struct{ ID, PeerAddr string }
+
+// ListOf returns the members as "id=address", sorted, so that lists can be compared.
+func ListOf(members []InitialMember) []string {
+	list := make([]string, 0, len(members))
+	for _, m := range members {
+		list = append(list, m.ID+"="+m.PeerAddr)
+	}
+	slices.Sort(list)
+	return list
+}
+
+// forwardOutcome returns the counter.Error for an error of the peer port. It is definite
+// only if the leader certainly did not accept the request.
+func forwardOutcome(err error, leader string) *counter.Error {
+	var refused *peer.RefusedError
+	switch {
+	case errors.As(err, &refused):
+		return counter.Errorf(counter.NoLeader, "the leader %s refuses this node: %s", leader, refused.Reason)
+	case peer.Definite(err):
+		return counter.Errorf(counter.NoLeader, "the leader %s cannot be reached; try again", leader)
+	}
+	return counter.Errorf(counter.OutcomeUnknown, "the answer of the leader %s did not arrive (%v); read before you repeat the change", leader, err)
+}
+
+// CallLeader sends a request to the leader and returns its result or its refusal.
+func CallLeader(ctx context.Context, port *peer.Port, leader string, method peer.Method, request []byte) (counter.Result, *counter.Error) {
+	reply, err := port.Call(ctx, leader, method, request)
+	if err != nil {
+		return counter.Result{}, forwardOutcome(err, leader)
+	}
+	result, refusal, err := DecodeReply(reply)
+	if err != nil {
+		return counter.Result{}, counter.Errorf(counter.OutcomeUnknown, "the answer of the leader %s cannot be decoded (%v); read before you repeat the change", leader, err)
+	}
+	if refusal != nil && refusal.Code == counter.ShuttingDown {
+		// The leader is shutting down, not this node. The next leader may accept the
+		// request.
+		refusal = counter.Errorf(counter.NotLeader, "the leader %s is shutting down", leader)
+	}
+	return result, refusal
+}

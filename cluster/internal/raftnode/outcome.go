@@ -1,0 +1,153 @@
+package raftnode
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"tally/counter"
+	"tally/rafttransport"
+)
+
+// outcomes maps each error of the Raft library to an error code. The code says whether
+// the proposal is certainly not applied (definite), or may still be applied. Errors that
+// are not listed count as indefinite.
+//
+// The library returns the definite errors before the entry has an index. ErrNotLeader and
+// ErrLeadershipTransferInProgress come from its main loop before dispatchLogs, ErrEnqueueTimeout
+// before the main loop receives the entry. ErrLeadershipLost comes after dispatchLogs, so the next
+// leader may have the entry. ErrRaftShutdown may come after the entry was replicated. After a
+// storage error, the entry may or may not be on disk.
+var outcomes = []struct {
+	err    error
+	code   counter.Code
+	detail string
+}{
+	{raft.ErrNotLeader, counter.NotLeader, "the node lost leadership before it took the change; try again"},
+	{raft.ErrLeadershipTransferInProgress, counter.NotLeader, "leadership is being transferred; try again"},
+	{raft.ErrEnqueueTimeout, counter.Overloaded, "the log did not take the change in time; try again later"},
+	{raft.ErrLeadershipLost, counter.OutcomeUnknown, "leadership was lost while the change was being replicated; read before you repeat it"},
+	{raft.ErrAbortedByRestore, counter.OutcomeUnknown, "a snapshot was restored over the change; read before you repeat it"},
+	{raft.ErrRaftShutdown, counter.OutcomeUnknown, "the node stopped while the change was being replicated; read before you repeat it"},
+	{errNotLogged, counter.NotLeader, "the members of the cluster have changed meanwhile; try again"},
+}
+
+// Outcome returns the counter.Error for an error of the Raft library, and nil for nil.
+func Outcome(err error) *counter.Error {
+	if err == nil {
+		return nil
+	}
+	for _, o := range outcomes {
+		if errors.Is(err, o.err) {
+			return counter.Errorf(o.code, "%s", o.detail)
+		}
+	}
+	return counter.Errorf(counter.OutcomeUnknown, "the log failed (%v); read before you repeat the change", err)
+}
+
+// errNotLogged means that a change is not in the log and never will be.
+var errNotLogged = errors.New("the change was refused before it had an index")
+
+// Wait waits for a Raft future and returns its error, or ctx.Err() if ctx is done first.
+func (r *Node) Wait(ctx context.Context, future raft.Future) error {
+	FailAtShutdown(future, r.Stopped)
+	answered := make(chan error, 1)
+	if !r.Tasks.Start(func() { answered <- errorOf(future) }) {
+		return ErrClosed
+	}
+	select {
+	case err := <-answered:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// errorOf waits for a future. The error wraps errNotLogged if the library refused
+// the change before it wrote it to the log.
+func errorOf(future raft.Future) error {
+	err := future.Error()
+	if err == nil || errors.Is(err, raft.ErrRaftShutdown) {
+		return err // do not read the index: after a shutdown the library may still write it
+	}
+	if entry, ok := future.(raft.IndexFuture); ok && entry.Index() == 0 {
+		return fmt.Errorf("%w: %w", errNotLogged, err)
+	}
+	return err
+}
+
+// FailAtShutdown makes a pending future fail with raft.ErrRaftShutdown once stopped is closed. Call
+// it before future.Error. It does nothing and reports false for a future that Raft returned already
+// completed.
+//
+// The library never answers proposals that are still queued when it shuts down
+// (hashicorp/raft#498). Its futures have an exported field for this case, ShutdownCh,
+// which only Error reads. The library leaves it nil in the futures of Apply.
+func FailAtShutdown(future raft.Future, stopped chan struct{}) bool {
+	value := reflect.ValueOf(future)
+	if value.Kind() != reflect.Pointer || value.Elem().Kind() != reflect.Struct {
+		return false
+	}
+	field := value.Elem().FieldByName("ShutdownCh")
+	if !field.IsValid() {
+		return false
+	}
+	shutdownCh, ok := field.Addr().Interface().(*chan struct{})
+	if ok {
+		*shutdownCh = stopped
+	}
+	return ok
+}
+
+var ErrStuckTransfer = errors.New("the Raft library refuses every proposal because of a leadership transfer that ended long ago (hashicorp/raft#696); restarting the node clears it")
+
+// refusalGapMax is the most that one refusal adds to a streak. Otherwise a transfer would look stuck
+// after this process was paused.
+const refusalGapMax = time.Second
+
+// TransferGuard detects a flag that the library forgets to clear (hashicorp/raft#696).
+// The flag says that a leadership transfer is in progress. It stays set if a leader steps
+// down while it brings the target of the transfer up to date. If this former leader
+// is elected again, it refuses every proposal.
+//
+// Only writes.Proposer.Answer calls Stuck. Begin may be called from any goroutine.
+type TransferGuard struct {
+	// longest is the maximum duration of a transfer that fails: an election timeout, and
+	// one message to the target over a new connection.
+	longest time.Duration
+	streak  time.Duration             // duration of the current streak of refusals
+	last    time.Time                 // last refusal of that streak, or zero
+	begun   atomic.Pointer[time.Time] // when the last transfer was requested
+}
+
+func NewTransferGuard(electionTimeout time.Duration) *TransferGuard {
+	return &TransferGuard{longest: 2*electionTimeout + 2*rafttransport.RequestTimeout}
+}
+
+// Begin restarts the measurement of how long proposals have been refused. Call it before requesting
+// a transfer. If the library refuses because a transfer is in progress, call undo. Otherwise each
+// repeated request would restart the measurement, and a stuck flag would stay unnoticed.
+func (g *TransferGuard) Begin(now time.Time) (undo func()) {
+	before := g.begun.Swap(&now)
+	return func() { g.begun.Store(before) }
+}
+
+// Stuck is called with the result of each proposal. It reports whether refusals have lasted longer
+// than a real transfer could.
+func (g *TransferGuard) Stuck(err error, now time.Time) bool {
+	if !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
+		g.last = time.Time{}
+		return false
+	}
+	if begun := g.begun.Load(); g.last.IsZero() || begun != nil && begun.After(g.last) {
+		g.streak, g.last = 0, now
+	}
+	g.streak += min(now.Sub(g.last), refusalGapMax)
+	g.last = now
+	return g.streak > g.longest
+}

@@ -1,0 +1,302 @@
+// Package reads makes reads linearizable.
+package reads
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"sync"
+	"time"
+
+	"tally/cluster/internal/limits"
+	"tally/cluster/internal/message"
+	"tally/cluster/internal/raftnode"
+	"tally/counter"
+	"tally/peer"
+)
+
+// Leadership makes reads wait for a leader. See status.Leadership.
+type Leadership interface {
+	Change() <-chan struct{}
+	Wait(ctx context.Context, change <-chan struct{}) error
+	NoLeader(last *counter.Error) *counter.Error
+}
+
+// Indexes finds read indexes: log indexes that cover every change acknowledged before
+// the request (Raft thesis, section 6.4). Only the leader can determine one; see confirm.
+// Requests that arrive together share an answer; see readBatcher.
+type Indexes struct {
+	raft       *raftnode.Node
+	port       *peer.Port
+	leadership Leadership
+	limits     *limits.Calls
+
+	confirmations *readBatcher // used while this node is the leader
+	questions     *readBatcher // used to ask the leader while this node is a follower
+}
+
+func New(raft *raftnode.Node, port *peer.Port, leadership Leadership, limits *limits.Calls, electionTimeout time.Duration) *Indexes {
+	r := &Indexes{raft: raft, port: port, leadership: leadership, limits: limits}
+	r.confirmations = &readBatcher{request: r.confirmAndCount, tasks: raft.Tasks, timeout: electionTimeout}
+	r.questions = &readBatcher{request: r.askLeader, tasks: raft.Tasks, timeout: 2 * electionTimeout}
+	return r
+}
+
+var (
+	errNoLeader  = errors.New("no leader is known")
+	errNotReady  = errors.New("this node does not lead, or has not applied a command of its term yet")
+	errNoQuorum  = errors.New("a majority of the voters did not confirm the leader's term in time")
+	errTermEnded = errors.New("the term ended during the read")
+)
+
+// WaitLinearizable waits until this node has applied every change that was acknowledged before the
+// call. It returns the caller's quota, or nil if the read is not subject to a limit.
+func (r *Indexes) WaitLinearizable(ctx context.Context, caller counter.Caller) (*counter.Quota, *counter.Error) {
+	index, quota, refusal := r.get(ctx, caller)
+	if refusal != nil {
+		return nil, refusal
+	}
+	if err := r.raft.Machine.WaitApplied(ctx, index); err != nil {
+		return nil, counter.Errorf(counter.Overloaded, "%s has applied the log up to %d of %d by the deadline; ask another node or accept consistency=stale", r.raft.ID, r.raft.Machine.AppliedIndex(), index)
+	}
+	return quota, nil
+}
+
+// get returns a read index and the caller's quota, which is nil if the read is not subject to a
+// limit. It looks for a leader until ctx ends. The leader counts the read only after it has
+// confirmed the index.
+func (r *Indexes) get(ctx context.Context, caller counter.Caller) (uint64, *counter.Quota, *counter.Error) {
+	for {
+		change := r.leadership.Change()
+		var index uint64
+		var verdict *limits.Verdict
+		var err error
+		switch r.raft.LeaderID() {
+		case "":
+			err = errNoLeader
+		case r.raft.ID:
+			index, verdict, err = r.confirmations.join(ctx, caller)
+		default:
+			index, verdict, err = r.questions.join(ctx, caller)
+		}
+		switch {
+		case err == nil && verdict == nil:
+			return index, nil, nil
+		case err == nil && verdict.OK:
+			return index, &verdict.Quota, nil
+		case err == nil:
+			return 0, nil, verdict.Quota.Refusal()
+		}
+		var refusal *counter.Error
+		if errors.As(err, &refusal) && refusal.Code == counter.NoLeader {
+			return 0, nil, r.leadership.NoLeader(refusal)
+		}
+		if r.leadership.Wait(ctx, change) != nil {
+			return 0, nil, r.leadership.NoLeader(counter.Errorf(counter.NoLeader, "no leader confirmed the read: %v", err))
+		}
+	}
+}
+
+// confirmAndCount confirms a read index and applies the rate limit, for a batch of reads on the
+// leader.
+func (r *Indexes) confirmAndCount(ctx context.Context, users []string) (uint64, []limits.Verdict, error) {
+	index, err := r.confirm(ctx)
+	if err != nil {
+		return 0, nil, err
+	}
+	return index, r.limits.AdmitReads(users), nil
+}
+
+// confirm returns the commit index, after verifying that no newer leader had committed anything at
+// the time the index was read.
+//
+// Each voter is asked for its term after the commit index was read. A voter that
+// answers with this term or an earlier one had not voted for a later leader by then.
+// If a majority answers so, any later leader was elected after the commit index was
+// read, and no change that it commits was acknowledged before this read began.
+//
+// Replies to earlier requests prove nothing, because the voter may have voted since. This includes
+// acknowledgements already in flight. raft.VerifyLeader accepts such acknowledgements, so using it
+// would let a deposed leader return stale data.
+func (r *Indexes) confirm(ctx context.Context) (uint64, error) {
+	// Read the term before checking readiness. If the term is unchanged at the end, the node was
+	// ready in that term. In the opposite order, the node could be re-elected in between and use a
+	// commit index that is still behind.
+	term := r.raft.CurrentTerm()
+	if !r.raft.Ready() {
+		return 0, errNotReady
+	}
+	index := r.raft.CommitIndex()
+
+	voters := r.raft.Voters()
+	needed := len(voters)/2 + 1
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	answers := make(chan bool, len(voters))
+	asked := 0
+	for _, id := range voters {
+		if id == r.raft.ID {
+			needed--
+		} else if r.raft.Tasks.Start(func() { answers <- r.termIsAtMost(ctx, id, term) }) {
+			asked++
+		}
+	}
+	for ; needed > 0; asked-- {
+		if asked < needed {
+			return 0, errNoQuorum
+		}
+		select {
+		case confirmed := <-answers:
+			if confirmed {
+				needed--
+			}
+		case <-ctx.Done():
+			return 0, errNoQuorum
+		}
+	}
+	// This node's own vote counts only if it has not entered a later term either.
+	if !r.raft.Leads() || r.raft.CurrentTerm() != term {
+		return 0, errTermEnded
+	}
+	return index, nil
+}
+
+// termIsAtMost asks a voter for its current term and reports whether the reply is at most term.
+func (r *Indexes) termIsAtMost(ctx context.Context, id string, term uint64) bool {
+	reply, err := r.port.Call(ctx, id, message.MethodTerm, nil)
+	return err == nil && len(reply) == 8 && binary.BigEndian.Uint64(reply) <= term
+}
+
+// HandleTerm answers with the current term. The library stores a term before it votes
+// in it, so this answer is never behind a vote.
+func (r *Indexes) HandleTerm(call *peer.Call) {
+	call.Reply(binary.BigEndian.AppendUint64(nil, r.raft.CurrentTerm()))
+}
+
+// askLeader requests a read index from the leader for a batch of reads on a follower.
+func (r *Indexes) askLeader(ctx context.Context, users []string) (uint64, []limits.Verdict, error) {
+	leader := r.raft.LeaderID()
+	if leader == "" {
+		return 0, nil, errNoLeader
+	}
+	reply, err := r.port.Call(ctx, leader, message.MethodReadIndex, message.AppendUsers(nil, users))
+	if err != nil {
+		return 0, nil, err
+	}
+	return message.DecodeReadIndex(reply)
+}
+
+// HandleReadIndex is the leader's side of askLeader.
+func (r *Indexes) HandleReadIndex(call *peer.Call) {
+	users, err := message.DecodeUsers(call.Payload)
+	if err != nil {
+		call.Reply(message.AppendRefusal(nil, counter.Errorf(counter.InvalidRequest, "the users of the read request cannot be decoded: %v", err)))
+		return
+	}
+	r.raft.Tasks.Start(func() {
+		ctx, cancel := context.WithDeadline(r.raft.Tasks.Ctx, call.Deadline)
+		defer cancel()
+		index, _, err := r.confirmations.join(ctx, counter.Caller{})
+		if err != nil {
+			call.Reply(message.AppendRefusal(nil, counter.Errorf(counter.NotLeader, "%s: %v", r.raft.ID, err)))
+			return
+		}
+		// Check membership only after leadership is confirmed, when the configuration is known to
+		// be current. A non-member would wait forever to apply the index.
+		if id := call.From.NodeID; !r.raft.IsMember(id) {
+			call.Reply(message.AppendRefusal(nil, counter.Errorf(counter.NoLeader, "%s is not a member of the cluster; ask another node", id)))
+			return
+		}
+		call.Reply(message.AppendReadIndex(nil, index, r.limits.AdmitReads(users)))
+	})
+}
+
+var (
+	errTooManyReaders = errors.New("too many reads wait for the leader")
+	errVerdicts       = errors.New("the leader did not decide on each read")
+)
+
+// readBatcher lets many reads share one request for a read index. A read joins only a request that
+// starts after the read arrived. A request already in flight could return an index from before the
+// read began.
+type readBatcher struct {
+	// request returns a read index and a verdict for each user, or no verdicts if
+	// there is no limit.
+	request func(ctx context.Context, users []string) (uint64, []limits.Verdict, error)
+	tasks   *raftnode.Tasks
+	timeout time.Duration // timeout for one request
+
+	mu       sync.Mutex
+	inFlight bool
+	next     *readBatch // batch to send after the request in flight; nil if no reads are waiting
+}
+
+type readBatch struct {
+	users []string // one per rate-limited read; immutable once the request starts
+
+	done     chan struct{} // closed when the fields below are set
+	index    uint64
+	verdicts []limits.Verdict // one for each user, or none
+	err      error
+}
+
+// join adds a read to the next batch and waits for the read index. It also returns the rate
+// limiter's verdict, or nil if the read is not subject to a limit.
+func (b *readBatcher) join(ctx context.Context, caller counter.Caller) (uint64, *limits.Verdict, error) {
+	batch, position, err := b.add(caller)
+	if err != nil {
+		return 0, nil, err
+	}
+	select {
+	case <-batch.done:
+	case <-ctx.Done():
+		return 0, nil, ctx.Err()
+	}
+	if caller.UnderLimit() && len(batch.verdicts) > 0 {
+		return batch.index, &batch.verdicts[position], batch.err
+	}
+	return batch.index, nil, batch.err
+}
+
+// add adds a read to the next batch. It returns the batch and the caller's index in batch.users.
+func (b *readBatcher) add(caller counter.Caller) (batch *readBatch, position int, err error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if batch = b.next; batch == nil {
+		batch = &readBatch{done: make(chan struct{})}
+	}
+	if position = len(batch.users); caller.UnderLimit() {
+		if position == message.ReadersMax {
+			return nil, 0, errTooManyReaders
+		}
+		batch.users = append(batch.users, caller.User)
+	}
+	if b.inFlight {
+		b.next = batch
+		return batch, position, nil
+	}
+	b.inFlight = b.tasks.Start(func() { b.run(batch) })
+	if !b.inFlight {
+		return nil, 0, raftnode.ErrClosed
+	}
+	return batch, position, nil
+}
+
+// run makes the request for a batch, and then one for each batch that has formed
+// meanwhile.
+func (b *readBatcher) run(batch *readBatch) {
+	for batch != nil {
+		ctx, cancel := context.WithTimeout(b.tasks.Ctx, b.timeout)
+		batch.index, batch.verdicts, batch.err = b.request(ctx, batch.users)
+		cancel()
+		if got := len(batch.verdicts); batch.err == nil && got > 0 && got != len(batch.users) {
+			batch.verdicts, batch.err = nil, errVerdicts
+		}
+		close(batch.done)
+
+		b.mu.Lock()
+		batch, b.next = b.next, nil
+		b.inFlight = batch != nil
+		b.mu.Unlock()
+	}
+}

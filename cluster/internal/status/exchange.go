@@ -1,0 +1,274 @@
+// Package status finds out who leads, where the other nodes are, and how they are doing.
+package status
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"tally/cluster/internal/logtime"
+	"tally/cluster/internal/message"
+	"tally/cluster/internal/raftnode"
+	"tally/counter"
+	"tally/peer"
+)
+
+const (
+	// ExchangeInterval is how often a node requests the status of all other members.
+	ExchangeInterval = time.Second
+	// StatusTimeout is how long GET /v1/cluster waits for the members to report their status.
+	StatusTimeout = 500 * time.Millisecond
+)
+
+// Data checks this node's data against what other nodes report. Each check runs before the
+// request returns, and never waits for a view. See olddata.Check.
+type Data interface {
+	Applied() peer.Progress
+	LastApplied() uint64
+	Refused(*peer.RefusedError)
+	CheckSelf(known peer.Progress)
+	CheckLeader(applied, term uint64, leader message.NodeInfo)
+	Record(id string, progress peer.Progress) peer.Progress
+}
+
+// Disk describes this node's disk. See compaction.DiskSpace.
+type Disk interface {
+	Full() bool
+	RefusalText(leads bool) string
+}
+
+// Exchange trades status (message.NodeInfo) with other nodes. With each request, the two nodes also
+// share the member addresses that they know.
+type Exchange struct {
+	PeerAddr       string // this node's peer address
+	Join           []string
+	InitialCluster []message.InitialMember
+
+	Logger    hclog.Logger
+	Raft      *raftnode.Node
+	Port      *peer.Port
+	Members   *Members
+	Clock     *logtime.Clock
+	Wall      func() time.Time
+	Disk      Disk
+	Data      Data
+	ClusterID func() string
+	Admit     func(peer.Hello) error
+}
+
+// View is the result of one round of status requests. Nobody changes it. It is out of date at once,
+// so votes, removals, clocks and checks of data must not depend on it.
+type View struct {
+	Self    message.NodeInfo            // from before the requests, or the members would appear to lag
+	Answers map[string]message.NodeInfo // of the other members, by ID
+	Leader  string
+	Voters  []string
+	Running []string // the voters from which any node has recently received a message
+}
+
+// Round requests the status of all other members once.
+func (e *Exchange) Round(ctx context.Context) View {
+	ctx, cancel := context.WithTimeout(ctx, message.ExchangeTimeout)
+	defer cancel()
+	var listed sync.WaitGroup
+	if e.Raft.LeaderID() == "" {
+		listed.Go(func() { e.askListed(ctx) })
+	}
+	view := View{Self: e.Self(), Answers: e.AskAll(ctx)}
+	listed.Wait()
+	view.Leader, view.Voters = e.Raft.LeaderID(), e.Raft.Voters()
+	view.Running = slices.DeleteFunc(slices.Clone(view.Voters), func(id string) bool { return !e.Members.Running(id) })
+	return view
+}
+
+// Self describes this node as it is now. It reads the term, the role and the last index in this
+// order, as olddata.Check.CheckLeader requires.
+func (e *Exchange) Self() message.NodeInfo {
+	machine := e.Raft.Machine
+	hash := machine.StateHash()
+	members := e.Raft.MemberIDs()
+	info := message.NodeInfo{
+		ID:           e.Raft.ID,
+		ClusterID:    e.ClusterID(),
+		Term:         e.Raft.CurrentTerm(),
+		Role:         e.Raft.Role(),
+		Leader:       e.Raft.LeaderID(),
+		LastIndex:    e.Raft.LastIndex(),
+		CommitIndex:  e.Raft.CommitIndex(),
+		AppliedIndex: hash.Index,
+		Hash:         hash,
+		Checkpoints:  machine.Checkpoints(),
+		Addresses:    e.Members.addresses(),
+		ClockMs:      e.Wall().UnixMilli(),
+		Members:      members,
+		DiskFull:     e.Disk.Full(),
+		Progress:     e.Data.Applied(),
+
+		InitialCluster: message.ListOf(e.InitialCluster),
+	}
+	if info.Role == counter.RoleLeader {
+		info.RefusesWrites = e.Disk.RefusalText(true)
+	}
+	return info
+}
+
+// AskAll requests the status of all other members concurrently, and returns the replies by node ID.
+func (e *Exchange) AskAll(ctx context.Context) map[string]message.NodeInfo {
+	answers := map[string]message.NodeInfo{}
+	for answer := range e.Ask(ctx, e.Raft.MemberIDs()) {
+		answers[answer.ID] = answer
+	}
+	return answers
+}
+
+// askListed contacts the addresses in Join and InitialCluster, which updates the
+// member table as a side effect. If all members change address at once, this is the only way to
+// find them.
+func (e *Exchange) askListed(ctx context.Context) {
+	addresses := slices.Clone(e.Join)
+	for _, member := range e.InitialCluster {
+		if member.ID != e.Raft.ID {
+			addresses = append(addresses, member.PeerAddr)
+		}
+	}
+	var asked sync.WaitGroup
+	for _, address := range addresses {
+		asked.Go(func() {
+			if _, _, err := e.Identify(ctx, address); err != nil {
+				e.Logger.Debug("no member at a listed address", "address", address, "error", err)
+			}
+		})
+	}
+	asked.Wait()
+}
+
+// Ask requests the status of the given nodes concurrently, skipping this node. Replies are sent on
+// the channel as they arrive. The channel is closed when all requests have finished or ctx is done.
+func (e *Exchange) Ask(ctx context.Context, ids []string) <-chan message.NodeInfo {
+	answers := make(chan message.NodeInfo, len(ids))
+	asking := e.Raft.Tasks.Start(func() {
+		defer close(answers)
+		var asked sync.WaitGroup
+		for _, id := range ids {
+			if id == e.Raft.ID {
+				continue
+			}
+			asked.Go(func() {
+				if answer, err := e.AskMember(ctx, id); err == nil {
+					answers <- answer
+				}
+			})
+		}
+		asked.Wait()
+	})
+	if !asking {
+		close(answers)
+	}
+	return answers
+}
+
+// AskMember requests the status of one member and records the reply.
+func (e *Exchange) AskMember(ctx context.Context, id string) (message.NodeInfo, error) {
+	asked := e.Clock.Elapsed()
+	applied := e.Data.LastApplied()
+	question := e.Self()
+	reply, err := e.Port.Call(ctx, id, message.MethodInfo, message.ToJSON(question))
+	var refused *peer.RefusedError
+	if errors.As(err, &refused) && refused.ByRemote {
+		e.Data.Refused(refused)
+		if e.refusalCounts(ctx, id) {
+			e.Members.refusedBy(id, refused.Reason)
+		}
+	}
+	if err != nil {
+		return message.NodeInfo{}, err
+	}
+	answer, err := message.DecodeInfo(reply, id)
+	switch {
+	case err != nil:
+		return message.NodeInfo{}, err
+	case answer.ClusterID != "" && question.ClusterID != "" && answer.ClusterID != question.ClusterID:
+		// The connection was made before the node knew its cluster.
+		return message.NodeInfo{}, fmt.Errorf("%s has joined cluster %s", id, answer.ClusterID)
+	case answer.Refusal != "":
+		e.Members.refusedBy(id, answer.Refusal)
+		return message.NodeInfo{}, &peer.RefusedError{NodeID: id, ByRemote: true, Reason: answer.Refusal}
+	}
+	e.Data.CheckSelf(answer.KnownProgress)
+	e.Data.CheckLeader(applied, question.Term, answer)
+	e.Data.Record(id, answer.Progress)
+	e.Clock.Observe(id, answer.ClockMs, asked, e.Clock.Elapsed())
+	e.learn(answer)
+	return answer, nil
+}
+
+// refusalCounts reports whether a refusal at a member's address may mean that the cluster continues
+// without this node. If this node is the only voter, it cannot have been removed, so it ignores
+// refusals from other clusters. A refusal from its own cluster counts, because this node may be a
+// copy of the real voter.
+func (e *Exchange) refusalCounts(ctx context.Context, id string) bool {
+	if !slices.Equal(e.Raft.Voters(), []string{e.Raft.ID}) {
+		return true
+	}
+	address, _ := e.Members.PeerAddr(id)
+	hello, err := e.Port.Identify(ctx, address)
+	return err == nil && hello.ClusterID == e.ClusterID()
+}
+
+// CheckSnapshot requests the leader's status before Raft installs a snapshot that is older than
+// this node's state. If the leader has lost changes, CheckLeader stops this node before the
+// snapshot overwrites them.
+func (e *Exchange) CheckSnapshot(leader string, index uint64) error {
+	if index >= e.Data.LastApplied() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(e.Raft.Tasks.Ctx, message.ExchangeTimeout)
+	defer cancel()
+	_, err := e.AskMember(ctx, leader)
+	return err
+}
+
+// Identify asks the node at an address for its identity.
+func (e *Exchange) Identify(ctx context.Context, address string) (peer.Hello, message.NodeInfo, error) {
+	ctx, cancel := context.WithTimeout(ctx, message.ExchangeTimeout)
+	defer cancel()
+	asked := e.Clock.Elapsed()
+	reply, from, err := e.Port.CallAddr(ctx, address, message.MethodInfo, message.ToJSON(e.Self()))
+	if err != nil {
+		return peer.Hello{}, message.NodeInfo{}, err
+	}
+	answer, err := message.DecodeInfo(reply, from.NodeID)
+	if err == nil {
+		e.Clock.Observe(from.NodeID, answer.ClockMs, asked, e.Clock.Elapsed())
+	}
+	return from, answer, err
+}
+
+// learn records a message from another node, and the addresses in it. A node without a cluster ID
+// may have addresses of another cluster with the same node IDs, so its addresses are ignored.
+func (e *Exchange) learn(other message.NodeInfo) {
+	e.Members.sawMessage(other.ID)
+	if other.ClusterID != "" {
+		e.Members.learn(other.Addresses)
+	}
+}
+
+// Handle serves a status request from another node.
+func (e *Exchange) Handle(call *peer.Call) {
+	answer := e.Self()
+	if err := e.Admit(call.From); err != nil {
+		answer.Refusal = err.Error()
+	} else if question, err := message.DecodeInfo(call.Payload, call.From.NodeID); err == nil {
+		if e.Raft.IsMember(question.ID) {
+			answer.KnownProgress = e.Data.Record(question.ID, question.Progress)
+		}
+		e.learn(question)
+		e.Members.askedBy(question.ID)
+	}
+	call.Reply(message.ToJSON(answer))
+}

@@ -1,0 +1,129 @@
+package status
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"tally/cluster/internal/raftnode"
+	"tally/counter"
+)
+
+const (
+	// LeaderRetry is the longest time that a request waits before it tries the same leader again.
+	LeaderRetry = 20 * time.Millisecond
+	// noLeaderRetry replaces LeaderRetry while no leader is known. A new leader wakes all requests
+	// anyway, and thousands of polling requests would delay its election.
+	noLeaderRetry = 200 * time.Millisecond
+)
+
+// Leadership makes requests wait for a leader.
+type Leadership struct {
+	raft    *raftnode.Node
+	members *Members
+
+	mu      sync.Mutex
+	changed chan struct{} // closed and replaced at every change
+}
+
+func NewLeadership(raft *raftnode.Node, members *Members) *Leadership {
+	return &Leadership{raft: raft, members: members, changed: make(chan struct{})}
+}
+
+// Change returns a channel that is closed when another node becomes leader, or when the
+// leader becomes ready.
+func (l *Leadership) Change() <-chan struct{} {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.changed
+}
+
+func (l *Leadership) Notify() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	close(l.changed)
+	l.changed = make(chan struct{})
+}
+
+// errExcluded ends the search for a leader.
+var errExcluded = errors.New("the cluster continues without this node")
+
+// Wait waits for a leadership change, or until the next attempt is due. It fails when ctx ends. On a
+// removed node it fails at once, so that the client has time left for another node.
+func (l *Leadership) Wait(ctx context.Context, change <-chan struct{}) error {
+	if l.members.Exclusion() != "" {
+		return errExcluded
+	}
+	retry := LeaderRetry
+	if l.raft.LeaderID() == "" {
+		retry = noLeaderRetry
+	}
+	timer := time.NewTimer(retry)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-l.raft.Tasks.Ctx.Done():
+		return l.raft.Tasks.Ctx.Err()
+	case <-change:
+	case <-timer.C:
+	}
+	return nil
+}
+
+// Leader returns the leader that this node knows, or nil.
+func (l *Leadership) Leader() *counter.Leader {
+	id := l.raft.LeaderID()
+	if id == "" {
+		return nil
+	}
+	return &counter.Leader{ID: id, URL: l.members.URL(id)}
+}
+
+// NoLeader returns the definite error for a request that found no leader before its
+// deadline. last is the error of its last attempt.
+func (l *Leadership) NoLeader(last *counter.Error) *counter.Error {
+	detail := l.members.MissingQuorum()
+	if detail == "" {
+		detail = last.Detail
+	}
+	return &counter.Error{Code: counter.NoLeader, Detail: detail, Leader: l.Leader(), RetryAfter: time.Second}
+}
+
+// Retry repeats a request until it succeeds, is refused, or ctx ends. A definite refusal does not
+// end the retries if another leader may accept the request.
+//
+// After an attempt with an unknown outcome, Retry continues only if repeatable is true. If a later
+// attempt is refused, Retry still reports an unknown outcome, unless isFinal says that the refusal
+// applies to all attempts.
+func (l *Leadership) Retry(ctx context.Context, repeatable bool, isFinal func(*counter.Error) bool, attempt func() *counter.Error) *counter.Error {
+	var unknown *counter.Error // error of an earlier attempt that may have succeeded
+	for {
+		change := l.Change()
+		err := attempt()
+		switch {
+		case err == nil:
+			return nil
+		case !err.Definite() && repeatable:
+			unknown = err
+		case worthRetrying(err):
+		case unknown != nil && !isFinal(err):
+			return unknown
+		default:
+			return err
+		}
+		if l.Wait(ctx, change) != nil {
+			if unknown != nil {
+				return unknown
+			}
+			return l.NoLeader(err)
+		}
+	}
+}
+
+// worthRetrying reports whether the error is definite and another leader, or the same one a
+// moment later, may accept the request.
+func worthRetrying(err *counter.Error) bool {
+	return err.Code == counter.NotLeader || err.Code == counter.NoLeader
+}

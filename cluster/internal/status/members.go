@@ -1,0 +1,272 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"tally/cluster/internal/message"
+	"tally/cluster/internal/raftnode"
+	"tally/peer"
+)
+
+// LastSeenMax is how long a node counts as reachable after its last message. The value allows for
+// one missed status exchange.
+const LastSeenMax = 2*ExchangeInterval + message.ExchangeTimeout
+
+// membersMax bounds the size of the member table: without TLS, anybody can connect under any ID.
+const membersMax = 256
+
+// Members is the table of all other nodes that this node knows: their addresses,
+// when they were last seen and whether they refuse this node.
+//
+// The Raft configuration has addresses too. They are used only for nodes that are not in
+// the table, for example after a start.
+type Members struct {
+	raft     *raftnode.Node
+	Progress progress
+	httpURL  string // this node's URL
+
+	mu   sync.Mutex
+	byID map[string]Member
+}
+
+type Member struct {
+	message.Address
+	advertised   message.Address // from the node's last hello; zero until it connects
+	HighestLevel uint8           // highest level that the node supports; 0 until it connects
+	learned      time.Time       // when the address was last known to be right
+	seen         time.Time       // when the node last exchanged a message with this one; zero: never
+	Asked        time.Time       // when the node last requested the status of this one
+	refusal      string          // why the node refuses this one, "" if it does not
+	refusedAt    time.Time       // when the refusal was last received
+}
+
+func NewMembers(raft *raftnode.Node, httpURL string) *Members {
+	return &Members{raft: raft, httpURL: httpURL, byID: map[string]Member{}}
+}
+
+// setLocked adds or replaces a node. If the table is full, it first removes a node that
+// is not in the Raft configuration.
+func (m *Members) setLocked(id string, node Member) {
+	if _, known := m.byID[id]; !known && len(m.byID) >= membersMax {
+		for other := range m.byID {
+			if !m.raft.IsMember(other) {
+				delete(m.byID, other)
+				break
+			}
+		}
+	}
+	m.byID[id] = node
+}
+
+// Connected records the hello that a node sent on a new connection.
+func (m *Members) Connected(hello peer.Hello) {
+	if hello.NodeID == m.raft.ID {
+		return // this node dialed itself at another member's former address
+	}
+	now := time.Now()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	advertised := message.Address{PeerAddr: hello.PeerAddr, URL: hello.HTTPURL}
+	m.setLocked(hello.NodeID, Member{Address: advertised, advertised: advertised, HighestLevel: hello.HighestLevel, learned: now, seen: now, Asked: m.byID[hello.NodeID].Asked})
+}
+
+// sawMessage records a message from a node that has connected before. The message proves that
+// the node does not refuse this one. It also confirms the address in the node's hello, which a
+// delayed message from a third node may have replaced.
+func (m *Members) sawMessage(id string) {
+	now := time.Now()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if node, ok := m.byID[id]; ok {
+		node.Address = cmp.Or(node.advertised, node.Address)
+		node.learned, node.seen, node.refusal = now, now, ""
+		m.byID[id] = node
+	}
+}
+
+// askedBy records a status request, which proves that the node can connect to this one.
+func (m *Members) askedBy(id string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if node, ok := m.byID[id]; ok {
+		node.Asked = time.Now()
+		m.byID[id] = node
+	}
+}
+
+// refusedBy records why a node refuses this one.
+func (m *Members) refusedBy(id, reason string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	node := m.byID[id]
+	node.refusal, node.refusedAt = reason, time.Now()
+	m.setLocked(id, node)
+}
+
+// learn adopts addresses that another node knows, if they are newer than those in the
+// table.
+func (m *Members) learn(addresses map[string]message.Address) {
+	now := time.Now()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for id, a := range addresses {
+		learned := now.Add(-time.Duration(a.AgeMs) * time.Millisecond)
+		if node := m.byID[id]; id != m.raft.ID && learned.After(node.learned) {
+			node.Address, node.learned = a, learned
+			m.setLocked(id, node)
+		}
+	}
+}
+
+// addresses returns all known addresses, to send them to another node.
+func (m *Members) addresses() map[string]message.Address {
+	now := time.Now()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	addresses := make(map[string]message.Address, len(m.byID))
+	for id, node := range m.byID {
+		if node.PeerAddr != "" {
+			addresses[id] = message.Address{PeerAddr: node.PeerAddr, URL: node.URL, AgeMs: now.Sub(node.learned).Milliseconds()}
+		}
+	}
+	return addresses
+}
+
+func (m *Members) Get(id string) Member {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.byID[id]
+}
+
+// PeerAddr returns the address at which other nodes reach a node.
+func (m *Members) PeerAddr(id string) (addr string, known bool) {
+	<-m.raft.Opened
+	if node := m.Get(id); node.PeerAddr != "" {
+		return node.PeerAddr, true
+	}
+	server, ok := m.raft.Server(id)
+	return string(server.Address), ok
+}
+
+// URL returns the URL at which clients reach a node, or "".
+func (m *Members) URL(id string) string {
+	if id == m.raft.ID {
+		return m.httpURL
+	}
+	return m.Get(id).URL
+}
+
+func (m Member) Reachable() bool { return !m.seen.IsZero() && time.Since(m.seen) < LastSeenMax }
+
+// Running reports whether any node has recently received a message from member id. Nodes learn this
+// from each other, through the age of that member's address.
+func (m *Members) Running(id string) bool { return time.Since(m.Get(id).learned) < LastSeenMax }
+
+// refusal returns why the other nodes refuse this one, or "" if none has done so recently. Nodes
+// that are known to be removed do not count.
+//
+// A node that accepts this one normally overrides all refusals. But that node may have been removed
+// too, without knowing it. So the refusals count if no leader is known and at least half of the
+// voters refuse.
+func (m *Members) refusal() string {
+	voters := m.raft.Voters()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	reason, refusing, accepted := "", 0, false
+	for id, node := range m.byID {
+		record, _ := m.raft.Machine.Member(id)
+		switch {
+		case record.Removed:
+		case node.refusal != "" && time.Since(node.refusedAt) < refusalTTL:
+			reason = node.refusal
+			if slices.Contains(voters, id) {
+				refusing++
+			}
+		case node.Reachable():
+			accepted = true
+		}
+	}
+	if accepted && (m.raft.LeaderID() != "" || 2*refusing < len(voters)) {
+		return ""
+	}
+	return reason
+}
+
+// Exclusion returns the reason if this node has been removed or is refused by the others, and ""
+// otherwise. A node that was removed while it was down does not find the removal in its log. It
+// learns of it from the other nodes, which refuse it.
+//
+// A new member first replays old configurations that do not include it. Absence from the
+// configuration therefore means removal only once the state machine has recorded the node as a
+// member.
+func (m *Members) Exclusion() string {
+	record, recorded := m.raft.Machine.Member(m.raft.ID)
+	if record.Removed || recorded && m.raft.Bootstrapped() && !m.raft.IsMember(m.raft.ID) {
+		return m.raft.ID + " was removed from the cluster"
+	}
+	return m.refusal()
+}
+
+// MissingQuorum returns why this node knows no leader: the node is excluded from the cluster, or
+// too few voters are reachable. It returns "" if neither is the case.
+func (m *Members) MissingQuorum() string {
+	if reason := m.Exclusion(); reason != "" {
+		return reason
+	}
+	voters := m.raft.Voters()
+	if len(voters) == 0 {
+		return fmt.Sprintf("%s belongs to no cluster yet: %s", m.raft.ID, &m.Progress)
+	}
+	var missing []string
+	for _, id := range voters {
+		if id != m.raft.ID && !m.Get(id).Reachable() {
+			missing = append(missing, id)
+		}
+	}
+	if seen := len(voters) - len(missing); seen < len(voters)/2+1 {
+		return fmt.Sprintf("%s sees %d of %d voters; start %s", m.raft.ID, seen, len(voters), strings.Join(missing, " or "))
+	}
+	return ""
+}
+
+// refusalTTL is how long a refusal is reported after it was received. A running member repeats
+// its refusal about once a second, or more often.
+const refusalTTL = 5 * time.Second
+
+// progress is a status message for operators. It explains what a node that has not joined a cluster
+// is waiting for.
+type progress struct {
+	mu        sync.Mutex
+	text      string
+	refusal   string // latest refusal from a node that dialed this one
+	refusedAt time.Time
+}
+
+func (p *progress) Set(text string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.text = text
+}
+
+// Refused records a refusal from a node that dialed this one. This happens when this node has lost
+// its disk and its former cluster still contacts it. The refusal is not fatal: the former cluster
+// may be abandoned, and this node may be bootstrapping a new one.
+func (p *progress) Refused(refusal *peer.RefusedError) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.refusal, p.refusedAt = refusal.Error(), time.Now()
+}
+
+func (p *progress) String() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.refusal != "" && time.Since(p.refusedAt) < refusalTTL {
+		return p.refusal
+	}
+	return p.text
+}

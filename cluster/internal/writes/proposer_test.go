@@ -1,0 +1,51 @@
+package writes
+
+import (
+	"slices"
+	"sync"
+	"testing"
+
+	"tally/cluster/internal/raftnode"
+	"tally/counter"
+)
+
+// TestDrainSeesEveryAcceptedProposal: a node that stops sets closing and then counts the unanswered
+// proposals. A proposal that arrives at that moment must be counted or refused.
+func TestDrainSeesEveryAcceptedProposal(t *testing.T) {
+	increase := counter.Operation{Kind: counter.Increase, Group: "g", Counters: []counter.Counter{{Key: "k", Value: 1}}}
+	large := &counter.Mutation{Batch: true, Operations: slices.Repeat([]counter.Operation{increase}, 1000)} // slow to check
+	for range 200 {
+		q := New(Config{ProposalsMax: 1, Raft: &raftnode.Node{ID: "n1"}})
+		var refusal *counter.Error
+		var counted int64
+		var both sync.WaitGroup
+		both.Go(func() {
+			q.Closing.Store(true)
+			counted = q.Unanswered.Load()
+		})
+		both.Go(func() { refusal = q.submit(&proposal{mutation: large}) })
+		both.Wait()
+		if refusal == nil && counted == 0 || refusal != nil && refusal.Code != counter.ShuttingDown {
+			t.Fatalf("the node counted %d proposals, and the refusal is %v", counted, refusal)
+		}
+	}
+}
+
+func TestOnlyTheStateMachineGivesFinalErrors(t *testing.T) {
+	for _, test := range []struct {
+		err  counter.Error
+		want bool
+	}{
+		{counter.Error{Code: counter.OutOfRange, Revision: 7}, true},
+		{counter.Error{Code: counter.RevisionMismatch, Revision: 7}, true},
+		{counter.Error{Code: counter.IdempotencyKeyReused, Revision: 7}, true},
+		{counter.Error{Code: counter.IdempotencyKeyExpired, Revision: 7}, false},
+		{counter.Error{Code: counter.NoLeader}, false},
+		{counter.Error{Code: counter.Overloaded}, false},
+		{counter.Error{Code: counter.InvalidRequest}, false},
+	} {
+		if got := IsFinal(&test.err); got != test.want {
+			t.Errorf("%s is final: %v, want %v", test.err.Code, got, test.want)
+		}
+	}
+}
