@@ -11,8 +11,11 @@ import (
 
 // TestKindsHaveMethods checks that each kind of operation has a method.
 func TestKindsHaveMethods(t *testing.T) {
-	for _, info := range counter.Kinds() {
+	for _, info := range counter.AllKinds() {
 		name := strings.ToUpper(info.Word[:1]) + info.Word[1:]
+		if info.EndsHold {
+			name += "Hold"
+		}
 		if _, found := reflect.TypeFor[*client.Client]().MethodByName(name); !found {
 			t.Errorf("Client has no method %s", name)
 		}

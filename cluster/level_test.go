@@ -252,13 +252,3 @@ func TestHeldLevelDoesNotRise(t *testing.T) {
 		wantLevel(t, c, 1, true)
 	})
 }
-
-// TestNewKindsNeedALevel: builds that know only level 1 stop at an operation that they do not know.
-func TestNewKindsNeedALevel(t *testing.T) {
-	for _, info := range counter.Kinds() {
-		level := fsm.LevelOf(&counter.Mutation{Operations: []counter.Operation{{Kind: info.Kind}}})
-		if info.Kind > counter.Delete && level == 1 {
-			t.Errorf("fsm.LevelOf gives %s the level 1, whose builds do not know it", info.Word)
-		}
-	}
-}

@@ -22,6 +22,9 @@ type KindInfo struct {
 	Kind Kind
 	// Word names the kind in requests, events and commands.
 	Word string
+	// Level is the lowest cluster level that supports the kind; see fsm.Level. A new kind needs a
+	// new level, because older nodes stop at a kind that they do not know.
+	Level uint8
 	// TakesKeys means that the operation names keys to delete, and that its events have no
 	// value. Other operations name counters, each with a value.
 	TakesKeys bool
@@ -35,15 +38,18 @@ type KindInfo struct {
 }
 
 var kinds = [...]KindInfo{
-	Set:      {Kind: Set, Word: "set"},
-	Increase: {Kind: Increase, Word: "increase", HasDelta: true, Missing: 0},
-	Decrease: {Kind: Decrease, Word: "decrease", HasDelta: true, Missing: 0},
-	Delete:   {Kind: Delete, Word: "delete", TakesKeys: true},
-	Confirm:  {Kind: Confirm, Word: "confirm", EndsHold: true},
-	Release:  {Kind: Release, Word: "release", EndsHold: true},
+	Set:      {Kind: Set, Word: "set", Level: 1},
+	Increase: {Kind: Increase, Word: "increase", Level: 1, HasDelta: true, Missing: 0},
+	Decrease: {Kind: Decrease, Word: "decrease", Level: 1, HasDelta: true, Missing: 0},
+	Delete:   {Kind: Delete, Word: "delete", Level: 1, TakesKeys: true},
+	Confirm:  {Kind: Confirm, Word: "confirm", Level: 2, EndsHold: true},
+	Release:  {Kind: Release, Word: "release", Level: 2, EndsHold: true},
 }
 
-// Kinds returns all kinds of operation except Confirm and Release, in numeric order.
+// AllKinds returns all kinds of operation, in numeric order.
+func AllKinds() []KindInfo { return slices.Clone(kinds[1:]) }
+
+// Kinds returns Set, Increase, Decrease and Delete. Use AllKinds to handle every kind.
 func Kinds() []KindInfo { return slices.Clone(kinds[1:Confirm]) }
 
 // Info describes the kind. For an unknown number it returns the zero KindInfo.

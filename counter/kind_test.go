@@ -3,6 +3,7 @@ package counter_test
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -12,7 +13,7 @@ import (
 // TestKinds compares the numbers, which are on disk, and the words, which are in the API.
 func TestKinds(t *testing.T) {
 	want := map[counter.Kind]string{1: "set", 2: "increase", 3: "decrease", 4: "delete", 5: "confirm", 6: "release"}
-	for _, info := range append(counter.Kinds(), counter.Confirm.Info(), counter.Release.Info()) {
+	for _, info := range counter.AllKinds() {
 		if want[info.Kind] != info.Word || info.Kind.Info() != info || info.Kind.String() != info.Word {
 			t.Errorf("kind %d is %+v, want %q", info.Kind, info.Kind.Info(), want[info.Kind])
 		}
@@ -23,6 +24,9 @@ func TestKinds(t *testing.T) {
 	}
 	if len(want) > 0 {
 		t.Errorf("missing: %v", want)
+	}
+	if got := counter.Kinds(); !slices.Equal(got, counter.AllKinds()[:4]) {
+		t.Errorf("Kinds() = %+v, but released programs expect the first four", got)
 	}
 	for _, word := range []string{"", "Set", "SET", "get", "set "} {
 		if kind, ok := counter.ParseKind(word); ok {
@@ -36,17 +40,21 @@ func TestKinds(t *testing.T) {
 	}
 }
 
-// TestKindsInJavaScript compares the types of the JavaScript client with Kinds.
+// TestKindsInJavaScript compares the types of the JavaScript client with all kinds.
 func TestKindsInJavaScript(t *testing.T) {
 	var withValues, withKeys []string
-	for _, info := range counter.Kinds() {
+	for _, info := range counter.AllKinds() {
 		word := "'" + info.Word + "'"
-		if info.TakesKeys {
+		switch {
+		case info.EndsHold:
+			mustContain(t, "../sdk/js/types/index.d.ts", "{ op: "+word+"; groupID: string; hold: ")
+		case info.TakesKeys:
 			withKeys = append(withKeys, word)
-		} else {
+		default:
 			withValues = append(withValues, word)
 		}
-		mustContain(t, "../sdk/js/types/index.d.ts", info.Word+"GroupCounters(options")
+		mustContain(t, "../sdk/js/types/index.d.ts", javaScriptMethod(info)+"(")
+		mustContain(t, "../sdk/js/src/chat.js", javaScriptMethod(info)+"(")
 	}
 	values, keys := strings.Join(withValues, " | "), strings.Join(withKeys, " | ")
 	mustContain(t, "../sdk/js/types/index.d.ts", "{ op: "+values+"; groupID: string; counters: ")
@@ -58,13 +66,23 @@ func TestKindsInJavaScript(t *testing.T) {
 // TestKindsInDocuments looks for each kind where users and maintainers do.
 // httpapi's tests compare docs/openapi.yaml.
 func TestKindsInDocuments(t *testing.T) {
-	for _, info := range counter.Kinds() {
+	for _, info := range counter.AllKinds() {
 		title := strings.ToUpper(info.Word[:1]) + info.Word[1:]
+		if info.EndsHold {
+			title += "Hold"
+		}
 		mustContain(t, "../docs/api.md", info.Word)
 		mustContain(t, "../docs/clients.md", "`"+title+"`")
 		mustContain(t, "../docs/formats.md", fmt.Sprintf("%d %s", info.Kind, info.Word))
-		mustContain(t, "../sdk/js/README.md", "`"+info.Word+"GroupCounters")
+		mustContain(t, "../sdk/js/README.md", "`"+javaScriptMethod(info))
 	}
+}
+
+func javaScriptMethod(info counter.KindInfo) string {
+	if info.EndsHold {
+		return info.Word + "Hold"
+	}
+	return info.Word + "GroupCounters"
 }
 
 func mustContain(t *testing.T, file, text string) {

@@ -364,7 +364,7 @@ func (r *reader) mutation(l *lists) counter.Mutation {
 
 func (r *reader) operation(o *counter.Operation, l *lists) {
 	o.Kind = counter.Kind(r.Byte())
-	if r.Err == nil && o.Kind.String() == "" {
+	if r.Err == nil && o.Kind.Info().Level == 0 {
 		r.Fail(fmt.Errorf("%w: operation kind %d", ErrUnknownType, o.Kind))
 	}
 	flags := r.Byte()

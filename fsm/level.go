@@ -20,15 +20,18 @@ const HighestLevel Level = 3
 
 // LevelOf returns the lowest level that supports every feature that m uses.
 func LevelOf(m *counter.Mutation) Level {
+	level := Level(1)
 	if m.Independent {
-		return 2
+		level = 2
 	}
 	for i := range m.Operations {
-		if o := &m.Operations[i]; o.Kind > counter.Delete || optionFlags(o) != 0 {
-			return 2
+		o := &m.Operations[i]
+		level = max(level, Level(o.Kind.Info().Level))
+		if optionFlags(o) != 0 {
+			level = max(level, 2)
 		}
 	}
-	return 1
+	return level
 }
 
 // ActiveLevel returns the level that the cluster uses, and whether it is held. A held level is not

@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 
+	"tally/counter"
 	"tally/fsm"
 )
 
@@ -32,6 +34,38 @@ func TestLevelOnlyRises(t *testing.T) {
 	wantLevel(t, n.Machine, 3, false)
 	n.apply(raise(2))
 	wantLevel(t, n.Machine, 3, false)
+}
+
+// TestNewKindsNeedALevel: a released build stops at a kind that it does not know, so a released level
+// never gets another kind.
+func TestNewKindsNeedALevel(t *testing.T) {
+	released := map[fsm.Level][]counter.Kind{
+		1: {counter.Set, counter.Increase, counter.Decrease, counter.Delete},
+		2: {counter.Confirm, counter.Release},
+		3: {},
+	}
+	for level, kinds := range released {
+		for _, kind := range kinds {
+			if got := fsm.Level(kind.Info().Level); got != level {
+				t.Errorf("%s has level %d, but was released with level %d", kind, got, level)
+			}
+		}
+	}
+	for _, info := range counter.AllKinds() {
+		level := fsm.Level(info.Level)
+		command := mutation(counter.Operation{Kind: info.Kind})
+		_, err := fsm.DecodeCommand(command.Append(nil))
+		switch kinds, isReleased := released[level]; {
+		case level == 0:
+			t.Errorf("%s has no level; give it a new one in counter/kind.go", info.Word)
+		case isReleased && !slices.Contains(kinds, info.Kind):
+			t.Errorf("%s has level %d, whose released builds do not know it; give it a new level", info.Word, level)
+		case level > fsm.HighestLevel:
+			t.Errorf("%s has level %d; add that level to fsm/level.go", info.Word, level)
+		case fsm.LevelOf(&command.Mutation) != level || err != nil:
+			t.Errorf("a command with %s has level %d, want %d; decoding it: %v", info.Word, fsm.LevelOf(&command.Mutation), level, err)
+		}
+	}
 }
 
 // TestOlderBuild: an older build agrees with newer ones until the level rises. Then it stops

@@ -320,7 +320,7 @@ var (
 // operations generates one operation. revision is that of the previous entry.
 func operations(revision uint64) *rapid.Generator[counter.Operation] {
 	return rapid.Custom(func(t *rapid.T) counter.Operation {
-		info := rapid.SampledFrom(append(counter.Kinds(), counter.Confirm.Info(), counter.Release.Info())).Draw(t, "kind")
+		info := rapid.SampledFrom(counter.AllKinds()).Draw(t, "kind")
 		o := counter.Operation{Kind: info.Kind, Group: groupIDs.Draw(t, "group")}
 		o.Condition.Checked = rapid.IntRange(0, 4).Draw(t, "checked") == 0
 		if o.Condition.Checked {

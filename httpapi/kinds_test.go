@@ -2,6 +2,7 @@ package httpapi_test
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -12,23 +13,28 @@ import (
 )
 
 // TestKindsHaveRoutes calls, for each kind of operation, the route that changes
-// several counters, the one that changes a single counter, and the batch.
+// several counters, the one that changes a single counter, and the batch. A kind that ends a hold
+// has one route besides the batch.
 func TestKindsHaveRoutes(t *testing.T) {
-	for _, info := range counter.Kinds() {
+	for _, info := range counter.AllKinds() {
 		several, single, operation := `{"counters":{"a":1}}`, `{"value":1}`, `"counters":{"a":1}`
 		if info.TakesKeys {
 			several, single, operation = "", "", `"keys":["a"]`
 		}
+		bodies := map[string]string{info.Word + "Counters": several, info.Word + "Counter": single}
+		if info.EndsHold {
+			bodies, operation = map[string]string{info.Word + "Hold": ""}, `"hold":"h"`
+		}
+		bodies["batch"] = fmt.Sprintf(`{"operations":[{"op":%q,"group":"g",%s}]}`, info.Word, operation)
 		a := newAPI(t)
-		for _, request := range []struct{ route, body string }{
-			{info.Word + "Counters", several},
-			{info.Word + "Counter", single},
-			{"batch", fmt.Sprintf(`{"operations":[{"op":%q,"group":"g",%s}]}`, info.Word, operation)},
-		} {
-			method, path := describedRoute(t, request.route)
+		for _, route := range slices.Sorted(maps.Keys(bodies)) {
+			method, path := describedRoute(t, route)
 			a.backend.give("g", map[string]int64{"a": 1})
+			if info.EndsHold {
+				a.do("POST", "/v1/groups/g/increase", `{"counters":{"a":1},"hold":"h","ttl":"1h"}`).ok()
+			}
 			before := len(a.backend.proposed)
-			a.do(method, path, request.body).ok()
+			a.do(method, path, bodies[route]).ok()
 			proposed := a.backend.proposed[before:]
 			if len(proposed) != 1 || proposed[0].Operations[0].Kind != info.Kind {
 				t.Errorf("%s %s proposed %+v, want one %s", method, path, proposed, info.Word)
@@ -39,7 +45,8 @@ func TestKindsHaveRoutes(t *testing.T) {
 	}
 }
 
-// describedRoute returns method and path of a route, for the group "g" and the key "a".
+// describedRoute returns method and path of a route, for the group "g", the key "a" and the
+// hold "h".
 func describedRoute(t *testing.T, name string) (method, path string) {
 	t.Helper()
 	doc, err := description()
@@ -49,7 +56,7 @@ func describedRoute(t *testing.T, name string) (method, path string) {
 	for path, item := range doc.Paths.Map() {
 		for method, operation := range item.Operations() {
 			if operation.OperationID == name {
-				return method, strings.NewReplacer("{group}", "g", "{key}", "a").Replace(path)
+				return method, strings.NewReplacer("{group}", "g", "{key}", "a", "{id}", "h").Replace(path)
 			}
 		}
 	}
@@ -57,15 +64,17 @@ func describedRoute(t *testing.T, name string) (method, path string) {
 	return "", ""
 }
 
-// TestKindsAreDescribed compares the operations and events of docs/openapi.yaml with counter.Kinds.
+// TestKindsAreDescribed compares the operations and events of docs/openapi.yaml with all kinds.
 func TestKindsAreDescribed(t *testing.T) {
 	doc, err := description()
 	if err != nil {
 		t.Fatal(err)
 	}
 	var want []string
-	for _, info := range counter.Kinds() {
-		want = append(want, info.Word)
+	for _, info := range counter.AllKinds() {
+		if !info.EndsHold { // the end of a hold is reported as the change that it causes
+			want = append(want, info.Word)
+		}
 	}
 	if got := describedWords(doc, "Operation", "op"); !slices.Equal(got, counter.KindWords()) {
 		t.Errorf("the schema Operation has %v, want %v", got, counter.KindWords())

@@ -131,7 +131,7 @@ func TestEffectOfAnOperationCounts(t *testing.T) {
 // TestKindsHaveVerbs: a caller with all permissions may apply every kind of operation.
 func TestKindsHaveVerbs(t *testing.T) {
 	p := principal(t, jwt.MapClaims{"may": identity.Verbs()})
-	for _, info := range counter.Kinds() {
+	for _, info := range counter.AllKinds() {
 		if err := p.CheckOperation(&counter.Operation{Kind: info.Kind}); err != nil {
 			t.Errorf("%s: %v", info.Word, err)
 		}

@@ -86,7 +86,7 @@ func TestEveryHelpPageHasExamplesThatParse(t *testing.T) {
 
 // TestKindsHaveCommands looks for a command for each kind of operation.
 func TestKindsHaveCommands(t *testing.T) {
-	for _, info := range counter.Kinds() {
+	for _, info := range counter.AllKinds() {
 		if !slices.ContainsFunc(commands(t), func(c *cobra.Command) bool { return c.Name() == info.Word }) {
 			t.Errorf("there is no command tally %s", info.Word)
 		}

@@ -243,8 +243,10 @@ const resetWord = "reset"
 
 func eventTypes() []string {
 	words := []string{resetWord}
-	for _, kind := range counter.Kinds() {
-		words = append(words, kind.Word)
+	for _, kind := range counter.AllKinds() {
+		if !kind.EndsHold {
+			words = append(words, kind.Word)
+		}
 	}
 	return words
 }

@@ -308,10 +308,16 @@ func (w *world) retries(i int) {
 
 // everyKind changes a watched counter with each kind of operation.
 func (w *world) everyKind() {
-	for _, info := range counter.Kinds() {
+	for _, info := range counter.AllKinds() {
 		p := part(history.Kind(info.Word), "watch-a", by("k2", -5))
 		if info.TakesKeys {
 			p.Counters, p.Keys = nil, []string{"k2"}
+		}
+		if info.EndsHold {
+			held := part(history.Increase, "watch-a", by("k2", 1))
+			held.TTL, held.Hold = "1h0m0s", info.Word
+			w.change(op("watch", held))
+			p.Counters, p.Hold = nil, held.Hold
 		}
 		w.change(op("watch", p))
 	}
