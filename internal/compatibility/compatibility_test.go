@@ -98,8 +98,9 @@ func compare(t *testing.T, list func(t *testing.T, tree string) []string) {
 	})
 }
 
-// missing returns the lines of want that are not in got.
-func missing(t *testing.T, want, got []string) []string {
+// missing returns the lines of want that are not in got. It omits the parts of something that is
+// missing as a whole, such as the fields of a route.
+func missing(t *testing.T, want, got []string) (wholes []string) {
 	if len(want) == 0 {
 		t.Fatal("the list is empty, so nothing is compared")
 	}
@@ -111,7 +112,14 @@ func missing(t *testing.T, want, got []string) []string {
 	for _, line := range got {
 		delete(lines, line)
 	}
-	return slices.Sorted(maps.Keys(lines))
+	for _, line := range slices.Sorted(maps.Keys(lines)) {
+		if !slices.ContainsFunc(wholes, func(whole string) bool {
+			return strings.HasPrefix(line, whole+" ") || strings.HasPrefix(line, whole+".")
+		}) {
+			wholes = append(wholes, line)
+		}
+	}
+	return wholes
 }
 
 func report(t *testing.T, how string, lines []string) {

@@ -88,13 +88,17 @@ func (d *description) addSchema(at string, ref *openapi3.SchemaRef, input bool, 
 		for _, name := range s.Type.Slice() {
 			d.offered = append(d.offered, at+" is "+name)
 		}
-		for _, value := range append(slices.Clone(s.Enum), s.Const) {
-			if value != nil {
-				d.offered = append(d.offered, fmt.Sprintf("%s = %v", at, value))
-			}
-		}
+		d.offered = append(d.offered, values(at, s)...)
 		for name, field := range s.Properties {
 			d.addSchema(at+" ."+name, field, input, outer)
+			if input && s != ref.Value && slices.Contains(s.Required, name) {
+				// A field such as op selects this alternative, with its required fields.
+				for _, selected := range values(at+" ."+name, field.Value) {
+					for _, required := range s.Required {
+						d.required[selected+" with ."+required] = selected
+					}
+				}
+			}
 		}
 		if s.Items != nil {
 			d.addSchema(at+" []", s.Items, input, outer)
@@ -110,6 +114,16 @@ func (d *description) addSchema(at string, ref *openapi3.SchemaRef, input bool, 
 			d.offered = append(d.offered, at+" ."+name+" is always present")
 		}
 	}
+}
+
+// values returns a line for each value that s enumerates.
+func values(at string, s *openapi3.Schema) (lines []string) {
+	for _, value := range append(slices.Clone(s.Enum), s.Const) {
+		if value != nil {
+			lines = append(lines, fmt.Sprintf("%s = %#v", at, value))
+		}
+	}
+	return lines
 }
 
 // alternatives returns s and all schemas that it is composed of.
