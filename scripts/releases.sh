@@ -12,7 +12,7 @@ releases=(
 )
 
 # The directories stay, because Go's build cache finds a package only under the same path.
-cache=${XDG_CACHE_HOME:-$HOME/.cache}/tally/releases
+cache=${XDG_CACHE_HOME:-~/.cache}/tally/releases
 mkdir -p "$cache"
 work=$(mktemp -d "$cache/.XXXXXX")
 trap 'rm -rf "$work"' EXIT
