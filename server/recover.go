@@ -67,10 +67,7 @@ func Recover(ctx context.Context, dir string, force bool) (Recovery, error) {
 		if r.Survivor, err = cluster.ReadSurvivor(old, machine); err != nil {
 			return err
 		}
-		if running := reachable(ctx, r.Survivor.Others); len(running) > 0 && !force {
-			return fmt.Errorf("%w: %s", ErrMembersRun, strings.Join(running, ", "))
-		}
-		if err := ctx.Err(); err != nil { // cancellation may have cut the reachability check short
+		if err := r.CheckAlone(ctx, force); err != nil {
 			return err
 		}
 		err = cluster.BeginCluster(replacement, machine)
@@ -78,6 +75,15 @@ func Recover(ctx context.Context, dir string, force bool) (Recovery, error) {
 		return err
 	})
 	return r, err
+}
+
+// CheckAlone fails with ErrMembersRun if another member of the old cluster can be reached, unless
+// force is set.
+func (r Recovery) CheckAlone(ctx context.Context, force bool) error {
+	if running := reachable(ctx, r.Survivor.Others); len(running) > 0 && !force {
+		return fmt.Errorf("%w: %s", ErrMembersRun, strings.Join(running, ", "))
+	}
+	return ctx.Err() // cancellation may have cut the reachability check short
 }
 
 // reachable returns the members whose peer ports accept connections, with their addresses.

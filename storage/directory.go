@@ -31,8 +31,8 @@ const (
 )
 
 // Open opens the data directory of a node, or creates it, and locks it until Close. The
-// error is ErrInUse, ErrOtherNode, ErrOtherLogStore, ErrHigherLevel, ErrDamaged or the
-// system's. Its text says what to do.
+// error is ErrInUse, ErrOtherNode, ErrOtherLogStore, ErrHigherLevel, ErrOldFormat, ErrDamaged or
+// the system's. Its text says what to do.
 func Open(config Config) (*Store, error) {
 	config, err := config.withDefaults()
 	if err != nil {
@@ -150,8 +150,8 @@ const lostAndFound = "lost+found"
 
 var errOtherFiles = errors.New("it is not the data directory of a node, because it has other files")
 
-// check returns an error if the directory is world-writable or contains only files unrelated to
-// Tally. It changes nothing.
+// check returns an error if the directory is world-writable, has the old format, or contains only
+// files unrelated to Tally. It changes nothing.
 func (d *directory) check() error {
 	info, err := os.Stat(d.path)
 	if err != nil {
@@ -159,6 +159,9 @@ func (d *directory) check() error {
 	}
 	if err := filemode.CheckWritable(d.path, info); err != nil {
 		return fmt.Errorf("%w, or choose another data directory", err)
+	}
+	if _, _, err := (&identityFileStore{dir: d.path}).Load(); errors.Is(err, ErrOldFormat) {
+		return fmt.Errorf("%w; convert it with: tally migrate --data-dir %s (for a cluster, first read tally migrate --help)", err, d.path)
 	}
 	entries, err := os.ReadDir(d.path)
 	if err != nil {

@@ -19,7 +19,8 @@
 //	guard           stops the node after a failure or a time-out
 //	voteStore       writes the term and the candidate of a vote at once
 //
-// Create and Replace write a whole data directory, all or nothing.
+// Create and Replace write a whole data directory, all or nothing. So does Convert, for a directory
+// of the old format.
 //
 // Store.Machine also wraps the state machine, so that the log is consistent with each snapshot
 // that is restored.

@@ -30,6 +30,8 @@ type identityDocument struct {
 	// FilesCreated is true once log.bolt and stable.bolt exist. From then on, a missing file means
 	// data loss and is not recreated.
 	FilesCreated bool `json:"filesCreated"`
+	// Version is only read. It marks a directory from before the cluster levels; see Convert.
+	Version int `json:"version,omitempty"`
 }
 
 // identityFileStore keeps the identity in node.json.
@@ -79,7 +81,7 @@ func (s *identityFileStore) markFilesCreated(identity Identity) error {
 }
 
 func (s *identityFileStore) saveLocked(identity Identity) error {
-	data, err := json.MarshalIndent(identityDocument{identity, s.filesCreated}, "", "  ")
+	data, err := json.MarshalIndent(identityDocument{Identity: identity, FilesCreated: s.filesCreated}, "", "  ")
 	if err != nil {
 		return err
 	}
@@ -96,6 +98,9 @@ func decodeIdentity(data []byte) (identityDocument, error) {
 }
 
 func (d identityDocument) check() error {
+	if d.Level == 0 && d.Version == 1 {
+		return ErrOldFormat
+	}
 	if d.Level < 1 {
 		return damaged("%s has no level", identityFile)
 	}

@@ -165,11 +165,12 @@ func replacementSteps(dir string) []func() error {
 			return do(from, filepath.Join(dir, name))
 		}, sync)
 	}
-	remove := func(_, old string) error { return os.RemoveAll(old) }
+	remove := func(_, old string) error { return retire(old, filepath.Join(path, OldFilesDir)) }
 	ifNew(identityFile, remove)
 	for _, name := range []string{boltLogFile, walLogDir, stableFile, snapshotsDir, identityFile} {
 		ifNew(name, remove)
 		ifNew(name, os.Rename)
 	}
+	ifNew(OldFilesDir, os.Rename)
 	return append(steps, func() error { return os.RemoveAll(path) }, sync)
 }
