@@ -71,7 +71,7 @@ func newCommand(p *program) *cobra.Command {
 		p.holdsCommand(), p.confirmCommand(), p.releaseCommand(),
 		p.watchCommand(), p.batchCommand(), p.groupsCommand())
 	add(clusterGroup, p.serveCommand(), p.waitCommand(), p.statusCommand(), p.membersCommand(), p.transferCommand(), p.joinCommand(), p.removeCommand(), p.clusterCommand(),
-		p.topCommand(), p.checkCommand(), p.backupCommand(), p.restoreCommand(), p.recoverCommand())
+		p.topCommand(), p.checkCommand(), p.backupCommand(), p.restoreCommand(), p.recoverCommand(), p.migrateCommand())
 	add(toolsGroup, p.demoCommand(), p.benchCommand(), p.tokenCommand(), p.certsCommand(), p.versionCommand(), p.manCommand())
 	root.SetCompletionCommandGroupID(toolsGroup)
 	root.SetHelpCommandGroupID(toolsGroup)

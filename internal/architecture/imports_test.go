@@ -59,6 +59,7 @@ func rules() []rule {
 		{"redisapi", "counter identity service modules internal/connlimit"},
 		{"server", parts + " raft modules internal/tlsfiles"},
 		{"client", "counter modules"},
+		{"cmd/tally/internal/migrate", "counter fsm storage cluster server internal/wire raft modules"},
 		{"cmd", "counter fsm client identity server internal/certs internal/launch internal/load internal/readyz internal/tlsfiles modules"},
 
 		// Not in the node.
