@@ -64,14 +64,15 @@ func TestCountsOnceUnderFaults(t *testing.T) {
 
 		var adding sync.WaitGroup
 		for group, from := range map[string]*client.Client{"plain": plain, "coalesced": coalesced} {
-			for range workers {
+			for worker := range uint64(workers) {
 				adding.Go(func() {
+					random := rand.New(rand.NewPCG(worker, 0))
 					for range additions {
 						if _, err := from.Counter(group, "n").Add(t.Context(), 1); err != nil {
 							t.Errorf("%s: %v", group, err)
 							return
 						}
-						time.Sleep(rand.N(40 * time.Millisecond)) // virtual: spreads the work over the faults
+						time.Sleep(upTo(random, 40*time.Millisecond)) // virtual: spreads the work over the faults
 					}
 				})
 			}
@@ -132,17 +133,22 @@ func TestUnreachableLeaderDelaysOneCall(t *testing.T) {
 	})
 }
 
+func upTo(random *rand.Rand, limit time.Duration) time.Duration {
+	return time.Duration(random.Int64N(int64(limit)))
+}
+
 // torment injects one fault after the other until the context ends, and then heals them.
 func torment(t *testing.T, c *clustertest.Cluster, over <-chan struct{}) (faults int) {
+	random := rand.New(rand.NewPCG(1, 1))
 	for {
 		select {
 		case <-over:
 			return faults
-		case <-time.After(rand.N(400 * time.Millisecond)):
+		case <-time.After(upTo(random, 400*time.Millisecond)):
 		}
 		faults++
 		leader := c.WaitLeader()
-		switch rand.IntN(4) {
+		switch random.IntN(4) {
 		case 0:
 			leader.Crash()
 			c.WaitLeader()
@@ -168,7 +174,7 @@ func torment(t *testing.T, c *clustertest.Cluster, over <-chan struct{}) (faults
 // breakConnections delays requests and replies and breaks connections meanwhile. Then the change
 // may have been made, and the client does not know.
 func breakConnections(c *clustertest.Cluster, over <-chan struct{}, clients ...string) {
-	network, nodes := c.Network(), c.Nodes()
+	network, nodes, random := c.Network(), c.Nodes(), rand.New(rand.NewPCG(1, 2))
 	for _, name := range clients {
 		for _, n := range nodes {
 			network.Delay(name, n.ID, 10*time.Millisecond)
@@ -179,8 +185,8 @@ func breakConnections(c *clustertest.Cluster, over <-chan struct{}, clients ...s
 		select {
 		case <-over:
 			return
-		case <-time.After(rand.N(60 * time.Millisecond)):
-			network.Reset(clients[rand.IntN(len(clients))], nodes[rand.IntN(len(nodes))].ID)
+		case <-time.After(upTo(random, 60*time.Millisecond)):
+			network.Reset(clients[random.IntN(len(clients))], nodes[random.IntN(len(nodes))].ID)
 		}
 	}
 }

@@ -67,12 +67,13 @@ func TestCopyOfChangingGroups(t *testing.T) {
 	}
 	clustertest.Run(t, clustertest.Options{Configure: forgetful}, func(t *testing.T, c *clustertest.Cluster) {
 		const groups = 3000
+		random, breaks := rand.New(rand.NewPCG(1, 3)), rand.New(rand.NewPCG(1, 4))
 		writer, watcher := dialCluster(t, c, "writer"), dialCluster(t, c, "watcher")
 		change := func(operations int) {
 			var batch []counter.Operation
 			for range operations {
-				o := counter.Operation{Kind: counter.Increase, Group: fmt.Sprintf("room:%04d", rand.IntN(groups)), Counters: []counter.Counter{{Key: fmt.Sprint("k", rand.IntN(3)), Value: 1}}}
-				switch rand.IntN(4) {
+				o := counter.Operation{Kind: counter.Increase, Group: fmt.Sprintf("room:%04d", random.IntN(groups)), Counters: []counter.Counter{{Key: fmt.Sprint("k", random.IntN(3)), Value: 1}}}
+				switch random.IntN(4) {
 				case 0:
 					o = counter.Operation{Kind: counter.Delete, Group: o.Group, All: true}
 				case 1:
@@ -94,9 +95,9 @@ func TestCopyOfChangingGroups(t *testing.T) {
 		var writing, watching sync.WaitGroup
 		writing.Go(func() {
 			for range 1000 {
-				change(1 + rand.IntN(3))
+				change(1 + random.IntN(3))
 				made.Add(1)
-				time.Sleep(rand.N(20 * time.Millisecond)) // virtual: spreads the changes over the faults
+				time.Sleep(upTo(random, 20*time.Millisecond)) // virtual: spreads the changes over the faults
 			}
 			close(over)
 		})
@@ -114,7 +115,7 @@ func TestCopyOfChangingGroups(t *testing.T) {
 					if e.Cursor != "" && copied.groups["room:last"] != nil {
 						return
 					}
-					if e.Cursor != "" && (first || rand.IntN(100) == 0) {
+					if e.Cursor != "" && (first || breaks.IntN(100) == 0) {
 						break
 					}
 				}

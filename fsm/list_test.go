@@ -16,13 +16,14 @@ import (
 // group is left out, it must have been absent at such a moment.
 func TestListWhileGroupsChange(t *testing.T) {
 	const groups, entries, limit = 300, 3000, 120
+	random := rand.New(rand.NewPCG(1, 2))
 	n := newNode(t, fsm.Config{})
 	id := func(i int) string { return fmt.Sprintf("g%03d", i) }
 
 	history := map[string][]counter.Reading{} // the states of each group, oldest first
 	change := func(i int) {
 		operation := increase(id(i), by("x", 1))
-		if rand.IntN(3) == 0 {
+		if random.IntN(3) == 0 {
 			operation = counter.Operation{Kind: counter.Delete, Group: id(i), All: true}
 		}
 		n.mutate(operation)
@@ -55,7 +56,7 @@ func TestListWhileGroupsChange(t *testing.T) {
 		}
 	})
 	for range entries {
-		change(rand.IntN(groups))
+		change(random.IntN(groups))
 	}
 	close(done)
 	reader.Wait()

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
 	"sync"
@@ -18,6 +19,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"tally/cmd/tally/internal/demo"
+	"tally/internal/launch"
 	"tally/server"
 )
 
@@ -40,7 +42,7 @@ func TestMain(m *testing.M) {
 //	eventually COMMAND   run a command again and again until it succeeds
 //	[hangup]             whether SIGHUP ends a process; it does not under nohup
 //
-// The scripts run in parallel, so each one that starts "tally serve" needs ports of its own.
+// $HTTP1 to $HTTP3 and $PEER1 to $PEER3 are free addresses for "tally serve".
 func TestScripts(t *testing.T) {
 	documents, err := filepath.Abs("../../docs")
 	if err != nil {
@@ -51,7 +53,13 @@ func TestScripts(t *testing.T) {
 		Setup: func(env *testscript.Env) error {
 			env.Setenv("HOME", env.WorkDir)
 			env.Setenv("DOCS", documents)
-			return nil
+			nodes, err := launch.Nodes(env.WorkDir, 3, 0)
+			for i, n := range nodes {
+				env.Setenv(fmt.Sprint("HTTP", i+1), n.HTTPAddr)
+				env.Setenv(fmt.Sprint("PEER", i+1), n.PeerAddr)
+			}
+			env.Defer(func() { runtime.KeepAlive(nodes) }) // they reserve the ports
+			return err
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"cluster": openCluster, "do": do, "jwtnode": openJWTNode, "code": code, "eventually": eventually,

@@ -31,6 +31,10 @@ type Node struct {
 	Command []string
 	// Process is nil before the first start.
 	Process *Process
+
+	// reserved keeps other clusters from taking the ports while the node does not run. The garbage
+	// collector closes it with the last node.
+	reserved []net.PacketConn
 }
 
 // Nodes returns the nodes n1, n2, ... of a new cluster, without starting them. Data and logs will
@@ -38,14 +42,14 @@ type Node struct {
 // command is the program that serves a node, with its first arguments.
 func Nodes(dir string, count, httpPort int, command ...string) (nodes []*Node, err error) {
 	// Stay below the ephemeral port range, so that outgoing connections do not take these ports
-	// before the nodes start.
-	all, err := addresses(count, httpPort, 10_000+rand.IntN(20_000))
+	// before the nodes start. The tests in JavaScript and bash use the ports from 20,000.
+	all, reserved, err := addresses(count, httpPort, 10_000+rand.IntN(9_000))
 	if err != nil {
 		return nil, err
 	}
 	var initial []string
 	for i := range count {
-		n := &Node{ID: fmt.Sprint("n", i+1), HTTPAddr: all[i], RedisAddr: all[count+i], PeerAddr: all[2*count+i]}
+		n := &Node{ID: fmt.Sprint("n", i+1), HTTPAddr: all[i], RedisAddr: all[count+i], PeerAddr: all[2*count+i], reserved: reserved}
 		n.DataDir, n.Log = filepath.Join(dir, n.ID), filepath.Join(dir, n.ID+".log")
 		nodes = append(nodes, n)
 		initial = append(initial, n.ID+"="+n.PeerAddr)
@@ -67,7 +71,10 @@ const firstRedisPort = 6381
 // peers. It searches for free ports starting at freePort. If httpPort is not 0, the HTTP ports
 // start there instead, and the Redis ports start at firstRedisPort if those are free. Each port is
 // held open until all are chosen, so the addresses are distinct.
-func addresses(count, httpPort, freePort int) (all []string, err error) {
+//
+// A port that was found is reserved by a UDP socket with the same number. So a search in another
+// process skips it, although no node listens yet.
+func addresses(count, httpPort, freePort int) (all []string, reserved []net.PacketConn, err error) {
 	var listeners []net.Listener
 	defer func() {
 		for _, l := range listeners {
@@ -86,6 +93,14 @@ func addresses(count, httpPort, freePort int) (all []string, err error) {
 	}
 	listenAnywhere := func() error {
 		for ; ; freePort++ {
+			reservation, err := net.ListenPacket("udp", net.JoinHostPort("127.0.0.1", strconv.Itoa(freePort)))
+			if errors.Is(err, syscall.EADDRINUSE) {
+				continue
+			}
+			if err != nil {
+				return err
+			}
+			reserved = append(reserved, reservation)
 			if err := listen(freePort); !errors.Is(err, ErrPortInUse) {
 				return err
 			}
@@ -101,13 +116,13 @@ func addresses(count, httpPort, freePort int) (all []string, err error) {
 			err = listenAnywhere()
 		}
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 	}
 	for _, l := range listeners {
 		all = append(all, l.Addr().String())
 	}
-	return all, nil
+	return all, reserved, nil
 }
 
 // URL returns the URL for clients.

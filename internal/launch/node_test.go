@@ -2,6 +2,7 @@ package launch
 
 import (
 	"errors"
+	"runtime"
 	"slices"
 	"testing"
 )
@@ -9,7 +10,7 @@ import (
 // TestNodesHaveDifferentPorts: the free ports are chosen from a range that includes the given ones.
 func TestNodesHaveDifferentPorts(t *testing.T) {
 	for port := 10_000; ; port += 100 {
-		all, err := addresses(3, port, port)
+		all, _, err := addresses(3, port, port)
 		if errors.Is(err, ErrPortInUse) {
 			continue
 		}
@@ -21,5 +22,22 @@ func TestNodesHaveDifferentPorts(t *testing.T) {
 			t.Errorf("the addresses are %v", all)
 		}
 		return
+	}
+}
+
+// TestFoundPortsAreReserved: two searches from the same port find different ports, although nothing
+// listens on those of the first.
+func TestFoundPortsAreReserved(t *testing.T) {
+	first, reserved, err := addresses(3, 0, 10_000)
+	if err != nil {
+		t.Fatal(err)
+	}
+	second, _, err := addresses(3, 0, 10_000)
+	if err != nil {
+		t.Fatal(err)
+	}
+	runtime.KeepAlive(reserved)
+	if slices.ContainsFunc(second, func(address string) bool { return slices.Contains(first, address) }) {
+		t.Errorf("the searches found %v and %v", first, second)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -90,6 +91,7 @@ func onFreePorts(t *testing.T) []string {
 		t.Fatal(err)
 	}
 	n := nodes[0]
+	t.Cleanup(func() { runtime.KeepAlive(n) }) // it reserves the ports
 	return []string{"--data-dir", n.DataDir, "--http-addr", n.HTTPAddr, "--peer-addr", n.PeerAddr}
 }
 

@@ -120,6 +120,17 @@ export function stream(...messages) {
   }
 }
 
+/**
+ * Returns the seed in TALLY_SEED, or some seeds: fixed ones in CI, otherwise random ones.
+ *
+ * @param {number} count
+ */
+export function seedsOf(count) {
+  if (process.env.TALLY_SEED) return [Number(process.env.TALLY_SEED)]
+  const chance = process.env.CI ? chanceOf(0x9e3779b9) : Math.random
+  return Array.from({ length: count }, () => 1 + Math.floor(chance() * 2 ** 31))
+}
+
 /** @param {number} seed @returns {() => number} from 0 to 1 */
 export function chanceOf(seed) {
   let state = seed >>> 0

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import { connect } from '../src/index.js'
-import { FakeNode, chanceOf, json, problem, silence, stream, until } from './fakenode.js'
+import { FakeNode, chanceOf, json, problem, seedsOf, silence, stream, until } from './fakenode.js'
 
 const PREFIX = 'room:'
 
@@ -110,7 +110,7 @@ function unreliable(store, chance) {
   }
 }
 
-const seeds = process.env.TALLY_SEED ? [Number(process.env.TALLY_SEED)] : Array.from({ length: 8 }, () => 1 + Math.floor(Math.random() * 2 ** 31))
+const seeds = seedsOf(8)
 for (const seed of seeds) {
   test(`a copy equals the groups, TALLY_SEED=${seed}`, async (t) => {
     const chance = chanceOf(seed)

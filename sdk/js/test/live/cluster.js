@@ -1,6 +1,7 @@
 // A real cluster on its own ports, and helpers for the tests that need one.
 
 import { execFile, execFileSync } from 'node:child_process'
+import dgram from 'node:dgram'
 import { mkdtempSync, rmSync } from 'node:fs'
 import net from 'node:net'
 import os from 'node:os'
@@ -96,12 +97,31 @@ export function skipFor(reason) {
 /** Finds 20 consecutive free ports. */
 async function freePorts() {
   for (let attempt = 0; attempt < 50; attempt++) {
-    // Below the ephemeral ports.
+    // Above the ports of the Go tests, and below the ephemeral ports.
     const first = 20_000 + Math.floor(Math.random() * 500) * 20
+    if (!(await reserve(first))) continue
     const free = await Promise.all(Array.from({ length: 20 }, (_, i) => isFree(first + i)))
     if (free.every(Boolean)) return first
   }
   throw new Error('no free ports were found')
+}
+
+/**
+ * Holds the UDP port with this number until the process ends. So other tests skip the block of
+ * ports, although no node listens yet.
+ *
+ * @param {number} port
+ * @returns {Promise<boolean>}
+ */
+function reserve(port) {
+  return new Promise((resolve) => {
+    const socket = dgram.createSocket('udp4')
+    socket.once('error', () => socket.close(() => resolve(false)))
+    socket.bind(port, '127.0.0.1', () => {
+      socket.unref()
+      resolve(true)
+    })
+  })
 }
 
 /** @param {number} port @returns {Promise<boolean>} */
