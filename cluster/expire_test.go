@@ -76,14 +76,14 @@ func TestExpiryAfterARestart(t *testing.T) {
 		for _, n := range c.Nodes() {
 			n.Crash()
 		}
-		time.Sleep(30 * time.Minute)
+		time.Sleep(59 * time.Minute)
 		for _, n := range c.Nodes() {
 			n.Start()
 		}
 		c.WaitLeader()
 		c.WaitAgree()
 		wantGroups(t, c, 51)
-		time.Sleep(30 * time.Minute)
+		time.Sleep(time.Minute)
 		wantGroups(t, c, 1)
 	})
 }

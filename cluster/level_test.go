@@ -46,6 +46,12 @@ func changeLevel(t *testing.T, n *clustertest.Node, hold bool) (counter.Cluster,
 
 var stopped = clustertest.Options{Stopped: true}
 
+// stoppedAndQuiet is for tests that wait for many minutes. Raft sends a tenth of the messages.
+var stoppedAndQuiet = clustertest.Options{Stopped: true, Configure: func(config *server.Config) {
+	config.HeartbeatTimeout, config.ElectionTimeout, config.LeaderLeaseTimeout = 3*time.Second, 3*time.Second, 2*time.Second
+	config.CommitTimeout, config.RequestTimeout = 300*time.Millisecond, 30*time.Second
+}}
+
 func TestNewClusterStartsAtTheHighestCommonLevel(t *testing.T) {
 	for _, test := range []struct {
 		highest []fsm.Level
@@ -66,7 +72,7 @@ func TestNewClusterStartsAtTheHighestCommonLevel(t *testing.T) {
 // One node after the other is upgraded. The level rises ten minutes after the last upgrade. Until
 // then, a node can return to its older build and lead.
 func TestLevelRisesAfterAnUpgrade(t *testing.T) {
-	clustertest.Run(t, stopped, func(t *testing.T, c *clustertest.Cluster) {
+	clustertest.Run(t, stoppedAndQuiet, func(t *testing.T, c *clustertest.Cluster) {
 		newClusterOf(c, 1, 1, 1)
 		n1, n2, n3 := c.Node("n1"), c.Node("n2"), c.Node("n3")
 		runBuild(n1, 2)
@@ -98,7 +104,7 @@ func TestLevelRisesAfterAnUpgrade(t *testing.T) {
 
 // A second upgrade begins shortly before the level of the first would rise.
 func TestEachLevelWaitsForItsOwnTime(t *testing.T) {
-	clustertest.Run(t, stopped, func(t *testing.T, c *clustertest.Cluster) {
+	clustertest.Run(t, stoppedAndQuiet, func(t *testing.T, c *clustertest.Cluster) {
 		newClusterOf(c, 3, 3, 1)
 		n3 := c.Node("n3")
 		runBuild(n3, 2)
@@ -157,7 +163,7 @@ func TestStoppedNodeKnowsTheNewLevel(t *testing.T) {
 }
 
 func TestChangeLevel(t *testing.T) {
-	clustertest.Run(t, stopped, func(t *testing.T, c *clustertest.Cluster) {
+	clustertest.Run(t, stoppedAndQuiet, func(t *testing.T, c *clustertest.Cluster) {
 		newClusterOf(c, 2, 2, 1)
 		n1, n3 := c.Node("n1"), c.Node("n3")
 		if _, err := changeLevel(t, n1, false); !errors.Is(err, counter.InvalidRequest) || !strings.Contains(err.Error(), "n3 must know a higher level than 1 first") {

@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
 # Tests this checkout. It needs bash and Go.
 #
-#   scripts/test.sh           the checks to run before each commit, in about five minutes
+#   scripts/test.sh           the checks to run before each commit, in under five minutes
 #   scripts/test.sh all       everything: also the race detector, lint, fuzzing, simulation
-#                             and real faults, in about 40 minutes
+#                             and real faults, in under 30 minutes
 #   scripts/test.sh NAME...   some checks: scripts/test.sh format unit
 #
 # A check whose tools are missing is skipped and listed at the end. If the variable CI
-# is set, missing system packages are installed, and a skipped check is a failure.
+# is set, missing system packages are installed, seeds are fixed, and a skipped check is a
+# failure.
 
 set -u
 unset CDPATH
@@ -16,11 +17,35 @@ exec </dev/null
 # Nodes that tests start would read these as settings.
 unset "${!TALLY_@}"
 
+command -v go >/dev/null || { echo "Go is missing: see https://go.dev/dl"; exit 1; }
+
 linter=github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 
 usual="format vet unit cluster sdk_js"
-more="modules darwin lint shell builds race upgrade packages fuzz simulation faults"
-all="${usual/unit /} $more" # race runs the unit tests
+more="modules darwin lint shell builds race upgrade compatibility packages fuzz simulation faults"
+
+# Build tags of files that the go command leaves out by default.
+tags=jepsen,upgrade,compatibility
+
+# Tests link many programs, and debug information doubles the time for that.
+GOFLAGS="-ldflags=-w $(go env GOFLAGS)"
+export GOFLAGS
+[ -z "${CI:-}" ] || export RAPID_SEED=1
+
+# all runs every check. Only checks that do not depend on real time run beside others. The race
+# detector runs the unit tests.
+all() {
+  run format vet
+  # These get the processor time that the others leave while they wait.
+  start idle 19 modules shell lint darwin
+  run builds
+  start simulating 0 simulation # it uses one processor, and so does fuzz
+  run fuzz
+  finish simulating
+  run race cluster sdk_js upgrade compatibility packages
+  finish idle
+  run faults
+}
 
 # --- The checks ------------------------------------------------------------------
 
@@ -34,19 +59,19 @@ check_vet() { go vet ./...; }
 
 check_unit() {
   have_for_go_tests
-  go test -p 4 -timeout 20m ./... # many tests wait for timers, so four packages fit two cores
+  go test -vet=off -p 4 -timeout 20m ./... # many tests wait for timers, so four packages fit two cores
 }
 
 # Starts, kills and restarts three processes, with the commands that a new user would run.
 check_cluster() {
-  have curl curl || skip "the test of the printed commands needs curl"
+  have curl || skip "the test of the printed commands needs curl"
   scripts/cluster_test.sh
 }
 
 check_sdk_js() {
-  { have node nodejs && have npm npm; } || skip "Node.js and npm are missing" || return
+  have node npm || skip "Node.js and npm are missing" || return
   node -e 'process.exit(process.versions.node.split(".")[0] >= 20 ? 0 : 1)' || skip "Node.js is older than 20" || return
-  have chromium chromium || skip "the tests in a browser need Chromium"
+  have chromium || skip "the tests in a browser need Chromium"
   (cd sdk/js && npm ci --no-audit --no-fund && npm test)
 }
 
@@ -55,78 +80,102 @@ check_modules() { go mod verify && go mod tidy -diff && go -C deploy/packages mo
 # People also run clusters on macOS.
 check_darwin() { GOOS=darwin GOARCH=arm64 go vet ./...; }
 
-check_lint() { go run "$linter" run ./...; }
+check_lint() {
+  # shellcheck disable=SC2046 # folders are words
+  go run "$linter" run ./... && go run "$linter" run --build-tags "$tags" $(tagged_packages)
+}
 
 check_shell() {
-  have shellcheck shellcheck || skip "shellcheck is missing" || return
+  have shellcheck || skip "shellcheck is missing" || return
   shellcheck scripts/*.sh .ci/run
 }
 
-# The build that jepsen-lite tests, with hooks for faults.
+# The files behind build tags, and the build that jepsen-lite tests, with hooks for faults.
 check_builds() {
-  go vet -tags jepsen ./cmd/node ./fsm ./cluster &&
-    go test -tags jepsen -run '^Test(ForgottenRequestsAreNotExecutedAgain|EvictionScheduleNoticesLogOrder)$' ./cluster
+  # shellcheck disable=SC2046 # folders are words
+  go vet -tags "$tags" $(tagged_packages) &&
+    go test -vet=off -tags jepsen -run '^Test(ForgottenRequestsAreNotExecutedAgain|EvictionScheduleNoticesLogOrder)$' ./cluster
 }
 
 # The unit tests with the race detector.
 check_race() {
   # Go sets CGO_ENABLED to 0 if there is no C compiler.
-  { have gcc gcc libc6-dev && [ "$(go env CGO_ENABLED)" = 1 ]; } || skip "a C compiler is missing" || return
+  { have gcc && [ "$(go env CGO_ENABLED)" = 1 ]; } || skip "a C compiler is missing" || return
   have_for_go_tests
-  go test -race -timeout 30m ./... &&
-    go test -run '^Test(MovedNodesAreFound|CopyThatStartsFirstIsTheMember)$' ./cluster # skipped above, for a harmless race of the Raft library
+  # By default each process sleeps for a second before it exits, and the tests start hundreds.
+  GORACE="atexit_sleep_ms=0 ${GORACE:-}" go test -vet=off -race -p 3 -timeout 30m ./... || return
+  # These tests are skipped above, for a harmless race of the Raft library.
+  local tests
+  tests=$(awk -F '[ (]' '/^func / { name = $2 } /^\t+skipLibraryRace\(t\)/ { print name }' cluster/*_test.go | paste -s -d '|' -)
+  go test -vet=off -run "^($tests)\$" ./cluster
 }
 
-# Upgrades a cluster from an earlier commit. A shallow clone has none. This does not fail CI,
-# because no package could help.
-check_upgrade() {
+# Upgrades clusters and data of the releases.
+check_upgrade() { with_releases scripts/upgrade_test.sh; }
+
+# Compares what this checkout offers with what the releases offered.
+check_compatibility() {
+  have node || skip "Node.js is missing" || return
+  with_releases scripts/compatibility_test.sh
+}
+
+# with_releases runs a script that needs the released commits. A shallow clone lacks them. This does
+# not fail CI, because no package could help.
+with_releases() { # $1: script
   local code=0
-  scripts/upgrade_test.sh || code=$?
-  [ $code -ne 200 ] || results+="skipped  upgrade: the history has no commit with a lower cluster level"$'\n'
+  "$1" || code=$?
+  [ $code -ne 200 ] || echo "skipped  $name: the history lacks a released commit" >>"$work/results"
   return $code
 }
 
 # Installs the packages on machines of their own.
 check_packages() {
   [ "$(id -u)" = 0 ] && command -v dpkg >/dev/null || skip "only root on Debian can test packages" || return
-  { have rpm rpm && have systemctl systemd && have ip iproute2 && have pgrep procps && have curl curl && have python3 python3; } ||
-    skip "rpm, systemd, iproute2, procps, curl or Python is missing" || return
-  { have openssl openssl && have restic restic; } || skip "openssl or restic is missing" || return
+  have rpm systemctl ip pgrep curl python3 || skip "rpm, systemd, iproute2, procps, curl or Python is missing" || return
+  have openssl restic || skip "openssl or restic is missing" || return
   go -C deploy/packages vet . && scripts/package_test.sh
 }
 
+# Each package is built once, for all of its targets. Only this module is instrumented: with -fuzz,
+# the go command would compile all libraries again.
 check_fuzz() {
-  local file target failed=0
-  while IFS=: read -r file target; do
-    fuzz "$target" "./$(dirname "$file")" || failed=1
-  done < <(git grep --untracked -oE '^func Fuzz[A-Za-z0-9_]*' -- '*_test.go' | sed 's/:func /:/')
+  local folder target failed=0
+  for folder in $(folders_with '^func Fuzz'); do
+    go test -vet=off -c -gcflags ./...=-d=libfuzzer -o "$work/fuzz.test" "$folder" || { failed=1; continue; }
+    for target in $(cd "$folder" && "$work/fuzz.test" -test.list '^Fuzz'); do
+      fuzz "$target" "$folder" || failed=1
+    done
+  done
   return $failed
 }
 
 # fuzz runs one target for 3 seconds. Before Go 1.27 the end of that time can be reported
 # as a failure without a failing input (golang/go#75804). Only then is it run again.
-fuzz() { # $1: target, $2: package
+fuzz() { # $1: target, $2: folder
   local output
   for _ in 1 2 3; do
-    output=$(go test -run '^$' -fuzz "^$1\$" -fuzztime 3s "$2" 2>&1) && { echo "$1: $(tail -n 1 <<<"$output")"; return; }
+    output=$(cd "$2" && GODEBUG=${CI:+fuzzseed=1} "$work/fuzz.test" -test.run '^$' -test.fuzz "^$1\$" \
+      -test.fuzztime 3s -test.parallel 1 -test.fuzzcachedir "$work/inputs/$2" 2>&1) &&
+      { echo "$1: $(grep '^fuzz: ' <<<"$output" | tail -n 1)"; return; }
     case $output in
       *"Failing input"*) break ;;
       *"    context deadline exceeded"*) ;;
       *) break ;;
     esac
   done
-  echo "$output"
+  echo "in $2: $output"
   return 1
 }
 
-check_simulation() { scripts/sim.sh --time 3m; }
+check_simulation() { scripts/sim.sh --time 3m ${CI:+--seed 1000}; }
 
 # Real faults on a real cluster, four times for 30 seconds.
 check_faults() {
   [ "$(uname)" = Linux ] || skip "real faults need Linux" || return
-  local run
+  local run first=1
+  [ -n "${CI:-}" ] || first=$(date +%Y%m%d)
   for run in 1 2 3 4; do
-    faults "$(date +%Y%m%d)${run}0" || return
+    faults "$first${run}0" || return
   done
 }
 
@@ -144,66 +193,124 @@ faults() { # $1: seed
 
 # --- Helpers ---------------------------------------------------------------------
 
-skipped=""
-
 # skip records that a check, or a part of it, is left out. Its exit code ends a check that
 # calls it with "|| return".
 skip() { # $1: reason
-  skipped+="skipped  $name: $1"$'\n'
+  echo "skipped  $name: $1" >>"$work/skipped"
   return 200
 }
 
-# have reports whether a command exists. In CI it installs Debian packages that provide it.
-have() { # $1: command, then packages
-  command -v "$1" >/dev/null && return
-  [ -n "${CI:-}" ] && [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null || return
+# have reports whether commands exist. List new ones in install_tools.
+have() { # commands
+  local tool
+  for tool in "$@"; do command -v "$tool" >/dev/null || return; done
+}
+
+# install_tools installs the Debian packages of the commands that are missing.
+install_tools() {
+  [ "$(id -u)" = 0 ] && have apt-get || return 0
+  local need packages=()
+  for need in chromium curl gcc gcc:libc6-dev ip:iproute2 node:nodejs npm openssl pgrep:procps promtool:prometheus \
+    python3 redis-cli:redis-tools restic rpm shellcheck strace systemctl:systemd; do
+    have "${need%:*}" || packages+=("${need#*:}")
+  done
+  [ ${#packages[@]} -gt 0 ] || return 0
   export DEBIAN_FRONTEND=noninteractive
-  { apt-get install -y -qq "${@:2}" || { apt-get update -qq && apt-get install -y -qq "${@:2}"; }; } >/dev/null 2>&1
-  command -v "$1" >/dev/null
+  for _ in 1 2 3; do
+    apt-get update -qq
+    apt-get install -y -qq "${packages[@]}" && return
+  done >"$work/apt" 2>&1
+  tail "$work/apt"
 }
 
 # have_for_go_tests reports the tests that "go test" skips because a program is missing.
 have_for_go_tests() {
-  [ "$(uname)" != Linux ] || have strace strace || skip "the test that counts syncs needs strace"
-  have python3 python3 || skip "the example quota.py needs Python"
-  have node nodejs || skip "the example live.html needs Node.js"
-  have redis-cli redis-tools || skip "a part of the test of Redis clients needs redis-cli"
-  have promtool prometheus || skip "the tests of the alert rules need promtool"
+  [ "$(uname)" != Linux ] || have strace || skip "the test that counts syncs needs strace"
+  have python3 || skip "the example quota.py needs Python"
+  have node || skip "the example live.html needs Node.js"
+  have redis-cli || skip "a part of the test of Redis clients needs redis-cli"
+  have promtool || skip "the tests of the alert rules need promtool"
 }
+
+# folders_with prints the folders of the Go files in which a line matches.
+folders_with() { # $1: pattern
+  git grep --untracked -lE "$1" -- '*.go' | sed -E 's|^|./|; s|/[^/]*$||' | sort -u
+}
+
+tagged_packages() { folders_with "^//go:build .*(${tags//,/|})"; }
 
 # --- Running them ----------------------------------------------------------------
 
-command -v go >/dev/null || { echo "Go is missing: see https://go.dev/dl"; exit 1; }
+run() { # names
+  local name begin
+  for name in "$@"; do
+    echo "=== $name"
+    begin=$SECONDS
+    "check_$name" 2>&1
+    case $? in
+      0) echo "passed   $name ($((SECONDS - begin)) s)" ;;
+      200) ;;
+      *) echo "FAILED   $name ($((SECONDS - begin)) s)" ;;
+    esac >>"$work/results"
+  done
+}
 
-names=("$@")
-# shellcheck disable=SC2206 # names are words
-case $# in
-  0) names=($usual) ;;
-  1) [ "$1" != all ] || names=($all) ;;
-esac
-for name in "${names[@]}"; do
+# start runs checks in the background, in a process group of their own.
+start() { # $1: a name for finish, $2: niceness, then names of checks
+  echo "=== in the background: ${*:3}"
+  set -m
+  (
+    sh -c 'renice -n "$0" -p "$PPID"' "$2" >/dev/null
+    run "${@:3}"
+  ) >"$work/$1.log" 2>&1 &
+  echo $! >"$work/$1.pid"
+  set +m
+}
+
+# finish waits for checks in the background, and prints their output.
+finish() { # $1: as for start
+  wait "$(cat "$work/$1.pid")" || echo "FAILED   the checks in the background were interrupted" >>"$work/results"
+  rm "$work/$1.pid"
+  cat "$work/$1.log"
+}
+
+clean() {
+  local file
+  for file in "$work"/*.pid; do
+    [ ! -e "$file" ] || kill -- "-$(cat "$file")" 2>/dev/null
+  done
+  rm -rf "$work"
+}
+
+[ "$*" = all ] || for name in "$@"; do
   case " $usual $more " in
     *" $name "*) ;;
     *) echo "unknown check: $name; use all, or some of: $usual $more"; exit 2 ;;
   esac
 done
 
-number=0 failed=0 results=""
-for name in "${names[@]}"; do
-  number=$((number + 1))
-  echo "=== $name ($number of ${#names[@]})"
-  begin=$SECONDS
-  "check_$name" 2>&1
-  code=$?
-  case $code in
-    0) results+="passed   $name ($((SECONDS - begin)) s)"$'\n' ;;
-    200) ;;
-    *) results+="FAILED   $name ($((SECONDS - begin)) s)"$'\n' failed=1 ;;
-  esac
-done
+work=$(mktemp -d "${TMPDIR:-/tmp}/tally-test.XXXXXX") || exit 1
+trap clean EXIT
+trap 'exit 130' INT TERM HUP
+touch "$work/results" "$work/skipped"
 
-echo "==="
-printf '%s' "$results$skipped"
+if [ -n "${CI:-}" ]; then
+  echo "=== tools and modules"
+  install_tools &
+  go mod download
+  go build ./... 2>/dev/null # compiles while apt works; the check vet reports errors
+  wait
+fi
+
+# shellcheck disable=SC2086 # names are words
+case $* in
+  "") run $usual ;;
+  all) all ;;
+  *) run "$@" ;;
+esac
+
+echo "=== after $SECONDS s"
+cat "$work/results" "$work/skipped"
 [ $# -gt 0 ] || echo "skipped  $more (scripts/test.sh all runs them)"
-[ -z "${CI:-}" ] || [ -z "$skipped" ] || { echo "In CI nothing may be skipped."; exit 1; }
-[ $failed -eq 0 ]
+[ -z "${CI:-}" ] || [ ! -s "$work/skipped" ] || { echo "In CI nothing may be skipped."; exit 1; }
+! grep -q ^FAILED "$work/results"
