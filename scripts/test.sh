@@ -32,6 +32,15 @@ GOFLAGS="-ldflags=-w $(go env GOFLAGS)"
 export GOFLAGS
 [ -z "${CI:-}" ] || export RAPID_SEED=1
 
+# before_commit runs the usual checks. They wait a lot, so they overlap, except in CI.
+before_commit() {
+  run format vet
+  [ -z "${CI:-}" ] || { run unit cluster sdk_js; return; }
+  start clusters 0 cluster sdk_js
+  run unit
+  finish clusters
+}
+
 # all runs every check. Only checks that do not depend on real time run beside others. The race
 # detector runs the unit tests.
 all() {
@@ -107,7 +116,8 @@ check_race() {
   # These tests are skipped above, for a harmless race of the Raft library.
   local tests
   tests=$(awk -F '[ (]' '/^func / { name = $2 } /^\t+skipLibraryRace\(t\)/ { print name }' cluster/*_test.go | paste -s -d '|' -)
-  go test -vet=off -run "^($tests)\$" ./cluster
+  go test -vet=off -run "^($tests)\$" ./cluster &&
+    go test -vet=off -run '^TestStrangersDoNot' ./cmd/internal/serve -strangers 10000 # too slow with the race detector
 }
 
 # Upgrades clusters and data of the releases.
@@ -302,9 +312,8 @@ if [ -n "${CI:-}" ]; then
   wait
 fi
 
-# shellcheck disable=SC2086 # names are words
 case $* in
-  "") run $usual ;;
+  "") before_commit ;;
   all) all ;;
   *) run "$@" ;;
 esac

@@ -3,6 +3,7 @@ package serve
 import (
 	"context"
 	"crypto/tls"
+	"flag"
 	"fmt"
 	"io"
 	"net"
@@ -23,6 +24,8 @@ import (
 	"tally/internal/launch"
 	"tally/internal/testkit/await"
 )
+
+var strangers = flag.Int("strangers", 2400, "how many connections strangers open; at least 1000")
 
 // processes is a cluster of three nodes, each a process of its own.
 type processes struct {
@@ -145,10 +148,10 @@ func newestSnapshot(dataDir string) (newest string) {
 }
 
 // TestStrangersDoNotDisturbALoadedCluster: while clients change counters, the peer ports
-// get 10,000 connections without a certificate. There is no election, no change fails,
+// get thousands of connections without a certificate. There is no election, no change fails,
 // and memory stays bounded.
 func TestStrangersDoNotDisturbALoadedCluster(t *testing.T) {
-	const strangers, atOnce, memoryMax = 10_000, 50, 512 << 20
+	const atOnce, memoryMax = 50, 512 << 20
 	dir := t.TempDir()
 	if err := certs.Make(dir, []string{"n1", "n2", "n3"}, nil); err != nil {
 		t.Fatal(err)
@@ -188,7 +191,7 @@ func TestStrangersDoNotDisturbALoadedCluster(t *testing.T) {
 	var next atomic.Int64
 	for range atOnce {
 		strangersRunning.Go(func() {
-			for i := next.Add(1); i <= strangers; i = next.Add(1) {
+			for i := next.Add(1); i <= int64(*strangers); i = next.Add(1) {
 				intrude(p.nodes[i%3].PeerAddr, int(i/3))
 			}
 		})
@@ -201,7 +204,7 @@ func TestStrangersDoNotDisturbALoadedCluster(t *testing.T) {
 		t.Errorf("there were %v elections", now-before)
 	}
 	for _, n := range p.nodes {
-		if refused := p.metric(n, "tally_peer_handshakes_refused_total"); refused < strangers/3 {
+		if refused := p.metric(n, "tally_peer_handshakes_refused_total"); refused < float64(*strangers/3) {
 			t.Errorf("%s refused %v connections", n.ID, refused)
 		}
 		if memory := p.metric(n, "process_resident_memory_bytes"); memory > memoryMax {
@@ -233,11 +236,11 @@ func intrude(addr string, way int) {
 	_, _ = io.Copy(io.Discard, conn)
 }
 
-// TestStrangersDoNotDisturbClients: the ports for clients get 10,000 connections without a token, more
-// at a time than they accept, and most with requests that do not end. Clients with a token are
-// served, and the memory stays bounded.
+// TestStrangersDoNotDisturbClients: the ports for clients get thousands of connections without a
+// token, more at a time than they accept, and most with requests that do not end. Clients with a
+// token are served, and the memory stays bounded.
 func TestStrangersDoNotDisturbClients(t *testing.T) {
-	const strangers, atOnce, memoryMax = 10_000, 1000, 512 << 20
+	const atOnce, memoryMax = 1000, 512 << 20
 	secret := filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(secret, []byte(strings.Repeat("k", 64)), 0o600); err != nil {
 		t.Fatal(err)
@@ -275,7 +278,7 @@ func TestStrangersDoNotDisturbClients(t *testing.T) {
 		})
 	}
 	open := make(chan net.Conn, atOnce)
-	for i := range strangers {
+	for i := range *strangers {
 		if i >= atOnce {
 			_ = (<-open).Close()
 		}
