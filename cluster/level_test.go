@@ -236,7 +236,7 @@ func TestLevelDoesNotRiseDuringADowngrade(t *testing.T) {
 // The level is held while another request keeps the leader busy, shortly before the level would
 // rise automatically.
 func TestHeldLevelDoesNotRise(t *testing.T) {
-	clustertest.Run(t, stopped, func(t *testing.T, c *clustertest.Cluster) {
+	clustertest.Run(t, stoppedAndQuiet, func(t *testing.T, c *clustertest.Cluster) {
 		newClusterOf(c, 2, 2, 1)
 		runBuild(c.Node("n3"), 2)
 		c.WaitAgree()

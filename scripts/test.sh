@@ -30,7 +30,11 @@ tags=jepsen,upgrade,compatibility
 # Tests link many programs, and debug information doubles the time for that.
 GOFLAGS="-ldflags=-w $(go env GOFLAGS)"
 export GOFLAGS
-[ -z "${CI:-}" ] || export RAPID_SEED=1
+if [ -n "${CI:-}" ]; then
+  export RAPID_SEED=1
+  # Build as for a release. With an empty cache, each other set of flags compiles all libraries again.
+  export CGO_ENABLED=0 GOFLAGS="-trimpath $GOFLAGS"
+fi
 
 # before_commit runs the usual checks. They wait a lot, so they overlap, except in CI.
 before_commit() {

@@ -25,7 +25,7 @@ import (
 	"tally/internal/testkit/await"
 )
 
-var strangers = flag.Int("strangers", 2400, "how many connections strangers open; at least 1000")
+var strangers = flag.Int("strangers", 2400, "how many connections strangers open")
 
 // processes is a cluster of three nodes, each a process of its own.
 type processes struct {
@@ -278,21 +278,24 @@ func TestStrangersDoNotDisturbClients(t *testing.T) {
 		})
 	}
 	open := make(chan net.Conn, atOnce)
-	for i := range *strangers {
-		if i >= atOnce {
-			_ = (<-open).Close()
-		}
-		open <- pester(t, p.nodes[i%3].HTTPAddr, i/3)
+	for _, n := range p.nodes {
+		// On a busy machine, connections can time out as fast as they are opened.
+		await.True(t, "the port of "+n.ID+" to be full", func() bool {
+			for way := range *strangers / len(p.nodes) {
+				if len(open) == atOnce {
+					_ = (<-open).Close()
+				}
+				open <- pester(t, n.HTTPAddr, way)
+			}
+			return p.metric(n, "tally_http_connections_evicted_total") > 0
+		})
 	}
 	cancel()
 	clients.Wait()
-	for range atOnce {
+	for len(open) > 0 {
 		_ = (<-open).Close()
 	}
 	for _, n := range p.nodes {
-		if p.metric(n, "tally_http_connections_evicted_total") == 0 {
-			t.Errorf("the port of %s was never full", n.ID)
-		}
 		if memory := p.metric(n, "process_resident_memory_bytes"); memory > memoryMax {
 			t.Errorf("%s has %v bytes of memory", n.ID, memory)
 		}

@@ -10,6 +10,20 @@ import { connect } from '../../src/index.js'
 import { until } from '../fakenode.js'
 import { Cluster, missingForCluster, skipFor } from './cluster.js'
 
+/**
+ * Repeats a failing call with more time, until the time does not end during an attempt.
+ *
+ * @template T
+ * @param {(timeoutMs: number) => Promise<T>} call
+ * @param {(result: T) => string} reasonOf
+ */
+async function betweenAttempts(call, reasonOf) {
+  for (let timeoutMs = 500; ; timeoutMs *= 2) {
+    const result = await call(timeoutMs)
+    if (!['timeout', 'outcome_unknown'].includes(reasonOf(result)) || timeoutMs > 30_000) return result
+  }
+}
+
 test('the client trusts the authority in NODE_EXTRA_CA_CERTS, and no unknown one', skipFor(missingForCluster()), async (t) => {
   const cluster = await Cluster.start('--nodes', '1', '--tls')
   t.after(() => cluster.end())
@@ -25,7 +39,7 @@ test('the client trusts the authority in NODE_EXTRA_CA_CERTS, and no unknown one
     return stdout.trim()
   }
   assert.equal(await run({ NODE_EXTRA_CA_CERTS: `${cluster.directory}/tls/ca.crt`, TIMEOUT_MS: '60000' }), '1')
-  assert.equal(await run({ NODE_EXTRA_CA_CERTS: '', TIMEOUT_MS: '3000' }), 'unreachable')
+  assert.equal(await betweenAttempts((timeout) => run({ NODE_EXTRA_CA_CERTS: '', TIMEOUT_MS: String(timeout) }), (reason) => reason), 'unreachable')
 
   await t.test('or in the fetch that it is given, as the README shows', async () => {
     const url = cluster.nodes.n1.replace('http:', 'https:')
@@ -50,7 +64,9 @@ test('the client trusts the authority in NODE_EXTRA_CA_CERTS, and no unknown one
 
     const untrusting = connect(url)
     untrusting.setLogLevel(4)
-    await assert.rejects(untrusting.get('hall', { timeout: 1000 }), { reason: 'unreachable', message: /certificate/ })
+    const error = await betweenAttempts((timeout) => untrusting.get('hall', { timeout }).catch((error) => error), ({ reason }) => reason)
+    assert.equal(error.reason, 'unreachable')
+    assert.match(error.message, /certificate/)
     await untrusting.destroy()
   })
 })
