@@ -49,7 +49,7 @@ var stopped = clustertest.Options{Stopped: true}
 // stoppedAndQuiet is for tests that wait for many minutes. Raft sends a tenth of the messages.
 var stoppedAndQuiet = clustertest.Options{Stopped: true, Configure: func(config *server.Config) {
 	config.HeartbeatTimeout, config.ElectionTimeout, config.LeaderLeaseTimeout = 3*time.Second, 3*time.Second, 2*time.Second
-	config.CommitTimeout, config.RequestTimeout = 300*time.Millisecond, 30*time.Second
+	config.CommitTimeout = 300 * time.Millisecond
 }}
 
 func TestNewClusterStartsAtTheHighestCommonLevel(t *testing.T) {

@@ -110,18 +110,25 @@ check_builds() {
     go test -vet=off -tags jepsen -run '^Test(ForgottenRequestsAreNotExecutedAgain|EvictionScheduleNoticesLogOrder)$' ./cluster
 }
 
+# These tests compute for seconds on one goroutine. The race detector would only slow them down.
+sequential="TestOnce|TestOnceAgainstTheModel|TestOnceFindsMistakes|TestBytes|TestDeletedGroupsFreeTheirMemory"
+sequential+="|TestRefusedBatchesKeepNoMemory|TestFalsified"
+
 # The unit tests with the race detector.
 check_race() {
-  # Go sets CGO_ENABLED to 0 if there is no C compiler.
-  { have gcc && [ "$(go env CGO_ENABLED)" = 1 ]; } || skip "a C compiler is missing" || return
+  have gcc || skip "a C compiler is missing" || return
   have_for_go_tests
-  # By default each process sleeps for a second before it exits, and the tests start hundreds.
-  GORACE="atexit_sleep_ms=0 ${GORACE:-}" go test -vet=off -race -p 3 -timeout 30m ./... || return
-  # These tests are skipped above, for a harmless race of the Raft library.
-  local tests
-  tests=$(awk -F '[ (]' '/^func / { name = $2 } /^\t+skipLibraryRace\(t\)/ { print name }' cluster/*_test.go | paste -s -d '|' -)
-  go test -vet=off -run "^($tests)\$" ./cluster &&
-    go test -vet=off -run '^TestStrangersDoNot' ./cmd/internal/serve -strangers 10000 # too slow with the race detector
+  # Only the race detector needs cgo, not the programs that tests build. By default it lets each
+  # process sleep for a second before it exits, and the tests start hundreds.
+  local environment tests
+  environment="env CGO_ENABLED=$(go env CGO_ENABLED) GORACE=atexit_sleep_ms=0"
+  CGO_ENABLED=1 go test -vet=off -race -exec "$environment" -p 3 -timeout 30m -skip "^($sequential)\$" ./... || return
+
+  # Some tests skip themselves above, for a harmless race of the Raft library.
+  tests=$(awk -F '[ (]' '/^func / { name = $2 } /^\t+skipLibraryRace\(t\)/ { printf "%s|", name }' cluster/*_test.go)$sequential
+  # shellcheck disable=SC2046 # folders are words
+  go test -vet=off -run "^($tests)\$" $(folders_with "^func ($tests)\(") &&
+    go test -vet=off -run '^TestStrangersDoNot' ./cmd/internal/serve -strangers 10000
 }
 
 # Upgrades clusters and data of the releases.
