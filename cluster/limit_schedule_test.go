@@ -20,7 +20,7 @@ import (
 	"tally/server"
 )
 
-var limitSchedules = flag.Int("limit-schedules", 12, "how many random schedules of calls and faults to hold against the call limit")
+var limitSchedules = flag.Int("limit-schedules", 4, "how many random schedules of calls and faults to hold against the call limit")
 
 // Users call as often as they can, on all nodes, while leaders are killed, stopped, cut off and
 // replaced, and one clock is wrong. By the leaders' timestamps, the log never has 21 mutations of

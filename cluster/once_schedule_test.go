@@ -14,7 +14,7 @@ import (
 	"tally/server"
 )
 
-var seeds = flag.Int("seeds", 4, "how many random schedules of attempts and faults to run")
+var seeds = flag.Int("seeds", 2, "how many random schedules of attempts and faults to run")
 
 // Requests are repeated through all nodes during crashes, partitions and clock jumps. With
 // an idempotency key, each counts once.

@@ -2,6 +2,7 @@ package examples
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"net"
@@ -19,12 +20,14 @@ import (
 	"tally/internal/testkit/await"
 )
 
-// TestRedisClients counts with clients of Redis while ten leaders are killed. The reply to an
+var kills = flag.Int("kills", 3, "how many leaders TestRedisClients kills")
+
+// TestRedisClients counts with clients of Redis while leaders are killed. The reply to an
 // increase by one is the new value. So a lost change would repeat a reply, and a change that counted
 // twice would skip one.
 func TestRedisClients(t *testing.T) {
 	if testing.Short() {
-		t.Skip("it kills ten leaders")
+		t.Skip("it kills leaders")
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
@@ -51,7 +54,7 @@ func TestRedisClients(t *testing.T) {
 		}
 	}
 	awaitMore(t, all)
-	for range 10 {
+	for range *kills {
 		c.killLeader(ctx)
 		awaitMore(t, all)
 		c.restart(ctx)

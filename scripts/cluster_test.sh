@@ -10,8 +10,24 @@ cluster=$scripts/cluster.sh
 work=$(mktemp -d "${TMPDIR:-/tmp}/tally cluster test.XXXXXX") || exit 1 # paths with spaces must work
 unset "${!TALLY_@}" # otherwise the nodes would use the settings of a developer
 export TALLY_CLUSTER_DIR=$work/cluster
-# Ports without their last digit. Tests of several copies can run at once.
-http=$((1400 + $$ % 300)) peer=$((1700 + $$ % 300)) redis=$((2000 + $$ % 300))
+
+# free_ports prints the first of 30 free ports, without its last digit. They are above those of the
+# other tests, and below the ephemeral ports. Tests of several copies begin to search at different ones.
+free_ports() {
+  local attempt first port
+  for ((attempt = 0; attempt < 92; attempt++)); do
+    first=$((30000 + ($$ + attempt) % 92 * 30))
+    for ((port = first; port < first + 30; port++)); do
+      ! (exec 3<>"/dev/tcp/127.0.0.1/$port") 2>/dev/null || continue 2
+    done
+    echo $((first / 10))
+    return
+  done
+  return 1
+}
+
+http=$(free_ports) || { echo "no free ports were found" >&2; exit 1; }
+peer=$((http + 1)) redis=$((http + 2))
 export TALLY_HTTP_PORT=${http}1 TALLY_PEER_PORT=${peer}1 TALLY_REDIS_PORT=${redis}1
 
 main() {

@@ -22,7 +22,7 @@ command -v go >/dev/null || { echo "Go is missing: see https://go.dev/dl"; exit 
 linter=github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 
 usual="format vet unit cluster sdk_js"
-more="modules darwin lint shell builds race upgrade compatibility packages fuzz simulation faults"
+more="modules darwin lint shell builds race long upgrade compatibility packages fuzz simulation faults"
 
 # Build tags of files that the go command leaves out by default.
 tags=jepsen,upgrade,compatibility
@@ -55,7 +55,7 @@ all() {
   start simulating 0 simulation # it uses one processor, and so does fuzz
   run fuzz
   finish simulating
-  run race cluster sdk_js upgrade compatibility packages
+  run race long cluster sdk_js upgrade compatibility packages
   finish idle
   run faults
 }
@@ -110,9 +110,11 @@ check_builds() {
     go test -vet=off -tags jepsen -run '^Test(ForgottenRequestsAreNotExecutedAgain|EvictionScheduleNoticesLogOrder)$' ./cluster
 }
 
-# These tests compute for seconds on one goroutine. The race detector would only slow them down.
-sequential="TestOnce|TestOnceAgainstTheModel|TestOnceFindsMistakes|TestBytes|TestDeletedGroupsFreeTheirMemory"
-sequential+="|TestRefusedBatchesKeepNoMemory|TestFalsified"
+# These tests compute for seconds on one goroutine, or only test the checker. The race detector would
+# slow them down, and find nothing that other tests do not show it.
+without_race="TestOnce|TestOnceAgainstTheModel|TestOnceFindsMistakes|TestBytes|TestDeletedGroupsFreeTheirMemory"
+without_race+="|TestRefusedBatchesKeepNoMemory|TestMemoryOfAUser"
+without_race+="|TestFalsified|TestUnknown|TestPlantedBugsAreFound|TestDamagedEntriesAreFound"
 
 # The unit tests with the race detector.
 check_race() {
@@ -122,13 +124,19 @@ check_race() {
   # process sleep for a second before it exits, and the tests start hundreds.
   local environment tests
   environment="env CGO_ENABLED=$(go env CGO_ENABLED) GORACE=atexit_sleep_ms=0"
-  CGO_ENABLED=1 go test -vet=off -race -exec "$environment" -p 3 -timeout 30m -skip "^($sequential)\$" ./... || return
+  CGO_ENABLED=1 go test -vet=off -race -exec "$environment" -p 3 -timeout 30m -skip "^($without_race)\$" ./... || return
 
   # Some tests skip themselves above, for a harmless race of the Raft library.
-  tests=$(awk -F '[ (]' '/^func / { name = $2 } /^\t+skipLibraryRace\(t\)/ { printf "%s|", name }' cluster/*_test.go)$sequential
+  tests=$(awk -F '[ (]' '/^func / { name = $2 } /^\t+skipLibraryRace\(t\)/ { printf "%s|", name }' cluster/*_test.go)$without_race
   # shellcheck disable=SC2046 # folders are words
-  go test -vet=off -run "^($tests)\$" $(folders_with "^func ($tests)\(") &&
-    go test -vet=off -run '^TestStrangersDoNot' ./cmd/internal/serve -strangers 10000
+  go test -vet=off -run "^($tests)\$" $(folders_with "^func ($tests)\(")
+}
+
+# Tests that repeat less often by default.
+check_long() {
+  go test -vet=off -run '^Test(LimitHolds|RequestsCountOnce)UnderRandomFaults$' ./cluster -limit-schedules 12 -seeds 4 &&
+    go test -vet=off -run '^TestStrangersDoNot' ./cmd/internal/serve -strangers 10000 &&
+    go test -vet=off -run '^TestRedisClients$' ./examples -kills 10
 }
 
 # Upgrades clusters and data of the releases.
