@@ -11,8 +11,8 @@ work=$(mktemp -d "${TMPDIR:-/tmp}/tally cluster test.XXXXXX") || exit 1 # paths 
 unset "${!TALLY_@}" # otherwise the nodes would use the settings of a developer
 export TALLY_CLUSTER_DIR=$work/cluster
 
-# free_ports prints the first of 30 free ports, without its last digit. They are above those of the
-# other tests, and below the ephemeral ports. Tests of several copies begin to search at different ones.
+# free_ports prints the first of 30 free ports. They are above those of the other tests, and below
+# the ephemeral ports. Tests of several copies begin to search at different ones.
 free_ports() {
   local attempt first port
   for ((attempt = 0; attempt < 92; attempt++)); do
@@ -20,14 +20,14 @@ free_ports() {
     for ((port = first; port < first + 30; port++)); do
       ! (exec 3<>"/dev/tcp/127.0.0.1/$port") 2>/dev/null || continue 2
     done
-    echo $((first / 10))
+    echo "$first"
     return
   done
   return 1
 }
 
-http=$(free_ports) || { echo "no free ports were found" >&2; exit 1; }
-peer=$((http + 1)) redis=$((http + 2))
+first=$(free_ports) || { echo "no free ports were found" >&2; exit 1; }
+http=$((first / 10)) peer=$((first / 10 + 1)) redis=$((first / 10 + 2)) # without their last digit
 export TALLY_HTTP_PORT=${http}1 TALLY_PEER_PORT=${peer}1 TALLY_REDIS_PORT=${redis}1
 
 main() {
