@@ -3,7 +3,6 @@ package httpapi
 import (
 	"cmp"
 	"encoding/base64"
-	"strconv"
 
 	"tally/counter"
 	"tally/httpapi/internal/encode"
@@ -12,13 +11,9 @@ import (
 // The routes for holds. A hold is created by an increase or decrease; see package decode.
 
 func (c *call) listHolds() *counter.Error {
-	after := ""
-	if cursor := c.query.cursor; cursor != nil {
-		decoded, err := base64.RawURLEncoding.DecodeString(*cursor)
-		if err != nil || len(decoded) == 0 {
-			return notACursor(*cursor)
-		}
-		after = string(decoded)
+	after, err := c.pageBefore(func(end string) bool { return end != "" })
+	if err != nil {
+		return err
 	}
 	page, err := c.handler.service.Holds(c.r.Context(), &c.caller, c.group, after, cmp.Or(c.query.limit, listLimit))
 	if err != nil {
@@ -38,10 +33,7 @@ func (c *call) listHolds() *counter.Error {
 
 // appendHolds appends {"group","revision","holds","next"}. "next" is absent if there are no more.
 func appendHolds(out []byte, page *counter.HoldPage, quoted bool) []byte {
-	out = append(out, `{"group":`...)
-	out = encode.AppendString(out, page.Group)
-	out = append(out, `,"revision":`...)
-	out = strconv.AppendUint(out, page.Revision, 10)
+	out = encode.AppendHead(out, page.Group, page.Revision)
 	out = append(out, `,"holds":[`...)
 	for i, h := range page.Holds {
 		if i > 0 {

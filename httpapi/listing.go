@@ -21,7 +21,7 @@ func (c *call) listGroups() *counter.Error {
 	if c.query.prefix != nil {
 		prefix = *c.query.prefix
 	}
-	after, err := c.listedBefore()
+	after, err := c.pageBefore(isGroup)
 	if err != nil {
 		return err
 	}
@@ -33,23 +33,20 @@ func (c *call) listGroups() *counter.Error {
 	return c.replyJSON()
 }
 
-// listedBefore decodes the cursor and returns the last group of the previous page, or "" for the
-// first page.
-func (c *call) listedBefore() (group string, err *counter.Error) {
+// pageBefore decodes the cursor and returns where the previous page ended, or "" for the first
+// page. The cursor is in base64, so that clients treat it as opaque.
+func (c *call) pageBefore(valid func(end string) bool) (string, *counter.Error) {
 	if c.query.cursor == nil {
 		return "", nil
 	}
-	group, ok := decodeListCursor(*c.query.cursor)
-	if !ok {
-		err = notACursor(*c.query.cursor)
+	end, err := base64.RawURLEncoding.DecodeString(*c.query.cursor)
+	if err != nil || !valid(string(end)) {
+		return "", counter.Errorf(counter.InvalidRequest, "%s is not a cursor; send \"next\" of an earlier reply unchanged", hint.Shorten(*c.query.cursor)).WithParam("cursor")
 	}
-	return group, err
+	return string(end), nil
 }
 
-// notACursor returns the error for an invalid page cursor.
-func notACursor(text string) *counter.Error {
-	return counter.Errorf(counter.InvalidRequest, "%s is not a cursor; send \"next\" of an earlier reply unchanged", hint.Shorten(text)).WithParam("cursor")
-}
+func isGroup(text string) bool { return counter.CheckGroup(text) == nil }
 
 // deleteGroups deletes the first groups with a prefix, in one batch. The client repeats the
 // request with the cursor of the reply until there are no more.
@@ -58,7 +55,7 @@ func (c *call) deleteGroups() *counter.Error {
 	if err != nil {
 		return err
 	}
-	after, err := c.listedBefore()
+	after, err := c.pageBefore(isGroup)
 	if err != nil {
 		return err
 	}
@@ -69,8 +66,7 @@ func (c *call) deleteGroups() *counter.Error {
 	encode.SetQuota(c.w.Header(), quota)
 	c.out = append(c.out, `{"revision":`...)
 	c.out = strconv.AppendUint(c.out, page.Revision, 10)
-	c.out = append(c.out, `,"deletedGroups":`...)
-	c.out = strconv.AppendInt(c.out, int64(len(page.Groups)), 10)
+	c.out = encode.AppendNumberField(c.out, "deletedGroups", len(page.Groups))
 	c.out = append(appendNext(c.out, &page), "}\n"...)
 	return c.replyJSON()
 }
@@ -101,10 +97,8 @@ func appendGroups(out []byte, page *counter.GroupPage, quoted bool) []byte {
 		}
 		out = append(out, `{"group":`...)
 		out = encode.AppendString(out, g.Group)
-		out = append(out, `,"size":`...)
-		out = strconv.AppendInt(out, int64(g.Size), 10)
-		out = append(out, `,"modRevision":`...)
-		out = strconv.AppendUint(out, g.ModRevision, 10)
+		out = encode.AppendNumberField(out, "size", g.Size)
+		out = encode.AppendNumberField(out, "modRevision", g.ModRevision)
 		if g.Counters != nil {
 			out = encode.AppendCounters(out, g.Counters, quoted)
 			out = encode.AppendExpires(out, g.Counters, g.Expires)
@@ -119,18 +113,5 @@ func appendNext(out []byte, page *counter.GroupPage) []byte {
 	if !page.More {
 		return out
 	}
-	return encode.AppendStringField(out, "next", encodeListCursor(page.Groups[len(page.Groups)-1].Group))
-}
-
-// The cursor of a listing is the last group ID that the client has, in base64, so
-// that clients treat it as opaque.
-
-func encodeListCursor(group string) string {
-	return base64.RawURLEncoding.EncodeToString([]byte(group))
-}
-
-func decodeListCursor(cursor string) (group string, ok bool) {
-	decoded, err := base64.RawURLEncoding.DecodeString(cursor)
-	group = string(decoded)
-	return group, err == nil && counter.CheckGroup(group) == nil
+	return encode.AppendStringField(out, "next", base64.RawURLEncoding.EncodeToString([]byte(page.Groups[len(page.Groups)-1].Group)))
 }

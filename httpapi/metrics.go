@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"tally/service"
-
 	"github.com/prometheus/client_golang/prometheus"
+
+	"tally/service"
 )
 
 // metrics are the metrics of this package.

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"strings"
 	"unicode"
@@ -88,56 +89,20 @@ func isText(data []byte) bool {
 
 // ReadSecret reads an HS256 key. It refuses files that every user of the machine can read.
 func ReadSecret(path string) (Key, error) {
-	data, err := readPrivate(path)
-	if err != nil {
-		return Key{}, err
-	}
-	key, err := NewSecret(data)
-	if err != nil {
-		return Key{}, fmt.Errorf("secret file %s: %w", path, err)
-	}
-	return key, nil
+	return readFile("secret", path, filemode.CheckPrivate, NewSecret)
 }
 
 // ReadPublicKeys reads the keys in a PEM or JWKS file: see ParsePublicKeys. It refuses
 // world-writable files, because any user could add a key.
 func ReadPublicKeys(path string) ([]Key, error) {
-	file, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer file.Close()
-	info, err := file.Stat()
-	if err != nil {
-		return nil, err
-	}
-	if err := filemode.CheckWritable(path, info); err != nil {
-		return nil, err
-	}
-	data, err := readAll(file)
-	if err != nil {
-		return nil, err
-	}
-	keys, err := ParsePublicKeys(data)
-	if err != nil {
-		return nil, fmt.Errorf("key file %s: %w", path, err)
-	}
-	return keys, nil
+	return readFile("key", path, filemode.CheckWritable, ParsePublicKeys)
 }
 
 // ReadPrivateKey reads a PEM file with one RSA or Ed25519 private key in PKCS #8 or PKCS #1 format.
 // It refuses files that every user of the machine can read. Only Mint needs private keys; nodes
 // need public ones.
 func ReadPrivateKey(path string) (Key, error) {
-	data, err := readPrivate(path)
-	if err != nil {
-		return Key{}, err
-	}
-	key, err := parsePrivateKey(data)
-	if err != nil {
-		return Key{}, fmt.Errorf("key file %s: %w", path, err)
-	}
-	return key, nil
+	return readFile("key", path, filemode.CheckPrivate, parsePrivateKey)
 }
 
 // ParsePublicKeys parses RSA and Ed25519 keys: one or more PEM blocks ("PUBLIC KEY" or "RSA PUBLIC
@@ -249,28 +214,30 @@ func parsePrivateKey(data []byte) (Key, error) {
 	return Key{}, errors.New("the private key is neither RSA nor Ed25519")
 }
 
-// readPrivate reads a file, and refuses one that every user of the machine can read. Anyone who can
-// read a key can sign tokens for any user.
-func readPrivate(path string) ([]byte, error) {
+// readFile parses a file whose mode passes check. The mode matters, because anyone who can read a
+// private key, or add a public one, can sign tokens for any user.
+func readFile[T any](what, path string, check func(string, fs.FileInfo) error, parse func([]byte) (T, error)) (keys T, _ error) {
 	file, err := os.Open(path)
 	if err != nil {
-		return nil, err
+		return keys, err
 	}
 	defer file.Close()
 	info, err := file.Stat()
 	if err != nil {
-		return nil, err
+		return keys, err
 	}
-	if err := filemode.CheckPrivate(path, info); err != nil {
-		return nil, err
+	if err := check(path, info); err != nil {
+		return keys, err
 	}
-	return readAll(file)
-}
-
-func readAll(file *os.File) ([]byte, error) {
 	data, err := io.ReadAll(io.LimitReader(file, FileBytesMax+1))
-	if err == nil && len(data) > FileBytesMax {
-		err = fmt.Errorf("%s is larger than %d KiB; give a key file", file.Name(), FileBytesMax>>10)
+	if err != nil {
+		return keys, err
 	}
-	return data, err
+	if len(data) > FileBytesMax {
+		return keys, fmt.Errorf("%s is larger than %d KiB; give a key file", path, FileBytesMax>>10)
+	}
+	if keys, err = parse(data); err != nil {
+		return keys, fmt.Errorf("%s file %s: %w", what, path, err)
+	}
+	return keys, nil
 }

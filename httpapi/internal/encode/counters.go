@@ -31,22 +31,19 @@ func AppendCounterReading(out []byte, r *counter.Reading, quoted bool) []byte {
 }
 
 func appendReadingHead(out []byte, r *counter.Reading) []byte {
-	out = append(out, `{"group":`...)
-	out = AppendString(out, r.Group)
-	out = append(out, `,"revision":`...)
-	out = strconv.AppendUint(out, r.Revision, 10)
-	out = append(out, `,"modRevision":`...)
-	return strconv.AppendUint(out, r.ModRevision, 10)
+	return AppendNumberField(AppendHead(out, r.Group, r.Revision), "modRevision", r.ModRevision)
+}
+
+// AppendHead appends {"group","revision" without the closing brace.
+func AppendHead(out []byte, group string, revision uint64) []byte {
+	return AppendNumberField(AppendString(append(out, `{"group":`...), group), "revision", revision)
 }
 
 // AppendChange appends {"group","revision"} and the fields of appendOutcome. If the request names
 // one key, "key" and "value" precede the outcome's fields.
 func AppendChange(out []byte, r *counter.Result, o *counter.Operation, namesKey, quoted bool) []byte {
 	outcome := &r.Outcomes[0]
-	out = append(out, `{"group":`...)
-	out = AppendString(out, outcome.Group)
-	out = append(out, `,"revision":`...)
-	out = strconv.AppendUint(out, r.Revision, 10)
+	out = AppendHead(out, outcome.Group, r.Revision)
 	if namesKey && len(outcome.Counters) == 1 {
 		out = AppendKeyValue(out, outcome.Counters[0], quoted)
 	}
@@ -80,7 +77,9 @@ func appendOutcome(out []byte, o *counter.Operation, outcome *counter.Outcome, q
 		return strconv.AppendInt(append(out, `,"endedHolds":`...), int64(outcome.EndedHolds), 10)
 	case outcome.Counters != nil:
 		out = AppendCounters(out, outcome.Counters, quoted)
-		out = appendApplied(out, outcome, quoted)
+		if outcome.Applied != nil {
+			out = appendValues(append(out, `,"applied":{`...), outcome.Counters, outcome.Applied, quoted)
+		}
 		return AppendExpires(out, outcome.Counters, outcome.Expires)
 	case outcome.Deleted == nil:
 		return strconv.AppendInt(append(out, `,"deletedCount":`...), int64(outcome.DeletedCount), 10)
@@ -95,32 +94,22 @@ func appendOutcome(out []byte, o *counter.Operation, outcome *counter.Outcome, q
 	return append(out, ']')
 }
 
+// AppendCounters appends "counters".
 func AppendCounters(out []byte, list []counter.Counter, quoted bool) []byte {
-	out = append(out, `,"counters":{`...)
+	return appendValues(append(out, `,"counters":{`...), list, nil, quoted)
+}
+
+// appendValues appends the keys of list with their values, or with those in others if that is not
+// nil, and ends the object.
+func appendValues(out []byte, list []counter.Counter, others map[string]int64, quoted bool) []byte {
 	for i, one := range list {
 		if i > 0 {
 			out = append(out, ',')
 		}
-		out = AppendString(out, one.Key)
-		out = append(out, ':')
-		out = AppendValue(out, one.Value, quoted)
-	}
-	return append(out, '}')
-}
-
-// appendApplied appends "applied", or nothing if the change was not clamped.
-func appendApplied(out []byte, outcome *counter.Outcome, quoted bool) []byte {
-	if outcome.Applied == nil {
-		return out
-	}
-	out = append(out, `,"applied":{`...)
-	for i, one := range outcome.Counters {
-		if i > 0 {
-			out = append(out, ',')
+		if others != nil {
+			one.Value = others[one.Key]
 		}
-		out = AppendString(out, one.Key)
-		out = append(out, ':')
-		out = AppendValue(out, outcome.Applied[one.Key], quoted)
+		out = AppendValue(append(AppendString(out, one.Key), ':'), one.Value, quoted)
 	}
 	return append(out, '}')
 }
@@ -171,8 +160,14 @@ func AppendStringField(out []byte, name, text string) []byte {
 	if text == "" {
 		return out
 	}
-	out = append(out, `,"`...)
-	out = append(out, name...)
-	out = append(out, `":`...)
-	return AppendString(out, text)
+	return AppendString(appendName(out, name), text)
+}
+
+// AppendNumberField appends ,"name":number.
+func AppendNumberField[N int | int64 | uint64](out []byte, name string, number N) []byte {
+	return strconv.AppendInt(appendName(out, name), int64(number), 10)
+}
+
+func appendName(out []byte, name string) []byte {
+	return append(append(append(out, `,"`...), name...), `":`...)
 }

@@ -17,13 +17,11 @@ func AppendProblem(out []byte, e *counter.Error, definite, quoted bool, requestI
 	out = append(out, `{"type":`...)
 	out = AppendString(out, problemTypePrefix+string(info.Code))
 	out = AppendStringField(out, "title", info.Title)
-	out = append(out, `,"status":`...)
-	out = strconv.AppendInt(out, int64(info.Status), 10)
+	out = AppendNumberField(out, "status", info.Status)
 	out = AppendStringField(out, "detail", e.Detail)
 	out = AppendStringField(out, "code", string(info.Code))
 	if info.ErrorCode != 0 {
-		out = append(out, `,"errorCode":`...)
-		out = strconv.AppendInt(out, int64(info.ErrorCode), 10)
+		out = AppendNumberField(out, "errorCode", info.ErrorCode)
 	}
 	out = append(out, `,"definite":`...)
 	out = strconv.AppendBool(out, definite)
@@ -31,12 +29,10 @@ func AppendProblem(out []byte, e *counter.Error, definite, quoted bool, requestI
 		out = AppendKeyValue(out, counter.Counter{Key: e.Key, Value: e.Value}, quoted)
 	}
 	if e.Revision != 0 {
-		out = append(out, `,"revision":`...)
-		out = strconv.AppendUint(out, e.Revision, 10)
+		out = AppendNumberField(out, "revision", e.Revision)
 	}
 	if e.ServerTimeMs != 0 {
-		out = append(out, `,"serverTimeMs":`...)
-		out = strconv.AppendInt(out, e.ServerTimeMs, 10)
+		out = AppendNumberField(out, "serverTimeMs", e.ServerTimeMs)
 	}
 	if e.Leader != nil {
 		out = append(out, `,"leader":{"id":`...)
@@ -46,8 +42,7 @@ func AppendProblem(out []byte, e *counter.Error, definite, quoted bool, requestI
 	}
 	out = AppendStringField(out, "param", e.Param)
 	if e.Operation != nil {
-		out = append(out, `,"operation":`...)
-		out = strconv.AppendInt(out, int64(*e.Operation), 10)
+		out = AppendNumberField(out, "operation", *e.Operation)
 	}
 	out = AppendStringField(out, "requestId", requestID)
 	return append(out, "}\n"...)

@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strconv"
 
 	"tally/counter"
 	"tally/httpapi/internal/decode"
@@ -125,8 +124,7 @@ func appendGroupCounter(out []byte, counters []counter.Counter) []byte {
 		}
 		out = append(out, `{"Key":`...)
 		out = encode.AppendString(out, one.Key)
-		out = append(out, `,"Value":`...)
-		out = strconv.AppendInt(out, one.Value, 10)
+		out = encode.AppendNumberField(out, "Value", one.Value)
 		out = append(out, '}')
 	}
 	return append(out, "]}\n"...)
@@ -143,8 +141,7 @@ func appendOriginalStatus(out []byte, status, info string, code int) []byte {
 	out = append(out, status...)
 	out = append(out, `","ErrorInfo":`...)
 	out = encode.AppendString(out, info)
-	out = append(out, `,"ErrorCode":`...)
-	return strconv.AppendInt(out, int64(code), 10)
+	return encode.AppendNumberField(out, "ErrorCode", code)
 }
 
 // errorCode returns the Tencent error code that is closest in meaning to e.

@@ -44,8 +44,7 @@ func appendEvent(out []byte, e *counter.Event, quoted bool) []byte {
 		out = append(out, `,"expired":true`...)
 	}
 	out = encode.AppendStringField(out, "user", e.User)
-	out = append(out, `,"timeMs":`...)
-	out = strconv.AppendInt(out, e.TimeMs, 10)
+	out = encode.AppendNumberField(out, "timeMs", e.TimeMs)
 	return append(out, '}')
 }
 
@@ -53,8 +52,7 @@ func appendEvent(out []byte, e *counter.Event, quoted bool) []byte {
 func appendReset(out []byte, r *counter.Reading, quoted bool) []byte {
 	out = append(out, `{"type":"reset","group":`...)
 	out = encode.AppendString(out, r.Group)
-	out = append(out, `,"revision":`...)
-	out = strconv.AppendUint(out, r.Revision, 10)
+	out = encode.AppendNumberField(out, "revision", r.Revision)
 	out = encode.AppendCounters(out, r.Counters, quoted)
 	return append(out, '}')
 }

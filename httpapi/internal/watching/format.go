@@ -3,7 +3,6 @@ package watching
 import (
 	"runtime"
 	"slices"
-	"strconv"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -17,20 +16,44 @@ import (
 // watchFormat is the part of a reply that depends on what is watched. A watch of one group
 // or of a prefix resumes from a position. A watch of several groups resumes from a cursor
 // that also identifies the groups.
-type watchFormat interface {
-	// appendHead appends the beginning of a reply, up to its events.
-	appendHead(out []byte, revision uint64) []byte
-	// appendID appends the id of a stream's message, from which the client resumes.
-	appendID(out []byte, revision uint64) []byte
-	// message returns the changes of a stream's next message and the position after
-	// them. A message never ends inside a revision.
-	message(batch *watch.Batch) ([]watch.Change, uint64)
+type watchFormat struct {
+	cluster clusterTag // the tag in the cursors
+	group   string     // set for a watch of one group
+	checks  *checks    // set for a watch of several groups
+}
+
+// appendID appends the id of a stream's message, from which the client resumes.
+func (f *watchFormat) appendID(out []byte, revision uint64) []byte {
+	if f.checks != nil {
+		return f.checks.appendCursor(out, revision)
+	}
+	return position{revision, f.cluster}.append(out)
+}
+
+// message returns the changes of a stream's next message and the position after
+// them. A message never ends inside a revision.
+//
+// For several groups it returns all changes if there is a reset among them, because a cursor
+// cannot say that some groups have had their reset and others have not.
+func (f *watchFormat) message(batch *watch.Batch) ([]watch.Change, uint64) {
+	changes, revision := batch.Changes, batch.Changes[0].Revision
+	if f.checks != nil && service.HasReset(changes) {
+		return changes, batch.Position
+	}
+	if other := slices.IndexFunc(changes, func(c watch.Change) bool { return c.Revision != revision }); other >= 0 {
+		changes = changes[:other]
+	}
+	return changes, revision
 }
 
 // appendData appends {..., "events": [...]}.
 func (w *Reply) appendData(out []byte, changes []watch.Change, position uint64) []byte {
-	out = w.format.appendHead(out, position)
-	out = append(out, `"events":[`...)
+	if w.format.group != "" {
+		out = append(encode.AppendHead(out, w.format.group, position), `,"cursor":"`...)
+	} else {
+		out = append(out, `{"cursor":"`...)
+	}
+	out = append(w.format.appendID(out, position), `","events":[`...)
 	out = w.appendChangesInTurn(out, changes)
 	return append(out, "]}"...)
 }
@@ -60,60 +83,6 @@ func (w *Reply) appendMessage(out []byte, changes []watch.Change, position uint6
 	return append(out, "\n\n"...)
 }
 
-// firstRevision returns the leading changes that share a revision, and that revision.
-func firstRevision(changes []watch.Change) ([]watch.Change, uint64) {
-	revision := changes[0].Revision
-	other := slices.IndexFunc(changes, func(c watch.Change) bool { return c.Revision != revision })
-	if other < 0 {
-		return changes, revision
-	}
-	return changes[:other], revision
-}
-
-// oneGroup is the format for one group.
-type oneGroup struct {
-	group   string
-	cluster clusterTag
-}
-
-func (f *oneGroup) appendHead(out []byte, revision uint64) []byte {
-	out = append(out, `{"group":`...)
-	out = encode.AppendString(out, f.group)
-	out = append(out, `,"revision":`...)
-	out = strconv.AppendUint(out, revision, 10)
-	out = append(out, `,"cursor":"`...)
-	out = f.appendID(out, revision)
-	return append(out, `",`...)
-}
-
-func (f *oneGroup) appendID(out []byte, revision uint64) []byte {
-	return position{revision, f.cluster}.append(out)
-}
-
-func (f *oneGroup) message(batch *watch.Batch) ([]watch.Change, uint64) {
-	return firstRevision(batch.Changes)
-}
-
-// prefixFormat is the format for all groups with a prefix.
-type prefixFormat struct{ cluster clusterTag }
-
-func (f prefixFormat) appendHead(out []byte, revision uint64) []byte {
-	out = append(out, `{"cursor":"`...)
-	out = f.appendID(out, revision)
-	return append(out, `",`...)
-}
-
-func (f prefixFormat) appendID(out []byte, revision uint64) []byte {
-	return position{revision, f.cluster}.append(out)
-}
-
-func (prefixFormat) message(batch *watch.Batch) ([]watch.Change, uint64) {
-	return firstRevision(batch.Changes)
-}
-
-// manyGroups is the format for several groups.
-type manyGroups struct{ checks checks }
-
 // resume returns the revision in a cursor. Groups that the cursor does not cover
 // begin with a reset, as do all groups if cursor is nil.
 func resume(selections []watch.Selection, cursor *string, cluster clusterTag) (uint64, *counter.Error) {
@@ -132,23 +101,4 @@ func resume(selections []watch.Selection, cursor *string, cluster clusterTag) (u
 		selections[i].Reset = !covered[i]
 	}
 	return decoded.revision, nil
-}
-
-func (f *manyGroups) appendHead(out []byte, revision uint64) []byte {
-	out = append(out, `{"cursor":"`...)
-	out = f.appendID(out, revision)
-	return append(out, `",`...)
-}
-
-func (f *manyGroups) appendID(out []byte, revision uint64) []byte {
-	return f.checks.appendCursor(out, revision)
-}
-
-// message returns all changes if there is a reset among them, because a cursor
-// cannot say that some groups have had their reset and others have not.
-func (f *manyGroups) message(batch *watch.Batch) ([]watch.Change, uint64) {
-	if service.HasReset(batch.Changes) {
-		return batch.Changes, batch.Position
-	}
-	return firstRevision(batch.Changes)
 }

@@ -25,8 +25,7 @@ type Reply struct {
 	watcher *service.Watch
 	batch   watch.Batch // the newest events, not yet sent
 	format  watchFormat
-	cluster clusterTag // the tag in the cursors of format
-	quoted  bool       // values as strings
+	quoted  bool // values as strings
 	stream  bool
 	wait    time.Duration // how long a long poll waits
 	pacer   *Pacer
@@ -39,7 +38,7 @@ func (w *Reply) pollFirst(ctx context.Context) (err *counter.Error) {
 	if !w.keepPace() {
 		return counter.Errorf(counter.InvalidRequest, "the client has disconnected")
 	}
-	if w.batch, err = w.watcher.First(ctx); w.cluster == 0 && w.server.clusterTag() != 0 {
+	if w.batch, err = w.watcher.First(ctx); w.format.cluster == 0 && w.server.clusterTag() != 0 {
 		return clusterUnknown() // as in poll
 	}
 	return err
@@ -49,7 +48,7 @@ func (w *Reply) pollFirst(ctx context.Context) (err *counter.Error) {
 // the cluster is known. The client then resumes, and gets cursors that name the cluster.
 func (w *Reply) poll() (watch.Batch, error) {
 	batch, err := w.watcher.Poll()
-	if w.cluster == 0 && w.server.clusterTag() != 0 {
+	if w.format.cluster == 0 && w.server.clusterTag() != 0 {
 		return watch.Batch{}, clusterUnknown()
 	}
 	return batch, err

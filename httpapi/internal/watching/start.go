@@ -45,8 +45,7 @@ func (c *Call) WatchGroup() (*Reply, *counter.Error) {
 	if after == nil {
 		after = new(position)
 	}
-	cluster := c.Server.clusterTag()
-	return c.watch(&oneGroup{group: c.Group, cluster: cluster}, cluster, *after, "", selection)
+	return c.watch(watchFormat{cluster: c.Server.clusterTag(), group: c.Group}, *after, "", selection)
 }
 
 // WatchGroups watches the groups or the prefix in the query.
@@ -83,8 +82,7 @@ func (c *Call) watchPrefix(prefix string) (*Reply, *counter.Error) {
 			return nil, err.WithParam(param)
 		}
 	}
-	cluster := c.Server.clusterTag()
-	return c.watch(prefixFormat{cluster: cluster}, cluster, after, "", watch.Selection{Group: prefix, Prefix: true})
+	return c.watch(watchFormat{cluster: c.Server.clusterTag()}, after, "", watch.Selection{Group: prefix, Prefix: true})
 }
 
 // watchMany watches several groups, from a cursor if there is one. param names the request
@@ -99,15 +97,15 @@ func (c *Call) watchMany(param string, selections []watch.Selection, cursor *str
 	if err != nil {
 		return nil, err.WithParam(cursorParam)
 	}
-	return c.watch(&manyGroups{checks: newChecks(selections, cluster)}, cluster, position{revision: revision}, param, selections...)
+	return c.watch(watchFormat{cluster: cluster, checks: new(newChecks(selections, cluster))}, position{revision: revision}, param, selections...)
 }
 
-// watch starts a watch and leaves the reply to a Reply, which outlives the call. cluster is
-// the tag in the cursors of format. param names the list of groups, if there is one.
-func (c *Call) watch(format watchFormat, cluster clusterTag, after position, param string, selections ...watch.Selection) (*Reply, *counter.Error) {
+// watch starts a watch and leaves the reply to a Reply, which outlives the call. param names
+// the list of groups, if there is one.
+func (c *Call) watch(format watchFormat, after position, param string, selections ...watch.Selection) (*Reply, *counter.Error) {
 	s, header, credentials := c.Server, c.W.Header(), c.R.Header
 	request := service.WatchRequest{
-		Selections: selections, Param: param, After: after.revision, Foreign: after.cluster != 0 && after.cluster != cluster,
+		Selections: selections, Param: param, After: after.revision, Foreign: after.cluster != 0 && after.cluster != format.cluster,
 		Authenticate: func() (identity.Principal, error) { return s.Authenticate(credentials) },
 	}
 	if err := s.Service.CheckWatch(c.Caller, &request); err != nil { // also for HEAD
@@ -124,7 +122,7 @@ func (c *Call) watch(format watchFormat, cluster clusterTag, after position, par
 		setWatchHeader(header, stream)
 		return nil, nil
 	}
-	if after.cluster != 0 && cluster == 0 {
+	if after.cluster != 0 && format.cluster == 0 {
 		return nil, clusterUnknown()
 	}
 	request.Immediate = wait == 0 && !stream
@@ -132,7 +130,7 @@ func (c *Call) watch(format watchFormat, cluster clusterTag, after position, par
 	if err != nil {
 		return nil, err
 	}
-	w := &Reply{server: s, w: c.W, gone: c.R.Context().Done(), watcher: watcher, format: format, cluster: cluster, quoted: c.Quoted, stream: stream, pacer: c.Pacer}
+	w := &Reply{server: s, w: c.W, gone: c.R.Context().Done(), watcher: watcher, format: format, quoted: c.Quoted, stream: stream, pacer: c.Pacer}
 	if stream || w.pacer == nil {
 		w.pacer = new(Pacer)
 	}
