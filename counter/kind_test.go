@@ -71,9 +71,9 @@ func TestKindsInDocuments(t *testing.T) {
 		if info.EndsHold {
 			title += "Hold"
 		}
-		mustContain(t, "../docs/api.md", info.Word)
-		mustContain(t, "../docs/clients.md", "`"+title+"`")
-		mustContain(t, "../docs/formats.md", fmt.Sprintf("%d %s", info.Kind, info.Word))
+		mustContain(t, "../docs/using/counters.md", info.Word)
+		mustContain(t, "../docs/using/go.md", "`"+title+"`")
+		mustContain(t, "../docs/internals/formats.md", fmt.Sprintf("%d %s", info.Kind, info.Word))
 		mustContain(t, "../sdk/js/README.md", "`"+javaScriptMethod(info))
 	}
 }
