@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"tally/counter"
+	"tally/internal/wire"
 )
 
 // CommandType is the type of a command. The numbers are on disk and on the wire: never
@@ -145,11 +146,11 @@ func (c *Command) Append(dst []byte) []byte {
 	case TypeMutation:
 		dst = appendMutation(dst, &c.Mutation)
 	case TypeTerm:
-		dst = appendText(dst, c.ClusterID)
+		dst = wire.AppendText(dst, c.ClusterID)
 	case TypeMember:
 		dst = append(dst, flag(c.Member.Removed, flagRemoved))
-		dst = appendText(dst, c.Member.ID)
-		dst = appendText(dst, c.Member.Incarnation)
+		dst = wire.AppendText(dst, c.Member.ID)
+		dst = wire.AppendText(dst, c.Member.Incarnation)
 	case TypeLevel:
 		dst = append(dst, flag(c.Held, flagHeld))
 	case TypeExpire:
@@ -160,9 +161,9 @@ func (c *Command) Append(dst []byte) []byte {
 
 func appendMutation(dst []byte, m *counter.Mutation) []byte {
 	dst = append(dst, flag(m.Batch, flagBatch)|flag(m.Limited, flagLimited)|flag(m.Independent, flagIndependent))
-	dst = appendText(dst, m.User)
-	dst = appendText(dst, m.RequestID)
-	dst = appendText(dst, m.IdempotencyKey)
+	dst = wire.AppendText(dst, m.User)
+	dst = wire.AppendText(dst, m.RequestID)
+	dst = wire.AppendText(dst, m.IdempotencyKey)
 	dst = binary.AppendUvarint(dst, uint64(len(m.Operations)))
 	for i := range m.Operations {
 		dst = appendOperation(dst, &m.Operations[i])
@@ -173,16 +174,16 @@ func appendMutation(dst []byte, m *counter.Mutation) []byte {
 func appendOperation(dst []byte, o *counter.Operation) []byte {
 	options := optionFlags(o)
 	dst = append(dst, byte(o.Kind), flag(o.All, flagAll)|flag(o.Condition.Checked, flagChecked)|options)
-	dst = appendText(dst, o.Group)
+	dst = wire.AppendText(dst, o.Group)
 	dst = binary.AppendUvarint(dst, o.Condition.ModRevision)
 	dst = binary.AppendUvarint(dst, uint64(len(o.Counters)))
 	for _, c := range o.Counters {
-		dst = appendText(dst, c.Key)
+		dst = wire.AppendText(dst, c.Key)
 		dst = binary.AppendVarint(dst, c.Value)
 	}
 	dst = binary.AppendUvarint(dst, uint64(len(o.Keys)))
 	for _, key := range o.Keys {
-		dst = appendText(dst, key)
+		dst = wire.AppendText(dst, key)
 	}
 	if options == 0 {
 		return dst
@@ -215,7 +216,7 @@ func appendOptions(dst []byte, o *counter.Operation) []byte {
 		dst = binary.AppendVarint(dst, e.Ms)
 	}
 	if o.Hold != "" {
-		dst = appendText(dst, o.Hold)
+		dst = wire.AppendText(dst, o.Hold)
 	}
 	return dst
 }

@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"tally/counter"
+	"tally/internal/wire"
 )
 
 // A counter expires when log time reaches its expiry. From then on, reads and changes treat it as
@@ -36,7 +37,7 @@ func (d *deadlines) move(group string, fromMs, toMs int64) {
 	if fromMs == toMs {
 		return
 	}
-	name := appendText(nil, group)
+	name := wire.AppendText(nil, group)
 	if fromMs != 0 {
 		d.remove(fromMs, name)
 	}

@@ -1,6 +1,10 @@
 package fsm
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"tally/internal/wire"
+)
 
 // Limits are the limits of the idempotency table in a test. Its time limits are the same as in
 // production.
@@ -28,11 +32,11 @@ func RequestRecord(timeMs int64, key byte, flags byte, revision uint64, result s
 	e := entry{timeMs: timeMs, key: digest{key}, revision: revision, result: []byte(result)}
 	record := e.append(nil)
 	record[entryFlagsAt] = flags
-	return string(appendRecord(nil, record))
+	return string(wire.AppendText(nil, record))
 }
 
 // HoldRecord returns a hold as in a snapshot.
 func HoldRecord(group, key, id string, deadlineMs, amount int64) string {
 	record := binary.BigEndian.AppendUint64(holdKey(nil, group, key, id), uint64(deadlineMs))
-	return string(appendRecord(nil, binary.AppendVarint(record, amount)))
+	return string(wire.AppendText(nil, binary.AppendVarint(record, amount)))
 }

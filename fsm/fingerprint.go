@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 
 	"tally/counter"
+	"tally/internal/wire"
 )
 
 // digest is the first 128 bits of a SHA-256.
@@ -47,13 +48,13 @@ const (
 // buffer as scratch memory.
 func newFingerprint(m *counter.Mutation, buffer *[]byte) fingerprint {
 	var f fingerprint
-	data := appendText((*buffer)[:0], m.User)
+	data := wire.AppendText((*buffer)[:0], m.User)
 	id, timed := counter.ParseUUIDv7(m.IdempotencyKey)
 	if timed {
 		f.timed, f.timeMs = true, id.TimeMs()
 		data = append(append(data, keyUUIDv7), id[:]...)
 	} else {
-		data = appendText(append(data, keyUntimed), m.IdempotencyKey)
+		data = wire.AppendText(append(data, keyUntimed), m.IdempotencyKey)
 	}
 	f.key = digestOf(data)
 

@@ -271,7 +271,7 @@ func (c *cells) appendPacked(dst []byte, modRevision uint64) []byte {
 // counters that have an expiry.
 func (c *cells) appendKeys(dst []byte) (_ []byte, expiring uint32) {
 	for i := range c.list() {
-		dst = appendText(dst, c.cells[i].key)
+		dst = wire.AppendText(dst, c.cells[i].key)
 		if c.cells[i].expiresMs != 0 {
 			expiring |= 1 << i
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"tally/counter"
+	"tally/internal/wire"
 )
 
 // holds are changes of counters that are undone at a deadline, unless they are renewed or confirmed
@@ -64,9 +65,9 @@ func (r *reader) hold() hold {
 // holdKey appends the prefix that identifies a hold's record: group, key and ID. If id is omitted,
 // the prefix matches all holds on the counter.
 func holdKey(dst []byte, group, key string, id ...string) []byte {
-	dst = appendText(appendText(dst, group), key)
+	dst = wire.AppendText(wire.AppendText(dst, group), key)
 	for _, text := range id {
-		dst = appendText(dst, text)
+		dst = wire.AppendText(dst, text)
 	}
 	return dst
 }
@@ -330,7 +331,7 @@ func (s *state) expireHold(due hold, events *[]counter.Event) (undone int) {
 // Holds returns a page with up to limit holds of a group. after is "" for the first page, then the
 // Cursor of the previous page. Holds reads the state of this node.
 func (m *Machine) Holds(group, after string, limit int) counter.HoldPage {
-	prefix := string(appendText(nil, group))
+	prefix := string(wire.AppendText(nil, group))
 	start := prefix + after
 	m.mu.RLock()
 	defer m.mu.RUnlock()

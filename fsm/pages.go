@@ -6,6 +6,8 @@ import (
 	"iter"
 	"slices"
 	"sort"
+
+	"tally/internal/wire"
 )
 
 const (
@@ -55,10 +57,6 @@ func recordAt(data []byte, at int) (record []byte, next int) {
 	length, size := binary.Uvarint(data[at:])
 	next = at + size + int(length)
 	return data[at+size : next], next
-}
-
-func appendRecord(dst, record []byte) []byte {
-	return append(binary.AppendUvarint(dst, uint64(len(record))), record...)
 }
 
 // find returns the first record that begins with the key. It is valid until the next change.
@@ -134,7 +132,7 @@ func (p *pages) insert(record []byte) {
 		return
 	}
 	page := p.own(chunk, at)
-	p.framed = appendRecord(p.framed[:0], record)
+	p.framed = wire.AppendText(p.framed[:0], record)
 	page.data = slices.Insert(page.data, offset, p.framed...)
 	p.count++
 	if len(page.data) > pageBytes {
@@ -152,11 +150,11 @@ func (p *pages) append(record []byte) {
 	chunk := len(p.chunks) - 1
 	last := len(p.chunks[chunk]) - 1
 	if size := len(record) + binary.MaxVarintLen32; last < 0 || len(p.chunks[chunk][last].data)+size > pageBytes {
-		p.insertPage(chunk, last+1, appendRecord(make([]byte, 0, max(size, pageBytes)), record))
+		p.insertPage(chunk, last+1, wire.AppendText(make([]byte, 0, max(size, pageBytes)), record))
 		return
 	}
 	page := p.own(chunk, last)
-	page.data = appendRecord(page.data, record)
+	page.data = wire.AppendText(page.data, record)
 }
 
 // insertPage adds a page with newly allocated data, and splits its chunk if that is too long.

@@ -11,6 +11,8 @@ import (
 	"slices"
 
 	"github.com/hashicorp/raft"
+
+	"tally/internal/wire"
 )
 
 const snapshotMagic = "TALLYFSM"
@@ -117,7 +119,7 @@ func (v *stateView) appendMeta(dst []byte) []byte {
 	dst = binary.AppendVarint(dst, v.header.timeMs)
 	dst = binary.AppendUvarint(dst, v.header.termCommand)
 	dst = append(dst, flag(v.header.levelHeld, flagHeld))
-	dst = appendText(dst, v.header.clusterID)
+	dst = wire.AppendText(dst, v.header.clusterID)
 	dst = binary.AppendUvarint(dst, uint64(v.groups.count))
 	dst = binary.AppendUvarint(dst, uint64(v.requests.count))
 	dst = binary.AppendUvarint(dst, uint64(v.watermark))
@@ -134,8 +136,8 @@ func appendMembers(dst []byte, list members) []byte {
 
 func appendMember(dst []byte, m Member) []byte {
 	dst = append(dst, flag(m.Removed, flagRemoved))
-	dst = appendText(dst, m.ID)
-	return appendText(dst, m.Incarnation)
+	dst = wire.AppendText(dst, m.ID)
+	return wire.AppendText(dst, m.Incarnation)
 }
 
 // write writes the groups, sorted by shard and ID.
@@ -169,7 +171,7 @@ func (v *view) write(w *sectionWriter) {
 }
 
 func appendGroup(dst []byte, id string, g group, lists map[*shape]uint64) []byte {
-	dst = appendText(dst, id)
+	dst = wire.AppendText(dst, id)
 	if number, given := lists[g.shape]; given {
 		dst = binary.AppendUvarint(dst, number)
 	} else {
@@ -186,7 +188,7 @@ func appendGroup(dst []byte, id string, g group, lists map[*shape]uint64) []byte
 func (v *pagesView) write(w *sectionWriter, kind sectionKind) {
 	var content []byte
 	for record := range v.all {
-		content = appendRecord(content, record)
+		content = wire.AppendText(content, record)
 		if len(content) >= sectionBytes {
 			w.section(kind, content)
 			content = content[:0]

@@ -11,6 +11,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"tally/counter"
+	"tally/internal/wire"
 )
 
 // recomputedHash computes the state hash from the content alone.
@@ -332,11 +333,11 @@ func FuzzSnapshotContent(f *testing.F) {
 		}
 	}
 	for record := range view.requests.all {
-		requests = appendRecord(requests, record)
+		requests = wire.AppendText(requests, record)
 	}
 	var holds []byte
 	for record := range view.holds.all {
-		holds = appendRecord(holds, record)
+		holds = wire.AppendText(holds, record)
 	}
 	f.Add(string(view.appendMeta(nil)), string(appendMembers(nil, s.members)), string(groups), string(requests), string(holds))
 	f.Fuzz(func(t *testing.T, meta, members, groups, requests, holds string) {

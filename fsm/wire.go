@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"encoding/binary"
 	"hash/crc32"
 
 	"tally/internal/wire"
@@ -15,7 +14,3 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 type reader struct{ wire.Reader[string] }
 
 func newReader(text string) reader { return reader{wire.Reader[string]{Data: text}} }
-
-func appendText(dst []byte, text string) []byte {
-	return append(binary.AppendUvarint(dst, uint64(len(text))), text...)
-}

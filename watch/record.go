@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"tally/counter"
+	"tally/internal/wire"
 )
 
 // record has the events of one revision in a packed form. There are very many records, and most are
@@ -23,8 +24,7 @@ type record struct {
 	next atomic.Pointer[record]
 }
 
-// The format of a packed event. Numbers are encoded as in encoding/binary, and a text is
-// its length as uvarint and its bytes:
+// The format of a packed event. Numbers and texts are encoded as in package wire:
 //
 //	fields byte   which of the next five are present; the others equal those of the event
 //	              before, or of counter.Event{Revision: record.revision} for the first event.
@@ -77,15 +77,15 @@ func appendPacked(data []byte, e, before *counter.Event) []byte {
 	fields := byte(0)
 	if e.Group != before.Group {
 		fields |= hasGroup
-		data = appendText(data, e.Group)
+		data = wire.AppendText(data, e.Group)
 	}
 	if e.Key != before.Key {
 		fields |= hasKey
-		data = appendText(data, e.Key)
+		data = wire.AppendText(data, e.Key)
 	}
 	if e.User != before.User {
 		fields |= hasUser
-		data = appendText(data, e.User)
+		data = wire.AppendText(data, e.User)
 	}
 	if e.TimeMs != before.TimeMs {
 		fields |= hasTime
@@ -100,7 +100,7 @@ func appendPacked(data []byte, e, before *counter.Event) []byte {
 	}
 	if e.Hold != "" {
 		fields |= hasHold
-		data = appendText(data, e.Hold)
+		data = wire.AppendText(data, e.Hold)
 	}
 	data[at] = fields
 	data = append(data, byte(e.Kind))
@@ -108,78 +108,43 @@ func appendPacked(data []byte, e, before *counter.Event) []byte {
 	return binary.AppendVarint(data, e.Delta)
 }
 
-func appendText(data []byte, text string) []byte {
-	return append(binary.AppendUvarint(data, uint64(len(text))), text...)
-}
-
 // unpack returns the events. Their strings point into the record.
 func (r *record) unpack() []counter.Event {
 	events := make([]counter.Event, r.events)
-	rest := unpacker(r.packed)
+	rest := wire.Reader[string]{Data: r.packed}
 	before := counter.Event{Revision: r.revision}
 	for i := range events {
-		rest.event(&before)
+		unpackEvent(&rest, &before)
 		events[i] = before
 	}
 	return events
 }
 
-// unpacker is the unread rest of a packed record.
-type unpacker string
-
-// event decodes the next event into e. e must hold the previous event, which supplies the omitted
-// fields.
-func (u *unpacker) event(e *counter.Event) {
-	fields := u.byte()
+// unpackEvent decodes the next event into e. e must hold the previous event, which supplies the
+// omitted fields.
+func unpackEvent(u *wire.Reader[string], e *counter.Event) {
+	fields := u.Byte()
 	if fields&hasGroup != 0 {
-		e.Group = u.text()
+		e.Group = u.Text()
 	}
 	if fields&hasKey != 0 {
-		e.Key = u.text()
+		e.Key = u.Text()
 	}
 	if fields&hasUser != 0 {
-		e.User = u.text()
+		e.User = u.Text()
 	}
 	if fields&hasTime != 0 {
-		e.TimeMs = u.varint()
+		e.TimeMs = u.Varint()
 	}
 	if fields&hasRevision != 0 {
-		e.Revision = u.uvarint()
+		e.Revision = u.Uvarint()
 	}
 	e.Hold = ""
 	if fields&hasHold != 0 {
-		e.Hold = u.text()
+		e.Hold = u.Text()
 	}
 	e.Expired = fields&isExpired != 0
-	e.Kind = counter.Kind(u.byte())
-	e.Value = u.varint()
-	e.Delta = u.varint()
-}
-
-func (u *unpacker) byte() byte {
-	b := (*u)[0]
-	*u = (*u)[1:]
-	return b
-}
-
-func (u *unpacker) uvarint() (value uint64) {
-	for shift := 0; ; shift += 7 {
-		b := u.byte()
-		value |= uint64(b&0x7f) << shift
-		if b < 0x80 {
-			return value
-		}
-	}
-}
-
-func (u *unpacker) varint() int64 {
-	zigzag := u.uvarint()
-	return int64(zigzag>>1) ^ -int64(zigzag&1)
-}
-
-func (u *unpacker) text() string {
-	length := u.uvarint()
-	text := (*u)[:length]
-	*u = (*u)[length:]
-	return string(text)
+	e.Kind = counter.Kind(u.Byte())
+	e.Value = u.Varint()
+	e.Delta = u.Varint()
 }

@@ -48,7 +48,7 @@ func rules() []rule {
 		{"cluster/internal/compaction", clusterBase + " storage cluster/internal/status"},
 		{"cluster/internal/members", clusterBase + " cluster/internal/olddata cluster/internal/status"},
 		{"cluster", "counter fsm storage peer rafttransport ratelimit raft modules internal/tlsfiles internal/wire"},
-		{"watch", "counter modules"},
+		{"watch", "counter modules internal/wire"},
 		{"identity", "counter modules internal/filemode"},
 		{"internal/hint", ""},
 		{"service", "counter identity watch modules internal/hint"},
