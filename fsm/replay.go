@@ -3,6 +3,7 @@ package fsm
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"tally/counter"
@@ -109,31 +110,18 @@ func explainBound(o *counter.Operation, operand int64) (bound, advice string) {
 	return bound, "a smaller value"
 }
 
-// The numbers of the codes in a result. Never reorder or reuse them.
-const (
-	refusedOutOfRange       = 1
-	refusedTooManyCounters  = 2
-	refusedRevisionMismatch = 3
-	refusedOutOfBounds      = 4
-	refusedHoldNotFound     = 5
-	refusedCounterNotFound  = 6
-)
+// refusalCodes has the codes by their numbers in a result. Never reorder or reuse them.
+var refusalCodes = [...]counter.Code{
+	1: counter.OutOfRange,
+	2: counter.TooManyCounters,
+	3: counter.RevisionMismatch,
+	4: counter.OutOfBounds,
+	5: counter.HoldNotFound,
+	6: counter.CounterNotFound,
+}
 
 func (r *refusal) append(dst []byte) []byte {
-	switch r.code {
-	case counter.OutOfRange:
-		dst = append(dst, refusedOutOfRange)
-	case counter.TooManyCounters:
-		dst = append(dst, refusedTooManyCounters)
-	case counter.RevisionMismatch:
-		dst = append(dst, refusedRevisionMismatch)
-	case counter.OutOfBounds:
-		dst = append(dst, refusedOutOfBounds)
-	case counter.HoldNotFound:
-		dst = append(dst, refusedHoldNotFound)
-	case counter.CounterNotFound:
-		dst = append(dst, refusedCounterNotFound)
-	}
+	dst = append(dst, byte(slices.Index(refusalCodes[:], r.code)))
 	dst = binary.AppendUvarint(dst, uint64(r.operation))
 	dst = binary.AppendUvarint(dst, uint64(r.counter))
 	return binary.AppendVarint(dst, r.found)
@@ -238,20 +226,9 @@ func (e *entry) replay(m *counter.Mutation) *Applied {
 // refusal decodes the stored refusal of an earlier attempt at m.
 func (r *reader) refusal(m *counter.Mutation) refusal {
 	var found refusal
-	switch code := r.Byte(); code {
-	case refusedOutOfRange:
-		found.code = counter.OutOfRange
-	case refusedTooManyCounters:
-		found.code = counter.TooManyCounters
-	case refusedRevisionMismatch:
-		found.code = counter.RevisionMismatch
-	case refusedOutOfBounds:
-		found.code = counter.OutOfBounds
-	case refusedHoldNotFound:
-		found.code = counter.HoldNotFound
-	case refusedCounterNotFound:
-		found.code = counter.CounterNotFound
-	default:
+	if code := int(r.Byte()); code > 0 && code < len(refusalCodes) {
+		found.code = refusalCodes[code]
+	} else {
 		r.Failf("refusal %d is unknown", code)
 	}
 	operation, at := r.Uvarint(), r.Uvarint()
