@@ -107,7 +107,7 @@ func (m *Machine) Apply(entry *raft.Log) any { return m.ApplyBatch([]*raft.Log{e
 // ApplyBatch applies entries in log order. A Raft configuration entry advances the applied index,
 // so WaitApplied works for it too, but changes no other state.
 func (m *Machine) ApplyBatch(entries []*raft.Log) []any {
-	defer m.metrics.time(m.metrics.apply)()
+	defer prometheus.NewTimer(m.metrics.apply).ObserveDuration()
 	responses := make([]any, len(entries))
 	for i, entry := range entries {
 		if applied := m.applyEntry(entry); applied != nil {
@@ -258,7 +258,7 @@ func (m *Machine) Backup(to io.Writer) error {
 // Restore replaces the state with a snapshot, after verifying all of it. If it returns an
 // error, which wraps ErrSnapshot, the state is unchanged. The caller closes source.
 func (m *Machine) Restore(source io.ReadCloser) error {
-	defer m.metrics.time(m.metrics.restore)()
+	defer prometheus.NewTimer(m.metrics.restore).ObserveDuration()
 	restored, err := readState(source, m.limits, m.highest)
 	if err != nil {
 		return err

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
 // metrics are the machine's Prometheus metrics. They are the only part of the package that reads a
@@ -19,14 +20,15 @@ type metrics struct {
 // newMetrics registers the metrics of m unless registerer is nil. It panics if another machine
 // uses the same registry.
 func newMetrics(registerer prometheus.Registerer, m *Machine) *metrics {
+	factory := promauto.With(registerer)
 	histogram := func(name, help string, buckets []float64) prometheus.Histogram {
-		return prometheus.NewHistogram(prometheus.HistogramOpts{Name: name, Help: help, Buckets: buckets})
+		return factory.NewHistogram(prometheus.HistogramOpts{Name: name, Help: help, Buckets: buckets})
 	}
 	count := func(name, help string) prometheus.Counter {
-		return prometheus.NewCounter(prometheus.CounterOpts{Name: name, Help: help})
+		return factory.NewCounter(prometheus.CounterOpts{Name: name, Help: help})
 	}
-	gauge := func(name, help string, value func(*state) float64) prometheus.Collector {
-		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 {
+	gauge := func(name, help string, value func(*state) float64) {
+		factory.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 {
 			m.mu.RLock()
 			defer m.mu.RUnlock()
 			return value(m.state)
@@ -34,7 +36,19 @@ func newMetrics(registerer prometheus.Registerer, m *Machine) *metrics {
 	}
 	shortTimes := prometheus.ExponentialBuckets(5e-6, 4, 10) // 5 us to 1.3 s
 	longTimes := prometheus.ExponentialBuckets(1e-3, 4, 10)  // 1 ms to 4.4 min
-	ms := &metrics{
+	factory.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "tally_fsm_replay_bytes", Help: "Bytes of the log after the last snapshot, which the next start applies again.",
+	}, func() float64 { return float64(m.BytesAfterSnapshot()) })
+	gauge("tally_fsm_groups", "Groups that have counters.", func(s *state) float64 { return float64(s.groups.count) })
+	gauge("tally_fsm_holds", "Holds of all groups.", func(s *state) float64 { return float64(s.holds.records.count) })
+	gauge("tally_fsm_bytes", "Memory that all counters and holds take, approximately.", func(s *state) float64 { return float64(s.bytes()) })
+	gauge("tally_fsm_idempotency_keys", "Idempotency keys in the table.", func(s *state) float64 { return float64(s.idempotency.entries.count) })
+	gauge("tally_fsm_idempotency_result_bytes", "Bytes of the results in the idempotency table.", func(s *state) float64 { return float64(s.idempotency.resultBytes) })
+	gauge("tally_fsm_idempotency_mark_seconds", "Eviction watermark: idempotency keys up to this Unix time may have been evicted.",
+		func(s *state) float64 { return float64(s.idempotency.watermarkAt(s.timeMs)) / 1000 })
+	gauge("tally_fsm_applied_index", "Index of the last log entry applied.", func(s *state) float64 { return float64(s.appliedIndex) })
+	gauge("tally_fsm_log_time_seconds", "Log time, as Unix time.", func(s *state) float64 { return float64(s.timeMs) / 1000 })
+	return &metrics{
 		apply:    histogram("tally_fsm_apply_seconds", "Time to apply a batch of log entries.", shortTimes),
 		entries:  count("tally_fsm_entries_total", "Log entries applied."),
 		refusals: count("tally_fsm_refusals_total", "Commands that the state machine refused."),
@@ -43,28 +57,4 @@ func newMetrics(registerer prometheus.Registerer, m *Machine) *metrics {
 		restore:  histogram("tally_fsm_restore_seconds", "Time to read and verify a snapshot.", longTimes),
 		restores: count("tally_fsm_restores_total", "Snapshots that replaced the state."),
 	}
-	if registerer == nil {
-		return ms
-	}
-	registerer.MustRegister(ms.apply, ms.entries, ms.refusals, ms.replays, ms.persist, ms.restore, ms.restores,
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "tally_fsm_replay_bytes", Help: "Bytes of the log after the last snapshot, which the next start applies again.",
-		}, func() float64 { return float64(m.BytesAfterSnapshot()) }),
-		gauge("tally_fsm_groups", "Groups that have counters.", func(s *state) float64 { return float64(s.groups.count) }),
-		gauge("tally_fsm_holds", "Holds of all groups.", func(s *state) float64 { return float64(s.holds.records.count) }),
-		gauge("tally_fsm_bytes", "Memory that all counters and holds take, approximately.", func(s *state) float64 { return float64(s.bytes()) }),
-		gauge("tally_fsm_idempotency_keys", "Idempotency keys in the table.", func(s *state) float64 { return float64(s.idempotency.entries.count) }),
-		gauge("tally_fsm_idempotency_result_bytes", "Bytes of the results in the idempotency table.", func(s *state) float64 { return float64(s.idempotency.resultBytes) }),
-		gauge("tally_fsm_idempotency_mark_seconds", "Eviction watermark: idempotency keys up to this Unix time may have been evicted.",
-			func(s *state) float64 { return float64(s.idempotency.watermarkAt(s.timeMs)) / 1000 }),
-		gauge("tally_fsm_applied_index", "Index of the last log entry applied.", func(s *state) float64 { return float64(s.appliedIndex) }),
-		gauge("tally_fsm_log_time_seconds", "Log time, as Unix time.", func(s *state) float64 { return float64(s.timeMs) / 1000 }),
-	)
-	return ms
-}
-
-// time starts a timer and returns the function that stops it.
-func (*metrics) time(histogram prometheus.Histogram) func() {
-	timer := prometheus.NewTimer(histogram)
-	return func() { timer.ObserveDuration() }
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/hashicorp/raft"
+	"github.com/prometheus/client_golang/prometheus"
 
 	"tally/internal/wire"
 )
@@ -87,7 +88,7 @@ var _ raft.FSMSnapshot = (*snapshot)(nil)
 
 // Persist writes the snapshot and closes the sink. If writing fails, it cancels the sink.
 func (s *snapshot) Persist(sink raft.SnapshotSink) error {
-	defer s.metrics.time(s.metrics.persist)()
+	defer prometheus.NewTimer(s.metrics.persist).ObserveDuration()
 	if err := s.write(sink); err != nil {
 		_ = sink.Cancel() // report the first error
 		return fmt.Errorf("cannot write the snapshot: %w", err)

@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// metrics are the metrics of a port, registered as one collector.
+// metrics are the metrics of a port.
 type metrics struct {
 	connections    *prometheus.GaugeVec   // by kind
 	bytes          *prometheus.CounterVec // by kind, direction
@@ -49,22 +49,13 @@ func newMetrics() *metrics {
 	return m
 }
 
-func (m *metrics) collectors() []prometheus.Collector {
-	return append([]prometheus.Collector{m.connections, m.bytes, m.refused, m.calls, m.callSeconds, m.framesPerWrite}, m.tls...)
-}
-
-// Describe implements prometheus.Collector.
-func (m *metrics) Describe(ch chan<- *prometheus.Desc) {
-	for _, c := range m.collectors() {
-		c.Describe(ch)
+func (m *metrics) register(registerer prometheus.Registerer) error {
+	for _, c := range append([]prometheus.Collector{m.connections, m.bytes, m.refused, m.calls, m.callSeconds, m.framesPerWrite}, m.tls...) {
+		if err := registerer.Register(c); err != nil {
+			return err
+		}
 	}
-}
-
-// Collect implements prometheus.Collector.
-func (m *metrics) Collect(ch chan<- prometheus.Metric) {
-	for _, c := range m.collectors() {
-		c.Collect(ch)
-	}
+	return nil
 }
 
 // called counts a call that has ended.

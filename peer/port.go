@@ -109,7 +109,7 @@ func Open(config Config) (*Port, error) {
 		return nil, fmt.Errorf("peer: cannot listen: %w", err)
 	}
 	if config.Registerer != nil {
-		if err := config.Registerer.Register(p.metrics); err != nil {
+		if err := p.metrics.register(config.Registerer); err != nil {
 			return nil, errors.Join(fmt.Errorf("peer: cannot register metrics: %w", err), p.listener.Close())
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 )
 
 // metrics holds a hub's Prometheus counters.
@@ -15,24 +16,19 @@ type metrics struct {
 // newMetrics registers the metrics of h, unless registerer is nil. It panics if two hubs have
 // the same registry.
 func newMetrics(registerer prometheus.Registerer, h *Hub) *metrics {
+	factory := promauto.With(registerer)
 	count := func(name, help string) prometheus.Counter {
-		return prometheus.NewCounter(prometheus.CounterOpts{Name: name, Help: help})
+		return factory.NewCounter(prometheus.CounterOpts{Name: name, Help: help})
 	}
-	gauge := func(name, help string, value *atomic.Int64) prometheus.Collector {
-		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(value.Load()) })
+	gauge := func(name, help string, value *atomic.Int64) {
+		factory.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(value.Load()) })
 	}
-	m := &metrics{
+	gauge("tally_watch_watchers", "Watched groups, summed over all connections.", &h.watchers)
+	gauge("tally_watch_groups", "Groups with watchers or with indexed events. Events are indexed only if there are watchers.", &h.groups)
+	gauge("tally_watch_ring_events", "Events in the ring.", &h.ring.events)
+	gauge("tally_watch_ring_bytes", "Estimated memory of the events in the ring, in bytes.", &h.ring.bytes)
+	return &metrics{
 		resets:  count("tally_watch_resets_total", "Resets sent to watchers, including those that watchers asked for."),
 		refused: count("tally_watch_refused_total", "Watches refused because too many groups were watched."),
 	}
-	if registerer == nil {
-		return m
-	}
-	registerer.MustRegister(m.resets, m.refused,
-		gauge("tally_watch_watchers", "Watched groups, summed over all connections.", &h.watchers),
-		gauge("tally_watch_groups", "Groups with watchers or with indexed events. Events are indexed only if there are watchers.", &h.groups),
-		gauge("tally_watch_ring_events", "Events in the ring.", &h.ring.events),
-		gauge("tally_watch_ring_bytes", "Estimated memory of the events in the ring, in bytes.", &h.ring.bytes),
-	)
-	return m
 }

@@ -24,15 +24,7 @@ func newRegistry(logs *logWriter) (*prometheus.Registry, error) {
 		Name: "tally_log_lines_dropped_total",
 		Help: "Log lines dropped because the output was too slow.",
 	}, func() float64 { return float64(logs.Dropped()) })
-	for _, c := range []prometheus.Collector{
-		build, dropped,
-		collectors.NewGoCollector(),
-		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
-	} {
-		if err := registry.Register(c); err != nil {
-			return nil, err
-		}
-	}
+	registry.MustRegister(build, dropped, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return registry, sendRaftMetricsTo(registry)
 }
 
