@@ -1,6 +1,7 @@
 package watch
 
 import (
+	"cmp"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -81,20 +82,14 @@ type Hub struct {
 // Open starts an empty hub. If the log is not applied from its first entry, call Restored before
 // the first Publish.
 func Open(config Config) *Hub {
-	setDefault(&config.EventsMax, DefaultEventsMax)
-	setDefault(&config.BytesMax, DefaultBytesMax)
-	setDefault(&config.WatchersMax, DefaultWatchersMax)
-	setDefault(&config.BatchEventsMax, DefaultBatchEventsMax)
+	config.EventsMax = cmp.Or(config.EventsMax, DefaultEventsMax)
+	config.BytesMax = cmp.Or(config.BytesMax, DefaultBytesMax)
+	config.WatchersMax = cmp.Or(config.WatchersMax, DefaultWatchersMax)
+	config.BatchEventsMax = cmp.Or(config.BatchEventsMax, DefaultBatchEventsMax)
 	h := &Hub{config: config, all: newChainOfAll(), index: index{chains: map[string]*chain{}}, waker: newWaker()}
 	h.metrics = newMetrics(config.Registerer, h)
 	go h.wakeWatchers()
 	return h
-}
-
-func setDefault(limit *int, value int) {
-	if *limit == 0 {
-		*limit = value
-	}
 }
 
 // Close wakes all watchers and waits for the hub's goroutine to exit. After Close, Poll fails, but
@@ -200,21 +195,22 @@ func (h *Hub) setMissing(revision uint64) {
 // Published returns the newest revision that watchers can have seen.
 func (h *Hub) Published() uint64 { return h.published.Load() }
 
-const watchersRetryAfter = time.Second
+// retryLater returns an error that asks the client to try again in a second.
+func retryLater(code counter.Code, format string, arguments ...any) error {
+	err := counter.Errorf(code, format, arguments...)
+	err.RetryAfter = time.Second
+	return err
+}
 
 func (h *Hub) tooManyWatchers() error {
-	err := counter.Errorf(counter.TooManyWatchers,
+	return retryLater(counter.TooManyWatchers,
 		"%d groups are watched on this node, which is its limit; try another node, or this one later", h.config.WatchersMax)
-	err.RetryAfter = watchersRetryAfter
-	return err
 }
 
 // behind returns the error for a position that this node has not reached.
 func (h *Hub) behind(revision uint64) error {
-	err := counter.Errorf(counter.Overloaded,
+	return retryLater(counter.Overloaded,
 		"this node has applied the log up to revision %d only, and the watch starts after %d; try another node, or this one later", h.published.Load(), revision)
-	err.RetryAfter = watchersRetryAfter
-	return err
 }
 
 // tooOld returns the error for a prefix watcher that has missed events.
@@ -225,13 +221,9 @@ func (h *Hub) tooOld(position uint64) error {
 
 // outdated returns the error for a state that is older than the events in the ring.
 func outdated() error {
-	err := counter.Errorf(counter.Overloaded, "this node is applying the log again after an older snapshot; try another node, or this one later")
-	err.RetryAfter = watchersRetryAfter
-	return err
+	return retryLater(counter.Overloaded, "this node is applying the log again after an older snapshot; try another node, or this one later")
 }
 
 func unavailable(code counter.Code, reason string) error {
-	err := counter.Errorf(code, "%s; watch on another node", reason)
-	err.RetryAfter = watchersRetryAfter
-	return err
+	return retryLater(code, "%s; watch on another node", reason)
 }
