@@ -11,7 +11,7 @@ import (
 	"tally/counter"
 )
 
-// metrics are the metrics of one node. Their names are documented in docs/operations.md.
+// metrics are the metrics of one node. docs/reference/metrics.md lists them.
 type metrics struct {
 	writes.Metrics // Applied, Failed and Replayed are children of proposals
 	proposals      *prometheus.CounterVec

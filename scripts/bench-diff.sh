@@ -21,7 +21,7 @@ benchmarks='
 ./fsm       ^Benchmark(Apply|ApplyWithKeys|Read|AppendCommand|DecodeCommand)$
 ./watch     ^BenchmarkPublish
 ./httpapi   ^Benchmark(Handler|EncodeEvents)$
-./cluster   ^BenchmarkReply$
+./cluster/internal/message ^BenchmarkReply$
 ./storage   ^BenchmarkStoreLogs$
 ./peer      ^BenchmarkCallsOverLoopback$
 ./ratelimit ^Benchmark(Admit|Note|AdmitAndNote)$

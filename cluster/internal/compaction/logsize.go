@@ -4,9 +4,6 @@ package compaction
 import (
 	"context"
 	"errors"
-	"math"
-	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -14,7 +11,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"tally/cluster/internal/raftnode"
-	"tally/fsm"
 	"tally/storage"
 )
 
@@ -138,109 +134,4 @@ func keepTrailing(r *raftnode.Node, entries uint64) error {
 	config := r.ReloadableConfig()
 	config.TrailingLogs = entries
 	return r.ReloadConfig(config)
-}
-
-// usableSnapshots is Raft's snapshot store. A leader sends the first snapshot that it lists.
-type usableSnapshots struct {
-	raft.SnapshotStore
-	*Compactor
-}
-
-// Snapshots returns the snapshot store to pass to Raft.
-func (c *Compactor) Snapshots() raft.SnapshotStore { return usableSnapshots{c.Storage.Snapshots, c} }
-
-// List implements raft.SnapshotStore. Once Raft has started, it omits snapshots that are newer than
-// the one that Raft uses. Raft could not restore them, so another node could not either. List also
-// sets snapshotMissing if the snapshot in use is gone.
-func (s usableSnapshots) List() ([]*raft.SnapshotMeta, error) {
-	if !s.Raft.Started() {
-		return s.SnapshotStore.List()
-	}
-	used, _ := s.Raft.SnapshotEnd()
-	list, err := s.SnapshotStore.List()
-	if err != nil {
-		return nil, err
-	}
-	list = slices.DeleteFunc(list, func(meta *raft.SnapshotMeta) bool { return meta.Index > used })
-	s.snapshotMissing.Store(used > 0 && (len(list) == 0 || list[0].Index < used))
-	return list, nil
-}
-
-// rewriteRestored rewrites the most recently restored snapshot, unless the state has changed
-// since. The library takes no snapshot until it has applied an entry.
-func (c *Compactor) rewriteRestored() error {
-	meta := c.Storage.Restored()
-	snapshot, err := c.Raft.Machine.Snapshot()
-	if err != nil {
-		return err
-	}
-	defer snapshot.Release()
-	// Read the index after the state was captured, because Raft may apply entries at any time.
-	if meta == nil || c.Raft.Machine.AppliedIndex() > meta.Index {
-		return nil
-	}
-	_, transport := raft.NewInmemTransport("") // only encodes the addresses
-	sink, err := c.Storage.Snapshots.Create(meta.Version, meta.Index, meta.Term, meta.Configuration, meta.ConfigurationIndex, transport)
-	if err != nil {
-		return err
-	}
-	return snapshot.Persist(sink)
-}
-
-// SentSnapshots tracks the snapshots that this leader is sending to followers. The log entries that
-// follow such a snapshot are retained, so that the follower can catch up.
-//
-// Under load, sending a large snapshot can take so long that the log no longer has the entries
-// after it. The node would then need the next snapshot, and never catch up.
-type SentSnapshots struct {
-	Machine *fsm.Machine
-	// LogBytesMax limits how much the log may grow while entries are retained for a follower. 0
-	// means no limit.
-	LogBytesMax uint64
-
-	mu   sync.Mutex
-	list []*sentSnapshot
-}
-
-type sentSnapshot struct {
-	lastIndex uint64 // index of the snapshot's last entry
-	began     time.Time
-	bytes     uint64    // Machine.AppliedBytes when the transfer began
-	keepUntil time.Time // zero during the transfer
-}
-
-// Begin is called when another node begins to receive a snapshot. end is called when that node has
-// installed the snapshot, or when the transfer has failed. The log then keeps the entries for as
-// long as the transfer took, so that the node can catch up.
-func (s *SentSnapshots) Begin(lastIndex uint64) (end func()) {
-	_, bytes := s.Machine.AppliedBytes()
-	sent := &sentSnapshot{lastIndex: lastIndex, bytes: bytes, began: time.Now()}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.list = append(s.list, sent)
-	return func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		now := time.Now()
-		sent.keepUntil = now.Add(now.Sub(sent.began))
-	}
-}
-
-// Deletable returns the highest log index that can be deleted without affecting a snapshot
-// transfer. A snapshot's last entry must stay, because Raft refers to it when sending the next
-// entry.
-func (s *SentSnapshots) Deletable() uint64 {
-	_, bytes := s.Machine.AppliedBytes()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.list = slices.DeleteFunc(s.list, func(sent *sentSnapshot) bool {
-		return !sent.keepUntil.IsZero() && time.Now().After(sent.keepUntil)
-	})
-	last := uint64(math.MaxUint64)
-	for _, sent := range s.list {
-		if s.LogBytesMax == 0 || bytes-sent.bytes < s.LogBytesMax {
-			last = min(last, sent.lastIndex-1)
-		}
-	}
-	return last
 }

@@ -1,0 +1,131 @@
+package members
+
+import (
+	"context"
+	"errors"
+
+	"github.com/hashicorp/raft"
+
+	"tally/cluster/internal/message"
+	"tally/cluster/internal/raftnode"
+	"tally/cluster/internal/status"
+	"tally/counter"
+	"tally/fsm"
+	"tally/peer"
+)
+
+// paramPeerAddr is the Error.Param that marks a failure of the leader to reach a new node. The
+// failure may be temporary, so a joining node retries when it sees this value.
+const paramPeerAddr = "peerAddr"
+
+// add makes a node a member. It records the node's incarnation and adds the node as a non-voter.
+// If the request asks for a voter, Serve then calls promote.
+func (m *Membership) add(ctx context.Context, request Request) *counter.Error {
+	if err := counter.CheckNodeID(request.ID); err != nil {
+		return err
+	}
+	if server, ok := m.Raft.Server(request.ID); ok && string(server.Address) == request.PeerAddr && (server.Suffrage == raft.Voter || !request.Voter) {
+		// The node is already a member, but that configuration may be uncommitted. Committing a later
+		// entry commits it too. So propose the leader's own record again, which changes nothing.
+		self, _ := m.Raft.Machine.Member(m.Raft.ID)
+		return m.Proposer.ProposeCommand(ctx, &fsm.Command{Type: fsm.TypeMember, Member: self}, false)
+	}
+	if request.ID == m.Raft.ID {
+		return counter.Errorf(counter.InvalidRequest, "%s leads this cluster and cannot be added to it", request.ID).WithParam("id")
+	}
+	hello, err := m.checkNewMember(ctx, request)
+	if err != nil {
+		return err
+	}
+	record := fsm.Command{Type: fsm.TypeMember, Member: fsm.Member{ID: hello.NodeID, Incarnation: hello.Incarnation}}
+	if err := m.Proposer.ProposeCommand(ctx, &record, false); err != nil {
+		return err
+	}
+	if err := m.addRecorded(ctx, request); err != nil {
+		return partlyAdded(request.ID, err)
+	}
+	return nil
+}
+
+// partlyAdded returns the error for a request that failed after it had changed the cluster.
+func partlyAdded(id string, reason error) *counter.Error {
+	return counter.Errorf(counter.OutcomeUnknown, "%s may be a non-voter now (%v); repeat the request to finish adding it", id, reason)
+}
+
+// addRecorded adds a node whose incarnation has been recorded in the log. That record has already
+// changed the cluster, so the caller must not report any error as definite.
+func (m *Membership) addRecorded(ctx context.Context, request Request) *counter.Error {
+	if err := m.freeAddress(ctx, request.PeerAddr, request.ID); err != nil {
+		return err
+	}
+	return m.addNonVoter(ctx, request.ID, request.PeerAddr)
+}
+
+// promote makes a member a voter once it has caught up. It may never catch up, so other requests
+// are served meanwhile.
+func (m *Membership) promote(ctx context.Context, id string) *counter.Error {
+	if server, ok := m.Raft.Server(id); ok && server.Suffrage == raft.Voter {
+		return nil
+	}
+	if m.waitCaughtUp(ctx, id, 0) != nil {
+		return partlyAdded(id, errors.New("it is still catching up"))
+	}
+	err := m.exclusively(ctx, func() *counter.Error {
+		// The member may have stopped while another request was served.
+		askCtx, cancel := context.WithTimeout(ctx, message.ExchangeTimeout)
+		defer cancel()
+		if _, err := m.Exchange.AskMember(askCtx, id); err != nil {
+			return counter.Errorf(counter.OutcomeUnknown, "it does not answer")
+		}
+		return m.changeServer(ctx, id, func(s *raft.Server) { s.Suffrage = raft.Voter })
+	})
+	if err != nil {
+		return partlyAdded(id, err)
+	}
+	return nil
+}
+
+// checkNewMember contacts the node at request.PeerAddr and returns its hello, or an error if the
+// node cannot join.
+func (m *Membership) checkNewMember(ctx context.Context, request Request) (peer.Hello, *counter.Error) {
+	ctx, cancel := context.WithTimeout(ctx, message.ExchangeTimeout)
+	defer cancel()
+	hello, answer, err := m.Exchange.Identify(ctx, request.PeerAddr)
+	if err != nil && request.FromClient {
+		// Clients must not learn whether a port is open at this address, neither from the text of
+		// the error nor from the response time.
+		<-ctx.Done()
+		m.Logger.Warn("the new node cannot join", "node", request.ID, "address", request.PeerAddr, "error", err)
+		return hello, counter.Errorf(counter.InvalidRequest, "no node that could join answers at %s; start it with --join, or find the reason in the log of %s", request.PeerAddr, m.Raft.ID).WithParam(paramPeerAddr)
+	}
+	// A non-member can legitimately have this cluster's log: an earlier leader may have added it
+	// and died before the change was committed. In that case its incarnation is already recorded.
+	_, recorded := m.Raft.Machine.Member(request.ID)
+	var refused *peer.RefusedError
+	var refusal *counter.Error
+	switch {
+	case errors.As(err, &refused):
+		refusal = counter.Errorf(counter.InvalidRequest, "the node at %s cannot join (%v)", request.PeerAddr, err).WithParam("id")
+	case err != nil:
+		refusal = counter.Errorf(counter.InvalidRequest, "no node that could join answers at %s (%v); start it with --join", request.PeerAddr, err).WithParam(paramPeerAddr)
+	case hello.NodeID != request.ID:
+		refusal = counter.Errorf(counter.InvalidRequest, "the node at %s is %s, not %s", request.PeerAddr, hello.NodeID, request.ID).WithParam("id")
+	case len(answer.Members) > 0 && !recorded:
+		refusal = counter.Errorf(counter.InvalidRequest, "%s has a log of its own; empty its data directory before it joins", request.ID).WithParam("id")
+	}
+	return hello, refusal
+}
+
+// waitCaughtUp waits until the member has applied all entries that are committed now, and its log
+// reaches lastIndex. A voter that lags behind counts for the majority, and would delay every commit.
+func (m *Membership) waitCaughtUp(ctx context.Context, id string, lastIndex uint64) error {
+	target := m.Raft.CommitIndex()
+	for {
+		if answer, err := m.Exchange.AskMember(ctx, id); err == nil && answer.AppliedIndex >= target && answer.LastIndex >= lastIndex {
+			return nil
+		}
+		if !raftnode.Sleep(ctx, status.LeaderRetry) {
+			return ctx.Err()
+		}
+	}
+}
