@@ -96,6 +96,9 @@ func migrationDocument(dir string, r *server.Recovery, dryRun bool) document {
 	kept := filepath.Join(dir, migrate.OldFilesDir)
 	if _, err := os.Stat(kept); err == nil {
 		value.OldFiles = kept
+		if r == nil { // perhaps an interrupted migration has just been completed
+			d.note = "If the node has not run since its migration, continue as tally migrate --help says."
+		}
 		d.rows = append(d.rows, []string{"old files", "are in " + kept + "; delete it when the new cluster works"})
 	}
 	return d
