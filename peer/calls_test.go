@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -331,11 +332,13 @@ func TestCallsTravelTogether(t *testing.T) {
 	})
 }
 
+var seeds = flag.Uint64("seeds", 3, "how many random schedules TestNotSentMeansNotSeen runs")
+
 // TestNotSentMeansNotSeen: whatever happens to the connection, no handler sees a call that
 // fails with ErrNotSent, and exactly one sees a call that was answered. Forwarding commands
 // relies on this.
 func TestNotSentMeansNotSeen(t *testing.T) {
-	for seed := range uint64(10) {
+	for seed := range *seeds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { notSentMeansNotSeen(t, rand.New(rand.NewPCG(seed, 0))) })
 		})

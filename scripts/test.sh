@@ -135,12 +135,17 @@ check_race() {
 # Tests that repeat less often by default.
 check_long() {
   go test -vet=off -run '^Test(LimitHolds|RequestsCountOnce)UnderRandomFaults$' ./cluster -limit-schedules 12 -seeds 4 &&
+    go test -vet=off -run '^TestWatchers(MissNothing|AreResetAfterGaps)$' ./server -seeds 2 &&
+    go test -vet=off -run '^TestNotSentMeansNotSeen$' ./peer -seeds 10 &&
+    go test -vet=off -run '^TestHubAgainstNaiveList$' ./watch -rapid.checks 2000 &&
     go test -vet=off -run '^TestStrangersDoNot' ./cmd/internal/serve -strangers 10000 &&
     go test -vet=off -run '^TestRedisClients$' ./examples -kills 10
 }
 
 # Upgrades clusters and data of the releases.
-check_upgrade() { with_releases scripts/upgrade_test.sh; }
+check_upgrade() {
+  with_releases scripts/upgrade_test.sh && go test -vet=off -tags upgrade -count 1 -run '^TestRealCluster$' ./cmd/tally/internal/migrate
+}
 
 # Compares what this checkout offers with what the releases offered.
 check_compatibility() {

@@ -3,6 +3,7 @@ package server_test
 import (
 	"cmp"
 	"encoding/json"
+	"flag"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -411,10 +412,12 @@ func write(c *clustertest.Cluster, random *rand.Rand, stop <-chan struct{}) {
 	}
 }
 
+var seeds = flag.Uint64("seeds", 1, "how many random schedules of faults the watchers meet")
+
 // TestWatchersMissNothing: nodes that keep all events never reset a watcher, whatever
 // happens to leaders, connections and processes.
 func TestWatchersMissNothing(t *testing.T) {
-	for seed := range uint64(2) {
+	for seed := range *seeds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 				all := scenario(t, c, seed, func(random *rand.Rand) {
@@ -468,7 +471,7 @@ func TestWatchersAreResetAfterGaps(t *testing.T) {
 		config.SnapshotThreshold = 50
 		config.TrailingLogs = 10
 	}
-	for seed := range uint64(2) {
+	for seed := range *seeds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			clustertest.Run(t, clustertest.Options{Configure: small}, func(t *testing.T, c *clustertest.Cluster) {
 				all := scenario(t, c, seed, func(random *rand.Rand) {

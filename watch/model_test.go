@@ -24,12 +24,8 @@ import (
 // There must be a reset if and only if events would be missing, or if another group
 // needs a reset and the batch would be too long. Watchers of a prefix must get all events, or
 // counter.PositionTooOld if some would be missing.
-//
-// It takes 20 times as many tests as -rapid.checks says, because they are short.
 func TestHubAgainstNaiveList(t *testing.T) {
-	for range 20 {
-		rapid.Check(t, againstNaiveList)
-	}
+	rapid.Check(t, againstNaiveList)
 }
 
 func againstNaiveList(t *rapid.T) {

@@ -16,7 +16,7 @@ import (
 )
 
 var (
-	simTime  = flag.Duration("sim.time", 8*time.Second, "how long to run seeds, in wall time")
+	simTime  = flag.Duration("sim.time", time.Second, "how long to run seeds, in wall time")
 	simSeed  = flag.Uint64("sim.seed", 1, "the first seed")
 	simSeeds = flag.Int("sim.seeds", 0, "number of seeds; 0: as many as the time allows")
 	simOut   = flag.String("sim.out", "", "`folder` for runs that are not valid (default: the folder for temporary files)")
