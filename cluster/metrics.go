@@ -9,10 +9,12 @@ import (
 	"tally/cluster/internal/status"
 	"tally/cluster/internal/writes"
 	"tally/counter"
+	"tally/internal/metric"
 )
 
 // metrics are the metrics of one node. docs/reference/metrics.md lists them.
 type metrics struct {
+	*metric.Set
 	writes.Metrics // Applied, Failed and Replayed are children of proposals
 	proposals      *prometheus.CounterVec
 	leaderships    prometheus.Counter
@@ -27,77 +29,40 @@ type metrics struct {
 }
 
 func newMetrics() *metrics {
-	gauge := func(name, help string) *prometheus.GaugeVec {
-		return prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: name, Help: help}, []string{"member"})
-	}
+	set := new(metric.Set)
 	m := &metrics{
-		proposals: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "tally_cluster_proposals_total",
-			Help: "Commands this node proposed as the leader, by what became of them.",
-		}, []string{"outcome"}),
-		leaderships: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "tally_cluster_leaderships_total",
-			Help: "Terms that this node has opened as the leader.",
-		}),
-		limited: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "tally_cluster_rate_limited_total",
-			Help: "Calls that this node refused because of a user's call limit, by what the limit counts. Mutations and reads are refused by the leader, stale reads where they arrive.",
-		}, []string{"limit"}),
-		reachable: gauge("tally_cluster_member_reachable", "1 if the member answered this node's last status request, 0 if not."),
-		behind:    gauge("tally_cluster_member_behind_entries", "Log entries that this node knows to be committed and the member has not applied. Missing until the member has answered."),
-		diverged:  gauge("tally_cluster_member_diverged", "1 if the member's data differs from this node's at the same log index, which must never happen."),
-		appliedBy: map[string]uint64{},
+		Set:         set,
+		proposals:   set.Counters("tally_cluster_proposals_total", "Commands this node proposed as the leader, by what became of them.", "outcome"),
+		leaderships: set.Counter("tally_cluster_leaderships_total", "Terms that this node has opened as the leader."),
+		limited:     set.Counters("tally_cluster_rate_limited_total", "Calls that this node refused because of a user's call limit, by what the limit counts. Mutations and reads are refused by the leader, stale reads where they arrive.", "limit"),
+		reachable:   set.Gauges("tally_cluster_member_reachable", "1 if the member answered this node's last status request, 0 if not.", "member"),
+		behind:      set.Gauges("tally_cluster_member_behind_entries", "Log entries that this node knows to be committed and the member has not applied. Missing until the member has answered.", "member"),
+		diverged:    set.Gauges("tally_cluster_member_diverged", "1 if the member's data differs from this node's at the same log index, which must never happen.", "member"),
+		appliedBy:   map[string]uint64{},
 	}
-	m.CommitSeconds = prometheus.NewHistogram(prometheus.HistogramOpts{
-		Name:    "tally_cluster_commit_seconds",
-		Help:    "From the proposal of a command to its result, on the leader.",
-		Buckets: []float64{.0005, .001, .002, .004, .008, .016, .032, .064, .128, .25, .5, 1, 2, 5},
-	})
-	m.StateFull = prometheus.NewCounter(prometheus.CounterOpts{
-		Name: "tally_cluster_state_full_total",
-		Help: "Changes that this node refused as the leader because they would add counters and there is no room (--state-bytes-max).",
-	})
+	m.CommitSeconds = set.Histograms("tally_cluster_commit_seconds", "From the proposal of a command to its result, on the leader.", []float64{.0005, .001, .002, .004, .008, .016, .032, .064, .128, .25, .5, 1, 2, 5}).WithLabelValues()
+	m.StateFull = set.Counter("tally_cluster_state_full_total", "Changes that this node refused as the leader because they would add counters and there is no room (--state-bytes-max).")
 	m.Applied, m.Failed, m.Replayed = m.proposals.WithLabelValues("applied"), m.proposals.WithLabelValues("failed"), m.proposals.WithLabelValues("replayed")
 	return m
 }
 
 // register registers the metrics, including gauges that read the state of n.
 func (m *metrics) register(n *Node, registerer prometheus.Registerer) error {
-	collectors := []prometheus.Collector{m.proposals, m.CommitSeconds, m.leaderships, m.limited, m.StateFull, m.reachable, m.behind, m.diverged}
-	for _, gauge := range []struct {
-		name, help string
-		value      func() float64
-	}{
-		{"tally_cluster_leader", "1 while this node leads.", func() float64 { return oneIf(n.raft.Leads()) }},
-		{"tally_cluster_candidate", "1 while this node is a candidate.", func() float64 { return oneIf(n.raft.Role() == counter.RoleCandidate) }},
-		{"tally_cluster_term", "The current Raft term.", func() float64 { return float64(n.raft.CurrentTerm()) }},
-		{"tally_cluster_last_index", "The last index of the log.", func() float64 { return float64(n.raft.LastIndex()) }},
-		{"tally_cluster_commit_index", "The last index known to be committed.", func() float64 { return float64(n.raft.CommitIndex()) }},
-		{"tally_cluster_members", "Members of the Raft configuration.", func() float64 { return float64(len(n.raft.Servers())) }},
-		{"tally_cluster_proposals_waiting", "Commands that wait for the log.", func() float64 { return float64(n.proposer.Unanswered.Load()) }},
-		{"tally_cluster_clock_skew_seconds", "How far this node's wall clock is ahead of the median of the voters'.", func() float64 { return n.clock.OwnSkew().Seconds() }},
-		{"tally_cluster_log_time_ahead_seconds", "How far log time is ahead of the median of the voters' clocks. It is behind while there are no changes.",
-			func() float64 { return float64(n.machine.TimeMs()-n.clock.AgreedMs()) / 1000 }},
-		{"tally_cluster_disk_reserve_bytes", "The setting --disk-reserve-bytes, for tally_storage_free_bytes.", func() float64 { return float64(n.config.DiskReserveBytes) }},
-		{"tally_cluster_state_max_bytes", "The setting --state-bytes-max, for tally_fsm_bytes. 0 is no limit.", func() float64 { return float64(n.config.StateBytesMax) }},
-		{"tally_cluster_ready", "1 while GET /readyz succeeds.", func() float64 { return oneIf(n.IsReady()) }},
-		{"tally_cluster_caught_up", "1 while this node can serve linearizable reads.", func() float64 { return oneIf(n.caughtUp.Load()) }},
-	} {
-		collectors = append(collectors, prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: gauge.name, Help: gauge.help}, gauge.value))
-	}
-	for _, collector := range collectors {
-		if err := registerer.Register(collector); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func oneIf(condition bool) float64 {
-	if condition {
-		return 1
-	}
-	return 0
+	m.GaugeFunc("tally_cluster_leader", "1 while this node leads.", func() float64 { return metric.OneIf(n.raft.Leads()) })
+	m.GaugeFunc("tally_cluster_candidate", "1 while this node is a candidate.", func() float64 { return metric.OneIf(n.raft.Role() == counter.RoleCandidate) })
+	m.GaugeFunc("tally_cluster_term", "The current Raft term.", func() float64 { return float64(n.raft.CurrentTerm()) })
+	m.GaugeFunc("tally_cluster_last_index", "The last index of the log.", func() float64 { return float64(n.raft.LastIndex()) })
+	m.GaugeFunc("tally_cluster_commit_index", "The last index known to be committed.", func() float64 { return float64(n.raft.CommitIndex()) })
+	m.GaugeFunc("tally_cluster_members", "Members of the Raft configuration.", func() float64 { return float64(len(n.raft.Servers())) })
+	m.GaugeFunc("tally_cluster_proposals_waiting", "Commands that wait for the log.", func() float64 { return float64(n.proposer.Unanswered.Load()) })
+	m.GaugeFunc("tally_cluster_clock_skew_seconds", "How far this node's wall clock is ahead of the median of the voters'.", func() float64 { return n.clock.OwnSkew().Seconds() })
+	m.GaugeFunc("tally_cluster_log_time_ahead_seconds", "How far log time is ahead of the median of the voters' clocks. It is behind while there are no changes.",
+		func() float64 { return float64(n.machine.TimeMs()-n.clock.AgreedMs()) / 1000 })
+	m.GaugeFunc("tally_cluster_disk_reserve_bytes", "The setting --disk-reserve-bytes, for tally_storage_free_bytes.", func() float64 { return float64(n.config.DiskReserveBytes) })
+	m.GaugeFunc("tally_cluster_state_max_bytes", "The setting --state-bytes-max, for tally_fsm_bytes. 0 is no limit.", func() float64 { return float64(n.config.StateBytesMax) })
+	m.GaugeFunc("tally_cluster_ready", "1 while GET /readyz succeeds.", func() float64 { return metric.OneIf(n.IsReady()) })
+	m.GaugeFunc("tally_cluster_caught_up", "1 while this node can serve linearizable reads.", func() float64 { return metric.OneIf(n.caughtUp.Load()) })
+	return m.Register(registerer)
 }
 
 // observe updates the metrics with the answers of the other members.
@@ -114,10 +79,10 @@ func (m *metrics) observe(view status.View) {
 	m.members = slices.DeleteFunc(slices.Clone(self.Members), func(id string) bool { return id == self.ID })
 	for _, id := range m.members {
 		answer, answered := view.Answers[id]
-		m.reachable.WithLabelValues(id).Set(oneIf(answered))
+		m.reachable.WithLabelValues(id).Set(metric.OneIf(answered))
 		if answered {
 			m.appliedBy[id] = answer.AppliedIndex
-			m.diverged.WithLabelValues(id).Set(oneIf(diverged(self, answer)))
+			m.diverged.WithLabelValues(id).Set(metric.OneIf(diverged(self, answer)))
 		}
 		if applied, known := m.appliedBy[id]; known {
 			m.behind.WithLabelValues(id).Set(float64(self.CommitIndex - min(applied, self.CommitIndex)))

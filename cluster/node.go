@@ -81,7 +81,7 @@ func Open(config Config) (_ *Node, err error) {
 	if err := n.openRaft(); err != nil {
 		return nil, errors.Join(err, n.port.Close())
 	}
-	if err = n.data.CheckRestored(); err == nil && config.Registerer != nil {
+	if err = n.data.CheckRestored(); err == nil {
 		err = n.metrics.register(n, config.Registerer)
 	}
 	if err != nil {

@@ -13,7 +13,6 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/labstack/echo/v4"
-	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"tally/counter"
@@ -21,6 +20,7 @@ import (
 	"tally/httpapi/internal/watching"
 	"tally/identity"
 	"tally/internal/hint"
+	"tally/internal/metric"
 	"tally/service"
 )
 
@@ -59,9 +59,10 @@ func New(config Config) (*Handler, error) {
 			return nil, err
 		}
 	}
-	var watchMetrics []prometheus.Collector
-	h.watching, watchMetrics = watching.NewServer(watching.Config{Service: h.service, Interval: config.WatchInterval, ClusterID: config.ClusterID, Authenticate: h.config.Authenticate})
-	if h.metrics, err = newMetrics(config.Registerer, h.service.Bodies, watchMetrics); err != nil {
+	var set metric.Set
+	h.metrics = newMetrics(&set, h.service.Bodies)
+	h.watching = watching.NewServer(&set, watching.Config{Service: h.service, Interval: config.WatchInterval, ClusterID: config.ClusterID, Authenticate: h.config.Authenticate})
+	if err := set.Register(config.Registerer); err != nil {
 		return nil, err
 	}
 	if config.Gatherer != nil {
@@ -71,9 +72,7 @@ func New(config Config) (*Handler, error) {
 			ErrorLog:      config.Logger.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Error}),
 		})
 	}
-	h.calls.New = func() any {
-		return &call{handler: h, body: new(decode.Body)}
-	}
+	h.calls.New = func() any { return &call{handler: h, body: new(decode.Body)} }
 	h.echo = echo.New()
 	h.echo.IPExtractor = echo.ExtractIPDirect()
 	h.echo.HTTPErrorHandler = h.serveUnrouted

@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"tally/internal/metric"
 	"tally/service"
 )
 
@@ -19,39 +20,14 @@ type metrics struct {
 	backedUp prometheus.Gauge
 }
 
-func newMetrics(registerer prometheus.Registerer, bodies *service.Budget, others []prometheus.Collector) (*metrics, error) {
-	m := &metrics{
-		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "tally_http_requests_total",
-			Help: "Requests answered, by route, method and status.",
-		}, []string{"route", "method", "status"}),
-		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name:    "tally_http_request_seconds",
-			Help:    "Time from the end of the request header to the end of the reply, without watches.",
-			Buckets: []float64{0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1, 5},
-		}, []string{"route"}),
-		inFlight: prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: "tally_http_requests_in_flight",
-			Help: "Requests in progress, without watches that wait for events.",
-		}),
-		backedUp: prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: "tally_http_last_backup_time_seconds",
-			Help: "When this node last sent a complete backup, as Unix time. 0 if it has not since its start. The client may have failed to save it.",
-		}),
+func newMetrics(set *metric.Set, bodies *service.Budget) *metrics {
+	set.GaugeFunc("tally_http_body_bytes", "Bytes of bodies over 4 KiB whose requests are in progress.", func() float64 { return float64(bodies.Total()) })
+	return &metrics{
+		requests: set.Counters("tally_http_requests_total", "Requests answered, by route, method and status.", "route", "method", "status"),
+		seconds:  set.Histograms("tally_http_request_seconds", "Time from the end of the request header to the end of the reply, without watches.", []float64{0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1, 5}, "route"),
+		inFlight: set.Gauges("tally_http_requests_in_flight", "Requests in progress, without watches that wait for events.").WithLabelValues(),
+		backedUp: set.Gauges("tally_http_last_backup_time_seconds", "When this node last sent a complete backup, as Unix time. 0 if it has not since its start. The client may have failed to save it.").WithLabelValues(),
 	}
-	bodyBytes := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "tally_http_body_bytes",
-		Help: "Bytes of bodies over 4 KiB whose requests are in progress.",
-	}, func() float64 { return float64(bodies.Total()) })
-	if registerer == nil {
-		return m, nil
-	}
-	for _, collector := range append(others, m.requests, m.seconds, m.inFlight, m.backedUp, bodyBytes) {
-		if err := registerer.Register(collector); err != nil {
-			return nil, err
-		}
-	}
-	return m, nil
 }
 
 // routeMetrics are the metrics of one route.

@@ -3,7 +3,6 @@ package httpapi
 import (
 	"bytes"
 	"context"
-	"crypto/tls"
 	"errors"
 	"log"
 	"net"
@@ -100,10 +99,7 @@ func (s *Server) accept() error {
 	watching.Go(func() { s.tls.Watch(ctx, func() {}) })
 	defer watching.Wait()
 	defer cancel()
-	s.http.TLSConfig = &tls.Config{
-		MinVersion:     tls.VersionTLS12,
-		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return s.tls.Current().Certificate, nil },
-	}
+	s.http.TLSConfig = s.tls.ForClients()
 	return s.http.ServeTLS(s.listener, "", "")
 }
 

@@ -5,41 +5,33 @@ import (
 	"errors"
 	"time"
 
+	"tally/internal/metric"
+
 	"github.com/prometheus/client_golang/prometheus"
 )
 
 // metrics are the metrics of a port.
 type metrics struct {
+	metric.Set
 	connections    *prometheus.GaugeVec   // by kind
 	bytes          *prometheus.CounterVec // by kind, direction
 	refused        *prometheus.CounterVec // by direction, reason
 	calls          *prometheus.CounterVec // by outcome
-	callSeconds    prometheus.Histogram
-	framesPerWrite prometheus.Histogram
-	tls            []prometheus.Collector // certificate metrics; empty without TLS
+	callSeconds    prometheus.Observer
+	framesPerWrite prometheus.Observer
 
 	// The counters of calls, by outcome.
 	ok, notSent, refusedCalls, broken, expired prometheus.Counter
 }
 
 func newMetrics() *metrics {
-	opts := func(name, help string) prometheus.Opts {
-		return prometheus.Opts{Namespace: "tally", Subsystem: "peer", Name: name, Help: help}
-	}
-	m := &metrics{
-		connections: prometheus.NewGaugeVec(prometheus.GaugeOpts(opts("connections",
-			"Open connections from and to other nodes, by kind (raft, entries, calls).")), []string{"kind"}),
-		bytes: prometheus.NewCounterVec(prometheus.CounterOpts(opts("bytes_total",
-			"Bytes received (in) and sent (out) after the hellos, by kind.")), []string{"kind", "direction"}),
-		refused: prometheus.NewCounterVec(prometheus.CounterOpts(opts("handshakes_refused_total",
-			"Connections that ended before both nodes had accepted each other, by direction (in, out) and reason.")), []string{"direction", "reason"}),
-		calls: prometheus.NewCounterVec(prometheus.CounterOpts(opts("calls_total",
-			"Calls to other nodes, by outcome: ok; not_sent and refused (without effect); broken and expired (effect unknown).")), []string{"outcome"}),
-		callSeconds: prometheus.NewHistogram(prometheus.HistogramOpts{Namespace: "tally", Subsystem: "peer", Name: "call_seconds",
-			Help: "Latency of calls to other nodes that got a reply.", Buckets: prometheus.ExponentialBuckets(0.0001, 2, 16)}),
-		framesPerWrite: prometheus.NewHistogram(prometheus.HistogramOpts{Namespace: "tally", Subsystem: "peer", Name: "frames_per_write",
-			Help: "Number of requests or replies in one write.", Buckets: prometheus.ExponentialBuckets(1, 2, 11)}),
-	}
+	m := new(metrics)
+	m.connections = m.Gauges("tally_peer_connections", "Open connections from and to other nodes, by kind (raft, entries, calls).", "kind")
+	m.bytes = m.Counters("tally_peer_bytes_total", "Bytes received (in) and sent (out) after the hellos, by kind.", "kind", "direction")
+	m.refused = m.Counters("tally_peer_handshakes_refused_total", "Connections that ended before both nodes had accepted each other, by direction (in, out) and reason.", "direction", "reason")
+	m.calls = m.Counters("tally_peer_calls_total", "Calls to other nodes, by outcome: ok; not_sent and refused (without effect); broken and expired (effect unknown).", "outcome")
+	m.callSeconds = m.Histograms("tally_peer_call_seconds", "Latency of calls to other nodes that got a reply.", prometheus.ExponentialBuckets(0.0001, 2, 16)).WithLabelValues()
+	m.framesPerWrite = m.Histograms("tally_peer_frames_per_write", "Number of requests or replies in one write.", prometheus.ExponentialBuckets(1, 2, 11)).WithLabelValues()
 	for _, class := range refusals() {
 		m.refused.WithLabelValues("in", string(class))
 		m.refused.WithLabelValues("out", string(class))
@@ -47,15 +39,6 @@ func newMetrics() *metrics {
 	m.ok, m.notSent, m.refusedCalls = m.calls.WithLabelValues("ok"), m.calls.WithLabelValues("not_sent"), m.calls.WithLabelValues("refused")
 	m.broken, m.expired = m.calls.WithLabelValues("broken"), m.calls.WithLabelValues("expired")
 	return m
-}
-
-func (m *metrics) register(registerer prometheus.Registerer) error {
-	for _, c := range append([]prometheus.Collector{m.connections, m.bytes, m.refused, m.calls, m.callSeconds, m.framesPerWrite}, m.tls...) {
-		if err := registerer.Register(c); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // called counts a call that has ended.

@@ -103,15 +103,13 @@ func Open(config Config) (*Port, error) {
 		if p.keyring, err = tlsfiles.Open(config.TLS, checkNode(config.TLS, config.NodeID), p.logger); err != nil {
 			return nil, fmt.Errorf("peer TLS: %w", err)
 		}
-		p.metrics.tls = p.keyring.Collectors("peer")
+		p.metrics.Set = append(p.metrics.Set, p.keyring.Collectors("peer")...)
 	}
 	if p.listener, err = config.Network.Listen(config.ListenAddr); err != nil {
 		return nil, fmt.Errorf("peer: cannot listen: %w", err)
 	}
-	if config.Registerer != nil {
-		if err := p.metrics.register(config.Registerer); err != nil {
-			return nil, errors.Join(fmt.Errorf("peer: cannot register metrics: %w", err), p.listener.Close())
-		}
+	if err := p.metrics.Register(config.Registerer); err != nil {
+		return nil, errors.Join(fmt.Errorf("peer: cannot register metrics: %w", err), p.listener.Close())
 	}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	if p.keyring != nil {

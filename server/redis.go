@@ -1,7 +1,6 @@
 package server
 
 import (
-	"crypto/tls"
 	"fmt"
 	"net"
 	"strings"
@@ -29,10 +28,7 @@ func (n *Node) openRedis(listener net.Listener, certificate *tlsfiles.Keyring) {
 		}
 	}
 	if certificate != nil {
-		config.TLS = &tls.Config{
-			MinVersion:     tls.VersionTLS12,
-			GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return certificate.Current().Certificate, nil },
-		}
+		config.TLS = certificate.ForClients()
 	}
 	n.redis = redisapi.Open(config)
 	n.serving.Go(func() {

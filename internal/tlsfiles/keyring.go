@@ -2,9 +2,12 @@ package tlsfiles
 
 import (
 	"context"
+	"crypto/tls"
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"tally/internal/metric"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
@@ -48,6 +51,12 @@ func (k *Keyring) load() (*Credentials, error) {
 
 // Current returns the newest credentials that can be used.
 func (k *Keyring) Current() *Credentials { return k.current.Load() }
+
+// ForClients returns the TLS configuration of a port for clients.
+func (k *Keyring) ForClients() *tls.Config {
+	current := func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return k.Current().Certificate, nil }
+	return &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: current}
+}
 
 // Reload makes Watch check the files now.
 func (k *Keyring) Reload() {
@@ -112,18 +121,9 @@ func (k *Keyring) Collectors(subsystem string) []prometheus.Collector {
 			ConstLabels: prometheus.Labels{"certificate": certificate},
 		}, func() float64 { return time.Until(end(k.Current())).Seconds() })
 	}
-	collectors := []prometheus.Collector{
-		expiry("node", (*Credentials).Expires),
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Namespace: "tally", Subsystem: subsystem, Name: "tls_files_broken",
-			Help: "1 while the TLS files have changed and cannot be used, so that the node keeps the old certificates.",
-		}, func() float64 {
-			if k.broken.Load() {
-				return 1
-			}
-			return 0
-		}),
-	}
+	collectors := metric.Set{expiry("node", (*Credentials).Expires)}
+	collectors.GaugeFunc("tally_"+subsystem+"_tls_files_broken", "1 while the TLS files have changed and cannot be used, so that the node keeps the old certificates.",
+		func() float64 { return metric.OneIf(k.broken.Load()) })
 	if k.files.CA != "" {
 		collectors = append(collectors, expiry("ca", func(c *Credentials) time.Time { return c.caExpires }))
 	}

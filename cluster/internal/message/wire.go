@@ -102,11 +102,11 @@ func appendResult(dst []byte, result *counter.Result) []byte {
 			flagIf(o.Created > 0, outcomeHasCreated) |
 			flagIf(o.Refused != nil, outcomeRefused) |
 			flagIf(i == 0 && result.Replayed, outcomeReplayed)
-		dst = appendText(dst, o.Group)
+		dst = wire.AppendText(dst, o.Group)
 		dst = append(dst, flags)
 		dst = binary.AppendUvarint(dst, uint64(len(o.Counters)))
 		for _, c := range o.Counters {
-			dst = appendText(dst, c.Key)
+			dst = wire.AppendText(dst, c.Key)
 			dst = binary.AppendVarint(dst, c.Value)
 			if o.Applied != nil {
 				dst = binary.AppendVarint(dst, o.Applied[c.Key])
@@ -117,10 +117,10 @@ func appendResult(dst []byte, result *counter.Result) []byte {
 		}
 		dst = binary.AppendUvarint(dst, uint64(len(o.Deleted)+o.DeletedCount+o.EndedHolds+o.Created)) // at most one term is nonzero
 		for _, key := range o.Deleted {
-			dst = appendText(dst, key)
+			dst = wire.AppendText(dst, key)
 		}
 		if o.Refused != nil {
-			dst = appendText(dst, string(ToJSON(o.Refused)))
+			dst = wire.AppendText(dst, string(ToJSON(o.Refused)))
 		}
 	}
 	return dst
@@ -156,7 +156,7 @@ func ReplyEmpty(call *peer.Call, refusal *counter.Error) {
 }
 
 func appendQuota(dst []byte, quota *counter.Quota) []byte {
-	dst = appendText(dst, quota.Name)
+	dst = wire.AppendText(dst, quota.Name)
 	dst = binary.AppendUvarint(dst, uint64(quota.CallsMax))
 	dst = binary.AppendUvarint(dst, uint64(quota.Window/time.Second))
 	dst = binary.AppendUvarint(dst, uint64(quota.Remaining))
@@ -169,7 +169,7 @@ func AppendUsers(dst []byte, users []string) []byte {
 	}
 	dst = binary.AppendUvarint(dst, uint64(len(users)))
 	for _, user := range users {
-		dst = appendText(dst, user)
+		dst = wire.AppendText(dst, user)
 	}
 	return dst
 }
@@ -185,11 +185,6 @@ func AppendReadIndex(dst []byte, index uint64, verdicts []limits.Verdict) []byte
 		dst = appendQuota(append(dst, flagIf(verdicts[i].OK, 1)), &verdicts[i].Quota)
 	}
 	return dst
-}
-
-func appendText(dst []byte, text string) []byte {
-	dst = binary.AppendUvarint(dst, uint64(len(text)))
-	return append(dst, text...)
 }
 
 // DecodeReply decodes the result of appendResult or AppendRefusal. It returns an error if

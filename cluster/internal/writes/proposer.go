@@ -39,7 +39,7 @@ type Config struct {
 // Metrics count what became of proposals.
 type Metrics struct {
 	Applied, Failed, Replayed, StateFull prometheus.Counter
-	CommitSeconds                        prometheus.Histogram
+	CommitSeconds                        prometheus.Observer
 }
 
 // Proposer puts commands into the log. It makes the only call of raft.Apply.

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"tally/identity"
+	"tally/internal/metric"
 	"tally/service"
 )
 
@@ -37,17 +38,14 @@ type watchMetrics struct {
 	replies prometheus.Counter
 }
 
-// NewServer returns a server and its metrics.
-func NewServer(config Config) (*Server, []prometheus.Collector) {
-	s := &Server{Config: config, dropped: prometheus.NewCounter(prometheus.CounterOpts{
-		Name: "tally_http_streams_dropped_total",
-		Help: "Streams closed because the client did not read.",
-	})}
+// NewServer returns a server, and adds its metrics to set.
+func NewServer(set *metric.Set, config Config) *Server {
+	s := &Server{Config: config, dropped: set.Counter("tally_http_streams_dropped_total", "Streams closed because the client did not read.")}
 	s.buffers.New = func() any { return new([]byte) }
-	open := prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "tally_http_watches_open", Help: "Open watches, by form (poll or stream)."}, []string{"form"})
-	replies := prometheus.NewCounterVec(prometheus.CounterOpts{Name: "tally_http_watch_replies_total", Help: "Replies with events, by form. A stream has many."}, []string{"form"})
+	open := set.Gauges("tally_http_watches_open", "Open watches, by form (poll or stream).", "form")
+	replies := set.Counters("tally_http_watch_replies_total", "Replies with events, by form. A stream has many.", "form")
 	for form, figures := range map[string]*watchMetrics{"poll": &s.polls, "stream": &s.streams} {
 		*figures = watchMetrics{open: open.WithLabelValues(form), replies: replies.WithLabelValues(form)}
 	}
-	return s, []prometheus.Collector{open, replies, s.dropped}
+	return s
 }
