@@ -58,7 +58,7 @@ func (n *Node) Holds(ctx context.Context, caller counter.Caller, group, after st
 	return page, nil
 }
 
-// AdmitRead counts a read against the call limit, and waits until the local state is recent enough
+// admitRead counts a read against the call limit, and waits until the local state is recent enough
 // to serve the read.
 func (n *Node) admitRead(ctx context.Context, caller counter.Caller, stale bool) (*counter.Quota, *counter.Error) {
 	if !stale {

@@ -11,10 +11,9 @@ import (
 const (
 	bodyBytesMax  = 64 << 10
 	batchBytesMax = 1 << 20 // of batches and of watches
+	// A body larger than smallBodyBytes counts towards a budget until the request is answered.
+	smallBodyBytes = 4 << 10
 )
-
-// A body larger than smallBodyBytes counts towards a budget until the request is answered.
-const smallBodyBytes = 4 << 10
 
 // readBody reads the body. It fails if the route requires one and there is none, or if the route
 // takes none and there is one.

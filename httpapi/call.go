@@ -34,7 +34,7 @@ type call struct {
 	idempotencyKey string
 	query          query
 	body           *decode.Body
-	bodyBytes      int64 // bytes taken from service.Budgets.Bodies for a large body
+	bodyBytes      int64 // bytes taken from Service.Bodies for a large body
 
 	// The reply.
 	out    []byte
@@ -114,23 +114,12 @@ func (c *call) run(ec echo.Context) *counter.Error {
 
 // identifyRequest takes the request ID from the client if it is valid, or makes one.
 func (c *call) identifyRequest() {
-	if ids := c.r.Header["X-Request-Id"]; len(ids) == 1 && validRequestID(ids[0]) {
+	if ids := c.r.Header["X-Request-Id"]; len(ids) == 1 && ids[0] != "" && service.ValidRequestID(ids[0]) {
 		c.caller.RequestID = ids[0]
 	} else {
 		c.caller.RequestID = c.handler.requestIDPrefix + strconv.FormatUint(c.handler.requestIDs.Add(1), 10)
 	}
 	c.w.Header()["X-Request-Id"] = []string{c.caller.RequestID}
-}
-
-// validRequestID accepts visible ASCII only, so that an ID cannot break log lines
-// or headers.
-func validRequestID(id string) bool {
-	for i := range len(id) {
-		if id[i] <= ' ' || id[i] > '~' {
-			return false
-		}
-	}
-	return id != "" && len(id) <= counter.RequestIDBytesMax
 }
 
 func (c *call) authenticate() (identity.Principal, error) {

@@ -11,9 +11,7 @@ import (
 
 // The routes that show or change the cluster.
 
-func (c *call) readCluster() *counter.Error {
-	return c.replyCluster(Backend.Cluster)
-}
+func (c *call) readCluster() *counter.Error { return c.replyCluster(Backend.Cluster) }
 
 func (c *call) addMember() *counter.Error {
 	member, err := c.body.MemberBody()

@@ -41,17 +41,13 @@ func setBusy(r *http.Request, busy bool) {
 	}
 }
 
-func newConnections(max int) *connections {
-	return &connections{connlimit.NewSet(max, "tally_http_connections_evicted_total")}
-}
-
 // opened is the http.Server.ConnContext of the server.
-func (c *connections) opened(ctx context.Context, conn net.Conn) context.Context {
+func (c connections) opened(ctx context.Context, conn net.Conn) context.Context {
 	return context.WithValue(ctx, connectionKey{}, &connection{Conn: c.Add(conn, 0)})
 }
 
 // stateChanged is the http.Server.ConnState of the server.
-func (c *connections) stateChanged(conn net.Conn, state http.ConnState) {
+func (c connections) stateChanged(conn net.Conn, state http.ConnState) {
 	if state == http.StateClosed || state == http.StateHijacked {
 		c.Remove(conn)
 		return
@@ -61,7 +57,7 @@ func (c *connections) stateChanged(conn net.Conn, state http.ConnState) {
 
 // drain closes the idle connections. On the others, a write that is in progress must
 // complete within writeTimeout, so that a client that does not read delays nobody.
-func (c *connections) drain(writeTimeout time.Duration) {
+func (c connections) drain(writeTimeout time.Duration) {
 	for conn := range c.All {
 		if conn.Idle {
 			conn.Abort()
@@ -72,7 +68,7 @@ func (c *connections) drain(writeTimeout time.Duration) {
 }
 
 // endUnlessBusy closes all connections that are not busy, such as those with an unfinished body.
-func (c *connections) endUnlessBusy() {
+func (c connections) endUnlessBusy() {
 	for conn := range c.All {
 		if conn.Rank.Load() == 0 {
 			conn.Abort()

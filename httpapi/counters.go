@@ -20,12 +20,15 @@ func (c *call) readCounters() *counter.Error {
 		return err
 	}
 	c.w.Header()["Etag"] = []string{`"` + strconv.FormatUint(reading.ModRevision, 10) + `"`}
-	c.out = encode.AppendReading(c.out, &reading, c.query.quoted)
+	c.out = encode.AppendReading(c.out, &reading, false, c.query.quoted)
 	return c.replyJSON()
 }
 
 func (c *call) readCounter() *counter.Error {
 	c.w.Header().Add("Vary", "Accept")
+	if err := counter.CheckKey(c.key); err != nil {
+		return err.WithParam("key")
+	}
 	reading, err := c.Read(c.group, []string{c.key})
 	if err != nil {
 		return err
@@ -37,7 +40,7 @@ func (c *call) readCounter() *counter.Error {
 		c.out = strconv.AppendInt(c.out, reading.Counters[0].Value, 10)
 		return c.replyText(http.StatusOK)
 	}
-	c.out = encode.AppendCounterReading(c.out, &reading, c.query.quoted)
+	c.out = encode.AppendReading(c.out, &reading, true, c.query.quoted)
 	return c.replyJSON()
 }
 

@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"fmt"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -61,7 +60,8 @@ func New(config Config) (*Handler, error) {
 	}
 	var set metric.Set
 	h.metrics = newMetrics(&set, h.service.Bodies)
-	h.watching = watching.NewServer(&set, watching.Config{Service: h.service, Interval: config.WatchInterval, ClusterID: config.ClusterID, Authenticate: h.config.Authenticate})
+	h.watching = &watching.Server{Service: h.service, Interval: config.WatchInterval, ClusterID: config.ClusterID, Authenticate: h.config.Authenticate}
+	h.watching.Init(&set)
 	if err := set.Register(config.Registerer); err != nil {
 		return nil, err
 	}
@@ -181,11 +181,7 @@ func withRawPath(r *http.Request) *http.Request {
 	if raw == r.URL.Path {
 		return r
 	}
-	u := new(url.URL)
-	*u = *r.URL
-	u.RawPath = raw
-	routed := new(http.Request)
-	*routed = *r
-	routed.URL = u
-	return routed
+	routed, u := *r, *r.URL
+	routed.URL, u.RawPath = &u, raw
+	return &routed
 }

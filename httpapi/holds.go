@@ -39,8 +39,7 @@ func appendHolds(out []byte, page *counter.HoldPage, quoted bool) []byte {
 		if i > 0 {
 			out = append(out, ',')
 		}
-		out = append(out, `{"hold":`...)
-		out = encode.AppendString(out, h.ID)
+		out = encode.AppendString(append(out, `{"hold":`...), h.ID)
 		out = encode.AppendKeyValue(out, counter.Counter{Key: h.Key, Value: h.Amount}, quoted)
 		out = encode.AppendStringField(out, "expires", counter.TimeText(h.ExpiresMs))
 		out = append(out, '}')

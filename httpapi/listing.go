@@ -17,10 +17,7 @@ const (
 )
 
 func (c *call) listGroups() *counter.Error {
-	prefix := ""
-	if c.query.prefix != nil {
-		prefix = *c.query.prefix
-	}
+	prefix := *cmp.Or(c.query.prefix, new(""))
 	after, err := c.pageBefore(isGroup)
 	if err != nil {
 		return err
@@ -64,8 +61,7 @@ func (c *call) deleteGroups() *counter.Error {
 		return err
 	}
 	encode.SetQuota(c.w.Header(), quota)
-	c.out = append(c.out, `{"revision":`...)
-	c.out = strconv.AppendUint(c.out, page.Revision, 10)
+	c.out = strconv.AppendUint(append(c.out, `{"revision":`...), page.Revision, 10)
 	c.out = encode.AppendNumberField(c.out, "deletedGroups", len(page.Groups))
 	c.out = append(appendNext(c.out, &page), "}\n"...)
 	return c.replyJSON()
@@ -88,15 +84,13 @@ func (c *call) deletedPrefix() (string, *counter.Error) {
 
 // appendGroups appends {"revision","groups","next"}. "next" is absent if there are no more.
 func appendGroups(out []byte, page *counter.GroupPage, quoted bool) []byte {
-	out = append(out, `{"revision":`...)
-	out = strconv.AppendUint(out, page.Revision, 10)
+	out = strconv.AppendUint(append(out, `{"revision":`...), page.Revision, 10)
 	out = append(out, `,"groups":[`...)
 	for i, g := range page.Groups {
 		if i > 0 {
 			out = append(out, ',')
 		}
-		out = append(out, `{"group":`...)
-		out = encode.AppendString(out, g.Group)
+		out = encode.AppendString(append(out, `{"group":`...), g.Group)
 		out = encode.AppendNumberField(out, "size", g.Size)
 		out = encode.AppendNumberField(out, "modRevision", g.ModRevision)
 		if g.Counters != nil {

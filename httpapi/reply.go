@@ -62,7 +62,7 @@ func (c *call) replyError(e *counter.Error) {
 	case http.StatusUnauthorized:
 		header["Www-Authenticate"] = []string{identity.Challenge(c.r.Header)}
 	}
-	encode.SetQuota(c.w.Header(), e.Quota)
+	encode.SetQuota(header, e.Quota)
 	if e.Replayed {
 		header["Idempotent-Replayed"] = []string{"true"}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"tally/internal/connlimit"
 	"tally/internal/tlsfiles"
 )
 
@@ -47,7 +48,7 @@ type ServerConfig struct {
 type Server struct {
 	http        *http.Server
 	listener    net.Listener
-	connections *connections
+	connections connections
 	tls         *tlsfiles.Keyring // nil without TLS
 	done        chan struct{}     // closed when accepting has ended
 	err         error             // why it ended, nil after Shutdown or Close; read it after done
@@ -58,7 +59,8 @@ func Open(config ServerConfig) *Server {
 	if config.Logger == nil {
 		config.Logger = hclog.NewNullLogger()
 	}
-	s := &Server{listener: config.Listener, connections: newConnections(config.ConnectionsMax), tls: config.TLS, done: make(chan struct{})}
+	open := connlimit.NewSet(config.ConnectionsMax, "tally_http_connections_evicted_total")
+	s := &Server{listener: config.Listener, connections: connections{open}, tls: config.TLS, done: make(chan struct{})}
 	if config.Registerer != nil {
 		config.Registerer.MustRegister(s.connections.Evictions)
 		if s.tls != nil {

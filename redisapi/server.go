@@ -3,7 +3,6 @@ package redisapi
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"maps"
 	"net"
 	"slices"
@@ -27,16 +26,13 @@ type Backend interface {
 	List(ctx context.Context, prefix, after string, limit int, counters bool) (counter.GroupPage, error)
 }
 
-// serviceBackend adds the methods of service.Backend that no command uses.
-type serviceBackend struct{ Backend }
-
-func (serviceBackend) Read(context.Context, counter.Caller, string, []string, bool) (counter.Reading, error) {
-	return counter.Reading{}, errors.ErrUnsupported
+// serviceBackend makes a Backend a service.Backend. No command calls the methods that it lacks.
+type serviceBackend struct {
+	Backend
+	unused
 }
 
-func (serviceBackend) Holds(context.Context, counter.Caller, string, string, int) (counter.HoldPage, error) {
-	return counter.HoldPage{}, errors.ErrUnsupported
-}
+type unused struct{ service.Backend }
 
 // Config is what a Server needs. All fields are required unless their comment says otherwise.
 type Config struct {
@@ -87,7 +83,7 @@ type Server struct {
 func Open(config Config) *Server {
 	if config.Service == nil {
 		config.Service = service.New(service.Config{
-			Backend: serviceBackend{config.Backend}, Refuse: config.CheckGroup,
+			Backend: serviceBackend{Backend: config.Backend}, Refuse: config.CheckGroup,
 			UserOperationsMax: config.UserOperationsMax, RequestTimeout: config.RequestTimeout, Logger: config.Logger,
 		})
 	}

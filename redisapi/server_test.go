@@ -275,7 +275,7 @@ func TestReadsSeeWholeTransactions(t *testing.T) {
 	}
 }
 
-func TestOnce(t *testing.T) {
+func TestTallyOnce(t *testing.T) {
 	id := newUUIDv7()
 	addr, _ := start(t, newMemory())
 	c := dial(t, addr)

@@ -151,8 +151,7 @@ func (p *pipeline) ping(a []string) error {
 
 // setName names the connection. The name is recorded as the request ID of its changes.
 func (p *pipeline) setName(name string) error {
-	unusual := func(r rune) bool { return r <= ' ' || r > '~' }
-	if len(name) > counter.RequestIDBytesMax || strings.ContainsFunc(name, unusual) {
+	if !service.ValidRequestID(name) {
 		return fmt.Errorf("a name has at most %d visible ASCII characters and no spaces", counter.RequestIDBytesMax)
 	}
 	p.caller.RequestID = strings.Clone(name)

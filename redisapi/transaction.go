@@ -18,7 +18,7 @@ type transaction struct {
 
 	caller service.Caller // the sender of MULTI; the session forgets it when the token expires
 	bytes  int64          // memory of changes
-	taken  int64          // bytes reserved in service.Budgets.Transactions
+	taken  int64          // bytes reserved in Service.Transactions
 }
 
 func (t *transaction) add(p *pipeline, c change) {

@@ -1,10 +1,7 @@
 package server
 
 import (
-	"context"
-
 	"tally/cluster"
-	"tally/counter"
 	"tally/fsm"
 	"tally/httpapi"
 )
@@ -23,12 +20,11 @@ func between[T any](wrap func(T) T, part T) T {
 	return wrap(part)
 }
 
-// hookedBackend is a backend that Between may have wrapped, with the method that it lacks.
+// hookedBackend is a backend that Between may have wrapped. Methods that httpapi.Backend lacks come
+// from the node, because it is embedded deeper.
 type hookedBackend struct {
 	httpapi.Backend
-	node *cluster.Node
+	unhooked
 }
 
-func (b hookedBackend) ReadGroups(ctx context.Context, caller counter.Caller, groups, keys []string, stale bool) ([]counter.Reading, error) {
-	return b.node.ReadGroups(ctx, caller, groups, keys, stale)
-}
+type unhooked struct{ *cluster.Node }

@@ -229,7 +229,7 @@ func (n *Node) serve(listener, redis net.Listener) error {
 	n.callers.Store(callers)
 	backend := between(n.config.Between.Backend, httpapi.Backend(n.cluster))
 	n.service = service.New(service.Config{
-		Backend:           hookedBackend{backend, n.cluster},
+		Backend:           hookedBackend{backend, unhooked{n.cluster}},
 		Hub:               n.hub,
 		RequestTimeout:    n.config.RequestTimeout,
 		Refuse:            service.RefuseGroups(n.config.RefuseGroups),

@@ -10,8 +10,8 @@ import (
 // callers authenticate clients. They use the keys in the key files, so
 // Reload replaces them together.
 type callers struct {
-	tokens  *identity.Verifier                           // nil for IdentityNone
-	byQuery func(url.Values) (identity.Principal, error) // nil without UserSigs
+	tokens   *identity.Verifier        // nil for IdentityNone
+	userSigs *identity.UserSigVerifier // nil without UserSigs
 }
 
 func (c *Config) readCallers() (*callers, error) {
@@ -19,8 +19,8 @@ func (c *Config) readCallers() (*callers, error) {
 	if err != nil {
 		return nil, err
 	}
-	byQuery, err := c.authenticateOriginal()
-	return &callers{tokens, byQuery}, err
+	userSigs, err := c.userSigVerifier()
+	return &callers{tokens, userSigs}, err
 }
 
 // authenticate returns a function that always uses the current keys. It is nil for IdentityNone.
@@ -35,10 +35,12 @@ func (n *Node) authenticate() func(http.Header) (identity.Principal, error) {
 
 // authenticateOriginal is like authenticate, but for the API compatible with Tencent Cloud Chat.
 func (n *Node) authenticateOriginal() func(url.Values) (identity.Principal, error) {
-	if n.callers.Load().byQuery == nil {
+	if n.callers.Load().userSigs == nil {
 		return nil
 	}
-	return func(query url.Values) (identity.Principal, error) { return n.callers.Load().byQuery(query) }
+	return func(query url.Values) (identity.Principal, error) {
+		return n.callers.Load().userSigs.Authenticate(query)
+	}
 }
 
 // Reload reads the files with certificates and keys again. It ends watches whose tokens are no

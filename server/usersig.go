@@ -3,7 +3,6 @@ package server
 import (
 	"errors"
 	"fmt"
-	"net/url"
 
 	"tally/identity"
 )
@@ -16,13 +15,13 @@ func (c *Config) validateUserSig() error {
 	if c.UserSigKeyFile != "" && len(c.UserSigAdmins) == 0 {
 		return errors.New("usersig-admins is empty, so no UserSig would be accepted; name at least one user")
 	}
-	_, err := c.authenticateOriginal()
+	_, err := c.userSigVerifier()
 	return err
 }
 
-// authenticateOriginal returns the function that authenticates clients of the API
-// compatible with Tencent Cloud Chat by their UserSig, or nil if that is not configured.
-func (c *Config) authenticateOriginal() (func(url.Values) (identity.Principal, error), error) {
+// userSigVerifier returns the verifier for clients of the API compatible with Tencent Cloud Chat,
+// or nil if that is not configured.
+func (c *Config) userSigVerifier() (*identity.UserSigVerifier, error) {
 	if c.UserSigKeyFile == "" {
 		return nil, nil
 	}
@@ -30,9 +29,5 @@ func (c *Config) authenticateOriginal() (func(url.Values) (identity.Principal, e
 	if err != nil {
 		return nil, fmt.Errorf("UserSig key: %w", err)
 	}
-	verifier, err := identity.NewUserSigVerifier(identity.UserSigConfig{Key: key, AppID: c.SDKAppID, Admins: c.UserSigAdmins, Now: c.Clock})
-	if err != nil {
-		return nil, err
-	}
-	return verifier.Authenticate, nil
+	return identity.NewUserSigVerifier(identity.UserSigConfig{Key: key, AppID: c.SDKAppID, Admins: c.UserSigAdmins, Now: c.Clock})
 }

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"fmt"
 	"sync"
 	"time"
 
@@ -17,26 +18,16 @@ const (
 	UserRepliesBytesMax = 32 << 20
 )
 
-// Budgets keep one caller from taking the resources that other callers of a node need.
-type Budgets struct {
-	Bodies       *Budget // bytes of large bodies
-	Transactions *Budget // bytes of large transactions
-	Replies      *Budget // bytes of large replies with events or holds
-	watchers     *Budget // watched groups
-}
-
-func newBudgets(userWatchersMax int) Budgets {
-	bodies := counter.Errorf(counter.Overloaded, "too many large bodies are being read or processed, of all callers or of yours; send it again later, or in smaller parts")
-	bodies.RetryAfter = time.Second
-	return Budgets{
-		Bodies: newBudget(requestsBytesMax, userRequestsBytesMax, bodies),
-		Transactions: newBudget(requestsBytesMax, userRequestsBytesMax,
-			counter.Errorf(counter.Overloaded, "too many large transactions are open, of all callers or of yours; send this one again later, or in smaller parts")),
-		Replies: newBudget(0, UserRepliesBytesMax,
-			counter.Errorf(counter.Overloaded, "you have too many large replies that are not read yet; read them first")),
-		watchers: newBudget(0, int64(userWatchersMax),
-			counter.Errorf(counter.TooManyWatchers, "a user may watch %d groups on one node (--user-watchers-max); end other watches, or try another node", userWatchersMax)),
-	}
+// makeBudgets creates the budgets, which keep one caller from taking what other callers need.
+func (s *Service) makeBudgets() {
+	s.Bodies = newBudget(requestsBytesMax, userRequestsBytesMax, counter.Overloaded,
+		"too many large bodies are being read or processed, of all callers or of yours; send it again later, or in smaller parts")
+	s.Bodies.refusal.RetryAfter = time.Second
+	s.Transactions = newBudget(requestsBytesMax, userRequestsBytesMax, counter.Overloaded,
+		"too many large transactions are open, of all callers or of yours; send this one again later, or in smaller parts")
+	s.Replies = newBudget(0, UserRepliesBytesMax, counter.Overloaded, "you have too many large replies that are not read yet; read them first")
+	s.watchers = newBudget(0, int64(s.config.UserWatchersMax), counter.TooManyWatchers,
+		fmt.Sprintf("a user may watch %d groups on one node (--user-watchers-max); end other watches, or try another node", s.config.UserWatchersMax))
 }
 
 // Budget divides a limited resource, such as memory, among callers. A rate-limited user gets at
@@ -50,8 +41,8 @@ type Budget struct {
 	users map[string]int64 // amount reserved by each rate-limited user
 }
 
-func newBudget(max, userMax int64, refusal *counter.Error) *Budget {
-	return &Budget{max: max, userMax: userMax, refusal: *refusal, users: make(map[string]int64)}
+func newBudget(max, userMax int64, code counter.Code, detail string) *Budget {
+	return &Budget{max: max, userMax: userMax, refusal: counter.Error{Code: code, Detail: detail}, users: make(map[string]int64)}
 }
 
 // Take reserves n units for the caller, or returns an error if that would exceed a limit.

@@ -66,17 +66,17 @@ func (s *Service) List(ctx context.Context, c *Caller, prefix, after string, lim
 }
 
 func (s *Service) checkRead(c *Caller, keys []string, groups ...string) *counter.Error {
-	for _, key := range keys {
-		if err := counter.CheckKey(key); err != nil {
-			return err.WithParam("key")
-		}
-	}
 	for _, group := range groups {
 		if err := s.CheckGroup(group); err != nil {
 			return err.WithParam("group")
 		}
 		if err := c.Principal.CheckGroup(identity.Read, group); err != nil {
 			return err
+		}
+	}
+	for _, key := range keys {
+		if err := counter.CheckKey(key); err != nil {
+			return err.WithParam("key")
 		}
 	}
 	return nil

@@ -1,8 +1,16 @@
+// Package service is the one door to a node. Every protocol decodes a request, calls a Service, and
+// encodes the answer. Only this package checks permissions and the limits of a request: the names,
+// the number of operations, the timeout, and the memory. It counts no calls, because the call limit
+// of a user spans the cluster; the Backend does that.
+//
+// There are no later checks: a node trusts the requests that other nodes forward.
 package service
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -22,7 +30,7 @@ type Backend interface {
 	Holds(ctx context.Context, caller counter.Caller, group, after string, limit int) (counter.HoldPage, error)
 }
 
-// Config is what a Service needs. Backend, RequestTimeout and Logger are required.
+// Config is what a Service needs. Backend, RequestTimeout, Refuse and Logger are required.
 type Config struct {
 	Backend Backend
 	// Hub provides the events for watches. Nil means that nothing can be watched.
@@ -42,17 +50,19 @@ type Config struct {
 // Service admits requests and passes them to the backend. It starts no goroutines and is safe for
 // concurrent use.
 type Service struct {
-	Budgets
+	// The bytes of large HTTP bodies, of large Redis transactions, and of large unread replies.
+	Bodies, Transactions, Replies *Budget
+
+	watchers   *Budget // watched groups
 	config     Config
 	keyChanges atomic.Uint64 // how often KeysChanged was called
 }
 
 // New returns a service.
 func New(config Config) *Service {
-	if config.Refuse == nil {
-		config.Refuse = func(string) *counter.Error { return nil }
-	}
-	return &Service{config: config, Budgets: newBudgets(config.UserWatchersMax)}
+	s := &Service{config: config}
+	s.makeBudgets()
+	return s
 }
 
 // Caller is the sender of a request.
@@ -64,6 +74,11 @@ type Caller struct {
 	Timeout time.Duration
 
 	keyChanges uint64 // Service.keyChanges, read before the caller was authenticated
+}
+
+// ValidRequestID accepts visible ASCII only, so that an ID cannot break log lines or headers.
+func ValidRequestID(id string) bool {
+	return len(id) <= counter.RequestIDBytesMax && !strings.ContainsFunc(id, func(r rune) bool { return r <= ' ' || r > '~' })
 }
 
 // UnderLimit reports whether the caller's calls are counted.
@@ -101,14 +116,12 @@ func Administer[T any](ctx context.Context, s *Service, c *Caller, action identi
 
 // limitTime limits how long the backend may take for a request.
 func (s *Service) limitTime(ctx context.Context, c *Caller) (context.Context, context.CancelFunc) {
-	timeout := s.config.RequestTimeout
-	if c.Timeout > 0 && c.UnderLimit() {
+	timeout := cmp.Or(c.Timeout, s.config.RequestTimeout)
+	if c.UnderLimit() {
 		// Otherwise a user could fill the queues with calls that end before the limit refuses them.
-		timeout = min(timeout, max(c.Timeout, counter.RefusalDelay))
-	} else if c.Timeout > 0 {
-		timeout = min(timeout, c.Timeout)
+		timeout = max(timeout, counter.RefusalDelay)
 	}
-	return context.WithTimeout(ctx, timeout)
+	return context.WithTimeout(ctx, min(timeout, s.config.RequestTimeout))
 }
 
 // Classify returns the *counter.Error in err, or nil if err is nil. Any other error is a bug in the

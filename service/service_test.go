@@ -21,7 +21,10 @@ type backend struct {
 	calls    int
 	stale    bool
 	timeout  time.Duration
-	outcomes int // added to the right number
+	outcomes int   // added to the right number
+	limit    int   // of the last listing
+	refusal  error // of reads
+	hub      *watch.Hub
 }
 
 func (b *backend) note(ctx context.Context, stale bool) {
@@ -36,7 +39,7 @@ func (b *backend) Propose(ctx context.Context, m *counter.Mutation) (counter.Res
 
 func (b *backend) Read(ctx context.Context, _ counter.Caller, _ string, _ []string, stale bool) (counter.Reading, error) {
 	b.note(ctx, stale)
-	return counter.Reading{}, nil
+	return counter.Reading{Quota: &counter.Quota{Remaining: 7}}, b.refusal
 }
 
 func (b *backend) ReadGroups(ctx context.Context, _ counter.Caller, _, _ []string, stale bool) ([]counter.Reading, error) {
@@ -44,7 +47,8 @@ func (b *backend) ReadGroups(ctx context.Context, _ counter.Caller, _, _ []strin
 	return nil, nil
 }
 
-func (b *backend) List(ctx context.Context, _, _ string, _ int, _ bool) (counter.GroupPage, error) {
+func (b *backend) List(ctx context.Context, _, _ string, limit int, _ bool) (counter.GroupPage, error) {
+	b.limit = limit
 	b.note(ctx, false)
 	return counter.GroupPage{}, nil
 }
@@ -57,10 +61,13 @@ func (b *backend) Holds(ctx context.Context, _ counter.Caller, _, _ string, _ in
 func open(t *testing.T, config service.Config) (*service.Service, *backend) {
 	b := new(backend)
 	config.Backend, config.RequestTimeout, config.Logger = b, time.Second, hclog.NewNullLogger()
+	config.Refuse = service.RefuseGroups([]string{"refused*"})
 	config.Hub = watch.Open(watch.Config{
-		State:  func(string, []string) counter.Reading { return counter.Reading{} },
-		Encode: func([]counter.Event) []byte { return nil },
+		BatchEventsMax: 1,
+		State:          func(string, []string) counter.Reading { return counter.Reading{} },
+		Encode:         func([]counter.Event) []byte { return nil },
 	})
+	b.hub = config.Hub
 	t.Cleanup(config.Hub.Close)
 	return service.New(config), b
 }
@@ -93,7 +100,7 @@ func wantCode(t *testing.T, err *counter.Error, code counter.Code) {
 // TestEveryRequestIsChecked: no method relies on a check of the protocol.
 func TestEveryRequestIsChecked(t *testing.T) {
 	ctx := t.Context()
-	s, b := open(t, service.Config{Refuse: service.RefuseGroups([]string{"refused*"})})
+	s, b := open(t, service.Config{})
 	requests := map[string]func(c *service.Caller, group string) *counter.Error{
 		"Change": func(c *service.Caller, g string) *counter.Error { return second(s.Change(ctx, c, increase("g", g))) },
 		"Read":   func(c *service.Caller, g string) *counter.Error { return second(s.Read(ctx, c, g, nil, false)) },
@@ -143,7 +150,11 @@ func TestEveryRequestIsChecked(t *testing.T) {
 }
 
 func TestOperationsOfUsersAreLimited(t *testing.T) {
-	s, _ := open(t, service.Config{UserOperationsMax: 2})
+	s, b := open(t, service.Config{UserOperationsMax: 2})
+	limited := &service.Caller{Principal: identity.Principal{User: "ann", Role: identity.RoleAdmin, Limited: true}}
+	if _, _, err := s.DeleteGroups(t.Context(), limited, "g", "", 10); err != nil || b.limit != 2 {
+		t.Errorf("a limited user may delete %d groups; error %v", b.limit, err)
+	}
 	wantCode(t, second(s.Change(t.Context(), user("ann"), increase("a", "b"))), "")
 	wantCode(t, second(s.Change(t.Context(), user("ann"), increase("a", "b", "c"))), counter.BodyTooLarge)
 	wantCode(t, second(s.Change(t.Context(), admin(), increase("a", "b", "c"))), "")
@@ -208,5 +219,31 @@ func TestBudgetIsDividedAmongUsers(t *testing.T) {
 	wantCode(t, s.Bodies.Take(user("bob"), 8*mib), "")
 	if got := s.Bodies.Total(); got != 64*mib {
 		t.Errorf("%d bytes are taken", got)
+	}
+}
+
+func TestRefusedWatchesKeepNothing(t *testing.T) {
+	s, b := open(t, service.Config{UserWatchersMax: 1})
+	b.hub.Restored(1)
+	for revision := range uint64(3) {
+		b.hub.Publish(revision+2, []counter.Event{{Revision: revision + 2, Kind: counter.Set, Group: "g", Key: "a"}})
+	}
+	start := func(immediate bool) (*service.Watch, *counter.Error) {
+		return s.Watch(t.Context(), user("ann"), &service.WatchRequest{Selections: []watch.Selection{{Group: "g"}}, After: 1, Immediate: immediate})
+	}
+	b.refusal = counter.Errorf(counter.RateLimited, "wait")
+	for _, immediate := range []bool{true, false} {
+		wantCode(t, second(start(immediate)), counter.RateLimited)
+	}
+	b.refusal = nil
+	w, err := start(true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantCode(t, second(start(true)), counter.TooManyWatchers)
+	w.Close()
+	b.hub.Close()
+	if _, err := start(true); err == nil || err.Quota == nil || err.Quota.Remaining != 7 {
+		t.Errorf("a counted watch that the hub refuses: %+v", err)
 	}
 }

@@ -38,7 +38,7 @@ type Watch struct {
 	authenticate func() (identity.Principal, error)
 	group        string // is read to count the watch
 	counted      bool
-	taken        int64 // from Budgets.watchers
+	taken        int64 // from Service.watchers
 }
 
 // CheckWatch returns an error unless the caller may watch the selections. A watch of a prefix

@@ -53,7 +53,7 @@ func (g *guard) do(op Operation, call func() error) error {
 		// The watchdog or another call has stopped the node in the meantime. Do not report success,
 		// or Raft would acknowledge the write.
 		return g.stop()
-	case err != nil && op.counted():
+	case err != nil && op.ofSnapshots(): // only their harmless errors are counted
 		g.metrics.failed(op)
 	}
 	return err

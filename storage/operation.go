@@ -113,6 +113,3 @@ func (op Operation) harmless(err error) bool {
 	}
 	return false
 }
-
-// counted reports whether harmless errors of the operation are counted in metrics.
-func (op Operation) counted() bool { return op.ofSnapshots() }

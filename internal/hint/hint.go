@@ -2,7 +2,6 @@
 package hint
 
 import (
-	"slices"
 	"strconv"
 	"strings"
 )
@@ -55,7 +54,7 @@ func distance(a, b string) int {
 				change++
 			}
 			diagonal = row[j+1]
-			row[j+1] = slices.Min([]int{change, row[j] + 1, row[j+1] + 1})
+			row[j+1] = min(change, row[j]+1, row[j+1]+1)
 		}
 	}
 	return row[len(b)]

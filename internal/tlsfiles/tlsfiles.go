@@ -89,7 +89,7 @@ func (f Files) Load() (*Credentials, error) {
 	if f.CA == "" {
 		return c, nil
 	}
-	chain, err := parseChain(certificate.Certificate)
+	chain, err := x509.ParseCertificates(bytes.Join(certificate.Certificate, nil))
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", f.Cert, err)
 	}
@@ -131,17 +131,6 @@ func ReadAuthorities(path string) (*x509.CertPool, error) {
 		pool.AddCert(certificate)
 		data = rest
 	}
-}
-
-func parseChain(raw [][]byte) (chain []*x509.Certificate, err error) {
-	for _, der := range raw {
-		certificate, err := x509.ParseCertificate(der)
-		if err != nil {
-			return nil, err
-		}
-		chain = append(chain, certificate)
-	}
-	return chain, nil
 }
 
 // Verify returns the chain from a node's certificate to an authority in the CA file.

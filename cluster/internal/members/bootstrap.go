@@ -24,13 +24,6 @@ import (
 // bootstrapRetry is how long an initial member waits before it asks the others again.
 const bootstrapRetry = 200 * time.Millisecond
 
-// Identity is what this node has stored about itself and its cluster. See olddata.Identity.
-type Identity interface {
-	ClusterID() string
-	Incarnation() string
-	Confirm(bootstrapper string, plan message.BootstrapPlan) error
-}
-
 // Bootstrapper forms a cluster from the initial members. First, all of them confirm that they have
 // no data and the same member list. The member with the smallest ID then writes the first Raft
 // configuration, which the others receive through normal replication. See
@@ -38,7 +31,7 @@ type Identity interface {
 type Bootstrapper struct {
 	*Membership
 	InitialCluster []message.InitialMember
-	Identity       Identity
+	Identity       *olddata.Identity
 }
 
 // writerOf returns the ID of the initial member that writes the first entry of the log.

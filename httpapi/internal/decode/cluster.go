@@ -1,6 +1,7 @@
 package decode
 
 import (
+	"cmp"
 	"net"
 	"strings"
 	"unicode"
@@ -29,13 +30,7 @@ func (b *Body) MemberBody() (counter.NewMember, *counter.Error) {
 		}
 		return err
 	})
-	if err != nil {
-		return member, err
-	}
-	if err := counter.CheckNodeID(member.ID); err != nil {
-		return member, err
-	}
-	return member, checkPeerAddr(member.PeerAddr)
+	return member, cmp.Or(err, counter.CheckNodeID(member.ID), checkPeerAddr(member.PeerAddr))
 }
 
 // LeaderBody reads {"id": "n2"}. Without a body the ID is "": any other voter.
@@ -43,18 +38,8 @@ func (b *Body) LeaderBody() (string, *counter.Error) {
 	if b.Len() == 0 {
 		return "", nil
 	}
-	var id string
-	err := b.Object(func(name []byte) (err *counter.Error) {
-		if string(name) != "id" {
-			return UnknownField(name, "id")
-		}
-		id, err = b.Text("id")
-		return err
-	})
-	if err != nil {
-		return "", err
-	}
-	return id, counter.CheckNodeID(id)
+	id, err := onlyField(b, "id", b.Text)
+	return id, cmp.Or(err, counter.CheckNodeID(id))
 }
 
 // LevelBody reads {"hold": true}. Without a body, hold is false.
@@ -62,14 +47,19 @@ func (b *Body) LevelBody() (hold bool, err *counter.Error) {
 	if b.Len() == 0 {
 		return false, nil
 	}
+	return onlyField(b, "hold", b.boolean)
+}
+
+// onlyField reads an object that can have one field.
+func onlyField[T any](b *Body, field string, read func(string) (T, *counter.Error)) (value T, err *counter.Error) {
 	err = b.Object(func(name []byte) (err *counter.Error) {
-		if string(name) != "hold" {
-			return UnknownField(name, "hold")
+		if string(name) != field {
+			return UnknownField(name, field)
 		}
-		hold, err = b.boolean("hold")
+		value, err = read(field)
 		return err
 	})
-	return hold, err
+	return value, err
 }
 
 func checkPeerAddr(addr string) *counter.Error {

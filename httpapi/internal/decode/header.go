@@ -56,11 +56,5 @@ func Prefers(header http.Header, wanted string) bool {
 	return other > json && other >= anything
 }
 
-func IsDigits(text string) bool {
-	for i := range len(text) {
-		if text[i] < '0' || text[i] > '9' {
-			return false
-		}
-	}
-	return text != ""
-}
+// IsDigits reports whether text is one or more decimal digits.
+func IsDigits(text string) bool { return text != "" && strings.Trim(text, "0123456789") == "" }

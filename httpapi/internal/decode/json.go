@@ -3,6 +3,7 @@ package decode
 import (
 	"errors"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -97,13 +98,11 @@ func (b *Body) unquote() ([]byte, *counter.Error) {
 		return nil, syntaxError(err)
 	}
 	inner := raw[1 : len(raw)-1]
-	for _, c := range inner {
-		if c == '\\' {
-			b.unquoted, err = jsontext.AppendUnquote(b.unquoted[:0], raw)
-			return b.unquoted, syntaxError(err)
-		}
+	if !slices.Contains(inner, '\\') {
+		return inner, nil
 	}
-	return inner, nil
+	b.unquoted, err = jsontext.AppendUnquote(b.unquoted[:0], raw)
+	return b.unquoted, syntaxError(err)
 }
 
 // Text reads a field that is a string.

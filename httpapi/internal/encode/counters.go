@@ -14,24 +14,16 @@ import (
 	"tally/counter"
 )
 
-// AppendReading appends {"group","revision","modRevision","counters","expires"}.
-func AppendReading(out []byte, r *counter.Reading, quoted bool) []byte {
-	out = appendReadingHead(out, r)
-	out = AppendCounters(out, r.Counters, quoted)
-	out = AppendExpires(out, r.Counters, r.Expires)
-	return append(out, "}\n"...)
-}
-
-// AppendCounterReading appends {"group","revision","modRevision","key","value","expires"}.
-func AppendCounterReading(out []byte, r *counter.Reading, quoted bool) []byte {
-	out = appendReadingHead(out, r)
-	out = AppendKeyValue(out, r.Counters[0], quoted)
-	out = AppendExpires(out, r.Counters, r.Expires)
-	return append(out, "}\n"...)
-}
-
-func appendReadingHead(out []byte, r *counter.Reading) []byte {
-	return AppendNumberField(AppendHead(out, r.Group, r.Revision), "modRevision", r.ModRevision)
+// AppendReading appends {"group","revision","modRevision","counters","expires"}. If the request
+// names one key, "key" and "value" replace "counters".
+func AppendReading(out []byte, r *counter.Reading, namesKey, quoted bool) []byte {
+	out = AppendNumberField(AppendHead(out, r.Group, r.Revision), "modRevision", r.ModRevision)
+	if namesKey {
+		out = AppendKeyValue(out, r.Counters[0], quoted)
+	} else {
+		out = AppendCounters(out, r.Counters, quoted)
+	}
+	return append(AppendExpires(out, r.Counters, r.Expires), "}\n"...)
 }
 
 // AppendHead appends {"group","revision" without the closing brace.
@@ -53,15 +45,13 @@ func AppendChange(out []byte, r *counter.Result, o *counter.Operation, namesKey,
 
 // AppendBatch appends {"revision","results"}.
 func AppendBatch(out []byte, r *counter.Result, operations []counter.Operation, quoted bool) []byte {
-	out = append(out, `{"revision":`...)
-	out = strconv.AppendUint(out, r.Revision, 10)
+	out = strconv.AppendUint(append(out, `{"revision":`...), r.Revision, 10)
 	out = append(out, `,"results":[`...)
 	for i := range r.Outcomes {
 		if i > 0 {
 			out = append(out, ',')
 		}
-		out = append(out, `{"group":`...)
-		out = AppendString(out, r.Outcomes[i].Group)
+		out = AppendString(append(out, `{"group":`...), r.Outcomes[i].Group)
 		out = appendOutcome(out, &operations[i], &r.Outcomes[i], quoted)
 		out = append(out, '}')
 	}
@@ -74,7 +64,7 @@ func AppendBatch(out []byte, r *counter.Result, operations []counter.Operation, 
 func appendOutcome(out []byte, o *counter.Operation, outcome *counter.Outcome, quoted bool) []byte {
 	switch {
 	case o.Kind.Info().EndsHold:
-		return strconv.AppendInt(append(out, `,"endedHolds":`...), int64(outcome.EndedHolds), 10)
+		return AppendNumberField(out, "endedHolds", outcome.EndedHolds)
 	case outcome.Counters != nil:
 		out = AppendCounters(out, outcome.Counters, quoted)
 		if outcome.Applied != nil {
@@ -82,7 +72,7 @@ func appendOutcome(out []byte, o *counter.Operation, outcome *counter.Outcome, q
 		}
 		return AppendExpires(out, outcome.Counters, outcome.Expires)
 	case outcome.Deleted == nil:
-		return strconv.AppendInt(append(out, `,"deletedCount":`...), int64(outcome.DeletedCount), 10)
+		return AppendNumberField(out, "deletedCount", outcome.DeletedCount)
 	}
 	out = append(out, `,"deleted":[`...)
 	for i, key := range outcome.Deleted {
@@ -122,30 +112,26 @@ func AppendExpires(out []byte, list []counter.Counter, expires map[string]int64)
 	separator := `,"expires":{`
 	for _, one := range list {
 		if expiresMs := expires[one.Key]; expiresMs != 0 {
-			out = append(out, separator...)
-			out = AppendString(out, one.Key)
-			out = append(out, ':')
-			out = AppendString(out, counter.TimeText(expiresMs))
+			out = AppendString(append(out, separator...), one.Key)
+			out = AppendString(append(out, ':'), counter.TimeText(expiresMs))
 			separator = ","
 		}
 	}
 	return append(out, '}')
 }
 
+// AppendKeyValue appends "key" and "value".
 func AppendKeyValue(out []byte, one counter.Counter, quoted bool) []byte {
-	out = append(out, `,"key":`...)
-	out = AppendString(out, one.Key)
-	out = append(out, `,"value":`...)
-	return AppendValue(out, one.Value, quoted)
+	out = AppendString(append(out, `,"key":`...), one.Key)
+	return AppendValue(append(out, `,"value":`...), one.Value, quoted)
 }
 
+// AppendValue appends the value of a counter.
 func AppendValue(out []byte, value int64, quoted bool) []byte {
 	if !quoted {
 		return strconv.AppendInt(out, value, 10)
 	}
-	out = append(out, '"')
-	out = strconv.AppendInt(out, value, 10)
-	return append(out, '"')
+	return append(strconv.AppendInt(append(out, '"'), value, 10), '"')
 }
 
 // AppendString appends a JSON string. Invalid UTF-8, which only error texts can

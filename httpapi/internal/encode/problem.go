@@ -14,8 +14,7 @@ const problemTypePrefix = "urn:tally:error:"
 // are absent.
 func AppendProblem(out []byte, e *counter.Error, definite, quoted bool, requestID string) []byte {
 	info := e.Code.Info()
-	out = append(out, `{"type":`...)
-	out = AppendString(out, problemTypePrefix+string(info.Code))
+	out = AppendString(append(out, `{"type":`...), problemTypePrefix+string(info.Code))
 	out = AppendStringField(out, "title", info.Title)
 	out = AppendNumberField(out, "status", info.Status)
 	out = AppendStringField(out, "detail", e.Detail)
@@ -23,8 +22,7 @@ func AppendProblem(out []byte, e *counter.Error, definite, quoted bool, requestI
 	if info.ErrorCode != 0 {
 		out = AppendNumberField(out, "errorCode", info.ErrorCode)
 	}
-	out = append(out, `,"definite":`...)
-	out = strconv.AppendBool(out, definite)
+	out = strconv.AppendBool(append(out, `,"definite":`...), definite)
 	if e.Key != "" {
 		out = AppendKeyValue(out, counter.Counter{Key: e.Key, Value: e.Value}, quoted)
 	}
@@ -35,8 +33,7 @@ func AppendProblem(out []byte, e *counter.Error, definite, quoted bool, requestI
 		out = AppendNumberField(out, "serverTimeMs", e.ServerTimeMs)
 	}
 	if e.Leader != nil {
-		out = append(out, `,"leader":{"id":`...)
-		out = AppendString(out, e.Leader.ID)
+		out = AppendString(append(out, `,"leader":{"id":`...), e.Leader.ID)
 		out = AppendStringField(out, "url", e.Leader.URL)
 		out = append(out, '}')
 	}

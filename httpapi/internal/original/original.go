@@ -122,8 +122,7 @@ func appendGroupCounter(out []byte, counters []counter.Counter) []byte {
 		if i > 0 {
 			out = append(out, ',')
 		}
-		out = append(out, `{"Key":`...)
-		out = encode.AppendString(out, one.Key)
+		out = encode.AppendString(append(out, `{"Key":`...), one.Key)
 		out = encode.AppendNumberField(out, "Value", one.Value)
 		out = append(out, '}')
 	}
@@ -137,10 +136,8 @@ func AppendError(out []byte, e *counter.Error, b *decode.Body, u *url.URL) []byt
 
 // appendOriginalStatus appends the three fields that every reply begins with.
 func appendOriginalStatus(out []byte, status, info string, code int) []byte {
-	out = append(out, `{"ActionStatus":"`...)
-	out = append(out, status...)
-	out = append(out, `","ErrorInfo":`...)
-	out = encode.AppendString(out, info)
+	out = encode.AppendString(append(out, `{"ActionStatus":`...), status)
+	out = encode.AppendString(append(out, `,"ErrorInfo":`...), info)
 	return encode.AppendNumberField(out, "ErrorCode", code)
 }
 

@@ -23,21 +23,16 @@ func AppendEvents(out []byte, events []counter.Event, quoted bool) []byte {
 // A delete has no value, only increases and decreases have a delta, and changes by
 // anonymous callers have no user. Only the delete of an expired counter has "expired".
 func appendEvent(out []byte, e *counter.Event, quoted bool) []byte {
-	out = append(out, `{"revision":`...)
-	out = strconv.AppendUint(out, e.Revision, 10)
+	out = strconv.AppendUint(append(out, `{"revision":`...), e.Revision, 10)
 	out = append(out, `,"type":"`...)
 	out = append(out, e.Kind.String()...)
-	out = append(out, `","group":`...)
-	out = encode.AppendString(out, e.Group)
-	out = append(out, `,"key":`...)
-	out = encode.AppendString(out, e.Key)
+	out = encode.AppendString(append(out, `","group":`...), e.Group)
+	out = encode.AppendString(append(out, `,"key":`...), e.Key)
 	if !e.Kind.Info().TakesKeys {
-		out = append(out, `,"value":`...)
-		out = encode.AppendValue(out, e.Value, quoted)
+		out = encode.AppendValue(append(out, `,"value":`...), e.Value, quoted)
 	}
 	if e.Kind.Info().HasDelta {
-		out = append(out, `,"delta":`...)
-		out = encode.AppendValue(out, e.Delta, quoted)
+		out = encode.AppendValue(append(out, `,"delta":`...), e.Delta, quoted)
 	}
 	out = encode.AppendStringField(out, "hold", e.Hold)
 	if e.Expired {
@@ -50,8 +45,7 @@ func appendEvent(out []byte, e *counter.Event, quoted bool) []byte {
 
 // appendReset appends {"type":"reset","group","revision","counters"}.
 func appendReset(out []byte, r *counter.Reading, quoted bool) []byte {
-	out = append(out, `{"type":"reset","group":`...)
-	out = encode.AppendString(out, r.Group)
+	out = encode.AppendString(append(out, `{"type":"reset","group":`...), r.Group)
 	out = encode.AppendNumberField(out, "revision", r.Revision)
 	out = encode.AppendCounters(out, r.Counters, quoted)
 	return append(out, '}')

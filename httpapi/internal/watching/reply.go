@@ -151,3 +151,11 @@ func (s *Server) putBuffer(buffer *[]byte) {
 		s.buffers.Put(buffer)
 	}
 }
+
+// untilExpiry returns wait, capped at the time left until the token expires.
+func (w *Reply) untilExpiry(wait time.Duration) time.Duration {
+	if expires := w.watcher.Caller.Principal.Expires; !expires.IsZero() {
+		return max(0, min(wait, time.Until(expires)))
+	}
+	return wait
+}

@@ -15,17 +15,14 @@ import (
 	"tally/service"
 )
 
-// Config is what a Server needs. All fields are required; httpapi.Config describes them.
-type Config struct {
+// Server is what all watches of a node share. Set the exported fields, which httpapi.Config
+// describes, and then call Init.
+type Server struct {
 	Service      *service.Service
 	Interval     time.Duration
 	ClusterID    func() string
 	Authenticate func(http.Header) (identity.Principal, error)
-}
 
-// Server is what all watches of a node share.
-type Server struct {
-	Config
 	polls, streams watchMetrics
 	dropped        prometheus.Counter
 	encodingLocks  [256]sync.Mutex // indexed by one byte of the hash of the user; see appendChangesInTurn
@@ -38,14 +35,13 @@ type watchMetrics struct {
 	replies prometheus.Counter
 }
 
-// NewServer returns a server, and adds its metrics to set.
-func NewServer(set *metric.Set, config Config) *Server {
-	s := &Server{Config: config, dropped: set.Counter("tally_http_streams_dropped_total", "Streams closed because the client did not read.")}
+// Init prepares the server, and adds its metrics to set.
+func (s *Server) Init(set *metric.Set) {
+	s.dropped = set.Counter("tally_http_streams_dropped_total", "Streams closed because the client did not read.")
 	s.buffers.New = func() any { return new([]byte) }
 	open := set.Gauges("tally_http_watches_open", "Open watches, by form (poll or stream).", "form")
 	replies := set.Counters("tally_http_watch_replies_total", "Replies with events, by form. A stream has many.", "form")
 	for form, figures := range map[string]*watchMetrics{"poll": &s.polls, "stream": &s.streams} {
 		*figures = watchMetrics{open: open.WithLabelValues(form), replies: replies.WithLabelValues(form)}
 	}
-	return s
 }

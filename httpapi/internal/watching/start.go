@@ -169,12 +169,7 @@ func (c *Call) waitingTime(stream bool) (time.Duration, *counter.Error) {
 }
 
 // jitter returns a random time below d.
-func jitter(d time.Duration) time.Duration {
-	if d <= 0 {
-		return 0
-	}
-	return rand.N(d)
-}
+func jitter(d time.Duration) time.Duration { return rand.N(max(d, 1)) }
 
 func (c *Call) wantsStream() bool { return decode.Prefers(c.R.Header, "text/event-stream") }
 

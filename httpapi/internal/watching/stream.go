@@ -1,12 +1,14 @@
 package watching
 
 import (
+	"bytes"
 	"errors"
 	"net/http"
 	"os"
 	"strconv"
 	"time"
 
+	"tally/counter"
 	"tally/httpapi/internal/encode"
 )
 
@@ -145,4 +147,27 @@ func (w *Reply) writeMessages(buffer *[]byte) error {
 		return err
 	}
 	return http.NewResponseController(w.w).Flush()
+}
+
+// A stream whose token is no longer accepted ends with a message that carries the error. This
+// message has no id, so the client resumes after the last message that had one:
+//
+//	event: expired
+//	data: {"type":"urn:tally:error:unauthenticated",...}
+
+// expiredTimeout is how long a stream's client may take to read its last message.
+const expiredTimeout = 500 * time.Millisecond
+
+// sendRefusal sends the last message of a stream that ends because of its token.
+func (w *Reply) sendRefusal(e *counter.Error) {
+	buffer := w.server.takeBuffer()
+	defer w.server.putBuffer(buffer)
+	*buffer = append(*buffer, "event: expired\ndata: "...)
+	*buffer = encode.AppendProblem(*buffer, e, true, false, w.w.Header().Get("X-Request-Id"))
+	*buffer = append(bytes.TrimRight(*buffer, "\n"), "\n\n"...)
+	connection := http.NewResponseController(w.w)
+	_ = connection.SetWriteDeadline(time.Now().Add(expiredTimeout))
+	if _, err := w.w.Write(*buffer); err == nil { // a client that does not read cannot be told
+		_ = connection.Flush()
+	}
 }
