@@ -84,10 +84,15 @@ up() {
     esac
   done
   make_plan "$wanted"
+  require_same_identity
   for id in $ids; do
     [ "$(state_of "$id")" = down ] && require_free_ports "$id"
   done
   [ -f "$plan" ] || echo "$nodes $http_port $peer_port $redis_port" >"$plan" || die "cannot write $plan"
+  # The user deletes before-migration later, so a file remembers the migration.
+  for id in $ids; do
+    [ ! -d "$dir/$id/data/before-migration" ] || : >"$dir/migrated" || die "cannot write $dir/migrated"
+  done
   build
   [ -z "$wanted_tls" ] || make_certificates
 
@@ -181,7 +186,7 @@ clean() {
   for id in $ids; do
     rm -rf "${dir:?}/$id"
   done
-  rm -f "$tally" "$tally.new" "$plan"
+  rm -f "$tally" "$tally.new" "$plan" "$dir/migrated"
   trap - EXIT
   unlock || echo "left as it is, since it holds other files: $dir"
 }
@@ -267,6 +272,10 @@ require_plan() {
 
 read_plan() {
   read -r nodes http_port peer_port redis_port _ <"$plan"
+  if [[ "$nodes $http_port $peer_port $redis_port" =~ ^[1-9](\ [1-9][0-9]*){2}\ $ ]]; then
+    die "this cluster is from before 0.9.0. The data of each node is in $dir/ID/data, and is unchanged.
+Convert it with tally migrate: see \"With scripts/cluster.sh\" in docs/operating/migrate.md"
+  fi
   # Arithmetic would run a command that somebody wrote in place of a number.
   [[ "$nodes $http_port $peer_port $redis_port" =~ ^[1-9](\ [1-9][0-9]*){3}$ ]] || die "$plan is damaged; remove $dir to begin anew"
   if [ "${TALLY_HTTP_PORT:-$http_port} ${TALLY_PEER_PORT:-$peer_port} ${TALLY_REDIS_PORT:-$redis_port}" != "$http_port $peer_port $redis_port" ]; then
@@ -299,6 +308,14 @@ redis_port_of() { echo $((redis_port + ${1#n} - 1)); }
 peer_port_of() { echo $((peer_port + ${1#n} - 1)); }
 url_of() { echo "$scheme://127.0.0.1:$(http_port_of "$1")"; }
 
+peer_addresses_except() { # $1: node ID
+  local id list=""
+  for id in $ids; do
+    [ "$id" = "$1" ] || list="$list,127.0.0.1:$(peer_port_of "$id")"
+  done
+  echo "${list#,}"
+}
+
 # resolve prints the node ID meant by $1, an ID or "leader".
 resolve() {
   local id members
@@ -327,6 +344,16 @@ running_nodes() {
 
 require_running_node() { [ -n "$(running_nodes)" ] || die "no node runs; start them: $self up"; }
 
+# require_same_identity fails if a node would keep running with another identity setting.
+require_same_identity() {
+  local id has wanted=${TALLY_IDENTITY:-none}
+  for id in $ids; do
+    pid_of "$id" >/dev/null || continue
+    has=$(cat "$dir/$id/identity" 2>/dev/null) || has=none
+    [ "$has" = "$wanted" ] || die "$id runs with the identity $has, not $wanted. Set TALLY_IDENTITY=$has, or stop all nodes first: $self down"
+  done
+}
+
 # --- processes ---------------------------------------------------------------
 
 build() {
@@ -350,7 +377,9 @@ make_certificates() {
 # launch starts a node in the background and returns when the node can be
 # recognised by its pid file, or has ended already.
 launch() { # $1: node ID
-  local id=$1 data=$dir/$1/data log=$dir/$1/log
+  local id=$1 data=$dir/$1/data log=$dir/$1/log members=--initial-cluster=$initial_cluster
+  # A migrated node is a cluster already, which the others join.
+  [ ! -f "$dir/migrated" ] || members=--join=$(peer_addresses_except "$id")
   mkdir -p "$dir/$id" && echo "--- start $(date)" >>"$log" || return 1
   # Remember TALLY_IDENTITY. If another terminal lacks it, the node would accept any client.
   if [ -n "${TALLY_IDENTITY:-}" ]; then
@@ -374,7 +403,7 @@ launch() { # $1: node ID
     exec sh -c 'echo $$ >"$0" && exec "$@"' "$dir/$id/pid" \
       "$tally" serve --data-dir "$data" --node-id "$id" \
       --http-addr "127.0.0.1:$(http_port_of "$id")" --peer-addr "127.0.0.1:$(peer_port_of "$id")" \
-      --redis-addr "127.0.0.1:$(redis_port_of "$id")" --initial-cluster "$initial_cluster" \
+      --redis-addr "127.0.0.1:$(redis_port_of "$id")" "$members" \
       </dev/null >>"$log" 2>&1
   ) &
   local pid=$!

@@ -51,6 +51,16 @@ main() {
   ! grep -q uid= "$work/out" || fail "it ran a command"
   rm -r "$TALLY_CLUSTER_DIR"
 
+  step "a cluster from before 0.9.0 is not called damaged, and stays"
+  mkdir -p "$TALLY_CLUSTER_DIR/n1/data"
+  echo "3 8101 9101" >"$TALLY_CLUSTER_DIR/plan"
+  for command in up status clean; do
+    refuses "from before 0.9.0" "$cluster" $command
+    printed "cluster/ID/data" "tally migrate" docs/operating/migrate.md
+  done
+  [ -d "$TALLY_CLUSTER_DIR/n1/data" ] || fail "its data is gone"
+  rm -r "$TALLY_CLUSTER_DIR"
+
   step "the commands in README.md print what it says"
   readme
   quietly "$cluster" clean
@@ -71,6 +81,7 @@ main() {
   # shellcheck disable=SC2016 # for the inner shell
   quietly bash -c 'cd "$0/.." && CDPATH=$PWD scripts/cluster.sh up' "$scripts"
   [ "$pids" = "$(cat "$TALLY_CLUSTER_DIR"/n?/pid)" ] || fail "the processes changed"
+  refuses "n1 runs with the identity none, not jwt.*cluster.sh down" env TALLY_IDENTITY=jwt "$cluster" up
   refuses "has 3 nodes" "$cluster" up --nodes 5
   refuses "uses the ports from ${http}1" env TALLY_HTTP_PORT=${http}5 "$cluster" status
 
@@ -167,6 +178,20 @@ main() {
   refuses "n3 was removed" "$cluster" start n3
   quietly "$cluster" status
   ! grep -q "start n3" "$work/out" || fail "status advises to start a removed node"
+
+  step "the others join a migrated node, also after its old files are deleted"
+  quietly "$TALLY_CLUSTER_DIR/tally" -e 127.0.0.1:${http}1 backup "$work/backup"
+  # Like a migrated node, a restored one is a new cluster of its own.
+  quietly "$TALLY_CLUSTER_DIR/tally" restore "$work/backup" --node-id n2 --data-dir "$work/data"
+  quietly "$cluster" clean
+  mkdir -p "$TALLY_CLUSTER_DIR/n2" "$work/data/before-migration"
+  mv "$work/data" "$TALLY_CLUSTER_DIR/n2/" || fail "cannot move the data"
+  quietly "$cluster" up
+  reads ${http}1
+  quietly "$cluster" down
+  rmdir "$TALLY_CLUSTER_DIR/n2/data/before-migration"
+  quietly "$cluster" up
+  reads ${http}3
 
   step "clean leaves nothing"
   quietly "$cluster" clean
