@@ -161,7 +161,7 @@ func (d *directory) check() error {
 		return fmt.Errorf("%w, or choose another data directory", err)
 	}
 	if _, _, err := (&identityFileStore{dir: d.path}).Load(); errors.Is(err, ErrOldFormat) {
-		return fmt.Errorf("%w; convert it with: tally migrate --data-dir %s (for a cluster, first read tally migrate --help)", err, d.path)
+		return fmt.Errorf("%w; convert it with: tally migrate --data-dir %s (for a cluster, first read tally migrate --help; if another node is already migrated, move this directory away instead, and use --join)", err, d.path)
 	}
 	entries, err := os.ReadDir(d.path)
 	if err != nil {

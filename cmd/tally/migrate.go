@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -32,7 +33,7 @@ the node. If the command is interrupted, repeat it.
 The old files move to the directory ` + migrate.OldFilesDir + ` inside the data directory. Delete it when the new cluster works.`,
 		Example: `  tally migrate --data-dir /var/lib/tally --dry-run
   tally migrate --data-dir /var/lib/tally
-  tally serve --node-id n1 --data-dir /var/lib/tally`,
+  tally serve --node-id n1 --data-dir /var/lib/tally --join 127.0.0.1:9102,127.0.0.1:9103`,
 		Args: arguments(0, 0, "--data-dir DIR"),
 	}
 	dir := dataDirFlag(c)
@@ -66,8 +67,9 @@ The old files move to the directory ` + migrate.OldFilesDir + ` inside the data 
 // migrationDocument describes the result of migrate. r is nil if there was nothing left to do.
 func migrationDocument(dir string, r *server.Recovery, dryRun bool) document {
 	var value struct {
-		Result string `json:"result"`
-		Node   string `json:"node,omitempty"`
+		Result    string `json:"result"`
+		Node      string `json:"node,omitempty"`
+		ClusterID string `json:"clusterId,omitempty"` // hides that of contents
 		*contents
 		OldClusterID string `json:"oldClusterId,omitempty"`
 		LastTerm     uint64 `json:"lastTerm,omitempty"`
@@ -81,14 +83,20 @@ func migrationDocument(dir string, r *server.Recovery, dryRun bool) document {
 	case dryRun:
 		value.Result, d.note = "can be migrated; nothing was changed", chooseNode
 	default:
-		value.Result, d.note = "migrated", nextSteps
+		value.Result = "migrated"
 	}
 	d.rows = [][]string{{"result", value.Result}}
 	if r != nil {
 		c := newContents(r.Contents)
 		value.Node, value.contents = r.NodeID, &c
 		value.OldClusterID, value.LastTerm, value.LastEntry = r.Survivor.ClusterID, r.Survivor.LastTerm, r.Survivor.LastIndex
-		d.rows = append(append(d.rows, []string{"node", r.NodeID}), c.rows()...)
+		rows := c.rows()
+		if dryRun {
+			rows = rows[1:] // there is no new cluster yet
+		} else {
+			value.ClusterID = c.ClusterID
+		}
+		d.rows = append(append(d.rows, []string{"node", r.NodeID}), rows...)
 		d.rows = append(d.rows,
 			[]string{"old cluster", value.OldClusterID},
 			[]string{"last entry", fmt.Sprintf("term %d, index %d", value.LastTerm, value.LastEntry)})
@@ -100,6 +108,11 @@ func migrationDocument(dir string, r *server.Recovery, dryRun bool) document {
 			d.note = "If the node has not run since its migration, continue as tally migrate --help says."
 		}
 		d.rows = append(d.rows, []string{"old files", "are in " + kept + "; delete it when the new cluster works"})
+	}
+	if r != nil && !dryRun { // as rows, because the plain format has no notes
+		for step := range strings.SplitSeq(nextSteps, "\n") {
+			d.rows = append(d.rows, []string{"next", step})
+		}
 	}
 	return d
 }

@@ -13,9 +13,11 @@ import (
 	"tally/server"
 )
 
-// nextSteps tells the user how to proceed after restore or recover.
-const nextSteps = `The node is a new cluster of its own. Start it without --initial-cluster. Then start the others with
-empty data directories and --join.`
+// nextSteps tells the user how to proceed after restore, recover or migrate. Each line is complete.
+const nextSteps = `The node is a new cluster of its own.
+Start it with --join and the peer addresses of the other nodes, if any, instead of --initial-cluster.
+Then start the others with empty data directories, and with --join and the peer address of this node.
+Outside loopback, a node needs TLS and tokens, or --insecure.`
 
 func (p *program) restoreCommand() *cobra.Command {
 	config := server.Default()
@@ -23,11 +25,12 @@ func (p *program) restoreCommand() *cobra.Command {
 		Use:   "restore FILE",
 		Short: "Create the data directory of a new cluster from a backup",
 		Long: `Create the data directory of a node with the content of a backup. The node must not have been started yet.
+
 ` + nextSteps + `
 
 Run it as the user of the node. With "-" the backup is read from standard input.`,
 		Example: `  tally restore tally.backup --node-id n1 --data-dir /var/lib/tally
-  tally serve --node-id n1 --data-dir /var/lib/tally`,
+  tally serve --node-id n1 --data-dir /var/lib/tally --join 127.0.0.1:9102,127.0.0.1:9103`,
 		Args: arguments(1, 1, "FILE --data-dir DIR"),
 	}
 	dir := dataDirFlag(c)
@@ -73,7 +76,9 @@ command says what it knows about them.
 If several nodes are left, run it for each, and compare the rows "last entry". Start only the node with the highest
 term there, or with the highest index if the terms are equal.
 
-Stop all nodes first: the command refuses to work while it can reach another member. ` + nextSteps + `
+Stop all nodes first: the command refuses to work while it can reach another member.
+
+` + nextSteps + `
 
 Members of the old cluster that return cannot disturb the new one: both refuse each other.`,
 		Example: `  tally recover --data-dir /var/lib/tally
