@@ -1,0 +1,52 @@
+package server_test
+
+import (
+	"bufio"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"tally/identity"
+	"tally/internal/testkit/clustertest"
+	"tally/server"
+)
+
+func TestPipelinedReadsCountAsLinearizable(t *testing.T) {
+	secret := filepath.Join(t.TempDir(), "secret")
+	if err := os.WriteFile(secret, []byte(strings.Repeat("s", identity.SecretBytesMin)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	key, err := identity.ReadSecret(secret)
+	if err != nil {
+		t.Fatal(err)
+	}
+	mint := func(role identity.Role) string { // virtual time begins in 2000
+		token, err := identity.Mint(key, identity.Claims{User: "ann", Role: role, Issued: time.Unix(0, 0), Expires: time.Now()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return token
+	}
+	options := clustertest.Options{Nodes: 1, Configure: func(c *server.Config) {
+		c.RedisAddr, c.Identity, c.JWTSecretFile, c.UserReadsMax = "n1:6381", server.IdentityJWT, secret, 2
+	}}
+	options.Header = map[string]string{"Authorization": "Bearer " + mint(identity.RoleAdmin)}
+	token := mint(identity.RoleUser)
+	clustertest.Run(t, options, func(t *testing.T, c *clustertest.Cluster) {
+		conn, err := c.Network().Host("client").Dial(t.Context(), "n1:6381")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		fmt.Fprintf(conn, "*2\r\n$4\r\nAUTH\r\n$%d\r\n%s\r\n%s", len(token), token, strings.Repeat("*2\r\n$3\r\nGET\r\n$1\r\na\r\n", 3))
+		replies := bufio.NewReader(conn)
+		for _, want := range []string{"+OK", "$-1", "$-1", "-TRYAGAIN"} {
+			if got, err := replies.ReadString('\n'); !strings.HasPrefix(got, want) {
+				t.Errorf("got %q, %v; want %s", got, err, want)
+			}
+		}
+	})
+}
