@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Checks that this checkout offers everything that a release offers: see internal/compatibility. It
-# needs Go and Node.js. If the history lacks a release, as in a shallow clone, the exit code is 200.
+# needs Go and Node.js. Without the history, as in a shallow clone, the exit code is 200.
 
 set -eu
 unset CDPATH

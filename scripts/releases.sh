@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Prints a directory with the source of each release, for the checks that compare with releases. If
-# the history lacks one of the commits, as in a shallow clone, the exit code is 200.
+# Prints a directory with the source of each release, for the checks that compare with releases. The
+# exit code is 200 if a shallow clone lacks one of the commits, or if this is no git repository.
 
 set -euo pipefail
 unset CDPATH
@@ -11,6 +11,13 @@ releases=(
   0.9.0-b2a22451852c82a8725645532a12d5234cf7c1c2
 )
 
+# Only the message tells a tree without git from a repository that git refuses or cannot read.
+if ! shallow=$(LC_ALL=C git rev-parse --is-shallow-repository 2>&1); then
+  echo "$shallow" >&2
+  if [ ! -e .git ] && [[ $shallow == *"not a git repository (or any"* ]]; then exit 200; fi
+  exit 1
+fi
+
 # The directories stay, because Go's build cache finds a package only under the same path.
 cache=${XDG_CACHE_HOME:-~/.cache}/tally/releases
 mkdir -p "$cache"
@@ -19,8 +26,16 @@ trap 'rm -rf "$work"' EXIT
 
 for release in "${releases[@]}"; do
   commit=${release##*-}
-  git cat-file -e "$commit^{commit}" 2>/dev/null ||
-    { echo "the history lacks the release $release; run git fetch --unshallow" >&2; exit 200; }
+  # With --quiet, the exit code is 1 for a missing commit, and 128 for errors.
+  git rev-parse --quiet --verify "$commit^{commit}" >/dev/null || {
+    [ $? = 1 ] || exit 1
+    if [[ $shallow == *true ]]; then
+      echo "the history lacks the release $release; run git fetch --unshallow" >&2
+      exit 200
+    fi
+    echo "the full history lacks the release $release; fetch it, or correct the line in $0" >&2
+    exit 1
+  }
   if [ ! -d "$cache/$release" ]; then
     mkdir "$work/$release"
     git archive "$commit" | tar -x -C "$work/$release"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Upgrades clusters, data directories and backups from each release to this checkout: see
-# internal/upgrade. If the history lacks a release, as in a shallow clone, the exit code is 200.
+# internal/upgrade. Without the history, as in a shallow clone, the exit code is 200.
 # Arguments go to go test: scripts/upgrade_test.sh -run TestData
 
 set -eu
