@@ -9,9 +9,12 @@ import (
 	"path/filepath"
 	"reflect"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 
 	"tally/client"
 	"tally/counter"
@@ -36,7 +39,7 @@ func testData(t *testing.T, release, store string, end func(*cluster, *launch.No
 	c := &cluster{t: t, nodes: nodes}
 	c.client = c.connect("writer", []string{n1.URL()}, client.WithoutDiscovery())
 
-	// One half of the data, and one member, are only in the snapshots.
+	// One half of the data, one member and one removal are only in the snapshots.
 	snapshots := []string{"--log-store", store, "--snapshot-interval", "50ms", "--snapshot-threshold", "1", "--trailing-logs", "1"}
 	c.serve(release, nodes[:1], snapshots...)
 	c.serve(release, nodes[1:2], append(snapshots, "--join", n1.PeerAddr)...)
@@ -44,7 +47,9 @@ func testData(t *testing.T, release, store string, end func(*cluster, *launch.No
 		members := c.status().Members
 		return len(members) == 2 && members[1].Voter
 	})
-	changes := c.write("snapshot")
+	changes := c.write(c.client, "snapshot")
+	c.writeRedis(n1, "snapshot")
+	c.addAndRemove(release, "removed-snapshot")
 	c.tally(release, "cluster", "level", "hold")
 	c.awaitSameState()
 	half := c.status().Members[0].AppliedIndex
@@ -52,12 +57,14 @@ func testData(t *testing.T, release, store string, end func(*cluster, *launch.No
 	c.stop(n2)
 	c.stop(n1)
 
-	// The other half, and another member, are only in the logs.
+	// The other half, another member and another removal are only in the logs.
 	c.serve(release, nodes[:2])
 	c.serve(release, nodes[2:], "--log-store", store, "--join", n1.PeerAddr, "--non-voter")
 	c.awaitSameState()
 	half = c.status().Members[0].AppliedIndex
-	changes = append(changes, c.write("log")...)
+	changes = append(changes, c.write(c.client, "log")...)
+	c.writeRedis(n1, "log")
+	c.addAndRemove(release, "removed-log")
 	c.awaitSameState()
 	data, members := c.read(), c.members()
 	backup := filepath.Join(dir, "backup")
@@ -76,6 +83,8 @@ func testData(t *testing.T, release, store string, end func(*cluster, *launch.No
 	if got := c.members(); !reflect.DeepEqual(got, members) {
 		t.Errorf("the cluster is\n%+v, want\n%+v", got, members)
 	}
+	c.wantRemoved("removed-snapshot")
+	c.wantRemoved("removed-log")
 	for _, n := range nodes {
 		c.kill(n)
 	}
@@ -99,7 +108,7 @@ func (c *cluster) serve(build string, nodes []*launch.Node, flags ...string) {
 	c.t.Helper()
 	for _, n := range nodes {
 		n.Command = append([]string{build, "serve", "--node-id", n.ID, "--data-dir", n.DataDir,
-			"--http-addr", n.HTTPAddr, "--peer-addr", n.PeerAddr, "--storage-timeout", callTimeout.String(),
+			"--http-addr", n.HTTPAddr, "--peer-addr", n.PeerAddr, "--redis-addr", n.RedisAddr, "--storage-timeout", callTimeout.String(),
 			"--user-mutations-max", "0", "--user-reads-max", "0"}, flags...)
 		c.t.Cleanup(func() { _ = n.Kill() })
 		if err := n.Start(); err != nil {
@@ -118,20 +127,53 @@ func (c *cluster) kill(n *launch.Node) {
 	}
 }
 
+// addAndRemove lets a new node join the cluster, and removes it.
+func (c *cluster) addAndRemove(build, id string) {
+	c.t.Helper()
+	n := newNodes(c.t)[0]
+	n.ID = id
+	c.serve(build, []*launch.Node{n}, "--join", c.nodes[0].PeerAddr, "--non-voter")
+	c.kill(n)
+	if _, err := c.client.RemoveMember(c.t.Context(), id); err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// wantRemoved checks that the cluster refuses the ID of a removed member.
+func (c *cluster) wantRemoved(id string) {
+	c.t.Helper()
+	n := newNodes(c.t)[0]
+	n.Command = []string{*checkout, "serve", "--node-id", id, "--data-dir", n.DataDir,
+		"--http-addr", n.HTTPAddr, "--peer-addr", n.PeerAddr, "--join", c.nodes[0].PeerAddr, "--non-voter"}
+	c.t.Cleanup(func() { _ = n.Kill() })
+	if err := n.Start(); err != nil {
+		c.t.Fatal(err)
+	}
+	await.True(c.t, id+" to end or to join", func() bool {
+		_, ended := n.Process.Exit()
+		return ended || len(c.status().Members) > len(c.nodes)
+	})
+	if exit, _ := n.Process.Exit(); !strings.Contains(exit.Output, "was removed") {
+		c.t.Fatalf("%s was not refused as a removed member: %v\n%s", id, exit, exit.Output)
+	}
+}
+
 // change is a request with the answer that a retry must get.
 type change struct {
 	key        string
 	operations []counter.Operation
 	result     counter.Result
-	refused    bool // with OutOfBounds
+	refusal    error
 }
 
 // write uses every kind of operation and their options, in a group and in others that begin with
-// its name.
-func (c *cluster) write(group string) []change {
+// its name. writeRedis has the options that HTTP lacks.
+func (c *cluster) write(through *client.Client, group string) []change {
 	c.t.Helper()
 	one := func(key string, value int64) []counter.Counter { return []counter.Counter{{Key: key, Value: value}} }
 	day := counter.Expiry{Rule: counter.ExpireAfter, Ms: (24 * time.Hour).Milliseconds()}
+	tomorrow := counter.Expiry{Rule: counter.ExpireAt, Ms: time.Now().UnixMilli() + day.Ms}
+	options := group + "-options"
 	level1 := operationsOfLevel1()
 	for i := range level1 {
 		level1[i].Group = group + "-" + level1[i].Group
@@ -142,8 +184,11 @@ func (c *cluster) write(group string) []change {
 			{Kind: counter.Set, Group: group, Counters: []counter.Counter{{Key: "min", Value: math.MinInt64}, {Key: "größte", Value: math.MaxInt64}}},
 			{Kind: counter.Set, Group: group, Counters: one("expiring", 5), Expiry: day},
 			{Kind: counter.Increase, Group: group, Counters: one("bounded", 15), Bounds: counter.Bounds{HasMax: true, Max: 10, Clamp: true}},
+			{Kind: counter.Set, Group: options, Counters: []counter.Counter{{Key: "at"}, {Key: "never"}}, Expiry: tomorrow},
+			{Kind: counter.Increase, Group: options, Counters: one("never", 1), Expiry: counter.Expiry{Rule: counter.ExpireNever}},
+			{Kind: counter.Increase, Group: options, Counters: one("at", 1), Expiry: counter.Expiry{Rule: counter.ExpireAfter, Ms: 2 * day.Ms, IfNone: true}},
 		}},
-		{refused: true, operations: []counter.Operation{
+		{refusal: counter.OutOfBounds, operations: []counter.Operation{
 			{Kind: counter.Increase, Group: group, Counters: one("bounded", 1), Bounds: counter.Bounds{HasMax: true, Max: 10}},
 		}},
 		// After this, only the stored answer can refuse a retry of the previous change.
@@ -160,20 +205,81 @@ func (c *cluster) write(group string) []change {
 			{Kind: counter.Release, Group: group, Hold: "released"},
 		}},
 	}
+	record := func(change *change) {
+		change.key = through.NewIdempotencyKey()
+		change.result = c.send(through, *change)
+	}
 	for i := range changes {
-		changes[i].key = c.client.NewIdempotencyKey()
-		changes[i].result = c.send(changes[i])
+		record(&changes[i])
+	}
+	// The second of these finds the revision of the first.
+	for _, refusal := range []error{nil, counter.RevisionMismatch} {
+		condition := counter.Condition{Checked: true, ModRevision: changes[1].result.Revision}
+		changes = append(changes, change{refusal: refusal, operations: []counter.Operation{
+			{Kind: counter.Set, Group: options, Counters: one("conditional", int64(len(changes))), Condition: condition},
+		}})
+		record(&changes[len(changes)-1])
 	}
 	return changes
 }
 
-func (c *cluster) send(change change) counter.Result {
+func (c *cluster) send(through *client.Client, change change) (result counter.Result) {
 	c.t.Helper()
-	result, err := c.client.Batch(c.t.Context(), change.operations, client.IdempotencyKey(change.key))
-	if change.refused && !errors.Is(err, counter.OutOfBounds) || !change.refused && err != nil {
+	var err error
+	if o, key := change.operations[0], client.IdempotencyKey(change.key); o.Condition.Checked {
+		result, err = through.Set(c.t.Context(), o.Group, map[string]int64{o.Counters[0].Key: o.Counters[0].Value}, key, client.IfRevision(o.Condition.ModRevision))
+	} else {
+		result, err = through.Batch(c.t.Context(), change.operations, key)
+	}
+	if !errors.Is(err, change.refusal) {
 		c.t.Fatalf("%+v: %+v, %v", change, result, err)
 	}
 	return result
+}
+
+// retry checks that changes get their first answers again.
+func (c *cluster) retry(through *client.Client, changes []change) {
+	c.t.Helper()
+	for _, change := range changes {
+		got := c.send(through, change)
+		change.result.Replayed, change.result.Quota = change.refusal == nil, got.Quota
+		if !reflect.DeepEqual(got, change.result) {
+			c.t.Errorf("the retry of %+v gave %+v", change, got)
+		}
+	}
+}
+
+// writeRedis sends a pipeline. It becomes an Independent mutation with Expiry.Existing, of which
+// some operations are refused.
+func (c *cluster) writeRedis(n *launch.Node, group string) {
+	c.t.Helper()
+	calls := redis.NewClient(&redis.Options{Addr: n.RedisAddr, ReadTimeout: callTimeout, MaxRetries: -1})
+	defer func() { _ = calls.Close() }()
+	key := group + "-redis"
+	var replies string
+	// Redis has no retries by key, but the pipeline gets the same replies if it is repeated.
+	await.True(c.t, "replies from the Redis port of "+n.ID, func() bool {
+		pipeline := calls.Pipeline()
+		var commands []*redis.Cmd
+		for _, command := range [][]any{
+			{"SET", key, 5}, {"PERSIST", key}, {"EXPIRE", key, 86400}, {"EXPIRE", key + "-missing", 86400}, {"EXPIRE", group, 86400},
+		} {
+			commands = append(commands, pipeline.Do(c.t.Context(), command...))
+		}
+		_, _ = pipeline.Exec(c.t.Context()) // each command has its own error
+		replies = ""
+		for _, command := range commands {
+			reply, err := command.Result()
+			if err != nil {
+				reply, _, _ = strings.Cut(err.Error(), " ")
+			}
+			replies += fmt.Sprint(reply, ";")
+		}
+		return !strings.Contains(replies, "TRYAGAIN") && !strings.Contains(replies, "UNKNOWN")
+	})
+	if want := "OK;0;1;0;WRONGTYPE;"; replies != want {
+		c.t.Errorf("the pipeline through %s gave %s, want %s", n.ID, replies, want)
+	}
 }
 
 // group is everything that clients can read of a group.
@@ -213,12 +319,7 @@ func (c *cluster) members() []string {
 // wantData checks the answers to retries, the counters and the holds. Then it releases the holds.
 func (c *cluster) wantData(want []group, changes []change) {
 	c.t.Helper()
-	for _, change := range changes {
-		change.result.Replayed = !change.refused
-		if got := c.send(change); !reflect.DeepEqual(got, change.result) {
-			c.t.Errorf("the retry of %+v gave %+v", change, got)
-		}
-	}
+	c.retry(c.client, changes)
 	if got := c.read(); !reflect.DeepEqual(got, want) {
 		c.t.Errorf("the groups are\n%+v, want\n%+v", got, want)
 	}

@@ -46,25 +46,13 @@ func eachRelease(t *testing.T, test func(t *testing.T, release string)) {
 	}
 }
 
-// taken has the addresses of all nodes. A port that is free can belong to a stopped node of a test
-// that runs in parallel.
-var taken sync.Map
-
 // newNodes returns three nodes with ports of their own.
 func newNodes(t *testing.T, command ...string) []*launch.Node {
-	for {
-		nodes, err := launch.Nodes(t.TempDir(), 3, 0, command...)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if !slices.ContainsFunc(nodes, func(n *launch.Node) bool {
-			_, http := taken.LoadOrStore(n.HTTPAddr, true)
-			_, peer := taken.LoadOrStore(n.PeerAddr, true)
-			return http || peer
-		}) {
-			return nodes
-		}
+	nodes, err := launch.Nodes(t.TempDir(), 3, 0, command...)
+	if err != nil {
+		t.Fatal(err)
 	}
+	return nodes
 }
 
 func TestUpgrade(t *testing.T) { eachRelease(t, testUpgrade) }
@@ -120,6 +108,7 @@ type cluster struct {
 	client *client.Client   // of all nodes
 	direct []*client.Client // of one node each
 	load   sync.RWMutex     // held for writing, it stops the load
+	writes int              // numbers the groups that check writes
 }
 
 func startCluster(t *testing.T, build string) *cluster {
@@ -130,7 +119,7 @@ func startCluster(t *testing.T, build string) *cluster {
 		// Snapshots are frequent, so that nodes of different builds send them to each other. The
 		// limits of users are high but not off, so that the nodes count calls for each other.
 		n.Command = append(n.Command, "--snapshot-interval", "200ms", "--snapshot-threshold", "50", "--trailing-logs", fmt.Sprint(trailingLogs),
-			"--user-mutations-max", "10000", "--user-reads-max", "10000", "--storage-timeout", callTimeout.String())
+			"--user-mutations-max", "10000", "--user-reads-max", "10000", "--storage-timeout", callTimeout.String(), "--redis-addr", n.RedisAddr)
 		t.Cleanup(func() { _ = n.Kill() })
 		if err := n.Start(); err != nil {
 			t.Fatal(err)
@@ -237,7 +226,8 @@ func (c *cluster) lead(n *launch.Node) {
 }
 
 // check changes a counter through each node, repeats the change through the next one, and reads the
-// counter through the one after that. Then it compares the states of all nodes.
+// counter through the one after that. It writes and repeats all other kinds of changes in the same
+// way. Then it compares the states of all nodes.
 func (c *cluster) check() {
 	c.t.Helper()
 	for i := range c.direct {
@@ -258,9 +248,11 @@ func (c *cluster) check() {
 		if !second.Replayed || second.Revision != first.Revision || !slices.Equal(reading.Counters, first.Outcomes[0].Counters) {
 			c.t.Errorf("a change through n%d gave %+v, its retry %+v, and a read %+v", i+1, first, second, reading)
 		}
-	}
-	if _, err := c.client.Batch(c.t.Context(), operationsOfLevel1()); err != nil {
-		c.t.Fatal(err)
+		// One node leads, so its own replies are compared with forwarded ones.
+		c.writes++
+		group := fmt.Sprint("check", c.writes)
+		c.retry(node(1), c.write(node(0), group))
+		c.writeRedis(c.nodes[i], group)
 	}
 	c.load.Lock()
 	defer c.load.Unlock()
