@@ -4,6 +4,7 @@ package compatibility
 
 import (
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -25,13 +26,33 @@ func TestOpenAPI(t *testing.T) {
 		}
 		slices.Sort(required)
 		report(t, "newly required", required)
+
+		// Each form in which an input was accepted needs one that accepts at least as much.
+		var narrowed []string
+		for input, forms := range before.forms {
+			for _, old := range forms {
+				var tighter []string
+				if !slices.ContainsFunc(after.forms[input], func(form limits) bool {
+					own := form.tighterThan(old)
+					tighter = append(tighter, own...)
+					return len(own) == 0
+				}) {
+					for _, limit := range tighter {
+						narrowed = append(narrowed, input+" "+limit)
+					}
+				}
+			}
+		}
+		slices.Sort(narrowed)
+		report(t, "narrowed", slices.Compact(narrowed))
 	})
 }
 
 // description is docs/openapi.yaml as lines such as "GET /v1/cluster reply 200 application/json .term".
 type description struct {
 	offered  []string
-	required map[string]string // the inputs that a request must have, with the line of their parent
+	required map[string]string   // the inputs that a request must have, with the line of their parent
+	forms    map[string][]limits // of each input, one for each alternative
 }
 
 func describe(t *testing.T, tree string) *description {
@@ -39,7 +60,7 @@ func describe(t *testing.T, tree string) *description {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := &description{required: map[string]string{}}
+	d := &description{required: map[string]string{}, forms: map[string][]limits{}}
 	for path, item := range doc.Paths.Map() {
 		for method, operation := range item.Operations() {
 			d.addRoute(method+" "+path, operation, slices.Concat(item.Parameters, operation.Parameters))
@@ -84,11 +105,17 @@ func (d *description) addSchema(at string, ref *openapi3.SchemaRef, input bool, 
 		return
 	}
 	outer = append(outer, ref.Value)
+	if input {
+		d.forms[at] = append(d.forms[at], forms(ref.Value)...)
+	}
 	for _, s := range alternatives(ref.Value) {
 		for _, name := range s.Type.Slice() {
 			d.offered = append(d.offered, at+" is "+name)
 		}
 		d.offered = append(d.offered, values(at, s)...)
+		if input && s.Default != nil {
+			d.offered = append(d.offered, fmt.Sprintf("%s has the default %#v", at, s.Default))
+		}
 		for name, field := range s.Properties {
 			d.addSchema(at+" ."+name, field, input, outer)
 			if input && s != ref.Value && slices.Contains(s.Required, name) {
@@ -99,6 +126,9 @@ func (d *description) addSchema(at string, ref *openapi3.SchemaRef, input bool, 
 					}
 				}
 			}
+		}
+		if input && s.PropertyNames != nil {
+			d.addSchema(at+" names", s.PropertyNames, input, outer)
 		}
 		if s.Items != nil {
 			d.addSchema(at+" []", s.Items, input, outer)
@@ -114,6 +144,74 @@ func (d *description) addSchema(at string, ref *openapi3.SchemaRef, input bool, 
 			d.offered = append(d.offered, at+" ."+name+" is always present")
 		}
 	}
+}
+
+// limits has the constraints of a schema. A lower number is tighter, so a minimum is negated. A
+// constraint that is not a number has the value 0.
+type limits map[string]float64
+
+func (l limits) tighterThan(old limits) (names []string) {
+	for name, limit := range l {
+		if before, known := old[name]; !known || limit < before {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// forms returns the limits of each alternative that a value of s can match.
+func forms(s *openapi3.Schema) []limits {
+	own := limits{}
+	for name, limit := range map[string]*uint64{"maxLength": s.MaxLength, "maxItems": s.MaxItems, "maxProperties": s.MaxProps} {
+		if limit != nil {
+			own[name] = float64(*limit)
+		}
+	}
+	for name, limit := range map[string]uint64{"minLength": s.MinLength, "minItems": s.MinItems, "minProperties": s.MinProps} {
+		if limit > 0 {
+			own[name] = -float64(limit)
+		}
+	}
+	if s.Max != nil {
+		own["maximum"] = *s.Max
+	}
+	if s.Min != nil {
+		own["minimum"] = -*s.Min
+	}
+	for name, set := range map[string]bool{
+		"pattern " + s.Pattern:        s.Pattern != "",
+		"enum":                        s.Enum != nil || s.Const != nil, // a lost value is a removed line
+		"uniqueItems":                 s.UniqueItems,
+		"propertyNames":               s.PropertyNames != nil,
+		"additionalProperties: false": s.AdditionalProperties.Has != nil && !*s.AdditionalProperties.Has,
+	} {
+		if set {
+			own[name] = 0
+		}
+	}
+	all := []limits{own}
+	// narrow adds the limits of one of the choices to each form.
+	narrow := func(choices ...*openapi3.SchemaRef) (narrowed []limits) {
+		for _, choice := range choices {
+			for _, inner := range forms(choice.Value) {
+				for _, outer := range all {
+					both := maps.Clone(outer)
+					for _, name := range inner.tighterThan(outer) {
+						both[name] = inner[name]
+					}
+					narrowed = append(narrowed, both)
+				}
+			}
+		}
+		return narrowed
+	}
+	for _, part := range s.AllOf {
+		all = narrow(part)
+	}
+	if choices := slices.Concat(s.OneOf, s.AnyOf); len(choices) > 0 {
+		all = narrow(choices...)
+	}
+	return all
 }
 
 // values returns a line for each value that s enumerates.

@@ -36,6 +36,7 @@ func listCommand(path string, c *cobra.Command) {
 			value = " VALUE"
 		}
 		fmt.Printf("flag %s --%s%s\n", path, f.Name, value)
+		fmt.Printf("flag %s --%s%s of type %s\n", path, f.Name, value, f.Value.Type())
 		if f.Shorthand != "" {
 			fmt.Printf("flag %s -%s%s, short for --%s\n", path, f.Shorthand, value, f.Name)
 		}
