@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Prints a directory with the source of each release, for the checks that compare with releases. The
-# exit code is 200 if a shallow clone lacks one of the commits, or if this is no git repository.
+# exit code is 200 if the history is incomplete, as in a shallow clone, or if there is none.
 
 set -euo pipefail
 unset CDPATH
@@ -29,7 +29,8 @@ for release in "${releases[@]}"; do
   # With --quiet, the exit code is 1 for a missing commit, and 128 for errors.
   git rev-parse --quiet --verify "$commit^{commit}" >/dev/null || {
     [ $? = 1 ] || exit 1
-    if [[ $shallow == *true ]]; then
+    # A copy of the sources in another repository lacks even the first release.
+    if [[ $shallow == *true || $release == "${releases[0]}" ]]; then
       echo "the history lacks the release $release; run git fetch --unshallow" >&2
       exit 200
     fi
