@@ -2,6 +2,8 @@ module tally
 
 go 1.26.0
 
+ignore ./sdk/js/node_modules
+
 require (
 	charm.land/bubbletea/v2 v2.1.1
 	charm.land/lipgloss/v2 v2.0.6

@@ -45,8 +45,8 @@ before_commit() {
   finish clusters
 }
 
-# all runs every check. Only checks that do not depend on real time run beside others. The race
-# detector runs the unit tests.
+# all runs every check. Checks that depend on real time never overlap each other. The race detector
+# runs the unit tests.
 all() {
   run format vet
   # These get the processor time that the others leave while they wait.
@@ -173,10 +173,11 @@ check_packages() {
 # Each package is built once, for all of its targets. Only this module is instrumented: with -fuzz,
 # the go command would compile all libraries again.
 check_fuzz() {
-  local folder target failed=0
+  local folder targets target failed=0
   for folder in $(folders_with '^func Fuzz'); do
     go test -vet=off -c -gcflags ./...=-d=libfuzzer -o "$work/fuzz.test" "$folder" || { failed=1; continue; }
-    for target in $(cd "$folder" && "$work/fuzz.test" -test.list '^Fuzz'); do
+    targets=$(cd "$folder" && "$work/fuzz.test" -test.list '^Fuzz') && [ -n "$targets" ] || failed=1
+    for target in $targets; do
       fuzz "$target" "$folder" || failed=1
     done
   done
