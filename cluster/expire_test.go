@@ -140,6 +140,7 @@ func TestExpiryOnFullDisks(t *testing.T) {
 			n.Disk().SetFreeBytes(server.Default().DiskReserveBytes - 1)
 		}
 		c.WaitFor("changes to be refused", func() bool { return leader.Increase(group, key, 1).Code == counter.DiskFull })
+		time.Sleep(5 * time.Second) // leaders resign until they know that all disks are full
 		before := leader.Machine().AppliedIndex()
 		time.Sleep(time.Minute)
 		if entries := leader.Machine().AppliedIndex() - before; entries == 0 || entries > 10 {

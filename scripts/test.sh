@@ -40,9 +40,11 @@ fi
 before_commit() {
   run format vet
   [ -z "${CI:-}" ] || { run unit cluster sdk_js; return; }
-  start clusters 0 cluster sdk_js
+  start javascript 0 sdk_js
+  start clusters 0 cluster
   run unit
   finish clusters
+  finish javascript
 }
 
 # all runs every check. Checks that depend on real time never overlap each other. The race detector
