@@ -47,8 +47,7 @@ before_commit() {
   finish javascript
 }
 
-# all runs every check. Checks that depend on real time never overlap each other. The race detector
-# runs the unit tests.
+# all runs every check. The race detector runs the unit tests.
 all() {
   run format vet
   # These get the processor time that the others leave while they wait.
@@ -57,7 +56,11 @@ all() {
   start simulating 0 simulation # it uses one processor, and so does fuzz
   run fuzz
   finish simulating
-  run race long cluster sdk_js upgrade compatibility packages
+  run race long
+  start clusters 0 cluster upgrade compatibility # like sdk_js, they mostly wait
+  run sdk_js
+  finish clusters
+  run packages
   finish idle
   run faults
 }
