@@ -43,9 +43,14 @@ func TestBackup(t *testing.T) {
 		"never begins": {[]http.HandlerFunc{busy}, "as told", counter.Overloaded},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			server := serve(t, test.steps...)
 			var got bytes.Buffer
-			err := dial(t, within(500*time.Millisecond), server).Backup(context.Background(), &got)
+			timeout := 30 * time.Second // for a busy machine
+			if test.is == counter.Overloaded {
+				timeout = 2 * time.Second // these try until the time is over
+			}
+			err := dial(t, within(timeout), server).Backup(context.Background(), &got)
 			switch {
 			case test.want == "" && (err != nil || got.String() != whole):
 				t.Errorf("got %d bytes: %v", got.Len(), err)

@@ -142,7 +142,7 @@ func checkAttempts(t *testing.T, requests []seen, tries int, newKeys bool) {
 // key. That would hide an attempt from the client.
 func TestBrokenConnectionsAreSeen(t *testing.T) {
 	server := serve(t, increased(6, 1), reset, refuse(counter.Forbidden, nil))
-	c := dial(t, within(500*time.Millisecond), server)
+	c := dial(t, within(2*time.Second), server)
 	if _, err := like(c); err != nil {
 		t.Fatal(err)
 	}
@@ -489,11 +489,13 @@ func TestContextEnds(t *testing.T) {
 
 // TestLongRepliesAreRefused checks that a reply cannot fill the memory.
 func TestLongRepliesAreRefused(t *testing.T) {
-	server := serve(t, ok(strings.Repeat(" ", 33<<20)))
-	_, err := dial(t, within(3*time.Second), server).Get(t.Context(), "room")
-	if !errors.Is(err, client.ErrUnreachable) || !strings.Contains(err.Error(), "bytes") {
-		t.Errorf("got %v", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		server := &script{steps: steps(ok(strings.Repeat(" ", 33<<20)))}
+		_, err := virtually(t, server, client.WithTimeout(time.Millisecond)).Get(t.Context(), "room")
+		if !errors.Is(err, client.ErrUnreachable) || !strings.Contains(err.Error(), "bytes") {
+			t.Errorf("got %v", err)
+		}
+	})
 }
 
 // TestCallsThatMakeNoSense checks that invalid calls are refused before anything is sent.

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"tally/client"
@@ -48,8 +49,10 @@ func TestDeleteGroups(t *testing.T) {
 
 // A node that never answers must not keep a call without a deadline for ever.
 func TestDeleteGroupsGivesUp(t *testing.T) {
-	c := dial(t, within(200*time.Millisecond), serve(t, hang))
-	if _, err := c.DeleteGroups(t.Context(), "room:"); !errors.Is(err, counter.OutcomeUnknown) {
-		t.Errorf("got %v", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := virtually(t, &script{steps: steps(hang)})
+		if _, err := c.DeleteGroups(t.Context(), "room:"); !errors.Is(err, counter.OutcomeUnknown) {
+			t.Errorf("got %v", err)
+		}
+	})
 }
