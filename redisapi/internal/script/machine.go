@@ -37,6 +37,7 @@ const (
 	mathSteps       = 10
 	commandSteps    = 50
 	errorSteps      = 100
+	patternSteps    = 150 // for a byte of HSCAN's pattern, which can meet each byte of 20 fields
 	slowNumberSteps = 500 // for a conversion that may need arbitrary precision
 
 	valueBytes   = 16

@@ -119,6 +119,9 @@ func (m *machine) command() Reply {
 			return Failure("ERR Lua redis lib command arguments must be strings or integers")
 		}
 		bytes += len(arguments[i])
+		if i > 3 && strings.EqualFold(arguments[0], "HSCAN") && strings.EqualFold(arguments[i-1], "MATCH") {
+			m.step(patternSteps * len(arguments[i]))
+		}
 	}
 	m.spend(commandSteps+bytes/bytesPerStep, bytes)
 	reply, err := m.Command(arguments)

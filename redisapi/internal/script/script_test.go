@@ -129,6 +129,17 @@ func TestLimits(t *testing.T) {
 	}
 }
 
+func TestPatternsOfCommandsCount(t *testing.T) {
+	const source = "for i = 1, 10 do redis.call('hscan', 'k', 0, 'match', ARGV[1]) end"
+	if _, err := evaluate(t.Context(), NewRunner(), source, ignore, "window:*"); err != nil {
+		t.Errorf("a short pattern: %v", err)
+	}
+	_, err := evaluate(t.Context(), NewRunner(), source, ignore, "*["+strings.Repeat("a", 1000)+"]")
+	if err == nil || !strings.Contains(err.Error(), steps) {
+		t.Errorf("a long pattern: %v", err)
+	}
+}
+
 func TestSlowStepsEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, err := evaluate(t.Context(), NewRunner(), "while true do redis.call('PING') end", func([]string) (Reply, error) {
