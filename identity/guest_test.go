@@ -90,7 +90,7 @@ func TestBadCredentialsAreNotAnonymous(t *testing.T) {
 	for _, authorization := range []string{"", "Bearer", "Bearer undefined", "Basic " + token, "Bearer " + token + "A", "Bearer " + hs256(t, claims(jwt.MapClaims{"exp": 1}))} {
 		wantUnauthenticated(t, v, "", authorization)
 	}
-	wantUnauthenticated(t, withGuests(t, `- {who: [guests], groups: [g], may: [read]}`, nil), "send a token")
+	wantUnauthenticated(t, withGuests(t, `- {who: [guests], groups: [g], may: [read]}`, nil), "who: [anyone]")
 }
 
 func TestGuestTokensExpireUnlessRenewed(t *testing.T) {

@@ -79,8 +79,13 @@ func NewVerifier(config Config) (*Verifier, error) {
 //
 // If a rule is for anyone, a request without an Authorization header is anonymous. A bad token never is.
 func (v *Verifier) Authenticate(header http.Header) (Principal, error) {
-	if len(header.Values("Authorization")) == 0 && v.config.Rules.public() {
-		return Principal{Role: RoleUser, rules: v.config.Rules, visitor: anonymous}, nil
+	if len(header.Values("Authorization")) == 0 {
+		switch {
+		case v.config.Rules.public():
+			return Principal{Role: RoleUser, rules: v.config.Rules, visitor: anonymous}, nil
+		case v.guests != nil: // pages read before they have a guest
+			return Principal{}, refuse("send a token: Authorization: Bearer ...; reading without one needs a rule with who: [anyone] in --user-rules-file")
+		}
 	}
 	token, err := bearer(header)
 	if err != nil {
