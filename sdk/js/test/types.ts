@@ -74,6 +74,7 @@ void chat.batch([{ op: 'increase', group: 'g', key: 'a' }, { op: 'contribute', g
 })
 // @ts-expect-error a set needs its value
 void chat.batch([{ op: 'set', group: 'g', key: 'a' }])
+void chat.batch([{ op: 'contribute', group: 'g', key: 'a', tiebreak: 1 }, { op: 'increaseContribution', group: 'g', key: 'a', tiebreak: 2 }])
 // @ts-expect-error an increase keeps nothing
 void chat.increase('g', 'a', { keep: 'highest' })
 

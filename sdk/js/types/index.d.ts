@@ -109,6 +109,11 @@ export interface Best {
   keep?: 'highest' | 'lowest'
 }
 
+export interface Tiebreak {
+  /** From 0 to 1,000. Of the equal contributions of one batch, that with the smaller one ranks first. */
+  tiebreak?: number
+}
+
 export interface Settlement {
   /**
    * The amounts that were really used, up to the held ones. The rest is undone. Without it, the whole
@@ -217,7 +222,7 @@ export type BatchOperation =
   | { op: 'delete'; groupID: string; keyList?: string[] }
   | { op: 'confirm'; groupID: string; hold: string } & Settlement
   | { op: 'release'; groupID: string; hold: string }
-  | { op: 'contribute' | 'increase-contribution'; groupID: string; counters: Record<string, Int64> } & ContributionConditions & Best
+  | { op: 'contribute' | 'increase-contribution'; groupID: string; counters: Record<string, Int64> } & ContributionConditions & Best & Tiebreak
   | { op: 'withdraw'; groupID: string; keyList: string[] } & Contributor
 
 /** One change of a `batch`: the name of a call, with its parameters and options. */
@@ -225,8 +230,8 @@ export type Operation =
   | { op: 'increase' | 'decrease'; group: string; key: string; value?: Int64 } & Conditions
   | { op: 'set'; group: string; key: string; value: Int64 } & Expiry & Existing & Best
   | { op: 'delete'; group: string; key: string }
-  | { op: 'contribute'; group: string; key: string; value?: Int64 } & ContributionConditions & Best
-  | { op: 'increaseContribution'; group: string; key: string; value?: Int64 } & ContributionConditions
+  | { op: 'contribute'; group: string; key: string; value?: Int64 } & ContributionConditions & Best & Tiebreak
+  | { op: 'increaseContribution'; group: string; key: string; value?: Int64 } & ContributionConditions & Tiebreak
   | { op: 'withdraw'; group: string; key: string } & Contributor
   | { op: 'confirmHold'; group: string; hold: string } & Settlement
   | { op: 'releaseHold'; group: string; hold: string }

@@ -141,6 +141,12 @@ describe('visitors and services', skipFor(missingForCluster()), () => {
     await assert.rejects(service.set('day:7', 'time', 1, { keep: /** @type {any} */ ('best') }), { reason: 'invalid_request' })
   })
 
+  test('a batch orders its ties', async () => {
+    await service.batch(['cy', 'ann', 'bob'].map((user, tiebreak) => ({ op: 'contribute', group: 'ties', key: 'score', user, tiebreak })))
+    const { entries } = await service.contributors('ties', 'score')
+    assert.deepEqual(entries.map(({ user }) => user), ['cy', 'ann', 'bob'])
+  })
+
   test('a hold is settled, and a consumer reads that from a time', async () => {
     const since = new Date(Date.now() - 1000) // the log's time can lag
     await service.increase('quota:1', 'tokens', { value: 4000, hold: 'h', ttl: '1m' })
