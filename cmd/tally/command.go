@@ -216,7 +216,7 @@ func (s *settings) resolve(p *program) error {
 }
 
 // findToken reads the token when the first client is created, because some commands
-// need none. It reads the file only once, because it may be a pipe.
+// need none. The file may be a pipe, so the token is kept.
 func (s *settings) findToken(p *program) (err error) {
 	switch {
 	case s.token != "":
@@ -234,7 +234,7 @@ func (p *program) clientOf(endpoints []string, options ...client.Option) (*clien
 		return nil, usageError{err}
 	}
 	if p.settings.token != "" {
-		options = append(options, client.WithToken(p.settings.token))
+		options = append(options, client.WithTokenSource(tokenSource(p.settings.TokenFile, p.settings.token)))
 	}
 	if p.settings.CAFile != "" {
 		options = append(options, client.WithCAFile(p.settings.CAFile))

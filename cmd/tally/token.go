@@ -1,12 +1,14 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -34,6 +36,21 @@ func readToken(name string) (string, error) {
 		return "", fmt.Errorf("--token-file: %s must contain a token and nothing else", name)
 	}
 	return token, nil
+}
+
+// tokenSource returns the newest token of a regular file, so that a watch outlasts its first token.
+// While the file is being replaced, or if name is no such file, the last token stays.
+func tokenSource(name, first string) func(context.Context) (string, error) {
+	var last atomic.Pointer[string]
+	last.Store(&first)
+	return func(context.Context) (string, error) {
+		if info, err := os.Stat(name); err == nil && info.Mode().IsRegular() {
+			if token, err := readToken(name); err == nil {
+				last.Store(&token)
+			}
+		}
+		return *last.Load(), nil
+	}
 }
 
 // cleanToken removes what editors and shells add to a token.
