@@ -54,8 +54,7 @@ func (b *bench) shows() []show {
 		{name: "few-viewers", viewers: n / 10, rate: rate, venue: b.plainVenue},
 		{name: "kill", viewers: n, rate: rate, venue: b.plainVenue, kill: true},
 		{name: "page-tls", viewers: n, rate: rate, venue: func(ctx context.Context) (*venue, error) { return b.pageVenue(ctx, false) }},
-		// On two cores, a whole audience takes minutes to enter through nginx and HTTP/2.
-		{name: "page-http2", viewers: n / 9, rate: rate, venue: func(ctx context.Context) (*venue, error) { return b.pageVenue(ctx, true) }},
+		{name: "page-http2", viewers: n, rate: rate, venue: func(ctx context.Context) (*venue, error) { return b.pageVenue(ctx, true) }},
 	}
 }
 

@@ -36,12 +36,16 @@ type crowd struct {
 // A door opens the stream of a viewer, in its first or a later attempt. The stream ends with ctx.
 type door func(ctx context.Context, viewer, attempt int) (io.ReadCloser, error)
 
+// arrivingMax is how many viewers connect at the same time. In a busy proxy, each step of a handshake
+// waits for the messages to all others. With few at a time, an audience would need minutes to enter.
+const arrivingMax = 512
+
 // gather returns when all viewers have their streams.
 func gather(ctx context.Context, viewers int, open door) (*crowd, error) {
 	c := &crowd{ages: load.NewLatencies(), shown: make([]atomic.Int64, viewers)}
 	ctx, c.leave = context.WithCancel(ctx)
 	var opening errgroup.Group
-	opening.SetLimit(openingMax)
+	opening.SetLimit(arrivingMax)
 	for viewer := range viewers {
 		opening.Go(func() error {
 			stream, err := open(ctx, viewer, 0)
