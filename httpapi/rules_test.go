@@ -152,8 +152,8 @@ func variants(text string) []string {
 type stage struct {
 	t      *testing.T
 	node   *clustertest.Node
-	secret *regexp.Regexp
-	others string // everything that is not ann's
+	secret *regexp.Regexp // short words need \b, because a random cursor can contain them
+	others string         // everything that is not ann's
 	claps  int64
 	own    map[string]bool // the counters that ann has changed
 }
@@ -365,7 +365,7 @@ func TestUserChangesOnlyItsOwn(t *testing.T) {
 		},
 	}
 	clustertest.Run(t, options, func(t *testing.T, c *clustertest.Cluster) {
-		s := &stage{t: t, node: c.Node("n1"), secret: regexp.MustCompile(`bob|backend|staff|7777777\d`), own: map[string]bool{}}
+		s := &stage{t: t, node: c.Node("n1"), secret: regexp.MustCompile(`\bbob\b|backend|staff|7777777\d`), own: map[string]bool{}}
 		s.prepare()
 		s.tryRoutes(ann)
 		s.tryRedis(c, ann)

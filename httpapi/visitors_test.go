@@ -96,7 +96,7 @@ func TestVisitorsGetOnlyWhatTheRulesAllow(t *testing.T) {
 		c.RedisAddr, c.UserMutationsMax, c.UserReadsMax, c.AddressRequestsMax = "n1:6381", 0, 0, 0
 	}
 	onSite(t, 1, unlimited, func(t *testing.T, s site) {
-		stage := &stage{t: t, node: s.node, secret: regexp.MustCompile(`bob|"admin"|"ann"|staff|poll:|7777777\d`), own: map[string]bool{}}
+		stage := &stage{t: t, node: s.node, secret: regexp.MustCompile(`\bbob\b|"admin"|"ann"|staff|poll:|7777777\d`), own: map[string]bool{}}
 		stage.prepare()
 		guest, authorization := s.do("POST", "/v1/guests", "").guest()
 		const reads = "query readCounter readCounters readRanking watchGroup watchGroups watchGroupsByBody"
