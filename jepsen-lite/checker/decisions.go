@@ -66,6 +66,12 @@ func (r *replay) checkDecision(e *entry, op *history.Op, now stamp) (outcomes []
 	return []history.Outcome{outcome}, code
 }
 
+// onlyReads reports whether a request is a transaction with WATCH whose entries have no effects. Nodes
+// repeat it like a read, so it may be in the log several times, even if it fails in the end.
+func (r *replay) onlyReads(o *history.Operation) bool {
+	return o.Op.Via == history.Watch && !slices.ContainsFunc(r.of[o.ID], func(e *entry) bool { return len(e.parts) > 0 })
+}
+
 // sameRequest reports whether two entries ask for the same. Two runs of a script can have different
 // effects.
 func sameRequest(a, b *entry) bool {

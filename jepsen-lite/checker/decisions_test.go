@@ -106,3 +106,35 @@ func TestPremises(t *testing.T) {
 		t.Errorf("replay is %s: %v", r.Outcome, r.Findings)
 	}
 }
+
+// TestRepeatedTransactions has each request twice in the log, without an idempotency key. Nodes
+// repeat only a transaction that cannot change anything, and its last attempt may fail.
+func TestRepeatedTransactions(t *testing.T) {
+	for name, test := range map[string]struct {
+		via     history.Via
+		limit   int64 // with 0, no run has an effect
+		aborted bool
+		want    checker.Outcome
+	}{
+		"WATCH without effects":     {history.Watch, 0, false, checker.Valid},
+		"the same, aborted at last": {history.Watch, 0, true, checker.Valid},
+		"WATCH with an effect":      {history.Watch, 1, false, checker.Invalid},
+		"a script without effects":  {history.Script, 0, false, checker.Invalid},
+	} {
+		w, call := newWorld(t), limiterCall("")
+		call.Via, call.Parts[0].Max = test.via, &test.limit
+		if test.limit == 0 {
+			w.change(op("redis", part(history.Increase, "admitted-0", by("n", 0))))
+		}
+		id := w.invoke(call)
+		w.runScript(id, call, w.machines[0].Read("admitted-0", nil), counter.AspectValues)
+		outcome, reply := w.runScript(id, call, w.machines[0].Read("admitted-0", nil), counter.AspectValues)
+		if test.aborted {
+			reply = history.Reply{Status: 412, Code: "revision_mismatch", Definite: true}
+		}
+		w.recorder.Complete(w.process, id, outcome, reply)
+		if r := w.judge(t, "replay")[0]; r.Outcome != test.want {
+			t.Errorf("%s: replay is %s: %v", name, r.Outcome, r.Findings)
+		}
+	}
+}

@@ -318,7 +318,7 @@ func (r *replay) checkExecutions(o *history.Operation) {
 		}
 	}
 	entries := len(r.of[o.ID])
-	if executed > 1 || entries > 1 && o.Op.Key == "" {
+	if (executed > 1 || entries > 1 && o.Op.Key == "") && !r.onlyReads(o) {
 		r.result.violation("%s is in the log %d times and was executed %d times", describe(o), entries, executed)
 	}
 }
@@ -366,7 +366,7 @@ func (r *replay) checkFailed(o *history.Operation) {
 		return
 	}
 	for _, e := range r.of[o.ID] {
-		if e.executed || code != keyReused && code != keyExpired {
+		if (e.executed || code != keyReused && code != keyExpired) && !r.onlyReads(o) {
 			r.result.violation("%s failed (%s %s), but is in the log at %d", describe(o), code, o.Reply.Error, e.index)
 		}
 	}
