@@ -57,6 +57,23 @@ describe('a live cluster', skipFor(missingForCluster()), () => {
     return values
   }
 
+  /**
+   * Collects the changes of a group. It returns when the watch has begun, because that begins with a
+   * state, and would not tell of earlier changes.
+   *
+   * @param {import('../../types/index.d.ts').Chat} tally
+   * @param {string} group
+   * @returns {Promise<object[]>}
+   */
+  function changesOf(tally, group) {
+    /** @type {object[]} */
+    const changes = []
+    return new Promise((resolve) => tally.watch(group, (_, news) => {
+      changes.push(...news)
+      resolve(changes)
+    }))
+  }
+
   test('the leader is killed in the middle: the sum is exact, and watches hear each change once', async (t) => {
     const total = 1500
     const groupID = 'killed'
@@ -232,9 +249,7 @@ describe('a live cluster', skipFor(missingForCluster()), () => {
   test('bounds, and counters whose time is up', async (t) => {
     const tally = client(t)
     const group = 'shop'
-    /** @type {object[]} */
-    const changes = []
-    tally.watch(group, (_, news) => changes.push(...news))
+    const changes = await changesOf(tally, group)
     await tally.set(group, 'seats', 3)
     assert.deepEqual(await tally.decrease(group, 'seats', { value: 2, min: 0 }), { value: 1 })
     await assert.rejects(tally.decrease(group, 'seats', { value: 2, min: 0 }), { reason: 'out_of_bounds', definite: true, key: 'seats', value: 1 })
@@ -252,9 +267,7 @@ describe('a live cluster', skipFor(missingForCluster()), () => {
   test('a hold counts once until it ends', async (t) => {
     const tally = client(t)
     const group = 'holds'
-    /** @type {object[]} */
-    const changes = []
-    tally.watch(group, (_, news) => changes.push(...news))
+    const changes = await changesOf(tally, group)
     await tally.set(group, 'seats', 10)
     const reserve = (/** @type {string} */ hold, value = 2) => tally.decrease(group, 'seats', { value, min: 0, hold, ttl: '10m' })
     assert.deepEqual([await reserve('a'), await reserve('a'), await reserve('b', 3)], [{ value: 8 }, { value: 8 }, { value: 5 }])
