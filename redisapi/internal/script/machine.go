@@ -37,7 +37,7 @@ const (
 	mathSteps       = 10
 	commandSteps    = 50
 	errorSteps      = 100
-	patternSteps    = 150 // for a byte of HSCAN's pattern, which can meet each byte of 20 fields
+	patternSteps    = 150 // for a byte after a * in HSCAN's pattern, which is tried at each byte of each field
 	slowNumberSteps = 500 // for a conversion that may need arbitrary precision
 
 	valueBytes   = 16

@@ -120,7 +120,8 @@ func (m *machine) command() Reply {
 		}
 		bytes += len(arguments[i])
 		if i > 3 && strings.EqualFold(arguments[0], "HSCAN") && strings.EqualFold(arguments[i-1], "MATCH") {
-			m.step(patternSteps * len(arguments[i]))
+			_, retried, _ := strings.Cut(arguments[i], "*")
+			m.step(patternSteps * len(retried))
 		}
 	}
 	m.spend(commandSteps+bytes/bytesPerStep, bytes)

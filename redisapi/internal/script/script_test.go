@@ -130,11 +130,11 @@ func TestLimits(t *testing.T) {
 }
 
 func TestPatternsOfCommandsCount(t *testing.T) {
-	const source = "for i = 1, 10 do redis.call('hscan', 'k', 0, 'match', ARGV[1]) end"
-	if _, err := evaluate(t.Context(), NewRunner(), source, ignore, "window:*"); err != nil {
-		t.Errorf("a short pattern: %v", err)
+	const source = "for i = 1, ARGV[2] do redis.call('hscan', 'k', 0, 'match', ARGV[1]) end"
+	if _, err := evaluate(t.Context(), NewRunner(), source, ignore, "window:*", "5000"); err != nil {
+		t.Errorf("a prefix: %v", err)
 	}
-	_, err := evaluate(t.Context(), NewRunner(), source, ignore, "*["+strings.Repeat("a", 1000)+"]")
+	_, err := evaluate(t.Context(), NewRunner(), source, ignore, "*["+strings.Repeat("a", 1000)+"]", "10")
 	if err == nil || !strings.Contains(err.Error(), steps) {
 		t.Errorf("a long pattern: %v", err)
 	}
