@@ -113,13 +113,14 @@ func TestRepeatedTransactions(t *testing.T) {
 	for name, test := range map[string]struct {
 		via     history.Via
 		limit   int64 // with 0, no run has an effect
-		aborted bool
+		failure *history.Reply
 		want    checker.Outcome
 	}{
-		"WATCH without effects":     {history.Watch, 0, false, checker.Valid},
-		"the same, aborted at last": {history.Watch, 0, true, checker.Valid},
-		"WATCH with an effect":      {history.Watch, 1, false, checker.Invalid},
-		"a script without effects":  {history.Script, 0, false, checker.Invalid},
+		"WATCH without effects":     {history.Watch, 0, nil, checker.Valid},
+		"the same, aborted at last": {history.Watch, 0, &history.Reply{Status: 412, Code: "revision_mismatch", Definite: true}, checker.Valid},
+		"the same, but never sent":  {history.Watch, 0, &history.Reply{Error: "connection refused"}, checker.Invalid},
+		"WATCH with an effect":      {history.Watch, 1, nil, checker.Invalid},
+		"a script without effects":  {history.Script, 0, nil, checker.Invalid},
 	} {
 		w, call := newWorld(t), limiterCall("")
 		call.Via, call.Parts[0].Max = test.via, &test.limit
@@ -129,8 +130,8 @@ func TestRepeatedTransactions(t *testing.T) {
 		id := w.invoke(call)
 		w.runScript(id, call, w.machines[0].Read("admitted-0", nil), counter.AspectValues)
 		outcome, reply := w.runScript(id, call, w.machines[0].Read("admitted-0", nil), counter.AspectValues)
-		if test.aborted {
-			reply = history.Reply{Status: 412, Code: "revision_mismatch", Definite: true}
+		if test.failure != nil {
+			reply = *test.failure
 		}
 		w.recorder.Complete(w.process, id, outcome, reply)
 		if r := w.judge(t, "replay")[0]; r.Outcome != test.want {

@@ -318,7 +318,7 @@ func (r *replay) checkExecutions(o *history.Operation) {
 		}
 	}
 	entries := len(r.of[o.ID])
-	if (executed > 1 || entries > 1 && o.Op.Key == "") && !r.onlyReads(o) {
+	if o.Op.Key != "" && executed > 1 || o.Op.Key == "" && entries > 1 && !r.onlyReads(o) {
 		r.result.violation("%s is in the log %d times and was executed %d times", describe(o), entries, executed)
 	}
 }
@@ -365,8 +365,11 @@ func (r *replay) checkFailed(o *history.Operation) {
 		}
 		return
 	}
+	if o.Reply.Status != 0 && r.onlyReads(o) {
+		return // the node has refused a later attempt
+	}
 	for _, e := range r.of[o.ID] {
-		if (e.executed || code != keyReused && code != keyExpired) && !r.onlyReads(o) {
+		if e.executed || code != keyReused && code != keyExpired {
 			r.result.violation("%s failed (%s %s), but is in the log at %d", describe(o), code, o.Reply.Error, e.index)
 		}
 	}
