@@ -41,15 +41,20 @@ func readToken(name string) (string, error) {
 // tokenSource returns the newest token of a regular file, so that a watch outlasts its first token.
 // While the file is being replaced, or if name is no such file, the last token stays.
 func tokenSource(name, first string) func(context.Context) (string, error) {
-	var last atomic.Pointer[string]
-	last.Store(&first)
+	type saved struct {
+		token    string
+		modified time.Time
+	}
+	var last atomic.Pointer[saved]
+	last.Store(&saved{token: first})
 	return func(context.Context) (string, error) {
-		if info, err := os.Stat(name); err == nil && info.Mode().IsRegular() {
+		// Opening the file for each request would slow down tally bench.
+		if info, err := os.Stat(name); err == nil && info.Mode().IsRegular() && !info.ModTime().Equal(last.Load().modified) {
 			if token, err := readToken(name); err == nil {
-				last.Store(&token)
+				last.Store(&saved{token, info.ModTime()})
 			}
 		}
-		return *last.Load(), nil
+		return last.Load().token, nil
 	}
 }
 
