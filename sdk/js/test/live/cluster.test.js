@@ -58,8 +58,8 @@ describe('a live cluster', skipFor(missingForCluster()), () => {
   }
 
   /**
-   * Collects the changes of a group. It returns when the watch has begun, because that begins with a
-   * state, and would not tell of earlier changes.
+   * Collects the changes of a group. It waits for the watch's first state, because a watch does not
+   * report the changes before that.
    *
    * @param {import('../../types/index.d.ts').Chat} tally
    * @param {string} group
