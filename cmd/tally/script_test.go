@@ -72,7 +72,7 @@ func TestScripts(t *testing.T) {
 			}
 			if program, ok := strings.CutPrefix(name, "missing:"); ok {
 				_, err := exec.LookPath(program)
-				if need.Required() {
+				if need.All() {
 					return false, err
 				}
 				return err != nil, nil

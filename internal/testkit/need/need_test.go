@@ -17,15 +17,17 @@ type ending struct {
 func (e *ending) Fatalf(string, ...any) { e.how = "failed"; runtime.Goexit() }
 func (e *ending) Skipf(string, ...any)  { e.how = "skipped"; runtime.Goexit() }
 
-func TestMissingProgramFailsInCI(t *testing.T) {
-	for _, c := range []struct{ ci, program, want string }{
-		{"", "sh", ""}, {"true", "sh", ""}, {"", "no-such-program", "skipped"}, {"true", "no-such-program", "failed"},
+func TestOnlyTheTierDecidesWhetherATestRuns(t *testing.T) {
+	t.Setenv("CI", "true")
+	for _, c := range []struct{ tier, program, want string }{
+		{"", "sh", "skipped"}, {"", "no-such-program", "skipped"}, {"all", "sh", ""}, {"all", "no-such-program", "failed"},
 	} {
-		t.Setenv("CI", c.ci)
+		t.Setenv("TEST_TIER", c.tier)
 		test := &ending{TB: t}
 		var running sync.WaitGroup
 		running.Go(func() { need.Program(test, c.program) })
-		if running.Wait(); test.how != c.want {
+		running.Wait()
+		if test.how != c.want {
 			t.Errorf("%+v: got %q", c, test.how)
 		}
 	}
