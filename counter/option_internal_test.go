@@ -62,6 +62,7 @@ func TestNewOptionsNeedALevel(t *testing.T) {
 		2: {"ttl", "ttlIfNone", "min", "max", "clamp", "hold", "Expiry.Existing"},
 		3: nil,
 		4: {"user", "existing", "exclusive", "Inherit", "Whole", "ContributionMax"},
+		5: {"tiebreak", "keep", "counters"},
 	}
 	got := map[uint8][]string{}
 	for _, p := range optionsOf(new(Operation), true) {

@@ -44,6 +44,7 @@ func TestNewKindsNeedALevel(t *testing.T) {
 		2: {counter.Confirm, counter.Release},
 		3: {},
 		4: {counter.Contribute, counter.IncreaseContribution, counter.Withdraw},
+		5: {},
 	}
 	for level, kinds := range released {
 		for _, kind := range kinds {
