@@ -53,14 +53,8 @@ func (b *bench) buildOld(ctx context.Context) (program string, err error) {
 	if _, err := os.Stat(program); err == nil {
 		return program, nil
 	}
-	tree, archive := filepath.Join(b.dir, "old"), filepath.Join(b.dir, "old.tar")
-	if _, err := execute(ctx, ".", "git", "archive", "--output", archive, commit); err != nil {
-		return "", err
-	}
-	if err := os.Mkdir(tree, 0o700); err != nil {
-		return "", err
-	}
-	if _, err := execute(ctx, tree, "tar", "-xf", archive); err != nil {
+	tree := filepath.Join(b.dir, "old")
+	if _, err := execute(ctx, ".", "scripts/sources.sh", commit, tree); err != nil {
 		return "", err
 	}
 	_, err = execute(ctx, tree, "go", "build", "-o", program, "./cmd/node")

@@ -37,7 +37,7 @@ commit=$(git rev-parse --verify --short "$commit^{commit}") || exit 1
 dir=$(mktemp -d) || exit 1
 trap 'rm -rf "$dir"' EXIT
 mkdir "$dir/before" || exit 1
-git archive "$commit" | tar -x -C "$dir/before" || exit 1
+scripts/sources.sh "$commit" "$dir/before" || exit 1
 
 # build makes the test binaries of a tree. Packages that an older tree lacks are skipped.
 build() { # $1: before or after, $2: the tree

@@ -40,8 +40,7 @@ for release in "${releases[@]}"; do
     exit 1
   }
   if [ ! -d "$cache/$release" ]; then
-    mkdir "$work/$release"
-    git archive "$commit" | tar -x -C "$work/$release"
+    scripts/sources.sh "$commit" "$work/$release"
     mv "$work/$release" "$cache" || [ -d "$cache/$release" ] # another run may have been faster
   fi
   echo "$cache/$release"

@@ -41,9 +41,7 @@ func TestRealCluster(t *testing.T) {
 	}
 	work := t.TempDir()
 	older, newer, source := filepath.Join(work, "old"), filepath.Join(work, "tally"), filepath.Join(work, "source")
-	must(t, os.Mkdir(source, 0o700))
-	run(t, "git", "-C", root, "archive", "-o", source+".tar", oldCommit)
-	run(t, "tar", "-xf", source+".tar", "-C", source)
+	run(t, root+"/scripts/sources.sh", oldCommit, source)
 	run(t, "go", "build", "-C", source, "-o", older, "./cmd/node")
 	run(t, "go", "build", "-C", root, "-o", newer, "./cmd/tally")
 	for _, s := range []scenario{
