@@ -73,6 +73,9 @@ func onSockets(t *testing.T, connectionsMax int, scenario func(t *testing.T, a *
 				if h := response.Header; response.StatusCode != 200 || h.Get("Content-Type") != "text/event-stream" || h.Get("Vary") != "Origin" || h.Get("X-Request-Id") == "" {
 					t.Fatalf("got %v", response)
 				}
+				if len(response.TransferEncoding) != 1 { // without chunks, Python's requests waits for 512 bytes
+					t.Fatalf("the stream is not chunked: %v", response)
+				}
 				return &socketStream{t, conn, bufio.NewReader(response.Body)}
 			})
 		})

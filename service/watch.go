@@ -45,6 +45,7 @@ type Watch struct {
 
 	ruled   []watch.Selection // what a caller under rules watches; nil for other callers
 	revoked *counter.Error    // why new rules no longer allow that
+	refused *counter.Error    // why the credentials are no longer accepted
 }
 
 // CheckWatch returns an error unless the caller may watch the selections. A watch of a prefix
@@ -204,7 +205,7 @@ func (s *Service) KeysChanged() {
 // Refusal returns why the watch must end, or nil. A watch ends when its caller's token expires, or
 // becomes invalid because the verification keys have changed. Refusal also applies new rules.
 func (w *Watch) Refusal() *counter.Error {
-	if err := w.expired(); err != nil {
+	if err := cmp.Or(w.refused, w.expired()); err != nil {
 		return err
 	}
 	changes := w.service.keyChanges.Load()
@@ -214,7 +215,8 @@ func (w *Watch) Refusal() *counter.Error {
 	w.Caller.keyChanges = changes
 	principal, err := w.authenticate()
 	if err != nil {
-		return counter.Errorf(counter.Unauthenticated, "the key of the token was removed, or the last rule for anyone; get a new token, and resume the watch")
+		w.refused = counter.Errorf(counter.Unauthenticated, "the key of the token was removed, or the last rule for anyone; get a new token, and resume the watch")
+		return w.refused
 	}
 	if w.ruled != nil || w.Watcher == nil { // a live query checks the new rules itself
 		w.Caller.Principal = principal

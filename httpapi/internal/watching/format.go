@@ -48,7 +48,7 @@ func (f *watchFormat) message(batch *watch.Batch) ([]watch.Change, uint64) {
 }
 
 // appendData appends {..., "events": [...]}.
-func (w *Reply) appendData(out []byte, changes []watch.Change, position uint64) []byte {
+func (w *events) appendData(out []byte, changes []watch.Change, position uint64) []byte {
 	if w.format.group != "" {
 		out = append(opjson.AppendHead(out, w.format.group, position), `,"cursor":"`...)
 	} else {
@@ -61,7 +61,7 @@ func (w *Reply) appendData(out []byte, changes []watch.Change, position uint64) 
 
 // appendChangesInTurn appends changes. The watches of a rate-limited user do this one at a time.
 // One large change can wake thousands of them, and Raft would wait seconds for a processor.
-func (w *Reply) appendChangesInTurn(out []byte, changes []watch.Change) []byte {
+func (w *events) appendChangesInTurn(out []byte, changes []watch.Change) []byte {
 	if !w.watcher.Caller.UnderLimit() || len(changes) == 0 {
 		return appendChanges(out, changes, w.quoted)
 	}
@@ -72,16 +72,6 @@ func (w *Reply) appendChangesInTurn(out []byte, changes []watch.Change) []byte {
 		runtime.Gosched() // makes the other watches wait for the lock, even with one processor
 	}
 	return out
-}
-
-// appendMessage appends the fields id and data, and the empty line that ends a
-// message. The JSON has no line breaks.
-func (w *Reply) appendMessage(out []byte, changes []watch.Change, position uint64) []byte {
-	out = append(out, "id: "...)
-	out = w.format.appendID(out, position)
-	out = append(out, "\ndata: "...)
-	out = w.appendData(out, changes, position)
-	return append(out, "\n\n"...)
 }
 
 // resume returns the revision in a cursor. Groups that the cursor does not cover

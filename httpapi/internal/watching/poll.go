@@ -6,53 +6,30 @@ import (
 	"time"
 )
 
-// servePoll replies when there is an event, when the waiting time is over, or when the node can no
-// longer serve watches. It also replies at once if the caller's token is no longer accepted. That
-// reply is a normal one; the client's next request gets the authentication error.
-func (w *Reply) servePoll() {
-	timer := time.NewTimer(w.wait)
-	defer timer.Stop()
-	for over := w.wait == 0; len(w.batch.Changes) == 0 && !over && w.watcher.Refusal() == nil; {
-		w.endTurn()
-		select {
-		case <-w.watcher.Ready():
-			if !w.keepPace() || !w.takeTurn() {
-				return
-			}
-		case <-timer.C:
-			over = true
-		case <-w.gone:
+// servePoll replies when the source has news, when the waiting time is over, or when the source must
+// end, for example because the caller's token is no longer accepted. That reply is a normal one, by
+// which the client loses nothing. Its next request gets the error.
+func (w *reply) servePoll() {
+	from := w.source
+	for end := time.Now().Add(w.wait); !from.hasNews() && time.Now().Before(end) && from.refusal() == nil; {
+		if !from.wait(end) {
 			return
 		}
-		if w.watcher.Refusal() != nil {
-			break
-		}
-		batch, err := w.poll()
-		if err != nil {
-			// The position has not moved, so the client loses nothing by an empty reply.
+		if err := from.fetch(false); err != nil {
 			if nodeUnavailable(err) {
 				w.w.Header()["Connection"] = []string{"close"}
 			}
 			break
 		}
-		if w.batch = batch; len(batch.Changes) == 0 && !batch.More {
-			w.countPoll()
-		}
 	}
-	w.replyPoll()
-}
-
-func (w *Reply) replyPoll() {
-	buffer := w.server.takeBuffer()
-	defer w.server.putBuffer(buffer)
-	*buffer = append(w.appendData(*buffer, w.batch.Changes, w.batch.Position), '\n')
-	w.countReply()
-	if len(w.batch.Changes) > 0 {
+	if from.hasNews() {
 		w.server.polls.replies.Inc()
 	}
-	w.batch.Changes = nil // frees the events while the client reads
+	buffer := w.server.takeBuffer()
+	defer w.server.putBuffer(buffer)
+	*buffer = append(from.appendReply(*buffer), '\n')
 	w.w.Header()["Content-Length"] = []string{strconv.Itoa(len(*buffer))}
 	w.boundWrite()
 	w.w.WriteHeader(http.StatusOK)
-	_ = w.write(*buffer) // the client may have disconnected
+	_ = w.server.deliver(from.caller(), *buffer, w.writeBody) // the client may have disconnected
 }

@@ -2,60 +2,83 @@ package watching
 
 import (
 	"bytes"
-	"errors"
-	"net"
 	"net/http"
-	"os"
+	"slices"
+	"strconv"
 	"sync"
 	"time"
 
-	"tally/httpapi/internal/encode"
 	"tally/internal/live"
 	"tally/internal/nonblock"
 )
 
-// A pushStream is the stream of a live query on a connection that was taken from net/http. It has
-// no goroutine and no buffer: the rounds of package live write to it, without waiting. Only while a
-// client is too slow does a goroutine finish the one message that did not fit.
+// A pushStream is the stream of a live query on a wire. It has no goroutine and no buffer: the rounds
+// of package live write to it. Only while a client is too slow does a goroutine finish the one message
+// that did not fit.
 type pushStream struct {
 	server    *Server
-	conn      net.Conn // socket, or TLS on top of it
-	socket    *nonblock.Conn
-	release   func() // removes the connection from those that the server counts
 	requestID string
+	// Without chunks, the body ends with the connection, and some clients wait for that. Only HTTP/1.0
+	// has none.
+	chunked bool
 
-	mu       sync.Mutex
-	messages           // query is nil once the stream is closed
-	due      time.Time // of the next progress message
-	blocked  bool      // finish is writing
-	written  bool      // since the last tick
+	mu      sync.Mutex
+	wire    wire
+	results           // query is nil once the stream is closed
+	due     time.Time // of the next progress message
+	blocked bool      // finish is writing
+	written bool      // since the last tick
 }
 
-// push hands the query to a pushStream, and reports whether that was possible. The body is not
-// chunked: it ends with the connection.
-func (w *liveReply) push() bool {
+// pushReply is the reply to a request whose connection can become a wire.
+type pushReply struct {
+	*reply
+	results results
+	request *http.Request
+	socket  *nonblock.Conn
+	release func()
+}
+
+// Serve implements Replier. It hands the query to a pushStream if that is possible.
+func (w *pushReply) Serve() bool {
 	header := w.w.Header()
 	conn, _, err := http.NewResponseController(w.w).Hijack()
 	if err != nil {
-		return false
+		return w.reply.Serve()
 	}
-	s := &pushStream{server: w.server, conn: conn, socket: w.socket, release: w.release, requestID: header.Get("X-Request-Id"), messages: w.messages}
+	s := &pushStream{
+		server: w.server, requestID: header.Get("X-Request-Id"), chunked: w.request.ProtoAtLeast(1, 1),
+		wire: wire{conn: conn, tcp: w.socket, release: w.release}, results: w.results,
+	}
 	s.server.streams.open.Inc()
-	if s.socket.Take() != nil {
+	if w.socket.Take() != nil {
 		s.closeLocked()
 		return true
 	}
 	setWatchHeader(header, true)
 	header["Connection"], header["Date"] = []string{"close"}, []string{time.Now().UTC().Format(http.TimeFormat)}
-	head := bytes.NewBufferString(w.protocol + " 200 OK\r\n")
+	if s.chunked {
+		header["Transfer-Encoding"] = []string{"chunked"}
+	}
+	head := bytes.NewBufferString(w.request.Proto + " 200 OK\r\n")
 	_ = header.Write(head) // a buffer does not fail
 	head.WriteString("\r\n")
 	s.server.streams.replies.Inc()
 	s.mu.Lock()
-	s.sendLocked(s.appendMessage(appendRetry(head.Bytes()), nil), false)
+	s.sendLocked(s.chunk(s.appendValues(appendRetry(head.Bytes()), sse{}, nil), head.Len()), false)
 	s.mu.Unlock()
-	w.query.Start(s, s.socket.Connected)
+	w.results.query.Start(s, w.socket.Connected)
 	return true
+}
+
+// chunk turns out[start:] into a chunk (RFC 9112, section 7.1). An empty one ends the body.
+func (s *pushStream) chunk(out []byte, start int) []byte {
+	if !s.chunked {
+		return out
+	}
+	var scratch [18]byte
+	size := append(strconv.AppendInt(scratch[:0], int64(len(out)-start), 16), "\r\n"...)
+	return append(slices.Insert(out, start, size...), "\r\n"...)
 }
 
 var _ live.Sink = (*pushStream)(nil)
@@ -102,7 +125,7 @@ func (s *pushStream) Tick() {
 	defer s.mu.Unlock()
 	switch {
 	case s.query == nil:
-	case !s.written && !s.socket.Connected():
+	case !s.written && !s.wire.tcp.Connected():
 		s.closeLocked()
 	case time.Now().After(s.due):
 		s.updateLocked(true)
@@ -121,53 +144,53 @@ func (s *pushStream) updateLocked(progress bool) {
 	}
 	buffer := s.server.takeBuffer()
 	defer s.server.putBuffer(buffer)
-	var changes, last bool
-	if *buffer, changes, last = s.appendNext(*buffer, progress, s.requestID); changes {
+	out, err := s.appendUpdate(*buffer, sse{})
+	switch {
+	case err != nil:
+		out = appendRefusal(out, err, s.requestID)
+	case len(out) > 0:
 		s.server.streams.replies.Inc()
+	case progress:
+		out = appendEmptyProgress(out, sse{})
+	default:
+		return
 	}
-	if len(*buffer) > 0 || last {
-		s.sendLocked(*buffer, last)
+	if len(out) > 0 {
+		out = s.chunk(out, 0)
 	}
+	if err != nil {
+		out = s.chunk(out, len(out))
+	}
+	*buffer = out
+	s.sendLocked(out, err != nil)
 }
 
 // sendLocked sends a message. A client that does not read misses the last one.
 func (s *pushStream) sendLocked(message []byte, last bool) {
 	// A tick can come late, so progress is due earlier than for other streams.
 	s.due, s.written = time.Now().Add(progressInterval-progressJitter-jitter(progressJitter)), true
-	if _, err := s.conn.Write(message); err != nil || last {
+	if rest, err := s.wire.send(message); err != nil || last {
 		s.closeLocked()
-	} else if unsent := s.socket.Unsent(); unsent != nil {
+	} else if rest != nil {
 		s.blocked = true
-		go s.finish(unsent)
+		go s.finish(rest)
 	}
 }
 
 // finish waits until the client has read the rest of a message. Changes meanwhile only replace the
 // values that it gets next.
-func (s *pushStream) finish(unsent []byte) {
-	bound := func() { _ = s.socket.SetWriteDeadline(time.Now().Add(encode.WriteTimeout)) } // fails only if the write does
-	bound()
-	err := encode.WritePieces(s.socket.TCPConn, unsent, bound)
-	if errors.Is(err, os.ErrDeadlineExceeded) {
-		s.server.dropped.Inc()
-	}
+func (s *pushStream) finish(rest []byte) {
+	err := s.wire.finish(rest)
+	s.server.countDropped(err)
 	s.mu.Lock()
 	defer s.unlockAndAsk()
-	switch {
-	case s.query == nil:
-	case err != nil || s.socket.SetWriteDeadline(time.Time{}) != nil:
+	if s.blocked = false; err != nil && s.query != nil {
 		s.closeLocked()
-	default:
-		s.blocked = false
 	}
 }
 
 func (s *pushStream) closeLocked() {
-	if s.blocked {
-		_ = s.socket.Close() // ends finish, behind which TLS would wait to say goodbye
-	}
-	_ = s.conn.Close()
-	s.release()
+	s.wire.close(s.blocked)
 	s.query.Close()
 	s.query = nil
 	s.server.streams.open.Dec()

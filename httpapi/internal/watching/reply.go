@@ -1,65 +1,74 @@
 package watching
 
 import (
-	"context"
+	"net/http"
 	"time"
 
-	"tally/counter"
-	"tally/service"
-	"tally/watch"
+	"tally/httpapi/internal/encode"
 )
 
-// Reply serves one watch, as a long poll (poll.go) or as a stream (stream.go). It runs on the
-// goroutine of the connection.
-//
-// The call that started the watch is over by then. There can be many thousands of
-// watches, so each holds as little as possible while it waits.
-type Reply struct {
-	output
-	watcher *service.Watch
-	batch   watch.Batch // the newest events, not yet sent
-	format  watchFormat
-
-	turn   *time.Timer // runs while the watch has a turn; see turns.go
-	late   bool        // it has waited long for its last turn
-	behind bool        // it is late, or has more events than one batch
+// Replier replies to a watch, after the call that started it is over.
+type Replier interface {
+	// Serve replies until the watch is over, or until it has taken the connection from net/http.
+	Serve() (hijacked bool)
 }
 
-// pollFirst fetches the events that are already available when the watch starts.
-func (w *Reply) pollFirst(ctx context.Context) (err *counter.Error) {
-	if !w.keepPace() {
-		return counter.Errorf(counter.InvalidRequest, "the client has disconnected")
-	}
-	if w.batch, err = w.watcher.First(ctx); w.format.cluster == 0 && w.server.clusterTag() != 0 {
-		return clusterUnknown() // as in poll
-	}
-	return err
+// reply carries a source in an HTTP response, on the goroutine of the request.
+type reply struct {
+	server *Server
+	w      http.ResponseWriter
+	source source
+
+	stream bool
+	wait   time.Duration // how long a long poll waits
+
+	writeDeadline time.Time
 }
 
-// poll returns the next batch. If the watch began before the node knew its cluster, poll fails once
-// the cluster is known. The client then resumes, and gets cursors that name the cluster.
-func (w *Reply) poll() (watch.Batch, error) {
-	batch, err := w.watcher.Poll()
-	w.setBehind(w.late || batch.More)
-	if w.format.cluster == 0 && w.server.clusterTag() != 0 {
-		return watch.Batch{}, clusterUnknown()
-	}
-	return batch, err
+func (c *Call) reply(from source, stream bool, wait time.Duration) *reply {
+	return &reply{server: c.Server, w: c.W, source: from, stream: stream, wait: untilExpiry(from.caller(), wait)}
 }
 
 // Serve implements Replier.
-func (w *Reply) Serve() bool {
-	defer w.watcher.Close()
-	defer w.setBehind(false)
-	defer w.endTurn()
-	w.serve(w.servePoll, w.serveStream)
+func (w *reply) Serve() bool {
+	defer w.source.close()
+	figures, serve := &w.server.polls, w.servePoll
+	if w.stream {
+		figures, serve = &w.server.streams, w.serveStream
+	}
+	figures.open.Inc()
+	defer figures.open.Dec()
+	setWatchHeader(w.w.Header(), w.stream)
+	serve()
 	return false
 }
 
-// countReply tells the pacer about a reply with events. It does not count a batch if
-// more events are waiting, so that a client receives its backlog as fast as it reads.
-func (w *Reply) countReply() {
-	if len(w.batch.Changes) > 0 && !w.batch.More {
-		w.countPoll()
+func setWatchHeader(header http.Header, stream bool) {
+	header["Cache-Control"] = encode.NoStore
+	header["Content-Type"] = encode.JSONType
+	if stream {
+		header["Content-Type"] = encode.StreamType
+		header["X-Accel-Buffering"] = []string{"no"} // asks nginx to forward each message at once
+	}
+}
+
+// writeBody writes a reply, or a part of a stream.
+func (w *reply) writeBody(data []byte) error {
+	w.boundWrite()
+	return encode.WritePieces(w.w, data, w.boundWrite)
+}
+
+// boundWrite sets the write deadline, so that a client that does not read loses its
+// connection. It does so only when less than writeTimeout is left. For many small
+// writes, the system call would be a large part of the cost.
+func (w *reply) boundWrite() {
+	now := time.Now()
+	if w.writeDeadline.Sub(now) < encode.WriteTimeout {
+		w.writeDeadline = now.Add(2 * encode.WriteTimeout)
+		expires := w.source.caller().Principal.Expires
+		if end := expires.Add(expiredTimeout); w.stream && !expires.IsZero() && end.Before(w.writeDeadline) {
+			w.writeDeadline = end
+		}
+		_ = http.NewResponseController(w.w).SetWriteDeadline(w.writeDeadline)
 	}
 }

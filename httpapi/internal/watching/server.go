@@ -1,15 +1,23 @@
-// Package watching serves watches over HTTP. Each is a long poll (poll.go), or a stream (stream.go)
-// if the client sends "Accept: text/event-stream". A Call decodes the request and starts the watch,
-// and a Reply sends its events. live.go does the same for live queries.
+// Package watching serves watches and live queries. It keeps what is sent apart from what carries it.
+//
+// A source (source.go) is what is sent: the events of a watch (events.go), or the results of a live
+// query (results.go). A Call decodes a request, and starts its source.
+//
+// A carrier takes any source to the client: a long poll (poll.go), or a stream (stream.go) if the
+// client sends "Accept: text/event-stream". Results need no goroutine on a connection that was taken
+// from net/http (wire.go, push.go).
 package watching
 
 import (
+	"errors"
 	"net/http"
+	"os"
 	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"tally/httpapi/internal/encode"
 	"tally/identity"
 	"tally/internal/metric"
 	"tally/service"
@@ -47,5 +55,39 @@ func (s *Server) Init(set *metric.Set) {
 	replies := set.Counters("tally_http_watch_replies_total", "Replies with events, by form. A stream has many.", "form")
 	for form, figures := range map[string]*watchMetrics{"poll": &s.polls, "stream": &s.streams} {
 		*figures = watchMetrics{open: open.WithLabelValues(form), replies: replies.WithLabelValues(form)}
+	}
+}
+
+// takeBuffer returns an empty buffer for a reply. An idle watch holds no buffer.
+func (s *Server) takeBuffer() *[]byte { return s.buffers.Get().(*[]byte) }
+
+// putBuffer makes a buffer available again.
+func (s *Server) putBuffer(buffer *[]byte) {
+	if cap(*buffer) <= encode.BufferBytesMax {
+		*buffer = (*buffer)[:0]
+		s.buffers.Put(buffer)
+	}
+}
+
+var errUnread = errors.New("the user has too many unread replies")
+
+// deliver calls write, which waits until the client has read the data. Meanwhile large data counts
+// towards the caller's budget. After an error the watch must end, and the client resumes from its
+// last position.
+func (s *Server) deliver(caller *service.Caller, data []byte, write func([]byte) error) error {
+	if len(data) > encode.BufferBytesMax {
+		share := min(int64(len(data)), service.UserRepliesBytesMax) // a single reply always fits
+		if s.Service.Replies.Take(caller, share) != nil {
+			return errUnread
+		}
+		defer s.Service.Replies.Release(caller, share)
+	}
+	return write(data)
+}
+
+// countDropped counts a client that does not read, if that is the reason of a write's error.
+func (s *Server) countDropped(err error) {
+	if errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, errUnread) {
+		s.dropped.Inc()
 	}
 }

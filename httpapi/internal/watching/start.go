@@ -109,7 +109,7 @@ func (c *Call) watchMany(param string, selections []watch.Selection, cursor *str
 	return c.watch(watchFormat{cluster: cluster, checks: new(newChecks(selections, cluster))}, position{revision: revision}, param, selections...)
 }
 
-// watch starts a watch and leaves the reply to a Reply, which outlives the call. param names
+// watch starts a watch and returns its reply, which outlives the call. param names
 // the list of groups, if there is one.
 func (c *Call) watch(format watchFormat, after position, param string, selections ...watch.Selection) (Replier, *counter.Error) {
 	s, header, credentials := c.Server, c.W.Header(), c.R.Header
@@ -142,14 +142,17 @@ func (c *Call) watch(format watchFormat, after position, param string, selection
 	if err != nil {
 		return nil, err
 	}
-	w := &Reply{output: c.output(&watcher.Caller, stream, wait), watcher: watcher, format: format}
-	err = w.pollFirst(c.R.Context())
+	source := s.newEvents(c.R.Context(), watcher, format, c.Quoted)
+	if !stream && c.Pacer != nil {
+		source.pacer = c.Pacer
+	}
+	err = source.fetchFirst(c.R.Context())
 	encode.SetQuota(header, watcher.Quota)
 	if err != nil {
-		watcher.Close()
+		source.close()
 		return nil, err
 	}
-	return w, nil
+	return c.reply(source, stream, wait), nil
 }
 
 // Limits of the time that a long poll waits.

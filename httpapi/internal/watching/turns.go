@@ -19,7 +19,7 @@ func newTurns() chan struct{} { return make(chan struct{}, max(1, runtime.GOMAXP
 
 // takeTurn waits for a turn, which ends with endTurn or after turnMax. It returns false if the client
 // disconnects meanwhile.
-func (w *Reply) takeTurn() bool {
+func (w *events) takeTurn() bool {
 	turns, began := w.server.turns, time.Now()
 	select {
 	case turns <- struct{}{}:
@@ -36,14 +36,14 @@ func (w *Reply) takeTurn() bool {
 }
 
 // endTurn does nothing if the watch has no turn.
-func (w *Reply) endTurn() {
+func (w *events) endTurn() {
 	if w.turn != nil && w.turn.Stop() {
 		<-w.server.turns
 	}
 }
 
 // setBehind keeps the metric of the watches that are behind.
-func (w *Reply) setBehind(behind bool) {
+func (w *events) setBehind(behind bool) {
 	if behind && !w.behind {
 		w.server.behind.Inc()
 	} else if w.behind && !behind {
