@@ -257,7 +257,7 @@ func (w *watch) takeEvents(m message, receive func([]Event) bool) error {
 }
 
 // idleTimeout is how long a stream may be idle. Nodes send something at least every 10 seconds.
-const idleTimeout = 15 * time.Second
+const idleTimeout = 12 * time.Second
 
 // idleReader reads a stream and ends it after idleTimeout without data. The time between calls of
 // Read does not count.

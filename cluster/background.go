@@ -21,6 +21,9 @@ const (
 
 	// catchUpRetry is how often checkReads probes a node that has not caught up.
 	catchUpRetry = 200 * time.Millisecond
+	// contactTimeout is how long after its last successful probe a node has lost contact. It is the
+	// pause between two probes, and more than an election takes.
+	contactTimeout = 6 * time.Second
 
 	// expireInterval is how often the leader checks whether counters or holds have expired.
 	expireInterval = 100 * time.Millisecond
@@ -96,14 +99,21 @@ func (n *Node) resignForSpace(ctx context.Context) bool {
 }
 
 // checkReads periodically probes whether a linearizable read would succeed within RequestTimeout,
-// and records the result in caughtUp.
+// and records the result in caughtUp. It also calls Config.Contact.
 func (n *Node) checkReads() {
+	// A timer of its own, because a probe can take much longer.
+	lost := time.AfterFunc(contactTimeout, func() { n.reportContact(false) })
+	defer lost.Stop()
 	for {
 		ctx, cancel := context.WithTimeout(n.raft.Tasks.Ctx, n.config.RequestTimeout)
 		_, refusal := n.readIndexes.WaitLinearizable(ctx, counter.Caller{})
 		cancel()
 		if n.raft.Tasks.Ctx.Err() != nil {
 			return
+		}
+		if refusal == nil {
+			lost.Reset(contactTimeout)
+			n.reportContact(true)
 		}
 		// The node is not ready until the cluster ID is on disk. If it later restarts with outdated
 		// data, it needs the ID to recognise a refusal from its own cluster and exit.
@@ -122,6 +132,12 @@ func (n *Node) checkReads() {
 		if !raftnode.Sleep(n.raft.Tasks.Ctx, pause) {
 			return
 		}
+	}
+}
+
+func (n *Node) reportContact(current bool) {
+	if n.config.Contact != nil {
+		n.config.Contact(current)
 	}
 }
 

@@ -142,6 +142,9 @@ type Config struct {
 	// Excluded is called about once a second. If this node has been removed or is refused by the
 	// other members, reason explains why. Otherwise reason is "".
 	Excluded func(reason string)
+	// Contact, if not nil, is called with false when no linearizable read has succeeded for some
+	// seconds, and with true after each that succeeds. It is called from any goroutine.
+	Contact func(current bool)
 	// Report, if not nil, describes this node for Node.Overview. It is called from any goroutine.
 	Report func() counter.NodeReport
 	// History, if not nil, answers the AskHistory of other nodes. It is called from any goroutine.

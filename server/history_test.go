@@ -435,3 +435,20 @@ func TestHistoryOnAHangingDiskLetsTheNodeStop(t *testing.T) {
 		}
 	})
 }
+
+// A node without a majority still delivers what it has, and then sends the client away.
+func TestHistoryOfANodeThatIsCutOff(t *testing.T) {
+	runFeed(t, 3, func(t *testing.T, f *feed) {
+		f.writeSnapshot()
+		n, c := f.Node("n1"), fromStart()
+		f.Isolate(n)
+		time.Sleep(7 * time.Second)
+		if f.expect(n, c, counter.NoLeader, "lost contact"); c.last != f.written {
+			t.Errorf("got %d of %d events", c.last, f.written)
+		}
+		f.Heal()
+		f.WaitFor("contact", n.Process().Cluster().IsReady)
+		f.write(1)
+		f.expect(n, c, "", "")
+	})
+}

@@ -246,6 +246,7 @@ func (n *Node) clusterConfig() cluster.Config {
 		Settings:           n.config.Settings,
 		Limits:             n.limits,
 		Excluded:           n.hub.Exclude,
+		Contact:            n.hub.SetContact,
 		Report:             n.report,
 		Clock:              n.config.Clock,
 		Fatal:              n.config.Fatal,

@@ -84,6 +84,7 @@ type Hub struct {
 	// excluded is the reason passed to Exclude, or nil if this node is not excluded from the
 	// cluster.
 	excluded atomic.Pointer[string]
+	cutOff   atomic.Bool // see SetContact
 }
 
 // Open starts an empty hub. If the log is not applied from its first entry, call Restored before

@@ -181,7 +181,8 @@ const pollRoundsMax = 100
 // After an error, the position is unchanged. The errors are:
 //
 //   - counter.ShuttingDown: the hub is closed.
-//   - counter.NoLeader: the hub is excluded; see [Hub.Exclude].
+//   - counter.NoLeader: the hub is excluded, or has no contact and no more events; see
+//     [Hub.Exclude] and [Hub.SetContact].
 //   - counter.Overloaded: events are dropped faster than Poll can read them, or the state is older
 //     than the events in the ring, after an older snapshot, or another node may have the part of
 //     the history that this one lacks.
@@ -210,6 +211,8 @@ func (w *Watcher) Poll() (Batch, error) {
 		case w.findGaps():
 		case more && resets:
 			w.resetBacklog()
+		case len(changes) == 0 && !more && w.hub.cutOff.Load():
+			return Batch{}, lostContact()
 		default:
 			return w.advance(changes, upTo, more), nil
 		}
@@ -301,6 +304,9 @@ func (w *Watcher) advance(changes []Change, upTo uint64, more bool) Batch {
 		w.signal()
 	} else {
 		w.forgetLast()
+	}
+	if w.hub.cutOff.Load() { // the next Poll reports it
+		w.signal()
 	}
 	return Batch{Position: w.position, Changes: changes, More: more}
 }

@@ -1,0 +1,73 @@
+package client_test
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"tally/client"
+	"tally/internal/testkit/clustertest"
+)
+
+// subscriptions returns each way to get the next changes of use:a, as a sequence of events.
+func subscriptions(ctx context.Context, c *client.Client) []iter.Seq2[client.Event, error] {
+	return []iter.Seq2[client.Event, error]{
+		c.Watch(ctx, "use:a"),
+		c.WatchGroups(ctx, []client.Selection{{Group: "use:a"}, {Group: "use:b"}}),
+		c.WatchPrefix(ctx, "use:"),
+		func(yield func(client.Event, error) bool) {
+			for page, err := range c.Changes(ctx, "use:") {
+				if err != nil {
+					yield(client.Event{}, err)
+				}
+				for _, e := range page.Events {
+					yield(e, nil)
+				}
+			}
+		},
+	}
+}
+
+// Each node is cut off in turn, so each subscription loses its node at least once. Clients still
+// reach that node.
+func TestSubscriptionsLeaveANodeThatIsCutOff(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		var running sync.WaitGroup
+		defer running.Wait()
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		c.WaitLeader()
+		all := subscriptions(ctx, dialCluster(t, c, "consumer"))
+		sums := make([]atomic.Int64, len(all))
+		for i, events := range all {
+			running.Go(func() {
+				for e, err := range events {
+					if err != nil && !errors.Is(err, context.Canceled) {
+						t.Error(err)
+					}
+					sums[i].Add(e.Delta)
+				}
+			})
+		}
+		for round, node := range c.Nodes() {
+			time.Sleep(3 * time.Second)
+			c.Isolate(node)
+			limit := time.After(10 * time.Second)
+			if r := c.WaitLeader(c.Others(node)...).Increase("use:a", "n", 1); !r.OK() {
+				t.Fatal(r)
+			}
+			<-limit
+			for i := range sums {
+				if got := sums[i].Load(); got != int64(round+1) {
+					t.Fatalf("without %s, subscription %d has %d of %d changes", node.ID, i, got, round+1)
+				}
+			}
+			c.Heal()
+			c.WaitAgree()
+		}
+	})
+}
