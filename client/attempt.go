@@ -109,9 +109,13 @@ func (c *Client) send(ctx context.Context, to *endpoint, r *request) (_ *http.Re
 	if err != nil {
 		return nil, 0, &failure{err: err, definite: true}
 	}
+	c.nameHome(request)
 	response, err := c.http.Do(request)
 	if err != nil {
 		return nil, 0, &failure{err: err, definite: !r.changes || seen.neverSent()}
+	}
+	if failed := c.checkHome(to, r, response, seen.written.Load()); failed != nil {
+		return nil, 0, failed
 	}
 	return response, seen.written.Load(), nil
 }

@@ -103,10 +103,11 @@ func (c *call) delay(f *failure) {
 }
 
 // record stores f in c.last, unless the previous failure is more informative. That is the case once
-// ctx has ended, or if one node has answered no_leader or disk_full and the next one does not answer.
+// ctx has ended, or if one node has answered no_leader, disk_full or wrong_cluster, and the next one
+// does not answer.
 func (c *call) record(ctx context.Context, f *failure) {
 	unanswered := f.refusal == nil && f.definite
-	outage := c.last != nil && (errors.Is(c.last.err, counter.NoLeader) || errors.Is(c.last.err, counter.DiskFull))
+	outage := c.last != nil && (errors.Is(c.last.err, counter.NoLeader) || errors.Is(c.last.err, counter.DiskFull) || errors.Is(c.last.err, counter.WrongCluster))
 	if c.last != nil && ctx.Err() != nil || outage && unanswered {
 		return
 	}
@@ -165,7 +166,7 @@ func (c *call) renew(ctx context.Context, refusal *counter.Error) (ended bool, _
 func isTemporary(code counter.Code) bool {
 	switch code {
 	case counter.NoLeader, counter.NotLeader, counter.Overloaded, counter.TooManyWatchers, counter.ShuttingDown,
-		counter.RateLimited, counter.DiskFull, counter.Internal, counter.OutcomeUnknown, counter.RankingNotReady:
+		counter.RateLimited, counter.DiskFull, counter.Internal, counter.OutcomeUnknown, counter.RankingNotReady, counter.WrongCluster:
 		return true
 	}
 	return false

@@ -24,12 +24,13 @@ type Client struct {
 	config    config
 	http      *http.Client
 	endpoints *endpoints
+	home      home
 	clock     clock
 	coalescer *coalescer // nil unless coalescing is on
 
 	life       context.Context // ends with Close
 	end        context.CancelFunc
-	background sync.WaitGroup // goroutines that ask for the members
+	background sync.WaitGroup // goroutines that ask for the members, or survey the endpoints
 
 	mu         sync.Mutex
 	closed     bool

@@ -13,6 +13,7 @@ import (
 	"tally/cluster/internal/message"
 	"tally/cluster/internal/status"
 	"tally/counter"
+	"tally/fsm"
 )
 
 // Leader returns the leader that this node knows, or nil.
@@ -120,6 +121,16 @@ func comparableHashes(answers map[string]message.NodeInfo) map[string]*counter.S
 
 // ID returns the ID of the cluster, "" before it is known.
 func (n *Node) ID() string { return n.identity.ClusterID() }
+
+// Origin returns the ID of the cluster, and whether the cluster began with the data of another one;
+// see BeginCluster. The ID is "" until the node has data of the cluster.
+func (n *Node) Origin() (id string, restored bool) {
+	last := n.raft.LastIndex()
+	if last == 0 {
+		return "", false
+	}
+	return n.ID(), last >= fsm.LogStartInterval
+}
 
 // Ready returns the results of the readiness checks for reads, and also for writes if writes is
 // true. The node is ready if all checks are OK.

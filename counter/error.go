@@ -28,6 +28,7 @@ const (
 	RankingNotFound       Code = "ranking_not_found"
 	MethodNotAllowed      Code = "method_not_allowed"
 	WrongHost             Code = "wrong_host"
+	WrongCluster          Code = "wrong_cluster"
 	BodyTooLarge          Code = "body_too_large"
 	UnsupportedMediaType  Code = "unsupported_media_type"
 	OutOfRange            Code = "out_of_range"
@@ -84,6 +85,7 @@ var codes = []CodeInfo{
 	{RankingNotFound, "The ranking does not exist.", 404, 0, true},
 	{MethodNotAllowed, "The path does not take this method.", 405, 0, true},
 	{WrongHost, "The node does not serve this host name.", 421, 10007, true},
+	{WrongCluster, "The node belongs to another cluster.", 421, 10002, true},
 	{BodyTooLarge, "The body is too large.", 413, 0, true},
 	{UnsupportedMediaType, "The body is not of a type that is understood.", 415, 0, true},
 	{OutOfRange, "The result would not fit a 64-bit integer.", 409, 10004, true},

@@ -32,6 +32,7 @@ func TestCodes(t *testing.T) {
 		"method_not_allowed":      {405, 0, true},
 		"body_too_large":          {413, 0, true},
 		"unsupported_media_type":  {415, 0, true},
+		"wrong_cluster":           {421, 10002, true},
 		"wrong_host":              {421, 10007, true},
 		"out_of_range":            {409, 10004, true},
 		"out_of_bounds":           {409, 0, true},

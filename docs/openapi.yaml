@@ -16,6 +16,8 @@ info:
 
     The header `X-Tally-Timeout`, such as `500ms`, shortens how long the node waits for the cluster.
 
+    Replies name the node's cluster in `X-Tally-Cluster`. A request that names another cluster in this header gets `wrong_cluster`.
+
     Rules can allow reads and watches without a token. If such a GET has `consistency=stale`, its reply has
     `Cache-Control: public` and an ETag of its content, and `If-None-Match` can get 304. All other replies have `no-store`.
 
@@ -2529,6 +2531,7 @@ components:
             - ranking_not_found
             - method_not_allowed
             - wrong_host
+            - wrong_cluster
             - body_too_large
             - unsupported_media_type
             - out_of_range

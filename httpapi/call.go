@@ -88,6 +88,9 @@ func (c *call) run(ec echo.Context) *counter.Error {
 	if err := c.handler.cors.admit(c.w.Header(), c.r); err != nil {
 		return err
 	}
+	if err := c.admitCluster(); err != nil {
+		return err
+	}
 	if c.route.action != anyone {
 		if err := c.handler.service.Admit(&c.caller, c.route.action, c.authenticate); err != nil {
 			return err

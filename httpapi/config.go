@@ -78,6 +78,9 @@ type Config struct {
 	// ClusterID returns the ID of the node's cluster, "" if it is unknown yet. The positions of
 	// watches contain a hash of it. Nil means that the ID stays unknown.
 	ClusterID func() string
+	// Origin returns the ID of the node's cluster for X-Tally-Cluster, and whether the cluster began
+	// with the data of another one. It is not called again after it has returned an ID.
+	Origin func() (id string, restored bool)
 	// Overview returns the reply of GET /v1/cluster/overview. Nil means that it is empty.
 	Overview func(context.Context) counter.Overview
 	// NodeID, Version and ListenURL are shown by GET /.

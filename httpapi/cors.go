@@ -13,8 +13,8 @@ import (
 
 // CORS header values: what cross-origin pages may send and read (see the Fetch standard).
 const (
-	corsAllowHeaders  = "Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Last-Event-ID, Prefer, X-Request-Id, X-Tally-Timeout, X-Tally-User"
-	corsExposeHeaders = "ETag, Retry-After, Idempotent-Replayed, RateLimit, RateLimit-Policy, X-Request-Id"
+	corsAllowHeaders  = "Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Last-Event-ID, Prefer, X-Request-Id, X-Tally-Cluster, X-Tally-Timeout, X-Tally-User"
+	corsExposeHeaders = "ETag, Retry-After, Idempotent-Replayed, RateLimit, RateLimit-Policy, X-Request-Id, X-Tally-Cluster"
 	corsMaxAge        = "600" // seconds for which a browser may cache a preflight response
 )
 

@@ -56,12 +56,12 @@ func TestCrossOrigin(t *testing.T) {
 			write.ok()
 			for _, got := range []reply{write, preflight, read} {
 				if got.header.Get("Access-Control-Allow-Origin") != c.origin || got.header.Get("Vary") != "Origin" ||
-					got.header.Get("Access-Control-Expose-Headers") != "ETag, Retry-After, Idempotent-Replayed, RateLimit, RateLimit-Policy, X-Request-Id" {
+					got.header.Get("Access-Control-Expose-Headers") != "ETag, Retry-After, Idempotent-Replayed, RateLimit, RateLimit-Policy, X-Request-Id, X-Tally-Cluster" {
 					t.Errorf("headers %v", got.header)
 				}
 			}
 			if preflight.header.Get("Access-Control-Allow-Methods") != "POST, OPTIONS" ||
-				preflight.header.Get("Access-Control-Allow-Headers") != "Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Last-Event-ID, Prefer, X-Request-Id, X-Tally-Timeout, X-Tally-User" {
+				preflight.header.Get("Access-Control-Allow-Headers") != "Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Last-Event-ID, Prefer, X-Request-Id, X-Tally-Cluster, X-Tally-Timeout, X-Tally-User" {
 				t.Errorf("preflight: %v", preflight.header)
 			}
 		})

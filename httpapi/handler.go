@@ -39,6 +39,8 @@ type Handler struct {
 	requestIDPrefix string
 	requestIDs      atomic.Uint64
 
+	origin atomic.Pointer[origin] // see knownOrigin
+
 	calls sync.Pool // of *call
 }
 

@@ -306,6 +306,7 @@ func (n *Node) serve(listener, redis net.Listener) error {
 		PublicMaxAge:   n.config.PublicMaxAge,
 		AllowedHosts:   n.config.AllowedHosts,
 		ClusterID:      n.cluster.ID,
+		Origin:         n.cluster.Origin,
 		Overview:       n.Overview,
 		NodeID:         n.config.NodeID,
 		Version:        n.config.Version,

@@ -1,0 +1,50 @@
+package httpapi
+
+import (
+	"tally/counter"
+	"tally/internal/hint"
+)
+
+// clusterHeader names the node's cluster in a reply, and the cluster that the client expects in a
+// request. With it, a client that has endpoints of two clusters uses only one of them.
+const clusterHeader = "X-Tally-Cluster"
+
+// origin is the cluster of this node.
+type origin struct {
+	id     string
+	header []string // the value of clusterHeader, which all replies share
+}
+
+// knownOrigin returns nil until the node knows its cluster.
+func (h *Handler) knownOrigin() *origin {
+	if known := h.origin.Load(); known != nil || h.config.Origin == nil {
+		return known
+	}
+	id, restored := h.config.Origin()
+	if id == "" {
+		return nil
+	}
+	known := &origin{id: id, header: []string{id}}
+	if restored {
+		known.header[0] += "; restored"
+	}
+	h.origin.Store(known)
+	return known
+}
+
+// admitCluster names the cluster in the reply, and refuses a request for another cluster.
+func (c *call) admitCluster() *counter.Error {
+	own := c.handler.knownOrigin()
+	if own != nil {
+		c.w.Header()[clusterHeader] = own.header
+	}
+	for _, wanted := range c.r.Header[clusterHeader] {
+		if own == nil { // the request could wait for the leader of any cluster
+			return counter.Errorf(counter.NoLeader, "this node does not know its cluster yet; use another node, or try again")
+		}
+		if wanted != own.id {
+			return counter.Errorf(counter.WrongCluster, "this node belongs to cluster %s, not to %s; give the client the endpoints of one cluster", own.id, hint.Shorten(wanted)).WithParam(clusterHeader)
+		}
+	}
+	return nil
+}
