@@ -154,11 +154,11 @@ func (c *Client) askReady(list []*endpoint) []readiness {
 }
 
 // moved forgets the members and the leader of the previous cluster, and wakes the waiting calls.
-// The new cluster has answered at the endpoint.
+// They prefer the endpoint at which the new cluster has answered, until its leader is known.
 func (e *endpoints) moved(at *endpoint) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.cluster, e.leader = counter.Cluster{}, ""
-	at.failures, at.avoidUntil = 0, time.Time{}
+	e.cluster, e.leader = counter.Cluster{}, at.url
+	at.failures, at.avoidUntil, at.unreachable = 0, time.Time{}, false
 	e.notifyLocked()
 }

@@ -348,6 +348,19 @@ func TestFailedScriptsChangeNothing(t *testing.T) {
 	})
 }
 
+func TestPatternsOfHSCANCountByTheirWork(t *testing.T) {
+	runCluster(t, clustertest.Options{}, func(t *testing.T, cluster *clustertest.Cluster) {
+		const source = "local n = 0 for i = 1, ARGV[2] do n = n + #redis.call('HSCAN', KEYS[1], 0, 'MATCH', ARGV[1])[2] / 2 end return n"
+		c := connect(t, cluster, follower(cluster))
+		for i := range counter.GroupCountersMax {
+			c.call("HSET", "short", fmt.Sprintf("day:%d:requests", i), "1")
+			c.call("HSET", "long", fmt.Sprint(strings.Repeat("b", 120), i), "1")
+		}
+		c.check(c.call("EVAL", source, "1", "short", "*:requests", "400"), "8000")
+		c.check(c.call("EVAL", source, "1", "long", "*["+strings.Repeat("a", 1000)+"]", "10"), "-ERR a script may take at most 500000 steps...")
+	})
+}
+
 func TestProgramsAreCheckedAgainstTheToken(t *testing.T) {
 	secret := filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(secret, []byte(strings.Repeat("s", identity.SecretBytesMin)), 0o600); err != nil {

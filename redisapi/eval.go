@@ -85,10 +85,11 @@ func eval(bySHA, readOnly bool) func(*view, []string) error {
 			return err
 		}
 		inner := *v
-		inner.out, inner.protocol, inner.inScript, inner.readOnly = nil, 2, true, readOnly || s.ReadOnly
-		reply, err := v.engine.runner.Run(v.ctx, &script.Call{
+		inner.out, inner.protocol, inner.readOnly = nil, 2, readOnly || s.ReadOnly
+		inner.running = &script.Call{
 			Script: s, Keys: a[2 : 2+count], Args: a[2+count:], Command: inner.call, Urgent: v.draft.Urgent, Usage: &v.usage,
-		})
+		}
+		reply, err := v.engine.runner.Run(v.ctx, inner.running)
 		v.appendReply(reply)
 		return err
 	}

@@ -29,22 +29,35 @@ func globPrefix(pattern string) string {
 
 // matchGlob reports whether a pattern of Redis matches the whole text. It has *, ?, [a-c], [^a] and \.
 func matchGlob(pattern, text string) bool {
+	matches, _ := measureGlob(pattern, text)
+	return matches
+}
+
+// measureGlob is like matchGlob, and also returns how many bytes of the pattern it has read. It
+// reads those after a * once for each attempt.
+func measureGlob(pattern, text string) (matches bool, work int) {
 	var retryPattern, retryText string // where the last * takes one more byte
 	starred := false
 	for text != "" {
 		if strings.HasPrefix(pattern, "*") {
 			pattern = pattern[1:]
 			retryPattern, retryText, starred = pattern, text, true
-		} else if rest, ok := matchByte(pattern, text[0]); ok {
+			work++
+			continue
+		}
+		rest, ok := matchByte(pattern, text[0])
+		work += max(1, len(pattern)-len(rest))
+		switch {
+		case ok:
 			pattern, text = rest, text[1:]
-		} else if starred {
+		case starred:
 			retryText = retryText[1:]
 			pattern, text = retryPattern, retryText
-		} else {
-			return false
+		default:
+			return false, work
 		}
 	}
-	return strings.Trim(pattern, "*") == ""
+	return strings.Trim(pattern, "*") == "", work + len(pattern)
 }
 
 // matchByte matches the first element of a pattern, and returns the others.

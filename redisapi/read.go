@@ -157,7 +157,16 @@ func hlen(v *view, _ []string, found []counter.Reading) error {
 // hscan replies with all fields at once, as Redis does for small hashes.
 func hscan(v *view, a []string, found []counter.Reading) error {
 	_, s, err := parseScan(a[1:], "NOVALUES")
-	fields := slices.DeleteFunc(slices.Clone(found[0].Counters), func(c counter.Counter) bool { return err != nil || !matchGlob(s.pattern, c.Key) })
+	fields := slices.DeleteFunc(slices.Clone(found[0].Counters), func(c counter.Counter) bool {
+		if err != nil {
+			return true
+		}
+		matches, work := measureGlob(s.pattern, c.Key)
+		if v.running != nil { // after each field, so that a costly pattern soon stops being a light run
+			v.running.Matched(work)
+		}
+		return !matches
+	})
 	length := len(fields)
 	if !s.noValues {
 		length *= 2

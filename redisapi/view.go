@@ -30,8 +30,8 @@ type view struct {
 	database int
 	outcomes []counter.Outcome // reused for each change
 	usage    script.Usage
-	inScript bool
-	readOnly bool // the script may change nothing
+	running  *script.Call // nil outside a script
+	readOnly bool         // the script may change nothing
 }
 
 func (v *view) nowMs() int64 {
@@ -58,7 +58,7 @@ func (v *view) dispatch(words []string) error {
 	switch {
 	case err != nil:
 		return err
-	case c.run != nil && c.read == nil, c.scripting && v.inScript:
+	case c.run != nil && c.read == nil, c.scripting && v.running != nil:
 		return &replyError{"ERR", "command", "This Redis command is not allowed from script"}
 	case c.read == nil && v.readOnly:
 		return errors.New("Write commands are not allowed from read-only scripts.")

@@ -119,7 +119,7 @@ func parseBatch(text []byte) ([]counter.Operation, error) {
 	operations := make([]counter.Operation, len(parsed.Operations))
 	var decoder opjson.Decoder
 	for i, text := range parsed.Operations {
-		o, refusal := decoder.OperationOf(text)
+		o, refusal := decoder.OperationOf(withoutUnset(text))
 		if refusal != nil {
 			return nil, fmt.Errorf("operation %d of the batch, counted from 0, in %q: %s", i, refusal.Param, refusal.Detail)
 		}
@@ -127,6 +127,27 @@ func parseBatch(text []byte) ([]counter.Operation, error) {
 		operations[i] = o
 	}
 	return operations, nil
+}
+
+// withoutUnset returns an operation without the fields that serializers write for an unset list, map
+// or boolean. Any other null stays an error, because it may come from a variable that is not set:
+// without its hold, a ttl would delete the whole counter.
+func withoutUnset(operation jsontext.Value) jsontext.Value {
+	var fields map[string]jsontext.Value
+	if json.Unmarshal(operation, &fields) != nil {
+		return operation // the decoder explains it
+	}
+	given := len(fields)
+	for _, name := range []string{"counters", "keys", "exclusive", "all", "clamp", "existing"} {
+		if value := fields[name]; value.Kind() == 'n' || name == "counters" && value.Compact() == nil && string(value) == "{}" {
+			delete(fields, name)
+		}
+	}
+	if len(fields) == given {
+		return operation
+	}
+	text, _ := json.Marshal(fields, json.Deterministic(true)) // the values are valid JSON
+	return text
 }
 
 func batchDocument(result counter.Result, operations []counter.Operation) document {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"io"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -53,6 +54,21 @@ func TestBatchKeepsValues(t *testing.T) {
 	}
 	if second.Kind != counter.Delete || second.Group != "h" || len(second.Keys) != 1 || second.Keys[0] != "k" || second.Counters != nil {
 		t.Errorf("got %+v", second)
+	}
+}
+
+func TestBatchIgnoresUnsetFields(t *testing.T) {
+	const increase, remove, confirm = `"op":"increase","group":"g","counters":{"n":"9007199254740993"}`, `"op":"delete","group":"g","keys":["n"]`, `"op":"confirm","group":"g","hold":"h"`
+	for _, c := range [][2]string{
+		{increase, `"keys":null,"all":null,"clamp":null,"existing":null,"exclusive":null`},
+		{remove, `"counters":null,"all":null`},
+		{remove, `"counters":{ }`},
+		{confirm, `"counters":{},"keys":null`},
+	} {
+		want, _ := parseBatch([]byte("[{" + c[0] + "}]"))
+		if got, err := parseBatch([]byte("[{" + c[1] + "," + c[0] + "}]")); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: got %+v, %v, want %+v", c, got, err, want)
+		}
 	}
 }
 

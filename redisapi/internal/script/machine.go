@@ -37,7 +37,7 @@ const (
 	mathSteps       = 10
 	commandSteps    = 50
 	errorSteps      = 100
-	patternSteps    = 150 // for a byte after a * in HSCAN's pattern, which is tried at each byte of each field
+	matchedPerStep  = 16  // bytes of a command's pattern that are compared
 	slowNumberSteps = 500 // for a conversion that may need arbitrary precision
 
 	valueBytes   = 16
@@ -78,7 +78,13 @@ type Call struct {
 	Urgent bool
 	// Usage is shared by the runs of one transaction.
 	Usage *Usage
+
+	machine *machine // of the run
 }
+
+// Matched charges the run for the bytes of a pattern that a command has compared. Only Command may
+// call it. It does not return if the run has reached a limit.
+func (c *Call) Matched(bytes int) { c.machine.step(bytes / matchedPerStep) }
 
 // Usage is what some runs have taken together. Beyond the limits of one run, no further run begins.
 // Otherwise a transaction of many scripts could hold up all others until its deadline.
@@ -97,6 +103,7 @@ func (r *Runner) Run(ctx context.Context, c *Call) (reply Reply, err error) {
 	if m == nil {
 		m = newMachine(r.heavy)
 	}
+	c.machine = m
 	m.run = run{ctx: ctx, Call: c, began: time.Now(), lastID: 1 << 16}
 	defer func() {
 		if reason := recover(); m.stopped != nil {

@@ -119,10 +119,6 @@ func (m *machine) command() Reply {
 			return Failure("ERR Lua redis lib command arguments must be strings or integers")
 		}
 		bytes += len(arguments[i])
-		if i > 3 && strings.EqualFold(arguments[0], "HSCAN") && strings.EqualFold(arguments[i-1], "MATCH") {
-			_, retried, _ := strings.Cut(arguments[i], "*")
-			m.step(patternSteps * len(retried))
-		}
 	}
 	m.spend(commandSteps+bytes/bytesPerStep, bytes)
 	reply, err := m.Command(arguments)

@@ -129,17 +129,6 @@ func TestLimits(t *testing.T) {
 	}
 }
 
-func TestPatternsOfCommandsCount(t *testing.T) {
-	const source = "for i = 1, ARGV[2] do redis.call('hscan', 'k', 0, 'match', ARGV[1]) end"
-	if _, err := evaluate(t.Context(), NewRunner(), source, ignore, "window:*", "5000"); err != nil {
-		t.Errorf("a prefix: %v", err)
-	}
-	_, err := evaluate(t.Context(), NewRunner(), source, ignore, "*["+strings.Repeat("a", 1000)+"]", "10")
-	if err == nil || !strings.Contains(err.Error(), steps) {
-		t.Errorf("a long pattern: %v", err)
-	}
-}
-
 func TestSlowStepsEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, err := evaluate(t.Context(), NewRunner(), "while true do redis.call('PING') end", func([]string) (Reply, error) {
