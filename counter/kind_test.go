@@ -59,13 +59,17 @@ func TestKindsInJavaScript(t *testing.T) {
 			withValues = append(withValues, word)
 		}
 		mustContain(t, "../sdk/js/types/index.d.ts", javaScriptMethod(info)+"(")
-		mustContain(t, "../sdk/js/src/chat.js", javaScriptMethod(info)+"(")
+		source := "../sdk/js/src/tencent.js"
+		if info.EndsHold || info.Contributes {
+			source = "../sdk/js/src/client.js"
+		}
+		mustContain(t, source, javaScriptMethod(info)+"(")
 	}
 	values, keys := strings.Join(withValues, " | "), strings.Join(withKeys, " | ")
 	mustContain(t, "../sdk/js/types/index.d.ts", "{ op: "+values+"; groupID: string; counters: ")
 	mustContain(t, "../sdk/js/types/index.d.ts", "{ op: "+keys+"; groupID: string; keyList?: ")
-	mustContain(t, "../sdk/js/src/group.js", "{type: "+values+", group: string, key: string, value: string")
-	mustContain(t, "../sdk/js/src/group.js", "{type: "+keys+", group: string, key: string")
+	mustContain(t, "../sdk/js/src/subscribe/events.js", "{type: "+values+", group: string, key: string, value: string")
+	mustContain(t, "../sdk/js/src/subscribe/events.js", "{type: "+keys+", group: string, key: string")
 }
 
 // TestKindsInDocuments looks for each kind where users and maintainers do.

@@ -1415,6 +1415,19 @@ paths:
         "200": {$ref: "#/components/responses/FileReply"}
         default: {$ref: "#/components/responses/ProblemReply"}
 
+  /console/sdk/{folder}/{file}:
+    parameters:
+      - {name: folder, in: path, required: true, schema: {type: string, example: calls}}
+      - {$ref: "#/components/parameters/File"}
+    get:
+      operationId: consoleClientPart
+      security: []
+      tags: [process]
+      summary: A module in a folder of the JavaScript client, for the page
+      responses:
+        "200": {$ref: "#/components/responses/FileReply"}
+        default: {$ref: "#/components/responses/ProblemReply"}
+
   /:
     get:
       operationId: welcome

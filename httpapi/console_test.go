@@ -35,16 +35,16 @@ func TestConsoleIsComplete(t *testing.T) {
 		}
 	}
 	load("/console", page.body)
-	modules, err := fs.Glob(sdk.JavaScript, "js/src/c*.js")
+	modules, err := fs.Glob(sdk.JavaScript, "js/src/*/*.js")
 	if err != nil || len(modules) == 0 {
 		t.Fatalf("no modules of the client: %v", err)
 	}
 	for _, module := range modules {
-		if file := "/console/sdk/" + path.Base(module); !seen[file] {
+		if file := "/console/sdk/" + strings.TrimPrefix(module, "js/src/"); !seen[file] {
 			t.Errorf("%s was not loaded, but %d others", file, len(seen))
 		}
 	}
-	for _, target := range []string{"/console/none.js", "/console/..%2fconsole.go", "/console/sdk/require.cjs", "/console/sdk/"} {
+	for _, target := range []string{"/console/none.js", "/console/..%2fconsole.go", "/console/sdk/require.cjs", "/console/sdk/", "/console/sdk/calls", "/console/sdk/calls/none.js"} {
 		a.get(target).problem(counter.RouteNotFound)
 	}
 	if got := a.get("/console"); got.status != 308 || got.header.Get("Location") != "console/" {

@@ -24,7 +24,7 @@ func (c *call) decodePath(ec echo.Context) (rawQuery string, _ *counter.Error) {
 			// The router gives the last parameter the whole rest of the path.
 			return "", c.notFound()
 		}
-		if raw == inQuery && name != "file" {
+		if raw == inQuery && name != "folder" && name != "file" {
 			if given, rest, found := cutParameter(rawQuery, name); found {
 				raw, rawQuery, unescape = given, rest, url.QueryUnescape
 				if raw == "" {
@@ -47,8 +47,10 @@ func (c *call) decodePath(ec echo.Context) (rawQuery string, _ *counter.Error) {
 			c.user = value
 		case "name":
 			c.name = value
+		case "folder":
+			c.file = value + "/"
 		case "file":
-			c.file = value
+			c.file += value
 		}
 	}
 	return rawQuery, nil

@@ -135,6 +135,7 @@ func routes() []route {
 		{name: "console", method: GET, path: "/console/", action: anyone, class: reads, handle: (*call).console},
 		{name: "consoleAsset", method: GET, path: "/console/:file", action: anyone, class: reads, handle: (*call).consoleAsset},
 		{name: "consoleClient", method: GET, path: "/console/sdk/:file", action: anyone, class: reads, handle: (*call).consoleClient},
+		{name: "consoleClientPart", method: GET, path: "/console/sdk/:folder/:file", action: anyone, class: reads, handle: (*call).consoleClient},
 		{name: "redirectToConsole", method: GET, path: "/console", action: anyone, class: reads, handle: (*call).redirectToConsole},
 		{name: "welcome", method: GET, path: "/", action: anyone, class: reads, handle: (*call).welcome},
 	}

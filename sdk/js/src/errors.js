@@ -1,7 +1,7 @@
 // The error of every rejected promise.
 
 // Codes of the original SDK.
-export const SDK_NOT_READY = 2999
+const SDK_NOT_READY = 2999
 const NETWORK_ERROR = 2800
 const NETWORK_TIMEOUT = 2801
 const INVALID_PARAMETER = 10004
@@ -129,4 +129,9 @@ export function givenUp(cause) {
   const error = new TallyError('aborted', 'the call was given up', { cause })
   error.name = 'AbortError'
   return error
+}
+
+/** @param {string} [idempotencyKey] of an earlier call, whose outcome stays unknown */
+export function notReady(idempotencyKey) {
+  return new TallyError('not_ready', 'the client was destroyed or is logged out; log in first', { definite: idempotencyKey === undefined, idempotencyKey })
 }

@@ -1,6 +1,6 @@
-import { Chat } from './chat.js'
 import { TallyError } from './errors.js'
 import { EVENT, TYPES } from './names.js'
+import { Chat } from './tencent.js'
 
 /**
  * @param {string | readonly string[]} url

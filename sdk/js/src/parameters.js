@@ -182,6 +182,11 @@ export function checkNoOthers(others, advice = 'bounds, expiry and holds belong 
   if (name !== undefined) throw TallyError.refused('invalid_request', `there is no option ${JSON.stringify(name)} here; ${advice}`)
 }
 
+/** @param {unknown} callback */
+export function checkCallback(callback) {
+  if (typeof callback !== 'function') throw new TypeError('the callback is not a function')
+}
+
 /** @param {unknown} keyList */
 function checkKeyList(keyList) {
   if (!Array.isArray(keyList) || keyList.length === 0) throw TallyError.refused('invalid_request', 'keyList is empty; name at least one key')

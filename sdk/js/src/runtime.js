@@ -28,7 +28,7 @@ export function isNextInterruption(error) {
   return typeof error?.digest === 'string' || error?.code === 'NEXT_STATIC_GEN_BAILOUT' || error?.$$typeof === Symbol.for('react.postpone')
 }
 
-/** @typedef {import('./endpoints.js').Fetch} Fetch */
+/** @typedef {import('./transport/endpoints.js').Fetch} Fetch */
 
 /**
  * Returns the global fetch, which reports a refused connection as Node.js does.

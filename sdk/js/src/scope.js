@@ -101,7 +101,7 @@ export function pause(ms, signal) {
       signal.removeEventListener('abort', done)
       resolve()
     }
-    const timer = setTimeout(done, ms)
+    const timer = ms === Infinity ? undefined : setTimeout(done, ms)
     signal.addEventListener('abort', done)
   })
 }

@@ -5,9 +5,9 @@ import { getEventListeners } from 'node:events'
 import { test } from 'node:test'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { Endpoints } from '../src/endpoints.js'
+import { Endpoints } from '../src/transport/endpoints.js'
 import { TIM } from '../src/index.js'
-import { send } from '../src/request.js'
+import { send } from '../src/transport/request.js'
 import { FakeNode, json, problem, reset, silence } from './fakenode.js'
 
 const increased = json({ group: 'g', revision: 7, counters: { a: '3' } })

@@ -25,7 +25,7 @@ test('each change has a cursor from which the next one follows', async (t) => {
   assert.deepEqual(changes[0], { revision: 6, type: 'increase', group: 'g', key: 'a', value: 2n ** 53n + 1n, delta: 2, time: new Date(1000), cursor: '5-ab+1' })
   assert.deepEqual(changes.map(({ cursor }) => cursor), ['5-ab+1', '5-ab+2', '6-ab', '8-ab'])
   assert.deepEqual(await first('5-ab+2'), changes.slice(2))
-  assert.deepEqual(queries(node), Array(2).fill('cursor=5-ab&wait=10000ms'))
+  assert.deepEqual(queries(node), Array(2).fill('cursor=5-ab&wait=8000ms'))
 })
 
 test('a page is read only when the loop asks, and only if the cursor has moved', async (t) => {
@@ -35,7 +35,7 @@ test('a page is read only when the loop asks, and only if the cursor has moved',
   const seen = []
   for await (const { changes, cursor } of pages) if (seen.push([changes.length, cursor, node.received.length]) === 3) break
   assert.deepEqual(seen, [[0, '5-ab', 1], [4, '9-ab', 4], [0, '12-ab', 5]])
-  assert.deepEqual(queries(node).slice(0, 2), ['since=1970-01-01T00%3A00%3A00.000Z&confirms=true&wait=0ms', 'cursor=5-ab&confirms=true&wait=10000ms'])
+  assert.deepEqual(queries(node).slice(0, 2), ['since=1970-01-01T00%3A00%3A00.000Z&confirms=true&wait=0ms', 'cursor=5-ab&confirms=true&wait=8000ms'])
 })
 
 test('a gap is an error only if no node can fill it', async (t) => {

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { connect } from '../src/index.js'
-import { remainingMs } from '../src/token.js'
+import { remainingMs } from '../src/identity/token.js'
 import { FakeNode, json, problem, reset, silence, stream, tokenWith, until } from './fakenode.js'
 
 /**

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { applyEvent } from '../src/group.js'
+import { applyEvent } from '../src/subscribe/events.js'
 
-/** @typedef {import('../src/group.js').WatchEvent} WatchEvent */
+/** @typedef {import('../src/subscribe/events.js').WatchEvent} WatchEvent */
 
 /** @param {Record<string, string>} counters @returns {WatchEvent} */
 const reset = (counters) => ({ type: 'reset', group: 'g', revision: 1, counters })
@@ -27,7 +27,7 @@ const situations = [
 ]
 for (const [name, events, changes] of situations) {
   test(name, () => {
-    /** @type {import('../src/group.js').Counters | undefined} */
+    /** @type {import('../src/subscribe/events.js').Counters | undefined} */
     let counters
     const heard = events.flatMap((event) => {
       const after = applyEvent(counters, event)

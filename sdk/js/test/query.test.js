@@ -2,10 +2,8 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Endpoints } from '../src/endpoints.js'
-import { Feed } from '../src/feed.js'
-import { TallyError, connect } from '../src/index.js'
-import { queryRequest, watchQuery } from '../src/query.js'
+import { connect } from '../src/index.js'
+import { Endpoints } from '../src/transport/endpoints.js'
 import { FakeNode, json, problem, reset, until } from './fakenode.js'
 
 /** @param {import('node:test').TestContext} t @param {FakeNode} node @returns {import('../types/index.d.ts').Chat} */
@@ -97,20 +95,6 @@ test('an expired token is reported once, and the live query continues after a lo
   assert.deepEqual(node.received.map(({ headers }) => headers.authorization), ['Bearer old', 'Bearer new'])
 })
 
-test('a live query leaves a silent node', async (t) => {
-  const node = await FakeNode.start(t, [held(all(1, 1, 1))], held(all(2, 2, 1)))
-  /** @type {number[][]} */
-  const heard = []
-  const fail = () => assert.fail('the live query was refused')
-  const watch = watchQuery(queryRequest(parts, {}, true), {
-    endpoints: new Endpoints([node.url]), headers: () => ({}), warn() {}, unauthenticated: fail, failed: fail,
-    silenceMs: 200, updated: (_, changed) => heard.push(changed),
-  })
-  t.after(() => watch.close())
-  await until(() => heard.length === 2)
-  assert.deepEqual(heard, [[0, 1], [0]])
-})
-
 test('a live query uses long polls if fetch cannot stream', async (t) => {
   const polled = (/** @type {number} */ revision, /** @type {number} */ a) => json({ ...all(revision, a, 1), version: `v${a}` })
   const node = await FakeNode.start(t, [polled(1, 1), polled(2, 1), polled(3, 2), forbidden])
@@ -121,35 +105,7 @@ test('a live query uses long polls if fetch cannot stream', async (t) => {
   const heard = listen(tally)
   await until(() => heard.includes('forbidden'))
   assert.deepEqual(heard, ['1,1 [0,1]', '2,1 [0]', 'forbidden'])
-  assert.deepEqual(node.received.map(({ url }) => url.replace('/v1/query?int64=string', '')), ['&wait=25000ms', '&version=v1&wait=25000ms', '&version=v1&wait=25000ms', '&version=v2&wait=25000ms'])
-})
-
-test('after late answers, long polls last 15 seconds, and longer each time that streams stay silent', async (t) => {
-  let now = 0
-  t.mock.method(performance, 'now', () => now)
-  /** @type {boolean[]} */
-  const streams = []
-  const fetch = (/** @type {string} */ _, /** @type {import('../types/index.d.ts').FetchInit} */ { headers }) => {
-    streams.push('Accept' in headers)
-    return /** @type {Promise<never>} */ (headers.Accept ? new Promise(() => {}) : Promise.reject(new Error('down')))
-  }
-  const feed = new Feed({ endpoints: new Endpoints(['http://a.test'], fetch), headers: () => ({}), warn() {}, unauthenticated() {}, attemptMs: 1 })
-  for (const seconds of [0, 0, 14, 1, 59, 1, 239, 1, 249, 1]) {
-    now += seconds * 1000
-    await assert.rejects(feed.receive(queryRequest(parts, {}, true), () => {}, new AbortController().signal))
-  }
-  assert.deepEqual(streams, [true, true, false, true, false, true, false, true, false, true])
-})
-
-test('the next connection waits for Retry-After, unless another node may have room', async (t) => {
-  const timers = t.mock.method(globalThis, 'setTimeout', (/** @type {() => void} */ done) => void queueMicrotask(done))
-  const waits = async (/** @type {number} */ status, /** @type {number} */ retryAfterMs) => {
-    const feed = new Feed({ endpoints: new Endpoints(['http://a.test', 'http://b.test']), headers: () => ({}), warn() {}, unauthenticated() {} })
-    timers.mock.resetCalls()
-    for (let i = 0; i < 2; i++) await feed.failed(new TallyError('busy', '', { status, retryAfterMs }), new AbortController().signal)
-    return timers.mock.calls.map((call) => Math.floor(Number(/** @type {unknown[]} */ (call.arguments)[1]) / 1000))
-  }
-  assert.deepEqual([await waits(429, 7000), await waits(503, 7000), await waits(429, 3_600_000)], [[7, 7], [0, 7], [60, 60]])
+  assert.deepEqual(node.received.map(({ url }) => url.replace('/v1/query?int64=string', '')), ['&wait=8000ms', '&version=v1&wait=8000ms', '&version=v1&wait=8000ms', '&version=v2&wait=8000ms'])
 })
 
 test('the clients of a failed node move to both of the others', () => {

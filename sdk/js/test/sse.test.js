@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { MessageReader } from '../src/sse.js'
+import { MessageReader } from '../src/transport/sse.js'
 
 const text = 'retry: 20\n\n: a comment\nid: 1\ndata: {"a":\ndata: 1}\n\nevent: progress\r\nid: 2\r\ndata:x\r\n\r\nid: 3\rdata\r\revent: nothing\n\ndata: ü\n\ndata: unfinished\n'
 const messages = [

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { mintUUIDv7 } from '../src/uuidv7.js'
+import { mintUUIDv7 } from '../src/calls/uuidv7.js'
 
 test('a key carries its time, version and variant', () => {
   // The time of the example in RFC 9562, appendix A.6.

@@ -5,11 +5,8 @@ import { getEventListeners } from 'node:events'
 import { test } from 'node:test'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { Endpoints } from '../src/endpoints.js'
-import { Feed, isWatchReply } from '../src/feed.js'
-import { Following } from '../src/following.js'
+import { assemble } from '../src/client.js'
 import { TIM } from '../src/index.js'
-import { Watch } from '../src/watch.js'
 import { FakeNode, json, problem, reset, silence, stream, until } from './fakenode.js'
 
 /** @param {string} group @param {Record<string, string>} counters */
@@ -180,18 +177,6 @@ test('a callback that throws harms nobody', async (t) => {
   await new Promise((resolve) => setImmediate(resolve))
 })
 
-for (const form of /** @type {const} */ (['stream', 'poll'])) {
-  test(`a watch leaves a proxy that has lost its node (${form})`, async (t) => {
-    const proxy = await FakeNode.start(t, [], (_, response) => response.writeHead(404).end('404 page not found'))
-    const endpoints = new Endpoints([`${proxy.url}/n1`, `${proxy.url}/n2`])
-    const first = endpoints.current
-    const feed = new Feed({ endpoints, form, headers: () => ({}), unauthenticated: assert.fail, warn: assert.fail })
-    const request = { method: 'GET', path: '/v1/watch?group=g', mutates: false, accepts: isWatchReply }
-    await assert.rejects(feed.receive(request, () => {}, new AbortController().signal), { reason: 'unreachable' })
-    assert.notEqual(endpoints.current, first)
-  })
-}
-
 test('a refused token refuses all groups at once', async (t) => {
   const node = await FakeNode.start(t, [], problem('unauthenticated', { status: 401 }))
   const { tim } = listener(t, node)
@@ -229,7 +214,7 @@ test('long polls alone, where the client asks for them', async (t) => {
   await tim.joinGroup({ groupID: 'g' })
   await until(() => heard.length === 2)
   assert.deepEqual(cursors(node).slice(0, 5), [undefined, 'c1', 'c2', 'c3', 'c3'])
-  assert.ok(node.received.slice(1).every(({ url, headers }) => url === '/v1/watch?int64=string&wait=25000ms' && headers.accept !== 'text/event-stream'))
+  assert.ok(node.received.slice(1).every(({ url, headers }) => url === '/v1/watch?int64=string&wait=8000ms' && headers.accept !== 'text/event-stream'))
 })
 
 test('a cursor that is refused is given up, and the state tells what was missed', async (t) => {
@@ -388,10 +373,10 @@ test('changes are sent while groups cannot be watched, and only the first waits'
 
 test('calls leave nothing behind while groups cannot be watched', async (t) => {
   const node = await FakeNode.start(t, [], silence)
-  const watch = new Watch({ endpoints: new Endpoints([node.url]), headers: () => ({}), notify() {}, updated() {}, refused() {}, unauthenticated() {}, warn() {} })
-  t.after(() => watch.close())
-  const following = new Following(watch)
-  following.listen(true)
+  const { session, following } = assemble({ baseURL: node.url })
+  t.after(() => session.destroy())
+  session.events.on(TIM.EVENT.GROUP_COUNTER_UPDATED, () => {})
+  following.handlersChanged()
   setFlagsFromString('--expose-gc')
   const collect = runInNewContext('gc')
   collect()

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { createClient } from 'redis'
-import { mintUUIDv7 } from '../../src/uuidv7.js'
+import { mintUUIDv7 } from '../../src/calls/uuidv7.js'
 import { Cluster, missingForCluster, skipFor } from './cluster.js'
 
 test('node-redis counts once with TALLY.ONCE while the leader is killed', skipFor(missingForCluster()), async (t) => {

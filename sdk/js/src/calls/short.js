@@ -1,7 +1,7 @@
 // The changes with short names, alone or in a batch: their operations, and their plain results.
 
-import { TallyError } from './errors.js'
-import { checkKey, encodeOperation } from './parameters.js'
+import { TallyError } from '../errors.js'
+import { checkKey, encodeOperation } from '../parameters.js'
 
 /**
  * @typedef {object} Kind

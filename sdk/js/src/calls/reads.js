@@ -1,15 +1,15 @@
-import { TallyError, givenUp } from './errors.js'
-import { PartList, queryRequest } from './query.js'
-import { decodeProblem, isRefused } from './request.js'
-import { inNextServer, inPage, inWorkers, isNextInterruption } from './runtime.js'
-import { Scope } from './scope.js'
+import { TallyError, givenUp } from '../errors.js'
+import { PartList, queryRequest } from './queries.js'
+import { decodeProblem, isRefused } from '../transport/request.js'
+import { inNextServer, inPage, inWorkers, isNextInterruption } from '../runtime.js'
+import { Scope } from '../scope.js'
 
 /**
- * @typedef {import('./credentials.js').Identity} Identity
+ * @typedef {import('../identity/credentials.js').Identity} Identity
  *
  * @typedef {object} Read
- * @property {import('./request.js').Request} request reads it alone
- * @property {import('./query.js').Part[]} parts read the same in a query
+ * @property {import('../transport/request.js').Request} request reads it alone
+ * @property {import('./queries.js').Part[]} parts read the same in a query
  * @property {boolean} [isQuery] its reply is that of a query, and not the result of its one part
  * @property {string} [consistency]
  *
@@ -127,7 +127,7 @@ export class Reads {
   /**
    * Sends a query for as long as one of its reads waits, unless no node seems to be there.
    *
-   * @param {import('./query.js').Part[]} parts
+   * @param {import('./queries.js').Part[]} parts
    * @param {Waiting[]} members
    */
   async #query(parts, members) {

@@ -1,13 +1,13 @@
 // The requests that change counters, and their results.
 
-import { areContributions, decodeContributions } from './contribution.js'
-import { TallyError } from './errors.js'
-import { decodeCounters, isInteger } from './int64.js'
-import { groupPath, userOf } from './parameters.js'
+import { TallyError } from '../errors.js'
+import { decodeCounters } from '../int64.js'
+import { groupPath, userOf } from '../parameters.js'
+import { areContributions, areCounters, decodeContributions } from './replies.js'
 
 /**
- * @typedef {ReturnType<typeof import('./parameters.js').encodeOperation>} Operation
- * @typedef {import('./request.js').Request} Request
+ * @typedef {ReturnType<typeof import('../parameters.js').encodeOperation>} Operation
+ * @typedef {import('../transport/request.js').Request} Request
  */
 
 const CONTRIBUTIONS = ['contribute', 'increase-contribution', 'withdraw']
@@ -64,16 +64,6 @@ function isResult(result, { op, group, user, counters = {}, keys = Object.keys(c
 }
 
 /**
- * Reports whether a reply has valid counters of the group.
- *
- * @param {any} reply
- * @param {string} groupID
- */
-export function areCounters(reply, groupID) {
-  return reply.group === groupID && [reply.counters, reply.applied ?? {}].flatMap(Object.values).every(isInteger)
-}
-
-/**
  * Reports whether a reply lists the deleted keys or, if all counters were to be deleted, has their number.
  *
  * @param {any} reply
@@ -104,4 +94,15 @@ export function decodeResult({ group: groupID, counters, applied, expires, delet
   if (counters) return { groupID, counters: decodeCounters(counters), ...(applied && { applied: decodeCounters(applied) }), ...(expires && { expires }), ...kept }
   if (endedHolds !== undefined) return { groupID, endedHolds }
   return deleted ? { groupID, deleted } : { groupID, deletedCount }
+}
+
+/**
+ * Throws the error of a call that is no batch.
+ *
+ * @param {TallyError} error
+ * @returns {never}
+ */
+export function withoutOperation(error) {
+  delete error.operation
+  throw error
 }

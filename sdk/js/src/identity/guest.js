@@ -1,5 +1,5 @@
-import { TallyError } from './errors.js'
-import { Scope } from './scope.js'
+import { TallyError } from '../errors.js'
+import { Scope } from '../scope.js'
 import { remainingMs } from './token.js'
 
 /**
@@ -36,7 +36,7 @@ export class Guest {
   #signal
 
   /**
-   * @param {import('./caller.js').Caller} caller
+   * @param {import('../calls/caller.js').Caller} caller
    * @param {string[]} urls of the nodes
    * @param {number} timeoutMs of calls
    */

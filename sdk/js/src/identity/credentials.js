@@ -1,24 +1,24 @@
-import { TallyError, givenUp } from './errors.js'
-import { TIMEOUT_MAX_MS, checkHeader } from './parameters.js'
-import { isNextInterruption } from './runtime.js'
-import { Scope } from './scope.js'
+import { TallyError, givenUp } from '../errors.js'
+import { TIMEOUT_MAX_MS, checkHeader } from '../parameters.js'
+import { isNextInterruption } from '../runtime.js'
+import { Scope } from '../scope.js'
 import { remainingMs, subjectOf } from './token.js'
 
 /**
  * The caller with one token. It never changes.
  *
  * @typedef {object} Identity
- * @property {import('./request.js').Headers} headers
+ * @property {import('../transport/request.js').Headers} headers
  * @property {string} [user]
  * @property {string} [subject] of the token; the option userID can give the user another name
  * @property {() => Promise<Identity | undefined>} [renew] returns the same user with another token, if there is one
  *
  * @typedef {object} CredentialsConfig
  * @property {string} [userID]
- * @property {import('../types/index.d.ts').ConnectOptions['token']} [token]
+ * @property {import('../../types/index.d.ts').ConnectOptions['token']} [token]
  * @property {import('./guest.js').Guest} [guest] is the caller while there is no token
  * @property {number} timeoutMs how long the token function may take
- * @property {() => void} changed called when the caller has become another user
+ * @property {(sameUser: boolean) => void} changed called when the caller has another token
  */
 
 // A token is renewed when a quarter of its time is left, but at most this long before its end.
@@ -149,7 +149,7 @@ export class Credentials {
   }
 
   async #callTokenFunction() {
-    const provide = /** @type {import('../types/index.d.ts').TokenFunction} */ (this.#config.token)
+    const provide = /** @type {import('../../types/index.d.ts').TokenFunction} */ (this.#config.token)
     const scope = new Scope([this.#end.signal], this.#config.timeoutMs)
     try {
       const token = await scope.wait(Promise.resolve(provide()))
@@ -172,7 +172,7 @@ export class Credentials {
     const after = this.#identify()
     if (after.headers.Authorization === before.headers.Authorization) return
     this.#identity = after
-    if (!isSameUser(before, after)) this.#config.changed()
+    this.#config.changed(isSameUser(before, after))
   }
 
   /** @returns {Identity} */

@@ -1,18 +1,19 @@
 // Reads every change of a prefix from a stored position: docs/using/changes.md.
 
-import { TallyError, givenUp } from './errors.js'
-import { Feed, isWatchReply } from './feed.js'
-import { decodeInt64 } from './int64.js'
-import { checkNoOthers } from './parameters.js'
+import { TallyError, givenUp, notReady } from '../errors.js'
+import { decodeInt64 } from '../int64.js'
+import { checkNoOthers, checkOptions, checkPrefix, checkTimeout } from '../parameters.js'
+import { Scope } from '../scope.js'
+import { isWatchReply } from './events.js'
 import { PrefixWatch } from './prefix.js'
-import { isRefused } from './request.js'
-import { backoff, pause } from './scope.js'
+import { Subscription } from './subscription.js'
 
 /**
- * @typedef {import('../types/index.d.ts').ChangePage} ChangePage
- * @typedef {import('./feed.js').WatchReply} WatchReply
+ * @typedef {import('../../types/index.d.ts').ChangePage} ChangePage
+ * @typedef {import('./events.js').WatchReply} WatchReply
  *
  * @typedef {object} ConsumerConfig
+ * @property {import('../session.js').Session} session
  * @property {string} prefix
  * @property {import('./prefix.js').PrefixConfig['list']} list
  * @property {number} timeoutMs how long the nodes may take to fill a gap
@@ -20,20 +21,41 @@ import { backoff, pause } from './scope.js'
  */
 
 // How long a poll waits for a change. Unlike a stream, polls leave the consumer any time for a page.
-const WAIT_MS = 10_000
+const WAIT_MS = 8000
 // A cursor is a position of the nodes. Inside a revision, it is the position before that revision,
 // with the number of changes to skip. The Go client has the same form.
 const CURSOR = /^([0-9]+(?:-[0-9a-f]+)?)(?:\+([0-9]+))?$/
 
 /**
+ * @param {import('../session.js').Session} session
+ * @param {import('../calls/counters.js').Counters} counters
+ * @param {string} prefix
+ * @param {import('../../types/index.d.ts').ChangesOptions} [options]
+ */
+export async function* consume(session, counters, prefix, options) {
+  checkPrefix(prefix)
+  const { signal, timeout = session.timeoutMs, ...start } = checkOptions(options)
+  checkTimeout(timeout)
+  session.requireReady()
+  const scope = new Scope([signal], Infinity)
+  const stop = session.hold(() => scope.abort(notReady()))
+  try {
+    yield* pages({ session, prefix, list: (signal) => counters.pagesToCopy(prefix, signal), timeoutMs: timeout, signal: scope.signal }, start)
+  } finally {
+    stop()
+    scope.end()
+  }
+}
+
+/**
  * Yields pages until the signal is aborted, or the nodes refuse. It asks for the next page only when
  * the consumer does.
  *
- * @param {import('./feed.js').FeedConfig & ConsumerConfig} config
- * @param {Omit<import('../types/index.d.ts').ChangesOptions, keyof import('../types/index.d.ts').CallOptions>} options
+ * @param {ConsumerConfig} config
+ * @param {Omit<import('../../types/index.d.ts').ChangesOptions, keyof import('../../types/index.d.ts').CallOptions>} options
  * @returns {AsyncGenerator<ChangePage, void, void>}
  */
-export async function* consume(config, { cursor, since, confirms, ...others }) {
+async function* pages(config, { cursor, since, confirms, ...others }) {
   checkNoOthers(others, 'the options are cursor, since, confirms, signal and timeout')
   let { position, skip } = parseCursor(cursor)
   /** @type {Record<string, string>} */
@@ -43,11 +65,10 @@ export async function* consume(config, { cursor, since, confirms, ...others }) {
     position = state.cursor
     yield state
   }
-  const feed = new Feed(config)
   for (;;) {
     const query = new URLSearchParams({ prefix: config.prefix, ...(position === undefined ? start : { cursor: position }), ...(confirms && { confirms: 'true' }), int64: 'string' })
     // Without a position the poll does not wait, so that the consumer gets a cursor at once.
-    const reply = await poll(config, feed, `/v1/watch?${query}`, position === undefined ? 0 : WAIT_MS)
+    const reply = await poll(config, `/v1/watch?${query}`, position === undefined ? 0 : WAIT_MS)
     if (position !== undefined && revisionOf(reply.cursor) <= revisionOf(position)) continue
     const first = revisionOf(position ?? '0') + 1
     const changes = decodeChanges(reply).filter(({ revision }, i) => i >= skip || revision !== first)
@@ -61,67 +82,79 @@ export async function* consume(config, { cursor, since, confirms, ...others }) {
  * Returns the next reply of any node. One node's position_too_old proves no gap, because nodes fill
  * their history in the background. So all are asked until the timeout is over, and then once more.
  *
- * @param {import('./feed.js').FeedConfig & ConsumerConfig} config
- * @param {Feed} feed
+ * @param {ConsumerConfig} config
  * @param {string} path
  * @param {number} waitMs
+ * @returns {Promise<WatchReply>}
  */
-async function poll({ endpoints, timeoutMs, signal }, feed, path, waitMs) {
-  /** @type {WatchReply | undefined} */
-  let reply
-  let giveUpMs = Infinity
-  let gaps = 0
+function poll(config, path, waitMs) {
+  const { session, timeoutMs } = config
+  const { endpoints } = session
+  const request = { method: 'GET', path, mutates: false, accepts: isWatchReply }
   const askedLate = new Set()
-  while (!reply) {
-    if (signal.aborted) throw givenUp(signal.reason)
-    const endpoint = endpoints.current
-    if (performance.now() >= giveUpMs) askedLate.add(endpoint)
-    try {
-      await feed.poll({ method: 'GET', path, mutates: false, accepts: isWatchReply }, waitMs, (taken) => (reply = taken), signal)
-    } catch (error) {
-      if (signal.aborted) continue
-      if (!isRefused(error)) {
-        await feed.failed(error, signal)
-        continue
-      }
-      if (error.reason !== 'position_too_old' || askedLate.size === endpoints.count) throw error
-      giveUpMs = Math.min(giveUpMs, performance.now() + timeoutMs)
-      endpoints.failed(endpoint)
-      await pause(backoff(++gaps, endpoints.count), signal)
-    }
-  }
-  return reply
+  let giveUpMs = Infinity
+  let endpoint = endpoints.current
+  return first(config, ({ resolve, ...failures }) => {
+    const subscription = new Subscription(session, {
+      ...failures,
+      turn(receive) {
+        endpoint = endpoints.current
+        if (performance.now() >= giveUpMs) askedLate.add(endpoint)
+        return receive({ request, waitMs, take: resolve })
+      },
+      judge({ reason }) {
+        if (reason !== 'position_too_old' || askedLate.size === endpoints.count) return undefined
+        giveUpMs = Math.min(giveUpMs, performance.now() + timeoutMs)
+        endpoints.failed(endpoint)
+        return 'retry'
+      },
+    })
+    subscription.start()
+    return subscription
+  })
 }
 
 /**
  * Returns the state of all groups, with the cursor at which it is complete.
  *
- * @param {import('./feed.js').FeedConfig & ConsumerConfig} config
+ * @param {ConsumerConfig} config
  * @returns {Promise<ChangePage>}
  */
 function copy(config) {
-  const { signal } = config
-  return new Promise((resolve, reject) => {
-    const end = () => {
-      signal.removeEventListener('abort', abort)
-      watch.close()
-    }
-    const failed = (/** @type {unknown} */ error) => {
-      end()
-      reject(error)
-    }
-    const abort = () => failed(givenUp(signal.reason))
-    const watch = new PrefixWatch({
+  return first(config, ({ resolve, ...failures }) => {
+    const watch = new PrefixWatch(config.session, {
       ...config,
-      failed,
+      ...failures,
       updated(groups) {
-        end()
         const cursor = /** @type {string} */ (watch.cursor)
         resolve({ changes: [...groups].map(([group, counters]) => ({ type: 'reset', group, counters, revision: revisionOf(cursor) })), cursor })
       },
     })
+    return watch
+  })
+}
+
+/**
+ * Runs a subscription until its first result. A consumer has no callback for a refused token, so
+ * that is an error, unless a handler of kickedOut logs in at once.
+ *
+ * @param {ConsumerConfig} config
+ * @param {(ends: {resolve: (result: any) => void, failed: (error: unknown) => void, expired: import('./subscription.js').Kind['expired']}) => {close: () => void}} start
+ * @returns {Promise<any>}
+ */
+function first({ session, signal }, start) {
+  return new Promise((resolve, reject) => {
+    if (signal.aborted) throw givenUp(signal.reason)
+    const ending = (/** @type {(outcome: any) => void} */ settle) => (/** @type {unknown} */ outcome) => {
+      signal.removeEventListener('abort', abort)
+      running.close()
+      settle(outcome)
+    }
+    const failed = ending(reject)
+    const abort = () => failed(givenUp(signal.reason))
+    const expired = (/** @type {unknown} */ error, /** @type {boolean} */ replaced) => replaced || failed(error)
+    const running = start({ resolve: ending(resolve), failed, expired })
     signal.addEventListener('abort', abort)
-    if (signal.aborted) abort()
   })
 }
 
@@ -129,7 +162,7 @@ function copy(config) {
  * Decodes the events of a reply, and gives each a cursor.
  *
  * @param {WatchReply} reply
- * @returns {import('../types/index.d.ts').LoggedChange[]}
+ * @returns {import('../../types/index.d.ts').LoggedChange[]}
  */
 function decodeChanges({ cursor, events }) {
   const cluster = cursor.replace(/^[0-9]+/, '')

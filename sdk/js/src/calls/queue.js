@@ -1,18 +1,18 @@
 import { batchRequest } from './change.js'
-import { isSameUser } from './credentials.js'
-import { TallyError, givenUp } from './errors.js'
-import { TIMEOUT_MAX_MS } from './parameters.js'
-import { isRefused } from './request.js'
-import { inWorkers } from './runtime.js'
-import { Scope, pause } from './scope.js'
+import { isSameUser } from '../identity/credentials.js'
+import { TallyError, givenUp } from '../errors.js'
+import { TIMEOUT_MAX_MS } from '../parameters.js'
+import { isRefused } from '../transport/request.js'
+import { inWorkers } from '../runtime.js'
+import { Scope, pause } from '../scope.js'
 
 /**
  * @typedef {import('./change.js').Operation} Operation
- * @typedef {import('./credentials.js').Identity} Identity
+ * @typedef {import('../identity/credentials.js').Identity} Identity
  *
  * @typedef {object} Change
  * @property {Operation[]} operations
- * @property {import('./request.js').Request} request makes the change alone
+ * @property {import('../transport/request.js').Request} request makes the change alone
  * @property {Identity} identity
  * @property {Scope} scope
  *

@@ -1,26 +1,38 @@
-// Queries: their requests, their results, and the merged results of a live query.
+// Queries: their parts, their requests and their results.
 
-import { areContributions, decodeContributions, noContributions } from './contribution.js'
-import { TallyError } from './errors.js'
-import { decodeCounters, isInteger } from './int64.js'
-import { checkArray, checkNoOthers, userOf } from './parameters.js'
-import { decodePage, isPage } from './ranking.js'
-import { decodeProblem } from './request.js'
-import { StateWatch } from './state.js'
+import { TallyError } from '../errors.js'
+import { decodeCounters, isInteger } from '../int64.js'
+import { checkArray, checkNoOthers, checkOptions, userOf } from '../parameters.js'
+import { decodeProblem } from '../transport/request.js'
+import { decodePage, isPage } from './rankings.js'
+import { areContributions, decodeContributions, noContributions } from './replies.js'
 
 /**
- * @typedef {import('../types/index.d.ts').Part} Part
- * @typedef {import('./request.js').Request} Request
- *
- * @typedef {object} LiveConfig
- * @property {(results: any[], changed: number[], contents: string[]) => void} updated contents say what each result says, without its revision
- * @property {(error: TallyError) => void} failed called when the live query ends by itself
+ * @typedef {import('../../types/index.d.ts').Part} Part
+ * @typedef {import('../transport/request.js').Request} Request
  */
 
 // The limits of one query of a user.
 const PARTS_MAX = 100
 const ENTRIES_MAX = 2000
 const ENTRIES_DEFAULT = 10
+
+/**
+ * @param {import('./calls.js').Calls} calls
+ * @param {readonly Part[]} parts
+ * @param {import('../../types/index.d.ts').QueryOptions & import('../../types/index.d.ts').CallOptions} [options]
+ */
+export async function query(calls, parts, options) {
+  const { signal, timeout, ...rest } = checkOptions(options)
+  const own = checkQuery(parts, rest)
+  const { revision, results } = await calls.combine({ signal, timeout }, ({ user }) => {
+    // A part with mine must not get the query's user while the caller is no user yet.
+    const shared = withCaller(withDefaultUser(own, rest.user), user)
+    const request = own.some((part) => 'mine' in part) ? queryRequest(shared, { consistency: rest.consistency }) : queryRequest(own, rest)
+    return { request, parts: shared, consistency: rest.consistency, isQuery: true }
+  })
+  return { revision, results: results.map((/** @type {any} */ result, /** @type {number} */ i) => withMine(decodePart(result), own[i])) }
+}
 
 /** The parts of several callers, each once, for one query. */
 export class PartList {
@@ -61,7 +73,7 @@ function entriesOf({ contributors, ranking, limit = ENTRIES_DEFAULT, users, grou
  * Checks a query, and returns a copy of its parts.
  *
  * @param {readonly Part[]} parts
- * @param {import('../types/index.d.ts').QueryOptions} options
+ * @param {import('../../types/index.d.ts').QueryOptions} options
  * @returns {Part[]}
  */
 export function checkQuery(parts, options) {
@@ -126,7 +138,7 @@ export function withMine(result, part) {
  * them.
  *
  * @param {readonly Part[]} reads
- * @param {import('../types/index.d.ts').QueryOptions} options
+ * @param {import('../../types/index.d.ts').QueryOptions} options
  * @param {boolean} [live] replies can have only the parts that have changed
  * @returns {Request}
  */
@@ -160,42 +172,4 @@ export function decodePart(result) {
   if (error) return { error: decodeProblem(error) }
   if (entries) return decodePage(result)
   return { ...result, ...(counters && { counters: decodeCounters(counters) }), ...(contributions && { contributions: decodeContributions(contributions) }) }
-}
-
-/**
- * Starts a live query. A new connection and each long poll bring all results, so they are compared
- * with the last ones.
- *
- * @param {Request | (() => Request)} request a function is called for each connection
- * @param {import('./feed.js').FeedConfig & LiveConfig} config
- */
-export function watchQuery(request, config) {
-  /** @type {any[] | undefined} never changed, so that callers can keep and compare them */
-  let results
-  /** @type {string[]} what each result says, without its revision */
-  const contents = []
-  /** True from the refusal of a token until the next reply, which is passed on even if nothing has changed. */
-  let refused = false
-  return new StateWatch({
-    ...config,
-    get request() {
-      return typeof request === 'function' ? request() : request
-    },
-    take(reply) {
-      if (!results && !reply.results) throw new Error('a live query begins without its results')
-      const next = [...(results ?? [])]
-      const changed = []
-      for (const [name, result] of Object.entries(reply.results ?? reply.changed)) {
-        const i = Number(name)
-        const content = result.error?.code ?? JSON.stringify({ ...result, revision: undefined })
-        if (content === contents[i]) continue
-        contents[i] = content
-        next[i] = decodePart(result)
-        changed.push(i)
-      }
-      if (!results || changed.length > 0 || refused) config.updated((results = next), changed, contents)
-      refused = false
-    },
-    survives: (error) => (refused = error.status === 401),
-  })
 }

@@ -1,6 +1,6 @@
-import { globalFetch } from './runtime.js'
+import { globalFetch } from '../runtime.js'
 
-/** @typedef {NonNullable<import('../types/index.d.ts').ConnectOptions['fetch']>} Fetch */
+/** @typedef {NonNullable<import('../../types/index.d.ts').ConnectOptions['fetch']>} Fetch */
 
 /** A node, or a proxy for several. As a string, it is its URL. */
 export class Endpoint {

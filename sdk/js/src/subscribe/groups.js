@@ -1,15 +1,16 @@
-import { TallyError } from './errors.js'
-import { Feed, isWatchReply, needsLogin } from './feed.js'
-import { applyEvent } from './group.js'
-import { isRefused } from './request.js'
+import { TallyError } from '../errors.js'
+import { isRefused } from '../transport/request.js'
+import { applyEvent, isWatchReply } from './events.js'
+import { Subscription } from './subscription.js'
 
 /**
- * @typedef {import('./group.js').Change} Change
+ * @typedef {import('./events.js').Change} Change
  *
  * @typedef {object} Listeners
  * @property {(groupID: string, change: Change) => void} notify called for every change, in order
  * @property {(groupID: string, changes: Change[]) => void} updated called once for all changes of a group that arrive together
  * @property {(groupID: string, error: TallyError) => void} refused called when the nodes refuse a group, which is then no longer watched
+ * @property {(error: TallyError) => void} expired called when the nodes refuse the token
  */
 
 /** The most groups of one connection. */
@@ -17,7 +18,7 @@ export const WATCHED_GROUPS_MAX = 1000
 
 /** A group that is watched, or will be. */
 class Member {
-  /** @type {import('./group.js').Counters | undefined} after the last event; undefined before the first */
+  /** @type {import('./events.js').Counters | undefined} after the last event; undefined before the first */
   counters
   wanted = true
   /** True if the cursor includes the group, so that no later change can be missed. */
@@ -30,25 +31,28 @@ class Member {
  * One connection that receives the changes of all groups of a client. Each request continues from
  * the last cursor, on any node, so each change is received once and in order.
  *
- * Only the loop in #run changes the cursor. Methods that change the groups interrupt its current
- * wait.
+ * Only a turn of the subscription changes the cursor. Methods that change the groups interrupt it.
  */
-export class Watch {
-  #feed
+export class GroupWatch {
+  #session
   #listeners
   /** @type {Map<string, Member>} */
   #members = new Map()
   /** @type {string | undefined} */
   #cursor
-  /** @type {AbortController | undefined} aborts the current wait of the loop; undefined without a loop */
-  #turn
+  /** @type {Subscription | undefined} missing while no group is wanted */
+  #subscription
+  /** @type {string[]} the groups of the current request */
+  #requested = []
   #admitting = false
-  #closed = false
 
-  /** @param {import('./feed.js').FeedConfig & Listeners} config */
-  constructor(config) {
-    this.#feed = new Feed(config)
-    this.#listeners = config
+  /**
+   * @param {import('../session.js').Session} session
+   * @param {Listeners} listeners
+   */
+  constructor(session, listeners) {
+    this.#session = session
+    this.#listeners = listeners
   }
 
   /**
@@ -57,7 +61,7 @@ export class Watch {
    * @param {string} groupID
    */
   add(groupID) {
-    if (this.#closed) return
+    if (!this.#session.ready) return
     const member = this.#members.get(groupID)
     if (!member) {
       this.#members.set(groupID, new Member())
@@ -79,6 +83,7 @@ export class Watch {
     const member = this.#members.get(groupID)
     if (!member) return Promise.reject(new TallyError('aborted', 'the client was closed'))
     if (member.covered) return Promise.resolve()
+    if (this.#subscription?.state === 'unauthenticated') return Promise.reject(this.failure)
     return new Promise((resolve, reject) => member.waiting.push({ resolve, reject }))
   }
 
@@ -92,7 +97,7 @@ export class Watch {
 
   /** @returns {unknown} why the last request has failed; undefined if it succeeded */
   get failure() {
-    return this.#feed.failure
+    return this.#subscription?.failure
   }
 
   /** @param {string} groupID */
@@ -107,17 +112,13 @@ export class Watch {
     if (!this.#admitting || this.#wanted().length === 0) this.#interrupt()
   }
 
-  /** Reconnects with the new caller's identity. */
-  restart() {
-    this.#feed.succeeded()
-    this.#interrupt()
-  }
-
   close() {
-    this.#closed = true
     for (const member of this.#members.values()) this.#giveUp(member, new TallyError('aborted', 'the client was closed'))
+    this.#subscription?.close()
+    this.#subscription = undefined
+    this.#admitting = false
+    this.#cursor = undefined
     this.#members.clear()
-    this.#interrupt()
   }
 
   /**
@@ -129,39 +130,26 @@ export class Watch {
   }
 
   #interrupt() {
-    this.#turn?.abort()
+    this.#subscription?.interrupt()
   }
 
   #start() {
-    if (!this.#turn && !this.#closed) {
-      this.#turn = new AbortController()
-      void this.#run()
-    }
+    if (this.#subscription) return
+    const { expired } = this.#listeners
+    // No error ends the subscription while a group is left.
+    this.#subscription = new Subscription(this.#session, { turn: (receive) => this.#turn(receive), judge: (error) => this.#judge(error), expired, failed() {} })
+    this.#subscription.start()
   }
 
-  async #run() {
-    while (!this.#closed && this.#wanted().length > 0) {
-      const { signal } = (this.#turn = new AbortController())
-      const groups = this.#wanted()
-      const body = JSON.stringify({ groups: groups.map((group) => ({ group })), cursor: this.#cursor })
-      const request = { method: 'POST', path: '/v1/watch?int64=string', body, mutates: false, accepts: isWatchReply }
-      const take = (/** @type {import('./feed.js').WatchReply} */ reply) => this.#take(reply, groups)
-      this.#admitting = this.#uncovered().length > 0
-      try {
-        // A reply without a wait adds the missing groups to the cursor.
-        if (this.#admitting) await this.#feed.poll(request, 0, take, signal)
-        else await this.#feed.receive(request, take, signal)
-      } catch (error) {
-        if (signal.aborted || this.#refuse(error, groups)) continue
-        if (isRefused(error) && error.param === 'cursor') this.#cursor = undefined // each group begins with its state again
-        this.#admitting = false
-        await this.#feed.failed(error, signal)
-      }
-    }
-    this.#admitting = false
-    this.#turn = undefined
-    this.#cursor = undefined
-    this.#members.clear()
+  /** @param {import('./subscription.js').Receive} receive */
+  async #turn(receive) {
+    const groups = (this.#requested = this.#wanted())
+    if (groups.length === 0) return this.close()
+    const body = JSON.stringify({ groups: groups.map((group) => ({ group })), cursor: this.#cursor })
+    const request = { method: 'POST', path: '/v1/watch?int64=string', body, mutates: false, accepts: isWatchReply }
+    this.#admitting = this.#uncovered().length > 0
+    // A reply without a wait adds the missing groups to the cursor.
+    await receive({ topic: 'groups', request, take: (reply) => this.#take(reply, groups), waitMs: this.#admitting ? 0 : undefined })
   }
 
   #wanted() {
@@ -173,17 +161,33 @@ export class Watch {
   }
 
   /**
+   * @param {TallyError} error
+   * @returns {import('./subscription.js').Verdict}
+   */
+  #judge(error) {
+    this.#admitting = false
+    if (!isRefused(error)) return 'retry'
+    if (error.param === 'cursor') {
+      this.#cursor = undefined // each group begins with its state again
+      return 'retry'
+    }
+    if (error.status === 401 && error.operation === undefined) {
+      // Calls that wait for a group fail, but the groups stay until there is another token.
+      for (const member of this.#members.values()) this.#giveUp(member, error)
+      return 'later'
+    }
+    return this.#refuse(error) ? 'again' : 'later'
+  }
+
+  /**
    * Removes the group that a node refuses, so that the others continue. If the error names none,
-   * new groups are removed. If no token can be had, all are.
+   * new groups are removed.
    *
-   * @param {unknown} error
-   * @param {string[]} groups those in the request
+   * @param {TallyError} error
    * @returns {boolean} whether a group was removed
    */
-  #refuse(error, groups) {
-    if (!isRefused(error) || error.param === 'cursor') return false
-    const tokenless = error.status === 401 && error.operation === undefined && !needsLogin(this.#listeners, error)
-    const refused = tokenless ? this.#wanted() : error.operation === undefined ? this.#uncovered() : groups.slice(error.operation, error.operation + 1)
+  #refuse(error) {
+    const refused = error.operation === undefined ? this.#uncovered() : this.#requested.slice(error.operation, error.operation + 1)
     for (const groupID of refused) {
       const member = this.#members.get(groupID)
       if (!member) continue
@@ -199,7 +203,7 @@ export class Watch {
   /**
    * Processes a reply: passes on its events, and stores its cursor and groups.
    *
-   * @param {import('./feed.js').WatchReply} reply
+   * @param {import('./events.js').WatchReply} reply
    * @param {string[]} groups the groups in the request
    */
   #take({ cursor, events }, groups) {

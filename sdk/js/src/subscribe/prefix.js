@@ -1,24 +1,52 @@
-import { Feed, isWatchReply, needsLogin } from './feed.js'
-import { applyEvent, compare } from './group.js'
-import { decodeCounters } from './int64.js'
-import { isRefused } from './request.js'
+import { decodeCounters } from '../int64.js'
+import { checkCallback, checkPrefix } from '../parameters.js'
+import { applyEvent, compare, isWatchReply } from './events.js'
+import { Subscription } from './subscription.js'
 
 /**
- * @typedef {import('./group.js').Counters} Counters
- * @typedef {import('./group.js').WatchEvent} WatchEvent
+ * @typedef {import('./events.js').Counters} Counters
+ * @typedef {import('./events.js').WatchEvent} WatchEvent
  * @typedef {{revision: number, groups: {group: string, modRevision: number, counters: Record<string, string>}[]}} Page
- * @typedef {import('../types/index.d.ts').GroupChange} GroupChange
+ * @typedef {import('../../types/index.d.ts').GroupChange} GroupChange
  *
  * @typedef {object} PrefixConfig
  * @property {string} prefix
  * @property {(signal: AbortSignal) => AsyncIterable<Page>} list lists the groups with their counters, and retries until a node answers
  * @property {(groups: Map<string, Counters>, changes: GroupChange[]) => void} updated
  * @property {(error: any) => void} failed called when the nodes refuse the watch, which then ends
+ * @property {import('./subscription.js').Kind['expired']} expired
  */
 
 // How long a poll waits while the watch is behind the list. An idle stream would report its position
 // only every 10 seconds.
 const CATCH_UP_MS = 50
+
+/**
+ * @param {import('../session.js').Session} session
+ * @param {import('../calls/counters.js').Counters} counters
+ * @param {string} prefix
+ * @param {PrefixConfig['updated']} callback
+ * @param {PrefixConfig['failed']} [failed]
+ * @returns {() => void} ends the watch
+ */
+export function watchPrefix(session, counters, prefix, callback, failed) {
+  checkPrefix(prefix)
+  checkCallback(callback)
+  session.requireReady()
+  const report = session.guardFailed('watchPrefix', failed)
+  const stop = session.hold(() => watch.close())
+  const watch = new PrefixWatch(session, {
+    prefix,
+    list: (signal) => counters.pagesToCopy(prefix, signal),
+    updated: session.guard(prefix, callback),
+    expired: (error) => report(error),
+    failed(error) {
+      stop()
+      report(error)
+    },
+  })
+  return stop
+}
 
 /** A copy that is not complete yet. */
 class Draft {
@@ -30,6 +58,8 @@ class Draft {
   listed = false
   /** @type {WatchEvent[]} those since the list was started, which will be applied to it */
   events = []
+  /** @type {unknown} why the list has failed */
+  failure
   end = new AbortController()
 }
 
@@ -40,7 +70,7 @@ class Draft {
  */
 export class PrefixWatch {
   #config
-  #feed
+  #subscription
   /** @type {Map<string, Counters>} */
   #groups = new Map()
   /** False until the first copy is complete. */
@@ -49,14 +79,25 @@ export class PrefixWatch {
   #draft
   /** @type {string | undefined} the revision of the last event */
   #cursor
-  #turn = new AbortController()
-  #closed = false
 
-  /** @param {import('./feed.js').FeedConfig & PrefixConfig} config */
-  constructor(config) {
+  /**
+   * @param {import('../session.js').Session} session
+   * @param {PrefixConfig} config
+   */
+  constructor(session, config) {
     this.#config = config
-    this.#feed = new Feed(config)
-    void this.#run()
+    this.#subscription = new Subscription(session, {
+      turn: (receive) => this.#turn(receive),
+      judge: (error) => this.#judge(error),
+      // The request for a page has the old identity.
+      userChanged: () => this.#draft && !this.#draft.listed && this.#startOver(),
+      expired: config.expired,
+      failed: (error) => {
+        this.close()
+        config.failed(error)
+      },
+    })
+    this.#subscription.start()
   }
 
   /** The position of the copy. */
@@ -64,61 +105,43 @@ export class PrefixWatch {
     return this.#cursor
   }
 
-  /** Reconnects with the new caller's identity. */
-  restart() {
-    if (this.#draft && !this.#draft.listed) {
-      // The request for a page has the old identity.
-      this.#draft.end.abort()
-      this.#cursor = undefined
-    }
-    this.#feed.succeeded()
-    this.#turn.abort()
-  }
-
   close() {
-    this.#closed = true
     this.#draft?.end.abort()
-    this.#turn.abort()
+    this.#subscription.close()
   }
 
-  async #run() {
-    while (!this.#closed) {
-      const { signal } = (this.#turn = new AbortController())
-      const query = new URLSearchParams({ prefix: this.#config.prefix, int64: 'string', ...(this.#cursor !== undefined && { cursor: this.#cursor }) })
-      const request = { method: 'GET', path: `/v1/watch?${query}`, mutates: false, accepts: isWatchReply }
-      try {
-        if (this.#cursor === undefined) await this.#feed.poll(request, 0, ({ cursor }) => this.#begin(cursor), signal)
-        else if (this.#draft?.listed) await this.#feed.poll(request, CATCH_UP_MS, (reply) => this.#take(reply), signal)
-        else await this.#feed.receive(request, (reply) => this.#take(reply), signal)
-      } catch (error) {
-        if (signal.aborted) continue
-        if (isRefused(error) && error.reason === 'position_too_old') this.#cursor = undefined
-        else if (isRefused(error) && !this.#needsLogin(error)) this.#fail(error)
-        else await this.#feed.failed(error, signal)
-      }
+  /** @param {import('./subscription.js').Receive} receive */
+  async #turn(receive) {
+    const failure = this.#draft?.failure
+    if (failure) {
+      this.#startOver()
+      throw failure
     }
+    const query = new URLSearchParams({ prefix: this.#config.prefix, int64: 'string', ...(this.#cursor !== undefined && { cursor: this.#cursor }) })
+    const request = { method: 'GET', path: `/v1/watch?${query}`, mutates: false, accepts: isWatchReply }
+    if (this.#cursor === undefined) await receive({ request, waitMs: 0, take: ({ cursor }) => this.#begin(cursor) })
+    else await receive({ request, waitMs: this.#draft?.listed ? CATCH_UP_MS : undefined, take: (reply) => this.#take(reply) })
   }
 
   /**
-   * Reports whether a token has expired after the first copy. The watch then waits for a new one.
-   *
-   * @param {unknown} error
+   * @param {import('../errors.js').TallyError} error
+   * @returns {import('./subscription.js').Verdict | undefined}
    */
-  #needsLogin(error) {
-    return this.#copied && needsLogin(this.#config, error)
+  #judge(error) {
+    if (error.reason !== 'position_too_old') return undefined
+    this.#startOver()
+    return 'again'
   }
 
-  /** @param {unknown} error */
-  #fail(error) {
-    if (this.#closed) return
-    this.close()
-    this.#config.failed(error)
+  #startOver() {
+    this.#draft?.end.abort()
+    this.#draft = undefined
+    this.#cursor = undefined
   }
 
   /** @param {string} cursor the current position */
   #begin(cursor) {
     this.#cursor = cursor
-    this.#draft?.end.abort()
     this.#draft = new Draft()
     void this.#list(this.#draft)
   }
@@ -133,19 +156,17 @@ export class PrefixWatch {
           draft.newest = Math.max(draft.newest, modRevision)
         }
       }
+      if (draft.end.signal.aborted) return
       draft.listed = true
       this.#finish()
-      if (this.#draft === draft) this.#turn.abort() // the watch is behind the list
     } catch (error) {
-      const { signal } = draft.end
-      if (signal.aborted) return
-      if (!this.#needsLogin(error)) return this.#fail(error)
-      await this.#feed.failed(error, signal)
-      if (!signal.aborted) this.restart()
+      draft.failure = error
     }
+    // The next turn catches up with the list, or handles its failure.
+    if (this.#draft === draft) this.#subscription.interrupt()
   }
 
-  /** @param {import('./feed.js').WatchReply} reply */
+  /** @param {import('./events.js').WatchReply} reply */
   #take({ cursor, events }) {
     this.#cursor = cursor
     if (this.#draft) {

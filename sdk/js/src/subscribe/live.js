@@ -1,9 +1,12 @@
-import { PartList, queryRequest, watchQuery, withCaller, withMine } from './query.js'
-import { GATHER_MS } from './reads.js'
+import { PartList, checkQuery, withDefaultUser, withMine } from '../calls/queries.js'
+import { GATHER_MS } from '../calls/reads.js'
+import { TallyError } from '../errors.js'
+import { checkCallback, checkOptions } from '../parameters.js'
+import { isPollInterval, isPublic, startPolling } from './polled.js'
+import { watchQuery } from './query.js'
 
 /**
- * @typedef {import('./query.js').Part} Part
- * @typedef {import('./errors.js').TallyError} TallyError
+ * @typedef {import('../calls/queries.js').Part} Part
  *
  * @typedef {object} Listener
  * @property {Part[]} parts
@@ -15,6 +18,7 @@ import { GATHER_MS } from './reads.js'
 
 // The shortest time between two changes of the streams. Each new stream counts as a read.
 const REGROUP_MS = 500
+const BAD_INTERVAL = 'pollInterval is milliseconds, at least 1000'
 
 /** One caller's live query. */
 class Viewer {
@@ -65,7 +69,7 @@ class Stream {
   /** @type {Map<Viewer, number[]>} with the indexes of their parts */
   viewers = new Map()
   list = new PartList()
-  /** @type {import('./state.js').StateWatch | undefined} missing until it is opened */
+  /** @type {import('./subscription.js').Subscription | undefined} missing until it is opened */
   watch
 
   /** @param {Viewer} viewer */
@@ -85,7 +89,8 @@ class Stream {
  * new parts.
  */
 export class LiveQueries {
-  #config
+  #session
+  #pollInterval
   /** @type {Set<Viewer>} those without a stream */
   #waiting = new Set()
   /** @type {Set<Stream>} */
@@ -95,24 +100,64 @@ export class LiveQueries {
   /** When the streams were last changed, by performance.now. */
   #regroupedMs = -Infinity
 
-  /** @param {import('./feed.js').FeedConfig} config */
-  constructor(config) {
-    this.#config = config
+  /**
+   * @param {import('../session.js').Session} session
+   * @param {number} [pollInterval] for all live queries that can be polled
+   */
+  constructor(session, pollInterval) {
+    if (pollInterval !== undefined && !isPollInterval(pollInterval)) throw new TypeError(BAD_INTERVAL)
+    this.#session = session
+    this.#pollInterval = pollInterval
+  }
+
+  /**
+   * @param {readonly Part[]} parts
+   * @param {(results: any, changed: number[]) => void} callback
+   * @param {import('../../types/index.d.ts').LiveOptions} [options]
+   * @returns {() => void} ends the live query
+   */
+  live(parts, callback, options) {
+    const session = this.#session
+    const { failed, pollInterval, ...rest } = checkOptions(options)
+    const own = withDefaultUser(checkQuery(parts, rest), rest.user)
+    const pollable = own.length > 0 && own.every(isPublic) && rest.consistency !== 'linearizable'
+    if (pollInterval !== undefined && !isPollInterval(pollInterval)) throw TallyError.refused('invalid_request', BAD_INTERVAL)
+    if (pollInterval !== undefined && !pollable) throw TallyError.refused('invalid_request', 'only stale reads of groups and of the top of rankings can be polled; use another live query for the other parts')
+    const intervalMs = pollable ? pollInterval ?? this.#pollInterval : undefined
+    checkCallback(callback)
+    session.requireReady()
+    const report = session.guardFailed('live', failed)
+    /** @type {Listener} */
+    const listener = {
+      parts: own,
+      consistency: rest.consistency,
+      updated: session.guard('live', callback),
+      expired: (error) => report(error),
+      failed: (error) => {
+        stop()
+        report(error)
+      },
+    }
+    const stop = session.hold(intervalMs === undefined ? this.#add(listener) : startPolling(session, intervalMs, listener))
+    return stop
   }
 
   /**
    * @param {Listener} listener
    * @returns {() => void} ends the live query
    */
-  add(listener) {
+  #add(listener) {
     const viewer = new Viewer(listener)
-    this.#place(viewer)
-    return () => this.#remove(viewer)
-  }
-
-  /** Reconnects with the new caller's identity. */
-  restart() {
-    for (const { watch } of this.#streams) watch?.restart()
+    const { credentials } = this.#session
+    let ended = false
+    const place = () => ended || this.#place(viewer)
+    // Presence is a change, so it needs a guest.
+    if (credentials.mayBeNobody && listener.parts.some((part) => 'present' in part)) credentials.prepare(true).then(place, (error) => ended || listener.failed(error))
+    else place()
+    return () => {
+      ended = true
+      this.#remove(viewer)
+    }
   }
 
   /** @param {Viewer} viewer */
@@ -173,13 +218,13 @@ export class LiveQueries {
     for (const viewer of viewers.keys()) viewer.stream = stream
     const [{ listener: { consistency } }] = viewers.keys()
     this.#streams.add(stream)
-    stream.watch = watchQuery(() => queryRequest(withCaller(list.parts, this.#config.credentials?.().current.user), { consistency }, true), {
-      ...this.#config,
-      updated: (results, _, contents) => {
+    stream.watch = watchQuery(this.#session, {
+      parts: list.parts,
+      consistency,
+      updated: (results, contents) => {
         for (const [viewer, places] of viewers) viewer.take(places, results, contents)
       },
-      unauthenticated: (error) => {
-        this.#config.unauthenticated(error)
+      expired: (error) => {
         for (const viewer of viewers.keys()) viewer.interrupt(error)
       },
       failed: (error) => this.#refused(stream, error),

@@ -1,13 +1,14 @@
-import { decodeCounters, decodeInt64 } from './int64.js'
+import { decodeCounters, decodeInt64 } from '../int64.js'
 
 /**
  * @typedef {{type: 'reset', group: string, revision: number, counters: Record<string, string>}} ResetEvent
  * @typedef {{type: 'set' | 'increase' | 'decrease', group: string, key: string, value: string, revision: number, hold?: string, contributor?: string}} UpdateEvent
  * @typedef {{type: 'delete', group: string, key: string, revision: number, expired?: true}} DeleteEvent
  * @typedef {ResetEvent | UpdateEvent | DeleteEvent} WatchEvent as docs/using/watches.md describes it, with int64=string
+ * @typedef {{cursor: string, events: WatchEvent[]}} WatchReply
  *
- * @typedef {import('../types/index.d.ts').Int64} Int64
- * @typedef {import('../types/index.d.ts').Change} Change
+ * @typedef {import('../../types/index.d.ts').Int64} Int64
+ * @typedef {import('../../types/index.d.ts').Change} Change
  * @typedef {Record<string, Int64>} Counters never changed, so that they can be compared and passed on
  */
 
@@ -45,4 +46,9 @@ export function compare(before, after) {
   const changed = Object.keys(after).filter((key) => !Object.hasOwn(before, key) || before[key] !== after[key])
   const deleted = Object.keys(before).filter((key) => !Object.hasOwn(after, key))
   return [...changed.map((key) => ({ key, value: after[key] })), ...deleted.map((key) => ({ key, value: undefined }))]
+}
+
+/** @param {any} reply */
+export function isWatchReply(reply) {
+  return typeof reply?.cursor === 'string' && Array.isArray(reply.events)
 }

@@ -1,15 +1,16 @@
 // Live queries that poll public URLs, so that a cache can answer for the nodes.
 
-import { areCounters } from './change.js'
-import { TallyError } from './errors.js'
-import { TIMEOUT_MAX_MS, groupPath, withQuery } from './parameters.js'
-import { decodePart } from './query.js'
-import { contributorsPath, isPage, rankQuery, rankingPath } from './ranking.js'
-import { Scope, pause } from './scope.js'
+import { decodePart } from '../calls/queries.js'
+import { contributorsPath, isPage, rankQuery, rankingPath } from '../calls/rankings.js'
+import { areCounters } from '../calls/replies.js'
+import { TallyError } from '../errors.js'
+import { TIMEOUT_MAX_MS, groupPath, withQuery } from '../parameters.js'
+import { Scope, pause } from '../scope.js'
+import { Subscription } from './subscription.js'
 
 /**
- * @typedef {import('./query.js').Part} Part
- * @typedef {import('./request.js').Request} Request
+ * @typedef {import('../calls/queries.js').Part} Part
+ * @typedef {import('../transport/request.js').Request} Request
  */
 
 /** Nodes let caches keep a reply for a second, so faster polls would see nothing new. */
@@ -34,35 +35,17 @@ export function isPublic(part) {
  * Polls parts until the returned function is called. A refused part has its error, and is asked for
  * again like the others.
  *
- * @param {import('./caller.js').Caller} caller
- * @param {Part[]} parts
+ * @param {import('../session.js').Session} session
  * @param {number} intervalMs
  * @param {import('./live.js').Listener} listener
  */
-export function startPolling(caller, parts, intervalMs, listener) {
+export function startPolling(session, intervalMs, { parts, updated, expired, failed }) {
   const requests = parts.map(requestOf)
-  const end = new AbortController()
-  void poll(caller, requests, intervalMs, listener.updated, end.signal).catch(listener.failed)
-  return () => end.abort()
-}
-
-/**
- * @param {import('./caller.js').Caller} caller
- * @param {Request[]} requests
- * @param {number} intervalMs
- * @param {(results: any[], changed: number[]) => void} updated
- * @param {AbortSignal} signal
- */
-async function poll(caller, requests, intervalMs, updated, signal) {
   /** @type {any[]} */
   let results = []
   const last = requests.map(() => ({ content: '', revision: 0 }))
-  while (!signal.aborted) {
-    const scope = new Scope([signal], Infinity)
-    // Without headers, browsers send no preflight request, and caches may share the reply.
-    const replies = await Promise.all(requests.map((request) => caller.call(request, { headers: {} }, scope).catch((error) => ({ error }))))
-    scope.end()
-    if (signal.aborted) return
+
+  const take = (/** @type {any[]} */ replies) => {
     const next = [...results]
     const changed = []
     for (const [i, { error, revision = last[i].revision, ...reply }] of replies.entries()) {
@@ -75,9 +58,24 @@ async function poll(caller, requests, intervalMs, updated, signal) {
       last[i] = { content, revision }
     }
     if (changed.length > 0) updated((results = next), changed)
-    // The random part spreads the pages that were opened together.
-    await pause(Math.min(intervalMs * (1 + Math.random() / 10), TIMEOUT_MAX_MS), signal)
   }
+
+  const subscription = new Subscription(session, {
+    expired,
+    failed,
+    async turn(_, signal) {
+      const scope = new Scope([signal], Infinity)
+      // Without headers, browsers send no preflight request, and caches may share the reply.
+      const replies = await Promise.all(requests.map((request) => session.caller.call(request, { headers: {} }, scope).catch((error) => ({ error }))))
+      scope.end()
+      if (signal.aborted) return
+      take(replies)
+      // The random part spreads the pages that were opened together.
+      await pause(Math.min(intervalMs * (1 + Math.random() / 10), TIMEOUT_MAX_MS), signal)
+    },
+  })
+  subscription.start()
+  return () => subscription.close()
 }
 
 /**

@@ -1,9 +1,9 @@
 // One HTTP request to one node, and what its failure means.
 
-import { TallyError } from './errors.js'
-import { decodeInt64 } from './int64.js'
-import { inNextServer, isNextInterruption } from './runtime.js'
-import { Scope } from './scope.js'
+import { TallyError } from '../errors.js'
+import { decodeInt64 } from '../int64.js'
+import { inNextServer, isNextInterruption } from '../runtime.js'
+import { Scope } from '../scope.js'
 
 /**
  * @typedef {object} Request
@@ -18,7 +18,7 @@ import { Scope } from './scope.js'
  *
  * @typedef {Record<string, string>} Headers
  * @typedef {import('./endpoints.js').Endpoint} Endpoint
- * @typedef {import('../types/index.d.ts').FetchResponse} FetchResponse
+ * @typedef {import('../../types/index.d.ts').FetchResponse} FetchResponse
  */
 
 /**
@@ -161,6 +161,16 @@ function refusal(response, text, endpoint, request) {
 export function isRefused(error) {
   if (!(error instanceof TallyError) || error.status === undefined) return false
   return isRefusal(error.status) && !(error.status === 404 && error.reason === 'unreachable')
+}
+
+/**
+ * Reports whether another endpoint may succeed. That includes a proxy's refusal, because other
+ * endpoints may be behind other proxies.
+ *
+ * @param {unknown} error
+ */
+export function isEndpointFailure(error) {
+  return !isRefused(error) || error.reason === 'unreachable'
 }
 
 /**

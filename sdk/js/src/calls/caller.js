@@ -1,13 +1,13 @@
-import { TallyError, givenUp } from './errors.js'
-import { TIMEOUT_MAX_MS } from './parameters.js'
-import { isRefused, send } from './request.js'
-import { Scope, backoff, pause } from './scope.js'
+import { TallyError, givenUp } from '../errors.js'
+import { TIMEOUT_MAX_MS } from '../parameters.js'
+import { isRefused, send } from '../transport/request.js'
+import { Scope, backoff, pause } from '../scope.js'
 import { mintUUIDv7, timeOfUUIDv7 } from './uuidv7.js'
 
 /**
- * @typedef {import('./request.js').Request} Request
- * @typedef {import('./request.js').Headers} Headers
- * @typedef {import('./credentials.js').Identity} Identity
+ * @typedef {import('../transport/request.js').Request} Request
+ * @typedef {import('../transport/request.js').Headers} Headers
+ * @typedef {import('../identity/credentials.js').Identity} Identity
  *
  * @typedef {object} CallOptions
  * @property {AbortSignal} [signal]
@@ -32,7 +32,7 @@ export class Caller {
   #unauthenticated
 
   /**
-   * @param {import('./endpoints.js').Endpoints} endpoints
+   * @param {import('../transport/endpoints.js').Endpoints} endpoints
    * @param {import('./clock.js').Clock} clock
    * @param {number} attemptMs how long to wait for the reply of one node
    * @param {(identity: Identity) => void} unauthenticated called when a node refuses the identity of a call

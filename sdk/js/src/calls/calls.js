@@ -1,0 +1,137 @@
+import { checkIdempotencyKey, checkOptions } from '../parameters.js'
+import { inPage } from '../runtime.js'
+import { batchRequest, byCaller, decodeResult } from './change.js'
+import { ChangeQueue } from './queue.js'
+import { Reads } from './reads.js'
+import { encodeCall } from './short.js'
+
+/**
+ * @typedef {import('../../types/index.d.ts').CallOptions} CallOptions
+ * @typedef {import('../../types/index.d.ts').ChangeOptions} ChangeOptions
+ * @typedef {import('../identity/credentials.js').Identity} Identity
+ * @typedef {import('../transport/request.js').Request} Request
+ * @typedef {import('./change.js').Operation} Operation
+ */
+
+/** How calls are made: with a time limit, a current token, and few requests. */
+export class Calls {
+  #reads
+  #queue
+
+  /**
+   * @param {import('../session.js').Session} session
+   * @param {import('../subscribe/following.js').Following} following
+   * @param {boolean} guest the client has the option guest
+   */
+  constructor(session, following, guest) {
+    this.session = session
+    this.following = following
+    this.#reads = new Reads(session.caller)
+    this.#queue = new ChangeQueue(session.caller, guest || inPage())
+  }
+
+  /**
+   * @param {Request} request
+   * @param {CallOptions | undefined} options
+   */
+  async call(request, options) {
+    return this.#run(options, (identity, scope) => this.session.caller.call(request, identity, scope))
+  }
+
+  /**
+   * Reads something, from any node.
+   *
+   * @param {string} path
+   * @param {(reply: any) => boolean} accepts
+   * @param {CallOptions | undefined} options
+   */
+  async read(path, accepts, options) {
+    return this.call({ method: 'GET', path, mutates: false, patient: true, accepts }, options)
+  }
+
+  /**
+   * Reads a list, page after page. The options are for each page.
+   *
+   * @param {string} path with a query
+   * @param {(reply: any) => boolean} accepts
+   * @param {CallOptions | undefined} options
+   */
+  async *pages(path, accepts, options) {
+    for (let cursor = ''; ;) {
+      const reply = await this.read(`${path}&limit=1000${cursor}`, accepts, options)
+      yield reply
+      if (reply.next === undefined) return
+      cursor = `&cursor=${encodeURIComponent(reply.next)}`
+    }
+  }
+
+  /**
+   * Makes a read that can share a query with others.
+   *
+   * @param {CallOptions | undefined} options
+   * @param {(identity: Identity) => import('./reads.js').Read} read
+   */
+  async combine(options, read) {
+    return this.#run(options, (identity, scope) => this.#reads.read(read(identity), identity, scope))
+  }
+
+  /**
+   * Makes a change that needs no idempotency key, because repeating it does no harm.
+   *
+   * @param {Omit<Request, 'mutates'>} request
+   * @param {CallOptions | undefined} options
+   */
+  async repeatable(request, options) {
+    return this.call({ ...request, mutates: true, repeatable: true }, checkOptions(options))
+  }
+
+  /**
+   * Makes a change with a short name, and returns its plain result. By default it sends a batch,
+   * because no path can have every key and user.
+   *
+   * @param {{op: string, group: string, key?: string, value?: import('../../types/index.d.ts').Int64, hold?: string} & ChangeOptions} call
+   * @param {(operations: Operation[]) => Request} [requestOf]
+   */
+  async changeShort({ signal, timeout, idempotencyKey, ...call }, requestOf = batchRequest) {
+    const { operation, plain } = encodeCall(call, 0)
+    const [result] = await this.change([operation], requestOf, { signal, timeout, idempotencyKey, patient: true })
+    return plain(result)
+  }
+
+  /**
+   * Makes a change once its groups are watched, so that the client receives the events of its own
+   * change.
+   *
+   * @param {Operation[]} given
+   * @param {(operations: Operation[]) => Request} requestOf
+   * @param {ChangeOptions & {patient?: boolean}} options patient waits if the user is over the rate limit
+   * @returns {Promise<any[]>} the result of each operation
+   */
+  async change(given, requestOf, { signal, timeout, idempotencyKey, patient }) {
+    const { session } = this
+    session.requireReady(idempotencyKey)
+    if (idempotencyKey !== undefined) checkIdempotencyKey(idempotencyKey)
+    /** @type {Operation[]} a copy, because the caller may change its own */
+    const copy = JSON.parse(JSON.stringify(given))
+    const reply = await session.within({ signal, timeout }, (scope) => session.credentials.use({ needsUser: true, scope, idempotencyKey }, async (identity) => {
+      const operations = byCaller(copy, identity.user)
+      await this.following.watchFirst([...new Set(operations.map(({ group }) => group))], scope)
+      const change = { operations, request: requestOf(operations), identity, scope }
+      if (idempotencyKey !== undefined) return this.#queue.repeat(change, idempotencyKey)
+      return patient ? this.#queue.send(change) : session.caller.call(change.request, identity, scope)
+    }))
+    return (reply.results ?? [reply]).map(decodeResult)
+  }
+
+  /**
+   * Runs a call that needs no guest.
+   *
+   * @param {CallOptions | undefined} options
+   * @param {(identity: Identity, scope: import('../scope.js').Scope) => Promise<any>} call
+   */
+  async #run(options, call) {
+    const { session } = this
+    session.requireReady()
+    return session.within(options, (scope) => session.credentials.use({ needsUser: false, scope }, (identity) => call(identity, scope)))
+  }
+}

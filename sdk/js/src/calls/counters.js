@@ -1,0 +1,167 @@
+import { decodeCounters, decodeInt64 } from '../int64.js'
+import { TIMEOUT_MAX_MS, checkArray, checkNoOthers, checkOptions, checkPrefix, groupPath } from '../parameters.js'
+import { batchRequest, singleRequest, withoutOperation } from './change.js'
+import { areCounters } from './replies.js'
+import { encodeCall } from './short.js'
+
+/**
+ * @typedef {import('../../types/index.d.ts').CallOptions} CallOptions
+ * @typedef {import('../../types/index.d.ts').ChangeOptions} ChangeOptions
+ * @typedef {import('../../types/index.d.ts').Conditions} Conditions
+ * @typedef {import('../../types/index.d.ts').Int64} Int64
+ * @typedef {import('../transport/request.js').Request} Request
+ */
+
+/** The calls for counters, holds and groups. */
+export class Counters {
+  #calls
+
+  /** @param {import('./calls.js').Calls} calls */
+  constructor(calls) {
+    this.#calls = calls
+  }
+
+  /**
+   * @param {string} group
+   * @param {string} key
+   * @param {{value?: Int64} & Conditions & ChangeOptions} [options]
+   */
+  async increase(group, key, options) {
+    return this.#changeCounter({ ...checkOptions(options), op: 'increase', group, key })
+  }
+
+  /**
+   * @param {string} group
+   * @param {string} key
+   * @param {{value?: Int64} & Conditions & ChangeOptions} [options]
+   */
+  async decrease(group, key, options) {
+    return this.#changeCounter({ ...checkOptions(options), op: 'decrease', group, key })
+  }
+
+  /**
+   * @param {string} group
+   * @param {string} key
+   * @param {Int64} value
+   * @param {import('../../types/index.d.ts').Expiry & import('../../types/index.d.ts').Existing & import('../../types/index.d.ts').Best & ChangeOptions} [options]
+   */
+  async set(group, key, value, options) {
+    return this.#changeCounter({ ...checkOptions(options), op: 'set', group, key, value })
+  }
+
+  /**
+   * @param {string} group
+   * @param {CallOptions} [options]
+   */
+  async get(group, options) {
+    checkOptions(options)
+    const request = { ...this.groupRequest(group), patient: true }
+    return decodeCounters((await this.#calls.combine(options, () => ({ request, parts: [{ group }] }))).counters)
+  }
+
+  /**
+   * @param {string} group
+   * @param {string} key
+   * @param {ChangeOptions} [options]
+   */
+  async delete(group, key, options) {
+    return this.#calls.changeShort({ ...checkOptions(options), op: 'delete', group, key })
+  }
+
+  /**
+   * @param {string} group
+   * @param {string} hold
+   * @param {import('../../types/index.d.ts').Settlement & ChangeOptions} [options]
+   */
+  async confirmHold(group, hold, options) {
+    return this.#calls.changeShort({ ...checkOptions(options, '{counters: {tokens: 1200}}'), op: 'confirmHold', group, hold })
+  }
+
+  /**
+   * @param {string} group
+   * @param {string} hold
+   * @param {ChangeOptions} [options]
+   */
+  async releaseHold(group, hold, options) {
+    return this.#calls.changeShort({ ...checkOptions(options), op: 'releaseHold', group, hold })
+  }
+
+  /**
+   * @param {readonly import('../../types/index.d.ts').Operation[]} operations
+   * @param {ChangeOptions} [options]
+   * @returns {Promise<any>}
+   */
+  async batch(operations, options) {
+    const { signal, timeout, idempotencyKey, ...others } = checkOptions(options)
+    checkArray('operations', operations)
+    checkNoOthers(others)
+    const calls = operations.map(encodeCall)
+    const results = await this.#calls.change(calls.map(({ operation }) => operation), batchRequest, { signal, timeout, idempotencyKey, patient: true })
+    return calls.map(({ plain }, i) => plain(results[i]))
+  }
+
+  /**
+   * @param {string} group
+   * @param {CallOptions} [options]
+   */
+  async *holds(group, options) {
+    const path = `${groupPath(group)}/holds?int64=string`
+    for await (const { holds } of this.#calls.pages(path, (reply) => reply.group === group && Array.isArray(reply.holds), options)) {
+      for (const { value, ...hold } of holds) yield { ...hold, value: decodeInt64(value) }
+    }
+  }
+
+  /**
+   * @param {string} [prefix]
+   * @param {{counters?: boolean} & CallOptions} [options]
+   */
+  async *groups(prefix = '', options) {
+    checkPrefix(prefix)
+    const { counters: withCounters = false, ...rest } = checkOptions(options)
+    for await (const { groups } of this.#groupPages(prefix, withCounters, rest)) {
+      for (const { counters, ...group } of groups) yield { ...group, ...(withCounters && { counters: decodeCounters(counters) }) }
+    }
+  }
+
+  /**
+   * Returns the request that reads a group, and records the call.
+   *
+   * @param {string} group
+   * @returns {Request}
+   */
+  groupRequest(group) {
+    const path = `${groupPath(group)}/counters?int64=string`
+    this.#calls.session.requireReady()
+    this.#calls.following.called([group])
+    return { method: 'GET', path, mutates: false, accepts: (reply) => areCounters(reply, group) }
+  }
+
+  /**
+   * Lists groups with their counters, and ends with an empty page that has the current revision. The
+   * other pages can lack groups that were deleted after their revisions.
+   *
+   * @param {string} prefix
+   * @param {AbortSignal} signal
+   */
+  async *pagesToCopy(prefix, signal) {
+    const options = { signal, timeout: TIMEOUT_MAX_MS }
+    yield* this.#groupPages(prefix, true, options)
+    const { revision } = await this.#calls.read(`/v1/groups?${new URLSearchParams({ prefix, limit: '1' })}`, (reply) => Array.isArray(reply.groups), options)
+    yield { revision, groups: [] }
+  }
+
+  /** @param {{op: 'set' | 'increase' | 'decrease', group: string, key: string, value?: Int64} & ChangeOptions} call */
+  async #changeCounter(call) {
+    return this.#calls.changeShort(call, singleRequest).catch(withoutOperation)
+  }
+
+  /**
+   * @param {string} prefix
+   * @param {boolean} counters
+   * @param {CallOptions} options
+   */
+  #groupPages(prefix, counters, options) {
+    const query = new URLSearchParams({ prefix, counters: String(counters), int64: 'string' })
+    return this.#calls.pages(`/v1/groups?${query}`, (reply) => Array.isArray(reply.groups), options)
+  }
+}

@@ -1,0 +1,46 @@
+// Counters and contributions in replies.
+
+import { decodeInt64, isInteger } from '../int64.js'
+
+/** @typedef {import('../../types/index.d.ts').Contribution} Contribution */
+
+/**
+ * Reports whether a reply has valid counters of the group.
+ *
+ * @param {any} reply
+ * @param {string} groupID
+ */
+export function areCounters(reply, groupID) {
+  return reply.group === groupID && [reply.counters, reply.applied ?? {}].flatMap(Object.values).every(isInteger)
+}
+
+/**
+ * Reports whether a reply has valid contributions to the group, with at least these keys.
+ *
+ * @param {any} reply
+ * @param {string} groupID
+ * @param {string[]} keys
+ */
+export function areContributions({ group, contributions = {} }, groupID, keys) {
+  return group === groupID && keys.every((key) => Object.hasOwn(contributions, key)) && Object.values(contributions).every(({ value, counter }) => isInteger(value) && isInteger(counter))
+}
+
+/**
+ * @param {Record<string, any>} [contributions]
+ * @returns {Record<string, Contribution>}
+ */
+export function decodeContributions(contributions = {}) {
+  return Object.fromEntries(Object.entries(contributions).map(([key, { value, counter, contributors, expires }]) =>
+    [key, { value: decodeInt64(value), counter: decodeInt64(counter), contributors, ...(expires && { expires }) }]))
+}
+
+/**
+ * Returns the contributions of a caller that is no user yet. Nodes tell only users how many
+ * contributors there are.
+ *
+ * @param {Record<string, import('../../types/index.d.ts').Int64>} counters
+ * @returns {Record<string, Contribution>}
+ */
+export function noContributions(counters) {
+  return Object.fromEntries(Object.entries(counters).map(([key, counter]) => [key, { value: 0, counter, contributors: 0 }]))
+}

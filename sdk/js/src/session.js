@@ -1,0 +1,217 @@
+import { Caller } from './calls/caller.js'
+import { Clock } from './calls/clock.js'
+import { Emitter } from './emitter.js'
+import { TallyError, notReady } from './errors.js'
+import { Credentials } from './identity/credentials.js'
+import { Guest } from './identity/guest.js'
+import { EVENT, TYPES } from './names.js'
+import { checkTimeout, isTimeout } from './parameters.js'
+import { Scope } from './scope.js'
+import { Carriers } from './transport/carriers.js'
+import { Endpoints } from './transport/endpoints.js'
+
+/** @typedef {import('./identity/credentials.js').Identity} Identity */
+
+const TIMEOUT_MS = 15_000
+const ATTEMPT_MS = 5_000
+
+/** Knows who calls, and owns everything that runs for this caller: calls and subscriptions. */
+export class Session {
+  /** @type {Set<import('./subscribe/subscription.js').Subscription>} each adds and removes itself */
+  subscriptions = new Set()
+  /** The handlers of the program. */
+  events = new Emitter((error, name) => this.error(`a handler of ${name} has thrown`, error))
+  /** The handlers of the client's own parts, for 'user' and 'end'. */
+  changes = new Emitter((error) => this.error(error))
+  ready = true
+  /** True while the page is left. Subscriptions then have no connection. */
+  suspended = false
+  logLevel = 2
+  /** @type {Credentials} */
+  credentials
+  /** @type {Set<() => void>} the stop function of each watch, live query and renewal of the program */
+  #stops = new Set()
+  /** @type {Set<Scope>} calls in progress */
+  #calls = new Set()
+  #loggedIn = false
+  #destroyed = false
+  /** Whether this user has been told that the token has expired. */
+  #toldExpired = false
+
+  /** @param {import('../types/index.d.ts').CreateOptions} options */
+  constructor({ endpoints, baseURL, userID, token, guest = false, timeout = TIMEOUT_MS, attemptTimeout = ATTEMPT_MS, watch, fetch }) {
+    if (!isTimeout(timeout) || !isTimeout(attemptTimeout)) throw new TypeError('timeout and attemptTimeout are milliseconds, from 1 to 2147483647')
+    if (guest && userID !== undefined) throw new TypeError('a guest gets its name from the nodes; give either guest or userID')
+    this.timeoutMs = timeout
+    this.endpoints = new Endpoints(endpoints ?? (baseURL === undefined ? [] : [baseURL]), fetch, (error) => this.#netStateChanged(error))
+    this.carriers = new Carriers({ endpoints: this.endpoints, attemptMs: attemptTimeout, form: watch, customFetch: fetch !== undefined })
+    this.caller = new Caller(this.endpoints, new Clock(), attemptTimeout, (identity) => this.#refused(identity))
+    this.credentials = this.#identify({ userID, token, guest: guest ? new Guest(this.caller, this.endpoints.urls, timeout) : undefined })
+  }
+
+  // --- who calls ---
+
+  /**
+   * @param {string} userID
+   * @param {string | undefined} token
+   * @returns {boolean} whether a user was logged in already
+   */
+  login(userID, token) {
+    if (this.#destroyed) throw notReady()
+    if (userID === undefined) throw TallyError.refused('invalid_user', 'userID is missing')
+    const credentials = this.#identify({ userID, token })
+    this.credentials.close()
+    this.credentials = credentials
+    const repeated = this.#loggedIn
+    this.ready = this.#loggedIn = true
+    this.#userChanged()
+    // Emitted later, so that a handler that is added after the promise has resolved gets the event.
+    setTimeout(() => this.ready && this.events.emit(EVENT.SDK_READY, { userID }), 0)
+    return repeated
+  }
+
+  logout() {
+    this.#end()
+    this.credentials = this.#identify({})
+    this.events.emit(EVENT.SDK_NOT_READY, {})
+  }
+
+  destroy() {
+    if (this.#destroyed) return
+    this.#destroyed = true
+    this.ready = false
+    for (const scope of this.#calls) scope.abort(notReady())
+    this.#end()
+    this.events.emit(EVENT.SDK_DESTROY, {})
+    this.events.clear()
+  }
+
+  /** Reports a refused token. Without this event, a client that only watches would not learn of it. */
+  kickedOut() {
+    if (this.#toldExpired) return
+    this.#toldExpired = true
+    this.events.emit(EVENT.KICKED_OUT, { type: TYPES.KICKED_OUT_USERSIG_EXPIRED })
+  }
+
+  /** @param {Identity} identity of a call */
+  #refused(identity) {
+    if (identity === this.credentials.current && identity.headers.Authorization) this.kickedOut()
+  }
+
+  /** @param {Omit<import('./identity/credentials.js').CredentialsConfig, 'timeoutMs' | 'changed'>} who */
+  #identify(who) {
+    return new Credentials({ ...who, timeoutMs: this.timeoutMs, changed: (sameUser) => (sameUser ? this.#tokenChanged() : this.#userChanged()) })
+  }
+
+  #tokenChanged() {
+    this.carriers.identityChanged(this.credentials.current)
+    for (const subscription of this.subscriptions) if (subscription.state === 'unauthenticated') subscription.restart()
+  }
+
+  #userChanged() {
+    this.#toldExpired = false
+    for (const subscription of this.subscriptions) subscription.userChanged()
+    this.carriers.identityChanged(this.credentials.current)
+    this.changes.emit('user', {})
+  }
+
+  /** Ends all that runs for the caller, except calls. */
+  #end() {
+    this.ready = this.#loggedIn = false
+    this.credentials.close()
+    this.changes.emit('end', {})
+    for (const stop of this.#stops) stop()
+    for (const subscription of this.subscriptions) subscription.close()
+    this.carriers.disconnect()
+  }
+
+  // --- what runs ---
+
+  /** @param {string} [idempotencyKey] of an earlier call */
+  requireReady(idempotencyKey) {
+    if (!this.ready) throw notReady(idempotencyKey)
+  }
+
+  /**
+   * Returns the stop function of something that the program has started. It calls `end` once, at the
+   * latest when the client logs out or ends.
+   *
+   * @param {() => void} end
+   */
+  hold(end) {
+    const stop = () => {
+      if (this.#stops.delete(stop)) end()
+    }
+    this.#stops.add(stop)
+    return stop
+  }
+
+  /**
+   * Runs a call with its time limit and its signal.
+   *
+   * @template T
+   * @param {import('../types/index.d.ts').CallOptions | undefined} options
+   * @param {(scope: Scope) => Promise<T>} call
+   */
+  async within(options, call) {
+    if (options?.timeout !== undefined) checkTimeout(options.timeout)
+    const scope = new Scope([options?.signal], options?.timeout ?? this.timeoutMs)
+    this.#calls.add(scope)
+    try {
+      return await call(scope)
+    } finally {
+      scope.end()
+      this.#calls.delete(scope)
+    }
+  }
+
+  // --- what the program is told ---
+
+  /**
+   * Returns a function that calls a callback of the program, and logs what it throws.
+   *
+   * @template {unknown[]} Parameters
+   * @param {string} name for the log
+   * @param {(...parameters: Parameters) => void} callback
+   * @returns {(...parameters: Parameters) => void}
+   */
+  guard(name, callback) {
+    return (...parameters) => {
+      try {
+        callback(...parameters)
+      } catch (error) {
+        this.error(`a callback for ${JSON.stringify(name)} has thrown`, error)
+      }
+    }
+  }
+
+  /**
+   * Returns the guarded callback `failed`, or one that logs the error if the program has none.
+   *
+   * @param {string} name for the log
+   * @param {((error: TallyError) => void) | undefined} failed
+   */
+  guardFailed(name, failed = (error) => this.error(`${name}: ${error.message}`)) {
+    return this.guard(name, failed)
+  }
+
+  /** @param {string} text */
+  warn(text) {
+    if (this.logLevel <= 2) console.warn('tally:', text)
+  }
+
+  /** @param {...unknown} parts */
+  error(...parts) {
+    if (this.logLevel <= 3) console.error('tally:', ...parts)
+  }
+
+  /**
+   * Reports that no node answers, or that one answers again.
+   *
+   * @param {Error} [error]
+   */
+  #netStateChanged(error) {
+    if (error) this.warn(`no node can be reached, and the client keeps trying: ${error.message}`)
+    this.events.emit(EVENT.NET_STATE_CHANGE, error ? { state: TYPES.NET_STATE_DISCONNECTED, error } : { state: TYPES.NET_STATE_CONNECTED })
+  }
+}

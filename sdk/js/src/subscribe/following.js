@@ -1,0 +1,242 @@
+import { Emitter } from '../emitter.js'
+import { TallyError } from '../errors.js'
+import { EVENT } from '../names.js'
+import { checkCallback, checkGroup } from '../parameters.js'
+import { Scope } from '../scope.js'
+import { GroupWatch, WATCHED_GROUPS_MAX } from './groups.js'
+import { isUnauthenticated } from './subscription.js'
+
+/**
+ * A reason to watch a group: a call of joinGroup or of watch. quitGroup ends only those of
+ * joinGroup.
+ *
+ * @typedef {{endsWithQuit: boolean}} Join
+ * @typedef {import('./events.js').Change} Change
+ */
+
+// How long a change waits at most until its groups are watched.
+const WATCH_FIRST_MS = 5_000
+
+/**
+ * The groups that a client watches: those that it has joined, and those of its recent calls while
+ * there are handlers for events.
+ */
+export class Following {
+  #session
+  #watch
+  /** The callbacks of watch, by group. */
+  #watchers
+  /** @type {Set<(error: TallyError) => void>} each tells a caller of watch that the nodes refuse the token */
+  #expiries = new Set()
+  #listening = false
+  /** True after a change has waited for a watch that still fails. Later changes do not wait. */
+  #late = false
+  /** @type {Map<string, Set<Join>>} with the joins that were not undone, at least one */
+  #joined = new Map()
+  /** @type {Set<string>} newest last */
+  #called = new Set()
+  /** @type {Set<string>} those of #called that this user may not watch */
+  #refused = new Set()
+
+  /** @param {import('../session.js').Session} session */
+  constructor(session) {
+    this.#session = session
+    this.#watchers = new Emitter((error) => session.error(error))
+    this.#watch = new GroupWatch(session, {
+      notify: (groupID, change) => this.#notify(groupID, change),
+      updated: (groupID, changes) => this.#watchers.emit(groupID, { changes }),
+      refused: (groupID, error) => this.#groupRefused(groupID, error),
+      expired: (error) => [...this.#expiries].forEach((expired) => expired(error)),
+    })
+    session.changes.on('user', () => this.#retry())
+    session.changes.on('end', () => this.#quitAll())
+  }
+
+  /** @returns {unknown} why the last request has failed; undefined if it succeeded */
+  get failure() {
+    return this.#watch.failure
+  }
+
+  /**
+   * @param {string} group
+   * @param {(counters: import('./events.js').Counters, changes: Change[]) => void} callback
+   * @param {(error: TallyError) => void} [failed]
+   */
+  watch(group, callback, failed) {
+    checkGroup(group)
+    checkCallback(callback)
+    this.#session.requireReady()
+    const updated = this.#session.guard(group, callback)
+    const report = this.#session.guardFailed('watch', failed)
+    const join = this.join(group, { endsWithQuit: false })
+    let told = false
+    /** @type {TallyError | undefined} */
+    let reported
+    // An earlier callback for the same event may have stopped this watch.
+    const running = () => this.#expiries.has(expired)
+    const tell = (/** @type {{data: {changes: Change[], error?: TallyError}}} */ { data: { changes, error } }) => {
+      if (!running()) return
+      if (error) {
+        stop()
+        return report(error)
+      }
+      told = true
+      updated(this.#watch.counters(group), changes)
+    }
+    const expired = (/** @type {TallyError} */ error) => {
+      if (running() && error !== reported) report((reported = error))
+    }
+    const stop = this.#session.hold(() => {
+      this.#expiries.delete(expired)
+      this.#watchers.off(group, tell)
+      join.undo()
+    })
+    this.#expiries.add(expired)
+    this.#watchers.on(group, tell)
+    join.watched.then(
+      // If the group was watched already, there is no event with its state.
+      () => told || tell({ data: { changes: [] } }),
+      // tell gets the error if the group is refused.
+      (error) => isUnauthenticated(error) && expired(error),
+    )
+    return stop
+  }
+
+  /**
+   * Joins a group. `watched` resolves when no later change can be missed. `undo` undoes only this
+   * join.
+   *
+   * @param {string} groupID
+   * @param {Join} join
+   */
+  join(groupID, join) {
+    const already = this.#joined.get(groupID)
+    if (!already && this.#joined.size >= WATCHED_GROUPS_MAX) {
+      throw TallyError.refused('invalid_request', `a client joins ${WATCHED_GROUPS_MAX} groups at most; quit one, or create another client`)
+    }
+    this.#joined.set(groupID, (already ?? new Set()).add(join))
+    this.#makeRoom()
+    this.#watch.add(groupID)
+    return { already: already !== undefined, watched: this.#watch.covered(groupID), undo: () => this.#undo(groupID, (each) => each === join) }
+  }
+
+  /** @param {string} groupID */
+  quit(groupID) {
+    this.#forget(groupID)
+    this.#undo(groupID, ({ endsWithQuit }) => endsWithQuit)
+    if (!this.#joined.has(groupID)) this.#watch.remove(groupID)
+  }
+
+  #quitAll() {
+    for (const groupID of new Set([...this.#joined.keys(), ...this.#called])) {
+      this.#joined.delete(groupID)
+      this.quit(groupID)
+    }
+    this.#watch.close()
+  }
+
+  /**
+   * Records that the nodes refuse a group, which is no longer watched.
+   *
+   * @param {string} groupID
+   * @param {TallyError} error
+   */
+  #groupRefused(groupID, error) {
+    this.#joined.delete(groupID)
+    if (this.#called.has(groupID)) this.#refused.add(groupID)
+    if (this.#watchers.has(groupID)) this.#watchers.emit(groupID, { error })
+    else this.#session.warn(`there are no events of ${groupID}: ${error.message}`)
+  }
+
+  /**
+   * @param {string} groupID
+   * @param {Change} change
+   */
+  #notify(groupID, { value, ...change }) {
+    if (value === undefined) this.#session.events.emit(EVENT.GROUP_COUNTER_DELETED, { groupID, ...change })
+    else this.#session.events.emit(EVENT.GROUP_COUNTER_UPDATED, { groupID, ...change, value })
+  }
+
+  /** Tries refused groups again, for another user. */
+  #retry() {
+    this.#refused.clear()
+    if (this.#listening) this.called([...this.#called])
+  }
+
+  /**
+   * Records the groups of a call. They are watched while there are handlers for events.
+   *
+   * @param {string[]} groupIDs
+   */
+  called(groupIDs) {
+    for (const groupID of groupIDs) {
+      this.#called.delete(groupID)
+      this.#called.add(groupID)
+    }
+    this.#makeRoom()
+    for (const groupID of this.#watchedOf(groupIDs)) this.#watch.add(groupID)
+  }
+
+  /**
+   * Records the groups of a change, and waits until they are watched or refused. At least half of
+   * the call's time is left for the change.
+   *
+   * @param {string[]} groupIDs
+   * @param {Scope} scope of the change
+   */
+  async watchFirst(groupIDs, scope) {
+    this.called(groupIDs)
+    this.#late &&= this.failure !== undefined
+    const watched = this.#watchedOf(groupIDs)
+    if (this.#late || watched.length === 0) return
+    const first = new Scope([scope.signal], Math.min(WATCH_FIRST_MS, scope.remainingMs / 2))
+    // If a group cannot be watched, the call itself fails with the reason.
+    await first.wait(Promise.allSettled(watched.map((groupID) => this.#watch.covered(groupID)))).catch(() => (this.#late = first.timedOut))
+    first.end()
+  }
+
+  /** @param {string[]} groupIDs */
+  #watchedOf(groupIDs) {
+    return this.#listening ? groupIDs.filter((groupID) => this.#called.has(groupID) && !this.#refused.has(groupID)) : []
+  }
+
+  /** Watches the groups of calls if the program has handlers for counters, and only then. */
+  handlersChanged() {
+    const { events } = this.#session
+    const listening = events.has(EVENT.GROUP_COUNTER_UPDATED) || events.has(EVENT.GROUP_COUNTER_DELETED)
+    if (listening === this.#listening) return
+    this.#listening = listening
+    if (listening) this.called([...this.#called])
+    else for (const groupID of this.#called) if (!this.#joined.has(groupID)) this.#watch.remove(groupID)
+  }
+
+  /**
+   * Undoes joins of a group. Without a join, the group is watched only for its calls.
+   *
+   * @param {string} groupID
+   * @param {(join: Join) => boolean} chosen
+   */
+  #undo(groupID, chosen) {
+    const joins = this.#joined.get(groupID) ?? new Set()
+    const undone = [...joins].filter(chosen)
+    for (const join of undone) joins.delete(join)
+    if (undone.length === 0 || joins.size > 0) return
+    this.#joined.delete(groupID)
+    if (!this.#listening || !this.#called.has(groupID)) this.#watch.remove(groupID)
+  }
+
+  /** @param {string} groupID */
+  #forget(groupID) {
+    this.#called.delete(groupID)
+    this.#refused.delete(groupID)
+  }
+
+  /** Removes the groups of the oldest calls, so that one connection is enough. */
+  #makeRoom() {
+    for (const groupID of this.#called) {
+      if (this.#joined.size + this.#called.size <= WATCHED_GROUPS_MAX) return
+      this.#forget(groupID)
+      if (!this.#joined.has(groupID)) this.#watch.remove(groupID)
+    }
+  }
+}

@@ -1,0 +1,52 @@
+import { decodePage, isPage, rankQuery } from '../calls/rankings.js'
+import { TallyError } from '../errors.js'
+import { checkCallback, checkOptions, withQuery } from '../parameters.js'
+import { Subscription } from './subscription.js'
+
+/**
+ * Watches the top of a ranking, which is never older than before.
+ *
+ * @param {import('../session.js').Session} session
+ * @param {string} name for the log
+ * @param {string} path of a ranking
+ * @param {(page: any) => void} callback
+ * @param {import('../../types/index.d.ts').TopOptions} [options]
+ * @returns {() => void} ends the watch
+ */
+export function watchTop(session, name, path, callback, options) {
+  const { failed, ...query } = checkOptions(options)
+  checkCallback(callback)
+  session.requireReady()
+  const updated = session.guard(name, callback)
+  const report = session.guardFailed(`the watch of ${name}`, failed)
+  const request = { method: 'GET', path: withQuery(path, rankQuery(query)), mutates: false, accepts: isTop }
+  /** @type {string | undefined} of the last page */
+  let version
+  let revision = 0
+
+  const take = (/** @type {any} */ page) => {
+    const changed = page.version !== version
+    // Skipping the page is not enough. If the ranking has returned to it, this node sends no other.
+    if (changed && page.revision < revision) throw new TallyError('behind', 'the node has an older ranking than the last one')
+    version = page.version
+    revision = Math.max(revision, page.revision)
+    if (changed) updated(decodePage(page))
+  }
+
+  const subscription = new Subscription(session, {
+    turn: (receive) => receive({ request, take, version }),
+    expired: (error) => report(error),
+    failed(error) {
+      stop()
+      report(error)
+    },
+  })
+  const stop = session.hold(() => subscription.close())
+  subscription.start()
+  return stop
+}
+
+/** @param {any} reply */
+function isTop(reply) {
+  return isPage(reply) && typeof reply.version === 'string'
+}

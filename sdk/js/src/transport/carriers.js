@@ -1,0 +1,63 @@
+import { LongPolls } from './poll.js'
+import { Streams } from './stream.js'
+
+/**
+ * What a subscription asks for on one connection.
+ *
+ * @typedef {object} Channel
+ * @property {import('./request.js').Request} request its path has a query, but no time to wait
+ * @property {(reply: any) => void} take gets each reply that the request accepts, but none after an abort; it can throw
+ * @property {'query' | 'groups'} [topic] the request is a live query, or a watch of groups
+ * @property {string} [version] of the last reply; a long poll waits for another one
+ * @property {number} [waitMs] asks for one reply, for which the node waits at most this long
+ */
+
+/**
+ * Brings the replies of a channel from one node. `receive` resolves when the connection has ended,
+ * and rejects if it has failed or was refused. In both cases it has chosen the next node.
+ *
+ * @typedef {object} Carrier
+ * @property {(channel: Channel, identity: Identity, signal: AbortSignal) => Promise<void>} receive
+ *
+ * @typedef {import('../identity/credentials.js').Identity} Identity
+ *
+ * @typedef {object} CarrierConfig
+ * @property {import('./endpoints.js').Endpoints} endpoints
+ * @property {number} attemptMs how long to wait for the start of a node's reply
+ * @property {'stream' | 'poll'} [form] the option `watch`
+ * @property {boolean} [customFetch] the program has passed its own fetch
+ */
+
+/** Chooses the carrier for each connection of a client. */
+export class Carriers {
+  #polls
+  #streams
+
+  /** @param {CarrierConfig} config */
+  constructor(config) {
+    const form = config.form ?? (!config.customFetch && cannotStream() ? 'poll' : 'stream')
+    this.#polls = new LongPolls(config)
+    this.#streams = form === 'poll' ? undefined : new Streams(config)
+  }
+
+  /** @type {Carrier['receive']} */
+  receive(channel, identity, signal) {
+    const carrier = channel.waitMs === undefined && this.#streams?.usable ? this.#streams : this.#polls
+    return carrier.receive(channel, identity, signal)
+  }
+
+  /**
+   * Is called for each new token or user. Streams and long polls keep their token until they end.
+   *
+   * @type {(identity: Identity) => void}
+   */
+  identityChanged() {}
+
+  /** Is called when the page is left, and when the client logs out or ends. */
+  disconnect() {}
+}
+
+/** Reports whether the global fetch returns only complete replies, as that of React Native does. */
+function cannotStream() {
+  return typeof Response === 'function' && !('body' in Response.prototype)
+}

@@ -1,0 +1,31 @@
+import { TIMEOUT_MAX_MS } from '../parameters.js'
+import { isEndpointFailure, send } from './request.js'
+
+// With the time for an attempt, a silent node is left after 13.5 s.
+const WAIT_MS = 8000
+
+/** The carrier that gets one reply for each request. */
+export class LongPolls {
+  #config
+
+  /** @param {import('./carriers.js').CarrierConfig} config */
+  constructor(config) {
+    this.#config = config
+  }
+
+  /** @type {import('./carriers.js').Carrier['receive']} */
+  async receive({ request, take, version, waitMs = WAIT_MS }, identity, signal) {
+    const { endpoints, attemptMs } = this.#config
+    const endpoint = endpoints.current
+    const path = `${request.path}${version === undefined ? '' : `&version=${encodeURIComponent(version)}`}&wait=${waitMs}ms`
+    // A node may wait up to a sixteenth longer.
+    const timeoutMs = Math.min(waitMs + waitMs / 16 + attemptMs, TIMEOUT_MAX_MS)
+    try {
+      const reply = await send(endpoint, { ...request, path }, identity.headers, signal, timeoutMs)
+      if (!signal.aborted) take(reply)
+    } catch (error) {
+      if (!signal.aborted && isEndpointFailure(error)) endpoints.failed(endpoint, error)
+      throw error
+    }
+  }
+}
