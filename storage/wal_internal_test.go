@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"math"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -17,6 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	raftwal "github.com/hashicorp/raft-wal"
+	"github.com/hashicorp/raft-wal/metadb"
 )
 
 const smallSegmentBytes = 4096
@@ -42,19 +42,32 @@ func mustOpenWAL(tb testing.TB, dir string) *walLog {
 }
 
 // releasedWAL is log.wal as release 0.9.0 opens it.
-type releasedWAL struct{ *raftwal.WAL }
+type releasedWAL struct {
+	*raftwal.WAL
+	list *metadb.BoltMetaDB // which the library does not close
+}
 
 func openReleasedWAL(tb testing.TB, dir string) releasedWAL {
 	tb.Helper()
-	log, err := raftwal.Open(dir, raftwal.WithSegmentSize(smallSegmentBytes), raftwal.WithLogger(hclog.NewNullLogger()))
+	list := &metadb.BoltMetaDB{}
+	log, err := raftwal.Open(dir, raftwal.WithMetaStore(list), raftwal.WithSegmentSize(smallSegmentBytes), raftwal.WithLogger(hclog.NewNullLogger()))
 	must(tb, err)
-	return releasedWAL{log}
+	return releasedWAL{log, list}
 }
 
-// Close first waits for a new segment, which the library begins in the background.
-func (l releasedWAL) Close() error {
-	return errors.Join(l.DeleteRange(math.MaxUint64, math.MaxUint64), l.WAL.Close())
+// StoreLogs also waits for a new segment, which the library begins in the background. Only the next
+// append waits for that, so it repeats the entries, which the library then refuses.
+func (l releasedWAL) StoreLogs(entries []*raft.Log) error {
+	if err := l.WAL.StoreLogs(entries); err != nil {
+		return err
+	}
+	if l.WAL.StoreLogs(entries) == nil {
+		return errors.New("the library has stored the entries twice")
+	}
+	return nil
 }
+
+func (l releasedWAL) Close() error { return errors.Join(l.WAL.Close(), l.list.Close()) }
 
 // batchOf returns count entries with about size bytes each.
 func batchOf(first, term uint64, count, size int) (batch []*raft.Log) {
@@ -108,12 +121,17 @@ func compareLog(log raft.LogStore, want []*raft.Log) error {
 // TestWALWithUpgradesAndDowngrades changes one log at random, in turn with this package and with the
 // library that release 0.9.0 uses. Each must find what the other has left.
 func TestWALWithUpgradesAndDowngrades(t *testing.T) {
+	const rounds = 16
 	for seed := range uint64(4) {
 		random, dir := rand.New(rand.NewPCG(seed, 0)), t.TempDir()
 		var want []*raft.Log
-		for round := range uint64(16) {
+		for round := range uint64(rounds + 1) {
 			var log logFile
-			if (round+seed)%2 == 0 {
+			own := (round+seed)%2 == 0 || round == rounds
+			// This version of the library cannot reopen a log whose end it has deleted. So it does that
+			// only in its last turn.
+			mayDeleteEnd := own || round >= rounds-2
+			if own {
 				wal := mustOpenWAL(t, dir)
 				log, wal.listsLater = wal, func() bool { return seed >= 2 }
 			} else {
@@ -132,14 +150,14 @@ func TestWALWithUpgradesAndDowngrades(t *testing.T) {
 				if changes == 0 {
 					break
 				}
-				want = changeAtRandom(t, random, log, want, round+1)
+				want = changeAtRandom(t, random, log, want, round+1, mayDeleteEnd)
 			}
 			must(t, log.Close())
 		}
 	}
 }
 
-func changeAtRandom(t *testing.T, random *rand.Rand, log raft.LogStore, entries []*raft.Log, term uint64) []*raft.Log {
+func changeAtRandom(t *testing.T, random *rand.Rand, log raft.LogStore, entries []*raft.Log, term uint64, mayDeleteEnd bool) []*raft.Log {
 	t.Helper()
 	next := 1 + random.Uint64N(1000)
 	if n := len(entries); n > 0 {
@@ -149,6 +167,9 @@ func changeAtRandom(t *testing.T, random *rand.Rand, log raft.LogStore, entries 
 			must(t, log.DeleteRange(entries[0].Index, entries[at].Index))
 			return entries[at+1:]
 		case 1:
+			if !mayDeleteEnd {
+				break
+			}
 			must(t, log.DeleteRange(entries[at].Index, next-1))
 			return entries[:at]
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	wal "github.com/hashicorp/raft-wal"
+	"github.com/hashicorp/raft-wal/metadb"
 	"go.etcd.io/bbolt"
 )
 
@@ -83,14 +84,15 @@ func (l layout) write(t testing.TB) string {
 	from, err := raftboltdb.NewBoltStore(path)
 	must(t, err)
 	must(t, os.Mkdir(filepath.Join(dir, "log.wal"), 0o700))
-	to, err := wal.Open(filepath.Join(dir, "log.wal"), wal.WithSegmentSize(16<<10), wal.WithLogger(hclog.NewNullLogger()))
+	list := &metadb.BoltMetaDB{}
+	to, err := wal.Open(filepath.Join(dir, "log.wal"), wal.WithMetaStore(list), wal.WithSegmentSize(16<<10), wal.WithLogger(hclog.NewNullLogger()))
 	must(t, err)
 	for index := l.first; index <= goldenEntries; index++ {
 		var entry raft.Log
 		must(t, from.GetLog(uint64(index), &entry))
 		must(t, to.StoreLog(&entry))
 	}
-	must(t, errors.Join(to.Set([]byte("Incarnation"), []byte(identity.Incarnation)), to.Close(), from.Close(), os.Remove(path)))
+	must(t, errors.Join(to.Set([]byte("Incarnation"), []byte(identity.Incarnation)), to.Close(), list.Close(), from.Close(), os.Remove(path)))
 	return dir
 }
 

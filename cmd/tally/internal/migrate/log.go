@@ -57,8 +57,16 @@ func openWAL(path string) (file, error) {
 	if err != nil {
 		return nil, errors.Join(err, list.Close())
 	}
-	return log, nil
+	return walFile{log, list}, nil
 }
+
+// walFile also closes the list of segments, which raft-wal leaves open and locked.
+type walFile struct {
+	*wal.WAL
+	list io.Closer
+}
+
+func (f walFile) Close() error { return errors.Join(f.WAL.Close(), f.list.Close()) }
 
 // segments keeps raft-wal from repairing a log, which it would do without a word.
 type segments struct {
