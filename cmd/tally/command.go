@@ -17,9 +17,12 @@ import (
 
 const intro = `tally runs and uses Tally, a replicated store for group counters.
 
-To try it without a cluster, run "tally demo".`
+"tally serve" runs a node. "tally demo" runs three on this machine, for you to break.`
 
-const rootExamples = `  # A cluster of three nodes on this machine, to play with
+const rootExamples = `  # One node
+  tally serve
+
+  # A cluster of three nodes on this machine, to play with
   tally demo
 
   # Change, read and watch counters
@@ -32,6 +35,7 @@ const rootExamples = `  # A cluster of three nodes on this machine, to play with
 
 // The groups of commands on the help page.
 const (
+	startGroup    = "start"
 	countersGroup = "counters"
 	rankingsGroup = "rankings"
 	clusterGroup  = "cluster"
@@ -58,6 +62,7 @@ func newCommand(p *program) *cobra.Command {
 	p.settings.addFlags(root.PersistentFlags())
 	root.PersistentPreRunE = func(*cobra.Command, []string) error { return p.settings.resolve(p) }
 	root.AddGroup(
+		&cobra.Group{ID: startGroup, Title: "Run nodes:"},
 		&cobra.Group{ID: countersGroup, Title: "Counters:"},
 		&cobra.Group{ID: rankingsGroup, Title: "Contributions and rankings:"},
 		&cobra.Group{ID: clusterGroup, Title: "The cluster:"},
@@ -69,14 +74,15 @@ func newCommand(p *program) *cobra.Command {
 			root.AddCommand(c)
 		}
 	}
+	add(startGroup, p.serveCommand(), p.demoCommand())
 	add(countersGroup, p.getCommand(), p.queryCommand(), p.setCommand(), p.increaseCommand(), p.decreaseCommand(), p.deleteCommand(),
 		p.holdsCommand(), p.confirmCommand(), p.releaseCommand(),
 		p.watchCommand(), p.batchCommand(), p.groupsCommand(), p.importCommand(), p.exportCommand())
 	add(rankingsGroup, p.contributeCommand(), p.increaseContributionCommand(), p.withdrawCommand(), p.contributionsCommand(),
 		p.contributorsCommand(), p.rankingCommand(), p.rankingsCommand())
-	add(clusterGroup, p.serveCommand(), p.waitCommand(), p.statusCommand(), p.membersCommand(), p.transferCommand(), p.joinCommand(), p.removeCommand(), p.clusterCommand(),
+	add(clusterGroup, p.waitCommand(), p.statusCommand(), p.membersCommand(), p.transferCommand(), p.joinCommand(), p.removeCommand(), p.clusterCommand(),
 		p.topCommand(), p.checkCommand(), p.backupCommand(), p.restoreCommand(), p.recoverCommand(), p.migrateCommand())
-	add(toolsGroup, p.demoCommand(), p.benchCommand(), p.tokenCommand(), p.certsCommand(), p.versionCommand(), p.manCommand())
+	add(toolsGroup, p.benchCommand(), p.tokenCommand(), p.certsCommand(), p.versionCommand(), p.manCommand())
 	root.SetCompletionCommandGroupID(toolsGroup)
 	root.SetHelpCommandGroupID(toolsGroup)
 	p.adaptStandardCommands(root)

@@ -77,7 +77,7 @@ func help(groups []flagGroup) string {
 	fmt.Fprintf(&text, "Run one node of a Tally cluster. Clients may call any node; three nodes survive the loss of one.\n\n"+
 		"Usage:\n  tally serve [flags]\n\nExamples:\n%s\n\n", examples)
 	for _, g := range groups {
-		fmt.Fprintf(&text, "%s:\n%s\n", g.Title, g.Flags.FlagUsagesWrapped(100))
+		fmt.Fprintf(&text, "%s:\n%s\n", g.Title, withUnits(g.Flags).FlagUsagesWrapped(100))
 	}
 	text.WriteString(closing)
 	return text.String()

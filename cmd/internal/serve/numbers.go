@@ -1,8 +1,10 @@
 package serve
 
 import (
+	"fmt"
 	"math/big"
 	"regexp"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -50,4 +52,35 @@ func (v sizeValue) Set(text string) error {
 		text = size.FloatString(0)
 	}
 	return v.Value.Set(text)
+}
+
+// withUnits returns a copy of the flags for the help, in which sizes have units.
+func withUnits(flags *pflag.FlagSet) *pflag.FlagSet {
+	shown := pflag.NewFlagSet("", pflag.ContinueOnError)
+	shown.SortFlags = flags.SortFlags
+	flags.VisitAll(func(f *pflag.Flag) {
+		flag := *f
+		if size, isSize := flag.Value.(sizeValue); isSize {
+			flag.Value, flag.DefValue = shownSize{size}, withUnit(flag.DefValue)
+		}
+		shown.AddFlag(&flag)
+	})
+	return shown
+}
+
+type shownSize struct{ sizeValue }
+
+func (shownSize) Type() string { return "size" }
+
+// withUnit writes a number of bytes with the greatest unit that divides it.
+func withUnit(bytes string) string {
+	size, err := strconv.ParseUint(bytes, 10, 64)
+	if err != nil || size == 0 {
+		return bytes
+	}
+	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
+	for len(units) > 1 && size%1024 == 0 {
+		size, units = size/1024, units[1:]
+	}
+	return fmt.Sprint(size, units[0])
 }

@@ -150,9 +150,9 @@ func (s *settings) flagGroups() []flagGroup {
 			f.IntVar(&c.UserWatchersMax, "user-watchers-max", c.UserWatchersMax, "maximum number of groups that one user with a call limit can watch on this node (0: no limit)")
 			f.DurationVar(&c.WatchInterval, "watch-interval", c.WatchInterval, "minimum time between replies to a busy watcher; changes in between are sent together")
 			f.IntVar(&c.WatchEventsMax, "watch-events-max", c.WatchEventsMax, "number of recent events kept for watchers that reconnect")
-			f.IntVar(&c.WatchBytesMax, "watch-bytes-max", c.WatchBytesMax, "maximum memory for those events, in bytes")
+			f.IntVar(&c.WatchBytesMax, "watch-bytes-max", c.WatchBytesMax, "maximum memory for those events")
 			f.DurationVar(&c.History, "history", c.History, "keep the events of this time on disk, such as 72h, so that watchers of a prefix can resume after days and restarts (0: off)")
-			f.Uint64Var(&c.HistoryBytesMax, "history-bytes-max", c.HistoryBytesMax, "maximum disk space of the history, in bytes; the oldest events are deleted first")
+			f.Uint64Var(&c.HistoryBytesMax, "history-bytes-max", c.HistoryBytesMax, "maximum disk space of the history; the oldest events are deleted first")
 		}),
 		group("Failover", func(f *pflag.FlagSet) {
 			f.DurationVar(&c.HeartbeatTimeout, "heartbeat-timeout", c.HeartbeatTimeout, "how long a follower waits for a leader before it starts an election")
