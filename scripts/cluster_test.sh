@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Tests scripts/cluster.sh, and the commands in README.md: starts a cluster, kills and pauses
-# nodes, and checks that they agree. It uses its own ports and directory, and removes both.
+# Tests scripts/cluster.sh: starts a cluster, kills and pauses nodes, and checks that they agree. With
+# the argument "readme", it tests the commands in README.md instead. It uses its own ports and
+# directory, and removes both.
 
 set -u
 
@@ -31,9 +32,6 @@ http=$((first / 10)) peer=$((first / 10 + 1)) redis=$((first / 10 + 2)) # withou
 export TALLY_HTTP_PORT=${http}1 TALLY_PEER_PORT=${peer}1 TALLY_REDIS_PORT=${redis}1
 
 main() {
-  trap 'finish 1' INT TERM HUP
-  trap 'finish $?' EXIT
-
   step "up says what is wrong with its arguments"
   refuses "no cluster in" "$cluster" status
   refuses "want a number" "$cluster" up --nodes many
@@ -60,10 +58,6 @@ main() {
   done
   [ -d "$TALLY_CLUSTER_DIR/n1/data" ] || fail "its data is gone"
   rm -r "$TALLY_CLUSTER_DIR"
-
-  step "the commands in README.md print what it says"
-  readme
-  quietly "$cluster" clean
 
   step "up in two terminals at once starts three nodes, and prints what to paste"
   "$cluster" up >"$work/other" 2>&1 &
@@ -241,42 +235,64 @@ fail() {
 
 finish() { # $1: exit code
   trap - EXIT INT TERM HUP
-  second clean >/dev/null 2>&1
+  [ ! -d "$work/second" ] || second clean >/dev/null 2>&1
   "$cluster" clean >/dev/null 2>&1
   rm -rf "$work"
   exit "$1"
 }
 
-# readme runs the commands in README.md, and in the page that continues it, and compares what they print.
+# readme runs the commands of the section Run in README.md, and of the page that continues it, and
+# compares what they print.
 readme() {
   local line port="s/:810([0-9])/:${http}\\1/g" # the ports of this test
   cd "$scripts/.." || fail "cannot enter the checkout"
+  # The README sleeps until its long poll has begun. A busy machine can need longer.
+  # shellcheck disable=SC2317 # the README calls it
+  sleep() { if [ "$1" = 1 ]; then await "the long poll waits" has_watcher ${http}3; else command sleep "$1"; fi; }
   while IFS= read -r line; do
     case $line in
       "") ;;
       "$ "*)
-        eval "$(sed -E "$port" <<<"${line#??}")" </dev/null 2>&1 | without_numbers >"$work/out"
+        step "${line#??}"
+        : >"$work/out"
+        eval "$(sed -E "$port" <<<"${line#??}")" </dev/null >>"$work/out" 2>&1 # a long poll appends later
         case $line in
-          *" up") go run ./cmd/tally -e "127.0.0.1:${http}1" transfer-leader n1 >/dev/null || fail "n1 does not lead" ;;
+          *" up") "$TALLY_CLUSTER_DIR/tally" -e "127.0.0.1:${http}1" transfer-leader n1 >/dev/null || fail "n1 does not lead" ;;
           *" kill") await "another node leads" leader_id >/dev/null ;;
         esac ;;
-      *) grep -qF -- "$(without_numbers <<<"$line")" "$work/out" || fail "the manual promises: $line" ;;
+      *) await "the manual promises: $line" has_printed "$line" ;;
     esac
-  done < <(awk '/^```/ { console = /console/; next } console' README.md docs/using/local-cluster.md)
+  done < <({ sed -n '/^## Run/,/^## Test/p' README.md; cat docs/using/local-cluster.md; } | awk '/^```/ { console = /console/; next } console')
+  [ -s "$work/out" ] || fail "the manual has no commands"
+}
+
+has_printed() { without_numbers <"$work/out" | grep -qF -- "$(without_numbers <<<"$1")"; }
+
+has_watcher() { # $1: port
+  exec 4<>"/dev/tcp/127.0.0.1/$1" || return 1
+  printf 'GET /metrics HTTP/1.0\r\nHost: 127.0.0.1\r\n\r\n' >&4
+  grep -q '^tally_watch_watchers.* [1-9]' <&4
 }
 
 # without_numbers replaces what differs between two runs of a command.
 without_numbers() {
-  sed -E 's/TALLY_CLUSTER_DIR=.* scripts/scripts/; s/[0-9a-f]{16}/HASH/g; s/:[0-9]{4,5}/:PORT/g
-    s/evision":[0-9]+/evision":N/g; s/ +[0-9]+/ N/g; s/leader|follower/ROLE/; s/ +/ /g'
+  sed -E 's/TALLY_CLUSTER_DIR=.* scripts/scripts/; s/[0-9a-f]{16}/HASH/g; s/:[0-9]{4,5}([^0-9]|$)/:PORT\1/g
+    s/(evision|timeMs)":[0-9]+/\1":N/g; s/"cursor":"[^"]*"/CURSOR/; s/ +[0-9]+/ N/g; s/leader|follower/ROLE/; s/ +/ /g'
 }
 
 # curl sends a request with nothing but bash.
-curl() { # [-X METHOD] URL
-  local method=GET
-  [ "$1" != -X ] || { method=$2; shift 2; }
-  local address=${1#http://127.0.0.1:}
-  request "$method" "${address%%/*}" "/${address#*/}"
+curl() { # [-X METHOD] URL [-H HEADER] [-d BODY]
+  local method=GET address="" header="" data=""
+  while [ $# -gt 0 ]; do
+    case $1 in
+      -X) method=$2; shift ;;
+      -H) header=$2; shift ;;
+      -d) data=$2; shift ;;
+      *) address=${1#http://127.0.0.1:} ;;
+    esac
+    shift
+  done
+  request "$method" "${address%%/*}" "/${address#*/}" "$header" "$data"
   echo "$body"
 }
 
@@ -285,7 +301,7 @@ curl() { # [-X METHOD] URL
 second() {
   [ -f "$work/token" ] || {
     (umask 077 && echo "a secret of at least 32 characters" >"$work/secret")
-    (cd "$scripts/.." && go run ./cmd/tally token --secret-file "$work/secret" --user root --role admin) >"$work/token"
+    "$TALLY_CLUSTER_DIR/tally" token --secret-file "$work/secret" --user root --role admin >"$work/token"
   }
   TALLY_CLUSTER_DIR="$work/second" TALLY_PEER_PORT=${peer}5 TALLY_REDIS_PORT=${redis}5 TALLY_CORS_ORIGIN=https://example.org \
     TALLY_IDENTITY=jwt TALLY_JWT_SECRET_FILE="$work/secret" TALLY_TOKEN_FILE="$work/token" "$cluster" "$@"
@@ -309,12 +325,12 @@ printed() {
 }
 
 # request sends one HTTP request with nothing but bash; sets status, body and allowed.
-request() { # $1: method, $2: port, $3: path, $4: a header, or nothing
-  local line
+request() { # $1: method, $2: port, $3: path, $4: a header, or nothing, $5: a body, or nothing
+  local line data=${5:+$5$'\n'} # cat ends the request with a newline
   status=000 body="" allowed=""
   exec 3<>"/dev/tcp/127.0.0.1/$2" || return 1
   # In one write, because a node that expects TLS answers the first one and closes the connection.
-  cat <<<"$1 $3 HTTP/1.1"$'\r\n'"Host: 127.0.0.1:$2"$'\r\nContent-Length: 0\r\nConnection: close\r\n'"${4:+$4$'\r\n'}"$'\r' >&3
+  cat <<<"$1 $3 HTTP/1.1"$'\r\n'"Host: 127.0.0.1:$2"$'\r\nContent-Length: '"${#data}"$'\r\nConnection: close\r\n'"${4:+$4$'\r\n'}"$'\r'"${5:+$'\n'$5}" >&3
   while IFS= read -r -t 10 line <&3; do
     line=${line%$'\r'}
     case $line in
@@ -386,4 +402,6 @@ ports_are_free() {
   done
 }
 
-main
+trap 'finish 1' INT TERM HUP
+trap 'finish $?' EXIT
+if [ "${1:-}" = readme ]; then readme; else main; fi
