@@ -9,10 +9,12 @@ import (
 	"testing"
 
 	"tally/client"
+	"tally/internal/testkit/need"
 )
 
 // TestProgramInManual builds the program in docs/using/go.md and runs it against a node.
 func TestProgramInManual(t *testing.T) {
+	need.Slow(t)
 	page, err := os.ReadFile("../docs/using/go.md")
 	if err != nil {
 		t.Fatal(err)

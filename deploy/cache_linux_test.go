@@ -150,7 +150,7 @@ func cachingProxy(ctx context.Context, t *testing.T) (node, proxy string, bearer
 	}
 	secret := file("secret", strings.Repeat("s", identity.SecretBytesMin))
 	rules := file("rules", `[{who: anyone, groups: ["post:*"], keys: [likes], may: [read]}, {groups: ["post:{sub}"], may: [read]}]`)
-	nodes, err := launch.Nodes(dir, 1, 0, build(ctx, t, dir), "serve", "--identity=jwt", "--jwt-secret-file="+secret, "--guest-secret-file="+secret,
+	nodes, err := launch.Nodes(dir, 1, 0, need.Tally(t), "serve", "--identity=jwt", "--jwt-secret-file="+secret, "--guest-secret-file="+secret,
 		"--user-rules-file="+rules, "--cors-origin=http://localhost:*", "--user-reads-max=0", "--address-guests-max=1", "--trusted-proxy=127.0.0.2")
 	if err != nil {
 		t.Fatal(err)

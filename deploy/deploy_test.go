@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -122,7 +121,7 @@ func metricsOfACluster(t *testing.T) (pages []string) {
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	dir := t.TempDir()
-	nodes, err := launch.Nodes(dir, 2, 0, build(ctx, t, dir), "serve")
+	nodes, err := launch.Nodes(dir, 2, 0, need.Tally(t), "serve")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -158,15 +157,6 @@ func metricsOfACluster(t *testing.T) (pages []string) {
 		pages = append(pages, page)
 	}
 	return pages
-}
-
-// build builds tally in dir, and returns its path.
-func build(ctx context.Context, t *testing.T, dir string) string {
-	program := filepath.Join(dir, "tally")
-	if output, err := exec.CommandContext(ctx, "go", "build", "-o", program, "../cmd/tally").CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, output)
-	}
-	return program
 }
 
 func get(ctx context.Context, t *testing.T, client *http.Client, url string) string {

@@ -175,7 +175,10 @@ type cluster struct {
 // newCluster returns a cluster whose nodes were not started yet.
 func newCluster(ctx context.Context, t *testing.T) *cluster {
 	c := &cluster{t: t, dir: t.TempDir()}
-	build := exec.CommandContext(ctx, "go", "build", "-o", c.dir, "../cmd/tally", "./seats")
+	if err := os.Symlink(need.Tally(t), filepath.Join(c.dir, "tally")); err != nil {
+		t.Fatal(err)
+	}
+	build := exec.CommandContext(ctx, "go", "build", "-o", c.dir, "./seats")
 	if output, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, output)
 	}

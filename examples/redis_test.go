@@ -18,6 +18,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"tally/internal/testkit/await"
+	"tally/internal/testkit/need"
 )
 
 var kills = flag.Int("kills", 3, "how many leaders TestRedisClients kills")
@@ -26,9 +27,7 @@ var kills = flag.Int("kills", 3, "how many leaders TestRedisClients kills")
 // increase by one is the new value. So a lost change would repeat a reply, and a change that counted
 // twice would skip one.
 func TestRedisClients(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it kills leaders")
-	}
+	need.Program(t, "redis-cli")
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	c := openCluster(ctx, t)
@@ -37,9 +36,7 @@ func TestRedisClients(t *testing.T) {
 		{key: "go-redis-plain", send: c.plainWithGoRedis()},
 		{key: "go-redis-pipeline", send: c.pipelineWithGoRedis()},
 		{key: "go-redis-transaction", send: c.transactionWithGoRedis()},
-	}
-	if _, err := exec.LookPath("redis-cli"); err == nil {
-		all = append(all, &increases{key: "redis-cli", once: true, send: c.onceWithRedisCLI})
+		{key: "redis-cli", once: true, send: c.onceWithRedisCLI},
 	}
 	var running sync.WaitGroup
 	var stop atomic.Bool

@@ -15,6 +15,7 @@ import (
 
 	"tally/internal/launch"
 	"tally/internal/testkit/await"
+	"tally/internal/testkit/need"
 )
 
 // TestInterruptedRunLeavesNothing: a run that is stopped or killed during a fault leaves no
@@ -61,6 +62,7 @@ func TestNodesThatEndAtOnceAreAViolation(t *testing.T) {
 // build builds jepsen-lite and a test build of the node.
 func build(t *testing.T) (program, node string) {
 	t.Helper()
+	need.Slow(t)
 	dir := t.TempDir()
 	program, node = filepath.Join(dir, "jepsen-lite"), filepath.Join(dir, "node")
 	for _, args := range [][]string{

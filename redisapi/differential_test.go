@@ -63,6 +63,7 @@ func TestAgainstRedis(t *testing.T) {
 
 // startRedis returns the socket of a new Redis.
 func startRedis(t *testing.T) string {
+	need.Slow(t)
 	version, _ := exec.Command("redis-server", "--version").Output()
 	if !strings.Contains(string(version), " v=8.8.") {
 		need.Missing(t, "redis-server 8.8 is missing")

@@ -4,5 +4,6 @@
 set -eu
 unset CDPATH
 cd "$(dirname "$0")/.."
+. scripts/lib/goflags.sh
 go build -o bin/bench ./bench
 exec bin/bench "$@"

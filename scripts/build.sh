@@ -6,5 +6,6 @@ set -eu
 unset CDPATH
 cd "$(dirname "$0")/.."
 command -v go >/dev/null || { echo "Go is needed: https://go.dev/dl" >&2; exit 1; }
-CGO_ENABLED=0 go build -trimpath -o bin/tally ./cmd/tally
+. scripts/lib/goflags.sh
+go build -o bin/tally ./cmd/tally
 echo "built $PWD/bin/tally"

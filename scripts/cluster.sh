@@ -370,7 +370,7 @@ build() {
   echo "Building tally. The first build can take a few minutes." >&2
   # Built beside it and then renamed, because running nodes still use the old binary.
   cp -p "$tally" "$tally.new" 2>/dev/null # go does not link again if this copy is current
-  (cd "$root" && go build -o "$tally.new" ./cmd/tally) || die "tally does not build"
+  (cd "$root" && . scripts/lib/goflags.sh && go build -o "$tally.new" ./cmd/tally) || die "tally does not build"
   mv -f "$tally.new" "$tally"
 }
 

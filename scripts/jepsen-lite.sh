@@ -3,7 +3,7 @@
 # once on three nodes, then some kinds on five nodes with TLS, then failing leaders under
 # rate limiters, then the kinds of --peers, then some kinds with the other log store and without
 # a history. It needs Go and Linux. As root, with iproute2, nftables, e2fsprogs and mount, it can make
-# every fault. If CI is set, it installs what is missing of these.
+# every fault. Each run prints the faults that it cannot make, and the programs that it lacks.
 
 usage() {
   cat <<'TEXT'
@@ -21,6 +21,7 @@ TEXT
 set -u
 unset CDPATH
 cd "$(dirname "$0")/.." || exit 2
+. scripts/lib/goflags.sh
 
 seed=1 out=jepsen-runs time=""
 while [ $# -gt 0 ]; do
@@ -33,19 +34,6 @@ while [ $# -gt 0 ]; do
     *) echo "unknown argument: $1" >&2; usage >&2; exit 2 ;;
   esac
 done
-
-# Each run prints the faults that it cannot make, and the programs that it lacks.
-if [ -n "${CI:-}" ] && [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; then
-  packages=""
-  for need in ip:iproute2 nft:nftables mkfs.ext4:e2fsprogs mount:mount losetup:mount; do
-    command -v "${need%%:*}" >/dev/null || packages="$packages ${need#*:}"
-  done
-  if [ -n "$packages" ]; then
-    export DEBIAN_FRONTEND=noninteractive
-    # shellcheck disable=SC2086 # a list of packages
-    { apt-get install -y -qq $packages || { apt-get update -qq && apt-get install -y -qq $packages; }; } >/dev/null 2>&1
-  fi
-fi
 
 programs=$(mktemp -d) || exit 2
 trap 'rm -rf "$programs"' EXIT

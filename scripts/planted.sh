@@ -13,6 +13,7 @@
 set -u
 unset CDPATH
 cd "$(dirname "$0")/.." || exit 2
+. scripts/lib/goflags.sh
 
 patches=jepsen-lite/planted
 longest=300 # seconds after which a bug counts as not found

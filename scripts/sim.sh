@@ -11,6 +11,7 @@
 set -eu
 unset CDPATH
 cd "$(dirname "$0")/.."
+. scripts/lib/goflags.sh
 
 time=3m seed=$(date +%s)000 seeds=0 out=${TMPDIR:-/tmp}
 while [ $# -gt 0 ]; do

@@ -121,6 +121,7 @@ func TestReplaceUnusableData(t *testing.T) {
 
 // Files that root creates in the directory of another user would keep that user's node from starting.
 func TestDirectoryOfAnotherUser(t *testing.T) {
+	need.Slow(t)
 	if os.Geteuid() != 0 {
 		need.Missing(t, "only root can give files to other users")
 	}
@@ -155,6 +156,7 @@ func TestDirectoryOfAnotherUser(t *testing.T) {
 
 // A volume of Kubernetes belongs to root, and the node writes to it through its group.
 func TestAllCommandsAcceptAVolumeOfRoot(t *testing.T) {
+	need.Slow(t)
 	if os.Geteuid() != 0 {
 		need.Missing(t, "only root can act as another user")
 	}

@@ -41,6 +41,7 @@ func TestSpaceIsReservedForAFullDisk(t *testing.T) {
 // TestWALOnAFullDisk lets another program take all free space, again after each step. The node must
 // still be able to follow new leaders, and to start.
 func TestWALOnAFullDisk(t *testing.T) {
+	need.Slow(t)
 	disk := t.TempDir()
 	if err := syscall.Mount("tmpfs", disk, "tmpfs", 0, "size=32m"); err != nil {
 		need.Missing(t, "a small disk cannot be mounted: %v", err)

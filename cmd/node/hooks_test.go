@@ -6,13 +6,13 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"tally/internal/testkit/need"
 )
 
 // TestProductHasNoHooks: only the test build contains the hooks of the test harness.
 func TestProductHasNoHooks(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it builds two programs")
-	}
+	need.Slow(t)
 	for _, build := range []struct {
 		program, tags string
 		hooks         bool

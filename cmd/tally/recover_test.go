@@ -15,6 +15,7 @@ import (
 
 	"tally/client"
 	"tally/internal/launch"
+	"tally/internal/testkit/need"
 	"tally/server"
 )
 
@@ -128,6 +129,7 @@ func alone(n *launch.Node) []string {
 
 func startNodes(ctx context.Context, t *testing.T, count int) []*launch.Node {
 	t.Helper()
+	need.Slow(t)
 	nodes, err := launch.Nodes(t.TempDir(), count, 0, os.Args[0], "serve")
 	if err != nil {
 		t.Fatal(err)

@@ -16,6 +16,7 @@ import (
 
 	"tally/client"
 	"tally/internal/launch"
+	"tally/internal/testkit/need"
 )
 
 // supervise starts a node again whenever it has stopped, as systemd does, and writes its process ID to
@@ -50,6 +51,7 @@ while kill -0 "$pid" 2>/dev/null; do sleep 0.02; done
 // TestDocumentedRestart runs the loop in docs/operating/restart.md against real nodes. No request of
 // the Go client may fail meanwhile.
 func TestDocumentedRestart(t *testing.T) {
+	need.Slow(t)
 	text, err := os.ReadFile("../../docs/operating/restart.md")
 	if err != nil {
 		t.Fatal(err)

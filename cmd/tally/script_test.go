@@ -46,6 +46,7 @@ func TestMain(m *testing.M) {
 //
 // $HTTP1 to $HTTP3 and $PEER1 to $PEER3 are free addresses for "tally serve".
 func TestScripts(t *testing.T) {
+	need.Slow(t)
 	documents, err := filepath.Abs("../../docs")
 	if err != nil {
 		t.Fatal(err)

@@ -5,10 +5,13 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"tally/internal/testkit/need"
 )
 
 // TestPatches: every patch applies to the code, and the result compiles.
 func TestPatches(t *testing.T) {
+	need.Slow(t)
 	const root = "../.."
 	patches, err := filepath.Glob("*.patch")
 	if err != nil || len(patches) == 0 {

@@ -25,9 +25,7 @@ import (
 // acknowledgement, a majority of the nodes has started and finished a sync of its log,
 // as strace shows. No other change is in flight, so the syncs belong to this one.
 func TestAcknowledgedChangesAreOnTheDisksOfAMajority(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it runs three traced processes")
-	}
+	need.Slow(t)
 	if out, err := exec.Command("strace", "-qq", "-o", os.DevNull, "true").CombinedOutput(); err != nil {
 		need.Missing(t, "strace is missing or not permitted: %v %s", err, out)
 	}

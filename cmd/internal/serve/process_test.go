@@ -17,6 +17,7 @@ import (
 	"tally/cmd/internal/process"
 	"tally/internal/launch"
 	"tally/internal/testkit/await"
+	"tally/internal/testkit/need"
 )
 
 // asProcess makes the test binary run a node, so that signals and exit codes are
@@ -42,6 +43,7 @@ type nodeProcess struct {
 // start starts a node and waits until it has printed its quick start.
 func start(t *testing.T, args ...string) *nodeProcess {
 	t.Helper()
+	need.Slow(t)
 	log := filepath.Join(t.TempDir(), "log")
 	process, err := launch.Start(log, []string{asProcess + "=1"}, os.Args[0], args...)
 	if err != nil {

@@ -23,6 +23,7 @@ import (
 	"tally/internal/certs"
 	"tally/internal/launch"
 	"tally/internal/testkit/await"
+	"tally/internal/testkit/need"
 )
 
 var strangers = flag.Int("strangers", 2400, "how many connections strangers open")
@@ -36,6 +37,7 @@ type processes struct {
 // startThree starts the nodes n1 to n3 with a limit of open files, and waits until all are ready.
 func startThree(t *testing.T, files int, flags func(id string) []string) *processes {
 	t.Helper()
+	need.Slow(t)
 	t.Setenv(asProcess, "1")
 	nodes, err := launch.Nodes(t.TempDir(), 3, 0, "sh", "-c", fmt.Sprintf(`ulimit -n %d && exec "$0" "$@"`, files), os.Args[0])
 	if err != nil {

@@ -15,6 +15,7 @@ type ending struct {
 }
 
 func (e *ending) Fatalf(string, ...any) { e.how = "failed"; runtime.Goexit() }
+func (e *ending) Skip(...any)           { e.how = "skipped"; runtime.Goexit() }
 func (e *ending) Skipf(string, ...any)  { e.how = "skipped"; runtime.Goexit() }
 
 func TestOnlyTheTierDecidesWhetherATestRuns(t *testing.T) {

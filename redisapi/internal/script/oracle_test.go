@@ -110,6 +110,7 @@ func describe(reply Reply) string {
 type oracle struct{ *bufio.ReadWriter }
 
 func startRedis(t *testing.T) oracle {
+	need.Slow(t)
 	version, _ := exec.Command("redis-server", "--version").Output()
 	if !strings.Contains(string(version), " v=8.8.") {
 		need.Missing(t, "redis-server 8.8 is missing")

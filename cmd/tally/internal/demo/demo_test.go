@@ -18,6 +18,7 @@ import (
 	"tally/cmd/internal/serve"
 	"tally/internal/launch"
 	"tally/internal/testkit/await"
+	"tally/internal/testkit/need"
 )
 
 // TestMain runs a node when the demo starts this program as "tally serve".
@@ -37,6 +38,7 @@ type fixture struct {
 
 func openSession(t *testing.T) *fixture {
 	t.Helper()
+	need.Slow(t)
 	f := &fixture{t: t, events: new(eventLog)}
 	var err error
 	f.session, err = open(t.Context(), Config{TempDir: t.TempDir(), Log: f.events.add}, 200)
@@ -297,6 +299,7 @@ func TestLowRateIsNoOutage(t *testing.T) {
 }
 
 func TestDemoWithLines(t *testing.T) {
+	need.Slow(t)
 	var out bytes.Buffer
 	script := "wait 300ms\nkill leader\nwait 2s\nstart\nnonsense\ncheck\nquit\n"
 	err := Run(t.Context(), Options{
@@ -314,6 +317,7 @@ func TestDemoWithLines(t *testing.T) {
 }
 
 func TestDemoEndsByItself(t *testing.T) {
+	need.Slow(t)
 	var out bytes.Buffer
 	begin := time.Now()
 	err := Run(t.Context(), Options{

@@ -2,7 +2,7 @@
 
 import { execFile, execFileSync } from 'node:child_process'
 import dgram from 'node:dgram'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { copyFileSync, mkdtempSync, rmSync } from 'node:fs'
 import net from 'node:net'
 import os from 'node:os'
 import path from 'node:path'
@@ -37,6 +37,8 @@ export class Cluster {
   /** Prepares a cluster that ends with this process, even if it is killed. */
   static async prepare() {
     const cluster = new Cluster(mkdtempSync(path.join(os.tmpdir(), 'tally-sdk-')), await freePorts())
+    // Go does not link the program again if it finds a current one.
+    if (process.env.TEST_TALLY) copyFileSync(process.env.TEST_TALLY, path.join(cluster.directory, 'tally'))
     process.once('exit', () => cluster.end())
     for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.once(signal, () => process.exit(1))
     return cluster
@@ -90,7 +92,7 @@ export function missingForCluster() {
  * @param {string | undefined} reason
  */
 export function skipFor(reason) {
-  if (reason && process.env.CI) throw new Error(`in CI nothing may be skipped: ${reason}`)
+  if (reason && process.env.TEST_TIER === 'all') throw new Error(reason)
   return reason ? { skip: reason } : {}
 }
 

@@ -1,0 +1,39 @@
+# The first tier of tests, and the linters. .ci/run has all checks, and needs root on Debian.
+name: test
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-go@v5
+        with:
+          go-version: stable
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+      - run: scripts/test.sh
+
+  lint:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-go@v5
+        with:
+          go-version: stable
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+      - run: pipx install ruff && pipx install mypy
+      - run: go install github.com/rhysd/actionlint/cmd/actionlint@latest
+      - run: scripts/test.sh modules shell workflow lint lint_js lint_python

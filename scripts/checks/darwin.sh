@@ -1,0 +1,3 @@
+# The code compiles for macOS, where people also run clusters.
+
+GOOS=darwin GOARCH=arm64 go vet ./...

@@ -1,0 +1,32 @@
+# Each fuzz target runs for 3 seconds.
+
+# fuzz runs one target. Before Go 1.27 the end of its time can be reported as a failure without a
+# failing input (golang/go#75804). Only then is it run again. On a busy machine that happens often.
+fuzz() { # $1: target, $2: folder
+  local output
+  for _ in {1..10}; do
+    output=$(cd "$2" && GODEBUG=${CI:+fuzzseed=1} "$program" -test.run '^$' -test.fuzz "^$1\$" \
+      -test.fuzztime "${fuzz_time:-3s}" -test.parallel 1 -test.fuzzcachedir "$TEST_WORK/inputs/$2" 2>&1) &&
+      { echo "$1: $(grep '^fuzz: ' <<<"$output" | tail -n 1)"; return; }
+    case $output in
+      *"Failing input"*) break ;;
+      *"    context deadline exceeded"*) ;;
+      *) break ;;
+    esac
+  done
+  echo "in $2: $output"
+  return 1
+}
+
+program=$TEST_WORK/fuzz.test failed=0
+folders=$(folders_with '^func Fuzz')
+for folder in $folders; do
+  # Each package is built once, for all of its targets. Only this module is instrumented: with -fuzz,
+  # the go command would compile all libraries again.
+  go test -vet=off -c -gcflags ./...=-d=libfuzzer -o "$program" "$folder"
+  targets=$(cd "$folder" && "$program" -test.list '^Fuzz' | grep .)
+  for target in $targets; do
+    fuzz "$target" "$folder" || failed=1
+  done
+done
+exit $failed

@@ -1,0 +1,4 @@
+# jepsen-lite finds every planted bug.
+# Needs: linux root git ip nft mkfs.ext4 mount node nginx haproxy
+
+scripts/planted.sh

@@ -1,0 +1,25 @@
+# All Go tests, the slow ones too, with the race detector.
+# Needs: linux root gcc git strace python3 sqlite3 postgresql promtool weed
+# Needs: nginx nginx-stream haproxy caddy redis-cli redis-8.8 django predis
+# Needs: node npm
+
+export TEST_TIER=all
+npm_packages sdk/js
+build_tally
+
+# These tests compute for seconds on one goroutine, or only test the checker. The race detector would
+# slow them down, and find nothing that other tests do not show it.
+without_race="TestOnce|TestOnceAgainstTheModel|TestOnceFindsMistakes|TestBytes|TestDeletedGroupsFreeTheirMemory"
+without_race+="|TestRefusedBatchesKeepNoMemory|TestMemoryOfAUser|TestLimits"
+without_race+="|TestFalsified|TestUnknown|TestPlantedBugsAreFound|TestDamagedEntriesAreFound"
+
+# Only the race detector needs cgo, not the programs that tests build. By default it lets each
+# process sleep for a second before it exits, and the tests start hundreds.
+environment="env CGO_ENABLED=0 GORACE=atexit_sleep_ms=0"
+CGO_ENABLED=1 go test -vet=off -race -count 1 -exec "$environment" -p 3 -timeout 30m -skip "^($without_race)\$" ./...
+
+# Some tests skip themselves above, for a harmless race of the Raft library.
+tests=$(awk -F '[ (]' '/^func / { name = $2 } /^\t+skipLibraryRace\(t\)/ { printf "%s|", name }' cluster/*_test.go)$without_race
+packages=$(folders_with "^func ($tests)\(")
+# shellcheck disable=SC2086 # folders are words
+go test -vet=off -count 1 -run "^($tests)\$" $packages

@@ -1,0 +1,8 @@
+# The JavaScript client with real nodes, browsers and proxies.
+# Needs: node npm chromium nginx nginx-stream haproxy caddy curl
+
+npm_packages sdk/js
+build_tally
+cd sdk/js
+npm run build
+TEST_TIER=all npm run test:live

@@ -1,0 +1,3 @@
+# Clusters in virtual time, for three minutes.
+
+scripts/sim.sh --time 3m ${CI:+--seed 1000}

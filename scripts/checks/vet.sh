@@ -1,0 +1,3 @@
+# go vet finds nothing.
+
+go vet ./...

@@ -1,0 +1,4 @@
+# actionlint finds nothing in the workflows for GitHub.
+# Needs: actionlint
+
+actionlint .github/workflows/*.yml

@@ -1,0 +1,63 @@
+# Helpers for the checks in scripts/checks. A check runs in the root of the checkout, ends at its first
+# failure, and can keep files in $TEST_WORK.
+# shellcheck shell=bash
+
+# Build tags of files that the go command leaves out by default.
+tags=jepsen,profile,upgrade,compatibility,kubernetes
+
+# folders_with prints the folders of this module's Go files in which a line matches. It fails if there
+# are none.
+folders_with() { # $1: pattern
+  local file folder
+  grep -rlE "$1" --include '*.go' --exclude-dir node_modules --exclude-dir testdata --exclude-dir '.?*' -- * |
+    while read -r file; do
+      folder=./$(dirname "$file")
+      [ "$(go -C "$folder" env GOMOD)" != "$(go env GOMOD)" ] || echo "$folder"
+    done | sort -u | grep .
+}
+
+tagged_packages() { folders_with "^//go:build .*(${tags//,/|})"; }
+
+# other_modules prints the folders of the Go modules that keep their dependencies out of the product.
+other_modules() {
+  find . -mindepth 2 -name go.mod ! -path '*/testdata/*' ! -path '*/node_modules/*' ! -path './.*' | sed 's|/go.mod$||'
+}
+
+# named runs tests by name, slow ones too. Unlike "go test -run", it fails if one does not exist.
+named() { # $1: folder, $2: names, then flags
+  local test
+  for test in $2; do
+    grep -q "^func $test(" "$1"/*_test.go || { echo "$1 has no test $test"; return 1; }
+  done
+  TEST_TIER=all go test -vet=off "$1" -count 1 -run "^(${2// /|})\$" "${@:3}"
+}
+
+# npm_packages installs the packages of a folder, unless its lock file is as at the last time.
+npm_packages() { # $1: folder
+  ! cmp -s "$1/package-lock.json" "$1/node_modules/.installed" || return 0
+  npm --prefix "$1" ci --ignore-scripts --prefer-offline --no-audit --no-fund
+  cp "$1/package-lock.json" "$1/node_modules/.installed"
+}
+
+# build_tally builds the program once for all checks, and names it in TEST_TALLY.
+build_tally() {
+  export TEST_TALLY=$TEST_WORK/tally
+  [ ! -e "$TEST_TALLY" ] || return 0
+  go build -o "$TEST_TALLY.$$" ./cmd/tally
+  mv "$TEST_TALLY.$$" "$TEST_TALLY"
+}
+
+# until_decided runs jepsen-lite. Its exit code is 2 if the run shows nothing, because a fault had no
+# effect or a busy machine answered too few requests. Then another seed is tried.
+until_decided() { # $1: first seed, then a command that takes --seed
+  local seed code
+  for seed in "$1" $(($1 + 1)) $(($1 + 2)); do
+    code=0
+    "${@:2}" --seed "$seed" || code=$?
+    [ $code -eq 2 ] || break
+  done
+  return $code
+}
+
+# first_seed prints a seed that is new each day, and fixed in CI.
+first_seed() { if [ -n "${CI:-}" ]; then echo 1; else date +%Y%m%d; fi; }

@@ -1,0 +1,62 @@
+# Knows the tools that checks need: whether this machine has one, and which packages provide it.
+# shellcheck shell=bash
+
+# The programs from conda-forge are linked here.
+tools_directory=${XDG_CACHE_HOME:-$HOME/.cache}/tally/tools
+PATH=$tools_directory/bin:$PATH
+
+# tools_of prints the tools that checks name in their lines "# Needs:".
+tools_of() { sed -n 's/^# Needs: //p' "$@"; }
+
+# have reports whether this machine has a tool. Most tools are commands.
+have() { # $1: tool
+  case $1 in
+    linux) [ "$(uname)" = Linux ] ;;
+    root) [ "$(id -u)" = 0 ] ;;
+    git-history) [ "$(git rev-parse --is-shallow-repository)" = false ] && git cat-file -e 5a8013ed6cc364a3bd65ef419e235a2aa42d12dd ;;
+    node) node -e 'process.exit(process.versions.node.split(".")[0] >= 20 ? 0 : 1)' ;;
+    nginx-stream) [ -e /usr/lib/nginx/modules/ngx_stream_module.so ] ;;
+    postgresql) command -v pg_virtualenv && compgen -G '/usr/lib/postgresql/*/bin/initdb' ;;
+    predis) php -r 'exit(stream_resolve_include_path("Predis/Autoloader.php") ? 0 : 1);' ;;
+    redis-8.8) redis-server --version | grep -F ' v=8.8.' ;;
+    django) django-admin --version | grep -vE '^[1-3]\.' ;;
+    *) command -v "$1" ;;
+  esac >/dev/null 2>&1
+}
+
+# debian_packages prints the packages of Debian that provide a tool, if any do.
+debian_packages() { # $1: tool
+  case $1 in
+    caddy | chromium | curl | git | haproxy | mount | nginx | npm | openssl | postgresql) echo "$1" ;;
+    python3 | restic | rpm | shellcheck | sqlite3 | strace) echo "$1" ;;
+    etcd) echo etcd-server ;;
+    gcc) echo gcc libc6-dev ;;
+    ip) echo iproute2 ;;
+    mkfs.ext4) echo e2fsprogs ;;
+    nft) echo nftables ;;
+    nginx-stream) echo nginx libnginx-mod-stream ;;
+    node) echo nodejs ;;
+    pgrep) echo procps ;;
+    predis) echo php-cli php-predis ;;
+    promtool) echo prometheus ;;
+    qemu-aarch64) echo qemu-user ;;
+    redis-cli) echo redis-tools ;;
+    systemctl) echo systemd ;;
+  esac
+}
+
+# conda_package prints the command of a tool that Debian lacks or has too old, and then the packages
+# of conda-forge that provide it.
+conda_package() { # $1: tool
+  case $1 in
+    actionlint | coredns | docker-compose | mypy | ruff) echo "$1 $1" ;;
+    bun) echo bun bun=1.3 ;;
+    deno) echo deno deno=2.8 ;;
+    django) echo django-admin django=6.0 redis-py=7.4 ;;
+    helm) echo helm kubernetes-helm=4 ;;
+    kube-apiserver | kube-controller-manager) echo "$1" kubernetes-server=1.34 ;;
+    kubectl) echo kubectl kubernetes-client=1.34 ;;
+    redis-8.8) echo redis-server redis-server=8.8 ;;
+    weed) echo weed seaweedfs=4 ;;
+  esac
+}
