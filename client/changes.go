@@ -165,6 +165,8 @@ func (f *changeFeed) poll(ctx context.Context) (events []Event, position string,
 		switch gap := errors.Is(err, counter.PositionTooOld); {
 		case err == nil:
 			return events, position, nil
+		case isLost(err):
+			return nil, "", fmt.Errorf("client: %w", err)
 		case gap && giveUp.IsZero():
 			giveUp = time.Now().Add(f.client.config.timeout)
 			f.client.refresh(refreshAfterFailure)
@@ -175,6 +177,13 @@ func (f *changeFeed) poll(ctx context.Context) (events []Event, position string,
 			return nil, "", fmt.Errorf("client: %w", ctx.Err())
 		}
 	}
+}
+
+// isLost reports whether a node has found that its cluster's log does not have the cursor. The client
+// must not ask again: if the cursor names no epoch, the log may pass its revision meanwhile.
+func isLost(err error) bool {
+	refusal, ok := errors.AsType[*counter.Error](err)
+	return ok && refusal.Code == counter.PositionTooOld && refusal.Param == "cursor"
 }
 
 // round sends r to one node after the other until one answers it. Otherwise it returns a permanent
@@ -194,7 +203,7 @@ func (f *changeFeed) round(ctx context.Context, r *request) (wait time.Duration,
 			return 0, nil
 		case failed.refusal == nil:
 			silent++
-		case failed.refusal.Code == counter.PositionTooOld:
+		case failed.refusal.Code == counter.PositionTooOld && !isLost(failed.refusal):
 			gap = failed.refusal
 		case failed.refusal.Code == counter.RateLimited: // other nodes would refuse too
 			return failed.refusal.RetryAfter, ErrUnreachable

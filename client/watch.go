@@ -213,7 +213,7 @@ func (w *watch) refused(ctx context.Context, to *endpoint, response *http.Respon
 		w.wait = f.refusal.RetryAfter
 		return nil
 	}
-	if f.refusal.Code == counter.PositionTooOld && w.failures < w.client.endpoints.count() {
+	if f.refusal.Code == counter.PositionTooOld && !isLost(f.refusal) && w.failures < w.client.endpoints.count() {
 		w.client.endpoints.failed(to, f) // another node may still have the changes
 		return nil
 	}

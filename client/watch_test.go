@@ -184,7 +184,7 @@ func TestSilentStreamIsLeft(t *testing.T) {
 		if _, err := told(c, 2, client.After(5)); err != nil {
 			t.Fatal(err)
 		}
-		if took := time.Since(started); took < 15*time.Second || took > 16*time.Second {
+		if took := time.Since(started); took < 12*time.Second || took > 13*time.Second {
 			t.Errorf("the second connection came after %v", took)
 		}
 	})

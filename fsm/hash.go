@@ -9,8 +9,9 @@ import (
 
 // The state hash shows whether nodes have the same state. It covers everything that can
 // influence later answers: the counters with their revisions, holds, contributions, the declarations
-// of rankings, the idempotency table, log time, cluster ID, level, members, and the term of the last
-// term command. It does not cover the applied index, which is a separate field of counter.StateHash.
+// of rankings, the idempotency table, log time, cluster ID, level, members, the term of the last
+// term command, and the newest epoch. It does not cover the applied index, which is a separate field
+// of counter.StateHash.
 //
 // The hash of a set is the sum of its elements' hashes modulo 2^64. So a change costs one
 // subtraction and one addition, and the order of elements does not matter. The hash detects
@@ -30,6 +31,7 @@ func (s *state) hash() uint64 {
 	text = binary.BigEndian.AppendUint64(text, s.termCommand)
 	text = append(text, byte(s.level), flag(s.levelHeld, flagHeld))
 	text = append(text, s.clusterID...)
+	text = s.epochs[max(0, len(s.epochs)-1):].append(text)
 	return xxhash.Sum64(text)
 }
 

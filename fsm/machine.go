@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -73,6 +74,8 @@ type Machine struct {
 	command Command
 	lists   lists
 	events  []counter.Event
+
+	epochs atomic.Pointer[epochs] // see shareEpochs
 
 	mu          sync.RWMutex
 	state       *state
@@ -165,7 +168,7 @@ func (m *Machine) advance(entry *raft.Log, command *Command) (*Applied, error) {
 	if m.failed != nil {
 		return nil, m.failed
 	}
-	before := m.state.appliedIndex
+	before, termBefore := m.state.appliedIndex, m.state.appliedTerm
 	if entry.Index <= before {
 		return nil, fmt.Errorf("log entry %d of term %d comes after entry %d was applied", entry.Index, entry.Term, before)
 	}
@@ -180,6 +183,10 @@ func (m *Machine) advance(entry *raft.Log, command *Command) (*Applied, error) {
 		applied = m.state.apply(command, nil)
 	default:
 		applied = m.state.apply(command, &m.events)
+	}
+	if command != nil { // a leader proposes no configuration before its first command
+		m.state.followTerm(entryID{before, termBefore}, command)
+		m.shareEpochs()
 	}
 	m.checkpoints.passed(entry.Index, entry.Index+1, m.state.hash)
 	m.waiters.reach(entry.Index)
@@ -280,6 +287,7 @@ func (m *Machine) replace(restored *state) error {
 		return m.failed
 	}
 	m.state = restored
+	m.shareEpochs()
 	m.covered = m.bytes
 	m.checkpoints = checkpoints{}
 	m.waiters.reach(restored.appliedIndex)

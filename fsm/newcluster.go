@@ -20,6 +20,7 @@ func (m *Machine) BeginCluster(id string, member Member) (index, term uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s := m.state
+	s.continueEpochs(id)
 	s.advance((s.appliedIndex/LogStartInterval+1)*LogStartInterval, max(1, s.appliedTerm))
 	s.clusterID = id
 	s.setMembers(members{member})

@@ -58,6 +58,9 @@ func (l *loader) sectionReaders(level Level) map[sectionKind]func(*reader) {
 	if level >= 4 {
 		readers[sectionContributions], readers[sectionRankings] = l.contributions.load, l.rankings
 	}
+	if level >= epochLevel {
+		readers[sectionEpochs] = l.epochs
+	}
 	return readers
 }
 

@@ -57,6 +57,8 @@ const snapshotMagic = "TALLYFSM"
 //	 6 contributions, level 4: like holds
 //	 7 rankings level 4, absent if there are none; until the section ends, sorted by name:
 //	            name text, prefix text, key text
+//	12 epochs   level 6, absent if there are none; until the section ends, oldest first:
+//	            last revision of the epoch before uvarint, tag uint32
 //	15 end      nothing
 //
 // Equal states have identical snapshots.
@@ -70,6 +72,7 @@ const (
 	sectionHolds         sectionKind = 5
 	sectionContributions sectionKind = 6
 	sectionRankings      sectionKind = 7
+	sectionEpochs        sectionKind = 12
 	sectionEnd           sectionKind = 15
 )
 
@@ -127,6 +130,9 @@ func (s *snapshot) write(sink io.Writer) error {
 	}
 	if rankings != nil {
 		w.section(sectionRankings, rankings)
+	}
+	if epochs := s.view.header.epochs; len(epochs) > 0 {
+		w.section(sectionEpochs, epochs.append(nil))
 	}
 	w.section(sectionEnd, nil)
 	return w.finish()

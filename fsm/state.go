@@ -33,6 +33,7 @@ type header struct {
 	levelHeld    bool
 	members      members
 	membersHash  uint64 // sum of memberHash over all members
+	epochs       epochs // empty before epochLevel
 }
 
 // Applied is the state machine's answer to a command: Err if it is not nil, else Result.

@@ -53,7 +53,7 @@ func TestPositionOfAnotherCluster(t *testing.T) {
 		}
 	}
 	a.backend.fail = func(context.Context) error { return counter.Errorf(counter.NoLeader, "nobody can tell") }
-	a.get("/v1/groups/g/watch?after=103&wait=0s").is(200, `{"group":"g","revision":103,"cursor":"103","events":[]}`+"\n")
+	a.get("/v1/groups/g/watch?after=103&wait=0s").problem(counter.NoLeader)
 }
 
 // TestAnotherClusterIsFurther: another cluster has taken the place of the one that a client has
@@ -185,7 +185,7 @@ func TestAllGroupsAreResetOnANodeThatIsBehind(t *testing.T) {
 		}
 		cursor := ahead.get("/v1/watch?" + strings.Join(groups, "&")).many().Cursor
 		target := "/v1/watch?wait=0s&group=g0&cursor=" + cursor
-		behind.get(target).problem(counter.Overloaded)
+		behind.get(target).problem(counter.NoLeader)
 
 		behind.backend.fail = nil
 		behind.increase("g0", "x")

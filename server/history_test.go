@@ -270,7 +270,7 @@ func TestHistoryOfAnotherCluster(t *testing.T) {
 		time.Sleep(time.Second)
 		c := &consumer{query: "since=" + since.UTC().Format(time.RFC3339Nano), last: f.written}
 		f.writeSnapshot()
-		f.expect(n, old, counter.PositionTooOld, "another cluster")
+		f.expect(n, old, counter.PositionTooOld, "the history continues after")
 		f.expect(n, fromStart(), counter.PositionTooOld, "no node has")
 		f.expect(n, c, "", "")
 	})

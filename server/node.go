@@ -274,6 +274,7 @@ func (n *Node) serve(listener, redis net.Listener) error {
 		Backend:           hookedBackend{backend, unhooked{n.cluster}},
 		Transactor:        n.cluster,
 		Hub:               n.hub,
+		Epochs:            n.machine,
 		RequestTimeout:    n.config.RequestTimeout,
 		Refuse:            service.RefuseGroups(n.config.RefuseGroups),
 		UserOperationsMax: n.config.UserOperationsMax,

@@ -574,7 +574,7 @@ func TestFollowerIsWaitedFor(t *testing.T) {
 		read := leader.Read("g")
 		replies := make(chan clustertest.Reply, 1)
 		go func() { replies <- behind.Do("GET", fmt.Sprintf("/v1/groups/g/watch?after=%d", read.Revision), "") }()
-		time.Sleep(5 * time.Second)
+		time.Sleep(2 * time.Second)
 		if len(replies) > 0 {
 			t.Fatalf("a follower that is behind answered: %v", <-replies)
 		}

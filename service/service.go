@@ -39,6 +39,8 @@ type Config struct {
 	Transactor Transactor
 	// Hub provides the events for watches. Nil means that nothing can be watched.
 	Hub *watch.Hub
+	// Epochs tells the cursors of this log from others. If it is nil, cursors name only their cluster.
+	Epochs Epochs
 	// RequestTimeout is how long the backend may take for one request.
 	RequestTimeout time.Duration
 	// Refuse returns an error for a group that may have no counters; see RefuseGroups.
@@ -75,6 +77,7 @@ type Service struct {
 
 // New returns a service.
 func New(config Config) *Service {
+	config.Epochs = cmp.Or(config.Epochs, Epochs(noEpochs{}))
 	s := &Service{config: config}
 	s.makeBudgets()
 	return s

@@ -197,7 +197,7 @@ func TestEveryRequestIsChecked(t *testing.T) {
 			return s.Flush(ctx, c, func(database int) bool { return database == 1 })
 		},
 		"Watch": func(c *service.Caller, g string) *counter.Error {
-			w, err := s.Watch(ctx, c, &service.WatchRequest{Selections: []watch.Selection{{Group: g}}, After: watch.Now, Immediate: true})
+			w, err := s.Watch(ctx, c, &service.WatchRequest{Selections: []watch.Selection{{Group: g}}, Immediate: true})
 			if err == nil {
 				w.Close()
 			}

@@ -20,7 +20,9 @@ type WatchRequest struct {
 	After uint64
 	// Since, if not zero, replaces After for a prefix: the events begin at this time.
 	Since time.Time
-	// Foreign means that After is known to be a revision of another cluster.
+	// Epoch is the tag of the cursor that After is from, or 0. Foreign means that it is not the tag of
+	// this cluster's ID. Unless the log has an epoch with that tag, After is then of another log.
+	Epoch   uint32
 	Foreign bool
 	// Immediate means that the caller does not wait for events.
 	Immediate bool
@@ -75,7 +77,7 @@ func (s *Service) Watch(ctx context.Context, c *Caller, r *WatchRequest) (*Watch
 	if err := s.CheckWatch(c, r); err != nil {
 		return nil, err
 	}
-	// Check the user's limit before neverReached, which can wait for the leader. Otherwise
+	// Check the user's limit before locate, which can wait for the leader. Otherwise
 	// watches over the limit would keep connections busy.
 	w := &Watch{Caller: *c, service: s, authenticate: r.Authenticate, group: r.Selections[0].Group}
 	w.budget, w.taken = s.watchBudget(c, watcherShare(r.Selections))
@@ -99,17 +101,20 @@ func (s *Service) Watch(ctx context.Context, c *Caller, r *WatchRequest) (*Watch
 }
 
 func (w *Watch) start(ctx context.Context, r *WatchRequest) *counter.Error {
-	s, after := w.service, r.After
-	if !r.Since.IsZero() {
-		var err *counter.Error
-		if after, err = w.seek(ctx, r.Since); err != nil {
-			return err
-		}
+	s, after, lost := w.service, r.After, ""
+	var refusal *counter.Error
+	if r.Since.IsZero() {
+		lost, refusal = w.locate(ctx, r)
+	} else {
+		after, refusal = w.seek(ctx, r.Since)
 	}
-	if r.Foreign || s.neverReached(ctx, after, w.group) {
-		if r.Selections[0].Prefix {
-			return counter.Errorf(counter.PositionTooOld, "the position is of another cluster; list the groups again, and watch from the new position")
-		}
+	switch {
+	case refusal != nil:
+		return refusal
+	case lost != "" && r.Selections[0].Prefix:
+		// The parameter tells clients that asking again is useless, and could skip changes.
+		return counter.Errorf(counter.PositionTooOld, "%s", lost).WithParam("cursor")
+	case lost != "":
 		for i := range r.Selections {
 			r.Selections[i].Reset = true
 		}
@@ -132,17 +137,13 @@ func (w *Watch) start(ctx context.Context, r *WatchRequest) *counter.Error {
 
 // seek returns the position before the first event at or after a time.
 func (w *Watch) seek(ctx context.Context, since time.Time) (uint64, *counter.Error) {
-	s := w.service
-	ctx, cancel := s.limitTime(ctx, &w.Caller)
-	defer cancel()
-	// A node that lags behind would start too early, so it catches up with a linearizable read.
-	reading, err := s.config.Backend.Read(ctx, w.Caller.counted(), w.group, nil, false)
-	if err != nil {
-		return 0, s.Classify(&w.Caller, err)
+	reading, refusal := w.catchUp(ctx, w.Caller.counted()) // a node that lags behind would start too early
+	if refusal != nil {
+		return 0, refusal
 	}
 	w.counted, w.Quota = true, reading.Quota
-	position, err := s.config.Hub.Seek(since)
-	return position, s.Classify(&w.Caller, err)
+	position, err := w.service.config.Hub.Seek(since)
+	return position, w.service.Classify(&w.Caller, err)
 }
 
 // First returns the events that are already available. A reset or a backlog counts as a stale read.
@@ -254,21 +255,4 @@ func watcherShare(selections []watch.Selection) int64 {
 		}
 	}
 	return int64(len(selections) + keys/keyBytesPerGroup)
-}
-
-// neverReachedTimeout is how long a node waits for the cluster's current revision.
-const neverReachedTimeout = time.Second
-
-// neverReached reports whether revision is ahead of the cluster's current revision. Such a revision
-// must come from another cluster, and its watch would get no events until this cluster caught up.
-// If the current revision cannot be read, neverReached returns false.
-func (s *Service) neverReached(ctx context.Context, revision uint64, group string) bool {
-	if revision == watch.Now || revision <= s.Published() {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(ctx, neverReachedTimeout)
-	defer cancel()
-	// A linearizable read sees every revision that any node has already reported to a client.
-	reading, err := s.config.Backend.Read(ctx, counter.Caller{}, group, nil, false)
-	return err == nil && reading.Revision < revision
 }

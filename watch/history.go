@@ -27,6 +27,15 @@ func (h *Hub) Seek(since time.Time) (uint64, error) {
 	return h.config.History.Seek(since)
 }
 
+// HistoryStart returns the revision and the log time after which this node's history begins. ok is
+// false if it has none.
+func (h *Hub) HistoryStart() (revision uint64, timeMs int64, ok bool) {
+	if history, ok := h.config.History.(interface{ Oldest() (uint64, int64) }); ok {
+		revision, timeMs = history.Oldest()
+	}
+	return revision, timeMs, timeMs > 0
+}
+
 // historyReadsMax limits the reads of one Poll, for a prefix with few events in a long history.
 const historyReadsMax = 64
 

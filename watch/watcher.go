@@ -69,7 +69,7 @@ func (h *Hub) Watch(ctx context.Context, position uint64, selections ...Selectio
 		}
 	}
 	if resuming < len(selections) && position != Now {
-		if err := h.waitPublished(ctx, position); err != nil {
+		if err := h.WaitPublished(ctx, position); err != nil {
 			return nil, err
 		}
 	}
@@ -106,15 +106,15 @@ func (h *Hub) Watch(ctx context.Context, position uint64, selections ...Selectio
 	return w, nil
 }
 
-// Bounds of the polling interval in waitPublished.
+// Bounds of the polling interval in WaitPublished.
 const (
 	publishedIntervalMin = 50 * time.Microsecond
 	publishedIntervalMax = 50 * time.Millisecond
 )
 
-// waitPublished waits until everything up to revision has been published. It polls, so that the
+// WaitPublished waits until everything up to revision has been published. It polls, so that the
 // writer need not wake any goroutine.
-func (h *Hub) waitPublished(ctx context.Context, revision uint64) error {
+func (h *Hub) WaitPublished(ctx context.Context, revision uint64) error {
 	for interval := publishedIntervalMin; h.published.Load() < revision; interval = min(2*interval, publishedIntervalMax) {
 		if err := h.refusal(); err != nil {
 			return err
@@ -260,7 +260,7 @@ func (w *Watcher) readResets() (found bool, err error) {
 			newest, found = max(newest, reading.Revision), true
 		}
 	}
-	return found, w.hub.waitPublished(context.Background(), newest)
+	return found, w.hub.WaitPublished(context.Background(), newest)
 }
 
 // resetBacklog marks for a reset every group with unread events. A batch that contains resets must

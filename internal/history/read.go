@@ -30,6 +30,12 @@ func (h *History) Seek(since time.Time) (uint64, error) {
 	return end[revision], err
 }
 
+// Oldest returns the revision and the log time after which the history begins.
+func (h *History) Oldest() (uint64, int64) {
+	start := h.oldest().to
+	return start[revision], int64(start[timeMs])
+}
+
 // read returns the wanted events of the block that follows position, and the end of that block.
 func (h *History) read(a axis, position uint64, wanted func(*counter.Event) bool) ([]counter.Event, mark, error) {
 	h.mu.Lock()

@@ -25,7 +25,8 @@ import (
 //
 // Numbers are big-endian, and the whole is base64 for URLs without padding. groups is the number of
 // groups, and n is that number or checksMax, whichever is smaller. The fingerprint of a group is a
-// hash of the cluster tag, the group ID, and the watched keys. Version 2 omits the tag.
+// hash of the cluster tag, the group ID, and the watched keys. Version 2 omits the tag. Version 4 has
+// the tag of the revision's epoch, 4 bytes, after the checks.
 //
 // For up to checksMax groups, the checks are their fingerprints in ascending order.
 // For more groups, they are checksMax sums: check i, counted from 0, is the sum of
@@ -36,6 +37,7 @@ import (
 const (
 	cursorVersion   = 3
 	cursorUntagged  = 2 // the version of cursors without the cluster
+	cursorWithEpoch = 4
 	cursorHeadBytes = 1 + 8 + 2
 	checksMax       = 64
 	checkShift      = 64 - 6 // a fingerprint shifted right by this is the index of its sum
@@ -56,6 +58,7 @@ type checks struct {
 // watchCursor is a decoded cursor.
 type watchCursor struct {
 	revision uint64
+	epoch    clusterTag // 0 if it has none
 	checks   checks
 }
 
@@ -128,13 +131,17 @@ func (c checks) sumCovers(fingerprints []uint64, number, sum, f uint64) bool {
 	return surplus != f && surplus>>checkShift == number && slices.Contains(fingerprints, surplus)
 }
 
-// appendCursor appends the cursor for a revision.
-func (c checks) appendCursor(out []byte, revision uint64) []byte {
+// appendCursor appends the cursor for a revision. epoch may be 0.
+func (c checks) appendCursor(out []byte, revision uint64, epoch clusterTag) []byte {
 	raw := append(make([]byte, 0, 640), c.version())
 	raw = binary.BigEndian.AppendUint64(raw, revision)
 	raw = binary.BigEndian.AppendUint16(raw, uint16(c.groups))
 	for _, value := range c.values {
 		raw = binary.BigEndian.AppendUint64(raw, value)
+	}
+	if epoch != 0 && !c.untagged {
+		raw[0] = cursorWithEpoch
+		raw = binary.BigEndian.AppendUint32(raw, uint32(epoch))
 	}
 	raw = binary.BigEndian.AppendUint32(raw, crc32.Checksum(raw, cursorTable))
 	return cursorText.AppendEncode(out, raw)
@@ -155,7 +162,7 @@ func decodeWatchCursor(text string) (c watchCursor, ok bool) {
 		return c, false
 	}
 	c.checks.untagged = raw[0] == cursorUntagged
-	if raw[0] != c.checks.version() {
+	if raw[0] != c.checks.version() && raw[0] != cursorWithEpoch {
 		return c, false
 	}
 	body, sum := raw[:len(raw)-4], binary.BigEndian.Uint32(raw[len(raw)-4:])
@@ -166,6 +173,14 @@ func decodeWatchCursor(text string) (c watchCursor, ok bool) {
 	c.checks.groups = int(binary.BigEndian.Uint16(body[9:]))
 	n := min(c.checks.groups, checksMax)
 	values := body[cursorHeadBytes:]
+	if raw[0] == cursorWithEpoch {
+		if len(values) != 8*n+4 {
+			return c, false
+		}
+		if c.epoch, values = clusterTag(binary.BigEndian.Uint32(values[8*n:])), values[:8*n]; c.epoch == 0 {
+			return c, false
+		}
+	}
 	if n == 0 || c.checks.groups > watchGroupsMax || len(values) != 8*n {
 		return c, false
 	}

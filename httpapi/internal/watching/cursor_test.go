@@ -21,7 +21,7 @@ func selectionsOf(first, n int) []watch.Selection {
 // through encodes and decodes a cursor.
 func through(t *testing.T, c checks, position uint64) (watchCursor, int) {
 	t.Helper()
-	text := string(c.appendCursor(nil, position))
+	text := string(c.appendCursor(nil, position, 0))
 	decoded, ok := decodeWatchCursor(text)
 	if !ok || decoded.revision != position || decoded.checks.groups != c.groups || !slices.Equal(decoded.checks.values, c.values) {
 		t.Fatalf("%+v at %d became %v %+v", c, position, ok, decoded)
@@ -108,11 +108,12 @@ func TestFingerprint(t *testing.T) {
 
 func FuzzWatchCursor(f *testing.F) {
 	for _, groups := range []int{1, 3, 64, 65} {
-		f.Add(string(newChecks(selectionsOf(0, groups), 0).appendCursor(nil, 100)))
+		f.Add(string(newChecks(selectionsOf(0, groups), 0).appendCursor(nil, 100, 0)))
 	}
 	f.Add("")
 	f.Add("AQ")
-	f.Add("\n" + string(newChecks(selectionsOf(0, 1), 0).appendCursor(nil, 100)))
+	f.Add(string(newChecks(selectionsOf(0, 2), 7).appendCursor(nil, 100, 9)))
+	f.Add("\n" + string(newChecks(selectionsOf(0, 1), 0).appendCursor(nil, 100, 0)))
 	f.Fuzz(func(t *testing.T, text string) {
 		cursor, ok := decodeWatchCursor(text)
 		if !ok {
@@ -121,7 +122,7 @@ func FuzzWatchCursor(f *testing.F) {
 		if n := cursor.checks.groups; n < 1 || n > watchGroupsMax || len(cursor.checks.values) != min(n, checksMax) {
 			t.Errorf("%q has %d groups and %d checks", text, n, len(cursor.checks.values))
 		}
-		if string(cursor.checks.appendCursor(nil, cursor.revision)) != text {
+		if string(cursor.checks.appendCursor(nil, cursor.revision, cursor.epoch)) != text {
 			t.Errorf("%q is not the only spelling of its cursor", text)
 		}
 		cursor.checks.cover(selectionsOf(0, 70), 0)
@@ -130,7 +131,7 @@ func FuzzWatchCursor(f *testing.F) {
 
 // TestDamagedCursors: a change of any bit is detected.
 func TestDamagedCursors(t *testing.T) {
-	text := newChecks(selectionsOf(0, 5), 0).appendCursor(nil, 100)
+	text := newChecks(selectionsOf(0, 5), 0).appendCursor(nil, 100, 0)
 	for range 2000 {
 		damaged := slices.Clone(text)
 		damaged[rand.IntN(len(damaged))] ^= 1 << rand.IntN(7)

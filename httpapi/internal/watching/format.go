@@ -1,6 +1,7 @@
 package watching
 
 import (
+	"cmp"
 	"runtime"
 	"slices"
 
@@ -18,17 +19,19 @@ import (
 // or of a prefix resumes from a position. A watch of several groups resumes from a cursor
 // that also identifies the groups.
 type watchFormat struct {
-	cluster clusterTag // the tag in the cursors
-	group   string     // set for a watch of one group
-	checks  *checks    // set for a watch of several groups
+	cluster clusterTag       // the tag in cursors without an epoch
+	epochs  *service.Service // knows the epoch of each revision
+	group   string           // set for a watch of one group
+	checks  *checks          // set for a watch of several groups
 }
 
 // appendID appends the id of a stream's message, from which the client resumes.
 func (f *watchFormat) appendID(out []byte, revision uint64) []byte {
+	epoch := clusterTag(f.epochs.EpochOf(revision))
 	if f.checks != nil {
-		return f.checks.appendCursor(out, revision)
+		return f.checks.appendCursor(out, revision, epoch)
 	}
-	return position{revision, f.cluster}.append(out)
+	return position{revision, cmp.Or(epoch, f.cluster)}.append(out)
 }
 
 // message returns the changes of a stream's next message and the position after
@@ -74,22 +77,25 @@ func (w *events) appendChangesInTurn(out []byte, changes []watch.Change) []byte 
 	return out
 }
 
-// resume returns the revision in a cursor. Groups that the cursor does not cover
+// resume returns the position in a cursor. Groups that the cursor does not cover
 // begin with a reset, as do all groups if cursor is nil.
-func resume(selections []watch.Selection, cursor *string, cluster clusterTag) (uint64, *counter.Error) {
+func resume(selections []watch.Selection, cursor *string, cluster clusterTag) (position, *counter.Error) {
 	decoded, covered := watchCursor{}, make([]bool, len(selections))
 	if cursor != nil {
 		var ok bool
 		if decoded, ok = decodeWatchCursor(*cursor); !ok {
-			return 0, counter.Errorf(counter.InvalidRequest, "%s is not a cursor; send \"cursor\" of an earlier reply unchanged", hint.Shorten(*cursor))
+			return position{}, counter.Errorf(counter.InvalidRequest, "%s is not a cursor; send \"cursor\" of an earlier reply unchanged", hint.Shorten(*cursor))
 		}
 		if cluster == 0 && !decoded.checks.untagged {
-			return 0, clusterUnknown()
+			return position{}, clusterUnknown()
 		}
 		covered = decoded.checks.cover(selections, cluster)
 	}
 	for i := range selections {
 		selections[i].Reset = !covered[i]
 	}
-	return decoded.revision, nil
+	if cursor == nil || decoded.checks.untagged {
+		return position{revision: decoded.revision}, nil
+	}
+	return position{decoded.revision, cmp.Or(decoded.epoch, cluster)}, nil
 }

@@ -13,13 +13,14 @@ import (
 
 // position is the point at which a watch resumes: a revision and a cluster tag, written as
 // "702-5b1c22d9". The tag is needed because every new cluster starts at revision 1. If a cluster is
-// replaced, the revision alone would not reveal that the client has missed changes.
+// replaced, the revision alone would not reveal that the client has missed changes. From cluster
+// level 6 on, the tag is that of the revision's epoch, which also reveals a rollback.
 type position struct {
 	revision uint64
 	cluster  clusterTag // 0 if the client has sent a revision only
 }
 
-// clusterTag is a hash of a cluster ID, 0 if the ID is unknown.
+// clusterTag is a hash of a cluster ID, or the tag of one of its epochs. It is 0 if the ID is unknown.
 type clusterTag uint32
 
 const clusterTagDigits = 8

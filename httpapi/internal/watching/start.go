@@ -102,11 +102,11 @@ func (c *Call) watchMany(param string, selections []watch.Selection, cursor *str
 	}
 	cursor, cursorParam := c.cursor(cursor)
 	cluster := c.Server.clusterTag()
-	revision, err := resume(selections, cursor, cluster)
+	after, err := resume(selections, cursor, cluster)
 	if err != nil {
 		return nil, err.WithParam(cursorParam)
 	}
-	return c.watch(watchFormat{cluster: cluster, checks: new(newChecks(selections, cluster))}, position{revision: revision}, param, selections...)
+	return c.watch(watchFormat{cluster: cluster, checks: new(newChecks(selections, cluster))}, after, param, selections...)
 }
 
 // watch starts a watch and returns its reply, which outlives the call. param names
@@ -117,7 +117,8 @@ func (c *Call) watch(format watchFormat, after position, param string, selection
 		selections[i].Confirms = c.Confirms
 	}
 	request := service.WatchRequest{
-		Selections: selections, Param: param, After: after.revision, Since: c.since, Foreign: after.cluster != 0 && after.cluster != format.cluster,
+		Selections: selections, Param: param, After: after.revision, Since: c.since,
+		Epoch: uint32(after.cluster), Foreign: after.cluster != 0 && after.cluster != format.cluster,
 		Authenticate: func() (identity.Principal, error) { return s.Authenticate(credentials) },
 	}
 	if err := s.Service.CheckWatch(c.Caller, &request); err != nil { // also for HEAD
