@@ -12,6 +12,9 @@ import (
 // TestKindsHaveMethods checks that each kind of operation has a method.
 func TestKindsHaveMethods(t *testing.T) {
 	for _, info := range counter.AllKinds() {
+		if info.Kind == counter.Once { // it is an option of the other methods
+			continue
+		}
 		name := ""
 		for word := range strings.SplitSeq(info.Word, "-") {
 			name += strings.ToUpper(word[:1]) + word[1:]

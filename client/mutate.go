@@ -104,13 +104,16 @@ func (c *Client) mutate(ctx context.Context, m *counter.Mutation, options []Call
 	switch {
 	case o.condition.Checked && o.operation.Kind != counter.Set:
 		return counter.Result{}, invalid(counter.Errorf(counter.InvalidRequest, "only Set can be conditional"))
+	case o.condition.Checked && o.once != nil:
+		return counter.Result{}, invalid(counter.Errorf(counter.InvalidRequest, "a conditional set cannot have an ID of once; use either the condition or the ID"))
 	case o.held && o.operation.Hold == "":
 		return counter.Result{}, invalid(counter.CheckHold(""))
 	case m.Batch && len(options) > 0 && !reflect.ValueOf(*o.operation).IsZero():
-		return counter.Result{}, invalid(counter.Errorf(counter.InvalidRequest, "the only option of a batch is IdempotencyKey; set the fields of its operations instead"))
+		return counter.Result{}, invalid(counter.Errorf(counter.InvalidRequest, "the only options of a batch are IdempotencyKey and Once; set the fields of its operations instead"))
 	}
+	o.addOnce(m)
 	if err := checkMutation(m); err != nil {
-		return counter.Result{}, err
+		return o.hideOnce(m, counter.Result{}, err)
 	}
 	o.operation.Condition = o.condition // it is sent as a header
 	if err := c.open(); err != nil {
@@ -124,7 +127,7 @@ func (c *Client) mutate(ctx context.Context, m *counter.Mutation, options []Call
 	if refusal, ok := errors.AsType[*counter.Error](err); ok && !m.Batch {
 		refusal.Operation = nil // the index is meaningful only for a batch
 	}
-	return result, err
+	return o.hideOnce(m, result, err)
 }
 
 // checkMutation returns an error if m is invalid, or if the HTTP API cannot express it.

@@ -77,6 +77,8 @@ func (o *outcome) of(operation *counter.Operation) (counter.Outcome, error) {
 		return decoded, fmt.Errorf("it is for group %q, not %q", o.Group, operation.Group)
 	}
 	switch {
+	case operation.Kind == counter.Once:
+		return decoded, nil
 	case operation.Kind.Info().Contributes:
 		var err error
 		decoded.Contributions, err = o.Contributions.of(operation.ContributionKeys())
@@ -287,7 +289,7 @@ func (e *Event) decode(raw jsontext.Value) error {
 	kind, known := counter.ParseKind(content.Type)
 	info := kind.Info()
 	switch {
-	case !known || info.Contributes:
+	case !known || info.Contributes || info.Kind == counter.Once:
 		return fmt.Errorf("an event has the unknown type %q", content.Type)
 	case content.Group == "" || content.Key == "" || content.Revision == 0:
 		return fmt.Errorf("an event has no group, key or revision")

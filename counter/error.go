@@ -33,6 +33,7 @@ const (
 	UnsupportedMediaType  Code = "unsupported_media_type"
 	OutOfRange            Code = "out_of_range"
 	OutOfBounds           Code = "out_of_bounds"
+	AlreadyApplied        Code = "already_applied"
 	TooManyCounters       Code = "too_many_counters"
 	TooManyContributors   Code = "too_many_contributors"
 	TooManyRankings       Code = "too_many_rankings"
@@ -90,6 +91,7 @@ var codes = []CodeInfo{
 	{UnsupportedMediaType, "The body is not of a type that is understood.", 415, 0, true},
 	{OutOfRange, "The result would not fit a 64-bit integer.", 409, 10004, true},
 	{OutOfBounds, "A value would be outside the bounds of the request.", 409, 0, true},
+	{AlreadyApplied, "A change with this ID was applied before.", 409, 0, true},
 	{TooManyCounters, "The group would hold more than 20 counters.", 409, 10063, true},
 	{TooManyContributors, "The counter would have too many contributors.", 409, 0, true},
 	{TooManyRankings, "The cluster would have too many rankings.", 409, 0, true},

@@ -18,6 +18,8 @@ const (
 	Contribute           Kind = 7 // sets a user's contribution; the counter changes by the difference
 	IncreaseContribution Kind = 8 // adds the operand to a user's contribution, and to the counter
 	Withdraw             Kind = 9 // removes a user's contribution, and subtracts it from the counter
+
+	Once Kind = 10 // records an ID, and refuses the mutation if the ID is recorded already
 )
 
 // KindInfo describes a kind of operation. Code that handles every kind uses KindInfo instead of its
@@ -29,8 +31,8 @@ type KindInfo struct {
 	// Level is the lowest cluster level that supports the kind; see fsm.Level. A new kind needs a
 	// new level, because older nodes stop at a kind that they do not know.
 	Level uint8
-	// TakesKeys means that the operation names keys without values. Other operations name counters,
-	// each with a value.
+	// TakesKeys means that the operation names keys without values. Other operations, except for Once,
+	// name counters, each with a value.
 	TakesKeys bool
 	// HasDelta means that the operand is added to or subtracted from the counter. Events report the
 	// operand in Event.Delta.
@@ -55,6 +57,8 @@ var kinds = [...]KindInfo{
 	Contribute:           {Kind: Contribute, Word: "contribute", Level: 4, Contributes: true},
 	IncreaseContribution: {Kind: IncreaseContribution, Word: "increase-contribution", Level: 4, Contributes: true},
 	Withdraw:             {Kind: Withdraw, Word: "withdraw", Level: 4, Contributes: true, TakesKeys: true},
+
+	Once: {Kind: Once, Word: "once", Level: 6},
 }
 
 // AllKinds returns all kinds of operation, in numeric order.

@@ -14,7 +14,7 @@ import (
 // TestKinds compares the numbers, which are on disk, and the words, which are in the API.
 func TestKinds(t *testing.T) {
 	want := map[counter.Kind]string{1: "set", 2: "increase", 3: "decrease", 4: "delete", 5: "confirm", 6: "release",
-		7: "contribute", 8: "increase-contribution", 9: "withdraw"}
+		7: "contribute", 8: "increase-contribution", 9: "withdraw", 10: "once"}
 	for _, info := range counter.AllKinds() {
 		if want[info.Kind] != info.Word || info.Kind.Info() != info || info.Kind.String() != info.Word {
 			t.Errorf("kind %d is %+v, want %q", info.Kind, info.Kind.Info(), want[info.Kind])
@@ -48,6 +48,8 @@ func TestKindsInJavaScript(t *testing.T) {
 	for _, info := range counter.AllKinds() {
 		word := "'" + info.Word + "'"
 		switch {
+		case info.Kind == counter.Once: // it is an option of the other methods
+			continue
 		case info.EndsHold:
 			mustContain(t, "../sdk/js/types/index.d.ts", "{ op: "+word+"; groupID: string; hold: ")
 		case info.Contributes: // no event has such a kind
@@ -80,6 +82,8 @@ func TestKindsInDocuments(t *testing.T) {
 		switch {
 		case info.EndsHold:
 			title += "Hold"
+		case info.Kind == counter.Once:
+			page = "../docs/using/once.md"
 		case info.Contributes:
 			page = "../docs/using/contributions.md"
 		}
@@ -88,7 +92,7 @@ func TestKindsInDocuments(t *testing.T) {
 		mustContain(t, "../docs/internals/formats.md", fmt.Sprintf("%d %s", info.Kind, info.Word))
 		if info.EndsHold || info.Contributes {
 			mustContain(t, "../sdk/js/README.md", "`"+javaScriptMethod(info))
-		} else {
+		} else if info.Kind != counter.Once {
 			mustContain(t, "../docs/using/original-sdk.md", "`"+javaScriptMethod(info))
 		}
 	}

@@ -17,7 +17,7 @@ type Operation struct {
 	Kind  Kind
 	Group string
 	// Counters are the keys with their new values or operands, in the caller's order. No key occurs
-	// twice. Counters is nil for Delete, Release and Withdraw.
+	// twice. Counters is nil for Delete, Release, Withdraw and Once.
 	//
 	// For Confirm, Counters is nil or has the amounts that were used, from 0 up to the held ones and
 	// without a sign. The rest is undone. On other counters, all of the hold is confirmed.
@@ -63,6 +63,9 @@ type Operation struct {
 	// ContributionMax, unless 0, refuses the mutation with OutOfBounds if a contribution would rise
 	// above it or fall below 0.
 	ContributionMax int64
+	// ID is what Once records for the group, until Expiry. While it is recorded, each mutation with
+	// Once, this group and this ID is refused with AlreadyApplied.
+	ID string
 }
 
 // Keep says which of two values is better. The numbers are on disk and on the wire: never reorder or
@@ -171,7 +174,7 @@ func (m *Mutation) Check() *Error {
 			return err
 		}
 	}
-	return nil
+	return m.checkIDs()
 }
 
 // check validates o. Which options fit which kind is in option.go; only their values are checked here.
@@ -188,6 +191,8 @@ func (o *Operation) check() *Error {
 		return Errorf(InvalidRequest, "only a set or an increase by 0, of one counter and with an expiry, applies to a whole group")
 	case o.Keep > KeepLowest, o.Keep != 0 && (o.Whole || len(o.Exclusive) > 0):
 		return Errorf(InvalidRequest, "\"keep\" is \"highest\" or \"lowest\", and cannot be combined with \"exclusive\"").WithParam("keep")
+	case o.Kind == Once:
+		return o.checkOnce()
 	case info.EndsHold && o.Counters == nil:
 		return nil
 	case info.EndsHold && slices.ContainsFunc(o.Counters, func(c Counter) bool { return c.Value < 0 }):

@@ -327,6 +327,12 @@ paths:
                             group: {$ref: "#/components/schemas/GroupID"}
                             deleted: {$ref: "#/components/schemas/Keys"}
                         - type: object
+                          description: The result of `once`.
+                          required: [group, id]
+                          properties:
+                            group: {$ref: "#/components/schemas/GroupID"}
+                            id: {type: string}
+                        - type: object
                           required: [group, endedHolds]
                           properties:
                             group: {$ref: "#/components/schemas/GroupID"}
@@ -2406,6 +2412,19 @@ components:
             group: {$ref: "#/components/schemas/GroupID"}
             user: {$ref: "#/components/schemas/User"}
             keys: {$ref: "#/components/schemas/Keys"}
+        - type: object
+          description: >-
+            Apply the batch once for an ID. If the group has seen the ID within its `ttl`, the batch changes
+            nothing and gets `already_applied`. Only a batch that is applied records the ID. It needs cluster level 6.
+          additionalProperties: false
+          required: [op, group, id, ttl]
+          properties:
+            op: {type: string, const: once}
+            group: {$ref: "#/components/schemas/GroupID"}
+            id: {type: string, minLength: 1, maxLength: 256}
+            ttl:
+              description: How long the ID is remembered, as a duration such as `72h` or a time in RFC 3339.
+              type: string
     Leader:
       type: object
       required: [id]
@@ -2549,6 +2568,7 @@ components:
             - unsupported_media_type
             - out_of_range
             - out_of_bounds
+            - already_applied
             - too_many_counters
             - too_many_contributors
             - too_many_rankings

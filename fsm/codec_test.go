@@ -67,6 +67,9 @@ func commands() map[string]fsm.Command {
 		"tiebreak": {Type: fsm.TypeMutation, TimeMs: 1, Mutation: counter.Mutation{Operations: []counter.Operation{
 			{Kind: counter.Contribute, Group: "g", Counters: []counter.Counter{by("a", 1)}, Contributor: "ann", Tiebreak: 258},
 		}}},
+		"once": {Type: fsm.TypeMutation, TimeMs: 1, Mutation: counter.Mutation{Batch: true, Operations: []counter.Operation{
+			once("show:7", "payment-17", 72*hour), confirm("show:7", "order-17"),
+		}}},
 		"decision": {Type: fsm.TypeMutation, TimeMs: 1, Mutation: counter.Mutation{IdempotencyKey: "k",
 			Operations: []counter.Operation{{Kind: counter.Increase, Group: "g\x1e1", Counters: []counter.Counter{by("a", 1)}, Inherit: true}},
 			Decision: &counter.Decision{Request: counter.Digest{1, 2}, Reply: ":1\r\n", Premises: []counter.Premise{
@@ -140,7 +143,7 @@ func TestNoFieldIsForgotten(t *testing.T) {
 	operation.Expiry, operation.Hold = counter.Expiry{Rule: counter.ExpireAfter, IfNone: true, Existing: true, Ms: 1}, "h"
 	operation.Bounds = counter.Bounds{Min: 1, HasMin: true, Max: 2, HasMax: true, Clamp: true}
 	operation.Existing, operation.Contributor, operation.Exclusive, operation.ContributionMax = true, "ann", []string{"y"}, 1
-	operation.Tiebreak = 1
+	operation.Tiebreak, operation.ID = 1, "i"
 	operation.Inherit, operation.Whole, full.Mutation.Decision = true, true, commands()["decision"].Mutation.Decision
 	operation.Keep = counter.KeepLowest
 	wantFieldsSet(t, reflect.ValueOf(full.Mutation), "Mutation")

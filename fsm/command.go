@@ -99,9 +99,10 @@ var (
 //	    each only if its flag is set; 128 is added to the rule if the counters must exist
 //	    more flags uvarint             level 4, not 0: 1: existing, 2: contributor, 4: exclusive,
 //	                                   8: maximum of the contribution, 65536: inherit, 131072: whole;
-//	                                   level 5: 16: keep the highest, 32: keep the lowest, 64: tiebreak
+//	                                   level 5: 16: keep the highest, 32: keep the lowest, 64: tiebreak;
+//	                                   level 6: 128: ID
 //	    contributor text, number of exclusive keys uvarint and each as text, maximum varint,
-//	    tiebreak varint: each only if its flag is set
+//	    tiebreak varint, ID text: each only if its flag is set
 //	  decision                         only if its flag is set; see decision.go
 //	body of a term:
 //	  cluster ID text
@@ -149,6 +150,7 @@ const (
 	moreContributionMax = 8
 	moreKeep            = 16 // times Operation.Keep, which takes two bits
 	moreTiebreak        = 64
+	moreID              = 128
 	moreInherit         = 1 << 16
 	moreWhole           = 1 << 17
 )
@@ -250,11 +252,12 @@ func appendOptions(dst []byte, o *counter.Operation) []byte {
 	return dst
 }
 
-// moreFlags returns the flags of the parts that need level 4 or 5.
+// moreFlags returns the flags of the parts that need level 4 or a later one.
 func moreFlags(o *counter.Operation) uint64 {
 	return moreInherit*uint64(flag(o.Inherit, 1)) | moreWhole*uint64(flag(o.Whole, 1)) | moreKeep*uint64(o.Keep) |
 		uint64(flag(o.Existing, moreExisting)|flag(o.Contributor != "", moreContributor)|
-			flag(len(o.Exclusive) > 0, moreExclusive)|flag(o.ContributionMax != 0, moreContributionMax)|flag(o.Tiebreak != 0, moreTiebreak))
+			flag(len(o.Exclusive) > 0, moreExclusive)|flag(o.ContributionMax != 0, moreContributionMax)|flag(o.Tiebreak != 0, moreTiebreak)|
+			flag(o.ID != "", moreID))
 }
 
 func appendMore(dst []byte, o *counter.Operation, more uint64) []byte {
@@ -270,6 +273,9 @@ func appendMore(dst []byte, o *counter.Operation, more uint64) []byte {
 	}
 	if more&moreTiebreak != 0 {
 		dst = binary.AppendVarint(dst, o.Tiebreak)
+	}
+	if more&moreID != 0 {
+		dst = wire.AppendText(dst, o.ID)
 	}
 	return dst
 }
@@ -482,6 +488,9 @@ func (r *reader) more(o *counter.Operation, l *lists) {
 	}
 	if more&moreTiebreak != 0 {
 		o.Tiebreak = r.Varint()
+	}
+	if more&moreID != 0 {
+		o.ID = r.Text()
 	}
 	if more == 0 || more != moreFlags(o) {
 		r.Failf("more flags %#x are unknown, or their parts are empty", more)

@@ -17,13 +17,13 @@ import (
 // The index groups.Store.Deadlines has the ID of each group, for the counter that expires first.
 // ledger.due has the name of each counter, for the share that is undone first.
 
-// NextDeadline returns when the next counter, hold or contribution expires, in Unix milliseconds, or
-// math.MaxInt64 if none does. At that time the leader proposes a TypeExpire command.
+// NextDeadline returns when the next counter, hold, contribution or ID expires, in Unix milliseconds,
+// or math.MaxInt64 if none does. At that time the leader proposes a TypeExpire command.
 func (m *Machine) NextDeadline() int64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	s := m.state
-	return min(sorted.FirstDeadline(&s.groups.Deadlines), sorted.FirstDeadline(&s.holds.due), sorted.FirstDeadline(&s.contributions.due))
+	return min(sorted.FirstDeadline(&s.groups.Deadlines), sorted.FirstDeadline(&s.holds.due), sorted.FirstDeadline(&s.contributions.due), s.ids.firstDeadline())
 }
 
 // isDue reports whether the first deadline of an index has passed.
@@ -33,7 +33,7 @@ func (s *state) isDue(index *sorted.Map) bool {
 
 // expire undoes expired holds and contributions, and removes expired counters: countMax of each, or
 // a few more, because each call of expireGroup or expireShare runs to its end. So a backlog of one
-// sort does not delay the others.
+// sort does not delay the others. It also removes expired IDs.
 func (s *state) expire(countMax uint64, events *[]counter.Event) {
 	if s.level < 4 {
 		s.expireInOrder(countMax, events)
@@ -44,6 +44,7 @@ func (s *state) expire(countMax uint64, events *[]counter.Event) {
 	for expired := uint64(0); expired < countMax && s.isDue(&s.groups.Deadlines); {
 		expired += s.expireFirstGroup(events)
 	}
+	s.ids.expire(idsPerCount*countMax, s.timeMs)
 }
 
 // expireInOrder is the rule of the levels 2 and 3: countMax of all sorts, earliest deadline first.

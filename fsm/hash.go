@@ -9,7 +9,7 @@ import (
 
 // The state hash shows whether nodes have the same state. It covers everything that can
 // influence later answers: the counters with their revisions, holds, contributions, the declarations
-// of rankings, the idempotency table, log time, cluster ID, level, members, the term of the last
+// of rankings, IDs, the idempotency table, log time, cluster ID, level, members, the term of the last
 // term command, and the newest epoch. It does not cover the applied index, which is a separate field
 // of counter.StateHash.
 //
@@ -23,7 +23,7 @@ func memberHash(m Member) uint64 { return xxhash.Sum64(appendMember(nil, m)) }
 // hash returns the hash of the whole state in constant time.
 func (s *state) hash() uint64 {
 	var parts [128]byte
-	text := binary.BigEndian.AppendUint64(parts[:0], s.groups.Hash+s.holds.shares.Hash()+s.contributions.shares.Hash()+s.rankings.hash)
+	text := binary.BigEndian.AppendUint64(parts[:0], s.groups.Hash+s.holds.shares.Hash()+s.contributions.shares.Hash()+s.rankings.hash+s.ids.entries.Hash())
 	text = binary.BigEndian.AppendUint64(text, s.membersHash)
 	text = binary.BigEndian.AppendUint64(text, s.idempotency.entries.Hash())
 	text = binary.BigEndian.AppendUint64(text, uint64(s.idempotency.watermark))

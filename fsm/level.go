@@ -15,7 +15,7 @@ import "tally/counter"
 //	3  2026-12-25  a hold expires on all its counters in one command
 //	4  2026-12-26  contributions, rankings, decisions, escaped IDs; holds expire before counters; quoted idempotency keys
 //	5  2026-12-27  keep; tiebreaks; settled holds; mutations see no overdue shares; the idempotency table has one limit of bytes
-//	6  unreleased
+//	6  unreleased  once
 type Level uint8
 
 // HighestLevel is the newest level that this build supports.

@@ -26,6 +26,7 @@ type model struct {
 	revision uint64
 	timeMs   int64
 	groups   map[string]modelGroup
+	ids      map[[2]string]int64 // deadlines by group and ID; never removed
 }
 
 type modelGroup struct {
@@ -129,6 +130,11 @@ func (m *model) copy() map[string]modelGroup {
 
 // apply returns the outcomes, or the code of the refusal and the index of the refused operation.
 func (m *model) apply(mutation counter.Mutation) (outcomes []counter.Outcome, code counter.Code, operation int) {
+	for i, o := range mutation.Operations {
+		if o.Kind == counter.Once && m.ids[[2]string{o.Group, o.ID}] > m.timeMs {
+			return nil, counter.AlreadyApplied, i
+		}
+	}
 	for _, o := range mutation.Operations {
 		m.settle(o.Group)
 	}
@@ -150,6 +156,11 @@ func (m *model) apply(mutation counter.Mutation) (outcomes []counter.Outcome, co
 			outcome.Created = 0
 		}
 		outcomes = append(outcomes, outcome)
+	}
+	for i, o := range mutation.Operations {
+		if o.Kind == counter.Once && outcomes[i].Refused == nil {
+			m.ids[[2]string{o.Group, o.ID}] = m.timeMs + o.Expiry.Ms
+		}
 	}
 	return outcomes, "", 0
 }
@@ -435,6 +446,10 @@ func operations(revision uint64) *rapid.Generator[counter.Operation] {
 		if o.Condition.Checked {
 			o.Condition.ModRevision = rapid.SampledFrom([]uint64{0, revision, revision + 1, max(revision, 1) - 1}).Draw(t, "modRevision")
 		}
+		if o.Kind == counter.Once {
+			o.ID, o.Expiry = holdIDs.Draw(t, "ID"), counter.Expiry{Rule: counter.ExpireAfter, Ms: rapid.Int64Range(1, 50).Draw(t, "ms")}
+			return o
+		}
 		o.Existing = rapid.IntRange(0, 9).Draw(t, "must exist") == 9
 		if info.Contributes {
 			o.Contributor, o.ContributionMax = holdIDs.Draw(t, "user"), rapid.SampledFrom([]int64{0, 0, 0, 2}).Draw(t, "contributionMax")
@@ -509,7 +524,7 @@ func TestAgainstTheModel(t *testing.T) {
 		n := newNode(t, fsm.Config{})
 		level := rapid.SampledFrom([]fsm.Level{fsm.HighestLevel, fsm.HighestLevel, 4}).Draw(rt, "level")
 		n.apply(fsm.Command{Type: fsm.TypeLevel, TimeMs: 1, Level: level})
-		m := model{level: level, revision: 1, timeMs: 1, groups: map[string]modelGroup{}}
+		m := model{level: level, revision: 1, timeMs: 1, groups: map[string]modelGroup{}, ids: map[[2]string]int64{}}
 		var timed []counter.Operation // those that may have set a deadline
 		for range rapid.IntRange(1, 40).Draw(rt, "length") {
 			mutation := mutations(m.revision).Draw(rt, "mutation")
@@ -557,7 +572,7 @@ func TestAgainstTheModel(t *testing.T) {
 			compareReadings(rt, n, &m)
 		}
 	})
-	for _, code := range []counter.Code{"", counter.OutOfRange, counter.OutOfBounds, counter.TooManyCounters, counter.RevisionMismatch, counter.HoldNotFound, counter.CounterNotFound} {
+	for _, code := range []counter.Code{"", counter.OutOfRange, counter.OutOfBounds, counter.TooManyCounters, counter.RevisionMismatch, counter.HoldNotFound, counter.CounterNotFound, counter.AlreadyApplied} {
 		if applied[code] == 0 {
 			t.Errorf("no mutation ended with %q: the test does not test", code)
 		}

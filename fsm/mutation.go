@@ -28,8 +28,11 @@ type undo struct {
 // modRevision.
 //
 // mutate first removes all that has expired in the groups that the mutation names. It stays
-// removed even if the mutation is refused.
+// removed even if the mutation is refused. A mutation that repeats an ID does nothing at all.
 func (s *state) mutate(m *counter.Mutation, events *[]counter.Event) ([]counter.Outcome, *refusal) {
+	if refusal := s.repeated(m); refusal != nil {
+		return nil, refusal
+	}
 	for i := range m.Operations {
 		s.expireAll(m.Operations[i].Group, events)
 	}
@@ -70,6 +73,7 @@ func (s *state) mutate(m *counter.Mutation, events *[]counter.Event) ([]counter.
 			kept = s.keepChanges(events)
 		}
 	}
+	s.recordIDs(m, outcomes)
 	return outcomes, nil
 }
 
@@ -129,6 +133,8 @@ func (s step) apply(o *counter.Operation, outcome *counter.Outcome) (refused *re
 	}
 	var changed bool
 	switch {
+	case o.Kind == counter.Once:
+		refused = s.checkOnce(o)
 	case o.Kind.Info().EndsHold:
 		changed, refused = s.endHold(o, outcome)
 	case o.Kind.Info().Contributes:

@@ -14,7 +14,7 @@ const LogStartInterval = 1 << 40
 // This invalidates all watch positions and ETags that clients got from the source cluster.
 // Two clusters restored from the same source start at the same index.
 //
-// Log time, expiry times and the idempotency table stay as they are. The machine must have no
+// Log time, expiry times, IDs and the idempotency table stay as they are. The machine must have no
 // Publisher.
 func (m *Machine) BeginCluster(id string, member Member) (index, term uint64) {
 	m.mu.Lock()
@@ -58,6 +58,7 @@ type Contents struct {
 
 	Contributions int
 	Rankings      int
+	IDs           int // of the operation Once
 }
 
 // Contents returns a summary of the state. It visits every group and blocks changes while it runs.
@@ -68,7 +69,7 @@ func (m *Machine) Contents() Contents {
 	c := Contents{
 		ClusterID: s.clusterID, Level: s.level, Index: s.appliedIndex, TimeMs: s.timeMs,
 		Groups: s.groups.Count, Holds: s.holds.shares.Len(), Keys: s.idempotency.entries.Len(),
-		Contributions: s.contributions.shares.Len(), Rankings: len(s.rankings.list),
+		Contributions: s.contributions.shares.Len(), Rankings: len(s.rankings.list), IDs: s.ids.entries.Len(),
 	}
 	for g := range s.groups.All {
 		c.Counters += g.Size()

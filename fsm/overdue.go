@@ -48,7 +48,7 @@ func (s *state) backlog(m *counter.Mutation, timeMs int64) *counter.Error {
 	for i := 0; m.Decision != nil && i < len(m.Decision.Premises); i++ {
 		add(m.Decision.Premises[i].Group)
 	}
-	if total <= overdueMax {
+	if total <= overdueMax || s.repeated(m) != nil { // a repeated mutation undoes nothing
 		return nil
 	}
 	return &counter.Error{Code: counter.Overloaded, Detail: backlogDetail}

@@ -109,17 +109,20 @@ func (m *Machine) Lookup(mutation *counter.Mutation) (applied *Applied, found bo
 	defer m.mu.RUnlock()
 	f := m.state.fingerprint(mutation, new([]byte))
 	applied = m.state.recall(&f, mutation)
+	if applied != nil && !applied.replayed() && m.state.repeated(mutation) != nil {
+		return nil, false // AlreadyApplied comes first, and depends on the time of the entry
+	}
 	return applied, applied != nil
 }
 
-// Bytes estimates how much memory the counters, holds, contributions and rankings take.
+// Bytes estimates how much memory the counters, holds, contributions, rankings and IDs take.
 func (m *Machine) Bytes() uint64 {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	return uint64(m.state.bytes())
 }
 
-// HasAll reports whether all counters, holds and contributions that the mutation changes already
+// HasAll reports whether all counters, holds, contributions and IDs that the mutation names already
 // exist. If not, applying the mutation would use more memory.
 func (m *Machine) HasAll(mutation *counter.Mutation) bool {
 	m.mu.RLock()

@@ -24,20 +24,22 @@ import (
 //
 //	code byte            1 out_of_range, 2 too_many_counters, 3 revision_mismatch, 4 out_of_bounds,
 //	                     5 hold_not_found, 6 counter_not_found, 7 too_many_contributors,
-//	                     8 out_of_bounds of a contribution
+//	                     8 out_of_bounds of a contribution; level 6: 9 already_applied,
+//	                     10 invalid_request of a once whose time has passed
 //	operation uvarint    index of the refused operation
 //	counter uvarint      index of the refused counter in the operation
 //	found varint         out_of_range, out_of_bounds: the value that the counter or contribution had,
 //	                     or for a confirm how much was held;
 //	                     revision_mismatch: the group's modRevision;
-//	                     counter_not_found: how many counters the group had
+//	                     counter_not_found: how many counters the group had;
+//	                     of a once: the deadline of the ID
 
 // refusal is the reason why the state refused a mutation. It has no text, so that storing it
 // takes only a few bytes.
 type refusal struct {
 	code      counter.Code
 	operation int   // position in the mutation
-	counter   int   // position in the operation; not for revision_mismatch and hold_not_found
+	counter   int   // position in the operation; not for revision_mismatch, hold_not_found and a once
 	found     int64 // depends on code; see the format above
 }
 
@@ -59,6 +61,8 @@ func (r *refusal) explainOperation(o *counter.Operation) *counter.Error {
 		return counter.Errorf(r.code, "the group exists already, with modRevision %d; read it and decide anew", r.found)
 	case r.code == counter.RevisionMismatch:
 		return counter.Errorf(r.code, "the group's modRevision is %d, and %d was asked for; read the group again and decide anew", r.found, asked)
+	case o.Kind == counter.Once:
+		return r.explainOnce(o)
 	case o.Kind.Info().EndsHold:
 		return r.explainConfirm(o)
 	case o.Kind.Info().Contributes:
@@ -76,14 +80,16 @@ func (r *refusal) outOfBounds(o *counter.Operation, format string, arguments ...
 
 // refusalCodes has the codes by their numbers in a result. Never reorder or reuse them.
 var refusalCodes = [...]counter.Code{
-	1: counter.OutOfRange,
-	2: counter.TooManyCounters,
-	3: counter.RevisionMismatch,
-	4: counter.OutOfBounds,
-	5: counter.HoldNotFound,
-	6: counter.CounterNotFound,
-	7: counter.TooManyContributors,
-	8: contributionOutOfBounds,
+	1:  counter.OutOfRange,
+	2:  counter.TooManyCounters,
+	3:  counter.RevisionMismatch,
+	4:  counter.OutOfBounds,
+	5:  counter.HoldNotFound,
+	6:  counter.CounterNotFound,
+	7:  counter.TooManyContributors,
+	8:  contributionOutOfBounds,
+	9:  counter.AlreadyApplied,
+	10: counter.InvalidRequest,
 }
 
 func (r *refusal) append(dst []byte) []byte {
@@ -101,6 +107,7 @@ func appendOutcomes(dst []byte, m *counter.Mutation, outcomes []counter.Outcome)
 			dst = append(dst, flag(outcome.Changed, 1))
 		}
 		switch info := o.Kind.Info(); {
+		case o.Kind == counter.Once:
 		case info.Contributes:
 			dst = appendContributionResult(dst, outcome)
 		case info.EndsHold:
@@ -190,7 +197,7 @@ func (r *reader) refusal(m *counter.Mutation) refusal {
 		r.Failf("operation %d ends no hold, but was refused for a missing one", operation)
 		return refusal{}
 	}
-	if found.code == counter.RevisionMismatch || found.code == counter.HoldNotFound {
+	if found.code == counter.RevisionMismatch || found.code == counter.HoldNotFound || m.Operations[operation].Kind == counter.Once {
 		return found
 	}
 	if counters := len(m.Operations[operation].Counters); at >= uint64(counters) {
@@ -208,6 +215,7 @@ func (r *reader) outcomes(m *counter.Mutation) []counter.Outcome {
 		o, outcome := &m.Operations[i], &outcomes[i]
 		outcome.Group, outcome.Changed = o.Group, o.Keep != 0 && r.flags(1) != 0
 		switch info := o.Kind.Info(); {
+		case o.Kind == counter.Once:
 		case info.Contributes:
 			r.contributionResult(o, outcome)
 		case info.EndsHold:

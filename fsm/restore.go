@@ -39,6 +39,7 @@ type loader struct {
 	groups               groups.Loader
 	requestEntries       *sorted.Builder
 	holds, contributions *ledgerLoader
+	ids                  idLoader
 
 	// Expected values from the meta section, which finish verifies.
 	requestCount uint64
@@ -49,7 +50,8 @@ type loader struct {
 
 func newLoader(s *state) *loader {
 	return &loader{state: s, groups: groups.Loader{Store: s.groups}, requestEntries: sorted.NewBuilder(s.idempotency.entries.Options),
-		holds: newLedgerLoader(s, &s.holds, "hold"), contributions: newLedgerLoader(s, &s.contributions, "contribution")}
+		holds: newLedgerLoader(s, &s.holds, "hold"), contributions: newLedgerLoader(s, &s.contributions, "contribution"),
+		ids: idLoader{entries: sorted.NewBuilder(s.ids.entries.Options)}}
 }
 
 // sectionReaders returns what reads the sections that can follow the groups at a level.
@@ -57,6 +59,9 @@ func (l *loader) sectionReaders(level Level) map[sectionKind]func(*reader) {
 	readers := map[sectionKind]func(*reader){sectionRequests: l.requests, sectionHolds: l.holds.load}
 	if level >= 4 {
 		readers[sectionContributions], readers[sectionRankings] = l.contributions.load, l.rankings
+	}
+	if level >= onceLevel {
+		readers[sectionIDs] = l.ids.load
 	}
 	if level >= epochLevel {
 		readers[sectionEpochs] = l.epochs
@@ -268,6 +273,7 @@ func (l *loader) finish(content string) error {
 // complete puts what the sections after the groups had into the state.
 func (l *loader) complete() {
 	l.state.idempotency.entries = l.requestEntries.Map()
+	l.state.ids.entries = l.ids.entries.Map()
 	l.holds.finish()
 	l.contributions.finish()
 	l.state.buildRankings() // so that small ones are ready at once

@@ -35,7 +35,7 @@ const snapshotMagic = "TALLYFSM"
 //	+------+---------------+---------------+---------+
 //	                         of kind, length and content
 //
-// Sections are sorted by kind. The kinds 3 to 6 may each span several sections. The
+// Sections are sorted by kind. The kinds 3 to 6 and 8 may each span several sections. The
 // contents are encoded as in package wire:
 //
 //	 1 meta     applied index uvarint, applied term uvarint, log time varint,
@@ -57,6 +57,8 @@ const snapshotMagic = "TALLYFSM"
 //	 6 contributions, level 4: like holds
 //	 7 rankings level 4, absent if there are none; until the section ends, sorted by name:
 //	            name text, prefix text, key text
+//	 8 IDs      level 6, absent if there are none; until the section ends, sorted:
+//	            length uvarint, then an entry as described in ids.go
 //	12 epochs   level 6, absent if there are none; until the section ends, oldest first:
 //	            last revision of the epoch before uvarint, tag uint32
 //	15 end      nothing
@@ -72,13 +74,14 @@ const (
 	sectionHolds         sectionKind = 5
 	sectionContributions sectionKind = 6
 	sectionRankings      sectionKind = 7
+	sectionIDs           sectionKind = 8
 	sectionEpochs        sectionKind = 12
 	sectionEnd           sectionKind = 15
 )
 
 const (
 	sectionHeaderBytes = 9
-	// sectionBytes is the size at which a section of the kinds 3 to 6 ends.
+	// sectionBytes is the size at which a section of the kinds 3 to 6 and 8 ends.
 	sectionBytes = 256 << 10
 	// sectionBytesMax is the largest section that a reader accepts. It allows for a full section
 	// plus the largest possible result: BatchOperationsMax * GroupCountersMax values of 32 bytes.
@@ -131,6 +134,7 @@ func (s *snapshot) write(sink io.Writer) error {
 	if rankings != nil {
 		w.section(sectionRankings, rankings)
 	}
+	w.records(sectionIDs, s.view.ids)
 	if epochs := s.view.header.epochs; len(epochs) > 0 {
 		w.section(sectionEpochs, epochs.append(nil))
 	}

@@ -15,6 +15,7 @@ type state struct {
 	groups      *groups.Store
 	idempotency *idempotency
 	rankings    rankings
+	ids         ids
 
 	holds, contributions ledger
 	contributorsMax      int // counter.ContributorsMax except in tests
@@ -51,7 +52,7 @@ func (a *Applied) replayed() bool {
 }
 
 func newState(limits idempotencyLimits) *state {
-	return &state{header: header{level: 1}, groups: groups.NewStore(), idempotency: newIdempotency(limits),
+	return &state{header: header{level: 1}, groups: groups.NewStore(), idempotency: newIdempotency(limits), ids: newIDs(),
 		holds: newLedger(false), contributions: newLedger(true), contributorsMax: counter.ContributorsMax}
 }
 
@@ -108,10 +109,10 @@ func (s *state) applyCommand(c *Command, events *[]counter.Event) *Applied {
 func (s *state) mutateOnce(m *counter.Mutation, events *[]counter.Event) *Applied {
 	f := s.fingerprint(m, &s.scratch.bytes)
 	if earlier := s.recall(&f, m); earlier != nil {
-		return earlier
+		return s.unlessRepeated(m, earlier)
 	}
 	if s.idempotency.isAhead(&f, s.timeMs) {
-		return s.answer(nil, ahead(f.timeMs, s.timeMs))
+		return s.unlessRepeated(m, s.answer(nil, ahead(f.timeMs, s.timeMs)))
 	}
 	if err := s.backlog(m, s.timeMs); err != nil {
 		return &Applied{Err: err}
@@ -130,6 +131,18 @@ func (s *state) mutateOnce(m *counter.Mutation, events *[]counter.Event) *Applie
 	s.idempotency.remember(&f, s.timeMs, s.level, e)
 	s.scratch.bytes = e.result[:0]
 	return s.answerMutation(m, outcomes, refusal)
+}
+
+// unlessRepeated replaces the refusal of an idempotency key by AlreadyApplied, if that applies too.
+// The ID still tells the sender that the change was made when the key no longer can.
+func (s *state) unlessRepeated(m *counter.Mutation, answer *Applied) *Applied {
+	if answer.replayed() {
+		return answer
+	}
+	if refusal := s.repeated(m); refusal != nil {
+		return s.answerMutation(m, nil, refusal)
+	}
+	return answer
 }
 
 // recall returns the result for a request whose key is in the idempotency table or is too old. Such
@@ -207,16 +220,22 @@ func (s *state) put(name groups.Name, old, g groups.Group) {
 	s.rankings.update(name.ID, old, g)
 }
 
-// bytes estimates how much memory the counters, holds, contributions and rankings take. It differs
-// a little between nodes, and no decision of the state machine depends on it.
+// bytes estimates how much memory the counters, holds, contributions, rankings and IDs take. It
+// differs a little between nodes, and no decision of the state machine depends on it.
 func (s *state) bytes() int64 {
-	return s.groups.Bytes() + s.holds.bytes() + s.contributions.bytes() + s.rankings.bytes()
+	return s.groups.Bytes() + s.holds.bytes() + s.contributions.bytes() + s.rankings.bytes() + s.ids.entries.Bytes()
 }
 
-// hasAll reports whether m can be applied without creating a counter, a hold or a contribution.
+// hasAll reports whether m can be applied without creating a counter, a hold, a contribution or an ID.
 func (s *state) hasAll(m *counter.Mutation) bool {
+	if s.repeated(m) != nil {
+		return true // its sender must learn that, also when the memory is full
+	}
 	for i := range m.Operations {
 		o := &m.Operations[i]
+		if o.Kind == counter.Once {
+			return false
+		}
 		if len(o.Counters) == 0 || o.Expiry.Existing || o.Kind == counter.Confirm {
 			continue
 		}
@@ -245,6 +264,7 @@ type stateView struct {
 	header                         header
 	groups                         *groups.View
 	requests, holds, contributions *sorted.Map
+	ids                            *sorted.Map
 	rankings                       []counter.Ranking
 	watermark                      int64 // eviction watermark of the idempotency table
 	hash                           uint64
@@ -259,6 +279,7 @@ func (s *state) freeze(lock sync.Locker) *stateView {
 		requests:      s.idempotency.entries.Freeze(),
 		holds:         s.holds.shares.Freeze(),
 		contributions: s.contributions.shares.Freeze(),
+		ids:           s.ids.entries.Freeze(),
 		rankings:      s.rankings.declarations(),
 		watermark:     s.idempotency.watermark,
 		hash:          s.hash(),

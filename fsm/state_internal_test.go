@@ -127,10 +127,12 @@ func randomMutation(r *rand.Rand, index uint64) Command {
 		c.Mutation.IdempotencyKey = randomKey(r, c.TimeMs)
 	}
 	for range 1 + r.IntN(6) {
-		o := counter.Operation{Kind: counter.Kind(1 + r.IntN(9)), Group: fmt.Sprint("g", r.IntN(20))}
+		o := counter.Operation{Kind: counter.Kind(1 + r.IntN(10)), Group: fmt.Sprint("g", r.IntN(20))}
 		switch {
 		case o.Kind == counter.Delete && r.IntN(3) == 0:
 			o.All = true
+		case o.Kind == counter.Once:
+			o.ID, o.Expiry = fmt.Sprint(r.IntN(5)), counter.Expiry{Rule: counter.ExpireAfter, Ms: 1 + r.Int64N(200_000)}
 		case o.Kind.Info().EndsHold:
 			o.Hold = fmt.Sprint("h", r.IntN(5))
 		case o.Kind.Info().TakesKeys:
@@ -263,8 +265,8 @@ func FuzzSnapshotContent(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Add(string(view.appendMeta(nil)), string(appendMembers(nil, s.members)), string(content), string(records(view.requests)),
-		string(records(view.holds)), string(records(view.contributions)), "\x01r\x01g\x02k1")
-	f.Fuzz(func(t *testing.T, meta, members, groups, requests, holds, contributions, rankings string) {
+		string(records(view.holds)), string(records(view.contributions)), "\x01r\x01g\x02k1", string(records(view.ids)))
+	f.Fuzz(func(t *testing.T, meta, members, groups, requests, holds, contributions, rankings, ids string) {
 		l := newLoader(newState(productLimits()))
 		l.state.level = HighestLevel
 		if readSection(sectionMeta, meta, 0, l.meta) != nil || readSection(sectionMembers, members, 0, l.members) != nil {
@@ -273,7 +275,7 @@ func FuzzSnapshotContent(f *testing.F) {
 		if l.groups.Start(groups, malformed(sectionGroups, 0)); l.groups.Finish() != nil {
 			return
 		}
-		for kind, content := range map[sectionKind]string{sectionRequests: requests, sectionHolds: holds, sectionContributions: contributions, sectionRankings: rankings} {
+		for kind, content := range map[sectionKind]string{sectionRequests: requests, sectionHolds: holds, sectionContributions: contributions, sectionRankings: rankings, sectionIDs: ids} {
 			if readSection(kind, content, 0, l.sectionReaders(HighestLevel)[kind]) != nil {
 				return
 			}

@@ -50,7 +50,7 @@ func TestDocument(t *testing.T) {
 
 // pagesOnANode have examples that need a real node. Each begins with an empty one.
 var pagesOnANode = []manualPage{{path: "../docs/using/contributions.md"}, {path: "../docs/using/rankings.md"},
-	{path: "../docs/using/keep.md"}, {path: "../docs/using/settle.md"},
+	{path: "../docs/using/keep.md"}, {path: "../docs/using/settle.md"}, {path: "../docs/using/once.md"},
 	{path: "../docs/using/queries.md"}, {path: "../docs/using/live-queries.md"}}
 
 func TestDocumentOnANode(t *testing.T) {
@@ -169,7 +169,7 @@ func withHeaders(r reply) string {
 
 // withoutRandom replaces what differs from run to run.
 func withoutRandom(text string) string {
-	return regexp.MustCompile(`("requestId":"|X-Request-Id: |retry: )[!#-~]+`).ReplaceAllString(text, "${1}any")
+	return regexp.MustCompile(`("requestId":"|X-Request-Id: |retry: |remembers it until )[!#-~]+`).ReplaceAllString(text, "${1}any")
 }
 
 func errorTable() string {

@@ -28,6 +28,9 @@ func TestKindsHaveRoutes(t *testing.T) {
 		if info.Contributes {
 			bodies, operation = map[string]string{strings.Replace(info.Word, "-c", "C", 1): single}, operation+`,"user":"u"`
 		}
+		if info.Kind == counter.Once { // alone it would guard nothing
+			bodies, operation = map[string]string{}, `"id":"i","ttl":"1h"`
+		}
 		bodies["batch"] = fmt.Sprintf(`{"operations":[{"op":%q,"group":"g",%s}]}`, info.Word, operation)
 		a := newAPI(t)
 		for _, route := range slices.Sorted(maps.Keys(bodies)) {
@@ -75,7 +78,7 @@ func TestKindsAreDescribed(t *testing.T) {
 	}
 	var want []string
 	for _, info := range counter.AllKinds() {
-		if info.Kind != counter.Release && !info.Contributes { // these are reported as the change that they cause
+		if info.Kind != counter.Release && info.Kind != counter.Once && !info.Contributes { // these are reported as the change that they cause, if any
 			want = append(want, info.Word)
 		}
 	}

@@ -156,6 +156,9 @@ func (p Principal) Permit(o *counter.Operation, usage *Usage) *counter.Error {
 // renewing it with an amount of 0.
 func (p Principal) checkChange(o *counter.Operation) *counter.Error {
 	group := scope{group: o.Group}
+	if o.Kind == counter.Once {
+		return p.checkOnce(group)
+	}
 	if o.Kind.Info().Contributes {
 		err := p.checkClaims(Contribute, group)
 		if err == nil && p.Role == RoleUser && o.Contributor != p.User {
@@ -193,6 +196,20 @@ func (p Principal) checkChange(o *counter.Operation) *counter.Error {
 		}
 	}
 	return p.checkClaims(verb, group)
+}
+
+// checkOnce allows Once with any verb that changes the group. An ID can suppress the changes of other
+// callers, so it is not enough that a user may change their own contribution.
+func (p Principal) checkOnce(group scope) *counter.Error {
+	for _, verb := range [...]Verb{Decrease, Set, Delete} {
+		if p.only.allows(verb) {
+			return p.checkClaims(verb, group)
+		}
+	}
+	if p.Role != RoleUser && p.only.allows(Contribute) {
+		return p.checkClaims(Contribute, group)
+	}
+	return p.checkClaims(Increase, group)
 }
 
 // insufficient returns the error for a request that the claims or the rules do not allow.

@@ -128,6 +128,25 @@ func TestEffectOfAnOperationCounts(t *testing.T) {
 	}
 }
 
+func TestOnceNeedsAVerbThatChanges(t *testing.T) {
+	once := func(group string) *counter.Operation {
+		return &counter.Operation{Kind: counter.Once, Group: group, ID: "a", Expiry: counter.Expiry{Rule: counter.ExpireAfter, Ms: 1000}}
+	}
+	for _, role := range []string{"user", "service"} {
+		for _, verb := range identity.Verbs() {
+			p := principal(t, jwt.MapClaims{"role": role, "may": []identity.Verb{verb}, "groups": []string{"g"}})
+			allowed := verb == identity.Increase || verb == identity.Decrease || verb == identity.Set || verb == identity.Delete ||
+				verb == identity.Contribute && role == "service"
+			if err := p.CheckOperation(once("g")); (err == nil) != allowed {
+				t.Errorf("role %s with the permission %s: %v", role, verb, err)
+			}
+			if p.CheckOperation(once("other")) == nil {
+				t.Errorf("role %s with the permission %s may record an ID in another group", role, verb)
+			}
+		}
+	}
+}
+
 // TestKindsHaveVerbs: a caller with all permissions may apply every kind of operation.
 func TestKindsHaveVerbs(t *testing.T) {
 	p := principal(t, jwt.MapClaims{"may": identity.Verbs()})

@@ -181,6 +181,8 @@ func (p Principal) applyRules(o *counter.Operation, usage *Usage) *counter.Error
 	switch {
 	case o.Hold != "" || o.Kind.Info().EndsHold:
 		return insufficient("no rule can allow holds, because each caller can end the holds of others; use a contribution with a ttl")
+	case o.Kind == counter.Once:
+		return insufficient("no rule can allow once, because each caller could use up the IDs of others; use a contribution, or a token with role service")
 	case o.Kind.Info().Contributes:
 		return p.applyToContribution(o)
 	case o.All:

@@ -80,6 +80,7 @@ func TestRulesForChanges(t *testing.T) {
 		{request{expiring(clap(1), "h")}, "holds"},
 		{request{{Kind: counter.Release, Group: "live:1", Hold: "h"}}, "holds"},
 		{request{{Kind: counter.Confirm, Group: "live:1", Hold: "h"}}, "holds"},
+		{request{{Kind: counter.Once, Group: "live:1", ID: "a"}, clap(1)}, "no rule can allow once"},
 
 		{request{own(counter.Set, "a", 5), own(counter.Set, "a", 5), own(counter.Set, "b", 6)}, ""},
 		{request{own(counter.Set, "a", 6)}, "line 6"}, // the first rule decides

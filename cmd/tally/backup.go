@@ -165,6 +165,7 @@ type contents struct {
 	Holds           int       `json:"holds"`
 	Contributions   int       `json:"contributions"`
 	Rankings        int       `json:"rankings"`
+	OnceIDs         int       `json:"onceIds"`
 	IdempotencyKeys int       `json:"idempotencyKeys"`
 	Level           fsm.Level `json:"level"`
 	Bytes           int64     `json:"bytes,omitempty"` // of the file
@@ -184,7 +185,7 @@ func newContents(c fsm.Contents) contents {
 	return contents{
 		ClusterID: c.ClusterID, Time: time.UnixMilli(c.TimeMs).UTC(), Revision: c.Index,
 		Groups: c.Groups, Counters: c.Counters, Holds: c.Holds, IdempotencyKeys: c.Keys, Level: c.Level,
-		Contributions: c.Contributions, Rankings: c.Rankings,
+		Contributions: c.Contributions, Rankings: c.Rankings, OnceIDs: c.IDs,
 	}
 }
 
@@ -203,5 +204,5 @@ func (c contents) rows() [][]string {
 
 // lastRows come after all other rows of a command, so that those keep their line numbers for scripts.
 func (c contents) lastRows() [][]string {
-	return [][]string{{"contributions", strconv.Itoa(c.Contributions)}, {"rankings", strconv.Itoa(c.Rankings)}}
+	return [][]string{{"contributions", strconv.Itoa(c.Contributions)}, {"rankings", strconv.Itoa(c.Rankings)}, {"IDs of once", strconv.Itoa(c.OnceIDs)}}
 }

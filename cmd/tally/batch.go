@@ -31,7 +31,7 @@ The format is that of POST /v1/batch, {"operations": [...]}, or only the array.`
 		Args: arguments(0, 0, "< changes.json"),
 	}
 	file := c.Flags().StringP("file", "f", "-", "`file` to read, - for standard input")
-	once := idempotencyFlag(c)
+	once := repeatFlags(c)
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		operations, err := p.readBatch(c.Context(), *file)
 		if err != nil {
@@ -162,6 +162,9 @@ func batchDocument(result counter.Result, operations []counter.Operation) docume
 		}
 		for _, key := range o.Deleted {
 			d.rows = append(d.rows, []string{op, o.Group, key, ""})
+		}
+		if operations[i].Kind == counter.Once {
+			d.rows = append(d.rows, []string{op, o.Group, operations[i].ID, ""})
 		}
 		if operations[i].All {
 			d.rows = append(d.rows, []string{op, o.Group, "", strconv.Itoa(o.DeletedCount)})

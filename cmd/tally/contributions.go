@@ -49,7 +49,7 @@ const contributionColumns = "Each counter has a line: key, the user's contributi
 func (p *program) completeContribution(c *cobra.Command, form string, best *keep, call func(*client.Client, context.Context, string, string, map[string]int64, ...client.CallOption) (counter.Result, error)) {
 	c.Args = arguments(3, -1, form)
 	c.ValidArgsFunction = p.completeGroupUserAndKeys
-	limits, life, once := boundsFlags(c), expiryFlags(c, "contributions"), idempotencyFlag(c)
+	limits, life, once := boundsFlags(c), expiryFlags(c, "contributions"), repeatFlags(c)
 	others := c.Flags().StringArray("exclusive", nil, "withdraw the user's contribution to this `counter`, unless it is one of the arguments; repeatable")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		values, err := parseAssignments(args[2:], true)
@@ -83,10 +83,10 @@ fails, some may have been removed: run it again to remove the rest.`,
 		ValidArgsFunction: p.completeGroupUserAndKeys,
 	}
 	all := c.Flags().Bool("all", false, "remove all contributions of the user, in all groups")
-	once := idempotencyFlag(c)
+	once := repeatFlags(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		switch {
-		case *all && len(args) == 1 && !c.Flags().Changed("idempotency-key"):
+		case *all && len(args) == 1 && !once.given():
 			return p.withdrawAll(c.Context(), args[0])
 		case *all || len(args) < 3:
 			return usagef("name a group, a user and the counters, or use --all USER alone")

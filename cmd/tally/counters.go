@@ -102,7 +102,7 @@ func (p *program) setCommand() *cobra.Command {
 	revision := c.Flags().Uint64("if-revision", 0, "only if the group still has this modRevision `number`")
 	absent := c.Flags().Bool("if-absent", false, "only if the group has no counters")
 	life, best := expiryFlags(c, "counters"), keepFlag(c)
-	once := idempotencyFlag(c)
+	once := repeatFlags(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if err := exclusive(c, "if-revision", "if-absent"); err != nil {
 			return err
@@ -169,7 +169,7 @@ func (p *program) completeAddition(c *cobra.Command, call func(*client.Client, c
 	limits, life := boundsFlags(c), expiryFlags(c, "counters")
 	c.Flags().StringVar(&life.hold, "hold", "", "undo the change after --ttl, unless the hold with this `ID` is renewed, confirmed or released before")
 	c.Flags().Lookup("ttl").Usage += "; with --hold, when the hold is undone instead"
-	once := idempotencyFlag(c)
+	once := repeatFlags(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		deltas, err := parseAssignments(args[1:], true)
 		if err != nil {
@@ -329,10 +329,10 @@ groups may have been deleted: run it again to delete the rest. --prefix "" --all
 	}
 	all := c.Flags().Bool("all", false, "delete all counters of the group")
 	prefix := c.Flags().String("prefix", "", "delete all groups that begin with this `text`")
-	once := idempotencyFlag(c)
+	once := repeatFlags(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if c.Flags().Changed("prefix") {
-			if len(args) > 0 || c.Flags().Changed("idempotency-key") || *all != (*prefix == "") {
+			if len(args) > 0 || once.given() || *all != (*prefix == "") {
 				return usagef("use --prefix TEXT alone, or --prefix \"\" --all to delete every group")
 			}
 			return p.deleteGroups(c.Context(), *prefix)
@@ -463,28 +463,6 @@ func (t times) MarshalJSON() ([]byte, error) {
 		texts[key] = counter.TimeText(ms)
 	}
 	return json.Marshal(texts)
-}
-
-// idempotencyKey is the flag of commands that change counters.
-type idempotencyKey struct {
-	flags *pflag.FlagSet
-	key   string
-}
-
-func idempotencyFlag(c *cobra.Command) *idempotencyKey {
-	once := &idempotencyKey{flags: c.Flags()}
-	c.Flags().StringVar(&once.key, "idempotency-key", "", "`key` of an earlier attempt of this command, which is then applied only once (default: a new key)")
-	return once
-}
-
-// options returns the call option for --idempotency-key. It passes an empty key on, so that the
-// client rejects it. An empty key may come from an unset shell variable, and generating a new key
-// for each attempt could apply the change twice.
-func (k *idempotencyKey) options() []client.CallOption {
-	if !k.flags.Changed("idempotency-key") {
-		return nil
-	}
-	return []client.CallOption{client.IdempotencyKey(k.key)}
 }
 
 // lacksValue reports whether an argument is KEY and not KEY=VALUE.

@@ -23,6 +23,7 @@ const (
 	exitUnreachable = 4  // no node answers, or there is no leader; nothing was changed
 	exitOutput      = 5  // the command succeeded, but its result could not be written
 	exitOutOfBounds = 6  // --min, --max or the held amount does not allow the change; nothing was changed
+	exitRepeated    = 7  // the ID of --once is known; nothing was changed
 	exitUsage       = 64 // EX_USAGE of sysexits.h; 2 is the exit code of a panic in Go
 	exitInterrupted = 130
 )
@@ -36,6 +37,7 @@ const exitCodes = `Exit codes:
   4    no node answers, or there is no leader; nothing was changed
   5    success, but the result could not be written to standard output
   6    --min, --max or the held amount does not allow the change; nothing was changed
+  7    a change with the ID of --once was made before; nothing was changed now
   64   wrong arguments or settings
   130  interrupted by Ctrl-C
 "tally check" and "tally serve" have exit codes of their own, see their help pages.
@@ -125,6 +127,8 @@ func explainCode(err error, text string) explanation {
 		e.next = "Find out which members are missing: tally status"
 	case errors.Is(err, counter.OutOfBounds):
 		e.code = exitOutOfBounds
+	case errors.Is(err, counter.AlreadyApplied):
+		e.code = exitRepeated
 	case errors.Is(err, counter.RevisionMismatch):
 		e.next = "To read the group with its modRevision: tally get GROUP -o json"
 	case errors.Is(err, counter.RankingNotReady):

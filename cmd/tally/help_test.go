@@ -87,6 +87,9 @@ func TestEveryHelpPageHasExamplesThatParse(t *testing.T) {
 // TestKindsHaveCommands looks for a command for each kind of operation.
 func TestKindsHaveCommands(t *testing.T) {
 	for _, info := range counter.AllKinds() {
+		if info.Kind == counter.Once { // it is a flag of the other commands
+			continue
+		}
 		if !slices.ContainsFunc(commands(t), func(c *cobra.Command) bool { return c.Name() == info.Word }) {
 			t.Errorf("there is no command tally %s", info.Word)
 		}

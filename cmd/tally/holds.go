@@ -86,7 +86,7 @@ func (p *program) releaseCommand() *cobra.Command {
 // completeEndOfHold sets up the flags and action shared by confirm and release.
 func (p *program) completeEndOfHold(c *cobra.Command, kind counter.Kind) {
 	c.ValidArgsFunction = p.completeGroups
-	once := idempotencyFlag(c)
+	once := repeatFlags(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if at := slices.IndexFunc(args[2:], lacksValue); at >= 0 {
 			return usagef("%q is not KEY=USED; name the counter and the amount that was used, such as tokens=1200", args[2+at])

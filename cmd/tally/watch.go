@@ -264,7 +264,7 @@ const resetWord = "reset"
 func eventTypes() []string {
 	words := []string{resetWord}
 	for _, kind := range counter.AllKinds() {
-		if !kind.EndsHold && !kind.Contributes {
+		if !kind.EndsHold && !kind.Contributes && kind.Kind != counter.Once {
 			words = append(words, kind.Word)
 		}
 	}

@@ -126,10 +126,12 @@ func (d *Decoder) Operation() (o counter.Operation, err *counter.Error) {
 			o.All, err = d.Boolean("all")
 		case "user":
 			o.Contributor, err = d.Text("user")
+		case "id":
+			o.ID, err = d.Text("id")
 		case "tiebreak":
 			o.Tiebreak, err = d.Value("tiebreak")
 		default:
-			err = d.option(&o, name, "op", "group", "counters", "keys", "all", "user")
+			err = d.option(&o, name, "op", "group", "counters", "keys", "all", "user", "id")
 		}
 		return err
 	})
@@ -169,6 +171,7 @@ func AppendChangeFields(out []byte, o *counter.Operation) []byte {
 	out = appendIf(len(o.Keys) > 0, out, "keys", AppendStrings, o.Keys)
 	out = appendIf(o.All, out, "all", strconv.AppendBool, true)
 	out = AppendStringField(out, "user", o.Contributor)
+	out = AppendStringField(out, "id", o.ID)
 	out = appendIf(o.Tiebreak != 0, out, "tiebreak", appendNumber, o.Tiebreak)
 	out = appendIf(o.Bounds.HasMin, out, "min", appendNumber, o.Bounds.Min)
 	out = appendIf(o.Bounds.HasMax, out, "max", appendNumber, o.Bounds.Max)

@@ -17,6 +17,7 @@ var examples = []string{
 	`{"op":"contribute","group":"g","counters":{"a":1},"user":"ann","tiebreak":1000}`,
 	`{"op":"delete","group":"g","keys":["a"]}`,
 	`{"op":"delete","group":"g","all":true}`,
+	`{"op":"once","group":"g","id":"payment-17","ttl":"72h0m0s"}`,
 	`{"op":"confirm","group":"g","hold":"h"}`,
 	`{"op":"confirm","group":"g","counters":{"a":0},"hold":"h"}`,
 }

@@ -147,7 +147,7 @@ func describeState(state groups) string {
 // know.
 func partitionOf(o *history.Op) string {
 	workload, _, _ := strings.Cut(o.Parts[0].Group, "-")
-	if o.Parts[0].Kind == history.Stale || o.Parts[0].Rank != nil || slices.Contains([]string{"watch", "query", "expiring", "held", "contributed", "admitted"}, workload) {
+	if o.Parts[0].Kind == history.Stale || o.Parts[0].Rank != nil || slices.Contains([]string{"watch", "query", "expiring", "held", "delivered", "contributed", "admitted"}, workload) {
 		return ""
 	}
 	name, _, _ := strings.Cut(o.Parts[0].Group, ".")

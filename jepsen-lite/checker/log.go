@@ -249,7 +249,7 @@ func partsOf(operations []counter.Operation) []history.Part {
 	parts := make([]history.Part, len(operations))
 	for i, o := range operations {
 		parts[i] = history.Part{Kind: history.Kind(o.Kind.String()), Group: o.Group, Keys: o.Keys, All: o.All,
-			Clamp: o.Bounds.Clamp, TTL: o.Expiry.String(), IfNone: o.Expiry.IfNone, Hold: o.Hold, Keep: o.Keep.String(),
+			Clamp: o.Bounds.Clamp, TTL: o.Expiry.String(), IfNone: o.Expiry.IfNone, Hold: o.Hold, ID: o.ID, Keep: o.Keep.String(),
 			Existing: o.Existing || o.Whole && o.Expiry.Existing, Inherit: o.Inherit, Whole: o.Whole, Contributor: o.Contributor, Exclusive: o.Exclusive}
 		if o.Bounds.HasMin {
 			parts[i].Min = &o.Bounds.Min

@@ -20,6 +20,7 @@ const (
 	revisionMismatch = "revision_mismatch"
 	holdNotFound     = "hold_not_found"
 	counterNotFound  = "counter_not_found"
+	alreadyApplied   = "already_applied"
 	keyReused        = "idempotency_key_reused"
 	keyExpired       = "idempotency_key_expired"
 )
@@ -113,6 +114,7 @@ func (g group) change(p *history.Part, now stamp) (after group, outcome history.
 	}
 	d := draft{group: g.clone(), part: p, now: now, outcome: history.Outcome{Group: p.Group}}
 	switch {
+	case p.Kind == history.Once: // see ids.go
 	case p.Kind == history.Delete:
 		d.delete()
 	case p.Kind == history.Confirm || p.Kind == history.Release:

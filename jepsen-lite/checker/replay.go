@@ -20,6 +20,7 @@ type replay struct {
 	result  *Result
 
 	state    groups
+	ids      ids
 	rankings map[string]declaration // by name
 	timeMs   int64                  // log time
 	level    fsm.Level              // 0 before the first term
@@ -51,7 +52,7 @@ type watched struct{ groups, prefixes []string }
 func runReplay(l *committedLog, h *history.History, watched watched, queries []query, result *Result) *replay {
 	r := &replay{
 		log: l, history: h, result: result,
-		state: groups{}, rankings: map[string]declaration{}, remembered: map[string]*entry{},
+		state: groups{}, ids: ids{}, rankings: map[string]declaration{}, remembered: map[string]*entry{},
 		of: map[uint64][]*entry{}, events: map[string][]history.Event{}, prefixed: map[string][]history.Event{},
 	}
 	for _, name := range watched.groups {
@@ -104,7 +105,7 @@ func (r *replay) mutate(e *entry, now stamp) {
 	m := &e.command.Mutation
 	o := r.attribute(e, m)
 	runs := m.IdempotencyKey == "" || r.mayExecute(e, m)
-	if runs && e.answer.Code == counter.Overloaded && r.hasBacklog(e) {
+	if runs && e.answer.Code == counter.Overloaded && r.hasBacklog(e) && !r.ids.repeats(e.parts, r.timeMs) {
 		return // it changes nothing, and its request may run again
 	}
 	if runs && r.isRefuted(e, now) {
@@ -120,7 +121,7 @@ func (r *replay) mutate(e *entry, now stamp) {
 	if o != nil && m.Decision != nil {
 		e.outcomes, e.code = r.checkDecision(e, &o.Op, now)
 	}
-	outcomes, code, expired, events := r.state.change(e.parts, now)
+	outcomes, code, expired, events := r.change(e.parts, now)
 	if m.Decision == nil {
 		e.outcomes, e.code = outcomes, code
 	}
@@ -188,6 +189,9 @@ func (r *replay) mayExecute(e *entry, m *counter.Mutation) bool {
 			r.result.violation("entry %d was refused with %s for the key %q at log time %d", e.index, keyExpired, m.IdempotencyKey, r.timeMs)
 		}
 		return false
+	case known && timed && string(e.answer.Code) == alreadyApplied && r.table.mayHaveForgotten(id.TimeMs(), r.timeMs):
+		r.checkLateRepeat(e)
+		return false
 	case known && timed:
 		r.result.violation("the request with key %q is executed twice, by entry %d and entry %d", m.IdempotencyKey, before.index, e.index)
 	case known && !r.table.mayHaveForgotten(before.timeMs, r.timeMs):
@@ -210,7 +214,7 @@ func answerOf(outcomes []history.Outcome, code string, e *entry) journal.Line {
 			c := o.Contributions[key]
 			values = append(values, c.Counter, int64(c.Contributors), c.Value, c.ExpiresMs)
 		}
-		if e.parts[i].All || e.parts[i].Kind == history.Confirm || e.parts[i].Kind == history.Release {
+		if e.parts[i].All || e.parts[i].Kind == history.Confirm || e.parts[i].Kind == history.Release || e.parts[i].Kind == history.Once {
 			values = append(values, int64(o.DeletedCount+o.EndedHolds)) // only one can be set
 		}
 		line.Values = append(line.Values, values)
@@ -350,7 +354,7 @@ func (r *replay) isOf(e *entry, o *history.Operation) bool {
 
 // decided reports whether a code is a refusal by the state machine, which is in the log.
 func decided(code string) bool {
-	return slices.Contains([]string{outOfRange, outOfBounds, tooManyCounters, revisionMismatch, holdNotFound, counterNotFound}, code)
+	return slices.Contains([]string{outOfRange, outOfBounds, tooManyCounters, revisionMismatch, holdNotFound, counterNotFound, alreadyApplied}, code)
 }
 
 // checkFailed checks that a request that failed has changed nothing.

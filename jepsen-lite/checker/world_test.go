@@ -141,7 +141,7 @@ func (w *world) commit(id uint64, op history.Op) *fsm.Applied {
 	m := counter.Mutation{Batch: op.Kind == history.Batch, Caller: counter.Caller{User: op.User}, RequestID: strconv.FormatUint(id, 10), IdempotencyKey: op.Key}
 	for _, p := range op.Parts {
 		kind, _ := counter.ParseKind(string(p.Kind))
-		o := counter.Operation{Kind: kind, Group: p.Group, Keys: p.Keys, All: p.All, Hold: p.Hold,
+		o := counter.Operation{Kind: kind, Group: p.Group, Keys: p.Keys, All: p.All, Hold: p.Hold, ID: p.ID,
 			Existing: p.Existing, Inherit: p.Inherit, Whole: p.Whole, Contributor: p.Contributor, Exclusive: p.Exclusive}
 		if o.Bounds.Clamp = p.Clamp; p.Min != nil {
 			o.Bounds.HasMin, o.Bounds.Min = true, *p.Min
@@ -327,6 +327,10 @@ func (w *world) everyKind() {
 		}
 		if info.Contributes {
 			p.Contributor = "ann"
+		}
+		if info.Kind == counter.Once {
+			p.Counters, p.ID, p.TTL = nil, "event-1", "1h0m0s"
+			w.change(op("watch", p)) // so that the next one is refused
 		}
 		if info.EndsHold {
 			held := part(history.Increase, "watch-a", by("k2", 1))

@@ -69,6 +69,7 @@ const (
 	Delete   Kind = "delete"
 	Confirm  Kind = "confirm" // ends a hold and keeps its change
 	Release  Kind = "release" // ends a hold and undoes its change
+	Once     Kind = "once"    // refuses its batch if the group has seen the ID
 	Batch    Kind = "batch"
 
 	Contribute           Kind = "contribute" // sets a user's contribution
@@ -133,6 +134,8 @@ type Part struct {
 	// Hold is the ID of the hold that an increase or decrease begins or renews, or that the part
 	// ends.
 	Hold string `json:"hold,omitempty"`
+	// ID is what a once records, for its TTL.
+	ID string `json:"id,omitempty"`
 	// Keep is "highest" or "lowest" for a set or a contribution that replaces only a worse value.
 	Keep string `json:"keep,omitempty"`
 	// Existing refuses to create a counter.
@@ -153,7 +156,7 @@ type Part struct {
 func (p Part) Equal(q Part) bool {
 	return p.Kind == q.Kind && p.Group == q.Group && p.All == q.All && SameNumber(p.IfRevision, q.IfRevision) &&
 		SameNumber(p.Min, q.Min) && SameNumber(p.Max, q.Max) && p.Clamp == q.Clamp &&
-		p.TTL == q.TTL && p.IfNone == q.IfNone && p.Hold == q.Hold && p.Existing == q.Existing && p.Inherit == q.Inherit &&
+		p.TTL == q.TTL && p.IfNone == q.IfNone && p.Hold == q.Hold && p.ID == q.ID && p.Existing == q.Existing && p.Inherit == q.Inherit &&
 		p.Whole == q.Whole && p.Keep == q.Keep && p.Contributor == q.Contributor && slices.Equal(p.Exclusive, q.Exclusive) && SameNumber(p.Rank, q.Rank) &&
 		slices.Equal(p.Counters, q.Counters) && slices.Equal(p.Keys, q.Keys)
 }
@@ -193,6 +196,9 @@ func (p Part) String() string {
 	}
 	if p.Hold != "" {
 		text += " hold " + p.Hold
+	}
+	if p.ID != "" {
+		text += " id " + p.ID
 	}
 	if p.Keep != "" {
 		text += " keep " + p.Keep

@@ -63,6 +63,9 @@ func appendOptions(out []byte, p *history.Part) []byte {
 	if p.Hold != "" {
 		out = appendText(append(out, `,"hold":`...), p.Hold)
 	}
+	if p.ID != "" {
+		out = appendText(append(out, `,"id":`...), p.ID)
+	}
 	if p.Keep != "" {
 		out = appendText(append(out, `,"keep":`...), p.Keep)
 	}

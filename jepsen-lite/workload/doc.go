@@ -17,6 +17,7 @@
 //	contributed  contributions beside plain changes of their counters, and rankings
 //	redis        increases, transactions and reads of Redis; rate limiters with scripts and WATCH
 //	query        changes of two groups, and queries of them as requests, streams and long polls
+//	delivered    batches with once: repeated IDs, refused batches, deleted groups, evicted keys
 //
 // Every client uses one node, even while that node is cut off or dead, because such a node could
 // return old values. Only watchers, viewers, and repeated requests with an idempotency key change

@@ -48,6 +48,11 @@ func TestKindsAreSent(t *testing.T) {
 	sent := map[history.Kind]bool{}
 	for _, o := range h.Operations {
 		sent[o.Op.Kind] = true
+		for _, p := range o.Op.Parts { // only a batch can have a once
+			if p.Kind == history.Once {
+				sent[p.Kind] = true
+			}
+		}
 	}
 	for _, word := range counter.KindWords() {
 		if !sent[history.Kind(word)] {

@@ -344,7 +344,7 @@ func (q *Proposer) check(p *proposal) *counter.Error {
 	return nil
 }
 
-// checkRoom refuses mutations that add counters or holds when the state is full. For users with a
+// checkRoom refuses mutations that add counters, holds or IDs when the state is full. For users with a
 // call limit, the state is full at 90%. The rest is reserved for services.
 func (q *Proposer) checkRoom(p *proposal) *counter.Error {
 	if q.StateBytesMax == 0 || p.mutation == nil {
@@ -358,7 +358,7 @@ func (q *Proposer) checkRoom(p *proposal) *counter.Error {
 		return nil
 	}
 	q.Metrics.StateFull.Inc()
-	return counter.Errorf(counter.StateFull, "the counters and holds of the cluster take more than %.1f MiB, and the change would add some; delete counters, or raise --state-bytes-max", float64(room)/(1<<20))
+	return counter.Errorf(counter.StateFull, "the counters, holds and IDs of the cluster take more than %.1f MiB, and the change would add some; delete counters, or raise --state-bytes-max", float64(room)/(1<<20))
 }
 
 // admit checks the disk, the memory and the call limit, and writes the time into the command. It is

@@ -10,7 +10,7 @@ type cursor struct {
 	pageReader
 	chunks []chunk // those after the current one
 	pages  []page  // those of the current chunk after the current page
-	floor  int64   // pages without a heavier entry are skipped
+	floor  int64   // chunks and pages without a heavier entry are skipped
 }
 
 // cursorAt returns a cursor whose next entry is number index of a page.
@@ -41,7 +41,11 @@ func (r *cursor) next() bool {
 			if len(r.chunks) == 0 {
 				return false
 			}
-			r.pages, r.chunks = r.chunks[0].pages, r.chunks[1:]
+			if r.floor == math.MinInt64 || r.chunks[0].heaviest > r.floor {
+				r.pages = r.chunks[0].pages
+			}
+			r.chunks = r.chunks[1:]
+			continue
 		}
 		if r.floor == math.MinInt64 || r.pages[0].heaviest > r.floor {
 			r.rest = r.pages[0].data
@@ -69,7 +73,7 @@ func (m *Map) From(start []byte) iter.Seq2[[]byte, []byte] {
 }
 
 // Above is like From, but leaves out the entries whose weight is floor or less. It skips whole pages
-// of them.
+// and chunks of them.
 func (m *Map) Above(start []byte, floor int64) iter.Seq2[[]byte, []byte] {
 	return func(yield func(key, value []byte) bool) {
 		r := m.cursorFrom(start)

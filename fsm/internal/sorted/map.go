@@ -21,7 +21,7 @@ const chunkPagesMax = 128
 type Options struct {
 	// Hashed enables Map.Hash.
 	Hashed bool
-	// Weigh returns the weight of a value, for Map.Above.
+	// Weigh returns the weight of a value, for Map.Above and Map.Heaviest.
 	Weigh func(value []byte) int64
 }
 
@@ -41,13 +41,15 @@ type Map struct {
 type chunk struct {
 	pages []page
 	totals
+	heaviest   int64 // greatest weight of any entry; see Options.Weigh
 	generation uint64
 }
 
 func newChunk(pages []page, generation uint64) chunk {
-	c := chunk{pages: pages, generation: generation}
+	c := chunk{pages: pages, heaviest: math.MinInt64, generation: generation}
 	for i := range pages {
 		c.add(pages[i].totals)
+		c.heaviest = max(c.heaviest, pages[i].heaviest)
 	}
 	return c
 }
@@ -60,6 +62,15 @@ func (m *Map) Bytes() int64 { return m.bytes + m.bytes/8 }
 
 // Hash returns the sum of the xxHash64 of each key followed by its value, if the map is Hashed.
 func (m *Map) Hash() uint64 { return m.hash }
+
+// Heaviest returns the greatest weight of any entry, or math.MinInt64 if the map is empty.
+func (m *Map) Heaviest() int64 {
+	heaviest := int64(math.MinInt64)
+	for i := range m.chunks {
+		heaviest = max(heaviest, m.chunks[i].heaviest)
+	}
+	return heaviest
+}
 
 // Freeze returns a copy that must not be changed, and can be read while m changes. The first change
 // of a page afterwards copies that page.
@@ -215,13 +226,29 @@ func (m *Map) edit(c, p, from, to int, change totals, removed int64) {
 	page.add(change)
 	m.chunks[c].add(change)
 	m.add(change)
-	if m.Weigh == nil || removed != page.heaviest {
+	if m.Weigh != nil {
+		m.reweigh(&m.chunks[c], page, removed)
+	}
+}
+
+// reweigh updates the greatest weights of a page and its chunk after an edit. page.heaviest already
+// includes the value that the edit has added.
+func (m *Map) reweigh(chunk *chunk, page *page, removed int64) {
+	chunk.heaviest = max(chunk.heaviest, page.heaviest)
+	if removed != page.heaviest {
 		return
 	}
 	page.heaviest = math.MinInt64
 	for at := 0; at < len(page.data) && page.heaviest < removed; {
 		_, _, valueAt, end := header(page.data, at)
 		page.heaviest, at = max(page.heaviest, m.Weigh(page.data[valueAt:end])), end
+	}
+	if removed != chunk.heaviest || removed == page.heaviest {
+		return
+	}
+	chunk.heaviest = math.MinInt64
+	for i := 0; i < len(chunk.pages) && chunk.heaviest < removed; i++ {
+		chunk.heaviest = max(chunk.heaviest, chunk.pages[i].heaviest)
 	}
 }
 

@@ -36,8 +36,8 @@ func compare(t *testing.T, m *Map, want map[string]string, probe string) {
 				t.Fatalf("a page has %+v and weight %d, recomputed %+v and %d", p.totals, p.heaviest, again.totals, again.heaviest)
 			}
 		}
-		if len(c.pages) == 0 || newChunk(c.pages, 0).totals != c.totals {
-			t.Fatalf("a chunk of %d pages has %+v", len(c.pages), c.totals)
+		if again := newChunk(c.pages, 0); len(c.pages) == 0 || again.totals != c.totals || again.heaviest != c.heaviest {
+			t.Fatalf("a chunk of %d pages has %+v and weight %d", len(c.pages), c.totals, c.heaviest)
 		}
 		all.add(c.totals)
 	}

@@ -1,0 +1,48 @@
+package client
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"tally/counter"
+)
+
+// Once applies the change only if its group has seen no change with this ID within ttl. Otherwise
+// nothing is changed, and the error is counter.AlreadyApplied. Use it for payments and events that
+// can be delivered again after hours, when an idempotency key is long forgotten. The call can be
+// repeated after any error, also after counter.OutcomeUnknown.
+//
+// counter.AlreadyApplied does not say who made the change. If the cluster has forgotten the call's
+// idempotency key, it can have been an earlier attempt of this very call.
+//
+// In a [Client.Batch], the ID belongs to the group of the first operation, and counts as one more
+// operation. Use a batch for a delete or a withdrawal of keys, whose methods take no options. A
+// conditional Set cannot have an ID. Once needs cluster level 6.
+func Once(id string, ttl time.Duration) CallOption {
+	return func(o *callOptions) {
+		o.once = &counter.Operation{Kind: counter.Once, ID: id, Expiry: counter.Expiry{Rule: counter.ExpireAfter, Ms: ttl.Milliseconds()}}
+	}
+}
+
+// addOnce adds the operation of the option Once to m. It goes last, so that the others keep their
+// indexes in errors.
+func (o *callOptions) addOnce(m *counter.Mutation) {
+	if o.once != nil && len(m.Operations) > 0 {
+		o.once.Group = m.Operations[0].Group
+		m.Operations = append(slices.Clip(m.Operations), *o.once)
+	}
+}
+
+// hideOnce removes the operation that addOnce has added from the answer to m.
+func (o *callOptions) hideOnce(m *counter.Mutation, result counter.Result, err error) (counter.Result, error) {
+	if o.once == nil {
+		return result, err
+	}
+	added := len(m.Operations) - 1
+	if refusal, ok := errors.AsType[*counter.Error](err); ok && refusal.Operation != nil && *refusal.Operation == added {
+		refusal.Operation = nil
+	}
+	result.Outcomes = result.Outcomes[:min(added, len(result.Outcomes))]
+	return result, err
+}

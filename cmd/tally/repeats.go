@@ -1,0 +1,46 @@
+package main
+
+import (
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"tally/client"
+)
+
+// onceTTLDefault exceeds the three days for which payment providers usually deliver again.
+const onceTTLDefault = 7 * 24 * time.Hour
+
+// repeats has the flags that keep a repeated change from counting twice.
+type repeats struct {
+	flags   *pflag.FlagSet
+	key     string
+	id      string
+	onceTTL time.Duration
+}
+
+func repeatFlags(c *cobra.Command) *repeats {
+	r := &repeats{flags: c.Flags()}
+	c.Flags().StringVar(&r.key, "idempotency-key", "", "`key` of an earlier attempt of this command, which is then applied only once (default: a new key)")
+	c.Flags().StringVar(&r.id, "once", "", "change nothing, and exit with 7, if the group has seen this `ID` before")
+	c.Flags().DurationVar(&r.onceTTL, "once-ttl", onceTTLDefault, "how long the group remembers the ID of --once")
+	return r
+}
+
+// given reports whether one of the flags was used.
+func (r *repeats) given() bool { return r.flags.Changed("idempotency-key") || r.hasOnce() }
+
+func (r *repeats) hasOnce() bool { return r.flags.Changed("once") || r.flags.Changed("once-ttl") }
+
+// options returns the call options. It passes an empty key or ID on, so that the client rejects it.
+// It may come from an unset shell variable, and leaving it out could apply the change twice.
+func (r *repeats) options() (options []client.CallOption) {
+	if r.flags.Changed("idempotency-key") {
+		options = append(options, client.IdempotencyKey(r.key))
+	}
+	if r.hasOnce() {
+		options = append(options, client.Once(r.id, r.onceTTL))
+	}
+	return options
+}

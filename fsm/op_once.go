@@ -1,0 +1,55 @@
+package fsm
+
+import (
+	"strconv"
+
+	"tally/counter"
+	"tally/internal/arithmetic"
+)
+
+// Once guards its whole mutation, wherever it stands in it. The IDs are looked up before the first
+// operation, and recorded after the last one. So a refused mutation has none to roll back.
+//
+// Once stores no result for retries. Its ID is in the request.
+
+// repeated returns the refusal for a mutation with an ID that is still remembered, or nil. It does
+// not modify the state.
+func (s *state) repeated(m *counter.Mutation) *refusal {
+	for i := range m.Operations {
+		o := &m.Operations[i]
+		if o.Kind != counter.Once {
+			continue
+		}
+		if deadlineMs := s.ids.deadline(o); deadlineMs > s.timeMs {
+			return &refusal{code: counter.AlreadyApplied, operation: i, found: deadlineMs}
+		}
+	}
+	return nil
+}
+
+// checkOnce refuses a time that has passed. The ID would be forgotten at once, so each delivery
+// would be applied.
+func (s step) checkOnce(o *counter.Operation) *refusal {
+	if deadlineMs := arithmetic.ExpiryTime(&o.Expiry, s.timeMs); deadlineMs <= s.timeMs {
+		return &refusal{code: counter.InvalidRequest, found: deadlineMs}
+	}
+	return nil
+}
+
+// recordIDs records the IDs of a mutation that was applied.
+func (s *state) recordIDs(m *counter.Mutation, outcomes []counter.Outcome) {
+	for i := range m.Operations {
+		if o := &m.Operations[i]; o.Kind == counter.Once && outcomes[i].Refused == nil {
+			s.ids.record(o, arithmetic.ExpiryTime(&o.Expiry, s.timeMs))
+		}
+	}
+}
+
+// explainOnce explains why Once was refused.
+func (r *refusal) explainOnce(o *counter.Operation) *counter.Error {
+	id, until := strconv.QuoteToASCII(o.ID), counter.TimeText(r.found)
+	if r.code == counter.AlreadyApplied {
+		return counter.Errorf(r.code, "a change with the ID %s was applied before, and the group remembers it until %s; nothing was changed now; do not repeat it", id, until)
+	}
+	return counter.Errorf(r.code, "the ID %s would be remembered until %s, which has passed; nothing was changed; send a later time, or a duration", id, until).WithParam("ttl")
+}

@@ -1,0 +1,41 @@
+package checker
+
+import (
+	"slices"
+
+	"tally/jepsen-lite/history"
+)
+
+// ids has the deadline of each ID that a once has recorded. Nothing is ever removed from it: neither
+// with a group, nor in a new cluster.
+type ids map[groupAndID]int64
+
+type groupAndID struct{ group, id string }
+
+// repeats reports whether one of the parts has an ID that is still remembered.
+func (known ids) repeats(parts []history.Part, timeMs int64) bool {
+	return slices.ContainsFunc(parts, func(p history.Part) bool {
+		return p.Kind == history.Once && known[groupAndID{p.Group, p.ID}] > timeMs
+	})
+}
+
+// change is groups.change for requests that may have IDs.
+func (r *replay) change(parts []history.Part, now stamp) (outcomes []history.Outcome, code string, expired, events []history.Event) {
+	if r.ids.repeats(parts, now.timeMs) {
+		return nil, alreadyApplied, nil, nil
+	}
+	outcomes, code, expired, events = r.state.change(parts, now)
+	for _, p := range parts {
+		if p.Kind == history.Once && code == "" {
+			r.ids[groupAndID{p.Group, p.ID}] = deadlineOf(p.TTL, now.timeMs)
+		}
+	}
+	return outcomes, code, expired, events
+}
+
+// checkLateRepeat checks an entry that got already_applied in place of idempotency_key_expired.
+func (r *replay) checkLateRepeat(e *entry) {
+	if e.code = alreadyApplied; !r.ids.repeats(e.parts, r.timeMs) {
+		r.result.violation("entry %d was refused with %s, but none of its IDs is remembered at log time %d", e.index, alreadyApplied, r.timeMs)
+	}
+}
