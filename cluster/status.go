@@ -97,6 +97,13 @@ func (n *Node) RedisAddrs() (self, master string, reachable map[string]bool) {
 	return self, master, reachable
 }
 
+// Standing reports whether this node leads, and whether it has lost its leader so recently that an
+// election is probably running.
+func (n *Node) Standing() (leads, electing bool) {
+	const electionsMax = 6 // the wait for the old leader, and a few split votes
+	return n.raft.Leads(), n.raft.LeaderID() == "" && time.Since(n.raft.LastContact()) < electionsMax*n.config.ElectionTimeout
+}
+
 // comparableHashes returns each member's state hash at the newest index for which every member
 // reported a hash. It returns nil if there is no such index.
 func comparableHashes(answers map[string]message.NodeInfo) map[string]*counter.StateHash {

@@ -55,6 +55,20 @@ func TestUnsupportedCommandsAreCounted(t *testing.T) {
 	})
 }
 
+func TestHandshakesAreNotCounted(t *testing.T) {
+	registry := prometheus.NewRegistry()
+	addr, _ := start(t, newMemory(), func(c *redisapi.Config) { c.Registerer = registry })
+	const stackExchange = "HELLO 2\nCLIENT SETNAME pc\nCLIENT SETINFO lib-name SE.Redis\nCLIENT ID\nCONFIG GET replica-read-only\nSENTINEL MASTERS\n" +
+		"INFO replication\nCLUSTER NODES\nGET __Booksleeve_TieBreak\nECHO x\nSUBSCRIBE __Booksleeve_MasterChanged"
+	c := dial(t, addr)
+	c.expect(stackExchange, `... | -ERR This instance has cluster support disabled | null | "x" | ["subscribe" "__Booksleeve_MasterChanged" 1]`)
+	dial(t, addr).do("HELLO 3\nCLIENT TRACKING ON OPTIN\nCLIENT CAPA redirect\nCLUSTER SLOTS\nMODULE LIST\nCOMMAND DOCS\nSUBSCRIBE +sentinel")
+	if got := unsupportedOf(t, registry); len(got) > 0 {
+		t.Errorf("got %v", got)
+	}
+	c.expect("SUBSCRIBE chat", "-ERR Tally has no publish and subscribe...") // a program's own, on the same connection
+}
+
 func TestUnsupportedCommandsTakeFewSeriesAndLines(t *testing.T) {
 	registry := prometheus.NewRegistry()
 	var log strings.Builder

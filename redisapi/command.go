@@ -140,6 +140,8 @@ func commands() map[string]*command {
 		{name: "TIME", read: clusterTime},
 		{name: "CLIENT", arguments: 1, extra: true, run: (*pipeline).client},
 		{name: "COMMAND", extra: true, run: (*pipeline).command},
+		{name: "CLUSTER", arguments: 1, extra: true, run: (*pipeline).cluster},
+		{name: "MODULE", arguments: 1, extra: true, run: (*pipeline).module},
 		{name: "CONFIG", arguments: 1, extra: true, run: (*pipeline).config},
 		{name: "INFO", extra: true, run: (*pipeline).info},
 		{name: "SELECT", arguments: 1, run: (*pipeline).selectDatabase},

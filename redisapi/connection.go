@@ -18,10 +18,6 @@ const (
 	commandTimeout = 15 * time.Second // for the next bytes of a command
 	writeTimeout   = 10 * time.Second // for a client that does not read
 	drainTimeout   = time.Second      // replaces writeTimeout at shutdown
-	lingerTimeout  = 2 * time.Second  // for the client to close its side after the server has
-
-	// pipelineTimeout is how long a refusal or a shutdown waits for the rest of a pipeline.
-	pipelineTimeout = 10 * time.Millisecond
 )
 
 // busy is the value of connection.Rank while commands are executed.
@@ -35,6 +31,8 @@ type connection struct {
 	pipeline pipeline
 	buffer   []byte
 	filled   int // bytes of an unfinished command at the beginning of buffer
+	received int // by the last read
+	replied  time.Time
 }
 
 func (c *connection) serve() {
@@ -46,45 +44,43 @@ func (c *connection) serve() {
 		if c.pipeline.authenticated {
 			c.Rank.Store(busy)
 		}
-		if !c.execute() || !c.send() {
+		if !c.execute() {
+			c.Abort()
+			return
+		}
+		if c.pipeline.closed {
+			c.end(c.pipeline.farewell)
+			return
+		}
+		if !c.send() {
 			c.Abort()
 			return
 		}
 		if !c.pipeline.isStranger() {
 			c.markIdle()
 		}
-		if c.pipeline.closed {
-			c.linger()
-			return
-		}
 	}
-	// A shutdown can interrupt a client that is still sending. Linger only for such a client, because
-	// an idle one would delay the shutdown by lingerTimeout.
-	if c.sentMore() {
-		c.linger()
+	select {
+	case <-c.pipeline.server.closing:
+		c.endAtShutdown()
+	default:
 	}
 }
 
 func (c *connection) markIdle() { c.Rank.Store(time.Now().UnixNano()) }
 
-// linger closes the writing side of the connection, and discards what the client still sends. If a
-// connection is closed with unread bytes, the client can lose the last replies.
-func (c *connection) linger() {
-	if half, ok := c.Conn.Conn.(interface{ CloseWrite() error }); !ok || half.CloseWrite() != nil {
-		return
-	}
-	end := time.Now().Add(lingerTimeout)
-	for c.sendsBefore(end) { // discards the bytes
-	}
-}
-
-// receive waits for more bytes. It returns false if there will be none.
-func (c *connection) receive() bool {
+// makeRoom grows a full buffer, and shrinks an empty one.
+func (c *connection) makeRoom() {
 	if c.filled == len(c.buffer) {
 		c.buffer = append(c.buffer, make([]byte, len(c.buffer))...)
 	} else if c.filled == 0 && len(c.buffer) > bufferBytes {
 		c.buffer = make([]byte, bufferBytes)
 	}
+}
+
+// receive waits for more bytes. It returns false if there will be none.
+func (c *connection) receive() bool {
+	c.makeRoom()
 	// Set the deadline before checking closing. Shutdown closes the channel and then sets its own
 	// deadline, which this call must not overwrite unnoticed.
 	deadline := c.deadline()
@@ -95,7 +91,7 @@ func (c *connection) receive() bool {
 	default:
 	}
 	n, err := c.readOrWake(c.buffer[c.filled:], deadline)
-	c.filled += n
+	c.filled, c.received = c.filled+n, n
 	return n > 0 || err == nil // TLS can return the last bytes together with io.EOF
 }
 
@@ -130,7 +126,7 @@ func (c *connection) execute() bool {
 		if err != nil {
 			p.flush()
 			p.fail(err)
-			p.closed = true
+			p.closed, p.farewell = true, nil // the rest cannot be parsed
 			return true
 		}
 		if size == 0 {
@@ -158,26 +154,11 @@ func (c *connection) execute() bool {
 	}
 	p.flush()
 	c.filled = copy(c.buffer, text)
-	if p.refusedAlone && c.sentMore() {
+	if p.refusedAlone && c.readBefore(time.Now().Add(pipelineTimeout)) { // the client has not waited for its reply
 		p.halt(errAfterRefusal())
 		return c.execute()
 	}
 	return true
-}
-
-// sentMore reports whether the client has sent more without waiting for its reply. Those bytes
-// replace the contents of the buffer.
-func (c *connection) sentMore() bool { return c.sendsBefore(time.Now().Add(pipelineTimeout)) }
-
-// sendsBefore reads into the buffer, and reports whether any bytes arrived before end.
-func (c *connection) sendsBefore(end time.Time) bool {
-	for range 2 { // Shutdown can interrupt one read by overwriting its deadline
-		_ = c.SetReadDeadline(end)
-		if c.filled, _ = c.Read(c.buffer); c.filled > 0 { // receive notices a broken connection
-			return true
-		}
-	}
-	return false
 }
 
 // send writes the replies. It returns false if the write fails or times out.
@@ -187,10 +168,11 @@ func (c *connection) send() bool {
 		return true
 	}
 	// A write counts as idle time. Otherwise clients that do not read could fill the port.
-	if c.Rank.CompareAndSwap(busy, time.Now().UnixNano()) {
+	c.replied = time.Now()
+	if c.Rank.CompareAndSwap(busy, c.replied.UnixNano()) {
 		defer c.Rank.Store(busy)
 	}
-	_ = c.SetWriteDeadline(time.Now().Add(writeTimeout))
+	_ = c.SetWriteDeadline(c.replied.Add(writeTimeout))
 	select {
 	case <-c.pipeline.server.closing: // checked after the deadline is set, as in receive
 		_ = c.SetWriteDeadline(time.Now().Add(drainTimeout))

@@ -4,7 +4,7 @@
 // A connection:
 //
 //	server.go       the listener and its connections
-//	connection.go   reads commands and writes replies
+//	connection.go   reads commands and writes replies; ending.go ends a connection
 //	protocol.go     the encoding of commands and replies; inline.go has commands on one line
 //	pipeline.go     executes the commands of a connection in order, consecutive changes together
 //	batch.go        chooses between a plain change and a transaction, and submits either
@@ -19,6 +19,7 @@
 //	eval.go         those about scripts, which internal/script runs
 //	scan.go         those about whole databases; glob.go matches their patterns
 //	session.go      those about the connection; info.go has those about the node
+//	handshake.go    those with which libraries explore a server
 //	sentinel.go     those of a Sentinel; sentinelevents.go has its events
 //
 // On the leader:

@@ -242,7 +242,7 @@ func TestRefusedPipelinesWaitOnce(t *testing.T) {
 		if got := c.do(strings.TrimSuffix(strings.Repeat("INCR a\n", 20), "\n")); strings.Count(got, "-TRYAGAIN too many") != 20 {
 			t.Error(got)
 		}
-		if took := time.Since(begin); took != counter.RefusalDelay {
+		if took := time.Since(begin); took < counter.RefusalDelay || took >= 2*counter.RefusalDelay {
 			t.Errorf("it took %v", took)
 		}
 		_ = near.Close()

@@ -40,6 +40,8 @@ type pipeline struct {
 	// halted, if not nil, is the error with which all further commands are refused.
 	halted error
 	closed bool // the connection ends after the replies
+	// farewell, if not nil, is the reply to the commands that still arrive when closed is set.
+	farewell error
 }
 
 // begin prepares the pipeline for newly received commands.
@@ -50,7 +52,7 @@ func (p *pipeline) begin() {
 
 // halt refuses all commands that follow. The connection then ends, because only the client knows which
 // of them belong to the same pipeline.
-func (p *pipeline) halt(reason error) { p.halted, p.closed = reason, true }
+func (p *pipeline) halt(reason error) { p.halted, p.farewell, p.closed = reason, reason, true }
 
 // execute executes a command, or keeps it for the next flush.
 func (p *pipeline) execute(words []string) {

@@ -45,7 +45,9 @@ func TestSentinelDescribesTheCluster(t *testing.T) {
 			return fmt.Sprintf(`"ip" "%s" "port" "6381" "runid" "%[1]s:6381" "flags" %q`, n.ID, flags)
 		}
 		master := node(leader, "master") + ` "num-slaves" "2" "num-other-sentinels" "2"`
-		c.expect("SENTINEL MASTER shop\nSENTINEL masters\nROLE", `["name" "shop" `+master+`] | [["name" "mymaster" `+master+`]] | ["master" 0 []]`)
+		c.expect("SENTINEL MASTER shop\nSENTINEL masters\nROLE", `["name" "shop" `+master+`] | [["name" "mymaster" `+master+`]] | ["slave" "`+leader.ID+`" 6381 "connected" 0]`)
+		connect(t, cluster, leader).expect("ROLE", `["master" 0 []]`)
+		c.expect("INFO replication\nSENTINEL SLAVES shop", `...role:master... | [[..."master-host" "`+leader.ID+`" "master-port" "6381"...]]`)
 		c.expect("SENTINEL REPLICAS shop", "[[..."+node(self, "slave")+"...] [..."+node(other, "slave")+"...]]")
 		if got := c.do("SENTINEL SENTINELS shop"); !strings.Contains(got, node(leader, "sentinel")) || !strings.Contains(got, node(other, "sentinel")) || strings.Contains(got, self.ID) {
 			t.Errorf("the other Sentinels of %s are %s", self.ID, got)
@@ -102,10 +104,32 @@ func TestNodeThatIsCutOffSendsClientsAway(t *testing.T) {
 			cluster.Cut(n, old)
 		}
 		subscriber.check(subscriber.reply(), `["message" "+sdown" "master mymaster `+old.ID+` 6381"]`)
-		connect(t, cluster, old).expect(askMaster+"\nSENTINEL MASTERS\nSENTINEL MASTER shop", "null | [] | -TRYAGAIN ...")
+		connect(t, cluster, old).expect(askMaster+"\nSENTINEL MASTERS\nSENTINEL MASTER shop\nSENTINEL SLAVES shop\nROLE",
+			"-IDONTKNOW ... | [] | -IDONTKNOW ... | -IDONTKNOW ... | -IDONTKNOW ...")
+		// Lettuce would ask this node forever.
+		connect(t, cluster, old).expect("CLIENT SETINFO lib-name Lettuce(spring)\n"+askMaster+"\n"+askMaster+"\nSENTINEL REPLICAS shop",
+			fmt.Sprintf(`OK | [%q "6381"] | [%q "6381"] | []`, others[1].ID, others[0].ID))
 		counting.expect("INCR a", "-TRYAGAIN ...")
 		counting.check(counting.reply(), "closed")
 		awaitMaster(t, cluster, cluster.WaitLeader(others...).ID, others...)
+	})
+}
+
+func TestSentinelsAnswerAfterAnElection(t *testing.T) {
+	runCluster(t, clustertest.Options{}, func(t *testing.T, cluster *clustertest.Cluster) {
+		delay(cluster)
+		old := awaitAddresses(cluster)
+		old.Crash()
+		for _, n := range cluster.Others(old) {
+			c := connect(t, cluster, n)
+			cluster.WaitFor("another master", func() bool {
+				reply := c.do(askMaster)
+				if strings.HasPrefix(reply, "-") {
+					t.Fatalf("%s answers %s", n.ID, reply)
+				}
+				return !strings.Contains(reply, old.ID)
+			})
+		}
 	})
 }
 
@@ -128,6 +152,7 @@ func TestNodesStandInForALeaderWithoutAnAddress(t *testing.T) {
 		lead("n1")
 		awaitMaster(t, cluster, "outside", n2)
 		awaitMaster(t, cluster, "n3", n3)
+		connect(t, cluster, n3).expect("ROLE\nSENTINEL REPLICAS shop", `["master" 0 []] | []`)
 	})
 }
 

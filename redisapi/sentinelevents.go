@@ -112,6 +112,11 @@ func (s subscription) matches(channel string) bool {
 	return s.name == channel || s.pattern && matchGlob(s.name, channel)
 }
 
+// isOfSentinel reports whether s is for events that a Sentinel may publish.
+func (s subscription) isOfSentinel() bool {
+	return slices.ContainsFunc([]string{channelSwitch, channelReplica, channelDown, "-sdown", "+odown", "-odown", "+sentinel"}, s.matches)
+}
+
 // subscriber is the state of a connection that has subscribed.
 type subscriber struct {
 	subscriptions []subscription
@@ -122,7 +127,7 @@ type subscriber struct {
 // Sentinel gets an error, because it would wait forever.
 func subscribe(kind string) func(*pipeline, []string) error {
 	return func(p *pipeline, a []string) error {
-		list, useful := slices.Clone(p.subscriptions), len(p.subscriptions) > 0
+		list := slices.Clone(p.subscriptions)
 		var out []byte
 		for _, name := range a {
 			added := subscription{strings.Clone(name), kind == "psubscribe"}
@@ -132,10 +137,9 @@ func subscribe(kind string) func(*pipeline, []string) error {
 			if len(list) > subscriptionsMax || len(name) > channelBytesMax {
 				return fmt.Errorf("a connection has at most %d subscriptions of %d bytes", subscriptionsMax, channelBytesMax)
 			}
-			useful = useful || slices.ContainsFunc([]string{channelSwitch, channelReplica, channelDown}, added.matches)
 			out = appendInt(p.protocol.appendPush(out, 1, kind, name), int64(len(list)))
 		}
-		if !useful {
+		if !slices.ContainsFunc(list, subscription.isOfSentinel) && !slices.Equal(a, []string{channelOfStackExchange}) {
 			return &replyError{"ERR", "command", "Tally has no publish and subscribe, except for the events of a Sentinel, such as " + channelSwitch}
 		}
 		if len(p.subscriptions) == 0 {

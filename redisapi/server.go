@@ -60,6 +60,9 @@ type Config struct {
 	// Nodes returns the addresses that the server names as a Sentinel, as cluster.Node.RedisAddrs
 	// does. Nil means that the server is the only node.
 	Nodes func() (self, master string, reachable map[string]bool)
+	// Standing reports whether this node leads, and whether it expects an election to end soon. Nil
+	// means that it always leads.
+	Standing func() (leads, electing bool)
 	// MasterNames is the optional reply to SENTINEL MASTERS. The other questions take any name.
 	MasterNames []string
 	// Now returns the cluster's time, by which counters expire.

@@ -20,6 +20,8 @@ type session struct {
 	protocol  version
 	database  int
 	stale     bool // READONLY was sent
+	// asksOneSentinel marks a library that asks only the first Sentinel that accepts its connection.
+	asksOneSentinel bool
 
 	authenticated bool           // caller.Principal is valid
 	caller        service.Caller // its RequestID is the name from CLIENT SETNAME
@@ -85,7 +87,9 @@ func (p *pipeline) authenticate() {
 		return
 	}
 	principal, err := p.server.config.Authenticate(p.token)
-	p.closed = p.closed || p.authenticated && err != nil
+	if p.authenticated && err != nil {
+		p.closed, p.farewell = true, cmp.Or(p.farewell, err)
+	}
 	p.authenticated, p.caller.Principal, p.refusedToken = err == nil, principal, err
 }
 
@@ -131,6 +135,7 @@ func (p *pipeline) ok() error {
 
 func (p *pipeline) quit([]string) error {
 	p.halt(errors.New("the connection has ended with QUIT"))
+	p.farewell = nil
 	return p.ok()
 }
 
@@ -160,6 +165,9 @@ func (p *pipeline) client(a []string) error {
 		}
 		return cmp.Or(p.setName(a[1]), p.ok())
 	case "SETINFO":
+		if len(a) == 3 && strings.EqualFold(a[1], "LIB-NAME") {
+			p.asksOneSentinel = strings.HasPrefix(a[2], "Lettuce")
+		}
 		return p.ok()
 	default:
 		return errors.New("CLIENT " + quote(a[0]) + " is not supported; use ID, GETNAME, SETNAME or SETINFO")

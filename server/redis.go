@@ -23,6 +23,7 @@ func (n *Node) openRedis(listener net.Listener, certificate *tlsfiles.Keyring, e
 		Listener:     listener,
 		Budget:       n.clients,
 		Nodes:        n.cluster.RedisAddrs,
+		Standing:     n.cluster.Standing,
 		MasterNames:  n.config.RedisMasterNames,
 		Now:          n.cluster.Now,
 		Version:      n.config.Version,
