@@ -324,18 +324,26 @@ With --prefix, delete all groups that begin with the text. This takes several st
 groups may have been deleted: run it again to delete the rest. --prefix "" --all deletes every group.`,
 		Example: `  tally delete room gifts
   tally delete room --all
+  tally delete --prefix room: --dry-run
   tally delete --prefix room:`,
 		ValidArgsFunction: p.completeGroupAndKeys,
 	}
 	all := c.Flags().Bool("all", false, "delete all counters of the group")
 	prefix := c.Flags().String("prefix", "", "delete all groups that begin with this `text`")
+	dryRun := c.Flags().Bool("dry-run", false, "with --prefix: count the groups and counters, but delete nothing")
 	once := repeatFlags(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if c.Flags().Changed("prefix") {
 			if len(args) > 0 || once.given() || *all != (*prefix == "") {
 				return usagef("use --prefix TEXT alone, or --prefix \"\" --all to delete every group")
 			}
+			if *dryRun {
+				return p.previewDelete(c.Context(), *prefix)
+			}
 			return p.deleteGroups(c.Context(), *prefix)
+		}
+		if *dryRun {
+			return usagef("--dry-run needs --prefix; to see the counters of one group, run: tally get GROUP")
 		}
 		if len(args) == 0 || *all == (len(args) > 1) {
 			return usagef("name a group, and the counters to delete or --all")
@@ -349,25 +357,6 @@ groups may have been deleted: run it again to delete the rest. --prefix "" --all
 		}, false, 0)
 	}
 	return c
-}
-
-// deleteGroups deletes the groups with a prefix, every group if it is "".
-func (p *program) deleteGroups(ctx context.Context, prefix string) error {
-	return p.with(func(calls *client.Client) (err error) {
-		deleted := 0
-		if prefix == "" {
-			deleted, err = calls.DeleteAllGroups(ctx)
-		} else {
-			deleted, err = calls.DeleteGroups(ctx, prefix)
-		}
-		if err != nil {
-			return err
-		}
-		return p.print(document{
-			value:  map[string]int{"deletedGroups": deleted},
-			header: []string{"DELETED GROUPS"}, rows: [][]string{{strconv.Itoa(deleted)}},
-		})
-	})
 }
 
 // change makes a change of one group and prints the result. If single is set, the plain

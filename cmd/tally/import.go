@@ -58,10 +58,12 @@ contribute for contributions, and delete if counters have expires. If these have
 	c.Flags().StringVar(&source.caFile, "redis-ca-file", "", "with --from-redis: PEM `file` with the CA of the server's certificate")
 	names := c.Flags().String("names", string(bulk.Spreadsheet), "`way` to read names in CSV: spreadsheet, exact, or mysql for mysql --batch")
 	users := c.Flags().Bool("contributions", false, "require the column user, or with =false ignore it (default: use it if the file has it)")
-	dryRun := c.Flags().Bool("dry-run", false, "check the rows and the permissions, but change nothing")
+	dryRun := c.Flags().Bool("dry-run", false, "check the rows and the permissions, and count the values to overwrite, but change nothing")
+	totals := c.Flags().Bool("totals", false, "let a row with an empty user set its counter, whatever its contributions add up to")
 	c.Args = func(c *cobra.Command, args []string) error {
 		if c.Flags().Changed("from-redis") {
-			return cmp.Or(exclusive(c, "from-redis", "names"), exclusive(c, "from-redis", "contributions"), arguments(0, 0, importForm)(c, args))
+			return cmp.Or(exclusive(c, "from-redis", "names"), exclusive(c, "from-redis", "contributions"),
+				exclusive(c, "from-redis", "totals"), arguments(0, 0, importForm)(c, args))
 		}
 		for _, flag := range []string{"match", "redis-ca-file"} {
 			if c.Flags().Changed(flag) {
@@ -76,7 +78,7 @@ contribute for contributions, and delete if counters have expires. If these have
 	c.RunE = func(c *cobra.Command, args []string) error {
 		ctx, status := c.Context(), newProgress(p.Stderr)
 		defer status.clear()
-		options := bulk.Options{Names: bulk.Names(*names)}
+		options := bulk.Options{Names: bulk.Names(*names), Totals: *totals}
 		if *users {
 			options.Users = bulk.RequireUsers
 		} else if c.Flags().Changed("contributions") {
@@ -102,6 +104,9 @@ contribute for contributions, and delete if counters have expires. If these have
 			err := checkImport(ctx, table, calls, status)
 			if err == nil && !*dryRun {
 				err = table.Write(ctx, calls, status.step(rowsWord(size)+" set"))
+			}
+			if err == nil && *dryRun {
+				result.Overwritten, err = countOverwritten(ctx, table, calls, status)
 			}
 			status.clear()
 			if err != nil {
@@ -135,6 +140,16 @@ func checkImport(ctx context.Context, table *bulk.Table, calls *client.Client, s
 		status.println("note: " + note)
 	}
 	return table.Check(ctx, calls, status.step("groups checked"))
+}
+
+// countOverwritten returns nil, with a note, if the nodes are too old or the token may not read that.
+func countOverwritten(ctx context.Context, table *bulk.Table, calls *client.Client, status *progress) (*int, error) {
+	count, err := table.Overwritten(ctx, calls.Query)
+	if errors.Is(err, counter.RouteNotFound) || errors.Is(err, counter.Forbidden) {
+		status.println("note: the values to overwrite cannot be counted: " + explain(err, false).text)
+		return nil, nil
+	}
+	return &count, err
 }
 
 // rowsWord returns what messages call the rows of an import.
@@ -235,6 +250,8 @@ type importResult struct {
 	Contributions int  `json:"contributions,omitempty"`
 	Skipped       int  `json:"skipped"` // keys of Redis
 	DryRun        bool `json:"dryRun,omitempty"`
+	// Overwritten is how many existing values a dry run would replace by other ones.
+	Overwritten *int `json:"overwritten,omitzero"`
 }
 
 func (r importResult) document() document {
@@ -245,6 +262,9 @@ func (r importResult) document() document {
 	}
 	if r.Skipped > 0 {
 		d.rows = append(d.rows, []string{"skipped", strconv.Itoa(r.Skipped)})
+	}
+	if r.Overwritten != nil {
+		d.rows = append(d.rows, []string{"overwritten", strconv.Itoa(*r.Overwritten)})
 	}
 	if r.DryRun {
 		d.header[0] = "CHECKED"

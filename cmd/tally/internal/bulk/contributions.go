@@ -35,9 +35,32 @@ func (t *Table) dropRepeated(rows []Row) []Row {
 			t.problems.addf(&row, "%s has another expiry in %s; keep one of them", row.what(), first.place())
 		case row.User != "":
 			t.remark("rows that repeat the contribution of a user", "each counts once, so add them up first if they are gifts or scores", row.User, row.Line)
+		case t.options.Users != IgnoreUsers && areSeparateEvents(first, &row):
+			t.problems.addf(&row, "%s is also set in %s, by a row that differs only in an ignored column, so only one would count; "+
+				`name the column with the users "user", add the rows up, or pass --contributions=false if they only repeat the total`, row.what(), first.place())
+		case row.Value == 1:
+			t.remark("rows that repeat a counter with the value 1", "it is set once, so add them up first if each should count", row.Group, row.Line)
 		}
 	}
 	return kept
+}
+
+// areSeparateEvents reports whether two rows that set a counter to the same value seem to be two likes
+// or gifts. Other such rows repeat a total, as a join does.
+func areSeparateEvents(a, b *Row) bool {
+	return a.Value != 0 && a.ignored.users != b.ignored.users || (a.Value == 1 || a.Value == -1) && a.ignored.others != b.ignored.others
+}
+
+// hasFormOfExport reports whether each counter begins with its total and an expires, as in an export.
+// The totals of an export are right even if plain decreases have made them smaller than their
+// contributions.
+func hasFormOfExport(all []Row) bool {
+	for rows := range runs(all, sameCounter) {
+		if rows[0].User != "" || rows[0].Expiry.Rule == counter.KeepExpiry {
+			return false
+		}
+	}
+	return true
 }
 
 // totalOf returns the row that sets the counter itself, among the rows of one counter, or nil.
@@ -49,7 +72,7 @@ func totalOf(rows []Row) *Row {
 }
 
 // checkContributions finds the mistakes that show only in all rows of one counter together.
-func (t *Table) checkContributions(rows []Row) {
+func (t *Table) checkContributions(rows []Row, exported bool) {
 	total, sum, count := totalOf(rows), int64(0), 0
 	for i := range rows {
 		row := &rows[i]
@@ -68,14 +91,18 @@ func (t *Table) checkContributions(rows []Row) {
 			return
 		}
 	}
+	if total == nil || len(rows) == 1 || total.Value == sum || t.options.Totals {
+		return
+	}
+	// A total can include more than the contributions, such as likes without names, but hardly less.
+	includesSum := sum == 0 || sum > 0 == (total.Value > sum)
 	switch {
-	case total == nil, len(rows) == 1, total.Value == sum:
-	case total == &rows[0]:
+	case total == &rows[0] && (includesSum || exported):
 		t.remark("counters that a row without a user sets to another value than the sum of their contributions",
 			"if that is a mistake, remove the row", total.Group, total.Line)
 	default: // probably the NULL of a deleted account, which must not set the counter to 1
 		t.problems.addf(total, "the user is empty, so the row would set %s to %d, but its contributions add up to %d; "+
-			"name the user or remove the row, or move it above them if it is the total", total.what(), total.Value, sum)
+			"name the user or remove the row, or pass --totals if it is the total", total.what(), total.Value, sum)
 	}
 }
 

@@ -46,6 +46,35 @@ func TestWrongContributions(t *testing.T) {
 	}
 }
 
+func TestRowsAreNotDroppedUnasked(t *testing.T) {
+	const dropped, contradicts = "differs only in an ignored column", "pass --totals"
+	const nullFirst = "g,k,,1\ng,k,ann,1\ng,k,bob,1"
+	for _, test := range []struct {
+		text    string
+		options Options
+		want    string // in the error; "" if the file is accepted
+	}{
+		{"group,key,user_id,value\ng,k,ann,1\ng,k,bob,1", Options{}, dropped},
+		{"group,key,user_id,value\ng,k,ann,50\ng,k,bob,50", Options{}, dropped},
+		{"group,key,value,at\ng,k,1,noon\ng,k,1,midnight", Options{}, dropped},
+		{`{"group":"g","key":"k","value":1,"userId":1}` + "\n" + `{"group":"g","key":"k","value":1,"userId":2}`, Options{}, dropped},
+		{"group,key,user_id,value\ng,k,ann,7\ng,k,bob,7", Options{Users: IgnoreUsers}, ""},
+		{"group,key,user_id,value\ng,k,ann,1\ng,k,ann,1\nh,k,bob,1", Options{}, ""},
+		{"group,key,value,comment\ng,k,7,first\ng,k,7,second", Options{}, ""},
+
+		{"group,key,user,value\n" + nullFirst, Options{}, contradicts},
+		{"group,key,user,value\ng,k,,-1\ng,k,ann,-1\ng,k,bob,-1", Options{}, contradicts},
+		{usersHeader + nullFirst + "\nh,k,ann,1", Options{}, contradicts},
+		{usersHeader + nullFirst, Options{}, ""}, // an export of a counter that was decreased
+		{"group,key,user,value\n" + nullFirst, Options{Totals: true}, ""},
+		{"group,key,user,value\ng,k,,9\ng,k,ann,1", Options{}, ""},
+	} {
+		if _, err := Parse([]byte(test.text), now, test.options); (err == nil) != (test.want == "") || !strings.Contains(fmt.Sprint(err), test.want) {
+			t.Errorf("%q with %+v: got %v", test.text, test.options, err)
+		}
+	}
+}
+
 func TestMeaningOfTheColumnUser(t *testing.T) {
 	for _, test := range []struct {
 		text      string

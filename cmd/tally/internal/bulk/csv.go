@@ -22,6 +22,8 @@ type header struct {
 	at        [columnCount]int // the index of each column, -1 if it is missing
 	names     []string         // up to the last column that has a name
 	width     int              // the number of cells, with the empty ones at the end
+	// ignored has the indexes of the other columns, and whether each seems to name a user.
+	ignored map[int]bool
 }
 
 func (t *Table) parseCSV(text string) error {
@@ -62,6 +64,11 @@ func (h *header) fill(r *record, cells []string) {
 	for column, at := range h.at {
 		if r.has[column] = at >= 0; at >= 0 && at < len(cells) {
 			r.cells[column] = cells[at]
+		}
+	}
+	for at, namesUser := range h.ignored {
+		if at < len(cells) {
+			r.ignored.add(namesUser, cells[at])
 		}
 	}
 }
@@ -148,6 +155,7 @@ func (t *Table) checkHeader(h *header) error {
 	if h.separator != '\t' && t.options.Names == MySQL {
 		return errors.New("names have no tabs between them, unlike those of mysql --batch; use --names exact")
 	}
+	h.ignored = map[int]bool{}
 	for at, name := range h.names {
 		switch column := t.options.columnOf(name); {
 		case column >= 0 && h.at[column] != at:
@@ -158,6 +166,7 @@ func (t *Table) checkHeader(h *header) error {
 				return err
 			}
 			t.noteIgnored("column", name)
+			h.ignored[at] = likeUser.MatchString(name)
 		}
 	}
 	return nil

@@ -71,8 +71,11 @@ func (in *jsonReader) read(line string, r *record) error {
 			err = in.readField(column, r)
 			continue
 		}
-		misnamed = errors.Join(misnamed, in.ignore(name.String()))
-		err = in.decoder.SkipValue()
+		field := name.String()
+		misnamed = errors.Join(misnamed, in.ignore(field))
+		var value jsontext.Value
+		value, err = in.decoder.ReadValue()
+		r.ignored.add(likeUser.MatchString(field), string(value))
 	}
 	if err != nil {
 		return err

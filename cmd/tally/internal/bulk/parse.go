@@ -11,6 +11,8 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/cespare/xxhash/v2"
+
 	"tally/counter"
 	"tally/internal/hint"
 	"tally/internal/textfile"
@@ -45,6 +47,8 @@ const (
 type Options struct {
 	Names Names
 	Users Users
+	// Totals means that a row without a user is the total, whatever the contributions add up to.
+	Totals bool
 }
 
 // columnOf returns the column with this name, or -1.
@@ -60,6 +64,25 @@ type record struct {
 	line  int
 	cells [columnCount]string
 	has   [columnCount]bool // the file has the column, or the line has the field
+
+	ignored ignoredCells
+}
+
+// ignoredCells has checksums of the cells that an import ignores. They show whether two rows that set
+// the same value are about different things, such as the likes of two users.
+type ignoredCells struct {
+	users  uint32 // of the columns whose names suggest a user
+	others uint32
+}
+
+func (c *ignoredCells) add(namesUser bool, cell string) {
+	sum := &c.others
+	if namesUser {
+		sum = &c.users
+	}
+	if cell != "" { // the order of JSON fields does not matter
+		*sum += uint32(xxhash.Sum64String(cell))
+	}
 }
 
 var jsonArray = regexp.MustCompile(`^\[\s*[{\]]`)
@@ -102,7 +125,7 @@ func Parse(data []byte, now time.Time, options Options) (*Table, error) {
 
 // add adds the row of a record, or its problem.
 func (t *Table) add(r *record) {
-	row := Row{Group: r.cells[groupColumn], Key: r.cells[keyColumn], User: r.cells[userColumn], Line: r.line}
+	row := Row{Group: r.cells[groupColumn], Key: r.cells[keyColumn], User: r.cells[userColumn], Line: r.line, ignored: r.ignored}
 	refusal := counter.CheckGroup(row.Group)
 	if refusal == nil {
 		refusal = counter.CheckKey(row.Key)
@@ -130,7 +153,7 @@ func (t *Table) add(r *record) {
 	t.rows = append(t.rows, row)
 }
 
-var likeUser = regexp.MustCompile(`(?i)^\s*(user.|contributor|player|member|account|voter|uid$)`)
+var likeUser = regexp.MustCompile(`(?i)^\s*(user.|contributor|player|member|account|voter|liker|donor|sender|uid$)`)
 
 // noteIgnored tells the user of an unknown column or field.
 func (t *Table) noteIgnored(what, name string) {

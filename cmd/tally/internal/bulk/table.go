@@ -23,6 +23,8 @@ type Row struct {
 	Value      int64
 	Expiry     counter.Expiry
 	Line       int // in the file, from 1; 0 if there is no file
+
+	ignored ignoredCells // zero after Table.finish
 }
 
 // place returns where the row comes from, for messages.
@@ -134,10 +136,14 @@ func (t *Table) finish(nowMs int64) {
 		}
 		return cmp.Or(strings.Compare(a.Key, b.Key), a.Line-b.Line)
 	})
+	exported := hasFormOfExport(t.rows)
 	kept, expiredCounters, expiredContributions := t.rows[:0], 0, 0
 	for rows := range runs(t.rows, sameCounter) {
 		rows = t.dropRepeated(rows)
-		t.checkContributions(rows)
+		t.checkContributions(rows, exported)
+		for i := range rows {
+			rows[i].ignored = ignoredCells{}
+		}
 		rows, counters, contributions := dropExpired(rows, nowMs)
 		kept, expiredCounters, expiredContributions = append(kept, rows...), expiredCounters+counters, expiredContributions+contributions
 	}

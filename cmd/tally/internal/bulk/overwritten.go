@@ -1,0 +1,81 @@
+package bulk
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"tally/client"
+	"tally/counter"
+)
+
+// Overwritten returns how many counters and contributions have another value in the cluster than
+// their rows. Those that do not exist there do not count. It changes nothing.
+func (t *Table) Overwritten(ctx context.Context, query func(context.Context, ...client.Part) (client.QueryResult, error)) (count int, _ error) {
+	var contributions []*Row // to counters that exist
+	err := readEach(ctx, query, t.groups, func(rows []Row) client.Part {
+		part := client.Part{Group: rows[0].Group}
+		for rows := range runs(rows, sameCounter) {
+			part.Keys = append(part.Keys, rows[0].Key)
+		}
+		return part
+	}, func(rows []Row, found *counter.Reading) {
+		for i := range rows {
+			at := slices.IndexFunc(found.Counters, func(c counter.Counter) bool { return c.Key == rows[i].Key })
+			if at >= 0 && rows[i].User != "" {
+				contributions = append(contributions, &rows[i])
+			} else if at >= 0 && found.Counters[at].Value != rows[i].Value {
+				count++
+			}
+		}
+	})
+	if err != nil {
+		return 0, err
+	}
+	err = readEach(ctx, query, contributions, func(row *Row) client.Part {
+		return client.Part{Group: row.Group, Keys: []string{row.Key}, User: row.User}
+	}, func(row *Row, found *counter.Reading) {
+		if given := found.Contributions; len(given) > 0 && given[0].Value != 0 && given[0].Value != row.Value {
+			count++
+		}
+	})
+	return count, err
+}
+
+// readEach reads the part of each item, many in one query. Calls of take do not overlap.
+func readEach[T any](ctx context.Context, query func(context.Context, ...client.Part) (client.QueryResult, error),
+	items []T, partOf func(T) client.Part, take func(T, *counter.Reading)) error {
+	var mu sync.Mutex
+	reads, running := errgroup.WithContext(ctx)
+	reads.SetLimit(batchesInFlight)
+	for chunk := range slices.Chunk(items, partsMax) {
+		if running.Err() != nil {
+			break
+		}
+		reads.Go(func() error {
+			parts := make([]client.Part, len(chunk))
+			for i, item := range chunk {
+				parts[i] = partOf(item)
+			}
+			reply, err := query(running, parts...)
+			if err != nil {
+				return err
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			for i, result := range reply.Results {
+				if result.Reading == nil {
+					return result.Err
+				}
+				take(chunk[i], result.Reading)
+			}
+			return nil
+		})
+	}
+	if err := reads.Wait(); err != nil {
+		return err
+	}
+	return ctx.Err()
+}
