@@ -16,9 +16,7 @@ func judge(r *record, s settings, folder string) (checker.Verdict, error) {
 	verdict := checker.Verdict{Outcome: checker.Unknown}
 	if !r.Interrupted {
 		var err error
-		// With fewer than three nodes, a full disk can erase the only copy of the history.
-		config := checker.Config{Floors: floors(s), GapsAllowed: s.Nodes < 3 && slices.Contains(s.Nemeses, "disk-full")}
-		if verdict, err = checker.Check(folder, config); err != nil {
+		if verdict, err = check(s, folder); err != nil {
 			r.Troubles = append(r.Troubles, "the run cannot be checked: "+err.Error())
 		}
 	}
@@ -38,6 +36,14 @@ func judge(r *record, s settings, folder string) (checker.Verdict, error) {
 		verdict.Add(result)
 	}
 	return verdict, writeJSON(filepath.Join(folder, "verdict.json"), verdict)
+}
+
+func check(s settings, folder string) (checker.Verdict, error) {
+	if len(s.Shipped) > 0 {
+		return checker.CheckShipped(folder, checker.Floors{Faults: min(1, len(s.Nemeses))})
+	}
+	// With fewer than three nodes, a full disk can erase the only copy of the history.
+	return checker.Check(folder, checker.Config{Floors: floors(s), GapsAllowed: s.Nodes < 3 && slices.Contains(s.Nemeses, "disk-full")})
 }
 
 // conclude prints the verdict and returns the exit code.

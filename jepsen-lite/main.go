@@ -21,6 +21,7 @@ import (
 	"syscall"
 	"time"
 
+	"tally/jepsen-lite/internal/shipped"
 	"tally/jepsen-lite/proc"
 )
 
@@ -105,6 +106,11 @@ func prepare(s settings) (folder string, err error) {
 	}
 	if err := os.Mkdir(folder, 0o755); err != nil { // must not be the folder of another run
 		return "", err
+	}
+	if len(s.Shipped) > 0 {
+		if err := shipped.CopySource(folder, s.Patched); err != nil {
+			return "", err
+		}
 	}
 	return folder, putBinary(s, folder)
 }

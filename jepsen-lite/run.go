@@ -122,7 +122,15 @@ func play(ctx context.Context, s settings, r *record, folder string, kinds []nem
 	defer func() { err = errors.Join(err, recorder.Abandon()) }()
 	recorder.Begin(history.Run{Seed: s.Seed, Command: r.Command, Nodes: nodeIDs(cluster), Version: r.Version, Started: r.Started.Format(time.RFC3339)})
 	stopObserving := observeLeaders(cluster, clock)
-	err = exercise(ctx, s, r, cluster, recorder, clock, kinds)
+	faults := nemesis.Config{
+		Cluster: cluster, Kinds: kinds, Recorder: recorder, Clock: clock,
+		Seed: s.Seed, Interval: s.Interval, Together: s.Together, Report: printFault,
+	}
+	if len(s.Shipped) > 0 {
+		err = exerciseShipped(ctx, s, r, folder, faults)
+	} else {
+		err = exercise(ctx, s, r, faults)
+	}
 	r.Leaders = stopObserving()
 	r.Violations = append(r.Violations, forbidden(cluster)...)
 	if err != nil {
@@ -135,7 +143,8 @@ func play(ctx context.Context, s settings, r *record, folder string, kinds []nem
 }
 
 // exercise runs clients and faults, heals everything, and does the final reads.
-func exercise(ctx context.Context, s settings, r *record, cluster *proc.Cluster, recorder *history.Recorder, clock history.Clock, kinds []nemesis.Kind) error {
+func exercise(ctx context.Context, s settings, r *record, faults nemesis.Config) error {
+	cluster, recorder, clock := faults.Cluster, faults.Recorder, faults.Clock
 	workload.SilenceRedis()
 	suite, err := workload.New(workload.Config{
 		Nodes: func() []workload.Node { return endpoints(cluster) }, Recorder: recorder,
@@ -156,7 +165,8 @@ func exercise(ctx context.Context, s settings, r *record, cluster *proc.Cluster,
 	})
 	defer timer.Stop()
 
-	faultErr := makeFaults(ctx, s, r, cluster, suite, recorder, clock, kinds)
+	faults.Probe, faults.AwaitHistory = suite.Probe, suite.AwaitHistory
+	faultErr := makeFaults(ctx, s, r, faults)
 	stopClients()
 	if err := errors.Join(faultErr, <-clients, context.Cause(ctx)); err != nil {
 		return err
@@ -170,21 +180,17 @@ func exercise(ctx context.Context, s settings, r *record, cluster *proc.Cluster,
 }
 
 // makeFaults injects faults until the time is over.
-func makeFaults(ctx context.Context, s settings, r *record, cluster *proc.Cluster, suite *workload.Suite, recorder *history.Recorder, clock history.Clock, kinds []nemesis.Kind) (err error) {
+func makeFaults(ctx context.Context, s settings, r *record, faults nemesis.Config) (err error) {
 	proc.Sleep(ctx, quietTime)
-	if len(kinds) == 0 {
+	if len(faults.Kinds) == 0 {
 		proc.Sleep(ctx, s.Time)
 		return nil
 	}
-	r.Faults, err = nemesis.Run(ctx, nemesis.Config{
-		Cluster: cluster, Kinds: kinds, Recorder: recorder, Clock: clock,
-		Seed: s.Seed, Interval: s.Interval, Together: s.Together, Report: printFault,
-		Probe: suite.Probe, AwaitHistory: suite.AwaitHistory,
-	}, quietTime+s.Time)
+	r.Faults, err = nemesis.Run(ctx, faults, quietTime+s.Time)
 	if errors.Is(err, nemesis.ErrNotRecovered) {
 		r.Violations = append(r.Violations, err.Error())
 	}
-	r.NeverProved = neverProved(kinds, r.Faults)
+	r.NeverProved = neverProved(faults.Kinds, r.Faults)
 	for _, f := range r.Faults {
 		said := fmt.Sprintf("%s at %.1fs: %s", f.Kind, f.Begin.Seconds(), f.Trouble)
 		switch {

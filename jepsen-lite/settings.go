@@ -15,6 +15,7 @@ import (
 
 	"tally/jepsen-lite/checker"
 	"tally/jepsen-lite/history"
+	"tally/jepsen-lite/internal/shipped"
 	"tally/jepsen-lite/nemesis"
 	"tally/jepsen-lite/proc"
 	"tally/jepsen-lite/workload"
@@ -29,6 +30,9 @@ type settings struct {
 	Nodes     int
 	Nemeses   []string
 	Workloads []string
+	Shipped   []string
+	Via       []string
+	Patched   string
 	Rate      float64
 	Clients   int
 	Interval  time.Duration
@@ -56,6 +60,9 @@ func parseSettings(args []string) (s settings, err error) {
 	f.IntVar(&s.Nodes, "nodes", 3, "number of nodes, 1 to 9")
 	nemeses := f.String("nemesis", "all", "comma-separated kinds of faults, all, or none")
 	workloads := f.String("workload", "all", "comma-separated workloads, or all")
+	libraries := f.String("shipped", "none", "run applications with these clients instead of the workloads: go, js, or all")
+	routes := f.String("via", shipped.Direct, "comma-separated routes of the --shipped clients: direct, nginx, haproxy, or all")
+	f.StringVar(&s.Patched, "patched", "", "`folder` with files that replace those of the JavaScript client and the proxies")
 	f.Float64Var(&s.Rate, "rate", 200, "requests per second of all clients together; 0 means no limit")
 	f.IntVar(&s.Clients, "clients", 1, "number of clients per workload and node")
 	f.DurationVar(&s.Interval, "interval", 500*time.Millisecond, "pause after a fault is healed")
@@ -86,17 +93,29 @@ func parseSettings(args []string) (s settings, err error) {
 	if s.Workloads, err = choose(*workloads, workload.Names()); err != nil {
 		return s, fmt.Errorf("--workload: %w", err)
 	}
-	if s.Nemeses, err = choose(*nemeses, kindNames(s.Peers)); err != nil {
+	if s.Shipped, err = choose(*libraries, []string{shipped.Go, shipped.JavaScript}); err != nil {
+		return s, fmt.Errorf("--shipped: %w", err)
+	}
+	if s.Via, err = choose(*routes, []string{shipped.Direct, shipped.Nginx, shipped.HAProxy}); err != nil {
+		return s, fmt.Errorf("--via: %w", err)
+	}
+	if proxied := !slices.Equal(s.Via, []string{shipped.Direct}); proxied && (len(s.Shipped) == 0 || s.Nodes != 3) {
+		return s, errors.New("--via needs --shipped, and the three nodes that the settings of the proxies have")
+	}
+	if s.Nemeses, err = choose(*nemeses, s.kindNames()); err != nil {
 		return s, fmt.Errorf("--nemesis: %w", err)
 	}
 	return s, nil
 }
 
-// kindNames returns the faults that are possible with or without --peers.
-func kindNames(peers bool) []string {
+// kindNames returns the faults that fit --peers and --shipped.
+func (s settings) kindNames() []string {
 	var names []string
 	for _, k := range nemesis.Kinds() {
-		if k.Mode == nemesis.AnyMode || (k.Mode == nemesis.WithPeers) == peers {
+		if k.Shipped && len(s.Shipped) == 0 {
+			continue
+		}
+		if k.Mode == nemesis.AnyMode || (k.Mode == nemesis.WithPeers) == s.Peers {
 			names = append(names, k.Name)
 		}
 	}
@@ -134,6 +153,9 @@ func (s settings) kinds() []nemesis.Kind {
 func listKinds() {
 	fmt.Println("faults:")
 	for _, k := range nemesis.Kinds() {
+		if k.Shipped {
+			k.Does = "with --shipped: " + k.Does
+		}
 		fmt.Printf("  %-25s %s\n", k.Name, k.Does)
 	}
 	fmt.Println("workloads:", strings.Join(workload.Names(), " "))

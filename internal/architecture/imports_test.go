@@ -87,6 +87,7 @@ func rules() []rule {
 		{"internal/testkit/memdisk", "storage raft"},
 		{"internal/testkit/clustertest", parts + " server internal/certs internal/testkit/pipenet internal/testkit/memdisk raft modules"},
 		{"jepsen-lite/sim", parts + " server internal/testkit/clustertest internal/testkit/memdisk internal/testkit/pipenet jepsen-lite raft modules"},
+		{"jepsen-lite/internal/shipped", "counter client internal/launch internal/readyz jepsen-lite"},
 		{"jepsen-lite", "counter fsm internal/certs internal/launch internal/load raft modules"},
 		{"examples", "counter client"},
 		{"bench", "counter client identity internal/certs internal/launch internal/load modules"},

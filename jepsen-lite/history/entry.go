@@ -24,6 +24,7 @@ const (
 	TypeFault   Type = "fault"
 	TypeHash    Type = "hash"
 	TypeRemoval Type = "removal"
+	TypeReport  Type = "report"
 	TypeEnd     Type = "end"
 )
 
@@ -44,6 +45,7 @@ type Entry struct {
 	Fault   *Fault    `json:"fault,omitempty"`
 	Hash    *NodeHash `json:"hash,omitempty"`
 	Removal *Removal  `json:"removal,omitempty"`
+	Report  *Report   `json:"report,omitempty"`
 	Run     *Run      `json:"run,omitempty"`
 }
 

@@ -26,6 +26,7 @@ type History struct {
 	Faults     []Timed[Fault]
 	Hashes     []Timed[NodeHash]
 	Removals   []Timed[Removal]
+	Reports    []Timed[Report]
 	// Ended means that the last line exists, so the run was not interrupted.
 	Ended bool
 	// Duration is the time of the last line.
@@ -130,6 +131,8 @@ func (d *decoder) add(e Entry) error {
 		h.Hashes = append(h.Hashes, Timed[NodeHash]{e.Time, *e.Hash})
 	case e.Type == TypeRemoval && e.Removal != nil:
 		h.Removals = append(h.Removals, Timed[Removal]{e.Time, *e.Removal})
+	case e.Type == TypeReport && e.Report != nil:
+		h.Reports = append(h.Reports, Timed[Report]{e.Time, *e.Report})
 	case e.Type == TypeEnd:
 		h.Ended = true
 	default:

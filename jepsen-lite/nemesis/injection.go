@@ -32,6 +32,8 @@ type Injection struct {
 	// Context ends when the run must stop. The fault must then return.
 	Context context.Context
 
+	awaitClients func(ctx context.Context, when string, limit time.Duration) error
+
 	alone   bool // no other fault is injected at the same time
 	begin   func(targets []string, detail string)
 	removal func(history.Removal) // records the outcome of a member removal

@@ -23,6 +23,8 @@ type Kind struct {
 	MachinesMin int
 	// Mode says whether the fault needs nodes with --peers, or without.
 	Mode Mode
+	// Shipped means that the fault needs a run with the Go client or the JavaScript client.
+	Shipped bool
 	// Erases means that a minority of the nodes can lose its history.
 	Erases bool
 	// Inject injects the fault and waits for proof of its effect. The caller then heals the fault.
@@ -54,7 +56,7 @@ const (
 
 // Kinds returns all kinds of faults in the order of the documentation.
 func Kinds() []Kind {
-	return slices.Concat(processKinds(), networkKinds(), diskKinds(), clockKinds(), memberKinds(), newClusterKinds(), peerKinds())
+	return slices.Concat(processKinds(), networkKinds(), diskKinds(), clockKinds(), memberKinds(), newClusterKinds(), peerKinds(), shippedKinds())
 }
 
 // Possible splits kinds into the faults that can run with the given machines and capabilities, and

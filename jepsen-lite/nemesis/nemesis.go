@@ -32,6 +32,9 @@ type Config struct {
 	// AwaitHistory waits until every node has the whole history. It is called before a fault that
 	// erases a node's history, so that the other nodes still have all of it.
 	AwaitHistory func(context.Context) error
+	// AwaitClients waits until the clients are current, for at most limit. The argument when names the
+	// situation. Only the kinds with Shipped call it.
+	AwaitClients func(ctx context.Context, when string, limit time.Duration) error
 	// Report is called at the end of each fault, to print it. It may be nil.
 	Report func(Fault)
 }
@@ -142,7 +145,7 @@ func (n *nemesis) makeTurn(ctx context.Context, turn turn) {
 // makeOne injects one fault and heals it.
 func (n *nemesis) makeOne(ctx context.Context, kind Kind, with string, random *rand.Rand) Fault {
 	fault := Fault{Kind: kind.Name, With: with, Begin: n.Clock()}
-	i := &Injection{Cluster: n.Cluster, Rand: random, Context: ctx, alone: with == "", removal: n.Recorder.Removal}
+	i := &Injection{Cluster: n.Cluster, Rand: random, Context: ctx, alone: with == "", removal: n.Recorder.Removal, awaitClients: n.AwaitClients}
 	i.begin = func(targets []string, detail string) {
 		fault.Begin = n.Clock()
 		n.Recorder.Fault(history.Fault{Kind: kind.Name, Phase: history.Begin, Targets: targets, Detail: detail})

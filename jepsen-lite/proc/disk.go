@@ -73,6 +73,26 @@ func (d *Disk) Wipe() error {
 	return d.Mount()
 }
 
+// Save copies the data directory. No process may use it.
+func (d *Disk) Save() error { return replaceDir(d.savedDir(), d.Dir()) }
+
+// RollBack returns the data directory to the last copy of Save. No process may use it.
+func (d *Disk) RollBack() error { return replaceDir(d.Dir(), d.savedDir()) }
+
+// savedDir is outside the disk, so the copy takes none of its space.
+func (d *Disk) savedDir() string { return d.mount + ".saved" }
+
+// replaceDir replaces a directory by a durable copy of another one.
+func replaceDir(to, from string) error {
+	if err := os.RemoveAll(to); err != nil {
+		return err
+	}
+	if err := run("cp", "-a", from, to); err != nil {
+		return err
+	}
+	return run("sync", "-f", to) // otherwise a later power cut would corrupt the copy
+}
+
 // Mount mounts the file system. ext4 replays its journal, as after a power failure.
 func (d *Disk) Mount() error {
 	d.mu.Lock()

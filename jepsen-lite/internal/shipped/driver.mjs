@@ -1,0 +1,78 @@
+// Calls the JavaScript client for jepsen-lite. Each line of the input is a request, and each line of
+// the output is an answer with the request's ID. nodejs.go has their fields.
+
+import process from 'node:process'
+import { createInterface } from 'node:readline'
+import { pathToFileURL } from 'node:url'
+
+const { connect } = await import(pathToFileURL(process.argv[2]).href)
+
+const clients = new Map()
+const running = new Map() // by ID: the function that ends a watch, or the pages of a consumer
+
+const answer = (id, fields) => process.stdout.write(`${JSON.stringify({ id, ...fields })}\n`)
+const fail = (id, error) => answer(id, { error: String(error), code: error.reason, definite: error.definite })
+
+function stepsOf(change) {
+  if (change.type === 'reset') return Object.entries(change.counters).map(([key, value]) => ({ key, value }))
+  if (change.type === 'increase') return [{ key: change.key, value: change.delta, delta: true }]
+  return [{ key: change.key, value: change.value }]
+}
+
+const calls = {
+  connect(_, { id, endpoints, transport }) {
+    if (transport === 'socket' && typeof globalThis.WebSocket !== 'function') throw new Error('this Node.js has no WebSocket')
+    // With a fetch of its own, a client uses no socket.
+    const options = { stream: { fetch: (url, init) => globalThis.fetch(url, init) }, poll: { watch: 'poll' }, socket: {} }
+    const tally = connect(endpoints, options[transport])
+    clients.set(id, tally)
+    answer(id, {})
+  },
+
+  async increase(tally, { id, group, key, delta, excessive }) {
+    const { value } = await tally.increase(group, key, { value: delta, ...(excessive && { max: 0 }) })
+    answer(id, { value })
+  },
+
+  async read(tally, { id, group, key }) {
+    answer(id, { value: (await tally.get(group))[key] })
+  },
+
+  watch(tally, { id, group, key }) {
+    running.set(id, tally.watch(group, (counters) => answer(id, { value: counters[key] }), (error) => fail(id, error)))
+  },
+
+  live(tally, { id, group, key }) {
+    const show = ([{ counters }]) => counters && answer(id, { value: counters[key] })
+    running.set(id, tally.live([{ group }], show, { failed: (error) => fail(id, error) }))
+  },
+
+  consume(tally, { id, prefix, cursor }) {
+    const control = new globalThis.AbortController()
+    const pages = tally.changes(prefix, { cursor, signal: control.signal })[Symbol.asyncIterator]()
+    running.set(id, Object.assign(() => control.abort(), { pages }))
+    return calls.next(tally, { id })
+  },
+
+  async next(_, { id }) {
+    const { value, done } = await running.get(id).pages.next()
+    if (done) throw new Error('the iteration has ended without an error')
+    answer(id, { page: { steps: value.changes.flatMap(stepsOf), cursor: value.cursor } })
+  },
+
+  end(_, { id }) {
+    running.get(id)?.()
+    running.delete(id)
+  },
+}
+
+async function serve(request) {
+  try {
+    await calls[request.call](clients.get(request.client), request)
+  } catch (error) {
+    fail(request.id, error)
+  }
+}
+
+for await (const line of createInterface({ input: process.stdin })) void serve(JSON.parse(line))
+process.exit()

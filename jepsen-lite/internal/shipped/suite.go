@@ -1,0 +1,185 @@
+//go:build linux
+
+package shipped
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"tally/jepsen-lite/history"
+)
+
+// The clients, and the routes from them to the nodes.
+const (
+	Go         = "go"
+	JavaScript = "js"
+
+	Direct  = "direct"
+	Nginx   = "nginx"
+	HAProxy = "haproxy"
+)
+
+// Node has the addresses of a node for clients.
+type Node struct{ URL, Redis string }
+
+// Config describes the applications.
+type Config struct {
+	// Dir is the folder of the run, after CopySource.
+	Dir   string
+	Nodes []Node
+	// Libraries has Go or JavaScript, and Routes has Direct, Nginx or HAProxy. Each library uses each
+	// route.
+	Libraries, Routes []string
+	Recorder          *history.Recorder
+	Seed              uint64
+}
+
+// Suite has the applications of one run, with their proxies.
+type Suite struct {
+	config    Config
+	beats     *beats
+	nodeJS    *nodeJS // nil without JavaScript
+	proxies   []*proxy
+	libraries []library
+	tasks     []*task
+
+	changes atomic.Int64 // number of changes begun
+	ending  atomic.Bool  // consumers no longer pause
+}
+
+// Open starts the proxies and creates the clients, which send nothing yet. The nodes must be ready.
+func Open(ctx context.Context, config Config) (*Suite, error) {
+	s := &Suite{config: config, beats: &beats{nodes: config.Nodes, now: config.Recorder.Now}}
+	if err := s.open(ctx); err != nil {
+		return nil, errors.Join(err, s.Close())
+	}
+	return s, nil
+}
+
+func (s *Suite) open(ctx context.Context) (err error) {
+	if slices.Contains(s.config.Libraries, JavaScript) {
+		if s.nodeJS, err = startNodeJS(sourceDir(s.config.Dir), s.config.Dir+"/logs/nodejs.log"); err != nil {
+			return err
+		}
+	}
+	for _, route := range s.config.Routes {
+		if route == Direct {
+			err = s.addDirect(ctx)
+		} else {
+			err = s.addProxied(ctx, route)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addDirect adds applications that begin with each node, so that any fault hits the node of one.
+func (s *Suite) addDirect(ctx context.Context) error {
+	var urls []string
+	for _, node := range s.config.Nodes {
+		urls = append(urls, node.URL)
+	}
+	for i := range urls {
+		if err := s.addClients(ctx, Direct, i, slices.Concat(urls[i:], urls[:i]), s.addApplication); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// audienceSize is the number of clients of each library that only hold a live query.
+const audienceSize = 9
+
+// addProxied adds applications and an audience. Each has its own process of the proxy, because the
+// short requests of applications would show the proxy that a node is back.
+func (s *Suite) addProxied(ctx context.Context, route string) error {
+	for _, crowd := range []struct {
+		first, count int
+		add          func(string, library)
+	}{{0, 1, s.addApplication}, {1, audienceSize, s.addViewer}} {
+		p, err := startProxy(ctx, s.config, route, len(s.proxies)+1)
+		if err != nil {
+			return err
+		}
+		s.proxies = append(s.proxies, p)
+		for i := range crowd.count {
+			if err := s.addClients(ctx, route, crowd.first+i, []string{p.url}, crowd.add); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// addClients creates one client of each library, and lets add give it tasks.
+func (s *Suite) addClients(ctx context.Context, route string, number int, endpoints []string, add func(name string, l library)) error {
+	for _, language := range s.config.Libraries {
+		var l library
+		var err error
+		if language == Go {
+			l, err = newGoClient(endpoints, route != Direct)
+		} else {
+			transports := jsTransports()
+			transport := transports[(uint64(number)+s.config.Seed)%uint64(len(transports))]
+			language += "-" + transport
+			l, err = newJSClient(ctx, s.nodeJS, endpoints, transport)
+		}
+		if err != nil {
+			return err
+		}
+		s.libraries = append(s.libraries, l)
+		add(fmt.Sprintf("%s/%s-%d", language, route, number+1), l)
+	}
+	return nil
+}
+
+func (s *Suite) addApplication(name string, l library) {
+	s.addTask(name+"/changes", l, (*task).change)
+	s.addTask(name+"/reads", l, (*task).read)
+	s.addTask(name+"/watch", l, (*task).watch)
+	s.addTask(name+"/consumer", l, (*task).consume)
+	s.addTask(name+"/pausing-consumer", l, (*task).consume).pauses = true
+	s.addViewer(name, l)
+}
+
+func (s *Suite) addViewer(name string, l library) { s.addTask(name+"/live", l, (*task).live) }
+
+func (s *Suite) addTask(name string, l library, run func(*task, context.Context)) *task {
+	t := &task{name: name, library: l, suite: s, run: run, random: rand.New(rand.NewPCG(s.config.Seed, uint64(len(s.tasks))))}
+	s.tasks = append(s.tasks, t)
+	return t
+}
+
+// Run runs the applications until ctx ends, and returns when every change has its outcome. It
+// returns the recorder's error, if any.
+func (s *Suite) Run(ctx context.Context) error {
+	var running sync.WaitGroup
+	running.Go(func() { s.beats.run(ctx) })
+	for _, t := range s.tasks {
+		running.Go(func() { t.run(t, ctx) })
+	}
+	running.Wait()
+	return s.config.Recorder.Err()
+}
+
+// Close ends the clients and the proxies. It returns an error if a process has ended by itself.
+func (s *Suite) Close() error {
+	var errs []error
+	for _, l := range s.libraries {
+		errs = append(errs, l.close())
+	}
+	if s.nodeJS != nil {
+		errs = append(errs, s.nodeJS.close())
+	}
+	for _, p := range s.proxies {
+		errs = append(errs, p.close())
+	}
+	return errors.Join(errs...)
+}

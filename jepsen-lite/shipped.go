@@ -1,0 +1,62 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"tally/jepsen-lite/internal/shipped"
+	"tally/jepsen-lite/nemesis"
+	"tally/jepsen-lite/proc"
+)
+
+// exerciseShipped is like exercise, with the clients and the proxies that Tally ships.
+func exerciseShipped(ctx context.Context, s settings, r *record, folder string, faults nemesis.Config) (err error) {
+	suite, err := shipped.Open(ctx, shipped.Config{
+		Dir: folder, Nodes: shippedNodes(faults.Cluster), Libraries: s.Shipped, Routes: s.Via, Recorder: faults.Recorder, Seed: s.Seed,
+	})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, suite.Close()) }()
+	clientsCtx, stopClients := context.WithCancel(ctx)
+	defer stopClients()
+	clients := make(chan error, 1)
+	go func() { clients <- suite.Run(clientsCtx) }()
+
+	healed := "the start"
+	faults.Report = func(f nemesis.Fault) {
+		printFault(f)
+		healed = f.Kind
+	}
+	faults.AwaitClients = suite.AwaitCurrent
+	faults.Probe = func(context.Context) error {
+		// The clients have a limit of their own, which begins when the nodes serve.
+		return suite.AwaitCurrent(ctx, "after "+healed, nemesis.CurrentLimit)
+	}
+	faults.AwaitHistory = func(context.Context) error { return nil } // the consumers need only its end
+
+	err = faults.Probe(ctx)
+	if err == nil {
+		err = makeFaults(ctx, s, r, faults)
+	}
+	if err == nil {
+		err = suite.AwaitEnd(ctx, nemesis.CurrentLimit)
+	}
+	stopClients()
+	if err := errors.Join(err, <-clients, context.Cause(ctx)); err != nil {
+		return err
+	}
+	fmt.Printf("%6.1fs  all faults are healed; reading the counters\n", faults.Clock().Seconds())
+	return within(ctx, finalLimit, suite.FinalRead)
+}
+
+func shippedNodes(cluster *proc.Cluster) []shipped.Node {
+	var nodes []shipped.Node
+	for _, m := range cluster.Machines() {
+		nodes = append(nodes, shipped.Node{URL: m.URL(), Redis: m.RedisAddr()})
+	}
+	return nodes
+}
