@@ -25,6 +25,7 @@ const proxies = {
     options: ['-g', 'daemon off; master_process off; pid /dev/null;', '-c'],
     local: (settings, directory) => settings
       .replace(/worker_rlimit_nofile.*/, '')
+      .replace('#include redis.conf;', () => readFileSync(path.join(root, 'deploy/nginx/redis.conf'), 'utf8'))
       .replace('/var/cache', directory)
       .replace('http {', `http { access_log off; ${['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${directory};`).join(' ')}`),
   },
@@ -32,7 +33,7 @@ const proxies = {
     file: 'haproxy/haproxy.cfg',
     timeout: /timeout server (\d+)s/,
     options: ['-db', '-n', '100', '-f'],
-    local: (settings) => settings.replace('defaults', 'defaults\n    timeout check 1m'), // a busy machine is slow to answer
+    local: (settings) => settings.replace('\ndefaults', '\ndefaults\n    timeout check 1m'), // a busy machine is slow to answer
   },
 }
 
