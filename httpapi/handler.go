@@ -30,6 +30,7 @@ type Handler struct {
 	watching *watching.Server
 	echo     *echo.Echo
 	cors     *cors
+	locator  *locator
 	hosts    hosts // nil if callers need credentials
 	metrics  *metrics
 	scrape   http.Handler  // GET /metrics, nil if there is no such route
@@ -76,7 +77,7 @@ func New(config Config) (*Handler, error) {
 	}
 	h.calls.New = func() any { return &call{handler: h, body: new(decode.Body)} }
 	h.echo = echo.New()
-	if h.echo.IPExtractor, err = newIPExtractor(config.TrustedProxies); err != nil {
+	if h.locator, err = newLocator(config.TrustedProxies, config.Logger); err != nil {
 		return nil, err
 	}
 	h.echo.HTTPErrorHandler = h.serveUnrouted

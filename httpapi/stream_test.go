@@ -126,7 +126,7 @@ func TestStream(t *testing.T) {
 		a.do("PUT", "/v1/groups/g/counters", `{"counters":{"a":1,"b":2}}`).ok()
 		a.increase("g", "a")
 		s := a.open(t, "/v1/groups/g/watch?after=100")
-		for name, want := range map[string]string{"Cache-Control": "no-store", "X-Accel-Buffering": "no", "Content-Length": ""} {
+		for name, want := range map[string]string{"Cache-Control": "private, no-store", "X-Accel-Buffering": "no", "Content-Length": ""} {
 			if got := s.header.Get(name); got != want {
 				t.Errorf("%s: %q", name, got)
 			}

@@ -3,14 +3,11 @@ package httpapi
 import (
 	"bytes"
 	"fmt"
-	"net"
 	"net/http"
-	"net/netip"
 	"slices"
 	"strings"
 
 	"github.com/cespare/xxhash/v2"
-	"github.com/labstack/echo/v4"
 
 	"tally/counter"
 	"tally/identity"
@@ -19,33 +16,8 @@ import (
 
 // What visitors without accounts need: their address, guests, and replies that caches may share.
 
-// CheckProxies returns an error if a value for Config.TrustedProxies is malformed.
-func CheckProxies(proxies []string) error {
-	_, err := newIPExtractor(proxies)
-	return err
-}
-
-// newIPExtractor trusts X-Forwarded-For only from the proxies. By default, echo would trust all
-// private addresses.
-func newIPExtractor(proxies []string) (echo.IPExtractor, error) {
-	options := []echo.TrustOption{echo.TrustLoopback(false), echo.TrustLinkLocal(false), echo.TrustPrivateNet(false)}
-	for _, proxy := range proxies {
-		if address, err := netip.ParseAddr(proxy); err == nil {
-			proxy = netip.PrefixFrom(address, address.BitLen()).String()
-		}
-		_, network, err := net.ParseCIDR(proxy)
-		if err != nil {
-			return nil, fmt.Errorf("trusted-proxy %q: want an IP address, or a network such as 10.0.0.0/8", proxy)
-		}
-		options = append(options, echo.TrustIPRange(network))
-	}
-	return echo.ExtractIPFromXFFHeader(options...), nil
-}
-
-// locate sets the address of the caller. Clients without an IP address share the zero value.
-func (c *call) locate() {
-	c.caller.Address, _ = netip.ParseAddr(c.handler.echo.IPExtractor(c.r))
-}
+// locate sets the address of the caller.
+func (c *call) locate() { c.caller.Address = c.handler.locator.locate(c.r) }
 
 func (c *call) createGuest() *counter.Error {
 	var authenticate func() (identity.Principal, error)
@@ -74,8 +46,21 @@ func (c *call) publish(body []byte) (notModified bool) {
 	vary := slices.Sorted(slices.Values(slices.Concat(header["Vary"], []string{"Authorization", "Origin"})))
 	header.Set("Vary", strings.Join(slices.Compact(vary), ", "))
 	header.Set("X-Request-Id", "public") // other clients must not see this client's
-	// The group's revision would be a wrong tag: new rules change the body, and so does a token. The
-	// cluster's revision is left out, because it changes with every other group.
+	return c.hasETag(publicTag(body), true)
+}
+
+// publicTag returns the ETag of a public reply. The group's revision would be a wrong tag: new rules
+// change the body, and so does a token.
+//
+// A tag must never return to an earlier value. A cache that has missed the change in between would
+// keep its old revision, and pages drop replies that are older than what they show. A modRevision
+// ensures this, and the cluster's revision is then left out, because it changes with every other
+// group. Rankings have no modRevision, and that of an empty group is always 0.
+func publicTag(body []byte) uint64 {
 	before, after, _ := bytes.Cut(body, []byte(`"revision":`))
-	return c.hasETag(xxhash.Sum64(slices.Concat(before, bytes.TrimLeft(after, "0123456789"))), true)
+	after = bytes.TrimLeft(after, "0123456789")
+	if modRevision, found := bytes.CutPrefix(after, []byte(`,"modRevision":`)); found && modRevision[0] != '0' {
+		return xxhash.Sum64(slices.Concat(before, after))
+	}
+	return xxhash.Sum64(body)
 }

@@ -83,7 +83,7 @@ func (r reply) guest() (user, authorization string) {
 	r.t.Helper()
 	r.ok()
 	var g struct{ User, Token string }
-	if err := json.Unmarshal([]byte(r.body), &g); err != nil || r.header.Get("Cache-Control") != "no-store" {
+	if err := json.Unmarshal([]byte(r.body), &g); err != nil || r.header.Get("Cache-Control") != "private, no-store" {
 		r.t.Fatal(err, r.header)
 	}
 	return g.User, "Bearer " + g.Token
@@ -335,7 +335,9 @@ func TestPublicReplies(t *testing.T) {
 			like(2*i + 1)
 			first := s.get(path+stale, "Origin", page, "X-Request-Id", "of-ann")
 			etag := first.header.Get("ETag")
-			s.admin("POST", "/v1/groups/other/counters/k/increase", "")
+			if strings.Contains(first.body, "modRevision") {
+				s.admin("POST", "/v1/groups/other/counters/k/increase", "")
+			}
 			again := s.get(path+stale, "Origin", page, "If-None-Match", "W/"+etag)
 			first.ok()
 			again.is(http.StatusNotModified, "")
@@ -346,18 +348,25 @@ func TestPublicReplies(t *testing.T) {
 				}
 			}
 			for _, private := range []reply{s.get(path), s.get(path+stale, "Authorization", guest, "If-None-Match", etag)} {
-				if private.ok(); private.header.Get("Cache-Control") != "no-store" {
+				if private.ok(); private.header.Get("Cache-Control") != "private, no-store" {
 					t.Errorf("%s: %v", path, private.header)
 				}
 			}
 			like(2*i + 2)
 			s.get(path+stale, "If-None-Match", etag).ok()
+			like(2*i + 1) // a cache that has missed both changes must get the new revision
+			s.get(path+stale, "If-None-Match", etag).ok()
 		}
+		const empty = "/v1/groups/live:2/counters"
+		ofEmpty := s.get(empty + stale).header.Get("ETag")
+		s.admin("POST", empty+"/likes/increase", "")
+		s.admin("DELETE", empty, "")
+		s.get(empty+stale, "If-None-Match", ofEmpty).ok()
 		for i, private := range []reply{
 			s.get(group + stale + "&wait=0s"), s.get(group + "/missing" + stale), s.get("/v1/groups/other/counters" + stale),
 			s.do("POST", "/v1/query"+stale, reads(`{"group":"live:1"}`)),
 		} {
-			if private.header.Get("Cache-Control") != "no-store" {
+			if private.header.Get("Cache-Control") != "private, no-store" {
 				t.Errorf("reply %d: %v", i, private.header)
 			}
 		}
@@ -367,7 +376,7 @@ func TestPublicReplies(t *testing.T) {
 		s.get(group+stale, "If-None-Match", etag).ok()
 	})
 	onSite(t, 1, func(c *server.Config) { c.PublicMaxAge = 0 }, func(t *testing.T, s site) {
-		if got := s.get("/v1/groups/live:1/counters" + stale); got.status != http.StatusOK || got.header.Get("Cache-Control") != "no-store" {
+		if got := s.get("/v1/groups/live:1/counters" + stale); got.status != http.StatusOK || got.header.Get("Cache-Control") != "private, no-store" {
 			t.Errorf("got %d, %v", got.status, got.header)
 		}
 	})

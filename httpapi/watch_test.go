@@ -54,7 +54,7 @@ func TestWatchReplies(t *testing.T) {
 	} {
 		got := a.get("/v1/groups/g/watch" + query)
 		got.is(200, want)
-		if got.header.Get("Cache-Control") != "no-store" {
+		if got.header.Get("Cache-Control") != "private, no-store" {
 			t.Errorf("%s: %v", query, got.header)
 		}
 	}

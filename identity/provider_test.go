@@ -258,6 +258,22 @@ func TestRequiredClaims(t *testing.T) {
 	}
 }
 
+// Entra ID puts the IDs of up to 200 groups into a token.
+func TestTokensWithManyGroups(t *testing.T) {
+	rsa := rsaPair(t)
+	s := &issuer{name: testIssuer, keys: []jose.JSONWebKey{webKey("1", "RS256", rsa)}}
+	v := s.start(t, identity.ProviderConfig{})
+	withGroups := func(count int) string {
+		groups := make([]string, count)
+		for i := range groups {
+			groups[i] = fmt.Sprintf("%08x-52a1-4c1e-8f55-0a6b3f2d9c11", i)
+		}
+		return issued(t, "1", rsa, jwt.MapClaims{"groups": groups, "others": strings.Repeat("x", 2000)})
+	}
+	wantAccepted(t, v, withGroups(200))
+	wantRefused(t, v, withGroups(300), "at most 16384")
+}
+
 // The access tokens of Cognito have client_id, and its ID tokens have aud.
 func TestAudienceInAnotherClaim(t *testing.T) {
 	rsa := rsaPair(t)

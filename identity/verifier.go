@@ -18,8 +18,11 @@ import (
 )
 
 const (
-	// TokenBytesMax is the longest token that is accepted.
+	// TokenBytesMax is the longest token that is accepted, unless there is a Provider.
 	TokenBytesMax = 8 << 10
+	// ProviderTokenBytesMax replaces it with a Provider. Entra ID lists up to 200 groups in a token,
+	// which alone take over 10 KiB.
+	ProviderTokenBytesMax = 16 << 10
 	// Leeway is how far in the future nbf and iat may be, because clocks differ. exp has no leeway.
 	Leeway = 5 * time.Second
 )
@@ -109,7 +112,11 @@ func (v *Verifier) Verify(token string) (Principal, error) {
 }
 
 func (v *Verifier) verify(token string) (Principal, error) {
-	if err := checkSyntax(token); err != nil {
+	bytesMax := TokenBytesMax
+	if v.config.Provider != nil {
+		bytesMax = ProviderTokenBytesMax
+	}
+	if err := checkSyntax(token, bytesMax); err != nil {
 		return Principal{}, err
 	}
 	now := v.config.Now()
@@ -166,9 +173,9 @@ func bearer(header http.Header) (string, error) {
 
 // checkSyntax refuses malformed tokens before they are decoded. The base64 decoder would accept
 // newlines.
-func checkSyntax(token string) error {
-	if len(token) > TokenBytesMax {
-		return refuse("the token has %d bytes; at most %d are accepted", len(token), TokenBytesMax)
+func checkSyntax(token string, bytesMax int) error {
+	if len(token) > bytesMax {
+		return refuse("the token has %d bytes; at most %d are accepted", len(token), bytesMax)
 	}
 	dots := 0
 	for _, c := range []byte(token) {

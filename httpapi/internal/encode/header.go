@@ -24,7 +24,8 @@ var (
 	TextType    = []string{"text/plain; charset=utf-8"}
 	BinaryType  = []string{"application/octet-stream"}
 	YAMLType    = []string{"application/yaml"}
-	NoStore     = []string{"no-store"} // a cached counter would be wrong
+	// NoStore keeps a reply out of all caches. Some CDNs obey only one of its two words.
+	NoStore = []string{"private, no-store"}
 )
 
 // WritePieces writes a reply in pieces, and calls bound before each piece except the first.
