@@ -19,7 +19,7 @@ info:
     Replies name the node's cluster in `X-Tally-Cluster`. A request that names another cluster in this header gets `wrong_cluster`.
 
     Rules can allow reads and watches without a token. If such a GET has `consistency=stale`, its reply has
-    `Cache-Control: public` and an ETag of its content, and `If-None-Match` can get 304. All other replies have `no-store`.
+    `Cache-Control: public` and an ETag of its content, and `If-None-Match` can get 304. All other replies have `private, no-store`.
 
     Every error is an `application/problem+json` (RFC 9457). `definite` says whether *this attempt* certainly changed
     nothing; see docs/using/retries.md.
@@ -1640,14 +1640,14 @@ components:
       required: true
       schema: {type: string, pattern: "^[!-~]{1,128}$"}
     CacheControl:
-      description: "`public, max-age=1` for a stale read without a token (`--public-max-age`), otherwise `no-store`."
+      description: "`public, max-age=1` for a stale read without a token (`--public-max-age`), otherwise `private, no-store`."
       schema:
         type: string
         x-go-type: string # oapi-codegen cannot decode a header into a union
-        anyOf: [{type: string, const: no-store}, {type: string, pattern: "^public, max-age=[0-9]+$"}]
+        anyOf: [{type: string, const: "private, no-store"}, {type: string, pattern: "^public, max-age=[0-9]+$"}]
     NoStore:
       description: Replies must not be cached.
-      schema: {type: string, const: no-store}
+      schema: {type: string, const: "private, no-store"}
     PreferenceApplied:
       description: The waiting time, if it came from `Prefer`.
       schema: {type: string, pattern: "^wait=[0-9]+$"}

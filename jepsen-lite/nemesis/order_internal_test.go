@@ -50,7 +50,7 @@ func TestEveryKindComesOnceInARound(t *testing.T) {
 }
 
 func TestPairsAffectDifferentParts(t *testing.T) {
-	o := newOrder(Kinds(), 1, 1)
+	o := newOrder(slices.DeleteFunc(Kinds(), func(k Kind) bool { return k.Shipped }), 1, 1) // those come alone
 	pairs := 0
 	for range 500 {
 		turn := o.next()

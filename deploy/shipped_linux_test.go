@@ -1,0 +1,277 @@
+package deploy
+
+import (
+	"bufio"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"tally/identity"
+	"tally/internal/launch"
+	"tally/internal/readyz"
+	"tally/internal/testkit/need"
+)
+
+// site is one node with guests, behind a proxy with the shipped settings.
+type site struct {
+	t    *testing.T
+	ctx  context.Context
+	dir  string
+	node *launch.Node
+	// address is the proxy's, and url is where visitors reach it.
+	address, url string
+	tls          *tls.Config
+}
+
+// TestShippedProxies checks what visitors need of each proxy. jepsen-lite tests nginx and HAProxy
+// under faults.
+func TestShippedProxies(t *testing.T) {
+	need.Slow(t)
+	program := need.Tally(t)
+	for name, start := range map[string]func(*site){"nginx": (*site).startNginx, "haproxy": (*site).startHAProxy, "caddy": (*site).startCaddy} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			need.Program(t, name)
+			s := newSite(t, program)
+			start(s)
+			if err := readyz.Wait(s.ctx, s.visitor("127.0.0.1"), s.url, readyz.Writes, time.Minute); err != nil {
+				t.Fatal(err, read(t, filepath.Join(s.dir, "proxy.log")))
+			}
+			s.checkAddresses()
+			s.checkNames()
+			s.checkStream()
+			s.checkLargeToken()
+			if name == "caddy" {
+				s.checkMetricsArePrivate()
+			}
+		})
+	}
+}
+
+func newSite(t *testing.T, program string) *site {
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
+	t.Cleanup(cancel)
+	s := &site{t: t, ctx: ctx, dir: t.TempDir()}
+	secret := s.write("secret", strings.Repeat("s", identity.SecretBytesMin))
+	rules := s.write("rules", `[{who: anyone, groups: ["post:*"], may: [read, watch]}]`)
+	nodes, err := launch.Nodes(s.dir, 1, 0, program, "serve", "--identity=jwt", "--jwt-secret-file="+secret, "--guest-secret-file="+secret,
+		"--user-rules-file="+rules, "--address-guests-max=1", "--tls-terminated", "--advertise-http-url=https://localhost", "--trusted-proxy=127.0.0.1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.node = nodes[0]
+	s.address = s.node.RedisAddr // reserved, and unused
+	s.url = "http://" + s.address
+	if err := s.node.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = s.node.Kill() })
+	if err := s.node.AwaitReady(ctx); err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+func (s *site) write(name, text string) string {
+	path := filepath.Join(s.dir, name)
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		s.t.Fatal(err)
+	}
+	return path
+}
+
+func (s *site) start(env []string, program string, args ...string) {
+	proxy, err := launch.Start(filepath.Join(s.dir, "proxy.log"), env, program, args...)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.t.Cleanup(func() { _, _ = proxy.End(syscall.SIGKILL, timeout) })
+}
+
+// localSettings returns a file of settings in which all nodes are the site's.
+func (s *site) localSettings(file string, replacements ...string) string {
+	text := regexp.MustCompile(`(10\.0\.0\.\d|127\.0\.0\.1):8101`).ReplaceAllString(read(s.t, file), s.node.HTTPAddr)
+	for pair := range slices.Chunk(replacements, 2) {
+		if !strings.Contains(text, pair[0]) {
+			s.t.Fatalf("%s lacks %q", file, pair[0])
+		}
+		text = strings.Replace(text, pair[0], pair[1], 1)
+	}
+	return text
+}
+
+// startNginx starts an nginx without modules, as distributions install it.
+func (s *site) startNginx() {
+	text := s.localSettings("nginx/nginx.conf", "include /etc/nginx/modules-enabled/*.conf;", "",
+		"listen 80;", "listen "+s.address+";", "/var/cache", s.dir, "\nhttp {", "\nhttp { "+nginxPaths(s.dir))
+	s.start(nil, "nginx", "-g", "daemon off; master_process off; pid /dev/null; error_log stderr;", "-c", s.write("nginx.conf", text))
+}
+
+func (s *site) startHAProxy() {
+	text := s.localSettings("haproxy/haproxy.cfg", "bind :80", "bind "+s.address,
+		"\ndefaults", "\ndefaults\n    timeout check 1m") // a busy machine is slow to answer
+	text, _, _ = strings.Cut(text, "# For Redis")
+	s.start(nil, "haproxy", "-db", "-n", "100", "-f", s.write("haproxy.cfg", text))
+}
+
+// startCaddy starts a Caddy that listens on one port of loopback, and takes its certificate from a CA
+// of its own. It installs that CA nowhere.
+func (s *site) startCaddy() {
+	const options = `{
+		admin off
+		local_certs
+		skip_install_trust
+		auto_https disable_redirects
+		default_bind 127.0.0.1
+		servers {
+			protocols h1 h2
+		}
+	}
+	`
+	_, port, _ := net.SplitHostPort(s.address)
+	s.url = "https://localhost:" + port
+	text := options + s.localSettings("caddy/Caddyfile", "\nlikes.example.org {", "\n"+s.url+" {")
+	s.start([]string{"HOME=" + s.dir, "XDG_DATA_HOME=" + s.dir, "XDG_CONFIG_HOME=" + s.dir}, "caddy", "run", "--config", s.write("Caddyfile", text))
+
+	// Caddy writes the CA before it listens.
+	s.tls = &tls.Config{InsecureSkipVerify: true, VerifyConnection: func(state tls.ConnectionState) error {
+		root, err := os.ReadFile(filepath.Join(s.dir, "caddy/pki/authorities/local/root.crt"))
+		if err != nil {
+			return err
+		}
+		trusted := x509.VerifyOptions{DNSName: "localhost", Roots: x509.NewCertPool(), Intermediates: x509.NewCertPool()}
+		trusted.Roots.AppendCertsFromPEM(root)
+		for _, c := range state.PeerCertificates[1:] {
+			trusted.Intermediates.AddCert(c)
+		}
+		_, err = state.PeerCertificates[0].Verify(trusted)
+		return err
+	}}
+}
+
+// visitor returns a client with the given address.
+func (s *site) visitor(address string) *http.Client {
+	dialer := &net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(address)}}
+	transport := &http.Transport{TLSClientConfig: s.tls.Clone(), ForceAttemptHTTP2: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return dialer.DialContext(ctx, "tcp", s.address)
+	}}
+	s.t.Cleanup(transport.CloseIdleConnections)
+	return &http.Client{Transport: transport}
+}
+
+// open sends a request without a body. headers are names and values in turn.
+func (s *site) open(client *http.Client, method, target string, headers ...string) *http.Response {
+	s.t.Helper()
+	r, err := http.NewRequestWithContext(s.ctx, method, s.url+target, nil)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	for pair := range slices.Chunk(headers, 2) {
+		r.Header.Set(pair[0], pair[1])
+	}
+	reply, err := client.Do(r)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.t.Cleanup(func() { _ = reply.Body.Close() })
+	return reply
+}
+
+// want checks the status of a reply, and that its body has a text.
+func (s *site) want(reply *http.Response, status int, text string) {
+	s.t.Helper()
+	body, err := io.ReadAll(reply.Body)
+	if err != nil || reply.StatusCode != status || !strings.Contains(string(body), text) {
+		s.t.Errorf("%s: got %d %.200s (%v), want %d and %q", reply.Request.URL, reply.StatusCode, body, err, status, text)
+	}
+}
+
+// increase increases a counter as a service. The key is a part of a path.
+func (s *site) increase(group, key string) *http.Response {
+	s.t.Helper()
+	secret, err := identity.ReadSecret(filepath.Join(s.dir, "secret"))
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	token, err := identity.Mint(secret, identity.Claims{User: "backend", Role: identity.RoleService, Issued: time.Now(), Expires: time.Now().Add(time.Hour)})
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return s.open(s.visitor("127.0.0.1"), "POST", "/v1/groups/"+group+"/counters/"+key+"/increase", "Authorization", "Bearer "+token)
+}
+
+// checkAddresses: each visitor has limits of its own, and cannot choose its address.
+func (s *site) checkAddresses() {
+	ann, bob := s.visitor("127.0.0.3"), s.visitor("127.0.0.4")
+	s.want(s.open(ann, "POST", "/v1/guests"), http.StatusOK, "guest:")
+	s.want(s.open(ann, "POST", "/v1/guests", "X-Forwarded-For", "203.0.113.1"), http.StatusTooManyRequests, "rate_limited")
+	s.want(s.open(bob, "POST", "/v1/guests"), http.StatusOK, "guest:")
+}
+
+func (s *site) checkNames() {
+	s.want(s.increase("post:names", "%2Fa%2F..%2F%2Fb%252F"), http.StatusOK, `"/a/..//b%2F":1`)
+}
+
+func (s *site) checkStream() {
+	stream := bufio.NewScanner(s.open(s.visitor("127.0.0.3"), "GET", "/v1/groups/post:stream/counters", "Accept", "text/event-stream").Body)
+	for _, want := range []string{`"counters":{}`, `"likes":1`, `"likes":2`} {
+		for !strings.Contains(stream.Text(), want) {
+			if !stream.Scan() {
+				s.t.Fatalf("the stream has ended before %s: %v", want, stream.Err())
+			}
+		}
+		s.want(s.increase("post:stream", "likes"), http.StatusOK, "")
+	}
+}
+
+// checkLargeToken: it is the node that refuses a token of the greatest size.
+func (s *site) checkLargeToken() {
+	token := strings.Repeat("x", identity.ProviderTokenBytesMax)
+	s.want(s.open(s.visitor("127.0.0.3"), "GET", "/v1/groups/post:1/counters", "Authorization", "Bearer "+token), http.StatusUnauthorized, "unauthenticated")
+}
+
+func (s *site) checkMetricsArePrivate() {
+	if page := get(s.ctx, s.t, http.DefaultClient, s.node.URL()+"/metrics"); !strings.Contains(page, "tally_") {
+		s.t.Errorf("the node has no metrics: %s", page)
+	}
+	for _, path := range []string{"/metrics", "/metrics?a", "/metrics/", "//metrics", "/%6Detrics", "/v1/../metrics"} {
+		s.want(s.open(s.visitor("127.0.0.3"), "GET", path), http.StatusNotFound, "")
+	}
+}
+
+// TestNginxServesFilesWithTheirTypes: browsers refuse a module or a style sheet of another type.
+func TestNginxServesFilesWithTheirTypes(t *testing.T) {
+	need.Program(t, "nginx")
+	s := &site{t: t, ctx: t.Context(), dir: t.TempDir()}
+	nodes, err := launch.Nodes(s.dir, 1, 0, "unused")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.node, s.address = nodes[0], nodes[0].RedisAddr
+	s.url = "http://" + s.address
+	text := s.localSettings("nginx/nginx.conf", "listen 80;", "listen "+s.address+";", "/var/cache", s.dir, "\nhttp {", "\nhttp { "+nginxPaths(s.dir),
+		"proxy_pass http://tally;", fmt.Sprintf("root %s;", s.dir))
+	s.start(nil, "nginx", "-g", "daemon off; master_process off; pid /dev/null; error_log stderr;", "-c", s.write("nginx.conf", text))
+	s.write("readyz", "ok")
+	if err := readyz.Wait(s.ctx, s.visitor("127.0.0.1"), s.url, readyz.Reads, time.Minute); err != nil {
+		t.Fatal(err, read(t, filepath.Join(s.dir, "proxy.log")))
+	}
+	for file, want := range map[string]string{"index.html": "text/html", "a.css": "text/css", "a.js": "/javascript", "tally.mjs": "/javascript"} {
+		s.write(file, "")
+		if got := s.open(s.visitor("127.0.0.1"), "GET", "/"+file).Header.Get("Content-Type"); !strings.HasSuffix(got, want) {
+			t.Errorf("%s has the type %q, want %s", file, got, want)
+		}
+	}
+}
