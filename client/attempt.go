@@ -40,11 +40,18 @@ type request struct {
 	wait time.Duration
 	// decode decodes a successful reply. After an error the outcome is unknown.
 	decode func(*reply) error
+	// form, unless nil, is the kind of shared request that can carry this one. part is the JSON object
+	// that stands for it there, without an idempotency key.
+	form *sharedForm
+	part []byte
+	// token, unless nil, replaces a call of the token source.
+	token *string
 }
 
 // reply is a successful reply of a node.
 type reply struct {
 	replayed bool // the answer to an earlier attempt with the same key
+	resent   bool // net/http has sent the request more than once
 	body     []byte
 }
 
@@ -55,12 +62,19 @@ type failure struct {
 	refusal *counter.Error
 	// definite means that this attempt changed nothing.
 	definite bool
+	// status is that of a reply other than 200, or 0.
+	status int
 }
 
 // attempt sends the request to one endpoint once. It returns nil on success.
 func (c *Client) attempt(ctx context.Context, to *endpoint, r *request) *failure {
 	ctx, cancel := context.WithTimeout(ctx, r.wait+c.attemptTime(ctx, r))
 	defer cancel()
+	return c.exchange(ctx, to, r)
+}
+
+// exchange is attempt without a time limit of its own.
+func (c *Client) exchange(ctx context.Context, to *endpoint, r *request) *failure {
 	response, times, failed := c.send(ctx, to, r)
 	if failed != nil {
 		return failed
@@ -74,9 +88,10 @@ func (c *Client) attempt(ctx context.Context, to *endpoint, r *request) *failure
 		f := refused(to, r, response, body)
 		// If net/http has resent the request, an earlier transmission may have been applied.
 		f.definite = f.definite && (times <= 1 || !r.changes)
+		f.status = response.StatusCode
 		return f
 	}
-	answer := &reply{replayed: response.Header.Get("Idempotent-Replayed") == "true", body: body}
+	answer := &reply{replayed: response.Header.Get("Idempotent-Replayed") == "true", resent: times > 1, body: body}
 	if err := r.decode(answer); err != nil {
 		return &failure{err: fmt.Errorf("%s: the reply cannot be understood: %w", to.url, err), definite: !r.changes}
 	}
@@ -158,18 +173,16 @@ func (c *Client) newRequest(ctx context.Context, to *endpoint, r *request) (*htt
 	if r.body != nil {
 		request.Header.Set("Content-Type", "application/json")
 	}
-	if c.config.token != nil {
-		token, err := c.config.token(ctx)
+	token := r.token
+	if token == nil {
+		current, err := c.token(ctx)
 		if err != nil {
-			return nil, fmt.Errorf("cannot get a token: %w", err)
+			return nil, err
 		}
-		token = strings.TrimSpace(token) // tokens from files end with a newline
-		if !fitsHeader(token) {
-			return nil, errors.New("the token contains a newline or another control character; remove it")
-		}
-		if token != "" {
-			request.Header.Set("Authorization", "Bearer "+token)
-		}
+		token = &current
+	}
+	if *token != "" {
+		request.Header.Set("Authorization", "Bearer "+*token)
 	}
 	if c.config.user != "" {
 		request.Header.Set("X-Tally-User", c.config.user)
@@ -178,6 +191,22 @@ func (c *Client) newRequest(ctx context.Context, to *endpoint, r *request) (*htt
 		request.Header.Set("X-Tally-Timeout", timeout)
 	}
 	return request, nil
+}
+
+// token returns the token for an attempt, or "" if there is none.
+func (c *Client) token(ctx context.Context) (string, error) {
+	if c.config.token == nil {
+		return "", nil
+	}
+	token, err := c.config.token(ctx)
+	if err != nil {
+		return "", fmt.Errorf("cannot get a token: %w", err)
+	}
+	token = strings.TrimSpace(token) // tokens from files end with a newline
+	if !fitsHeader(token) {
+		return "", errors.New("the token contains a newline or another control character; remove it")
+	}
+	return token, nil
 }
 
 // timeoutHeader returns the value of X-Tally-Timeout, or "" if the attempt has no deadline. A node

@@ -80,7 +80,7 @@ func (c *call) run(ctx context.Context) error {
 		case outOfTime:
 			return c.over(ctx)
 		}
-		failed := c.client.attempt(ctx, to, c.request)
+		failed := c.attempt(ctx, to)
 		c.client.note(ctx, to, failed)
 		if failed == nil {
 			return nil
@@ -89,6 +89,14 @@ func (c *call) run(ctx context.Context) error {
 			return err
 		}
 	}
+}
+
+// attempt makes one attempt. Only the first may share a request with other calls.
+func (c *call) attempt(ctx context.Context, to *endpoint) *failure {
+	if c.last == nil {
+		return c.client.attemptShared(ctx, to, c.request)
+	}
+	return c.client.attempt(ctx, to, c.request)
 }
 
 // delay sets the earliest time to use an endpoint that has failed. It depends only on the

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"tally/counter"
@@ -19,18 +20,20 @@ import (
 var ErrClosed = errors.New("the client is closed")
 
 // Client calls a cluster. It is safe for concurrent use. Use one client for the whole process: it
-// shares connections, what it knows about the cluster and, with [WithCoalescing], batches.
+// shares connections, requests, and what it knows about the cluster.
 type Client struct {
 	config    config
 	http      *http.Client
 	endpoints *endpoints
 	home      home
 	clock     clock
+	lanes     *lanes     // nil with WithoutSharing
 	coalescer *coalescer // nil unless coalescing is on
 
 	life       context.Context // ends with Close
 	end        context.CancelFunc
 	background sync.WaitGroup // goroutines that ask for the members, or survey the endpoints
+	noAdmin    atomic.Bool    // the token may not see the cluster, so discovery asks only for its nodes
 
 	mu         sync.Mutex
 	closed     bool
@@ -40,8 +43,8 @@ type Client struct {
 
 // New returns a client for the given endpoints. An endpoint is host:port, or a URL with http:// or
 // https://, which may have a path if a proxy serves the node there. One endpoint is enough if the
-// cluster requires no tokens or the token has the role admin: the client then finds the others. An
-// empty list means DefaultEndpoint. New does not connect yet.
+// cluster requires no tokens or the token has the role service or admin: the client then finds the
+// others. An empty list means DefaultEndpoint. New does not connect yet.
 func New(list []string, options ...Option) (*Client, error) {
 	config := config{timeout: DefaultTimeout, attemptTimeout: DefaultAttemptTimeout, discovery: true}
 	for _, option := range options {
@@ -70,6 +73,9 @@ func New(list []string, options ...Option) (*Client, error) {
 	}
 	c := &Client{config: config, http: httpClient, endpoints: endpoints}
 	c.life, c.end = context.WithCancel(context.Background())
+	if !config.unshared {
+		c.lanes = &lanes{send: c.sendShared, byKey: map[laneKey]*lane{}}
+	}
 	if config.coalescing > 0 {
 		c.coalescer = newCoalescer(c, config.coalescing)
 	}

@@ -57,7 +57,7 @@ func (c *Client) refresh(age time.Duration) {
 }
 
 // refreshNow makes one attempt to fetch the members. If it fails, the client keeps its endpoints.
-// It always fails for callers who may not see the cluster.
+// It always fails for users, who may not find the nodes.
 func (c *Client) refreshNow() {
 	to, _ := c.endpoints.pick()
 	cluster, f := c.ask(to)
@@ -69,8 +69,21 @@ func (c *Client) refreshNow() {
 	c.addMembers() // also after a failure: the only known node may be down
 }
 
-func (c *Client) ask(to *endpoint) (cluster counter.Cluster, _ *failure) {
-	r := &request{method: http.MethodGet, path: "/v1/cluster", decode: func(r *reply) (err error) {
+// ask returns the members that a node knows. It prefers /v1/cluster, which only admins may read,
+// because nodes of 0.11.0 have no /v1/nodes.
+func (c *Client) ask(to *endpoint) (counter.Cluster, *failure) {
+	if !c.noAdmin.Load() {
+		cluster, f := c.askAt(to, "/v1/cluster")
+		if f == nil || f.refusal == nil || f.refusal.Code != counter.Forbidden {
+			return cluster, f
+		}
+		c.noAdmin.Store(true)
+	}
+	return c.askAt(to, "/v1/nodes")
+}
+
+func (c *Client) askAt(to *endpoint, path string) (cluster counter.Cluster, _ *failure) {
+	r := &request{method: http.MethodGet, path: path, decode: func(r *reply) (err error) {
 		cluster, err = decodeCluster(r.body)
 		return err
 	}}

@@ -1,8 +1,11 @@
 // Package client calls a Tally cluster from Go.
 //
 // A [Client] needs the address of one node. It finds the other nodes and the leader, and can use
-// any of them. If the cluster requires tokens, only those with the role admin can find nodes: with
-// any other token, give the client several addresses.
+// any of them. If the cluster requires tokens, the roles service and admin can find nodes: with a
+// user's token, give the client several addresses.
+//
+// Concurrent calls share requests, so one client serves many goroutines well. Each call keeps its own
+// deadline, retries and error. See [WithoutSharing].
 //
 // It retries failed requests if that is safe. Changes of counters are always safe to
 // retry: all attempts have the same idempotency key, so the cluster applies the change once. If no
@@ -17,7 +20,8 @@
 // as their context.
 //
 // Where to look: attempt.go sends one request to one node. call.go decides about retries and
-// when a call ends. endpoint.go selects the node. coalescer.go collects additions into batches.
+// when a call ends. endpoint.go selects the node. lane.go decides which calls share a request, and
+// share.go sends it. coalescer.go collects additions into batches.
 //
 // The package imports only package counter of the server. It writes no files, reads no environment
 // variables and does not log.

@@ -17,6 +17,8 @@ import (
 type endpoint struct {
 	url   string // scheme, host and path, without a slash at the end
 	given bool   // configured by the caller, so it is never removed
+	// lacking has the time until which calls do not use a *sharedForm, because the node has not known it.
+	lacking sync.Map
 
 	// Guarded by endpoints.mu.
 	avoidUntil  time.Time // after failures; other endpoints are preferred until then

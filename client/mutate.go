@@ -148,9 +148,10 @@ func mutationRequest(m *counter.Mutation, result *counter.Result) *request {
 	if condition := m.Operations[0].Condition; condition.Checked {
 		return conditionalSet(&m.Operations[0], result)
 	}
+	body := appendBatch(make([]byte, 0, 128), m.Operations)
 	return &request{
 		method: http.MethodPost, path: "/v1/batch", header: make(http.Header), changes: true,
-		body: appendBatch(nil, m.Operations),
+		body: body, form: sharedChanges, part: body,
 		decode: func(r *reply) (err error) {
 			*result, err = decodeBatch(r.body, m.Operations)
 			result.Replayed = r.replayed

@@ -31,6 +31,7 @@ type config struct {
 	caFile         string
 	coalescing     time.Duration
 	discovery      bool
+	unshared       bool
 }
 
 // WithToken sends a bearer token with every request. If all configured endpoints are https, the
@@ -79,6 +80,11 @@ func WithCoalescing(window time.Duration) Option { return func(c *config) { c.co
 // WithoutDiscovery makes the client use only the configured endpoints. Use it in networks where the
 // URLs that nodes advertise are unreachable.
 func WithoutDiscovery() Option { return func(c *config) { c.discovery = false } }
+
+// WithoutSharing sends each call in a request of its own. By default, concurrent changes share
+// requests, and so do concurrent calls of Get and GetStale. The context of a shared request has none
+// of the values of the calls' contexts, so use this option if your Transport needs them.
+func WithoutSharing() Option { return func(c *config) { c.unshared = true } }
 
 // CallOption configures one call that changes counters.
 type CallOption func(*callOptions)

@@ -43,10 +43,17 @@ func (c *Client) get(ctx context.Context, group string, keys []string, query url
 		}
 	}
 	var reading counter.Reading
-	err := c.do(ctx, &request{method: http.MethodGet, path: groupPath(group, "counters", query), decode: func(r *reply) (err error) {
+	r := &request{method: http.MethodGet, path: groupPath(group, "counters", query), decode: func(r *reply) (err error) {
 		reading, err = decodeReading(r.body, group, query.Has("user"))
 		return err
-	}})
+	}}
+	if !query.Has("user") {
+		r.form, r.part = sharedReads, readPart(group, query["key"])
+		if query.Has("consistency") {
+			r.form = sharedStaleReads
+		}
+	}
+	err := c.do(ctx, r)
 	if len(keys) > 0 {
 		reading.Counters = slices.DeleteFunc(reading.Counters, func(one counter.Counter) bool { return !slices.Contains(keys, one.Key) })
 		reading.Contributions = slices.DeleteFunc(reading.Contributions, func(one counter.Contribution) bool { return !slices.Contains(keys, one.Key) })

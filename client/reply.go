@@ -33,6 +33,13 @@ type outcome struct {
 
 // decodeBatch decodes {"revision","results"}, the reply to the given operations.
 func decodeBatch(body []byte, operations []counter.Operation) (counter.Result, error) {
+	if result, ok := compactBatch(body, operations); ok {
+		return result, nil
+	}
+	return decodeAnyBatch(body, operations)
+}
+
+func decodeAnyBatch(body []byte, operations []counter.Operation) (counter.Result, error) {
 	var content struct {
 		Revision uint64    `json:"revision"`
 		Results  []outcome `json:"results"`
@@ -135,6 +142,13 @@ func inMs(times map[string]time.Time) map[string]int64 {
 // decodeReading decodes {"group","revision","modRevision","counters","expires"}, and "contributions"
 // if the request has named a user.
 func decodeReading(body []byte, group string, withUser bool) (counter.Reading, error) {
+	if reading, ok := compactReading(body, group); ok && !withUser {
+		return reading, nil
+	}
+	return decodeAnyReading(body, group, withUser)
+}
+
+func decodeAnyReading(body []byte, group string, withUser bool) (counter.Reading, error) {
 	var content struct {
 		Group       string               `json:"group"`
 		Revision    *uint64              `json:"revision"`

@@ -49,14 +49,22 @@ func (n *Node) proposeOnce(ctx context.Context, m *counter.Mutation) (counter.Re
 	}
 	// Encode the command anew for each attempt, because Raft may retain the previous bytes. Encode
 	// only once a leader is known, to save memory while many large batches are waiting.
-	command := (&fsm.Command{Type: fsm.TypeMutation, Mutation: *m}).Append(make([]byte, 0, commandBytes+operationBytes*len(m.Operations)))
-	if len(command) > peer.PayloadBytesMax { // too large to forward or replicate
-		return counter.Result{}, counter.Errorf(counter.BodyTooLarge, "the change has more than %d MiB; send it in several parts", peer.PayloadBytesMax>>20)
+	command, err := encodeMutation(m)
+	if err != nil {
+		return counter.Result{}, err
 	}
 	if leader != n.config.NodeID {
 		return n.proposer.Forward(ctx, leader, command)
 	}
 	return n.proposer.ProposeMutation(ctx, command, m)
+}
+
+func encodeMutation(m *counter.Mutation) ([]byte, *counter.Error) {
+	command := (&fsm.Command{Type: fsm.TypeMutation, Mutation: *m}).Append(make([]byte, 0, commandBytes+operationBytes*len(m.Operations)))
+	if len(command) > peer.PayloadBytesMax { // too large to forward or replicate
+		return nil, counter.Errorf(counter.BodyTooLarge, "the change has more than %d MiB; send it in several parts", peer.PayloadBytesMax>>20)
+	}
+	return command, nil
 }
 
 // checkLevel refuses a command that needs a higher level than the active one. Older builds cannot

@@ -69,6 +69,15 @@ func (n *Node) Cluster(ctx context.Context) (counter.Cluster, error) {
 	return cluster, nil
 }
 
+// Addresses returns what Cluster does, but only the IDs and URLs. It calls no other node.
+func (n *Node) Addresses() counter.Cluster {
+	cluster := counter.Cluster{ClusterID: n.identity.ClusterID(), Node: n.config.NodeID, Leader: n.Leader()}
+	for _, id := range slices.Sorted(slices.Values(n.raft.MemberIDs())) {
+		cluster.Members = append(cluster.Members, counter.Member{ID: id, URL: n.members.URL(id)})
+	}
+	return cluster
+}
+
 // MemberURLs returns the URLs at which clients reach the members, as far as this node knows them.
 func (n *Node) MemberURLs() []string {
 	var urls []string

@@ -311,44 +311,80 @@ paths:
                   revision: {$ref: "#/components/schemas/Revision"}
                   results:
                     type: array
+                    items: {$ref: "#/components/schemas/OperationResult"}
+        default: {$ref: "#/components/responses/ProblemReply"}
+
+  /v1/bulk:
+    post:
+      operationId: bulk
+      x-tally-role: user
+      tags: [counters]
+      summary: Make many independent changes
+      description: >-
+        Each change is a batch of its own, with its own idempotency key, permissions and result. No
+        order is promised. The status is 200 even if changes fail. A user can send 100 changes, and
+        each counts towards the rate limit.
+      parameters:
+        - $ref: "#/components/parameters/Int64"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [changes]
+              properties:
+                changes:
+                  type: array
+                  minItems: 1
+                  maxItems: 1000
+                  items:
+                    type: object
+                    additionalProperties: false
+                    required: [operations]
+                    properties:
+                      idempotencyKey:
+                        description: As the header `Idempotency-Key` of a batch.
+                        type: string
+                        minLength: 1
+                        maxLength: 128
+                      operations:
+                        type: array
+                        minItems: 1
+                        maxItems: 1000
+                        items: {$ref: "#/components/schemas/Operation"}
+      responses:
+        "200":
+          description: The result of each change, in the order of the request.
+          headers:
+            X-Request-Id: {$ref: "#/components/headers/RequestID"}
+            RateLimit: {$ref: "#/components/headers/RateLimit"}
+            RateLimit-Policy: {$ref: "#/components/headers/RateLimitPolicy"}
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [results]
+                properties:
+                  results:
+                    type: array
                     items:
-                      oneOf:
-                        - type: object
-                          required: [group, counters]
-                          properties:
-                            group: {$ref: "#/components/schemas/GroupID"}
-                            counters: {$ref: "#/components/schemas/Counters"}
-                            applied: {$ref: "#/components/schemas/Applied"}
-                            changed: {$ref: "#/components/schemas/Changed"}
-                            expires: {$ref: "#/components/schemas/Expires"}
-                        - type: object
-                          required: [group, deleted]
-                          properties:
-                            group: {$ref: "#/components/schemas/GroupID"}
-                            deleted: {$ref: "#/components/schemas/Keys"}
-                        - type: object
-                          description: The result of `once`.
-                          required: [group, id]
-                          properties:
-                            group: {$ref: "#/components/schemas/GroupID"}
-                            id: {type: string}
-                        - type: object
-                          required: [group, endedHolds]
-                          properties:
-                            group: {$ref: "#/components/schemas/GroupID"}
-                            endedHolds: {$ref: "#/components/schemas/EndedHolds"}
-                        - type: object
-                          required: [group, deletedCount]
-                          properties:
-                            group: {$ref: "#/components/schemas/GroupID"}
-                            deletedCount: {$ref: "#/components/schemas/DeletedCount"}
-                        - type: object
-                          required: [group, user, contributions]
-                          properties:
-                            group: {$ref: "#/components/schemas/GroupID"}
-                            user: {$ref: "#/components/schemas/User"}
-                            contributions: {$ref: "#/components/schemas/Contributions"}
-                            changed: {$ref: "#/components/schemas/Changed"}
+                      description: Has either `revision` and `results`, or `error`.
+                      type: object
+                      properties:
+                        revision: {$ref: "#/components/schemas/Revision"}
+                        results:
+                          type: array
+                          items: {$ref: "#/components/schemas/OperationResult"}
+                        error: {$ref: "#/components/schemas/Problem"}
+                        retryAfter:
+                          description: As the header `Retry-After`, in seconds.
+                          type: integer
+                          minimum: 1
+                        replayed:
+                          description: As the header `Idempotent-Replayed`.
+                          type: boolean
         default: {$ref: "#/components/responses/ProblemReply"}
 
   /v1/batch/check:
@@ -1062,6 +1098,37 @@ paths:
                 cursor: {$ref: "#/components/schemas/WatchCursor"}
       responses:
         "200": {$ref: "#/components/responses/WatchMany"}
+        default: {$ref: "#/components/responses/ProblemReply"}
+
+  /v1/nodes:
+    get:
+      operationId: listNodes
+      x-tally-role: service
+      tags: [cluster]
+      summary: Find the nodes and the leader
+      description: For clients. A token with the claim `groups` or `may` is allowed, too.
+      responses:
+        "200":
+          description: The members that this node knows.
+          headers:
+            X-Request-Id: {$ref: "#/components/headers/RequestID"}
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [clusterId, node, members]
+                properties:
+                  clusterId: {type: string}
+                  node: {$ref: "#/components/schemas/NodeID"}
+                  leader: {$ref: "#/components/schemas/Leader"}
+                  members:
+                    type: array
+                    items:
+                      type: object
+                      required: [id]
+                      properties:
+                        id: {$ref: "#/components/schemas/NodeID"}
+                        url: {type: string}
         default: {$ref: "#/components/responses/ProblemReply"}
 
   /v1/cluster:
@@ -2425,6 +2492,44 @@ components:
             ttl:
               description: How long the ID is remembered, as a duration such as `72h` or a time in RFC 3339.
               type: string
+    OperationResult:
+      oneOf:
+        - type: object
+          required: [group, counters]
+          properties:
+            group: {$ref: "#/components/schemas/GroupID"}
+            counters: {$ref: "#/components/schemas/Counters"}
+            applied: {$ref: "#/components/schemas/Applied"}
+            changed: {$ref: "#/components/schemas/Changed"}
+            expires: {$ref: "#/components/schemas/Expires"}
+        - type: object
+          required: [group, deleted]
+          properties:
+            group: {$ref: "#/components/schemas/GroupID"}
+            deleted: {$ref: "#/components/schemas/Keys"}
+        - type: object
+          description: The result of `once`.
+          required: [group, id]
+          properties:
+            group: {$ref: "#/components/schemas/GroupID"}
+            id: {type: string}
+        - type: object
+          required: [group, endedHolds]
+          properties:
+            group: {$ref: "#/components/schemas/GroupID"}
+            endedHolds: {$ref: "#/components/schemas/EndedHolds"}
+        - type: object
+          required: [group, deletedCount]
+          properties:
+            group: {$ref: "#/components/schemas/GroupID"}
+            deletedCount: {$ref: "#/components/schemas/DeletedCount"}
+        - type: object
+          required: [group, user, contributions]
+          properties:
+            group: {$ref: "#/components/schemas/GroupID"}
+            user: {$ref: "#/components/schemas/User"}
+            contributions: {$ref: "#/components/schemas/Contributions"}
+            changed: {$ref: "#/components/schemas/Changed"}
     Leader:
       type: object
       required: [id]

@@ -30,7 +30,7 @@ func (c *call) readOverview() *counter.Error {
 func CounterRoutes() []string {
 	var names []string
 	for _, rt := range routes() {
-		if !rt.watches && !slices.Contains([]identity.Action{anyone, identity.SeeCluster, identity.ChangeCluster, identity.Backup}, rt.action) {
+		if !rt.watches && !slices.Contains([]identity.Action{anyone, identity.FindNodes, identity.SeeCluster, identity.ChangeCluster, identity.Backup}, rt.action) {
 			names = append(names, rt.name)
 		}
 	}

@@ -195,6 +195,7 @@ func (m matrixCall) request(mayDo bool) (method, target, body string) {
 		"setCounters": several, "increaseCounters": several, "decreaseCounters": several,
 		"setCounter": `{"value":5}`, "increaseCounter": `{"value":5}`,
 		"contribute": `{"value":1}`, "declareRanking": `{"prefix":"g","key":"a"}`,
+		"bulk":               `{"changes":[{"operations":[{"op":"increase","group":"g","counters":{"a":1}}]}]}`,
 		"checkBatch":         `{"operations":[{"op":"increase","group":"g","counters":{"a":1}}]}`,
 		"batch":              `{"operations":[{"op":"increase","group":"g","counters":{"a":1}}]}`,
 		"watchGroupsByBody":  `{"groups":[{"group":"g"}]}`,

@@ -146,7 +146,9 @@ func TestEveryRouteChecksGroupsAndVerbs(t *testing.T) {
 	}
 	list([]string{"room:*"}, needs).refused("the token is not for")
 	list(nil, needs).ok()
-	tested["query"] = true // by TestEachPartNeedsItsPermissions
+	tested["query"] = true     // by TestEachPartNeedsItsPermissions
+	tested["bulk"] = true      // by TestEachChangeOfABulkNeedsItsPermissions
+	tested["listNodes"] = true // it names no groups
 	tested["listRankings"] = true
 	for pattern, listed := range map[string]bool{"room:*": true, "room:1*": false} {
 		if got := a.get("/v1/rankings", "Authorization", restricted(t, []string{pattern}, nil)); strings.Contains(got.body, "rooms") != listed {

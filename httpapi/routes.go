@@ -15,6 +15,7 @@ type class int
 const (
 	reads       class = iota // changes nothing
 	mutates                  // changes counters; takes an idempotency key
+	mutatesEach              // changes counters; each change in the body has its own idempotency key
 	administers              // changes the cluster, or all of its groups; takes no idempotency key
 )
 
@@ -107,6 +108,7 @@ func routes() []route {
 
 		{name: "query", method: POST, path: "/v1/query", action: identity.ReadCounters, class: reads, body: batchBody, query: q("wait", "version", "consistency", "int64"), handle: (*call).runQuery},
 		{name: "batch", method: POST, path: "/v1/batch", action: identity.WriteCounters, class: mutates, body: batchBody, query: q("int64"), handle: (*call).batch},
+		{name: "bulk", method: POST, path: "/v1/bulk", action: identity.WriteCounters, class: mutatesEach, body: batchBody, query: q("int64"), handle: (*call).bulk},
 		{name: "checkBatch", method: POST, path: "/v1/batch/check", action: identity.WriteCounters, class: reads, body: batchBody, query: q("int64"), handle: (*call).checkBatch},
 		{name: "listGroups", method: GET, path: "/v1/groups", action: identity.ListGroups, class: reads, query: q("prefix", "limit", "cursor", "counters", "int64"), handle: (*call).listGroups},
 		{name: "deleteGroups", method: DELETE, path: "/v1/groups", action: identity.DeleteGroups, class: administers, query: q("prefix", "all", "limit", "cursor"), handle: (*call).deleteGroups},
@@ -116,6 +118,7 @@ func routes() []route {
 		{name: "watchGroupsByBody", method: POST, path: "/v1/watch", action: identity.WatchCounters, class: reads, watches: true, body: batchBody, query: q("wait", "confirms", "int64"), handle: watchRoute((*watching.Call).WatchGroupsByBody)},
 
 		{name: "backup", method: GET, path: "/v1/backup", action: identity.Backup, class: reads, query: q("consistency"), handle: (*call).backup},
+		{name: "listNodes", method: GET, path: "/v1/nodes", action: identity.FindNodes, class: reads, handle: (*call).listNodes},
 		{name: "readCluster", method: GET, path: "/v1/cluster", action: identity.SeeCluster, class: reads, handle: (*call).readCluster},
 		{name: "readOverview", method: GET, path: "/v1/cluster/overview", action: identity.SeeCluster, class: reads, handle: (*call).readOverview},
 		{name: "addMember", method: POST, path: "/v1/cluster/members", action: identity.ChangeCluster, class: administers, body: jsonBody, handle: (*call).addMember},

@@ -97,6 +97,8 @@ func attempts() map[string][]string {
 
 		"POST /v1/query":       append(each("?wait=0s $", queries...), queries...),
 		"POST /v1/batch":       batches,
+		"POST /v1/bulk":        each(`{"changes":[$]}`, batches...),
+		"GET /v1/nodes":        plain,
 		"POST /v1/batch/check": batches,
 		"GET /v1/groups":       {"", "?prefix=live:&counters=true"},
 		"DELETE /v1/groups":    {"?all=true", "?prefix=live:"},

@@ -102,7 +102,7 @@ func TestVisitorsGetOnlyWhatTheRulesAllow(t *testing.T) {
 		const reads = "query readCounter readCounters readRanking watchGroup watchGroups watchGroupsByBody"
 		for authorization, want := range map[string]string{
 			"":            reads,
-			authorization: reads + " readContribution contribute increaseContribution withdraw batch checkBatch",
+			authorization: reads + " readContribution contribute increaseContribution withdraw batch bulk checkBatch",
 		} {
 			served, liked := s.tryRoutes(stage, guest, authorization)
 			if want := slices.Sorted(strings.FieldsSeq(want)); !slices.Equal(served, want) || liked != (authorization != "") {

@@ -34,6 +34,7 @@ const (
 	DeleteGroups   Action = "delete groups by prefix"
 	RemoveUser     Action = "remove all contributions of a user"
 	ManageRankings Action = "list, declare or delete rankings"
+	FindNodes      Action = "find the nodes"
 	SeeCluster     Action = "see the cluster"
 	ChangeCluster  Action = "change the cluster"
 	Backup         Action = "take a backup"
@@ -58,6 +59,7 @@ var permissions = [...]Permission{
 	{RemoveUser, RoleService, true},
 	{ManageRankings, RoleService, true},
 	{CallOriginal, RoleService, true},
+	{FindNodes, RoleService, true}, // a service needs the nodes, whichever groups it may use
 	{SeeCluster, RoleAdmin, false},
 	{ChangeCluster, RoleAdmin, false},
 	{Backup, RoleAdmin, false},

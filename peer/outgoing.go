@@ -52,24 +52,44 @@ func (o *outgoing) failure() error {
 
 // call sends a request and waits for its reply or for the end of ctx.
 func (o *outgoing) call(ctx context.Context, method Method, payload []byte) ([]byte, error) {
+	call, err := o.begin(ctx, method, payload)
+	if err != nil {
+		return nil, err
+	}
+	return o.await(ctx, call)
+}
+
+// begun is a call whose request is queued or sent.
+type begun struct {
+	id      uint64
+	results chan result
+}
+
+// begin queues a request. Unless it fails, the caller must call await.
+func (o *outgoing) begin(ctx context.Context, method Method, payload []byte) (begun, error) {
 	if err := ctx.Err(); err != nil {
-		return nil, notSent(err)
+		return begun{}, notSent(err)
 	}
 	id, results, err := o.register()
 	if err != nil {
-		return nil, notSent(err)
+		return begun{}, notSent(err)
 	}
 	request := frame{kind: frameRequest, method: method, id: id, timeoutMs: timeoutMs(ctx), payload: payload}
 	if !o.out.put(request) {
 		// The request was never queued, so ignore any ErrBroken that o.fail delivered for it.
 		o.remove(id)
-		return nil, notSent(o.failure())
+		return begun{}, notSent(o.failure())
 	}
+	return begun{id, results}, nil
+}
+
+// await waits for the reply to a call, or for the end of ctx.
+func (o *outgoing) await(ctx context.Context, call begun) ([]byte, error) {
 	select {
-	case r := <-results:
+	case r := <-call.results:
 		return r.payload, r.err
 	case <-ctx.Done():
-		return o.cancel(ctx, id, results)
+		return o.cancel(ctx, call.id, call.results)
 	}
 }
 

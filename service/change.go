@@ -94,13 +94,20 @@ func at(index int, list bool, err *counter.Error) *counter.Error {
 func (s *Service) propose(ctx context.Context, c *Caller, m *counter.Mutation) (counter.Result, *counter.Error) {
 	operations := len(m.Operations)
 	result, err := s.config.Backend.Propose(ctx, m)
-	if err == nil && len(result.Outcomes) != operations {
-		err = fmt.Errorf("wrong number of outcomes at index %d: %d for %d operations", result.Revision, len(result.Outcomes), operations)
+	if err == nil {
+		err = checkOutcomes(&result, operations)
 	}
 	if err != nil {
 		return counter.Result{}, s.Classify(c, err)
 	}
 	return result, nil
+}
+
+func checkOutcomes(result *counter.Result, operations int) error {
+	if len(result.Outcomes) != operations {
+		return fmt.Errorf("wrong number of outcomes at index %d: %d for %d operations", result.Revision, len(result.Outcomes), operations)
+	}
+	return nil
 }
 
 // deleteCountersMax limits a request to delete groups. After deleting this many counters, it

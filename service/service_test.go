@@ -156,6 +156,13 @@ func TestEveryRequestIsChecked(t *testing.T) {
 	requests := map[string]func(c *service.Caller, group string) *counter.Error{
 		"Change": func(c *service.Caller, g string) *counter.Error { return second(s.Change(ctx, c, increase("g", g))) },
 		"Read":   func(c *service.Caller, g string) *counter.Error { return second(s.Read(ctx, c, g, nil, false)) },
+		"ChangeAll": func(c *service.Caller, g string) *counter.Error {
+			changes := []service.BulkChange{{Mutation: *increase("g", g)}}
+			if err := s.ChangeAll(ctx, c, changes); err != nil {
+				return err
+			}
+			return changes[0].Err
+		},
 		"ReadGroups": func(c *service.Caller, g string) *counter.Error {
 			return second(s.ReadGroups(ctx, c, []string{"g", g}, nil, false, false))
 		},

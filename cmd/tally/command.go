@@ -182,7 +182,7 @@ type settings struct {
 const defaultEndpoints = "127.0.0.1:8101,127.0.0.1:8102,127.0.0.1:8103"
 
 func (s *settings) addFlags(f *pflag.FlagSet) {
-	f.StringSliceVarP(&s.Endpoints, "endpoints", "e", nil, "`nodes` to call, as host:port or URL; one is enough without tokens or with the role admin (TALLY_ENDPOINTS; default "+defaultEndpoints+")")
+	f.StringSliceVarP(&s.Endpoints, "endpoints", "e", nil, "`nodes` to call, as host:port or URL; one is enough without tokens or with the role service or admin (TALLY_ENDPOINTS; default "+defaultEndpoints+")")
 	f.StringVar(&s.TokenFile, "token-file", "", "`file` with a bearer token (TALLY_TOKEN_FILE, or TALLY_TOKEN for the token itself)")
 	f.StringVar(&s.CAFile, "ca-file", "", "PEM `file` with the authority of the nodes' certificates; endpoints without a scheme are https then (TALLY_CA_FILE)")
 	f.StringVar(&s.User, "user", "", "your user `name`, for nodes that require no tokens (TALLY_USER)")

@@ -36,6 +36,23 @@ func (d *Decoder) PeekKind() jsontext.Kind { return d.json.PeekKind() }
 // field's name, and field reads the value. The name is valid until the value is read.
 func (d *Decoder) Object(field func(name []byte) *counter.Error) *counter.Error {
 	d.json.Reset(&d.Buffer)
+	return d.object(field)
+}
+
+// Envelope is like Object for a body whose parts are read with Raw and decoded later. It allows
+// duplicate names and invalid UTF-8, so that they fail only their part.
+func (d *Decoder) Envelope(field func(name []byte) *counter.Error) *counter.Error {
+	d.json.Reset(&d.Buffer, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	return d.object(field)
+}
+
+// Raw reads the next value, and returns its text. The text is valid until the next read.
+func (d *Decoder) Raw() ([]byte, *counter.Error) {
+	text, err := d.json.ReadValue()
+	return text, SyntaxError(err)
+}
+
+func (d *Decoder) object(field func(name []byte) *counter.Error) *counter.Error {
 	if err := d.Fields("", "the body", field); err != nil {
 		return err
 	}

@@ -156,11 +156,11 @@ func forwardOutcome(err error, leader string) *counter.Error {
 // CallLeader sends a request to the leader and returns its result or its refusal.
 func CallLeader(ctx context.Context, port *peer.Port, leader string, method peer.Method, request []byte) (counter.Result, *counter.Error) {
 	reply, err := port.Call(ctx, leader, method, request)
-	return leaderResult(leader, reply, err)
+	return LeaderResult(leader, reply, err)
 }
 
-// leaderResult decodes what a call of the leader has returned.
-func leaderResult(leader string, reply []byte, err error) (counter.Result, *counter.Error) {
+// LeaderResult decodes what a call of the leader has returned.
+func LeaderResult(leader string, reply []byte, err error) (counter.Result, *counter.Error) {
 	if err != nil {
 		return counter.Result{}, forwardOutcome(err, leader)
 	}

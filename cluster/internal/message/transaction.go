@@ -62,7 +62,7 @@ func CallTransact(ctx context.Context, port *peer.Port, leader string, request [
 	if err == nil && len(reply) > 0 && reply[0] == replyProgram {
 		return reply[1:], nil
 	}
-	if _, refusal := leaderResult(leader, reply, err); refusal != nil {
+	if _, refusal := LeaderResult(leader, reply, err); refusal != nil {
 		return nil, refusal
 	}
 	return nil, forwardOutcome(errReply, leader)

@@ -97,31 +97,54 @@ func (l *Leadership) NoLeader(last *counter.Error) *counter.Error {
 // attempt is refused, Retry still reports an unknown outcome, unless isFinal says that the refusal
 // applies to all attempts.
 func (l *Leadership) Retry(ctx context.Context, repeatable bool, isFinal func(*counter.Error) bool, attempt func() *counter.Error) *counter.Error {
-	var unknown *counter.Error // error of an earlier attempt that may have succeeded
+	attempts := Attempts{Repeatable: repeatable, IsFinal: isFinal}
 	for {
 		change := l.Change()
-		err := attempt()
-		switch {
-		case err == nil:
-			return nil
-		case !err.Definite() && repeatable:
-			unknown = err
-		case worthRetrying(err):
-		case unknown != nil && !isFinal(err):
-			return unknown
-		default:
+		if err, again := attempts.Judge(attempt()); !again {
 			return err
 		}
 		if l.Wait(ctx, change) != nil {
-			if unknown != nil {
-				return unknown
-			}
-			if fsm.IsBacklog(err) {
-				return err
-			}
-			return l.NoLeader(err)
+			return l.GiveUp(&attempts)
 		}
 	}
+}
+
+// Attempts is what Retry remembers of one request.
+type Attempts struct {
+	Repeatable bool
+	IsFinal    func(*counter.Error) bool
+
+	last    *counter.Error
+	unknown *counter.Error // error of an earlier attempt that may have succeeded
+}
+
+// Judge takes the error of an attempt. It returns the error of the request, or that another attempt
+// should follow.
+func (a *Attempts) Judge(err *counter.Error) (_ *counter.Error, again bool) {
+	a.last = err
+	switch {
+	case err == nil:
+		return nil, false
+	case !err.Definite() && a.Repeatable:
+		a.unknown = err
+		return nil, true
+	case worthRetrying(err):
+		return nil, true
+	case a.unknown != nil && !a.IsFinal(err):
+		return a.unknown, false
+	}
+	return err, false
+}
+
+// GiveUp returns the error of a request that gets no further attempt, although Judge asked for one.
+func (l *Leadership) GiveUp(a *Attempts) *counter.Error {
+	switch {
+	case a.unknown != nil:
+		return a.unknown
+	case fsm.IsBacklog(a.last):
+		return a.last
+	}
+	return l.NoLeader(a.last)
 }
 
 // worthRetrying reports whether the error is definite and another leader, or the same one a

@@ -179,14 +179,22 @@ func (q *Proposer) await(ctx context.Context, p *proposal, answered <-chan answe
 	case <-q.Raft.Stopped:
 	}
 	if p.abandon() {
-		return nil, counter.Errorf(counter.Overloaded, "the change waited for the log until its deadline; try again later")
+		return nil, errNotProposed()
 	}
 	select {
 	case a := <-answered: // the result arrived just in time
 		return a.applied, a.err
 	default:
 	}
-	return nil, counter.Errorf(counter.OutcomeUnknown, "the change was not committed before its deadline and may be later; read before you repeat it")
+	return nil, errNotCommitted()
+}
+
+func errNotProposed() *counter.Error {
+	return counter.Errorf(counter.Overloaded, "the change waited for the log until its deadline; try again later")
+}
+
+func errNotCommitted() *counter.Error {
+	return counter.Errorf(counter.OutcomeUnknown, "the change was not committed before its deadline and may be later; read before you repeat it")
 }
 
 // submit queues p or returns the reason for refusing it, which is definite. It never
@@ -339,7 +347,7 @@ func (q *Proposer) check(p *proposal) *counter.Error {
 	case !q.Raft.Ready():
 		return counter.Errorf(counter.NotLeader, "%s leads but has not applied a command of its term yet; try again", q.Raft.ID)
 	case !p.deadline.IsZero() && time.Now().After(p.deadline):
-		return counter.Errorf(counter.Overloaded, "the change waited for the log until its deadline; try again later")
+		return errNotProposed()
 	}
 	return nil
 }

@@ -14,28 +14,36 @@ const operationBytes = len(`{"op":"increase","group":"g","counters":{"a":1}}`)
 // as soon as there are more than operationsMax operations.
 func (b *Body) BatchBody(operationsMax int) ([]counter.Operation, *counter.Error) {
 	var list []counter.Operation
-	expected := min(b.Len()/operationBytes+1, operationsMax)
-	err := b.Object(func(name []byte) *counter.Error {
+	size := b.Len()
+	err := b.Object(func(name []byte) (err *counter.Error) {
 		if string(name) != "operations" {
 			return opjson.UnknownField(name, "operations")
 		}
-		list = make([]counter.Operation, 0, expected)
-		b.ExpectCounters(expected)
-		return b.Elements("operations", func(index int) *counter.Error {
-			if index == operationsMax {
-				return service.TooManyOperations(operationsMax)
-			}
-			operation, err := b.Operation()
-			if err != nil {
-				err.Operation = new(index)
-				return err
-			}
-			list = append(list, operation)
-			return nil
-		})
+		list, err = b.operations(size, operationsMax)
+		return err
 	})
 	if err == nil && list == nil {
 		err = opjson.MissingField("operations")
 	}
+	return list, err
+}
+
+// operations reads a list of operations that has about size bytes. The result is not nil.
+func (b *Body) operations(size, operationsMax int) ([]counter.Operation, *counter.Error) {
+	expected := min(size/operationBytes+1, operationsMax)
+	list := make([]counter.Operation, 0, expected)
+	b.ExpectCounters(expected)
+	err := b.Elements("operations", func(index int) *counter.Error {
+		if index == operationsMax {
+			return service.TooManyOperations(operationsMax)
+		}
+		operation, err := b.Operation()
+		if err != nil {
+			err.Operation = new(index)
+			return err
+		}
+		list = append(list, operation)
+		return nil
+	})
 	return list, err
 }

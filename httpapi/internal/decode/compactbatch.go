@@ -16,29 +16,52 @@ import (
 // both agree. Without this path, a cluster serves about 15% fewer batches.
 func CompactBatch(text string, operationsMax int) []counter.Operation {
 	s := scanner(text)
-	if !s.skip(`{"operations":[`) {
+	if !s.skip("{") {
 		return nil
 	}
-	expected := min(len(text)/operationBytes+1, operationsMax)
-	operations := make([]counter.Operation, 0, expected)
-	counters := make([]counter.Counter, 0, expected)
-	for more := true; more; more = s.skip(",") {
-		kind, known := counter.ParseKind(s.between(`{"op":"`, `",`))
-		group := s.between(`"group":"`, `","counters":{`)
-		counters = s.appendCounters(counters[len(counters):])
-		if !known || group == "" || counters == nil || !s.skip("}}") || len(operations) == operationsMax {
-			return nil
-		}
-		operations = append(operations, counter.Operation{Kind: kind, Group: group, Counters: slices.Clip(counters)})
-	}
-	if s != "]}" {
+	room := newRoom(min(len(text)/operationBytes+1, operationsMax))
+	operations := s.operations(&room, operationsMax)
+	if s != "}" {
 		return nil
 	}
 	return operations
 }
 
+// room has empty lists, whose capacity many operations and counters share.
+type room struct {
+	operations []counter.Operation
+	counters   []counter.Counter
+}
+
+func newRoom(size int) room {
+	return room{make([]counter.Operation, 0, size), make([]counter.Counter, 0, size)}
+}
+
 // scanner is the unread part of a body.
 type scanner string
+
+// operations reads "operations":[...]. It returns nil if that fails.
+func (s *scanner) operations(room *room, operationsMax int) []counter.Operation {
+	if !s.skip(`"operations":[`) {
+		return nil
+	}
+	operations := room.operations
+	for more := true; more; more = s.skip(",") {
+		kind, known := counter.ParseKind(s.between(`{"op":"`, `",`))
+		group := s.between(`"group":"`, `","counters":{`)
+		counters := s.appendCounters(room.counters)
+		if !known || group == "" || counters == nil || !s.skip("}}") || len(operations) == operationsMax {
+			return nil
+		}
+		room.counters = counters[len(counters):]
+		operations = append(operations, counter.Operation{Kind: kind, Group: group, Counters: slices.Clip(counters)})
+	}
+	if !s.skip("]") {
+		return nil
+	}
+	room.operations = operations[len(operations):]
+	return slices.Clip(operations)
+}
 
 // appendCounters reads "a":1,"b":2 into an empty list. It returns nil if that fails.
 func (s *scanner) appendCounters(list []counter.Counter) []counter.Counter {
