@@ -1265,6 +1265,28 @@ paths:
               schema: {type: string, format: binary}
         default: {$ref: "#/components/responses/ProblemReply"}
 
+  /debug/pprof/{name}:
+    parameters:
+      - {name: name, in: path, required: true, schema: {type: string, enum: [profile, heap, allocs, goroutine], example: heap}}
+    get:
+      operationId: profile
+      x-tally-role: admin
+      tags: [process]
+      summary: Download one of Go's profiles of this node
+      description: "`go tool pprof` reads it. `profile` is that of the CPU."
+      parameters:
+        - name: seconds
+          in: query
+          description: For how long the CPU is profiled. Without it, 30 seconds.
+          schema: {type: integer, minimum: 1, maximum: 300}
+      responses:
+        "200":
+          description: The profile.
+          content:
+            application/octet-stream:
+              schema: {type: string, format: binary}
+        default: {$ref: "#/components/responses/ProblemReply"}
+
   /v4/group_open_http_svc/update_group_counter:
     post:
       operationId: originalUpdate

@@ -112,6 +112,9 @@ jwt-audience: ""
 # Without a file, Tally's own tokens decide, and the users of a provider may do nothing.
 user-rules-file: ""
 
+# Users whose older tokens are refused (docs/operating/audit.md). SIGHUP reloads the file.
+revoked-tokens-file: ""
+
 # The application's identity provider (docs/operating/providers.md): its URL exactly as
 # in the claim iss, and the required audience. Without a URL of the keys, discovery finds it.
 oidc-issuer: ""

@@ -67,7 +67,12 @@ func (h *Handler) serveCall(ec echo.Context, rt *route, observer routeMetrics) w
 		if c.watchReply != nil {
 			observer.seconds = nil // the start of a watch can wait for its pace
 		}
-		observer.observe(c.r.Method, c.status, time.Since(started))
+		took := time.Since(started)
+		observer.observe(c.r.Method, c.status, took)
+		if took >= service.SlowRequest && !c.takesLongOnPurpose() {
+			c.locate()
+			service.LogSlow(h.service, &c.caller, rt.name, took)
+		}
 		c.release()
 	}()
 	defer c.releaseBody() // deferred separately, because the function above may panic again
@@ -76,6 +81,11 @@ func (h *Handler) serveCall(ec echo.Context, rt *route, observer routeMetrics) w
 		c.replyError(err)
 	}
 	return c.watchReply
+}
+
+// takesLongOnPurpose reports whether the request waits or downloads.
+func (c *call) takesLongOnPurpose() bool {
+	return c.watchReply != nil || c.route.action == identity.Backup || c.route.action == identity.Profile
 }
 
 // run takes every request through the same steps: identify, decode, handle. The
@@ -95,6 +105,9 @@ func (c *call) run(ec echo.Context) *counter.Error {
 		if err := c.handler.service.Admit(&c.caller, c.route.action, c.authenticate); err != nil {
 			return err
 		}
+	}
+	if c.route.isAudited() {
+		c.locate()
 	}
 	rawQuery, err := c.decodePath(ec)
 	if err != nil {

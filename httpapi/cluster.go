@@ -30,7 +30,7 @@ func (c *call) readOverview() *counter.Error {
 func CounterRoutes() []string {
 	var names []string
 	for _, rt := range routes() {
-		if !rt.watches && !slices.Contains([]identity.Action{anyone, identity.FindNodes, identity.SeeCluster, identity.ChangeCluster, identity.Backup}, rt.action) {
+		if !rt.watches && !slices.Contains([]identity.Action{anyone, identity.FindNodes, identity.SeeCluster, identity.ChangeCluster, identity.Backup, identity.Profile}, rt.action) {
 			names = append(names, rt.name)
 		}
 	}
@@ -42,14 +42,16 @@ func (c *call) addMember() *counter.Error {
 	if err != nil {
 		return err
 	}
-	return c.replyCluster(func(b Backend, ctx context.Context) (counter.Cluster, error) { return b.AddMember(ctx, member) })
+	audit := service.BeginAudit(c.handler.service, &c.caller, "add-member", "member", member.ID, "peer_addr", member.PeerAddr)
+	return c.changeCluster(audit, func(b Backend, ctx context.Context) (counter.Cluster, error) { return b.AddMember(ctx, member) })
 }
 
 func (c *call) removeMember() *counter.Error {
 	if err := counter.CheckNodeID(c.id); err != nil {
 		return err
 	}
-	return c.replyCluster(func(b Backend, ctx context.Context) (counter.Cluster, error) { return b.RemoveMember(ctx, c.id) })
+	audit := service.BeginAudit(c.handler.service, &c.caller, "remove-member", "member", c.id)
+	return c.changeCluster(audit, func(b Backend, ctx context.Context) (counter.Cluster, error) { return b.RemoveMember(ctx, c.id) })
 }
 
 func (c *call) transferLeadership() *counter.Error {
@@ -57,7 +59,8 @@ func (c *call) transferLeadership() *counter.Error {
 	if err != nil {
 		return err
 	}
-	return c.replyCluster(func(b Backend, ctx context.Context) (counter.Cluster, error) { return b.TransferLeadership(ctx, id) })
+	audit := service.BeginAudit(c.handler.service, &c.caller, "transfer-leadership", "member", id)
+	return c.changeCluster(audit, func(b Backend, ctx context.Context) (counter.Cluster, error) { return b.TransferLeadership(ctx, id) })
 }
 
 func (c *call) changeLevel() *counter.Error {
@@ -65,7 +68,15 @@ func (c *call) changeLevel() *counter.Error {
 	if err != nil {
 		return err
 	}
-	return c.replyCluster(func(b Backend, ctx context.Context) (counter.Cluster, error) { return b.ChangeLevel(ctx, hold) })
+	audit := service.BeginAudit(c.handler.service, &c.caller, "change-level", "hold", hold)
+	return c.changeCluster(audit, func(b Backend, ctx context.Context) (counter.Cluster, error) { return b.ChangeLevel(ctx, hold) })
+}
+
+// changeCluster is like replyCluster, and also ends the audit.
+func (c *call) changeCluster(audit service.Audit, change func(Backend, context.Context) (counter.Cluster, error)) *counter.Error {
+	err := c.replyCluster(change)
+	audit.End(0, err)
+	return err
 }
 
 // replyCluster sends the cluster that ask returns.

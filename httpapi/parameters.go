@@ -19,6 +19,7 @@ type parameters struct {
 	stale   bool     // consistency=stale
 	quoted  bool     // int64=string
 	verbose bool
+	seconds int     // of a profile; 0 if there is none
 	prefix  *string // nil if there is none
 	limit   int     // 0 if there is none
 	cursor  *string // not decoded, because each route has its own format; nil if there is none
@@ -88,6 +89,8 @@ func (q *parameters) set(name, value string) *counter.Error {
 	case "cursor":
 		q.cursor = &value
 		return nil
+	case "seconds":
+		return q.setSeconds(value)
 	case "limit":
 		return q.setLimit(value)
 	case "group":

@@ -59,6 +59,11 @@ type route struct {
 	allow string
 }
 
+// isAudited reports whether the log tells who has called the route.
+func (rt *route) isAudited() bool {
+	return rt.class == administers || rt.action == identity.Backup || rt.action == identity.Profile
+}
+
 // routes returns the whole API, except for HEAD and OPTIONS, which register adds.
 func routes() []route {
 	const (
@@ -118,6 +123,7 @@ func routes() []route {
 		{name: "watchGroupsByBody", method: POST, path: "/v1/watch", action: identity.WatchCounters, class: reads, watches: true, body: batchBody, query: q("wait", "confirms", "int64"), handle: watchRoute((*watching.Call).WatchGroupsByBody)},
 
 		{name: "backup", method: GET, path: "/v1/backup", action: identity.Backup, class: reads, query: q("consistency"), handle: (*call).backup},
+		{name: "profile", method: GET, path: "/debug/pprof/:name", action: identity.Profile, class: reads, query: q("seconds"), handle: (*call).profile},
 		{name: "listNodes", method: GET, path: "/v1/nodes", action: identity.FindNodes, class: reads, handle: (*call).listNodes},
 		{name: "readCluster", method: GET, path: "/v1/cluster", action: identity.SeeCluster, class: reads, handle: (*call).readCluster},
 		{name: "readOverview", method: GET, path: "/v1/cluster/overview", action: identity.SeeCluster, class: reads, handle: (*call).readOverview},

@@ -107,6 +107,7 @@ func attempts() map[string][]string {
 		"GET /v1/watch":           {"?wait=0s&group=live:2&group={group}", "?wait=0s&prefix=live:", "?wait=0s&prefix="},
 		"POST /v1/watch":          {`{"groups":[{"group":"{group}"}]}`, `{"groups":[{"group":"{group}","keys":["{key}"]}]}`},
 
+		"GET /debug/pprof/{name}":         plain,
 		"GET /v1/backup":                  plain,
 		"GET /v1/cluster":                 plain,
 		"GET /v1/cluster/overview":        plain,

@@ -55,5 +55,5 @@ func (v *Verifier) verifyGuest(token string, now time.Time) (_ Principal, ours b
 	if err := checkRegistered(&c.RegisteredClaims, "", "", now); err != nil {
 		return Principal{}, true, err
 	}
-	return Principal{User: c.Subject, Role: RoleUser, Limited: true, Expires: c.ExpiresAt.Time, visitor: guests}, true, nil
+	return Principal{User: c.Subject, Role: RoleUser, Limited: true, Expires: c.ExpiresAt.Time, issued: timeOf(c.IssuedAt), visitor: guests}, true, nil
 }

@@ -38,6 +38,7 @@ const (
 	SeeCluster     Action = "see the cluster"
 	ChangeCluster  Action = "change the cluster"
 	Backup         Action = "take a backup"
+	Profile        Action = "take a profile"
 	CallOriginal   Action = "call the server API of the original"
 )
 
@@ -63,6 +64,7 @@ var permissions = [...]Permission{
 	{SeeCluster, RoleAdmin, false},
 	{ChangeCluster, RoleAdmin, false},
 	{Backup, RoleAdmin, false},
+	{Profile, RoleAdmin, false},
 }
 
 // Permissions returns the permissions of all actions. Nobody may perform any other action.
@@ -80,6 +82,7 @@ type Principal struct {
 	// OfProvider means that the token is from a Provider.
 	OfProvider bool
 
+	issued  time.Time    // only inside the Verifier; zero if the token does not say
 	only    *restriction // nil if the token does not restrict what its role allows
 	rules   *Rules       // nil if no rules apply
 	visitor audience     // guests or anonymous; 0 for a caller with an account

@@ -170,7 +170,7 @@ func (p *Provider) principal(c *providerClaims) (Principal, error) {
 	if err != nil {
 		return Principal{}, err
 	}
-	return Principal{User: user, Role: role, Limited: role == RoleUser, Expires: c.ExpiresAt.Time, OfProvider: true, only: only}, nil
+	return Principal{User: user, Role: role, Limited: role == RoleUser, Expires: c.ExpiresAt.Time, issued: timeOf(c.IssuedAt), OfProvider: true, only: only}, nil
 }
 
 // findClaim returns the member of an object with this name, or nil. If there is none, it looks for

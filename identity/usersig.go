@@ -40,6 +40,8 @@ type UserSigConfig struct {
 	// Admins are the users that may call the server API; at least one. A valid signature is not
 	// enough, because end users have signatures with the same key.
 	Admins []string
+	// Revoked applies to UserSigs as to tokens.
+	Revoked Revocations
 	// Now is the clock; nil means time.Now.
 	Now func() time.Time
 }
@@ -111,6 +113,9 @@ func (v *UserSigVerifier) verify(user, signature string) (Principal, error) {
 	}
 	if err := document.check(user, v.config.AppID, v.config.Now()); err != nil {
 		return Principal{}, err
+	}
+	if err := v.config.Revoked.check(user, time.Unix(document.Time, 0)); err != nil {
+		return Principal{}, err.WithParam("usersig")
 	}
 	if !slices.Contains(v.config.Admins, user) {
 		return Principal{}, counter.Errorf(counter.Forbidden, "only administrators of the application may call this; use the UserSig of an administrator").WithParam("identifier")

@@ -43,6 +43,8 @@ type Config struct {
 	Rules *Rules
 	// GuestSecret, unless nil, signs and verifies the tokens of guests.
 	GuestSecret *Key
+	// Revoked applies to all tokens: Tally's own, those of the Provider, and those of guests.
+	Revoked Revocations
 	// Now is the clock; nil means time.Now.
 	Now func() time.Time
 }
@@ -103,6 +105,10 @@ func (v *Verifier) Verify(token string) (Principal, error) {
 	if v.guests != nil && !p.IsVisitor() && IsGuestName(p.User) {
 		return Principal{}, refuse("the token's user (sub) has the name of a guest; give the user another name")
 	}
+	if refusal := v.config.Revoked.check(p.User, p.issued); refusal != nil {
+		return Principal{}, refusal
+	}
+	p.issued = time.Time{} // so that equal callers stay equal
 	if p.Role == RoleUser {
 		if p.rules = v.config.Rules; p.rules == nil && (p.OfProvider || p.IsVisitor()) {
 			p.rules = new(Rules)
@@ -264,7 +270,14 @@ func (c *claims) principal() (Principal, error) {
 	if err != nil {
 		return Principal{}, err
 	}
-	return Principal{User: c.Subject, Role: role, Limited: role == RoleUser, Expires: c.ExpiresAt.Time, only: only}, nil
+	return Principal{User: c.Subject, Role: role, Limited: role == RoleUser, Expires: c.ExpiresAt.Time, issued: timeOf(c.IssuedAt), only: only}, nil
+}
+
+func timeOf(date *jwt.NumericDate) time.Time {
+	if date == nil {
+		return time.Time{}
+	}
+	return date.Time
 }
 
 func checkClaims(user string, role Role) error {

@@ -2,9 +2,11 @@ package redisapi
 
 import (
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"tally/internal/connlimit"
+	"tally/service"
 )
 
 const (
@@ -33,10 +35,14 @@ type connection struct {
 	filled   int // bytes of an unfinished command at the beginning of buffer
 	received int // by the last read
 	replied  time.Time
+
+	publishedToken string      // in Server.tokens
+	tokenRefused   atomic.Bool // set by Server.KeysChanged
 }
 
 func (c *connection) serve() {
 	defer c.pipeline.endTransaction()
+	defer c.pipeline.server.tokens.Delete(c)
 	c.buffer = make([]byte, bufferBytes)
 	c.pipeline.markIdle = c.markIdle
 	c.pipeline.authenticate() // succeeds without a token if the node requires none
@@ -44,7 +50,13 @@ func (c *connection) serve() {
 		if c.pipeline.authenticated {
 			c.Rank.Store(busy)
 		}
-		if !c.execute() {
+		started := time.Now()
+		executed := c.execute()
+		if took := time.Since(started); took >= service.SlowRequest {
+			service.LogSlow(c.pipeline.server.service, &c.pipeline.caller, "redis", took)
+		}
+		c.publishToken()
+		if !executed {
 			c.Abort()
 			return
 		}
@@ -89,6 +101,9 @@ func (c *connection) receive() bool {
 	case <-c.pipeline.server.closing:
 		return false
 	default:
+	}
+	if c.tokenRefused.Load() { // also after the deadline is set
+		return false
 	}
 	n, err := c.readOrWake(c.buffer[c.filled:], deadline)
 	c.filled, c.received = c.filled+n, n

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"net"
+	"net/netip"
 	"sync"
 	"time"
 
@@ -74,6 +75,8 @@ type Config struct {
 
 // Server owns a listener, its connections, and their goroutines.
 type Server struct {
+	tokens sync.Map // of the clients that have signed in, by *connection
+
 	config      Config
 	service     *service.Service
 	engine      *Engine
@@ -129,6 +132,9 @@ func (s *Server) open(conn net.Conn) {
 	s.lastID++
 	added := s.connections.Add(conn, busy-1) // the new connection is closed only if all others are busy
 	c := &connection{Conn: added, pipeline: pipeline{server: s, session: session{id: s.lastID, connected: time.Now()}}}
+	if remote, err := netip.ParseAddrPort(conn.RemoteAddr().String()); err == nil {
+		c.pipeline.caller.Address = remote.Addr().Unmap()
+	}
 	if s.config.Authenticate == nil {
 		c.Rank.Store(time.Now().UnixNano())
 	} else {

@@ -134,6 +134,9 @@ func (c *Config) verifier(provider *identity.Provider) (*identity.Verifier, erro
 		if c.UserRulesFile != "" {
 			return nil, errors.New("user-rules-file has no effect with identity none, where every caller is an admin; set identity jwt")
 		}
+		if c.RevokedTokensFile != "" && c.UserSigKeyFile == "" {
+			return nil, errors.New("revoked-tokens-file has no effect with identity none, where callers need no token; set identity jwt")
+		}
 		return nil, nil
 	case IdentityJWT:
 		keys, err := c.readKeys()
@@ -147,6 +150,9 @@ func (c *Config) verifier(provider *identity.Provider) (*identity.Verifier, erro
 			}
 		}
 		config := identity.Config{Keys: keys, Issuer: c.JWTIssuer, Audience: c.JWTAudience, Provider: provider, Rules: rules, Now: c.Clock}
+		if config.Revoked, err = c.readRevocations(); err != nil {
+			return nil, err
+		}
 		if c.GuestSecretFile != "" {
 			secret, err := readSecret("guest secret", c.GuestSecretFile)
 			if err != nil {
@@ -179,6 +185,17 @@ func (c *Config) readKeys() ([]identity.Key, error) {
 		keys = append(keys, more...)
 	}
 	return keys, nil
+}
+
+func (c *Config) readRevocations() (identity.Revocations, error) {
+	if c.RevokedTokensFile == "" {
+		return nil, nil
+	}
+	revoked, err := identity.ReadRevocations(c.RevokedTokensFile)
+	if err != nil {
+		return nil, fmt.Errorf("revoked-tokens-file: %w", err)
+	}
+	return revoked, nil
 }
 
 func readSecret(what, path string) (identity.Key, error) {

@@ -152,6 +152,9 @@ type Config struct {
 	// UserRulesFile says what callers with the role user may do, see identity.Rules. Node.Reload
 	// reads it again.
 	UserRulesFile string
+	// RevokedTokensFile names users whose older tokens are refused, see identity.Revocations.
+	// Node.Reload reads it again.
+	RevokedTokensFile string
 	// GuestSecretFile has the secret of guests' tokens, which is the same on all nodes. Without it
 	// there are no guests. Node.Reload reads it again.
 	GuestSecretFile string

@@ -280,6 +280,7 @@ func (n *Node) serve(listener, redis net.Listener) error {
 		UserOperationsMax: n.config.UserOperationsMax,
 		UserWatchersMax:   n.config.UserWatchersMax,
 		FlushDatabase0:    n.config.RedisAllowFlushDB0,
+		Revision:          n.machine.AppliedIndex,
 		FreeReads:         n.limits.Reads == nil,
 		Logger:            n.config.Logger.Named("service"),
 

@@ -82,7 +82,7 @@ func TestWatchEndsWithTheLastKeyOfTheProvider(t *testing.T) {
 	if err := n.Reload(); err != nil {
 		t.Fatal(err)
 	}
-	if events, err := io.ReadAll(stream.Body); err != nil || !strings.Contains(string(events), "the key of the token was removed") {
+	if events, err := io.ReadAll(stream.Body); err != nil || !strings.Contains(string(events), "the token was revoked, or its key") {
 		t.Errorf("the watch ended with %v:\n%s", err, events)
 	}
 }

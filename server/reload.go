@@ -52,8 +52,9 @@ func (n *Node) signGuest() func(string) (string, string, error) {
 	return func(name string) (string, string, error) { return n.callers.Load().tokens.SignGuest(name) }
 }
 
-// Reload reads the files with certificates, keys and rules again. It ends watches that are no
-// longer allowed. If a file cannot be used, Reload returns an error and changes nothing.
+// Reload reads the files with certificates, keys, rules and revocations again. It ends watches and
+// connections that are no longer allowed.
+// If a file cannot be used, Reload returns an error and changes nothing.
 func (n *Node) Reload() error {
 	if err := cmp.Or(n.config.validatePeerTLS(), n.config.validateHTTPTLS()); err != nil {
 		return err
@@ -64,6 +65,9 @@ func (n *Node) Reload() error {
 	}
 	n.callers.Store(callers)
 	n.service.KeysChanged()
+	if n.redis != nil {
+		n.redis.KeysChanged()
+	}
 	if n.provider != nil {
 		n.provider.Refresh()
 	}

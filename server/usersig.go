@@ -28,5 +28,9 @@ func (c *Config) userSigVerifier() (*identity.UserSigVerifier, error) {
 	if err != nil {
 		return nil, err
 	}
-	return identity.NewUserSigVerifier(identity.UserSigConfig{Key: key, AppID: c.SDKAppID, Admins: c.UserSigAdmins, Now: c.Clock})
+	revoked, err := c.readRevocations()
+	if err != nil {
+		return nil, err
+	}
+	return identity.NewUserSigVerifier(identity.UserSigConfig{Key: key, AppID: c.SDKAppID, Admins: c.UserSigAdmins, Revoked: revoked, Now: c.Clock})
 }

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -119,7 +120,13 @@ const deleteCountersMax = 1000
 // that Config.Refuse refuses. The page has the deleted groups. The client continues after the last
 // one until there are no more.
 func (s *Service) DeleteGroups(ctx context.Context, c *Caller, prefix, after string, limit int) (counter.GroupPage, *counter.Quota, *counter.Error) {
-	return s.deleteGroups(ctx, c, prefix, after, limit, func(int) bool { return true })
+	if err := mayDeleteGroups(c, prefix); err != nil {
+		return counter.GroupPage{}, nil, err
+	}
+	audit := BeginAudit(s, c, "delete-groups", "prefix", prefix)
+	page, quota, err := s.deleteGroups(ctx, c, prefix, after, limit, func(int) bool { return true })
+	audit.End(page.Revision, err, "groups", len(page.Groups))
+	return page, quota, err
 }
 
 // Flush deletes the groups of the chosen Redis databases, in steps as DeleteGroups does. If it fails
@@ -128,26 +135,46 @@ func (s *Service) Flush(ctx context.Context, c *Caller, chosen func(database int
 	if chosen(0) && !s.config.FlushDatabase0 {
 		return counter.Errorf(counter.InvalidRequest, "database 0 also holds the groups of the HTTP API; use another database, or start the nodes with --redis-allow-flush-db0")
 	}
-	for after, changed := "", false; ; {
-		page, _, err := s.deleteGroups(ctx, c, "", after, counter.BatchOperationsMax, chosen)
-		if err != nil && changed {
-			return counter.Errorf(counter.OutcomeUnknown, "only some keys may have been deleted; repeat the command: %s", err.Code)
-		} else if err != nil || !page.More {
-			return err
-		}
-		after, changed = page.Groups[len(page.Groups)-1].Group, changed || page.Revision != 0
+	if err := mayDeleteGroups(c, ""); err != nil {
+		return err
 	}
+	var databases []int
+	for database := range counter.RedisDatabases {
+		if chosen(database) {
+			databases = append(databases, database)
+		}
+	}
+	audit := BeginAudit(s, c, "flush", "databases", fmt.Sprint(databases))
+	first, err := s.flush(ctx, c, chosen)
+	audit.End(first, err)
+	return err
+}
+
+// flush returns the revision of its first change, or 0.
+func (s *Service) flush(ctx context.Context, c *Caller, chosen func(database int) bool) (first uint64, _ *counter.Error) {
+	for after := ""; ; {
+		page, _, err := s.deleteGroups(ctx, c, "", after, counter.BatchOperationsMax, chosen)
+		if err != nil && first != 0 {
+			return first, counter.Errorf(counter.OutcomeUnknown, "only some keys may have been deleted; repeat the command: %s", err.Code)
+		}
+		first = cmp.Or(first, page.Revision)
+		if err != nil || !page.More {
+			return first, err
+		}
+		after = page.Groups[len(page.Groups)-1].Group
+	}
+}
+
+func mayDeleteGroups(c *Caller, prefix string) *counter.Error {
+	if err := c.Principal.Check(identity.DeleteGroups); err != nil {
+		return err
+	}
+	return checkPrefix(c, prefix, identity.Delete)
 }
 
 // deleteGroups skips the groups of other databases. They are in the page, too. Its revision is 0 if
 // it has only such groups.
 func (s *Service) deleteGroups(ctx context.Context, c *Caller, prefix, after string, limit int, chosen func(database int) bool) (counter.GroupPage, *counter.Quota, *counter.Error) {
-	if err := c.Principal.Check(identity.DeleteGroups); err != nil {
-		return counter.GroupPage{}, nil, err
-	}
-	if err := checkPrefix(c, prefix, identity.Delete); err != nil {
-		return counter.GroupPage{}, nil, err
-	}
 	ctx, cancel := s.limitTime(ctx, c) // listing and deleting share one timeout
 	defer cancel()
 	page, failure := s.config.Backend.List(ctx, prefix, after, min(limit, s.OperationsMax(c)), false)

@@ -122,7 +122,9 @@ func (s *Service) WithdrawAll(ctx context.Context, c *Caller, user, after string
 	if err := checkWholeUser(c, user, identity.RemoveUser, identity.Delete); err != nil {
 		return counter.NamePage{}, err
 	}
-	return withContributions(ctx, s, c, func(ctx context.Context, b ContributionBackend) (counter.NamePage, error) {
+	audit := BeginAudit(s, c, "withdraw-all", "user", user)
+	var result counter.Result
+	page, err := withContributions(ctx, s, c, func(ctx context.Context, b ContributionBackend) (counter.NamePage, error) {
 		page, err := b.FindContributions(ctx, user, after, s.OperationsMax(c))
 		if err != nil || len(page.Names) == 0 {
 			return page, err
@@ -131,7 +133,9 @@ func (s *Service) WithdrawAll(ctx context.Context, c *Caller, user, after string
 		for _, n := range page.Names {
 			m.Operations = append(m.Operations, counter.Operation{Kind: counter.Withdraw, Group: n.Group, Keys: []string{n.Key}, Contributor: user})
 		}
-		_, err = s.config.Backend.Propose(ctx, &m)
+		result, err = s.config.Backend.Propose(ctx, &m)
 		return page, err
 	})
+	audit.End(result.Revision, err, "contributions", len(page.Names))
+	return page, err
 }

@@ -13,7 +13,7 @@ func (s *Service) DeclareRanking(ctx context.Context, c *Caller, r counter.Ranki
 	if err := r.Check(); err != nil {
 		return err
 	}
-	return s.changeRanking(ctx, c, r)
+	return s.changeRanking(ctx, c, "declare-ranking", r)
 }
 
 // DeleteRanking deletes a ranking of groups, if it exists.
@@ -21,20 +21,22 @@ func (s *Service) DeleteRanking(ctx context.Context, c *Caller, name string) *co
 	if err := counter.CheckRankingName(name); err != nil {
 		return err
 	}
-	return s.changeRanking(ctx, c, counter.Ranking{Name: name})
+	return s.changeRanking(ctx, c, "delete-ranking", counter.Ranking{Name: name})
 }
 
 // changeRanking needs a token for all groups, because all callers share the names of rankings.
-func (s *Service) changeRanking(ctx context.Context, c *Caller, r counter.Ranking) *counter.Error {
+func (s *Service) changeRanking(ctx context.Context, c *Caller, action string, r counter.Ranking) *counter.Error {
 	if err := c.Principal.Check(identity.ManageRankings); err != nil {
 		return err
 	}
 	if err := checkPrefix(c, "", identity.Delete); err != nil {
 		return err
 	}
+	audit := BeginAudit(s, c, action, "name", r.Name)
 	_, err := withContributions(ctx, s, c, func(ctx context.Context, b ContributionBackend) (struct{}, error) {
 		return struct{}{}, b.DeclareRanking(ctx, r)
 	})
+	audit.End(0, err)
 	return err
 }
 

@@ -53,6 +53,8 @@ type Config struct {
 	AddressRequestsMax, AddressStreamsMax, AddressGuestsMax int
 	// SignGuest is identity.Verifier.SignGuest. Nil means that there are no guests.
 	SignGuest func(name string) (user, token string, err error)
+	// Revision returns the newest revision of this node, for audit lines. It may be nil.
+	Revision func() uint64
 	// FreeReads means that the backend has no call limit for reads.
 	FreeReads bool
 	// FlushDatabase0 lets Flush delete the groups of database 0, which the HTTP API uses.
@@ -71,6 +73,7 @@ type Service struct {
 	watchers   *Budget     // watched groups
 	streams    *Budget     // replaces watchers for visitors
 	transacts  atomic.Bool // the cluster is known to run transactions
+	slow       slowLines
 	config     Config
 	keyChanges atomic.Uint64 // how often KeysChanged was called
 }
@@ -90,7 +93,7 @@ type Caller struct {
 	RequestID string
 	// Timeout, unless 0, shortens Config.RequestTimeout.
 	Timeout time.Duration
-	// Address is that of the client. Only visitors need it.
+	// Address is that of the client. Only visitors and the log need it.
 	Address netip.Addr
 
 	keyChanges uint64 // Service.keyChanges, read before the caller was authenticated

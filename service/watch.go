@@ -216,7 +216,7 @@ func (w *Watch) Refusal() *counter.Error {
 	w.Caller.keyChanges = changes
 	principal, err := w.authenticate()
 	if err != nil {
-		w.refused = counter.Errorf(counter.Unauthenticated, "the key of the token was removed, or the last rule for anyone; get a new token, and resume the watch")
+		w.refused = counter.Errorf(counter.Unauthenticated, "the token was revoked, or its key or the last rule for anyone was removed; get a new token, and resume the watch")
 		return w.refused
 	}
 	if w.ruled != nil || w.Watcher == nil { // a live query checks the new rules itself

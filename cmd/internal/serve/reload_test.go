@@ -94,7 +94,7 @@ func TestHangupReloads(t *testing.T) {
 			last = text
 		}
 	}
-	if !strings.Contains(last, "the key of the token was removed") {
+	if !strings.Contains(last, "the token was revoked, or its key") {
 		t.Errorf("the stream ended with %q", last)
 	}
 	p.stop(t, syscall.SIGTERM)

@@ -105,6 +105,7 @@ func (s *settings) flagGroups() []flagGroup {
 			f.StringVar(&c.JWTIssuer, "jwt-issuer", c.JWTIssuer, "required issuer (iss) of tokens (default: any)")
 			f.StringVar(&c.JWTAudience, "jwt-audience", c.JWTAudience, "required audience (aud) of tokens (default: tokens with an audience are refused)")
 			f.StringVar(&c.UserRulesFile, "user-rules-file", c.UserRulesFile, "YAML `file` with the rules for callers with the role user; everything else is refused (default: their tokens decide)")
+			f.StringVar(&c.RevokedTokensFile, "revoked-tokens-file", c.RevokedTokensFile, "YAML `file` with users, each with a time until which their tokens are refused; SIGHUP reloads it")
 			f.StringVar(&c.MetricsFor, "metrics-for", c.MetricsFor, "who may read /metrics: anyone, admin or nobody")
 			f.BoolVar(&c.Insecure, "insecure", c.Insecure, "allow clients without tokens or TLS, and nodes without TLS, on addresses other than loopback")
 			f.StringVar(&c.UserSigKeyFile, "usersig-key-file", c.UserSigKeyFile, "`file` with the key of UserSigs, for the API compatible with Tencent Cloud Chat; needs --sdkappid")
