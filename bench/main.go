@@ -94,6 +94,9 @@ func main() {
 	root.AddCommand(peers, redis, scripts, failover, filled, start, pauses, ranks, entries, imports, audience, history,
 		b.command("watch", "How soon do changes reach 10,000 clients, and what do these clients cost?", b.watch),
 		b.command("abuse", "How much do one user and 10,000 broken connections slow down the others?", b.abuse),
+		&cobra.Command{Use: "clients", Short: "How many calls does the Go client make, compared with those of etcd and NATS?", RunE: func(*cobra.Command, []string) error {
+			return errors.New("this is the module bench/clients; run scripts/bench.sh clients")
+		}},
 		b.command("client", "How many increments can one process make with the Go client?", b.client),
 	)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
