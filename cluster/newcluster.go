@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -20,8 +21,8 @@ import (
 // cluster ID, so they are refused whatever their terms are.
 
 // BeginCluster writes the data of a new cluster with one member, the owner of the store. The state
-// of the machine becomes the new cluster's initial state; see fsm.Machine.BeginCluster. The store
-// must be new.
+// of the machine becomes the new cluster's initial state; see fsm.Machine.BeginClusterAt. The
+// store must be new.
 func BeginCluster(store *storage.Store, machine *fsm.Machine) error {
 	identity, _, err := store.Identity.Load()
 	if err != nil {
@@ -29,7 +30,7 @@ func BeginCluster(store *storage.Store, machine *fsm.Machine) error {
 	}
 	member := fsm.Member{ID: identity.NodeID, Incarnation: identity.Incarnation}
 	identity.ClusterID = olddata.NewID()
-	index, term := machine.BeginCluster(identity.ClusterID, member)
+	index, term := machine.BeginClusterAt(identity.ClusterID, member, time.Now())
 	level, _ := machine.ActiveLevel()
 	identity.Level = uint8(level)
 	identity.Incarnations = map[string]string{member.ID: member.Incarnation}
@@ -126,7 +127,7 @@ func ReadSurvivor(store *storage.Store, machine *fsm.Machine) (Survivor, error) 
 	if s.LastIndex == 0 {
 		return s, fmt.Errorf("%s has no data of a cluster yet", identity.NodeID)
 	}
-	if s.LastIndex%fsm.LogStartInterval == 0 && dropped == "" && len(store.Corruption()) == 0 { // the index of the snapshot that BeginCluster wrote
+	if isUnused(store, machine, s.LastIndex) && dropped == "" && len(store.Corruption()) == 0 {
 		return s, fmt.Errorf("%s is already recovered or restored, and can be started; to compare it with other nodes, use its term, %d, and then the time of its last change, %s",
 			identity.NodeID, last.Term, counter.TimeText(machine.TimeMs()))
 	}
@@ -144,6 +145,13 @@ func ReadSurvivor(store *storage.Store, machine *fsm.Machine) (Survivor, error) 
 		return s, fmt.Errorf("%w: %s", ErrIncomplete, dropped)
 	}
 	return s, nil
+}
+
+// isUnused reports whether the data ends with the snapshot with which a new cluster began. Only that
+// snapshot has a configuration of its own index, and a state that knows a single member.
+func isUnused(store *storage.Store, machine *fsm.Machine, last uint64) bool {
+	list, err := store.Snapshots.List()
+	return err == nil && len(list) > 0 && list[0].ConfigurationIndex == last && last >= fsm.LogStartInterval && len(machine.Members()) == 1
 }
 
 // describeDropped says which data follows last, the last usable entry. gap means that the log

@@ -1,27 +1,52 @@
 package fsm
 
-import "tally/fsm/internal/groups"
+import (
+	"time"
+
+	"tally/fsm/internal/groups"
+)
 
 // LogStartInterval keeps the log indexes of a restored cluster apart from the indexes of its source
-// cluster. The new log starts after the next multiple of LogStartInterval, which the source will
-// never reach.
+// cluster. A cluster that began empty never reaches it, and a restored one never begins below it.
 const LogStartInterval = 1 << 40
+
+// logStartMax leaves room for revisions below 2^53, which JavaScript represents exactly. As a time
+// in microseconds, it is in the year 2219.
+const logStartMax = 7 << 50
 
 // BeginCluster converts the state for use by a new single-member cluster. It returns the index and
 // term after which the new log starts.
 //
 // The index is the next multiple of LogStartInterval, and becomes the revision of every group.
 // This invalidates all watch positions and ETags that clients got from the source cluster.
-// Two clusters restored from the same source start at the same index.
+// Two clusters restored from the same source start at the same index; see BeginClusterAt.
 //
 // Log time, expiry times, IDs and the idempotency table stay as they are. The machine must have no
 // Publisher.
 func (m *Machine) BeginCluster(id string, member Member) (index, term uint64) {
+	return m.beginCluster(id, member, nextInterval(m.AppliedIndex()))
+}
+
+// BeginClusterAt is like BeginCluster, but the index is now in Unix microseconds. No cluster commits
+// a million entries per second for long. So the index is above all revisions of the source, and of
+// every cluster that was restored before, even from the same data.
+func (m *Machine) BeginClusterAt(id string, member Member, now time.Time) (index, term uint64) {
+	applied, start := m.AppliedIndex(), uint64(now.UnixMicro())
+	if start <= max(applied, LogStartInterval) || start > logStartMax {
+		// This clock is wrong, or an earlier one was. It still makes two restores differ.
+		start = nextInterval(applied) + start%LogStartInterval
+	}
+	return m.beginCluster(id, member, start)
+}
+
+func nextInterval(index uint64) uint64 { return (index/LogStartInterval + 1) * LogStartInterval }
+
+func (m *Machine) beginCluster(id string, member Member, start uint64) (index, term uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s := m.state
 	s.continueEpochs(id)
-	s.advance((s.appliedIndex/LogStartInterval+1)*LogStartInterval, max(1, s.appliedTerm))
+	s.advance(start, max(1, s.appliedTerm))
 	s.clusterID = id
 	s.setMembers(members{member})
 	s.setRevisions(s.appliedIndex)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"io"
 	"testing"
+	"time"
 
 	"tally/fsm"
 )
@@ -54,5 +55,30 @@ func TestBeginCluster(t *testing.T) {
 	}
 	if next, _ := m.BeginCluster("third", member); next != 2*fsm.LogStartInterval {
 		t.Errorf("the third cluster starts at %d", next)
+	}
+}
+
+// Pages ignore revisions that they have seen, so a later restore must have higher ones.
+func TestRestoresOfTheSameDataDiffer(t *testing.T) {
+	member := fsm.Member{ID: "n1", Incarnation: "new"}
+	today := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
+	for name, now := range map[string]time.Time{
+		"a right clock":           today.Add(time.Hour),
+		"a clock behind the data": today.Add(-time.Hour),
+		"a clock that is not set": time.Unix(100, 0),
+		"a clock before 1970":     time.Unix(-100, 0),
+		"a clock far ahead":       today.AddDate(300, 0, 0),
+	} {
+		restore := func(at time.Time) (source, start uint64) {
+			m := fsm.NewMachine(fsm.Config{})
+			source, _ = m.BeginClusterAt("source", member, today)
+			start, _ = m.BeginClusterAt("new", member, at)
+			return source, start
+		}
+		source, first := restore(now)
+		_, second := restore(now.Add(time.Second))
+		if first < source+1e9 || second != first+1e6 || second >= 1<<53 {
+			t.Errorf("%s: the source began at %d, and its restores at %d and %d", name, source, first, second)
+		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log"
 	"os"
@@ -20,7 +21,7 @@ import (
 )
 
 // init adds two subcommands, because tally cannot read the data of the test build.
-// They call the same functions as tally's commands:
+// They call the same functions as tally's commands, and print the new cluster's first revision:
 //
 //	node recover DIR
 //	node restore DIR <BACKUP    deletes the old content of DIR
@@ -57,7 +58,8 @@ func beginCluster(command, dir string) error {
 			return err
 		}
 		// With force, because proxies may listen at the addresses of the lost members.
-		_, err = server.Recover(context.Background(), dir, true)
+		recovered, err := server.Recover(context.Background(), dir, true)
+		fmt.Println(recovered.Contents.Index)
 		return err
 	}
 	backup, err := io.ReadAll(os.Stdin)
@@ -67,7 +69,8 @@ func beginCluster(command, dir string) error {
 	if err := errors.Join(machine.Restore(io.NopCloser(bytes.NewReader(backup))), j.NewCluster(), os.RemoveAll(dir)); err != nil {
 		return err
 	}
-	_, err = server.Restore(bytes.NewReader(backup), dir, id, logStore)
+	restored, err := server.Restore(bytes.NewReader(backup), dir, id, logStore)
+	fmt.Println(restored.Index)
 	return err
 }
 

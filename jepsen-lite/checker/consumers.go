@@ -17,7 +17,7 @@ func checkConsumers(r *replay, config Config, result *Result) {
 		switch {
 		case !m.Consumer:
 		case m.Gap != "":
-			if gaps++; !config.GapsAllowed && !isOfLostCluster(r.history, m.Position, at) {
+			if gaps++; !config.GapsAllowed && !isOfLostCluster(r, m.Position, at) {
 				result.violation("%s cannot continue after %s at %v; %s answered %s", m.Watcher, m.Position, at.Round(time.Millisecond), m.Node, m.Gap)
 			}
 		default:
@@ -39,13 +39,13 @@ func checkConsumers(r *replay, config Config, result *Result) {
 
 // isOfLostCluster reports whether the cluster of a position was being replaced by some time. A new
 // cluster has no history of the old one.
-func isOfLostCluster(h *history.History, position string, at time.Duration) bool {
-	var lost uint64
-	for _, f := range h.Faults {
+func isOfLostCluster(r *replay, position string, at time.Duration) bool {
+	lost := 0
+	for _, f := range r.history.Faults {
 		if kind := f.What.Kind; f.At <= at && f.What.Phase == history.Begin && (kind == history.RecoverSurvivor || kind == history.RestoreBackup) {
 			lost++
 		}
 	}
 	revision, err := history.RevisionOf(position)
-	return err == nil && revision/history.ClusterRevisions < lost
+	return err == nil && r.log.clusterOf(revision) < lost
 }

@@ -26,6 +26,7 @@ type committedLog struct {
 	hashes   []stateHash
 	restores []restore
 	kept     []uint64        // for each new cluster, the last index kept from the old one
+	starts   []uint64        // the first revisions of the new clusters, ascending
 	nodes    map[string]bool // nodes that have applied an entry
 }
 
@@ -288,8 +289,9 @@ func (r *logReader) finish() {
 		r.log.entries = append(r.log.entries, e)
 	}
 	slices.SortFunc(r.log.entries, func(a, b *entry) int { return int(int64(a.index - b.index)) })
+	r.log.findStarts()
 	for i, e := range r.log.entries {
-		if i > 0 && e.term < r.log.entries[i-1].term && sameCluster(e.index, r.log.entries[i-1].index) {
+		if i > 0 && e.term < r.log.entries[i-1].term && r.log.sameCluster(e.index, r.log.entries[i-1].index) {
 			r.result.violation("entry %d has term %d, but the earlier entry %d has term %d", e.index, e.term, r.log.entries[i-1].index, r.log.entries[i-1].term)
 		}
 	}

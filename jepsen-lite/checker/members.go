@@ -17,7 +17,7 @@ func checkMembers(r *replay) Result {
 			configurations = append(configurations, e)
 		}
 	}
-	checkDepartures(r.history, configurations, result)
+	checkDepartures(r.history, r.log, configurations, result)
 	acknowledged := 0
 	for _, removal := range r.history.Removals {
 		if removal.What.Outcome != history.TypeOK {
@@ -40,7 +40,7 @@ func checkMembers(r *replay) Result {
 
 // checkDepartures reports members that left although no request to remove them
 // can have succeeded.
-func checkDepartures(h *history.History, configurations []*entry, result *Result) {
+func checkDepartures(h *history.History, l *committedLog, configurations []*entry, result *Result) {
 	mayLeave := map[string]bool{}
 	for _, removal := range h.Removals {
 		if removal.What.Outcome != history.TypeFail {
@@ -50,7 +50,7 @@ func checkDepartures(h *history.History, configurations []*entry, result *Result
 	before := &entry{}
 	for _, c := range configurations {
 		for _, id := range before.members {
-			if !slices.Contains(c.members, id) && !mayLeave[id] && sameCluster(before.index, c.index) {
+			if !slices.Contains(c.members, id) && !mayLeave[id] && l.sameCluster(before.index, c.index) {
 				result.violation("%s was removed by entry %d, but no request to remove it succeeded", id, c.index)
 			}
 		}

@@ -8,7 +8,31 @@ import (
 	"tally/jepsen-lite/history"
 )
 
-func sameCluster(a, b uint64) bool { return a/history.ClusterRevisions == b/history.ClusterRevisions }
+// clusterDistanceMin is the least distance between the last entry of a cluster and the start of its
+// successor. Within a cluster, only Raft's own entries leave holes.
+const clusterDistanceMin = 100_000
+
+// findStarts records the first revisions of new clusters: snapshots that are far from any entry.
+func (l *committedLog) findStarts() {
+	for _, r := range l.restores {
+		if r.base >= history.RestoredRevisionMin && l.after(r.base-clusterDistanceMin) == l.after(r.base) {
+			l.starts = append(l.starts, r.base)
+		}
+	}
+	slices.Sort(l.starts)
+	l.starts = slices.Compact(l.starts)
+}
+
+// clusterOf returns how many clusters preceded the cluster of a revision.
+func (l *committedLog) clusterOf(revision uint64) int {
+	if revision < history.RestoredRevisionMin {
+		return 0
+	}
+	count, _ := slices.BinarySearch(l.starts, revision+1)
+	return max(1, count)
+}
+
+func (l *committedLog) sameCluster(a, b uint64) bool { return l.clusterOf(a) == l.clusterOf(b) }
 
 // newCluster is a cluster that began with a backup or with the data of a survivor.
 type newCluster struct {
@@ -48,11 +72,11 @@ func joinClusters(h *history.History, l *committedLog, result *Result) (clusters
 	slices.Sort(l.kept)
 	for i := range clusters {
 		c := &clusters[i]
-		c.kept, c.start = l.kept[i], uint64(i+1)*history.ClusterRevisions
-		if !slices.ContainsFunc(l.restores, func(r restore) bool { return r.base == c.start }) {
-			result.violation("the new cluster after entry %d did not begin at revision %d", c.kept, c.start)
+		if i >= len(l.starts) || l.starts[i] <= l.kept[i] {
+			result.violation("the new cluster after entry %d did not begin far above the old revisions", l.kept[i])
 			return nil
 		}
+		c.kept, c.start = l.kept[i], l.starts[i]
 		maps.DeleteFunc(l.at, func(index uint64, _ *entry) bool { return c.lost(index) })
 		l.entries = slices.DeleteFunc(l.entries, func(e *entry) bool { return c.lost(e.index) })
 		l.entries = slices.Insert(l.entries, l.after(c.kept), &entry{index: c.start, newCluster: true})

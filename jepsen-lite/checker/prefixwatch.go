@@ -112,7 +112,7 @@ func (c *watchCheck) prefixMessage(m *history.Message) {
 		}
 		f.next = min(f.next+1, len(f.events))
 	}
-	if !sameCluster(f.position, position) {
+	if !c.replay.log.sameCluster(f.position, position) {
 		c.result.violation("%s continued from %d in a new cluster without a new list", f.name, f.position)
 	}
 	if position < f.position {

@@ -173,7 +173,7 @@ func (c *watchCheck) event(f *follower, g *following, e *history.Event) {
 	switch {
 	case !g.begun:
 		c.result.violation("%s received revision %d of %s before a state", f.name, e.Revision, e.Group)
-	case !sameCluster(g.revision, e.Revision):
+	case !c.replay.log.sameCluster(g.revision, e.Revision):
 		c.result.violation("%s received revision %d of %s from a new cluster without a reset", f.name, e.Revision, e.Group)
 	case g.next == len(g.events):
 		c.result.violation("%s received an event that is not in the log: %s", f.name, eventText(e))

@@ -377,8 +377,8 @@ const (
 // Forms returns all forms.
 func Forms() []Form { return []Form{Poll, Stream, GroupPoll, GroupStream, PrefixPoll, PrefixStream} }
 
-// ClusterRevisions is the distance between the first revisions of a cluster and of its successor.
-const ClusterRevisions = 1 << 40
+// RestoredRevisionMin separates the revisions of the first cluster from those of its successors.
+const RestoredRevisionMin = 1 << 40
 
 // RevisionOf returns the revision in a position of one group or of a prefix. The position may also
 // identify the cluster.

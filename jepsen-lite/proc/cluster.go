@@ -46,8 +46,21 @@ type Cluster struct {
 	initial  string                 // for --initial-cluster
 	peers    atomic.Pointer[string] // for --peers
 
-	mu    sync.Mutex
-	nodes int // number of node IDs assigned
+	mu     sync.Mutex
+	nodes  int      // number of node IDs assigned
+	starts []uint64 // the first revisions of the new clusters, ascending
+}
+
+// StartOf returns the revision with which the cluster of a revision began.
+func (c *Cluster) StartOf(revision uint64) (start uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, s := range c.starts {
+		if s <= revision {
+			start = s
+		}
+	}
+	return start
 }
 
 func (c *Cluster) tlsDir() string { return filepath.Join(c.config.Dir, "tls") }

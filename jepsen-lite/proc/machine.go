@@ -266,9 +266,17 @@ func (m *Machine) BeginCluster(ctx context.Context, command string, backup []byt
 	defer cancel()
 	cmd := exec.CommandContext(ctx, m.cluster.config.Binary, command, m.Disk.Dir())
 	cmd.Env, cmd.Stdin = []string{envJournal + "=" + m.cluster.JournalPath(m.Node())}, bytes.NewReader(backup)
-	if out, err := cmd.CombinedOutput(); err != nil {
+	var start uint64
+	out, err := cmd.CombinedOutput()
+	if err == nil {
+		_, err = fmt.Sscan(string(out), &start)
+	}
+	if err != nil {
 		return fmt.Errorf("%s on %s: %w: %s", command, m.Name, err, out)
 	}
+	m.cluster.mu.Lock()
+	m.cluster.starts = append(m.cluster.starts, start)
+	m.cluster.mu.Unlock()
 	var errs []error
 	for _, other := range m.cluster.machines {
 		other.mu.Lock()

@@ -67,8 +67,16 @@ func (w *watcher) beginAtStart(ctx context.Context, node Node) (uint64, error) {
 		}
 	}
 	revision, err := history.RevisionOf(now.Cursor)
-	w.position = strconv.FormatUint(revision-revision%history.ClusterRevisions, 10)
+	w.position = strconv.FormatUint(w.suite.clusterStart(revision), 10)
 	return revision, err
+}
+
+// clusterStart returns the revision with which the cluster of a revision began.
+func (s *Suite) clusterStart(revision uint64) uint64 {
+	if s.config.ClusterStart == nil {
+		return 0
+	}
+	return s.config.ClusterStart(revision)
 }
 
 // readWholeHistory lets a new consumer read all changes of the cluster from one node.
