@@ -4,15 +4,19 @@ import (
 	"fmt"
 	"net/http"
 	"testing"
+	"time"
 
 	"tally/counter"
 	"tally/internal/testkit/clustertest"
 	"tally/server"
 )
 
+func delivery(id, ttl string) string {
+	return fmt.Sprintf(`{"operations":[{"op":"once","group":"g","id":%q,"ttl":%q},{"op":"increase","group":"g","counters":{"n":1}}]}`, id, ttl)
+}
+
 func deliver(n *clustertest.Node, id, ttl string) clustertest.Reply {
-	return n.Do(http.MethodPost, "/v1/batch", fmt.Sprintf(
-		`{"operations":[{"op":"once","group":"g","id":%q,"ttl":%q},{"op":"increase","group":"g","counters":{"n":1}}]}`, id, ttl))
+	return n.Do(http.MethodPost, "/v1/batch", delivery(id, ttl))
 }
 
 func TestOnceNeedsLevel6(t *testing.T) {
@@ -52,5 +56,37 @@ func TestFullStateForgetsNoID(t *testing.T) {
 		wantOutcome(t, deliver(n, "new", "1h"), "")
 		wantOutcome(t, deliver(n, "lasting", "1h"), counter.AlreadyApplied)
 		c.WaitAgree()
+	})
+}
+
+// TestIDOutlastsKeysAndNodes repeats a request when its idempotency key is gone, and all nodes have crashed.
+func TestIDOutlastsKeysAndNodes(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		ms := time.Now().UnixMilli()
+		send := func(key string) clustertest.Reply {
+			return c.Others(c.WaitLeader())[0].DoWith(map[string]string{"Idempotency-Key": key}, http.MethodPost, "/v1/batch", delivery(key, "72h"))
+		}
+		keys := []string{"bare", fmt.Sprintf("%08x-%04x-7000-8000-000000000000", ms>>16, ms&0xffff)}
+		for _, key := range keys {
+			wantOutcome(t, send(key), "")
+			wantOutcome(t, send(key), "") // the first reply again
+		}
+		for _, n := range c.Nodes() {
+			n.Crash()
+		}
+		time.Sleep(48 * time.Hour) // virtual
+		for _, n := range c.Nodes() {
+			n.Start()
+		}
+		c.WaitAgree()
+		if kept := c.WaitLeader().Machine().Contents().Keys; kept != 0 {
+			t.Fatalf("%d idempotency keys are left", kept)
+		}
+		for _, key := range keys {
+			wantOutcome(t, send(key), counter.AlreadyApplied)
+		}
+		if got := c.WaitLeader().Machine().Read("g", nil).Counters; got[0].Value != 2 {
+			t.Errorf("the counters are %v, want one increase for each ID", got)
+		}
 	})
 }

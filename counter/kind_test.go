@@ -49,6 +49,7 @@ func TestKindsInJavaScript(t *testing.T) {
 		word := "'" + info.Word + "'"
 		switch {
 		case info.Kind == counter.Once: // it is an option of the other methods
+			mustContain(t, "../sdk/js/types/index.d.ts", "  once?: ")
 			continue
 		case info.EndsHold:
 			mustContain(t, "../sdk/js/types/index.d.ts", "{ op: "+word+"; groupID: string; hold: ")
@@ -92,7 +93,9 @@ func TestKindsInDocuments(t *testing.T) {
 		mustContain(t, "../docs/internals/formats.md", fmt.Sprintf("%d %s", info.Kind, info.Word))
 		if info.EndsHold || info.Contributes {
 			mustContain(t, "../sdk/js/README.md", "`"+javaScriptMethod(info))
-		} else if info.Kind != counter.Once {
+		} else if info.Kind == counter.Once {
+			mustContain(t, "../sdk/js/README.md", "`once`")
+		} else {
 			mustContain(t, "../docs/using/original-sdk.md", "`"+javaScriptMethod(info))
 		}
 	}

@@ -43,7 +43,8 @@ const workers = 4
 func testSeats(ctx context.Context, t *testing.T, c *cluster) {
 	const seats = 100 // set by the example
 	var orders, sold atomic.Int64
-	// sell sells seats until there are no more. Every fifth customer does not pay.
+	// sell sells seats until there are no more. Every fifth customer does not pay, and the others
+	// send everything twice.
 	sell := func() {
 		p := start(ctx, t, filepath.Join(c.dir, "seats"), c.urls...)
 		if answer := p.ask("reserve"); !strings.Contains(answer, "reserve ORDER") {
@@ -54,6 +55,9 @@ func testSeats(ctx context.Context, t *testing.T, c *cluster) {
 				p.do(fmt.Sprint("cancel ", order))
 			} else if p.do(fmt.Sprint("pay ", order)) && sold.Add(1) == seats/3 {
 				c.killLeader(ctx)
+			}
+			if order%5 != 0 && !(p.do(fmt.Sprint("reserve ", order)) && p.do(fmt.Sprint("pay ", order))) {
+				t.Errorf("the order %d cannot be repeated", order)
 			}
 		}
 	}
@@ -73,15 +77,19 @@ func testQuota(ctx context.Context, t *testing.T, c *cluster) {
 	defer stop()
 	watcher := start(watching, t, "python3", append([]string{"quota.py", "--watch", "/customer/42", c.leader(ctx).URL}, c.urls...)...)
 	watcher.await("0")
-	var allowed atomic.Int64
+	var calls, allowed atomic.Int64
 	inParallel(func() {
 		p := start(ctx, t, "python3", append([]string{"quota.py"}, c.urls...)...)
 		if answer := p.ask(".."); !strings.Contains(answer, "invalid_group") {
 			t.Errorf("the answer to a permanent error is %q", answer)
 		}
 		for {
-			switch answer := p.ask("/customer/42"); answer {
+			call := fmt.Sprint("/customer/42 call-", calls.Add(1))
+			switch answer := p.ask(call); answer {
 			case "allowed":
+				if again := p.ask(call); again != answer {
+					t.Errorf("the answer to %q is %q the second time", call, again)
+				}
 				if allowed.Add(1) == quota/3 {
 					c.killLeader(ctx)
 				}
@@ -110,48 +118,75 @@ func TestQuotaFollowsTheRules(t *testing.T) {
 	const (
 		proxy     = "<h1>Bad Gateway</h1>"
 		forbidden = `{"code":"forbidden","definite":true}`
-		expired   = `{"code":"idempotency_key_expired","definite":true,"revision":7,"serverTimeMs":1000000}`
+		repeated  = `{"code":"already_applied","definite":true,"revision":7}`
 		full      = `{"code":"out_of_bounds","definite":true,"revision":7}`
 	)
 	for _, test := range []struct {
-		errors  []string // a success follows them
-		want    string
-		sameKey bool
+		errors   []string // a success follows them
+		want     string
+		attempts int
 	}{
-		{[]string{forbidden}, "error: ('forbidden'", true},
-		{[]string{proxy, forbidden}, "allowed", true},
-		{[]string{proxy, full}, "refused", true},
-		{[]string{proxy, expired}, "OutcomeUnknown: idempotency_key_expired", true},
-		{[]string{expired}, "allowed", false},
+		{[]string{forbidden}, "error: ('forbidden'", 1},
+		{[]string{proxy, forbidden}, "allowed", 3},
+		{[]string{proxy, full}, "refused", 2},
+		{[]string{proxy, repeated}, "allowed", 2},
 	} {
-		keys := make(chan string, 10)
+		bodies := make(chan string, 10)
 		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			keys <- r.Header.Get("Idempotency-Key")
-			if attempt := len(keys); attempt <= len(test.errors) {
+			body, _ := io.ReadAll(r.Body)
+			bodies <- string(body)
+			if attempt := len(bodies); attempt <= len(test.errors) {
 				http.Error(w, test.errors[attempt-1], http.StatusBadGateway)
 			} else {
 				fmt.Fprint(w, `{"results":[]}`)
 			}
 		}))
-		cmd := exec.CommandContext(t.Context(), "python3", "quota.py", node.URL)
-		cmd.Stdin = strings.NewReader("acme\n")
-		output, _ := cmd.CombinedOutput() // an unknown outcome ends it
+		output := runQuota(t, node.URL, "", "acme\n") // it makes an ID itself
 		node.Close()
-		close(keys)
-		if !strings.Contains(string(output), test.want) {
-			t.Errorf("after %q: %s", test.errors, output)
+		close(bodies)
+		if !strings.Contains(output, test.want) || len(bodies) != test.attempts {
+			t.Errorf("after %q and %d attempts: %s", test.errors, len(bodies), output)
 		}
-		first := <-keys
-		if _, ok := counter.ParseUUIDv7(first); !ok {
-			t.Errorf("the key is %q", first)
-		}
-		for key := range keys {
-			id, _ := counter.ParseUUIDv7(key)
-			if corrected := id.TimeMs() < 2_000_000; (key == first) != test.sameKey || corrected == test.sameKey {
-				t.Errorf("after %q, the key %s follows %s", test.errors, key, first)
+		first := <-bodies
+		for body := range bodies {
+			if body != first || !strings.Contains(body, `"op": "once"`) {
+				t.Errorf("after %q, the request %s follows %s", test.errors, body, first)
 			}
 		}
 	}
+}
+
+func TestQuotaWithAToken(t *testing.T) {
+	need.Program(t, "python3")
+	dir, tally := t.TempDir(), need.Tally(t)
+	secret := filepath.Join(dir, "secret")
+	nodes, err := launch.Nodes(dir, 1, 0, tally, "serve", "--identity", "jwt", "--jwt-secret-file", secret)
+	if err := errors.Join(err, os.WriteFile(secret, []byte("a secret of at least 32 characters"), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	n := nodes[0]
+	t.Cleanup(func() { _ = n.Kill() }) // it may not have started
+	token, err := exec.CommandContext(t.Context(), tally, "token", "--secret-file", secret, "--user", "meter", "--role", "service").Output()
+	if err := errors.Join(err, n.Start(), n.AwaitReady(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	if output := runQuota(t, n.URL(), "", "acme a\n"); !strings.Contains(output, "unauthenticated") {
+		t.Errorf("without a token: %s", output)
+	}
+	if output := runQuota(t, n.URL(), string(token), "acme a\nacme a\n"); output != "allowed\nallowed\n" {
+		t.Errorf("with a token: %s", output)
+	}
+}
+
+// runQuota returns what quota.py prints for the input.
+func runQuota(t *testing.T, url, token, input string) string {
+	cmd := exec.CommandContext(t.Context(), "python3", "quota.py", url)
+	cmd.Env, cmd.Stdin = append(os.Environ(), "TALLY_TOKEN="+token), strings.NewReader(input)
+	output, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Errorf("%v: %s", err, output)
+	}
+	return string(output)
 }
 
 func inParallel(work func()) {

@@ -1,101 +1,133 @@
-"""Allows each customer 1,000 calls a day, by the rules in docs/using/other-clients.md.
+"""Allows each customer 1,000 calls a day, and counts each call once, without a client library.
 
-Start a cluster with scripts/cluster.sh up. Then:
+Start a cluster with scripts/cluster.sh up. If it needs a token, put one into TALLY_TOKEN. Then:
 
-    python3 examples/quota.py                 # enter the name of a customer for each call
+    python3 examples/quota.py                 # enter a line for each call: CUSTOMER CALL_ID
     python3 examples/quota.py --watch acme    # print the calls of one customer
-"""
-import argparse, http.client, itertools, json, random, secrets, sys, time, urllib.error, urllib.parse, urllib.request, uuid
 
-TEMPORARY = {"no_leader", "not_leader", "overloaded", "shutting_down", "too_many_watchers", "ranking_not_ready",
-             "disk_full", "outcome_unknown", "internal", "rate_limited"}
+The operation once remembers the ID of a call (docs/using/once.md). So a request can be sent again
+after any failure, to any node, and a line can be entered again after this program has crashed.
+"""
+
+import argparse
+import http.client
+import itertools
+import json
+import os
+import random
+import sys
+import time
+import urllib.error
+import urllib.parse
+import urllib.request
+import uuid
+from collections.abc import Iterator
+from typing import Any
+
+JSON = dict[str, Any]
+
+TEMPORARY = {
+    "no_leader", "not_leader", "overloaded", "shutting_down", "too_many_watchers", "ranking_not_ready",
+    "disk_full", "outcome_unknown", "internal", "rate_limited",
+}
 
 
 class Refused(Exception):
-    """The call changed nothing. args[0] is the code of the error."""
+    """The request changed nothing. args[0] is the code of the error."""
 
 
 class OutcomeUnknown(Exception):
-    """The change may or may not have been made."""
+    """The change may or may not have been made. Repeat it with the same ID."""
 
 
 class Tally:
-    def __init__(self, nodes):
+    def __init__(self, nodes: list[str], token: str = "") -> None:
         self.nodes = itertools.cycle(nodes)
         self.node = next(self.nodes)
-        self.clock_ms = 0  # how far the cluster's clock is ahead of ours
+        self.headers = {"Content-Type": "application/json"}
+        if token:
+            self.headers["Authorization"] = f"Bearer {token}"
 
-    def change(self, *operations, seconds=60):
-        """Applies the operations once, all or none. Their names are in the body, where no proxy changes them."""
-        key, body = self._new_key(), json.dumps({"operations": operations}).encode()
+    def change_once(self, change_id: str, operation: JSON, seconds: float = 60) -> None:
+        """Applies the operation, unless its group has seen the ID within three days."""
+        once = {"op": "once", "group": operation["group"], "id": change_id, "ttl": "72h"}
+        body = json.dumps({"operations": [once, operation]}).encode()
         uncertain = False  # whether an attempt may have been applied
         deadline = time.monotonic() + seconds
         while True:
-            reply, error = self._attempt("/v1/batch", 10, body, {"Content-Type": "application/json", "Idempotency-Key": key})
-            if not error:
-                return reply["results"]
-            code, uncertain = error["code"], uncertain or not error["definite"]
-            if code == "idempotency_key_expired":
-                if uncertain:
-                    raise OutcomeUnknown(code)
-                self.clock_ms = error["serverTimeMs"] - time.time_ns() // 10**6
-                key = self._new_key()
-            elif "revision" in error or not (uncertain or code in TEMPORARY):  # a revision settles all attempts
-                raise Refused(code, error.get("detail"))
+            reply = self._attempt("/v1/batch", 10, body)
+            code = reply.get("code")
+            if code is None or code == "already_applied":
+                return
+            uncertain = uncertain or not reply["definite"]
+            # An error with a revision says that the ID was still unknown. Others say nothing about earlier attempts.
+            if "revision" in reply or not (uncertain or code in TEMPORARY):
+                raise Refused(code, reply.get("detail"))
             if time.monotonic() > deadline:
                 raise (OutcomeUnknown if uncertain else Refused)(code)
-            self._pause(error)
+            self._pause(reply)
 
-    def watch(self, group):
+    def watch(self, group: str) -> Iterator[JSON]:
         """Yields the state of a group, and then each change once, whichever node fails."""
         query = {"group": group, "wait": "10s"}
         while True:
-            reply, error = self._attempt("/v1/watch?" + urllib.parse.urlencode(query), 25)
-            if not error:
+            reply = self._attempt("/v1/watch?" + urllib.parse.urlencode(query), 25)
+            if "code" not in reply:
                 yield from reply["events"]
                 query["cursor"] = reply["cursor"]
-            elif error["code"] in TEMPORARY:
-                self._pause(error)
+            elif reply["code"] in TEMPORARY:
+                self._pause(reply)
             else:
-                raise Refused(error["code"], error.get("detail"))
+                raise Refused(reply["code"], reply.get("detail"))
 
-    def _attempt(self, path, timeout, body=None, headers={}):
-        """Returns a reply or an error."""
+    def _attempt(self, path: str, timeout: float, body: bytes | None = None) -> JSON:
+        """Returns the reply. An error has the fields code and definite."""
+        request = urllib.request.Request(self.node + path, body, self.headers)
         try:
             try:
-                with urllib.request.urlopen(urllib.request.Request(self.node + path, body, headers), timeout=timeout) as reply:
-                    return json.load(reply), None
-            except urllib.error.HTTPError as reply:
-                error = json.load(reply)
+                with urllib.request.urlopen(request, timeout=timeout) as response:
+                    reply = json.load(response)
+                if isinstance(reply, dict) and ("results" in reply or "events" in reply):
+                    return reply
+            except urllib.error.HTTPError as refusal:
+                error = json.load(refusal)
                 if isinstance(error, dict) and "definite" in error:  # otherwise it comes from a proxy
-                    return None, {**error, "wait": int(reply.headers.get("Retry-After", 0))}
+                    return {**error, "wait": int(refusal.headers.get("Retry-After", 0))}
         except (OSError, ValueError, http.client.HTTPException) as failure:
             if isinstance(getattr(failure, "reason", None), ConnectionRefusedError):
-                return None, {"code": "shutting_down", "definite": True}  # nothing was sent
-        return None, {"code": "outcome_unknown", "definite": False}
+                return {"code": "shutting_down", "definite": True}  # nothing was sent
+        return {"code": "outcome_unknown", "definite": False}
 
-    def _pause(self, error):
+    def _pause(self, error: JSON) -> None:
         time.sleep(random.uniform(0.05, 0.25) + (error["wait"] if error["code"] == "rate_limited" else 0))
         self.node = next(self.nodes)
 
-    def _new_key(self):
-        """Returns a UUIDv7 with the cluster's time: 48 bits of milliseconds, the version, the variant, random bits."""
-        ms = time.time_ns() // 10**6 + self.clock_ms
-        return str(uuid.UUID(int=ms << 80 | 7 << 76 | secrets.randbits(12) << 64 | 2 << 62 | secrets.randbits(62)))
+
+def meter(tally: Tally, customer: str, call_id: str) -> str:
+    """Counts a call if the quota allows it. A call that was counted before stays allowed."""
+    count = {"op": "increase", "group": customer, "counters": {"calls": 1}, "max": 1000, "ttlIfNone": "24h"}
+    try:
+        tally.change_once(call_id, count)
+    except Refused as error:
+        return "refused" if error.args[0] == "out_of_bounds" else f"error: {error}"
+    except OutcomeUnknown:
+        return f"unknown: enter {customer} {call_id} again"
+    return "allowed"
 
 
-if __name__ == "__main__":
+def main() -> None:
     parser = argparse.ArgumentParser()
     parser.add_argument("--watch", metavar="CUSTOMER")
     parser.add_argument("nodes", nargs="*", default=[f"http://127.0.0.1:{port}" for port in (8101, 8102, 8103)])
     arguments = parser.parse_args()
-    tally = Tally(arguments.nodes)
+    tally = Tally(arguments.nodes, os.environ.get("TALLY_TOKEN", "").strip())
     if arguments.watch:
         for event in tally.watch(arguments.watch):
             print(event["counters"].get("calls", 0) if event["type"] == "reset" else event.get("value", 0), flush=True)
     for line in sys.stdin:
-        try:
-            tally.change({"op": "increase", "group": line.strip(), "counters": {"calls": 1}, "max": 1000, "ttlIfNone": "24h"})
-            print("allowed", flush=True)
-        except Refused as error:
-            print("refused" if error.args[0] == "out_of_bounds" else f"error: {error}", flush=True)
+        customer, _, call_id = line.strip().partition(" ")
+        print(meter(tally, customer, call_id or str(uuid.uuid4())), flush=True)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,6 +1,7 @@
 // The names, results and codes of Tencent Cloud Chat's Web SDK: docs/using/original-sdk.md.
 
 import { batchRequest, decodeResult, singleRequest, withoutOperation } from './calls/change.js'
+import { onceOf } from './calls/once.js'
 import { Client, assemble } from './client.js'
 import { TallyError, givenUp } from './errors.js'
 import { TYPES } from './names.js'
@@ -75,20 +76,20 @@ export class Chat extends Client {
 
   /** @param {{groupID: string, keyList?: string[]} & ChangeOptions} options */
   async deleteGroupCounters(options) {
-    const { signal, timeout, idempotencyKey, ...what } = options ?? {}
+    const { signal, timeout, idempotencyKey, once: _, ...what } = options ?? {}
     checkDelete(what, ['groupID', 'keyList'])
     // A batch, because it has no names in its path. Some proxies decode paths, and then all counters
     // of the group "a/counters" are the counter "counters" of the group "a".
-    const { data } = await this.batchGroupCounters({ signal, timeout, idempotencyKey, operations: [{ op: 'delete', ...what }] })
+    const { data } = await this.batchGroupCounters({ signal, timeout, idempotencyKey, ...onceOf(options), operations: [{ op: 'delete', ...what }] })
     return respond(data.results[0])
   }
 
   /** @param {{operations: import('../types/index.d.ts').BatchOperation[]} & ChangeOptions} options */
   async batchGroupCounters(options) {
-    const { operations, signal, timeout, idempotencyKey, ...others } = options ?? {}
+    const { operations, signal, timeout, idempotencyKey, once: _, ...others } = options ?? {}
     checkArray('operations', operations)
     checkNoOthers(others)
-    return respond({ results: await this.#calls.change(operations.map(encodeOperation), batchRequest, { signal, timeout, idempotencyKey }) })
+    return respond({ results: await this.#calls.change(operations.map(encodeOperation), batchRequest, { signal, timeout, idempotencyKey, ...onceOf(options) }) })
   }
 
   // --- groups ---
@@ -156,11 +157,11 @@ export class Chat extends Client {
    * @param {import('../types/index.d.ts').ChangeGroupCountersOptions} options
    */
   async #changeMany(op, options) {
-    const { groupID, counters, signal, timeout, idempotencyKey, ...conditions } = options ?? {}
+    const { groupID, counters, signal, timeout, idempotencyKey, once: _, ...conditions } = options ?? {}
     checkGroup(groupID)
     if ('op' in conditions || 'group' in conditions) throw TallyError.refused('invalid_request', 'op and group belong to the operations of a batch; leave them out')
     const sent = encodeCounters(counters)
-    const [result] = await this.#calls.change([{ ...encodeConditions(conditions), counters: sent, op, group: groupID }], singleRequest, { signal, timeout, idempotencyKey }).catch(withoutOperation)
+    const [result] = await this.#calls.change([{ ...encodeConditions(conditions), counters: sent, op, group: groupID }], singleRequest, { signal, timeout, idempotencyKey, ...onceOf(options) }).catch(withoutOperation)
     return respond(result)
   }
 }

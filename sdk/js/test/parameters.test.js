@@ -43,6 +43,11 @@ test('parameters that make no sense are rejected, never thrown', async () => {
     ['deleteGroupCounters', { groupID: 'g', key: 'a' }, { code: 10004, message: /keyList/ }],
     ['batchGroupCounters', { operations: [{ op: 'delete', groupID: 'g', keys: ['a'] }] }, { code: 10004, operation: 0 }],
     ['batchGroupCounters', {}, { code: 10004 }],
+    ...[undefined, null, '', 17, {}, { id: 17 }, { id: 'a', tll: '1h' }].flatMap((once) => [
+      ['increaseGroupCounter', { groupID: 'g', key: 'a', value: 1, once }, { reason: 'invalid_request', message: /once/ }],
+      ['deleteGroupCounters', { groupID: 'g', once }, { reason: 'invalid_request', message: /once/ }],
+    ]),
+    ['batchGroupCounters', { operations: [], once: 'a' }, { reason: 'invalid_request' }],
     ['batchGroupCounters', { operations: [{ op: 'delete', groupID: 'g' }, { op: 'set', groupID: 'g', counters: {} }] }, { code: 10004, operation: 1 }],
     ['joinGroup', {}, { code: 10015 }],
     ['quitGroup', undefined, { code: 10015 }],

@@ -87,6 +87,12 @@ export interface ChangeOptions extends CallOptions {
    * must be the same. Without it, each call has a new key.
    */
   idempotencyKey?: string
+  /**
+   * The ID of a payment or an event. If the group has seen it within the `ttl`, nothing is changed,
+   * and the call is rejected with the reason `already_applied`. The default `ttl` is `'168h'`. In a
+   * batch, the ID belongs to the group of the first operation. No rule allows this to users.
+   */
+  once?: string | { id: string; ttl?: string | Date }
 }
 
 export interface Expiry {
@@ -157,7 +163,7 @@ export interface ContributeOptions extends ContributionConditions, ChangeOptions
   value?: Int64
 }
 
-export interface KeepOptions extends Omit<ContributeOptions, 'ttl' | 'ttlIfNone' | 'signal' | 'idempotencyKey'> {
+export interface KeepOptions extends Omit<ContributeOptions, 'ttl' | 'ttlIfNone' | 'signal' | 'idempotencyKey' | 'once'> {
   /** How long the contribution lasts without a renewal. The default is `'60s'`. */
   ttl?: string
   /** Called if the nodes refuse the contribution. Renewals then end. By default, the error is logged. */

@@ -1,6 +1,7 @@
 import { checkIdempotencyKey, checkOptions } from '../parameters.js'
 import { inPage } from '../runtime.js'
 import { batchRequest, byCaller, decodeResult } from './change.js'
+import { changeOnce, onceOf } from './once.js'
 import { ChangeQueue } from './queue.js'
 import { Reads } from './reads.js'
 import { encodeCall } from './short.js'
@@ -89,12 +90,13 @@ export class Calls {
    * Makes a change with a short name, and returns its plain result. By default it sends a batch,
    * because no path can have every key and user.
    *
-   * @param {{op: string, group: string, key?: string, value?: import('../../types/index.d.ts').Int64, hold?: string} & ChangeOptions} call
+   * @param {{op: string, group: string, key?: string, value?: import('../../types/index.d.ts').Int64, hold?: string} & ChangeOptions} options
    * @param {(operations: Operation[]) => Request} [requestOf]
    */
-  async changeShort({ signal, timeout, idempotencyKey, ...call }, requestOf = batchRequest) {
+  async changeShort(options, requestOf = batchRequest) {
+    const { signal, timeout, idempotencyKey, once: _, ...call } = options
     const { operation, plain } = encodeCall(call, 0)
-    const [result] = await this.change([operation], requestOf, { signal, timeout, idempotencyKey, patient: true })
+    const [result] = await this.change([operation], requestOf, { signal, timeout, idempotencyKey, ...onceOf(options), patient: true })
     return plain(result)
   }
 
@@ -104,10 +106,12 @@ export class Calls {
    *
    * @param {Operation[]} given
    * @param {(operations: Operation[]) => Request} requestOf
-   * @param {ChangeOptions & {patient?: boolean}} options patient waits if the user is over the rate limit
+   * @param {Omit<ChangeOptions, 'once'> & {once?: import('./once.js').Once, patient?: boolean}} options patient waits if the user is over the rate limit
    * @returns {Promise<any[]>} the result of each operation
    */
-  async change(given, requestOf, { signal, timeout, idempotencyKey, patient }) {
+  async change(given, requestOf, { once, ...options }) {
+    if (once) return changeOnce(once, given, (operations, asBatch) => this.change(operations, asBatch, options))
+    const { signal, timeout, idempotencyKey, patient } = options
     const { session } = this
     session.requireReady(idempotencyKey)
     if (idempotencyKey !== undefined) checkIdempotencyKey(idempotencyKey)

@@ -1,6 +1,7 @@
 import { decodeCounters, decodeInt64 } from '../int64.js'
 import { TIMEOUT_MAX_MS, checkArray, checkNoOthers, checkOptions, checkPrefix, groupPath } from '../parameters.js'
 import { batchRequest, singleRequest, withoutOperation } from './change.js'
+import { onceOf } from './once.js'
 import { areCounters } from './replies.js'
 import { encodeCall } from './short.js'
 
@@ -92,11 +93,11 @@ export class Counters {
    * @returns {Promise<any>}
    */
   async batch(operations, options) {
-    const { signal, timeout, idempotencyKey, ...others } = checkOptions(options)
+    const { signal, timeout, idempotencyKey, once: _, ...others } = checkOptions(options)
     checkArray('operations', operations)
     checkNoOthers(others)
     const calls = operations.map(encodeCall)
-    const results = await this.#calls.change(calls.map(({ operation }) => operation), batchRequest, { signal, timeout, idempotencyKey, patient: true })
+    const results = await this.#calls.change(calls.map(({ operation }) => operation), batchRequest, { signal, timeout, idempotencyKey, ...onceOf(options), patient: true })
     return calls.map(({ plain }, i) => plain(results[i]))
   }
 
