@@ -1131,6 +1131,22 @@ paths:
                         url: {type: string}
         default: {$ref: "#/components/responses/ProblemReply"}
 
+  /v1/socket:
+    get:
+      operationId: openSocket
+      security: []
+      tags: [watches]
+      summary: Carry live queries and watches of groups on one WebSocket
+      description: |
+        The handshake of a WebSocket (RFC 6455). It needs no token, because that comes in the first message. A request with an
+        `Origin` that may not change anything is refused. docs/using/socket.md describes the messages.
+      parameters:
+        - $ref: "#/components/parameters/Int64"
+      responses:
+        "101":
+          description: The connection is now a WebSocket.
+        default: {$ref: "#/components/responses/ProblemReply"}
+
   /v1/cluster:
     get:
       operationId: readCluster

@@ -38,10 +38,16 @@ func connectionOf(r *http.Request) *connection {
 
 // setBusy sets whether the connection of a request is protected from eviction.
 func setBusy(r *http.Request, busy bool) {
-	if one := connectionOf(r); one != nil && busy {
-		one.Rank.Store(connlimit.Busy)
-	} else if one != nil {
-		one.Rank.Store(0)
+	if one := connectionOf(r); one != nil {
+		one.setBusy(busy)
+	}
+}
+
+func (c *connection) setBusy(busy bool) {
+	if busy {
+		c.Rank.Store(connlimit.Busy)
+	} else {
+		c.Rank.Store(0)
 	}
 }
 
@@ -53,7 +59,7 @@ func (c connections) opened(ctx context.Context, conn net.Conn) context.Context 
 // stateChanged is the http.Server.ConnState of the server.
 func (c connections) stateChanged(conn net.Conn, state http.ConnState) {
 	switch state {
-	case http.StateHijacked: // by a stream, which keeps it busy
+	case http.StateHijacked: // by a stream, which keeps it busy, or by a socket
 	case http.StateClosed:
 		c.Remove(conn)
 	default:

@@ -88,6 +88,17 @@ func (c *cors) admit(header http.Header, r *http.Request) *counter.Error {
 	return nil
 }
 
+// admitSocket returns an error for a foreign origin that is not allowed. Browsers let any page read
+// a WebSocket, so its handshake is checked like a request that changes something.
+func (c *cors) admitSocket(header http.Header, r *http.Request) *counter.Error {
+	change := *r
+	change.Method = http.MethodPost
+	if c.admit(header, &change) != nil {
+		return counter.Errorf(counter.Forbidden, "pages of this origin may not open a socket; start the node with --cors-origin to allow it, or let your proxy pass on the client's Host with its port").WithParam("Origin")
+	}
+	return nil
+}
+
 // options answers OPTIONS with the methods of the path. A preflight request of an allowed origin
 // also gets the methods and headers that its pages may send.
 func (c *call) options() *counter.Error {

@@ -33,8 +33,8 @@ type socketStream struct {
 	body *bufio.Reader
 }
 
-// onSockets runs a scenario with and without TLS. open starts the stream of the group g.
-func onSockets(t *testing.T, connectionsMax int, scenario func(t *testing.T, a *api, open func() *socketStream), adjust ...func(*httpapi.Config)) {
+// onListeners runs a scenario on a real port, with and without TLS.
+func onListeners(t *testing.T, connectionsMax int, scenario func(t *testing.T, a *api, p port), adjust ...func(*httpapi.Config)) {
 	for _, scheme := range []string{"http", "https"} {
 		t.Run(scheme, func(t *testing.T) {
 			leavesNothing(t)
@@ -54,10 +54,10 @@ func onSockets(t *testing.T, connectionsMax int, scenario func(t *testing.T, a *
 			}
 			server := httpapi.Open(config)
 			t.Cleanup(func() { _ = server.Close() })
-			scenario(t, a, func() *socketStream {
+			scenario(t, a, port{t, "ws://server/v1/socket", func() (net.Conn, error) {
 				conn, err := net.Dial("tcp", listener.Addr().String())
 				if err != nil {
-					t.Fatal(err)
+					return nil, err
 				}
 				_ = conn.(*net.TCPConn).SetReadBuffer(64 << 10)
 				_ = conn.SetDeadline(time.Now().Add(2 * time.Minute))
@@ -65,21 +65,34 @@ func onSockets(t *testing.T, connectionsMax int, scenario func(t *testing.T, a *
 					conn = tls.Client(conn, &tls.Config{InsecureSkipVerify: true})
 				}
 				t.Cleanup(func() { _ = conn.Close() })
-				fmt.Fprint(conn, "GET /v1/groups/g/counters HTTP/1.1\r\nHost: server\r\nAccept: text/event-stream\r\nOrigin: https://example.org\r\n\r\n")
-				response, err := http.ReadResponse(bufio.NewReader(conn), nil)
-				if err != nil {
-					return nil
-				}
-				if h := response.Header; response.StatusCode != 200 || h.Get("Content-Type") != "text/event-stream" || h.Get("Vary") != "Origin" || h.Get("X-Request-Id") == "" {
-					t.Fatalf("got %v", response)
-				}
-				if len(response.TransferEncoding) != 1 { // without chunks, Python's requests waits for 512 bytes
-					t.Fatalf("the stream is not chunked: %v", response)
-				}
-				return &socketStream{t, conn, bufio.NewReader(response.Body)}
-			})
+				return conn, nil
+			}})
 		})
 	}
+}
+
+// onSockets is onListeners for streams. open starts the stream of the group g.
+func onSockets(t *testing.T, connectionsMax int, scenario func(t *testing.T, a *api, open func() *socketStream), adjust ...func(*httpapi.Config)) {
+	onListeners(t, connectionsMax, func(t *testing.T, a *api, p port) {
+		scenario(t, a, func() *socketStream {
+			conn, err := p.dial()
+			if err != nil {
+				t.Fatal(err)
+			}
+			fmt.Fprint(conn, "GET /v1/groups/g/counters HTTP/1.1\r\nHost: server\r\nAccept: text/event-stream\r\nOrigin: https://example.org\r\n\r\n")
+			response, err := http.ReadResponse(bufio.NewReader(conn), nil)
+			if err != nil {
+				return nil
+			}
+			if h := response.Header; response.StatusCode != 200 || h.Get("Content-Type") != "text/event-stream" || h.Get("Vary") != "Origin" || h.Get("X-Request-Id") == "" {
+				t.Fatalf("got %v", response)
+			}
+			if len(response.TransferEncoding) != 1 { // without chunks, Python's requests waits for 512 bytes
+				t.Fatalf("the stream is not chunked: %v", response)
+			}
+			return &socketStream{t, conn, bufio.NewReader(response.Body)}
+		})
+	}, adjust...)
 }
 
 // until reads until a line has the text, and returns how many messages with data it has read.

@@ -121,6 +121,7 @@ func routes() []route {
 		{name: "watchGroup", method: GET, path: group + "/watch", action: identity.WatchCounters, class: reads, watches: true, query: q("after", "wait", "key", "confirms", "int64"), handle: watchRoute((*watching.Call).WatchGroup)},
 		{name: "watchGroups", method: GET, path: "/v1/watch", action: identity.WatchCounters, class: reads, watches: true, query: q("group", "prefix", "cursor", "since", "wait", "confirms", "int64"), handle: watchRoute((*watching.Call).WatchGroups)},
 		{name: "watchGroupsByBody", method: POST, path: "/v1/watch", action: identity.WatchCounters, class: reads, watches: true, body: batchBody, query: q("wait", "confirms", "int64"), handle: watchRoute((*watching.Call).WatchGroupsByBody)},
+		{name: "openSocket", method: GET, path: "/v1/socket", action: anyone, class: reads, watches: true, query: q("int64"), handle: (*call).openSocket},
 
 		{name: "backup", method: GET, path: "/v1/backup", action: identity.Backup, class: reads, query: q("consistency"), handle: (*call).backup},
 		{name: "profile", method: GET, path: "/debug/pprof/:name", action: identity.Profile, class: reads, query: q("seconds"), handle: (*call).profile},

@@ -56,7 +56,7 @@ func compareParameters(t *testing.T, doc *openapi3.T, rt route) {
 	if rt.method == "GET" && rt.action == identity.ReadCounters && slices.Contains(rt.query, "consistency") {
 		headers = append(headers, "If-None-Match")
 	}
-	if rt.watches {
+	if rt.watches && rt.name != "openSocket" {
 		headers = append(headers, "Last-Event-ID")
 	}
 	if slices.Contains(rt.query, "wait") {

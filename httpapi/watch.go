@@ -24,6 +24,19 @@ func watchRoute(start func(*watching.Call) (watching.Replier, *counter.Error)) f
 	}
 }
 
+// openSocket turns the connection into a WebSocket. The caller's token comes in its first message.
+func (c *call) openSocket() (err *counter.Error) {
+	if err := c.handler.cors.admitSocket(c.w.Header(), c.r); err != nil {
+		return err
+	}
+	c.locate()
+	request := c.watchCall()
+	if c.watchReply, err = request.OpenSocket(); err == nil {
+		c.status = http.StatusSwitchingProtocols
+	}
+	return err
+}
+
 // watchCall returns the request for package watching.
 func (c *call) watchCall() watching.Call {
 	q := &c.query
@@ -33,6 +46,7 @@ func (c *call) watchCall() watching.Call {
 	}
 	if one := connectionOf(c.r); one != nil {
 		request.Pacer, request.Socket, request.Hijacked = &one.pacer, nonblock.Under(one.Conn.Conn), one.remove
+		request.SetBusy = one.setBusy
 	}
 	return request
 }

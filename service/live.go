@@ -60,7 +60,7 @@ func (s *Service) Live(ctx context.Context, c *Caller, r *LiveRequest) (*Live, *
 		return nil, nil, plan.refusals[0]
 	}
 	w := &Live{Values: make([]*live.Value, len(r.Parts)), asked: r.Parts, plan: plan.hash(), single: r.Single, stale: r.Stale,
-		admitted: Watch{Caller: *c, service: s, authenticate: r.Authenticate}}
+		admitted: s.newWatch(c, r.Authenticate)}
 	w.admitted.budget, w.admitted.taken = s.watchBudget(c, liveShare(r.Parts))
 	var reads []query.Part
 	for i, p := range plan.parts {
@@ -146,7 +146,10 @@ func (w *Live) isConnected() bool {
 // revision.
 func (w *Live) begin(ctx context.Context, r *LiveRequest, plan *livePlan, reads []query.Part) (quota *counter.Quota, _ *counter.Error) {
 	s, c := w.admitted.service, w.Caller()
-	counted := c.counted()
+	if err := s.keepPace(ctx, c, len(r.Parts)); err != nil {
+		return nil, err
+	}
+	counted := c.countedForWatch()
 	if r.Resumed {
 		reads, counted = nil, counter.Caller{}
 	}
@@ -247,22 +250,20 @@ func (w *Live) Poll(changed []int) ([]int, *counter.Error) {
 }
 
 // MustAuthenticate reports whether the keys or the rules have changed since the last Authenticate.
-func (w *Live) MustAuthenticate() bool {
-	return w.Caller().keyChanges != w.admitted.service.keyChanges.Load()
-}
+func (w *Live) MustAuthenticate() bool { return w.admitted.session.MustAuthenticate() }
 
-// Authenticate checks the credentials and the rules again if MustAuthenticate holds. That can wait
-// for an identity provider. Call it before Poll, which reports the result.
-func (w *Live) Authenticate() {
-	if w.admitted.revoked == nil && w.MustAuthenticate() {
-		w.admitted.revoked = cmp.Or(w.admitted.Refusal(), w.checkAgain())
-	}
-}
+// Authenticate checks the credentials again if MustAuthenticate holds. That can wait for an identity
+// provider. Call it before Poll, which reports the result.
+func (w *Live) Authenticate() { w.admitted.session.Authenticate() }
 
-// Refusal returns why the query must end, or nil. Its token can have expired, the rules can have
-// been replaced, and the node can stop. It never waits.
+// Refusal returns why the query must end, or nil. Its token can have expired, the token or the rules
+// can have been replaced, and the node can stop. It never waits.
 func (w *Live) Refusal() *counter.Error {
-	if err := cmp.Or(w.admitted.revoked, w.admitted.expired()); err != nil {
+	changed, err := w.admitted.followSession()
+	if changed && w.admitted.revoked == nil {
+		w.admitted.revoked = w.checkAgain()
+	}
+	if err := cmp.Or(err, w.admitted.revoked); err != nil {
 		return err
 	}
 	if err := w.viewer.Refusal(w.stale); err != nil {

@@ -79,7 +79,7 @@ func (s *Service) permitPresence(c *Caller, p *query.Part) (*counter.Operation, 
 	return o, nil
 }
 
-// checkAgain returns an error if new rules change what the caller gets.
+// checkAgain returns an error if new rules or a new token change what the caller gets.
 func (w *Live) checkAgain() *counter.Error {
 	plan := w.admitted.service.planLive(w.Caller(), w.asked)
 	same, refusal := plan.hash() == w.plan, plan.refusals[0]
@@ -99,5 +99,5 @@ func (w *Live) checkAgain() *counter.Error {
 	case w.single && refusal != nil:
 		return new(*refusal)
 	}
-	return counter.Errorf(counter.Overloaded, "the rules of users have changed; send the query again")
+	return counter.Errorf(counter.Overloaded, "the rules of users have changed, or what the token allows; send the query again")
 }

@@ -69,6 +69,7 @@ type Service struct {
 	Bodies, Transactions, Replies *Budget
 
 	requests, guests addressLimit
+	subscriptions    subscriptionPace
 
 	watchers   *Budget     // watched groups
 	streams    *Budget     // replaces watchers for visitors
@@ -97,6 +98,9 @@ type Caller struct {
 	Address netip.Addr
 
 	keyChanges uint64 // Service.keyChanges, read before the caller was authenticated
+	// Only Session.Admit sets these.
+	session *Session
+	grant   *grant
 }
 
 // ValidRequestID accepts visible ASCII only, so that an ID cannot break log lines or headers.

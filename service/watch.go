@@ -38,16 +38,26 @@ type Watch struct {
 	// Quota is what is left of the caller's call limit, nil if the watch was not counted.
 	Quota *counter.Quota
 
-	service      *Service
-	authenticate func() (identity.Principal, error)
-	group        string // is read to count the watch
-	counted      bool
-	budget       *Budget
-	taken        int64 // from budget
+	service *Service
+	session *Session
+	grant   *grant // of the session, from which Caller has its principal
+	group   string // is read to count the watch
+	counted bool
+	budget  *Budget
+	taken   int64 // from budget
 
-	ruled   []watch.Selection // what a caller under rules watches; nil for other callers
-	revoked *counter.Error    // why new rules no longer allow that
-	refused *counter.Error    // why the credentials are no longer accepted
+	selections []watch.Selection // nil unless new rules or a new token can forbid them
+	revoked    *counter.Error    // why those no longer allow the watch
+}
+
+// newWatch returns a watch without a Watcher.
+func (s *Service) newWatch(c *Caller, authenticate func() (identity.Principal, error)) Watch {
+	w := Watch{Caller: *c, service: s, session: c.session, grant: c.grant}
+	if w.session == nil {
+		w.session = s.NewSession(c, authenticate)
+		w.grant = w.session.current.Load()
+	}
+	return w
 }
 
 // CheckWatch returns an error unless the caller may watch the selections. A watch of a prefix
@@ -79,13 +89,14 @@ func (s *Service) Watch(ctx context.Context, c *Caller, r *WatchRequest) (*Watch
 	}
 	// Check the user's limit before locate, which can wait for the leader. Otherwise
 	// watches over the limit would keep connections busy.
-	w := &Watch{Caller: *c, service: s, authenticate: r.Authenticate, group: r.Selections[0].Group}
+	w := new(s.newWatch(c, r.Authenticate))
+	w.group = r.Selections[0].Group
 	w.budget, w.taken = s.watchBudget(c, watcherShare(r.Selections))
 	if err := w.budget.Take(c, w.taken); err != nil {
 		return nil, err
 	}
-	if c.Principal.UnderRules() {
-		w.ruled = r.Selections
+	if c.Principal.UnderRules() || c.session != nil {
+		w.selections = r.Selections
 	}
 	if err := w.start(ctx, r); err != nil {
 		w.budget.Release(c, w.taken)
@@ -120,8 +131,17 @@ func (w *Watch) start(ctx context.Context, r *WatchRequest) *counter.Error {
 		}
 		after = 0
 	}
+	resets := 0
+	for i := range r.Selections {
+		if r.Selections[i].Reset {
+			resets++
+		}
+	}
+	if err := s.keepPace(ctx, &w.Caller, resets); err != nil {
+		return err
+	}
 	// Charge the call limit before starting the watch, so that a refusal is cheap.
-	if err := w.countIf(ctx, r.Immediate || slices.ContainsFunc(r.Selections, func(s watch.Selection) bool { return s.Reset })); err != nil {
+	if err := w.countIf(ctx, r.Immediate || resets > 0); err != nil {
 		return err
 	}
 	ctx, cancel := s.limitTime(ctx, &w.Caller)
@@ -162,7 +182,7 @@ func (w *Watch) Poll() (watch.Batch, error) {
 		return watch.Batch{}, w.revoked
 	}
 	batch, err := w.Watcher.Poll()
-	for i := 0; i < len(batch.Changes) && w.ruled != nil; i++ {
+	for i := 0; i < len(batch.Changes) && w.selections != nil && w.Caller.Principal.UnderRules(); i++ {
 		if keys, all := w.Caller.Principal.NamedInEvents(batch.Changes[i].Group); !all {
 			batch.Changes[i].HideUsers(keys)
 		}
@@ -185,7 +205,7 @@ func (w *Watch) countIf(ctx context.Context, immediate bool) *counter.Error {
 	if !immediate || w.counted {
 		return nil
 	}
-	reading, err := w.service.config.Backend.Read(ctx, w.Caller.counted(), w.group, nil, true)
+	reading, err := w.service.config.Backend.Read(ctx, w.Caller.countedForWatch(), w.group, nil, true)
 	w.counted, w.Quota = true, reading.Quota
 	return w.service.Classify(&w.Caller, err)
 }
@@ -206,23 +226,13 @@ func (s *Service) KeysChanged() {
 // Refusal returns why the watch must end, or nil. A watch ends when its caller's token expires, or
 // becomes invalid because the verification keys have changed. Refusal also applies new rules.
 func (w *Watch) Refusal() *counter.Error {
-	if err := cmp.Or(w.refused, w.expired()); err != nil {
+	w.session.Authenticate()
+	changed, err := w.followSession()
+	if !changed {
 		return err
 	}
-	changes := w.service.keyChanges.Load()
-	if changes == w.Caller.keyChanges {
-		return nil
-	}
-	w.Caller.keyChanges = changes
-	principal, err := w.authenticate()
-	if err != nil {
-		w.refused = counter.Errorf(counter.Unauthenticated, "the token was revoked, or its key or the last rule for anyone was removed; get a new token, and resume the watch")
-		return w.refused
-	}
-	if w.ruled != nil || w.Watcher == nil { // a live query checks the new rules itself
-		w.Caller.Principal = principal
-	}
-	for _, selection := range w.ruled {
+	principal := w.Caller.Principal
+	for _, selection := range w.selections {
 		keys, err := principal.CheckKeys(identity.Watch, selection.Group, selection.Keys)
 		if selection.Keys == nil && keys != nil {
 			err = principal.CheckGroup(identity.Watch, selection.Group)
@@ -232,11 +242,15 @@ func (w *Watch) Refusal() *counter.Error {
 	return nil
 }
 
-func (w *Watch) expired() *counter.Error {
-	if expires := w.Caller.Principal.Expires; !expires.IsZero() && !time.Now().Before(expires) {
-		return counter.Errorf(counter.Unauthenticated, "the token expired at %s; get a new one, and resume the watch", expires.UTC().Format(time.RFC3339))
+// followSession gives the caller the newest principal of its session, unless that is refused. If the
+// principal has changed, the permissions must be checked again.
+func (w *Watch) followSession() (changed bool, _ *counter.Error) {
+	g := w.session.current.Load()
+	if err := g.refusal(); err != nil || g == w.grant {
+		return false, err
 	}
-	return nil
+	w.grant, w.Caller.Principal = g, g.caller.Principal
+	return true, nil
 }
 
 // Published returns the newest revision that watches can have seen on this node.

@@ -34,7 +34,8 @@ type RankingWatch struct {
 func (s *Service) WatchRanking(c *Caller, r *RankingWatchRequest) (*RankingWatch, *counter.Error) {
 	top := r.Top
 	q := counter.RankQuery{Limit: top.Limit, Ascending: top.Ascending}
-	w := &RankingWatch{top: top, paced: time.Now().Add(r.Interval), admitted: Watch{Caller: *c, service: s, authenticate: r.Authenticate, taken: int64(top.Limit+entriesPerGroup-1) / entriesPerGroup}}
+	w := &RankingWatch{top: top, paced: time.Now().Add(r.Interval), admitted: s.newWatch(c, r.Authenticate)}
+	w.admitted.taken = int64(top.Limit+entriesPerGroup-1) / entriesPerGroup
 	if err := cmp.Or(c.Principal.Check(identity.WatchCounters), w.checkName(), q.Check()); err != nil {
 		return nil, err
 	}

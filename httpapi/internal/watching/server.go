@@ -3,9 +3,9 @@
 // A source (source.go) is what is sent: the events of a watch (events.go), or the results of a live
 // query (results.go). A Call decodes a request, and starts its source.
 //
-// A carrier takes any source to the client: a long poll (poll.go), or a stream (stream.go) if the
-// client sends "Accept: text/event-stream". Results need no goroutine on a connection that was taken
-// from net/http (wire.go, push.go).
+// A carrier takes any source to the client: a long poll (poll.go), a stream (stream.go) if the
+// client sends "Accept: text/event-stream", or a subscription of a WebSocket (socket*.go). Results
+// need no goroutine on a connection that was taken from net/http (wire.go).
 package watching
 
 import (
@@ -17,6 +17,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"tally/httpapi/internal/decode"
 	"tally/httpapi/internal/encode"
 	"tally/identity"
 	"tally/internal/metric"
@@ -31,15 +32,17 @@ type Server struct {
 	ClusterID    func() string
 	Authenticate func(http.Header) (identity.Principal, error)
 
-	polls, streams watchMetrics
-	dropped        prometheus.Counter
-	behind         prometheus.Gauge
-	turns          chan struct{}   // see turns.go
-	encodingLocks  [256]sync.Mutex // indexed by one byte of the hash of the user; see appendChangesInTurn
-	buffers        sync.Pool       // of *[]byte, for replies
+	polls, streams, subscriptions watchMetrics
+	sockets                       prometheus.Gauge
+	dropped                       prometheus.Counter
+	behind                        prometheus.Gauge
+	turns                         chan struct{}   // see turns.go
+	encodingLocks                 [256]sync.Mutex // indexed by one byte of the hash of the user; see appendChangesInTurn
+	buffers                       sync.Pool       // of *[]byte, for replies
+	bodies                        sync.Pool       // of *decode.Body, for the messages of sockets
 }
 
-// watchMetrics are the metrics of long polls or of streams.
+// watchMetrics are the metrics of one carrier.
 type watchMetrics struct {
 	open    prometheus.Gauge
 	replies prometheus.Counter
@@ -47,13 +50,15 @@ type watchMetrics struct {
 
 // Init prepares the server, and adds its metrics to set.
 func (s *Server) Init(set *metric.Set) {
-	s.dropped = set.Counter("tally_http_streams_dropped_total", "Streams closed because the client did not read.")
+	s.dropped = set.Counter("tally_http_streams_dropped_total", "Streams and sockets closed because the client did not read.")
 	s.behind = set.Gauges("tally_http_watches_behind", "Watches of events that have a backlog, or wait long for their turn.").WithLabelValues()
+	s.sockets = set.Gauges("tally_http_sockets_open", "Open WebSockets.").WithLabelValues()
+	s.bodies.New = func() any { return new(decode.Body) }
 	s.turns = newTurns()
 	s.buffers.New = func() any { return new([]byte) }
-	open := set.Gauges("tally_http_watches_open", "Open watches, by form (poll or stream).", "form")
+	open := set.Gauges("tally_http_watches_open", "Open watches, by form (poll, stream or socket).", "form")
 	replies := set.Counters("tally_http_watch_replies_total", "Replies with events, by form. A stream has many.", "form")
-	for form, figures := range map[string]*watchMetrics{"poll": &s.polls, "stream": &s.streams} {
+	for form, figures := range map[string]*watchMetrics{"poll": &s.polls, "stream": &s.streams, "socket": &s.subscriptions} {
 		*figures = watchMetrics{open: open.WithLabelValues(form), replies: replies.WithLabelValues(form)}
 	}
 }

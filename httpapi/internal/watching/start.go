@@ -1,6 +1,7 @@
 package watching
 
 import (
+	"context"
 	"math/rand/v2"
 	"net/http"
 	"strconv"
@@ -27,6 +28,8 @@ type Call struct {
 	// when it has closed it.
 	Socket   *nonblock.Conn
 	Hijacked func()
+	// SetBusy says whether the connection is protected from eviction.
+	SetBusy func(bool)
 
 	// The parameters of the path and the query.
 	Query
@@ -97,16 +100,25 @@ func (c *Call) watchPrefix(prefix string) (Replier, *counter.Error) {
 // watchMany watches several groups, from a cursor if there is one. param names the request
 // parameter that listed the groups, for errors.
 func (c *Call) watchMany(param string, selections []watch.Selection, cursor *string) (Replier, *counter.Error) {
-	if len(selections) == 0 {
-		return nil, counter.Errorf(counter.InvalidRequest, "no group is named; name those to watch in %q", param).WithParam(param)
-	}
 	cursor, cursorParam := c.cursor(cursor)
-	cluster := c.Server.clusterTag()
-	after, err := resume(selections, cursor, cluster)
+	format, after, err := c.Server.prepareMany(param, selections, cursor, cursorParam)
 	if err != nil {
-		return nil, err.WithParam(cursorParam)
+		return nil, err
 	}
-	return c.watch(watchFormat{cluster: cluster, checks: new(newChecks(selections, cluster))}, after, param, selections...)
+	return c.watch(format, after, param, selections...)
+}
+
+// prepareMany returns the format and the start of a watch of several groups, and marks those that
+// begin with a reset.
+func (s *Server) prepareMany(param string, selections []watch.Selection, cursor *string, cursorParam string) (format watchFormat, after position, err *counter.Error) {
+	if len(selections) == 0 {
+		return format, after, counter.Errorf(counter.InvalidRequest, "no group is named; name those to watch in %q", param).WithParam(param)
+	}
+	cluster := s.clusterTag()
+	if after, err = resume(selections, cursor, cluster); err != nil {
+		return format, after, err.WithParam(cursorParam)
+	}
+	return watchFormat{cluster: cluster, checks: new(newChecks(selections, cluster))}, after, nil
 }
 
 // watch starts a watch and returns its reply, which outlives the call. param names
@@ -116,11 +128,8 @@ func (c *Call) watch(format watchFormat, after position, param string, selection
 	for i := range selections {
 		selections[i].Confirms = c.Confirms
 	}
-	request := service.WatchRequest{
-		Selections: selections, Param: param, After: after.revision, Since: c.since,
-		Epoch: uint32(after.cluster), Foreign: after.cluster != 0 && after.cluster != format.cluster,
-		Authenticate: func() (identity.Principal, error) { return s.Authenticate(credentials) },
-	}
+	request := newWatchRequest(format, after, param, selections)
+	request.Since, request.Authenticate = c.since, func() (identity.Principal, error) { return s.Authenticate(credentials) }
 	if err := s.Service.CheckWatch(c.Caller, &request); err != nil { // also for HEAD
 		return nil, err
 	}
@@ -154,6 +163,31 @@ func (c *Call) watch(format watchFormat, after position, param string, selection
 		return nil, err
 	}
 	return c.reply(source, stream, wait), nil
+}
+
+func newWatchRequest(format watchFormat, after position, param string, selections []watch.Selection) service.WatchRequest {
+	return service.WatchRequest{
+		Selections: selections, Param: param, After: after.revision,
+		Epoch: uint32(after.cluster), Foreign: after.cluster != 0 && after.cluster != format.cluster,
+	}
+}
+
+// watchOnSocket is WatchGroupsByBody for a subscription.
+func (s *Server) watchOnSocket(ctx context.Context, caller *service.Caller, selections []watch.Selection, cursor *string, quoted bool) (*events, *counter.Error) {
+	format, after, err := s.prepareMany("groups", selections, cursor, "cursor")
+	if err != nil {
+		return nil, err
+	}
+	watcher, err := s.Service.Watch(ctx, caller, new(newWatchRequest(format, after, "groups", selections)))
+	if err != nil {
+		return nil, err
+	}
+	source := s.newEvents(ctx, watcher, format, quoted)
+	if err := source.fetchFirst(ctx); err != nil {
+		source.close()
+		return nil, err
+	}
+	return source, nil
 }
 
 // Limits of the time that a long poll waits.

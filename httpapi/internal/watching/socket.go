@@ -1,0 +1,256 @@
+package watching
+
+import (
+	"bytes"
+	"io"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/gobwas/ws"
+
+	"tally/counter"
+	"tally/service"
+)
+
+// Limits of a socket. socketreader.go has those of the client's messages.
+const (
+	// authTimeout is how long a client has for its first message.
+	authTimeout = 5 * time.Second
+	// socketIdleTimeout is how long a socket can have no subscriptions.
+	socketIdleTimeout = 2 * time.Minute
+	// closeTimeout is how long a client has to read the node's last message, and to confirm the end.
+	closeTimeout = time.Second
+	// subscriptionsMax is how many subscriptions a socket can have at a time.
+	subscriptionsMax = 1000
+)
+
+// A socket is a WebSocket that carries the subscriptions of one client. docs/using/socket.md describes
+// its messages.
+//
+// One goroutine reads (socketreader.go). The rounds of package live write the results of queries, and
+// each watch of groups has a goroutine (subscription.go). A timer sends progress messages, and ends
+// a socket whose time is over. All of them write to the wire under mu, without waiting.
+type socket struct {
+	server  *Server
+	header  http.Header    // of the handshake
+	caller  service.Caller // without a principal
+	cluster string         // for the message "ready"
+	quoted  bool
+	setBusy func(bool)
+
+	mu            sync.Mutex
+	state         socketState
+	session       *service.Session // nil before the first message; only the reader sets it
+	subscriptions map[int64]*subscription
+	idleSince     time.Time // when the last subscription ended
+	timer         *time.Timer
+
+	wire     wire
+	due      time.Time // of the next progress message
+	blocked  bool      // finish is writing
+	queue    []byte    // what was sent meanwhile
+	finishes uint64    // how often finish has ended
+	finished sync.Cond // is signalled then
+}
+
+type socketState uint8
+
+const (
+	socketOpen    socketState = iota
+	socketClosing             // the node has sent its last message
+	socketClosed
+)
+
+// OpenSocket checks the handshake of a WebSocket.
+func (c *Call) OpenSocket() (Replier, *counter.Error) {
+	if !strings.EqualFold(c.R.Header.Get("Upgrade"), "websocket") {
+		return nil, counter.Errorf(counter.InvalidRequest, "this path takes only a WebSocket; a proxy must use HTTP/1.1, and pass on the headers Upgrade and Connection").WithParam("Upgrade")
+	}
+	s := &socket{
+		server: c.Server, header: c.R.Header, caller: *c.Caller, cluster: c.W.Header().Get("X-Tally-Cluster"), quoted: c.Quoted,
+		setBusy: c.SetBusy, subscriptions: map[int64]*subscription{}, wire: wire{tcp: c.Socket, release: c.Hijacked},
+	}
+	if c.Hijacked == nil { // the server is not that of httpapi
+		s.setBusy, s.wire.release = func(bool) {}, func() {}
+	}
+	s.finished.L = &s.mu
+	return &handshake{socket: s, w: c.W, r: c.R}, nil
+}
+
+// handshake is the reply to the request for a socket.
+type handshake struct {
+	socket *socket
+	w      http.ResponseWriter
+	r      *http.Request
+}
+
+// Serve implements Replier.
+func (h *handshake) Serve() bool {
+	s := h.socket
+	conn, buffered, _, err := ws.HTTPUpgrader{Timeout: authTimeout, Header: h.w.Header()}.Upgrade(h.r, h.w)
+	if conn == nil {
+		return false
+	}
+	if s.wire.conn = conn; err == nil && s.wire.tcp != nil {
+		err = s.wire.tcp.Take()
+	}
+	if err != nil {
+		s.wire.close(true)
+		return true
+	}
+	s.server.sockets.Inc()
+	s.mu.Lock()
+	s.timer = time.AfterFunc(authTimeout, s.tick)
+	s.mu.Unlock()
+	// The buffers of net/http would take more memory than the whole socket.
+	var from io.Reader = conn
+	if early, _ := buffered.Peek(buffered.Reader.Buffered()); len(early) > 0 {
+		from = io.MultiReader(bytes.NewReader(bytes.Clone(early)), conn)
+	}
+	go newSocketReader(s, from).run()
+	return true
+}
+
+// tick runs when the timer fires.
+func (s *socket) tick() {
+	s.mu.Lock()
+	session := s.session
+	s.mu.Unlock()
+	if session != nil {
+		session.Authenticate()
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case s.state != socketOpen: // the timer of closing has taken over
+	case s.session == nil:
+		s.failLocked(counter.Errorf(counter.InvalidRequest, `no message has come for %v; begin with {"type":"auth"} and your token`, authTimeout))
+	case s.session.Refusal() != nil:
+		s.failLocked(s.session.Refusal())
+	case len(s.subscriptions) == 0 && time.Since(s.idleSince) >= socketIdleTimeout:
+		s.beginClosingLocked(nil, ws.StatusNormalClosure)
+	default:
+		if !time.Now().Before(s.due) {
+			s.sendLocked(appendProgressMessage(nil))
+		}
+		s.setTimerLocked()
+	}
+}
+
+// setTimerLocked makes the timer fire when progress is due, or when the token expires.
+func (s *socket) setTimerLocked() {
+	next := s.due
+	if expires := s.session.Caller().Principal.Expires; !expires.IsZero() && expires.Before(next) {
+		next = expires
+	}
+	if s.state == socketOpen {
+		s.timer.Reset(time.Until(next))
+	}
+}
+
+// sendLocked sends whole frames, unless the socket is closing. It never waits. A caller that could send
+// without bounds calls awaitClientLocked, or sends nothing while the socket is blocked.
+func (s *socket) sendLocked(frames []byte) {
+	if s.state != socketOpen {
+		return
+	}
+	s.due = time.Now().Add(progressInterval - jitter(progressJitter))
+	if s.blocked {
+		s.queue = append(s.queue, frames...)
+	} else {
+		s.writeLocked(frames)
+	}
+}
+
+func (s *socket) writeLocked(frames []byte) {
+	if rest, err := s.wire.send(frames); err != nil {
+		s.closeLocked()
+	} else if rest != nil {
+		s.blocked = true
+		go s.finish(rest)
+	}
+}
+
+// finish waits until the client has read the rest of a write. Then it sends the queue, and the newest
+// values of the queries that have changed meanwhile.
+func (s *socket) finish(rest []byte) {
+	err := s.wire.finish(rest)
+	s.server.countDropped(err)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err != nil {
+		s.closeLocked()
+	}
+	for _, u := range s.subscriptions {
+		if u.missed {
+			u.updateLocked()
+		}
+	}
+	queue := s.queue
+	s.blocked, s.queue = false, nil
+	s.finishes++
+	s.finished.Broadcast()
+	if len(queue) > 0 && s.state != socketClosed {
+		s.writeLocked(queue)
+	}
+}
+
+// awaitClientLocked waits until the kernel has taken all that was sent so far. It releases mu meanwhile.
+func (s *socket) awaitClientLocked() {
+	// One finish is running, and the next one has the queue.
+	for until := s.finishes + 2; s.blocked && s.finishes < until; {
+		s.finished.Wait()
+	}
+}
+
+// failLocked tells the client why the socket ends, and begins to close it.
+func (s *socket) failLocked(err *counter.Error) {
+	status := ws.StatusPolicyViolation
+	switch {
+	case err.Code == counter.BodyTooLarge:
+		status = ws.StatusMessageTooBig
+	case service.IsTemporary(err):
+		status = ws.StatusGoingAway
+	}
+	s.beginClosingLocked(appendErrorMessage(nil, 0, err, s.caller.RequestID), status)
+}
+
+// beginClosingLocked ends the subscriptions, and sends the last frames. The connection stays until the
+// client confirms: closing it with unread input would reset it, and could discard those frames.
+func (s *socket) beginClosingLocked(last []byte, status ws.StatusCode) {
+	if s.state != socketOpen {
+		return
+	}
+	s.removeAllLocked()
+	s.sendLocked(appendFrame(last, ws.OpClose, ws.NewCloseFrameBody(status, "")))
+	if s.state == socketOpen {
+		s.state = socketClosing
+		s.timer.Stop()
+		s.timer = time.AfterFunc(closeTimeout, s.close)
+	}
+}
+
+func (s *socket) close() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.closeLocked()
+}
+
+func (s *socket) closeLocked() {
+	if s.state == socketClosed {
+		return
+	}
+	s.state = socketClosed
+	s.removeAllLocked()
+	s.timer.Stop()
+	s.wire.close(s.blocked)
+	s.server.sockets.Dec()
+}
+
+func (s *socket) removeAllLocked() {
+	for _, u := range s.subscriptions {
+		u.removeLocked()
+	}
+}

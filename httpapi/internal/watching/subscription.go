@@ -1,0 +1,195 @@
+package watching
+
+import (
+	"context"
+	"net"
+	"time"
+
+	"tally/counter"
+	"tally/httpapi/internal/decode"
+	"tally/internal/live"
+	"tally/internal/query"
+	"tally/service"
+	"tally/watch"
+)
+
+// A subscription is one live query or watch on a socket. It is the channel of its source. The mutex of
+// the socket guards its fields.
+type subscription struct {
+	envelope
+	socket  *socket
+	cancel  context.CancelFunc // ends its goroutine
+	removed bool
+
+	// Only for live queries.
+	results      // query is nil until it has started
+	begun   bool // the first values were sent
+	missed  bool // it was woken while the socket was blocked
+}
+
+// A serveFunc starts a subscription on a goroutine of its own, because that can wait for the leader.
+// Its error ends the subscription. ctx ends when the subscription is removed.
+type serveFunc func(ctx context.Context, u *subscription) *counter.Error
+
+// decodeSubscription reads what a message subscribes to. It reuses body.
+func (s *Server) decodeSubscription(m *clientMessage, body *decode.Body, caller *service.Caller) (serveFunc, *counter.Error) {
+	body.Reset()
+	body.Write(m.body)
+	stale, confirms := m.stale, m.confirms
+	if m.kind == "query" {
+		parts, err := body.QueryBody(s.Service.PartsMax(caller))
+		return func(ctx context.Context, u *subscription) *counter.Error {
+			return u.startQuery(ctx, caller, parts, stale)
+		}, err
+	}
+	selections, cursor, err := watchBody(body)
+	for i := range selections {
+		selections[i].Confirms = confirms
+	}
+	return func(ctx context.Context, u *subscription) *counter.Error {
+		return u.serveWatch(ctx, caller, selections, cursor)
+	}, err
+}
+
+// startLocked adds a subscription.
+func (s *socket) startLocked(id int64, serve serveFunc) {
+	ctx, cancel := context.WithCancel(context.Background())
+	u := &subscription{envelope: envelope{id}, socket: s, cancel: cancel}
+	s.subscriptions[id] = u
+	s.server.subscriptions.open.Inc()
+	s.setBusy(true)
+	go func() {
+		if err := serve(ctx, u); err != nil {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			u.refuseLocked(err)
+		}
+	}()
+}
+
+// removeLocked ends the subscription. Nothing more is sent for it.
+func (u *subscription) removeLocked() {
+	s := u.socket
+	u.removed = true
+	u.cancel()
+	if u.query != nil {
+		u.query.Close()
+	}
+	s.server.subscriptions.open.Dec()
+	if delete(s.subscriptions, u.id); len(s.subscriptions) == 0 {
+		s.idleSince = time.Now()
+		s.setBusy(false)
+	}
+}
+
+// refuseLocked ends the subscription with an error.
+func (u *subscription) refuseLocked(err *counter.Error) {
+	if !u.removed {
+		u.removeLocked()
+		u.socket.sendErrorLocked(u.id, err)
+	}
+}
+
+// sendErrorLocked sends the error of a subscription. If no other could continue, it ends the socket.
+func (s *socket) sendErrorLocked(id int64, err *counter.Error) {
+	if err.Code == counter.ShuttingDown || err.Code == counter.Unauthenticated && s.session.Refusal() != nil {
+		s.failLocked(err)
+	} else {
+		s.sendLocked(appendErrorMessage(nil, id, err, s.caller.RequestID))
+	}
+}
+
+// serveWatch sends the events of groups until the subscription ends.
+func (u *subscription) serveWatch(ctx context.Context, caller *service.Caller, selections []watch.Selection, cursor *string) *counter.Error {
+	server := u.socket.server
+	source, err := server.watchOnSocket(ctx, caller, selections, cursor, u.socket.quoted)
+	if err != nil {
+		return err
+	}
+	defer source.close()
+	if err := server.relay(source, u, server.subscriptions.replies); err != nil {
+		return err
+	}
+	// The client hears this only if its other replies have left no room for this one.
+	return counter.Errorf(counter.Overloaded, "you have too many large messages that are not read yet; read them, and resume the watch")
+}
+
+// write implements channel.
+func (u *subscription) write(messages []byte) error {
+	s := u.socket
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if u.removed {
+		return net.ErrClosed
+	}
+	s.sendLocked(messages)
+	s.awaitClientLocked()
+	return nil
+}
+
+// startQuery sends the first values of a live query, and leaves the others to the rounds.
+func (u *subscription) startQuery(ctx context.Context, caller *service.Caller, parts []query.Part, stale bool) *counter.Error {
+	s := u.socket
+	admitted, _, err := s.server.Service.Live(ctx, caller, &service.LiveRequest{Parts: parts, Format: liveFormat(s.quoted), Stale: stale})
+	if err != nil {
+		return err
+	}
+	admitted.Start(u, nil) // without the lock, because it can call Wake
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if u.removed {
+		admitted.Close()
+		return nil
+	}
+	u.query = admitted
+	u.wakeLocked()
+	return nil
+}
+
+var _ live.Sink = (*subscription)(nil)
+
+// Wake implements live.Sink.
+func (u *subscription) Wake() time.Duration {
+	u.socket.mu.Lock()
+	defer u.socket.mu.Unlock()
+	u.wakeLocked()
+	return 0
+}
+
+// Tick implements live.Sink. The socket has its own timer.
+func (u *subscription) Tick() {}
+
+// wakeLocked sends what has changed in a live query. A slow client gets only the newest values, later.
+func (u *subscription) wakeLocked() {
+	if u.query == nil || u.removed {
+		return
+	}
+	if u.missed = true; !u.socket.blocked || u.query.MustAuthenticate() || u.query.Refusal() != nil {
+		u.updateLocked()
+	}
+}
+
+func (u *subscription) updateLocked() {
+	s := u.socket
+	if u.missed = false; u.query.MustAuthenticate() {
+		go func() { // it can wait for an identity provider
+			u.query.Authenticate()
+			u.query.Again()
+		}()
+		return
+	}
+	buffer := s.server.takeBuffer()
+	defer s.server.putBuffer(buffer)
+	var err *counter.Error
+	if u.begun {
+		*buffer, err = u.appendUpdate(*buffer, &u.envelope)
+	} else if _, err = u.query.Poll(nil); err == nil {
+		*buffer, u.begun = u.appendValues(*buffer, &u.envelope, nil), true
+	}
+	if err != nil {
+		u.refuseLocked(err)
+	} else if len(*buffer) > 0 {
+		s.server.subscriptions.replies.Inc()
+		s.sendLocked(*buffer)
+	}
+}
