@@ -149,6 +149,8 @@ type Config struct {
 	Report func() counter.NodeReport
 	// History, if not nil, answers the AskHistory of other nodes. It is called from any goroutine.
 	History func(request []byte) []byte
+	// CopiesHistory, if not nil, reports whether the node is still fetching the history from others.
+	CopiesHistory func() bool
 
 	// Clock is this node's wall clock. Commands are stamped with the median of the
 	// voters' clocks.

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"tally/cluster/internal/message"
+	"tally/cluster/internal/raftnode"
 	"tally/peer"
 )
 
@@ -15,6 +17,38 @@ func (n *Node) OtherMembers() (ids []string, known bool) {
 	all := n.raft.MemberIDs()
 	ids = slices.DeleteFunc(all, func(id string) bool { return id == n.config.NodeID })
 	return ids, len(ids) < len(all)
+}
+
+// HistoryKeepers returns the other members that had a history when this node last heard of them.
+func (n *Node) HistoryKeepers() []string {
+	ids, _ := n.OtherMembers()
+	return slices.DeleteFunc(ids, func(id string) bool { return !n.members.Get(id).History })
+}
+
+// historyWaitMax is how long the copy of the history can delay the readiness of a node.
+const historyWaitMax = 15 * time.Minute
+
+// waitsForHistory reports whether the node is not ready because it copies the history. Otherwise a
+// supervisor that replaces one node after the other could delete the last copy.
+func (n *Node) waitsForHistory() bool {
+	return n.config.CopiesHistory != nil && !n.hasHistory.Load() && n.config.CopiesHistory()
+}
+
+// awaitHistory ends the effect of waitsForHistory once the node has had the history, or after
+// historyWaitMax. A later gap must not take a serving node out of its load balancer.
+func (n *Node) awaitHistory(ctx context.Context) {
+	defer n.hasHistory.Store(true)
+	for waited := time.Duration(0); waited < historyWaitMax; {
+		// The pause also lets the history learn of the snapshot with which the node has caught up.
+		caughtUp := n.caughtUp.Load()
+		if !raftnode.Sleep(ctx, time.Second) || caughtUp && !n.waitsForHistory() {
+			return
+		}
+		if caughtUp {
+			waited += time.Second
+		}
+	}
+	n.logger.Warn("ready without the whole history; replace no other node until tally_history_fetching is 0", "waited", historyWaitMax)
 }
 
 // AskHistory sends a request to the Config.History of a member. The reply is nil if it has none.

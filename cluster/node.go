@@ -57,6 +57,7 @@ type Node struct {
 	joiner      *members.Joiner
 	reading     atomic.Int64 // reads of clients that wait in admitRead
 	caughtUp    atomic.Bool  // the last check of checkReads succeeded
+	hasHistory  atomic.Bool  // readiness no longer waits for the history; see awaitHistory
 	stopping    atomic.Bool  // see AnnounceStop
 }
 
@@ -267,6 +268,7 @@ func (n *Node) connectParts() *members.Bootstrapper {
 	n.exchange = &status.Exchange{
 		PeerAddr: config.peerAddr(n.port), RedisAddr: config.RedisAddr, Join: config.Join, InitialCluster: initial, Logger: logger, Raft: n.raft, Port: n.port,
 		Members: n.members, Clock: n.clock, Wall: config.Clock, Disk: n.disk, Data: n.data, ClusterID: n.identity.ClusterID, Admit: n.admit,
+		History: config.History != nil,
 	}
 	n.readIndexes = reads.New(n.raft, n.port, n.leadership, n.limits, config.ElectionTimeout)
 	n.membership = members.New(members.Config{
@@ -310,6 +312,9 @@ func (n *Node) start(bootstrapper *members.Bootstrapper) {
 	n.raft.Tasks.Start(func() { n.expire(ctx) })
 	n.raft.Tasks.Start(func() { n.buildRankings(ctx) })
 	n.raft.Tasks.Start(n.checkReads)
+	if n.config.CopiesHistory != nil {
+		n.raft.Tasks.Start(func() { n.awaitHistory(ctx) })
+	}
 	// An interrupted join or bootstrap continues where it stopped.
 	switch {
 	case n.membership.Peers != nil:

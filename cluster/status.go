@@ -166,6 +166,9 @@ func (n *Node) Ready(writes bool) []counter.Check {
 	if writes {
 		checks = append(checks, n.disk.Readiness(n.raft.Leads()))
 	}
+	if n.waitsForHistory() {
+		checks = append(checks, counter.Check{Name: "history", Detail: "this node is copying the history from other members"})
+	}
 	if n.stopping.Load() {
 		checks = append(checks, counter.Check{Name: "shutdown", Detail: "this node is about to stop"})
 	}

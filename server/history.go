@@ -4,9 +4,15 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
+	"strings"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
+	"tally/fsm"
 	"tally/internal/history"
+	"tally/storage"
 )
 
 // The smallest allowed History and HistoryBytesMax.
@@ -39,6 +45,48 @@ func (n *Node) openHistory(clusterID string) (err error) {
 		Registerer:   n.config.Metrics,
 	})
 	return err
+}
+
+// An heir replays the log of a survivor. If that has a history, the heir completes it for the new
+// cluster.
+type heir struct {
+	machine *fsm.Machine
+	history *history.History // nil if there is none
+}
+
+func openHeir(survivor *storage.Store) (*heir, error) {
+	h := new(heir)
+	if files, _ := survivor.History.List(); files == nil {
+		h.machine = fsm.NewMachine(fsm.Config{})
+		return h, nil
+	}
+	owner, _, err := survivor.Identity.Load()
+	if err != nil {
+		return nil, err
+	}
+	h.history, err = history.Open(history.Config{
+		Retention: math.MaxInt64, BytesMax: math.MaxInt64, // the node applies its own limits when it starts
+		Files: survivor.History, ClusterID: owner.ClusterID, Logger: hclog.NewNullLogger(),
+		LogTimeMs: func() int64 { return h.machine.TimeMs() },
+	})
+	h.machine = fsm.NewMachine(fsm.Config{Publisher: h.history})
+	return h, err
+}
+
+// handOver gives the history to the cluster that the machine has begun after the revision last, and
+// returns Recovery.History. A failure does not stop the recovery, because the counters matter more.
+func (h *heir) handOver(last uint64) string {
+	if h.history == nil {
+		return ""
+	}
+	if err := h.history.HandOver(h.machine.ClusterID(), last, h.machine.AppliedIndex()); err != nil {
+		first, _, _ := strings.Cut(err.Error(), "\n")
+		return "kept only in part: " + first
+	}
+	if h.machine.EpochOf(last) == 0 {
+		return fmt.Sprintf("kept up to revision %d; below cluster level 6, consumers must remove the part of their cursors from the \"-\" on", last)
+	}
+	return fmt.Sprintf("kept; cursors up to revision %d continue", last)
 }
 
 func (n *Node) syncHistory() {

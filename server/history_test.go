@@ -15,6 +15,7 @@ import (
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/memdisk"
 	"tally/internal/testkit/metrictest"
+	"tally/internal/testkit/need"
 	"tally/server"
 )
 
@@ -135,6 +136,13 @@ func (f *feed) expectAll(nodes ...*clustertest.Node) {
 	}
 }
 
+// expectAlone cuts a node off, and expects all events from its own history.
+func (f *feed) expectAlone(n *clustertest.Node) {
+	f.t.Helper()
+	f.Isolate(n)
+	f.expectAll(n)
+}
+
 func TestHistoryOutlivesPowerCuts(t *testing.T) {
 	runFeed(t, 1, func(t *testing.T, f *feed) {
 		n, away := f.Node("n1"), fromStart()
@@ -173,6 +181,7 @@ func TestHistoryAfterAnInstalledSnapshot(t *testing.T) {
 		}
 		f.waitFetched(late)
 		f.expectAll(f.Running()...)
+		f.expectAlone(late)
 	})
 }
 
@@ -184,8 +193,7 @@ func TestHistoryOutlivesAllNodes(t *testing.T) {
 			added.Configure(func(c *server.Config) { c.Join = []string{through.ID + ":9101"} })
 			added.Start()
 			f.WaitFor("a new voter", func() bool { m, _ := old.Member(added.ID); return m.Voter })
-			f.write(1)
-			f.waitFetched(added)
+			f.WaitFor("readiness", added.Process().Cluster().IsReady)
 			f.WaitFor("the removal", func() bool { return added.RemoveMember(old.ID).OK() })
 			old.Crash()
 		}
@@ -201,9 +209,9 @@ func TestHistoryRepairsAFlippedBit(t *testing.T) {
 				f.writeSnapshot()
 				n, c := f.Node("n1"), fromStart()
 				n.Disk().CorruptHistory(n.Disk().HistoryFiles()[0], offset)
-				f.expect(n, c, counter.Overloaded, "does; try another node")
+				f.expect(n, c, "", "") // from another node
 				f.waitFetched(n)
-				f.expect(n, c, "", "")
+				f.expectAlone(n)
 				if found := f.metric(n, "problems_total corruption"); found != 1 {
 					t.Errorf("%v corrupt files were counted", found)
 				}
@@ -349,9 +357,10 @@ func TestHistoryYieldsToAFullDisk(t *testing.T) {
 		}
 		f.expect(n, c, "", "")
 		time.Sleep(6 * time.Second)
-		f.expect(n, fromStart(), counter.Overloaded, "try another node")
+		f.expectAll(n) // from another node
 		n.Disk().SetFreeBytes(1 << 40)
-		f.WaitFor("the oldest events", func() bool { return f.read(n, fromStart()).OK() })
+		f.waitFetched(n)
+		f.expectAlone(n)
 	})
 }
 
@@ -450,5 +459,80 @@ func TestHistoryOfANodeThatIsCutOff(t *testing.T) {
 		f.WaitFor("contact", n.Process().Cluster().IsReady)
 		f.write(1)
 		f.expect(n, c, "", "")
+	})
+}
+
+// behindOnHistory restarts a follower after the others have dropped its part of the log. They cannot
+// read their history, so it cannot copy that.
+func (f *feed) behindOnHistory() *clustertest.Node {
+	f.t.Helper()
+	late := f.Others(f.WaitLeader())[0]
+	late.Crash()
+	f.writeSnapshot()
+	for _, n := range f.Running() {
+		n.Disk().Inject(memdisk.OpReadHistory, memdisk.Fault{Err: syscall.EMFILE})
+	}
+	late.Start()
+	f.write(1)
+	return late
+}
+
+func TestReadinessWaitsForTheHistory(t *testing.T) {
+	runFeed(t, 3, func(t *testing.T, f *feed) {
+		late := f.behindOnHistory()
+		time.Sleep(10 * time.Second)
+		if r := late.Do(http.MethodGet, "/readyz", ""); r.OK() || !strings.Contains(string(r.Body), "[-]history") {
+			t.Errorf("during the copy: %d %s", r.Status, r.Body)
+		}
+		for _, n := range f.Running() {
+			n.Disk().Heal()
+		}
+		f.WaitFor("readiness", late.Process().Cluster().IsReady)
+		f.expectAlone(late)
+	})
+}
+
+func TestReadinessWaitsForABoundedTime(t *testing.T) {
+	need.Slow(t)
+	runFeed(t, 3, func(t *testing.T, f *feed) {
+		late := f.behindOnHistory().Process().Cluster()
+		time.Sleep(14 * time.Minute)
+		early := late.IsReady()
+		time.Sleep(2 * time.Minute)
+		if early || !late.IsReady() || !strings.Contains(f.Log(), "ready without the whole history") {
+			t.Errorf("ready after 14 minutes: %v, after 16: %v", early, late.IsReady())
+		}
+	})
+}
+
+func TestReadinessDoesNotWaitForAMemberThatIsDown(t *testing.T) {
+	runFeed(t, 3, func(t *testing.T, f *feed) {
+		for _, n := range f.Nodes() { // the history begins late, so a member may always have more
+			n.Configure(func(c *server.Config) { c.History = 0 })
+			n.Restart()
+		}
+		f.writeSnapshot()
+		n := f.Node("n1")
+		n.Configure(func(c *server.Config) { c.History = time.Hour })
+		f.Node("n3").Crash()
+		n.Restart()
+		f.WaitFor("readiness", n.Process().Cluster().IsReady)
+	})
+}
+
+func TestNodeWithoutAHistoryAsksTheOthers(t *testing.T) {
+	runFeed(t, 3, func(t *testing.T, f *feed) {
+		n, keeper := f.Node("n1"), f.Node("n3")
+		for _, without := range f.Others(keeper) {
+			without.Configure(func(c *server.Config) { c.History = 0 })
+			without.Restart()
+		}
+		f.writeSnapshot()
+		f.expectAll(n)
+		f.expect(n, &consumer{query: "since=1999-01-01T00:00:00Z"}, "", "")
+		keeper.Crash()
+		f.expect(n, fromStart(), counter.Overloaded, "whether n3 does")
+		f.WaitFor("the removal", func() bool { return n.RemoveMember(keeper.ID).OK() })
+		f.WaitFor("a definite error", func() bool { return f.read(n, fromStart()).Code == counter.PositionTooOld })
 	})
 }

@@ -43,6 +43,7 @@ type Node struct {
 	storage   *storage.Store
 	hub       *watch.Hub
 	history   *history.History // nil without Config.History
+	remote    history.Remote   // replaces it
 	limits    cluster.Limits
 	accepts   connectionLimits
 	clients   *connlimit.Budget
@@ -127,6 +128,7 @@ func (n *Node) open() (err error) {
 		Fatal:          n.config.Fatal,
 		Verify:         fsm.VerifyEntry,
 		VerifySnapshot: verifySnapshot,
+		KeepsHistory:   n.config.History != 0,
 		BeforeSnapshot: n.syncHistory,
 		Logger:         n.config.Logger.Named("storage"),
 		Registerer:     n.config.Metrics,
@@ -156,6 +158,7 @@ func (n *Node) open() (err error) {
 		return err
 	}
 	undo = append(undo, func() error { return n.cluster.Close(context.Background()) })
+	n.remote.Start(n.cluster, n.cluster.HistoryKeepers)
 	if n.history != nil {
 		n.history.Start(n.cluster)
 		undo = append(undo, func() error { n.history.Close(context.Background()); return nil })
@@ -200,7 +203,7 @@ func (n *Node) watchConfig() watch.Config {
 		Encode:      httpapi.EncodeEvents,
 		Registerer:  n.config.Metrics,
 	}
-	if n.history != nil {
+	if config.History = &n.remote; n.history != nil {
 		config.History = n.history
 	}
 	return config
@@ -254,7 +257,7 @@ func (n *Node) clusterConfig() cluster.Config {
 		Registerer:         n.config.Metrics,
 	}
 	if n.history != nil {
-		config.History = n.history.Answer
+		config.History, config.CopiesHistory = n.history.Answer, n.history.Copying
 	}
 	return config
 }

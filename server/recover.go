@@ -52,6 +52,8 @@ type Recovery struct {
 	Contents fsm.Contents     // state of the new cluster
 	// Corruption describes the files that could be read only in part. See also Survivor.Dropped.
 	Corruption []string
+	// History says what has become of the node's history. It is "" if there is none.
+	History string
 }
 
 // Recover turns a member of a cluster that has lost its majority into a new cluster of its own. The
@@ -69,7 +71,11 @@ func Recover(ctx context.Context, dir string, force bool) (Recovery, error) {
 	}
 	r := Recovery{NodeID: nodeID}
 	err = storage.Replace(offline(dir, nodeID, logStore), func(old, replacement *storage.Store) (err error) {
-		machine := fsm.NewMachine(fsm.Config{})
+		heir, err := openHeir(old)
+		if err != nil {
+			return err
+		}
+		machine := heir.machine
 		if r.Survivor, err = cluster.ReadSurvivor(old, machine); err != nil && !errors.Is(err, cluster.ErrIncomplete) {
 			return err
 		}
@@ -81,9 +87,12 @@ func Recover(ctx context.Context, dir string, force bool) (Recovery, error) {
 		if err != nil {
 			return err
 		}
-		err = cluster.BeginCluster(replacement, machine)
-		r.Contents = machine.Contents()
-		return err
+		last := machine.AppliedIndex()
+		if err := cluster.BeginCluster(replacement, machine); err != nil {
+			return err
+		}
+		r.Contents, r.History = machine.Contents(), heir.handOver(last)
+		return nil
 	})
 	return r, err
 }

@@ -153,6 +153,9 @@ func openDirectory(config Config) (d *directory, err error) {
 	if err := d.openFiles(identity, config.Logger); err != nil {
 		return d, err
 	}
+	if config.KeepsHistory {
+		_ = makeDir(filepath.Join(d.path, historyDir)) // the history reports its errors when it writes
+	}
 	if len(d.skipped) > 0 {
 		return d, nil
 	}

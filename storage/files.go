@@ -11,7 +11,8 @@ import (
 // Files is a directory of immutable files that a node can do without. Its errors do not stop the
 // node. It is safe for concurrent use.
 type Files interface {
-	// List returns the sizes of all files by name. It includes those of interrupted writes.
+	// List returns the sizes of all files by name. It includes those of interrupted writes. The map
+	// is nil if the directory does not exist; see Config.KeepsHistory.
 	List() (map[string]int64, error)
 	// Read returns length bytes from offset on, or fewer if the file ends.
 	Read(name string, offset, length int64) ([]byte, error)
@@ -63,6 +64,14 @@ func (d diskFiles) Write(name string, content []byte) error {
 		_ = d.Remove(name + temporarySuffix) // it may take the last free space
 	}
 	return err
+}
+
+// Link gives a file a second name, durably.
+func (d diskFiles) Link(name, other string) error {
+	if err := os.Link(filepath.Join(string(d), name), filepath.Join(string(d), other)); err != nil {
+		return err
+	}
+	return syncPath(string(d))
 }
 
 func (d diskFiles) Remove(name string) error { return os.RemoveAll(filepath.Join(string(d), name)) }

@@ -110,6 +110,9 @@ type Config struct {
 	// VerifySnapshot returns an error unless content is a state that ends at index. A corrupt log is
 	// repaired at the start only with a snapshot that passes. May be nil.
 	VerifySnapshot func(index uint64, content io.Reader) error
+	// KeepsHistory creates the directory of Store.History. So a recovery can tell that the node has a
+	// history, even before its first file.
+	KeepsHistory bool
 	// BeforeSnapshot is called before a snapshot becomes durable, which makes the log entries that it
 	// covers unnecessary. May be nil.
 	BeforeSnapshot func()

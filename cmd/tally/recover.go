@@ -143,7 +143,8 @@ func recoveryDocument(r server.Recovery) document {
 		Ahead        map[string]uint64 `json:"ahead"`
 		Missing      string            `json:"missing"`
 		Dropped      string            `json:"dropped,omitempty"`
-	}{r.NodeID, newContents(r.Contents), r.Survivor.ClusterID, r.Survivor.LastTerm, r.Survivor.LastIndex, r.Survivor.Ahead, missing(r), dropped(r)}
+		History      string            `json:"history,omitempty"`
+	}{r.NodeID, newContents(r.Contents), r.Survivor.ClusterID, r.Survivor.LastTerm, r.Survivor.LastIndex, r.Survivor.Ahead, missing(r), dropped(r), r.History}
 	rows := append([][]string{{"node", r.NodeID}}, value.rows()...)
 	rows = append(rows,
 		[]string{"old cluster", value.OldClusterID},
@@ -151,6 +152,9 @@ func recoveryDocument(r server.Recovery) document {
 		[]string{"missing", value.Missing})
 	if value.Dropped != "" {
 		rows = append(rows, []string{"dropped", value.Dropped})
+	}
+	if value.History != "" {
+		rows = append(rows, []string{"history", value.History})
 	}
 	return document{value: value, header: contentsHeader, rows: append(rows, value.lastRows()...), note: nextSteps}
 }

@@ -23,5 +23,6 @@
 // still in the log, and Publish gets them again.
 //
 // Readers have no state and use no goroutine. Read finds one block, in memory or in a file. At a
-// gap it asks the other members, to learn whether the events are lost.
+// gap it gets the block from another member, or learns that the events are lost. Remote does only
+// that, for a node without a history.
 package history

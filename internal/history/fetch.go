@@ -1,7 +1,6 @@
 package history
 
 import (
-	"context"
 	"encoding/json"
 	"math"
 	"slices"
@@ -19,12 +18,13 @@ const (
 	chunkBytes = 256 << 10
 )
 
-// A question asks a member for the result of History.find, and optionally for a chunk of its file.
-// Questions and answers are JSON.
+// A question asks a member for the result of History.find, and optionally for a chunk of its file
+// or for the block that follows the position. Questions and answers are JSON.
 type question struct {
 	Axis     axis   `json:"axis"`
 	Position uint64 `json:"position"`
 	Offset   *int64 `json:"offset,omitempty"`
+	Block    bool   `json:"block,omitempty"`
 }
 
 // An answer describes a segment. From and To are zero if there is none.
@@ -33,13 +33,16 @@ type answer struct {
 	To    mark   `json:"to"`
 	Size  int64  `json:"size"`
 	Chunk []byte `json:"chunk,omitempty"`
+	// End and Events are the block. End is zero if there is none.
+	End    mark   `json:"end,omitzero"`
+	Events []byte `json:"events,omitempty"`
 	// Behind means that the member has not applied the log up to the position, and may get it later.
 	Behind bool `json:"behind,omitempty"`
 }
 
 func (a *answer) segment() *segment { return &segment{from: a.From, to: a.To, size: a.Size} }
 
-// Answer answers the question of another member. It leaves out a chunk that it cannot read.
+// Answer answers the question of another member. It leaves out a chunk or a block that it cannot read.
 func (h *History) Answer(request []byte) []byte {
 	var q question
 	if json.Unmarshal(request, &q) != nil || q.Axis > timeMs || q.Offset != nil && (*q.Offset < 0 || *q.Offset > decodedBytesMax) {
@@ -50,6 +53,10 @@ func (h *History) Answer(request []byte) []byte {
 	h.mu.Unlock()
 	if s != nil {
 		a.From, a.To, a.Size = s.from, s.to, s.size
+	}
+	if q.Block && s.covers(q.Axis, q.Position) {
+		b := h.lendBlock(s, q.Axis, q.Position)
+		a.End, a.Events = b.end, b.events
 	}
 	if s != nil && s.file != "" && q.Offset != nil {
 		a.Chunk = h.readChunk(s, *q.Offset)
@@ -71,17 +78,32 @@ func (h *History) readChunk(s *segment, offset int64) []byte {
 	return content[min(offset, s.size):min(offset+chunkBytes, s.size)]
 }
 
-// ask sends a question to a member. One without a history has no segment.
-func (h *History) ask(id string, q question) (a answer, err error) {
-	ctx, cancel := context.WithTimeout(h.life, askTimeout)
-	defer cancel()
-	request, _ := json.Marshal(q) // cannot fail
-	reply, err := h.cluster.AskHistory(ctx, id, request)
-	if err == nil && reply != nil {
-		err = json.Unmarshal(reply, &a)
+// lendBlock returns the block that follows position, which s covers. It is empty if it cannot be read.
+func (h *History) lendBlock(s *segment, a axis, position uint64) block {
+	b, err := h.readBlock(s, a, position)
+	if err == nil {
+		return b
 	}
-	return a, err
+	if isLoss(err) {
+		err = h.repair(s)
+	}
+	h.report(problemDisk, "cannot read a file", err)
+	return block{}
 }
+
+// Copying reports whether this node has skipped a part of the log, and is still fetching its events.
+// Unlike the metric, it does not wait for a member that is down, or for a disk that fails.
+func (h *History) Copying() bool { return h.skips.Load() != h.copied.Load() }
+
+// A fetchResult says how far fetchFrom has come.
+type fetchResult int
+
+const (
+	fetchedAll  fetchResult = iota // that the member has and this node wants
+	unreachable                    // the member has not answered
+	interrupted                    // it has more
+	unwritable                     // this node cannot store files
+)
 
 // fetch is the fetcher's goroutine.
 func (h *History) fetch() {
@@ -91,40 +113,47 @@ func (h *History) fetch() {
 		case <-h.life.Done():
 			return
 		}
-		ids, complete := h.cluster.OtherMembers()
+		skips := h.skips.Load()
+		ids, known := h.cluster.OtherMembers()
+		results := map[fetchResult]int{}
 		for _, id := range ids {
-			complete = h.fetchFrom(id) && complete
+			results[h.fetchFrom(id)]++
 		}
-		h.metrics.fetching.Set(metric.OneIf(!complete))
+		h.metrics.fetching.Set(metric.OneIf(!known || results[fetchedAll] < len(ids)))
+		if known && results[interrupted] == 0 && results[unreachable] < max(1, len(ids)) {
+			h.copied.Store(skips)
+		}
 	}
 }
 
 // fetchFrom copies the files of a member that reach into gaps. It begins with the newest, and stops
-// at one that the writer would soon delete. It reports false if another attempt may get more.
-func (h *History) fetchFrom(id string) (complete bool) {
-	complete = true
-	for before := uint64(math.MaxUint64); ; {
+// at one that the writer would soon delete.
+func (h *History) fetchFrom(id string) fetchResult {
+	result, silence := fetchedAll, unreachable
+	for before := uint64(math.MaxUint64); ; silence = interrupted {
 		gaps := h.gaps()
 		at := slices.IndexFunc(gaps, func(g gap) bool { return g.from[revision] < min(before, g.to[revision]) })
 		if at < 0 || h.expired(gaps[at].to) {
-			return complete
+			return result
 		}
 		g := gaps[at]
 		position := min(before, g.to[revision]) - 1
 		a, err := h.ask(id, question{Position: position})
 		switch {
 		case err != nil:
-			return false
+			return silence
 		case a.To[revision] <= g.from[revision] || a.From[revision] > position:
 			before = g.from[revision]
-		case h.expired(a.To) || g.newerBytes+a.Size > h.room(3):
-			return complete
+		case h.expired(a.To) || g.newerBytes+a.Size > h.fetchRoom():
+			return result
 		default:
 			s, content := h.download(id, position)
-			if s != nil && h.store(s, content) != nil {
-				return false // writing the older files would fail too
+			if s == nil {
+				result = interrupted
+			} else if h.store(s, content) != nil {
+				return unwritable // writing the older files would fail too
 			}
-			before, complete = a.From[revision], complete && s != nil
+			before = a.From[revision]
 		}
 	}
 }

@@ -55,7 +55,9 @@ func start(t testing.TB, config Config, other *node) *node {
 		config.BytesMax = 1 << 40
 	}
 	config.Retention, config.Logger = 72*time.Hour, hclog.NewNullLogger()
-	config.FreeBytes = func() (uint64, error) { return 1 << 50, nil }
+	if config.FreeBytes == nil {
+		config.FreeBytes = func() (uint64, error) { return 1 << 50, nil }
+	}
 	config.LogTimeMs = func() int64 { return startMs + int64(n.applied.Load()) }
 	var err error
 	if n.History, err = Open(config); err != nil {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sort"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -24,7 +25,7 @@ type Config struct {
 	Retention time.Duration
 	BytesMax  int64
 	// ReserveBytes is the free disk space below which the node refuses changes. The history leaves
-	// twice as much.
+	// twice as much, if it can; see diskRoom.
 	ReserveBytes int64
 	Files        storage.Files
 	FreeBytes    func() (uint64, error)
@@ -52,11 +53,13 @@ type History struct {
 	encoder *zstd.Encoder
 	decoder *zstd.Decoder
 
-	cluster Cluster // set by Start
-	life    context.Context
+	others
 	end     context.CancelFunc
 	running sync.WaitGroup
 	syncs   chan func() // the writer calls these after it has tried to write everything
+
+	skips, copied atomic.Int64 // gaps that Restored has left, and how many of them the fetcher is done with
+	dropped       atomic.Bool  // unwritten segments were dropped, and the writer has not reported it
 
 	mu       sync.Mutex // never held during I/O or compression
 	segments []*segment // immutable, sorted by to
@@ -147,6 +150,7 @@ func (h *History) Restored(at uint64) {
 	defer h.mu.Unlock()
 	if at > h.tail.to[revision] {
 		h.beginTail(end)
+		h.skips.Add(1)
 		h.metrics.fetching.Set(1)
 	}
 }
@@ -162,6 +166,7 @@ func (h *History) beginTail(start mark) {
 		if s.file == "" {
 			if unwritten += s.size; unwritten > unwrittenBytesMax {
 				h.drop(s)
+				h.dropped.Store(true)
 			}
 		}
 	}

@@ -72,10 +72,12 @@ func TestFetchedFileOverlapsTheTail(t *testing.T) {
 		n := start(t, Config{BytesMax: 2 << 20}, other)
 		n.restore(30_000)
 		n.apply(30_010)
-		if err := n.check(t, 0); !errors.Is(err, counter.Overloaded) {
-			t.Fatal(err)
+		if !n.Copying() {
+			t.Error("the node is not copying")
 		}
-		time.Sleep(3 * fetchInterval)
+		if time.Sleep(3 * fetchInterval); n.Copying() {
+			t.Error("the node is still copying")
+		}
 		if _, content := onlyFile(t, n.config.Files); len(content) <= chunkBytes {
 			t.Fatalf("the file has only %d bytes", len(content))
 		}
@@ -113,13 +115,12 @@ func TestBytesMax(t *testing.T) {
 		got := metrictest.All(t, registry)
 		oldest := n.oldest().to
 		if size := got["tally_history_bytes"]; size > bytesMax || size < 0.7*bytesMax || got["tally_history_problems_total disk_full"] != 0 ||
+			got["tally_history_problems_total size_limit"] == 0 ||
 			got["tally_history_oldest_timestamp_seconds"] != float64(startMs+oldest[revision])/1000 {
 			t.Errorf("the history begins at %v, with the metrics %v", oldest, got)
 		}
 		n.mustCheck(t, oldest[revision])
-		if err := n.check(t, oldest[revision]-1); !errors.Is(err, counter.Overloaded) {
-			t.Errorf("before the oldest event: %v", err)
-		}
+		n.mustCheck(t, oldest[revision]-1) // from the other member
 	})
 }
 
@@ -268,8 +269,14 @@ func TestFetchStopsAtAFailedWrite(t *testing.T) {
 		if writes := disk.Calls(memdisk.OpWriteHistory); writes != 1 {
 			t.Errorf("one round has downloaded %d files", writes)
 		}
+		if n.Copying() {
+			t.Error("the node would not become ready")
+		}
 		disk.Heal()
 		time.Sleep(fetchInterval)
+		if start := n.oldest().to; start[revision] != 0 {
+			t.Errorf("the history begins at %v", start)
+		}
 		n.mustCheck(t, 0)
 	})
 }

@@ -10,6 +10,7 @@ import (
 const (
 	problemDisk    = "disk_error"
 	problemFull    = "disk_full"
+	problemSize    = "size_limit"
 	problemCorrupt = "corruption"
 )
 
@@ -24,8 +25,8 @@ func (h *History) registerMetrics() error {
 	set.GaugeFunc("tally_history_oldest_timestamp_seconds", "Time at which the history begins.", func() float64 { return float64(h.oldest().to[timeMs]) / 1000 })
 	set.GaugeFunc("tally_history_gaps", "Ranges that this node lacks between its oldest and its newest events.", func() float64 { return float64(len(h.gaps()) - 1) })
 	h.metrics.fetching = set.Gauges("tally_history_fetching", "1 while this node has a gap that other members may still fill.").WithLabelValues()
-	h.metrics.problems = set.Counters("tally_history_problems_total", "Failed disk operations, files deleted for a full disk, and corrupt files.", "kind")
-	for _, kind := range []string{problemDisk, problemFull, problemCorrupt} {
+	h.metrics.problems = set.Counters("tally_history_problems_total", "Failed disk operations, files deleted early for a full disk or the size limit, and corrupt files.", "kind")
+	for _, kind := range []string{problemDisk, problemFull, problemSize, problemCorrupt} {
 		h.metrics.problems.WithLabelValues(kind)
 	}
 	return set.Register(h.config.Registerer)

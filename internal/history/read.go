@@ -2,7 +2,6 @@ package history
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -14,16 +13,25 @@ import (
 
 // Read implements watch.History. It reads one block.
 func (h *History) Read(position uint64, prefix string) ([]counter.Event, uint64, error) {
-	events, end, err := h.read(revision, position, func(e *counter.Event) bool {
+	return readFunc(h.read).after(position, prefix)
+}
+
+// Seek implements watch.History. For a time after the last event it returns the end of the history.
+func (h *History) Seek(since time.Time) (uint64, error) { return readFunc(h.read).seek(since) }
+
+// A readFunc returns the wanted events of the block that follows position, and the end of that block.
+type readFunc func(a axis, position uint64, wanted func(*counter.Event) bool) ([]counter.Event, mark, error)
+
+func (read readFunc) after(position uint64, prefix string) ([]counter.Event, uint64, error) {
+	events, end, err := read(revision, position, func(e *counter.Event) bool {
 		return e.Revision > position && strings.HasPrefix(e.Group, prefix)
 	})
 	return events, end[revision], err
 }
 
-// Seek implements watch.History. For a time after the last event it returns the end of the history.
-func (h *History) Seek(since time.Time) (uint64, error) {
+func (read readFunc) seek(since time.Time) (uint64, error) {
 	first := max(1, since.Add(time.Millisecond-1).UnixMilli())
-	events, end, err := h.read(timeMs, uint64(first-1), func(e *counter.Event) bool { return e.TimeMs >= first })
+	events, end, err := read(timeMs, uint64(first-1), func(e *counter.Event) bool { return e.TimeMs >= first })
 	if len(events) > 0 {
 		return events[0].Revision - 1, nil
 	}
@@ -36,7 +44,7 @@ func (h *History) Oldest() (uint64, int64) {
 	return start[revision], int64(start[timeMs])
 }
 
-// read returns the wanted events of the block that follows position, and the end of that block.
+// read is a readFunc.
 func (h *History) read(a axis, position uint64, wanted func(*counter.Event) bool) ([]counter.Event, mark, error) {
 	h.mu.Lock()
 	s, end := h.find(a, position), h.tail.to
@@ -45,21 +53,14 @@ func (h *History) read(a axis, position uint64, wanted func(*counter.Event) bool
 		return nil, end, nil
 	}
 	if !s.covers(a, position) {
-		return nil, mark{}, h.explainGap(a, position)
+		return h.readInGap(a, position, wanted)
 	}
 	b, err := h.readBlock(s, a, position)
-	var events []counter.Event
-	var e counter.Event
-	r := wire.Reader[string]{Data: string(b.events), Err: err}
-	for r.Remaining() > 0 {
-		if packed.Next(&r, &e); wanted(&e) {
-			if events = append(events, e); len(events) == blockEventsMax/16 { // probably most are wanted
-				events = slices.Grow(events, blockEventsMax-len(events))
-			}
+	if err == nil {
+		var events []counter.Event
+		if events, err = b.decode(wanted); err == nil {
+			return events, b.end, nil
 		}
-	}
-	if err = r.Err; err == nil {
-		return events, b.end, nil
 	}
 	if isLoss(err) {
 		err = h.repair(s)
@@ -69,6 +70,28 @@ func (h *History) read(a axis, position uint64, wanted func(*counter.Event) bool
 		return nil, mark{}, retryLater("this node cannot read its history (%v)", err)
 	}
 	return h.read(a, position, wanted)
+}
+
+func (b block) decode(wanted func(*counter.Event) bool) (events []counter.Event, _ error) {
+	var e counter.Event
+	r := wire.Reader[string]{Data: string(b.events)}
+	for r.Remaining() > 0 {
+		if packed.Next(&r, &e); wanted(&e) {
+			if events = append(events, e); len(events) == blockEventsMax/16 { // probably most are wanted
+				events = slices.Grow(events, blockEventsMax-len(events))
+			}
+		}
+	}
+	return events, r.Err
+}
+
+// decodeBorrowed returns the result of a readFunc for a block of another member.
+func (b block) decodeBorrowed(wanted func(*counter.Event) bool) ([]counter.Event, mark, error) {
+	events, err := b.decode(wanted)
+	if err != nil {
+		return nil, mark{}, retryLater("this node cannot decode the history of another node (%v)", err)
+	}
+	return events, b.end, nil
 }
 
 // readBlock returns the block that follows position, which s covers.
@@ -97,35 +120,25 @@ func (h *History) readHeader(s *segment) ([]extent, error) {
 	return s.decodeHeader(header)
 }
 
-// explainGap returns the error for a position that this node lacks. It is definite only if no other
+// readInGap is a readFunc for a position that this node lacks. Its error is definite only if no other
 // member has that position, or if those that do not answer would have deleted it by now.
-func (h *History) explainGap(a axis, position uint64) error {
+func (h *History) readInGap(a axis, position uint64, wanted func(*counter.Event) bool) ([]counter.Event, mark, error) {
 	gaps := h.gaps()
 	g := gaps[slices.IndexFunc(gaps, func(g gap) bool { return g.from[a] <= position })]
-	lacking := fmt.Sprintf("the changes after revision %d", position)
-	if a == timeMs {
-		lacking = "all changes since " + counter.TimeText(int64(position+1))
-	}
 	ids, known := h.cluster.OtherMembers()
 	if !known || g.to[a] <= position { // the gap may have been filled meanwhile
-		return retryLater("this node does not have %s yet", lacking)
+		return nil, mark{}, retryLater("this node does not have %s yet", lacking(a, position))
 	}
-	var unsure error
-	for _, id := range ids {
-		reply, err := h.ask(id, question{Axis: a, Position: position})
-		if err == nil && reply.segment().covers(a, position) {
-			return retryLater("this node does not have %s, but %s does", lacking, id)
-		}
-		if (err != nil || reply.Behind) && !h.expired(g.to) {
-			unsure = retryLater("this node does not have %s, and cannot learn yet whether %s does", lacking, id)
-		}
+	b, found, err := h.borrow(ids, a, position, h.expired(g.to))
+	if found {
+		return b.decodeBorrowed(wanted)
 	}
-	if unsure != nil {
-		return unsure
+	if err == nil {
+		err = counter.Errorf(counter.PositionTooOld, "no node has %s; the history continues after revision %d, at %s; "+
+			"list the groups again, or accept the loss and watch with cursor=%[2]d; see --history and --history-bytes-max",
+			lacking(a, position), g.to[revision], counter.TimeText(int64(g.to[timeMs])))
 	}
-	return counter.Errorf(counter.PositionTooOld, "no node has %s; the history continues after revision %d, at %s; "+
-		"list the groups again, or accept the loss and watch with cursor=%[2]d; see --history and --history-bytes-max",
-		lacking, g.to[revision], counter.TimeText(int64(g.to[timeMs])))
+	return nil, mark{}, err
 }
 
 func retryLater(format string, arguments ...any) error {

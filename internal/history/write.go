@@ -62,13 +62,16 @@ func (h *History) flush(seal bool) {
 	}
 	segments := slices.Clone(h.segments)
 	h.mu.Unlock()
-	total, room := h.oldest().newerBytes, h.room(2)
-	for ; len(segments) > 0 && (total > room || h.expired(segments[0].to)); segments = segments[1:] {
-		if total > room && room < h.config.BytesMax {
-			h.report(problemFull, "deleting the oldest events early", fmt.Errorf("the disk has less than %d MiB free; free space or add a bigger disk", 2*h.config.ReserveBytes>>20))
+	if h.dropped.Swap(false) {
+		h.report(problemDisk, "dropping events that could not be written", fmt.Errorf("more than %d MiB wait for the disk", unwrittenBytesMax>>20))
+	}
+	room, helps := h.diskRoom()
+	segments = h.trim(segments, room)
+	if !helps { // what is left of the disk is for the log
+		if seal {
+			h.report(problemFull, "keeping new events only in memory", h.diskIsFull())
 		}
-		total -= segments[0].size
-		h.remove(segments[0])
+		return
 	}
 	for _, s := range segments {
 		if s.file == "" && (h.cluster.ID() == "" || h.store(s, s.encode(h.encoder)) != nil) {
@@ -109,13 +112,4 @@ func (h *History) replace(s *segment, others ...*segment) bool {
 		h.add(other)
 	}
 	return true
-}
-
-// room returns how large the history may be, if it leaves a multiple of the reserve free.
-func (h *History) room(reserves int64) int64 {
-	free, err := h.config.FreeBytes()
-	if err != nil {
-		return h.config.BytesMax
-	}
-	return min(h.config.BytesMax, h.oldest().newerBytes+int64(min(free, 1<<60))-reserves*h.config.ReserveBytes)
 }

@@ -50,6 +50,8 @@ type NodeInfo struct {
 	InitialCluster []string `json:"initialCluster"`
 	// RedisAddr is where Redis clients reach the node, if they can. 0.10.0 neither sends nor reads it.
 	RedisAddr string `json:"redisAddr,omitempty"`
+	// History means that the node keeps one. 0.11.0 never sets it.
+	History bool `json:"history,omitempty"`
 	// Peers is set if the node was started with --peers.
 	Peers *PeerList `json:"peers,omitempty"`
 	// LastTerm is the term of the entry at LastIndex. It is set with Peers, except by 0.10.0.

@@ -47,6 +47,7 @@ type Disk interface {
 type Exchange struct {
 	PeerAddr       string // this node's peer address
 	RedisAddr      string // see message.NodeInfo.RedisAddr
+	History        bool   // see message.NodeInfo.History
 	Join           []string
 	InitialCluster []message.InitialMember
 	Peers          func() *message.PeerList // nil without --peers
@@ -109,6 +110,7 @@ func (e *Exchange) Self() message.NodeInfo {
 		DiskFull:     e.Disk.Full(),
 		Progress:     e.Data.Applied(),
 		RedisAddr:    e.RedisAddr,
+		History:      e.History,
 
 		InitialCluster: message.ListOf(e.InitialCluster),
 	}

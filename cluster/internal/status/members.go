@@ -40,6 +40,7 @@ type Member struct {
 	message.Address
 	advertised   message.Address // from the node's last hello; zero until it connects
 	RedisAddr    string          // from the node's last status
+	History      bool            // also from there
 	HighestLevel uint8           // highest level that the node supports; 0 until it connects
 	learned      time.Time       // when the address was last known to be right
 	seen         time.Time       // when the node last exchanged a message with this one; zero: never
@@ -76,7 +77,7 @@ func (m *Members) Connected(hello peer.Hello) {
 	defer m.mu.Unlock()
 	advertised := message.Address{PeerAddr: hello.PeerAddr, URL: hello.HTTPURL}
 	old := m.byID[hello.NodeID]
-	m.setLocked(hello.NodeID, Member{Address: advertised, advertised: advertised, RedisAddr: old.RedisAddr, HighestLevel: hello.HighestLevel, learned: now, seen: now, Asked: old.Asked})
+	m.setLocked(hello.NodeID, Member{Address: advertised, advertised: advertised, RedisAddr: old.RedisAddr, History: old.History, HighestLevel: hello.HighestLevel, learned: now, seen: now, Asked: old.Asked})
 }
 
 // update changes a node, if it is in the table.
@@ -96,6 +97,7 @@ func (m *Members) sawMessage(info message.NodeInfo) {
 	now := time.Now()
 	m.update(info.ID, func(node *Member) {
 		node.Address, node.RedisAddr = cmp.Or(node.advertised, node.Address), info.RedisAddr
+		node.History = info.History
 		node.learned, node.seen, node.refusal = now, now, ""
 	})
 }
