@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,9 +38,10 @@ type ChangePage struct {
 // Every later event has a cursor too. A cursor inside a revision counts events, so use it only with
 // the same prefix, and the same choice of [Confirms].
 //
-// Changes continues on another node if one fails, or lacks the changes after the cursor. If no node
-// that answers has them within the client's timeout, it ends with counter.PositionTooOld. It never
-// skips a change. It also ends when ctx ends, or after a permanent refusal.
+// Changes continues on another node if one fails, or lacks the changes after the cursor. It waits while
+// a node says that a member may have them; see [WhenStalled]. If they are gone, or the cluster has lost
+// changes before the cursor, it ends with counter.PositionTooOld. It never skips a change. It also
+// ends when ctx ends, or after a permanent refusal.
 func (c *Client) Changes(ctx context.Context, prefix string, options ...WatchOption) iter.Seq2[ChangePage, error] {
 	var o watchOptions
 	for _, option := range options {
@@ -102,7 +104,7 @@ func (f *changeFeed) start(ctx context.Context, receive func(ChangePage) bool) (
 	case given == "now" || !f.options.since.IsZero():
 		return nil
 	}
-	state := &prefixWatch{client: f.client, prefix: f.prefix}
+	state := &prefixWatch{client: f.client, prefix: f.prefix, confirms: f.options.confirms, stall: stall{report: f.options.stalled}}
 	for {
 		f.position, err = state.copy(ctx, func(events []Event) bool {
 			return len(events) == 0 || receive(ChangePage{Events: events, Cursor: events[len(events)-1].Cursor})
@@ -156,6 +158,7 @@ func (f *changeFeed) poll(ctx context.Context) (events []Event, position string,
 		return err
 	}
 	var giveUp time.Time
+	waiting := stall{report: f.options.stalled}
 	for rounds := 0; ; rounds++ {
 		if err := f.client.open(); err != nil {
 			return nil, "", err
@@ -170,8 +173,10 @@ func (f *changeFeed) poll(ctx context.Context) (events []Event, position string,
 		case gap && giveUp.IsZero():
 			giveUp = time.Now().Add(f.client.config.timeout)
 			f.client.refresh(refreshAfterFailure)
-		case gap && last, !gap && err != ErrUnreachable:
+		case gap && last, !gap && !errors.Is(err, ErrUnreachable):
 			return nil, "", fmt.Errorf("client: %w", err)
+		case !gap:
+			waiting.failed(err, f.client.config.timeout)
 		}
 		if !sleep(ctx, max(wait, backoff(rounds, backoffMin, backoffMax))) {
 			return nil, "", fmt.Errorf("client: %w", ctx.Err())
@@ -190,6 +195,8 @@ func isLost(err error) bool {
 // refusal or ErrUnreachable, and the longest Retry-After.
 func (f *changeFeed) round(ctx context.Context, r *request) (wait time.Duration, _ error) {
 	var gap *counter.Error
+	var reason error // why a node does not serve the poll now
+	mayHave := false
 	silent := 0
 	for _, to := range f.client.endpoints.startingAt(f.node) {
 		if ctx.Err() != nil {
@@ -202,21 +209,23 @@ func (f *changeFeed) round(ctx context.Context, r *request) (wait time.Duration,
 			f.node = to
 			return 0, nil
 		case failed.refusal == nil:
+			reason = cmp.Or(reason, failed.err)
 			silent++
 		case failed.refusal.Code == counter.PositionTooOld && !isLost(failed.refusal):
 			gap = failed.refusal
 		case failed.refusal.Code == counter.RateLimited: // other nodes would refuse too
-			return failed.refusal.RetryAfter, ErrUnreachable
+			return failed.refusal.RetryAfter, fmt.Errorf("%w: %v", ErrUnreachable, failed.refusal)
 		case isTemporary(failed.refusal.Code):
-			wait = max(wait, failed.refusal.RetryAfter)
+			wait, reason = max(wait, failed.refusal.RetryAfter), failed.refusal
+			mayHave = mayHave || failed.refusal.Code == counter.Overloaded
 			silent++
 		default:
 			return 0, failed.refusal
 		}
 	}
 	switch {
-	case gap == nil:
-		return wait, ErrUnreachable
+	case gap == nil || mayHave:
+		return wait, fmt.Errorf("%w: %v", ErrUnreachable, reason)
 	case silent > 0:
 		return wait, fmt.Errorf("%w; %d of the nodes are unavailable, and may still have the changes", gap, silent)
 	}

@@ -118,13 +118,14 @@ func TestChangesSearchesAllNodes(t *testing.T) {
 		nodes [3]http.HandlerFunc
 		want  string // in the error
 	}{
-		"one node has them":    {[3]http.HandlerFunc{lacks, has, lacks}, ""},
-		"one node is filling":  {[3]http.HandlerFunc{lacks, lacks, from(9*time.Second, lacks)}, ""},
-		"one node restarts":    {[3]http.HandlerFunc{from(9*time.Second, reset), lacks, hang}, ""},
-		"all nodes are down":   {[3]http.HandlerFunc{reset, from(10*time.Minute, reset), refuse(counter.NoLeader, nil)}, ""},
-		"no node has them":     {[3]http.HandlerFunc{lacks, lacks, lacks}, "position_too_old"},
-		"one node stays down":  {[3]http.HandlerFunc{lacks, reset, lacks}, "1 of the nodes are unavailable"},
-		"the token is refused": {[3]http.HandlerFunc{reset, reset, refuse(counter.Forbidden, nil)}, "forbidden"},
+		"one node has them":     {[3]http.HandlerFunc{lacks, has, lacks}, ""},
+		"one node is filling":   {[3]http.HandlerFunc{lacks, lacks, from(9*time.Second, lacks)}, ""},
+		"one node restarts":     {[3]http.HandlerFunc{from(9*time.Second, reset), lacks, hang}, ""},
+		"all nodes are down":    {[3]http.HandlerFunc{reset, from(10*time.Minute, reset), refuse(counter.NoLeader, nil)}, ""},
+		"one node expects them": {[3]http.HandlerFunc{lacks, from(10*time.Minute, reset), refuse(counter.Overloaded, nil)}, ""},
+		"no node has them":      {[3]http.HandlerFunc{lacks, lacks, lacks}, "position_too_old"},
+		"one node stays down":   {[3]http.HandlerFunc{lacks, reset, lacks}, "1 of the nodes are unavailable"},
+		"the token is refused":  {[3]http.HandlerFunc{reset, reset, refuse(counter.Forbidden, nil)}, "forbidden"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -245,6 +246,51 @@ func TestChangesAddUp(t *testing.T) {
 		}
 		if !maps.Equal(l.sums, want) || l.confirmed != -rounds {
 			t.Errorf("the sums are %v with %d confirmed; want %v with %d", l.sums, l.confirmed, want, -rounds)
+		}
+	})
+}
+
+// Holds are confirmed in a group that the consumer has already listed, and in one that it has not.
+func TestConfirmsDuringTheFirstCopy(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Nodes: 1}, func(t *testing.T, c *clustertest.Cluster) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		calls := dialCluster(t, c, "consumer")
+		for _, part := range []string{"a", "b", "c"} {
+			var batch []counter.Operation
+			for i := range 700 {
+				batch = append(batch, counter.Operation{Kind: counter.Set, Group: fmt.Sprint("use:", part, i), Counters: []counter.Counter{{Key: "k", Value: 100}}})
+			}
+			_, err := calls.Batch(ctx, batch)
+			must(err)
+		}
+		sell := sync.OnceFunc(func() {
+			for i := range 20 {
+				group := []string{"use:a0", "use:b99", "use:c99"}[i%3]
+				_, err := calls.Decrease(ctx, group, map[string]int64{"k": 1}, client.Hold(fmt.Sprint(i)), client.TTL(time.Hour))
+				must(err)
+				_, err = calls.ConfirmHold(ctx, group, fmt.Sprint(i))
+				must(err)
+			}
+		})
+		confirms, values := 0, map[string]int64{}
+		for page, err := range calls.Changes(ctx, "use:", client.Confirms()) {
+			must(err)
+			sell()
+			for _, e := range page.Events {
+				if values[e.Group] = e.Value; e.Reset != nil && e.Group != "" {
+					values[e.Group] = e.Reset.Counters[0].Value
+				}
+				if e.Kind == counter.Confirm {
+					confirms++
+				}
+			}
+			if page.Cursor != "" {
+				break
+			}
+		}
+		if got := []int64{values["use:a0"], values["use:b99"], values["use:c99"]}; confirms != 20 || !slices.Equal(got, []int64{93, 93, 94}) {
+			t.Errorf("%d confirms, and the last values are %v", confirms, got)
 		}
 	})
 }

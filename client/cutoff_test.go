@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -14,13 +15,13 @@ import (
 )
 
 // subscriptions returns each way to get the next changes of use:a, as a sequence of events.
-func subscriptions(ctx context.Context, c *client.Client) []iter.Seq2[client.Event, error] {
+func subscriptions(ctx context.Context, c *client.Client, options ...client.WatchOption) []iter.Seq2[client.Event, error] {
 	return []iter.Seq2[client.Event, error]{
-		c.Watch(ctx, "use:a"),
-		c.WatchGroups(ctx, []client.Selection{{Group: "use:a"}, {Group: "use:b"}}),
-		c.WatchPrefix(ctx, "use:"),
+		c.Watch(ctx, "use:a", options...),
+		c.WatchGroups(ctx, []client.Selection{{Group: "use:a"}, {Group: "use:b"}}, options...),
+		c.WatchPrefix(ctx, "use:", options...),
 		func(yield func(client.Event, error) bool) {
-			for page, err := range c.Changes(ctx, "use:") {
+			for page, err := range c.Changes(ctx, "use:", options...) {
 				if err != nil {
 					yield(client.Event{}, err)
 				}
@@ -68,6 +69,38 @@ func TestSubscriptionsLeaveANodeThatIsCutOff(t *testing.T) {
 			}
 			c.Heal()
 			c.WaitAgree()
+		}
+	})
+}
+
+func TestSubscriptionsSayWhenTheyStall(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		var running sync.WaitGroup
+		defer running.Wait()
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		c.WaitLeader()
+		var reports atomic.Int64
+		all := subscriptions(ctx, dialCluster(t, c, "consumer", client.WithTimeout(10*time.Second)), client.WhenStalled(func(reason error) {
+			if reports.Add(1); !strings.Contains(reason.Error(), "lost contact") {
+				t.Error(reason)
+			}
+		}))
+		for _, events := range all {
+			running.Go(func() {
+				for range events {
+				}
+			})
+		}
+		for outages := 1; outages <= 2; outages++ {
+			time.Sleep(15 * time.Second)
+			c.Isolate(c.Node("n1"))
+			c.Isolate(c.Node("n2"))
+			time.Sleep(30 * time.Second)
+			if got := reports.Load(); got != int64(outages*len(all)) {
+				t.Errorf("%d reports after %d outages", got, outages)
+			}
+			c.Heal()
 		}
 	})
 }

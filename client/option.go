@@ -197,6 +197,7 @@ type watchOptions struct {
 	keys     []string // nil for all
 	since    time.Time
 	confirms bool
+	stalled  func(error)
 }
 
 // After starts with the first change after the revision of a reading, a result or an event. It

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -33,7 +34,7 @@ func (c *Client) WatchPrefix(ctx context.Context, prefix string, options ...Watc
 		option(&o)
 	}
 	return func(yield func(Event, error) bool) {
-		w := &prefixWatch{client: c, prefix: prefix}
+		w := &prefixWatch{client: c, prefix: prefix, stall: stall{report: o.stalled}}
 		if err := w.run(ctx, o.position, yieldTo(yield)); err != errStopped {
 			yield(Event{}, err)
 		}
@@ -41,8 +42,10 @@ func (c *Client) WatchPrefix(ctx context.Context, prefix string, options ...Watc
 }
 
 type prefixWatch struct {
-	client *Client
-	prefix string
+	client   *Client
+	prefix   string
+	confirms bool // copy also delivers the holds that are confirmed meanwhile
+	stall    stall
 }
 
 // run watches from a position: a cursor, "now", or "" to begin with the state of all groups.
@@ -73,7 +76,7 @@ func (w *prefixWatch) path(parameter, value string) string {
 
 // from returns a watch of the changes after a position.
 func (w *prefixWatch) from(position string) *watch {
-	return &watch{client: w.client, position: position, request: func(position string) *request {
+	return &watch{client: w.client, position: position, stall: w.stall, request: func(position string) *request {
 		return &request{method: http.MethodGet, path: w.path("cursor", position), header: streamHeader()}
 	}}
 }
@@ -85,7 +88,10 @@ func (w *prefixWatch) poll(ctx context.Context, after string) (events []Event, p
 	if after != "" {
 		path += "&" + url.Values{"cursor": {after}}.Encode()
 	}
-	err = retry(ctx, func() error {
+	if w.confirms {
+		path += "&confirms=true"
+	}
+	err = w.retry(ctx, func() error {
 		return w.client.do(ctx, &request{method: http.MethodGet, path: path, decode: func(r *reply) (err error) {
 			if events, position, err = decodePoll(r.body); err == nil && revisionOf(position) == 0 {
 				return errors.New("the node has applied nothing yet")
@@ -140,6 +146,9 @@ const reachInterval = time.Second
 // It lists the groups page by page and polls for changes up to the newest page's revision. It skips
 // changes that a page already includes, judging by the group's ModRevision. It polls because an
 // idle stream reports its position only every 10 seconds.
+//
+// A page does not show confirms. So with them, copy polls after each page. Those that are older than
+// their group's state come before the page, because they have older values.
 func (w *prefixWatch) copy(ctx context.Context, receive func([]Event) bool) (position string, err error) {
 	if _, position, err = w.poll(ctx, ""); err != nil {
 		return "", err
@@ -154,6 +163,7 @@ func (w *prefixWatch) copy(ctx context.Context, receive func([]Event) bool) (pos
 		}
 		cursor, more = page.next, page.More
 		newest = max(newest, page.Revision) // groups that are not in the page may have been deleted
+		pageAt := len(events)
 		for _, g := range page.Groups {
 			events = append(events, page.reset(g))
 			if g.ModRevision > start {
@@ -169,18 +179,22 @@ func (w *prefixWatch) copy(ctx context.Context, receive func([]Event) bool) (pos
 			}
 			newest = max(newest, end.Revision)
 		}
-		if !more || time.Since(asked) >= reachInterval {
+		if !more || w.confirms || time.Since(asked) >= reachInterval {
 			var changes []Event
 			if changes, position, err = w.reach(ctx, position, newest); err != nil {
 				return "", err
 			}
 			asked = time.Now()
+			var earlier []Event
 			for _, e := range changes {
+				e.Cursor = "" // the copy is not complete
 				if e.Revision > listed[e.Group] {
-					e.Cursor = "" // the copy is not complete
 					events = append(events, e)
+				} else if e.Kind == counter.Confirm {
+					earlier = append(earlier, e)
 				}
 			}
+			events = slices.Insert(events, pageAt, earlier...)
 		}
 		complete := len(events)
 		if more {
@@ -203,7 +217,7 @@ type listedPage struct {
 }
 
 func (w *prefixWatch) list(ctx context.Context, cursor string, limit int) (p listedPage, err error) {
-	err = retry(ctx, func() (err error) {
+	err = w.retry(ctx, func() (err error) {
 		p.GroupPage, p.next, err = w.client.groups(ctx, w.prefix, cursor, limit, true)
 		return err
 	})
@@ -227,13 +241,15 @@ func revisionOf(cursor string) uint64 {
 }
 
 // retry repeats a read while no node answers, until ctx ends.
-func retry(ctx context.Context, read func() error) error {
+func (w *prefixWatch) retry(ctx context.Context, read func() error) error {
+	defer w.stall.end()
 	for {
 		err := read()
 		refusal, refused := errors.AsType[*counter.Error](err)
 		if !errors.Is(err, ErrUnreachable) && (!refused || !isTemporary(refusal.Code)) {
 			return err
 		}
+		w.stall.failed(err, w.client.config.timeout)
 		if !sleep(ctx, backoff(0, backoffMin, backoffMax)) {
 			return fmt.Errorf("client: %w", ctx.Err())
 		}

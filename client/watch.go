@@ -31,7 +31,7 @@ func (c *Client) Watch(ctx context.Context, group string, options ...WatchOption
 			yield(Event{}, err)
 			return
 		}
-		w := &watch{client: c, position: o.position, request: func(position string) *request {
+		w := &watch{client: c, position: o.position, stall: stall{report: o.stalled}, request: func(position string) *request {
 			query := url.Values{"key": o.keys}
 			if position != "" {
 				query.Set("after", position)
@@ -49,8 +49,8 @@ func (c *Client) Watch(ctx context.Context, group string, options ...WatchOption
 }
 
 // WatchGroups is Watch for up to 1,000 groups on one connection. Each group starts with a reset.
-// The changes of all groups are in the order of the log, those of a batch together. The only option
-// is [From]: groups that were part of the earlier watch continue, others start with a reset.
+// The changes of all groups are in the order of the log, those of a batch together. It can start only
+// with [From]: groups that were part of the earlier watch continue, others start with a reset.
 func (c *Client) WatchGroups(ctx context.Context, groups []Selection, options ...WatchOption) iter.Seq2[Event, error] {
 	var o watchOptions
 	for _, option := range options {
@@ -63,7 +63,7 @@ func (c *Client) WatchGroups(ctx context.Context, groups []Selection, options ..
 				return
 			}
 		}
-		w := &watch{client: c, position: o.position, request: func(position string) *request {
+		w := &watch{client: c, position: o.position, stall: stall{report: o.stalled}, request: func(position string) *request {
 			return &request{method: http.MethodPost, path: "/v1/watch", header: streamHeader(), body: appendSelections(nil, groups, position)}
 		}}
 		w.yield(ctx, yield)
@@ -115,6 +115,7 @@ type watch struct {
 	position string
 	failures int           // consecutive connections without a message, including the current one
 	wait     time.Duration // Retry-After of the last refusal
+	stall    stall
 }
 
 // errStopped means that the caller wants no more events.
@@ -180,7 +181,7 @@ func (w *watch) connect(ctx context.Context, take func(message) error) error {
 	response, _, failed := w.client.send(connection, to, w.request(w.position))
 	idle.Stop()
 	if failed != nil {
-		w.client.note(ctx, to, failed)
+		w.note(ctx, to, failed)
 		return nil
 	}
 	defer func() { _ = response.Body.Close() }()
@@ -193,19 +194,27 @@ func (w *watch) connect(ctx context.Context, take func(message) error) error {
 	if err == errStopped {
 		return err
 	}
-	w.client.note(ctx, to, &failure{err: err, definite: true})
+	w.note(ctx, to, &failure{err: err, definite: true})
 	return nil
+}
+
+// note records a failed connection.
+func (w *watch) note(ctx context.Context, to *endpoint, f *failure) {
+	w.client.note(ctx, to, f)
+	if ctx.Err() == nil {
+		w.stall.failed(f.err, w.client.config.timeout)
+	}
 }
 
 // refused returns an error, which ends the watch, if the refusal is permanent.
 func (w *watch) refused(ctx context.Context, to *endpoint, response *http.Response, from io.Reader) error {
 	body, err := readBounded(from, replyBytesMax)
 	if err != nil {
-		w.client.note(ctx, to, &failure{err: err, definite: true})
+		w.note(ctx, to, &failure{err: err, definite: true})
 		return nil
 	}
 	f := refused(to, &request{}, response, body)
-	w.client.note(ctx, to, f)
+	w.note(ctx, to, f)
 	if f.refusal == nil {
 		return nil
 	}
@@ -228,6 +237,7 @@ func (w *watch) read(from io.Reader, take func(message) error) error {
 		if err != nil {
 			return err
 		}
+		w.stall.end()
 		w.client.refresh(refreshInterval) // the client may make no other calls
 		if err := take(m); err != nil {
 			return err

@@ -991,6 +991,10 @@ paths:
             The `cursor` of an earlier watch or the `revision` of any reply, to get all later events. `now` starts with the next
             event. Without it the first event is a `reset` with the state of the group.
           schema: {type: string, pattern: '^(now|(0|[1-9][0-9]*)(-[0-9a-f]{8})?)$'}
+        - name: cursor
+          in: query
+          description: The `cursor` of an earlier reply, as for the other watches. It overrides `after`.
+          schema: {type: string}
         - $ref: "#/components/parameters/Wait"
         - $ref: "#/components/parameters/Confirms"
         - $ref: "#/components/parameters/KeysParameter"

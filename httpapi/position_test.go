@@ -194,3 +194,13 @@ func TestAllGroupsAreResetOnANodeThatIsBehind(t *testing.T) {
 		}
 	})
 }
+
+func TestWatchOfAGroupTakesItsCursor(t *testing.T) {
+	a := newAPI(t)
+	a.increase("g", "x")
+	a.increase("g", "x")
+	want := a.get("/v1/groups/g/watch?after=101").body
+	a.get("/v1/groups/g/watch?cursor=101").is(200, want)
+	a.get("/v1/groups/g/watch?after=now&cursor=101").is(200, want)
+	a.get("/v1/groups/g/watch?cursor=soon").problem(counter.InvalidRequest)
+}

@@ -108,7 +108,14 @@ func storeCursor(name, cursor string) error {
 // after the output. So a crash can repeat the last page, and never loses a change.
 func (p *program) showChanges(ctx context.Context, calls *client.Client, w *watchFlags, options []client.WatchOption) error {
 	show, shown := p.eventPrinter(), 0
-	for page, err := range calls.Changes(ctx, w.prefix, options...) {
+	var output appendedFile
+	if w.cursorFile != "" {
+		output = appendedTo(p.Stdout)
+	}
+	if err := output.endLine(); err != nil {
+		return err
+	}
+	for page, err := range calls.Changes(ctx, w.prefix, append(options, p.noteStalls())...) {
 		switch {
 		case errors.Is(err, context.Canceled) && ctx.Err() != nil:
 			return nil // Ctrl-C is the normal end of a watch
@@ -120,15 +127,18 @@ func (p *program) showChanges(ctx context.Context, calls *client.Client, w *watc
 		if left := w.count - shown; w.count > 0 && left < len(page.Events) {
 			page = client.ChangePage{Events: page.Events[:left], Cursor: page.Events[left-1].Cursor}
 		}
-		for _, event := range page.Events {
-			if err := show(p.Stdout, event); err != nil {
-				return err
+		err = output.whole(func() error {
+			for _, event := range page.Events {
+				if err := show(p.Stdout, event); err != nil {
+					return err
+				}
 			}
+			return nil
+		})
+		if err != nil {
+			return err
 		}
 		if w.cursorFile != "" && page.Cursor != "" {
-			if err := syncOutput(p.Stdout); err != nil {
-				return err
-			}
 			if err := storeCursor(w.cursorFile, page.Cursor); err != nil {
 				return err
 			}
@@ -145,6 +155,9 @@ var continuation = regexp.MustCompile(`cursor=([0-9]+)`)
 
 // gapAdvice returns lines that say how to continue after a gap. Nodes give that advice for HTTP.
 func (w *watchFlags) gapAdvice(gap error) string {
+	if strings.Contains(gap.Error(), "may still have the changes") {
+		return "\nStart the unavailable nodes, and run the same command again. If they are lost, remove them from the cluster and from --endpoints"
+	}
 	advice := ""
 	if found := continuation.FindStringSubmatch(gap.Error()); found != nil {
 		how := "pass --after " + found[1] + " and leave out --since"
@@ -157,17 +170,4 @@ func (w *watchFlags) gapAdvice(gap error) string {
 		return advice + "\nTo start again from the current counters, delete " + w.cursorFile + " and leave out --since and --after"
 	}
 	return advice + "\nTo start from the current counters, leave out --since and --after"
-}
-
-// syncOutput makes the output durable if it is a regular file. Otherwise a power cut could keep the
-// cursor and lose the changes before it.
-func syncOutput(out io.Writer) error {
-	file, ok := out.(*os.File)
-	if !ok {
-		return nil
-	}
-	if info, err := file.Stat(); err != nil || !info.Mode().IsRegular() {
-		return err
-	}
-	return file.Sync()
 }

@@ -102,7 +102,7 @@ A cursor that ends with +N counts events, so use it only with the same groups, p
 			if w.consumes() {
 				return p.showChanges(ctx, calls, &w, feed)
 			}
-			events := withCursors(w.start(ctx, calls, args, position), position, skip)
+			events := withCursors(w.start(ctx, calls, args, client.From(position), p.noteStalls()), position, skip)
 			return p.showEvents(ctx, events, w.count)
 		})
 	}
@@ -141,19 +141,25 @@ func (w *watchFlags) position(groups int) (position string, skip int, err error)
 }
 
 // start starts the watch that the flags describe.
-func (w *watchFlags) start(ctx context.Context, calls *client.Client, groups []string, position string) iter.Seq2[client.Event, error] {
-	from := client.From(position)
+func (w *watchFlags) start(ctx context.Context, calls *client.Client, groups []string, options ...client.WatchOption) iter.Seq2[client.Event, error] {
 	switch {
 	case w.all:
-		return calls.WatchPrefix(ctx, w.prefix, from)
+		return calls.WatchPrefix(ctx, w.prefix, options...)
 	case len(groups) == 1:
-		return calls.Watch(ctx, groups[0], from, client.Keys(w.keys...))
+		return calls.Watch(ctx, groups[0], append(options, client.Keys(w.keys...))...)
 	}
 	selections := make([]client.Selection, len(groups))
 	for i, group := range groups {
 		selections[i].Group = group
 	}
-	return calls.WatchGroups(ctx, selections, from)
+	return calls.WatchGroups(ctx, selections, options...)
+}
+
+// noteStalls makes a watch say when it waits for the cluster.
+func (p *program) noteStalls() client.WatchOption {
+	return client.WhenStalled(func(reason error) {
+		fmt.Fprintf(p.Stderr, "note: the watch is waiting, and will continue where it is: %v\n", reason)
+	})
 }
 
 // cursorSeparator separates a client cursor from the number of events to skip after it.

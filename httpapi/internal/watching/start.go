@@ -39,10 +39,10 @@ type Call struct {
 	Quoted         bool
 }
 
-// WatchGroup watches the group in the path.
+// WatchGroup watches the group in the path. A cursor overrides after, as it overrides since.
 func (c *Call) WatchGroup() (Replier, *counter.Error) {
 	after := c.after
-	if id, param := c.cursor(nil); id != nil {
+	if id, param := c.cursor(c.Cursor); id != nil {
 		position, err := parsePosition(*id)
 		if err != nil {
 			return nil, err.WithParam(param)

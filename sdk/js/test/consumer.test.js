@@ -49,6 +49,36 @@ test('a gap is an error only if no node can fill it', async (t) => {
   }
 })
 
+test('a cursor that the cluster has lost is an error at once', async (t) => {
+  const node = await FakeNode.start(t, [problem('position_too_old', { status: 410, param: 'cursor' })], page)
+  await assert.rejects(client(t, node).changes('g', { cursor: '5-ab' }).next(), { reason: 'position_too_old' })
+})
+
+test('the consumer waits while a node expects the changes', async (t) => {
+  const busy = problem('overloaded', { status: 503 })
+  const nodes = [await FakeNode.start(t, [], tooOld), await FakeNode.start(t, [busy, busy, busy], page)]
+  assert.equal((await client(t, ...nodes).changes('g', { cursor: '5-ab', timeout: 1 }).next()).value?.cursor, '9-ab')
+})
+
+test('holds that are confirmed during the first copy come before the state', async (t) => {
+  const confirm = { revision: 7, type: 'confirm', group: 'g', key: 'seats', value: '9', amount: '-1', hold: 'cart', timeMs: 1000 }
+  /** @type {import('../types/index.d.ts').ConnectOptions['fetch']} */
+  const fetch = async (url) => {
+    const { pathname, searchParams } = new URL(url)
+    if (pathname === '/v1/groups') return Response.json({ revision: 8, groups: [{ group: 'g', size: 1, modRevision: 8, counters: { seats: '8' } }] })
+    return Response.json(searchParams.has('cursor') ? { cursor: '8-ab', events: searchParams.has('confirms') ? [confirm] : [] } : { cursor: '5-ab', events: [] })
+  }
+  const tally = connect('http://n1', { fetch })
+  t.after(() => tally.destroy())
+  assert.deepEqual((await tally.changes('g', { confirms: true }).next()).value, {
+    cursor: '8-ab',
+    changes: [
+      { revision: 7, type: 'confirm', group: 'g', key: 'seats', value: 9, amount: -1, hold: 'cart', time: new Date(1000), cursor: '' },
+      { revision: 8, type: 'reset', group: 'g', counters: { seats: 8 } },
+    ],
+  })
+})
+
 test('the loop ends with an error, never silently', async (t) => {
   const node = await FakeNode.start(t, [problem('unauthenticated', { status: 401 })], silence)
   const tally = client(t, node)

@@ -395,7 +395,10 @@ export interface LoggedChange {
   revision: number
   /** By the leader's clock. */
   time: Date
-  /** The position after this change. Use it only with the same prefix and the same `confirms`. */
+  /**
+   * The position after this change. Use it only with the same prefix and the same `confirms`. It is
+   * empty for a confirm that comes with the first state.
+   */
   cursor: string
   /** Who has made the change. */
   user?: string

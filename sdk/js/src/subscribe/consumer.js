@@ -61,7 +61,7 @@ async function* pages(config, { cursor, since, confirms, ...others }) {
   /** @type {Record<string, string>} */
   const start = since === undefined || since === 'now' ? {} : { since: encodeTime(since) }
   if (position === undefined && since === undefined) {
-    const state = await copy(config)
+    const state = await copy(config, confirms)
     position = state.cursor
     yield state
   }
@@ -81,6 +81,8 @@ async function* pages(config, { cursor, since, confirms, ...others }) {
 /**
  * Returns the next reply of any node. One node's position_too_old proves no gap, because nodes fill
  * their history in the background. So all are asked until the timeout is over, and then once more.
+ * But if the error names the cursor, the cluster's log does not have it. Asking again could then skip
+ * changes, because a log that was rolled back reaches the same revision again.
  *
  * @param {ConsumerConfig} config
  * @param {string} path
@@ -102,8 +104,9 @@ function poll(config, path, waitMs) {
         if (performance.now() >= giveUpMs) askedLate.add(endpoint)
         return receive({ request, waitMs, take: resolve })
       },
-      judge({ reason }) {
-        if (reason !== 'position_too_old' || askedLate.size === endpoints.count) return undefined
+      judge({ reason, param }) {
+        if (reason === 'overloaded') askedLate.clear() // this node, or one that it knows, may have the changes
+        if (reason !== 'position_too_old' || param === 'cursor' || askedLate.size === endpoints.count) return undefined
         giveUpMs = Math.min(giveUpMs, performance.now() + timeoutMs)
         endpoints.failed(endpoint)
         return 'retry'
@@ -115,19 +118,25 @@ function poll(config, path, waitMs) {
 }
 
 /**
- * Returns the state of all groups, with the cursor at which it is complete.
+ * Returns the state of all groups, with the cursor at which it is complete. The state does not show
+ * the holds that were confirmed meanwhile, so these come before it. Their cursor is empty.
  *
  * @param {ConsumerConfig} config
+ * @param {boolean} [confirms]
  * @returns {Promise<ChangePage>}
  */
-function copy(config) {
+function copy(config, confirms) {
+  /** @type {object[]} */
+  let confirmed = []
   return first(config, ({ resolve, ...failures }) => {
     const watch = new PrefixWatch(config.session, {
       ...config,
       ...failures,
+      confirmed: confirms ? (events) => (confirmed = events.map((event) => ({ ...decodeChange(event), cursor: '' }))) : undefined,
       updated(groups) {
         const cursor = /** @type {string} */ (watch.cursor)
-        resolve({ changes: [...groups].map(([group, counters]) => ({ type: 'reset', group, counters, revision: revisionOf(cursor) })), cursor })
+        const resets = [...groups].map(([group, counters]) => ({ type: 'reset', group, counters, revision: revisionOf(cursor) }))
+        resolve({ changes: [...confirmed, ...resets], cursor })
       },
     })
     return watch
@@ -167,11 +176,16 @@ function first({ session, signal }, start) {
 function decodeChanges({ cursor, events }) {
   const cluster = cursor.replace(/^[0-9]+/, '')
   let count = 0
-  return events.map((/** @type {any} */ { timeMs, ...event }, i) => {
-    for (const name of ['value', 'delta', 'amount']) if (name in event) event[name] = decodeInt64(event[name])
+  return events.map((event, i) => {
     count = events[i + 1]?.revision === event.revision ? count + 1 : 0
-    return { ...event, time: new Date(timeMs), cursor: count > 0 ? `${event.revision - 1}${cluster}+${count}` : `${event.revision}${cluster}` }
+    return { ...decodeChange(event), cursor: count > 0 ? `${event.revision - 1}${cluster}+${count}` : `${event.revision}${cluster}` }
   })
+}
+
+/** @param {any} event */
+function decodeChange({ timeMs, ...event }) {
+  for (const name of ['value', 'delta', 'amount']) if (name in event) event[name] = decodeInt64(event[name])
+  return { ...event, time: new Date(timeMs) }
 }
 
 /**
