@@ -227,6 +227,45 @@ func TestRunningNodeRepairsItself(t *testing.T) {
 	}
 }
 
+// Somebody frees space while the node runs, and restarts it soon after.
+func TestDeletedSnapshotsAreReplaced(t *testing.T) {
+	runOnDisks(t, 1, func(t *testing.T, c *clustertest.Cluster, d disks) {
+		n := c.WaitLeader()
+		increaseWith(t, n, "early", 20)
+		for range 2 { // the second time, the node has just restored the snapshot
+			if err := os.RemoveAll(d.path(n, "snapshots")); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(2 * time.Second)
+			d.wantFound(t, n, 0, 1)
+			d.snapshotFiles(t, n, "state.bin")
+			stopAll(t, n)
+			n.Start()
+			wantCounted(t, c.WaitLeader(), 20)
+		}
+	})
+}
+
+func TestDeletedFilesRaiseAnAlert(t *testing.T) {
+	runOnDisks(t, 1, func(t *testing.T, c *clustertest.Cluster, d disks) {
+		n := c.WaitLeader()
+		for _, pattern := range []string{"node.json", "stable.bolt", "log.*"} {
+			paths, _ := filepath.Glob(d.path(n, pattern))
+			corruptAfter := func(from, to string) float64 {
+				if err := os.Rename(from, to); err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(2 * time.Second)
+				return metrictest.Value(t, d.metrics[n.ID], "tally_storage_corrupt")
+			}
+			away := filepath.Join(d.dir, "away")
+			if gone, back := corruptAfter(paths[0], away), corruptAfter(away, paths[0]); gone != 1 || back != 0 {
+				t.Errorf("tally_storage_corrupt is %v without %s, and %v with it", gone, pattern, back)
+			}
+		}
+	})
+}
+
 // All nodes lose the same entry and their snapshots while they run. Only their memory has the state.
 func TestClusterRepairsItself(t *testing.T) {
 	runOnDisks(t, 3, func(t *testing.T, c *clustertest.Cluster, d disks) {
@@ -326,6 +365,20 @@ func fillAndStop(t *testing.T, c *clustertest.Cluster) *clustertest.Node {
 	increaseWith(t, n, "final", 0)
 	stopAll(t, n)
 	return n
+}
+
+func TestRecoveryWithATruncatedStableStore(t *testing.T) {
+	for _, size := range []int64{0, 19, 4115, 8200} {
+		t.Run(fmt.Sprint(size), func(t *testing.T) {
+			runOnDisks(t, 1, func(t *testing.T, c *clustertest.Cluster, d disks) {
+				n := fillAndStop(t, c)
+				if err := os.Truncate(d.path(n, "stable.bolt"), size); err != nil {
+					t.Fatal(err)
+				}
+				d.recoverByForce(t, n, 25, false)
+			})
+		})
+	}
 }
 
 // The structure of the log is gone: the list of segments, or the last page of log.bolt.

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"runtime/debug"
+	"strings"
 	"time"
 
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
@@ -83,6 +84,9 @@ func checkBolt(path string) (err error) {
 		return err
 	}
 	file, err := bbolt.Open(path, 0o600, &bbolt.Options{ReadOnly: true, Timeout: boltLockWait})
+	if err != nil && strings.HasPrefix(err.Error(), "file size too small") { // bbolt has no value for it
+		return damaged("the file is truncated: it has %d bytes", info.Size())
+	}
 	if err != nil {
 		return err
 	}

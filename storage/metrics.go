@@ -22,6 +22,8 @@ type metrics struct {
 	snapshotUnreadable atomic.Bool
 	// corruptEntry is the highest corrupt entry that is known to be in the log, or 0.
 	corruptEntry atomic.Uint64
+	// fileMissing is set by NoticeDeletions.
+	fileMissing atomic.Bool
 }
 
 // The values of the label "part".
@@ -62,8 +64,8 @@ func (m *metrics) register(registerer prometheus.Registerer, b Backing) error {
 	m.GaugeFunc("tally_storage_snapshot_bytes", "Size of the newest snapshot.", func() float64 { return float64(m.snapshotBytes.Load()) })
 	m.corruptions.WithLabelValues(partLog)
 	m.corruptions.WithLabelValues(partSnapshot)
-	m.GaugeFunc("tally_storage_corrupt", "1 while the log or the newest snapshot has corruption that is not repaired yet.", func() float64 {
-		return metric.OneIf(m.corruptEntry.Load() > 0 || m.snapshotUnreadable.Load())
+	m.GaugeFunc("tally_storage_corrupt", "1 while the log or the newest snapshot has corruption that is not repaired yet, or a file is missing.", func() float64 {
+		return metric.OneIf(m.corruptEntry.Load() > 0 || m.snapshotUnreadable.Load() || m.fileMissing.Load())
 	})
 	gauge("tally_storage_log_bytes", "Size of the files of the log. With boltdb it never shrinks; free pages are reused.", b.LogBytes)
 	gauge("tally_storage_free_bytes", "Free space on the disk of the data directory.", b.FreeBytes)

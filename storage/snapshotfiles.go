@@ -52,6 +52,9 @@ type snapshotFiles struct {
 // it would count a wrong majority.
 func (s *snapshotFiles) List() (list []*raft.SnapshotMeta, err error) {
 	all, err := s.SnapshotStore.List()
+	if errors.Is(err, os.ErrNotExist) { // somebody has deleted the directory
+		return nil, nil
+	}
 	for _, meta := range all {
 		switch err := s.verify(meta); {
 		case err == nil:
@@ -113,6 +116,9 @@ func (s *snapshotFiles) Create(version raft.SnapshotVersion, index, term uint64,
 	configuration raft.Configuration, configurationIndex uint64, transport raft.Transport) (raft.SnapshotSink, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if err := makeDir(s.path); err != nil {
+		return nil, err
+	}
 	// Remove leftovers of failed snapshots. Their own cleanup may have failed for lack of file
 	// descriptors.
 	if err := removeTemporary(s.path, s.writing, nil); err != nil {

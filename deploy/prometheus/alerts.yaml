@@ -226,7 +226,8 @@ groups:
         annotations:
           summary: "The history of {{ $labels.instance }} has a problem: {{ $labels.kind }}"
           description: >-
-            With disk_full the node deletes old changes early; free space or add a bigger disk. Otherwise its
+            With disk_full the node deletes old changes early; free space or add a bigger disk. With size_limit
+            it does so because of --history-bytes-max; raise that, or lower --history. Otherwise its
             log names the file and the error; check the disk.
 
       # The identity provider

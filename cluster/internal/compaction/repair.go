@@ -23,6 +23,8 @@ func (c *Compactor) Scrub(ctx context.Context) {
 
 // repair replaces corrupt data on disk with the state in memory.
 func (c *Compactor) repair(ctx context.Context) {
+	index, _ := c.Raft.SnapshotEnd()
+	c.Storage.NoticeDeletions(index)
 	if err := errors.Join(c.replaceUnreadableSnapshot(ctx), c.dropCorruptEntries(ctx)); err != nil {
 		c.Logger.Warn("cannot replace an unreadable snapshot or log entry", "error", err)
 		raftnode.Sleep(ctx, min(c.SnapshotInterval, snapshotRetryMax))

@@ -66,7 +66,7 @@ test('holds that are confirmed during the first copy come before the state', asy
   const fetch = async (url) => {
     const { pathname, searchParams } = new URL(url)
     if (pathname === '/v1/groups') return Response.json({ revision: 8, groups: [{ group: 'g', size: 1, modRevision: 8, counters: { seats: '8' } }] })
-    return Response.json(searchParams.has('cursor') ? { cursor: '8-ab', events: searchParams.has('confirms') ? [confirm] : [] } : { cursor: '5-ab', events: [] })
+    return Response.json(searchParams.has('cursor') ? { cursor: '8-ab', events: searchParams.has('confirms') && searchParams.get('cursor') === '5-ab' ? [confirm] : [] } : { cursor: '5-ab', events: [] })
   }
   const tally = connect('http://n1', { fetch })
   t.after(() => tally.destroy())
