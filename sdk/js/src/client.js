@@ -245,6 +245,10 @@ export class Client {
     Object.defineProperty(this, 'user', { value, writable: true, enumerable: true, configurable: true })
   }
 
+  userChanged() {
+    return this.#session.askWhoCalls()
+  }
+
   /**
    * @param {string} name
    * @param {Handler} handler

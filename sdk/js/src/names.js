@@ -1,4 +1,4 @@
-// Constants of the original SDK with their values. Only GROUP_COUNTER_DELETED is new.
+// Constants of the original SDK with their values. Only GROUP_COUNTER_DELETED and USER_CHANGED are new.
 
 export const EVENT = Object.freeze({
   GROUP_COUNTER_UPDATED: 'onGroupCounterUpdated',
@@ -8,6 +8,7 @@ export const EVENT = Object.freeze({
   SDK_DESTROY: 'sdkDestroy',
   KICKED_OUT: 'kickedOut',
   NET_STATE_CHANGE: 'netStateChange',
+  USER_CHANGED: 'userChanged',
 })
 
 export const TYPES = Object.freeze({

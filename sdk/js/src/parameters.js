@@ -182,6 +182,19 @@ export function checkNoOthers(others, advice = 'bounds, expiry and holds belong 
   if (name !== undefined) throw TallyError.refused('invalid_request', `there is no option ${JSON.stringify(name)} here; ${advice}`)
 }
 
+/**
+ * Checks the options of a call that removes something, and has no options of its own. An ignored
+ * one, such as dryRun, would remove more than its caller wants.
+ *
+ * @param {import('../types/index.d.ts').CallOptions | undefined} options
+ * @param {string} call
+ */
+export function checkRemoval(options, call) {
+  // Even `prefix: undefined` shows that the caller expects a limit.
+  const name = Object.keys(checkOptions(options, '{timeout: 5000}')).find((name) => name !== 'signal' && name !== 'timeout')
+  if (name !== undefined) throw TallyError.refused('invalid_request', `${call} has no option ${JSON.stringify(name)}, so nothing was removed; its options are signal and timeout`)
+}
+
 /** @param {unknown} callback */
 export function checkCallback(callback) {
   if (typeof callback !== 'function') throw new TypeError('the callback is not a function')

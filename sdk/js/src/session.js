@@ -2,9 +2,10 @@ import { Caller } from './calls/caller.js'
 import { Clock } from './calls/clock.js'
 import { Emitter } from './emitter.js'
 import { TallyError, notReady } from './errors.js'
-import { Credentials } from './identity/credentials.js'
+import { Credentials, isSameUser } from './identity/credentials.js'
 import { Guest } from './identity/guest.js'
 import { EVENT, TYPES } from './names.js'
+import { followPage } from './page.js'
 import { checkTimeout, isTimeout } from './parameters.js'
 import { Scope } from './scope.js'
 import { Carriers } from './transport/carriers.js'
@@ -21,8 +22,9 @@ export class Session {
   subscriptions = new Set()
   /** The handlers of the program. */
   events = new Emitter((error, name) => this.error(`a handler of ${name} has thrown`, error))
-  /** The handlers of the client's own parts, for 'user' and 'end'. */
+  /** The handlers of the client's own parts, for 'user', 'hide', 'wake', 'storage' and 'end'. */
   changes = new Emitter((error) => this.error(error))
+  clock = new Clock()
   ready = true
   /** True while the page is left. Subscriptions then have no connection. */
   suspended = false
@@ -37,6 +39,9 @@ export class Session {
   #destroyed = false
   /** Whether this user has been told that the token has expired. */
   #toldExpired = false
+  /** The caller before the next change of user. */
+  #last
+  #leavePage
 
   /** @param {import('../types/index.d.ts').CreateOptions} options */
   constructor({ endpoints, baseURL, userID, token, guest = false, timeout = TIMEOUT_MS, attemptTimeout = ATTEMPT_MS, watch, fetch }) {
@@ -45,8 +50,15 @@ export class Session {
     this.timeoutMs = timeout
     this.endpoints = new Endpoints(endpoints ?? (baseURL === undefined ? [] : [baseURL]), fetch, (error) => this.#netStateChanged(error))
     this.carriers = new Carriers({ endpoints: this.endpoints, attemptMs: attemptTimeout, form: watch, customFetch: fetch !== undefined })
-    this.caller = new Caller(this.endpoints, new Clock(), attemptTimeout, (identity) => this.#refused(identity))
-    this.credentials = this.#identify({ userID, token, guest: guest ? new Guest(this.caller, this.endpoints.urls, timeout) : undefined })
+    this.caller = new Caller(this.endpoints, this.clock, attemptTimeout, (identity) => this.#refused(identity))
+    this.credentials = this.#identify({ userID, token, guest: guest ? new Guest(this.caller, this.endpoints, timeout) : undefined })
+    this.#last = this.credentials.current
+    this.#leavePage = followPage({
+      hide: () => this.#hide(),
+      show: () => this.#wake(false),
+      online: () => this.#wake(this.suspended),
+      storage: () => this.changes.emit('storage', {}),
+    })
   }
 
   // --- who calls ---
@@ -70,9 +82,18 @@ export class Session {
     return repeated
   }
 
+  /** Forgets the token, and asks the token function who calls now. */
+  async askWhoCalls() {
+    this.requireReady()
+    const { credentials } = this
+    credentials.forget()
+    await credentials.prepare().catch(() => {}) // calls and subscriptions ask again, and report it
+  }
+
   logout() {
     this.#end()
     this.credentials = this.#identify({})
+    this.#userChanged()
     this.events.emit(EVENT.SDK_NOT_READY, {})
   }
 
@@ -82,6 +103,7 @@ export class Session {
     this.ready = false
     for (const scope of this.#calls) scope.abort(notReady())
     this.#end()
+    this.#leavePage()
     this.events.emit(EVENT.SDK_DESTROY, {})
     this.events.clear()
   }
@@ -109,10 +131,16 @@ export class Session {
   }
 
   #userChanged() {
+    const { current } = this.credentials
+    const last = this.#last
+    // What nobody may see, everybody may.
+    const another = !isSameUser(last, current) && (last.user !== undefined || 'Authorization' in last.headers)
+    this.#last = current
     this.#toldExpired = false
-    for (const subscription of this.subscriptions) subscription.userChanged()
-    this.carriers.identityChanged(this.credentials.current)
-    this.changes.emit('user', {})
+    for (const subscription of this.subscriptions) subscription.userChanged(another)
+    this.carriers.identityChanged(current)
+    this.changes.emit('user', { another })
+    if (another || current.user !== last.user) this.events.emit(EVENT.USER_CHANGED, { user: current.user })
   }
 
   /** Ends all that runs for the caller, except calls. */
@@ -123,6 +151,30 @@ export class Session {
     for (const stop of this.#stops) stop()
     for (const subscription of this.subscriptions) subscription.close()
     this.carriers.disconnect()
+  }
+
+  // --- the life of a page ---
+
+  /** A page in the back/forward cache would keep its connections, and browsers allow only six. */
+  #hide() {
+    this.suspended = true
+    for (const subscription of this.subscriptions) subscription.interrupt()
+    this.carriers.disconnect()
+    this.changes.emit('hide', {})
+  }
+
+  /**
+   * Connects again at once. Connections of the last network may be dead without a sign.
+   *
+   * @param {boolean} suspended
+   */
+  #wake(suspended) {
+    this.suspended = suspended
+    this.credentials.reload()
+    for (const subscription of this.subscriptions) subscription.restart()
+    this.carriers.disconnect()
+    this.caller.wake()
+    this.changes.emit('wake', {})
   }
 
   // --- what runs ---

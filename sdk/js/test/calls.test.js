@@ -82,6 +82,28 @@ for (const [name, answers, error] of settled) {
   })
 }
 
+test('a call that removes something refuses options that it does not know', async (t) => {
+  const node = await FakeNode.start(t, [])
+  const tally = /** @type {any} */ (TIM.connect(node.url, { userID: 'ann' }))
+  /** @type {((options: object) => Promise<unknown>)[]} */
+  const calls = [
+    (options) => tally.withdrawAll('ann', options),
+    (options) => tally.deleteRanking('top', options),
+    (options) => tally.delete('g', 'a', options),
+    (options) => tally.withdraw('g', 'a', options),
+    (options) => tally.releaseHold('g', 'h', options),
+    (options) => tally.batch([{ op: 'delete', group: 'g', key: 'a' }], options),
+    (options) => tally.batch([{ op: 'delete', group: 'g', key: 'a', ...options }]),
+    (options) => tally.deleteGroupCounters({ groupID: 'g', ...options }),
+    (options) => tally.batchGroupCounters({ operations: [{ op: 'delete', groupID: 'g' }], ...options }),
+  ]
+  for (const call of calls) {
+    for (const options of [{ prefix: 'board:' }, { dryRun: true }]) await assert.rejects(call(options), { reason: 'invalid_request', definite: true }, String(call))
+  }
+  await assert.rejects(calls[0]({ prefix: undefined }), { message: /withdrawAll has no option "prefix"/ })
+  assert.equal(node.received.length, 0)
+})
+
 test('whose outcome stays unknown says so, with the key to go on', async (t) => {
   const node = await FakeNode.start(t, [reset, noLeader], noLeaderForLong)
   const tim = client(node)

@@ -224,7 +224,7 @@ describe('a guest', () => {
     await tally.contribute('g', 'a')
     assert.deepEqual([tally.user, node.received.at(-1)?.body.operations[0].user], ['g2', 'g2'])
     forgotten.add('g2')
-    assert.deepEqual([(await tally.contribution('g', 'a')).counter, tally.user, items.size], [6, undefined, 0])
+    assert.deepEqual([(await tally.contribution('g', 'a')).counter, tally.user], [6, undefined])
   })
 
   test('gives way to the token of a user who signs in', async (t) => {

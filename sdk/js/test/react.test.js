@@ -152,7 +152,7 @@ test('the next user neither sees nor sends the clicks of the last', async (t) =>
   const { tally, click, seen } = await button(t)
   for (const _ of [1, 2, 3]) await click()
   await tally.become('bob')
-  assert.equal(seen.at(-1), '♡7')
+  assert.equal(seen.at(-1), '♡', 'even the counter may be private')
   await tally.answer('contribute 1')
   await tally.answer('query', likes(2, 8, 0))
   assert.deepEqual([seen.at(-1), tally.calls], ['♡8', []])

@@ -7,7 +7,6 @@ import { connect } from '../src/index.js'
  * @typedef {(init: FetchInit) => Promise<Response> | Response} Fault answers instead of a node
  */
 
-const STEP_MS = 50
 const PROGRESS_MS = 10_000
 
 /**
@@ -82,6 +81,12 @@ export class Simulation {
   /** @type {Set<{host: string, init: FetchInit, changed: () => void, end: (last?: string) => void}>} open streams and long polls */
   connections = new Set()
   hosts = ['a.test', 'b.test', 'c.test']
+  tripMs = 50
+  /** A proxy sends only the headers of streams. */
+  buffers = false
+  guests = true
+  /** The user is present in too many counters. */
+  crowded = false
   #t
 
   /** @param {import('node:test').TestContext} t */
@@ -134,14 +139,15 @@ export class Simulation {
   async #fetch(url, init) {
     const { host } = url
     this.requests.push({ host, url, init, atMs: Date.now() })
-    await new Promise((resolve) => setTimeout(resolve, STEP_MS))
+    await new Promise((resolve) => setTimeout(resolve, this.tripMs))
     init.signal.throwIfAborted()
     const fault = this.faults.get(host)
     if (fault) return fault(init)
     if (this.refused.has(init.headers.Authorization)) return refusal('unauthenticated', 401)
+    if (url.pathname === '/v1/guests') return this.guests ? Response.json({ user: 'guest', token: 'guest' }) : refusal('rate_limited', 429)
     const body = JSON.parse(init.body ?? '{}')
     const position = Number.parseInt(body.cursor ?? url.searchParams.get('cursor') ?? url.searchParams.get('version') ?? '0', 10)
-    const reply = (/** @type {number} */ after) => this.#reply(url, body, after)
+    const reply = (/** @type {number} */ after) => this.#reply(url, init, body, after)
     if (init.headers.Accept === 'text/event-stream') return this.#stream(host, init, position, reply)
     const waitMs = Number.parseInt(url.searchParams.get('wait') ?? '0', 10)
     if (waitMs > 0 && position === this.value) await this.#wait(host, init, waitMs)
@@ -165,7 +171,7 @@ export class Simulation {
   /** @type {(host: string, init: FetchInit, position: number, reply: (after: number) => object) => Response} */
   #stream(host, init, position, reply) {
     const start = (/** @type {ReadableStreamDefaultController} */ controller) => {
-      const send = (/** @type {string} */ text) => controller.enqueue(new TextEncoder().encode(text))
+      const send = (/** @type {string} */ text) => this.buffers || controller.enqueue(new TextEncoder().encode(text))
       const changed = () => {
         send(`data: ${JSON.stringify(reply(position))}\n\n`)
         position = this.value
@@ -192,16 +198,19 @@ export class Simulation {
 
   /**
    * @param {URL} url
+   * @param {FetchInit} init
    * @param {any} body
    * @param {number} after the revision that the client has, or 0
    */
-  #reply({ pathname }, body, after) {
+  #reply({ pathname }, { headers }, body, after) {
     const revision = this.value
     const n = String(revision)
     const group = { group: 'g', revision, modRevision: revision, counters: { n } }
+    const error = !headers.Authorization ? problemOf('unauthenticated', 401) : this.crowded && problemOf('too_many_watchers', 503)
+    const resultOf = (/** @type {any} */ part) => (part.present && error ? { error } : { ...group, group: part.group })
     if (pathname === '/v1/groups') return { revision, groups: [group] }
     if (pathname === '/v1/groups/g/counters') return group
-    if (pathname === '/v1/query') return { revision, version: n, results: body.reads.map((/** @type {any} */ part) => ({ ...group, group: part.group })) }
+    if (pathname === '/v1/query') return { revision, version: n, results: body.reads.map(resultOf) }
     if (pathname !== '/v1/watch') return { revision, version: n, count: 1, entries: [{ group: 'g', value: n, rank: 1 }] }
     const events = []
     if (after === 0 && body.groups) events.push({ type: 'reset', ...group })

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { inPages } from './page.js'
 import { Simulation, down, refusal, silent } from './simulation.js'
 
 /**
@@ -60,7 +61,7 @@ async function prepare(t, kind, watch) {
     await cluster.pass(60_000)
     assert.deepEqual([cluster.requests.length, shown.length, cluster.connections.size], before)
   }
-  return { kind, cluster, shown, errors, start, run, current, ended }
+  return { t, kind, cluster, shown, errors, start, run, current, ended }
 }
 
 /** @type {Record<string, import('./simulation.js').Fault>} */
@@ -103,6 +104,51 @@ const FAILURES = {
     await cluster.pass(1000)
     cluster.increase()
     await current(1000)
+  },
+
+  async 'its page is left and shown again'({ t, cluster, run, current, ended }) {
+    const emit = inPages(t).open()
+    await run()
+    emit('pagehide')
+    await cluster.pass(100)
+    assert.equal(cluster.connections.size, 0)
+    emit('online')
+    await ended()
+    emit('pageshow')
+    await current(500)
+  },
+
+  async 'its page is online again'({ t, cluster, run, current }) {
+    const emit = inPages(t).open()
+    await run()
+    cluster.fail(cluster.hosts, silent)
+    cluster.increase()
+    await cluster.pass(61_000)
+    cluster.faults.clear()
+    emit('online')
+    await current(500)
+  },
+
+  async 'a proxy refuses its page for a while'({ t, cluster, errors, start, current }) {
+    inPages(t)
+    cluster.fail(cluster.hosts, () => new Response('forbidden', { status: 403 }))
+    start()
+    await cluster.pass(60_000)
+    cluster.faults.clear()
+    await current()
+    assert.deepEqual(errors, [])
+  },
+
+  async 'the token function has another user'({ cluster, errors, run, current }) {
+    let token = 'old'
+    const tally = await run({ token: () => token })
+    token = 'new'
+    await tally.userChanged()
+    await cluster.pass(500)
+    assert.deepEqual([...cluster.connections].map(({ init }) => init.headers.Authorization), ['Bearer new'])
+    cluster.increase()
+    await current(500)
+    assert.deepEqual(errors, [])
   },
 }
 
@@ -176,6 +222,76 @@ for (const kind of Object.keys(KINDS)) {
   }
 }
 
+for (const kind of ['live', 'watchRanking']) {
+  test(`${kind} shows public numbers while the token function fails`, async (t) => {
+    const { cluster, errors, start, current } = await prepare(t, kind, 'stream')
+    start({ token: () => Promise.reject(new Error('the provider is down')) })
+    await current(4000)
+    cluster.increase()
+    await current()
+    assert.deepEqual(errors, ['unauthenticated'])
+  })
+}
+
+for (const kind of ['live', 'polled', 'watchRanking']) {
+  test(`${kind} follows a cluster whose data was replaced by an older copy`, async (t) => {
+    const { cluster, run, current } = await prepare(t, kind, 'stream')
+    cluster.value = 100
+    await run()
+    cluster.fail(cluster.hosts, down)
+    cluster.value = 50
+    cluster.faults.clear()
+    await current(25_000)
+  })
+}
+
+test('a page does not let the browser answer its polls', async (t) => {
+  const { cluster, run } = await prepare(t, 'polled', 'poll')
+  inPages(t)
+  await run()
+  assert.deepEqual(new Set(cluster.requests.map(({ init }) => init.cache)), new Set(['no-cache']))
+})
+
+test('a page that scrolls on a slow network keeps getting numbers', async (t) => {
+  const cluster = new Simulation(t)
+  cluster.tripMs = 800
+  const tally = cluster.connect()
+  let blank = 0
+  for (let post = 0; post < 50; post++) {
+    let first = true
+    blank++
+    tally.live([{ group: `post:${post}` }], () => (first &&= !blank--))
+    await cluster.pass(200)
+    assert.ok(blank <= 10, `${blank} posts are blank`)
+  }
+})
+
+test('behind a proxy that holds streams back, the first number takes 6 s, and that of the next post no longer waits', async (t) => {
+  const cluster = new Simulation(t)
+  cluster.buffers = true
+  const tally = cluster.connect()
+  for (const [group, ms] of /** @type {const} */ ([['a', 6000], ['b', 1000]])) {
+    let shown = false
+    tally.live([{ group }], () => (shown = true))
+    assert.ok(await cluster.pass(ms, () => shown), group)
+  }
+})
+
+test('presence that cannot begin neither hides the other parts nor is given up', async (t) => {
+  const cluster = new Simulation(t)
+  cluster.guests = false
+  const tally = cluster.connect({ guest: true })
+  /** @type {string[]} */
+  const shown = []
+  tally.live([{ group: 'g', present: 'viewers' }, { group: 'g' }], ([{ error }, { counters }]) => shown.push(`${error?.reason} ${counters?.n}`), { failed: assert.fail })
+  await cluster.pass(3000)
+  cluster.guests = cluster.crowded = true
+  await cluster.pass(15_000)
+  cluster.crowded = false
+  await cluster.pass(15_000)
+  assert.deepEqual(shown, ['unauthenticated 1', 'too_many_watchers 1', 'undefined 1'])
+})
+
 test('while streams stay silent, long polls last 15 seconds, and longer each time', async (t) => {
   const cluster = new Simulation(t)
   cluster.fail(cluster.hosts, (init) => (init.headers.Accept ? silent(init) : down(init)))
@@ -183,7 +299,7 @@ test('while streams stay silent, long polls last 15 seconds, and longer each tim
   await cluster.pass(600_000)
   const streams = cluster.requests.filter(({ init }) => init.headers.Accept).map(({ atMs }) => atMs)
   const pauses = streams.slice(1).map((atMs, i) => Math.floor((atMs - streams[i] - 5000) / 5000) * 5)
-  assert.deepEqual(pauses, [0, 15, 60, 240, 250])
+  assert.deepEqual(pauses, [0, 15, 60, 250])
 })
 
 test('the next connection waits for Retry-After, unless another node may have room', async (t) => {

@@ -47,8 +47,10 @@ export interface FetchInit {
   headers: Record<string, string>
   body?: string
   signal: AbortSignal
-  /** It is set only on a server of Next.js, whose `fetch` would cache replies. */
-  cache?: 'no-store'
+  /** It is set only on a server of Next.js, whose `fetch` would cache replies, and for a page's polls. */
+  cache?: 'no-store' | 'no-cache'
+  /** It is set for the changes of a page. */
+  keepalive?: boolean
   /** It is always `manual`. */
   redirect: 'error' | 'manual'
 }
@@ -327,6 +329,12 @@ export interface KickedOutEvent {
 export interface NetStateEvent {
   name: 'netStateChange'
   data: { state: 'connected' } | { state: 'disconnected'; error: TallyError }
+}
+
+/** The client calls as another user, or as nobody. Remove what the page shows of the last one. */
+export interface UserChangedEvent {
+  name: 'userChanged'
+  data: { user: string | undefined }
 }
 
 export interface StateEvent {
@@ -752,10 +760,17 @@ export interface Chat {
   on(name: 'onGroupCounterDeleted', handler: (event: DeletedEvent) => void, context?: unknown): void
   on(name: 'kickedOut', handler: (event: KickedOutEvent) => void, context?: unknown): void
   on(name: 'netStateChange', handler: (event: NetStateEvent) => void, context?: unknown): void
+  on(name: 'userChanged', handler: (event: UserChangedEvent) => void, context?: unknown): void
   on(name: 'sdkStateReady' | 'sdkStateNotReady' | 'sdkDestroy', handler: (event: StateEvent) => void, context?: unknown): void
   /** Without a context, removes the handler with any context. */
   off(name: EventName, handler: (event: any) => void, context?: unknown): void
 
+  /**
+   * Call it when a user has signed in or out. The client forgets its token at once, and asks the token
+   * function again. Watches, live queries and hooks continue as the next user. It resolves when the
+   * function has answered or failed. With a fixed token, call `login` instead.
+   */
+  userChanged(): Promise<void>
   /** Changes the user of all later calls. `userSig` is the token. */
   login(options: { userID: string; userSig?: string }): Promise<IMResponse<{ actionStatus: string; errorCode: number; errorInfo: string; userID: string; repeatLogin: boolean }>>
   /** Leaves all groups. Until the next login, calls are rejected with code 2999. */
@@ -813,6 +828,7 @@ export interface SDK {
     readonly SDK_DESTROY: 'sdkDestroy'
     readonly KICKED_OUT: 'kickedOut'
     readonly NET_STATE_CHANGE: 'netStateChange'
+    readonly USER_CHANGED: 'userChanged'
   }
   readonly TYPES: {
     readonly JOIN_STATUS_SUCCESS: 'JoinedSuccess'

@@ -30,6 +30,7 @@ export class Caller {
   #clock
   #attemptMs
   #unauthenticated
+  #woken = new AbortController()
 
   /**
    * @param {import('../transport/endpoints.js').Endpoints} endpoints
@@ -44,6 +45,12 @@ export class Caller {
     this.#unauthenticated = unauthenticated
   }
 
+  /** Ends the pauses between attempts, because the network is back. */
+  wake() {
+    this.#woken.abort()
+    this.#woken = new AbortController()
+  }
+
   /**
    * @param {Request} request
    * @param {Identity} identity of the caller; the same user for every attempt, because a key belongs to its caller
@@ -52,6 +59,18 @@ export class Caller {
    * @returns {Promise<any>} the reply
    */
   async call(request, identity, scope, idempotencyKey) {
+    const { journal } = request
+    if (!journal) return this.#complete(request, identity, scope, idempotencyKey)
+    try {
+      return await this.#complete(request, identity, scope, idempotencyKey ?? journal.key)
+    } catch (error) {
+      if (error instanceof TallyError && error.definite) journal.refused()
+      throw error
+    }
+  }
+
+  /** @type {Caller['call']} */
+  async #complete(request, identity, scope, idempotencyKey) {
     const attempts = new Attempts(request, idempotencyKey ?? (request.mutates && !request.repeatable ? mintUUIDv7(this.#clock.now()) : undefined), idempotencyKey !== undefined)
     let renewed = false
     while (!scope.signal.aborted) {
@@ -63,7 +82,7 @@ export class Caller {
       const headers = request.mutates ? { ...identity.headers, 'X-Tally-Timeout': `${waitMs}ms` } : identity.headers
       const sentMs = Date.now() // unlike timers, it includes the time that the device sleeps
       try {
-        return await send(endpoint, request, attempts.headers(headers), scope.signal, this.#attemptMs)
+        return await send(endpoint, request, attempts.begin(headers), scope.signal, this.#attemptMs)
       } catch (error) {
         if (!(error instanceof TallyError)) throw error
         if (error.reason === 'unauthenticated') {
@@ -88,12 +107,22 @@ export class Caller {
           case 'retry':
             if (!scope.signal.aborted) this.#endpoints.failed(endpoint, error)
             request.retrying?.(error)
-            await pause(attempts.wait(this.#endpoints.count), scope.signal)
+            await this.#pause(attempts.wait(this.#endpoints.count), scope)
             renewed = false
         }
       }
     }
     throw scope.timedOut ? attempts.outcome() : attempts.aborted(scope.signal.reason)
+  }
+
+  /**
+   * @param {number} ms
+   * @param {Scope} scope
+   */
+  async #pause(ms, scope) {
+    const either = new Scope([scope.signal, this.#woken.signal], Infinity)
+    await pause(ms, either.signal)
+    either.end()
   }
 }
 
@@ -122,8 +151,13 @@ class Attempts {
     this.#uncertain = uncertain
   }
 
-  /** @param {Headers} identity */
-  headers(identity) {
+  /**
+   * Records that an attempt begins, and returns its headers.
+   *
+   * @param {Headers} identity
+   */
+  begin(identity) {
+    if (this.#key !== undefined) this.#request.journal?.sending(this.#key)
     return this.#key === undefined ? identity : { ...identity, 'Idempotency-Key': this.#key }
   }
 
@@ -137,6 +171,7 @@ class Attempts {
   failed(failure, tookMs) {
     this.#count++
     this.#last = failure
+    this.#uncertain ||= Boolean(this.#request.journal?.shared) // another page may have sent it
     const earlier = this.#uncertain
     this.#uncertain ||= !failure.definite
     const { reason, revision, status, serverTimeMs } = failure

@@ -2,6 +2,7 @@ import { checkIdempotencyKey, checkOptions } from '../parameters.js'
 import { inPage } from '../runtime.js'
 import { batchRequest, byCaller, decodeResult } from './change.js'
 import { changeOnce, onceOf } from './once.js'
+import { Outbox } from './outbox.js'
 import { ChangeQueue } from './queue.js'
 import { Reads } from './reads.js'
 import { encodeCall } from './short.js'
@@ -18,6 +19,7 @@ import { encodeCall } from './short.js'
 export class Calls {
   #reads
   #queue
+  #outbox
 
   /**
    * @param {import('../session.js').Session} session
@@ -29,6 +31,7 @@ export class Calls {
     this.following = following
     this.#reads = new Reads(session.caller)
     this.#queue = new ChangeQueue(session.caller, guest || inPage())
+    this.#outbox = new Outbox(session)
   }
 
   /**
@@ -117,13 +120,20 @@ export class Calls {
     if (idempotencyKey !== undefined) checkIdempotencyKey(idempotencyKey)
     /** @type {Operation[]} a copy, because the caller may change its own */
     const copy = JSON.parse(JSON.stringify(given))
-    const reply = await session.within({ signal, timeout }, (scope) => session.credentials.use({ needsUser: true, scope, idempotencyKey }, async (identity) => {
-      const operations = byCaller(copy, identity.user)
-      await this.following.watchFirst([...new Set(operations.map(({ group }) => group))], scope)
-      const change = { operations, request: requestOf(operations), identity, scope }
-      if (idempotencyKey !== undefined) return this.#queue.repeat(change, idempotencyKey)
-      return patient ? this.#queue.send(change) : session.caller.call(change.request, identity, scope)
-    }))
+    const reply = await session.within({ signal, timeout }, (scope) => {
+      // A program that has its own key repeats the call itself.
+      const entry = idempotencyKey === undefined ? this.#outbox.add(copy, requestOf !== batchRequest, scope) : undefined
+      const sent = session.credentials.use({ needsUser: true, scope, idempotencyKey }, async (identity) => {
+        const operations = byCaller(copy, identity.user)
+        entry?.bind(identity, session.credentials.isGuest)
+        await this.following.watchFirst([...new Set(operations.map(({ group }) => group))], scope)
+        await this.#outbox.sendEarlier(operations, scope, entry)
+        const change = { operations, request: { ...requestOf(operations), journal: entry }, identity, scope, entry }
+        if (idempotencyKey !== undefined) return this.#queue.repeat(change, idempotencyKey)
+        return patient ? this.#queue.send(change) : session.caller.call(change.request, identity, scope)
+      })
+      return entry ? this.#outbox.settle(entry, sent, scope) : sent
+    })
     return (reply.results ?? [reply]).map(decodeResult)
   }
 

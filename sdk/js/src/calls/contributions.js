@@ -1,6 +1,6 @@
 import { TallyError } from '../errors.js'
 import { decodeCounters, decodeInt64 } from '../int64.js'
-import { TIMEOUT_MAX_MS, checkKey, checkOptions, groupPath, namedUser, pathWith, userOf, withQuery } from '../parameters.js'
+import { TIMEOUT_MAX_MS, checkKey, checkOptions, checkRemoval, groupPath, namedUser, pathWith, userOf, withQuery } from '../parameters.js'
 import { pause } from '../scope.js'
 import { isRefused } from '../transport/request.js'
 import { areContributions, areCounters, decodeContributions, noContributions } from './replies.js'
@@ -104,6 +104,7 @@ export class Contributions {
    * @param {CallOptions} [options]
    */
   async withdrawAll(user, options) {
+    checkRemoval(options, 'withdrawAll')
     const path = pathWith('/v1/contributions/{user}', { user: userOf({ user }, undefined) })
     const accepts = (/** @type {any} */ reply) => reply.user === user && Number.isInteger(reply.withdrawn)
     for (let withdrawn = 0, next = path; ;) {

@@ -1,10 +1,11 @@
-import { batchRequest } from './change.js'
 import { isSameUser } from '../identity/credentials.js'
 import { TallyError, givenUp } from '../errors.js'
 import { TIMEOUT_MAX_MS } from '../parameters.js'
 import { isRefused } from '../transport/request.js'
 import { inWorkers } from '../runtime.js'
 import { Scope, pause } from '../scope.js'
+import { batchRequest } from './change.js'
+import { journalOf } from './outbox.js'
 
 /**
  * @typedef {import('./change.js').Operation} Operation
@@ -15,6 +16,7 @@ import { Scope, pause } from '../scope.js'
  * @property {import('../transport/request.js').Request} request makes the change alone
  * @property {Identity} identity
  * @property {Scope} scope
+ * @property {import('./outbox.js').Entry} [entry] if the change is stored
  *
  * @typedef {object} Place
  * @property {number} order
@@ -157,7 +159,8 @@ export class ChangeQueue {
   async #sendNext() {
     const [first] = this.#waiting
     const size = Math.min(this.#sizeMax, this.#sizeNext)
-    const end = this.#waiting.findIndex(({ operations, identity }, i) => i === size || operations.length !== 1 || identity !== first.identity)
+    // A change that another page may send must keep its own key.
+    const end = this.#waiting.findIndex(({ operations, identity, entry }, i) => i === size || operations.length !== 1 || identity !== first.identity || entry?.shared)
     const batch = this.#waiting.splice(0, end < 0 ? size : Math.max(end, 1))
     this.#sizeNext = Infinity
     try {
@@ -177,7 +180,7 @@ export class ChangeQueue {
    */
   async #sendBatch(batch) {
     const operations = batch.map(({ operations: [operation] }) => operation)
-    const request = batchRequest(operations)
+    const request = { ...batchRequest(operations), journal: journalOf(batch.map(({ entry }) => entry), operations) }
     /** @type {string | undefined} */
     let key
     for (let open = batch; open.length > 0;) {

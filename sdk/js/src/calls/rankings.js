@@ -1,5 +1,5 @@
 import { decodeInt64, isInteger } from '../int64.js'
-import { checkGroup, checkKey, checkName, checkOptions, checkPrefix, pathWith, withQuery } from '../parameters.js'
+import { checkGroup, checkKey, checkName, checkOptions, checkPrefix, checkRemoval, pathWith, withQuery } from '../parameters.js'
 
 /**
  * @typedef {import('../../types/index.d.ts').CallOptions} CallOptions
@@ -48,6 +48,7 @@ export class Rankings {
    * @param {CallOptions} [options]
    */
   async deleteRanking(name, options) {
+    checkRemoval(options, 'deleteRanking')
     await this.#calls.repeatable({ method: 'DELETE', path: rankingPath(name), accepts: (reply) => reply.name === name }, options)
   }
 

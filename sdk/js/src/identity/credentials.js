@@ -37,13 +37,20 @@ export class Credentials {
   #asking
   /** @type {Identity} */
   #identity
+  /** False until the token function has said whether a user is signed in. */
+  #answered = false
+  /** Is aborted and replaced when the user changes, which ends the calls that wait for a token. */
+  #term = new AbortController()
   #end = new AbortController()
 
   /** @param {CredentialsConfig} config */
   constructor(config) {
     this.#config = config
-    if (typeof config.token !== 'function') this.#token = config.token || undefined
-    config.guest?.listen(() => this.#update(), this.#end.signal)
+    if (typeof config.token !== 'function') {
+      this.#token = config.token || undefined
+      this.#answered = true
+    }
+    config.guest?.listen(() => this.#answered && this.#update(), this.#end.signal)
     this.#identity = this.#identify()
   }
 
@@ -61,6 +68,36 @@ export class Credentials {
     return this.renews && this.#identity.headers.Authorization === undefined
   }
 
+  /** True if the caller is a guest, or becomes one with its next change. */
+  get isGuest() {
+    return this.#answered && this.#guest !== undefined
+  }
+
+  /** False while the token function may still name another user than `current` has. */
+  get isKnown() {
+    return this.#answered
+  }
+
+  /** Forgets the token of the token function. The caller is nobody until the function answers. */
+  forget() {
+    if (typeof this.#config.token !== 'function') {
+      if (this.#token === undefined) return
+      throw new TypeError('the client has a fixed token; call login, or connect with a token function')
+    }
+    this.#term.abort(new TallyError('aborted', 'the user has changed, so nothing was sent'))
+    this.#term = new AbortController()
+    this.#token = this.#asking = undefined
+    this.#dueMs = 0
+    this.#answered = false
+    this.#update({ headers: {} })
+  }
+
+  /** Learns what other tabs have done while the page was in the back/forward cache. */
+  reload() {
+    this.#dueMs = 0
+    this.#config.guest?.load()
+  }
+
   /**
    * Runs a call with a current token. If the nodes no longer know the guest, the call runs again
    * without it.
@@ -72,8 +109,13 @@ export class Credentials {
    */
   async use({ needsUser, scope, idempotencyKey }, run) {
     if (!this.renews) return run(this.#identity)
+    const term = this.#term.signal
+    const prepare = async () => {
+      await this.prepare(needsUser)
+      if (term.aborted) throw term.reason
+    }
     for (let first = true; ; first = false) {
-      await scope.wait(this.prepare(needsUser)).catch((cause) => {
+      await scope.wait(prepare()).catch((cause) => {
         const error = scope.timedOut ? new TallyError('timeout', 'the client got no token in time', { cause }) : scope.signal.aborted ? givenUp(cause) : cause
         throw idempotencyKey === undefined ? error : TallyError.outcomeUnknown(error, idempotencyKey)
       })
@@ -83,7 +125,7 @@ export class Credentials {
         return await run(identity)
       } catch (error) {
         const lost = guest && error instanceof TallyError && error.status === 401 && identity.user !== this.#identity.user
-        if (!first || !lost) throw error
+        if (!first || !lost || term.aborted) throw error
       }
     }
   }
@@ -145,32 +187,37 @@ export class Credentials {
   }
 
   #ask() {
-    return (this.#asking ??= this.#callTokenFunction().finally(() => (this.#asking = undefined)))
+    const term = this.#term.signal
+    return (this.#asking ??= this.#callTokenFunction(term).finally(() => {
+      if (!term.aborted) this.#asking = undefined
+    }))
   }
 
-  async #callTokenFunction() {
+  /** @param {AbortSignal} term */
+  async #callTokenFunction(term) {
     const provide = /** @type {import('../../types/index.d.ts').TokenFunction} */ (this.#config.token)
-    const scope = new Scope([this.#end.signal], this.#config.timeoutMs)
+    const scope = new Scope([this.#end.signal, term], this.#config.timeoutMs)
     try {
       const token = await scope.wait(Promise.resolve(provide()))
+      if (term.aborted) throw term.reason
       this.#token = token ? checkHeader('invalid_user', 'its result', token) : undefined
       // Without a token each call asks again, because the user may have signed in.
       const leftMs = token ? remainingMs(token) : 0
       this.#dueMs = token ? Date.now() + Math.max(leftMs - Math.min(leftMs / 4, RENEW_EARLY_MS), RENEW_PAUSE_MS) : 0
     } catch (cause) {
-      if (isNextInterruption(cause)) throw cause
+      if (isNextInterruption(cause) || term.aborted) throw cause
       if (this.#token !== undefined) this.#dueMs = Date.now() + RENEW_PAUSE_MS
       throw new TallyError('unauthenticated', `the token function has failed: ${cause instanceof Error ? cause.message : cause}`, { status: 401, cause })
     } finally {
       scope.end()
     }
+    this.#answered = true
     this.#update()
   }
 
-  #update() {
+  #update(after = this.#identify()) {
     const before = this.#identity
-    const after = this.#identify()
-    if (after.headers.Authorization === before.headers.Authorization) return
+    if (after.headers.Authorization === before.headers.Authorization && after.user === before.user) return
     this.#identity = after
     this.#config.changed(isSameUser(before, after))
   }

@@ -7,12 +7,19 @@ import { remainingMs } from './token.js'
  * @property {string} user
  * @property {string} token
  * @property {number} dueMs when to renew the token, by Date.now
+ *
+ * @typedef {Stored & {refusedMs: number}} Former a guest that the nodes have refused
  */
 
 const NAME = 'tally-guest'
 // A token is renewed after half of its time, or after a day. So each visit extends it.
 const RENEW_AFTER_MAX_MS = 86_400_000
 const RETRY_MS = 60_000
+// The nodes may have refused a guest only because they were set up wrongly. So it is tried again,
+// after a quarter of the time since its refusal, but at least this long.
+const FORMER_RETRY_MS = 5000
+const FORMER_AGE_MAX_MS = 30 * 86_400_000
+const FORMERS_MAX = 3
 
 /**
  * A visitor without an account. All tabs share it through localStorage. Without storage it lasts as
@@ -20,11 +27,14 @@ const RETRY_MS = 60_000
  */
 export class Guest {
   #caller
+  #endpoints
   #timeoutMs
   /** One key for each node, so that the guest survives a change of the list of nodes. */
   #keys
   /** @type {Stored | undefined} */
   #stored
+  /** @type {Former[]} oldest first */
+  #formers = []
   /** @type {string | undefined} the stored text when it was last read or written */
   #text
   /** @type {Promise<void> | undefined} the running request */
@@ -37,14 +47,15 @@ export class Guest {
 
   /**
    * @param {import('../calls/caller.js').Caller} caller
-   * @param {string[]} urls of the nodes
+   * @param {import('../transport/endpoints.js').Endpoints} endpoints
    * @param {number} timeoutMs of calls
    */
-  constructor(caller, urls, timeoutMs) {
+  constructor(caller, endpoints, timeoutMs) {
     this.#caller = caller
-    this.#keys = urls.map((url) => `${NAME} ${url}`).sort()
+    this.#endpoints = endpoints
+    this.#keys = endpoints.urls.map((url) => `${NAME} ${url}`).sort()
     this.#timeoutMs = 0.9 * timeoutMs // a call that waits for the guest then learns why there is none
-    this.#load()
+    this.load()
   }
 
   get user() {
@@ -56,7 +67,10 @@ export class Guest {
   }
 
   get dueMs() {
-    return this.#stored && Math.max(this.#stored.dueMs, this.#retryMs)
+    if (!this.#stored) return this.#formers.length > 0 ? this.#retryMs : undefined
+    // A later time was stored while the device's clock was wrong.
+    const { dueMs } = this.#stored
+    return Math.max(dueMs > Date.now() + RENEW_AFTER_MAX_MS ? 0 : dueMs, this.#retryMs)
   }
 
   /**
@@ -66,7 +80,7 @@ export class Guest {
   listen(changed, signal) {
     this.#changed = changed
     this.#signal = signal
-    const load = () => this.#load()
+    const load = () => this.load()
     globalThis.addEventListener?.('storage', load)
     signal.addEventListener('abort', () => globalThis.removeEventListener?.('storage', load))
   }
@@ -77,25 +91,30 @@ export class Guest {
    * @param {boolean} create waits for a new guest if there is none
    */
   async prepare(create) {
-    this.#load()
+    this.load()
     if (Date.now() >= (this.dueMs ?? Infinity)) {
       this.#retryMs = Date.now() + RETRY_MS
-      this.renew().catch(() => {}) // the token is still valid, or else a call reports its refusal
+      this.#ask(false).catch(() => {}) // the token is still valid, or else a call reports its refusal
     }
-    while (create && !this.#stored) await this.#ask()
+    while (create && !this.#stored) await this.#ask(true)
   }
 
-  /** Gets a new token for the same guest. It forgets a guest that the nodes refuse. */
+  /** Gets a new token for the same guest. It sets a guest aside that all nodes refuse. */
   async renew() {
-    if (this.#stored) await this.#ask()
+    if (this.#stored) await this.#ask(false)
   }
 
-  #ask() {
-    return (this.#asking ??= this.#askAlone().finally(() => (this.#asking = undefined)))
+  /** @param {boolean} create */
+  #ask(create) {
+    return (this.#asking ??= this.#askAlone(create).finally(() => (this.#asking = undefined)))
   }
 
-  /** Asks while no other tab does. Pages without HTTPS have no locks, and sandboxes refuse them. */
-  async #askAlone() {
+  /**
+   * Asks while no other tab does. Pages without HTTPS have no locks, and sandboxes refuse them.
+   *
+   * @param {boolean} create a new guest, if the nodes know no earlier one
+   */
+  async #askAlone(create) {
     const { token } = this
     const scope = new Scope([this.#signal], this.#timeoutMs)
     const unlock = await new Promise((locked) => {
@@ -104,15 +123,51 @@ export class Guest {
       locks.request(NAME, { signal: scope.signal }, () => new Promise(locked)).catch(() => locked(undefined))
     })
     try {
-      this.#load()
+      this.load()
       if (this.token !== token) return
-      const next = await this.#request(token, scope)
-      this.#load() // another tab may have been faster, and may have used its guest
-      if (this.token === token) this.#store(next)
+      const { next, formers } = await this.#find(create, scope)
+      this.load() // another tab may have been faster, and may have used its guest
+      if (this.token === token) this.#store(next, formers)
     } finally {
       scope.end()
       unlock?.()
     }
+  }
+
+  /**
+   * Returns the first guest that a node accepts, and the others that are worth keeping.
+   *
+   * @param {boolean} create
+   * @param {Scope} scope
+   */
+  async #find(create, scope) {
+    const formers = this.#formers.filter(({ refusedMs }) => Date.now() - refusedMs < FORMER_AGE_MAX_MS)
+    const current = this.#stored && { ...this.#stored, refusedMs: Date.now() }
+    const all = current ? [...formers.slice(0, FORMERS_MAX - 1), current] : formers
+    for (const guest of current ? [current, ...formers] : formers) {
+      const next = await this.#renewAnywhere(guest.token, scope)
+      if (next) return { next, formers: all.filter((other) => other !== guest) }
+    }
+    this.#retryMs = Date.now() + Math.max((Date.now() - (all.at(-1)?.refusedMs ?? Date.now())) / 4, FORMER_RETRY_MS)
+    return { next: create ? await this.#request(undefined, scope) : undefined, formers: all }
+  }
+
+  /**
+   * Tries every node, because a single one may have a wrong secret.
+   *
+   * @param {string} token
+   * @param {Scope} scope
+   */
+  async #renewAnywhere(token, scope) {
+    for (let i = 0; i < this.#endpoints.count; i++) {
+      const endpoint = this.#endpoints.current
+      const next = await this.#request(token, scope).catch((error) => {
+        if (error.reason !== 'route_not_found' || i === this.#endpoints.count - 1) throw error
+      })
+      if (next) return next
+      this.#endpoints.failed(endpoint)
+    }
+    return undefined
   }
 
   /**
@@ -136,7 +191,7 @@ export class Guest {
   }
 
   /** Takes over what another tab has stored. */
-  #load() {
+  load() {
     let stored
     try {
       const text = this.#keys.map((key) => localStorage.getItem(key)).find(Boolean) ?? undefined
@@ -146,15 +201,21 @@ export class Guest {
     } catch {
       return // there is no storage, or the text is corrupt
     }
-    this.#stored = isGuest(stored) && Number.isFinite(stored.dueMs) ? stored : undefined
+    const { formers, ...guest } = stored ?? {}
+    this.#stored = isGuest(guest) && Number.isFinite(guest.dueMs) ? guest : undefined
+    this.#formers = Array.isArray(formers) ? formers.filter(isGuest) : []
     this.#changed()
   }
 
-  /** @param {Stored | undefined} stored */
-  #store(stored) {
+  /**
+   * @param {Stored | undefined} stored
+   * @param {Former[]} formers
+   */
+  #store(stored, formers) {
     this.#stored = stored
+    this.#formers = formers
     try {
-      const text = stored && JSON.stringify(stored)
+      const text = formers.length > 0 ? JSON.stringify({ ...stored, formers }) : stored && JSON.stringify(stored)
       for (const key of this.#keys) {
         if (text) localStorage.setItem(key, text)
         else localStorage.removeItem(key)

@@ -24,6 +24,15 @@ export function subjectOf(token) {
 }
 
 /**
+ * Reports whether a token says that it is that of a service or an admin.
+ *
+ * @param {string | undefined} token
+ */
+export function isPrivileged(token) {
+  return [claimsOf(token).role].flat().some((role) => role === 'service' || role === 'admin')
+}
+
+/**
  * Returns for how many milliseconds a token stays valid, or Infinity if that is unknown. The
  * device's clock may be wrong, so it counts only if it is within the token's lifetime.
  *

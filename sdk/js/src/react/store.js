@@ -19,6 +19,10 @@ export const LOADING = Object.freeze({})
 
 // A logout ends all live queries, and a login may allow one that was refused.
 const LOGIN_EVENTS = /** @type {const} */ (['sdkStateReady', 'sdkStateNotReady'])
+// How long the stream may be behind the read after a click. Later, the cluster itself has gone back.
+const FLOOR_MS = 15_000
+// When a page may end without another event.
+const LEAVING_EVENTS = ['pagehide', 'visibilitychange']
 
 /** The stores of one client. Each exists while a component shows it, or a change is under way. */
 export class Stores {
@@ -95,10 +99,13 @@ class Store {
   #stop = () => {}
   /** The revision of the read after the user's last change. The stream may still bring older results. */
   #floor = 0
+  #floorEndMs = 0
   /** @type {Int64 | undefined} the value of the last click, until it is sent */
   #unsent
   /** @type {Promise<void> | undefined} */
   #sending
+  /** @type {Promise<TallyError | undefined>[]} changes whose outcome is not known yet, oldest first */
+  #sent = []
 
   /**
    * @param {Chat} tally
@@ -109,11 +116,13 @@ class Store {
     this.#part = part
     this.#user = tally.user
     for (const event of LOGIN_EVENTS) tally.on(event, this.#restart)
+    tally.on('userChanged', this.#followUser)
     this.#restart()
   }
 
   close() {
     for (const event of LOGIN_EVENTS) this.#tally.off(event, this.#restart)
+    this.#tally.off('userChanged', this.#followUser)
     this.#stop()
   }
 
@@ -123,7 +132,6 @@ class Store {
    * @param {Int64} value
    */
   contribute(value) {
-    this.#followUser()
     this.#unsent = value
     this.#update({ wanted: value, refusal: undefined })
     return (this.#sending ??= this.#send())
@@ -131,23 +139,30 @@ class Store {
 
   /** Sends one change at a time, so that they cannot overtake each other. The last click wins. */
   async #send() {
-    const { group, keys: [key] } = /** @type {{group: string, keys: string[]}} */ (this.#part)
     let refusal
     let changed = false
-    while (this.#unsent !== undefined) {
-      const value = this.#unsent
-      this.#unsent = undefined
-      try {
-        await (value === 0 ? this.#tally.withdraw(group, key) : this.#tally.contribute(group, key, { value }))
-        ;[changed, refusal] = [true, undefined]
-      } catch (error) {
-        refusal = /** @type {TallyError} */ (error)
-      }
-      if (changed && this.#unsent === undefined) await this.#catchUp()
-      if (this.#unsent !== undefined) this.#followUser()
+    for (const event of LEAVING_EVENTS) globalThis.addEventListener?.(event, this.#flush)
+    while (this.#unsent !== undefined || this.#sent.length > 0) {
+      if (this.#sent.length === 0) this.#flush()
+      const user = this.#user
+      const error = await this.#sent.shift()
+      changed ||= !error
+      refusal = user === undefined || user === this.#user ? error : undefined
+      if (changed && this.#unsent === undefined && this.#sent.length === 0) await this.#catchUp()
     }
+    for (const event of LEAVING_EVENTS) globalThis.removeEventListener?.(event, this.#flush)
     this.#sending = undefined
     this.#update({ wanted: undefined, refusal })
+  }
+
+  /** Passes the last click to the client. In a page, the client stores changes and keeps their order. */
+  #flush = () => {
+    const { group, keys: [key] } = /** @type {{group: string, keys: string[]}} */ (this.#part)
+    const value = this.#unsent
+    if (value === undefined) return
+    this.#unsent = undefined
+    const change = value === 0 ? this.#tally.withdraw(group, key) : this.#tally.contribute(group, key, { value })
+    this.#sent.push(change.then(() => undefined, (error) => error))
   }
 
   /**
@@ -159,14 +174,17 @@ class Store {
     /** @type {any} If the read fails, the stream brings the change when the nodes answer again. */
     const result = await this.#tally.query([this.#part]).then(({ results }) => results[0], (error) => ({ error }))
     if (result.error || user !== this.#tally.user || result.revision < this.state.result?.revision) return
-    this.#followUser()
     this.#floor = result.revision
+    this.#floorEndMs = performance.now() + FLOOR_MS
     this.#update({ result })
   }
 
   #restart = () => {
+    if (!this.#followUser()) this.#connect()
+  }
+
+  #connect() {
     this.#stop()
-    this.#followUser()
     try {
       this.#stop = this.#tally.live([this.#part], ([result]) => this.#take(result), { failed: (error) => this.#take({ error }) })
     } catch (error) {
@@ -177,21 +195,26 @@ class Store {
   /** @param {any} result */
   #take(result) {
     if (result.error) return this.#update({ error: result.error })
-    this.#followUser()
-    if (result.revision < this.#floor) return this.#update({ error: undefined })
+    if (result.revision < this.#floor && performance.now() < this.#floorEndMs) return this.#update({ error: undefined })
     this.#floor = 0
     this.#update({ result, error: undefined })
   }
 
-  /** Makes sure that nothing of one user is shown to the next, or sent in its name. */
-  #followUser() {
+  /**
+   * Makes sure that nothing of one user is shown to the next, or sent in their name. Even a counter
+   * may be private.
+   *
+   * @returns {boolean} whether it has started again
+   */
+  #followUser = () => {
     const last = this.#user
     this.#user = this.#tally.user
-    if (last === undefined || last === this.#user) return // a new guest keeps its clicks
-    const { result } = this.state
+    if (last === undefined || last === this.#user) return false // a new guest keeps its clicks
     this.#unsent = undefined
     this.#floor = 0
-    this.#update({ result: result && { ...result, contributions: undefined }, wanted: undefined, refusal: undefined })
+    this.#update({ result: undefined, error: undefined, wanted: undefined, refusal: undefined })
+    this.#connect()
+    return true
   }
 
   /** @param {State} change */

@@ -1,7 +1,7 @@
 import { TallyError } from '../errors.js'
 import { isRefused } from '../transport/request.js'
 import { applyEvent, isWatchReply } from './events.js'
-import { Subscription } from './subscription.js'
+import { Subscription, mayPass } from './subscription.js'
 
 /**
  * @typedef {import('./events.js').Change} Change
@@ -135,9 +135,14 @@ export class GroupWatch {
 
   #start() {
     if (this.#subscription) return
-    const { expired } = this.#listeners
-    // No error ends the subscription while a group is left.
-    this.#subscription = new Subscription(this.#session, { turn: (receive) => this.#turn(receive), judge: (error) => this.#judge(error), expired, failed() {} })
+    this.#subscription = new Subscription(this.#session, {
+      turn: (receive) => this.#turn(receive),
+      judge: (error) => this.#judge(error),
+      // A new watch must not get the counters before the nodes have admitted this user.
+      userChanged: (another) => another && this.#members.forEach((member) => (member.covered = false)),
+      expired: this.#listeners.expired,
+      failed() {}, // no error ends the subscription while a group is left
+    })
     this.#subscription.start()
   }
 
@@ -167,6 +172,7 @@ export class GroupWatch {
   #judge(error) {
     this.#admitting = false
     if (!isRefused(error)) return 'retry'
+    if (mayPass(error)) return 'later'
     if (error.param === 'cursor') {
       this.#cursor = undefined // each group begins with its state again
       return 'retry'

@@ -2,6 +2,7 @@ import { PartList, checkQuery, withDefaultUser, withMine } from '../calls/querie
 import { GATHER_MS } from '../calls/reads.js'
 import { TallyError } from '../errors.js'
 import { checkCallback, checkOptions } from '../parameters.js'
+import { pause } from '../scope.js'
 import { isPollInterval, isPublic, startPolling } from './polled.js'
 import { watchQuery } from './query.js'
 
@@ -18,6 +19,12 @@ import { watchQuery } from './query.js'
 
 // The shortest time between two changes of the streams. Each new stream counts as a read.
 const REGROUP_MS = 500
+// How long new live queries wait for the first reply of a stream. Replacing the stream earlier would
+// leave a page that scrolls on a slow network without any numbers.
+const FIRST_REPLY_MS = 3000
+// How long presence waits for a guest before the other parts are shown, and when it asks again.
+const GUEST_WAIT_MS = 2000
+const GUEST_RETRY_MS = 10_000
 const BAD_INTERVAL = 'pollInterval is milliseconds, at least 1000'
 
 /** One caller's live query. */
@@ -57,6 +64,11 @@ class Viewer {
     this.listener.updated((this.#results = next), changed)
   }
 
+  /** Forgets the results, which belong to the last user. */
+  forget() {
+    this.#contents = []
+  }
+
   /** @param {TallyError} error the refusal of the token */
   interrupt(error) {
     this.#interrupted = true
@@ -69,6 +81,7 @@ class Stream {
   /** @type {Map<Viewer, number[]>} with the indexes of their parts */
   viewers = new Map()
   list = new PartList()
+  answered = false
   /** @type {import('./subscription.js').Subscription | undefined} missing until it is opened */
   watch
 
@@ -108,6 +121,10 @@ export class LiveQueries {
     if (pollInterval !== undefined && !isPollInterval(pollInterval)) throw new TypeError(BAD_INTERVAL)
     this.#session = session
     this.#pollInterval = pollInterval
+    session.changes.on('user', ({ data: { another } }) => {
+      if (!another) return
+      for (const viewer of [...this.#waiting, ...[...this.#streams].flatMap(({ viewers }) => [...viewers.keys()])]) viewer.forget()
+    })
   }
 
   /**
@@ -148,15 +165,32 @@ export class LiveQueries {
    */
   #add(listener) {
     const viewer = new Viewer(listener)
-    const { credentials } = this.#session
-    let ended = false
-    const place = () => ended || this.#place(viewer)
-    // Presence is a change, so it needs a guest.
-    if (credentials.mayBeNobody && listener.parts.some((part) => 'present' in part)) credentials.prepare(true).then(place, (error) => ended || listener.failed(error))
-    else place()
+    const end = new AbortController()
+    if (this.#session.credentials.mayBeNobody && listener.parts.some((part) => 'present' in part)) void this.#placeAsGuest(viewer, end.signal)
+    else this.#place(viewer)
     return () => {
-      ended = true
+      end.abort()
       this.#remove(viewer)
+    }
+  }
+
+  /**
+   * Presence is a change, so it needs a guest. Until there is one, that part has an error.
+   *
+   * @param {Viewer} viewer
+   * @param {AbortSignal} signal
+   */
+  async #placeAsGuest(viewer, signal) {
+    const ask = () => this.#session.credentials.prepare(true).then(() => 0, (error) => {
+      if (!signal.aborted) this.#session.warn(`presence: ${error.message}`)
+      return error.retryAfterMs ?? 0
+    })
+    let asking = ask()
+    await Promise.race([asking, pause(GUEST_WAIT_MS, signal)])
+    if (!signal.aborted) this.#place(viewer)
+    for (; ; asking = ask()) {
+      await pause(Math.max(await asking, GUEST_RETRY_MS), signal)
+      if (signal.aborted || !this.#session.credentials.mayBeNobody) return
     }
   }
 
@@ -164,7 +198,13 @@ export class LiveQueries {
   #place(viewer) {
     viewer.stream = undefined
     this.#waiting.add(viewer)
-    this.#timer ??= setTimeout(() => this.#regroup(), Math.max(GATHER_MS, this.#regroupedMs + REGROUP_MS - performance.now()))
+    if (this.#timer === undefined) this.#schedule()
+  }
+
+  #schedule() {
+    clearTimeout(this.#timer)
+    const leastMs = [...this.#streams].every(({ answered }) => answered) ? REGROUP_MS : FIRST_REPLY_MS
+    this.#timer = setTimeout(() => this.#regroup(), Math.max(GATHER_MS, this.#regroupedMs + leastMs - performance.now()))
   }
 
   /** @param {Viewer} viewer */
@@ -191,6 +231,7 @@ export class LiveQueries {
     this.#streams.delete(stream)
     for (const viewer of stream.viewers.keys()) this.#place(viewer)
     stream.viewers.clear()
+    if (this.#waiting.size > 0) this.#schedule()
   }
 
   #regroup() {
@@ -222,6 +263,9 @@ export class LiveQueries {
       parts: list.parts,
       consistency,
       updated: (results, contents) => {
+        const first = !stream.answered
+        stream.answered = true
+        if (first && this.#waiting.size > 0) this.#schedule()
         for (const [viewer, places] of viewers) viewer.take(places, results, contents)
       },
       expired: (error) => {

@@ -6,6 +6,7 @@ import { areCounters } from '../calls/replies.js'
 import { TallyError } from '../errors.js'
 import { TIMEOUT_MAX_MS, groupPath, withQuery } from '../parameters.js'
 import { Scope, pause } from '../scope.js'
+import { Floor } from './floor.js'
 import { Subscription } from './subscription.js'
 
 /**
@@ -43,19 +44,20 @@ export function startPolling(session, intervalMs, { parts, updated, expired, fai
   const requests = parts.map(requestOf)
   /** @type {any[]} */
   let results = []
-  const last = requests.map(() => ({ content: '', revision: 0 }))
+  const contents = requests.map(() => '')
+  const floors = requests.map(() => new Floor())
 
   const take = (/** @type {any[]} */ replies) => {
     const next = [...results]
     const changed = []
-    for (const [i, { error, revision = last[i].revision, ...reply }] of replies.entries()) {
-      if (revision < last[i].revision) continue // another node or cache is further behind
+    for (const [i, { error, revision, ...reply }] of replies.entries()) {
+      if (!error && !floors[i].admit(revision)) continue
       const content = error ? String(error.reason) : JSON.stringify(reply)
-      if (content !== last[i].content) {
+      if (content !== contents[i]) {
         next[i] = error ? { error } : decodePart({ ...reply, revision })
         changed.push(i)
       }
-      last[i] = { content, revision }
+      contents[i] = content
     }
     if (changed.length > 0) updated((results = next), changed)
   }
@@ -84,7 +86,7 @@ export function startPolling(session, intervalMs, { parts, updated, expired, fai
  */
 function requestOf({ group, keys = [], contributors, ranking, limit, order }) {
   const query = rankQuery({ limit, order, consistency: 'stale' })
-  const common = { method: 'GET', mutates: false, patient: true, retrying }
+  const common = { method: 'GET', mutates: false, patient: true, cacheable: true, retrying }
   if (ranking !== undefined) return { ...common, path: withQuery(rankingPath(ranking), query), accepts: isPage }
   if (contributors !== undefined) return { ...common, path: withQuery(contributorsPath(group, contributors), query), accepts: isPage }
   if (!Array.isArray(keys)) throw TallyError.refused('invalid_request', 'keys is not an array')

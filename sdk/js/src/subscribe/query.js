@@ -12,6 +12,10 @@ import { Subscription } from './subscription.js'
  * @property {(error: TallyError) => void} failed called when the live query ends by itself
  */
 
+// When a part that was over a limit is asked for again. Each pause is twice as long as the last.
+const CROWDED_FIRST_MS = 3000
+const CROWDED_MAX_MS = 60_000
+
 /**
  * Receives the newest results of a query. It needs no position, because each connection and each
  * long poll bring all results.
@@ -26,6 +30,7 @@ export function watchQuery(session, { parts, consistency, updated, expired, fail
   const contents = []
   /** @type {string | undefined} of the last reply, if it had one; equal results have equal versions on all nodes */
   let version
+  let crowdedMs = CROWDED_FIRST_MS
 
   const take = (/** @type {any} */ reply) => {
     if (!results && !reply.results) throw new Error('a live query begins without its results')
@@ -41,13 +46,29 @@ export function watchQuery(session, { parts, consistency, updated, expired, fail
     updated(results, contents)
   }
 
+  /** @type {import('./subscription.js').Kind['turn']} */
+  const turn = async (receive) => {
+    /** @type {ReturnType<typeof setTimeout> | undefined} */
+    let timer
+    // A node does not try a presence again that was over the user's limit.
+    const reconnect = () => {
+      crowdedMs = Math.min(2 * crowdedMs, CROWDED_MAX_MS)
+      subscription.interrupt()
+    }
+    const takeAndCheck = (/** @type {any} */ reply) => {
+      take(reply)
+      if (contents.includes('too_many_watchers')) timer ??= setTimeout(reconnect, crowdedMs)
+    }
+    await receive({ topic: 'query', request: requestOf(session.credentials.current.user), take: takeAndCheck, version }).finally(() => clearTimeout(timer))
+  }
+
+  const requestOf = (/** @type {string | undefined} */ user) => queryRequest(withCaller(parts, user), { consistency }, true)
   const subscription = new Subscription(session, {
+    turn,
     expired,
     failed,
-    turn(receive) {
-      const request = queryRequest(withCaller(parts, session.credentials.current.user), { consistency }, true)
-      return receive({ topic: 'query', request, take, version })
-    },
+    publicChannel: () => ({ request: requestOf(undefined), take, waitMs: 0 }),
+    userChanged: () => (version = undefined),
   })
   subscription.start()
   return subscription

@@ -1,6 +1,7 @@
 import { decodePage, isPage, rankQuery } from '../calls/rankings.js'
 import { TallyError } from '../errors.js'
 import { checkCallback, checkOptions, withQuery } from '../parameters.js'
+import { Floor } from './floor.js'
 import { Subscription } from './subscription.js'
 
 /**
@@ -22,19 +23,19 @@ export function watchTop(session, name, path, callback, options) {
   const request = { method: 'GET', path: withQuery(path, rankQuery(query)), mutates: false, accepts: isTop }
   /** @type {string | undefined} of the last page */
   let version
-  let revision = 0
+  const floor = new Floor()
 
   const take = (/** @type {any} */ page) => {
     const changed = page.version !== version
     // Skipping the page is not enough. If the ranking has returned to it, this node sends no other.
-    if (changed && page.revision < revision) throw new TallyError('behind', 'the node has an older ranking than the last one')
+    if (!floor.admit(page.revision) && changed) throw new TallyError('behind', 'the node has an older ranking than the last one')
     version = page.version
-    revision = Math.max(revision, page.revision)
     if (changed) updated(decodePage(page))
   }
 
   const subscription = new Subscription(session, {
     turn: (receive) => receive({ request, take, version }),
+    publicChannel: () => ({ request, take, waitMs: 0 }),
     expired: (error) => report(error),
     failed(error) {
       stop()

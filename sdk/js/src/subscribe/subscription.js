@@ -7,6 +7,7 @@
 //   any ──close(), or a refusal──▶ closed
 
 import { TallyError } from '../errors.js'
+import { inPage } from '../runtime.js'
 import { Scope, backoff, pause } from '../scope.js'
 import { isRefused } from '../transport/request.js'
 
@@ -23,7 +24,8 @@ import { isRefused } from '../transport/request.js'
  * @property {(error: TallyError) => Verdict | undefined} [judge] returns nothing for the usual rules
  * @property {(error: TallyError, replaced: boolean) => void} expired called once for each token that the nodes refuse; a handler of kickedOut may have replaced it
  * @property {(error: TallyError) => void} failed called when the subscription ends by itself
- * @property {() => void} [userChanged] called before it reconnects as another user
+ * @property {() => import('../transport/carriers.js').Channel} [publicChannel] asks for what a caller without a token gets
+ * @property {(another: boolean) => void} [userChanged] called before it reconnects after a login or as another user
  */
 
 // How long to wait after a refusal that a login or an operator may end.
@@ -75,8 +77,9 @@ export class Subscription {
     this.interrupt()
   }
 
-  userChanged() {
-    this.#kind.userChanged?.()
+  /** @param {boolean} another the last user may have seen what this one may not */
+  userChanged(another) {
+    this.#kind.userChanged?.(another)
     this.restart()
   }
 
@@ -173,8 +176,23 @@ export class Subscription {
 
     this.#session.warn(`watch: ${error.message}`)
     const waited = this.#wait(error.status === 401 ? 'unauthenticated' : 'waiting', error, REFUSED_MS, signal)
-    if (error.status === 401) this.#reportToken(error)
+    if (error.status === 401) {
+      this.#reportToken(error)
+      await this.#showPublic(signal)
+    }
     await waited
+  }
+
+  /**
+   * Keeps public numbers current while a client that gets its own tokens has none.
+   *
+   * @param {AbortSignal} signal
+   */
+  async #showPublic(signal) {
+    const { credentials, carriers } = this.#session
+    const channel = this.#kind.publicChannel?.()
+    if (!channel || !credentials.renews || signal.aborted) return
+    await carriers.receive(channel, { headers: {} }, signal).catch(() => {}) // the refusal of the token was reported
   }
 
   /** @param {TallyError} error */
@@ -220,7 +238,17 @@ export class Subscription {
  */
 function usualVerdict(error) {
   if (!isRefused(error)) return 'retry'
-  return error.status === 401 ? 'later' : 'end'
+  return error.status === 401 || mayPass(error) ? 'later' : 'end'
+}
+
+/**
+ * Reports whether a page waits until a proxy that refuses it is set up properly. Other programs get
+ * the error, because their author can read it. 400 and 413 are about the request itself.
+ *
+ * @param {TallyError} error
+ */
+export function mayPass({ reason, status }) {
+  return inPage() && reason === 'unreachable' && status !== 400 && status !== 401 && status !== 413
 }
 
 /**

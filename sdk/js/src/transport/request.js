@@ -2,7 +2,7 @@
 
 import { TallyError } from '../errors.js'
 import { decodeInt64 } from '../int64.js'
-import { inNextServer, isNextInterruption } from '../runtime.js'
+import { inNextServer, inPage, isNextInterruption } from '../runtime.js'
 import { Scope } from '../scope.js'
 
 /**
@@ -13,6 +13,8 @@ import { Scope } from '../scope.js'
  * @property {boolean} mutates
  * @property {boolean} [repeatable] the change takes no idempotency key
  * @property {boolean} [patient] the call waits if the caller is over the rate limit
+ * @property {boolean} [cacheable] caches may keep the reply
+ * @property {import('../calls/outbox.js').Journal} [journal] stores the change for the next page
  * @property {(error: TallyError) => void} [retrying] called before each retry; it can throw to end a read
  * @property {(reply: any) => boolean} accepts reports whether a reply is valid for this request
  *
@@ -20,6 +22,11 @@ import { Scope } from '../scope.js'
  * @typedef {import('./endpoints.js').Endpoint} Endpoint
  * @typedef {import('../../types/index.d.ts').FetchResponse} FetchResponse
  */
+
+// Browsers refuse keepalive if a page has 64 KiB of such requests under way. A character of a body
+// has up to three bytes, and other scripts need some room, too.
+const KEEPALIVE_CHARACTERS_MAX = 16_000
+let keptAlive = 0
 
 /**
  * Sends a request and returns the reply's JSON. An error is a TallyError, whose `definite` is
@@ -34,8 +41,12 @@ import { Scope } from '../scope.js'
  */
 export async function send(endpoint, request, headers, signal, timeoutMs) {
   const scope = new Scope([signal], timeoutMs)
+  // With keepalive, a change is completed even if its page is closed.
+  const size = request.body?.length ?? 0
+  const keepalive = request.mutates && inPage() && keptAlive + size <= KEEPALIVE_CHARACTERS_MAX
+  if (keepalive) keptAlive += size
   try {
-    const response = await open(endpoint, request, headers, scope)
+    const response = await open(endpoint, request, headers, scope, keepalive)
     try {
       const reply = JSON.parse(await scope.wait(response.text()))
       if (request.accepts(reply)) {
@@ -47,6 +58,7 @@ export async function send(endpoint, request, headers, signal, timeoutMs) {
     }
     throw new TallyError('unreachable', `${endpoint} answered, but not as a Tally node does`, { definite: !request.mutates })
   } finally {
+    if (keepalive) keptAlive -= size
     scope.end()
   }
 }
@@ -58,9 +70,10 @@ export async function send(endpoint, request, headers, signal, timeoutMs) {
  * @param {Request} request
  * @param {Headers} headers
  * @param {Scope} scope
+ * @param {boolean} [keepalive]
  * @returns {Promise<FetchResponse>}
  */
-export async function open(endpoint, request, headers, scope) {
+export async function open(endpoint, request, headers, scope, keepalive) {
   const { fetch } = endpoint
   let response, text
   try {
@@ -71,7 +84,10 @@ export async function open(endpoint, request, headers, scope) {
       signal: scope.signal,
       // Nodes never redirect, and a POST would arrive as a GET. Cloudflare Workers refuse 'error'.
       redirect: 'manual',
-      // The replies forbid caching. With the option cache, Chromium would repeat each preflight
+      ...(keepalive && { keepalive }),
+      // A CDN may tell browsers to keep a public reply for hours.
+      ...(request.cacheable && inPage() && { cache: /** @type {const} */ ('no-cache') }),
+      // Other replies forbid caching. With the option cache, Chromium would repeat each preflight
       // request, and React Native would add a parameter to the query. Only Next.js needs it.
       ...(inNextServer() && { cache: /** @type {const} */ ('no-store') }),
     }))

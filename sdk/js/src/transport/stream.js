@@ -10,11 +10,10 @@ import { MessageReader } from './sse.js'
 
 /** How long a connection may be silent. Nodes send something at least every 10 s. */
 export const SILENCE_MS = 12_000
-// A proxy may buffer streams. After this many streams without data, the client uses long polls for
-// a while. Then it tries a stream again. The first while is short, because nodes also answer late
+// A proxy may buffer streams. After each stream without data, the client uses long polls for a
+// while. Then it tries a stream again. The first whiles are short, because nodes also answer late
 // when a crowd reconnects, and long polls would add to their load.
-const STALLS_MAX = 2
-const POLLING_FIRST_MS = 15_000
+const POLLING_FIRST_MS = [1000, 15_000, 60_000]
 const POLLING_MS = 250_000
 
 /** The carrier that reads server-sent events. It notices if streams do not get through. */
@@ -70,8 +69,7 @@ export class Streams {
   }
 
   #stalled() {
-    if (++this.#stalls < STALLS_MAX) return
-    this.#pollingEnd = performance.now() + Math.min(POLLING_FIRST_MS * 4 ** (this.#stalls - STALLS_MAX), POLLING_MS)
+    this.#pollingEnd = performance.now() + (POLLING_FIRST_MS[this.#stalls++] ?? POLLING_MS)
   }
 
   /**
@@ -85,7 +83,6 @@ export class Streams {
     const decoder = new TextDecoder()
     const reader = new MessageReader()
     for (;;) {
-      scope.extend(SILENCE_MS)
       let chunk
       try {
         chunk = await scope.wait(chunks.read())
@@ -94,6 +91,7 @@ export class Streams {
         return
       }
       if (chunk.done) return
+      scope.extend(SILENCE_MS) // the first chunk must arrive within the time of an attempt
       for (const message of reader.push(decoder.decode(chunk.value, { stream: true }))) {
         const problem = ['expired', 'error'].includes(message.type) && parseProblem(message.data)
         if (problem) throw problem

@@ -1,0 +1,38 @@
+// The globals of a web page, for tests in Node.js.
+
+/**
+ * Gives the process a document, a localStorage and the events of a page.
+ *
+ * @param {import('node:test').TestContext} t
+ */
+export function inPages(t) {
+  /** @type {Map<string, string>} */
+  const items = new Map()
+  let events = new EventTarget()
+  const globals = {
+    document: {},
+    localStorage: {
+      get length() {
+        return items.size
+      },
+      key: (/** @type {number} */ i) => [...items.keys()][i],
+      getItem: (/** @type {string} */ name) => items.get(name) ?? null,
+      setItem: items.set.bind(items),
+      removeItem: items.delete.bind(items),
+    },
+    addEventListener: (/** @type {string} */ name, /** @type {() => void} */ listener) => events.addEventListener(name, listener),
+  }
+  for (const [name, value] of Object.entries(globals)) {
+    const original = Object.getOwnPropertyDescriptor(globalThis, name)
+    Object.defineProperty(globalThis, name, { value, configurable: true })
+    t.after(() => (original ? Object.defineProperty(globalThis, name, original) : Reflect.deleteProperty(globalThis, name)))
+  }
+  return {
+    items,
+    /** Begins another page, and returns the function that sends it an event. */
+    open() {
+      const own = (events = new EventTarget())
+      return (/** @type {string} */ name) => own.dispatchEvent(Object.assign(new Event(name), { persisted: true }))
+    },
+  }
+}
