@@ -48,7 +48,7 @@ export class Session {
     if (!isTimeout(timeout) || !isTimeout(attemptTimeout)) throw new TypeError('timeout and attemptTimeout are milliseconds, from 1 to 2147483647')
     if (guest && userID !== undefined) throw new TypeError('a guest gets its name from the nodes; give either guest or userID')
     this.timeoutMs = timeout
-    this.endpoints = new Endpoints(endpoints ?? (baseURL === undefined ? [] : [baseURL]), fetch, (error) => this.#netStateChanged(error))
+    this.endpoints = new Endpoints(endpoints ?? (baseURL === undefined ? [] : [baseURL]), fetch, (error) => this.#netStateChanged(error), () => this.#reconnect())
     this.carriers = new Carriers({ endpoints: this.endpoints, attemptMs: attemptTimeout, form: watch, customFetch: fetch !== undefined })
     this.caller = new Caller(this.endpoints, this.clock, attemptTimeout, (identity) => this.#refused(identity))
     this.credentials = this.#identify({ userID, token, guest: guest ? new Guest(this.caller, this.endpoints, timeout) : undefined })
@@ -104,6 +104,7 @@ export class Session {
     for (const scope of this.#calls) scope.abort(notReady())
     this.#end()
     this.#leavePage()
+    this.endpoints.home.close()
     this.events.emit(EVENT.SDK_DESTROY, {})
     this.events.clear()
   }
@@ -171,10 +172,14 @@ export class Session {
   #wake(suspended) {
     this.suspended = suspended
     this.credentials.reload()
+    this.#reconnect()
+    this.changes.emit('wake', {})
+  }
+
+  #reconnect() {
     for (const subscription of this.subscriptions) subscription.restart()
     this.carriers.disconnect()
     this.caller.wake()
-    this.changes.emit('wake', {})
   }
 
   // --- what runs ---

@@ -134,7 +134,7 @@ class Attempts {
   #newKeys = 0
   /** @type {TallyError | undefined} */
   #last
-  /** @type {TallyError | undefined} the last no_leader or disk_full */
+  /** @type {TallyError | undefined} the last no_leader, disk_full or wrong_cluster */
   #outage
   // True when an attempt with this key may have changed something. From then on, the error of a
   // later attempt does not decide the call.
@@ -175,7 +175,7 @@ class Attempts {
     const earlier = this.#uncertain
     this.#uncertain ||= !failure.definite
     const { reason, revision, status, serverTimeMs } = failure
-    if (reason === 'no_leader' || reason === 'disk_full') this.#outage = failure
+    if (reason === 'no_leader' || reason === 'disk_full' || reason === 'wrong_cluster') this.#outage = failure
     if (reason === 'idempotency_key_expired') {
       // An earlier attempt may have been applied, and the cluster may have forgotten its key since.
       if (earlier) return 'forgotten'
@@ -188,7 +188,7 @@ class Attempts {
     }
     // This is the answer of the state machine, which is the same for all attempts.
     if (revision !== undefined) return 'settled'
-    if (status === undefined || status >= 500 || !failure.definite) return 'retry'
+    if (status === undefined || status >= 500 || status === 421 || !failure.definite) return 'retry'
     if (reason === 'unreachable' && !isRefused(failure)) return 'retry' // a proxy is busy, or has lost its node
     if (status === 429 && this.#request.patient) return 'retry'
     // The request was refused before it reached the state machine. That says nothing about earlier

@@ -1,4 +1,5 @@
 import { globalFetch } from '../runtime.js'
+import { Home } from './home.js'
 
 /** @typedef {NonNullable<import('../../types/index.d.ts').ConnectOptions['fetch']>} Fetch */
 
@@ -10,11 +11,13 @@ export class Endpoint {
    * @param {string} url
    * @param {Fetch} fetch
    * @param {() => void} answered call it when a node has answered
+   * @param {Home} home
    */
-  constructor(url, fetch, answered) {
+  constructor(url, fetch, answered, home) {
     this.#url = url
     this.fetch = fetch
     this.answered = answered
+    this.home = home
   }
 
   toString() {
@@ -30,7 +33,8 @@ const FAILURES_MIN = 3
  * fails.
  */
 export class Endpoints {
-  #list
+  /** @type {Endpoint[]} */
+  #list = []
   #index
   /** The distance to the next node in the list. */
   #step
@@ -42,11 +46,13 @@ export class Endpoints {
    * @param {readonly string[]} urls base URLs of the nodes
    * @param {Fetch} [fetch]
    * @param {(error?: Error) => void} [changed] called with an error when no node answers any more, and without one when a node answers again
+   * @param {() => void} [moved] called when the client follows a cluster that has replaced its own
    */
-  constructor(urls, fetch = globalFetch(), changed = () => {}) {
+  constructor(urls, fetch = globalFetch(), changed = () => {}, moved = () => {}) {
     if (!Array.isArray(urls) || urls.length === 0) throw new TypeError('give the nodes as endpoints: [\'http://127.0.0.1:8101\', ...], or one as baseURL')
     if (typeof fetch !== 'function') throw new TypeError('fetch is not a function')
-    this.#list = urls.map((url) => new Endpoint(checkEndpoint(url), fetch, () => this.#answered()))
+    this.home = new Home(this.#list, moved)
+    for (const url of urls) this.#list.push(new Endpoint(checkEndpoint(url), fetch, () => this.#answered(), this.home))
     this.#changed = changed
     // Clients with the same list start with different nodes.
     this.#index = Math.floor(Math.random() * urls.length)

@@ -74,7 +74,9 @@ export async function send(endpoint, request, headers, signal, timeoutMs) {
  * @returns {Promise<FetchResponse>}
  */
 export async function open(endpoint, request, headers, scope, keepalive) {
-  const { fetch } = endpoint
+  const { fetch, home } = endpoint
+  if (request.mutates && home.doubts(endpoint)) await confirmCluster(endpoint, scope)
+  if (request.mutates) headers = { ...headers, ...home.headers(endpoint) }
   let response, text
   try {
     response = await scope.wait(fetch(`${endpoint}${request.path}`, {
@@ -91,15 +93,43 @@ export async function open(endpoint, request, headers, scope, keepalive) {
       // request, and React Native would add a parameter to the query. Only Next.js needs it.
       ...(inNextServer() && { cache: /** @type {const} */ ('no-store') }),
     }))
-    if (response.ok) return response
+  } catch (cause) {
+    if (!scope.signal.aborted && isNextInterruption(cause)) throw cause
+    if (!scope.signal.aborted || scope.timedOut) home.lost(endpoint)
+    throw broken(cause, endpoint, request, scope)
+  }
+  try {
+    home.check(endpoint, response, request.mutates)
+  } catch (error) {
+    response.body?.getReader().cancel().catch(() => {})
+    throw error
+  }
+  if (response.ok) return response
+  try {
     text = await scope.wait(response.text())
     // A proxy can end a truncated reply as if it were complete.
     if (response.headers.get('Content-Type') === 'application/problem+json') JSON.parse(text)
   } catch (cause) {
-    if (!response && !scope.signal.aborted && isNextInterruption(cause)) throw cause
     throw broken(cause, endpoint, request, scope)
   }
   throw refusal(response, text, endpoint, request)
+}
+
+/**
+ * Asks a node for its cluster, and throws if that is not the client's own, or if there is no reply.
+ *
+ * @param {Endpoint} endpoint
+ * @param {Scope} scope
+ */
+export async function confirmCluster(endpoint, scope) {
+  const request = { method: 'GET', path: '/livez', mutates: false, accepts: () => true }
+  try {
+    const response = await open(endpoint, request, {}, scope)
+    await scope.wait(response.text()).catch(() => {})
+  } catch (error) {
+    // A proxy may hide this path.
+    if (!(error instanceof TallyError) || error.reason === 'wrong_cluster' || (error.status ?? 500) >= 500) throw error
+  }
 }
 
 /**
@@ -190,13 +220,13 @@ export function isEndpointFailure(error) {
 }
 
 /**
- * Reports whether a status refuses the request permanently. After 408, 425 and 429, the same
- * request may succeed later.
+ * Reports whether a status refuses the request permanently. After 408, 421, 425 and 429, the
+ * same request may succeed later, or on another node.
  *
  * @param {number} status
  */
 function isRefusal(status) {
-  return status >= 400 && status < 500 && ![408, 425, 429].includes(status)
+  return status >= 400 && status < 500 && ![408, 421, 425, 429].includes(status)
 }
 
 /**

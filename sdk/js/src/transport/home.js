@@ -1,0 +1,161 @@
+// The one cluster that a client uses, even if its endpoints lead to several. client/home.go has the
+// same rules.
+
+import { TallyError } from '../errors.js'
+import { Scope, pause } from '../scope.js'
+
+/**
+ * @typedef {import('./endpoints.js').Endpoint} Endpoint
+ * @typedef {import('../../types/index.d.ts').FetchResponse} FetchResponse
+ * @typedef {{id: string, restored: boolean, ready: boolean}} Origin the cluster that a reply names; its id is '' if there is none
+ */
+
+const HEADER = 'X-Tally-Cluster'
+// After this time without a leader, a cluster counts as lost. Elections take less time.
+const SURVEY_MS = 5000
+const SURVEY_PAUSE_MS = 250
+const SURVEY_TIMEOUT_MS = 1000
+const SURVEY_REST_MS = 1000
+
+/** The first cluster that answers. The client moves only to a cluster that has replaced it. */
+export class Home {
+  #list
+  #moved
+  /** @type {string | undefined} */
+  #id
+  /** @type {Map<Endpoint, string>} the cluster in the last reply; missing if the last attempt got none */
+  #seen = new Map()
+  /** True if home has made a change since the survey began. */
+  #served = false
+  #surveying = false
+  #end = new AbortController()
+
+  /**
+   * @param {readonly Endpoint[]} list with a single endpoint there is no choice, so nothing is checked
+   * @param {() => void} moved
+   */
+  constructor(list, moved) {
+    this.#list = list
+    this.#moved = moved
+  }
+
+  /**
+   * Returns whether a node must be asked for its cluster before it gets a change.
+   *
+   * @param {Endpoint} endpoint
+   */
+  doubts(endpoint) {
+    return this.#id !== undefined && !this.#seen.has(endpoint)
+  }
+
+  /**
+   * Returns the header with which nodes of other clusters refuse a change. The preflight of a node
+   * that names no cluster would refuse the header itself.
+   *
+   * @param {Endpoint} endpoint
+   * @returns {Record<string, string>}
+   */
+  headers(endpoint) {
+    return this.#id !== undefined && this.#seen.get(endpoint) ? { [HEADER]: this.#id } : {}
+  }
+
+  /** @param {Endpoint} endpoint whose attempt got no reply, so that another node may answer there next */
+  lost(endpoint) {
+    this.#seen.delete(endpoint)
+  }
+
+  /**
+   * Throws if another cluster has sent a reply.
+   *
+   * @param {Endpoint} endpoint
+   * @param {Pick<FetchResponse, 'status' | 'headers'>} response
+   * @param {boolean} mutates
+   */
+  check(endpoint, response, mutates) {
+    if (this.#list.length === 1) return
+    const origin = originOf(response)
+    // An error of a proxy says nothing about the node behind it.
+    if (origin.id === '' && response.status !== 200) return this.lost(endpoint)
+    this.#seen.set(endpoint, origin.id)
+    if (origin.id === '') return
+    if (response.status < 500) this.#id ??= origin.id
+    if (this.#id === undefined) return
+    if (this.#id === origin.id) {
+      this.#served ||= mutates && origin.ready
+      return
+    }
+    void this.#survey(endpoint, origin)
+    // A proxy may have dropped the header of the request, so that the node did not refuse it.
+    const definite = !mutates || response.status === 421
+    throw new TallyError('wrong_cluster', `${endpoint} belongs to cluster ${origin.id}, but this client uses cluster ${this.#id}; give it the endpoints of one cluster`, { status: 421, definite })
+  }
+
+  close() {
+    this.#end.abort()
+  }
+
+  /**
+   * Moves to the other cluster if it has replaced home. Calls keep trying meanwhile.
+   *
+   * @param {Endpoint} at
+   * @param {Origin} other
+   */
+  async #survey(at, other) {
+    if (this.#surveying) return
+    this.#surveying = true
+    this.#served = false
+    if (await this.#isReplaced(at, other)) {
+      this.#id = other.id
+      this.#moved()
+    } else {
+      await pause(SURVEY_REST_MS, this.#end.signal)
+    }
+    this.#surveying = false
+  }
+
+  /**
+   * Reports whether other clusters have taken all endpoints, or home is lost and the other cluster
+   * was restored. An outage alone never moves a client to an unrelated cluster.
+   *
+   * @param {Endpoint} at
+   * @param {Origin} other
+   */
+  async #isReplaced(at, other) {
+    const { signal } = this.#end
+    for (const endMs = performance.now() + SURVEY_MS; performance.now() < endMs;) {
+      const answers = await Promise.all(this.#list.map((endpoint) => askReady(endpoint, signal)))
+      if (this.#served || signal.aborted || answers.some(({ id, ready }) => id === this.#id && ready)) return false
+      if (answers.every(({ id }, i) => id !== this.#id && (id !== '' || this.#list[i] === at))) return true
+      await pause(SURVEY_PAUSE_MS, signal)
+    }
+    return other.restored && !this.#served
+  }
+}
+
+/**
+ * @param {Pick<FetchResponse, 'status' | 'headers'>} response
+ * @returns {Origin}
+ */
+function originOf({ status, headers }) {
+  const [id, more = ''] = (headers.get(HEADER) ?? '').split(';')
+  return { id, restored: more.includes('restored'), ready: status === 200 }
+}
+
+/**
+ * @param {Endpoint} endpoint
+ * @param {AbortSignal} signal
+ * @returns {Promise<Origin>}
+ */
+async function askReady(endpoint, signal) {
+  const { fetch } = endpoint
+  const scope = new Scope([signal], SURVEY_TIMEOUT_MS)
+  try {
+    const response = await scope.wait(fetch(`${endpoint}/readyz`, { method: 'GET', headers: {}, signal: scope.signal, redirect: 'manual' }))
+    await scope.wait(response.text())
+    return originOf(response)
+  } catch {
+    return { id: '', restored: false, ready: false }
+  } finally {
+    scope.end()
+  }
+}
