@@ -163,6 +163,10 @@ const (
 	backoffMax = 2 * time.Second
 )
 
+// removedPause is how long the endpoint of a removed node is avoided. Another node can take its address,
+// and behind a proxy, other nodes have it already.
+const removedPause = 30 * time.Second
+
 // failed makes the next attempts avoid the endpoint for a while, or as long as its Retry-After
 // says.
 func (e *endpoints) failed(one *endpoint, f *failure) {
@@ -171,6 +175,9 @@ func (e *endpoints) failed(one *endpoint, f *failure) {
 	wait := backoff(one.failures, backoffMin, backoffMax)
 	if f.refusal != nil {
 		wait = max(wait, f.refusal.RetryAfter)
+	}
+	if f.refusal != nil && f.refusal.Removed {
+		wait = removedPause
 	}
 	one.failures++
 	one.unreachable = f.refusal == nil

@@ -26,6 +26,7 @@ type machines struct {
 type fakeNode struct {
 	cluster    string // as in X-Tally-Cluster
 	leaderless bool
+	removed    bool
 	deaf       bool // a proxy drops X-Tally-Cluster from requests
 }
 
@@ -59,6 +60,9 @@ func (m *machines) RoundTrip(r *http.Request) (*http.Response, error) {
 	switch wanted := r.Header.Get("X-Tally-Cluster"); {
 	case wanted != "" && wanted != id && !node.deaf:
 		answer = refuse(counter.WrongCluster, nil)
+	case node.removed:
+		m.counted["removed"]++
+		answer = refuse(counter.NoLeader, map[string]any{"removed": true})
 	case node.leaderless:
 		answer = refuse(counter.NoLeader, nil)
 	case r.Method == http.MethodPost:
@@ -124,6 +128,16 @@ func dialMachines(t *testing.T, nodes map[string]fakeNode) (*machines, *client.C
 	_, err = calls.Increase(t.Context(), "room", map[string]int64{"likes": 1})
 	must(err)
 	return network, calls
+}
+
+func TestRemovedNodeIsAskedOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network, calls := dialMachines(t, map[string]fakeNode{"a": {cluster: "own"}})
+		network.run(map[string]fakeNode{"a": {cluster: "own", removed: true}, "b": {cluster: "own", leaderless: true}})
+		if _, err := calls.Increase(t.Context(), "room", map[string]int64{"likes": 1}); !errors.Is(err, counter.NoLeader) || network.count("removed") != 1 {
+			t.Errorf("got %v after %d requests to the removed node", err, network.count("removed"))
+		}
+	})
 }
 
 func TestSuccessOfAnotherClusterIsNotReported(t *testing.T) {

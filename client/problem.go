@@ -24,6 +24,7 @@ type problem struct {
 	Revision     uint64          `json:"revision"`
 	ServerTimeMs int64           `json:"serverTimeMs"`
 	Leader       *counter.Leader `json:"leader"`
+	Removed      bool            `json:"removed"`
 }
 
 // decodeProblem decodes an error response. definite reports whether the attempt changed nothing.
@@ -40,7 +41,7 @@ func decodeProblem(header http.Header, body []byte) (_ *counter.Error, definite 
 	}
 	return &counter.Error{
 		Code: p.Code, Detail: p.Detail, Param: p.Param, Operation: p.Operation, Key: p.Key, Value: p.Value,
-		Revision: p.Revision, ServerTimeMs: p.ServerTimeMs, Leader: p.Leader,
+		Revision: p.Revision, ServerTimeMs: p.ServerTimeMs, Leader: p.Leader, Removed: p.Removed,
 		RetryAfter: retryAfter(header),
 		Replayed:   header.Get("Idempotent-Replayed") == "true",
 	}, *p.Definite, nil

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -245,7 +246,8 @@ func decodeCluster(body []byte) (counter.Cluster, error) {
 		return counter.Cluster{}, fmt.Errorf("the field \"node\" is missing")
 	}
 	if len(cluster.Members) == 0 {
-		return counter.Cluster{}, fmt.Errorf("%s belongs to no cluster yet; its /readyz?verbose says what it waits for", cluster.Node)
+		reason := cmp.Or(cluster.NotReady, cluster.Node+" belongs to no cluster yet; its /readyz?verbose says what it waits for")
+		return counter.Cluster{}, &counter.Error{Code: counter.NoLeader, Detail: reason}
 	}
 	return cluster, nil
 }

@@ -168,6 +168,21 @@ func TestOneUserCannotFillTheState(t *testing.T) {
 	})
 }
 
+func TestRefusalsForAFullStateCountAsCalls(t *testing.T) {
+	small := func(config *server.Config) { config.StateBytesMax = 1 }
+	clustertest.Run(t, clustertest.Options{Configure: small}, func(t *testing.T, c *clustertest.Cluster) {
+		n := c.Others(c.WaitLeader())[0]
+		mustIncrease(t, n, 1)
+		codes := map[counter.Code]int{}
+		for range 25 {
+			codes[n.DoWith(map[string]string{"X-Tally-User": "ann"}, http.MethodPost, "/v1/groups/new/counters/a/increase", "").Code]++
+		}
+		if codes[counter.StateFull] != 20 || codes[counter.RateLimited] != 5 {
+			t.Errorf("got %v", codes)
+		}
+	})
+}
+
 // TestRetryOnAFullState repeats the change that filled the state.
 func TestRetryOnAFullState(t *testing.T) {
 	small := func(config *server.Config) { config.StateBytesMax = 1 }

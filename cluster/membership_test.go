@@ -307,7 +307,7 @@ func TestRemovedNodeSaysSoAtOnce(t *testing.T) {
 			if waited := time.Since(began); waited > time.Second {
 				t.Errorf("%s: answered after %v", name, waited)
 			}
-			if reply.Code != counter.NoLeader || !reply.Definite || !strings.Contains(reply.String(), gone.ID+" was removed from the cluster") {
+			if reply.Code != counter.NoLeader || !reply.Definite || !strings.Contains(reply.String(), gone.ID+" was removed from the cluster") || !saysRemoved(reply) {
 				t.Errorf("%s: %v, want no_leader that says why", name, reply)
 			}
 		}

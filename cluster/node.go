@@ -32,6 +32,8 @@ import (
 
 // Node is one member of a cluster. Its methods may be called from any goroutine.
 type Node struct {
+	raftEnded <-chan struct{} // set by Close
+
 	config   Config
 	logger   hclog.Logger
 	metrics  *metrics

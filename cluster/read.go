@@ -77,6 +77,9 @@ func (n *Node) admitRead(ctx context.Context, caller counter.Caller, stale bool)
 	if err := n.checkHasState(); err != nil {
 		return nil, err
 	}
+	if n.raft.LeaderID() == "" && n.Removed() { // its values would never change again
+		return nil, counter.Errorf(counter.NoLeader, "%s was removed from the cluster; ask another node", n.config.NodeID)
+	}
 	return n.limits.AdmitRead(n.limits.StaleReads, caller)
 }
 
@@ -93,8 +96,10 @@ func (n *Node) checkHasState() *counter.Error {
 // stale is set, the state has every change that was acknowledged anywhere before Backup was called.
 // The function fails when the node closes, so that a slow reader does not delay Close.
 func (n *Node) Backup(ctx context.Context, stale bool) (write func(io.Writer) error, err error) {
-	if _, err := n.admitRead(ctx, counter.Caller{}, stale); err != nil {
-		return nil, err
+	if !stale { // a stale backup also rescues the data of a removed node
+		if _, err := n.admitRead(ctx, counter.Caller{}, false); err != nil {
+			return nil, err
+		}
 	}
 	if err := n.checkHasState(); err != nil {
 		return nil, err

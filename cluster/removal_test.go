@@ -236,6 +236,10 @@ func TestNodeJoinsWhileTheOtherDisksAreFull(t *testing.T) {
 	})
 }
 
+func saysRemoved(reply clustertest.Reply) bool {
+	return strings.Contains(string(reply.Body), `"removed":true`)
+}
+
 // A node that was removed while it was down does not find that in its own log.
 func TestNodeRemovedWhileItWasDownSaysSoAtOnce(t *testing.T) {
 	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
@@ -256,10 +260,13 @@ func TestNodeRemovedWhileItWasDownSaysSoAtOnce(t *testing.T) {
 		for name, ask := range map[string]func() clustertest.Reply{
 			"change": func() clustertest.Reply { return gone.Increase(group, key, 1) },
 			"read":   func() clustertest.Reply { return gone.Read(group) },
+			"stale read": func() clustertest.Reply {
+				return gone.Do(http.MethodGet, "/v1/groups/g/counters?consistency=stale", "")
+			},
 		} {
 			began := time.Now()
 			reply := ask()
-			if waited := time.Since(began); waited > 100*time.Millisecond || reply.Code != "no_leader" || !strings.Contains(reply.Detail, why) {
+			if waited := time.Since(began); waited > 100*time.Millisecond || reply.Code != "no_leader" || !saysRemoved(reply) {
 				t.Errorf("%s: %v after %v, want no_leader at once", name, reply, waited)
 			}
 		}
@@ -369,7 +376,7 @@ func TestRemovedNodeEndsItsWatches(t *testing.T) {
 			t.Errorf("the watches ended after %v", waited)
 		}
 		for _, target := range targets {
-			if reply := gone.Do(http.MethodGet, target, ""); reply.Code != "no_leader" || !strings.Contains(reply.Detail, "was removed from the cluster") {
+			if reply := gone.Do(http.MethodGet, target, ""); reply.Code != "no_leader" || !saysRemoved(reply) {
 				t.Errorf("a new watch of %s: %v", target, reply)
 			}
 		}

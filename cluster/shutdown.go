@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"tally/cluster/internal/raftnode"
@@ -22,6 +23,13 @@ const (
 	// connections. Raft may be reading hundreds of megabytes from the log.
 	raftStopTimeoutClosed = 5 * time.Second
 )
+
+// ErrStillRunning means that Close has given up waiting for Raft. Raft panics if its storage is closed,
+// so that must wait for RaftEnded.
+var ErrStillRunning = fmt.Errorf("Raft did not end in time: %w", context.DeadlineExceeded)
+
+// RaftEnded is closed when Raft no longer uses its storage. Call it only after Close.
+func (n *Node) RaftEnded() <-chan struct{} { return n.raftEnded }
 
 // AnnounceStop makes the node report that it is not ready. The node continues to work until Close,
 // so that load balancers have time to send requests elsewhere.
@@ -98,6 +106,7 @@ func (n *Node) stopRaft(ctx context.Context) error {
 	n.config.Storage.StopSnapshots()
 	n.machine.Stop()
 	ended, end := context.WithCancel(context.Background())
+	n.raftEnded = ended.Done()
 	go func() {
 		defer end()
 		_ = n.raft.Shutdown().Error() // always nil in v1.7.3
@@ -111,7 +120,7 @@ func (n *Node) stopRaft(ctx context.Context) error {
 		select {
 		case <-ended.Done():
 		case <-ctx.Done():
-			err = errors.New("Raft did not end in time")
+			err = ErrStillRunning
 		}
 	}
 	close(n.raft.Stopped)

@@ -1,14 +1,17 @@
 package cluster_test
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"tally/cluster"
 	"tally/counter"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/memdisk"
@@ -116,5 +119,27 @@ func TestLargeEntryCrossesASlowLink(t *testing.T) {
 		}
 		mustIncrease(t, leader, 1)
 		c.WaitAgree()
+	})
+}
+
+func TestStopGivesUpWithoutAPanic(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Nodes: 1}, func(t *testing.T, c *clustertest.Cluster) {
+		const entries, delay = 100, 400 * time.Millisecond // longer than any timeout of the stop
+		n := c.WaitLeader()
+		for range entries {
+			mustIncrease(t, n, 1)
+		}
+		n.Restart()
+		reads := n.Disk().Calls(storage.OpGetLog)
+		n.Disk().Inject(storage.OpGetLog, memdisk.Fault{Delay: delay, Times: entries})
+		c.WaitFor("the log to be read", func() bool { return n.Disk().Calls(storage.OpGetLog) > reads+1 })
+		stopping := n.Process().Cluster()
+		if err := n.Close(); !errors.Is(err, cluster.ErrStillRunning) {
+			t.Errorf("got %v", err)
+		}
+		<-stopping.RaftEnded()
+		synctest.Wait()
+		n.Start()
+		mustIncrease(t, c.WaitLeader(), 1)
 	})
 }

@@ -49,6 +49,7 @@ func (n *Node) Cluster(ctx context.Context) (counter.Cluster, error) {
 		Level:     int(active),
 		LevelHeld: held,
 		Members:   []counter.Member{},
+		NotReady:  n.notReady(),
 	}
 	hashes := comparableHashes(answers)
 	for _, server := range n.raft.Servers() {
@@ -138,6 +139,9 @@ func comparableHashes(answers map[string]message.NodeInfo) map[string]*counter.S
 // ID returns the ID of the cluster, "" before it is known.
 func (n *Node) ID() string { return n.identity.ClusterID() }
 
+// Removed reports whether this node was removed from its cluster.
+func (n *Node) Removed() bool { return n.members.Removed() }
+
 // Origin returns the ID of the cluster, and whether the cluster began with the data of another one;
 // see BeginCluster. The ID is "" until the node has data of the cluster.
 func (n *Node) Origin() (id string, restored bool) {
@@ -173,6 +177,18 @@ func (n *Node) Ready(writes bool) []counter.Check {
 		checks = append(checks, counter.Check{Name: "shutdown", Detail: "this node is about to stop"})
 	}
 	return checks
+}
+
+// notReady returns the detail of the first failed check of readiness, or "". Later ones follow from it.
+func (n *Node) notReady() string {
+	for _, check := range n.Ready(false) {
+		if !check.OK && check.Name == "caught_up" {
+			return "it is catching up: " + check.Detail
+		} else if !check.OK {
+			return check.Detail
+		}
+	}
+	return ""
 }
 
 // lookupError returns a failed lookup that may keep nodes apart: that of a member which does not

@@ -11,6 +11,8 @@ type Cluster struct {
 	Level     int      `json:"level"`
 	LevelHeld bool     `json:"levelHeld,omitempty"`
 	Members   []Member `json:"members"` // sorted by ID
+	// NotReady says why the node that answers is not ready for clients. It is "" if the node is ready.
+	NotReady string `json:"notReady,omitempty"`
 }
 
 // Member is a node in the Raft configuration, along with the status it just reported. For an

@@ -147,6 +147,9 @@ type Error struct {
 	Revision uint64
 	// Leader is the current leader, nil if it is unknown or irrelevant.
 	Leader *Leader
+	// Removed, with NoLeader, means that the node was removed from its cluster and will never serve
+	// again. The code stays NoLeader, so that all clients go on to another node.
+	Removed bool
 	// RetryAfter is how long to wait before a retry, 0 if waiting is unnecessary or useless.
 	RetryAfter time.Duration
 	// ServerTimeMs is the server's time in Unix milliseconds if an idempotency key was

@@ -2592,6 +2592,9 @@ components:
           description: The cluster level, which says which formats and rules all members use.
           type: integer
           minimum: 0
+        notReady:
+          description: Why the node that sent this reply is not ready for clients, and what it waits for.
+          type: string
         levelHeld:
           description: The level does not rise by itself after an upgrade.
           type: boolean
@@ -2690,6 +2693,9 @@ components:
           pattern: "^urn:tally:error:[a-z_]+$"
         title: {type: string}
         status: {type: integer, minimum: 400, maximum: 599}
+        removed:
+          description: With `no_leader`, the node was removed from its cluster and will never serve again.
+          type: boolean
         detail:
           description: What happened and what to do next, for people.
           type: string

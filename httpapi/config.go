@@ -81,6 +81,8 @@ type Config struct {
 	// Origin returns the ID of the node's cluster for X-Tally-Cluster, and whether the cluster began
 	// with the data of another one. It is not called again after it has returned an ID.
 	Origin func() (id string, restored bool)
+	// Removed reports whether the node was removed from its cluster. Nil means that it never is.
+	Removed func() bool
 	// Overview returns the reply of GET /v1/cluster/overview. Nil means that it is empty.
 	Overview func(context.Context) counter.Overview
 	// NodeID, Version and ListenURL are shown by GET /.

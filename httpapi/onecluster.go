@@ -48,3 +48,13 @@ func (c *call) admitCluster() *counter.Error {
 	}
 	return nil
 }
+
+// markRemoved returns e, or a copy that says that this node will never have a leader again.
+func (h *Handler) markRemoved(e *counter.Error) *counter.Error {
+	if e.Code != counter.NoLeader || h.config.Removed == nil || !h.config.Removed() {
+		return e
+	}
+	marked := *e // callers that waited together share e
+	marked.Removed = true
+	return &marked
+}

@@ -70,6 +70,7 @@ func (c *call) boundWrite() {
 // replyError replies with an error as application/problem+json, or in Tencent's format on the
 // Tencent-compatible routes.
 func (c *call) replyError(e *counter.Error) {
+	e = c.handler.markRemoved(e)
 	info := e.Code.Info()
 	header := c.w.Header()
 	switch info.Status {

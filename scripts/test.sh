@@ -42,7 +42,7 @@ tier_all() {
   run sdk_js next
   finish clusters
   start pods 0 kubernetes billing
-  run install packages
+  run install packages arm64
   finish pods
   finish idle
   run faults planted

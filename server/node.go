@@ -312,6 +312,7 @@ func (n *Node) serve(listener, redis net.Listener) error {
 		AllowedHosts:   n.config.AllowedHosts,
 		ClusterID:      n.cluster.ID,
 		Origin:         n.cluster.Origin,
+		Removed:        n.cluster.Removed,
 		Overview:       n.Overview,
 		NodeID:         n.config.NodeID,
 		Version:        n.config.Version,
@@ -417,6 +418,13 @@ func (n *Node) Close(ctx context.Context) error {
 	n.serving.Wait()
 	if n.history != nil {
 		n.history.Close(ctx)
+	}
+	if errors.Is(err, cluster.ErrStillRunning) {
+		go func() {
+			<-n.cluster.RaftEnded()
+			_ = n.storage.Close() // the caller already has an error
+		}()
+		return err
 	}
 	return errors.Join(err, n.storage.Close())
 }

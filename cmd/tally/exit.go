@@ -102,6 +102,8 @@ func explain(err error, interrupted bool) explanation {
 		return explanation{text, "", exitUsage}
 	case errors.As(err, new(x509.UnknownAuthorityError)):
 		return explanation{text, "If the nodes have certificates of your own authority, name its certificate with --ca-file or TALLY_CA_FILE.", exitUnreachable}
+	case errors.Is(err, client.ErrUnreachable) && errors.As(err, &refusal): // a node answers, but knows no members
+		return explanation{refusal.Detail, "To wait until the cluster has formed: tally wait", exitUnreachable}
 	case errors.Is(err, client.ErrUnreachable):
 		return explanation{text, startOne, exitUnreachable}
 	case errors.Is(err, launch.ErrPortInUse):
@@ -125,6 +127,9 @@ func explainCode(err error, text string) explanation {
 	case errors.Is(err, counter.NoLeader), errors.Is(err, counter.NotLeader):
 		e.code = exitUnreachable
 		e.next = "Find out which members are missing: tally status"
+		if refusal, ok := errors.AsType[*counter.Error](err); ok && refusal.Removed {
+			e.next = "Stop that node, and name a member with --endpoints."
+		}
 	case errors.Is(err, counter.OutOfBounds):
 		e.code = exitOutOfBounds
 	case errors.Is(err, counter.AlreadyApplied):

@@ -137,6 +137,9 @@ func statusDocument(cluster counter.Cluster) document {
 	if !slices.ContainsFunc(cluster.Members, func(m counter.Member) bool { return m.ID == cluster.Node }) {
 		summary = cluster.Node + " has answered, but is not a member; ask a member with --endpoints"
 	}
+	if cluster.NotReady != "" {
+		summary += "\n" + cluster.Node + " is not ready: " + cluster.NotReady
+	}
 	return document{value: cluster, header: view.MembersHeader(), rows: view.MemberRows(cluster), note: "\n" + summary}
 }
 
@@ -157,7 +160,9 @@ func (p *program) askCluster(ctx context.Context) (counter.Cluster, error) {
 		}
 		next := <-answers
 		better := next.cluster.Leader != nil || assess(next.cluster).reachable >= assess(best.cluster).reachable
-		if next.err == nil && better || errors.Is(best.err, client.ErrUnreachable) {
+		// A node that waits for its cluster says more than one that is not running.
+		silent := errors.Is(best.err, client.ErrUnreachable) && !errors.Is(best.err, counter.NoLeader)
+		if next.err == nil && better || silent {
 			best = next
 		}
 	}

@@ -3,4 +3,4 @@
 
 npm_packages sdk/js
 build_tally
-named ./examples TestSentinelClients -v -timeout 20m -failover
+named ./examples "TestSentinelClients TestPredis" -v -timeout 20m -failover

@@ -3,7 +3,7 @@
 # shellcheck shell=bash
 
 # Build tags of files that the go command leaves out by default.
-tags=jepsen,profile,upgrade,compatibility,kubernetes
+tags=jepsen,profile,upgrade,compatibility,kubernetes,packages
 
 # folders_with prints the folders of this module's Go files in which a line matches. It fails if there
 # are none.

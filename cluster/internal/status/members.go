@@ -215,10 +215,17 @@ func (m *Members) refusal() string {
 func (m *Members) Exclusion() string {
 	record, recorded := m.raft.Machine.Member(m.raft.ID)
 	if record.Removed || recorded && m.raft.Bootstrapped() && !m.raft.IsMember(m.raft.ID) {
-		return m.raft.ID + " was removed from the cluster"
+		return m.removal()
 	}
 	return m.refusal()
 }
+
+// Removed reports whether this node was removed. Unlike other exclusions, that never ends.
+func (m *Members) Removed() bool {
+	return strings.Contains(" "+m.Exclusion(), " "+m.removal()) // the refusals of other nodes are only text
+}
+
+func (m *Members) removal() string { return m.raft.ID + " was removed from the cluster" }
 
 // MissingQuorum returns why this node knows no leader: the node is excluded from the cluster, or
 // too few voters are reachable. It returns "" if neither is the case.

@@ -377,10 +377,15 @@ func (q *Proposer) admit(p *proposal) *counter.Error {
 			return err
 		}
 	}
+	stampMs := q.Clock.NowMs(q.Raft.Machine.TimeMs())
 	if err := q.checkRoom(p); err != nil {
+		// The refusal counts as a call, or a user could keep the leader busy with refusals. It is not
+		// in the log, so the next leader does not know of it.
+		if p.verdict = q.Limits.AdmitMutation(p.mutation, stampMs); p.verdict != nil && !p.verdict.OK {
+			return p.verdict.Quota.Refusal()
+		}
 		return err
 	}
-	stampMs := q.Clock.NowMs(q.Raft.Machine.TimeMs())
 	if p.mutation != nil { // the state machine checks this too, but an entry would count as a call
 		if err := q.Raft.Machine.Backlog(p.mutation, stampMs); err != nil {
 			q.BacklogMs.Store(stampMs)

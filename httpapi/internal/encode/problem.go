@@ -33,6 +33,9 @@ func AppendProblem(out []byte, e *counter.Error, definite, quoted bool, requestI
 	if e.ServerTimeMs != 0 {
 		out = opjson.AppendNumberField(out, "serverTimeMs", e.ServerTimeMs)
 	}
+	if e.Removed {
+		out = append(out, `,"removed":true`...)
+	}
 	if e.Leader != nil {
 		out = opjson.AppendString(append(out, `,"leader":{"id":`...), e.Leader.ID)
 		out = opjson.AppendStringField(out, "url", e.Leader.URL)
