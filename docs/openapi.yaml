@@ -1484,6 +1484,17 @@ paths:
               schema: {}
         default: {$ref: "#/components/responses/ProblemReply"}
 
+  /tally.js:
+    get:
+      operationId: script
+      security: []
+      tags: [process]
+      summary: The JavaScript module that defines the elements tally-like and tally-count
+      responses:
+        "200": {$ref: "#/components/responses/FileReply"}
+        "304": {description: The client has this version.}
+        default: {$ref: "#/components/responses/ProblemReply"}
+
   /console:
     get:
       operationId: redirectToConsole

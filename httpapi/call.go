@@ -36,8 +36,9 @@ type call struct {
 	bodyBytes      int64 // bytes taken from Service.Bodies for a large body
 
 	// The reply.
-	out    []byte
-	status int // 0 until the reply has begun
+	out          []byte
+	cacheControl []string // nil for a reply that no cache may store
+	status       int      // 0 until the reply has begun
 
 	// watchReply is set if the request is a watch. It writes the reply after the call has ended.
 	watchReply watching.Replier

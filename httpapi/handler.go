@@ -20,6 +20,7 @@ import (
 	"tally/identity"
 	"tally/internal/hint"
 	"tally/internal/metric"
+	"tally/internal/tallyjs"
 	"tally/service"
 )
 
@@ -35,6 +36,8 @@ type Handler struct {
 	metrics  *metrics
 	scrape   http.Handler  // GET /metrics, nil if there is no such route
 	scraping chan struct{} // holds a value while scrape runs
+
+	script func() (tallyjs.Script, error) // bundles /tally.js at its first call
 
 	// A generated request ID consists of a random per-process prefix and a sequence number.
 	requestIDPrefix string
@@ -61,6 +64,7 @@ func New(config Config) (*Handler, error) {
 			return nil, err
 		}
 	}
+	h.script = sync.OnceValues(func() (tallyjs.Script, error) { return tallyjs.Bundle(config.Authenticate != nil) })
 	var set metric.Set
 	h.metrics = newMetrics(&set, h.service.Bodies)
 	h.watching = &watching.Server{Service: h.service, Interval: config.WatchInterval, ClusterID: config.ClusterID, Authenticate: h.config.Authenticate}

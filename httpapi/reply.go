@@ -42,6 +42,9 @@ func (c *call) reply(status int, contentType []string) *counter.Error {
 func (c *call) replyWith(status int, contentType []string, body []byte) *counter.Error {
 	header := c.w.Header()
 	header["Cache-Control"] = encode.NoStore
+	if c.cacheControl != nil {
+		header["Cache-Control"] = c.cacheControl
+	}
 	if status == http.StatusOK && c.isPublic() && c.publish(body) {
 		status, contentType, body = http.StatusNotModified, nil, nil
 	}

@@ -142,6 +142,7 @@ func routes() []route {
 		{name: "readyzWrites", method: GET, path: "/readyz/writes", action: anyone, class: reads, probe: true, query: q("verbose"), handle: (*call).readyForWrites},
 		{name: "metrics", method: GET, path: "/metrics", action: anyone, class: reads, handle: (*call).metrics},
 		{name: "openapi", method: GET, path: "/openapi.yaml", action: anyone, class: reads, handle: (*call).openapi},
+		{name: "script", method: GET, path: "/tally.js", action: anyone, class: reads, handle: (*call).script},
 		{name: "console", method: GET, path: "/console/", action: anyone, class: reads, handle: (*call).console},
 		{name: "consoleAsset", method: GET, path: "/console/:file", action: anyone, class: reads, handle: (*call).consoleAsset},
 		{name: "consoleClient", method: GET, path: "/console/sdk/:file", action: anyone, class: reads, handle: (*call).consoleClient},

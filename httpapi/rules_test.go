@@ -120,7 +120,7 @@ func attempts() map[string][]string {
 		original + "get_group_counter":    {`{"GroupId":"{group}"}`},
 		original + "delete_group_counter": {`{"GroupId":"{group}"}`},
 	}
-	for _, path := range strings.Fields("/ /v1/socket /livez /readyz /readyz/writes /metrics /openapi.yaml /console /console/ /console/{file} /console/sdk/{file} /console/sdk/{folder}/{file}") {
+	for _, path := range strings.Fields("/ /v1/socket /livez /readyz /readyz/writes /metrics /openapi.yaml /tally.js /console /console/ /console/{file} /console/sdk/{file} /console/sdk/{folder}/{file}") {
 		all["GET "+path] = plain
 	}
 	return all

@@ -57,6 +57,9 @@ contents:
   - src: ${SHARE}/completion/tally.fish
     dst: /usr/share/fish/vendor_completions.d/tally.fish
     file_info: {mode: 0644}
+  - src: ../caddy/Caddyfile
+    dst: /usr/share/tally/Caddyfile
+    file_info: {mode: 0644}
   - src: ${SHARE}/tally.yaml
     dst: /usr/share/doc/tally/tally.yaml
     file_info: {mode: 0644}

@@ -1,5 +1,5 @@
 # The JavaScript client with real nodes, browsers and proxies.
-# Needs: node npm chromium nginx nginx-stream haproxy caddy curl
+# Needs: node npm chromium nginx nginx-stream haproxy caddy curl openssl restic
 
 npm_packages sdk/js
 build_tally

@@ -43,10 +43,10 @@ async function serve(t, contents) {
   return `http://localhost:${/** @type {import('node:net').AddressInfo} */ (site.address()).port}/`
 }
 
-test('the like button of the README', skipFor(missingForBrowser()), async (t) => {
-  const [like] = codeIn('README.md', 'jsx')
+test('the like button of the manual', skipFor(missingForBrowser()), async (t) => {
+  const [like] = codeIn('docs/using/like-button.md', 'jsx')
   assert.equal(like.trimEnd().split('\n').length, 10)
-  for (const page of ['docs/using/like-button.md', 'sdk/js/README.md']) assert.equal(codeIn(page, 'jsx')[0], like, page)
+  assert.equal(codeIn('sdk/js/README.md', 'jsx')[0], like)
 
   const node = await startManualsNode(t)
   const service = connect(node.url, { token: node.token })

@@ -1,0 +1,134 @@
+import { LOADING, Stores } from '../react/store.js'
+
+/** @typedef {import('../../types/index.d.ts').Int64} Int64 */
+
+// Up to here a number is written out. Greater ones are rounded, so that the width stays the same.
+const EXACT_MAX = 9999
+
+const STYLE = `
+  :host { display: inline-block; min-width: 4.5em; font-variant-numeric: tabular-nums; white-space: nowrap }
+  :host([hidden]) { display: none }
+  .unseen { position: absolute; width: 1px; height: 1px; overflow: hidden; clip-path: inset(50%) }`
+
+/**
+ * An element that follows one counter while it is in the page. Visitors see a value or nothing.
+ * The reason for nothing goes to the browser's console, for the developer.
+ */
+export class CounterElement extends HTMLElement {
+  static observedAttributes = ['group', 'key']
+  /** @type {import('./visitor.js').Visitor | undefined} set by the class that is defined */
+  visitor
+  /** The key if the attribute is missing. */
+  defaultKey = ''
+  /** Whether the element needs the visitor's own contribution. */
+  mine = false
+  /** @type {string | undefined} of the store that is followed */
+  storeName
+  #stop = () => {}
+  /** @type {string | undefined} */
+  #lastProblem
+
+  /** @param {string} style */
+  constructor(style) {
+    super()
+    // A page whose policy forbids inline styles still accepts this.
+    const sheet = new CSSStyleSheet()
+    sheet.replaceSync(STYLE + style)
+    this.root = this.attachShadow({ mode: 'open' })
+    this.root.adoptedStyleSheets = [sheet]
+  }
+
+  // These are no properties "group" and "key", because frameworks would then assign to them.
+  get names() {
+    return { group: this.getAttribute('group') ?? '', key: this.getAttribute('key') ?? this.defaultKey }
+  }
+
+  get stores() {
+    return Stores.of(/** @type {any} */ (this.visitor))
+  }
+
+  connectedCallback() {
+    this.#follow()
+  }
+
+  disconnectedCallback() {
+    this.#follow()
+  }
+
+  attributeChangedCallback() {
+    this.#follow()
+  }
+
+  #follow() {
+    const { group, key } = this.names
+    const named = group !== '' && key !== ''
+    const name = this.isConnected && named ? JSON.stringify({ group, keys: [key], ...(this.mine && { mine: true }) }) : undefined
+    if (name !== this.storeName) {
+      this.#stop()
+      this.storeName = name
+      this.#stop = name === undefined ? () => {} : this.stores.subscribe(name, () => this.#update())
+    }
+    this.#update()
+    if (this.isConnected && !named) this.report('it needs the attributes group and key')
+  }
+
+  #update() {
+    const { key } = this.names
+    const state = this.storeName === undefined ? LOADING : this.stores.state(this.storeName)
+    const counters = state.result?.counters
+    const value = counters && Object.hasOwn(counters, key) ? counters[key] : undefined
+    const error = state.refusal ?? state.error
+    if (error) this.report(error.message)
+    else if (counters && value === undefined) this.report(`the counter does not exist; create it: tally increase ${this.names.group} ${key}=0`)
+    this.show(value, state)
+  }
+
+  /**
+   * @param {Int64 | undefined} _value undefined while it is unknown, or if the counter does not exist
+   * @param {import('../react/store.js').State} _state
+   */
+  show(_value, _state) {}
+
+  /** @param {string} problem */
+  report(problem) {
+    if (problem !== this.#lastProblem) console.warn('tally:', this, problem)
+    this.#lastProblem = problem
+  }
+
+  /**
+   * Adds an element that the page can style with ::part.
+   *
+   * @param {Node} parent
+   * @param {string} tag
+   * @param {string} name
+   */
+  addPart(parent, tag, name) {
+    const element = document.createElement(tag)
+    element.setAttribute('part', name)
+    return parent.appendChild(element)
+  }
+
+  /**
+   * Writes a number as the page's language does.
+   *
+   * @param {HTMLElement} element
+   * @param {Int64 | undefined} value
+   */
+  showNumber(element, value) {
+    const rounded = value !== undefined && (value > EXACT_MAX || value < -EXACT_MAX)
+    element.textContent = value === undefined ? '' : this.#format(value, rounded ? 'compact' : 'standard')
+    element.title = rounded ? this.#format(value, 'standard') : ''
+  }
+
+  /**
+   * @param {Int64} value
+   * @param {'compact' | 'standard'} notation
+   */
+  #format(value, notation) {
+    try {
+      return value.toLocaleString(this.closest('[lang]')?.getAttribute('lang') || undefined, { notation })
+    } catch {
+      return value.toLocaleString(undefined, { notation }) // the page's language is misspelled
+    }
+  }
+}

@@ -1,0 +1,63 @@
+import { Calls } from '../calls/calls.js'
+import { Contributions } from '../calls/contributions.js'
+import { query } from '../calls/queries.js'
+import { Session } from '../session.js'
+import { LiveQueries } from '../subscribe/live.js'
+
+const NAME_KEY = 'tally-user'
+
+/** The client of the elements. It has only the calls that they make, which keeps the script small. */
+export class Visitor {
+  #session
+  #calls
+
+  /**
+   * @param {string} url
+   * @param {boolean} needsTokens if not, the node has no guests, and believes any name
+   */
+  constructor(url, needsTokens) {
+    const session = new Session({ endpoints: [url], ...(needsTokens ? { guest: true } : { userID: ownName() }) })
+    /** @type {any} No group is watched, so no change waits for a watch. */
+    const following = { async watchFirst() {} }
+    this.#session = session
+    this.#calls = new Calls(session, following, true)
+
+    const contributions = new Contributions(this.#calls)
+    const queries = new LiveQueries(session, undefined)
+    this.contribute = contributions.contribute.bind(contributions)
+    this.withdraw = contributions.withdraw.bind(contributions)
+    this.live = queries.live.bind(queries)
+    this.on = session.events.on.bind(session.events)
+    this.off = session.events.off.bind(session.events)
+  }
+
+  get user() {
+    return this.#session.credentials.current.user
+  }
+
+  /** @param {import('../../types/index.d.ts').Part[]} parts */
+  query(parts) {
+    return query(this.#calls, parts, undefined)
+  }
+
+  /**
+   * @param {string} group
+   * @param {string} key
+   */
+  increase(group, key) {
+    return this.#calls.changeShort({ op: 'increase', group, key })
+  }
+}
+
+/** Returns a random name that this browser keeps. */
+function ownName() {
+  const name = `visitor:${crypto.getRandomValues(new BigUint64Array(1))[0].toString(36)}`
+  try {
+    const stored = localStorage.getItem(NAME_KEY)
+    if (stored) return stored
+    localStorage.setItem(NAME_KEY, name)
+  } catch {
+    // Without storage, the name lasts as long as the page.
+  }
+  return name
+}
