@@ -2,6 +2,9 @@ package client_test
 
 import (
 	"errors"
+	"strconv"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -63,5 +66,31 @@ func TestEveryChangeTakesOnce(t *testing.T) {
 		if _, err := c.Set(ctx, "g", one, options...); !errors.Is(err, counter.InvalidRequest) {
 			t.Errorf("invalid options: %v", err)
 		}
+	}
+}
+
+// TestOnceInSharedRequests makes so many calls at the same time that they share requests.
+func TestOnceInSharedRequests(t *testing.T) {
+	url, stop := startNode()
+	defer stop()
+	c, err := client.New([]string{url}, client.WithTimeout(time.Minute))
+	must(err)
+	defer func() { must(c.Close()) }()
+	const ids = 100
+	var applied atomic.Int64
+	var calls sync.WaitGroup
+	for i := range 3 * ids {
+		calls.Go(func() {
+			result, err := c.Increase(t.Context(), "g", map[string]int64{"a": 1}, client.Once(strconv.Itoa(i/3), time.Hour))
+			if err == nil && len(result.Outcomes) == 1 {
+				applied.Add(1)
+			} else if !errors.Is(err, counter.AlreadyApplied) {
+				t.Errorf("call %d: %+v, %v", i, result, err)
+			}
+		})
+	}
+	calls.Wait()
+	if value, err := c.Counter("g", "a").Get(t.Context()); value != ids || applied.Load() != ids {
+		t.Errorf("%d calls were applied, and the counter is %d (%v); want %d", applied.Load(), value, err, ids)
 	}
 }

@@ -3,6 +3,7 @@ package cluster_test
 import (
 	"fmt"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -86,6 +87,23 @@ func TestIDOutlastsKeysAndNodes(t *testing.T) {
 			wantOutcome(t, send(key), counter.AlreadyApplied)
 		}
 		if got := c.WaitLeader().Machine().Read("g", nil).Counters; got[0].Value != 2 {
+			t.Errorf("the counters are %v, want one increase for each ID", got)
+		}
+	})
+}
+
+// TestOnceInABulk: of two changes with one ID, one is applied. The other does not affect the rest.
+func TestOnceInABulk(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		changes := []string{delivery("a", "1h"), delivery("a", "1h"), delivery("b", "1h")}
+		for i, n := range []*clustertest.Node{c.Others(leader)[0], leader} {
+			reply := n.Do(http.MethodPost, "/v1/bulk", `{"changes":[`+strings.Join(changes, ",")+`]}`)
+			if got, want := strings.Count(string(reply.Body), `"code":"already_applied"`), []int{1, 3}[i]; got != want {
+				t.Errorf("%s: %d changes were refused, want %d: %s", n.ID, got, want, reply.Body)
+			}
+		}
+		if got := leader.Machine().Read("g", nil).Counters; got[0].Value != 2 {
 			t.Errorf("the counters are %v, want one increase for each ID", got)
 		}
 	})

@@ -44,7 +44,7 @@ func (s *state) expire(countMax uint64, events *[]counter.Event) {
 	for expired := uint64(0); expired < countMax && s.isDue(&s.groups.Deadlines); {
 		expired += s.expireFirstGroup(events)
 	}
-	s.ids.expire(idsPerCount*countMax, s.timeMs)
+	s.ids.expire(s.timeMs)
 }
 
 // expireInOrder is the rule of the levels 2 and 3: countMax of all sorts, earliest deadline first.

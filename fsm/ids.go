@@ -30,9 +30,9 @@ type ids struct{ entries sorted.Map }
 
 const idEntryBytes = len(digest{}) + sorted.TimeBytes
 
-// idsPerCount is how many IDs a TypeExpire command removes for each counter that it may remove. IDs
-// have no events, so no watcher has to keep up with them.
-const idsPerCount = 4
+// expiredIDsMax is how many IDs a TypeExpire command removes, whatever its count says. That count is
+// chosen for watchers and for changes that wait, and expired IDs concern neither.
+const expiredIDsMax = 1024
 
 func newIDs() ids {
 	weigh := func(deadline []byte) int64 { return -sorted.TimeAtStart(deadline) }
@@ -69,11 +69,11 @@ func (t *ids) firstDeadline() int64 {
 	return -t.entries.Heaviest()
 }
 
-// expire removes up to countMax IDs that have expired at timeMs, in the order of their digests.
-func (t *ids) expire(countMax uint64, timeMs int64) {
+// expire removes up to expiredIDsMax IDs that have expired at timeMs, in the order of their digests.
+func (t *ids) expire(timeMs int64) {
 	var expired []digest
 	for key := range t.entries.Above(nil, -timeMs-1) {
-		if uint64(len(expired)) == countMax {
+		if len(expired) == expiredIDsMax {
 			break
 		}
 		expired = append(expired, digest(key))

@@ -141,18 +141,20 @@ func TestExpireRemovesIDsInSteps(t *testing.T) {
 	restored.index = n.index
 	start := n.time + hour
 	for _, step := range []struct {
-		ms, count, next int64
-		left            int
-	}{{-1, 100, 0, 30_000}, {0, 100, 1, 29_990}, {1999, 100, -1, 29_590}, {1999, 10_000, 2000, 10_000}, {2000, 100, 2000, 9600}} {
+		ms, next int64 // a next of -1 is not checked
+		left     int
+	}{{-1, 0, 30_000}, {0, 1, 29_990}, {150, -1, 28_966}, {150, 151, 28_490}, {2000, -1, 27_466}} {
 		for _, m := range []*node{n, restored} {
-			m.apply(at(start+step.ms, expireUpTo(uint64(step.count))))
+			m.apply(at(start+step.ms, expireUpTo(1)))
 			if left, next := m.Contents().IDs, m.NextDeadline()-start; left != step.left || step.next >= 0 && next != step.next {
 				t.Fatalf("%+v: %d IDs are left, and the next expires at %d", step, left, next)
 			}
 		}
 		wantEqualMachines(t, restored.Machine, n.Machine)
 	}
-	n.apply(expireUpTo(10_000))
+	for range 27 {
+		n.apply(expireUpTo(1))
+	}
 	if n.NextDeadline() != math.MaxInt64 || n.Bytes() != newNode(t, fsm.Config{}).Bytes() {
 		t.Errorf("without IDs, the next deadline is %d, and %d bytes are counted", n.NextDeadline(), n.Bytes())
 	}
