@@ -29,7 +29,7 @@ export function site(page, { calls, files }) {
         return reply(error instanceof RangeError || error instanceof SyntaxError ? 400 : 503, 'text/plain', /** @type {Error} */ (error).message)
       }
     }
-    const [, client, name, type] = /^\/(sdk\/js\/src\/)?(\w+\.(html|css|js))$/.exec(path) ?? []
+    const [, client, name, type] = /^\/(sdk\/js\/src\/)?((?:\w+\/)?\w+\.(html|css|js))$/.exec(path) ?? []
     const file = name && (files?.get(path) ?? await readFile(client ? new URL(`../${client}${name}`, import.meta.url) : new URL(name, page)).catch(() => undefined))
     return file ? reply(200, TYPES[type], file) : reply(404, 'text/plain', 'There is no such file.')
   })

@@ -7,13 +7,13 @@ import * as view from './view.js'
 
 // Reading needs no token. The first view or like makes this browser a guest.
 const tally = connect(ENDPOINTS, { guest: true })
-tally.on('netStateChange', ({ data }) => view.showProblem(data.state === 'connected' ? '' : 'No node answers. The page keeps trying.'))
+tally.on('netStateChange', ({ data }) => view.showProblem(data.state === 'connected' ? '' : 'Likes and views are not available right now. The page keeps trying.'))
 
-// The client puts all live queries on one stream.
+// The client puts all live queries on one connection. The text of an error is for you, not for visitors.
 for (const { group } of POSTS) {
   tally.live([{ group, mine: true }], ([{ counters, contributions, error }]) => {
-    if (error) view.showProblem(error.message)
-    else view.showPost(group, counters, Boolean(contributions?.likes?.value))
+    if (error) console.error(error)
+    view.showPost(group, counters ?? {}, Boolean(contributions?.likes?.value))
   })
 }
 tally.live([{ ranking: 'most-liked', limit: 3 }], ([{ entries }]) => view.showMostLiked(entries ?? []))
@@ -21,4 +21,4 @@ tally.live([{ ranking: 'most-liked', limit: 3 }], ([{ entries }]) => view.showMo
 view.onLike((group, liked) => (liked ? tally.contribute(group, 'likes') : tally.withdraw(group, 'likes')))
 
 // The client sends views in batches, within the rate limit.
-view.onSeen((group) => tally.increase(group, 'views').catch(({ message }) => view.showProblem(message)))
+view.onSeen((group) => tally.increase(group, 'views').catch(console.error))

@@ -34,14 +34,17 @@ function paint(cover, seed) {
 }
 
 /**
+ * A post whose counters do not exist has no numbers, and cannot be liked.
+ *
  * @param {string} group
  * @param {Record<string, number | bigint>} counters
  * @param {boolean} liked
  */
-export function showPost(group, { likes = 0, views = 0 }, liked) {
+export function showPost(group, { likes, views }, liked) {
   const card = cards.get(group)
-  find('.likes', card).textContent = format(likes)
-  find('.views', card).textContent = format(views)
+  find('.likes', card).textContent = likes === undefined ? '' : format(likes)
+  find('.views', card).textContent = views === undefined ? '' : format(views)
+  find('button', card).disabled = likes === undefined
   find('button', card).ariaPressed = String(liked)
 }
 
@@ -67,7 +70,10 @@ export function onLike(change) {
     button.addEventListener('click', async () => {
       if (button.ariaBusy) return
       button.ariaBusy = 'true'
-      await change(group, button.ariaPressed !== 'true').then(() => showProblem(''), ({ message }) => showProblem(message))
+      await change(group, button.ariaPressed !== 'true').then(() => showProblem(''), (error) => {
+        console.error(error)
+        showProblem(error.definite ? 'Your click was not saved. Please try again later.' : 'Your click will be saved when the connection is back.')
+      })
       button.ariaBusy = null
     })
   }

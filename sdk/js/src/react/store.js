@@ -21,8 +21,6 @@ export const LOADING = Object.freeze({})
 const LOGIN_EVENTS = /** @type {const} */ (['sdkStateReady', 'sdkStateNotReady'])
 // How long the stream may be behind the read after a click. Later, the cluster itself has gone back.
 const FLOOR_MS = 15_000
-// When a page may end without another event.
-const LEAVING_EVENTS = ['pagehide', 'visibilitychange']
 
 /** The stores of one client. Each exists while a component shows it, or a change is under way. */
 export class Stores {
@@ -134,6 +132,8 @@ class Store {
   contribute(value) {
     this.#unsent = value
     this.#update({ wanted: value, refusal: undefined })
+    // A page can end at any moment. Its client stores changes, and keeps their order.
+    if (typeof document === 'object' && 'addEventListener' in globalThis) this.#flush()
     return (this.#sending ??= this.#send())
   }
 
@@ -141,28 +141,26 @@ class Store {
   async #send() {
     let refusal
     let changed = false
-    for (const event of LEAVING_EVENTS) globalThis.addEventListener?.(event, this.#flush)
     while (this.#unsent !== undefined || this.#sent.length > 0) {
       if (this.#sent.length === 0) this.#flush()
-      const user = this.#user
-      const error = await this.#sent.shift()
-      changed ||= !error
-      refusal = user === undefined || user === this.#user ? error : undefined
+      refusal = await this.#sent.shift()
+      changed ||= !refusal
       if (changed && this.#unsent === undefined && this.#sent.length === 0) await this.#catchUp()
     }
-    for (const event of LEAVING_EVENTS) globalThis.removeEventListener?.(event, this.#flush)
     this.#sending = undefined
     this.#update({ wanted: undefined, refusal })
   }
 
-  /** Passes the last click to the client. In a page, the client stores changes and keeps their order. */
-  #flush = () => {
+  /** Passes the last click to the client. */
+  #flush() {
     const { group, keys: [key] } = /** @type {{group: string, keys: string[]}} */ (this.#part)
     const value = this.#unsent
     if (value === undefined) return
     this.#unsent = undefined
     const change = value === 0 ? this.#tally.withdraw(group, key) : this.#tally.contribute(group, key, { value })
-    this.#sent.push(change.then(() => undefined, (error) => error))
+    const user = this.#user
+    // The next user must not see this error.
+    this.#sent.push(change.then(() => undefined, (error) => (user === undefined || user === this.#user ? error : undefined)))
   }
 
   /**

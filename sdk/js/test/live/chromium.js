@@ -6,6 +6,8 @@ import { missingForCluster } from './cluster.js'
 
 const executablePath = find()
 const args = ['--headless', '--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking', '--disable-component-update', '--disable-sync']
+// Playwright turns the back/forward cache off, but visitors have it.
+const ignoreDefaultArgs = ['--disable-back-forward-cache']
 
 /** Returns why a browser cannot call a cluster here, or undefined. */
 export function missingForBrowser() {
@@ -18,7 +20,7 @@ export function missingForBrowser() {
  * @param {...string} flags
  */
 export function launch(...flags) {
-  return chromium.launch({ executablePath, args: [...args, ...flags], chromiumSandbox: process.getuid?.() !== 0 })
+  return chromium.launch({ executablePath, args: [...args, ...flags], ignoreDefaultArgs, chromiumSandbox: process.getuid?.() !== 0 })
 }
 
 function find() {

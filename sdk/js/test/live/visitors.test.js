@@ -162,7 +162,7 @@ describe('visitors and services', skipFor(missingForCluster()), () => {
 
   test('tabs that click together get one guest, and show its like', skipFor(missingForBrowser()), async (t) => {
     const site = http.createServer(({ url = '' }, response) => {
-      if (/^\/\w+\.js$/.test(url)) return response.writeHead(200, { 'Content-Type': 'text/javascript' }).end(readFileSync(new URL(`../../src${url}`, import.meta.url)))
+      if (/^[\w/]+\.js$/.test(url)) return response.writeHead(200, { 'Content-Type': 'text/javascript' }).end(readFileSync(new URL(`../../src${url}`, import.meta.url)))
       response.writeHead(200, { 'Content-Type': 'text/html; charset=utf-8' }).end(`<button id="button"></button><script type="module">
         import { connect } from '/index.js'
         const urls = ${JSON.stringify(cluster.endpoints)}
