@@ -59,6 +59,7 @@ func (n *Node) exchangePeriodically() {
 		}
 		n.config.Excluded(n.members.Exclusion())
 		n.updateClock()
+		n.hearArchive(view)
 		n.disk.Observe(view)
 		n.membership.Observe(n.raft.Tasks.Ctx, view)
 		select {

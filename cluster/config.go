@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"strings"
@@ -35,6 +36,15 @@ type PeerList struct {
 	Voters int
 	// Backup, if not nil, opens the state with which a new cluster begins.
 	Backup func() (io.ReadCloser, error)
+	// BackupContext replaces Backup if opening takes long. Its context ends when the node closes.
+	BackupContext func(context.Context) (io.ReadCloser, error)
+}
+
+func (l PeerList) backup() func(context.Context) (io.ReadCloser, error) {
+	if l.BackupContext != nil || l.Backup == nil {
+		return l.BackupContext
+	}
+	return func(context.Context) (io.ReadCloser, error) { return l.Backup() }
 }
 
 // Settings are the timeouts and limits that operators can change. server.Config checks
@@ -151,6 +161,8 @@ type Config struct {
 	History func(request []byte) []byte
 	// CopiesHistory, if not nil, reports whether the node is still fetching the history from others.
 	CopiesHistory func() bool
+	// Archive is nil without a continuous backup.
+	Archive Archive
 
 	// Clock is this node's wall clock. Commands are stamped with the median of the
 	// voters' clocks.

@@ -57,10 +57,11 @@ type Node struct {
 	readIndexes *reads.Indexes
 	membership  *members.Membership
 	joiner      *members.Joiner
-	reading     atomic.Int64 // reads of clients that wait in admitRead
-	caughtUp    atomic.Bool  // the last check of checkReads succeeded
-	hasHistory  atomic.Bool  // readiness no longer waits for the history; see awaitHistory
-	stopping    atomic.Bool  // see AnnounceStop
+	reading     atomic.Int64  // reads of clients that wait in admitRead
+	caughtUp    atomic.Bool   // the last check of checkReads succeeded
+	hasHistory  atomic.Bool   // readiness no longer waits for the history; see awaitHistory
+	stopping    atomic.Bool   // see AnnounceStop
+	openedTerm  atomic.Uint64 // see Leading
 }
 
 // Open starts the node. It returns before the node has found its cluster. Ready reports
@@ -271,16 +272,18 @@ func (n *Node) connectParts() *members.Bootstrapper {
 		PeerAddr: config.peerAddr(n.port), RedisAddr: config.RedisAddr, Join: config.Join, InitialCluster: initial, Logger: logger, Raft: n.raft, Port: n.port,
 		Members: n.members, Clock: n.clock, Wall: config.Clock, Disk: n.disk, Data: n.data, ClusterID: n.identity.ClusterID, Admit: n.admit,
 		History: config.History != nil,
+		Archive: n.describeArchive,
 	}
 	n.readIndexes = reads.New(n.raft, n.port, n.leadership, n.limits, config.ElectionTimeout)
 	n.membership = members.New(members.Config{
 		RequestTimeout: config.RequestTimeout, Logger: logger, Raft: n.raft, Port: n.port, Exchange: n.exchange, Members: n.members,
 		Leadership: n.leadership, Proposer: n.proposer, Disks: n.disk, Guard: guard, Restored: config.Storage.Restored, Fatal: config.Fatal,
+		RefuseBootstrap: n.refuseBootstrap,
 	})
 	if list := config.Peers; len(list.Addresses) > 0 {
 		n.membership.Peers = &members.Peers{
 			Membership: n.membership, List: message.PeerList{Addresses: list.Addresses, Voters: list.Voters},
-			Identity: n.identity, Started: time.Now(), Backup: list.Backup,
+			Identity: n.identity, Started: time.Now(), Backup: list.backup(),
 		}
 		n.exchange.Peers = n.membership.Peers.Describe
 	}

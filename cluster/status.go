@@ -50,6 +50,7 @@ func (n *Node) Cluster(ctx context.Context) (counter.Cluster, error) {
 		LevelHeld: held,
 		Members:   []counter.Member{},
 		NotReady:  n.notReady(),
+		Archive:   archiveOf(answers),
 	}
 	hashes := comparableHashes(answers)
 	for _, server := range n.raft.Servers() {

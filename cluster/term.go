@@ -81,6 +81,9 @@ func (n *Node) openTerm() error {
 			return err
 		}
 	}
+	if term := n.raft.CurrentTerm(); n.raft.Leads() {
+		n.openedTerm.Store(term)
+	}
 	if err := propose(fsm.Command{Type: fsm.TypeTerm, ClusterID: n.identity.ClusterID(), Level: fsm.Level(n.identity.Level())}); err != nil {
 		return err
 	}

@@ -13,6 +13,17 @@ type Cluster struct {
 	Members   []Member `json:"members"` // sorted by ID
 	// NotReady says why the node that answers is not ready for clients. It is "" if the node is ready.
 	NotReady string `json:"notReady,omitempty"`
+	// Archive is nil without a continuous backup.
+	Archive *Archive `json:"archive,omitempty"`
+}
+
+// Archive is the state of the continuous backup.
+type Archive struct {
+	Series   string `json:"series,omitempty"` // the folder in the archive
+	Revision uint64 `json:"revision"`         // the newest one that can be restored, or 0
+	// LagSeconds is the age of the oldest change that is not in the archive, or 0.
+	LagSeconds float64 `json:"lagSeconds"`
+	Error      string  `json:"error,omitempty"` // the last failure since the last upload
 }
 
 // Member is a node in the Raft configuration, along with the status it just reported. For an

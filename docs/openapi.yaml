@@ -2609,6 +2609,26 @@ components:
         levelHeld:
           description: The level does not rise by itself after an upgrade.
           type: boolean
+        archive:
+          description: The continuous backup. It is missing if the nodes have none.
+          type: object
+          required: [revision, lagSeconds]
+          properties:
+            series:
+              description: The folder of this cluster in the archive.
+              type: string
+            revision:
+              description: The newest revision that can be restored, or 0.
+              type: integer
+              format: int64
+              minimum: 0
+            lagSeconds:
+              description: The age of the oldest change that is not in the archive, or 0.
+              type: number
+              minimum: 0
+            error:
+              description: The last failure since the last upload.
+              type: string
         members:
           type: array
           items:

@@ -61,7 +61,8 @@ peers: []
 # How many of the peers vote, from the first on. 0 means all.
 voters: 0
 
-# A backup with which the cluster begins if all peers are empty. Otherwise it is ignored.
+# A backup file or an archive with which the cluster begins if all peers are empty.
+# Otherwise it is ignored.
 restore-from: ""
 
 # --- TLS between nodes -------------------------------------------------------
@@ -240,6 +241,24 @@ history: 0s
 
 # Maximum disk space of the history. The oldest events are deleted first.
 history-bytes-max: 10GiB
+
+# --- Continuous backup -------------------------------------------------------
+# Use the same values on all nodes; see docs/operating/archive.md.
+
+# The archive: s3://bucket/prefix, or a directory that all nodes share.
+backup-to: ""
+
+# How often changes are uploaded, and how far back a state can be restored.
+backup-interval: 10s
+backup-keep: 168h
+
+# The URL of the S3 service, which a bucket needs. Without a region, the service is asked.
+backup-endpoint: ""
+backup-region: ""
+
+# The keys are AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment. Without
+# them, this allows asking the cloud's metadata service for keys.
+backup-instance-role: false
 
 # --- Failover ----------------------------------------------------------------
 # Shorter timeouts replace a failed leader sooner, but a short stall of a machine or

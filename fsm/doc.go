@@ -34,6 +34,7 @@
 //	checkpoint.go   earlier hashes, to compare nodes
 //	snapshot.go     writing snapshots
 //	restore.go      reading and verifying them, with restoreshares.go
+//	frozen.go       what an archive needs: a state with its index, and the time of an entry
 //	newcluster.go   the state of a new cluster that begins with an old one
 //	waiters.go      callers that wait until an index is applied
 //	wire.go         what the encodings share

@@ -235,6 +235,10 @@ func (m *Machine) Snapshot() (raft.FSMSnapshot, error) {
 	if m.failed != nil {
 		return nil, m.failed
 	}
+	return m.snapshotLocked(), nil
+}
+
+func (m *Machine) snapshotLocked() *snapshot {
 	state := m.state
 	view := state.freeze(m.mu.RLocker())
 	release := func() {
@@ -248,7 +252,7 @@ func (m *Machine) Snapshot() (raft.FSMSnapshot, error) {
 		defer m.mu.Unlock()
 		m.covered = max(m.covered, bytes)
 	}
-	return &snapshot{view: view, release: release, written: written, metrics: m.metrics}, nil
+	return &snapshot{view: view, release: release, written: written, metrics: m.metrics}
 }
 
 // Backup writes the current state in snapshot format, while changes continue. The old versions of

@@ -4,6 +4,7 @@ import (
 	"tally/cluster"
 	"tally/fsm"
 	"tally/httpapi"
+	"tally/internal/archive"
 )
 
 // Between holds test hooks that wrap the interfaces between a node's components. Nil hooks are
@@ -11,6 +12,7 @@ import (
 type Between struct {
 	Backend   func(httpapi.Backend) httpapi.Backend // what the APIs call
 	Publisher func(fsm.Publisher) fsm.Publisher     // receives events
+	Archive   func(archive.Store) archive.Store     // the directory or the bucket
 }
 
 func between[T any](wrap func(T) T, part T) T {

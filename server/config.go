@@ -18,6 +18,7 @@ import (
 	"tally/fsm"
 	"tally/httpapi"
 	"tally/identity"
+	"tally/internal/archive"
 	"tally/peer"
 	"tally/ratelimit"
 	"tally/storage"
@@ -83,8 +84,21 @@ type Config struct {
 	Peers []string
 	// Voters is how many of Peers vote, from the first on. 0 means all.
 	Voters int
-	// RestoreFrom is the file with the backup that a cluster founded by Peers begins with.
+	// RestoreFrom is the backup file or the archive that a cluster founded by Peers begins with.
 	RestoreFrom string
+
+	// BackupTo is the archive of the continuous backup: s3://bucket/prefix or a directory. "" means none.
+	BackupTo string
+	// BackupInterval is the longest time for which a change waits for its upload.
+	BackupInterval time.Duration
+	// BackupKeep is how far back the archive can restore a state.
+	BackupKeep time.Duration
+	// BackupEndpoint is the URL of the S3 service, which a bucket needs. BackupRegion is optional.
+	BackupEndpoint, BackupRegion string
+	// A bucket also needs BucketKeys, or else BackupInstanceRole. That allows asking the cloud's
+	// metadata service for credentials.
+	BucketKeys         BucketKeys
+	BackupInstanceRole bool
 
 	cluster.Settings
 	// StorageTimeout is how long a disk operation may take before the node stops itself.
@@ -251,6 +265,8 @@ func Default() Config {
 		UserWatchersMax:   2048,
 		WatchInterval:     httpapi.DefaultWatchInterval,
 		HistoryBytesMax:   10 << 30,
+		BackupInterval:    archive.DefaultInterval,
+		BackupKeep:        archive.DefaultKeep,
 		Identity:          IdentityNone,
 		MetricsFor:        MetricsForAnyone,
 		UserSigAdmins:     []string{identity.DefaultUserSigAdmin},
@@ -279,7 +295,7 @@ func ParseInitialCluster(text string) ([]Member, error) {
 
 // Validate returns the first error in the configuration and what to do about it.
 func (c *Config) Validate() error {
-	for _, check := range []func() error{c.validateNames, c.validateRedis, c.validatePeers, c.validateMembers, c.validateTimeouts, c.validateLimits, c.validateHistory, c.validatePeerTLS, c.validateHTTPTLS, c.validateCallers, c.validateUserSig, c.validateVisitors} {
+	for _, check := range []func() error{c.validateNames, c.validateRedis, c.validatePeers, c.validateMembers, c.validateTimeouts, c.validateLimits, c.validateHistory, c.validateArchive, c.validatePeerTLS, c.validateHTTPTLS, c.validateCallers, c.validateUserSig, c.validateVisitors} {
 		if err := check(); err != nil {
 			return err
 		}

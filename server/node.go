@@ -22,6 +22,7 @@ import (
 	"tally/fsm"
 	"tally/httpapi"
 	"tally/identity"
+	"tally/internal/archive"
 	"tally/internal/connlimit"
 	"tally/internal/history"
 	"tally/internal/tlsfiles"
@@ -44,6 +45,7 @@ type Node struct {
 	hub       *watch.Hub
 	history   *history.History // nil without Config.History
 	remote    history.Remote   // replaces it
+	archive   *archive.Writer  // nil without Config.BackupTo
 	limits    cluster.Limits
 	accepts   connectionLimits
 	clients   *connlimit.Budget
@@ -154,6 +156,9 @@ func (n *Node) open() (err error) {
 		return err
 	}
 	n.machine = fsm.NewMachine(n.machineConfig())
+	if err := n.openArchive(); err != nil {
+		return err
+	}
 	if n.cluster, err = cluster.Open(n.clusterConfig()); err != nil {
 		return err
 	}
@@ -162,6 +167,10 @@ func (n *Node) open() (err error) {
 	if n.history != nil {
 		n.history.Start(n.cluster)
 		undo = append(undo, func() error { n.history.Close(context.Background()); return nil })
+	}
+	if n.archive != nil {
+		n.archive.Start(n.cluster)
+		undo = append(undo, func() error { n.archive.Close(context.Background()); return nil })
 	}
 
 	return n.serve(listener, redis)
@@ -258,6 +267,9 @@ func (n *Node) clusterConfig() cluster.Config {
 	}
 	if n.history != nil {
 		config.History, config.CopiesHistory = n.history.Answer, n.history.Copying
+	}
+	if n.archive != nil {
+		config.Archive = n.archive
 	}
 	return config
 }
@@ -418,6 +430,9 @@ func (n *Node) Close(ctx context.Context) error {
 	n.serving.Wait()
 	if n.history != nil {
 		n.history.Close(ctx)
+	}
+	if n.archive != nil {
+		n.archive.Close(ctx)
 	}
 	if errors.Is(err, cluster.ErrStillRunning) {
 		go func() {

@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"net"
-	"os"
 	"slices"
 	"strings"
 
@@ -49,8 +47,8 @@ func (c *Config) validatePeers() error {
 // peerList returns the cluster's view of Peers, Voters and RestoreFrom.
 func (c *Config) peerList() cluster.PeerList {
 	list := cluster.PeerList{Addresses: c.Peers, Voters: cmp.Or(c.Voters, len(c.Peers))}
-	if file := c.RestoreFrom; file != "" {
-		list.Backup = func() (io.ReadCloser, error) { return os.Open(file) }
+	if c.RestoreFrom != "" {
+		list.BackupContext = c.openRestoreFrom
 	}
 	return list
 }

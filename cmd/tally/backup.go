@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -15,19 +16,25 @@ import (
 	"tally/client"
 	"tally/counter"
 	"tally/fsm"
+	"tally/internal/archive"
 )
 
 func (p *program) backupCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "backup FILE",
-		Short: "Write a backup of the cluster to a file, or check one",
+		Short: "Write a backup of the cluster to a file, or check a backup or an archive",
 		Long: `Write one consistent copy of all counters to a file. It contains every change that was acknowledged
 before the command was started. Any node can be called, and the cluster continues to work.
 
 The file appears under its name only when it is complete. With "-" it is written to standard output; a
-program that reads it there must look at the exit code.`,
+program that reads it there must look at the exit code. If FILE has a backup of another cluster, that
+is kept under another name.
+
+--check also takes the archive of "tally serve --backup-to". It replays all of it, and prints the times that can
+be restored. It fails if an object is corrupt, or if there is a gap.`,
 		Example: `  tally backup tally.backup
   tally backup --check tally.backup
+  tally backup --check /mnt/archive
 
   # Without a majority: what one node has
   tally -e 10.0.0.1:8101 backup --stale stale.backup
@@ -38,12 +45,23 @@ program that reads it there must look at the exit code.`,
 	}
 	stale := c.Flags().Bool("stale", false, "write what one node has, without asking the others; recent changes may be missing")
 	check := c.Flags().Bool("check", false, "read the file, verify all of it, and say what it contains; needs no cluster, but as much memory as a node")
+	keep := c.Flags().Int("keep", 1, "`number` of backups to keep; the earlier ones become FILE.1, FILE.2 and so on")
+	from := p.sourceFlags(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if err := exclusive(c, "stale", "check"); err != nil {
 			return err
 		}
-		if *check {
+		switch {
+		case *keep < 1 || *keep > keepMax:
+			return usagef("--keep %d is out of range; use 1 to %d", *keep, keepMax)
+		case *keep > 1 && (*check || args[0] == "-"):
+			return usagef("--keep is for writing a file; leave it out")
+		case *check && archive.IsArchive(args[0]):
+			return from.check(c.Context(), args[0])
+		case *check:
 			return p.checkBackup(c.Context(), args[0])
+		case archive.IsURL(args[0]):
+			return usagef("this command writes a file; to keep an archive in a bucket, start the nodes with --backup-to")
 		}
 		if err := p.checkOneCluster(c.Context()); err != nil {
 			return err
@@ -53,7 +71,7 @@ program that reads it there must look at the exit code.`,
 			if *stale {
 				write = calls.BackupStale
 			}
-			err := p.writeBackup(c.Context(), args[0], write)
+			err := p.writeBackup(c.Context(), args[0], *keep, write)
 			if !*stale && (errors.Is(err, counter.NoLeader) || errors.Is(err, client.ErrUnreachable)) {
 				err = fmt.Errorf("%w\nWithout a majority, use --stale to save what one node has", err)
 			}
@@ -67,19 +85,77 @@ program that reads it there must look at the exit code.`,
 }
 
 // writeBackup writes a backup to a file, or to standard output.
-func (p *program) writeBackup(ctx context.Context, name string, write func(context.Context, io.Writer) error) error {
+func (p *program) writeBackup(ctx context.Context, name string, keep int, write func(context.Context, io.Writer) error) error {
 	if name == "-" {
 		if isTerminal(p.Stdout) {
 			return usagef("a backup is not text; write it to a file, or pipe it to another program")
 		}
 		return write(ctx, p.Stdout)
 	}
-	return createFile(name, func(file io.Writer) error { return write(ctx, file) })
+	return replaceFile(name, func(file io.Writer) error { return write(ctx, file) }, func(written string) error {
+		if err := p.keepOtherCluster(name, written); err != nil {
+			return err
+		}
+		return rotate(name, keep)
+	})
+}
+
+// keepMax is the largest --keep.
+const keepMax = 1000
+
+// rotate makes room for a new file: name becomes name.1, that becomes name.2, and so on.
+func rotate(name string, keep int) error {
+	names := []string{name}
+	for len(names) < keep {
+		if _, err := os.Lstat(names[len(names)-1]); err != nil {
+			break // older files need not move
+		}
+		names = append(names, fmt.Sprintf("%s.%d", name, len(names)))
+	}
+	for i := len(names) - 1; i > 0; i-- {
+		if err := os.Rename(names[i-1], names[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// keepOtherCluster renames the file if it has a backup of another cluster than the new one. Nodes
+// that have lost their disks begin an empty cluster, whose backup must not replace the only good one.
+func (p *program) keepOtherCluster(name, written string) error {
+	oldID, revision := identifyBackup(name)
+	if newID, _ := identifyBackup(written); oldID == "" || oldID == newID {
+		return nil
+	}
+	kept := fmt.Sprintf("%s.%s-%d", name, url.PathEscape(oldID), revision)
+	if err := os.Rename(name, kept); err != nil {
+		return err
+	}
+	fmt.Fprintf(p.Stderr, "warning: %s had a backup of another cluster, which is now %s; if the cluster has lost its data, restore that file\n", name, kept)
+	return nil
+}
+
+// identifyBackup returns the cluster and the revision of a backup file, or "" for any other file.
+func identifyBackup(name string) (clusterID string, revision uint64) {
+	file, err := os.Open(name)
+	if err != nil {
+		return "", 0
+	}
+	defer func() { _ = file.Close() }() // it was only read
+	if clusterID, revision, err = fsm.Identify(file); err != nil {
+		return "", 0
+	}
+	return clusterID, revision
 }
 
 // createFile creates or replaces a file atomically and durably. Only the owner can read it. If
 // write fails, an existing file is unchanged.
-func createFile(name string, write func(io.Writer) error) (err error) {
+func createFile(name string, write func(io.Writer) error) error {
+	return replaceFile(name, write, func(string) error { return nil })
+}
+
+// replaceFile is createFile. It calls prepare with the complete new file, before that gets its name.
+func replaceFile(name string, write func(io.Writer) error, prepare func(written string) error) (err error) {
 	if info, err := os.Lstat(name); err == nil && !info.Mode().IsRegular() {
 		return usagef("%s exists and is not a file; choose another name, or - for standard output", name)
 	}
@@ -94,6 +170,9 @@ func createFile(name string, write func(io.Writer) error) (err error) {
 		}
 	}()
 	if err = errors.Join(write(file), file.Sync(), file.Close()); err != nil {
+		return err
+	}
+	if err := prepare(file.Name()); err != nil {
 		return err
 	}
 	if err := os.Rename(file.Name(), name); err != nil {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -29,44 +30,75 @@ With --contributions, each counter is followed by a row for each user, in the or
 An export leaves out holds, rankings of groups, revisions and idempotency keys. The value of a counter
 includes what holds and contributions have added. For a complete copy, use "tally backup".
 
-The command reads a backup. So it needs the role admin, and as much memory as a node.`,
+The command reads a backup. So it needs the role admin, and as much memory as a node.
+
+With --from, it needs no cluster. Together with "tally import", --until then undoes a mistake in one prefix.`,
 		Example: `  tally export counters.csv
   tally export --contributions --prefix season:07 standings.csv
-  tally export --prefix room: --format jsonl | gzip > rooms.jsonl.gz`,
+  tally export --prefix room: --format jsonl | gzip > rooms.jsonl.gz
+  tally export --from /mnt/archive --until 81233 --prefix post: --contributions posts.csv`,
 		Args: arguments(0, 1, "[FILE]"),
 	}
 	prefix := c.Flags().String("prefix", "", "only groups whose IDs begin with `text`")
 	users := c.Flags().Bool("contributions", false, "also write what each user has given, with the column user")
 	format := c.Flags().String("format", "", "`csv` or jsonl (default: jsonl if FILE ends with .jsonl, .ndjson or .json, otherwise csv)")
+	location := c.Flags().String("from", "", "read this `archive` or backup file instead of the cluster")
+	from := p.sourceFlags(c).withUntil(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		name := append(args, "-")[0]
 		as, err := p.exportFormat(*format, name)
 		if err != nil {
 			return err
 		}
-		if err := p.checkOneCluster(c.Context()); err != nil {
+		var export *bulk.Export
+		switch {
+		case *location != "":
+			export, err = exportFrom(c.Context(), from, *location, *prefix, *users)
+		case c.Flags().Changed("from") || c.Flags().Changed("until"):
+			err = usagef("set --from to an archive or a backup file; a running cluster has only its current state")
+		default:
+			export, err = p.exportCluster(c.Context(), *prefix, *users)
+		}
+		if err != nil {
 			return err
 		}
-		return p.with(func(calls *client.Client) error {
-			export, err := bulk.ReadBackup(c.Context(), calls.Backup, *prefix, *users)
-			if errors.Is(err, counter.Forbidden) {
-				err = fmt.Errorf("%w\nAn export reads a backup, so that all counters are of one revision", err)
-			}
-			if err != nil {
-				return err
-			}
-			if name == "-" {
-				err = export.Write(p.Stdout, as)
-			} else {
-				err = createFile(name, func(file io.Writer) error { return export.Write(file, as) })
-			}
-			if err == nil {
-				p.describeExport(export, *prefix)
-			}
-			return err
-		})
+		if name == "-" {
+			err = export.Write(p.Stdout, as)
+		} else {
+			err = createFile(name, func(file io.Writer) error { return export.Write(file, as) })
+		}
+		if err == nil {
+			p.describeExport(export, *prefix)
+		}
+		return err
 	}
 	return c
+}
+
+func (p *program) exportCluster(ctx context.Context, prefix string, users bool) (export *bulk.Export, err error) {
+	if err := p.checkOneCluster(ctx); err != nil {
+		return nil, err
+	}
+	err = p.with(func(calls *client.Client) (err error) {
+		export, err = bulk.ReadBackup(ctx, calls.Backup, prefix, users)
+		return err
+	})
+	if errors.Is(err, counter.Forbidden) {
+		err = fmt.Errorf("%w\nAn export reads a backup, so that all counters are of one revision", err)
+	}
+	return export, err
+}
+
+func exportFrom(ctx context.Context, from *source, location, prefix string, users bool) (*bulk.Export, error) {
+	backup, err := from.open(ctx, location)
+	if err != nil {
+		return nil, err
+	}
+	export, err := bulk.ReadBackupAt(ctx, backup, from.until.Time, prefix, users)
+	if err = errors.Join(err, backup.Close()); err != nil {
+		return nil, fmt.Errorf("%s: %w", location, err)
+	}
+	return export, nil
 }
 
 func (p *program) exportFormat(flag, name string) (bulk.Format, error) {

@@ -140,6 +140,7 @@ func statusDocument(cluster counter.Cluster) document {
 	if cluster.NotReady != "" {
 		summary += "\n" + cluster.Node + " is not ready: " + cluster.NotReady
 	}
+	summary += describeArchive(cluster.Archive)
 	return document{value: cluster, header: view.MembersHeader(), rows: view.MemberRows(cluster), note: "\n" + summary}
 }
 

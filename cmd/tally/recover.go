@@ -23,18 +23,25 @@ Outside loopback, a node needs TLS and tokens, or --insecure.`
 func (p *program) restoreCommand() *cobra.Command {
 	config := server.Default()
 	c := &cobra.Command{
-		Use:   "restore FILE",
-		Short: "Create the data directory of a new cluster from a backup",
+		Use:   "restore FILE|ARCHIVE",
+		Short: "Create the data directory of a new cluster from a backup or an archive",
 		Long: `Create the data directory of a node with the content of a backup. The node must not have been started yet.
+
+An archive is the --backup-to of the nodes. Without --until, its newest state is restored. If it has the series of several
+clusters, add /SERIES to its location. "tally backup --check" lists them, and the times that can be restored.
 
 ` + nextSteps + `
 
 Run it as the user of the node. With "-" the backup is read from standard input.`,
 		Example: `  tally restore tally.backup --node-id n1 --data-dir /var/lib/tally
-  tally serve --node-id n1 --data-dir /var/lib/tally --join 127.0.0.1:9102,127.0.0.1:9103`,
-		Args: arguments(1, 1, "FILE --data-dir DIR"),
+  tally serve --node-id n1 --data-dir /var/lib/tally --join 127.0.0.1:9102,127.0.0.1:9103
+
+  # The state before a mistake
+  tally restore /mnt/archive --until 2030-01-01T14:02:00Z --node-id n1 --data-dir new1`,
+		Args: arguments(1, 1, "FILE|ARCHIVE --data-dir DIR"),
 	}
 	dir := dataDirFlag(c)
+	from := p.sourceFlags(c).withUntil(c)
 	nodeID := c.Flags().String("node-id", config.NodeID, "`ID` of the node")
 	c.Flags().StringVar((*string)(&config.LogStore), "log-store", string(config.LogStore), "format of its log on disk, as for tally serve")
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -47,7 +54,7 @@ Run it as the user of the node. With "-" the backup is read from standard input.
 		if err := config.LogStore.Check(); err != nil {
 			return usageError{err}
 		}
-		file, err := p.openBackup(c.Context(), args[0])
+		file, err := from.open(c.Context(), args[0])
 		if err != nil {
 			return err
 		}

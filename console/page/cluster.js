@@ -2,6 +2,8 @@ import { $, element, format, groupLink, showRanks, write } from './dom.js'
 import { TrafficView, formatMs } from './traffic.js'
 
 const EVENTS_MAX = 10
+/** The lag of the archive at which the alert TallyArchiveBehind fires. */
+const ARCHIVE_ALARM_SECONDS = 300
 
 /** Shows the replies of /v1/cluster and /v1/cluster/overview. */
 export class ClusterView {
@@ -36,7 +38,7 @@ export class ClusterView {
 }
 
 /** Shows the figures of the node that is closest to each limit. */
-function showSummary({ members, leader, level, levelHeld, node }, reports) {
+function showSummary({ members, leader, level, levelHeld, node, archive }, reports) {
   const tile = (id, figure, note, alarm = false) => {
     write($(`${id} b`), figure)
     write($(`${id} small`), note)
@@ -44,6 +46,12 @@ function showSummary({ members, leader, level, levelHeld, node }, reports) {
   }
   const up = members.filter(({ reachable }) => reachable).length
   tile('#health', `${up} of ${members.length} up`, `${leader ? `${leader.id} leads` : 'no leader'} · level ${level}${levelHeld ? ', held' : ''}`, up < members.length || !leader)
+  $('#archive').hidden = !archive
+  if (archive) {
+    const { lagSeconds, revision, error } = archive
+    const note = error ?? (revision ? `up to revision ${revision}` : 'nothing to restore yet')
+    tile('#archive', lagSeconds ? `${format(Math.ceil(lagSeconds))} s behind` : 'up to date', note, Boolean(error) || lagSeconds > ARCHIVE_ALARM_SECONDS)
+  }
   $('#memory meter').hidden = true
   if (!reports.has(node)) return ['#total', '#memory', '#disk'].forEach((id) => tile(id, '–', `not reported by ${node}`))
 

@@ -172,7 +172,9 @@ groups:
       # Backups
 
       - alert: TallyNoBackup
-        expr: time() - max by (job) (max_over_time(tally_http_last_backup_time_seconds[1d])) > 86400
+        expr: >-
+          time() - max by (job) (max_over_time(tally_http_last_backup_time_seconds[1d])) > 86400
+          unless on (job) tally_archive_enabled == 1
         for: 1d
         labels: { severity: warning }
         annotations:
@@ -180,6 +182,25 @@ groups:
           description: >-
             Run "tally backup" by hand to see why it fails, and check the job that should run it. Delete this
             rule if you need no backups.
+
+      - alert: TallyArchiveBehind
+        expr: max by (job) (tally_archive_lag_seconds) > 300
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The archive of {{ $labels.job }} lacks the changes of the last {{ $value | humanizeDuration }}"
+          description: >-
+            If all disks were lost now, so would these changes be. "tally status" shows the leader's error.
+            Check the bucket, its keys, and that all nodes run with --backup-to.
+
+      - alert: TallyArchiveGap
+        expr: increase(tally_archive_gaps_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has left a gap in the archive"
+          description: >-
+            The log was compacted before its upload, so some times cannot be restored. A new base follows by
+            itself. "tally backup --check" lists the times that can be restored.
 
       # Certificates
 

@@ -158,6 +158,25 @@ tests:
       - { eval_time: 48h, expr: *firing }
       - { eval_time: 50h, expr: *firing, exp_samples: [{ labels: '{alertname="TallyNoBackup"}', value: 1 }] }
 
+  - name: an archive replaces nightly backups
+    interval: 5m
+    input_series:
+      - { series: 'tally_http_last_backup_time_seconds{job="tally", instance="n1"}', values: 0x610 }
+      - { series: 'tally_archive_enabled{job="tally", instance="n1"}', values: 1x610 }
+    promql_expr_test:
+      - { eval_time: 50h, expr: *firing }
+
+  - name: the bucket is away, and returns after the log is gone
+    interval: 1m
+    input_series:
+      - { series: 'tally_archive_lag_seconds{job="tally", instance="n1"}', values: 9x10 60+60x10 9x80 }
+      - { series: 'tally_archive_gaps_total{job="tally", instance="n1"}', values: 0x21 1x80 }
+    promql_expr_test:
+      - { eval_time: 15m, expr: *firing }
+      - { eval_time: 19m, expr: *firing, exp_samples: [{ labels: '{alertname="TallyArchiveBehind"}', value: 1 }] }
+      - { eval_time: 25m, expr: *firing, exp_samples: [{ labels: '{alertname="TallyArchiveGap"}', value: 1 }] }
+      - { eval_time: 90m, expr: *firing }
+
   - name: certificates expire, and the new ones are broken
     interval: 1m
     input_series:

@@ -42,6 +42,7 @@ func rules() []rule {
 		{"storage", "raft modules internal/logentry internal/filemode internal/metric"},
 		{"internal/packed", "counter internal/wire"},
 		{"internal/history", "counter storage modules internal/metric internal/packed internal/wire"},
+		{"internal/archive", "counter fsm raft modules internal/logentry internal/metric"},
 		{"internal/tlsfiles", "modules internal/filemode internal/metric internal/textfile"},
 		{"peer", "modules internal/tlsfiles internal/connlimit internal/wire internal/metric"},
 		{"rafttransport", "peer raft modules internal/logentry internal/wire"},
@@ -70,10 +71,10 @@ func rules() []rule {
 		{"internal/tallyjs", "sdk modules"},
 		{"httpapi", "counter identity watch service docs console internal/tallyjs echo modules internal/opjson internal/query internal/live internal/nonblock internal/hint internal/tlsfiles internal/connlimit internal/metric internal/textfile"},
 		{"redisapi", "counter identity service modules internal/arithmetic internal/connlimit internal/draft internal/hint internal/wire"},
-		{"server", parts + " raft modules internal/history internal/metric internal/tlsfiles internal/connlimit"},
+		{"server", parts + " raft modules internal/archive internal/history internal/metric internal/tlsfiles internal/connlimit"},
 		{"client", "counter modules internal/opjson internal/textfile"},
 		{"cmd/tally/internal/migrate", "counter fsm storage cluster server internal/wire raft modules"},
-		{"cmd", "counter fsm client internal/opjson identity server internal/certs internal/launch internal/load internal/readyz internal/tlsfiles modules internal/textfile internal/hint"},
+		{"cmd", "counter fsm client internal/opjson identity server internal/archive internal/certs internal/launch internal/load internal/readyz internal/tlsfiles modules internal/textfile internal/hint"},
 
 		// Not in the node.
 		{"internal/certs", "counter"},

@@ -88,6 +88,9 @@ func (b *Bootstrapper) try(ctx context.Context) (waiting string, err error) {
 	if len(reasons) > 0 {
 		return strings.Join(reasons, "; "), nil
 	}
+	if refusal := b.RefuseBootstrap(ctx); refusal != "" {
+		return refusal, nil
+	}
 	if writer := writerOf(b.InitialCluster); writer != b.Raft.ID {
 		return fmt.Sprintf("waiting for %s to bootstrap the cluster", writer), nil
 	}

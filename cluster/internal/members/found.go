@@ -46,6 +46,11 @@ func (p *Peers) found(ctx context.Context, answers []initialAnswer) (waiting str
 	if p.Members.Progress.IsRefused() {
 		return "a cluster still has a member at this address; give this node the --peers of that cluster, or stop its nodes to begin a new one", nil
 	}
+	if p.Backup == nil {
+		if refusal := p.RefuseBootstrap(ctx); refusal != "" {
+			return refusal, nil
+		}
+	}
 	if writer := writerOf(b.InitialCluster); writer != p.Raft.ID {
 		return fmt.Sprintf("waiting for %s to found the cluster", writer), nil
 	}
@@ -61,7 +66,7 @@ func (p *Peers) found(ctx context.Context, answers []initialAnswer) (waiting str
 		return b.create(ctx, incarnations, level, b.writeFirstEntry)
 	}
 	// Read the backup first, so that a damaged one leaves all nodes empty.
-	machine, err := p.readBackup()
+	machine, err := p.readBackup(ctx)
 	if err != nil {
 		return "", fmt.Errorf("cannot read the backup in --restore-from: %w", err)
 	}
@@ -95,8 +100,8 @@ func (p *Peers) hasVoters(plan message.BootstrapPlan) bool {
 	})
 }
 
-func (p *Peers) readBackup() (*fsm.Machine, error) {
-	backup, err := p.Backup()
+func (p *Peers) readBackup(ctx context.Context) (*fsm.Machine, error) {
+	backup, err := p.Backup(ctx)
 	if err != nil {
 		return nil, err
 	}

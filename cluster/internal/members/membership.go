@@ -56,6 +56,9 @@ type Disks interface {
 
 // Config configures a membership.
 type Config struct {
+	// RefuseBootstrap returns why empty nodes must not begin an empty cluster, or "".
+	RefuseBootstrap func(context.Context) string
+
 	RequestTimeout time.Duration
 
 	Logger     hclog.Logger

@@ -30,7 +30,7 @@ type Peers struct {
 	Identity *olddata.Identity
 	Started  time.Time // of this process
 	// Backup opens the state with which a new cluster begins. If it is nil, the state is empty.
-	Backup func() (io.ReadCloser, error)
+	Backup func(context.Context) (io.ReadCloser, error)
 	// Install passes a snapshot to this node's Raft, as if a leader had sent it.
 	Install func(*raft.InstallSnapshotRequest, io.Reader) error
 

@@ -56,6 +56,8 @@ type NodeInfo struct {
 	Peers *PeerList `json:"peers,omitempty"`
 	// LastTerm is the term of the entry at LastIndex. It is set with Peers, except by 0.10.0.
 	LastTerm uint64 `json:"lastTerm,omitempty"`
+	// Archive is set if the node was started with --backup-to.
+	Archive *Archive `json:"archive,omitempty"`
 	// Lost, if set, explains that a majority of the voters has lost its data, and what to do.
 	Lost string `json:"lost,omitempty"`
 	// DiskFull means that the node's free disk space is below its reserve.
@@ -87,6 +89,12 @@ func DecodeInfo(data []byte, id string) (NodeInfo, error) {
 		return NodeInfo{}, fmt.Errorf("information about %s came from %q", id, info.ID)
 	}
 	return info, nil
+}
+
+// Archive is what a node knows about the continuous backup. See cluster.Archive.
+type Archive struct {
+	counter.Archive
+	Run string `json:"run,omitempty"`
 }
 
 // Report is a node's part of a counter.Overview. It is only shown, and decides nothing.

@@ -51,6 +51,7 @@ type Exchange struct {
 	Join           []string
 	InitialCluster []message.InitialMember
 	Peers          func() *message.PeerList // nil without --peers
+	Archive        func() *message.Archive
 
 	Logger    hclog.Logger
 	Raft      *raftnode.Node
@@ -111,6 +112,7 @@ func (e *Exchange) Self() message.NodeInfo {
 		Progress:     e.Data.Applied(),
 		RedisAddr:    e.RedisAddr,
 		History:      e.History,
+		Archive:      e.Archive(),
 
 		InitialCluster: message.ListOf(e.InitialCluster),
 	}

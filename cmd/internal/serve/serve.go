@@ -49,6 +49,7 @@ func (p *Program) serve(ctx context.Context, s settings) error {
 	config.Logger = logger
 	config.Metrics = registry
 	config.Version = process.Version()
+	config.BucketKeys = BucketKeys(p.Environ)
 	if p.Configure != nil {
 		if err := p.Configure(&config, p.Environ); err != nil {
 			return err

@@ -86,7 +86,7 @@ func (s *settings) flagGroups() []flagGroup {
 		group("Cluster with the same settings on all nodes, which join and replace each other by themselves", func(f *pflag.FlagSet) {
 			f.StringSliceVar(&c.Peers, "peers", c.Peers, "peer addresses `host:port,...` of all nodes; --node-id is then a name, to which a new data directory adds a random suffix")
 			f.IntVar(&c.Voters, "voters", c.Voters, "how many of --peers vote, from the first on (0: all)")
-			f.StringVar(&c.RestoreFrom, "restore-from", c.RestoreFrom, "backup `file` with which the cluster begins if all --peers are empty; ignored otherwise")
+			f.StringVar(&c.RestoreFrom, "restore-from", c.RestoreFrom, "backup `file` or archive with which the cluster begins if all --peers are empty; ignored otherwise")
 		}),
 		group("TLS between nodes (set all three or none; the node reloads files that change)", func(f *pflag.FlagSet) {
 			f.StringVar(&c.PeerTLSCA, "peer-tls-ca", c.PeerTLSCA, "PEM `file` with the trusted certificate authorities")
@@ -154,6 +154,12 @@ func (s *settings) flagGroups() []flagGroup {
 			f.IntVar(&c.WatchBytesMax, "watch-bytes-max", c.WatchBytesMax, "maximum memory for those events")
 			f.DurationVar(&c.History, "history", c.History, "keep the events of this time on disk, such as 72h, so that watchers of a prefix can resume after days and restarts (0: off)")
 			f.Uint64Var(&c.HistoryBytesMax, "history-bytes-max", c.HistoryBytesMax, "maximum disk space of the history; the oldest events are deleted first")
+		}),
+		group("Continuous backup (the same on all nodes)", func(f *pflag.FlagSet) {
+			f.StringVar(&c.BackupTo, "backup-to", c.BackupTo, "`archive` to keep: s3://bucket/prefix, or a directory that all nodes share (default: none)")
+			f.DurationVar(&c.BackupInterval, "backup-interval", c.BackupInterval, "how often changes are uploaded; the loss of all nodes costs about this much")
+			f.DurationVar(&c.BackupKeep, "backup-keep", c.BackupKeep, "how far back a state can be restored")
+			BucketFlags(f, c)
 		}),
 		group("Failover", func(f *pflag.FlagSet) {
 			f.DurationVar(&c.HeartbeatTimeout, "heartbeat-timeout", c.HeartbeatTimeout, "how long a follower waits for a leader before it starts an election")

@@ -189,7 +189,7 @@ func TestSampleConfiguration(t *testing.T) {
 // only programs and tests set.
 func TestEveryFieldHasAFlag(t *testing.T) {
 	process := map[string]bool{
-		"Logger": true, "Metrics": true, "Fatal": true, "Version": true,
+		"Logger": true, "Metrics": true, "Fatal": true, "Version": true, "BucketKeys": true,
 		"Observe": true, "Between": true, "AppendEntriesMax": true, "Network": true, "OpenStorage": true, "Clock": true, "HighestLevel": true,
 	}
 	known := map[string]bool{}

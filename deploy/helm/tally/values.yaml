@@ -62,17 +62,35 @@ monitoring:
   alerts: true
   labels: {}
 
+# Continuous backup to a bucket; see docs/operating/archive.md.
+archive:
+  # s3://bucket/prefix
+  to: ""
+  # The URL of the S3 service. Without a region, the service is asked.
+  endpoint: ""
+  region: ""
+  # An existing Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+  secretName: ""
+  # Without a Secret: ask the cloud's metadata service for keys.
+  instanceRole: false
+  interval: 10s
+  keep: 168h
+
 # With the name of an existing claim, a CronJob writes tally.backup to it.
 backup:
   claimName: ""
   schedule: "0 2 * * *"
   # A job that has not finished by then fails, so that the next one can start.
   deadlineSeconds: 3600
+  # How many backups to keep. The earlier ones are tally.backup.1, tally.backup.2 and so on.
+  keep: 7
 
 # A new cluster begins with the backup in this claim. All pods mount it, read-only.
 restore:
   claimName: ""
   file: tally.backup
+  # Or with the newest state of an archive: s3://bucket/prefix. It uses the settings of "archive".
+  from: ""
 
 clusterDomain: cluster.local
 podAnnotations: {}

@@ -616,6 +616,8 @@ export interface Cluster {
   term: number
   level: number
   levelHeld?: boolean
+  /** The continuous backup, if the nodes have one. */
+  archive?: { series?: string; revision: number; lagSeconds: number; error?: string }
   members: Member[]
 }
 

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"io"
+	"time"
 
 	"tally/counter"
 	"tally/fsm"
@@ -53,7 +54,27 @@ func ReadBackup(ctx context.Context, backup func(context.Context, io.Writer) err
 	if err != nil {
 		return nil, err
 	}
-	e := &Export{Users: users, Cluster: machine.Contents()}
+	return exportOf(ctx, machine, machine.Contents(), prefix, users)
+}
+
+// ReadBackupAt is like ReadBackup for a backup that is already there. It leaves out what had expired
+// at the given time. The zero time means that of the backup's last change.
+func ReadBackupAt(ctx context.Context, backup io.Reader, at time.Time, prefix string, users bool) (*Export, error) {
+	machine := fsm.NewMachine(fsm.Config{})
+	if err := machine.Restore(io.NopCloser(backup)); err != nil {
+		return nil, err
+	}
+	contents := machine.Contents()
+	if !at.IsZero() {
+		if err := machine.ExpireUntil(at.UnixMilli()); err != nil {
+			return nil, err
+		}
+	}
+	return exportOf(ctx, machine, contents, prefix, users)
+}
+
+func exportOf(ctx context.Context, machine *fsm.Machine, contents fsm.Contents, prefix string, users bool) (*Export, error) {
+	e := &Export{Users: users, Cluster: contents}
 	for after, more := "", true; more && ctx.Err() == nil; {
 		page := machine.List(prefix, after, 1000, true)
 		for _, g := range page.Groups {

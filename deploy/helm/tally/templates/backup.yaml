@@ -32,6 +32,7 @@ spec:
               args:
                 - backup
                 - /backup/tally.backup
+                - --keep={{ .Values.backup.keep | default 7 | int }}
                 - --endpoints={{ include "tally.addresses" (list . 8101) }}
                 - --ca-file=/etc/tally/tls/ca.crt
                 - --token-file=/run/tally/token

@@ -7,6 +7,16 @@
 {{- if ne (empty .Values.tokens.provider.issuer) (empty .Values.tokens.provider.audience) }}
 {{- fail "set both tokens.provider.issuer and tokens.provider.audience" }}
 {{- end }}
+{{- /* After "helm upgrade --reuse-values" from 0.11.0, these values are missing. */}}
+{{- $archive := .Values.archive | default dict }}
+{{- $restoreFrom := .Values.restore.from | default "" }}
+{{- $bucket := or (hasPrefix "s3://" ($archive.to | default "")) (hasPrefix "s3://" $restoreFrom) }}
+{{- if and $bucket (not (and $archive.endpoint (or $archive.secretName $archive.instanceRole))) }}
+{{- fail "a bucket needs archive.endpoint, and archive.secretName or archive.instanceRole" }}
+{{- end }}
+{{- if and $restoreFrom .Values.restore.claimName }}
+{{- fail "set only one of restore.from and restore.claimName" }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -81,6 +91,14 @@ spec:
             {{- if .Values.restore.claimName }}
             - {{ printf "--restore-from=/restore/%s" .Values.restore.file | quote }}
             {{- end }}
+            {{- with $restoreFrom }}
+            - {{ printf "--restore-from=%s" . | quote }}
+            {{- end }}
+            {{- if $archive.to }}
+            {{- range $key, $value := pick $archive "to" "interval" "keep" }}
+            - {{ printf "--backup-%s=%s" $key $value | quote }}
+            {{- end }}
+            {{- end }}
             {{- range $key, $values := .Values.settings }}
             {{- range $value := kindIs "slice" $values | ternary $values (list $values) }}
             {{- /* Helm would print a large number with an exponent. */}}
@@ -96,6 +114,17 @@ spec:
             - { name: TALLY_ENDPOINTS, value: "localhost:8101" }
             - { name: TALLY_CA_FILE, value: /etc/tally/tls/ca.crt }
             - { name: TALLY_TOKEN_FILE, value: /run/tally/token }
+            {{- if $bucket }}
+            - { name: TALLY_BACKUP_ENDPOINT, value: {{ quote $archive.endpoint }} }
+            - { name: TALLY_BACKUP_REGION, value: {{ $archive.region | default "" | quote }} }
+            - { name: TALLY_BACKUP_INSTANCE_ROLE, value: {{ $archive.instanceRole | default false | quote }} }
+            {{- with $archive.secretName }}
+            {{- range $key := list "AWS_ACCESS_KEY_ID" "AWS_SECRET_ACCESS_KEY" }}
+            - name: {{ $key }}
+              valueFrom: { secretKeyRef: { name: {{ quote $archive.secretName }}, key: {{ $key }} } }
+            {{- end }}
+            {{- end }}
+            {{- end }}
             {{- range .Values.extraEnv }}
             - {{ toJson . }}
             {{- end }}

@@ -1,0 +1,33 @@
+package serve
+
+import (
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"tally/server"
+)
+
+// BucketFlags defines the flags that say how to reach a bucket. The commands that read an archive
+// have them, too.
+func BucketFlags(f *pflag.FlagSet, c *server.Config) {
+	f.StringVar(&c.BackupEndpoint, "backup-endpoint", c.BackupEndpoint, "`URL` of the S3 service, which a bucket needs; its keys are AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment")
+	f.StringVar(&c.BackupRegion, "backup-region", c.BackupRegion, "`region` of the bucket (default: the service is asked)")
+	f.BoolVar(&c.BackupInstanceRole, "backup-instance-role", c.BackupInstanceRole, "without keys in the environment, get them from the cloud's metadata service")
+}
+
+// BucketKeys returns the credentials in the variables that all tools for S3 read. They are no flags,
+// because other users of the machine can read those.
+func BucketKeys(environ []string) (keys server.BucketKeys) {
+	for _, entry := range environ {
+		switch name, value, _ := strings.Cut(entry, "="); name {
+		case "AWS_ACCESS_KEY_ID":
+			keys.ID = value
+		case "AWS_SECRET_ACCESS_KEY":
+			keys.Secret = value
+		case "AWS_SESSION_TOKEN":
+			keys.SessionToken = value
+		}
+	}
+	return keys
+}

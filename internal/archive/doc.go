@@ -1,0 +1,25 @@
+// Package archive keeps a continuous backup of a cluster in a directory or a bucket, and reads it.
+//
+// An archive has one folder for each series: one history of one cluster. A series has base backups,
+// and the committed log entries between them. object.go draws their names and bytes.
+//
+// Writing:
+//
+//	writer.go    the Writer of a node, which works while the node leads
+//	attach.go    which series a leader continues, and when it begins a new one
+//	collect.go   reads the log into compressed chunks, before Raft deletes it
+//	upload.go    uploads the chunks in order, and the bases beside them
+//	prune.go     deletes what is older than the retention
+//	progress.go  the age of the oldest change that is not in the archive
+//	guard.go     keeps empty nodes from beginning a cluster beside an archive
+//
+// Reading:
+//
+//	series.go    what the names of the objects say can be restored
+//	replay.go    loads a base, applies entries, and verifies state hashes
+//	restore.go   the state at a time or a revision
+//	check.go     replays everything
+//
+// No lock and no conditional write is needed. Committed entries are equal on all nodes, and a name
+// includes a hash of its last entry. So two leaders may upload overlapping ranges.
+package archive

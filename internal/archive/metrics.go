@@ -1,0 +1,45 @@
+package archive
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"tally/internal/metric"
+)
+
+type metrics struct {
+	uploads, bytes *prometheus.CounterVec
+	failures, gaps prometheus.Counter
+}
+
+// RegisterOff registers the metrics of a node without an archive, so that all nodes have the same.
+func RegisterOff(registerer prometheus.Registerer) error {
+	_, err := newMetrics(registerer, nil)
+	return err
+}
+
+func newMetrics(registerer prometheus.Registerer, w *Writer) (*metrics, error) {
+	var set metric.Set
+	set.GaugeFunc("tally_archive_enabled", "1 if this node has --backup-to.", func() float64 { return metric.OneIf(w != nil) })
+	set.GaugeFunc("tally_archive_lag_seconds", "Age of the oldest change that is not in the archive.", func() float64 {
+		if w == nil {
+			return 0
+		}
+		return w.Status().LagSeconds
+	})
+	m := &metrics{
+		uploads:  set.Counters("tally_archive_uploads_total", "Objects that this node has uploaded.", "kind"),
+		bytes:    set.Counters("tally_archive_uploaded_bytes_total", "Size of these objects.", "kind"),
+		failures: set.Counter("tally_archive_failures_total", "Failed attempts to read, write or prune the archive."),
+		gaps:     set.Counter("tally_archive_gaps_total", "Times that the log was compacted before its upload."),
+	}
+	for _, k := range []kind{kindBase, kindLog} {
+		m.uploads.WithLabelValues(string(k))
+		m.bytes.WithLabelValues(string(k))
+	}
+	return m, set.Register(registerer)
+}
+
+func (m *metrics) uploaded(o object) {
+	m.uploads.WithLabelValues(string(o.kind)).Inc()
+	m.bytes.WithLabelValues(string(o.kind)).Add(float64(o.bytes))
+}

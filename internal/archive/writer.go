@@ -1,0 +1,191 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"tally/fsm"
+)
+
+// The defaults of Config.
+const (
+	DefaultInterval = 10 * time.Second
+	DefaultKeep     = 7 * 24 * time.Hour
+)
+
+const (
+	// idlePause is how often an idle Writer looks at the node.
+	idlePause = 100 * time.Millisecond
+	// The pause after a failure doubles from retryMin. It is at most Config.Interval or retryMax.
+	retryMin = 100 * time.Millisecond
+	retryMax = 30 * time.Second
+	// stopTimeout limits the last uploads, and stopAttempts how often each is tried.
+	stopTimeout  = 5 * time.Second
+	stopAttempts = 3
+	// abandonTimeout is how long Close waits for a cancelled call. A file system may hang for ever.
+	abandonTimeout = 1500 * time.Millisecond
+)
+
+// Node is the member of the cluster that runs a Writer.
+type Node interface {
+	// Leading reports whether this node has opened the newest term in its state. That stays true if
+	// the node is cut off or closed.
+	Leading() bool
+	// CatchUp waits until the state has everything that was committed before the call.
+	CatchUp(ctx context.Context) error
+	// Now returns the cluster's time.
+	Now() time.Time
+}
+
+// Log is the Raft log. The Writer reads only entries that the machine has applied.
+type Log interface {
+	GetLog(index uint64, entry *raft.Log) error
+}
+
+// Config configures a Writer. Every field except Registerer is required.
+type Config struct {
+	Store    Store
+	Location string // of the store, for messages
+	// Interval is the longest time for which a change waits for its upload.
+	Interval time.Duration
+	// Keep is how far back a state can be restored.
+	Keep time.Duration
+
+	Machine    *fsm.Machine
+	Log        Log
+	Logger     hclog.Logger
+	Registerer prometheus.Registerer
+}
+
+// Writer writes the archive while its node leads. It only reads the log and the state, so a change
+// never waits for it.
+type Writer struct {
+	config   Config
+	node     Node
+	metrics  *metrics
+	progress progress
+	guard    guard
+
+	stopping chan struct{} // closed by Close
+	done     chan struct{} // closed when run has returned
+	cancel   context.CancelFunc
+}
+
+// NewWriter returns a Writer that does nothing until Start.
+func NewWriter(config Config) (*Writer, error) {
+	w := &Writer{config: config, stopping: make(chan struct{}), done: make(chan struct{})}
+	var err error
+	w.metrics, err = newMetrics(config.Registerer, w)
+	return w, err
+}
+
+// Start starts the goroutine that Close ends.
+func (w *Writer) Start(node Node) {
+	ctx, cancel := context.WithCancel(context.Background())
+	w.node, w.cancel = node, cancel
+	go w.run(ctx)
+}
+
+// Close uploads the rest if the node leads. Call it after Raft has ended, while the log is open. It
+// gives up after stopTimeout, or when ctx ends.
+func (w *Writer) Close(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
+	defer cancel()
+	if ctx.Err() == nil {
+		close(w.stopping)
+	}
+	select {
+	case <-w.done:
+	case <-ctx.Done():
+	}
+	w.cancel()
+	select {
+	case <-w.done:
+	case <-time.After(abandonTimeout):
+	}
+	if archived, applied := w.Status().Revision, w.config.Machine.AppliedIndex(); w.node.Leading() && archived < applied {
+		w.config.Logger.Warn("stopping with changes that are not in the archive; the next leader uploads them", "archived", archived, "applied", applied)
+	}
+}
+
+func (w *Writer) isStopping() bool {
+	select {
+	case <-w.stopping:
+		return true
+	default:
+		return false
+	}
+}
+
+// errDeposed ends the work of a leader. Its successor continues from what the store has.
+var errDeposed = errors.New("another node leads")
+
+func (w *Writer) run(ctx context.Context) {
+	defer close(w.done)
+	for ctx.Err() == nil {
+		last := w.isStopping()
+		if w.node.Leading() {
+			err := w.lead(ctx)
+			if err == nil {
+				return // everything is uploaded
+			}
+			if !errors.Is(err, errDeposed) && ctx.Err() == nil {
+				w.config.Logger.Info("looking at the archive again", "reason", err)
+				w.pause(ctx, time.Second)
+			}
+		}
+		if last {
+			return
+		}
+		w.pause(ctx, idlePause)
+	}
+}
+
+// pause waits until the time has passed, ctx ends, or the Writer stops.
+func (w *Writer) pause(ctx context.Context, d time.Duration) {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-ctx.Done():
+	case <-w.stopping:
+	}
+}
+
+// retry calls try until it succeeds, so that no upload is ever skipped. It gives up if this node is
+// no longer responsible, or stops.
+func (w *Writer) retry(ctx context.Context, what string, try func() error) error {
+	pause, left := retryMin, stopAttempts
+	for {
+		err := try()
+		switch {
+		case err == nil || errors.Is(err, errTaken):
+			return err
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case !w.node.Leading():
+			return errDeposed
+		}
+		w.report(what, err)
+		if w.isStopping() {
+			if left--; left == 0 {
+				return err
+			}
+		}
+		w.pause(ctx, pause)
+		pause = min(2*pause, max(retryMin, w.config.Interval), retryMax)
+	}
+}
+
+// report counts a failure, and shows it in the status. It logs one a minute.
+func (w *Writer) report(what string, err error) {
+	w.metrics.failures.Inc()
+	if w.progress.fail("cannot " + what + ": " + err.Error()) {
+		w.config.Logger.Warn("cannot "+what+"; trying again", "archive", w.config.Location, "error", err)
+	}
+}
