@@ -209,6 +209,9 @@ func (c *cluster) write(through *client.Client, group string) []change {
 		changes = append(changes, changesOfLevel4(group)...)
 		c.rank(group)
 	}
+	if c.status().Level >= 5 {
+		changes = append(changes, changesOfLevel5(group)...)
+	}
 	record := func(change *change) {
 		change.key = through.NewIdempotencyKey()
 		change.result = c.send(through, *change)

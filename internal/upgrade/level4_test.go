@@ -44,10 +44,10 @@ func (c *cluster) rank(group string) {
 	}
 }
 
-// readContributions fills in the contributions of a group that changesOfLevel4 has written.
+// readContributions fills in the contributions of a group that changesOfLevel4 or 5 has written.
 func (c *cluster) readContributions(g *group) {
 	c.t.Helper()
-	if !strings.HasSuffix(g.Group, "-a") && !strings.HasSuffix(g.Group, "-b") && !strings.HasSuffix(g.Group, "-c") {
+	if !slices.ContainsFunc([]string{"-a", "-b", "-c", "-best"}, func(suffix string) bool { return strings.HasSuffix(g.Group, suffix) }) {
 		return
 	}
 	reading, readErr := c.client.Contributions(c.t.Context(), g.Group, "ann")

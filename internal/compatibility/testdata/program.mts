@@ -8,7 +8,7 @@ export const withAllOverloads: typeof Released = checkout
 
 // TypeScript lets a method accept less than the one that it replaces. This turns methods into
 // functions, which must accept as much.
-type Strict<T> = T extends (...parameters: infer Parameters) => infer Result
+export type Strict<T> = T extends (...parameters: infer Parameters) => infer Result
   ? (...parameters: Parameters) => Strict<Result>
   : T extends Promise<infer Value>
     ? Promise<Strict<Value>>
