@@ -84,7 +84,7 @@ func (h *heir) handOver(last uint64) string {
 		return "kept only in part: " + first
 	}
 	if h.machine.EpochOf(last) == 0 {
-		return fmt.Sprintf("kept up to revision %d; below cluster level 6, consumers must remove the part of their cursors from the \"-\" on", last)
+		return fmt.Sprintf("kept; below cluster level 6, cursors up to revision %d continue only without their tag: 702 for 702-f14d64e6", last)
 	}
 	return fmt.Sprintf("kept; cursors up to revision %d continue", last)
 }
