@@ -31,7 +31,12 @@ func exerciseShipped(ctx context.Context, s settings, r *record, folder string, 
 		printFault(f)
 		healed = f.Kind
 	}
-	faults.AwaitClients = suite.AwaitCurrent
+	faults.AwaitClients = func(ctx context.Context, in nemesis.Situation) error {
+		if in.Hanging { // nginx has no health checks, so it keeps using such a node
+			return suite.AwaitCurrent(ctx, in.When, in.Limit, shipped.Nginx)
+		}
+		return suite.AwaitCurrent(ctx, in.When, in.Limit)
+	}
 	faults.Probe = func(context.Context) error {
 		// The clients have a limit of their own, which begins when the nodes serve.
 		return suite.AwaitCurrent(ctx, "after "+healed, nemesis.CurrentLimit)

@@ -7,8 +7,8 @@
 # It prints a line for each bug: the checks that found it, and after how many seconds. Some
 # bugs show only by chance, so they are tried with other seeds for up to 5 minutes. The exit
 # code is 1 if the check that the patch names does not find the bug. Without root, some faults
-# are impossible. Bugs that need them are skipped and listed. If a patch names a fault of the
-# simulation, the simulation must find the bug too.
+# are impossible. Bugs that need them, or a missing program, are skipped and listed. If a patch
+# names a fault of the simulation, the simulation must find the bug too.
 
 set -u
 unset CDPATH
@@ -33,14 +33,15 @@ finish() { # $1: exit code
 trap 'finish 130' INT TERM HUP
 trap 'finish $?' EXIT
 
-# build builds the nodes with a bug.
+# build builds the nodes with a bug, and jepsen-lite, which contains the Go client.
 build() { # $1: name, or none
   local overlay=""
   if [[ $1 != none ]]; then
     overlay=$work/$1/overlay.json
     go run ./jepsen-lite/planted "$patches/$1.patch" "$work/$1" || return
   fi
-  go build -buildvcs=auto -tags jepsen -overlay "$overlay" -o "$work/node" ./cmd/node
+  go build -buildvcs=auto -tags jepsen -overlay "$overlay" -o "$work/node" ./cmd/node &&
+    go build -buildvcs=auto -overlay "$overlay" -o "$work/jepsen-lite" ./jepsen-lite
 }
 
 # header prints a line of the patch's header.
@@ -71,11 +72,16 @@ run_without_bug() {
 
 # find_bug makes runs with a bug until the right check finds it.
 find_bug() { # $1: name
-  local begin=$SECONDS seed=0 log found flags
+  local begin=$SECONDS seed=0 log found flags program
+  for program in $(header "$1" Needs); do
+    command -v "$program" >/dev/null && continue
+    row "$1" "skipped: $program is missing" ""
+    return 0
+  done
   read -ra flags < <(header "$1" Run)
   while ((SECONDS - begin < longest)); do
     seed=$((seed + 1)) log=$work/$1.$seed.log
-    run "$log" --seed "$seed" "${flags[@]}"
+    run "$log" --seed "$seed" --patched "$work/$1" "${flags[@]}"
     # The lines before the verdict have a check, which can be two words, and its outcome.
     found=$(sed -nE '/^verdict:/q; s/^([a-z]+( [a-z]+)?) +invalid .*/\1/p' "$log" | paste -sd, | sed 's/,/, /g')
     if [[ ", $found, " == *", $(header "$1" "Found by"), "* ]]; then
@@ -106,7 +112,6 @@ simulate_bug() { # $1: name
   return 1
 }
 
-go build -buildvcs=auto -o "$work/jepsen-lite" ./jepsen-lite || exit 2
 names=("$@")
 if (($# == 0)); then
   names=(none)

@@ -55,6 +55,12 @@ func (s *Service) Live(ctx context.Context, c *Caller, r *LiveRequest) (*Live, *
 	if s.config.Hub == nil {
 		return nil, nil, counter.Errorf(counter.RouteNotFound, "this server has no live queries")
 	}
+	if !r.Stale {
+		// Behind a proxy, a client may come to this node again and again. It must not wait each time.
+		if err := s.config.Hub.CheckContact(); err != nil {
+			return nil, nil, s.Classify(c, err)
+		}
+	}
 	plan := s.planLive(c, r.Parts)
 	if r.Single && plan.refusals[0] != nil {
 		return nil, nil, plan.refusals[0]

@@ -32,7 +32,7 @@ type Injection struct {
 	// Context ends when the run must stop. The fault must then return.
 	Context context.Context
 
-	awaitClients func(ctx context.Context, when string, limit time.Duration) error
+	awaitClients func(context.Context, Situation) error
 
 	alone   bool // no other fault is injected at the same time
 	begin   func(targets []string, detail string)

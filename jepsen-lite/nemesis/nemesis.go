@@ -32,9 +32,8 @@ type Config struct {
 	// AwaitHistory waits until every node has the whole history. It is called before a fault that
 	// erases a node's history, so that the other nodes still have all of it.
 	AwaitHistory func(context.Context) error
-	// AwaitClients waits until the clients are current, for at most limit. The argument when names the
-	// situation. Only the kinds with Shipped call it.
-	AwaitClients func(ctx context.Context, when string, limit time.Duration) error
+	// AwaitClients waits until the clients are current, or late. Only the kinds with Shipped call it.
+	AwaitClients func(context.Context, Situation) error
 	// Report is called at the end of each fault, to print it. It may be nil.
 	Report func(Fault)
 }

@@ -14,10 +14,18 @@ import (
 const (
 	// CurrentLimit is how long a client that can reach a healthy majority may take to be current.
 	CurrentLimit = 15 * time.Second
-	// silenceLimit is how long the clients wait for a stream that sends nothing. Until then, they
-	// cannot tell a frozen node from a quiet one.
-	silenceLimit = 15 * time.Second
+	// silentLimit replaces it if a node sends nothing. Clients notice that only after 12 to 14 seconds,
+	// and a proxy that has not noticed it yet may send them to the same node again.
+	silentLimit = 2 * CurrentLimit
 )
+
+// Situation is a state of the cluster in which clients must become current.
+type Situation struct {
+	When  string // such as "while m1 is cut off"
+	Limit time.Duration
+	// Hanging means that a node accepts connections, but never answers.
+	Hanging bool
+}
 
 // shippedKinds returns the faults for runs with the Go client and the JavaScript client. Most of them
 // last until every client is current, so a client cannot just wait for their end.
@@ -45,7 +53,7 @@ func cutOffEach(i *Injection) error {
 		side := []*proc.Machine{m}
 		d, err := i.Cluster.Drop(both(side, i.others(side)), 100)
 		err = observe(i, d, err, 2, 1, func() error {
-			return i.awaitClients(i.Context, "while "+m.Name+" is cut off", CurrentLimit)
+			return i.awaitClients(i.Context, Situation{When: "while " + m.Name + " is cut off", Limit: CurrentLimit})
 		})
 		if err != nil {
 			return err
@@ -69,7 +77,7 @@ func stayFrozen(i *Injection) error {
 		return err
 	}
 	i.Prove("pid %d of %s is in state T", m.PID(), m.Name)
-	return i.awaitClients(i.Context, "while "+m.Name+" is frozen", silenceLimit+CurrentLimit)
+	return i.awaitClients(i.Context, Situation{When: "while " + m.Name + " is frozen", Limit: silentLimit, Hanging: true})
 }
 
 // stayDead drops the packets of clients first, so that no connection of theirs is reset.
@@ -81,7 +89,7 @@ func stayDead(i *Injection) error {
 		if err := killAll(i, side); err != nil {
 			return err
 		}
-		return i.awaitClients(i.Context, "while "+side[0].Name+" is dead", silenceLimit+CurrentLimit)
+		return i.awaitClients(i.Context, Situation{When: "while " + side[0].Name + " is dead", Limit: silentLimit})
 	})
 }
 
@@ -119,7 +127,7 @@ func rollBackVolumes(i *Injection) error {
 			return err
 		}
 	}
-	if err := i.awaitClients(i.Context, "after the volumes were copied", CurrentLimit); err != nil {
+	if err := i.awaitClients(i.Context, Situation{When: "after the volumes were copied", Limit: CurrentLimit}); err != nil {
 		return err
 	}
 	if err := errors.Join(i.Hold(), killAll(i, machines)); err != nil {

@@ -1,4 +1,5 @@
-// Command planted adds a known bug to the code of the nodes, to show that jepsen-lite finds it.
+// Command planted adds a known bug to the nodes, the clients or the settings of the proxies, to show
+// that jepsen-lite finds it.
 //
 // Each bug is a patch in this folder. Its first lines say what the bug does, which check of
 // jepsen-lite must find it, and with which flags. The command applies a patch to copies of the

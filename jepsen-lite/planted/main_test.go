@@ -25,9 +25,12 @@ func TestPatches(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			build := exec.Command("go", "build", "-overlay", filepath.Join(dir, "overlay.json"))
+			build := exec.Command("go", "build", "-overlay", filepath.Join(dir, "overlay.json"), "./counter") // so that the list is never empty
 			build.Dir = root
 			for _, file := range files {
+				if filepath.Ext(file) != ".go" {
+					continue // such as the settings of a proxy
+				}
 				folder := filepath.Dir(file)
 				build.Args = append(build.Args, "./"+folder)
 				// Other files of the package matter too. Go repeats a cached test only if files

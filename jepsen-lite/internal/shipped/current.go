@@ -21,8 +21,8 @@ const (
 
 // AwaitCurrent waits until every task is current, and records how long each has taken. The time
 // begins when the nodes acknowledge a new beat, which proves that a majority is healthy. A task that
-// exceeds the limit is recorded as behind, and is no error.
-func (s *Suite) AwaitCurrent(ctx context.Context, when string, limit time.Duration) error {
+// exceeds the limit is recorded as behind, and is no error. Tasks on the excused routes are left out.
+func (s *Suite) AwaitCurrent(ctx context.Context, when string, limit time.Duration, excused ...string) error {
 	now := s.config.Recorder.Now
 	asked := now()
 	for s.beats.acknowledged() < asked {
@@ -35,7 +35,9 @@ func (s *Suite) AwaitCurrent(ctx context.Context, when string, limit time.Durati
 	}
 
 	beat, began := s.beats.acknowledged(), now()
-	waiting := slices.DeleteFunc(slices.Clone(s.tasks), func(t *task) bool { return t.pauses && !s.ending.Load() })
+	waiting := slices.DeleteFunc(slices.Clone(s.tasks), func(t *task) bool {
+		return t.pauses && !s.ending.Load() || slices.Contains(excused, t.route)
+	})
 	for len(waiting) > 0 {
 		if !proc.Sleep(ctx, lookInterval) {
 			return context.Cause(ctx)

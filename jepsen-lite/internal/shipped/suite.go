@@ -102,7 +102,7 @@ const audienceSize = 9
 func (s *Suite) addProxied(ctx context.Context, route string) error {
 	for _, crowd := range []struct {
 		first, count int
-		add          func(string, library)
+		add          func(user)
 	}{{0, 1, s.addApplication}, {1, audienceSize, s.addViewer}} {
 		p, err := startProxy(ctx, s.config, route, len(s.proxies)+1)
 		if err != nil {
@@ -119,7 +119,7 @@ func (s *Suite) addProxied(ctx context.Context, route string) error {
 }
 
 // addClients creates one client of each library, and lets add give it tasks.
-func (s *Suite) addClients(ctx context.Context, route string, number int, endpoints []string, add func(name string, l library)) error {
+func (s *Suite) addClients(ctx context.Context, route string, number int, endpoints []string, add func(user)) error {
 	for _, language := range s.config.Libraries {
 		var l library
 		var err error
@@ -135,24 +135,25 @@ func (s *Suite) addClients(ctx context.Context, route string, number int, endpoi
 			return err
 		}
 		s.libraries = append(s.libraries, l)
-		add(fmt.Sprintf("%s/%s-%d", language, route, number+1), l)
+		add(user{name: fmt.Sprintf("%s/%s-%d", language, route, number+1), route: route, library: l})
 	}
 	return nil
 }
 
-func (s *Suite) addApplication(name string, l library) {
-	s.addTask(name+"/changes", l, (*task).change)
-	s.addTask(name+"/reads", l, (*task).read)
-	s.addTask(name+"/watch", l, (*task).watch)
-	s.addTask(name+"/consumer", l, (*task).consume)
-	s.addTask(name+"/pausing-consumer", l, (*task).consume).pauses = true
-	s.addViewer(name, l)
+func (s *Suite) addApplication(u user) {
+	s.addTask(u, "changes", (*task).change)
+	s.addTask(u, "reads", (*task).read)
+	s.addTask(u, "watch", (*task).watch)
+	s.addTask(u, "consumer", (*task).consume)
+	s.addTask(u, "pausing-consumer", (*task).consume).pauses = true
+	s.addViewer(u)
 }
 
-func (s *Suite) addViewer(name string, l library) { s.addTask(name+"/live", l, (*task).live) }
+func (s *Suite) addViewer(u user) { s.addTask(u, "live", (*task).live) }
 
-func (s *Suite) addTask(name string, l library, run func(*task, context.Context)) *task {
-	t := &task{name: name, library: l, suite: s, run: run, random: rand.New(rand.NewPCG(s.config.Seed, uint64(len(s.tasks))))}
+func (s *Suite) addTask(u user, name string, run func(*task, context.Context)) *task {
+	u.name += "/" + name
+	t := &task{user: u, suite: s, run: run, random: rand.New(rand.NewPCG(s.config.Seed, uint64(len(s.tasks))))}
 	s.tasks = append(s.tasks, t)
 	return t
 }

@@ -14,13 +14,19 @@ import (
 	"tally/jepsen-lite/proc"
 )
 
+// user is a client with its place in the run.
+type user struct {
+	name    string
+	route   string
+	library library
+}
+
 // task is one thing that an application does with its client, during the whole run.
 type task struct {
-	name    string
-	library library
-	suite   *Suite
-	random  *rand.Rand
-	run     func(*task, context.Context)
+	user
+	suite  *Suite
+	random *rand.Rand
+	run    func(*task, context.Context)
 	// pauses means that the task sometimes stops by itself. It must be current only at the end.
 	pauses bool
 
