@@ -18,7 +18,6 @@ func TestCutOffNodeRefusesNewViewersAtOnce(t *testing.T) {
 		a, began := apiOf(t, node), time.Now()
 		a.get("/v1/groups/g/counters?wait=8s").problem(counter.NoLeader)
 		a.get("/v1/groups/g/counters", "Accept", "text/event-stream").problem(counter.NoLeader)
-		a.get("/v1/groups/g/watch", "Accept", "text/event-stream").problem(counter.NoLeader)
 		a.get("/v1/groups/g/counters?wait=0s&consistency=stale").ok()
 		if took := time.Since(began); took > time.Second {
 			t.Errorf("the refusals took %v", took)

@@ -187,7 +187,7 @@ func makeFaults(ctx context.Context, s settings, r *record, faults nemesis.Confi
 		proc.Sleep(ctx, s.Time)
 		return nil
 	}
-	r.Faults, err = nemesis.Run(ctx, faults, quietTime+s.Time)
+	r.Faults, err = nemesis.Run(ctx, faults, faults.Clock()+s.Time)
 	if errors.Is(err, nemesis.ErrNotRecovered) {
 		r.Violations = append(r.Violations, err.Error())
 	}
