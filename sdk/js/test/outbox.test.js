@@ -235,6 +235,15 @@ test('a change that is refused does not take the others of its batch with it', a
   assert.deepEqual([site.applied, site.stored], [['ann increase a', 'ann increase b'], 0])
 })
 
+test('keepalive stays within the room that browsers have for it', async (t) => {
+  const site = new Site(t)
+  const { tally } = site.open(as('ann'))
+  for (let i = 0; i < 20; i++) void outcome(tally.increaseGroupCounter({ groupID: 'a', key: 'n'.repeat(1000), value: 1, timeout: 150 }))
+  await site.pass(1000)
+  assert.deepEqual([site.changes.slice(0, 20).filter(({ keepalive }) => keepalive).length, site.changes.length >= 20], [15, true])
+  await tally.destroy()
+})
+
 test('a guest that the nodes refuse for a while comes back', async (t) => {
   const site = new Site(t)
   const { tally } = site.open()
@@ -245,6 +254,26 @@ test('a guest that the nodes refuse for a while comes back', async (t) => {
   assert.equal(await change(), 'g2')
   refuse('g2')
   assert.equal(await change(), 'g1')
+})
+
+test('a visitor who only reads gets their guest back, and 3 refused guests are kept for 30 days', async (t) => {
+  const site = new Site(t)
+  const { tally } = site.open()
+  const formers = () => JSON.parse(site.browser.items.get('tally-guest http://a.test') ?? '{}').formers?.map((/** @type {any} */ { user }) => user)
+  const call = async (/** @type {Promise<unknown>} */ call) => (await Promise.all([outcome(call), site.pass(6000)]), tally.user)
+  const refuseAll = () => (site.fault = ({ headers }) => (headers.Authorization ? refusal('unauthenticated', 401) : undefined))
+  await call(tally.increase('a', 'n'))
+  refuseAll()
+  assert.equal(await call(tally.get('a', { timeout: 1000 })), undefined)
+  site.fault = ({ method }) => (method === 'GET' ? refusal('forbidden', 403) : undefined)
+  assert.equal(await call(tally.get('a')), 'g1')
+
+  refuseAll()
+  for (let i = 0; i < 4; i++) await call(tally.increase('a', 'n'))
+  assert.deepEqual([formers().length, formers()[0]], [3, 'g1'])
+  await site.pass(31 * 86_400_000)
+  await call(tally.get('a', { timeout: 1000 }))
+  assert.equal(formers(), undefined)
 })
 
 for (const seed of seedsOf(20)) {

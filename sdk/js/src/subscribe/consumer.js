@@ -151,7 +151,7 @@ function copy(config, confirms) {
  * @param {(ends: {resolve: (result: any) => void, failed: (error: unknown) => void, expired: import('./subscription.js').Kind['expired']}) => {close: () => void}} start
  * @returns {Promise<any>}
  */
-function first({ session, signal }, start) {
+function first({ signal }, start) {
   return new Promise((resolve, reject) => {
     if (signal.aborted) throw givenUp(signal.reason)
     const ending = (/** @type {(outcome: any) => void} */ settle) => (/** @type {unknown} */ outcome) => {

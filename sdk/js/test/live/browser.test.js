@@ -141,7 +141,7 @@ describe('a browser', skipFor(missingForBrowser()), () => {
     const site = http.createServer((request, response) => {
       const name = new URL(request.url ?? '', 'http://site').pathname
       const headers = { 'Content-Security-Policy': `default-src 'none'; script-src 'self'; connect-src ${cluster.endpoints.join(' ')}` }
-      if (/^\/src\/\w+\.js$/.test(name)) return response.writeHead(200, { ...headers, 'Content-Type': 'text/javascript' }).end(readFileSync(new URL(`../..${name}`, import.meta.url)))
+      if (/^\/src\/[\w/]+\.js$/.test(name)) return response.writeHead(200, { ...headers, 'Content-Type': 'text/javascript' }).end(readFileSync(new URL(`../..${name}`, import.meta.url)))
       response.writeHead(name === '/' ? 200 : 404, { ...headers, 'Content-Type': 'text/html' }).end('<!doctype html><title>plain</title>')
     }).listen(0, '127.0.0.1')
     await once(site, 'listening')
