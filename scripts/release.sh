@@ -1,14 +1,14 @@
 #!/usr/bin/env bash
 # Makes the packages of a release from this commit:
 #
-#   scripts/release.sh 0.9.0 [DIRECTORY [PLATFORM...]]
+#   scripts/release.sh 0.12.0 [DIRECTORY [PLATFORM...]]
 #
 # They go to dist/, or to DIRECTORY: archives for Linux and macOS, .deb, .rpm, an OCI image, the Helm
 # chart, the JavaScript client, and their SHA-256 sums. It needs Go and npm. The same commit and the same
 # versions of these make the same bytes. No network is needed if their caches have the libraries.
 # Platforms such as linux-amd64 limit what is built.
 #
-# A pre-release, such as 0.9.0-rc.1, may contain uncommitted changes.
+# A pre-release, such as 0.12.0-rc.1, may contain uncommitted changes.
 
 set -eu
 unset CDPATH
@@ -20,7 +20,7 @@ fail() { echo "$*" >&2; exit 1; }
 
 version=${1:-}
 version=${version#v}
-[[ $version =~ ^[0-9]+\.[0-9]+\.[0-9]+(-[0-9A-Za-z.]+)?$ ]] || fail "usage: scripts/release.sh VERSION [DIRECTORY [PLATFORM...]], with a version such as 0.9.0 and platforms such as linux-amd64"
+[[ $version =~ ^[0-9]+\.[0-9]+\.[0-9]+(-[0-9A-Za-z.]+)?$ ]] || fail "usage: scripts/release.sh VERSION [DIRECTORY [PLATFORM...]], with a version such as 0.12.0 and platforms such as linux-amd64"
 command -v npm >/dev/null || fail "npm is missing, which packs the JavaScript client"
 [ ! -e "$result" ] || [ -z "$(ls -A "$result")" ] || fail "$result is not empty; delete it first"
 mkdir -p "$result"
