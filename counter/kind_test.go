@@ -82,7 +82,7 @@ func TestKindsInDocuments(t *testing.T) {
 		title, page := camelCase("-"+info.Word), "../docs/using/counters.md"
 		switch {
 		case info.EndsHold:
-			title += "Hold"
+			title, page = title+"Hold", "../docs/using/holds.md"
 		case info.Kind == counter.Once:
 			page = "../docs/using/once.md"
 		case info.Contributes:

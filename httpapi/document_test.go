@@ -51,7 +51,7 @@ func TestDocument(t *testing.T) {
 // pagesOnANode have examples that need a real node. Each begins with an empty one.
 var pagesOnANode = []manualPage{{path: "../docs/using/contributions.md"}, {path: "../docs/using/rankings.md"},
 	{path: "../docs/using/bulk.md"},
-	{path: "../docs/using/keep.md"}, {path: "../docs/using/settle.md"}, {path: "../docs/using/once.md"},
+	{path: "../docs/using/keep.md"}, {path: "../docs/using/holds.md"}, {path: "../docs/using/once.md"},
 	{path: "../docs/using/queries.md"}, {path: "../docs/using/live-queries.md"}}
 
 func TestDocumentOnANode(t *testing.T) {
