@@ -3,6 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { timeOfUUIDv7 } from '../src/calls/uuidv7.js'
 import { connect } from '../src/index.js'
 import { chanceOf, seedsOf, tokenWith } from './fakenode.js'
 import { inPages } from './page.js'
@@ -222,6 +223,27 @@ test('after its key has expired, only the like of a guest is sent again', async 
   site.open()
   await site.pass(5000)
   assert.deepEqual([site.applied, site.stored], [['g1 contribute a'], 0])
+})
+
+test('a later page knows that the clock is wrong, so its stored change has a valid key', async (t) => {
+  const site = new Site(t)
+  site.fault = ({ headers }) => {
+    const serverTimeMs = Date.now() - 7_200_000
+    if (timeOfUUIDv7(headers['Idempotency-Key']) < serverTimeMs + 60_000) return undefined
+    return Response.json({ type: 'urn:tally:error:idempotency_key_expired', code: 'idempotency_key_expired', status: 400, definite: true, serverTimeMs }, { status: 400 })
+  }
+  void outcome(site.open(as('ann')).tally.increase('a', 'n'))
+  await site.pass(1000)
+  site.online = false
+  const { tally, close } = site.open(as('ann'))
+  void outcome(tally.increase('b', 'n'))
+  await site.pass(1000)
+  close()
+  await site.pass(1000)
+  site.online = true
+  site.open(as('ann'))
+  await site.pass(1000)
+  assert.deepEqual(site.applied, ['ann increase a', 'ann increase b'])
 })
 
 test('a change that is refused does not take the others of its batch with it', async (t) => {

@@ -1,9 +1,22 @@
+import { inPage } from '../runtime.js'
+
+const ITEM = 'tally-clock'
+
 /**
  * The time in idempotency keys: the device's clock, corrected when the cluster refuses a key
- * because of its time.
+ * because of its time. Pages pass the correction on, because a stored change keeps its key.
  */
 export class Clock {
   #offsetMs = 0
+
+  constructor() {
+    try {
+      const offsetMs = inPage() ? Number(localStorage.getItem(ITEM)) : 0
+      if (Date.now() + offsetMs > 0 && Number.isSafeInteger(offsetMs)) this.#offsetMs = offsetMs
+    } catch {
+      // There is no storage.
+    }
+  }
 
   /** @returns {number} Unix milliseconds */
   now() {
@@ -13,5 +26,10 @@ export class Clock {
   /** @param {number} serverTimeMs the cluster's current time */
   correct(serverTimeMs) {
     this.#offsetMs = serverTimeMs - Date.now()
+    try {
+      if (inPage()) localStorage.setItem(ITEM, String(this.#offsetMs))
+    } catch {
+      // The storage is missing or full.
+    }
   }
 }
