@@ -31,8 +31,8 @@ func (o *others) ask(id string, q question) (a answer, err error) {
 }
 
 // borrow returns the block that follows position from one of the members. If none has it, found is
-// false. The error says that one may have it. expired means that a member which does not answer would
-// have deleted it by now.
+// false. The error says that one may have it, or that a recovery has lost it. expired means that a
+// member which does not answer would have deleted it by now.
 func (o *others) borrow(ids []string, a axis, position uint64, expired bool) (_ block, found bool, unsure error) {
 	if helper := o.helper.Load(); helper != nil {
 		if at := slices.Index(ids, *helper); at > 0 {
@@ -40,7 +40,11 @@ func (o *others) borrow(ids []string, a axis, position uint64, expired bool) (_ 
 		}
 	}
 	for _, id := range ids {
-		switch reply, err := o.ask(id, question{Axis: a, Position: position, Block: true}); {
+		reply, err := o.ask(id, question{Axis: a, Position: position, Block: true})
+		if lost := reply.segment().checkKept(a, position); lost != nil {
+			return block{}, false, lost
+		}
+		switch {
 		case err == nil && reply.End[a] > position:
 			o.helper.Store(&id)
 			return block{reply.End, reply.Events}, true, nil

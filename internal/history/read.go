@@ -55,6 +55,9 @@ func (h *History) read(a axis, position uint64, wanted func(*counter.Event) bool
 	if !s.covers(a, position) {
 		return h.readInGap(a, position, wanted)
 	}
+	if err := s.checkKept(a, position); err != nil {
+		return nil, mark{}, err
+	}
 	b, err := h.readBlock(s, a, position)
 	if err == nil {
 		var events []counter.Event

@@ -44,6 +44,19 @@ func (h *History) HandOver(clusterID string, last, start uint64) error {
 	return errors.Join(errs...)
 }
 
+// bridgeRevisionsMin is more than any segment spans, except the one between two logs.
+const bridgeRevisionsMin = 1 << 32
+
+// checkKept returns an error if a position lies between two logs, so that a recovery has lost it. A
+// cursor shows that by its epoch, but a bare revision does not.
+func (s *segment) checkKept(a axis, position uint64) error {
+	if a != revision || !s.covers(a, position) || position == s.from[a] || s.to[a]-s.from[a] < bridgeRevisionsMin {
+		return nil
+	}
+	return counter.Errorf(counter.PositionTooOld, "the changes from revision %d to the position were lost when the cluster was recovered; "+
+		"list the groups again, or accept the loss and watch with cursor=%d", s.from[a]+1, s.from[a]).WithParam("cursor")
+}
+
 // copyAs stores a segment as a file of another cluster.
 func (h *History) copyAs(s *segment, clusterID string) error {
 	files, name := h.config.Files, s.name(clusterID)

@@ -1,9 +1,12 @@
 package history
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
+
+	"tally/counter"
 )
 
 // The survivor has files up to revision 2000. Its log ends before, within or after them.
@@ -37,6 +40,13 @@ func TestHandOver(t *testing.T) {
 		n.mustCheck(t, 0)
 		if events, upTo, err := n.Read(last, ""); len(events) > 0 || upTo != newStart || err != nil {
 			t.Errorf("after %d follow %d events up to %d: %v", last, len(events), upTo, err)
+		}
+		empty := start(t, Config{ClusterID: "c2"}, n)
+		empty.restore(newStart)
+		for _, member := range []*node{n, empty} {
+			if _, _, err := member.Read(last+1, ""); !errors.Is(err, counter.PositionTooOld) {
+				t.Errorf("after %d, which is lost: %v", last+1, err)
+			}
 		}
 	}
 }

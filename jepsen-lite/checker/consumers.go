@@ -38,7 +38,7 @@ func checkConsumers(r *replay, config Config, result *Result) {
 }
 
 // isOfLostCluster reports whether the cluster of a position was being replaced by some time. A new
-// cluster has no history of the old one.
+// cluster has no history of the old one, or only the part that its survivor had.
 func isOfLostCluster(r *replay, position string, at time.Duration) bool {
 	lost := 0
 	for _, f := range r.history.Faults {

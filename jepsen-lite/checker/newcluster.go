@@ -34,6 +34,13 @@ func (l *committedLog) clusterOf(revision uint64) int {
 
 func (l *committedLog) sameCluster(a, b uint64) bool { return l.clusterOf(a) == l.clusterOf(b) }
 
+// isLost reports whether a revision of a replaced cluster is missing in the next one.
+// joinClusters has sorted kept.
+func (l *committedLog) isLost(revision uint64) bool {
+	cluster := l.clusterOf(revision)
+	return cluster >= len(l.kept) || revision > l.kept[cluster]
+}
+
 // newCluster is a cluster that began with a backup or with the data of a survivor.
 type newCluster struct {
 	kept   uint64 // last index of the old cluster that is in its state

@@ -81,3 +81,30 @@ func (w *world) beginCluster(backup io.ReadCloser) {
 		must(w.t, driven.Restore(w.backup(machine)))
 	}
 }
+
+// A watcher of a prefix may continue in a new cluster only from a revision that the cluster has kept.
+func TestPrefixWatcherInANewCluster(t *testing.T) {
+	for _, lost := range []bool{false, true} {
+		w, prefix := newWorld(t), "ticket-"
+		tell := func(m history.Message) {
+			m.Watcher, m.Node, m.Form, m.Prefix, m.Position = "prefix-1", "n1", history.PrefixPoll, &prefix, strconv.FormatUint(w.index, 10)
+			w.recorder.Message(m)
+		}
+		change := func() { w.change(op("ticket", part(history.Increase, "ticket-0", by("next", 1)))) }
+		change()
+		backup := w.backup(w.machines[0])
+		w.recorder.Fault(history.Fault{Kind: history.RestoreBackup, Phase: history.Begin})
+		if lost {
+			change()
+		}
+		tell(history.Message{Listed: true})
+		w.beginCluster(backup)
+		w.recorder.Fault(history.Fault{Kind: history.RestoreBackup, Phase: history.End, Proof: "n1 began a new cluster"})
+		change()
+		tell(history.Message{Events: w.told[len(w.told)-1:], Final: true})
+		must(t, w.recorder.Close())
+		if r := resultOf(t, w.files().check(checker.Config{}), "watch"); (r.Outcome == checker.Invalid) != lost {
+			t.Errorf("lost is %v, and the check is %s: %q", lost, r.Outcome, r.Findings)
+		}
+	}
+}

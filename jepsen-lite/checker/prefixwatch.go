@@ -112,8 +112,9 @@ func (c *watchCheck) prefixMessage(m *history.Message) {
 		}
 		f.next = min(f.next+1, len(f.events))
 	}
-	if !c.replay.log.sameCluster(f.position, position) {
-		c.result.violation("%s continued from %d in a new cluster without a new list", f.name, f.position)
+	// A recovered cluster has the history of its survivor, so a position that it has kept can continue.
+	if !c.replay.log.sameCluster(f.position, position) && c.replay.log.isLost(f.position) {
+		c.result.violation("%s continued from the lost revision %d without a new list", f.name, f.position)
 	}
 	if position < f.position {
 		c.result.violation("the position of %s went back from %d to %d", f.name, f.position, position)
