@@ -45,6 +45,7 @@ func judge(h *history.History, log *committedLog, journals Result, config Config
 	if config.LinearTimeout == 0 {
 		config.LinearTimeout = 30 * time.Second
 	}
+	resolveBulks(h, log)
 	findRevisions(h, log)
 	stats := statsOf(h, log) // with the replies that joinClusters removes
 	clusters := joinClusters(h, log, &journals)

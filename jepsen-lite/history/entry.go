@@ -105,6 +105,9 @@ type Op struct {
 	Final bool `json:"final,omitempty"`
 }
 
+// BulkSeparator is between the IDs of the invocations in the request ID of a bulk.
+const BulkSeparator = ","
+
 // Via is a way to read and change in one transaction.
 type Via string
 

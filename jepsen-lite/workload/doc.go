@@ -18,6 +18,7 @@
 //	redis        increases, transactions and reads of Redis; rate limiters with scripts and WATCH
 //	query        changes of two groups, and queries of them as requests, streams and long polls
 //	delivered    batches with once: repeated IDs, refused batches, deleted groups, evicted keys
+//	bulk         independent changes in one request; retries alone and in other bulks
 //
 // Every client uses one node, even while that node is cut off or dead, because such a node could
 // return old values. Only watchers, viewers, and repeated requests with an idempotency key change

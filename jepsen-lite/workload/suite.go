@@ -55,7 +55,7 @@ type traffic interface {
 
 // Names returns all workloads in the order of the package comment.
 func Names() []string {
-	return []string{"register", "counter", "ticket", "retry", "several", "batch", "watch", "limit", "edges", "bounded", "expiring", "held", "contributed", "redis", "query", "delivered"}
+	return []string{"register", "counter", "ticket", "retry", "several", "batch", "watch", "limit", "edges", "bounded", "expiring", "held", "contributed", "redis", "query", "delivered", "bulk"}
 }
 
 // Suite is the traffic of one run. Call Run while faults are made, and FinalReads once after they
@@ -129,6 +129,8 @@ func (s *Suite) newTraffic(name string) (traffic, error) {
 		return s.newContributed(), nil
 	case "delivered":
 		return &delivered{groups: s.groups, repeater: repeater{suite: s}}, nil
+	case "bulk":
+		return &bulk{groups: s.groups, repeater: repeater{suite: s}}, nil
 	case "query":
 		s.groups.keep(queriedA)
 		s.groups.keep(queriedB)
