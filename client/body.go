@@ -1,8 +1,8 @@
 package client
 
 import (
-	"maps"
 	"slices"
+	"strings"
 
 	"tally/counter"
 	"tally/internal/opjson"
@@ -12,9 +12,10 @@ import (
 // order.
 func sorted(values map[string]int64) []counter.Counter {
 	list := make([]counter.Counter, 0, len(values))
-	for _, key := range slices.Sorted(maps.Keys(values)) {
-		list = append(list, counter.Counter{Key: key, Value: values[key]})
+	for key, value := range values {
+		list = append(list, counter.Counter{Key: key, Value: value})
 	}
+	slices.SortFunc(list, func(a, b counter.Counter) int { return strings.Compare(a.Key, b.Key) })
 	return list
 }
 

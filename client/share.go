@@ -237,15 +237,16 @@ func (a *answer) judge(to *endpoint, r *request) (_ *failure, alone bool) {
 
 // decode passes a successful result to r, or returns the refusal in it.
 func (a *answer) decode(r *request) (_ *counter.Error, definite bool, _ error) {
+	if !bytes.Contains(a.text, []byte(`"error"`)) && !bytes.Contains(a.text, []byte(`"replayed"`)) {
+		return nil, false, r.decode(&reply{body: a.text})
+	}
 	var head struct {
 		Error      jsontext.Value `json:"error"`
 		Replayed   bool           `json:"replayed"`
 		RetryAfter uint32         `json:"retryAfter"`
 	}
-	if bytes.Contains(a.text, []byte(`"error"`)) || bytes.Contains(a.text, []byte(`"replayed"`)) {
-		if err := json.Unmarshal(a.text, &head); err != nil {
-			return nil, false, err
-		}
+	if err := json.Unmarshal(a.text, &head); err != nil {
+		return nil, false, err
 	}
 	if head.Error == nil {
 		return nil, false, r.decode(&reply{body: a.text, replayed: head.Replayed})

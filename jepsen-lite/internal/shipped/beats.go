@@ -30,20 +30,39 @@ type beats struct {
 	nodes []Node
 	now   func() time.Duration
 	last  atomic.Int64
+
+	transport http.Transport
+	node      atomic.Int64 // index of the node that gets the beats
 }
 
 // acknowledged returns the newest beat that a node has acknowledged.
 func (b *beats) acknowledged() time.Duration { return time.Duration(b.last.Load()) }
 
-// run sends beats until ctx ends. It stays with a node until that fails.
+// run sends beats until ctx ends.
 func (b *beats) run(ctx context.Context) {
-	client := &http.Client{Transport: new(http.Transport), Timeout: beatTimeout}
-	defer client.CloseIdleConnections()
-	for node := 0; ctx.Err() == nil; proc.Sleep(ctx, beatInterval) {
-		if beat := b.now(); sendBeat(ctx, client, b.nodes[node].URL, beat) {
-			b.last.Store(int64(beat))
-		} else {
-			node = (node + 1) % len(b.nodes)
+	defer b.transport.CloseIdleConnections()
+	for ; ctx.Err() == nil; proc.Sleep(ctx, beatInterval) {
+		b.send(ctx)
+	}
+}
+
+// send sends one beat. It stays with a node until that fails.
+func (b *beats) send(ctx context.Context) {
+	client := &http.Client{Transport: &b.transport, Timeout: beatTimeout}
+	beat, node := b.now(), b.node.Load()
+	if sendBeat(ctx, client, b.nodes[node].URL, beat) {
+		raise(&b.last, beat)
+	} else {
+		b.node.CompareAndSwap(node, (node+1)%int64(len(b.nodes)))
+	}
+}
+
+// raise sets a time, unless it is later already.
+func raise(value *atomic.Int64, to time.Duration) {
+	for {
+		old := value.Load()
+		if old >= int64(to) || value.CompareAndSwap(old, int64(to)) {
+			return
 		}
 	}
 }

@@ -48,9 +48,11 @@ func (t *task) rest(ctx context.Context, most time.Duration) bool {
 }
 
 const (
-	// burstMax is how many changes a client makes at once. Clients can send these in one request.
+	// burstMax is how many calls a client makes at once. Clients can send these in one request.
 	burstMax = 12
-	// callRest is twice the average time between two bursts, or two reads.
+	// readsInARow makes a burst of reads last about as long as a change.
+	readsInARow = 8
+	// callRest is twice the average time between two bursts.
 	callRest = 2 * time.Second
 	// groupSize is how many changes share a group.
 	groupSize = 16
@@ -79,28 +81,37 @@ func (t *task) changeOnce(ctx context.Context, excessive bool) {
 	}
 }
 
-func (t *task) advance(to time.Duration) {
-	for {
-		old := t.current.Load()
-		if old >= int64(to) || t.current.CompareAndSwap(old, int64(to)) {
-			return
-		}
-	}
-}
+func (t *task) advance(to time.Duration) { raise(&t.current, to) }
 
+// read makes bursts of reads while a beat is acknowledged. Clients can send these in one query. A read
+// that used the answer to an earlier request would miss the beat.
 func (t *task) read(ctx context.Context) {
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	for t.rest(ctx, callRest) {
-		calls.Go(func() {
-			read := history.ReportedRead{Least: t.suite.beats.acknowledged(), Began: t.now()}
-			if beat, err := t.library.read(ctx, beatGroup); err == nil {
-				read.Beat = time.Duration(beat)
-				t.report(history.Report{Read: &read})
-				t.advance(read.Beat)
-			}
-		})
+		calls.Go(func() { t.suite.beats.send(ctx) })
+		for range 1 + t.random.IntN(burstMax) {
+			calls.Go(func() {
+				for range readsInARow {
+					if !t.readOnce(ctx) {
+						return
+					}
+				}
+			})
+		}
 	}
+}
+
+func (t *task) readOnce(ctx context.Context) (answered bool) {
+	read := history.ReportedRead{Least: t.suite.beats.acknowledged(), Began: t.now()}
+	beat, err := t.library.read(ctx, beatGroup)
+	if err != nil {
+		return false
+	}
+	read.Beat = time.Duration(beat)
+	t.report(history.Report{Read: &read})
+	t.advance(read.Beat)
+	return true
 }
 
 func (t *task) watch(ctx context.Context) {
