@@ -40,7 +40,7 @@ export function isNextInterruption(error) {
  */
 export function globalFetch() {
   const forChanges = 'Deno' in globalThis ? denoFetch : 'Bun' in globalThis ? newBunFetch() : undefined
-  return (url, init) => (forChanges && init.body !== undefined && 'Idempotency-Key' in init.headers ? forChanges : globalThis.fetch)(url, init)
+  return (url, init) => (forChanges && init.body !== undefined && ('Idempotency-Key' in init.headers || url.includes('/v1/bulk')) ? forChanges : globalThis.fetch)(url, init)
 }
 
 // Deno's errors have only a text.

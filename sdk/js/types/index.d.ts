@@ -28,6 +28,11 @@ export interface ConnectOptions {
   /** How long to wait for the reply of one node, in milliseconds. The default is 5,000. */
   attemptTimeout?: number
   /**
+   * With `false`, concurrent reads share no query, and concurrent changes of a service share no bulk.
+   * Use it if your `fetch` must see each call.
+   */
+  share?: boolean
+  /**
    * How to receive changes. `'stream'`, the default, falls back to long polls if a proxy buffers
    * streams, or if `fetch` cannot stream. `'poll'` always uses long polls.
    */

@@ -82,7 +82,8 @@ export class Caller {
       const headers = request.mutates ? { ...identity.headers, 'X-Tally-Timeout': `${waitMs}ms` } : identity.headers
       const sentMs = Date.now() // unlike timers, it includes the time that the device sleeps
       try {
-        return await send(endpoint, request, attempts.begin(headers), scope.signal, this.#attemptMs)
+        const attempt = (attempts.isFirst && request.share) || send
+        return await attempt(endpoint, request, attempts.begin(headers), scope.signal, this.#attemptMs)
       } catch (error) {
         if (!(error instanceof TallyError)) throw error
         if (error.reason === 'unauthenticated') {
@@ -149,6 +150,10 @@ class Attempts {
     this.#request = request
     this.#key = key
     this.#uncertain = uncertain
+  }
+
+  get isFirst() {
+    return this.#count === 0
   }
 
   /**

@@ -1,10 +1,11 @@
 import { checkIdempotencyKey, checkOptions } from '../parameters.js'
-import { inPage } from '../runtime.js'
+import { inNextServer, inPage, inWorkers } from '../runtime.js'
 import { batchRequest, byCaller, decodeResult } from './change.js'
 import { changeOnce, onceOf } from './once.js'
 import { Outbox } from './outbox.js'
 import { ChangeQueue } from './queue.js'
 import { Reads } from './reads.js'
+import { Sharing } from './sharing.js'
 import { encodeCall } from './short.js'
 
 /**
@@ -20,16 +21,21 @@ export class Calls {
   #reads
   #queue
   #outbox
+  #sharing
 
   /**
    * @param {import('../session.js').Session} session
    * @param {import('../subscribe/following.js').Following} following
    * @param {boolean} guest the client has the option guest
+   * @param {boolean} [share] the option share
    */
-  constructor(session, following, guest) {
+  constructor(session, following, guest, share = true) {
+    if (typeof share !== 'boolean') throw new TypeError('share is true or false')
     this.session = session
     this.following = following
-    this.#reads = new Reads(session.caller)
+    this.#reads = share ? new Reads(session.caller) : undefined
+    // The changes of a page or a guest wait in the queue instead.
+    this.#sharing = share && !guest && !inPage() && !inWorkers() && !inNextServer() ? new Sharing() : undefined
     this.#queue = new ChangeQueue(session.caller, guest || inPage())
     this.#outbox = new Outbox(session)
   }
@@ -76,7 +82,7 @@ export class Calls {
    * @param {(identity: Identity) => import('./reads.js').Read} read
    */
   async combine(options, read) {
-    return this.#run(options, (identity, scope) => this.#reads.read(read(identity), identity, scope))
+    return this.#run(options, (identity, scope) => this.#reads?.read(read(identity), identity, scope) ?? this.session.caller.call(read(identity).request, identity, scope))
   }
 
   /**
@@ -128,7 +134,9 @@ export class Calls {
         entry?.bind(identity, session.credentials.isGuest)
         await this.following.watchFirst([...new Set(operations.map(({ group }) => group))], scope)
         await this.#outbox.sendEarlier(operations, scope, entry)
-        const change = { operations, request: { ...requestOf(operations), journal: entry }, identity, scope, entry }
+        const request = requestOf(operations)
+        const share = entry ? undefined : this.#sharing?.sender(requestOf === batchRequest ? request : batchRequest(operations))
+        const change = { operations, request: { ...request, journal: entry, share }, identity, scope, entry }
         if (idempotencyKey !== undefined) return this.#queue.repeat(change, idempotencyKey)
         return patient ? this.#queue.send(change) : session.caller.call(change.request, identity, scope)
       })

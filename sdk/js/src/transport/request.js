@@ -15,6 +15,7 @@ import { Scope } from '../scope.js'
  * @property {boolean} [patient] the call waits if the caller is over the rate limit
  * @property {boolean} [cacheable] caches may keep the reply
  * @property {import('../calls/outbox.js').Journal} [journal] stores the change for the next page
+ * @property {typeof send} [share] makes the first attempt, perhaps together with those of other calls
  * @property {(error: TallyError) => void} [retrying] called before each retry; it can throw to end a read
  * @property {(reply: any) => boolean} accepts reports whether a reply is valid for this request
  *

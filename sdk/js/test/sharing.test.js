@@ -1,0 +1,131 @@
+// Concurrent changes of a service share bulks. The tests run in virtual time.
+
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { connect } from '../src/index.js'
+import { down, refusal, silent, virtualTime } from './simulation.js'
+
+// So many requests are in progress before calls wait.
+const ALONE = 4
+const TRIP_MS = 2
+const range = (/** @type {number} */ length) => [...Array(length).keys()]
+const problemOf = (/** @type {string} */ code, /** @type {number} */ status) => ({ type: `urn:tally:error:${code}`, code, status, definite: true })
+
+/**
+ * Returns a client of a node that increases the counter n of groups, once for each key.
+ *
+ * @param {import('node:test').TestContext} t
+ */
+function start(t, options = {}) {
+  const pass = virtualTime(t)
+  /** @type {Record<string, number>} */
+  const values = {}
+  const results = new Map()
+  /** @type {(key: string, operations: any[]) => any} */
+  const apply = (key, [{ group, counters, max }]) => {
+    if (max !== undefined) return { error: { ...problemOf('out_of_bounds', 409), revision: 1, operation: 0 } }
+    if (!results.has(key)) results.set(key, { revision: 1, results: [{ group, counters: { n: String((values[group] = (values[group] ?? 0) + Number(counters.n))) } }] })
+    return results.get(key)
+  }
+  const node = {
+    /** @type {{path: string, body: any, headers: Record<string, string>, atMs: number}[]} */
+    requests: [],
+    /** @type {(path: string, body: any, answer: () => Response) => Response | Promise<Response>} */
+    answer: (_path, _body, answer) => answer(),
+    bulks: () => node.requests.filter(({ path }) => path === '/v1/bulk'),
+  }
+  /** @type {import('../types/index.d.ts').ConnectOptions['fetch']} */
+  const fetch = async (url, { body: text, headers }) => {
+    const [path, body] = [new URL(url).pathname, JSON.parse(text ?? '{}')]
+    node.requests.push({ path, body, headers, atMs: Date.now() })
+    await new Promise((resolve) => setTimeout(resolve, TRIP_MS))
+    return node.answer(path, body, () => {
+      if (path === '/v1/bulk') return Response.json({ results: body.changes.map((/** @type {any} */ change) => apply(change.idempotencyKey, change.operations)) })
+      const group = path.split('/')[3]
+      if (!path.endsWith('/increase')) return Response.json({ group, revision: 1, modRevision: 1, counters: {} })
+      return Response.json(apply(headers['Idempotency-Key'], [{ ...body, group }]).results[0])
+    })
+  }
+  const tally = connect('http://node.test', { token: 'token', fetch, ...options })
+  t.after(() => tally.destroy())
+  /** @type {(calls: Promise<any>[], ms?: number) => Promise<any[]>} the result or the error of each */
+  const all = async (calls, ms = 20_000) => {
+    /** @type {any[] | undefined} */
+    let outcomes
+    void Promise.all(calls.map((call) => call.catch((error) => error))).then((list) => (outcomes = list))
+    assert.ok(await pass(ms, () => outcomes), `the calls took more than ${ms} ms`)
+    return outcomes ?? []
+  }
+  const add = (/** @type {number} */ count, group = 'g', more = {}) => range(count).map(() => tally.increase(group, 'n', more))
+  return { tally, node, values, all, add, pass }
+}
+
+test('a lone change is sent at once, in its own request', async (t) => {
+  const { node, all, add } = start(t)
+  for (const value of [1, 2, 3]) assert.equal((await all(add(1), TRIP_MS))[0].value, value)
+  assert.deepEqual(node.requests.map(({ path }) => path), Array(3).fill('/v1/groups/g/increase'))
+})
+
+test('changes that wait share a bulk, and keep their own results', async (t) => {
+  const { tally, node, all } = start(t)
+  const outcomes = await all(range(600).map((i) => tally.increase(`g${i}`, 'n', { value: i, ...(i % 10 === 9 && { max: 0 }) })), 2 * TRIP_MS)
+  assert.deepEqual(outcomes.map((one) => one.reason ?? one.value), range(600).map((i) => (i % 10 === 9 ? 'out_of_bounds' : i)))
+  assert.ok(outcomes[9].definite && !('operation' in outcomes[9]))
+  assert.deepEqual(node.bulks().map(({ body }) => body.changes.length), [500, 600 - 500 - ALONE])
+  assert.equal(node.bulks()[0].headers['Idempotency-Key'], undefined)
+})
+
+test('with share: false, each call has its own request', async (t) => {
+  const { tally, node, all, add } = start(t, { share: false })
+  await all([...add(20), ...range(20).map((i) => tally.get(`g${i}`))])
+  assert.equal(node.requests.length, 40)
+  assert.throws(() => connect('http://node.test', { share: /** @type {any} */ ('no') }), TypeError)
+})
+
+test('slow changes do not hold up later calls', async (t) => {
+  const { node, all, add, pass, values } = start(t)
+  node.answer = (_, body, answer) => (JSON.stringify(body).includes('slow') ? silent(/** @type {any} */ ({})) : answer())
+  for (const round of [1, 2]) {
+    for (const call of add(3 * ALONE, 'slow')) call.catch(() => {})
+    await pass(100)
+    await all(add(20), 20)
+    assert.equal(values.g, 20 * round)
+  }
+})
+
+for (const [when, afterMs] of Object.entries({ queued: 1, sent: TRIP_MS + 1 })) {
+  test(`a change that is aborted when it is ${when} leaves the others alone`, async (t) => {
+    const { all, add, values } = start(t)
+    const control = new AbortController()
+    setTimeout(() => control.abort(), afterMs)
+    const outcomes = await all([...add(20), ...add(1, 'h', { signal: control.signal })])
+    assert.deepEqual([outcomes[20].reason, outcomes[20].definite], when === 'queued' ? ['aborted', true] : ['outcome_unknown', false])
+    assert.deepEqual(values, when === 'queued' ? { g: 20 } : { g: 20, h: 1 })
+  })
+}
+
+test('only changes with similar time limits share a bulk', async (t) => {
+  const { node, all, add } = start(t)
+  await all([...add(20), ...add(20, 'hurried', { timeout: 200 })])
+  const limits = node.bulks().map(({ body, headers }) => [body.changes.length, body.changes[0].operations[0].group, headers['X-Tally-Timeout']])
+  assert.deepEqual(limits, [[16, 'g', '4498ms'], [16, 'hurried', '178ms']])
+})
+
+/** @type {Record<string, [(body: any, answer: () => Response) => Response | Promise<Response>, number]>} a reply, and the bulks of two rounds */
+const failures = {
+  'an older node': [() => refusal('route_not_found', 404), 1],
+  'a proxy that forbids the path': [() => new Response('no', { status: 403 }), 1],
+  'a bulk that is too large': [() => refusal('body_too_large', 413), 2],
+  'changes that must wait': [({ changes }) => Response.json({ results: changes.map(() => ({ error: problemOf('overloaded', 503), retryAfter: 1 })) }), 2],
+  'a lost reply': [(_, answer) => answer() && down(/** @type {any} */ ({})), 2],
+  'missing results': [(_, answer) => answer() && Response.json({ results: [] }), 2],
+}
+for (const [name, [reply, bulks]] of Object.entries(failures)) {
+  test(`after ${name}, each change is repeated alone and counts once`, async (t) => {
+    const { node, all, add, values } = start(t)
+    node.answer = (path, body, answer) => (path === '/v1/bulk' ? reply(body, answer) : answer())
+    const outcomes = [...await all(add(20), 200), ...await all(add(20), 200)]
+    assert.deepEqual(outcomes.map(({ value }) => value).sort((a, b) => a - b), range(40).map((i) => i + 1))
+    assert.deepEqual([values.g, node.bulks().length], [40, bulks])
+  })
+}
