@@ -179,6 +179,9 @@ func (m *Mutation) Check() *Error {
 
 // check validates o. Which options fit which kind is in option.go; only their values are checked here.
 func (o *Operation) check() *Error {
+	if o.isSimple() && len(o.Counters) == 1 {
+		return cmp.Or(CheckGroup(o.Group), CheckKey(o.Counters[0].Key))
+	}
 	info := o.Kind.Info()
 	if info.Word == "" {
 		return Errorf(InvalidRequest, "operation kind %d is unknown; use one of %s", o.Kind, strings.Join(KindWords(), ", "))

@@ -57,6 +57,15 @@ func (o *Operation) options(all bool, visit func(option)) {
 	row(option{"ContributionMax", contributing, 4, internal}, o.ContributionMax != 0)
 }
 
+// isSimple reports whether o sets, increases or decreases counters, and has no other option. Most
+// operations do, and each is examined many times on its way, so they skip the rows above.
+func (o *Operation) isSimple() bool {
+	return (o.Kind == Increase || o.Kind == Decrease || o.Kind == Set) && o.Counters != nil &&
+		o.Keys == nil && o.Exclusive == nil && o.Contributor == "" && o.Hold == "" && o.ID == "" &&
+		!o.All && !o.Existing && !o.Inherit && !o.Whole && o.Keep == 0 && o.Tiebreak == 0 && o.ContributionMax == 0 &&
+		!o.Condition.Checked && o.Bounds == Bounds{} && o.Expiry == Expiry{}
+}
+
 func (p option) fits(k Kind) bool { return p.kinds&(1<<k) != 0 }
 
 // checkOptions refuses an option that the kind of o does not take.
@@ -75,7 +84,9 @@ func (o *Operation) Level() uint8 {
 	if _, escaped := DatabaseOf(o.Group); escaped {
 		level = max(level, 4)
 	}
-	o.options(false, func(p option) { level = max(level, p.level) })
+	if !o.isSimple() {
+		o.options(false, func(p option) { level = max(level, p.level) })
+	}
 	return level
 }
 

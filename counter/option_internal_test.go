@@ -44,6 +44,11 @@ func TestEveryFieldHasAnOption(t *testing.T) {
 			} else {
 				fieldOf[found[0].name] = name
 			}
+			increase := o
+			increase.Kind, increase.Counters = Increase, []Counter{{"a", 1}}
+			if increase.isSimple() != (name == "Counters") {
+				t.Errorf("isSimple ignores Operation.%s", name)
+			}
 			value.SetZero()
 		}
 	}

@@ -144,6 +144,9 @@ func (p Principal) CheckOperation(o *counter.Operation) *counter.Error {
 // operation what the rules demand, such as a time to live. Doing so twice changes nothing. All
 // operations of a request must share one usage.
 func (p Principal) Permit(o *counter.Operation, usage *Usage) *counter.Error {
+	if p.only == nil && p.rules == nil && (p.Role == RoleService || p.Role == RoleAdmin) {
+		return nil // the common case, in which no check below can fail
+	}
 	if err := p.checkChange(o); err != nil || p.rules == nil {
 		return err
 	}

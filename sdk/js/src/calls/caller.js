@@ -30,7 +30,8 @@ export class Caller {
   #clock
   #attemptMs
   #unauthenticated
-  #woken = new AbortController()
+  /** @type {Set<Scope>} Node.js would warn if the pauses of many calls listened to one signal */
+  #pauses = new Set()
 
   /**
    * @param {import('../transport/endpoints.js').Endpoints} endpoints
@@ -47,8 +48,7 @@ export class Caller {
 
   /** Ends the pauses between attempts, because the network is back. */
   wake() {
-    this.#woken.abort()
-    this.#woken = new AbortController()
+    for (const paused of this.#pauses) paused.abort()
   }
 
   /**
@@ -121,8 +121,10 @@ export class Caller {
    * @param {Scope} scope
    */
   async #pause(ms, scope) {
-    const either = new Scope([scope.signal, this.#woken.signal], Infinity)
+    const either = new Scope([scope.signal], Infinity)
+    this.#pauses.add(either)
     await pause(ms, either.signal)
+    this.#pauses.delete(either)
     either.end()
   }
 }
