@@ -357,6 +357,7 @@ func TestPatternsOfHSCANCountByTheirWork(t *testing.T) {
 			c.call("HSET", "long", fmt.Sprint(strings.Repeat("b", 120), i), "1")
 		}
 		c.check(c.call("EVAL", source, "1", "short", "*:requests", "400"), "8000")
+		c.check(c.call("EVAL", source, "1", "long", strings.Repeat("b", 119)+"c*", "4000"), "0")
 		c.check(c.call("EVAL", source, "1", "long", "*["+strings.Repeat("a", 1000)+"]", "10"), "-ERR a script may take at most 500000 steps...")
 	})
 }

@@ -33,20 +33,24 @@ func matchGlob(pattern, text string) bool {
 	return matches
 }
 
-// measureGlob is like matchGlob, and also returns how many bytes of the pattern it has read. It
-// reads those after a * once for each attempt.
+// measureGlob is like matchGlob, and also returns how many bytes of the pattern it has read after
+// a *. Only those are read again for each attempt.
 func measureGlob(pattern, text string) (matches bool, work int) {
 	var retryPattern, retryText string // where the last * takes one more byte
 	starred := false
 	for text != "" {
 		if strings.HasPrefix(pattern, "*") {
-			pattern = pattern[1:]
+			if pattern = pattern[1:]; pattern == "" {
+				return true, work
+			}
 			retryPattern, retryText, starred = pattern, text, true
 			work++
 			continue
 		}
 		rest, ok := matchByte(pattern, text[0])
-		work += max(1, len(pattern)-len(rest))
+		if starred {
+			work += max(1, len(pattern)-len(rest))
+		}
 		switch {
 		case ok:
 			pattern, text = rest, text[1:]
