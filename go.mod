@@ -2,7 +2,10 @@ module tally
 
 go 1.26.0
 
-ignore ./sdk/js/node_modules
+ignore (
+	./scripts/lint/node_modules
+	./sdk/js/node_modules
+)
 
 require (
 	charm.land/bubbletea/v2 v2.1.1

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Checks that this checkout offers everything that a release offers: see internal/compatibility. It
-# needs Go, Node.js and npm. Without the history, as in a shallow clone, the exit code is 200.
+# needs Go, Node.js, npm, and git's full history.
 # Arguments go to go test: scripts/compatibility_test.sh -run TestTally
 
 set -eu

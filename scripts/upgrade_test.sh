@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Upgrades clusters, data directories and backups from each release to this checkout: see
-# internal/upgrade. Without the history, as in a shallow clone, the exit code is 200.
+# internal/upgrade. It needs git's full history.
 # Arguments go to go test: scripts/upgrade_test.sh -run TestData
 
 set -eu

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// A segment is a header, batches, and then zeros. The layout is that of hashicorp/raft-wal v0.4.2,
+// A segment is a header, batches, and then zeros. The layout is that of hashicorp/raft-wal v0.4,
 // which release 0.9.0 reads. Numbers are little endian.
 //
 //	header   magic, base index, ID, codec                  4 times uint64

@@ -42,7 +42,7 @@ func TestMain(m *testing.M) {
 //	code N COMMAND...    run a command that must end with this exit code
 //	eventually COMMAND   run a command again and again until it succeeds
 //	[hangup]             whether SIGHUP ends a process; it does not under nohup
-//	[missing:PROGRAM]    whether a program is missing; in CI that is an error
+//	[missing:PROGRAM]    fails the script if a program is missing
 //
 // $HTTP1 to $HTTP3 and $PEER1 to $PEER3 are free addresses for "tally serve".
 func TestScripts(t *testing.T) {
@@ -73,10 +73,7 @@ func TestScripts(t *testing.T) {
 			}
 			if program, ok := strings.CutPrefix(name, "missing:"); ok {
 				_, err := exec.LookPath(program)
-				if need.All() {
-					return false, err
-				}
-				return err != nil, nil
+				return false, err
 			}
 			return false, fmt.Errorf("there is no condition %s", name)
 		},

@@ -15,11 +15,13 @@ import (
 
 	"tally/internal/launch"
 	"tally/internal/testkit/await"
+	"tally/internal/testkit/need"
 )
 
 // TestNodesEndWithTheirThread: if a thread ends, for example because the run was killed, its node
 // ends too.
 func TestNodesEndWithTheirThread(t *testing.T) {
+	need.Program(t, "sleep")
 	thread, err := startThread(false)
 	if err != nil {
 		t.Fatal(err)
@@ -36,6 +38,7 @@ func TestNodesEndWithTheirThread(t *testing.T) {
 }
 
 func TestProcessState(t *testing.T) {
+	need.Program(t, "sleep")
 	// A name with a parenthesis and a space, which proc(5) does not escape.
 	name := filepath.Join(t.TempDir(), "a) Z b")
 	copyFile(t, "/bin/sleep", name)

@@ -1,4 +1,4 @@
 # jepsen-lite finds every planted bug.
-# Needs: linux root git ip nft mkfs.ext4 mount node nginx haproxy
+# Needs: linux root git ip nft mkfs.ext4 mount node nginx nginx-stream haproxy
 
-scripts/planted.sh
+without_skips scripts/planted.sh

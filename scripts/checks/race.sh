@@ -1,7 +1,7 @@
 # All Go tests, the slow ones too, with the race detector.
-# Needs: linux root gcc git strace curl python3 sqlite3 postgresql promtool weed
+# Needs: linux root gcc git strace curl openssl python3 sqlite3 postgresql promtool weed
 # Needs: nginx nginx-stream haproxy caddy redis-cli redis-8.8 django predis
-# Needs: node npm
+# Needs: node npm ip nft mkfs.ext4 mount
 
 export TEST_TIER=all
 npm_packages sdk/js

@@ -59,5 +59,12 @@ until_decided() { # $1: first seed, then a command that takes --seed
   return $code
 }
 
+# without_skips runs jepsen-lite or planted.sh, and fails if this machine made it leave something out.
+without_skips() { # a command
+  local output=$TEST_WORK/output.$$
+  "$@" | tee "$output" || return
+  if grep -E '^not possible here: |\| skipped: ' "$output"; then return 1; fi
+}
+
 # first_seed prints a seed that is new each day, and fixed in CI.
 first_seed() { if [ -n "${CI:-}" ]; then echo 1; else date +%Y%m%d; fi; }
