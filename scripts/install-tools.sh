@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Installs the tools that the checks of scripts/test.sh need and this machine lacks. It needs root on
-# Debian, and micromamba for the programs of conda-forge, which go to ~/.cache/tally/tools.
+# Debian, Node.js 20 or newer, and micromamba for the programs of conda-forge. Those go to
+# ~/.cache/tally/tools.
 
 set -u
 unset CDPATH

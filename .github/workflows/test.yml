@@ -34,6 +34,6 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 20
-      - run: pipx install ruff && pipx install mypy
-      - run: go install github.com/rhysd/actionlint/cmd/actionlint@latest
+      - run: pipx install 'ruff==0.16.*' && pipx install 'mypy==2.3.*'
+      - run: go install github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
       - run: scripts/test.sh modules shell workflow lint lint_js lint_python

@@ -49,14 +49,17 @@ debian_packages() { # $1: tool
 # of conda-forge that provide it.
 conda_package() { # $1: tool
   case $1 in
-    actionlint | coredns | docker-compose | mypy | ruff) echo "$1 $1" ;;
+    coredns | docker-compose) echo "$1 $1" ;;
+    actionlint) echo actionlint actionlint=1.7 ;;
     bun) echo bun bun=1.3 ;;
     deno) echo deno deno=2.8 ;;
     django) echo django-admin django=6.0 redis-py=7.4 ;;
     helm) echo helm kubernetes-helm=4 ;;
     kube-apiserver | kube-controller-manager) echo "$1" kubernetes-server=1.34 ;;
     kubectl) echo kubectl kubernetes-client=1.34 ;;
+    mypy) echo mypy mypy=2.3 ;;
     redis-8.8) echo redis-server redis-server=8.8 ;;
+    ruff) echo ruff ruff=0.16 ;;
     weed) echo weed seaweedfs=4 ;;
   esac
 }
