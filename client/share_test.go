@@ -193,6 +193,22 @@ func TestSharedCallsHaveTheirOwnResults(t *testing.T) {
 	})
 }
 
+func TestOnceWorksInSharedRequests(t *testing.T) {
+	tapped(t, func(t *testing.T, calls *client.Client, p *tap) {
+		wait := occupy(func() { _, _ = plusOne(t.Context(), calls, "other") })
+		together(crowd, func(i int) {
+			result, err := plusOne(t.Context(), calls, "g", client.Once(fmt.Sprint("payment-", i/2), time.Hour))
+			if !errors.Is(err, counter.AlreadyApplied) && (err != nil || len(result.Outcomes) != 1) {
+				t.Errorf("got %+v, %v", result, err)
+			}
+		})
+		wait()
+		if wantN(t, calls, "g", crowd/2); len(p.requests("/v1/bulk")) != 1 {
+			t.Errorf("%d bulks", len(p.requests("/v1/bulk")))
+		}
+	})
+}
+
 func TestWithoutSharing(t *testing.T) {
 	tapped(t, func(t *testing.T, calls *client.Client, p *tap) {
 		if addTogether(t, calls, "g"); len(p.requests("/v1/bulk")) > 0 {
