@@ -276,6 +276,9 @@ func TestRulesApplyToSockets(t *testing.T) {
 		}
 		c.send(watchMessage(5, "live:1", ""))
 		c.wantError(5, counter.Unauthenticated)
+		if c.auth("wrong"); c.wantError(0, counter.Unauthenticated).Cluster == "" {
+			t.Error("the refusal of a token does not name the cluster")
+		}
 	})
 }
 

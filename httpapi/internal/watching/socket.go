@@ -36,7 +36,7 @@ type socket struct {
 	server  *Server
 	header  http.Header    // of the handshake
 	caller  service.Caller // without a principal
-	cluster string         // for the message "ready"
+	cluster string         // the value of X-Tally-Cluster
 	quoted  bool
 	setBusy func(bool)
 
@@ -214,7 +214,7 @@ func (s *socket) failLocked(err *counter.Error) {
 	case service.IsTemporary(err):
 		status = ws.StatusGoingAway
 	}
-	s.beginClosingLocked(appendErrorMessage(nil, 0, err, s.caller.RequestID), status)
+	s.beginClosingLocked(s.appendErrorMessage(nil, 0, err), status)
 }
 
 // beginClosingLocked ends the subscriptions, and sends the last frames. The connection stays until the

@@ -136,16 +136,19 @@ func appendProgressMessage(out []byte) []byte {
 	return endMessage(beginMessage(out, progressEvent), len(out))
 }
 
-// appendErrorMessage appends the end of a subscription, or of the socket if id is 0.
-func appendErrorMessage(out []byte, id int64, err *counter.Error, requestID string) []byte {
+// appendErrorMessage appends the end of a subscription, or of the socket if id is 0. The latter names
+// the cluster, because another cluster's refusal of a token means nothing.
+func (s *socket) appendErrorMessage(out []byte, id int64, err *counter.Error) []byte {
 	start := len(out)
 	if out = beginMessage(out, "error"); id != 0 {
 		out = opjson.AppendNumberField(out, "id", id)
+	} else {
+		out = opjson.AppendStringField(out, "cluster", s.cluster)
 	}
 	if service.IsTemporary(err) {
 		out = opjson.AppendNumberField(out, "retryAfter", encode.RetryAfterSeconds(err.RetryAfter))
 	}
-	out = encode.AppendProblem(append(out, `,"error":`...), err, true, false, requestID)
+	out = encode.AppendProblem(append(out, `,"error":`...), err, true, false, s.caller.RequestID)
 	return endMessage(out[:len(out)-len("\n")], start)
 }
 

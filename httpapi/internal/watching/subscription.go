@@ -95,7 +95,7 @@ func (s *socket) sendErrorLocked(id int64, err *counter.Error) {
 	if err.Code == counter.ShuttingDown || err.Code == counter.Unauthenticated && s.session.Refusal() != nil {
 		s.failLocked(err)
 	} else {
-		s.sendLocked(appendErrorMessage(nil, id, err, s.caller.RequestID))
+		s.sendLocked(s.appendErrorMessage(nil, id, err))
 	}
 }
 

@@ -214,7 +214,7 @@ export class Client {
    * @param {TopOptions} [options]
    */
   watchContributors(group, key, callback, options) {
-    return watchTop(this.#session, group, contributorsPath(group, key), callback, options)
+    return watchTop(this.#session, group, { path: contributorsPath(group, key), part: { group, contributors: key } }, callback, options)
   }
 
   /**
@@ -223,7 +223,7 @@ export class Client {
    * @param {TopOptions} [options]
    */
   watchRanking(name, callback, options) {
-    return watchTop(this.#session, name, rankingPath(name), callback, options)
+    return watchTop(this.#session, name, { path: rankingPath(name), part: { ranking: name } }, callback, options)
   }
 
   /**

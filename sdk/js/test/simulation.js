@@ -97,11 +97,14 @@ export class Simulation {
 
   /** @returns {import('../types/index.d.ts').Chat} */
   connect(options = {}) {
-    const tally = connect(this.hosts.map((host) => `http://${host}`), { fetch: (url, init) => this.#fetch(new URL(url), init), ...options })
+    const tally = connect(this.hosts.map((host) => `http://${host}`), { fetch: this.fetch, ...options })
     tally.setLogLevel(4)
     this.#t.after(() => tally.destroy())
     return tally
   }
+
+  /** @type {(url: string, init: FetchInit) => Promise<Response>} */
+  fetch = (url, init) => this.#fetch(new URL(url), init)
 
   /** The node of the last request. */
   get used() {
@@ -208,10 +211,12 @@ export class Simulation {
     const group = { group: 'g', revision, modRevision: revision, counters: { n } }
     const error = !headers.Authorization ? problemOf('unauthenticated', 401) : this.crowded && problemOf('too_many_watchers', 503)
     const resultOf = (/** @type {any} */ part) => (part.present && error ? { error } : { ...group, group: part.group })
+    const page = { revision, count: 1, entries: [{ group: 'g', value: n, rank: 1 }] }
+    if (body.reads?.[0].ranking ?? body.reads?.[0].contributors) return { revision, results: [page] }
     if (pathname === '/v1/groups') return { revision, groups: [group] }
     if (pathname === '/v1/groups/g/counters') return group
     if (pathname === '/v1/query') return { revision, version: n, results: body.reads.map(resultOf) }
-    if (pathname !== '/v1/watch') return { revision, version: n, count: 1, entries: [{ group: 'g', value: n, rank: 1 }] }
+    if (pathname !== '/v1/watch') return { ...page, version: n }
     const events = []
     if (after === 0 && body.groups) events.push({ type: 'reset', ...group })
     for (let at = after + 1; after > 0 && at <= revision; at++) events.push({ type: 'increase', group: 'g', key: 'n', revision: at, value: String(at), delta: '1', timeMs: 1 })

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { inPages } from './page.js'
+import { withSockets } from './sockets.js'
 import { Simulation, down, refusal, silent } from './simulation.js'
 
 /**
@@ -37,6 +38,7 @@ const KINDS = {
  */
 async function prepare(t, kind, watch) {
   const cluster = new Simulation(t)
+  if (watch === 'socket') withSockets(t, cluster)
   /** @type {unknown[]} */
   const shown = []
   /** @type {string[]} */
@@ -208,7 +210,7 @@ for (const end of /** @type {const} */ (['logout', 'destroy'])) {
 }
 
 for (const kind of Object.keys(KINDS)) {
-  for (const watch of ['polled', 'changes'].includes(kind) ? ['poll'] : ['stream', 'poll']) {
+  for (const watch of ['polled', 'changes'].includes(kind) ? ['poll'] : kind === 'watchPrefix' ? ['stream', 'poll'] : ['socket', 'stream', 'poll']) {
     for (const [name, failure] of Object.entries(FAILURES)) {
       // Polls through a cache have no token, and a refusal is the error of one part.
       if (kind === 'polled' && /token|kickedOut|refusal/.test(name)) continue

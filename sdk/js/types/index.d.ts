@@ -33,10 +33,11 @@ export interface ConnectOptions {
    */
   share?: boolean
   /**
-   * How to receive changes. `'stream'`, the default, falls back to long polls if a proxy buffers
-   * streams, or if `fetch` cannot stream. `'poll'` always uses long polls.
+   * How to receive changes. `'socket'` uses one WebSocket, and falls back to streams where that
+   * fails. It is the default, except with a custom `fetch`. `'stream'` falls back to long polls if a
+   * proxy buffers streams, or if `fetch` cannot stream. `'poll'` always uses long polls.
    */
-  watch?: 'stream' | 'poll'
+  watch?: 'socket' | 'stream' | 'poll'
   /** The `pollInterval` of all live queries whose parts can be polled. The others use a stream. */
   pollInterval?: number
   /**

@@ -9,12 +9,12 @@ import { Subscription } from './subscription.js'
  *
  * @param {import('../session.js').Session} session
  * @param {string} name for the log
- * @param {string} path of a ranking
+ * @param {{path: string, part: object}} ranking its URL, and its part in a query
  * @param {(page: any) => void} callback
  * @param {import('../../types/index.d.ts').TopOptions} [options]
  * @returns {() => void} ends the watch
  */
-export function watchTop(session, name, path, callback, options) {
+export function watchTop(session, name, { path, part }, callback, options) {
   const { failed, ...query } = checkOptions(options)
   checkCallback(callback)
   session.requireReady()
@@ -23,18 +23,22 @@ export function watchTop(session, name, path, callback, options) {
   const request = { method: 'GET', path: withQuery(path, rankQuery(query)), mutates: false, accepts: isTop }
   /** @type {string | undefined} of the last page */
   let version
+  /** @type {string | undefined} what the last page says; a page from a socket has no version */
+  let content
   const floor = new Floor()
 
   const take = (/** @type {any} */ page) => {
-    const changed = page.version !== version
+    const next = JSON.stringify({ ...page, revision: undefined, version: undefined, next: undefined })
+    const changed = page.version && version ? page.version !== version : next !== content
     // Skipping the page is not enough. If the ranking has returned to it, this node sends no other.
     if (!floor.admit(page.revision) && changed) throw new TallyError('behind', 'the node has an older ranking than the last one')
     version = page.version
+    content = next
     if (changed) updated(decodePage(page))
   }
 
   const subscription = new Subscription(session, {
-    turn: (receive) => receive({ request, take, version }),
+    turn: (receive) => receive({ request, take, version, ...asQuery(part, query) }),
     publicChannel: () => ({ request, take, waitMs: 0 }),
     expired: (error) => report(error),
     failed(error) {
@@ -45,6 +49,17 @@ export function watchTop(session, name, path, callback, options) {
   const stop = session.hold(() => subscription.close())
   subscription.start()
   return stop
+}
+
+/**
+ * Returns what lets a socket carry the watch. Unusual options stay with HTTP, which explains them.
+ *
+ * @param {object} part
+ * @param {Record<string, unknown>} options
+ */
+function asQuery(part, { limit, order, consistency: _, ...others }) {
+  if (Object.values(others).some((value) => value !== undefined)) return undefined
+  return { topic: /** @type {const} */ ('query'), part: { ...part, limit, order } }
 }
 
 /** @param {any} reply */

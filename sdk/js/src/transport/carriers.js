@@ -1,4 +1,7 @@
+import { inWorkers } from '../runtime.js'
+import { SocketFirst } from './fallback.js'
 import { LongPolls } from './poll.js'
+import { fitsSocket } from './socket.js'
 import { Streams } from './stream.js'
 
 /**
@@ -8,6 +11,7 @@ import { Streams } from './stream.js'
  * @property {import('./request.js').Request} request its path has a query, but no time to wait
  * @property {(reply: any) => void} take gets each reply that the request accepts, but none after an abort; it can throw
  * @property {'query' | 'groups'} [topic] the request is a live query, or a watch of groups
+ * @property {object} [part] the request is the read of one ranking, and a query of this part has the same result
  * @property {string} [version] of the last reply; a long poll waits for another one
  * @property {number} [waitMs] asks for one reply, for which the node waits at most this long
  */
@@ -24,7 +28,7 @@ import { Streams } from './stream.js'
  * @typedef {object} CarrierConfig
  * @property {import('./endpoints.js').Endpoints} endpoints
  * @property {number} attemptMs how long to wait for the start of a node's reply
- * @property {'stream' | 'poll'} [form] the option `watch`
+ * @property {'socket' | 'stream' | 'poll'} [form] the option `watch`
  * @property {boolean} [customFetch] the program has passed its own fetch
  */
 
@@ -32,16 +36,25 @@ import { Streams } from './stream.js'
 export class Carriers {
   #polls
   #streams
+  #sockets
 
   /** @param {CarrierConfig} config */
   constructor(config) {
-    const form = config.form ?? (!config.customFetch && cannotStream() ? 'poll' : 'stream')
+    const form = config.form === 'socket' ? undefined : config.form
+    // A custom fetch may add credentials, or choose a proxy or a CA. A socket would bypass it.
+    const sockets = config.form === undefined ? !config.customFetch && !inWorkers() : config.form === 'socket'
     this.#polls = new LongPolls(config)
-    this.#streams = form === 'poll' ? undefined : new Streams(config)
+    this.#streams = form === 'poll' || (!form && !config.customFetch && cannotStream()) ? undefined : new Streams(config)
+    this.#sockets = sockets && typeof WebSocket === 'function' ? new SocketFirst(config, this.#overHTTP) : undefined
   }
 
   /** @type {Carrier['receive']} */
   receive(channel, identity, signal) {
+    return this.#sockets && fitsSocket(channel) ? this.#sockets.receive(channel, identity, signal) : this.#overHTTP(channel, identity, signal)
+  }
+
+  /** @type {Carrier['receive']} */
+  #overHTTP = (channel, identity, signal) => {
     const carrier = channel.waitMs === undefined && this.#streams?.usable ? this.#streams : this.#polls
     return carrier.receive(channel, identity, signal)
   }
@@ -49,12 +62,16 @@ export class Carriers {
   /**
    * Is called for each new token or user. Streams and long polls keep their token until they end.
    *
-   * @type {(identity: Identity) => void}
+   * @param {Identity} identity
    */
-  identityChanged() {}
+  identityChanged(identity) {
+    this.#sockets?.identityChanged(identity)
+  }
 
-  /** Is called when the page is left, and when the client logs out or ends. */
-  disconnect() {}
+  /** Is called when the page is left or comes online, and when the client logs out or ends. */
+  disconnect() {
+    this.#sockets?.disconnect()
+  }
 }
 
 /** Reports whether the global fetch returns only complete replies, as that of React Native does. */

@@ -5,6 +5,7 @@ import { test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import { minuteOf } from '../../../../examples/live/page/catalog.js'
 import { connect } from '../../src/index.js'
+import { until } from '../fakenode.js'
 import { launch, missingForBrowser } from './chromium.js'
 import { skipFor } from './cluster.js'
 import { startExample } from './example.js'
@@ -53,13 +54,17 @@ test('the live stream counts each of three users once, while the leader is kille
   const example = await starting
 
   const names = ['Ann', 'Bob', '<b>Zoë</b>']
-  /** @type {string[][]} the requests of each page to the nodes, except for its changes */
-  const reads = names.map(() => [])
+  /** @type {Set<string>[]} the different reads of each page; on a busy machine, a stream may precede the socket */
+  const reads = names.map(() => new Set())
   const pages = await Promise.all(names.map(async (name, i) => {
     const page = await browser.newPage({ reducedMotion: 'reduce', viewport: { width: i === 2 ? 360 : 1000, height: 800 } })
     page.setDefaultTimeout(PATIENCE_MS)
     page.on('pageerror', (error) => assert.fail(error))
-    page.on('request', (request) => /\/v1\/(?!batch)/.test(request.url()) && reads[i].push(new URL(request.url()).pathname))
+    page.on('request', (request) => /\/v1\/(?!batch)/.test(request.url()) && reads[i].add(request.postData() ?? request.url()))
+    page.on('websocket', (socket) => socket.on('framesent', ({ payload }) => {
+      const { body } = JSON.parse(String(payload))
+      if (body) reads[i].add(JSON.stringify(body))
+    }))
     await example.join(page, name)
     return page
   }))
@@ -75,7 +80,7 @@ test('the live stream counts each of three users once, while the leader is kille
     for (const name of ['Like', 'The lake', page === ann ? 'Gem' : 'Star']) await click(page, name)
   }))
   await shows(pages, { likes: '3', hour: '3 in the last hour', poll: '3 votes 100% 0% 0%', pressed: 'The lake ♥' })
-  assert.deepEqual(reads, names.map(() => ['/v1/query']))
+  assert.deepEqual(reads.map(({ size }) => size), [1, 1, 1])
 
   await example.killLeader()
   await Promise.all([click(ann, 'Like'), click(bob, 'The summit').then(() => click(bob, 'Crown')), click(zoe, 'Gem')])
@@ -92,9 +97,9 @@ test('the live stream counts each of three users once, while the leader is kille
   await zoe.getByRole('heading', { name: 'Counting stars' }).waitFor()
 
   // Half an hour later, the chart needs other groups, and has moved its likes to the left.
-  const replaced = ann.waitForRequest(/\/v1\/query/)
+  const known = reads[0].size
   await ann.clock.setSystemTime(Date.now() + 1_800_000)
-  await replaced
+  await until(() => reads[0].size > known)
   await ann.locator('#bars i:nth-child(-n+31):not([title^="0,"])').first().waitFor({ state: 'attached' })
   await shows([ann], { hour: '2 in the last hour' })
 

@@ -63,9 +63,11 @@ test('the like button of the manual', skipFor(missingForBrowser()), async (t) =>
     /** @type {string[]} */
     const requests = []
     page.on('request', (request) => request.url().startsWith(node.url) && requests.push(new URL(request.url()).pathname))
+    page.on('websocket', (socket) => requests.push(new URL(socket.url()).pathname))
     await page.goto(address)
     await page.getByRole('button').nth(49).getByText('♡ 0').waitFor()
-    assert.deepEqual(requests, ['/v1/query'], '50 buttons share one stream')
+    // On a busy machine, a stream may bridge the time until the socket answers.
+    assert.match(requests.join(' '), /^\/v1\/socket( \/v1\/query)?( \/v1\/socket)?$/, '50 buttons share one socket')
     return page
   }
   const shows = (/** @type {import('playwright-core').Page} */ page, /** @type {string} */ text) => page.getByRole('button').first().getByText(text).waitFor()

@@ -1,0 +1,330 @@
+// One WebSocket to one node. docs/using/socket.md describes its messages.
+
+import { TallyError } from '../errors.js'
+import { inPage } from '../runtime.js'
+import { Scope, pause } from '../scope.js'
+import { decodeProblem, isEndpointFailure } from './request.js'
+import { SILENCE_MS } from './stream.js'
+
+/**
+ * @typedef {import('./carriers.js').Channel} Channel
+ * @typedef {import('./carriers.js').Identity} Identity
+ *
+ * @typedef {object} Subscriber
+ * @property {string} request the message that starts it
+ * @property {(message: any) => void} take can throw
+ * @property {(error?: unknown) => void} end without an error, the client subscribes again after a pause
+ *
+ * @typedef {object} SocketConfig
+ * @property {import('./endpoints.js').Endpoints} endpoints
+ * @property {number} attemptMs how long to wait for the node's first message, and for that of each subscription
+ * @property {() => void} answered called for the node's first message
+ * @property {(failed: boolean) => void} closed failed says that the socket has ended without any message of a node
+ */
+
+// How long a socket without subscriptions waits for the next one. It keeps a process from ending.
+const LINGER_MS = 1000
+const PAGE_LINGER_MS = 10_000
+// When a node stops, its clients reach the other nodes within this time.
+const RETURN_MS = 2000
+// A message has at most 1 MiB, and a character at most three bytes.
+const BODY_LENGTH_MAX = 340_000
+
+/**
+ * Reports whether a socket can carry a channel.
+ *
+ * @param {Channel} channel
+ */
+export function fitsSocket({ topic, request, waitMs }) {
+  return topic !== undefined && (waitMs === undefined || (topic === 'groups' && waitMs === 0)) && (request.body ?? '').length <= BODY_LENGTH_MAX
+}
+
+export class Socket {
+  /** True once a node has sent a message. */
+  answered = false
+  /** False if new subscriptions need another socket. */
+  usable = true
+  #config
+  #endpoint
+  #identity
+  /** @type {Identity | undefined} the one that the node has */
+  #sentIdentity
+  /** @type {WebSocket | undefined} */
+  #connection
+  #open = false
+  #closed = false
+  /** @type {Map<number, Subscriber>} */
+  #subscribers = new Map()
+  #lastID = 0
+  /** Ends when the node has been silent for too long. */
+  #patience
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  #linger
+
+  /**
+   * @param {SocketConfig} config
+   * @param {Identity} identity
+   */
+  constructor(config, identity) {
+    this.#config = config
+    this.#identity = identity
+    this.#endpoint = config.endpoints.current
+    this.#patience = new Scope([], config.attemptMs)
+    this.#patience.signal.addEventListener('abort', () => this.#fail(new TallyError('timeout', `the socket to ${this.#endpoint} ${this.answered ? 'has gone silent' : 'did not open in time'}`)))
+    this.#connect().catch((cause) => this.#fail(this.#unreachable(cause)))
+  }
+
+  get endpoint() {
+    return this.#endpoint
+  }
+
+  /**
+   * Takes a new token or user. The subscriptions of another user have ended before. Without any, the
+   * node is told with the next one: between two users the caller is nobody, whom it may refuse.
+   *
+   * @param {Identity} identity
+   */
+  authenticate(identity) {
+    this.#identity = identity
+    if (this.#subscribers.size > 0) this.#sendIdentity()
+  }
+
+  /**
+   * Passes on the replies of a channel. If it fails before the socket has answered, the caller
+   * decides whether the node is to blame.
+   *
+   * @param {Channel} channel
+   * @param {AbortSignal} signal
+   */
+  async receive(channel, signal) {
+    const { endpoints, attemptMs } = this.#config
+    try {
+      const ended = await this.#subscribe(channel, signal, attemptMs)
+      if (ended) await pause(Math.random() * RETURN_MS, signal)
+    } catch (error) {
+      // The rate limit is the same on every node, and a socket that is retired would only multiply.
+      if (this.answered && isEndpointFailure(error) && !(error instanceof TallyError && error.status === 429)) {
+        endpoints.failed(this.#endpoint, error)
+        this.#retire()
+      }
+      throw error
+    }
+  }
+
+  /** Closes the socket. Its subscriptions end, and are not blamed on the node. */
+  close() {
+    this.#close(false)
+  }
+
+  /**
+   * @param {Channel} channel
+   * @param {AbortSignal} signal
+   * @param {number} attemptMs
+   * @returns {Promise<boolean>} whether the node has ended the subscription
+   */
+  #subscribe(channel, signal, attemptMs) {
+    return new Promise((resolve, reject) => {
+      if (signal.aborted) return resolve(false)
+      const id = ++this.#lastID
+      let begun = false
+      // Before the socket has answered, its own time limit decides.
+      const timer = setTimeout(() => this.answered && end(new TallyError('timeout', `${this.#endpoint} did not answer in time`)), attemptMs)
+      const remove = () => {
+        clearTimeout(timer)
+        signal.removeEventListener('abort', leave)
+        this.#remove(id)
+      }
+      const leave = () => {
+        remove()
+        resolve(false)
+      }
+      const end = (/** @type {unknown} */ error = undefined) => {
+        remove()
+        // As for streams, a passing error is no failure of a subscription that has worked.
+        if (error === undefined || (begun && isPassing(error))) resolve(true)
+        else reject(error)
+      }
+      const take = (/** @type {any} */ message) => {
+        const reply = replyOf(channel, message.data)
+        if (!channel.request.accepts(reply)) throw new Error('a message that is not one of this watch')
+        clearTimeout(timer)
+        begun = true
+        channel.take(reply)
+        if (channel.waitMs === 0) leave()
+      }
+      const request = subscribeMessage(id, channel)
+      signal.addEventListener('abort', leave)
+      clearTimeout(this.#linger)
+      this.#subscribers.set(id, { request, take, end })
+      this.#sendIdentity()
+      this.#send(request)
+    })
+  }
+
+  /** @param {number} id */
+  #remove(id) {
+    if (!this.#subscribers.delete(id)) return
+    this.#send(JSON.stringify({ type: 'end', id }))
+    this.#closeIfUnused()
+  }
+
+  /** Leaves the node as soon as the other subscriptions have ended, too. */
+  #retire() {
+    this.usable = false
+    this.#closeIfUnused()
+  }
+
+  #closeIfUnused() {
+    if (this.#closed || !this.answered || this.#subscribers.size > 0) return
+    clearTimeout(this.#linger)
+    if (this.usable) this.#linger = setTimeout(() => this.close(), inPage() ? PAGE_LINGER_MS : LINGER_MS)
+    else this.close()
+  }
+
+  async #connect() {
+    const connection = (this.#connection = new WebSocket(`${String(this.#endpoint).replace(/^http/, 'ws')}/v1/socket?int64=string`))
+    connection.onopen = () => {
+      this.#open = true
+      this.#sendIdentity()
+      for (const { request } of this.#subscribers.values()) this.#send(request)
+    }
+    connection.onmessage = ({ data }) => {
+      try {
+        this.#take(JSON.parse(data))
+      } catch (cause) {
+        this.#fail(this.#unreachable(cause))
+      }
+    }
+    // Not every runtime reports a close after an error.
+    connection.onerror = connection.onclose = () => this.#fail(this.answered ? undefined : this.#unreachable())
+  }
+
+  #sendIdentity() {
+    if (!this.#open || this.#sentIdentity === this.#identity) return
+    this.#sentIdentity = this.#identity
+    this.#send(authMessage(this.#identity))
+  }
+
+  /** @param {string} message is dropped until the socket is open, which then sends all that is current */
+  #send(message) {
+    const connection = this.#connection
+    if (this.#open && connection && connection.readyState === connection.OPEN) connection.send(message)
+  }
+
+  /** @param {any} message */
+  #take(message) {
+    const { type, id, retryAfter } = message
+    const problem = type === 'error' ? decodeProblem(message.error, retryAfter === undefined ? undefined : retryAfter * 1000) : undefined
+    if (type === 'error' ? !problem : !this.answered && type !== 'ready') throw new Error('a message that is not one of a Tally node')
+    this.#patience.extend(SILENCE_MS)
+    if (!this.answered) this.#firstAnswer(message.cluster, problem?.status)
+    if (this.#closed) return
+    if (problem && id === undefined) {
+      // The socket was malformed or late, for example because the page was frozen. No subscription is to blame.
+      return this.#fail(problem.reason === 'invalid_request' || problem.reason === 'body_too_large' ? this.#unreachable(problem) : problem)
+    }
+    const subscriber = this.#subscribers.get(id)
+    if (problem) {
+      if (subscriber && isPassing(problem) && problem.reason !== 'overloaded') this.#leaveNode()
+      subscriber?.end(problem)
+    } else if (type === 'data' || type === 'progress') {
+      try {
+        subscriber?.take(message)
+      } catch (error) {
+        subscriber?.end(error)
+      }
+    }
+  }
+
+  /**
+   * A browser hides the headers of the handshake, so the first message names the node's cluster.
+   *
+   * @param {string | undefined} cluster
+   * @param {number} [status]
+   */
+  #firstAnswer(cluster, status = 200) {
+    this.answered = true
+    this.#config.answered()
+    try {
+      this.#endpoint.home.check(this.#endpoint, { status, headers: { get: () => cluster ?? null } }, false)
+    } catch (error) {
+      return this.#fail(/** @type {TallyError} */ (error))
+    }
+    this.#endpoint.answered()
+    this.#closeIfUnused()
+  }
+
+  #leaveNode() {
+    this.#config.endpoints.failed(this.#endpoint)
+    this.usable = false
+  }
+
+  /** @param {unknown} [cause] */
+  #unreachable(cause) {
+    return new TallyError('unreachable', `the socket to ${this.#endpoint} has failed${cause instanceof Error ? `: ${cause.message}` : ''}`, { cause })
+  }
+
+  /** @param {TallyError} [error] missing if the connection has only ended */
+  #fail(error) {
+    if (this.#closed) return
+    if (!this.answered) this.#endpoint.home.lost(this.#endpoint)
+    if (this.answered && (!error || isPassing(error))) this.#leaveNode()
+    this.#close(!this.answered, error)
+  }
+
+  /**
+   * @param {boolean} failed
+   * @param {TallyError} [error]
+   */
+  #close(failed, error) {
+    if (this.#closed) return
+    this.#closed = true
+    this.usable = this.#open = false
+    this.#patience.end()
+    clearTimeout(this.#linger)
+    const connection = this.#connection
+    if (connection) {
+      connection.onopen = connection.onmessage = connection.onclose = null
+      connection.onerror = () => {} // some runtimes throw an error that has no handler
+      connection.close()
+    }
+    this.#config.closed(failed)
+    for (const { end } of [...this.#subscribers.values()]) end(error)
+  }
+}
+
+/**
+ * Reports whether a node cannot serve a subscription for now.
+ *
+ * @param {unknown} error
+ */
+function isPassing(error) {
+  return error instanceof TallyError && (error.status ?? 0) >= 500
+}
+
+/** @param {Identity} identity */
+function authMessage({ headers }) {
+  return JSON.stringify({ type: 'auth', token: headers.Authorization?.slice('Bearer '.length), user: headers['X-Tally-User'] })
+}
+
+/**
+ * @param {number} id
+ * @param {Channel} channel
+ */
+function subscribeMessage(id, { topic, request, part }) {
+  const head = JSON.stringify({ type: topic === 'groups' ? 'watch' : 'query', id, consistency: /[?&]consistency=([^&]*)/.exec(request.path)?.[1] })
+  return `${head.slice(0, -1)},"body":${part ? JSON.stringify({ reads: [part] }) : request.body}}`
+}
+
+/**
+ * Returns the data of a message as the reply to the channel's request.
+ *
+ * @param {Channel} channel
+ * @param {any} data
+ */
+function replyOf({ part }, data) {
+  if (!part) return data
+  const result = (data.results ?? data.changed)[0]
+  if (result.error) throw decodeProblem(result.error)
+  return { ...result, version: '' } // a long poll with this version is answered at once
+}
