@@ -49,12 +49,15 @@ func (b *bench) shows() []show {
 	return []show{
 		{name: "nobody", rate: rate, venue: b.plainVenue},
 		{name: "main", viewers: n, rate: rate, venue: b.plainVenue},
+		{name: "socket", viewers: n, rate: rate, venue: b.socketVenue},
 		{name: "nchan", viewers: n, rate: nchanRate, venue: b.nchanVenue},
 		{name: "few-changes", viewers: n, rate: rate / 10, venue: b.plainVenue},
 		{name: "few-viewers", viewers: n / 10, rate: rate, venue: b.plainVenue},
 		{name: "kill", viewers: n, rate: rate, venue: b.plainVenue, kill: true},
-		{name: "page-tls", viewers: n, rate: rate, venue: func(ctx context.Context) (*venue, error) { return b.pageVenue(ctx, false) }},
-		{name: "page-http2", viewers: n, rate: rate, venue: func(ctx context.Context) (*venue, error) { return b.pageVenue(ctx, true) }},
+		{name: "kill-socket", viewers: n, rate: rate, venue: b.socketVenue, kill: true},
+		{name: "page-tls", viewers: n, rate: rate, venue: func(ctx context.Context) (*venue, error) { return b.pageVenue(ctx, byStream) }},
+		{name: "page-socket", viewers: n, rate: rate, venue: func(ctx context.Context) (*venue, error) { return b.pageVenue(ctx, bySocket) }},
+		{name: "page-http2", viewers: n, rate: rate, venue: func(ctx context.Context) (*venue, error) { return b.pageVenue(ctx, byHTTP2) }},
 	}
 }
 
@@ -180,7 +183,7 @@ func printShows(shows []show, turns map[string][]figures) error {
 			fmt.Fprintf(out, "\t\t\t%.2f\t\t\t", cores)
 		case s.kill:
 			fmt.Fprintf(out, "%.0f\t\t\t\t\t\t", age)
-			notes = append(notes, fmt.Sprintf("kill: all viewers are current again after %.1f s", of(func(f, _ figures) float64 { return f.current.Seconds() })))
+			notes = append(notes, fmt.Sprintf("%s: all viewers are current again after %.1f s", s.name, of(func(f, _ figures) float64 { return f.current.Seconds() })))
 		default:
 			fmt.Fprintf(out, "%.0f\t%.1f\t%.0f\t%.2f\t%.1f\t%.1f\t", age,
 				of(func(f, _ figures) float64 { return f.messages }), of(func(f, _ figures) float64 { return f.bytes }), cores,

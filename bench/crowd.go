@@ -91,7 +91,7 @@ func (c *crowd) read(viewer int, stream io.ReadCloser) {
 		if !first {
 			c.bytes.Add(int64(len(line) + 1))
 		}
-		if !bytes.HasPrefix(line, []byte(`data: {"`)) {
+		if !bytes.HasPrefix(line, []byte(`data: {"`)) && !bytes.HasPrefix(line, []byte(socketData)) {
 			continue
 		}
 		if !first {
@@ -144,19 +144,9 @@ func (c *crowd) await(ctx context.Context, likes int64) error {
 // address, and later ones to the others.
 func overHTTP1(addrs []string, encrypted bool, request func(viewer int) []byte) door {
 	return func(ctx context.Context, viewer, attempt int) (io.ReadCloser, error) {
-		addr := addrs[0]
-		if attempt > 0 && len(addrs) > 1 {
-			addr = addrs[1+(viewer+attempt)%(len(addrs)-1)]
-		}
-		conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+		conn, socket, err := dialViewer(ctx, addrs, encrypted, viewer, attempt)
 		if err != nil {
 			return nil, err
-		}
-		socket := conn.(*net.TCPConn)
-		_ = socket.SetLinger(0) // otherwise the ports of closed connections run out
-		context.AfterFunc(ctx, func() { _ = socket.Close() })
-		if encrypted {
-			conn = tls.Client(conn, &tls.Config{InsecureSkipVerify: true})
 		}
 		_, _ = conn.Write(request(viewer)) // reading fails, too
 		response, err := http.ReadResponse(bufio.NewReaderSize(conn, 1024), nil)
@@ -172,6 +162,25 @@ func overHTTP1(addrs []string, encrypted bool, request func(viewer int) []byte) 
 			io.Closer
 		}{response.Body, socket}, nil
 	}
+}
+
+// dialViewer returns the connection of a viewer, and the socket under it, which is closed when ctx ends.
+func dialViewer(ctx context.Context, addrs []string, encrypted bool, viewer, attempt int) (net.Conn, *net.TCPConn, error) {
+	addr := addrs[0]
+	if attempt > 0 && len(addrs) > 1 {
+		addr = addrs[1+(viewer+attempt)%(len(addrs)-1)]
+	}
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+	if err != nil {
+		return nil, nil, err
+	}
+	socket := conn.(*net.TCPConn)
+	_ = socket.SetLinger(0) // otherwise the ports of closed connections run out
+	context.AfterFunc(ctx, func() { _ = socket.Close() })
+	if encrypted {
+		conn = tls.Client(conn, &tls.Config{InsecureSkipVerify: true})
+	}
+	return conn, socket, nil
 }
 
 // overHTTP2 returns a door with a connection for each viewer, as browsers have.

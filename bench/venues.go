@@ -21,6 +21,26 @@ import (
 
 // The systems of the benchmark "audience".
 
+// A carrier is how viewers get their values.
+type carrier int
+
+const (
+	byStream carrier = iota
+	bySocket
+	byHTTP2
+)
+
+const plainQuery = `{"reads":[{"group":"live"}]}`
+
+// socketVenue is plainVenue with WebSockets.
+func (b *bench) socketVenue(ctx context.Context) (*venue, error) {
+	s, err := b.plainVenue(ctx)
+	if err == nil {
+		s.open = overSocket([]string{s.nodes[0].HTTPAddr, s.nodes[1].HTTPAddr, s.nodes[2].HTTPAddr}, false, func(int) string { return plainQuery }, nil)
+	}
+	return s, err
+}
+
 // plainVenue is a cluster whose viewers stream one group from a follower. Likes go to the leader.
 func (b *bench) plainVenue(ctx context.Context) (*venue, error) {
 	tally, err := b.tally(ctx, "tally", b.program)
@@ -32,7 +52,7 @@ func (b *bench) plainVenue(ctx context.Context) (*venue, error) {
 		return nil, err
 	}
 	nodes := slices.Concat(tally.nodes[leader+1:], tally.nodes[:leader+1]) // the leader is last
-	request := streamRequest("POST", "/v1/query", `{"reads":[{"group":"live"}]}`)
+	request := streamRequest("POST", "/v1/query", plainQuery)
 	return &venue{
 		nodes: nodes, measured: nodes[0],
 		open: overHTTP1([]string{nodes[0].HTTPAddr, nodes[1].HTTPAddr, nodes[2].HTTPAddr}, false, func(int) []byte { return request }),
@@ -57,7 +77,7 @@ const (
 
 // pageVenue is plainVenue as browsers use it: with TLS, a token, "my like", the top five and
 // presence. A node speaks only HTTP/1.1, so for HTTP/2 nginx is in front of it.
-func (b *bench) pageVenue(ctx context.Context, http2 bool) (*venue, error) {
+func (b *bench) pageVenue(ctx context.Context, by carrier) (*venue, error) {
 	s, err := b.plainVenue(ctx)
 	if err != nil {
 		return nil, err
@@ -72,18 +92,25 @@ func (b *bench) pageVenue(ctx context.Context, http2 bool) (*venue, error) {
 		return nil, err
 	}
 	node.Command = append(node.Command, "--identity", "jwt", "--jwt-secret-file", secret, "--user-rules-file", rules)
-	if !http2 {
+	if by != byHTTP2 {
 		node.Command = append(node.Command, "--http-tls-cert", cert, "--http-tls-key", keyFile)
 	}
 	if err := node.Start(); err != nil {
 		return nil, err
 	}
+	query := func(viewer int) string { return fmt.Sprintf(pageQuery, viewer) }
+	token := func(viewer int, life time.Duration) string {
+		token, _ := identity.Mint(key, identity.Claims{User: fmt.Sprint("viewer-", viewer), Issued: time.Now(), Expires: time.Now().Add(life)}) // without one, the node refuses
+		return token
+	}
 	request := func(viewer int) []byte {
-		token, _ := identity.Mint(key, identity.Claims{User: fmt.Sprint("viewer-", viewer), Issued: time.Now(), Expires: time.Now().Add(time.Hour)}) // without one, the node refuses
-		return streamRequest("POST", "/v1/query", fmt.Sprintf(pageQuery, viewer), "Authorization: Bearer "+token)
+		return streamRequest("POST", "/v1/query", query(viewer), "Authorization: Bearer "+token(viewer, time.Hour))
 	}
 	s.open = overHTTP1([]string{node.HTTPAddr}, true, request)
-	if http2 {
+	if by == bySocket {
+		s.open = overSocket([]string{node.HTTPAddr}, true, query, token)
+	}
+	if by == byHTTP2 {
 		s.proxy, err = b.nginx(ctx, "", fmt.Sprintf(` ssl http2; ssl_certificate %s; ssl_certificate_key %s;
 			location / { proxy_pass http://%s; proxy_http_version 1.1; proxy_buffering off; }`, cert, keyFile, node.HTTPAddr))
 		if err != nil {
