@@ -18,6 +18,8 @@ type NodeReport struct {
 	StateBytesMax    uint64 `json:"stateBytesMax"` // 0: no limit
 	DiskFreeBytes    uint64 `json:"diskFreeBytes"`
 	DiskReserveBytes uint64 `json:"diskReserveBytes"`
+	// Viewers counts the open WebSockets, streams and long polls. Nodes of 0.11.0 report 0.
+	Viewers uint64 `json:"viewers"`
 
 	// Requests counts the HTTP requests for counters, without watches. Refused counts those with a
 	// status of 400 to 499, and Failed those with a higher one.

@@ -2677,6 +2677,7 @@ components:
               stateBytesMax: {description: 0 is no limit., type: integer, format: int64, minimum: 0}
               diskFreeBytes: {type: integer, format: int64, minimum: 0}
               diskReserveBytes: {type: integer, format: int64, minimum: 0}
+              viewers: {description: "Open WebSockets, streams and long polls.", type: integer, format: int64, minimum: 0}
               requests: {description: HTTP requests for counters except watches., type: integer, format: int64, minimum: 0}
               refused: {description: Those with a status of 400 to 499., type: integer, format: int64, minimum: 0}
               failed: {description: Those with a higher status., type: integer, format: int64, minimum: 0}

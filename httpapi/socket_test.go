@@ -333,3 +333,17 @@ func TestSocketKeepsAViewerPresent(t *testing.T) {
 		}
 	})
 }
+
+func TestOverviewCountsViewers(t *testing.T) {
+	onOneNode(t, nil, func(t *testing.T, cluster *clustertest.Cluster, n *clustertest.Node, a *api) {
+		c := pipePort(t, a.handler, 0).open("")
+		for id := 1; id <= 3; id++ {
+			c.send(queryMessage(id, groupG))
+			c.want(`"results"`)
+		}
+		view(t, cluster, n, "", reads(groupG))
+		if got := a.get("/v1/cluster/overview").body; !strings.Contains(got, `"viewers":2,`) {
+			t.Errorf("got %s, want a socket and a stream", got)
+		}
+	})
+}

@@ -42,6 +42,10 @@ func (n *Node) report() counter.NodeReport {
 				report.StateBytes = uint64(m.GetGauge().GetValue())
 			case "tally_storage_free_bytes":
 				report.DiskFreeBytes = uint64(m.GetGauge().GetValue())
+			case "tally_http_sockets_open", "tally_http_watches_open":
+				if labelOf(m, "form") != "socket" { // a socket counts once for all of its subscriptions
+					report.Viewers += uint64(m.GetGauge().GetValue())
+				}
 			case "tally_cluster_commit_seconds":
 				addHistogram(&report.CommitTimes, m.GetHistogram())
 			case "tally_http_request_seconds":

@@ -53,13 +53,15 @@ function showSummary({ members, leader, level, levelHeld, node, archive }, repor
     tile('#archive', lagSeconds ? `${format(Math.ceil(lagSeconds))} s behind` : 'up to date', note, Boolean(error) || lagSeconds > ARCHIVE_ALARM_SECONDS)
   }
   $('#memory meter').hidden = true
-  if (!reports.has(node)) return ['#total', '#memory', '#disk'].forEach((id) => tile(id, '–', `not reported by ${node}`))
+  if (!reports.has(node)) return ['#total', '#viewers', '#memory', '#disk'].forEach((id) => tile(id, '–', `not reported by ${node}`))
 
   const worst = (badness) => [...reports].reduce((a, b) => (badness(b[1]) > badness(a[1]) ? b : a))
   const share = ({ stateBytes, stateBytesMax }) => (stateBytesMax ? stateBytes / stateBytesMax : 0)
   const [, memory] = worst(share)
   const [fullest, disk] = worst(({ diskFreeBytes, diskReserveBytes }) => diskReserveBytes - diskFreeBytes)
   tile('#total', format(reports.get(node).groups), 'with at least one counter')
+  const [busiest, { viewers: most = 0 }] = worst(({ viewers = 0 }) => viewers)
+  tile('#viewers', format([...reports.values()].reduce((sum, { viewers = 0 }) => sum + viewers, 0)), most ? `${format(most)} on ${busiest}` : 'on all nodes')
   tile('#memory', formatBytes(memory.stateBytes), memory.stateBytesMax ? `${Math.round(100 * share(memory))}% of ${formatBytes(memory.stateBytesMax)}` : 'no limit', share(memory) >= 0.9)
   Object.assign($('#memory meter'), { value: share(memory), hidden: !memory.stateBytesMax })
   tile('#disk', formatBytes(disk.diskFreeBytes), `on ${fullest} · reserve ${formatBytes(disk.diskReserveBytes)}`, disk.diskFreeBytes < disk.diskReserveBytes)

@@ -139,6 +139,7 @@ describe('the console', skipFor(missingForBrowser()), () => {
       await page.locator('#active li:first-child', { hasText: '!21234' }).waitFor()
       await page.locator('#total', { hasText: /12,00\d/ }).waitFor()
       await page.locator('#memory', { hasText: /iB0% of \d+ ?.iB/ }).waitFor()
+      await page.locator('#viewers', { hasText: /^Viewers\d+/ }).waitFor()
       await page.locator('#disk', { hasText: /iBon n\d/ }).waitFor()
       await page.locator('#latency', { hasText: /\d m?s HTTP/ }).waitFor()
       assert.doesNotMatch((await page.locator('#cluster td:is([data-label=Version], [data-label=Level])').allTextContents()).join(), /–/)
