@@ -586,8 +586,8 @@ export interface QueryOptions {
 
 export interface LiveOptions extends QueryOptions {
   /**
-   * Called if the nodes refuse the whole query. With the reason `unauthenticated`, it continues after
-   * a `login`. Otherwise it has ended. By default, the error is logged.
+   * Called if the nodes refuse the whole query. With the reason `unauthenticated`, it continues with
+   * the next token. Otherwise it has ended. By default, the error is logged.
    */
   failed?: (error: TallyError) => void
   /**
@@ -663,8 +663,8 @@ export interface Chat {
    *
    * @param callback `changes` says what changed since the last callback, in order
    * @param failed called if the nodes refuse the watch, also later after a `login`. The watch then
-   * ends, and others continue. If a fixed token expires during the watch, the reason is
-   * `unauthenticated`, and the watch continues after a `login`. By default, the error is logged.
+   * ends, and others continue. If they refuse the token, the reason is
+   * `unauthenticated`, and the watch continues with the next token. By default, the error is logged.
    * @returns a function that ends the watch
    */
   watch(group: string, callback: (counters: Record<string, Int64>, changes: Change[]) => void, failed?: (error: TallyError) => void): () => void
