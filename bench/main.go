@@ -32,6 +32,8 @@ type bench struct {
 	keep     string        // directory with filled nodes; empty means none
 	conditions
 
+	entriesArchived int // of the benchmark "archive"
+
 	dir     string // temporary
 	program string // path of the node binary
 	nodes   []*launch.Node
@@ -58,7 +60,9 @@ func main() {
 	imports := b.command("import", "How long do tally import and tally export take for many likes?", b.imports)
 	audience := b.command("audience", "How current are the numbers of many viewers, and what do they cost, compared with Nchan?", b.audience)
 	history := b.command("history", "What does --history cost, and how fast do consumers read it?", b.history)
+	archive := b.command("archive", "What does --backup-to cost, and how fast is an archive replayed?", b.archive)
 
+	archive.Flags().IntVar(&b.entriesArchived, "entries", 200_000, "`number` of entries in the shorter archive; the longer has ten times as many")
 	history.Flags().IntVar(&b.size, "size", 1_000_000, "`number` of events in the shorter history; the longer has ten times as many")
 	audience.Flags().StringSliceVar(&b.works, "work", nil, "only these `works`: "+names(b.shows()))
 	audience.Flags().IntVar(&b.viewers, "viewers", 9000, "`number` of viewers; each likes once in ten seconds")
@@ -91,7 +95,7 @@ func main() {
 		c.Flags().IntVar(&b.counters, "counters", 3, "`number` of counters in each group")
 		c.Flags().StringVar(&b.keep, "keep", "", "`directory` that keeps the filled data, so that later runs are faster")
 	}
-	root.AddCommand(peers, redis, scripts, failover, filled, start, pauses, ranks, entries, imports, audience, history,
+	root.AddCommand(peers, redis, scripts, failover, filled, start, pauses, ranks, entries, imports, audience, history, archive,
 		b.command("watch", "How soon do changes reach 10,000 clients, and what do these clients cost?", b.watch),
 		b.command("abuse", "How much do one user and 10,000 broken connections slow down the others?", b.abuse),
 		&cobra.Command{Use: "clients", Short: "How many calls does the Go client make, compared with those of etcd and NATS?", RunE: func(*cobra.Command, []string) error {

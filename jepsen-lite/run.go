@@ -102,7 +102,7 @@ func introduce(r *record, s settings, folder, shared string, kinds []nemesis.Kin
 func play(ctx context.Context, s settings, r *record, folder string, kinds []nemesis.Kind) (err error) {
 	cluster, err := proc.Open(proc.Config{
 		Dir: folder, Binary: proc.BinaryPath(folder), Flags: s.nodeFlags(), TLS: s.TLS, Peers: s.Peers,
-		Machines: s.Nodes, DiskBytes: s.DiskMiB << 20, Can: r.Can,
+		Machines: s.Nodes, DiskBytes: s.DiskMiB << 20, Can: r.Can, Archive: s.archives(),
 	})
 	if err != nil {
 		return fmt.Errorf("create the machines: %w", err)
@@ -139,7 +139,7 @@ func play(ctx context.Context, s settings, r *record, folder string, kinds []nem
 	if err := cluster.Stop(); err != nil {
 		r.Violations = append(r.Violations, err.Error())
 	}
-	return recorder.Close()
+	return errors.Join(recorder.Close(), sampleArchive(ctx, s, cluster.Archive(), folder))
 }
 
 // exercise runs clients and faults, heals everything, and does the final reads.
@@ -167,7 +167,9 @@ func exercise(ctx context.Context, s settings, r *record, faults nemesis.Config)
 	defer timer.Stop()
 
 	faults.Probe, faults.AwaitHistory = suite.Probe, suite.AwaitHistory
+	healBucket := tormentBucket(ctx, s, cluster.Archive())
 	faultErr := makeFaults(ctx, s, r, faults)
+	healBucket()
 	stopClients()
 	if err := errors.Join(faultErr, <-clients, context.Cause(ctx)); err != nil {
 		return err

@@ -43,6 +43,7 @@ type settings struct {
 	TLS       bool
 	Peers     bool
 	History   bool
+	Archive   bool
 	DiskMiB   int64
 	List      bool
 	Check     string
@@ -73,6 +74,7 @@ func parseSettings(args []string) (s settings, err error) {
 	f.BoolVar(&s.TLS, "tls", false, "the nodes authenticate each other with certificates")
 	f.BoolVar(&s.Peers, "peers", false, "the nodes run with --peers, and change the members themselves")
 	f.BoolVar(&s.History, "history", true, "the nodes run with --history, and the workload watch has consumers")
+	f.BoolVar(&s.Archive, "archive", true, "the nodes keep an archive in a bucket that fails and stalls; not with --shipped")
 	f.Int64Var(&s.DiskMiB, "disk-mib", 128, "size of each node's disk, in MiB")
 	f.BoolVar(&s.List, "list", false, "list the kinds of faults and the workloads, and exit")
 	f.StringVar(&s.Check, "check", "", "check the run in this `folder` again, and exit")
@@ -108,11 +110,11 @@ func parseSettings(args []string) (s settings, err error) {
 	return s, nil
 }
 
-// kindNames returns the faults that fit --peers and --shipped.
+// kindNames returns the faults that fit --peers, --shipped and --archive.
 func (s settings) kindNames() []string {
 	var names []string
 	for _, k := range nemesis.Kinds() {
-		if k.Shipped && len(s.Shipped) == 0 {
+		if k.Shipped && len(s.Shipped) == 0 || k.Archive && !s.archives() {
 			continue
 		}
 		if k.Mode == nemesis.AnyMode || (k.Mode == nemesis.WithPeers) == s.Peers {

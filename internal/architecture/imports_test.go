@@ -82,6 +82,7 @@ func rules() []rule {
 		{"internal/readyz", ""},
 		{"internal/launch", "internal/readyz"},
 		{"internal/testkit/await", ""},
+		{"internal/testkit/s3test", ""},
 		{"internal/testkit/need", ""},
 		{"internal/testkit/metrictest", "modules"},
 		{"internal/testkit/pipenet", "peer"},
@@ -90,9 +91,9 @@ func rules() []rule {
 		{"internal/testkit/clustertest", parts + " server internal/certs internal/testkit/pipenet internal/testkit/memdisk raft modules"},
 		{"jepsen-lite/sim", parts + " server internal/testkit/clustertest internal/testkit/memdisk internal/testkit/pipenet jepsen-lite raft modules"},
 		{"jepsen-lite/internal/shipped", "counter client internal/launch internal/readyz jepsen-lite"},
-		{"jepsen-lite", "counter fsm internal/certs internal/launch internal/load raft modules"},
+		{"jepsen-lite", "counter fsm internal/certs internal/launch internal/load internal/testkit/s3test raft modules"},
 		{"examples", "counter client"},
-		{"bench", "counter client identity internal/certs internal/launch internal/load modules"},
+		{"bench", "counter client identity internal/certs internal/launch internal/load internal/testkit/s3test modules"},
 	}
 }
 

@@ -132,6 +132,7 @@ const interval = time.Second
 func options(nodes int, store archive.Store, changes ...func(*server.Config)) clustertest.Options {
 	return clustertest.Options{Nodes: nodes, Configure: func(c *server.Config) {
 		c.BackupTo, c.BackupInterval = "the-archive", interval
+		c.CommitTimeout = 100 * time.Millisecond // fewer empty messages to simulate
 		c.Between.Archive = func(archive.Store) archive.Store { return store }
 		for _, change := range changes {
 			change(c)

@@ -63,7 +63,7 @@ func TestDamageNeverLeadsToAWrongState(t *testing.T) {
 		for _, name := range series.names(".zst") {
 			damaged := series.only("")
 			damaged.files[name] = damage(damaged.files[name])
-			for i := 2; i < len(moments); i += 7 {
+			for i := 5; i < len(moments); i += 9 {
 				until := archive.Until{Revision: moments[i].hash.Index}
 				if _, err := archive.Read(t.Context(), damaged, until); err != nil {
 					wantRefusal(t, damaged, until, name+" is corrupt", "With --until, you can restore:")

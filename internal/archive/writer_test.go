@@ -252,6 +252,7 @@ func TestIdleClusterSendsNextToNothing(t *testing.T) {
 	store := newMemory()
 	clustertest.Run(t, options(1, store), func(t *testing.T, c *clustertest.Cluster) {
 		settle(c)
+		time.Sleep(2 * interval)
 		store.count()
 		time.Sleep(time.Minute)
 		if got := store.count(); len(got) > 0 {

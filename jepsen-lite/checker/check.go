@@ -23,6 +23,8 @@ type Config struct {
 	LinearTimeout time.Duration
 	// GapsAllowed means that the faults can destroy every copy of a part of the nodes' history.
 	GapsAllowed bool
+
+	restores *history.Restores // nil without an archive; set by Check
 }
 
 // Check returns the verdict on the run in the folder dir. If files cannot be read or are malformed,
@@ -36,6 +38,9 @@ func Check(dir string, config Config) (Verdict, error) {
 	log, err := loadLog(filepath.Join(dir, JournalsDir), journals)
 	if err != nil {
 		return Verdict{Outcome: Unknown}, fmt.Errorf("read the journals: %w", err)
+	}
+	if config.restores, err = loadRestores(filepath.Join(dir, history.RestoresFile)); err != nil {
+		return Verdict{Outcome: Unknown}, fmt.Errorf("read the restores: %w", err)
 	}
 	return judge(h, log, *journals, config), nil
 }
@@ -55,6 +60,8 @@ func judge(h *history.History, log *committedLog, journals Result, config Config
 	readings := len(queries)
 	queries = slices.Concat(queries, rankQueries(h, ranked), withoutLost(resetQueries(h, watched), clusters), withoutLost(copyQueries(h, watched, consumed), clusters))
 	queries = append(queries, withoutLost(viewQueries(h, viewed), clusters)...)
+	archived := newResult("archive")
+	queries = append(queries, withoutLost(restoreQueries(config.restores, h, archived), clusters)...)
 	r := runReplay(log, h, watchedIn(h), queries, replayed)
 	r.checkAnswers()
 	replayed.Checked = len(h.Operations) + len(log.entries)
@@ -70,6 +77,9 @@ func judge(h *history.History, log *committedLog, journals Result, config Config
 		journals, checkHashes(log, h), *replayed, checkRealTime(r), linear, checkBounds(h), checkTickets(h),
 		checkOnce(h), checkAdmitted(h), *watched, *consumed, *ranked, *viewed, checkLimit(r), checkMembers(r), checkAvailable(h, config.Floors),
 		checkFaults(v.Stats, config.Floors), checkFloors(v.Stats, config.Floors), checkComplete(h, log),
+	}
+	if config.restores != nil {
+		v.Results = append(v.Results, *archived)
 	}
 	for _, result := range v.Results {
 		v.Outcome = worse(v.Outcome, result.Outcome)

@@ -42,7 +42,7 @@ func checkConsumers(r *replay, config Config, result *Result) {
 func isOfLostCluster(r *replay, position string, at time.Duration) bool {
 	lost := 0
 	for _, f := range r.history.Faults {
-		if kind := f.What.Kind; f.At <= at && f.What.Phase == history.Begin && (kind == history.RecoverSurvivor || kind == history.RestoreBackup) {
+		if kind := f.What.Kind; f.At <= at && f.What.Phase == history.Begin && (kind == history.RecoverSurvivor || kind == history.RestoreBackup || kind == history.RestoreArchive) {
 			lost++
 		}
 	}

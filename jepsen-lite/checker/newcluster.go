@@ -65,11 +65,11 @@ func joinClusters(h *history.History, l *committedLog, result *Result) (clusters
 	var begin time.Duration
 	for _, f := range h.Faults {
 		switch kind := f.What.Kind; {
-		case kind != history.RecoverSurvivor && kind != history.RestoreBackup:
+		case kind != history.RecoverSurvivor && kind != history.RestoreBackup && kind != history.RestoreArchive:
 		case f.What.Phase == history.Begin:
 			begin = f.At
 		case f.What.Proof != "":
-			clusters = append(clusters, newCluster{fault: period{begin, f.At}, backup: kind == history.RestoreBackup})
+			clusters = append(clusters, newCluster{fault: period{begin, f.At}, backup: kind != history.RecoverSurvivor})
 		}
 	}
 	if len(clusters) != len(l.kept) {

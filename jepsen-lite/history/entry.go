@@ -419,6 +419,7 @@ type Event struct {
 const (
 	RecoverSurvivor = "recover-survivor"
 	RestoreBackup   = "restore-backup"
+	RestoreArchive  = "restore-archive"
 )
 
 // Fault is the start or the end of a fault.

@@ -25,6 +25,8 @@ type Kind struct {
 	Mode Mode
 	// Shipped means that the fault needs a run with the Go client or the JavaScript client.
 	Shipped bool
+	// Archive means that the fault needs nodes that keep an archive.
+	Archive bool
 	// Erases means that a minority of the nodes can lose its history.
 	Erases bool
 	// Inject injects the fault and waits for proof of its effect. The caller then heals the fault.
@@ -56,7 +58,7 @@ const (
 
 // Kinds returns all kinds of faults in the order of the documentation.
 func Kinds() []Kind {
-	return slices.Concat(processKinds(), networkKinds(), diskKinds(), clockKinds(), memberKinds(), newClusterKinds(), peerKinds(), shippedKinds())
+	return slices.Concat(processKinds(), networkKinds(), diskKinds(), clockKinds(), memberKinds(), newClusterKinds(), archiveKinds(), peerKinds(), shippedKinds())
 }
 
 // Possible splits kinds into the faults that can run with the given machines and capabilities, and

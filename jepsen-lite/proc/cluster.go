@@ -29,6 +29,8 @@ type Config struct {
 	TLS bool
 	// Peers starts the nodes with --peers. Machine.Node is then only the name in their IDs.
 	Peers bool
+	// Archive gives the nodes a bucket for their continuous backup.
+	Archive bool
 	// Machines is the number of machines, 1 to 9.
 	Machines int
 	// DiskBytes is the size of each machine's file system.
@@ -43,6 +45,7 @@ type Cluster struct {
 	network  network
 	client   *client
 	machines []*Machine
+	archive  *Archive               // nil without Config.Archive
 	initial  string                 // for --initial-cluster
 	peers    atomic.Pointer[string] // for --peers
 
@@ -104,6 +107,9 @@ func Open(config Config) (c *Cluster, err error) {
 	}
 	c.initial = strings.Join(initial, ",")
 	c.ListPeers(config.Machines)
+	if config.Archive {
+		return c, c.openArchive()
+	}
 	return c, nil
 }
 
@@ -297,6 +303,9 @@ func (c *Cluster) Close() error {
 			_, err := m.Kill()
 			errs = append(errs, err)
 		}
+	}
+	if c.archive != nil {
+		errs = append(errs, c.archive.Close())
 	}
 	if c.network != nil {
 		errs = append(errs, c.network.close())

@@ -17,6 +17,7 @@ import (
 
 	"tally/internal/certs"
 	"tally/internal/launch"
+	"tally/internal/testkit/s3test"
 )
 
 // Machine is where a node runs. Its address, disk and clock stay the same during the run. After the
@@ -33,6 +34,7 @@ type Machine struct {
 	http   string // host:port for clients
 	peer   string // host:port that other nodes dial
 	listen string // host:port of the peer listener; differs from peer if there is a proxy
+	bucket string // URL of the archive's service, or ""
 
 	mu      sync.Mutex
 	node    string   // ID of the current or last node
@@ -133,6 +135,7 @@ func (m *Machine) Start() error {
 		}
 	}
 	env := []string{envJournal + "=" + m.cluster.JournalPath(m.node), envClock + "=" + m.clockPath()}
+	env = append(env, s3test.Environ()...)
 	var p *launch.Process
 	var err error
 	m.thread.do(func() { p, err = launch.Start(m.LogPath(), env, m.cluster.config.Binary, m.flagsLocked()...) })
@@ -168,6 +171,7 @@ func (m *Machine) flagsLocked() []string {
 	if dir := c.tlsDir(); c.config.TLS {
 		args = append(args, "--peer-tls-ca", certs.CAFile(dir), "--peer-tls-cert", certs.CertFile(dir, m.node), "--peer-tls-key", certs.KeyFile(dir, m.node))
 	}
+	args = append(args, m.archiveFlags()...)
 	return append(args, c.config.Flags...)
 }
 

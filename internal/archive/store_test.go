@@ -1,0 +1,160 @@
+package archive_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/iotest"
+
+	"tally/internal/archive"
+	"tally/internal/testkit/need"
+	"tally/internal/testkit/s3test"
+)
+
+func open(t *testing.T, location string, access archive.Access) archive.Store {
+	t.Helper()
+	store, err := archive.Open(location, access)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return store
+}
+
+func testBucket(t *testing.T) (*s3test.Bucket, archive.Store) {
+	bucket := s3test.New(t.TempDir())
+	endpoint, err := bucket.Listen()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = bucket.Close() })
+	return bucket, open(t, s3test.Location+"/a prefix/", archive.Access{Endpoint: endpoint, Keys: archive.Keys{ID: "test", Secret: "test"}})
+}
+
+// testStore checks the contract of a Store. large is the size of its largest file.
+func testStore(t *testing.T, store archive.Store, large int) {
+	ctx := t.Context()
+	wantList := func(folder string, want ...string) {
+		t.Helper()
+		files, err := store.List(ctx, folder)
+		var got []string
+		for _, file := range files {
+			if folder != "" {
+				file.Name += fmt.Sprint(" ", file.Bytes)
+			}
+			got = append(got, file.Name)
+		}
+		if slices.Sort(got); err != nil || !slices.Equal(got, want) {
+			t.Errorf("%q has %q, %v; want %q", folder, got, err, want)
+		}
+	}
+	wantList("")
+	if _, err := store.Get(ctx, "one/small"); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("a missing file: %v", err)
+	}
+	random := make([]byte, large)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(random) // never fails
+	for _, f := range []struct {
+		name    string
+		content []byte
+	}{{"one/small", []byte("old")}, {"one/small", []byte("newer")}, {"one/large", random}, {"one-2/other", []byte("x")}} {
+		if err := store.Put(ctx, f.name, bytes.NewReader(f.content)); err != nil {
+			t.Fatal(err)
+		}
+		file, err := store.Get(ctx, f.name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := io.ReadAll(file); errors.Join(err, file.Close()) != nil || !bytes.Equal(got, f.content) {
+			t.Errorf("%s has %d bytes, %v; want %d", f.name, len(got), err, len(f.content))
+		}
+	}
+	if err := store.Put(ctx, "one/broken", io.MultiReader(bytes.NewReader(random), iotest.ErrReader(errAway))); !errors.Is(err, errAway) {
+		t.Errorf("content that ends in an error: %v", err)
+	}
+	wantList("", "one", "one-2")
+	wantList("one", fmt.Sprint("large ", large), "small 5")
+	if err := errors.Join(store.Delete(ctx, "one/large"), store.Delete(ctx, "one/large")); err != nil {
+		t.Error(err)
+	}
+	wantList("one", "small 5")
+}
+
+// severalParts is the size of a file that a bucket receives in more than one request.
+const severalParts = 16<<20 + 1
+
+func TestDirectory(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "new", "archive")
+	testStore(t, open(t, dir, archive.Access{}), 100_000)
+	for _, name := range []string{"", "one", "one/small"} {
+		if info, err := os.Stat(filepath.Join(dir, name)); err != nil || info.Mode().Perm()&0o077 != 0 {
+			t.Errorf("other users can read %q: %v", name, err)
+		}
+	}
+}
+
+func TestDirectoryNeverFillsItsDisk(t *testing.T) {
+	store := open(t, t.TempDir(), archive.Access{ReserveBytes: 1 << 60})
+	err := store.Put(t.Context(), "one/file", strings.NewReader("content"))
+	if left, _ := store.List(t.Context(), "one"); err == nil || !strings.Contains(err.Error(), "are reserved") || len(left) > 0 {
+		t.Errorf("got %v, and the files %v", err, left)
+	}
+}
+
+func TestBucket(t *testing.T) {
+	_, store := testBucket(t)
+	testStore(t, store, 100_000)
+}
+
+func TestBucketWithSeveralParts(t *testing.T) {
+	need.Slow(t)
+	bucket, store := testBucket(t)
+	testStore(t, store, severalParts)
+	if count := bucket.Unfinished(); count > 0 {
+		t.Errorf("%d multipart uploads are left", count)
+	}
+}
+
+// An empty list would make nodes begin an empty cluster.
+func TestInterruptedListIsAnError(t *testing.T) {
+	_, store := testBucket(t)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if files, err := store.List(ctx, ""); err == nil {
+		t.Errorf("got %v", files)
+	}
+}
+
+// Open sends no request, so none of these reaches a service.
+func TestWrongSettings(t *testing.T) {
+	const endpoint = "http://127.0.0.1:1"
+	keys := archive.Keys{ID: "id", Secret: "secret"}
+	for _, test := range []struct {
+		location string
+		access   archive.Access
+		want     string
+	}{
+		{"", archive.Access{}, "is empty"},
+		{"gs://bucket", archive.Access{}, "a directory or s3://"},
+		{"s3:/bucket", archive.Access{}, "a directory or s3://"},
+		{"s3:///prefix", archive.Access{Endpoint: endpoint, Keys: keys}, "want s3://BUCKET/PREFIX"},
+		{"s3://bucket", archive.Access{Keys: keys}, "needs backup-endpoint"},
+		{"s3://bucket", archive.Access{Endpoint: "127.0.0.1:1", Keys: keys}, "want https://host"},
+		{"s3://bucket", archive.Access{Endpoint: endpoint + "/bucket", Keys: keys}, "without a bucket"},
+		{"s3://bucket", archive.Access{Endpoint: "http://id:secret@127.0.0.1:1", Keys: keys}, "or a password"},
+		{"s3://bucket", archive.Access{Endpoint: endpoint}, "AWS_ACCESS_KEY_ID"}, // and no metadata service
+		{"s3://bucket", archive.Access{Endpoint: endpoint, Keys: archive.Keys{ID: "id"}}, "AWS_SECRET_ACCESS_KEY"},
+	} {
+		if _, err := archive.Open(test.location, test.access); err == nil || !strings.Contains(err.Error(), test.want) || strings.Contains(err.Error(), "secret") {
+			t.Errorf("%q: got %v, want %q", test.location, err, test.want)
+		}
+	}
+}
