@@ -19,6 +19,8 @@ const (
 	internal                   // rules, headers or the Redis port set it; JSON has no field for it
 )
 
+const inheritLevel = 4
+
 // options calls visit for each option that o has, or for all options. It has a row for every field of
 // Operation. A released level never gets another row.
 //
@@ -52,17 +54,18 @@ func (o *Operation) options(all bool, visit func(option)) {
 	row(option{"counters", 1 << Confirm, 5, operand}, o.Counters != nil && o.Kind == Confirm)
 	row(option{"Condition", 1<<32 - 1, 1, internal}, o.Condition.Checked)
 	row(option{"Expiry.Existing", 1<<Set | stepping, 2, internal}, o.Expiry.Existing)
-	row(option{"Inherit", 1<<Set | stepping, 4, internal}, o.Inherit)
+	row(option{"Inherit", 1<<Set | stepping, inheritLevel, internal}, o.Inherit)
 	row(option{"Whole", 1<<Set | 1<<Increase, 4, internal}, o.Whole)
 	row(option{"ContributionMax", contributing, 4, internal}, o.ContributionMax != 0)
 }
 
-// isSimple reports whether o sets, increases or decreases counters, and has no other option. Most
-// operations do, and each is examined many times on its way, so they skip the rows above.
+// isSimple reports whether o sets, increases or decreases counters, and has no other option except
+// perhaps Inherit. Most operations do, and each is examined many times on its way, so they skip the
+// rows above.
 func (o *Operation) isSimple() bool {
 	return (o.Kind == Increase || o.Kind == Decrease || o.Kind == Set) && o.Counters != nil &&
 		o.Keys == nil && o.Exclusive == nil && o.Contributor == "" && o.Hold == "" && o.ID == "" &&
-		!o.All && !o.Existing && !o.Inherit && !o.Whole && o.Keep == 0 && o.Tiebreak == 0 && o.ContributionMax == 0 &&
+		!o.All && !o.Existing && !o.Whole && o.Keep == 0 && o.Tiebreak == 0 && o.ContributionMax == 0 &&
 		!o.Condition.Checked && o.Bounds == Bounds{} && o.Expiry == Expiry{}
 }
 
@@ -86,6 +89,8 @@ func (o *Operation) Level() uint8 {
 	}
 	if !o.isSimple() {
 		o.options(false, func(p option) { level = max(level, p.level) })
+	} else if o.Inherit {
+		level = max(level, inheritLevel)
 	}
 	return level
 }

@@ -46,7 +46,7 @@ func TestEveryFieldHasAnOption(t *testing.T) {
 			}
 			increase := o
 			increase.Kind, increase.Counters = Increase, []Counter{{"a", 1}}
-			if increase.isSimple() != (name == "Counters") {
+			if increase.isSimple() != (name == "Counters" || name == "Inherit") {
 				t.Errorf("isSimple ignores Operation.%s", name)
 			}
 			value.SetZero()
