@@ -168,7 +168,8 @@ func (p *pipeline) parseBelowLevel4(b batch) bool {
 // propose executes b as a plain change.
 func (p *pipeline) propose(b batch, atomic bool, key string) *counter.Error {
 	once := key != "" && !atomic
-	m := &counter.Mutation{Operations: make([]counter.Operation, 0, len(b)), IdempotencyKey: key, Independent: !atomic && !once, Batch: atomic || once && b[0].size > 1}
+	list := p.server.lists.get(len(b))
+	m := &counter.Mutation{Operations: *list, IdempotencyKey: key, Independent: !atomic && !once, Batch: atomic || once && b[0].size > 1}
 	for i := range b {
 		m.Operations = append(m.Operations, b[i].change.operations...)
 	}
@@ -177,8 +178,10 @@ func (p *pipeline) propose(b batch, atomic bool, key string) *counter.Error {
 		p.out = b[0].change.appendUnmet(p.out, p.protocol, err.Value)
 		return nil
 	} else if err != nil {
-		return err
+		return err // the proposer may still read the operations
 	}
+	*list = m.Operations
+	p.server.lists.put(list)
 	if atomic {
 		p.out = appendArray(p.out, len(b))
 	}

@@ -59,7 +59,14 @@ func (c *change) appendUnmet(out []byte, protocol version, value int64) []byte {
 
 // operationOn returns a list of one operation on a plain key.
 func operationOn(kind counter.Kind, group string, value int64) []counter.Operation {
-	return []counter.Operation{{Kind: kind, Group: group, Counters: []counter.Counter{{Key: plainKey, Value: value}}}}
+	both := new(struct { // one allocation
+		operation [1]counter.Operation
+		counter   [1]counter.Counter
+	})
+	both.counter[0] = counter.Counter{Key: plainKey, Value: value}
+	o := &both.operation[0]
+	o.Kind, o.Group, o.Counters = kind, group, both.counter[:]
+	return both.operation[:]
 }
 
 func replyDone(out []byte, _ []counter.Outcome) []byte { return appendStatus(out, "OK") }

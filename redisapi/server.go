@@ -75,6 +75,8 @@ type Config struct {
 
 // Server owns a listener, its connections, and their goroutines.
 type Server struct {
+	lists operationLists
+
 	tokens sync.Map // of the clients that have signed in, by *connection
 
 	config      Config
