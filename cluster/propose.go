@@ -11,7 +11,7 @@ import (
 
 // Propose puts the mutation into the log and returns the result of the state machine. A
 // follower sends the encoded command to the leader. Propose repeats attempts until ctx
-// ends; see status.Leadership.Retry.
+// ends; see status.Leadership.Retry. After a success, the caller may reuse m.Operations.
 //
 // Errors are of type *counter.Error. After a definite one, nothing was changed. After
 // counter.OutcomeUnknown, the change may have been made or may be made later.
