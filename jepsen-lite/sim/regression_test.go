@@ -27,6 +27,7 @@ func TestSeedsThatFoundBugs(t *testing.T) {
 	} {
 		t.Run(strings.TrimSpace(fmt.Sprintf("%d %s", tt.seed, strings.Join(tt.only, " "))), func(t *testing.T) {
 			plan := shortLogs(tt.seed)
+			plan.Workloads = []string{"register", "ticket"} // so short a run may confirm no hold
 			if tt.only == nil {
 				plan = sim.NewPlan(tt.seed)
 				plan.Peers = false

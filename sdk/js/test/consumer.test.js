@@ -1,4 +1,4 @@
-// The changes of a prefix from a stored cursor. test/live/consumer.test.js has a real cluster.
+// The changes of a prefix from a stored cursor. test/live/visitors.test.js has a real cluster.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
