@@ -18,6 +18,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/coder/websocket"
+
 	"tally/identity"
 	"tally/internal/launch"
 	"tally/internal/readyz"
@@ -52,6 +54,8 @@ func TestShippedProxies(t *testing.T) {
 			s.checkAddresses()
 			s.checkNames()
 			s.checkStream()
+			s.checkSocket()
+			s.checkScript()
 			s.checkLargeToken()
 			if name == "caddy" {
 				s.checkMetricsArePrivate()
@@ -67,7 +71,8 @@ func newSite(t *testing.T, program string) *site {
 	secret := s.write("secret", strings.Repeat("s", identity.SecretBytesMin))
 	rules := s.write("rules", `[{who: anyone, groups: ["post:*"], may: [read, watch]}]`)
 	nodes, err := launch.Nodes(s.dir, 1, 0, program, "serve", "--identity=jwt", "--jwt-secret-file="+secret, "--guest-secret-file="+secret,
-		"--user-rules-file="+rules, "--address-guests-max=1", "--tls-terminated", "--advertise-http-url=https://localhost", "--trusted-proxy=127.0.0.1")
+		"--user-rules-file="+rules, "--address-guests-max=1", "--cors-origin=https://blog.example",
+		"--tls-terminated", "--advertise-http-url=https://localhost", "--trusted-proxy=127.0.0.1")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -234,6 +239,38 @@ func (s *site) checkStream() {
 		}
 		s.want(s.increase("post:stream", "likes"), http.StatusOK, "")
 	}
+}
+
+func (s *site) checkSocket() {
+	socket, _, err := websocket.Dial(s.ctx, s.url+"/v1/socket", &websocket.DialOptions{
+		HTTPClient: s.visitor("127.0.0.3"), HTTPHeader: http.Header{"Origin": {s.url}},
+	})
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	defer func() { _ = socket.CloseNow() }()
+	for _, message := range []string{`{"type":"auth"}`, `{"type":"query","id":1,"body":{"reads":[{"group":"post:socket"}]}}`} {
+		if err := socket.Write(s.ctx, websocket.MessageText, []byte(message)); err != nil {
+			s.t.Fatal(err)
+		}
+	}
+	for _, want := range []string{`"counters":{}`, `"likes":1`, `"likes":2`} {
+		for message := []byte(nil); !strings.Contains(string(message), want); {
+			if _, message, err = socket.Read(s.ctx); err != nil {
+				s.t.Fatalf("the socket has ended before %s: %v", want, err)
+			}
+		}
+		s.want(s.increase("post:socket", "likes"), http.StatusOK, "")
+	}
+}
+
+// checkScript: a page of another origin can load the elements as a module, compressed.
+func (s *site) checkScript() {
+	reply := s.open(s.visitor("127.0.0.3"), "GET", "/tally.js", "Origin", "https://blog.example")
+	if h := reply.Header; !reply.Uncompressed || !strings.Contains(h.Get("Content-Type"), "javascript") || h.Get("Access-Control-Allow-Origin") == "" {
+		s.t.Errorf("the script was compressed: %t, and has the headers %v", reply.Uncompressed, h)
+	}
+	s.want(reply, http.StatusOK, "tally-like")
 }
 
 // checkLargeToken: it is the node that refuses a token of the greatest size.
