@@ -15,8 +15,12 @@ type jsClient struct {
 	id      int
 }
 
-// jsTransports returns the ways in which a JavaScript client can receive changes.
-func jsTransports() []string { return []string{"socket", "stream", "poll"} }
+// The ways in which a JavaScript client can receive changes.
+const (
+	socket = "socket"
+	stream = "stream"
+	poll   = "poll"
+)
 
 func newJSClient(ctx context.Context, process *nodeJS, endpoints []string, transport string) (library, error) {
 	c := &jsClient{process: process}

@@ -80,64 +80,76 @@ func (s *Suite) open(ctx context.Context) (err error) {
 	return nil
 }
 
-// addDirect adds applications that begin with each node, so that any fault hits the node of one.
+// addDirect adds applications that begin with each node.
 func (s *Suite) addDirect(ctx context.Context) error {
 	var urls []string
 	for _, node := range s.config.Nodes {
 		urls = append(urls, node.URL)
 	}
 	for i := range urls {
-		if err := s.addClients(ctx, Direct, i, slices.Concat(urls[i:], urls[:i]), s.addApplication); err != nil {
+		users, err := s.newUsers(ctx, Direct, i, slices.Concat(urls[i:], urls[:i]), []string{socket, stream, poll})
+		if err != nil {
 			return err
+		}
+		for _, u := range users {
+			s.addApplication(u)
 		}
 	}
 	return nil
 }
 
-// audienceSize is the number of clients of each library that only hold a live query.
-const audienceSize = 9
+// audienceSize is the number of clients behind a proxy that only hold a live query.
+const audienceSize = 24
 
-// addProxied adds applications and an audience. Each has its own process of the proxy, because the
-// short requests of applications would show the proxy that a node is back.
+// addProxied adds applications and an audience. Each has its own process of the proxy, because short
+// requests would show the proxy that a node is back. For the same reason, the audience does not poll.
 func (s *Suite) addProxied(ctx context.Context, route string) error {
+	number := len(s.proxies) / 2 // so that the applications behind the proxies differ
 	for _, crowd := range []struct {
-		first, count int
-		add          func(user)
-	}{{0, 1, s.addApplication}, {1, audienceSize, s.addViewer}} {
+		count      int
+		transports []string
+		add        func(user)
+	}{
+		{1, []string{socket, stream, poll}, s.addApplication},
+		{audienceSize / len(s.config.Libraries), []string{socket, stream}, s.addViewer},
+	} {
 		p, err := startProxy(ctx, s.config, route, len(s.proxies)+1)
 		if err != nil {
 			return err
 		}
 		s.proxies = append(s.proxies, p)
-		for i := range crowd.count {
-			if err := s.addClients(ctx, route, crowd.first+i, []string{p.url}, crowd.add); err != nil {
+		for range crowd.count {
+			users, err := s.newUsers(ctx, route, number, []string{p.url}, crowd.transports)
+			if err != nil {
 				return err
 			}
+			for _, u := range users {
+				crowd.add(u)
+			}
+			number++
 		}
 	}
 	return nil
 }
 
-// addClients creates one client of each library, and lets add give it tasks.
-func (s *Suite) addClients(ctx context.Context, route string, number int, endpoints []string, add func(user)) error {
-	for _, language := range s.config.Libraries {
+// newUsers creates one client of each library. The number and the seed choose one of the transports.
+func (s *Suite) newUsers(ctx context.Context, route string, number int, endpoints, transports []string) (users []user, err error) {
+	for _, name := range s.config.Libraries {
 		var l library
-		var err error
-		if language == Go {
+		if name == Go {
 			l, err = newGoClient(endpoints, route != Direct)
 		} else {
-			transports := jsTransports()
 			transport := transports[(uint64(number)+s.config.Seed)%uint64(len(transports))]
-			language += "-" + transport
+			name += "-" + transport
 			l, err = newJSClient(ctx, s.nodeJS, endpoints, transport)
 		}
 		if err != nil {
-			return err
+			return nil, err
 		}
 		s.libraries = append(s.libraries, l)
-		add(user{name: fmt.Sprintf("%s/%s-%d", language, route, number+1), route: route, library: l})
+		users = append(users, user{name: fmt.Sprintf("%s/%s-%d", name, route, number+1), route: route, library: l})
 	}
-	return nil
+	return users, nil
 }
 
 func (s *Suite) addApplication(u user) {
