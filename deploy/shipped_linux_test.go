@@ -9,11 +9,13 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -48,9 +50,7 @@ func TestShippedProxies(t *testing.T) {
 			need.Program(t, name)
 			s := newSite(t, program)
 			start(s)
-			if err := readyz.Wait(s.ctx, s.visitor("127.0.0.1"), s.url, readyz.Writes, time.Minute); err != nil {
-				t.Fatal(err, read(t, filepath.Join(s.dir, "proxy.log")))
-			}
+			s.awaitProxy()
 			s.checkAddresses()
 			s.checkNames()
 			s.checkStream()
@@ -86,7 +86,28 @@ func newSite(t *testing.T, program string) *site {
 	if err := s.node.AwaitReady(ctx); err != nil {
 		t.Fatal(err)
 	}
+	if err := readyz.Wait(ctx, http.DefaultClient, s.node.URL(), readyz.Writes, time.Minute); err != nil {
+		t.Fatal(err)
+	}
 	return s
+}
+
+// siteWithoutNode returns a site whose node only has addresses.
+func siteWithoutNode(t *testing.T) *site {
+	s := &site{t: t, ctx: t.Context(), dir: t.TempDir()}
+	nodes, err := launch.Nodes(s.dir, 1, 0, "unused")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.node, s.address = nodes[0], nodes[0].RedisAddr
+	s.url = "http://" + s.address
+	return s
+}
+
+func (s *site) awaitProxy() {
+	if err := readyz.Wait(s.ctx, s.visitor("127.0.0.1"), s.url, readyz.Reads, time.Minute); err != nil {
+		s.t.Fatalf("%v\n%.2000s", err, read(s.t, filepath.Join(s.dir, "proxy.log")))
+	}
 }
 
 func (s *site) write(name, text string) string {
@@ -117,10 +138,12 @@ func (s *site) localSettings(file string, replacements ...string) string {
 	return text
 }
 
-// startNginx starts an nginx without modules, as distributions install it.
-func (s *site) startNginx() {
-	text := s.localSettings("nginx/nginx.conf", "include /etc/nginx/modules-enabled/*.conf;", "",
-		"listen 80;", "listen "+s.address+";", "/var/cache", s.dir, "\nhttp {", "\nhttp { "+nginxPaths(s.dir))
+func (s *site) startNginx() { s.startNginxWith() }
+
+// startNginxWith starts an nginx without modules, as distributions install it.
+func (s *site) startNginxWith(replacements ...string) {
+	text := s.localSettings("nginx/nginx.conf", append(replacements, "include /etc/nginx/modules-enabled/*.conf;", "",
+		"listen 80;", "listen "+s.address+";", "/var/cache", s.dir, "\nhttp {", "\nhttp { "+nginxPaths(s.dir))...)
 	s.start(nil, "nginx", "-g", "daemon off; master_process off; pid /dev/null; error_log stderr;", "-c", s.write("nginx.conf", text))
 }
 
@@ -288,23 +311,43 @@ func (s *site) checkMetricsArePrivate() {
 	}
 }
 
+// TestNginxRepeatsOnlyStreams: nginx may pass a stream to the next node, but never a change, whatever
+// its Accept says.
+func TestNginxRepeatsOnlyStreams(t *testing.T) {
+	need.Program(t, "nginx")
+	var attempts atomic.Int64
+	cutOff := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/readyz" {
+			attempts.Add(1)
+			w.WriteHeader(http.StatusServiceUnavailable)
+			_, _ = io.WriteString(w, r.Method+" "+r.RequestURI)
+		}
+	}))
+	defer cutOff.Close()
+	s := siteWithoutNode(t)
+	s.node.HTTPAddr = cutOff.Listener.Addr().String()
+	s.startNginx()
+	s.awaitProxy()
+	for request, want := range map[string]int64{
+		"GET /v1/groups/a%2Fb/watch?after=1": 3, "POST /v1/query": 3, "POST /tally/v1/watch?int64=string": 3,
+		"POST /v1/batch": 1, "POST /v1/groups/query/increase": 1, "PUT /v1/groups/g/counters": 1, "DELETE /v1/groups/g/counters": 1,
+	} {
+		method, target, _ := strings.Cut(request, " ")
+		reply := s.open(s.visitor("127.0.0.1"), method, target, "Accept", "text/event-stream")
+		s.want(reply, http.StatusServiceUnavailable, strings.Replace(request, "/tally", "", 1))
+		if got := attempts.Swap(0); got != want {
+			t.Errorf("%s was sent %d times, want %d", request, got, want)
+		}
+	}
+}
+
 // TestNginxServesFilesWithTheirTypes: browsers refuse a module or a style sheet of another type.
 func TestNginxServesFilesWithTheirTypes(t *testing.T) {
 	need.Program(t, "nginx")
-	s := &site{t: t, ctx: t.Context(), dir: t.TempDir()}
-	nodes, err := launch.Nodes(s.dir, 1, 0, "unused")
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.node, s.address = nodes[0], nodes[0].RedisAddr
-	s.url = "http://" + s.address
-	text := s.localSettings("nginx/nginx.conf", "listen 80;", "listen "+s.address+";", "/var/cache", s.dir, "\nhttp {", "\nhttp { "+nginxPaths(s.dir),
-		"proxy_pass http://tally;", fmt.Sprintf("root %s;", s.dir))
-	s.start(nil, "nginx", "-g", "daemon off; master_process off; pid /dev/null; error_log stderr;", "-c", s.write("nginx.conf", text))
+	s := siteWithoutNode(t)
 	s.write("readyz", "ok")
-	if err := readyz.Wait(s.ctx, s.visitor("127.0.0.1"), s.url, readyz.Reads, time.Minute); err != nil {
-		t.Fatal(err, read(t, filepath.Join(s.dir, "proxy.log")))
-	}
+	s.startNginxWith("proxy_pass http://tally;", fmt.Sprintf("root %s;", s.dir))
+	s.awaitProxy()
 	for file, want := range map[string]string{"index.html": "text/html", "a.css": "text/css", "a.js": "/javascript", "tally.mjs": "/javascript"} {
 		s.write(file, "")
 		if got := s.open(s.visitor("127.0.0.1"), "GET", "/"+file).Header.Get("Content-Type"); !strings.HasSuffix(got, want) {

@@ -8,7 +8,7 @@ import "time"
 // RollBackVolumes is the fault in which all nodes return to an older copy of their data.
 const RollBackVolumes = "volumes-roll-back"
 
-// BeatKey is the key of the counter that the run itself raises several times per second. Its value
+// BeatKey is the key of the counter that the run itself raises twice per second. Its value
 // is the time at which the change was sent, in nanoseconds since the start of the run. So it shows
 // how current a client is.
 const BeatKey = "beat"

@@ -20,7 +20,7 @@ const (
 	prefix    = "run:"
 	beatGroup = prefix + "beat"
 
-	beatInterval = 250 * time.Millisecond
+	beatInterval = 500 * time.Millisecond
 	beatTimeout  = time.Second
 )
 

@@ -142,9 +142,9 @@ func (t *task) restarting(ctx context.Context, follow func() error) {
 
 const (
 	// pageRest is twice the average time that a consumer needs for a page.
-	pageRest = 500 * time.Millisecond
+	pageRest = time.Second
 	// A consumer that pauses stops after about pagesPerPause pages, for up to pauseMax.
-	pagesPerPause = 6
+	pagesPerPause = 4
 	pauseMax      = 8 * time.Second
 )
 
