@@ -3,7 +3,16 @@
 
 import process from 'node:process'
 import { createInterface } from 'node:readline'
-import { pathToFileURL } from 'node:url'
+import { URL, pathToFileURL } from 'node:url'
+
+// A client falls back to streams silently, so the run asks which hosts have sent data on a socket.
+const socketHosts = new Set()
+globalThis.WebSocket = class extends globalThis.WebSocket {
+  constructor(url, ...others) {
+    super(url, ...others)
+    this.addEventListener('message', ({ data }) => data.includes('"type":"data"') && socketHosts.add(new URL(url).host))
+  }
+}
 
 const { connect } = await import(pathToFileURL(process.argv[2]).href)
 
@@ -21,7 +30,6 @@ function stepsOf(change) {
 
 const calls = {
   connect(_, { id, endpoints, transport }) {
-    if (transport === 'socket' && typeof globalThis.WebSocket !== 'function') throw new Error('this Node.js has no WebSocket')
     // With a fetch of its own, a client uses no socket.
     const options = { stream: { fetch: (url, init) => globalThis.fetch(url, init) }, poll: { watch: 'poll' }, socket: {} }
     const tally = connect(endpoints, options[transport])
@@ -58,6 +66,10 @@ const calls = {
     const { value, done } = await running.get(id).pages.next()
     if (done) throw new Error('the iteration has ended without an error')
     answer(id, { page: { steps: value.changes.flatMap(stepsOf), cursor: value.cursor } })
+  },
+
+  sockets(_, { id, endpoints }) {
+    answer(id, { value: endpoints.filter((url) => socketHosts.has(new URL(url).host)).length })
   },
 
   end(_, { id }) {

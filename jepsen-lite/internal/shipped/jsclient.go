@@ -5,14 +5,17 @@ package shipped
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"tally/jepsen-lite/history"
 )
 
 // jsClient is one JavaScript client in Node.js.
 type jsClient struct {
-	process *nodeJS
-	id      int
+	process   *nodeJS
+	id        int
+	endpoints []string
+	transport string
 }
 
 // The ways in which a JavaScript client can receive changes.
@@ -23,13 +26,24 @@ const (
 )
 
 func newJSClient(ctx context.Context, process *nodeJS, endpoints []string, transport string) (library, error) {
-	c := &jsClient{process: process}
+	c := &jsClient{process: process, endpoints: endpoints, transport: transport}
 	a, err := c.ask(ctx, request{Call: "connect", Endpoints: endpoints, Transport: transport})
 	c.id = a.ID
 	return c, err
 }
 
-func (c *jsClient) close() error { return nil } // it ends with the process
+// close returns an error if the client was meant to test sockets, and no socket has worked. The client
+// itself ends with the process.
+func (c *jsClient) close() error {
+	if c.transport != socket {
+		return nil
+	}
+	a, err := c.ask(context.Background(), request{Call: "sockets", Endpoints: c.endpoints})
+	if err == nil && a.Value == 0 {
+		err = fmt.Errorf("no JavaScript client has received data on a socket of %v", c.endpoints)
+	}
+	return err
+}
 
 // follow passes the answers to receive, until it returns false or the client reports an error. It
 // returns the last answer.
