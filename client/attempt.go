@@ -29,6 +29,7 @@ type request struct {
 	method string
 	path   string // escaped, with the query
 	header http.Header
+	key    string // the idempotency key; "" for none
 	body   []byte // JSON; nil for none
 	// changes means that the request changes counters or the cluster.
 	changes bool
@@ -104,7 +105,7 @@ func (c *Client) exchange(ctx context.Context, to *endpoint, r *request) *failur
 // unknown.
 func (c *Client) attemptTime(ctx context.Context, r *request) time.Duration {
 	deadline, ok := ctx.Deadline()
-	if ok && r.changes && !r.repeatable && len(r.header[keyHeader]) == 0 {
+	if ok && r.changes && !r.repeatable && r.key == "" {
 		return time.Until(deadline)
 	}
 	if !ok || c.endpoints.count() == 1 {
@@ -169,6 +170,9 @@ func (c *Client) newRequest(ctx context.Context, to *endpoint, r *request) (*htt
 	request.GetBody = nil
 	for name, values := range r.header {
 		request.Header[name] = values
+	}
+	if r.key != "" {
+		request.Header[keyHeader] = []string{r.key}
 	}
 	if r.body != nil {
 		request.Header.Set("Content-Type", "application/json")

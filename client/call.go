@@ -49,7 +49,7 @@ func (c *Client) do(ctx context.Context, r *request) error {
 func (c *Client) callWithKey(ctx context.Context, r *request, key string) error {
 	one := &call{client: c, request: r, keyed: true, ownKey: key == "", indefinite: key != ""}
 	if key != "" {
-		r.header[keyHeader] = []string{key}
+		r.key = key
 	} else {
 		one.newKey()
 	}
@@ -58,7 +58,7 @@ func (c *Client) callWithKey(ctx context.Context, r *request, key string) error 
 
 func (c *call) newKey() {
 	c.keys++
-	c.request.header[keyHeader] = []string{c.client.NewIdempotencyKey()}
+	c.request.key = c.client.NewIdempotencyKey()
 }
 
 func (c *call) run(ctx context.Context) error {
@@ -227,8 +227,8 @@ func (c *call) over(ctx context.Context) error {
 // only as text: errors.Is must not match it.
 func (c *call) unknown(ctx context.Context) error {
 	advice := "check whether it was made before you repeat it"
-	if key := c.request.header[keyHeader]; len(key) == 1 {
-		advice = "repeat it with the idempotency key " + key[0] + " until it is answered"
+	if key := c.request.key; key != "" {
+		advice = "repeat it with the idempotency key " + key + " until it is answered"
 	} else if c.request.repeatable {
 		advice = "repeat it until it is answered"
 	}

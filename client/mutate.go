@@ -90,8 +90,10 @@ func (c *Client) change(ctx context.Context, operation counter.Operation, option
 
 // mutate validates and sends a mutation.
 func (c *Client) mutate(ctx context.Context, m *counter.Mutation, options []CallOption) (counter.Result, error) {
-	o := callOptions{operation: new(counter.Operation)}
-	if !m.Batch {
+	var o callOptions
+	if m.Batch {
+		o.operation = new(counter.Operation)
+	} else {
 		o.operation = &m.Operations[0]
 	}
 	for _, option := range options {
@@ -150,7 +152,7 @@ func mutationRequest(m *counter.Mutation, result *counter.Result) *request {
 	}
 	body := appendBatch(make([]byte, 0, 128), m.Operations)
 	return &request{
-		method: http.MethodPost, path: "/v1/batch", header: make(http.Header), changes: true,
+		method: http.MethodPost, path: "/v1/batch", changes: true,
 		body: body, form: sharedChanges, part: body,
 		decode: func(r *reply) (err error) {
 			*result, err = decodeBatch(r.body, m.Operations)

@@ -58,7 +58,7 @@ func (c *Client) attemptShared(ctx context.Context, to *endpoint, r *request) *f
 		return c.attempt(ctx, to, r)
 	}
 	limit := c.attemptTime(ctx, r)
-	w := &waiter{request: r, deadline: time.Now().Add(limit)}
+	w := &waiter{request: r, key: r.key, deadline: time.Now().Add(limit)}
 	if end, _ := ctx.Deadline(); end.Before(w.deadline) {
 		w.deadline, limit = end, time.Until(end)
 	}
@@ -69,9 +69,6 @@ func (c *Client) attemptShared(ctx context.Context, to *endpoint, r *request) *f
 	token, err := c.tokenBy(ctx, w.deadline)
 	if err != nil {
 		return &failure{err: err, definite: true}
-	}
-	if r.changes {
-		w.key = r.header[keyHeader][0]
 	}
 	turn := c.lanes.join(laneKey{to: to, form: r.form, token: token, limit: roundLimit(limit)}, w)
 	if turn == nil {

@@ -107,7 +107,7 @@ func (m *Machine) Lookup(mutation *counter.Mutation) (applied *Applied, found bo
 	}
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	f := m.state.fingerprint(mutation, new([]byte))
+	f := m.state.fingerprint(mutation, new(make([]byte, 0, 128))) // room for most mutations
 	applied = m.state.recall(&f, mutation)
 	if applied != nil && !applied.replayed() && m.state.repeated(mutation) != nil {
 		return nil, false // AlreadyApplied comes first, and depends on the time of the entry
