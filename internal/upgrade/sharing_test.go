@@ -1,0 +1,46 @@
+//go:build upgrade
+
+package upgrade
+
+import (
+	"sync"
+	"testing"
+
+	"tally/internal/testkit/await"
+)
+
+// TestSharedRequests makes concurrent calls through a leader of the release, which may know neither
+// bulks nor queries, and through a follower of the checkout, which forwards bulks to that leader.
+func TestSharedRequests(t *testing.T) {
+	eachRelease(t, func(t *testing.T, release string) {
+		const callers, rounds = 50, 3
+		c := startCluster(t, newNodes(t, release, "serve"))
+		c.stop(c.nodes[1])
+		c.nodes[1].Command[0] = *checkout
+		if err := c.nodes[1].Start(); err != nil {
+			t.Fatal(err)
+		}
+		c.awaitReady(c.nodes[1])
+		id := c.memberID(c.nodes[0])
+		await.True(t, "a leader of the release", func() bool {
+			status, err := c.client.TransferLeadership(t.Context(), id)
+			return err == nil && status.Leader != nil && status.Leader.ID == id
+		})
+		var running sync.WaitGroup
+		for i := range 2 * callers {
+			calls := c.direct[i%2]
+			running.Go(func() {
+				for range rounds {
+					added, err := calls.Counter("shared", "n").Add(t.Context(), 1)
+					if read, failure := calls.Counter("shared", "n").Get(t.Context()); err != nil || failure != nil || read < added {
+						t.Errorf("added up to %d (%v), and read %d (%v)", added, err, read, failure)
+					}
+				}
+			})
+		}
+		running.Wait()
+		if got, err := c.client.Counter("shared", "n").Get(t.Context()); got != 2*callers*rounds || err != nil {
+			t.Errorf("got %d, %v; want %d", got, err, 2*callers*rounds)
+		}
+	})
+}
