@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"iter"
+	"slices"
 	"sync"
 
 	"github.com/hashicorp/raft"
@@ -13,8 +15,12 @@ import (
 	"tally/fsm"
 )
 
-// downloadsAhead is how many log objects are fetched while one is applied.
-const downloadsAhead = 8
+const (
+	// downloadsAhead is how many log objects are fetched while one is applied.
+	downloadsAhead = 8
+	// batchEntries is how many entries are applied in one call, which keeps all of their results.
+	batchEntries = 256
+)
 
 // unusableError means that an object is corrupt or gone, whereas the store works.
 type unusableError struct {
@@ -163,11 +169,14 @@ func (p *replay) apply(content logContent, until Until, state *fsm.Frozen) (_ *f
 }
 
 func (p *replay) applyAll(entries []raft.Log) {
-	batch := make([]*raft.Log, len(entries))
-	for i := range entries {
-		batch[i] = &entries[i]
+	batch := make([]*raft.Log, 0, batchEntries)
+	for part := range slices.Chunk(entries, batchEntries) {
+		batch = batch[:0]
+		for i := range part {
+			batch = append(batch, &part[i])
+		}
+		p.machine.ApplyBatch(batch)
 	}
-	p.machine.ApplyBatch(batch)
 	p.reached += uint64(len(entries))
 }
 
@@ -187,7 +196,7 @@ func (d download) decode() (logContent, error) {
 }
 
 // download yields the objects in order. A week can have 60,000, so it fetches several at a time.
-func (r *reader) download(ctx context.Context, chain []object) func(yield func(download) bool) {
+func (r *reader) download(ctx context.Context, chain []object) iter.Seq[download] {
 	return func(yield func(download) bool) {
 		var fetching sync.WaitGroup
 		defer fetching.Wait()

@@ -3,6 +3,7 @@ package archive
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"slices"
 	"sync"
@@ -200,7 +201,7 @@ func (t *tenure) maintain(ctx context.Context, pruneNow bool) error {
 
 // tolerate reports the failure of a periodic task. It returns only errors that end the tenure.
 func (t *tenure) tolerate(ctx context.Context, what string, err error) error {
-	if err == nil || err == errTaken || ctx.Err() != nil {
+	if err == nil || errors.Is(err, errTaken) || ctx.Err() != nil {
 		return err
 	}
 	t.report(what, err)
