@@ -88,7 +88,10 @@ func (t *tenure) collect(ctx context.Context, next uint64) error {
 
 // isDue reports whether the chunk should be uploaded. While another one waits, it may as well grow.
 func (c *collector) isDue() bool {
-	return c.count >= chunkEntries || len(c.entries) >= chunkBytes || time.Since(c.lastCut) >= c.config.Interval && len(c.queue) == 0
+	if c.count >= chunkEntries || len(c.entries) >= chunkBytes || c.next-c.count <= c.hurry.Load() {
+		return true
+	}
+	return time.Since(c.lastCut) >= c.config.Interval && len(c.queue) == 0
 }
 
 // read adds the entries up to applied.

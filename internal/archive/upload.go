@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -24,6 +25,8 @@ const (
 	baseAfterBytes = 64 << 20
 	// ownerPeriod is how often an idle leader checks that the series is still its own.
 	ownerPeriod = time.Hour
+	// logWaitMax is how long a base waits for the entries before it. The frozen state takes memory.
+	logWaitMax = 30 * time.Second
 )
 
 // tenure is the work of one leader on one series. It has three goroutines: collect, uploadLog and
@@ -35,6 +38,7 @@ type tenure struct {
 	queue   chan chunk
 	backlog *semaphore.Weighted
 	wake    chan struct{} // a chunk was uploaded; closed after the last one
+	hurry   atomic.Uint64 // a base waits for the entries up to this one
 
 	mu       sync.Mutex
 	base     object   // the newest one, or the zero value
@@ -223,6 +227,7 @@ func (t *tenure) uploadBase(ctx context.Context) error {
 		return err
 	}
 	base := object{kind: kindBase, first: state.Index, last: state.Index, timeMs: state.TimeMs, mark: markOf(&entry)}
+	t.awaitLog(ctx, base.last)
 	reader, writer := io.Pipe()
 	counted := &countingWriter{to: writer}
 	var encoding sync.WaitGroup
@@ -238,6 +243,28 @@ func (t *tenure) uploadBase(ctx context.Context) error {
 	t.addBase(base)
 	t.config.Logger.Info("base uploaded", "series", t.name, "revision", base.last, "bytes", base.bytes)
 	return nil
+}
+
+// awaitLog waits until the entries up to a new base are uploaded. The series would otherwise have a
+// gap until they are, or for ever if all nodes were lost.
+func (t *tenure) awaitLog(ctx context.Context, index uint64) {
+	ctx, cancel := context.WithTimeout(ctx, logWaitMax)
+	defer cancel()
+	t.hurry.Store(index)
+	for more := true; more && t.lacks(index); {
+		select {
+		case _, more = <-t.wake:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// lacks reports whether a series without a gap has yet to reach an entry.
+func (t *tenure) lacks(index uint64) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.end > 0 && t.end == t.head && t.end < index
 }
 
 type countingWriter struct {

@@ -248,6 +248,22 @@ func TestBaseIsNamedByItsContent(t *testing.T) {
 	})
 }
 
+// A check of a running cluster's archive must not find a gap that the next upload closes.
+func TestBaseNeverOvertakesTheLog(t *testing.T) {
+	store := newMemory()
+	rarely := func(c *server.Config) { c.BackupInterval = 5 * time.Second }
+	clustertest.Run(t, options(1, store, shortKeep, rarely), func(t *testing.T, c *clustertest.Cluster) {
+		settle(c)
+		for range 12 {
+			likeFor(t, c.WaitLeader(), time.Second)
+			check(t, store.only(""))
+		}
+		if bases := store.names("base-"); len(bases) < 2 {
+			t.Errorf("got only %v", bases)
+		}
+	})
+}
+
 func TestIdleClusterSendsNextToNothing(t *testing.T) {
 	store := newMemory()
 	clustertest.Run(t, options(1, store), func(t *testing.T, c *clustertest.Cluster) {
