@@ -12,7 +12,8 @@ const range = (/** @type {number} */ length) => [...Array(length).keys()]
 const problemOf = (/** @type {string} */ code, /** @type {number} */ status) => ({ type: `urn:tally:error:${code}`, code, status, definite: true })
 
 /**
- * Returns a client of a node that increases the counter n of groups, once for each key.
+ * Returns a client of a node that increases the counter n of groups, once for each key. As for a real
+ * node, a batch of one change is another request than that change.
  *
  * @param {import('node:test').TestContext} t
  */
@@ -21,8 +22,11 @@ function start(t, options = {}) {
   /** @type {Record<string, number>} */
   const values = {}
   const results = new Map()
-  /** @type {(key: string, operations: any[]) => any} */
-  const apply = (key, [{ group, counters, max }]) => {
+  const batches = new Set()
+  /** @type {(key: string, operations: any[], isBatch: boolean) => any} */
+  const apply = (key, [{ group, counters, max }], isBatch) => {
+    if (results.has(key) && batches.has(key) !== isBatch) return { error: { ...problemOf('idempotency_key_reused', 422), revision: 1 } }
+    if (isBatch) batches.add(key)
     if (max !== undefined) return { error: { ...problemOf('out_of_bounds', 409), revision: 1, operation: 0 } }
     if (!results.has(key)) results.set(key, { revision: 1, results: [{ group, counters: { n: String((values[group] = (values[group] ?? 0) + Number(counters.n))) } }] })
     return results.get(key)
@@ -40,10 +44,12 @@ function start(t, options = {}) {
     node.requests.push({ path, body, headers, atMs: Date.now() })
     await new Promise((resolve) => setTimeout(resolve, TRIP_MS))
     return node.answer(path, body, () => {
-      if (path === '/v1/bulk') return Response.json({ results: body.changes.map((/** @type {any} */ change) => apply(change.idempotencyKey, change.operations)) })
+      if (path === '/v1/bulk') return Response.json({ results: body.changes.map((/** @type {any} */ change) => apply(change.idempotencyKey, change.operations, true)) })
       const group = path.split('/')[3]
-      if (!path.endsWith('/increase')) return Response.json({ group, revision: 1, modRevision: 1, counters: {} })
-      return Response.json(apply(headers['Idempotency-Key'], [{ ...body, group }]).results[0])
+      const isBatch = path === '/v1/batch'
+      if (!isBatch && !path.endsWith('/increase')) return Response.json({ group, revision: 1, modRevision: 1, counters: {} })
+      const { error, ...reply } = apply(headers['Idempotency-Key'], isBatch ? body.operations : [{ ...body, group }], isBatch)
+      return error ? Response.json(error, { status: error.status }) : Response.json(isBatch ? reply : reply.results[0])
     })
   }
   const tally = connect('http://node.test', { token: 'token', fetch, ...options })
@@ -103,6 +109,32 @@ for (const [when, afterMs] of Object.entries({ queued: 1, sent: TRIP_MS + 1 })) 
     assert.deepEqual(values, when === 'queued' ? { g: 20 } : { g: 20, h: 1 })
   })
 }
+
+test('the key of an unknown outcome settles it, whether or not the change was in a bulk', async (t) => {
+  const { tally, all, add, values } = start(t)
+  const errors = []
+  for (const afterMs of [1, TRIP_MS + 1]) {
+    const controls = range(20).map(() => new AbortController())
+    setTimeout(() => controls.forEach((control) => control.abort()), afterMs)
+    const outcomes = await all(controls.flatMap(({ signal }) => add(1, 'g', { signal })))
+    errors.push(...outcomes.filter(({ reason }) => reason === 'outcome_unknown'))
+  }
+  assert.equal(errors.length, 20)
+  const outcomes = await all(errors.reverse().map(({ idempotencyKey }) => tally.increase('g', 'n', { idempotencyKey })))
+  assert.deepEqual(outcomes.filter(({ reason }) => reason), [])
+  assert.equal(values.g, ALONE + 20)
+})
+
+test('a change that leaves a bulk tells the node how much time is left', async (t) => {
+  const { node, all, add } = start(t)
+  node.answer = async (path, body, answer) => {
+    if (path !== '/v1/bulk') return answer()
+    await new Promise((resolve) => setTimeout(resolve, 600))
+    return Response.json({ results: body.changes.map(() => ({ error: problemOf('overloaded', 503) })) })
+  }
+  await all(add(20, 'g', { timeout: 1000 }))
+  assert.equal(node.requests.at(-1)?.headers['X-Tally-Timeout'], `${900 - 600 - 2 * TRIP_MS}ms`)
+})
 
 test('only changes with similar time limits share a bulk', async (t) => {
   const { node, all, add } = start(t)

@@ -96,6 +96,11 @@ export class Caller {
           }
           this.#unauthenticated(identity)
         }
+        if (error.reason === 'idempotency_key_reused' && request.asBatch) {
+          // An earlier attempt may have been a batch in a bulk. To the nodes, that is another request.
+          request = request.asBatch()
+          continue
+        }
         if (error.serverTimeMs !== undefined && error.reason === 'idempotency_key_expired') this.#clock.correct(error.serverTimeMs)
         switch (attempts.failed(error, Date.now() - sentMs)) {
           case 'settled':

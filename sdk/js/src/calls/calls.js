@@ -135,7 +135,9 @@ export class Calls {
         await this.following.watchFirst([...new Set(operations.map(({ group }) => group))], scope)
         await this.#outbox.sendEarlier(operations, scope, entry)
         const request = requestOf(operations)
-        const share = entry ? undefined : this.#sharing?.sender(requestOf === batchRequest ? request : batchRequest(operations))
+        // The nodes may know the caller's key from a request that was no batch, and a bulk has only batches.
+        const alone = entry || (idempotencyKey !== undefined && request.asBatch)
+        const share = alone ? undefined : this.#sharing?.sender(request.asBatch?.() ?? request)
         const change = { operations, request: { ...request, journal: entry, share }, identity, scope, entry }
         if (idempotencyKey !== undefined) return this.#queue.repeat(change, idempotencyKey)
         return patient ? this.#queue.send(change) : session.caller.call(change.request, identity, scope)

@@ -49,7 +49,7 @@ export function singleRequest(operations) {
   if (group.includes('/')) return batchRequest(operations)
   const accepts = (/** @type {any} */ reply) => areCounters(reply, group) && Object.keys(change.counters ?? {}).every((key) => Object.hasOwn(reply.counters, key))
   const [method, action] = op === 'set' ? ['PUT', 'counters'] : ['POST', op]
-  return { method, path: `${groupPath(group)}/${action}?int64=string`, body: JSON.stringify(change), mutates: true, accepts }
+  return { method, path: `${groupPath(group)}/${action}?int64=string`, body: JSON.stringify(change), mutates: true, accepts, asBatch: () => batchRequest(operations) }
 }
 
 /**

@@ -14,7 +14,7 @@ import { decodeProblem, isRefused, send } from '../transport/request.js'
  * @property {Request} batch the change as a batch
  * @property {Headers} headers with the idempotency key
  * @property {number} endMs when the node must have answered, by Date.now
- * @property {() => Promise<any>} alone sends the change in its own request
+ * @property {(leftMs: number) => Promise<any>} alone sends the change in its own request
  * @property {(reply: any) => void} resolve
  * @property {(error: unknown) => void} reject
  * @property {boolean} [left] its call has ended
@@ -57,8 +57,8 @@ export class Sharing {
    */
   sender(batch) {
     return (endpoint, request, headers, signal, timeoutMs) => {
-      const alone = () => send(endpoint, request, headers, signal, timeoutMs)
       const waitMs = Number.parseInt(headers['X-Tally-Timeout'], 10)
+      const alone = (leftMs = waitMs) => send(endpoint, request, { ...headers, 'X-Tally-Timeout': `${leftMs}ms` }, signal, timeoutMs)
       if (waitMs < WAIT_MIN_MS || String(batch.body).length > CHANGE_CHARACTERS_MAX || Date.now() < (this.#noBulksMs.get(endpoint) ?? 0)) return alone()
       // A bulk ends with the first time limit of its changes, so only similar limits share one.
       const name = [endpoint, headers.Authorization, headers['X-Tally-User'], Math.floor(4 * Math.log2(waitMs))].join('\n')
@@ -175,7 +175,7 @@ function take(queue) {
 async function sendAlone(attempt) {
   if (attempt.left) return
   attempt.leave = () => {} // the request has the signal of the call
-  await attempt.alone().then(attempt.resolve, attempt.reject)
+  await attempt.alone(Math.max(1, attempt.endMs - Date.now())).then(attempt.resolve, attempt.reject)
 }
 
 /**
@@ -196,7 +196,7 @@ function bulkRequest(attempts) {
 function settle(attempt, result) {
   const error = decodeProblem(result.error, result.retryAfter && result.retryAfter * 1000)
   if (!error) attempt.resolve(result)
-  // A bulk refuses a change that would have to wait for its group. Alone, it can wait.
-  else if (error.reason === 'overloaded' && error.definite) void sendAlone(attempt)
+  // A bulk refuses a change that would have to wait for its group. Alone, it can wait, if there is time.
+  else if (error.reason === 'overloaded' && error.definite && attempt.endMs - Date.now() >= WAIT_MIN_MS) void sendAlone(attempt)
   else attempt.reject(error)
 }

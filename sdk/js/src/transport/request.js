@@ -16,6 +16,7 @@ import { Scope } from '../scope.js'
  * @property {boolean} [cacheable] caches may keep the reply
  * @property {import('../calls/outbox.js').Journal} [journal] stores the change for the next page
  * @property {typeof send} [share] makes the first attempt, perhaps together with those of other calls
+ * @property {() => Request} [asBatch] the same change as a batch, if it is none
  * @property {(error: TallyError) => void} [retrying] called before each retry; it can throw to end a read
  * @property {(reply: any) => boolean} accepts reports whether a reply is valid for this request
  *

@@ -31,3 +31,23 @@ test('changes in bulks count once, also with once, while the leader is killed', 
   assert.deepEqual({ ...await tally.get('shop') }, { paid })
   assert.ok(bulks > 0)
 })
+
+test('changes whose bulk is applied, but not answered, get their results', skipFor(missingForCluster()), async (t) => {
+  const cluster = await Cluster.start()
+  t.after(() => cluster.end())
+  let lost = 0
+  const tally = connect(cluster.endpoints, {
+    timeout: 60_000,
+    async fetch(url, init) {
+      const response = await fetch(url, init)
+      if (!url.includes('/v1/bulk')) return response
+      await response.text()
+      throw new TypeError(`reply ${++lost} was lost`)
+    },
+  })
+  t.after(() => tally.destroy())
+  const counts = Array.from({ length: 40 }, (_, i) => i + 1)
+  const results = await Promise.all(counts.map(() => tally.increase('post', 'likes')))
+  assert.deepEqual(results.map(({ value }) => Number(value)).sort((a, b) => a - b), counts)
+  assert.ok(lost > 0)
+})
