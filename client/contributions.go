@@ -31,7 +31,12 @@ func (c *Client) IncreaseContribution(ctx context.Context, group, user string, d
 // Withdraw removes a user's contributions to counters of one group, and subtracts them from the
 // counters. Missing contributions are not an error.
 func (c *Client) Withdraw(ctx context.Context, group, user string, keys ...string) (counter.Result, error) {
-	return c.change(ctx, counter.Operation{Kind: counter.Withdraw, Group: group, Contributor: user, Keys: keys}, nil)
+	return c.WithdrawKeys(ctx, group, user, keys)
+}
+
+// WithdrawKeys is like [Client.Withdraw], but takes options, such as [Once].
+func (c *Client) WithdrawKeys(ctx context.Context, group, user string, keys []string, options ...CallOption) (counter.Result, error) {
+	return c.change(ctx, counter.Operation{Kind: counter.Withdraw, Group: group, Contributor: user, Keys: keys}, options)
 }
 
 // Contributions is like [Client.Get], and adds the user's contribution to each counter.

@@ -37,7 +37,12 @@ func (c *Client) Decrease(ctx context.Context, group string, deltas map[string]i
 // Delete deletes counters of one group. Missing counters are not an error; the result has the keys
 // that existed. At least one key is required, so that an empty list never deletes everything.
 func (c *Client) Delete(ctx context.Context, group string, keys ...string) (counter.Result, error) {
-	return c.change(ctx, counter.Operation{Kind: counter.Delete, Group: group, Keys: keys}, nil)
+	return c.DeleteKeys(ctx, group, keys)
+}
+
+// DeleteKeys is like [Client.Delete], but takes options, such as [Once].
+func (c *Client) DeleteKeys(ctx context.Context, group string, keys []string, options ...CallOption) (counter.Result, error) {
+	return c.change(ctx, counter.Operation{Kind: counter.Delete, Group: group, Keys: keys}, options)
 }
 
 // DeleteAll deletes all counters of the group. The result reports how many were deleted.

@@ -17,7 +17,7 @@ import (
 // idempotency key, it can have been an earlier attempt of this very call.
 //
 // In a [Client.Batch], the ID belongs to the group of the first operation, and counts as one more
-// operation. Use a batch for a delete or a withdrawal of keys, whose methods take no options. A
+// operation. To delete or withdraw, use [Client.DeleteKeys] or [Client.WithdrawKeys]. A
 // conditional Set cannot have an ID. Once needs cluster level 6.
 func Once(id string, ttl time.Duration) CallOption {
 	return func(o *callOptions) {
@@ -36,7 +36,7 @@ func (o *callOptions) addOnce(m *counter.Mutation) {
 
 // hideOnce removes the operation that addOnce has added from the answer to m.
 func (o *callOptions) hideOnce(m *counter.Mutation, result counter.Result, err error) (counter.Result, error) {
-	if o.once == nil {
+	if o.once == nil || len(m.Operations) == 0 {
 		return result, err
 	}
 	added := len(m.Operations) - 1

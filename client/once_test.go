@@ -38,6 +38,8 @@ func TestEveryChangeTakesOnce(t *testing.T) {
 		func(o option) (counter.Result, error) { return c.Contribute(ctx, "g", "ann", one, o) },
 		func(o option) (counter.Result, error) { return c.IncreaseContribution(ctx, "g", "ann", one, o) },
 		func(o option) (counter.Result, error) { return c.Batch(ctx, withdraw[:1], o) },
+		func(o option) (counter.Result, error) { return c.WithdrawKeys(ctx, "g", "ann", []string{"a"}, o) },
+		func(o option) (counter.Result, error) { return c.DeleteKeys(ctx, "g", []string{"a"}, o) },
 		func(o option) (counter.Result, error) { return c.DeleteAll(ctx, "g", o) },
 	} {
 		once := client.Once(string(rune('a'+i)), time.Hour)
@@ -61,6 +63,9 @@ func TestEveryChangeTakesOnce(t *testing.T) {
 	_, err = c.Batch(ctx, []counter.Operation{{Kind: counter.Confirm, Group: "g", Hold: "h"}}, client.Once("new", time.Hour))
 	if refusal, ok := errors.AsType[*counter.Error](err); !ok || refusal.Code != counter.HoldNotFound || *refusal.Operation != 0 {
 		t.Errorf("a refused batch: %v", err)
+	}
+	if _, err := c.Batch(ctx, nil, client.Once("new", time.Hour)); !errors.Is(err, counter.InvalidRequest) {
+		t.Errorf("an empty batch: %v", err)
 	}
 	for _, options := range [][]option{{client.Once("", time.Hour)}, {client.Once("new", 0)}, {client.Once("new", time.Hour), client.IfAbsent()}} {
 		if _, err := c.Set(ctx, "g", one, options...); !errors.Is(err, counter.InvalidRequest) {
