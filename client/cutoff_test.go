@@ -88,7 +88,10 @@ func TestSubscriptionsSayWhenTheyStall(t *testing.T) {
 		}))
 		for _, events := range all {
 			running.Go(func() {
-				for range events {
+				for _, err := range events {
+					if err != nil && ctx.Err() == nil {
+						t.Errorf("a watch has ended: %v", err)
+					}
 				}
 			})
 		}
