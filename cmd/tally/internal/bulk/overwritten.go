@@ -3,6 +3,7 @@ package bulk
 import (
 	"context"
 	"slices"
+	"strings"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -50,15 +51,11 @@ func readEach[T any](ctx context.Context, query func(context.Context, ...client.
 	var mu sync.Mutex
 	reads, running := errgroup.WithContext(ctx)
 	reads.SetLimit(batchesInFlight)
-	for chunk := range slices.Chunk(items, partsMax) {
-		if running.Err() != nil {
-			break
-		}
+	for len(items) > 0 && running.Err() == nil {
+		parts := firstParts(items, partOf)
+		chunk := items[:len(parts)]
+		items = items[len(parts):]
 		reads.Go(func() error {
-			parts := make([]client.Part, len(chunk))
-			for i, item := range chunk {
-				parts[i] = partOf(item)
-			}
 			reply, err := query(running, parts...)
 			if err != nil {
 				return err
@@ -78,4 +75,18 @@ func readEach[T any](ctx context.Context, query func(context.Context, ...client.
 		return err
 	}
 	return ctx.Err()
+}
+
+// firstParts returns the parts of as many items as fit into one query.
+func firstParts[T any](items []T, partOf func(T) client.Part) (parts []client.Part) {
+	bytes := 0
+	for _, item := range items[:min(len(items), partsMax)] {
+		part := partOf(item)
+		row := Row{Group: part.Group, Key: strings.Join(part.Keys, `","`), User: part.User}
+		if bytes += row.bytes(); bytes > batchBytesMax && len(parts) > 0 {
+			break
+		}
+		parts = append(parts, part)
+	}
+	return parts
 }
