@@ -99,7 +99,8 @@ func (w *Writer) choose(ctx context.Context) (_ *series, owner string, err error
 		number = max(number, numberOfSeries(name))
 	}
 	slices.SortFunc(names, func(a, b string) int { return cmp.Or(own[b]-own[a], numberOfSeries(b)-numberOfSeries(a)) })
-	for _, name := range names {
+	compacted := false // the log has lost the end of the likeliest series
+	for i, name := range names {
 		s, err := listSeries(ctx, w.config.Store, name)
 		if err != nil {
 			return nil, "", err
@@ -110,9 +111,16 @@ func (w *Writer) choose(ctx context.Context) (_ *series, owner string, err error
 				return nil, "", err
 			}
 		}
-		if verdict := w.compare(s.head()); verdict == same || verdict == unknown && own[name] == 1 {
+		verdict := w.compare(s.head())
+		if verdict == same || verdict == unknown && own[name] == 1 {
 			return s, owners[name], nil
 		}
+		if i == 0 {
+			compacted = verdict == unknown
+		}
+	}
+	if compacted {
+		w.metrics.gaps.Inc()
 	}
 	s := &series{name: nameOfSeries(clusterID, number+1)}
 	if number > 0 {

@@ -41,6 +41,9 @@ type bucket struct {
 
 func openBucket(location string, access Access) (Store, error) {
 	name, prefix, _ := strings.Cut(strings.TrimPrefix(location, bucketScheme), "/")
+	if strings.Contains(name, ":") && strings.Contains(location, "@") { // the location appears in logs
+		return nil, fmt.Errorf("want %sBUCKET/PREFIX without keys; put those into AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", bucketScheme)
+	}
 	if err := s3utils.CheckValidBucketName(name); err != nil {
 		return nil, fmt.Errorf("want %sBUCKET/PREFIX: %w", bucketScheme, err)
 	}

@@ -25,13 +25,27 @@ func Check(ctx context.Context, store Store) ([]Report, error) {
 	}
 	var reports []Report
 	for _, s := range all {
-		report, err := checkSeries(ctx, store, s)
+		report, err := checkLiveSeries(ctx, store, s)
 		if err != nil {
 			return nil, err
 		}
 		reports = append(reports, report)
 	}
 	return reports, nil
+}
+
+// checkLiveSeries checks a series again if its leader has pruned it meanwhile. The deleted objects
+// would otherwise count as corrupt.
+func checkLiveSeries(ctx context.Context, store Store, s *series) (Report, error) {
+	oldest := s.start()
+	report, err := checkSeries(ctx, store, s)
+	if err != nil || len(report.Problems) == 0 {
+		return report, err
+	}
+	if s, err = listSeries(ctx, store, s.name); err != nil || s.start() <= oldest {
+		return report, err
+	}
+	return checkSeries(ctx, store, s)
 }
 
 func checkSeries(ctx context.Context, store Store, s *series) (Report, error) {

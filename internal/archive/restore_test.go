@@ -52,6 +52,20 @@ func TestEveryStateCanBeRestored(t *testing.T) {
 	wantRefusal(t, newMemory(), archive.Until{}, "there is no archive")
 }
 
+func TestPruningDuringACheckIsNoCorruption(t *testing.T) {
+	series, _ := record(t)
+	oldest := series.names("base-")[0]
+	series.inject(func(ctx context.Context, method, name string) error {
+		if method == "get" && name == oldest {
+			return series.Delete(ctx, oldest)
+		}
+		return nil
+	})
+	if report := check(t, series); len(report.Ranges) != 1 {
+		t.Errorf("got %+v", report)
+	}
+}
+
 // Whatever happens to one object, a restore returns the right state or an error.
 func TestDamageNeverLeadsToAWrongState(t *testing.T) {
 	series, moments := record(t)

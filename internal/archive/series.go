@@ -137,6 +137,14 @@ func (s *series) reach(base object) Point {
 	return newest(append(s.chain(base.last), base)).end()
 }
 
+// start returns the oldest revision that can be restored, or 0.
+func (s *series) start() uint64 {
+	if len(s.bases) == 0 {
+		return 0
+	}
+	return s.bases[0].last
+}
+
 // end returns the newest revision that can be restored, or 0.
 func (s *series) end() uint64 {
 	if len(s.bases) == 0 {

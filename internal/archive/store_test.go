@@ -146,6 +146,8 @@ func TestWrongSettings(t *testing.T) {
 		{"gs://bucket", archive.Access{}, "a directory or s3://"},
 		{"s3:/bucket", archive.Access{}, "a directory or s3://"},
 		{"s3:///prefix", archive.Access{Endpoint: endpoint, Keys: keys}, "want s3://BUCKET/PREFIX"},
+		{"s3://id:secret@bucket/prefix", archive.Access{Endpoint: endpoint, Keys: keys}, "without keys"},
+		{"s3://id:secret/rest@bucket/prefix", archive.Access{Endpoint: endpoint, Keys: keys}, "without keys"},
 		{"s3://bucket", archive.Access{Keys: keys}, "needs backup-endpoint"},
 		{"s3://bucket", archive.Access{Endpoint: "127.0.0.1:1", Keys: keys}, "want https://host"},
 		{"s3://bucket", archive.Access{Endpoint: endpoint + "/bucket", Keys: keys}, "without a bucket"},

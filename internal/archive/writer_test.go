@@ -177,6 +177,23 @@ func TestLogIsCompactedWhileTheBucketIsAway(t *testing.T) {
 	})
 }
 
+// After a restart the node cannot prove that the series is its own, so the gap lies between two.
+func TestGapBeforeANewSeriesIsCounted(t *testing.T) {
+	store := newMemory()
+	clustertest.Run(t, options(1, store, shortLog), func(t *testing.T, c *clustertest.Cluster) {
+		n := c.WaitLeader()
+		first := settle(c)
+		store.inject(away)
+		likeFor(t, n, 10*time.Second)
+		n.Crash()
+		store.inject(nil)
+		n.Start()
+		if second, gaps := settle(c), metricOf(n, "tally_archive_gaps_total"); second != first+"-2" || gaps != "1" {
+			t.Errorf("the series %s follows %s, and %s gaps were counted", second, first, gaps)
+		}
+	})
+}
+
 func TestBacklogOutlivesTheLog(t *testing.T) {
 	store := newMemory()
 	clustertest.Run(t, options(1, store, shortLog), func(t *testing.T, c *clustertest.Cluster) {
