@@ -13,7 +13,8 @@ export const signature = (secret, text) => createHmac('sha256', secret).update(t
  * @param {string} [role]
  */
 export function sign(secret, sub, role = 'user') {
-  const claims = { sub, role, exp: Math.floor(Date.now() / 1000) + 86_400 }
+  const iat = Math.floor(Date.now() / 1000) // without it, a user who was revoked once stays locked out
+  const claims = { sub, role, iat, exp: iat + 86_400 }
   const text = [{ alg: 'HS256', typ: 'JWT' }, claims].map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.')
   return `${text}.${signature(secret, text)}`
 }

@@ -32,5 +32,5 @@
 //
 // The package does not log, and its errors and String methods never contain a token or key. The
 // keys in Config never change: to use new keys, a node creates new verifiers (Node.Reload in
-// package server). A single token cannot be revoked, so issue short-lived ones.
+// package server). The same holds for the Revocations, which refuse a user's older tokens.
 package identity

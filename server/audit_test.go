@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -169,7 +170,7 @@ func TestRevokedUserIsLockedOut(t *testing.T) {
 	runAudited(t, 1, func(t *testing.T, c audited) {
 		n := c.WaitLeader()
 		ann, bob := c.token("ann", identity.RoleService, time.Now()), c.token("bob", identity.RoleService, time.Now())
-		ended := make(chan string, 4)
+		ended := make(chan string, 6)
 		for user, token := range map[string]string{"ann": ann, "bob": bob} {
 			conn := c.redis([]string{"AUTH", token})
 			go func() {
@@ -178,6 +179,10 @@ func TestRevokedUserIsLockedOut(t *testing.T) {
 			}()
 			go func() {
 				n.StreamQuery(bearer(token), "/v1/query", `{"reads":[{"group":"room"}]}`, func(clustertest.Message) bool { return true })
+				ended <- user
+			}()
+			go func() {
+				n.DoWith(bearer(token), "GET", "/v1/groups/room/watch?after=now&wait=20s", "")
 				ended <- user
 			}()
 		}
@@ -192,8 +197,8 @@ func TestRevokedUserIsLockedOut(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(3 * time.Second) // virtual
-		if len(ended) != 2 || <-ended != "ann" || <-ended != "ann" {
-			t.Errorf("exactly ann's stream and Redis connection should have ended")
+		if len(ended) != 3 || !slices.Equal([]string{<-ended, <-ended, <-ended}, []string{"ann", "ann", "ann"}) {
+			t.Errorf("exactly ann's stream, long poll and Redis connection should have ended")
 		}
 		for token, want := range map[string]int{ann: 401, bob: 200, c.token("ann", identity.RoleService, time.Now()): 200} {
 			if reply := n.DoWith(bearer(token), "GET", "/v1/groups/room/counters", ""); reply.Status != want {

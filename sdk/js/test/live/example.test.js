@@ -110,6 +110,8 @@ test('the live stream counts each of three users once, while the leader is kille
   // Neither the nodes nor the backend let a user make up numbers.
   const post = (/** @type {string} */ path, /** @type {unknown} */ body) => fetch(example.url + path, { method: 'POST', body: JSON.stringify(body) })
   const { token } = await (await post('sign-in', { name: 'Ann' })).json()
+  const { iat, exp } = JSON.parse(Buffer.from(token.split('.')[1], 'base64url').toString())
+  assert.equal(exp - iat, 86_400)
   const tally = connect(example.endpoints, { token })
   t.after(() => tally.destroy())
   await assert.rejects(tally.increase('live:sunset', 'likes'), { reason: 'forbidden' })
