@@ -82,6 +82,9 @@ func (f *changeFeed) run(ctx context.Context, receive func(ChangePage) bool) err
 		if position == f.position {
 			continue
 		}
+		if err := f.checkRest(events, position); err != nil {
+			return err
+		}
 		setCursors(events, position)
 		for first := revisionOf(f.position) + 1; f.skip > 0 && len(events) > 0 && events[0].Revision == first; f.skip-- {
 			events = events[1:]
@@ -94,6 +97,20 @@ func (f *changeFeed) run(ctx context.Context, receive func(ChangePage) bool) err
 		}
 	}
 }
+
+// checkRest returns an error if the cursor is inside a revision that the cluster has lost. Nodes cannot
+// know that, because they get only the position before the revision.
+func (f *changeFeed) checkRest(events []Event, position string) error {
+	before := revisionOf(f.position)
+	if f.skip == 0 || revisionOf(position) <= before || tagOf(position) == tagOf(f.position) || len(events) > 0 && events[0].Revision == before+1 {
+		return nil
+	}
+	return fmt.Errorf("client: %w", counter.Errorf(counter.PositionTooOld, "the cursor is inside revision %d, which was lost when the cluster was recovered, "+
+		"restored or rolled back; list the groups again, or accept the loss and watch with cursor=%d", before+1, before).WithParam("cursor"))
+}
+
+// tagOf returns what follows the revision in a position.
+func tagOf(position string) string { return strings.TrimLeft(position, "0123456789") }
 
 // start sets the first position. If the options name no start, it delivers the state.
 func (f *changeFeed) start(ctx context.Context, receive func(ChangePage) bool) (err error) {
@@ -134,7 +151,7 @@ func splitCursor(cursor string) (position string, skip int, err error) {
 // setCursors gives each event of a reply a cursor. Nodes resume only between revisions. So a cursor
 // inside a revision is the position before it, with the number of events to skip.
 func setCursors(events []Event, position string) {
-	cluster := strings.TrimLeft(position, "0123456789")
+	cluster := tagOf(position)
 	count := 0
 	for i := range events {
 		e := &events[i]

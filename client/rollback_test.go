@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"testing"
 	"time"
 
@@ -60,6 +61,58 @@ func firstPage(pages iter.Seq2[client.ChangePage, error]) (client.ChangePage, er
 		return page, err
 	}
 	return client.ChangePage{}, errors.New("the feed has ended")
+}
+
+// Consumers use the cursor of a change as its ID, so it must not depend on when they read the change.
+func TestAChangeKeepsItsCursorAfterAnElection(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		calls := dialCluster(t, c, "consumer")
+		start, err := firstPage(calls.Changes(t.Context(), "use:", client.FromNow()))
+		must(err)
+		cursors := func(count int) (found []string) {
+			for page, err := range calls.Changes(t.Context(), "use:", client.From(start.Cursor)) {
+				must(err)
+				for _, e := range page.Events {
+					found = append(found, e.Cursor)
+				}
+				if len(found) >= count {
+					break
+				}
+			}
+			return found
+		}
+		_, err = calls.Increase(t.Context(), "use:a", map[string]int64{"x": 1, "y": 1})
+		must(err)
+		before := cursors(2)
+		c.WaitLeader().Restart()
+		increase(t, c, 1)
+
+		if after := cursors(3); len(after) != 3 || !slices.Equal(after[:2], before) {
+			t.Errorf("the cursors were %q, and are %q", before, after)
+		}
+	})
+}
+
+// The log still has the position in the cursor, but not the batch of which the consumer has a part.
+func TestCursorInsideALostBatch(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		calls := dialCluster(t, c, "consumer")
+		increase(t, c, 1)
+		start, err := firstPage(calls.Changes(t.Context(), "use:", client.FromNow()))
+		must(err)
+		rollBack := copyVolumes(c)
+		_, err = calls.Increase(t.Context(), "use:a", map[string]int64{"x": 1, "y": 1})
+		must(err)
+		lost, err := firstPage(calls.Changes(t.Context(), "use:", client.From(start.Cursor)))
+		must(err)
+		rollBack()
+		increase(t, c, 3)
+
+		inside := lost.Events[0].Cursor
+		if page, err := firstPage(calls.Changes(t.Context(), "use:", client.From(inside))); !errors.Is(err, counter.PositionTooOld) {
+			t.Errorf("the cursor %s gets %v, %v", inside, page, err)
+		}
+	})
 }
 
 // The new log has passed the cursors when they are used again. The lost changes are of the term of the

@@ -3,6 +3,7 @@ package service
 import (
 	"context"
 	"fmt"
+	"math"
 
 	"tally/counter"
 	"tally/watch"
@@ -23,6 +24,15 @@ func (noEpochs) EpochEnd(uint32) (uint64, bool) { return 0, false }
 // EpochOf returns the tag for a cursor at a revision that a watch has reached, or 0 if the cursor can
 // name only the cluster.
 func (s *Service) EpochOf(revision uint64) uint32 { return s.config.Epochs.EpochOf(revision) }
+
+// EndOfEpochAt returns the last revision that has the same tag as one that a watch has reached, or
+// math.MaxUint64 if there is no end yet.
+func (s *Service) EndOfEpochAt(revision uint64) uint64 {
+	if end, known := s.config.Epochs.EpochEnd(s.EpochOf(revision)); known {
+		return end
+	}
+	return math.MaxUint64
+}
 
 // catchUp waits until watches can see every revision that any node has reported to a client.
 func (w *Watch) catchUp(ctx context.Context, caller counter.Caller) (counter.Reading, *counter.Error) {

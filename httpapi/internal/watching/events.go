@@ -95,7 +95,8 @@ func resumable(err *counter.Error) *counter.Error {
 func (w *events) hasNews() bool { return len(w.batch.Changes) > 0 }
 
 func (w *events) appendReply(out []byte) []byte {
-	out = w.appendData(out, w.batch.Changes, w.batch.Position)
+	changes, position := w.format.page(&w.batch)
+	out = w.appendData(out, changes, position)
 	if w.hasNews() {
 		w.sent()
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"runtime"
 	"slices"
+	"sort"
 
 	"github.com/cespare/xxhash/v2"
 
@@ -48,6 +49,18 @@ func (f *watchFormat) message(batch *watch.Batch) ([]watch.Change, uint64) {
 		changes = changes[:other]
 	}
 	return changes, revision
+}
+
+// page returns the changes of a long poll's reply and the position after them. For a prefix, both are
+// of one epoch. Clients give each change a cursor with the tag of the reply, and consumers use that as
+// its ID, so it must be the same whenever the change is read.
+func (f *watchFormat) page(batch *watch.Batch) ([]watch.Change, uint64) {
+	changes := batch.Changes
+	if f.group != "" || f.checks != nil || len(changes) == 0 {
+		return changes, batch.Position
+	}
+	end := min(batch.Position, f.epochs.EndOfEpochAt(changes[0].Revision))
+	return changes[:sort.Search(len(changes), func(i int) bool { return changes[i].Revision > end })], end
 }
 
 // appendData appends {..., "events": [...]}.

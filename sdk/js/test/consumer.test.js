@@ -54,6 +54,13 @@ test('a cursor that the cluster has lost is an error at once', async (t) => {
   await assert.rejects(client(t, node).changes('g', { cursor: '5-ab' }).next(), { reason: 'position_too_old' })
 })
 
+test('a cursor inside a batch that the cluster has lost is an error', async (t) => {
+  const node = await FakeNode.start(t, [], json({ cursor: '9-cd', events: [event(8, 'd')] }))
+  const next = (/** @type {string} */ cursor) => client(t, node).changes('g', { cursor }).next()
+  await assert.rejects(next('5-ab+1'), { reason: 'position_too_old', param: 'cursor' })
+  for (const cursor of ['5-ab', '5-cd+1', '7-ab+1']) assert.equal((await next(cursor)).value?.cursor, '9-cd')
+})
+
 test('the consumer waits while a node expects the changes', async (t) => {
   const busy = problem('overloaded', { status: 503 })
   const nodes = [await FakeNode.start(t, [], tooOld), await FakeNode.start(t, [busy, busy, busy], page)]

@@ -71,6 +71,8 @@ async function* pages(config, { cursor, since, confirms, ...others }) {
     const reply = await poll(config, `/v1/watch?${query}`, position === undefined ? 0 : WAIT_MS)
     if (position !== undefined && revisionOf(reply.cursor) <= revisionOf(position)) continue
     const first = revisionOf(position ?? '0') + 1
+    // Nodes cannot know that the revision of a cursor is lost, because they get only the position before it.
+    if (skip > 0 && reply.events[0]?.revision !== first && tagOf(reply.cursor) !== tagOf(position ?? '')) throw lostInside(first)
     const changes = decodeChanges(reply).filter(({ revision }, i) => i >= skip || revision !== first)
     position = reply.cursor
     skip = 0
@@ -174,7 +176,7 @@ function first({ signal }, start) {
  * @returns {import('../../types/index.d.ts').LoggedChange[]}
  */
 function decodeChanges({ cursor, events }) {
-  const cluster = cursor.replace(/^[0-9]+/, '')
+  const cluster = tagOf(cursor)
   let count = 0
   return events.map((event, i) => {
     count = events[i + 1]?.revision === event.revision ? count + 1 : 0
@@ -209,4 +211,15 @@ function encodeTime(since) {
 /** @param {string} position */
 function revisionOf(position) {
   return Number.parseInt(position, 10)
+}
+
+/** @param {string} position */
+function tagOf(position) {
+  return position.replace(/^[0-9]+/, '')
+}
+
+/** @param {number} revision */
+function lostInside(revision) {
+  const advice = `list the groups again, or accept the loss and watch with cursor=${revision - 1}`
+  return new TallyError('position_too_old', `the cursor is inside revision ${revision}, which was lost when the cluster was recovered, restored or rolled back; ${advice}`, { param: 'cursor' })
 }
