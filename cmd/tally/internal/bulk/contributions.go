@@ -40,6 +40,8 @@ func (t *Table) dropRepeated(rows []Row) []Row {
 				`name the column with the users "user", add the rows up, or pass --contributions=false if they only repeat the total`, row.what(), first.place())
 		case row.Value == 1:
 			t.remark("rows that repeat a counter with the value 1", "it is set once, so add them up first if each should count", row.Group, row.Line)
+		case row.Value != 0 && t.options.Users != IgnoreUsers && (row.Value == -1 || row.ignored != first.ignored):
+			t.remark("rows that repeat a counter with its value", "it is set once, so add them up first if each should count", row.Group, row.Line)
 		}
 	}
 	return kept

@@ -75,6 +75,21 @@ func TestRowsAreNotDroppedUnasked(t *testing.T) {
 	}
 }
 
+// Gifts of the same size look like a repeated total if the column of their users has an unusual name.
+func TestRowsThatMayBeGiftsGetANote(t *testing.T) {
+	for rows, noted := range map[string]bool{
+		"g,k,50,ann\ng,k,50,bob": true,
+		"g,k,-1,ann\ng,k,-1,ann": true,
+		"g,k,50,ann\ng,k,50,ann": false,
+		"g,k,0,ann\ng,k,0,bob":   false,
+	} {
+		notes := fmt.Sprint(parse(t, "group,key,value,customer\n"+rows).Notes)
+		if strings.Contains(notes, "it is set once") != noted {
+			t.Errorf("%q has the notes %s", rows, notes)
+		}
+	}
+}
+
 func TestMeaningOfTheColumnUser(t *testing.T) {
 	for _, test := range []struct {
 		text      string
