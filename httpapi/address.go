@@ -30,7 +30,7 @@ func newLocator(proxies []string, logger hclog.Logger) (*locator, error) {
 	l := &locator{logger: logger}
 	for _, proxy := range proxies {
 		network, err := netip.ParsePrefix(proxy)
-		if address, notOne := netip.ParseAddr(proxy); notOne == nil && address.Zone() == "" {
+		if address, notOne := netip.ParseAddr(proxy); notOne == nil {
 			network, err = netip.PrefixFrom(address, address.BitLen()), nil
 		}
 		if err != nil {

@@ -13,7 +13,7 @@ import (
 
 func testLocator(t testing.TB) (*locator, *strings.Builder) {
 	var log strings.Builder
-	l, err := newLocator([]string{"10.0.0.9", "::ffff:10.1.0.0/112", "2001:db8:f::/48"}, hclog.New(&hclog.LoggerOptions{Output: &log}))
+	l, err := newLocator([]string{"10.0.0.9", "::ffff:10.1.0.0/112", "2001:db8:f::/48", "fe80::9%eth0"}, hclog.New(&hclog.LoggerOptions{Output: &log}))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,6 +36,7 @@ func TestAddressOfAVisitor(t *testing.T) {
 		{"[2001:db8:f::1]", "198.51.100.7, 203.0.113.1:80 , 10.1.2.3:443", "203.0.113.1", ""},
 		{"10.0.0.9", "198.51.100.7\n203.0.113.1\n10.1.2.3", "203.0.113.1", ""},
 		{"10.0.0.9", "10.1.2.3", "10.1.2.3", ""},
+		{"[fe80::9%eth0]", "203.0.113.1", "203.0.113.1", ""},
 		// A visitor can write anything before its own address.
 		{"10.0.0.9", "nonsense, 203.0.113.1", "203.0.113.1", ""},
 		{"10.0.0.9", "198.51.100.7, 192.168.0.5", "192.168.0.5", ""},
