@@ -256,7 +256,9 @@ func (w *Live) Poll(changed []int) ([]int, *counter.Error) {
 }
 
 // MustAuthenticate reports whether the keys or the rules have changed since the last Authenticate.
-func (w *Live) MustAuthenticate() bool { return w.admitted.session.MustAuthenticate() }
+func (w *Live) MustAuthenticate() bool {
+	return w.admitted.keysChanged() && w.admitted.session.MustAuthenticate()
+}
 
 // Authenticate checks the credentials again if MustAuthenticate holds. That can wait for an identity
 // provider. Call it before Poll, which reports the result.

@@ -80,13 +80,17 @@ func (s *Session) Authenticate() {
 func (s *Session) Refusal() *counter.Error { return s.current.Load().refusal() }
 
 func (g *grant) refusal() *counter.Error {
-	if expires := g.caller.Principal.Expires; !expires.IsZero() && !time.Now().Before(expires) {
-		return counter.Errorf(counter.Unauthenticated, "the token expired at %s; get a new one, and resume the watch", expires.UTC().Format(time.RFC3339))
+	if hasExpired(&g.caller.Principal) {
+		return counter.Errorf(counter.Unauthenticated, "the token expired at %s; get a new one, and resume the watch", g.caller.Principal.Expires.UTC().Format(time.RFC3339))
 	}
 	if g.refused {
 		return counter.Errorf(counter.Unauthenticated, "the token was revoked, or its key or the last rule for anyone was removed; get a new token, and resume the watch")
 	}
 	return nil
+}
+
+func hasExpired(p *identity.Principal) bool {
+	return !p.Expires.IsZero() && !time.Now().Before(p.Expires)
 }
 
 // Caller returns the caller with the newest credentials.

@@ -245,13 +245,21 @@ func (w *Watch) Refusal() *counter.Error {
 // followSession gives the caller the newest principal of its session, unless that is refused. If the
 // principal has changed, the permissions must be checked again.
 func (w *Watch) followSession() (changed bool, _ *counter.Error) {
+	// A round asks this of thousands of viewers, so the usual case stays in the memory of the watch.
+	renewed := w.Caller.session != nil && w.session.current.Load() != w.grant
+	if !renewed && !w.keysChanged() && !hasExpired(&w.Caller.Principal) {
+		return false, nil
+	}
 	g := w.session.current.Load()
 	if err := g.refusal(); err != nil || g == w.grant {
 		return false, err
 	}
-	w.grant, w.Caller.Principal = g, g.caller.Principal
+	w.grant, w.Caller.Principal, w.Caller.keyChanges = g, g.caller.Principal, g.caller.keyChanges
 	return true, nil
 }
+
+// keysChanged reports whether KeysChanged was called since the watch got its principal.
+func (w *Watch) keysChanged() bool { return w.Caller.keyChanges != w.service.keyChanges.Load() }
 
 // Published returns the newest revision that watches can have seen on this node.
 func (s *Service) Published() uint64 { return s.config.Hub.Published() }
