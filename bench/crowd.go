@@ -49,6 +49,9 @@ func gather(ctx context.Context, viewers int, open door) (*crowd, error) {
 	for viewer := range viewers {
 		opening.Go(func() error {
 			stream, err := open(ctx, viewer, 0)
+			if err != nil { // in the rush, a handshake can miss the node's time limit
+				stream, err = open(ctx, viewer, 0)
+			}
 			if err == nil {
 				c.reading.Go(func() { c.view(ctx, viewer, stream, open) })
 			}
