@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 
+	"tally/jepsen-lite/history"
 	"tally/jepsen-lite/internal/shipped"
 	"tally/jepsen-lite/nemesis"
 	"tally/jepsen-lite/proc"
@@ -32,14 +33,18 @@ func exerciseShipped(ctx context.Context, s settings, r *record, folder string, 
 		healed = f.Kind
 	}
 	faults.AwaitClients = func(ctx context.Context, in nemesis.Situation) error {
-		if in.Hanging { // nginx has no health checks, so it keeps using such a node
-			return suite.AwaitCurrent(ctx, in.When, in.Limit, shipped.Nginx)
+		demand := shipped.Demand{When: in.When, Limit: in.Limit}
+		if in.Hanging {
+			demand.Excused = shipped.Nginx // it has no health checks, so it keeps using such a node
 		}
-		return suite.AwaitCurrent(ctx, in.When, in.Limit)
+		return suite.AwaitCurrent(ctx, demand)
 	}
 	faults.Probe = func(context.Context) error {
-		// The clients have a limit of their own, which begins when the nodes serve.
-		return suite.AwaitCurrent(ctx, "after "+healed, nemesis.CurrentLimit)
+		demand := shipped.Demand{When: "after " + healed, Limit: nemesis.CurrentLimit}
+		if healed == history.RestoreBackup { // a backup has no history
+			demand.ConsumerGrace = shipped.GapGrace
+		}
+		return suite.AwaitCurrent(ctx, demand) // its limit begins when the nodes serve
 	}
 	faults.AwaitHistory = func(context.Context) error { return nil } // the consumers need only its end
 

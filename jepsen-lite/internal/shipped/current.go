@@ -14,20 +14,41 @@ import (
 )
 
 const (
+	// GapGrace is the additional time for consumers if the history may have a gap. They ask the nodes
+	// for up to 15 seconds before they report it, and then copy all groups.
+	GapGrace = 25 * time.Second
+
 	lookInterval = 20 * time.Millisecond
 	// majorityTimeout is how long the nodes may take to acknowledge a beat.
 	majorityTimeout = 30 * time.Second
 )
 
+// Demand says which tasks must be current, and how soon.
+type Demand struct {
+	When  string // such as "after kill-leader"
+	Limit time.Duration
+	// ConsumerGrace is added to the limit of consumers.
+	ConsumerGrace time.Duration
+	// Excused is a route whose tasks are left out, or "".
+	Excused string
+}
+
+func (d Demand) limitOf(t *task) time.Duration {
+	if t.consumes {
+		return d.Limit + d.ConsumerGrace
+	}
+	return d.Limit
+}
+
 // AwaitCurrent waits until every task is current, and records how long each has taken. The time
 // begins when the nodes acknowledge a new beat, which proves that a majority is healthy. A task that
-// exceeds the limit is recorded as behind, and is no error. Tasks on the excused routes are left out.
-func (s *Suite) AwaitCurrent(ctx context.Context, when string, limit time.Duration, excused ...string) error {
+// exceeds the limit is recorded as behind, and is no error.
+func (s *Suite) AwaitCurrent(ctx context.Context, d Demand) error {
 	now := s.config.Recorder.Now
 	asked := now()
 	for s.beats.acknowledged() < asked {
 		if now()-asked > majorityTimeout {
-			return fmt.Errorf("no node has acknowledged a change within %v %s", majorityTimeout, when)
+			return fmt.Errorf("no node has acknowledged a change within %v %s", majorityTimeout, d.When)
 		}
 		if !proc.Sleep(ctx, lookInterval) {
 			return context.Cause(ctx)
@@ -36,7 +57,7 @@ func (s *Suite) AwaitCurrent(ctx context.Context, when string, limit time.Durati
 
 	beat, began := s.beats.acknowledged(), now()
 	waiting := slices.DeleteFunc(slices.Clone(s.tasks), func(t *task) bool {
-		return t.pauses && !s.ending.Load() || slices.Contains(excused, t.route)
+		return t.pauses && !s.ending.Load() || t.route == d.Excused
 	})
 	for len(waiting) > 0 {
 		if !proc.Sleep(ctx, lookInterval) {
@@ -45,9 +66,9 @@ func (s *Suite) AwaitCurrent(ctx context.Context, when string, limit time.Durati
 		took := now() - began
 		var behind []*task
 		for _, t := range waiting {
-			current := time.Duration(t.current.Load()) >= beat
+			current, limit := time.Duration(t.current.Load()) >= beat, d.limitOf(t)
 			if current || took > limit {
-				t.report(history.Report{Lag: &history.Lag{When: when, Took: took, Limit: limit, Behind: !current}})
+				t.report(history.Report{Lag: &history.Lag{When: d.When, Took: took, Limit: limit, Behind: !current}})
 			} else {
 				behind = append(behind, t)
 			}
@@ -60,7 +81,7 @@ func (s *Suite) AwaitCurrent(ctx context.Context, when string, limit time.Durati
 // AwaitEnd is AwaitCurrent after the last fault. It also waits for the consumers that pause.
 func (s *Suite) AwaitEnd(ctx context.Context, limit time.Duration) error {
 	s.ending.Store(true)
-	return s.AwaitCurrent(ctx, "at the end", limit+pauseMax)
+	return s.AwaitCurrent(ctx, Demand{When: "at the end", Limit: limit, ConsumerGrace: pauseMax + GapGrace})
 }
 
 // FinalRead records the counters of all changes. Call it after Run has returned.

@@ -136,18 +136,20 @@ func (s *Suite) addProxied(ctx context.Context, route string) error {
 func (s *Suite) newUsers(ctx context.Context, route string, number int, endpoints, transports []string) (users []user, err error) {
 	for _, name := range s.config.Libraries {
 		var l library
+		reads := readsInARow
 		if name == Go {
 			l, err = newGoClient(endpoints, route != Direct)
 		} else {
 			transport := transports[(uint64(number)+s.config.Seed)%uint64(len(transports))]
 			name += "-" + transport
+			reads = 1 // all JavaScript clients share one thread
 			l, err = newJSClient(ctx, s.nodeJS, endpoints, transport)
 		}
 		if err != nil {
 			return nil, err
 		}
 		s.libraries = append(s.libraries, l)
-		users = append(users, user{name: fmt.Sprintf("%s/%s-%d", name, route, number+1), route: route, library: l})
+		users = append(users, user{name: fmt.Sprintf("%s/%s-%d", name, route, number+1), route: route, library: l, readsInARow: reads})
 	}
 	return users, nil
 }
@@ -156,8 +158,9 @@ func (s *Suite) addApplication(u user) {
 	s.addTask(u, "changes", (*task).change)
 	s.addTask(u, "reads", (*task).read)
 	s.addTask(u, "watch", (*task).watch)
-	s.addTask(u, "consumer", (*task).consume)
-	s.addTask(u, "pausing-consumer", (*task).consume).pauses = true
+	s.addTask(u, "consumer", (*task).consume).consumes = true
+	pausing := s.addTask(u, "pausing-consumer", (*task).consume)
+	pausing.consumes, pausing.pauses = true, true
 	s.addViewer(u)
 }
 

@@ -19,6 +19,8 @@ type user struct {
 	name    string
 	route   string
 	library library
+	// readsInARow is the length of each sequence of reads in a burst.
+	readsInARow int
 }
 
 // task is one thing that an application does with its client, during the whole run.
@@ -28,7 +30,8 @@ type task struct {
 	random *rand.Rand
 	run    func(*task, context.Context)
 	// pauses means that the task sometimes stops by itself. It must be current only at the end.
-	pauses bool
+	pauses   bool
+	consumes bool
 
 	// current is the time up to which the task is current: its newest beat, or the start of its newest
 	// change that was done.
@@ -92,7 +95,7 @@ func (t *task) read(ctx context.Context) {
 		calls.Go(func() { t.suite.beats.send(ctx) })
 		for range 1 + t.random.IntN(burstMax) {
 			calls.Go(func() {
-				for range readsInARow {
+				for range t.readsInARow {
 					if !t.readOnce(ctx) {
 						return
 					}
