@@ -294,8 +294,11 @@ func FuzzSocket(f *testing.F) {
 				t.Errorf("%v in %s", err, m.text)
 			}
 			time.Sleep(time.Minute)
+			metrics := a.get("/metrics").body
 			for _, name := range []string{openSockets, openSubscriptions, "tally_live_queries", "tally_watch_watchers", "tally_http_body_bytes"} {
-				wantMetric(a, name, 0)
+				if !strings.Contains(metrics, "\n"+name+" 0\n") {
+					t.Errorf("%s is not 0", name)
+				}
 			}
 		})
 	})
