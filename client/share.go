@@ -185,7 +185,11 @@ func splitResults(body []byte, count int) ([][]byte, error) {
 	_, err := d.ReadToken()
 	for err == nil && d.PeekKind() == '"' {
 		var name jsontext.Value
-		if name, err = d.ReadValue(); string(name) != `"results"` || d.PeekKind() != '[' {
+		name, err = d.ReadValue()
+		if err != nil {
+			break
+		}
+		if string(name) != `"results"` || d.PeekKind() != '[' {
 			err = d.SkipValue()
 			continue
 		}

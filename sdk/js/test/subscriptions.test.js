@@ -251,7 +251,7 @@ test('a page does not let the browser answer its polls', async (t) => {
   const { cluster, run } = await prepare(t, 'polled', 'poll')
   inPages(t)
   await run()
-  assert.deepEqual(new Set(cluster.requests.map(({ init }) => init.cache)), new Set(['no-cache']))
+  assert.deepEqual(new Set(cluster.requests.map(({ init }) => init.cache)), new Set(['no-store']))
 })
 
 test('a page that scrolls on a slow network keeps getting numbers', async (t) => {

@@ -54,7 +54,7 @@ export interface FetchInit {
   body?: string
   signal: AbortSignal
   /** It is set only on a server of Next.js, whose `fetch` would cache replies, and for a page's polls. */
-  cache?: 'no-store' | 'no-cache'
+  cache?: 'no-store'
   /** It is set for the changes of a page. */
   keepalive?: boolean
   /** It is always `manual`. */

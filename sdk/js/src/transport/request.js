@@ -89,11 +89,10 @@ export async function open(endpoint, request, headers, scope, keepalive) {
       // Nodes never redirect, and a POST would arrive as a GET. Cloudflare Workers refuse 'error'.
       redirect: 'manual',
       ...(keepalive && { keepalive }),
-      // A CDN may tell browsers to keep a public reply for hours.
-      ...(request.cacheable && inPage() && { cache: /** @type {const} */ ('no-cache') }),
-      // Other replies forbid caching. With the option cache, Chromium would repeat each preflight
-      // request, and React Native would add a parameter to the query. Only Next.js needs it.
-      ...(inNextServer() && { cache: /** @type {const} */ ('no-store') }),
+      // A CDN may tell browsers to keep a public reply for hours. Other replies forbid caching, which
+      // only Next.js ignores. For them, the option would make Chromium repeat each preflight request,
+      // and React Native add a parameter to the query.
+      ...((inNextServer() || (request.cacheable && inPage())) && { cache: /** @type {const} */ ('no-store') }),
     }))
   } catch (cause) {
     if (!scope.signal.aborted && isNextInterruption(cause)) throw cause
