@@ -1,6 +1,7 @@
 package counter
 
 import (
+	"strconv"
 	"strings"
 	"time"
 )
@@ -55,6 +56,8 @@ func ParseExpiry(text string) (Expiry, *Error) {
 		expiry = Expiry{Rule: ExpireAfter, Ms: d.Milliseconds()}
 	} else if t, err := time.Parse(time.RFC3339, strings.ToUpper(text)); err == nil {
 		expiry = Expiry{Rule: ExpireAt, Ms: t.UnixMilli()}
+	} else if days, err := strconv.ParseUint(strings.TrimSuffix(text, "d"), 10, 16); err == nil && strings.HasSuffix(text, "d") {
+		return expiry, Errorf(InvalidRequest, "%s is not a duration, because the largest unit is the hour; write \"%dh\"", quote(text), days*24)
 	} else {
 		return expiry, Errorf(InvalidRequest, "%s is neither a duration such as \"30s\" or \"24h\", nor a time such as \"2027-01-01T00:00:00Z\", nor \"none\"", quote(text))
 	}

@@ -205,6 +205,9 @@ func SyntaxError(err error) *counter.Error {
 // UnknownField returns the error for a field that the object does not have.
 func UnknownField(name []byte, known ...string) *counter.Error {
 	text := string(name)
+	if text == "once" { // the clients have it as an option
+		return counter.Errorf(counter.InvalidRequest, `unknown field "once"; it is an operation of a batch, such as {"op":"once","group":"show","id":"payment-17","ttl":"72h"}`).WithParam(text)
+	}
 	return counter.Errorf(counter.InvalidRequest, "unknown field %s; %s", hint.Shorten(text), hint.Suggest(text, known)).WithParam(hint.Printable(text))
 }
 

@@ -130,6 +130,8 @@ func (d *Decoder) Operation() (o counter.Operation, err *counter.Error) {
 			o.ID, err = d.Text("id")
 		case "tiebreak":
 			o.Tiebreak, err = d.Value("tiebreak")
+		case "key": // the nearest name is "keys", which only some operations take
+			err = counter.Errorf(counter.InvalidRequest, `unknown field "key"; send amounts as "counters":{"likes":1}, counters to delete or withdraw as "keys":["likes"], and the ID of once as "id"`).WithParam("key")
 		default:
 			err = d.option(&o, name, "op", "group", "counters", "keys", "all", "user", "id")
 		}

@@ -1,0 +1,21 @@
+package opjson
+
+import (
+	"strings"
+	"testing"
+)
+
+// TestMistakesGetAHint has what users write after they have read examples of the JavaScript client.
+func TestMistakesGetAHint(t *testing.T) {
+	for text, want := range map[string]string{
+		`{"op":"decrease","group":"g","key":"seats","value":2}`:     `"counters":{`,
+		`{"op":"increase","group":"g","counters":{},"once":"paid"}`: `{"op":"once",`,
+		`{"op":"once","group":"g","id":"paid","ttl":"7d"}`:          `write "168h"`,
+		`{"op":"once","group":"g","id":"paid","ttl":"7"}`:           `neither a duration`,
+	} {
+		var d Decoder
+		if _, err := d.OperationOf([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %s", text, err, want)
+		}
+	}
+}
