@@ -156,6 +156,14 @@ func TestQuotaFollowsTheRules(t *testing.T) {
 	}
 }
 
+func TestQuotaNeedsURLs(t *testing.T) {
+	need.Program(t, "python3")
+	output, err := exec.CommandContext(t.Context(), "python3", "quota.py", "127.0.0.1:1").CombinedOutput()
+	if err == nil || !strings.Contains(string(output), "as a URL") {
+		t.Errorf("%v: %s", err, output)
+	}
+}
+
 func TestQuotaWithAToken(t *testing.T) {
 	need.Program(t, "python3")
 	dir, tally := t.TempDir(), need.Tally(t)

@@ -1,6 +1,7 @@
 """Allows each customer 1,000 calls a day, and counts each call once, without a client library.
 
-Start a cluster with scripts/cluster.sh up. If it needs a token, put one into TALLY_TOKEN. Then:
+Start a cluster with scripts/cluster.sh up. If it needs a token, put one with the role service
+into TALLY_TOKEN. Then:
 
     python3 examples/quota.py                 # enter a line for each call: CUSTOMER CALL_ID
     python3 examples/quota.py --watch acme    # print the calls of one customer
@@ -116,17 +117,21 @@ def meter(tally: Tally, customer: str, call_id: str) -> str:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser()
-    parser.add_argument("--watch", metavar="CUSTOMER")
-    parser.add_argument("nodes", nargs="*", default=[f"http://127.0.0.1:{port}" for port in (8101, 8102, 8103)])
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--watch", metavar="CUSTOMER", help="print the calls of this customer")
+    local = [f"http://127.0.0.1:{port}" for port in (8101, 8102, 8103)]
+    parser.add_argument("nodes", nargs="*", default=local, help="URLs of the nodes (default: a local cluster)")
     arguments = parser.parse_args()
-    tally = Tally(arguments.nodes, os.environ.get("TALLY_TOKEN", "").strip())
+    nodes = [node.rstrip("/") for node in arguments.nodes]
+    if not all(node.startswith(("http://", "https://")) for node in nodes):
+        parser.error("give each node as a URL, such as http://127.0.0.1:8101")
+    tally = Tally(nodes, os.environ.get("TALLY_TOKEN", "").strip())
     if arguments.watch:
         for event in tally.watch(arguments.watch):
             print(event["counters"].get("calls", 0) if event["type"] == "reset" else event.get("value", 0), flush=True)
     for line in sys.stdin:
         customer, _, call_id = line.strip().partition(" ")
-        print(meter(tally, customer, call_id or str(uuid.uuid4())), flush=True)
+        print(meter(tally, customer, call_id.strip() or str(uuid.uuid4())), flush=True)
 
 
 if __name__ == "__main__":
