@@ -158,6 +158,31 @@ test('the next user neither sees nor sends the clicks of the last', async (t) =>
   assert.deepEqual([seen.at(-1), tally.calls], ['♡8', []])
 })
 
+test('the next user sees nothing of the last, also if their tokens name nobody', async (t) => {
+  const { tally, click, seen } = await button(t, Object.assign(new Client(), { user: undefined }))
+  const changeUser = () => act(async () => tally.emit('userChanged', { user: undefined }))
+  await click()
+  await tally.answer('contribute 1')
+  await changeUser()
+  await tally.answer('query', likes(2, 8, 1))
+  assert.equal(seen.at(-1), '♡', 'the read of the last user has arrived late')
+
+  await tally.send(likes(3, 8, 0))
+  await click()
+  await changeUser()
+  await tally.answer('contribute 1', new Error('refused'))
+  assert.equal(seen.at(-1), '♡')
+})
+
+test('the error of a click with an unknown outcome ends when the click has counted', async (t) => {
+  const { tally, click, seen } = await button(t)
+  await click()
+  await tally.answer('contribute 1', Object.assign(new Error('unknown'), { definite: false }))
+  await tally.send(likes(2, 8, 0))
+  await tally.send(likes(3, 9, 1))
+  assert.deepEqual(seen.slice(-3), ['♡7 unknown', '♡8 unknown', '♥9'])
+})
+
 test('in any order of clicks and replies, the button shows the last click', async (t) => {
   for (const seed of seedsOf(20)) {
     const chance = chanceOf(seed)

@@ -94,6 +94,8 @@ class Store {
   #part
   /** The user that the state belongs to. */
   #user
+  /** How often the state was dropped for another user. Tokens need not name their user. */
+  #term = 0
   #stop = () => {}
   /** The revision of the read after the user's last change. The stream may still bring older results. */
   #floor = 0
@@ -104,6 +106,8 @@ class Store {
   #sending
   /** @type {Promise<TallyError | undefined>[]} changes whose outcome is not known yet, oldest first */
   #sent = []
+  /** @type {Int64 | undefined} the value of the last click if its outcome is unknown; a page sends it later */
+  #doubted
 
   /**
    * @param {Chat} tally
@@ -114,13 +118,13 @@ class Store {
     this.#part = part
     this.#user = tally.user
     for (const event of LOGIN_EVENTS) tally.on(event, this.#restart)
-    tally.on('userChanged', this.#followUser)
+    tally.on('userChanged', this.#userChanged)
     this.#restart()
   }
 
   close() {
     for (const event of LOGIN_EVENTS) this.#tally.off(event, this.#restart)
-    this.#tally.off('userChanged', this.#followUser)
+    this.#tally.off('userChanged', this.#userChanged)
     this.#stop()
   }
 
@@ -131,6 +135,7 @@ class Store {
    */
   contribute(value) {
     this.#unsent = value
+    this.#doubted = undefined
     this.#update({ wanted: value, refusal: undefined })
     // A page can end at any moment. Its client stores changes, and keeps their order.
     if (typeof document === 'object' && 'addEventListener' in globalThis) this.#flush()
@@ -148,6 +153,7 @@ class Store {
       if (changed && this.#unsent === undefined && this.#sent.length === 0) await this.#catchUp()
     }
     this.#sending = undefined
+    this.#doubted = refusal?.definite === false ? this.state.wanted : undefined
     this.#update({ wanted: undefined, refusal })
   }
 
@@ -158,9 +164,9 @@ class Store {
     if (value === undefined) return
     this.#unsent = undefined
     const change = value === 0 ? this.#tally.withdraw(group, key) : this.#tally.contribute(group, key, { value })
-    const user = this.#user
+    const term = this.#term
     // The next user must not see this error.
-    this.#sent.push(change.then(() => undefined, (error) => (user === undefined || user === this.#user ? error : undefined)))
+    this.#sent.push(change.then(() => undefined, (error) => (term === this.#term ? error : undefined)))
   }
 
   /**
@@ -169,9 +175,10 @@ class Store {
    */
   async #catchUp() {
     const { user } = this.#tally
+    const term = this.#term
     /** @type {any} If the read fails, the stream brings the change when the nodes answer again. */
     const result = await this.#tally.query([this.#part]).then(({ results }) => results[0], (error) => ({ error }))
-    if (result.error || user !== this.#tally.user || result.revision < this.state.result?.revision) return
+    if (result.error || term !== this.#term || user !== this.#tally.user || result.revision < this.state.result?.revision) return
     this.#floor = result.revision
     this.#floorEndMs = performance.now() + FLOOR_MS
     this.#update({ result })
@@ -179,6 +186,12 @@ class Store {
 
   #restart = () => {
     if (!this.#followUser()) this.#connect()
+  }
+
+  // If the name stays the same, only the event tells that this is another user.
+  #userChanged = () => {
+    if (this.#user === this.#tally.user) this.#forget()
+    else this.#followUser()
   }
 
   #connect() {
@@ -195,7 +208,14 @@ class Store {
     if (result.error) return this.#update({ error: result.error })
     if (result.revision < this.#floor && performance.now() < this.#floorEndMs) return this.#update({ error: undefined })
     this.#floor = 0
-    this.#update({ result, error: undefined })
+    this.#update({ result, error: undefined, refusal: this.#hasDoubted(result) ? undefined : this.state.refusal })
+  }
+
+  /** @param {any} result */
+  #hasDoubted({ contributions }) {
+    if (this.#doubted === undefined) return false
+    const { keys: [key] } = /** @type {{group: string, keys: string[]}} */ (this.#part)
+    return BigInt(contributions?.[key]?.value ?? 0) === BigInt(this.#doubted)
   }
 
   /**
@@ -204,15 +224,20 @@ class Store {
    *
    * @returns {boolean} whether it has started again
    */
-  #followUser = () => {
+  #followUser() {
     const last = this.#user
     this.#user = this.#tally.user
     if (last === undefined || last === this.#user) return false // a new guest keeps its clicks
-    this.#unsent = undefined
+    this.#forget()
+    return true
+  }
+
+  #forget() {
+    this.#term++
+    this.#unsent = this.#doubted = undefined
     this.#floor = 0
     this.#update({ result: undefined, error: undefined, wanted: undefined, refusal: undefined })
     this.#connect()
-    return true
   }
 
   /** @param {State} change */
