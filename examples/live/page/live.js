@@ -12,7 +12,7 @@ const { token, endpoints, now: serverTime } = await view.signIn((name) => callBa
 const clockError = Date.now() - serverTime
 const now = () => Date.now() - clockError
 const tally = connect(endpoints, { token })
-tally.on('netStateChange', ({ data }) => view.showProblem(data.state === 'connected' ? '' : 'No node answers. The page keeps trying.'))
+tally.on('netStateChange', ({ data }) => view.showProblem(data.state === 'connected' ? '' : 'The numbers are not available right now. The page keeps trying.'))
 
 const [MINUTE, AHEAD] = [60_000, 20]
 /** @type {Map<string | undefined, number>} likes by the group of their minute */
@@ -33,14 +33,14 @@ function follow() {
     ...Array.from({ length: 60 + AHEAD }, (_, i) => ({ group: minuteOf(stream, now() + (i - 59) * MINUTE) })),
   ], (results, changed) => {
     const [all, mine, givers, myRank, busiest, , ...minutes] = results
-    for (const { error } of changed.map((i) => results[i])) if (error) view.showProblem(error.message)
+    for (const { error } of changed.map((i) => results[i])) if (error) view.showError(error, 'Some numbers are not available right now.')
     if (!all.error) view.showCounters(all.counters)
     if (mine.contributions) view.showMine(mine.contributions)
     if (!givers.error) view.showGivers(givers, myRank.entries?.[0])
     if (!busiest.error) view.showBusiest(busiest, stream)
     chart = new Map(minutes.map(({ group, counters }) => [group, Number(counters?.likes ?? 0)]))
     drawChart()
-  }, { failed: ({ message }) => view.showProblem(`${message}. Reload the page.`) })
+  }, { failed: (error) => view.showError(error, 'The numbers have stopped. Please reload the page.') })
 }
 let [stop, begun] = [follow(), now()]
 setInterval(() => {
@@ -64,6 +64,7 @@ view.onGift((gift) => callBackend('gifts', { token, stream, gift }))
  */
 async function callBackend(path, body) {
   const reply = await fetch(path, { method: 'POST', body: JSON.stringify(body) })
-  if (!reply.ok) throw new Error(await reply.text())
+  // With 400, the backend tells the visitor what to correct.
+  if (!reply.ok) throw new (reply.status === 400 ? view.InputError : Error)(await reply.text())
   return reply.json()
 }

@@ -10,6 +10,9 @@ import { ANSWERS, GIFTS, STREAMS } from './catalog.js'
 const PROBLEM_MS = 6000
 const HEARTS_MAX = 12
 
+/** The only error whose text is written for visitors. That of others is for the developer. */
+export class InputError extends Error {}
+
 /** @type {(selector: string, within?: ParentNode) => HTMLElement} */
 const $ = (selector, within = document) => /** @type {HTMLElement} */ (within.querySelector(selector))
 /** @type {(value?: number | bigint) => string} */
@@ -67,7 +70,7 @@ export async function signIn(call) {
       $('#me').replaceChildren(avatar(name), name)
       return session
     } catch (error) {
-      $('[role=alert]', dialog).textContent = /** @type {Error} */ (error).message
+      $('[role=alert]', dialog).textContent = explain(error, 'You could not be signed in. Please try again later.')
     }
   }
 }
@@ -90,6 +93,25 @@ export function showStream(id) {
 export function showProblem(text) {
   clearTimeout(problemTimer)
   $('#problem').textContent = text
+}
+
+/**
+ * @param {unknown} error
+ * @param {string} text
+ */
+export function showError(error, text) {
+  showProblem(explain(error, text))
+}
+
+/**
+ * Returns what a visitor reads about an error, and logs the error itself.
+ *
+ * @param {unknown} error
+ * @param {string} text
+ */
+function explain(error, text) {
+  console.error(error)
+  return error instanceof InputError ? error.message : text
 }
 
 /** @param {Record<string, number | bigint>} counters */
@@ -175,7 +197,8 @@ function onClick(button, action) {
     try {
       await action()
     } catch (error) {
-      showProblem(/** @type {Error} */ (error).message)
+      const { definite } = /** @type {{definite?: boolean}} */ (error)
+      showError(error, definite ? 'Your click was not saved. Please try again later.' : 'Your click may not have been saved.')
       problemTimer = window.setTimeout(() => showProblem(''), PROBLEM_MS)
     }
     button.ariaBusy = null

@@ -82,6 +82,10 @@ test('the live stream counts each of three users once, while the leader is kille
   await shows(pages, { likes: '3', hour: '3 in the last hour', poll: '3 votes 100% 0% 0%', pressed: 'The lake ♥' })
   assert.deepEqual(reads.map(({ size }) => size), [1, 1, 1])
 
+  // Visitors never see the text of an error.
+  await ann.route('**/gifts', (route) => route.fulfill({ status: 503, body: 'start the nodes' }), { times: 1 })
+  await Promise.all([click(ann, 'Crown'), ann.getByText('Your click may not have been saved.', { exact: true }).waitFor()])
+
   await example.killLeader()
   await Promise.all([click(ann, 'Like'), click(bob, 'The summit').then(() => click(bob, 'Crown')), click(zoe, 'Gem')])
   await click(ann, 'Star')
