@@ -72,6 +72,9 @@ test('from an empty server to likes, and back from its backup', skipFor(missingF
 
   const token = await server.run(start)
   await server.run(backUp)
+  const settings = await server.run('cat /etc/tally/backup.env')
+  await server.run(backUp.replace('restic init && ', ''))
+  assert.equal(await server.run('cat /etc/tally/backup.env'), settings, 'repeating the step has replaced the password')
   server.write('public/index.html', pages['/all'])
   await server.run(`TALLY_TOKEN=${token}\n${build}`)
   assert.equal(await server.run("curl -s -o /dev/null -w '%{http_code}' https://likes.example.org/metrics"), '404')
@@ -99,8 +102,9 @@ test('from an empty server to likes, and back from its backup', skipFor(missingF
   await ann.locator('tally-count').getByText('2', { exact: true }).waitFor()
 
   await server.run(`TALLY_TOKEN=${token}\n${build}\n/etc/cron.daily/tally-backup`)
-  await server.run(`. /etc/tally/backup.env\nsystemctl stop tally\nrm -r /etc/tally/* /var/lib/tally /var/backups/*\n${restore}`)
+  await server.run(`. /etc/tally/backup.env\nsystemctl stop tally\nrm -r /etc/tally/* /etc/cron.daily/* /var/lib/tally /var/backups/*\n${restore}`)
   await server.run(start)
+  await server.run('/etc/cron.daily/tally-backup')
   await ann.reload()
   await button(ann, 'Like 1', true).waitFor()
   await ann.locator('tally-count').getByText('3', { exact: true }).waitFor()
