@@ -88,6 +88,8 @@ func Read(ctx context.Context, store Store, until Until) (*State, error) {
 		err = errors.Join(r.problems...)
 	case until == Until{}:
 		err = fmt.Errorf("the series ends at %v, but it has a gap before that, and no later base", head.end())
+	case until.includes(head.last, head.timeMs):
+		err = errors.New("the archive does not have that state; if the cluster is running, try again after its next upload (--backup-interval)")
 	default:
 		err = errors.New("the archive does not have that state")
 	}

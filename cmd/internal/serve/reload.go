@@ -32,7 +32,7 @@ func (s *settings) reloadAt(ctx context.Context, signals <-chan os.Signal, n *se
 			logger.Error("nothing was reloaded; correct the file and send SIGHUP again", "error", err)
 			continue
 		}
-		logger.Info("certificates, keys, rules and log level were reloaded", "log_level", logLevel)
+		logger.Info("certificates, keys, rules, revoked tokens and log level were reloaded", "log_level", logLevel)
 		logger.SetLevel(hclog.LevelFromString(logLevel))
 		if len(changed) > 0 {
 			logger.Warn("changed settings need a restart", "settings", changed)
