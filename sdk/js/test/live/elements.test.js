@@ -67,7 +67,7 @@ test('from an empty server to likes, and back from its backup', skipFor(missingF
   const [, start, backUp, build, restore] = codeIn('docs/using/one-server.md', 'sh')
   const [tags] = codeIn('docs/using/one-server.md', 'html').map((code) => server.local(code))
   const posts = Array.from({ length: 50 }, (_, i) => `<p><tally-like group=post:müll-${i}></tally-like> likes`).join('')
-  const pages = { '/': `<p>${tags} views<p>The end`, '/all': tags + posts }
+  const pages = { '/': `<p>${tags}<p>The end`, '/all': tags + posts }
   const site = await serve(t, pages)
 
   const token = await server.run(start)
