@@ -25,13 +25,19 @@ func repeatFlags(c *cobra.Command) *repeats {
 	c.Flags().StringVar(&r.key, "idempotency-key", "", "`key` of an earlier attempt of this command, which is then applied only once (default: a new key)")
 	c.Flags().StringVar(&r.id, "once", "", "change nothing, and exit with 7, if the group has seen this `ID` before")
 	c.Flags().DurationVar(&r.onceTTL, "once-ttl", onceTTLDefault, "how long the group remembers the ID of --once")
+	c.PreRunE = func(*cobra.Command, []string) error {
+		if r.flags.Changed("once-ttl") && !r.flags.Changed("once") {
+			return usagef("--once-ttl needs --once with the ID to remember")
+		}
+		return nil
+	}
 	return r
 }
 
 // given reports whether one of the flags was used.
 func (r *repeats) given() bool { return r.flags.Changed("idempotency-key") || r.hasOnce() }
 
-func (r *repeats) hasOnce() bool { return r.flags.Changed("once") || r.flags.Changed("once-ttl") }
+func (r *repeats) hasOnce() bool { return r.flags.Changed("once") }
 
 // options returns the call options. It passes an empty key or ID on, so that the client rejects it.
 // It may come from an unset shell variable, and leaving it out could apply the change twice.

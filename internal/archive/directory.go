@@ -78,7 +78,7 @@ func (w *sparingWriter) Write(p []byte) (int, error) {
 		return 0, err
 	}
 	// Some network file systems report no size at all.
-	if free := uint64(disk.Bavail) * uint64(disk.Bsize); disk.Blocks > 0 && free < w.reserveBytes+uint64(len(p)) {
+	if free := disk.Bavail * uint64(disk.Bsize); disk.Blocks > 0 && free < w.reserveBytes+uint64(len(p)) {
 		return 0, fmt.Errorf("the disk of %s has only %d bytes free, and %d are reserved; free some space, or lower backup-keep", filepath.Dir(w.file.Name()), free, w.reserveBytes)
 	}
 	return w.file.Write(p)

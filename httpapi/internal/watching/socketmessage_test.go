@@ -43,11 +43,12 @@ func TestFramesOfAnySize(t *testing.T) {
 	for i, size := range sizes {
 		frames = appendFrame(frames, ws.OpText, bytes.Repeat([]byte{byte('a' + i)}, size))
 	}
-	rest := bytes.NewReader(frames)
+	rest := bytes.NewBuffer(frames)
 	for i, size := range sizes {
-		frame, err := ws.ReadFrame(rest)
-		if err != nil || !frame.Header.Fin || !bytes.Equal(frame.Payload, bytes.Repeat([]byte{byte('a' + i)}, size)) {
-			t.Fatalf("a frame of %d bytes became %+v, %v", size, frame.Header, err)
+		header, err := ws.ReadHeader(rest)
+		payload := rest.Next(int(header.Length))
+		if err != nil || !header.Fin || !bytes.Equal(payload, bytes.Repeat([]byte{byte('a' + i)}, size)) {
+			t.Fatalf("a frame of %d bytes became %+v, %v", size, header, err)
 		}
 	}
 	if rest.Len() != 0 {

@@ -13,6 +13,10 @@ export class TallyCount extends CounterElement {
   /** @param {import('../../types/index.d.ts').Int64 | undefined} value */
   show(value) {
     this.showNumber(this.#count, value)
+    queueMicrotask(() => this.#increase()) // a page may set the group and the key one after the other
+  }
+
+  #increase() {
     if (this.storeName === undefined || !this.hasAttribute('increase') || TallyCount.#increased.has(this.storeName)) return
     TallyCount.#increased.add(this.storeName)
     const { group, key } = this.names
