@@ -120,7 +120,7 @@ func explainCode(err error, text string) explanation {
 	e := explanation{text, "", exitFailure}
 	switch {
 	case errors.Is(err, counter.Unauthenticated):
-		e.next = "The cluster requires a token. Pass it in a file with --token-file, or in TALLY_TOKEN.\n" +
+		e.next = "The cluster requires a valid token. Pass it in a file with --token-file, or in TALLY_TOKEN.\n" +
 			"Create one for development with: tally token --secret-file FILE --user NAME > token"
 	case errors.Is(err, counter.Forbidden):
 		e.next = "Use a token that allows it. To create one for development, see: tally token --help"

@@ -75,7 +75,7 @@ type tokenFlags struct {
 func (p *program) tokenCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "token",
-		Short: "Create a token for development and tests",
+		Short: "Create a token for a service, an admin or a test",
 		Long: `Print a token for nodes with --identity jwt. It is signed with the secret of the nodes (--jwt-secret-file)
 or with the private key for one of their public keys (--jwt-key-file).
 
