@@ -45,11 +45,11 @@ tier_all() {
   run install packages arm64
   finish pods
   finish idle
-  run faults planted
+  run faults shipped planted
 }
 
 tier_long() {
-  run planted_all fuzz_long simulation_long faults_long
+  run planted_all fuzz_long simulation_long faults_long shipped_long
 }
 
 # Nodes that tests start would read TALLY_... as their settings. Only these two are for tests.
