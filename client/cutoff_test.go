@@ -82,7 +82,8 @@ func TestSubscriptionsSayWhenTheyStall(t *testing.T) {
 		c.WaitLeader()
 		var reports atomic.Int64
 		all := subscriptions(ctx, dialCluster(t, c, "consumer", client.WithTimeout(10*time.Second)), client.WhenStalled(func(reason error) {
-			if reports.Add(1); !strings.Contains(reason.Error(), "lost contact") {
+			reports.Add(1)
+			if !strings.Contains(reason.Error(), "lost contact") {
 				t.Error(reason)
 			}
 		}))

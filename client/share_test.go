@@ -203,7 +203,8 @@ func TestOnceWorksInSharedRequests(t *testing.T) {
 			}
 		})
 		wait()
-		if wantN(t, calls, "g", crowd/2); len(p.requests("/v1/bulk")) != 1 {
+		wantN(t, calls, "g", crowd/2)
+		if len(p.requests("/v1/bulk")) != 1 {
 			t.Errorf("%d bulks", len(p.requests("/v1/bulk")))
 		}
 	})
@@ -211,7 +212,8 @@ func TestOnceWorksInSharedRequests(t *testing.T) {
 
 func TestWithoutSharing(t *testing.T) {
 	tapped(t, func(t *testing.T, calls *client.Client, p *tap) {
-		if addTogether(t, calls, "g"); len(p.requests("/v1/bulk")) > 0 {
+		addTogether(t, calls, "g")
+		if len(p.requests("/v1/bulk")) > 0 {
 			t.Error("calls have shared a request")
 		}
 	}, client.WithoutSharing())
@@ -372,7 +374,8 @@ func TestFailedBulkIsRepeatedAlone(t *testing.T) {
 				if took := time.Since(began); test.atOnce && took > 24*time.Millisecond {
 					t.Errorf("it took %v", took)
 				}
-				if addTogether(t, calls, "h"); len(p.requests("/v1/bulk")) != test.bulks {
+				addTogether(t, calls, "h")
+				if len(p.requests("/v1/bulk")) != test.bulks {
 					t.Errorf("%d bulks, want %d", len(p.requests("/v1/bulk")), test.bulks)
 				}
 			})
@@ -424,7 +427,8 @@ func TestSharedChangesCountOnceWhileLeadersFail(t *testing.T) {
 			adding.Wait()
 			leader.Start()
 		}
-		if wantN(t, calls, "g", rounds*additions*crowd); len(p.requests("/v1/bulk")) < rounds {
+		wantN(t, calls, "g", rounds*additions*crowd)
+		if len(p.requests("/v1/bulk")) < rounds {
 			t.Error("too few calls have shared requests")
 		}
 	})

@@ -158,7 +158,8 @@ func TestSocketRenewsItsToken(t *testing.T) {
 			c.want(`"id":2`, fmt.Sprintf(`"value":%d`, i))
 		}
 		renewed := time.Now()
-		if c.wantError(0, counter.Unauthenticated); time.Since(renewed).Round(2*time.Second) != time.Minute {
+		c.wantError(0, counter.Unauthenticated)
+		if time.Since(renewed).Round(2*time.Second) != time.Minute {
 			t.Errorf("the socket ended %v after its last token", time.Since(renewed))
 		}
 		c.wantClose(websocket.StatusPolicyViolation)
@@ -214,7 +215,8 @@ func TestSocketEndsWhenItsTokenIsNoLongerAccepted(t *testing.T) {
 			close(removed)
 			began := time.Now()
 			a.handler.(*httpapi.Handler).KeysChanged()
-			if c.wantError(0, counter.Unauthenticated); time.Since(began) > within {
+			c.wantError(0, counter.Unauthenticated)
+			if time.Since(began) > within {
 				t.Errorf("%q ended after %v", subscribe, time.Since(began))
 			}
 		}, removable)
@@ -276,7 +278,8 @@ func TestRulesApplyToSockets(t *testing.T) {
 		}
 		c.send(watchMessage(5, "live:1", ""))
 		c.wantError(5, counter.Unauthenticated)
-		if c.auth("wrong"); c.wantError(0, counter.Unauthenticated).Cluster == "" {
+		c.auth("wrong")
+		if c.wantError(0, counter.Unauthenticated).Cluster == "" {
 			t.Error("the refusal of a token does not name the cluster")
 		}
 	})

@@ -117,7 +117,8 @@ func TestTimesOfSockets(t *testing.T) {
 	takes := func(t *testing.T, least, most time.Duration, what func()) {
 		t.Helper()
 		began := time.Now()
-		if what(); time.Since(began) < least || time.Since(began) > most {
+		what()
+		if time.Since(began) < least || time.Since(began) > most {
 			t.Errorf("it took %v, want %v to %v", time.Since(began), least, most)
 		}
 	}

@@ -348,7 +348,8 @@ func TestPublicReplies(t *testing.T) {
 				}
 			}
 			for _, private := range []reply{s.get(path), s.get(path+stale, "Authorization", guest, "If-None-Match", etag)} {
-				if private.ok(); private.header.Get("Cache-Control") != "private, no-store" {
+				private.ok()
+				if private.header.Get("Cache-Control") != "private, no-store" {
 					t.Errorf("%s: %v", path, private.header)
 				}
 			}

@@ -452,7 +452,8 @@ func TestHistoryOfANodeThatIsCutOff(t *testing.T) {
 		n, c := f.Node("n1"), fromStart()
 		f.Isolate(n)
 		time.Sleep(7 * time.Second)
-		if f.expect(n, c, counter.NoLeader, "lost contact"); c.last != f.written {
+		f.expect(n, c, counter.NoLeader, "lost contact")
+		if c.last != f.written {
 			t.Errorf("got %d of %d events", c.last, f.written)
 		}
 		f.Heal()

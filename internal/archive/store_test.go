@@ -52,7 +52,8 @@ func testStore(t *testing.T, store archive.Store, large int) {
 			}
 			got = append(got, file.Name)
 		}
-		if slices.Sort(got); err != nil || !slices.Equal(got, want) {
+		slices.Sort(got)
+		if err != nil || !slices.Equal(got, want) {
 			t.Errorf("%q has %q, %v; want %q", folder, got, err, want)
 		}
 	}

@@ -124,7 +124,8 @@ func TestHangingBucketDelaysNoChange(t *testing.T) {
 		store.inject(hang)
 		for range 20 {
 			began := time.Now()
-			if like(t, n); time.Since(began) > 10*time.Millisecond {
+			like(t, n)
+			if time.Since(began) > 10*time.Millisecond {
 				t.Errorf("a change took %v", time.Since(began))
 			}
 			time.Sleep(interval / 2)
@@ -370,7 +371,8 @@ func TestRestartContinuesTheSeries(t *testing.T) {
 			n.Start()
 		}
 		settle(c)
-		if check(t, store); len(store.names("base-")) != 1 {
+		check(t, store)
+		if len(store.names("base-")) != 1 {
 			t.Errorf("got %v", store.names(""))
 		}
 		wantNewest(t, store, c.WaitLeader())
@@ -494,7 +496,8 @@ func TestEmptyNodesNeitherStartAnewNorRestoreUnasked(t *testing.T) {
 					n.Configure(options(0, anew).Configure)
 					n.Restart()
 				}
-				if settle(c); likesOf(restore(t, anew, archive.Until{})) != 0 {
+				settle(c)
+				if likesOf(restore(t, anew, archive.Until{})) != 0 {
 					t.Error("the new cluster is not empty")
 				}
 			})

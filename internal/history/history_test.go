@@ -75,7 +75,8 @@ func TestFetchedFileOverlapsTheTail(t *testing.T) {
 		if !n.Copying() {
 			t.Error("the node is not copying")
 		}
-		if time.Sleep(3 * fetchInterval); n.Copying() {
+		time.Sleep(3 * fetchInterval)
+		if n.Copying() {
 			t.Error("the node is still copying")
 		}
 		if _, content := onlyFile(t, n.config.Files); len(content) <= chunkBytes {

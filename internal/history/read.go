@@ -79,7 +79,8 @@ func (b block) decode(wanted func(*counter.Event) bool) (events []counter.Event,
 	var e counter.Event
 	r := wire.Reader[string]{Data: string(b.events)}
 	for r.Remaining() > 0 {
-		if packed.Next(&r, &e); wanted(&e) {
+		packed.Next(&r, &e)
+		if wanted(&e) {
 			if events = append(events, e); len(events) == blockEventsMax/16 { // probably most are wanted
 				events = slices.Grow(events, blockEventsMax-len(events))
 			}

@@ -142,7 +142,8 @@ func (r *socketReader) control(header ws.Header, from io.Reader) error {
 func (r *socketReader) serveText(header ws.Header) error {
 	body := r.server.bodies.Get().(*decode.Body)
 	defer func() {
-		if body.Reset(); body.Cap() <= encode.BufferBytesMax {
+		body.Reset()
+		if body.Cap() <= encode.BufferBytesMax {
 			r.server.bodies.Put(body)
 		}
 	}()

@@ -76,7 +76,8 @@ func (u *subscription) removeLocked() {
 		u.query.Close()
 	}
 	s.server.subscriptions.open.Dec()
-	if delete(s.subscriptions, u.id); len(s.subscriptions) == 0 {
+	delete(s.subscriptions, u.id)
+	if len(s.subscriptions) == 0 {
 		s.idleSince = time.Now()
 		s.setBusy(false)
 	}
