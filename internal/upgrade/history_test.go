@@ -47,7 +47,10 @@ func testHistoryAndGuests(t *testing.T, release string) {
 	// The cursor ends inside a batch.
 	s.consume(release, n1, s.path("stored"), 1, 3)
 	s.use()
-	await.True(t, "files of the history", func() bool { return min(len(historyFiles(n1)), len(historyFiles(n2)), len(historyFiles(n3))) > 0 })
+	// A node that has joined with a snapshot copies the oldest file later. Until then only n1 has it.
+	for _, n := range s.nodes {
+		s.awaitOldestFile(n)
+	}
 
 	t.Log("the checkout copies the history from the release, and the release from the checkout")
 	s.restart(n1, *checkout, true)
@@ -138,6 +141,11 @@ func (s *site) restart(n *launch.Node, build string, losesHistory bool) {
 	}
 	s.start(n, build)
 	s.awaitReady(n)
+	s.awaitOldestFile(n)
+}
+
+func (s *site) awaitOldestFile(n *launch.Node) {
+	s.t.Helper()
 	await.True(s.t, "the oldest file on "+n.ID, func() bool {
 		files := historyFiles(n)
 		return len(files) > 0 && strings.HasPrefix(filepath.Base(files[0]), fmt.Sprintf("%020d-", 0))
