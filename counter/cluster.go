@@ -21,7 +21,7 @@ type Cluster struct {
 type Archive struct {
 	Series   string `json:"series,omitempty"` // the folder in the archive
 	Revision uint64 `json:"revision"`         // the newest one that can be restored, or 0
-	// LagSeconds is the age of the oldest change that is not in the archive, or 0.
+	// LagSeconds is the age of the oldest change that is not in the archive, or 0 if there is none.
 	LagSeconds float64 `json:"lagSeconds"`
 	Error      string  `json:"error,omitempty"` // the last failure since the last upload
 }

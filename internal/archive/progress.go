@@ -72,7 +72,8 @@ func (p *progress) status(applied uint64) counter.Archive {
 	}
 	status := counter.Archive{Series: p.series, Revision: p.archived, Error: p.failure}
 	if len(p.samples) > 0 {
-		status.LagSeconds = float64(time.Since(p.samples[0].at).Milliseconds()) / 1000
+		// Never 0, which would say that no change is missing.
+		status.LagSeconds = float64(max(1, time.Since(p.samples[0].at).Milliseconds())) / 1000
 	}
 	return status
 }
