@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/binary"
 	"errors"
@@ -107,7 +106,7 @@ func (l *walLog) resume(covered func() uint64, logger hclog.Logger) error {
 	if err := l.list(slices.Clone(l.segments), unsealed, unlisted); err != nil {
 		return err
 	}
-	if unfinished := bytes.TrimRight(data[tail.end:], "\x00"); len(unfinished) > 0 {
+	if unfinished := trimZeros(data[tail.end:]); len(unfinished) > 0 {
 		if err := l.dropUnfinished(unfinished, logger); err != nil {
 			return err
 		}

@@ -229,7 +229,7 @@ func scanBatch(data []byte, start int, offsets []uint32) (_ []uint32, end int, o
 
 // endOfLastBatch returns where the last valid batch ends that begins after offset, or 0.
 func endOfLastBatch(data []byte, offset int) (last int) {
-	used := len(bytes.TrimRight(data, "\x00"))
+	used := len(trimZeros(data))
 	for at := max(offset+frameBytes, segmentHeaderBytes); at < used; at += frameBytes {
 		if _, end, ok := scanBatch(data, at, nil); ok {
 			last, at = end, end-frameBytes
@@ -239,3 +239,12 @@ func endOfLastBatch(data []byte, offset int) (last int) {
 }
 
 func allZero(data []byte) bool { return bytes.Count(data, []byte{0}) == len(data) }
+
+// trimZeros returns data without the zeros at its end. They can be megabytes, so it skips whole blocks.
+func trimZeros(data []byte) []byte {
+	const blockBytes = 4096
+	for len(data) >= blockBytes && allZero(data[len(data)-blockBytes:]) {
+		data = data[:len(data)-blockBytes]
+	}
+	return bytes.TrimRight(data, "\x00")
+}
