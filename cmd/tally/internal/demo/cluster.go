@@ -83,11 +83,11 @@ func Open(ctx context.Context, config Config) (_ *Cluster, err error) {
 	return c, nil
 }
 
-// openTimeout is how long the nodes may take to become ready, on a very slow machine.
-const openTimeout = 20 * time.Second
+// readyTimeout is how long the nodes may take to become ready, on a very slow machine.
+const readyTimeout = 20 * time.Second
 
 func (c *Cluster) awaitReady(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, openTimeout)
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	for _, n := range c.nodes {
 		if err := n.AwaitReady(ctx); err != nil {
@@ -163,21 +163,22 @@ func (c *Cluster) Resume(id string) error {
 	return c.change(id, "resumed", Running, []State{Paused}, (*node).resume)
 }
 
-// startTimeout is how long Start waits until a node has caught up.
-const startTimeout = 5 * time.Second
-
-// Start starts a killed node again with its files. It returns when the node has caught up, or after
-// startTimeout, because a node cannot catch up without a majority.
+// Start starts a killed node again with its files. If a majority runs, it waits until the node has
+// caught up.
 func (c *Cluster) Start(ctx context.Context, id string) error {
 	begin := time.Now()
 	if err := c.change(id, "started", Running, []State{Killed}, c.launch); err != nil {
 		return err
 	}
+	if len(c.running()) <= nodesCount/2 {
+		c.config.Log(fmt.Sprintf("%s can catch up when a second node runs", id))
+		return nil
+	}
 	n, _ := c.node(id)
-	if readyz.Wait(ctx, http.DefaultClient, n.URL(), readyz.Reads, startTimeout) == nil {
+	if readyz.Wait(ctx, http.DefaultClient, n.URL(), readyz.Reads, readyTimeout) == nil {
 		c.config.Log(fmt.Sprintf("%s has caught up, %.2f s after its start", id, time.Since(begin).Seconds()))
 	} else {
-		c.config.Log(fmt.Sprintf("%s runs but has not caught up: are two of three running?", id))
+		c.config.Log(fmt.Sprintf("%s runs but has not caught up yet", id))
 	}
 	return nil
 }
