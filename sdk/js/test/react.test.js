@@ -138,6 +138,18 @@ test('an error rolls back, and the next click clears it', async (t) => {
   assert.deepEqual(seen, ['♡7', '♥8', '♥9', '♡8 refused', '♥9'])
 })
 
+test('an error shows before the read for an earlier click, and the next user does not see it', async (t) => {
+  const { tally, click, seen } = await button(t)
+  await click()
+  await click()
+  await tally.answer('contribute 1')
+  await tally.answer('withdraw', new Error('refused'))
+  assert.equal(seen.at(-1), '♡7 refused')
+  await tally.become('bob')
+  await tally.answer('query', likes(2, 8, 1))
+  assert.equal(seen.at(-1), '♡')
+})
+
 test('the first like of a guest stays while the client gets its guest', async (t) => {
   const { tally, click, seen } = await button(t, Object.assign(new Client(), { user: undefined }))
   await click()

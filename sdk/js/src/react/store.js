@@ -144,17 +144,18 @@ class Store {
 
   /** Sends one change at a time, so that they cannot overtake each other. The last click wins. */
   async #send() {
-    let refusal
     let changed = false
     while (this.#unsent !== undefined || this.#sent.length > 0) {
       if (this.#sent.length === 0) this.#flush()
-      refusal = await this.#sent.shift()
+      const refusal = await this.#sent.shift()
       changed ||= !refusal
-      if (changed && this.#unsent === undefined && this.#sent.length === 0) await this.#catchUp()
+      if (this.#unsent !== undefined || this.#sent.length > 0) continue
+      this.#doubted = refusal?.definite === false ? this.state.wanted : undefined
+      if (refusal) this.#update({ refusal }) // before the read, during which the page may be left
+      if (changed) await this.#catchUp()
     }
     this.#sending = undefined
-    this.#doubted = refusal?.definite === false ? this.state.wanted : undefined
-    this.#update({ wanted: undefined, refusal })
+    this.#update({ wanted: undefined })
   }
 
   /** Passes the last click to the client. */
