@@ -182,6 +182,42 @@ test('a change that waits for a token is not sent as the next user', async (t) =
   await assert.rejects(site.open({ token: 'fixed' }).tally.userChanged(), /call login/)
 })
 
+// The page no longer shows the last user's clicks, so it could not show that one has failed.
+for (const [obstacle, tokenMs] of /** @type {const} */ ([['the rate limit', 0], ['a token', 500]])) {
+  test(`a change that waits for ${obstacle} when its user signs out counts when they return`, async (t) => {
+    const site = new Site(t)
+    let user = 'ann'
+    const { tally, emit } = site.open({ token: () => new Promise((resolve) => setTimeout(() => resolve(tokenWith({ sub: user })), tokenMs)) })
+    await Promise.all([tally.userChanged(), site.pass(1000)])
+    site.fault = () => refusal('rate_limited', 429, { 'Retry-After': '20' })
+    emit('online') // the next call asks for a token
+    const change = outcome(tally.contribute('a', 'n'))
+    await site.pass(3 * TRIP_MS)
+    site.fault = undefined
+    user = 'bob'
+    void tally.userChanged()
+    await site.pass(10_000)
+    void outcome(tally.contribute('a', 'n'))
+    await site.pass(20_000)
+    assert.deepEqual([await change, site.applied], ['outcome_unknown', ['bob contribute a']])
+
+    user = 'ann'
+    void tally.userChanged()
+    await site.pass(2000)
+    assert.deepEqual([site.applied, site.stored], [['bob contribute a', 'ann contribute a'], 0])
+  })
+}
+
+test('a change is made as the user that its call finds signed in', async (t) => {
+  const site = new Site(t)
+  let user = ''
+  const { tally } = site.open({ guest: true, token: () => user && tokenWith({ sub: user }) })
+  await Promise.all([tally.increase('a', 'n'), site.pass(1000)])
+  user = 'ann'
+  await Promise.all([tally.increase('b', 'n'), site.pass(1000)])
+  assert.deepEqual(site.applied, ['g1 increase a', 'ann increase b'])
+})
+
 test('only the changes of visitors are stored, 200 at most, and for a day', async (t) => {
   const site = new Site(t)
   site.online = false

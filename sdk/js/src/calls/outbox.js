@@ -4,6 +4,9 @@
 // own page sends it, under any key and in any batch, and stores that key before each attempt. It
 // becomes *shared* when the page is left, or when the time of the call is over. From then on any page
 // of the same user may send it, but only under the stored key. So no lock is needed.
+//
+// If the user changes during the call, the page cannot show them a failure. The change then stays
+// stored for their return, unless the state machine has decided.
 
 import { TallyError } from '../errors.js'
 import { isPrivileged } from '../identity/token.js'
@@ -41,6 +44,7 @@ export class Entry {
   #left = false
   #ended = false
   #lent = false
+  #signedOut = false
 
   /** @param {Stored} stored */
   constructor(stored) {
@@ -55,6 +59,10 @@ export class Entry {
     return this.#stored.madeMs
   }
 
+  get owner() {
+    return this.#stored.owner
+  }
+
   get operations() {
     return this.#stored.operations
   }
@@ -62,6 +70,11 @@ export class Entry {
   get shared() {
     // This page stops treating it as its own well before another page may send it.
     return (this.#lent ||= this.#saved && (this.#left || Date.now() > this.#stored.ownedMs - GRACE_MS / 2))
+  }
+
+  /** True if it is stored, and its user has signed out since the call began. */
+  get orphaned() {
+    return this.#saved && this.#signedOut
   }
 
   get key() {
@@ -84,8 +97,13 @@ export class Entry {
     const owner = ownerOf(identity)
     const same = this.#stored.owner === null ? isGuest : this.#stored.owner === owner
     if (this.shared && !same) throw new TallyError('aborted', 'the user has changed')
+    this.#signedOut = false
     if (owner === '') this.end()
     else this.update({ owner })
+  }
+
+  signOut() {
+    this.#signedOut = true
   }
 
   /** Lets other pages send it at once. */
@@ -149,6 +167,7 @@ export class Outbox {
     this.#session = session
     if (!inPage()) return
     session.changes.on('hide', () => this.#running.forEach((entry) => entry.leave()))
+    session.changes.on('user', ({ data }) => data.another && this.#running.forEach((entry) => entry.signOut()))
     for (const name of ['user', 'wake', 'storage', 'end']) session.changes.on(name, () => this.#start())
     this.#start()
   }
@@ -188,12 +207,14 @@ export class Outbox {
       entry.end()
       return reply
     } catch (cause) {
+      const givenUp = scope.signal.aborted && !scope.timedOut
+      if (entry.orphaned && !givenUp) entry.leave()
       // Unless the state machine has decided, another page may have made the change.
       const doubtful = cause instanceof TallyError && cause.definite && cause.revision === undefined && entry.shared
       const error = doubtful ? TallyError.outcomeUnknown(cause, entry.key) : cause
-      const givenUp = scope.signal.aborted && !scope.timedOut
       // A later change that waits in the queue would be sent first, and this one would undo it.
-      const overtaken = [...this.#running.values()].some((later) => later.madeMs > entry.madeMs && conflict(entry.operations, later.operations))
+      const later = [...this.#running.values()].filter((other) => other.madeMs > entry.madeMs && (!entry.orphaned || other.owner === entry.owner))
+      const overtaken = later.some((other) => conflict(entry.operations, other.operations))
       entry.end(error instanceof TallyError && !error.definite && !givenUp && !overtaken)
       throw error
     } finally {
