@@ -148,6 +148,18 @@ func TestChangesWaitForAMajority(t *testing.T) {
 	f.exact()
 }
 
+func TestStartWaitsOnlyIfAMajorityRuns(t *testing.T) {
+	f := openSession(t)
+	for _, line := range []string{"kill n1", "kill n2", "kill n3", "start n1", "start n2"} {
+		f.must(line)
+	}
+	for _, want := range []string{"n1 can catch up when a second node runs", "n2 has caught up, "} {
+		if !strings.Contains(f.logged(), want) {
+			t.Errorf("%q was not logged", want)
+		}
+	}
+}
+
 func TestLeadershipIsTransferred(t *testing.T) {
 	f := openSession(t)
 	to := "n1"
