@@ -6,5 +6,5 @@ import "embed"
 // JavaScript has the modules of the client in js/src.
 //
 //go:embed js/src/*.js js/src/calls js/src/identity js/src/subscribe js/src/transport
-//go:embed js/src/elements js/src/react/store.js
+//go:embed js/src/elements
 var JavaScript embed.FS

@@ -1,4 +1,4 @@
-import { LOADING, Stores } from '../react/store.js'
+import { LOADING, Stores } from '../optimistic.js'
 
 /** @typedef {import('../../types/index.d.ts').Int64} Int64 */
 
@@ -85,7 +85,7 @@ export class CounterElement extends HTMLElement {
 
   /**
    * @param {Int64 | undefined} _value undefined while it is unknown, or if the counter does not exist
-   * @param {import('../react/store.js').State} _state
+   * @param {import('../optimistic.js').State} _state
    */
   show(_value, _state) {}
 

@@ -36,7 +36,7 @@ export class TallyLike extends CounterElement {
 
   /**
    * @param {import('../../types/index.d.ts').Int64 | undefined} value
-   * @param {import('../react/store.js').State} state
+   * @param {import('../optimistic.js').State} state
    */
   show(value, { result, wanted, refusal }) {
     // The counter and the contribution are of one revision, so the sum has the click exactly once.

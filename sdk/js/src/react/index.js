@@ -2,7 +2,7 @@
 // The hooks of tally-sdk/react. types/react.d.ts describes them.
 
 import { useCallback, useMemo, useSyncExternalStore } from 'react'
-import { LOADING, Stores } from './store.js'
+import { LOADING, Stores } from '../optimistic.js'
 
 /**
  * @typedef {import('../../types/index.d.ts').Chat} Chat
@@ -61,7 +61,7 @@ function usePage(tally, part, initial) {
  *
  * @param {Chat} tally
  * @param {Part} part
- * @returns {[import('./store.js').State, string]}
+ * @returns {[import('../optimistic.js').State, string]}
  */
 function useStore(tally, part) {
   if (typeof tally?.live !== 'function') throw new TypeError('the first argument of a hook is the client that connect() returns')

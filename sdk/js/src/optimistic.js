@@ -1,11 +1,11 @@
-// The state behind the hooks. Components that show the same part share one store, and the client
-// combines the live queries of all stores.
+// What the hooks and the elements display. Those that show the same part share one store, and the
+// client combines the live queries of all stores.
 
 /**
- * @typedef {import('../../types/index.d.ts').Chat} Chat
- * @typedef {import('../../types/index.d.ts').Int64} Int64
- * @typedef {import('../../types/index.d.ts').TallyError} TallyError
- * @typedef {import('../../types/index.d.ts').Part} Part its JSON is the name of its store
+ * @typedef {import('../types/index.d.ts').Chat} Chat
+ * @typedef {import('../types/index.d.ts').Int64} Int64
+ * @typedef {import('../types/index.d.ts').TallyError} TallyError
+ * @typedef {import('../types/index.d.ts').Part} Part its JSON is the name of its store
  *
  * @typedef {object} State never changed, so that React can compare it
  * @property {any} [result] the newest result of the part
