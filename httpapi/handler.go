@@ -37,7 +37,7 @@ type Handler struct {
 	scrape   http.Handler  // GET /metrics, nil if there is no such route
 	scraping chan struct{} // holds a value while scrape runs
 
-	script func() (tallyjs.Script, error) // bundles /tally.js at its first call
+	script func() (tallyjs.Script, error) // compresses /tally.js at its first call
 
 	// A generated request ID consists of a random per-process prefix and a sequence number.
 	requestIDPrefix string
@@ -64,7 +64,7 @@ func New(config Config) (*Handler, error) {
 			return nil, err
 		}
 	}
-	h.script = sync.OnceValues(func() (tallyjs.Script, error) { return tallyjs.Bundle(config.Authenticate != nil) })
+	h.script = sync.OnceValues(func() (tallyjs.Script, error) { return tallyjs.New(config.Authenticate != nil) })
 	var set metric.Set
 	h.metrics = newMetrics(&set, h.service.Bodies)
 	h.watching = &watching.Server{Service: h.service, Interval: config.WatchInterval, ClusterID: config.ClusterID, Authenticate: h.config.Authenticate}

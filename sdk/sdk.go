@@ -1,4 +1,4 @@
-// Package sdk embeds the JavaScript client, for the console and for /tally.js.
+// Package sdk embeds the JavaScript client, for the console.
 package sdk
 
 import "embed"
@@ -6,5 +6,4 @@ import "embed"
 // JavaScript has the modules of the client in js/src.
 //
 //go:embed js/src/*.js js/src/calls js/src/identity js/src/subscribe js/src/transport
-//go:embed js/src/elements
 var JavaScript embed.FS

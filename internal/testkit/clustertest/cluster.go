@@ -108,7 +108,6 @@ func (c *Cluster) close() {
 		n.disk.Heal()
 	}
 	c.ended.Wait()
-	time.Sleep(time.Second) // after it has bundled /tally.js, esbuild leaves a goroutine with a short timer
 }
 
 // Add creates a node that is not a member yet and does not run.
