@@ -65,7 +65,9 @@ type message struct{ event, id, data string }
 // open opens an event stream.
 func (s *streams) open(t *testing.T, target string, headers ...string) *stream {
 	t.Helper()
-	r, err := http.NewRequest("GET", "http://server:80"+target, nil)
+	ctx, cancel := context.WithCancel(context.Background())
+	t.Cleanup(cancel)
+	r, err := http.NewRequestWithContext(ctx, "GET", "http://server:80"+target, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,7 +84,11 @@ func (s *streams) open(t *testing.T, target string, headers ...string) *stream {
 	}
 	lines := bufio.NewScanner(response.Body)
 	lines.Buffer(nil, 16<<20)
-	return &stream{t: t, header: response.Header, lines: lines, close: func() { _ = response.Body.Close() }}
+	hangUp := func() {
+		cancel() // since Go 1.27, Close alone reads on to reuse the connection
+		_ = response.Body.Close()
+	}
+	return &stream{t: t, header: response.Header, lines: lines, close: hangUp}
 }
 
 // next returns the next message. ok is false at the end of the stream.

@@ -28,20 +28,29 @@ result=$(cd "$result" && pwd -P)
 cd "$(dirname "$0")/.."
 [[ $version = *-* ]] || [ -z "$(git status --porcelain)" ] || fail "commit your changes first; a release is made from a commit"
 
+# Homebrew, Fedora and Debian keep Go's license outside GOROOT.
+goroot=$(cd "$(go env GOROOT)" && pwd -P)
+for go_license in "$goroot"/{.,..}/LICENSE /usr/share/licenses/go{,lang}/LICENSE /usr/share/doc/golang-*-go/copyright; do
+  [ ! -f "$go_license" ] || break
+done
+[ -f "$go_license" ] || fail "the packages must include Go's LICENSE, which $goroot lacks; install Go from https://go.dev/dl"
+
 SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct)}
 export SOURCE_DATE_EPOCH CGO_ENABLED=0 GOFLAGS=
 files=$(mktemp -d "${TMPDIR:-/tmp}/tally-release.XXXXXX")
 trap 'rm -rf "$files"' EXIT
 
-for platform in "${platforms[@]}"; do
-  echo "building for $platform"
-  GOOS=${platform%-*} GOARCH=${platform#*-} go build -trimpath -buildvcs=false \
-    -ldflags "-s -w -X $(go list -m)/cmd/internal/process.release=v$version" \
-    -o "$files/$platform/tally" ./cmd/tally
-done
+build() { # $1: platform, $2: file
+  echo "building for $1"
+  GOOS=${1%-*} GOARCH=${1#*-} go build -trimpath -buildvcs=false \
+    -ldflags "-s -w -X $(go list -m)/cmd/internal/process.release=v$version" -o "$2" ./cmd/tally
+}
+for platform in "${platforms[@]}"; do build "$platform" "$files/$platform/tally"; done
 
-tally=$files/$(go env GOHOSTOS)-$(go env GOHOSTARCH)/tally
-[ -e "$tally" ] || fail "add the platform of this machine, whose program writes the man pages"
+# A program for this machine writes the man pages, even if it is not packaged.
+host=$(go env GOHOSTOS)-$(go env GOHOSTARCH)
+tally=$files/$host/tally
+[ -e "$tally" ] || build "$host" "$tally"
 share=$files/share
 mkdir -p "$share/man" "$share/completion"
 cp README.md docs/tally.yaml "$share"
@@ -59,7 +68,7 @@ go list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}} {{.Dir}
       [ ! -f "$text" ] || { printf '\n=== %s %s\n\n' "$module" "$number"; cat "$text"; }
     done
   done >"$share/third-party-licenses.txt"
-{ printf '\n=== Go %s\n\n' "$(go env GOVERSION)"; cat "$(go env GOROOT)/LICENSE"; } >>"$share/third-party-licenses.txt"
+{ printf '\n=== Go %s\n\n' "$(go env GOVERSION)"; cat "$go_license"; } >>"$share/third-party-licenses.txt"
 { printf '\n=== uPlot\n\n'; sed -e 1d -e '/^\*\/$/,$d' console/page/uplot.js; } >>"$share/third-party-licenses.txt"
 
 # The package that npm installs from git, with the version of the release and the client's README.

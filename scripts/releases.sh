@@ -10,6 +10,7 @@ releases=(
   0.9.0-b2a22451852c82a8725645532a12d5234cf7c1c2
   0.10.0-06cb3cc6ef7018737a99174104d70f13d8409f77
   0.11.0-11e2d74144dc90c962c5b7235395738532ce46bf
+  0.12.0-41b81a88daa39457b22b90778fcd9228782d816d
 )
 
 # The directories stay, because Go's build cache finds a package only under the same path.

@@ -3,7 +3,7 @@
 #
 #   scripts/test.sh           the checks to run before each commit; they need bash and Go
 #   scripts/test.sh all       also the linters, the race detector, browsers, proxies and upgrades
-#   scripts/test.sh long      every planted bug; long fuzzing, simulation and faults
+#   scripts/test.sh long      every planted bug; repeated tests; long fuzzing, simulation and faults
 #   scripts/test.sh NAME...   some of the checks in scripts/checks: scripts/test.sh format unit
 #
 # A check whose tools are missing does not run, and that is a failure. scripts/install-tools.sh
@@ -21,23 +21,23 @@ command -v go >/dev/null || { echo "Go is missing: see https://go.dev/dl"; exit 
 
 # Each tier is a schedule. Checks that mostly wait run beside those that compute.
 
-tier_quick() {
+tier_quick() { # $1: the check with the Go tests
   run format vet
   start processes 0 readme jepsen
   start javascript 0 js_unit
-  run unit
+  run "$1"
   finish javascript
   finish processes
 }
 
 tier_all() {
-  tier_quick
+  tier_quick newest_go # race and slow run the same tests with the installed Go
   start idle 19 modules shell workflow lint_js lint_python lint darwin # they get the CPU that is left
   run builds
   start simulating 0 simulation # it uses one core, and so does fuzz
   run fuzz
   finish simulating
-  run race repeats
+  run race slow
   start clusters 0 cluster upgrade compatibility failover runtimes
   run sdk_js next
   finish clusters
@@ -49,7 +49,10 @@ tier_all() {
 }
 
 tier_long() {
-  run planted_all fuzz_long simulation_long faults_long shipped_long
+  start computing 10 fuzz_long simulation_long
+  run planted_all
+  finish computing
+  run repeats faults_long shipped_long
 }
 
 # Nodes that tests start would read TALLY_... as their settings. Only these two are for tests.
@@ -65,7 +68,7 @@ GOFLAGS="-ldflags=-w $GOFLAGS"
 [ -z "${CI:-}" ] || export RAPID_SEED=1
 
 case $* in
-  "") optional="js_unit jepsen" schedule tier_quick ;; # without Node.js, or on macOS
+  "") optional="js_unit jepsen" schedule tier_quick unit ;; # without Node.js, or on macOS
   all | long) schedule "tier_$1" ;;
   *) schedule run "$@" ;;
 esac

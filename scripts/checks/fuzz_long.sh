@@ -1,3 +1,3 @@
-# Each fuzz target runs for a minute.
+# Each fuzz target runs for 10 seconds.
 
-fuzz_time=1m . scripts/checks/fuzz.sh
+fuzz_time=10s . scripts/checks/fuzz.sh

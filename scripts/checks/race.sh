@@ -1,4 +1,4 @@
-# All Go tests, the slow ones too, with the race detector.
+# All Go tests, the slow ones too, of the packages whose goroutines share state, with the race detector.
 # Needs: linux root gcc git strace curl openssl python3 sqlite3 postgresql promtool weed
 # Needs: nginx nginx-stream haproxy caddy redis-cli redis-8.8 django predis
 # Needs: node npm ip nft mkfs.ext4 mount
@@ -16,7 +16,9 @@ without_race+="|TestFalsified|TestUnknown|TestPlantedBugsAreFound|TestDamagedEnt
 # Only the race detector needs cgo, not the programs that tests build. By default it lets each
 # process sleep for a second before it exits, and the tests start hundreds.
 environment="env CGO_ENABLED=0 GORACE=atexit_sleep_ms=0"
-CGO_ENABLED=1 go test -vet=off -race -count 1 -exec "$environment" -p 3 -timeout 30m -skip "^($without_race)\$" ./...
+packages=$(concurrent_packages)
+# shellcheck disable=SC2086 # packages are words
+CGO_ENABLED=1 go test -vet=off -race -count 1 -exec "$environment" -p 3 -timeout 20m -skip "^($without_race)\$" $packages
 
 # Some tests skip themselves above, for a harmless race of the Raft library.
 tests=$(awk -F '[ (]' '/^func / { name = $2 } /^\t+skipLibraryRace\(t\)/ { printf "%s|", name }' cluster/*_test.go)$without_race

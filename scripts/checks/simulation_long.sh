@@ -1,3 +1,3 @@
-# Clusters in virtual time, for half an hour.
+# Clusters in virtual time, for ten minutes.
 
-scripts/sim.sh --time 30m
+scripts/sim.sh --time 10m

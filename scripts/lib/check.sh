@@ -18,6 +18,13 @@ folders_with() { # $1: pattern
 
 tagged_packages() { folders_with "^//go:build .*(${tags//,/|})"; }
 
+# concurrent_packages prints the packages whose tests run with the race detector. The others compute
+# on one goroutine, drive processes, or are tools for tests.
+concurrent_packages() {
+  go list ./{client,cluster,httpapi,server}/... ./{fsm,identity,peer,rafttransport,ratelimit,redisapi,service,storage,watch} \
+    ./internal/{archive,connlimit,history} ./cmd/tally/internal/bulk
+}
+
 # other_modules prints the folders of the Go modules that keep their dependencies out of the product.
 other_modules() {
   find . -mindepth 2 -name go.mod ! -path '*/testdata/*' ! -path '*/node_modules/*' ! -path './.*' | sed 's|/go.mod$||'
