@@ -167,3 +167,17 @@ func (n *Node) expire(ctx context.Context) {
 }
 
 func (n *Node) hasExpired() bool { return n.machine.NextDeadline() <= n.Now().UnixMilli() }
+
+// ExpireDue reads Config.Clock again, and returns when everything that is due has expired. A leader
+// soon does both by itself, so this is only for tests that move the clock. It fails on a follower.
+func (n *Node) ExpireDue(ctx context.Context) error {
+	n.updateClock()
+	for { // at least one command, which advances log time
+		if err := n.proposer.ProposeCommand(ctx, &fsm.Command{Type: fsm.TypeExpire, ExpireMax: expireHurriedMax}, false); err != nil {
+			return err
+		}
+		if !n.hasExpired() {
+			return nil
+		}
+	}
+}
