@@ -96,7 +96,7 @@ func TestKindsInDocuments(t *testing.T) {
 		} else if info.Kind == counter.Once {
 			mustContain(t, "../sdk/js/README.md", "`once`")
 		} else {
-			mustContain(t, "../docs/using/original-sdk.md", "`"+javaScriptMethod(info))
+			mustContain(t, "../docs/using/original-api.md", "`"+javaScriptMethod(info))
 		}
 	}
 }

@@ -54,7 +54,7 @@ non-voter: false
 
 # In place of the three settings above: the peer addresses of all nodes, the same list
 # on each. The nodes then bootstrap the cluster, join it and replace lost members by
-# themselves. node-id is only a name. See docs/operating/peers.md.
+# themselves. node-id is only a name. See docs/operating/members.md.
 #   [tally-0.tally:9101, tally-1.tally:9101, tally-2.tally:9101]
 peers: []
 

@@ -12,7 +12,7 @@ import (
 	"tally/internal/testkit/need"
 )
 
-// TestPredis counts in Sentinel mode with the settings of docs/using/redis-failover.md. It needs the
+// TestPredis counts in Sentinel mode with the settings of docs/using/redis.md. It needs the
 // Debian package php-predis. The first Sentinel is a node that never finds a leader.
 func TestPredis(t *testing.T) {
 	need.Program(t, "php")

@@ -30,7 +30,6 @@ var pagesWithExamples = []manualPage{
 	{"../docs/using/counters.md", true},
 	{"../docs/using/watches.md", false}, // all sections use the same positions
 	{"../docs/reference/cluster-api.md", true},
-	{"../docs/using/http.md", true},
 }
 
 // TestDocument runs the examples of the manual, page after page on one state, and compares the
@@ -50,9 +49,9 @@ func TestDocument(t *testing.T) {
 
 // pagesOnANode have examples that need a real node. Each begins with an empty one.
 var pagesOnANode = []manualPage{{path: "../docs/using/contributions.md"}, {path: "../docs/using/rankings.md"},
-	{path: "../docs/using/bulk.md"},
-	{path: "../docs/using/keep.md"}, {path: "../docs/using/holds.md"}, {path: "../docs/using/once.md"},
-	{path: "../docs/using/queries.md"}, {path: "../docs/using/live-queries.md"}}
+	{path: "../docs/using/http.md"},
+	{path: "../docs/using/holds.md"}, {path: "../docs/using/once.md"},
+	{path: "../docs/using/queries.md"}}
 
 func TestDocumentOnANode(t *testing.T) {
 	for _, page := range pagesOnANode {

@@ -65,7 +65,7 @@ main() {
   step "nodes are upgraded one after the other"
   for n in 1 2 3; do
     cp "$work"/new/*.deb "$work/$n/root/root/tally_0.12.0_amd64.deb" # both pages use this name
-    documented "$n" upgrading.md Upgrading 1
+    documented "$n" upgrading.md "Upgrades and restarts" 1
     quietly on "$n" tally -e "10.0.0.$n:8101" increase room likes
     printed "^$((n + 1))$"
     quietly on "$n" curl --silent "http://10.0.0.$n:8101/"
@@ -82,7 +82,7 @@ main() {
   printed '"status":401'
 
   step "backups are made by hand and by a service"
-  documented 1 backup.md "Back up" 1
+  documented 1 backup.md "Backup and recovery" 1
   block backup.md "Every night" 1 >"$work/1/root/etc/systemd/system/tally-backup.service"
   block backup.md "Every night" 2 >"$work/1/root/etc/systemd/system/tally-backup.timer"
   shell 1 'export RESTIC_REPOSITORY=/srv/backups RESTIC_PASSWORD=test
@@ -94,7 +94,7 @@ main() {
   step "a backup is restored"
   shell 1 'tally increase room likes'
   for n in 1 2 3; do quietly on "$n" systemctl stop tally; done
-  documented 1 recover.md "From a backup" 1
+  documented 1 backup.md "From a backup" 1
   start_new_cluster
   healthy 4 1 2 3
 
@@ -102,7 +102,7 @@ main() {
   shell 1 'tally increase room likes'
   healthy 5 1
   for n in 2 3; do quietly on "$n" systemctl stop tally; done
-  documented 1 recover.md "A majority is lost for good" 1
+  documented 1 backup.md "A majority is lost for good" 1
   start_new_cluster
   healthy 5 1 2 3
 
@@ -151,9 +151,9 @@ main() {
 }
 
 start_new_cluster() {
-  documented 1 recover.md "Start the new cluster" 1
-  documented 2 recover.md "Start the new cluster" 2
-  documented 3 recover.md "Start the new cluster" 2
+  documented 1 backup.md "Start the new cluster" 1
+  documented 2 backup.md "Start the new cluster" 2
+  documented 3 backup.md "Start the new cluster" 2
 }
 
 # healthy waits for three voters, and checks the counter on some machines.

@@ -48,15 +48,15 @@ kill -TERM "$pid"
 while kill -0 "$pid" 2>/dev/null; do sleep 0.02; done
 `
 
-// TestDocumentedRestart runs the loop in docs/operating/restart.md against real nodes. No request of
+// TestDocumentedRestart runs the loop in docs/operating/upgrading.md against real nodes. No request of
 // the Go client may fail meanwhile.
 func TestDocumentedRestart(t *testing.T) {
 	need.Slow(t)
-	text, err := os.ReadFile("../../docs/operating/restart.md")
+	text, err := os.ReadFile("../../docs/operating/upgrading.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	loop := regexp.MustCompile("(?s)\n## Restart all nodes\n.*?\n```\n(.*?)```\n").FindSubmatch(text)
+	loop := regexp.MustCompile("(?s)\n### Restart all nodes\n.*?\n```\n(.*?)```\n").FindSubmatch(text)
 	if loop == nil {
 		t.Fatal("the document has no such loop")
 	}

@@ -1,4 +1,4 @@
-// The names, results and codes of Tencent Cloud Chat's Web SDK: docs/using/original-sdk.md.
+// The names, results and codes of Tencent Cloud Chat's Web SDK: docs/using/original-api.md.
 
 import { batchRequest, decodeResult, singleRequest, withoutOperation } from './calls/change.js'
 import { onceOf } from './calls/once.js'

@@ -164,7 +164,7 @@ describe('a live cluster', skipFor(missingForCluster()), () => {
   })
 
   test('the examples of the README', async () => {
-    const readme = ['../../../../docs/using/original-sdk.md', '../../README.md'].map((page) => readFileSync(new URL(page, import.meta.url), 'utf8')).join('')
+    const readme = ['../../../../docs/using/original-api.md', '../../README.md'].map((page) => readFileSync(new URL(page, import.meta.url), 'utf8')).join('')
     const examples = [...readme.matchAll(/```js\n(.*?)```/gs)].map(([, code]) => code)
     const outputs = await Promise.all(examples.map(async (example) => {
       let code = example

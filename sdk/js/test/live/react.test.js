@@ -92,7 +92,7 @@ test('the like button of the manual', skipFor(missingForBrowser()), async (t) =>
 })
 
 test('the blog of the manual', skipFor(missingForBrowser()), async (t) => {
-  const code = (/** @type {string} */ language) => codeIn('docs/using/blog.md', language)[0]
+  const code = (/** @type {string} */ language) => codeIn('docs/using/like-button.md', language).at(-1) ?? assert.fail(`no ${language}`)
   const node = await startManualsNode(t, code('yaml'))
   await node.run(code('sh').replace('127.0.0.1:8001', node.url))
   const address = await serve(t, `${code('jsx').replace('http://127.0.0.1:8001', node.url)}
