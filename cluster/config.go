@@ -163,6 +163,8 @@ type Config struct {
 	CopiesHistory func() bool
 	// Archive is nil without a continuous backup.
 	Archive Archive
+	// ReloadFailed, if not nil, reports whether the node cannot use one of its changed files.
+	ReloadFailed func() bool
 
 	// Clock is this node's wall clock. Commands are stamped with the median of the
 	// voters' clocks.

@@ -63,6 +63,7 @@ func (m *metrics) register(n *Node, registerer prometheus.Registerer) error {
 		func() float64 { return float64(n.machine.TimeMs()-n.clock.AgreedMs()) / 1000 })
 	m.GaugeFunc("tally_cluster_disk_reserve_bytes", "The setting --disk-reserve-bytes, for tally_storage_free_bytes.", func() float64 { return float64(n.config.DiskReserveBytes) })
 	m.GaugeFunc("tally_cluster_state_max_bytes", "The setting --state-bytes-max, for tally_fsm_bytes. 0 is no limit.", func() float64 { return float64(n.config.StateBytesMax) })
+	m.GaugeFunc("tally_cluster_reload_failed", "1 while this node cannot use a changed file, and keeps its old content.", func() float64 { return metric.OneIf(n.reloadFailed()) })
 	m.GaugeFunc("tally_cluster_ready", "1 while GET /readyz succeeds.", func() float64 { return metric.OneIf(n.IsReady()) })
 	m.GaugeFunc("tally_cluster_caught_up", "1 while this node can serve linearizable reads.", func() float64 { return metric.OneIf(n.caughtUp.Load()) })
 	return m.Register(registerer)

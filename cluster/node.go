@@ -272,7 +272,7 @@ func (n *Node) connectParts() *members.Bootstrapper {
 		PeerAddr: config.peerAddr(n.port), RedisAddr: config.RedisAddr, Join: config.Join, InitialCluster: initial, Logger: logger, Raft: n.raft, Port: n.port,
 		Members: n.members, Clock: n.clock, Wall: config.Clock, Disk: n.disk, Data: n.data, ClusterID: n.identity.ClusterID, Admit: n.admit,
 		History: config.History != nil,
-		Archive: n.describeArchive,
+		Archive: n.describeArchive, ReloadFailed: n.reloadFailed,
 	}
 	n.readIndexes = reads.New(n.raft, n.port, n.leadership, n.limits, config.ElectionTimeout)
 	n.membership = members.New(members.Config{

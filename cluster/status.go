@@ -22,6 +22,10 @@ func (n *Node) Leader() *counter.Leader { return n.leadership.Leader() }
 // ReloadTLS makes the node reload the certificates that it uses with other nodes.
 func (n *Node) ReloadTLS() { n.port.ReloadTLS() }
 
+func (n *Node) reloadFailed() bool {
+	return n.port.TLSBroken() || n.config.ReloadFailed != nil && n.config.ReloadFailed()
+}
+
 // ClockSkew returns how far this node's wall clock is ahead of the median of the voters'
 // clocks, as of the last exchange with them.
 func (n *Node) ClockSkew() time.Duration { return n.clock.OwnSkew() }
@@ -65,6 +69,7 @@ func (n *Node) Cluster(ctx context.Context) (counter.Cluster, error) {
 			member.Role = answer.Role
 			member.LastIndex, member.CommitIndex, member.AppliedIndex = answer.LastIndex, answer.CommitIndex, answer.AppliedIndex
 			member.StateHash = hashes[id]
+			member.ReloadFailed = answer.ReloadFailed
 		}
 		cluster.Members = append(cluster.Members, member)
 	}

@@ -40,6 +40,8 @@ type Member struct {
 	CommitIndex  uint64     `json:"commitIndex"`
 	AppliedIndex uint64     `json:"appliedIndex"`
 	StateHash    *StateHash `json:"stateHash,omitempty"`
+	// ReloadFailed means that the member cannot use a changed file, and keeps its old content.
+	ReloadFailed bool `json:"reloadFailed,omitzero"`
 }
 
 // Role is a Raft state.

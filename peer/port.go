@@ -121,6 +121,9 @@ func Open(config Config) (*Port, error) {
 	return p, nil
 }
 
+// TLSBroken reports whether the TLS files have changed and cannot be used.
+func (p *Port) TLSBroken() bool { return p.keyring.Broken() }
+
 // ReloadTLS makes the port read its certificates again now.
 func (p *Port) ReloadTLS() {
 	if p.keyring != nil {

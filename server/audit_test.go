@@ -109,6 +109,7 @@ func TestAuditLines(t *testing.T) {
 			outcome            string
 		}{
 			{"DELETE", "/v1/groups?prefix=post:", "", "action=delete-groups prefix=post: groups=2", 1, "ok"},
+			{"DELETE", "/v1/groups?prefix=a%0Ab", "", `action=delete-groups prefix=a\nb groups=0`, 0, "ok"},
 			{"DELETE", "/v1/contributions/bob", "", "action=withdraw-all user=bob contributions=1", 1, "ok"},
 			{"PUT", "/v1/rankings/top", `{"key":"likes","prefix":"post:"}`, "action=declare-ranking name=top", 0, "ok"},
 			{"DELETE", "/v1/rankings/top", "", "action=delete-ranking name=top", 0, "ok"},

@@ -54,6 +54,7 @@ type Node struct {
 	service   *service.Service
 	handler   *httpapi.Handler
 	callers   atomic.Pointer[callers]
+	reloads   reloads
 	server    *httpapi.Server
 	redis     *redisapi.Server // nil without Config.RedisAddr
 	httpURL   string
@@ -260,6 +261,7 @@ func (n *Node) clusterConfig() cluster.Config {
 		Excluded:           n.hub.Exclude,
 		Contact:            n.hub.SetContact,
 		Report:             n.report,
+		ReloadFailed:       n.reloads.failed,
 		Clock:              n.config.Clock,
 		Fatal:              n.config.Fatal,
 		Logger:             n.config.Logger,
@@ -343,6 +345,7 @@ func (n *Node) serve(listener, redis net.Listener) error {
 			return fmt.Errorf("TLS for clients: %w", err)
 		}
 	}
+	n.reloads.certificate.Store(certificate)
 	n.runProvider()
 	n.handler = handler
 	n.server = httpapi.Open(httpapi.ServerConfig{

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"net/http"
 	"net/url"
+	"sync/atomic"
 
 	"tally/identity"
+	"tally/internal/tlsfiles"
 )
 
 // callers authenticate clients. They use the files of keys and rules, so
@@ -13,6 +15,7 @@ import (
 type callers struct {
 	tokens   *identity.Verifier        // nil for IdentityNone
 	userSigs *identity.UserSigVerifier // nil without UserSigs
+	revoked  int                       // users in Config.RevokedTokensFile
 }
 
 func (c *Config) readCallers(provider *identity.Provider) (*callers, error) {
@@ -21,7 +24,11 @@ func (c *Config) readCallers(provider *identity.Provider) (*callers, error) {
 		return nil, err
 	}
 	userSigs, err := c.userSigVerifier()
-	return &callers{tokens, userSigs}, err
+	if err != nil {
+		return nil, err
+	}
+	revoked, err := c.readRevocations()
+	return &callers{tokens, userSigs, len(revoked)}, err
 }
 
 // authenticate returns a function that always uses the current keys. It is nil for IdentityNone.
@@ -52,10 +59,28 @@ func (n *Node) signGuest() func(string) (string, string, error) {
 	return func(name string) (string, string, error) { return n.callers.Load().tokens.SignGuest(name) }
 }
 
+// reloads knows whether the node uses what its files say. Other members ask while the node opens.
+type reloads struct {
+	lastFailed  atomic.Bool
+	certificate atomic.Pointer[tlsfiles.Keyring] // for clients; it also reloads by itself
+}
+
+func (r *reloads) failed() bool { return r.lastFailed.Load() || r.certificate.Load().Broken() }
+
+// MarkReloadFailed is for a caller that cannot read its own configuration file again. As after an
+// error of Reload, the status and the metrics show a failure until a Reload succeeds.
+func (n *Node) MarkReloadFailed() { n.reloads.lastFailed.Store(true) }
+
 // Reload reads the files with certificates, keys, rules and revocations again. It ends watches and
 // connections that are no longer allowed.
 // If a file cannot be used, Reload returns an error and changes nothing.
 func (n *Node) Reload() error {
+	err := n.reload()
+	n.reloads.lastFailed.Store(err != nil)
+	return err
+}
+
+func (n *Node) reload() error {
 	if err := cmp.Or(n.config.validatePeerTLS(), n.config.validateHTTPTLS()); err != nil {
 		return err
 	}
@@ -64,6 +89,9 @@ func (n *Node) Reload() error {
 		return err
 	}
 	n.callers.Store(callers)
+	if n.config.RevokedTokensFile != "" {
+		n.logger.Info("tokens are revoked", "users", callers.revoked)
+	}
 	n.service.KeysChanged()
 	if n.redis != nil {
 		n.redis.KeysChanged()

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"strings"
 	"sync"
 	"time"
 
@@ -33,7 +34,18 @@ func (a Audit) End(revision uint64, err *counter.Error, details ...any) {
 	}
 	fields := append(a.fields, details...)
 	fields = append(fields, "revision", revision, "outcome", outcomeOf(err))
-	a.service.config.Logger.Info("audit", append(fields, a.caller.logFields()...)...)
+	a.service.config.Logger.Info("audit", onOneLine(append(fields, a.caller.logFields()...))...)
+}
+
+// onOneLine escapes the line feeds in fields. The text format of the log would begin a new line at
+// each, while it escapes other control characters.
+func onOneLine(fields []any) []any {
+	for i, field := range fields {
+		if text, ok := field.(string); ok {
+			fields[i] = strings.ReplaceAll(text, "\n", `\n`)
+		}
+	}
+	return fields
 }
 
 func outcomeOf(err *counter.Error) string {
@@ -73,7 +85,7 @@ func LogSlow(s *Service, c *Caller, request string, took time.Duration) {
 		return
 	}
 	fields := []any{"request", request, "took", took.Round(time.Millisecond).String(), "omitted", omitted}
-	s.config.Logger.Warn("slow request", append(fields, c.logFields()...)...)
+	s.config.Logger.Warn("slow request", onOneLine(append(fields, c.logFields()...))...)
 }
 
 // take reports whether a line may be written, and how many were omitted since the last.

@@ -53,7 +53,7 @@ a shell script.
 
 Exit codes:
   0  OK        there is a leader, all members answer, and their data agrees
-  1  WARNING   a member does not answer or is behind, but everything works
+  1  WARNING   a member does not answer, is behind or has failed to reload a file, but everything works
   2  CRITICAL  no node answers, no leader, too few voters, data that differs, two clusters, or a failed probe
   3  UNKNOWN   the check was not possible: wrong arguments, or no permission
 
@@ -125,6 +125,9 @@ func (f *checkFlags) judge(h health) checkResult {
 	}
 	if len(h.missing) > 0 {
 		r.add(checkWarning, "no answer from %s", strings.Join(h.missing, ", "))
+	}
+	if len(h.reloadFailed) > 0 {
+		r.add(checkWarning, "a reload has failed on %s, whose log names the file", strings.Join(h.reloadFailed, ", "))
 	}
 	switch {
 	case h.lag > f.criticalLag:

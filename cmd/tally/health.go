@@ -17,6 +17,7 @@ type health struct {
 	committed         uint64
 	lag               uint64   // entries that the slowest reachable member is behind
 	diverged          []string // members whose state hash differs from another's at the same index
+	reloadFailed      []string
 }
 
 func assess(cluster counter.Cluster) health {
@@ -34,6 +35,9 @@ func assess(cluster counter.Cluster) health {
 		}
 		if m.Voter {
 			h.reachable++
+		}
+		if m.ReloadFailed {
+			h.reloadFailed = append(h.reloadFailed, m.ID)
 		}
 		h.lag = max(h.lag, view.Behind(m, h.committed))
 		if slices.ContainsFunc(cluster.Members, func(other counter.Member) bool { return differ(m.StateHash, other.StateHash) }) {

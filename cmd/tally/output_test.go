@@ -74,6 +74,7 @@ func TestCheckJudges(t *testing.T) {
 		"no leader":           {counter.Cluster{Members: []counter.Member{member("n1", nil), member("n2", nil), member("n3", nil)}}, checkCritical},
 		"a non-voter is gone": {counter.Cluster{Leader: leader, Members: []counter.Member{member("n1", nil), member("n2", func(m *counter.Member) { gone(m); m.Voter = false })}}, checkWarning},
 		"behind":              {counter.Cluster{Leader: leader, Members: []counter.Member{member("n1", nil), member("n2", func(m *counter.Member) { m.AppliedIndex = 80; m.StateHash = nil })}}, checkWarning},
+		"a failed reload":     {counter.Cluster{Leader: leader, Members: []counter.Member{member("n1", func(m *counter.Member) { m.ReloadFailed = true })}}, checkWarning},
 		"far behind":          {counter.Cluster{Leader: leader, Members: []counter.Member{member("n1", nil), member("n2", func(m *counter.Member) { m.AppliedIndex = 1; m.StateHash = nil })}}, checkCritical},
 		"states differ":       {counter.Cluster{Leader: leader, Members: []counter.Member{member("n1", nil), member("n2", func(m *counter.Member) { m.StateHash.Hash = "b" })}}, checkCritical},
 	} {

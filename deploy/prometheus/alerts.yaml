@@ -229,6 +229,16 @@ groups:
             The node keeps the old certificate until it expires. Its log has the reason. Correct the files;
             no restart is needed.
 
+      - alert: TallyReloadFailed
+        expr: tally_cluster_reload_failed == 1 unless (tally_peer_tls_files_broken == 1 or tally_http_tls_files_broken == 1)
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has failed to reload its files"
+          description: >-
+            The node keeps its old keys, rules and revocations, so a revoked token may still work. Its log
+            names the file. Correct it, and reload the node again.
+
       # The history
 
       - alert: TallyHistoryIncomplete

@@ -194,6 +194,17 @@ tests:
           - { labels: '{alertname="TallyCertificateExpires"}', value: 2 }
           - { labels: '{alertname="TallyCertificateBroken"}', value: 2 }
 
+  - name: a reload fails, and a later one succeeds
+    interval: 1m
+    input_series:
+      - { series: 'tally_cluster_reload_failed{job="tally", instance="n1"}', values: 0x5 1x5 0x5 }
+    promql_expr_test:
+      - eval_time: 10m
+        expr: *firing
+        exp_samples:
+          - { labels: '{alertname="TallyReloadFailed"}', value: 1 }
+      - { eval_time: 15m, expr: *firing }
+
   - name: certificates are renewed in time, and later they are not
     interval: 1m
     input_series:

@@ -56,6 +56,9 @@ func (k *Keyring) ForClients() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: current}
 }
 
+// Broken reports whether the files have changed and cannot be used. k may be nil.
+func (k *Keyring) Broken() bool { return k != nil && k.broken.Load() }
+
 // Reload makes Watch check the files now.
 func (k *Keyring) Reload() {
 	select {

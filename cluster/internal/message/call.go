@@ -60,6 +60,8 @@ type NodeInfo struct {
 	Archive *Archive `json:"archive,omitempty"`
 	// Lost, if set, explains that a majority of the voters has lost its data, and what to do.
 	Lost string `json:"lost,omitempty"`
+	// ReloadFailed is as in counter.Member. 0.12.0 neither sends nor reads it.
+	ReloadFailed bool `json:"reloadFailed,omitempty"`
 	// DiskFull means that the node's free disk space is below its reserve.
 	DiskFull bool `json:"diskFull,omitempty"`
 	// RefusesWrites, if set, explains why this leader refuses changes for lack of disk space.

@@ -52,6 +52,7 @@ type Exchange struct {
 	InitialCluster []message.InitialMember
 	Peers          func() *message.PeerList // nil without --peers
 	Archive        func() *message.Archive
+	ReloadFailed   func() bool
 
 	Logger    hclog.Logger
 	Raft      *raftnode.Node
@@ -113,6 +114,7 @@ func (e *Exchange) Self() message.NodeInfo {
 		RedisAddr:    e.RedisAddr,
 		History:      e.History,
 		Archive:      e.Archive(),
+		ReloadFailed: e.ReloadFailed(),
 
 		InitialCluster: message.ListOf(e.InitialCluster),
 	}

@@ -29,6 +29,7 @@ func (s *settings) reloadAt(ctx context.Context, signals <-chan os.Signal, n *se
 			err = n.Reload()
 		}
 		if err != nil {
+			n.MarkReloadFailed()
 			logger.Error("nothing was reloaded; correct the file and send SIGHUP again", "error", err)
 			continue
 		}

@@ -182,3 +182,27 @@ func TestShutdownTimeout(t *testing.T) {
 		t.Errorf("%v: %v", exit, err)
 	}
 }
+
+func TestFailedReloadShowsUntilOneSucceeds(t *testing.T) {
+	dir := t.TempDir()
+	secret, config, revoked := filepath.Join(dir, "secret"), filepath.Join(dir, "tally.yaml"), filepath.Join(dir, "revoked.yaml")
+	write(t, secret, strings.Repeat("secret", 10))
+	write(t, config, "metrics-for: anyone\n")
+	write(t, revoked, "")
+	p := start(t, append(onFreePorts(t), "--identity=jwt", "--jwt-secret-file="+secret, "--config="+config, "--revoked-tokens-file="+revoked)...)
+	base, _, _ := strings.Cut(p.urls[0], "/v1/")
+	for _, step := range []struct{ file, text, failed string }{
+		{revoked, "bob: 2020-01-01T00:00:00Zann: 2020-01-01T00:00:00Z\n", "1"},
+		{revoked, "bob: 2020-01-01T00:00:00Z\nann: 2020-01-01T00:00:00Z\n", "0"},
+		{config, "log-level: loud\n", "1"},
+	} {
+		write(t, step.file, step.text)
+		if err := p.Signal(syscall.SIGHUP); err != nil {
+			t.Fatal(err)
+		}
+		await.True(t, "the metric after "+step.text, func() bool {
+			return strings.Contains(get(t, base+"/metrics", nil), "\ntally_cluster_reload_failed "+step.failed)
+		})
+	}
+	await.True(t, "the number of revoked users", func() bool { return strings.Contains(p.output(t), `"users":2`) })
+}

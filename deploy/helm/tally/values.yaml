@@ -33,6 +33,8 @@ tokens:
   secretName: ""
   # The text of a file with rules for users.
   rules: ""
+  # The text of a file of revoked tokens. A change restarts the pods, one after the other.
+  revoked: ""
   # Whether visitors can become guests. It needs rules, and the key "guest-secret" in your own Secret.
   guests: false
   # An identity provider.
@@ -99,6 +101,8 @@ nodeSelector: {}
 tolerations: []
 affinity: {}
 priorityClassName: ""
+# An existing ServiceAccount for the pods, such as one that gives them a role in the cloud.
+serviceAccountName: ""
 # If true, the pods leave each ID below that is 65532 to the platform. auto means: on OpenShift.
 platformChoosesUser: auto
 podSecurityContext:

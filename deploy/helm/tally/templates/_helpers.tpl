@@ -56,7 +56,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 automountServiceAccountToken: false
 enableServiceLinks: false
 securityContext: {{ include "tally.securityContext" . }}
-{{- range $key, $value := pick .Values "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" }}
+{{- range $key, $value := pick .Values "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" "serviceAccountName" }}
 {{- if $value }}
 {{ $key }}: {{ toJson $value }}
 {{- end }}

@@ -35,7 +35,7 @@ spec:
     metadata:
       labels: {{- include "tally.selector" . | nindent 8 }}
         {{- with .Values.podLabels }}{{ toYaml . | nindent 8 }}{{ end }}
-      annotations: {{ merge (dict "tally/rules" (sha256sum .Values.tokens.rules)) .Values.podAnnotations | toJson }}
+      annotations: {{ merge (dict "tally/rules" (sha256sum .Values.tokens.rules) "tally/revoked" (sha256sum (default "" .Values.tokens.revoked))) .Values.podAnnotations | toJson }}
     spec:
       {{- include "tally.pod" . | nindent 6 }}
       terminationGracePeriodSeconds: {{ add .Values.drainSeconds 25 }}
@@ -78,6 +78,9 @@ spec:
             {{- end }}
             {{- if .Values.tokens.rules }}
             - --user-rules-file=/etc/tally/rules/rules.yaml
+            {{- end }}
+            {{- if .Values.tokens.revoked }}
+            - --revoked-tokens-file=/etc/tally/revoked/revoked.yaml
             {{- end }}
             {{- if .Values.tokens.guests }}
             {{- $_ := required "tokens.guests needs tokens.rules, with a rule for guests" .Values.tokens.rules }}
@@ -158,6 +161,9 @@ spec:
             {{- if .Values.tokens.rules }}
             - { name: rules, mountPath: /etc/tally/rules, readOnly: true }
             {{- end }}
+            {{- if .Values.tokens.revoked }}
+            - { name: revoked, mountPath: /etc/tally/revoked, readOnly: true }
+            {{- end }}
             {{- if .Values.restore.claimName }}
             - { name: restore, mountPath: /restore, readOnly: true }
             {{- end }}
@@ -178,6 +184,10 @@ spec:
         {{- if .Values.tokens.rules }}
         - name: rules
           configMap: { name: {{ $name }}-rules }
+        {{- end }}
+        {{- if .Values.tokens.revoked }}
+        - name: revoked
+          configMap: { name: {{ $name }}-revoked }
         {{- end }}
         {{- with .Values.restore.claimName }}
         - name: restore
@@ -217,4 +227,14 @@ metadata:
   labels: {{- include "tally.labels" $ | nindent 4 }}
 data:
   rules.yaml: {{ quote . }}
+{{- end }}
+{{- with .Values.tokens.revoked }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}-revoked
+  labels: {{- include "tally.labels" $ | nindent 4 }}
+data:
+  revoked.yaml: {{ quote . }}
 {{- end }}
