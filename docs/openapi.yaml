@@ -2643,6 +2643,9 @@ components:
               role: {type: string, enum: [leader, follower, candidate]}
               voter: {type: boolean}
               reachable: {type: boolean}
+              reloadFailed:
+                description: The member cannot use a changed file, and keeps its old content.
+                type: boolean
               highestLevel:
                 description: The highest cluster level that the member's build knows.
                 type: integer
