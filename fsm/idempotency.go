@@ -67,9 +67,17 @@ type idempotency struct {
 	keyTimes    map[digest]int64
 	resultBytes int
 	watermark   int64 // greatest time of any evicted entry
+	// newest has, for each bucket of keys, the greatest time of any entry that was added. A key with a
+	// later time is not in the table. That spares most first attempts the search.
+	newest [keyBuckets]int64
 
 	record []byte // buffer for the next entry
 }
+
+// keyBuckets is much greater than the number of requests that usually overtake another.
+const keyBuckets = 4096
+
+func bucketOf(key digest) int { return int(binary.BigEndian.Uint16(key[:])) % keyBuckets }
 
 func newIdempotency(limits idempotencyLimits) *idempotency {
 	return &idempotency{limits: limits, entries: sorted.Map{Options: sorted.Options{Hashed: true}}, keyTimes: make(map[digest]int64)}
@@ -148,6 +156,9 @@ func (t *idempotency) find(f *fingerprint) (e entry, found bool) {
 			return entry{}, false
 		}
 	}
+	if timeMs > t.newest[bucketOf(f.key)] {
+		return entry{}, false
+	}
 	k := entryKey(timeMs, f.key)
 	record, found := t.entries.Get(k[:])
 	if !found {
@@ -198,12 +209,14 @@ func (t *idempotency) isOverfull(level Level) bool {
 	return absent < 0 || t.resultBytes > room
 }
 
-// added updates keyTimes and resultBytes after an entry has been inserted.
+// added updates the derived fields after an entry has been inserted.
 func (t *idempotency) added(e *entry) {
 	if e.untimed {
 		t.keyTimes[e.key] = e.timeMs
 	}
 	t.resultBytes += len(e.result)
+	newest := &t.newest[bucketOf(e.key)]
+	*newest = max(*newest, e.timeMs)
 }
 
 // evictAged evicts up to evictionsPerCommandMax entries that are too old at log time timeMs.
@@ -225,5 +238,5 @@ func (t *idempotency) evictFirst() {
 		delete(t.keyTimes, e.key)
 	}
 	t.watermark = max(t.watermark, e.timeMs)
-	t.entries.Delete(key)
+	t.entries.DeleteFirst()
 }

@@ -113,6 +113,9 @@ func (m *Machine) ApplyBatch(entries []*raft.Log) []any {
 	defer prometheus.NewTimer(m.metrics.apply).ObserveDuration()
 	responses := make([]any, len(entries))
 	for i, entry := range entries {
+		if i%preparedMax == 0 {
+			m.state.prepare(entries[i:min(i+preparedMax, len(entries))])
+		}
 		if applied := m.applyEntry(entry); applied != nil {
 			responses[i] = applied
 		}

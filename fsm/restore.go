@@ -42,6 +42,7 @@ type loader struct {
 	ids                  idLoader
 
 	// Expected values from the meta section, which finish verifies.
+	groupCount   uint64
 	requestCount uint64
 	stateHash    uint64
 
@@ -141,7 +142,7 @@ func (l *loader) meta(r *reader) {
 	h.termCommand = r.Uvarint()
 	h.levelHeld = r.flags(flagHeld) != 0
 	h.clusterID = strings.Clone(r.Text())
-	l.groups.Revision, l.groups.Expected = h.appliedIndex, r.Uvarint()
+	l.groups.Revision, l.groupCount = h.appliedIndex, r.Uvarint()
 	l.requestCount = r.Uvarint()
 	watermark := r.Uvarint()
 	l.stateHash = r.Uint64()
@@ -184,8 +185,9 @@ func (l *loader) members(r *reader) {
 // requests reads entries of the idempotency table.
 func (l *loader) requests(r *reader) {
 	table := l.state.idempotency
+	var record []byte
 	for r.Err == nil && r.Remaining() > 0 {
-		record := []byte(r.Text())
+		record = append(record[:0], r.Text()...)
 		if r.Err != nil {
 			return
 		}
@@ -194,7 +196,7 @@ func (l *loader) requests(r *reader) {
 			return
 		}
 		key, value := record[:entryKeyBytes], record[entryKeyBytes:]
-		l.lastRequest = key
+		l.lastRequest = append(l.lastRequest[:0], key...)
 		l.requestEntries.Add(key, value)
 		table.added(new(parseEntry(key, value)))
 	}
@@ -254,8 +256,8 @@ func (l *loader) finish(content string) error {
 		return err
 	}
 	l.complete()
-	if count := uint64(l.state.groups.Count); count != l.groups.Expected {
-		return fmt.Errorf("it has %d groups where %d were written", count, l.groups.Expected)
+	if count := uint64(l.state.groups.Count); count != l.groupCount {
+		return fmt.Errorf("it has %d groups where %d were written", count, l.groupCount)
 	}
 	table := l.state.idempotency
 	if count := uint64(table.entries.Len()); count != l.requestCount {

@@ -13,7 +13,8 @@ import (
 
 // Group holds the counters of one group. It is immutable: a change creates a new one. So it can
 // be read without a lock, and undoing a change means storing the old group again.
-// The zero group has no counters and is never stored.
+// The zero group has no counters and is never stored. A group from the store, and its ID, keep the
+// records of a whole shard in memory, so use them only briefly.
 //
 //	record: the ID as text, followed by the packed counters:
 //	+---------------------+-----------+---------+-----------+---------+- - -
@@ -29,16 +30,12 @@ type Group struct {
 	record string
 }
 
-// newGroup returns a group with a copy of its ID and counters, which may be parts of a large command
-// or snapshot. buffer is scratch memory.
-func newGroup[T string | []byte](buffer []byte, id string, sh *shape, packed T) Group {
-	return Group{shape: sh, record: string(append(wire.AppendText(buffer[:0], id), packed...))}
-}
-
 // ID returns the ID of a group that is stored.
-func (g Group) ID() string {
-	length, at := wire.UvarintAt(g.record, 0)
-	return g.record[at : at+int(length)]
+func (g Group) ID() string { return idOf(g.record) }
+
+func idOf(record string) string {
+	length, at := wire.UvarintAt(record, 0)
+	return record[at : at+int(length)]
 }
 
 // countersAt returns where in g.record the packed counters begin.
@@ -157,7 +154,8 @@ func (g Group) withoutExpired(timeMs int64) Group {
 		return Group{}
 	}
 	keys, expiring := cells.appendKeys(nil)
-	return newGroup(nil, "", &shape{keys: string(keys), count: cells.Count, expiring: expiring}, cells.appendPacked(nil, g.ModRevision()))
+	record := cells.appendPacked(wire.AppendText(nil, ""), g.ModRevision())
+	return Group{shape: &shape{keys: string(keys), count: cells.Count, expiring: expiring}, record: string(record)}
 }
 
 func skipUvarint(packed string, at int) int {

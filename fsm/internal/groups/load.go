@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"runtime"
+	"strings"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -17,7 +18,6 @@ import (
 // they rarely wait for each other. The resulting state does not depend on their order.
 type Loader struct {
 	Store    *Store // must be empty
-	Expected uint64 // number of groups, as the meta section claims
 	Revision uint64 // the applied index of the snapshot
 
 	workers  errgroup.Group
@@ -103,15 +103,20 @@ func (l *Loader) load(r *reader, section *groupSection) {
 		id, value  []byte
 		buffer     [1 << 10]byte
 		ids        = sorted.NewBuilder(l.Store.IDs.Options)
-		locked     = -1 // the shard that is being filled
+		records    recordBlock
+		pending    []Group // of the shard of section.last
 	)
-	unlock := func() {
-		if locked >= 0 {
-			l.shardLocks[locked].Unlock()
-			section.ids = append(section.ids, ids.Map())
+	endShard := func() {
+		if len(pending) == 0 {
+			return
 		}
+		shard := section.last.shard()
+		l.shardLocks[shard].Lock()
+		l.Store.load(shard, pending)
+		l.shardLocks[shard].Unlock()
+		section.ids = append(section.ids, ids.Map())
+		pending = pending[:0]
 	}
-	defer unlock()
 	for r.Err == nil && r.Remaining() > 0 {
 		name := NameOf(r.Text())
 		number := r.Uvarint()
@@ -135,14 +140,11 @@ func (l *Loader) load(r *reader, section *groupSection) {
 			r.Err = fmt.Errorf("group %q: %w", name.ID, r.Err)
 			return
 		}
-		g = newGroup(buffer[:], name.ID, g.shape, r.Data[start:r.At])
-		name.ID = g.ID() // so that the section does not stay in memory
-		if name.shard() != locked {
-			unlock()
-			locked = name.shard()
-			l.shardLocks[locked].Lock()
+		g.record = records.add(append(wire.AppendText(buffer[:0], name.ID), r.Data[start:r.At]...))
+		if name.shard() != section.last.shard() {
+			endShard()
 		}
-		l.Store.load(name, g, l.Expected)
+		pending = append(pending, g)
 		references[number-1]++
 		if section.count++; section.count == 1 {
 			section.first = name
@@ -158,6 +160,9 @@ func (l *Loader) load(r *reader, section *groupSection) {
 			deadlines.Add(wire.AppendText(sorted.AppendTime(buffer[:0], firstMs), id))
 		}
 	}
+	endShard()
+	// These IDs would keep the section's content in memory.
+	section.first.ID, section.last.ID = strings.Clone(section.first.ID), strings.Clone(section.last.ID)
 	section.deadlines = deadlines.Map(1)
 	l.shapesLock.Lock()
 	defer l.shapesLock.Unlock()

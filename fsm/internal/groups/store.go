@@ -6,11 +6,10 @@ import (
 	"encoding/binary"
 	"hash/maphash"
 	"math"
-	"slices"
+	"strings"
 
 	"github.com/cespare/xxhash/v2"
 
-	"tally/counter"
 	"tally/fsm/internal/sorted"
 	"tally/internal/wire"
 )
@@ -49,6 +48,7 @@ type Store struct {
 	views  []*View
 	seed   maphash.Seed // see tagOf
 	buffer []byte       // scratch memory of Pack
+	packed recordBlock  // the results of Pack, until Put has copied them
 }
 
 // NewStore returns a store without groups.
@@ -77,34 +77,7 @@ func parseLifetime(value []byte) int64 {
 
 // Get returns a group, which may not exist.
 func (s *Store) Get(name Name) Group {
-	return s.shards[name.shard()].get(tagOf(s.seed, name.ID), name.ID)
-}
-
-// Prefetch loads the groups of operations into the processor's cache, and returns a useless sum of
-// what it has read. A lookup waits for memory three times in a row. In these short loops, the waits
-// of many lookups overlap.
-func (s *Store) Prefetch(operations []counter.Operation) (sum byte) {
-	const atOnce = 32
-	for part := range slices.Chunk(operations, atOnce) {
-		var tables [atOnce]*table
-		var tags [atOnce]uint32
-		for i := range part {
-			tables[i], tags[i] = &s.shards[NameOf(part[i].Group).shard()], tagOf(s.seed, part[i].Group)
-		}
-		var records [atOnce]string
-		for i, t := range tables[:len(part)] {
-			if t.count > 0 {
-				home := t.home(tags[i])
-				records[i], sum = t.groups[home].record, sum+byte(t.tags[home])
-			}
-		}
-		for _, record := range records[:len(part)] {
-			if record != "" {
-				sum += record[0]
-			}
-		}
-	}
-	return sum
+	return s.shards[name.shard()].get(tagOf(s.seed, name.ID), name.ID, s.shapes.byNumber)
 }
 
 // Pack returns a group with the counters c, which were unpacked from old and changed at revision.
@@ -120,8 +93,23 @@ func (s *Store) Pack(name Name, old Group, c *Cells, revision uint64) Group {
 		g.shape = s.shapes.intern(s.buffer, c.Count, expiring)
 	}
 	s.buffer = c.appendPacked(wire.AppendText(s.buffer[:0], name.ID), revision)
-	g.record = string(s.buffer)
+	g.record = s.packed.add(s.buffer)
 	return g
+}
+
+// recordBlock makes strings of many short-lived records with one allocation.
+type recordBlock struct{ text strings.Builder }
+
+const recordBlockBytes = 4 << 10
+
+func (b *recordBlock) add(record []byte) string {
+	if b.text.Len()+len(record) > b.text.Cap() {
+		b.text.Reset()
+		b.text.Grow(recordBlockBytes)
+	}
+	start := b.text.Len()
+	b.text.Write(record)
+	return b.text.String()[start:]
 }
 
 // Put replaces a group, or removes it if g does not exist. It keeps the derived shapes, hash, size
@@ -136,6 +124,9 @@ func (s *Store) Put(name Name, old, g Group) {
 	}
 	s.Hash += groupHash(name, g) - groupHash(name, old)
 	s.bytes += groupBytes(g) - groupBytes(old)
+	for _, v := range s.views {
+		v.keep(name, old, g)
+	}
 	s.putInShard(name, g)
 	if old.Exists() != g.Exists() || old.expires() || g.expires() {
 		s.index(name.ID, old, g)
@@ -161,36 +152,36 @@ func (s *Store) index(id string, old, g Group) {
 // putInShard stores g, or removes the group if g does not exist.
 func (s *Store) putInShard(name Name, g Group) {
 	sh, tag := &s.shards[name.shard()], tagOf(s.seed, name.ID)
-	for _, v := range s.views {
-		v.keep(name, tag)
-	}
 	s.Count -= sh.count
 	if g.Exists() {
-		sh.put(tag, name.ID, g)
+		sh.put(tag, g)
 	} else {
 		sh.delete(tag, name.ID)
 	}
 	s.Count += sh.count
+	sh.trim()
 }
 
-// shardSizeHintMax limits the room that load reserves in a shard, because a snapshot can claim any
-// number of groups.
-const shardSizeHintMax = 1 << 14
-
-// load adds a group of a snapshot that has total groups. It changes only the group's shard.
-func (s *Store) load(name Name, g Group, total uint64) {
-	sh := &s.shards[name.shard()]
-	if sh.count == 0 {
-		sh.resize(int(min(total/shardCount, shardSizeHintMax)))
+// load adds groups of a snapshot that belong to one shard. It changes only that shard.
+func (s *Store) load(shard int, groups []Group) {
+	bytes := 0
+	for _, g := range groups {
+		bytes += len(g.record)
 	}
-	sh.put(tagOf(s.seed, name.ID), name.ID, g)
+	sh := &s.shards[shard]
+	sh.reserve(len(groups), bytes)
+	for _, g := range groups {
+		sh.put(tagOf(s.seed, g.ID()), g)
+	}
 }
 
 // All yields every group, in an order that differs between nodes. The caller may replace groups
 // meanwhile.
 func (s *Store) All(yield func(Group) bool) {
+	var groups []Group
 	for i := range s.shards {
-		for g := range s.shards[i].all {
+		groups = s.shards[i].appendAll(groups[:0], s.shapes.byNumber)
+		for _, g := range groups {
 			if !yield(g) {
 				return
 			}

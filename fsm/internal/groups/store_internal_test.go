@@ -56,7 +56,7 @@ func checkDerived(t *testing.T, s *Store) {
 	}
 	for shape, count := range references {
 		size += int64(len(shape.keys)) + shapeOverheadBytes
-		if shape.references != count || s.shapes.byKeys[shape.keys] != shape {
+		if shape.references != count || s.shapes.byKeys[shape.keys] != shape || s.shapes.byNumber[shape.number] != shape {
 			t.Errorf("shape %q has %d references where %d groups have it", shape.keys, shape.references, count)
 		}
 	}
@@ -81,16 +81,21 @@ func TestStoreKeepsUp(t *testing.T) {
 	var slow *View
 	var whole [][]Group
 	for revision := uint64(1); revision <= changes; revision++ {
-		change(s, fmt.Sprint("g", r.IntN(50)), fmt.Sprint("k", r.IntN(3)), revision, r.Int64N(4), r.IntN(2) == 0)
+		name := NameOf(fmt.Sprint("g", r.IntN(50)))
+		before := s.Get(name)
+		change(s, name.ID, fmt.Sprint("k", r.IntN(3)), revision, r.Int64N(4), r.IntN(2) == 0)
+		if r.IntN(4) == 0 { // a rollback
+			s.Put(name, s.Get(name), before)
+		}
 		if slow == nil {
 			checkDerived(t, s)
 			slow, whole = s.Freeze(revision, new(sync.Mutex)), nil
 			for i := range s.shards {
-				whole = append(whole, slices.SortedFunc(s.shards[i].all, func(a, b Group) int { return cmp.Compare(a.ID(), b.ID()) }))
+				whole = append(whole, sortedByID(s.shards[i].appendAll(nil, s.shapes.byNumber)))
 			}
 		}
 		for range 8 {
-			if want := whole[slow.next]; !slices.Equal(slow.readShard(nil), want) {
+			if want := whole[slow.next]; !slices.Equal(sortedByID(slow.readShard(nil)), want) {
 				t.Fatalf("at %d, shard %d of the view of %d has changed", revision, slow.next-1, slow.revision)
 			}
 		}
@@ -122,7 +127,7 @@ func TestViewKeepsOnlyChangedGroups(t *testing.T) {
 	v := s.Freeze(revision, new(sync.Mutex))
 	kept := func() (count int) {
 		for i := range v.changed {
-			count += v.changed[i].count
+			count += len(v.changed[i])
 		}
 		return count
 	}
@@ -147,5 +152,46 @@ func TestViewKeepsOnlyChangedGroups(t *testing.T) {
 	}
 	if s.Thaw(v); len(s.views) != 0 {
 		t.Error("the view was not released")
+	}
+}
+
+func sortedByID(groups []Group) []Group {
+	return slices.SortedFunc(slices.Values(groups), func(a, b Group) int { return cmp.Compare(a.ID(), b.ID()) })
+}
+
+// TestSorter has IDs that are prefixes of others, and the lowest and the highest byte.
+func TestSorter(t *testing.T) {
+	r, pieces := rand.New(rand.NewPCG(1, 2)), []string{"\x00", "\xff", "a", "room:"}
+	var s sorter
+	for _, count := range []int{0, 1, radixSortMin, 3000, 100} {
+		var groups, got []Group
+		for range count {
+			id := []byte("app/")
+			for range r.IntN(8) {
+				id = append(id, pieces[r.IntN(len(pieces))]...)
+			}
+			groups = append(groups, Group{record: string(wire.AppendText(nil, string(id)))})
+		}
+		for _, i := range s.sort(groups) {
+			got = append(got, groups[i])
+		}
+		if !slices.Equal(got, sortedByID(groups)) {
+			t.Errorf("%d groups are not sorted", count)
+		}
+	}
+}
+
+// Readers use a group after they have released the lock.
+func TestGroupOutlivesItsChanges(t *testing.T) {
+	s := NewStore()
+	var versions []Group
+	for revision := uint64(1); revision <= 500; revision++ {
+		change(s, "g", "a", revision, 0, false)
+		versions = append(versions, s.Get(NameOf("g")))
+	}
+	for i, g := range versions {
+		if c, _ := g.Cell("a"); c.Value != int64(i+1) {
+			t.Fatalf("version %d has the value %d", i+1, c.Value)
+		}
 	}
 }

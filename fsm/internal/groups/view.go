@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-
-	"tally/internal/wire"
 )
 
 // View gives all groups as they were at one revision, one shard after the other. It reads the live
@@ -19,8 +17,8 @@ type View struct {
 	revision uint64
 	Count    int // number of groups
 
-	next    int // the first shard that was not read
-	changed [shardCount]table
+	next    int                 // the first shard that was not read
+	changed [shardCount][]Group // the groups of the view that are no longer in the live shards
 }
 
 // Freeze returns all groups as they are now, at revision. Call Thaw exactly once afterwards.
@@ -35,14 +33,25 @@ func (s *Store) Thaw(v *View) {
 	s.views = slices.DeleteFunc(s.views, func(other *View) bool { return other == v })
 }
 
-// keep is called before a group changes.
-func (v *View) keep(name Name, tag uint32) {
+// keep is called when g replaces old.
+func (v *View) keep(name Name, old, g Group) {
 	if name.shard() < v.next {
 		return
 	}
-	old, changed := v.live.shards[name.shard()].get(tag, name.ID), &v.changed[name.shard()]
-	if v.isOld(old) && !changed.get(tag, name.ID).Exists() {
-		changed.put(tag, name.ID, old)
+	changed := &v.changed[name.shard()]
+	if v.isOld(old) {
+		old.record = strings.Clone(old.record)
+		*changed = append(*changed, old)
+	}
+	if !v.isOld(g) {
+		return
+	}
+	// This is a rollback. It undoes the latest change, so the search is short.
+	for i, kept := range slices.Backward(*changed) {
+		if kept.ID() == name.ID {
+			*changed = slices.Delete(*changed, i, i+1)
+			return
+		}
 	}
 }
 
@@ -50,20 +59,16 @@ func (v *View) keep(name Name, tag uint32) {
 // group a newer revision. A rollback restores the same group.
 func (v *View) isOld(g Group) bool { return g.Exists() && g.ModRevision() <= v.revision }
 
-// readShard returns the groups of the next shard, sorted by ID. It uses the memory of buffer.
+// readShard returns the groups of the next shard, in any order. It uses the memory of buffer.
 func (v *View) readShard(buffer []Group) []Group {
 	v.lock.Lock()
-	groups, changed := append(buffer[:0], v.live.shards[v.next].groups...), v.changed[v.next]
-	v.changed[v.next] = table{}
+	groups, changed := v.live.shards[v.next].appendAll(buffer[:0], v.live.shapes.byNumber), v.changed[v.next]
+	v.changed[v.next] = nil
 	v.next++
 	v.lock.Unlock()
 
-	groups = slices.DeleteFunc(groups, func(g Group) bool {
-		return !v.isOld(g) || changed.count > 0 && changed.get(tagOf(v.live.seed, g.ID()), g.ID()).Exists()
-	})
-	groups = slices.AppendSeq(groups, changed.all)
-	slices.SortFunc(groups, func(a, b Group) int { return strings.Compare(a.ID(), b.ID()) })
-	return groups
+	groups = slices.DeleteFunc(groups, func(g Group) bool { return !v.isOld(g) })
+	return append(groups, changed...)
 }
 
 // Write passes the groups to section in parts of about sectionBytes, sorted by shard and ID. A view
@@ -76,11 +81,12 @@ func (v *View) Write(sectionBytes int, section func(content []byte) error) error
 		content []byte
 		lists   = make(map[*shape]uint64) // key lists of this section, numbered from 1
 		groups  []Group
+		byID    sorter
 	)
 	for range shardCount {
 		groups = v.readShard(groups)
-		for _, g := range groups {
-			if content = appendGroup(content, g, lists); len(content) < sectionBytes {
+		for _, i := range byID.sort(groups) {
+			if content = appendGroup(content, groups[i], lists); len(content) < sectionBytes {
 				continue
 			}
 			if err := section(content); err != nil {
@@ -97,7 +103,8 @@ func (v *View) Write(sectionBytes int, section func(content []byte) error) error
 }
 
 func appendGroup(dst []byte, g Group, lists map[*shape]uint64) []byte {
-	dst = wire.AppendText(dst, g.ID())
+	countersAt := g.countersAt()
+	dst = append(dst, g.record[:countersAt]...) // the ID as text
 	if number, given := lists[g.shape]; given {
 		dst = binary.AppendUvarint(dst, number)
 	} else {
@@ -106,5 +113,5 @@ func appendGroup(dst []byte, g Group, lists map[*shape]uint64) []byte {
 		dst = binary.AppendUvarint(dst, uint64(g.shape.count))
 		dst = append(dst, g.shape.keys...)
 	}
-	return append(dst, g.packed()...)
+	return append(dst, g.record[countersAt:]...)
 }

@@ -34,8 +34,9 @@ type Map struct {
 	totals
 	// generation tells which chunks and pages this map may change. The others are shared with a
 	// frozen copy.
-	generation uint64
-	buffer     []byte
+	generation  uint64
+	buffer      []byte
+	splitBuffer []byte // empty; memory for splitPage
 }
 
 type chunk struct {
@@ -81,7 +82,9 @@ func (m *Map) Freeze() *Map {
 
 // locate returns the chunk and page in which key belongs. The map must not be empty.
 func (m *Map) locate(key []byte) (c, p int) {
-	c = sort.Search(len(m.chunks)-1, func(i int) bool { return m.chunks[i+1].pages[0].isAfter(key) })
+	if c = len(m.chunks) - 1; m.chunks[c].pages[0].isAfter(key) { // keys with a time mostly belong at the end
+		c = sort.Search(c, func(i int) bool { return m.chunks[i+1].pages[0].isAfter(key) })
+	}
 	pages := m.chunks[c].pages
 	return c, sort.Search(len(pages)-1, func(i int) bool { return pages[i+1].isAfter(key) })
 }
@@ -191,6 +194,29 @@ func (m *Map) Delete(key []byte) bool {
 	return true
 }
 
+// DeleteFirst removes the entry with the smallest key, which must exist. It is for maps that are
+// used as queues: it needs no search, and moves no other entries.
+func (m *Map) DeleteFirst() {
+	page := &m.own(0)[0]
+	key, value := page.first()
+	if page.count == 1 || page.generation != m.generation || m.Weigh != nil {
+		m.Delete(key)
+		return
+	}
+	// The next entry needs its whole key. Its longer beginning overwrites the end of the first one.
+	_, _, _, next := header(page.data, 0)
+	common, restAt, valueAt, end := header(page.data, next)
+	m.buffer = append(appendHeader(m.buffer[:0], 0, common+valueAt-restAt, end-valueAt), key[:common]...)
+	start := restAt - len(m.buffer)
+	change := totals{count: -1, bytes: -int64(start), hash: -m.hashOf(key, value)}
+	page.data = page.data[start:]
+	copy(page.data, m.buffer)
+	page.setHead()
+	page.add(change)
+	m.chunks[0].add(change)
+	m.add(change)
+}
+
 // hashOf returns the hash of an entry. It uses the spare capacity of m.buffer.
 func (m *Map) hashOf(key, value []byte) uint64 {
 	if !m.Hashed {
@@ -271,8 +297,7 @@ func (m *Map) replacePages(c, from, to int, with ...page) {
 
 // splitPage divides a page before the entry with the given number, which is not 0.
 func (m *Map) splitPage(c, p, index int) {
-	data := m.chunks[c].pages[p].data
-	r, w := pageReader{rest: data}, pageWriter{Options: m.Options, page: page{data: make([]byte, 0, len(data))}}
+	r, w := pageReader{rest: m.chunks[c].pages[p].data, key: m.buffer}, pageWriter{Options: m.Options, page: page{data: m.splitBuffer}}
 	var left page
 	for i := 0; r.next(); i++ {
 		if i == index {
@@ -281,6 +306,7 @@ func (m *Map) splitPage(c, p, index int) {
 		w.add(r.key, r.value)
 	}
 	m.replacePages(c, p, p+1, left, w.take(m.generation))
+	m.splitBuffer = w.data
 }
 
 // joinPages joins page p of a chunk with the one before, if both exist and are small enough.

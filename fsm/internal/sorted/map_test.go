@@ -32,11 +32,11 @@ func compare(t *testing.T, m *Map, want map[string]string, probe string) {
 			for r := (pageReader{rest: p.data}); r.next(); {
 				w.add(r.key, r.value)
 			}
-			if again := w.take(0); p.count == 0 || p.count > pageEntriesMax || again.totals != p.totals || again.heaviest != p.heaviest || !bytes.Equal(again.data, p.data) {
+			if again := w.take(0); p.count == 0 || p.count > pageEntriesMax || again.totals != p.totals || m.Weigh != nil && again.heaviest != p.heaviest || !bytes.Equal(again.data, p.data) {
 				t.Fatalf("a page has %+v and weight %d, recomputed %+v and %d", p.totals, p.heaviest, again.totals, again.heaviest)
 			}
 		}
-		if again := newChunk(c.pages, 0); len(c.pages) == 0 || again.totals != c.totals || again.heaviest != c.heaviest {
+		if again := newChunk(c.pages, 0); len(c.pages) == 0 || again.totals != c.totals || m.Weigh != nil && again.heaviest != c.heaviest {
 			t.Fatalf("a chunk of %d pages has %+v and weight %d", len(c.pages), c.totals, c.heaviest)
 		}
 		all.add(c.totals)
@@ -61,7 +61,7 @@ func compare(t *testing.T, m *Map, want map[string]string, probe string) {
 		t.Fatalf("%q is %q, %t, at %d; want %q at %d", probe, value, found, m.Rank([]byte(probe)), want[probe], rank)
 	case !slices.Equal(collect(m.From([]byte(probe))), entries[rank:]) || !slices.Equal(collect(m.FromRank(rank)), entries[rank:]):
 		t.Fatalf("the entries from %q differ", probe)
-	case !slices.Equal(collect(m.Above([]byte(probe), 100)), heavy):
+	case m.Weigh != nil && !slices.Equal(collect(m.Above([]byte(probe), 100)), heavy):
 		t.Fatalf("the heavy entries from %q differ", probe)
 	}
 }
@@ -128,6 +128,25 @@ func TestAgainstAMap(t *testing.T) {
 		m.Delete(key)
 	}
 	compare(t, &m, want, "k")
+}
+
+func TestDeleteFirst(t *testing.T) {
+	r := rand.New(rand.NewPCG(7, 8))
+	m, want := Map{Options: Options{Hashed: true}}, map[string]string{}
+	for round := range 20 {
+		frozen, frozenWant := m.Freeze(), maps.Clone(want)
+		for range 200 {
+			key := randomKey(r)
+			want[key] = randomValue(r)
+			m.Put([]byte(key), []byte(want[key]))
+		}
+		for _, key := range slices.Sorted(maps.Keys(want))[:min(len(want), 20*round)] {
+			delete(want, key)
+			m.DeleteFirst()
+		}
+		compare(t, &m, want, randomKey(r))
+		compare(t, frozen, frozenWant, randomKey(r))
+	}
 }
 
 func numbered(count int) Map {
