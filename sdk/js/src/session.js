@@ -8,6 +8,7 @@ import { EVENT, TYPES } from './names.js'
 import { followPage } from './page.js'
 import { checkTimeout, isTimeout } from './parameters.js'
 import { Scope } from './scope.js'
+import { Watches } from './subscribe/watches.js'
 import { Carriers } from './transport/carriers.js'
 import { Endpoints } from './transport/endpoints.js'
 
@@ -20,6 +21,7 @@ const ATTEMPT_MS = 5_000
 export class Session {
   /** @type {Set<import('./subscribe/subscription.js').Subscription>} each adds and removes itself */
   subscriptions = new Set()
+  watches = new Watches(this)
   /** The handlers of the program. */
   events = new Emitter((error, name) => this.error(`a handler of ${name} has thrown`, error))
   /** The handlers of the client's own parts, for 'user', 'hide', 'wake', 'storage' and 'end'. */
@@ -230,12 +232,12 @@ export class Session {
    * @template {unknown[]} Parameters
    * @param {string} name for the log
    * @param {(...parameters: Parameters) => void} callback
-   * @returns {(...parameters: Parameters) => void}
+   * @returns {(...parameters: Parameters) => unknown}
    */
   guard(name, callback) {
     return (...parameters) => {
       try {
-        callback(...parameters)
+        return callback(...parameters)
       } catch (error) {
         this.error(`a callback for ${JSON.stringify(name)} has thrown`, error)
       }

@@ -224,6 +224,71 @@ for (const kind of Object.keys(KINDS)) {
   }
 }
 
+/** @type {Record<string, (renew: () => unknown, start: () => void) => unknown>} what a program does in `failed` */
+const RESTARTS = {
+  'at once': (renew, start) => [renew(), start()],
+  'before it has a token': (renew, start) => [setTimeout(renew, 500), start()],
+  'from a timer': (renew, start) => [renew(), setTimeout(start, 2000)],
+  async 'after an await'(renew, start) {
+    await new Promise((resolve) => setTimeout(resolve, 500))
+    await renew()
+    start()
+  },
+}
+
+for (const kind of ['watch', 'watchPrefix', 'watchRanking', 'watchContributors', 'live']) {
+  for (const [how, restart] of Object.entries(RESTARTS)) {
+    if (kind === 'live' && how === 'from a timer') continue // that is a second live query
+    for (const [source, afterMs, form] of /** @type {const} */ ([['login', 0, 'socket'], ['login', 1000, 'stream'], ['function', 0, 'poll'], ['function', 1000, 'socket']])) {
+      test(`${kind} that is restarted ${how} gets each change once (${source}, after ${afterMs} ms)`, async (t) => {
+        const { cluster, shown, ended } = await prepare(t, kind, form)
+        let token = 'old'
+        const tally = cluster.connect({ watch: form, token: source === 'login' ? token : () => token })
+        const renew = () => (source === 'login' ? tally.login({ userID: 'ann', userSig: 'new' }) : (token = 'new'))
+        /** @type {any[]} */
+        const stops = []
+        const start = () => void stops.push(KINDS[kind](tally, (value) => shown.push(value), () => stops.length < 100 && restart(renew, start)))
+        start()
+        await cluster.pass(afterMs)
+        cluster.expire('old')
+        await cluster.pass(30_000)
+        assert.ok(stops.length > 1 && stops.length < 100, `${stops.length} starts`)
+        shown.length = 0
+        cluster.increase()
+        await cluster.pass(1000)
+        assert.deepEqual(shown, [2])
+        stops.at(-1)()
+        await ended()
+      })
+    }
+  }
+}
+
+for (const [name, { kind = 'watch', before = 1, afterLoginMs = 0, next = KINDS[kind] }] of Object.entries(/** @type {Record<string, {kind?: string, before?: number, afterLoginMs?: number, next?: Kind}>} */ ({
+  'a watch with another callback': { next: (tally, show, failed) => tally.watch('g', (counters) => show(counters.n), failed) },
+  'one more of several watches': { before: 2 },
+  'a much later watch': { afterLoginMs: 31_000 },
+  'a live query outside of failed': { kind: 'live' },
+}))) {
+  test(`${name} replaces none whose token was refused`, async (t) => {
+    const { cluster, shown } = await prepare(t, kind, 'stream')
+    const tally = cluster.connect({ token: 'old' })
+    const show = (/** @type {unknown} */ value) => shown.push(value)
+    for (let i = 0; i < before; i++) KINDS[kind](tally, show, () => {})
+    await cluster.pass(1000)
+    cluster.expire('old')
+    await cluster.pass(1000)
+    await tally.login({ userID: 'ann', userSig: 'new' })
+    await cluster.pass(afterLoginMs)
+    next(tally, show, () => {})
+    await cluster.pass(5000)
+    shown.length = 0
+    cluster.increase()
+    await cluster.pass(1000)
+    assert.deepEqual(shown, Array(before + 1).fill(2))
+  })
+}
+
 for (const kind of ['live', 'watchRanking']) {
   test(`${kind} shows public numbers while the token function fails`, async (t) => {
     const { cluster, errors, start, current } = await prepare(t, kind, 'stream')

@@ -65,9 +65,15 @@ export class Following {
   watch(group, callback, failed) {
     checkGroup(group)
     checkCallback(callback)
-    this.#session.requireReady()
-    const updated = this.#session.guard(group, callback)
-    const report = this.#session.guardFailed('watch', failed)
+    return this.#session.watches.start({ method: 'watch', name: group, callback, failed }, (listener) => this.#open(group, listener))
+  }
+
+  /**
+   * @param {string} group
+   * @param {import('./watches.js').Listener} listener
+   */
+  #open(group, listener) {
+    this.#watch.retryToken()
     const join = this.join(group, { endsWithQuit: false })
     let told = false
     /** @type {TallyError | undefined} */
@@ -76,21 +82,13 @@ export class Following {
     const running = () => this.#expiries.has(expired)
     const tell = (/** @type {{data: {changes: Change[], error?: TallyError}}} */ { data: { changes, error } }) => {
       if (!running()) return
-      if (error) {
-        stop()
-        return report(error)
-      }
+      if (error) return listener.failed(error)
       told = true
-      updated(this.#watch.counters(group), changes)
+      listener.updated(this.#watch.counters(group), changes)
     }
     const expired = (/** @type {TallyError} */ error) => {
-      if (running() && error !== reported) report((reported = error))
+      if (running() && error !== reported) listener.expired((reported = error))
     }
-    const stop = this.#session.hold(() => {
-      this.#expiries.delete(expired)
-      this.#watchers.off(group, tell)
-      join.undo()
-    })
     this.#expiries.add(expired)
     this.#watchers.on(group, tell)
     join.watched.then(
@@ -99,7 +97,11 @@ export class Following {
       // tell gets the error if the group is refused.
       (error) => isUnauthenticated(error) && expired(error),
     )
-    return stop
+    return () => {
+      this.#expiries.delete(expired)
+      this.#watchers.off(group, tell)
+      join.undo()
+    }
   }
 
   /**

@@ -76,6 +76,14 @@ export class GroupWatch {
   }
 
   /**
+   * Asks the nodes again if they have refused the token. A new watch must not get the old refusal at
+   * once: a program that answers it with another watch would never return to the event loop.
+   */
+  retryToken() {
+    if (this.#subscription?.state === 'unauthenticated') this.#interrupt()
+  }
+
+  /**
    * @param {string} groupID a group that was added
    * @returns {Promise<void>} resolved when no later change can be missed; rejects if the group is refused or removed
    */

@@ -142,21 +142,10 @@ export class LiveQueries {
     if (pollInterval !== undefined && !pollable) throw TallyError.refused('invalid_request', 'only stale reads of groups and of the top of rankings can be polled; use another live query for the other parts')
     const intervalMs = pollable ? pollInterval ?? this.#pollInterval : undefined
     checkCallback(callback)
-    session.requireReady()
-    const report = session.guardFailed('live', failed)
-    /** @type {Listener} */
-    const listener = {
-      parts: own,
-      consistency: rest.consistency,
-      updated: session.guard('live', callback),
-      expired: (error) => report(error),
-      failed: (error) => {
-        stop()
-        report(error)
-      },
-    }
-    const stop = session.hold(intervalMs === undefined ? this.#add(listener) : startPolling(session, intervalMs, listener))
-    return stop
+    return session.watches.start({ method: 'live', name: 'live', details: own, callback, failed }, (callbacks) => {
+      const listener = { ...callbacks, parts: own, consistency: rest.consistency }
+      return intervalMs === undefined ? this.#add(listener) : startPolling(session, intervalMs, listener)
+    })
   }
 
   /**

@@ -33,20 +33,10 @@ const CATCH_UP_MS = 50
 export function watchPrefix(session, counters, prefix, callback, failed) {
   checkPrefix(prefix)
   checkCallback(callback)
-  session.requireReady()
-  const report = session.guardFailed('watchPrefix', failed)
-  const stop = session.hold(() => watch.close())
-  const watch = new PrefixWatch(session, {
-    prefix,
-    list: (signal) => counters.pagesToCopy(prefix, signal),
-    updated: session.guard(prefix, callback),
-    expired: (error) => report(error),
-    failed(error) {
-      stop()
-      report(error)
-    },
+  return session.watches.start({ method: 'watchPrefix', name: prefix, callback, failed }, (listener) => {
+    const watch = new PrefixWatch(session, { ...listener, prefix, list: (signal) => counters.pagesToCopy(prefix, signal) })
+    return () => watch.close()
   })
-  return stop
 }
 
 const isConfirm = (/** @type {{type: string}} */ event) => event.type === 'confirm'

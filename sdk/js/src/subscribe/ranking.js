@@ -17,10 +17,18 @@ import { Subscription } from './subscription.js'
 export function watchTop(session, name, { path, part }, callback, options) {
   const { failed, ...query } = checkOptions(options)
   checkCallback(callback)
-  session.requireReady()
-  const updated = session.guard(name, callback)
-  const report = session.guardFailed(`the watch of ${name}`, failed)
   const request = { method: 'GET', path: withQuery(path, rankQuery(query)), mutates: false, accepts: isTop }
+  const watch = { method: `the watch of ${name}`, name, details: request.path, callback, failed }
+  return session.watches.start(watch, (listener) => open(session, request, asQuery(part, query), listener))
+}
+
+/**
+ * @param {import('../session.js').Session} session
+ * @param {import('../transport/carriers.js').Channel['request']} request
+ * @param {ReturnType<typeof asQuery>} overSocket
+ * @param {import('./watches.js').Listener} listener
+ */
+function open(session, request, overSocket, { updated, expired, failed }) {
   /** @type {string | undefined} of the last page */
   let version
   /** @type {string | undefined} what the last page says; a page from a socket has no version */
@@ -38,17 +46,13 @@ export function watchTop(session, name, { path, part }, callback, options) {
   }
 
   const subscription = new Subscription(session, {
-    turn: (receive) => receive({ request, take, version, ...asQuery(part, query) }),
+    turn: (receive) => receive({ request, take, version, ...overSocket }),
     publicChannel: () => ({ request, take, waitMs: 0 }),
-    expired: (error) => report(error),
-    failed(error) {
-      stop()
-      report(error)
-    },
+    expired,
+    failed,
   })
-  const stop = session.hold(() => subscription.close())
   subscription.start()
-  return stop
+  return () => subscription.close()
 }
 
 /**
