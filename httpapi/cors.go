@@ -83,7 +83,7 @@ func (c *cors) admit(header http.Header, r *http.Request) *counter.Error {
 		return nil
 	}
 	if err := c.sameSite.Check(r); err != nil {
-		return counter.Errorf(counter.Forbidden, "pages of this origin may not change anything; start the node with --cors-origin to allow it, or let your proxy pass on the client's Host with its port").WithParam("Origin")
+		return counter.Errorf(counter.Forbidden, "pages of this origin may not change anything; %s", originAdvice(r)).WithParam("Origin")
 	}
 	return nil
 }
@@ -94,9 +94,17 @@ func (c *cors) admitSocket(header http.Header, r *http.Request) *counter.Error {
 	change := *r
 	change.Method = http.MethodPost
 	if c.admit(header, &change) != nil {
-		return counter.Errorf(counter.Forbidden, "pages of this origin may not open a socket; start the node with --cors-origin to allow it, or let your proxy pass on the client's Host with its port").WithParam("Origin")
+		return counter.Errorf(counter.Forbidden, "pages of this origin may not open a socket; %s", originAdvice(r)).WithParam("Origin")
 	}
 	return nil
+}
+
+// originAdvice says how a page that was refused can call this node.
+func originAdvice(r *http.Request) string {
+	if origin := r.Header.Get("Origin"); origin == "null" || origin == "file://" {
+		return "a file or a sandboxed frame has no origin to allow; load the page from a web server"
+	}
+	return "start the node with --cors-origin to allow it, or let your proxy pass on the client's Host with its port"
 }
 
 // options answers OPTIONS with the methods of the path. A preflight request of an allowed origin

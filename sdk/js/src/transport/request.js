@@ -4,6 +4,7 @@ import { TallyError } from '../errors.js'
 import { decodeInt64 } from '../int64.js'
 import { inNextServer, inPage, isNextInterruption } from '../runtime.js'
 import { Scope } from '../scope.js'
+import { corsAdvice } from './cors.js'
 
 /**
  * @typedef {object} Request
@@ -157,8 +158,7 @@ function broken(cause, endpoint, request, scope) {
 function explain(error, endpoint) {
   const cause = error?.cause?.errors?.[0] ?? error?.cause
   if (cause?.message) return `: ${cause.message}`
-  const origin = globalThis.location?.origin
-  const cors = origin === undefined || `${endpoint}/`.startsWith(`${origin}/`) ? '' : `, or does not allow pages from ${origin} (start the nodes with --cors-origin ${origin})`
+  const cors = corsAdvice(endpoint)
   return error?.message ? `${cors}: ${error.message}` : cors
 }
 
