@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"os"
 	"time"
+	"unicode/utf8"
 
 	"github.com/gobwas/ws"
 	"github.com/gobwas/ws/wsutil"
@@ -131,11 +132,25 @@ func (r *socketReader) control(header ws.Header, from io.Reader) error {
 	case ws.OpPing:
 		r.sendLocked(appendFrame(nil, ws.OpPong, payload))
 	case ws.OpClose:
-		r.beginClosingLocked(nil, ws.StatusNormalClosure)
+		r.beginClosingLocked(nil, answerToClose(payload))
 		r.awaitClientLocked()
 		return io.ErrClosedPipe
 	}
 	return nil
+}
+
+// answerToClose returns the status that answers a client's close frame (RFC 6455, 5.5.1 and 7.4).
+func answerToClose(payload []byte) ws.StatusCode {
+	code, reason := ws.ParseCloseFrameData(payload) // the code is 0 if it is incomplete
+	// ws.CheckCloseFrameData accepts codes from 5000 on, and lacks 1012 to 1014 of IANA's registry.
+	valid := 1000 <= code && code <= 1003 || 1007 <= code && code <= 1014 || 3000 <= code && code <= 4999
+	switch {
+	case len(payload) > 0 && !valid:
+		return ws.StatusProtocolError
+	case !utf8.ValidString(reason):
+		return ws.StatusInvalidFramePayloadData
+	}
+	return ws.StatusNormalClosure
 }
 
 // serveText reads the rest of a text message, and carries it out.
