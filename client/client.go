@@ -29,6 +29,7 @@ type Client struct {
 	clock     clock
 	lanes     *lanes     // nil with WithoutSharing
 	coalescer *coalescer // nil unless coalescing is on
+	warned    sync.Map   // has the warnings that were logged as keys
 
 	life       context.Context // ends with Close
 	end        context.CancelFunc

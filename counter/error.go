@@ -34,6 +34,7 @@ const (
 	OutOfRange            Code = "out_of_range"
 	OutOfBounds           Code = "out_of_bounds"
 	AlreadyApplied        Code = "already_applied"
+	ConditionFailed       Code = "condition_failed"
 	TooManyCounters       Code = "too_many_counters"
 	TooManyContributors   Code = "too_many_contributors"
 	TooManyRankings       Code = "too_many_rankings"
@@ -92,6 +93,7 @@ var codes = []CodeInfo{
 	{OutOfRange, "The result would not fit a 64-bit integer.", 409, 10004, true},
 	{OutOfBounds, "A value would be outside the bounds of the request.", 409, 0, true},
 	{AlreadyApplied, "A change with this ID was applied before.", 409, 0, true},
+	{ConditionFailed, "A condition of the batch is not met.", 409, 0, true},
 	{TooManyCounters, "The group would hold more than 20 counters.", 409, 10063, true},
 	{TooManyContributors, "The counter would have too many contributors.", 409, 0, true},
 	{TooManyRankings, "The cluster would have too many rankings.", 409, 0, true},
@@ -139,7 +141,8 @@ type Error struct {
 	// is the index of the refused group. Otherwise it is nil.
 	Operation *int
 	// Key and Value are the key and the current value of the counter or contribution that was out of
-	// bounds. For other errors, Key is "". CounterNotFound also sets Value; see Expiry.Existing.
+	// bounds, or has failed a condition. If that was about the modRevision, only Value is set. For
+	// other errors, Key is "". CounterNotFound also sets Value; see Expiry.Existing.
 	Key   string
 	Value int64
 	// Revision is the log index at which the state machine refused the request. It is 0

@@ -20,6 +20,8 @@ const (
 	Withdraw             Kind = 9 // removes a user's contribution, and subtracts it from the counter
 
 	Once Kind = 10 // records an ID, and refuses the mutation if the ID is recorded already
+
+	Require Kind = 11 // changes nothing, and refuses the mutation unless the group has certain values
 )
 
 // KindInfo describes a kind of operation. Code that handles every kind uses KindInfo instead of its
@@ -31,8 +33,8 @@ type KindInfo struct {
 	// Level is the lowest cluster level that supports the kind; see fsm.Level. A new kind needs a
 	// new level, because older nodes stop at a kind that they do not know.
 	Level uint8
-	// TakesKeys means that the operation names keys without values. Other operations, except for Once,
-	// name counters, each with a value.
+	// TakesKeys means that the operation names keys without values. Other operations, except for Once
+	// and Require, name counters, each with a value.
 	TakesKeys bool
 	// HasDelta means that the operand is added to or subtracted from the counter. Events report the
 	// operand in Event.Delta.
@@ -59,6 +61,8 @@ var kinds = [...]KindInfo{
 	Withdraw:             {Kind: Withdraw, Word: "withdraw", Level: 4, Contributes: true, TakesKeys: true},
 
 	Once: {Kind: Once, Word: "once", Level: 6},
+
+	Require: {Kind: Require, Word: "require", Level: 7},
 }
 
 // AllKinds returns all kinds of operation, in numeric order.

@@ -14,7 +14,7 @@ import (
 // TestKinds compares the numbers, which are on disk, and the words, which are in the API.
 func TestKinds(t *testing.T) {
 	want := map[counter.Kind]string{1: "set", 2: "increase", 3: "decrease", 4: "delete", 5: "confirm", 6: "release",
-		7: "contribute", 8: "increase-contribution", 9: "withdraw", 10: "once"}
+		7: "contribute", 8: "increase-contribution", 9: "withdraw", 10: "once", 11: "require"}
 	for _, info := range counter.AllKinds() {
 		if want[info.Kind] != info.Word || info.Kind.Info() != info || info.Kind.String() != info.Word {
 			t.Errorf("kind %d is %+v, want %q", info.Kind, info.Kind.Info(), want[info.Kind])
@@ -51,6 +51,9 @@ func TestKindsInJavaScript(t *testing.T) {
 		case info.Kind == counter.Once: // it is an option of the other methods
 			mustContain(t, "../sdk/js/types/index.d.ts", "  once?: ")
 			continue
+		case info.Kind == counter.Require: // it is only an operation of a batch
+			mustContain(t, "../sdk/js/types/index.d.ts", "op: 'require'")
+			continue
 		case info.EndsHold:
 			mustContain(t, "../sdk/js/types/index.d.ts", "{ op: "+word+"; groupID: string; hold: ")
 		case info.Contributes: // no event has such a kind
@@ -85,6 +88,8 @@ func TestKindsInDocuments(t *testing.T) {
 			title, page = title+"Hold", "../docs/using/holds.md"
 		case info.Kind == counter.Once:
 			page = "../docs/using/once.md"
+		case info.Kind == counter.Require:
+			title = "Op" + title
 		case info.Contributes:
 			page = "../docs/using/contributions.md"
 		}
@@ -93,8 +98,8 @@ func TestKindsInDocuments(t *testing.T) {
 		mustContain(t, "../docs/internals/formats.md", fmt.Sprintf("%d %s", info.Kind, info.Word))
 		if info.EndsHold || info.Contributes {
 			mustContain(t, "../sdk/js/README.md", "`"+javaScriptMethod(info))
-		} else if info.Kind == counter.Once {
-			mustContain(t, "../sdk/js/README.md", "`once`")
+		} else if info.Kind == counter.Once || info.Kind == counter.Require {
+			mustContain(t, "../sdk/js/README.md", "`"+info.Word+"`")
 		} else {
 			mustContain(t, "../docs/using/original-api.md", "`"+javaScriptMethod(info))
 		}

@@ -12,7 +12,12 @@ type Counter struct {
 	Value int64
 }
 
-// Operation changes one group.
+// Operation changes or tests one group. Package client has functions that return operations, such as
+// OpDecrease. Prefer them to literals, in which a value such as Bounds.Min needs its flag field.
+//
+// Require tests that Counters have their values, or that the counters in Keys, or All that the group
+// has, lie within Bounds. With a Contributor, it tests that user's contributions instead. What is
+// missing counts as 0. It also tests its Condition. Its refusal is always ConditionFailed.
 type Operation struct {
 	Kind  Kind
 	Group string
@@ -95,6 +100,8 @@ func ParseKeep(word string) (Keep, *Error) {
 
 // Bounds limit the new value of each counter that an operation changes. The zero value imposes no
 // limits. A counter that is already out of bounds can still move towards them.
+//
+// Bounds{Min: 0} is the zero value, too. Set HasMin, or use the option Min of package client.
 type Bounds struct {
 	Min, Max int64
 	// HasMin enables Min, which is checked if the change lowers the value. HasMax enables Max,
@@ -196,12 +203,20 @@ func (o *Operation) check() *Error {
 		return Errorf(InvalidRequest, "\"keep\" is \"highest\" or \"lowest\", and cannot be combined with \"exclusive\"").WithParam("keep")
 	case o.Kind == Once:
 		return o.checkOnce()
+	case o.Kind == Require:
+		return o.checkRequire()
 	case info.EndsHold && o.Counters == nil:
 		return nil
 	case info.EndsHold && slices.ContainsFunc(o.Counters, func(c Counter) bool { return c.Value < 0 }):
 		return Errorf(InvalidRequest, "an amount is negative; send how much was used without a sign, also for the hold of a decrease").WithParam("counters")
 	case info.TakesKeys:
 		return o.checkKeys()
+	}
+	return o.checkCounters()
+}
+
+func (o *Operation) checkCounters() *Error {
+	switch {
 	case len(o.Counters) == 0:
 		return Errorf(InvalidRequest, "\"counters\" is empty; name at least one counter to %s", o.Kind)
 	case len(o.Counters) > GroupCountersMax:
@@ -243,6 +258,8 @@ func (o *Operation) checkHold() *Error {
 func (b *Bounds) check() *Error {
 	switch {
 	case *b == Bounds{}:
+	case !b.HasMin && !b.HasMax && (b.Min != 0 || b.Max != 0):
+		return Errorf(InvalidRequest, "Bounds.Min and Bounds.Max have no effect without HasMin and HasMax; use the options client.Min and client.Max")
 	case !b.HasMin && !b.HasMax:
 		return Errorf(InvalidRequest, "\"clamp\" has no effect without \"min\" or \"max\"; add one of them").WithParam("clamp")
 	case b.HasMin && b.HasMax && b.Min > b.Max:

@@ -17,7 +17,7 @@ func TestEveryFieldHasAnOption(t *testing.T) {
 	// These fields are no options, or only the values of other fields.
 	without := []string{"Kind", "Group", "Condition.ModRevision", "Bounds.Min", "Bounds.Max", "Expiry.Ms"}
 	var o Operation
-	fieldOf := map[string]string{}
+	fieldOf := map[string]string{"modRevision": "Condition.Checked"} // only of Require
 	var visit func(v reflect.Value, prefix string)
 	visit = func(v reflect.Value, prefix string) {
 		for field, value := range v.Fields() {
@@ -68,6 +68,7 @@ func TestNewOptionsNeedALevel(t *testing.T) {
 		3: nil,
 		4: {"user", "existing", "exclusive", "Inherit", "Whole", "ContributionMax"},
 		5: {"tiebreak", "keep", "counters"},
+		6: {"id"},
 	}
 	got := map[uint8][]string{}
 	for _, p := range optionsOf(new(Operation), true) {

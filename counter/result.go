@@ -106,7 +106,7 @@ type GroupSummary struct {
 
 // Event describes the change of one counter by a committed mutation. There is an event even if
 // the value stayed the same. A delete has one event for each key that existed. An event of the kind
-// Confirm changes nothing, and only watchers that ask for it get it.
+// Confirm or Once changes nothing, and only watchers that ask for it get it.
 type Event struct {
 	Revision uint64
 	Kind     Kind
@@ -122,4 +122,7 @@ type Event struct {
 	Contributor string
 	// Amount is the change that a confirmed hold has made, negative for a decrease; only for Confirm.
 	Amount int64
+	// ID is the ID that the mutation has recorded; only for Once, which has no Key. In its revision,
+	// such an event precedes the changes that the operations have made.
+	ID string
 }

@@ -493,32 +493,33 @@ paths:
             RateLimit-Policy: {$ref: "#/components/headers/RateLimitPolicy"}
           content:
             application/json:
-              schema:
-                type: object
-                required: [group, revision, holds]
-                properties:
-                  group: {$ref: "#/components/schemas/GroupID"}
-                  revision: {$ref: "#/components/schemas/Revision"}
-                  holds:
-                    type: array
-                    maxItems: 1000
-                    items:
-                      type: object
-                      required: [hold, key, value, expires]
-                      properties:
-                        hold: {$ref: "#/components/schemas/HoldID"}
-                        key: {$ref: "#/components/schemas/Key"}
-                        value:
-                          description: By how much the hold has changed the counter; less than 0 after a decrease.
-                          $ref: "#/components/schemas/Value"
-                        expires: {type: string, format: date-time}
-                  next: {type: string, minLength: 1}
+              schema: {$ref: "#/components/schemas/HoldPage"}
         default: {$ref: "#/components/responses/ProblemReply"}
 
   /v1/groups/{group}/holds/{id}:
     parameters:
       - $ref: "#/components/parameters/Group"
       - $ref: "#/components/parameters/Hold"
+    get:
+      operationId: readHold
+      x-tally-role: user
+      tags: [counters]
+      summary: Read one hold
+      description: A hold that has ended or never existed is `hold_not_found`.
+      parameters:
+        - $ref: "#/components/parameters/Consistency"
+        - $ref: "#/components/parameters/Int64"
+      responses:
+        "200":
+          description: The hold, with an element for each of its counters.
+          headers:
+            X-Request-Id: {$ref: "#/components/headers/RequestID"}
+            RateLimit: {$ref: "#/components/headers/RateLimit"}
+            RateLimit-Policy: {$ref: "#/components/headers/RateLimitPolicy"}
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/HoldPage"}
+        default: {$ref: "#/components/responses/ProblemReply"}
     delete:
       operationId: releaseHold
       x-tally-role: user
@@ -997,6 +998,7 @@ paths:
           schema: {type: string}
         - $ref: "#/components/parameters/Wait"
         - $ref: "#/components/parameters/Confirms"
+        - $ref: "#/components/parameters/Once"
         - $ref: "#/components/parameters/KeysParameter"
         - $ref: "#/components/parameters/Int64"
         - $ref: "#/components/parameters/LastEventID"
@@ -1055,6 +1057,7 @@ paths:
           schema: {type: string, format: date-time}
         - $ref: "#/components/parameters/Wait"
         - $ref: "#/components/parameters/Confirms"
+        - $ref: "#/components/parameters/Once"
         - $ref: "#/components/parameters/Int64"
         - $ref: "#/components/parameters/LastEventID"
         - $ref: "#/components/parameters/Prefer"
@@ -1070,6 +1073,7 @@ paths:
       parameters:
         - $ref: "#/components/parameters/Wait"
         - $ref: "#/components/parameters/Confirms"
+        - $ref: "#/components/parameters/Once"
         - $ref: "#/components/parameters/Int64"
         - $ref: "#/components/parameters/LastEventID"
         - $ref: "#/components/parameters/Prefer"
@@ -1690,6 +1694,11 @@ components:
       in: query
       description: Also send an event `confirm` for each counter of a hold that is confirmed.
       schema: {type: boolean, default: false}
+    Once:
+      name: once
+      in: query
+      description: Also send an event `once` for each ID that a batch records in the groups, from cluster level 7 on.
+      schema: {type: boolean, default: false}
     LastEventID:
       name: Last-Event-ID
       in: header
@@ -2301,6 +2310,26 @@ components:
               rank: {$ref: "#/components/schemas/Rank"}
         next: {type: string, minLength: 1}
         version: {$ref: "#/components/schemas/Version"}
+    HoldPage:
+      type: object
+      required: [group, revision, holds]
+      properties:
+        group: {$ref: "#/components/schemas/GroupID"}
+        revision: {$ref: "#/components/schemas/Revision"}
+        holds:
+          type: array
+          maxItems: 1000
+          items:
+            type: object
+            required: [hold, key, value, expires]
+            properties:
+              hold: {$ref: "#/components/schemas/HoldID"}
+              key: {$ref: "#/components/schemas/Key"}
+              value:
+                description: By how much the hold has changed the counter; less than 0 after a decrease.
+                $ref: "#/components/schemas/Value"
+              expires: {type: string, format: date-time}
+        next: {type: string, minLength: 1}
     QueryPart:
       description: |
         One read. `group` alone reads counters, with `contributors` the contributors of a counter, and `ranking` a ranking of groups.
@@ -2318,6 +2347,7 @@ components:
         around: {description: The user or group in the middle of the page., type: string}
         users: {description: Only these contributors., type: array, maxItems: 1000, items: {type: string}}
         groups: {description: Only these groups of the ranking., type: array, maxItems: 1000, items: {type: string}}
+        hold: {description: The ID of a hold of the group. A missing hold is the error `hold_not_found` of this part., type: string}
         present: {description: The key of the counter., type: string}
         ttl: {description: How long the user stays present after the stream. A rule overrides it., type: string, examples: [30s]}
     QueryResults:
@@ -2334,6 +2364,7 @@ components:
               - $ref: "#/components/schemas/RankingPage"
               - $ref: "#/components/schemas/Presence"
               - $ref: "#/components/schemas/PartError"
+              - $ref: "#/components/schemas/HoldPage"
         version: {$ref: "#/components/schemas/Version"}
     Presence:
       type: object
@@ -2458,6 +2489,16 @@ components:
             counters:
               description: All counters of the group, or those of the keys that are watched.
               $ref: "#/components/schemas/Counters"
+        - type: object
+          description: A batch has recorded an ID. Its changes follow, with the same revision. Only with `once=true`.
+          required: [revision, type, group, id, timeMs]
+          properties:
+            revision: {$ref: "#/components/schemas/Revision"}
+            type: {type: string, const: once}
+            group: {$ref: "#/components/schemas/GroupID"}
+            id: {type: string}
+            user: {$ref: "#/components/schemas/EventUser"}
+            timeMs: {$ref: "#/components/schemas/TimeMs"}
     EventUser:
       description: The user who made the change, absent for anonymous callers.
       type: string
@@ -2545,6 +2586,26 @@ components:
             ttl:
               description: How long the ID is remembered, as a duration such as `72h` or a time in RFC 3339.
               type: string
+        - type: object
+          description: >-
+            A condition. The `counters` must have these values, or the counters in `keys`, or `all` that the group has,
+            must lie within `min` and `max`. With `user`, that user's contributions are tested. What is missing counts
+            as 0. It sees the earlier operations. If it fails, the batch changes nothing and gets `condition_failed`.
+            It needs the permission to read what it tests, and cluster level 7.
+          additionalProperties: false
+          required: [op, group]
+          properties:
+            op: {type: string, const: require}
+            group: {$ref: "#/components/schemas/GroupID"}
+            counters: {$ref: "#/components/schemas/Counters"}
+            keys: {$ref: "#/components/schemas/Keys"}
+            all: {type: boolean}
+            min: {$ref: "#/components/schemas/Value"}
+            max: {$ref: "#/components/schemas/Value"}
+            user: {$ref: "#/components/schemas/User"}
+            modRevision:
+              description: The modRevision that the group must have. It is 0 for a group without counters.
+              $ref: "#/components/schemas/Revision"
     OperationResult:
       oneOf:
         - type: object
@@ -2583,6 +2644,12 @@ components:
             user: {$ref: "#/components/schemas/User"}
             contributions: {$ref: "#/components/schemas/Contributions"}
             changed: {$ref: "#/components/schemas/Changed"}
+        - type: object
+          description: The result of `require`.
+          required: [group, met]
+          properties:
+            group: {$ref: "#/components/schemas/GroupID"}
+            met: {description: Always true., type: boolean}
     Leader:
       type: object
       required: [id]
@@ -2757,6 +2824,7 @@ components:
             - out_of_range
             - out_of_bounds
             - already_applied
+            - condition_failed
             - too_many_counters
             - too_many_contributors
             - too_many_rankings
@@ -2783,10 +2851,10 @@ components:
           description: If true, this attempt changed nothing. If false, it may have. Earlier attempts are not considered.
           type: boolean
         key:
-          description: The counter that is out of bounds, with `out_of_bounds`.
+          description: The counter that was refused, with `out_of_bounds` and `condition_failed`.
           $ref: "#/components/schemas/Key"
         value:
-          description: The current value of that counter.
+          description: The current value of that counter or contribution, or the modRevision that has failed a condition.
           $ref: "#/components/schemas/Value"
         revision:
           description: The log index at which the state machine refused the change.

@@ -15,11 +15,12 @@ import "tally/counter"
 //	3  2026-12-25  a hold expires on all its counters in one command
 //	4  2026-12-26  contributions, rankings, decisions, escaped IDs; holds expire before counters; quoted idempotency keys
 //	5  2026-12-27  keep; tiebreaks; settled holds; mutations see no overdue shares; the idempotency table has one limit of bytes
-//	6  unreleased  once
+//	6  2026-12-28  once; epochs
+//	7  unreleased  require; events of once
 type Level uint8
 
 // HighestLevel is the newest level that this build supports.
-const HighestLevel Level = 6
+const HighestLevel Level = 7
 
 // LevelOf returns the lowest level that supports every feature that m uses.
 func LevelOf(m *counter.Mutation) Level {

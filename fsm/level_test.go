@@ -45,6 +45,7 @@ func TestNewKindsNeedALevel(t *testing.T) {
 		3: {},
 		4: {counter.Contribute, counter.IncreaseContribution, counter.Withdraw},
 		5: {},
+		6: {counter.Once},
 	}
 	for level, kinds := range released {
 		for _, kind := range kinds {

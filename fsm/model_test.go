@@ -171,6 +171,9 @@ func (m *model) applyOperation(groups map[string]modelGroup, o counter.Operation
 		g.counters, g.expires, g.holds = map[string]*big.Int{}, map[string]int64{}, map[modelHoldName]modelHold{}
 	}
 	outcome := counter.Outcome{Group: o.Group}
+	if o.Kind == counter.Require {
+		return outcome, g.require(o)
+	}
 	if o.Condition.Checked && o.Condition.ModRevision != g.modRevision {
 		return outcome, counter.RevisionMismatch
 	}
@@ -287,6 +290,29 @@ func (m *model) applyOperation(groups map[string]modelGroup, o counter.Operation
 		delete(groups, o.Group)
 	}
 	return outcome, ""
+}
+
+func (g modelGroup) require(o counter.Operation) counter.Code {
+	value := func(key string) int64 {
+		if o.Contributor != "" {
+			return cmp.Or(g.holds[modelHoldName{key: key, user: o.Contributor}].amount, new(big.Int)).Int64()
+		}
+		return cmp.Or(g.counters[key], new(big.Int)).Int64()
+	}
+	met := !o.Condition.Checked || o.Condition.ModRevision == g.modRevision
+	for _, c := range o.Counters {
+		met = met && value(c.Key) == c.Value
+	}
+	if o.All {
+		o.Keys = slices.Collect(maps.Keys(g.counters))
+	}
+	for _, key := range o.Keys {
+		met = met && (!o.Bounds.HasMin || value(key) >= o.Bounds.Min) && (!o.Bounds.HasMax || value(key) <= o.Bounds.Max)
+	}
+	if !met {
+		return counter.ConditionFailed
+	}
+	return ""
 }
 
 func (g modelGroup) endHold(o counter.Operation, outcome *counter.Outcome) (changed bool, _ counter.Code) {
@@ -450,6 +476,9 @@ func operations(revision uint64) *rapid.Generator[counter.Operation] {
 			o.ID, o.Expiry = holdIDs.Draw(t, "ID"), counter.Expiry{Rule: counter.ExpireAfter, Ms: rapid.Int64Range(1, 50).Draw(t, "ms")}
 			return o
 		}
+		if o.Kind == counter.Require {
+			return withTest(t, o)
+		}
 		o.Existing = rapid.IntRange(0, 9).Draw(t, "must exist") == 9
 		if info.Contributes {
 			o.Contributor, o.ContributionMax = holdIDs.Draw(t, "user"), rapid.SampledFrom([]int64{0, 0, 0, 2}).Draw(t, "contributionMax")
@@ -498,6 +527,28 @@ func operations(revision uint64) *rapid.Generator[counter.Operation] {
 		}
 		return o
 	})
+}
+
+// withTest adds what a Require tests.
+func withTest(t *rapid.T, o counter.Operation) counter.Operation {
+	o.Contributor = rapid.SampledFrom([]string{"", "h1", "h2"}).Draw(t, "user")
+	small := rapid.Int64Range(-2, 2)
+	switch rapid.IntRange(0, 2).Draw(t, "form") {
+	case 0:
+		o.Counters = []counter.Counter{by(keys.Draw(t, "key"), small.Draw(t, "value"))}
+		return o
+	case 1:
+		o.Keys = rapid.SliceOfNDistinct(keys, 1, 4, rapid.ID[string]).Draw(t, "keys")
+	default:
+		o.All = true
+	}
+	if rapid.Bool().Draw(t, "hasMin") {
+		o.Bounds.HasMin, o.Bounds.Min = true, small.Draw(t, "min")
+	}
+	if rapid.Bool().Draw(t, "hasMax") {
+		o.Bounds.HasMax, o.Bounds.Max = true, small.Draw(t, "max")
+	}
+	return o
 }
 
 func mutations(revision uint64) *rapid.Generator[counter.Mutation] {
@@ -572,7 +623,7 @@ func TestAgainstTheModel(t *testing.T) {
 			compareReadings(rt, n, &m)
 		}
 	})
-	for _, code := range []counter.Code{"", counter.OutOfRange, counter.OutOfBounds, counter.TooManyCounters, counter.RevisionMismatch, counter.HoldNotFound, counter.CounterNotFound, counter.AlreadyApplied} {
+	for _, code := range []counter.Code{"", counter.OutOfRange, counter.OutOfBounds, counter.TooManyCounters, counter.RevisionMismatch, counter.HoldNotFound, counter.CounterNotFound, counter.AlreadyApplied, counter.ConditionFailed} {
 		if applied[code] == 0 {
 			t.Errorf("no mutation ended with %q: the test does not test", code)
 		}

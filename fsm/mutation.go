@@ -46,6 +46,7 @@ func (s *state) mutate(m *counter.Mutation, events *[]counter.Event) ([]counter.
 	if events != nil {
 		*events = slices.Grow(*events, changed+deleted)
 	}
+	s.emitIDs(m, events)
 	passed := false // an earlier operation may have set a deadline that has passed
 	for i := range m.Operations {
 		operation := &m.Operations[i]
@@ -135,6 +136,9 @@ func (s step) apply(o *counter.Operation, outcome *counter.Outcome) (refused *re
 	switch {
 	case o.Kind == counter.Once:
 		refused = s.checkOnce(o)
+	case o.Kind == counter.Require:
+		outcome.Counters = nil
+		refused = s.require(o)
 	case o.Kind.Info().EndsHold:
 		changed, refused = s.endHold(o, outcome)
 	case o.Kind.Info().Contributes:

@@ -36,6 +36,20 @@ func (s step) checkOnce(o *counter.Operation) *refusal {
 	return nil
 }
 
+// onceEventLevel is the lowest level at which IDs have events. Older nodes could not read them in
+// the history.
+const onceEventLevel Level = 7
+
+// emitIDs emits an event for each ID of m. They come before the events of the operations, so that a
+// consumer can tell those from what has expired at the same revision.
+func (s *state) emitIDs(m *counter.Mutation, events *[]counter.Event) {
+	for i := range m.Operations {
+		if o := &m.Operations[i]; o.Kind == counter.Once && s.level >= onceEventLevel {
+			s.emit(events, counter.Event{Kind: counter.Once, Group: o.Group, ID: o.ID, User: m.User})
+		}
+	}
+}
+
 // recordIDs records the IDs of a mutation that was applied.
 func (s *state) recordIDs(m *counter.Mutation, outcomes []counter.Outcome) {
 	for i := range m.Operations {

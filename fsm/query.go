@@ -21,6 +21,8 @@ func (m *Machine) Query(parts []query.Part) query.Reply {
 			r.Page = s.contributors(counter.Name{Group: p.Group, Key: p.Key}, &p.Page, p.Names)
 		case p.Kind == query.Ranking:
 			r.Page, r.Err = s.ranking(p.Ranking, &p.Page, p.Names)
+		case p.Kind == query.Hold:
+			r.Hold, r.Err = s.readHold(p.Group, p.Hold)
 		case p.User != "":
 			r.Reading = s.readContributions(p.Group, p.Keys, p.User)
 		default:

@@ -40,6 +40,21 @@ func (m *Machine) Holds(group, after string, limit int) counter.HoldPage {
 	return page
 }
 
+// readHold returns one hold on all its counters. It leaves out an overdue hold, which can no longer
+// be confirmed.
+func (s *state) readHold(group, id string) (*counter.HoldPage, *counter.Error) {
+	page := &counter.HoldPage{Group: group, Revision: s.appliedIndex}
+	for _, c := range s.groups.Get(groups.NameOf(group)).Read(group, nil, s.appliedIndex, s.timeMs).Counters {
+		if h := s.holds.get(counter.Name{Group: group, Key: c.Key}, id); h.deadlineMs > s.timeMs {
+			page.Holds = append(page.Holds, counter.Hold{ID: id, Key: c.Key, Amount: h.amount, ExpiresMs: h.deadlineMs})
+		}
+	}
+	if page.Holds == nil {
+		return nil, counter.Errorf(counter.HoldNotFound, "the group has no hold %+q; if it had one, that has expired, or was confirmed or released", id)
+	}
+	return page, nil
+}
+
 // ReadContributions is like Read, and adds the user's contribution to each counter.
 func (m *Machine) ReadContributions(groupID string, keys []string, user string) counter.Reading {
 	m.mu.RLock()

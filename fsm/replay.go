@@ -7,6 +7,7 @@ import (
 
 	"tally/counter"
 	"tally/fsm/internal/groups"
+	"tally/internal/wire"
 )
 
 // The idempotency table stores only the parts of a result that the request does not contain. A
@@ -25,22 +26,24 @@ import (
 //	code byte            1 out_of_range, 2 too_many_counters, 3 revision_mismatch, 4 out_of_bounds,
 //	                     5 hold_not_found, 6 counter_not_found, 7 too_many_contributors,
 //	                     8 out_of_bounds of a contribution; level 6: 9 already_applied,
-//	                     10 invalid_request of a once whose time has passed
+//	                     10 invalid_request of a once whose time has passed; level 7: 11 condition_failed
 //	operation uvarint    index of the refused operation
 //	counter uvarint      index of the refused counter in the operation
 //	found varint         out_of_range, out_of_bounds: the value that the counter or contribution had,
 //	                     or for a confirm how much was held;
 //	                     revision_mismatch: the group's modRevision;
 //	                     counter_not_found: how many counters the group had;
-//	                     of a once: the deadline of the ID
+//	                     of a once: the deadline of the ID; condition_failed: the value that was tested
+//	key text             only for condition_failed, because a require of all counters names none
 
 // refusal is the reason why the state refused a mutation. It has no text, so that storing it
 // takes only a few bytes.
 type refusal struct {
 	code      counter.Code
-	operation int   // position in the mutation
-	counter   int   // position in the operation; not for revision_mismatch, hold_not_found and a once
-	found     int64 // depends on code; see the format above
+	operation int    // position in the mutation
+	counter   int    // position in the operation; not for revision_mismatch, hold_not_found and a once
+	found     int64  // depends on code; see the format above
+	key       string // only for condition_failed
 }
 
 // explain converts r into the error that is returned to the sender of m. It never advises another
@@ -55,6 +58,8 @@ func (r *refusal) explain(m *counter.Mutation) *counter.Error {
 
 func (r *refusal) explainOperation(o *counter.Operation) *counter.Error {
 	switch asked := o.Condition.ModRevision; {
+	case o.Kind == counter.Require:
+		return r.explainRequire(o)
 	case r.code == counter.RevisionMismatch && r.found == 0:
 		return counter.Errorf(r.code, "the group has no counters, and modRevision %d was asked for; read the group again and decide anew", asked)
 	case r.code == counter.RevisionMismatch && asked == 0:
@@ -90,13 +95,18 @@ var refusalCodes = [...]counter.Code{
 	8:  contributionOutOfBounds,
 	9:  counter.AlreadyApplied,
 	10: counter.InvalidRequest,
+	11: counter.ConditionFailed,
 }
 
 func (r *refusal) append(dst []byte) []byte {
 	dst = append(dst, byte(slices.Index(refusalCodes[:], r.code)))
 	dst = binary.AppendUvarint(dst, uint64(r.operation))
 	dst = binary.AppendUvarint(dst, uint64(r.counter))
-	return binary.AppendVarint(dst, r.found)
+	dst = binary.AppendVarint(dst, r.found)
+	if r.code == counter.ConditionFailed {
+		dst = wire.AppendText(dst, r.key)
+	}
+	return dst
 }
 
 // appendOutcomes appends the result of m.
@@ -107,7 +117,7 @@ func appendOutcomes(dst []byte, m *counter.Mutation, outcomes []counter.Outcome)
 			dst = append(dst, flag(outcome.Changed, 1))
 		}
 		switch info := o.Kind.Info(); {
-		case o.Kind == counter.Once:
+		case o.Kind == counter.Once, o.Kind == counter.Require:
 		case info.Contributes:
 			dst = appendContributionResult(dst, outcome)
 		case info.EndsHold:
@@ -185,6 +195,9 @@ func (r *reader) refusal(m *counter.Mutation) refusal {
 	}
 	operation, at := r.Uvarint(), r.Uvarint()
 	found.found = r.Varint()
+	if found.code == counter.ConditionFailed {
+		found.key = r.Text()
+	}
 	if r.Err != nil {
 		return refusal{}
 	}
@@ -197,7 +210,8 @@ func (r *reader) refusal(m *counter.Mutation) refusal {
 		r.Failf("operation %d ends no hold, but was refused for a missing one", operation)
 		return refusal{}
 	}
-	if found.code == counter.RevisionMismatch || found.code == counter.HoldNotFound || m.Operations[operation].Kind == counter.Once {
+	kind := m.Operations[operation].Kind
+	if found.code == counter.RevisionMismatch || found.code == counter.HoldNotFound || kind == counter.Once || kind == counter.Require {
 		return found
 	}
 	if counters := len(m.Operations[operation].Counters); at >= uint64(counters) {
@@ -215,7 +229,7 @@ func (r *reader) outcomes(m *counter.Mutation) []counter.Outcome {
 		o, outcome := &m.Operations[i], &outcomes[i]
 		outcome.Group, outcome.Changed = o.Group, o.Keep != 0 && r.flags(1) != 0
 		switch info := o.Kind.Info(); {
-		case o.Kind == counter.Once:
+		case o.Kind == counter.Once, o.Kind == counter.Require:
 		case info.Contributes:
 			r.contributionResult(o, outcome)
 		case info.EndsHold:

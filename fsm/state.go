@@ -236,7 +236,7 @@ func (s *state) hasAll(m *counter.Mutation) bool {
 		if o.Kind == counter.Once {
 			return false
 		}
-		if len(o.Counters) == 0 || o.Expiry.Existing || o.Kind == counter.Confirm {
+		if len(o.Counters) == 0 || o.Expiry.Existing || o.Kind == counter.Confirm || o.Kind == counter.Require {
 			continue
 		}
 		g := s.groups.Get(groups.NameOf(o.Group))

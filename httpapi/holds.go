@@ -5,10 +5,10 @@ import (
 
 	"tally/counter"
 	"tally/httpapi/internal/encode"
-	"tally/internal/opjson"
+	"tally/internal/query"
 )
 
-// The list of holds. changeGroup creates and ends them.
+// The reads of holds. changeGroup creates and ends them.
 
 func (c *call) listHolds() *counter.Error {
 	after, err := c.pageBefore(isNotEmpty)
@@ -20,19 +20,21 @@ func (c *call) listHolds() *counter.Error {
 		return err
 	}
 	encode.SetQuota(c.w.Header(), page.Quota)
-	c.out = appendHolds(c.out, &page, c.query.quoted)
+	c.out = append(encode.AppendHolds(c.out, &page, c.query.quoted), '\n')
 	return c.replyPage()
 }
 
-// appendHolds appends {"group","revision","holds","next"}. "next" is absent if there are no more.
-func appendHolds(out []byte, page *counter.HoldPage, quoted bool) []byte {
-	out = opjson.AppendHead(out, page.Group, page.Revision)
-	out = append(out, `,"holds":[`...)
-	for _, h := range page.Holds {
-		out = opjson.AppendString(append(opjson.Comma(out), `{"hold":`...), h.ID)
-		out = opjson.AppendKeyValue(out, counter.Counter{Key: h.Key, Value: h.Amount}, quoted)
-		out = opjson.AppendStringField(out, "expires", counter.TimeText(h.ExpiresMs))
-		out = append(out, '}')
+func (c *call) readHold() *counter.Error {
+	parts := []query.Part{{Kind: query.Hold, Group: c.group, Hold: c.id}}
+	reply, err := c.handler.service.Query(c.r.Context(), &c.caller, parts, c.query.stale)
+	if err != nil {
+		return err
 	}
-	return append(encode.AppendNext(append(out, ']'), page.More, page.Cursor), "}\n"...)
+	encode.SetQuota(c.w.Header(), reply.Quota)
+	result := &reply.Results[0]
+	if result.Err != nil {
+		return result.Err
+	}
+	c.out = append(encode.AppendHolds(c.out, result.Hold, c.query.quoted), '\n')
+	return c.replyPage()
 }

@@ -31,6 +31,9 @@ func TestKindsHaveRoutes(t *testing.T) {
 		if info.Kind == counter.Once { // alone it would guard nothing
 			bodies, operation = map[string]string{}, `"id":"i","ttl":"1h"`
 		}
+		if info.Kind == counter.Require {
+			clear(bodies)
+		}
 		bodies["batch"] = fmt.Sprintf(`{"operations":[{"op":%q,"group":"g",%s}]}`, info.Word, operation)
 		a := newAPI(t)
 		for _, route := range slices.Sorted(maps.Keys(bodies)) {
@@ -78,15 +81,16 @@ func TestKindsAreDescribed(t *testing.T) {
 	}
 	var want []string
 	for _, info := range counter.AllKinds() {
-		if info.Kind != counter.Release && info.Kind != counter.Once && !info.Contributes { // these are reported as the change that they cause, if any
+		if info.Kind != counter.Release && info.Kind != counter.Require && !info.Contributes { // these are reported as the change that they cause, if any
 			want = append(want, info.Word)
 		}
 	}
 	if got := describedWords(doc, "Operation", "op"); !slices.Equal(got, counter.KindWords()) {
 		t.Errorf("the schema Operation has %v, want %v", got, counter.KindWords())
 	}
-	if got := describedWords(doc, "Event", "type"); !slices.Equal(got, append(want, "reset")) {
-		t.Errorf("the schema Event has %v, want %v and reset", got, want)
+	want = slices.Insert(want, slices.Index(want, "once"), "reset") // generated clients number the variants
+	if got := describedWords(doc, "Event", "type"); !slices.Equal(got, want) {
+		t.Errorf("the schema Event has %v, want %v", got, want)
 	}
 }
 

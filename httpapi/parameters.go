@@ -101,6 +101,8 @@ func (q *parameters) set(name, value string) *counter.Error {
 		return q.watch.SetSince(value)
 	case "wait":
 		return q.watch.SetWait(value)
+	case "once":
+		return choose(&q.watch.Once, value, "true", "false")
 	case "confirms":
 		return choose(&q.watch.Confirms, value, "true", "false")
 	case "version":

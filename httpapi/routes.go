@@ -93,6 +93,7 @@ func routes() []route {
 		{name: "decreaseCounter", method: POST, path: one + "/decrease", action: identity.WriteCounters, class: mutates, body: optionalBody, query: q("int64"), handle: changeGroup(counter.Decrease)},
 
 		{name: "listHolds", method: GET, path: group + "/holds", action: identity.ReadCounters, class: reads, query: q("limit", "cursor", "int64"), handle: (*call).listHolds},
+		{name: "readHold", method: GET, path: group + "/holds/:id", action: identity.ReadCounters, class: reads, query: q("consistency", "int64"), handle: (*call).readHold},
 		{name: "releaseHold", method: DELETE, path: group + "/holds/:id", action: identity.WriteCounters, class: mutates, handle: changeGroup(counter.Release)},
 		{name: "confirmHold", method: POST, path: group + "/holds/:id/confirm", action: identity.WriteCounters, class: mutates, body: optionalBody, handle: changeGroup(counter.Confirm)},
 
@@ -118,9 +119,9 @@ func routes() []route {
 		{name: "listGroups", method: GET, path: "/v1/groups", action: identity.ListGroups, class: reads, query: q("prefix", "limit", "cursor", "counters", "int64"), handle: (*call).listGroups},
 		{name: "deleteGroups", method: DELETE, path: "/v1/groups", action: identity.DeleteGroups, class: administers, query: q("prefix", "all", "limit", "cursor"), handle: (*call).deleteGroups},
 
-		{name: "watchGroup", method: GET, path: group + "/watch", action: identity.WatchCounters, class: reads, watches: true, query: q("after", "cursor", "wait", "key", "confirms", "int64"), handle: watchRoute((*watching.Call).WatchGroup)},
-		{name: "watchGroups", method: GET, path: "/v1/watch", action: identity.WatchCounters, class: reads, watches: true, query: q("group", "prefix", "cursor", "since", "wait", "confirms", "int64"), handle: watchRoute((*watching.Call).WatchGroups)},
-		{name: "watchGroupsByBody", method: POST, path: "/v1/watch", action: identity.WatchCounters, class: reads, watches: true, body: batchBody, query: q("wait", "confirms", "int64"), handle: watchRoute((*watching.Call).WatchGroupsByBody)},
+		{name: "watchGroup", method: GET, path: group + "/watch", action: identity.WatchCounters, class: reads, watches: true, query: q("after", "cursor", "wait", "key", "confirms", "once", "int64"), handle: watchRoute((*watching.Call).WatchGroup)},
+		{name: "watchGroups", method: GET, path: "/v1/watch", action: identity.WatchCounters, class: reads, watches: true, query: q("group", "prefix", "cursor", "since", "wait", "confirms", "once", "int64"), handle: watchRoute((*watching.Call).WatchGroups)},
+		{name: "watchGroupsByBody", method: POST, path: "/v1/watch", action: identity.WatchCounters, class: reads, watches: true, body: batchBody, query: q("wait", "confirms", "once", "int64"), handle: watchRoute((*watching.Call).WatchGroupsByBody)},
 		{name: "openSocket", method: GET, path: "/v1/socket", action: anyone, class: reads, watches: true, query: q("int64"), handle: (*call).openSocket},
 
 		{name: "backup", method: GET, path: "/v1/backup", action: identity.Backup, class: reads, query: q("consistency"), handle: (*call).backup},

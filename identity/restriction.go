@@ -147,6 +147,9 @@ func (p Principal) Permit(o *counter.Operation, usage *Usage) *counter.Error {
 	if p.only == nil && p.rules == nil && (p.Role == RoleService || p.Role == RoleAdmin) {
 		return nil // the common case, in which no check below can fail
 	}
+	if o.Kind == counter.Require {
+		return p.checkRequire(o)
+	}
 	if err := p.checkChange(o); err != nil || p.rules == nil {
 		return err
 	}

@@ -47,6 +47,9 @@ func (s *Service) permitWatching(c *Caller, p *query.Part) (err *counter.Error) 
 	if err := s.permitPart(c, p); err != nil || p.Kind == query.Ranking {
 		return err
 	}
+	if p.Kind == query.Hold {
+		return c.Principal.CheckGroup(identity.Watch, p.Group)
+	}
 	if p.Kind == query.Contributors {
 		_, err = c.Principal.CheckKeys(identity.Watch, p.Group, []string{p.Key})
 		return err

@@ -33,7 +33,9 @@ func (h *Hub) Activity(now time.Time, window time.Duration, limit int) counter.A
 			if e.TimeMs < beginMs {
 				break
 			}
-			counts[e.Group]++
+			if e.Kind != counter.Once {
+				counts[e.Group]++
+			}
 		}
 		next := r.next.Load()
 		if next == nil && r.revision <= h.dropped.Load() {

@@ -22,7 +22,8 @@ type Batch struct {
 }
 
 // Change is either a reset or a sequence of consecutive events with the same group and revision. A
-// revision that changes group a, then b, then a again produces two Changes for a.
+// revision that changes group a, then b, then a again produces two Changes for a. Events of once
+// are never in the same Change as others.
 type Change struct {
 	Group    string
 	Revision uint64
@@ -43,14 +44,18 @@ type Change struct {
 type filter struct {
 	keys     []string // sorted; nil for all
 	confirms bool
+	once     bool
 }
 
 func (f filter) passes(e *counter.Event) bool {
+	if e.Kind == counter.Once {
+		return f.once
+	}
 	_, found := slices.BinarySearch(f.keys, e.Key)
 	return (found || f.keys == nil) && (f.confirms || e.Kind != counter.Confirm)
 }
 
-// HideUsers removes user, contributor and hold from the events, except from those of some keys.
+// HideUsers removes user, contributor, hold and ID from the events, except from those of some keys.
 func (c *Change) HideUsers(except []string) { c.hidden, c.named = true, except }
 
 // hides returns how many events of the run lose their user.
@@ -76,7 +81,7 @@ func (c *Change) Events() []counter.Event {
 	kept := make([]counter.Event, 0, c.count)
 	for _, e := range c.run.events {
 		if c.hidden && !slices.Contains(c.named, e.Key) {
-			e.User, e.Contributor, e.Hold = "", "", ""
+			e.User, e.Contributor, e.Hold, e.ID = "", "", "", ""
 		}
 		if c.passes(&e) {
 			kept = append(kept, e)

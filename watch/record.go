@@ -38,11 +38,11 @@ func pack(revision uint64, events []counter.Event, buffer *[]byte) *record {
 	before := &counter.Event{Revision: revision}
 	for i := range events {
 		e := &events[i]
-		if i == 0 || e.Group != before.Group {
+		if i == 0 || !shareRun(before, e) {
 			r.runs++
 		}
 		data = packed.Append(data, e, before)
-		texts += len(e.Group) + len(e.Key) + len(e.User) + len(e.Hold) + len(e.Contributor)
+		texts += len(e.Group) + len(e.Key) + len(e.User) + len(e.Hold) + len(e.Contributor) + len(e.ID)
 		before = e
 	}
 	// Strings count twice, because they are in the event and in its encoding.

@@ -34,10 +34,16 @@ func (r *run) encode(encode func([]counter.Event) []byte) []byte {
 	return r.encoded
 }
 
+// shareRun reports whether two consecutive events of a revision belong to one run. Few watchers ask
+// for the events of once. In a run of their own, they do not keep the others from sharing an encoding.
+func shareRun(a, b *counter.Event) bool {
+	return a.Group == b.Group && (a.Kind == counter.Once) == (b.Kind == counter.Once)
+}
+
 // endOfRun returns the end of the run of one group and revision that begins at start.
 func endOfRun(events []counter.Event, start int) int {
 	end := start + 1
-	for end < len(events) && events[end].Group == events[start].Group && events[end].Revision == events[start].Revision {
+	for end < len(events) && shareRun(&events[start], &events[end]) && events[end].Revision == events[start].Revision {
 		end++
 	}
 	return end

@@ -25,6 +25,8 @@ type Selection struct {
 	Reset bool
 	// Confirms requests an event for each counter of a hold that is confirmed.
 	Confirms bool
+	// Once requests an event for each ID that the operation once records, whatever Keys says.
+	Once bool
 }
 
 // A Watcher follows the changes to a set of groups. Its position is a single revision, shared by
@@ -82,7 +84,7 @@ func (h *Hub) Watch(ctx context.Context, position uint64, selections ...Selectio
 	h.completeIndex() // the writer indexes new records from now on, but not the backlog
 	w := &Watcher{hub: h, ready: make(chan struct{}, 1), position: position, subscriptions: make([]subscription, len(selections))}
 	for i, selection := range selections {
-		s := subscription{filter: filter{slices.Clone(selection.Keys), selection.Confirms}, needsReset: selection.Reset}
+		s := subscription{filter: filter{slices.Clone(selection.Keys), selection.Confirms, selection.Once}, needsReset: selection.Reset}
 		slices.Sort(s.keys)
 		if selection.Prefix {
 			s.chain, s.prefix = h.all, selection.Group

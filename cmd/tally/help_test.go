@@ -87,7 +87,7 @@ func TestEveryHelpPageHasExamplesThatParse(t *testing.T) {
 // TestKindsHaveCommands looks for a command for each kind of operation.
 func TestKindsHaveCommands(t *testing.T) {
 	for _, info := range counter.AllKinds() {
-		if info.Kind == counter.Once { // it is a flag of the other commands
+		if info.Kind == counter.Once || info.Kind == counter.Require { // they only guard other operations
 			continue
 		}
 		if !slices.ContainsFunc(commands(t), func(c *cobra.Command) bool { return c.Name() == info.Word }) {

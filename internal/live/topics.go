@@ -15,11 +15,19 @@ type subject struct {
 	ranking, group string
 	key            string // only this counter of the group, unless ""
 	user           string // only the contributions of this user, unless ""
+	hold           string // only this hold, unless ""
 	personal       bool   // the pace is personalInterval
 }
 
+// isPolled reports whether the parts are read every personalInterval. Events do not show all changes
+// of a hold: a renewal has none.
+func (s subject) isPolled() bool { return s.hold != "" && s.personal }
+
 // subjectsOf returns the subjects of the changes that can affect a part.
 func subjectsOf(p *query.Part) []subject {
+	if p.Kind == query.Hold {
+		return []subject{{group: p.Group, hold: p.Hold}, {group: p.Group, hold: p.Hold, personal: true}}
+	}
 	s := subject{ranking: p.Ranking, group: p.Group, key: p.Key}
 	if len(p.Keys) == 1 {
 		s.key = p.Keys[0]
@@ -69,6 +77,9 @@ func (s *topics) add(about subject, p *part) *topic {
 		t = &topic{subject: about, parts: map[*part]struct{}{}}
 		s.all[about] = t
 		s.countLocked(t, 1)
+		if about.isPolled() {
+			s.markLocked(t)
+		}
 	}
 	t.parts[p] = struct{}{}
 	return t
@@ -106,11 +117,14 @@ func (s *topics) publish(events []counter.Event) bool {
 	before := len(s.dirty)
 	for i := range events {
 		e := &events[i]
-		if s.groups[e.Group] == 0 {
+		if s.groups[e.Group] == 0 || e.Kind == counter.Once {
 			continue
 		}
 		s.markBothLocked(subject{group: e.Group})
 		s.markBothLocked(subject{group: e.Group, key: e.Key})
+		if e.Hold != "" {
+			s.markLocked(s.all[subject{group: e.Group, hold: e.Hold}])
+		}
 		if e.Contributor != "" {
 			s.markLocked(s.all[subject{group: e.Group, user: e.Contributor}])
 		}
@@ -194,9 +208,9 @@ func (s *topics) takeDue(now time.Time) (due []*topic) {
 		if t.busy = now.Sub(t.read) < pace || t.busy && !beat; t.busy {
 			return false
 		}
-		t.dirty, t.read = false, now
+		t.dirty, t.read = t.isPolled() && s.all[t.subject] == t, now
 		due = append(due, t)
-		return true
+		return !t.dirty
 	})
 	return due
 }

@@ -110,7 +110,7 @@ func (d *Decoder) countersField(param string) ([]counter.Counter, *counter.Error
 // Operation reads one operation of a batch, such as
 // {"op": "increase", "group": "g", "counters": {"a": 1}}.
 func (d *Decoder) Operation() (o counter.Operation, err *counter.Error) {
-	groupGiven := false
+	groupGiven, userGiven := false, false
 	err = d.Fields("operations", "an operation", func(name []byte) (err *counter.Error) {
 		switch string(name) {
 		case "op":
@@ -125,7 +125,10 @@ func (d *Decoder) Operation() (o counter.Operation, err *counter.Error) {
 		case "all":
 			o.All, err = d.Boolean("all")
 		case "user":
+			userGiven = true
 			o.Contributor, err = d.Text("user")
+		case "modRevision":
+			o.Condition, err = d.modRevision()
 		case "id":
 			o.ID, err = d.Text("id")
 		case "tiebreak":
@@ -133,16 +136,30 @@ func (d *Decoder) Operation() (o counter.Operation, err *counter.Error) {
 		case "key": // the nearest name is "keys", which only some operations take
 			err = counter.Errorf(counter.InvalidRequest, `unknown field "key"; send amounts as "counters":{"likes":1}, counters to delete or withdraw as "keys":["likes"], and the ID of once as "id"`).WithParam("key")
 		default:
-			err = d.option(&o, name, "op", "group", "counters", "keys", "all", "user", "id")
+			err = d.option(&o, name, "op", "group", "counters", "keys", "all", "user", "id", "modRevision")
 		}
 		return err
 	})
-	if err == nil && o.Kind == 0 {
+	switch {
+	case err != nil:
+	case o.Kind == 0:
 		err = MissingField("op")
-	} else if err == nil && !groupGiven {
+	case !groupGiven:
 		err = MissingField("group")
+	case o.Kind != counter.Require && o.Condition.Checked:
+		err = counter.Errorf(counter.InvalidRequest, `%s takes no "modRevision"; put an operation "require" with it first`, o.Kind).WithParam("modRevision")
+	case o.Kind == counter.Require && userGiven && o.Contributor == "":
+		err = counter.Errorf(counter.InvalidRequest, `"user" is empty; name a user, or leave it out to test the counters`).WithParam("user")
 	}
 	return o, err
+}
+
+func (d *Decoder) modRevision() (counter.Condition, *counter.Error) {
+	revision, err := d.Value("modRevision")
+	if err != nil || revision < 0 {
+		return counter.Condition{}, counter.Errorf(counter.InvalidRequest, `"modRevision" must be the number from a read of the group, or 0 for a group without counters`).WithParam("modRevision")
+	}
+	return counter.Condition{Checked: true, ModRevision: uint64(revision)}, nil
 }
 
 // OperationOf is Operation for a text that is one JSON value.
@@ -174,6 +191,9 @@ func AppendChangeFields(out []byte, o *counter.Operation) []byte {
 	out = appendIf(o.All, out, "all", strconv.AppendBool, true)
 	out = AppendStringField(out, "user", o.Contributor)
 	out = AppendStringField(out, "id", o.ID)
+	if o.Kind == counter.Require && o.Condition.Checked {
+		out = AppendNumberField(out, "modRevision", o.Condition.ModRevision)
+	}
 	out = appendIf(o.Tiebreak != 0, out, "tiebreak", appendNumber, o.Tiebreak)
 	out = appendIf(o.Bounds.HasMin, out, "min", appendNumber, o.Bounds.Min)
 	out = appendIf(o.Bounds.HasMax, out, "max", appendNumber, o.Bounds.Max)

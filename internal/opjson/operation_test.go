@@ -18,12 +18,14 @@ var examples = []string{
 	`{"op":"delete","group":"g","keys":["a"]}`,
 	`{"op":"delete","group":"g","all":true}`,
 	`{"op":"once","group":"g","id":"payment-17","ttl":"72h0m0s"}`,
+	`{"op":"require","group":"g","counters":{"closed":0},"modRevision":0}`,
+	`{"op":"require","group":"g","all":true,"user":"ann","min":0,"max":0}`,
 	`{"op":"confirm","group":"g","hold":"h"}`,
 	`{"op":"confirm","group":"g","counters":{"a":0},"hold":"h"}`,
 }
 
 func TestEveryOptionIsReadAndWritten(t *testing.T) {
-	seen := map[string]bool{"Condition": true, "Inherit": true, "Whole": true, "ContributionMax": true} // JSON has none of them
+	seen := map[string]bool{"Inherit": true, "Whole": true, "ContributionMax": true} // JSON has none of them
 	for _, text := range examples {
 		o, err := new(opjson.Decoder).OperationOf([]byte(text))
 		if got := string(opjson.AppendOperation(nil, &o)); err != nil || got != text {

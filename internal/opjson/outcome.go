@@ -59,12 +59,14 @@ func AppendBatch(out []byte, r *counter.Result, operations []counter.Operation, 
 // was clamped, and "expires" if a counter expires. A deletion has "deleted" with the keys, or
 // "deletedCount" if it deleted all counters. Confirming or releasing a hold yields "endedHolds".
 // An operation on contributions has "user" and "contributions". With keep, "changed" comes first.
-// Once has its "id".
+// Once has its "id", and require has "met".
 func appendOutcome(out []byte, o *counter.Operation, outcome *counter.Outcome, quoted bool) []byte {
 	out = appendIf(o.Keep != 0, out, "changed", strconv.AppendBool, outcome.Changed)
 	switch {
 	case o.Kind == counter.Once:
 		return AppendStringField(out, "id", o.ID)
+	case o.Kind == counter.Require:
+		return append(out, `,"met":true`...)
 	case o.Kind.Info().EndsHold:
 		return AppendNumberField(out, "endedHolds", outcome.EndedHolds)
 	case o.Kind.Info().Contributes:

@@ -8,6 +8,7 @@
 //	time varint, revision uvarint   as differences to the event before
 //	hold text, contributor text
 //	kind byte, value varint, delta varint (for a confirm, the amount)
+//	ID text                         only for a once, which has events from cluster level 7 on
 package packed
 
 import (
@@ -67,7 +68,11 @@ func Append(data []byte, e, before *counter.Event) []byte {
 	data[at] = fields
 	data = append(data, byte(e.Kind))
 	data = binary.AppendVarint(data, e.Value)
-	return binary.AppendVarint(data, e.Delta+e.Amount) // one of them is 0
+	data = binary.AppendVarint(data, e.Delta+e.Amount) // one of them is 0
+	if e.Kind == counter.Once {
+		data = wire.AppendText(data, e.ID)
+	}
+	return data
 }
 
 // Next decodes the next event into e. e must hold the previous event, which supplies the
@@ -89,7 +94,7 @@ func Next(u *wire.Reader[string], e *counter.Event) {
 	if fields&hasRevision != 0 {
 		e.Revision += u.Uvarint()
 	}
-	e.Hold, e.Contributor = "", ""
+	e.Hold, e.Contributor, e.ID = "", "", ""
 	if fields&hasHold != 0 {
 		e.Hold = u.Text()
 	}
@@ -101,5 +106,8 @@ func Next(u *wire.Reader[string], e *counter.Event) {
 	e.Value = u.Varint()
 	if e.Delta, e.Amount = u.Varint(), 0; e.Kind == counter.Confirm {
 		e.Delta, e.Amount = 0, e.Delta
+	}
+	if e.Kind == counter.Once {
+		e.ID = u.Text()
 	}
 }

@@ -30,12 +30,13 @@ const (
 	Contributors             // Group, Key, and Page or Names
 	Ranking                  // Ranking, and Page or Names
 	Presence                 // Group, Key, User, TTL; it reads nothing
+	Hold                     // Group, Hold
 )
 
 // Part is one read of a query.
 type Part struct {
-	Kind                Kind
-	Group, Key, Ranking string
+	Kind                      Kind
+	Group, Key, Ranking, Hold string
 	// Keys are the counters to read, nil for all.
 	Keys []string
 	// User is the user whose contributions are read or kept alive, "" for none.
@@ -81,6 +82,9 @@ func (p *Part) AppendID(id []byte) []byte {
 			id = wire.AppendText(id, text)
 		}
 	}
+	if p.Kind == Hold {
+		id = wire.AppendText(id, p.Hold)
+	}
 	return id
 }
 
@@ -89,6 +93,7 @@ func (p *Part) AppendID(id []byte) []byte {
 type Result struct {
 	Reading counter.Reading
 	Page    counter.RankPage
+	Hold    *counter.HoldPage
 	Err     *counter.Error
 }
 
@@ -114,6 +119,11 @@ func (r *Result) Version(p *Part) uint64 {
 	}
 	for _, c := range r.Reading.Contributions {
 		data = binary.AppendVarint(binary.AppendVarint(data, c.Value), int64(c.Contributors))
+	}
+	if r.Hold != nil {
+		for _, h := range r.Hold.Holds {
+			data = binary.AppendVarint(binary.AppendVarint(wire.AppendText(data, h.Key), h.Amount), h.ExpiresMs)
+		}
 	}
 	return xxhash.Sum64(data)
 }

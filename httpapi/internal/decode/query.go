@@ -55,6 +55,7 @@ var partFields = [...]struct {
 	query.Contributors: {"the read of contributors", 2, []string{"group", "contributors", "limit", "order", "around", "users"}},
 	query.Ranking:      {"the read of a ranking", 1, []string{"ranking", "limit", "order", "around", "groups"}},
 	query.Presence:     {"presence", 2, []string{"group", "present", "ttl", "user"}},
+	query.Hold:         {"the read of a hold", 2, []string{"group", "hold"}},
 }
 
 func (b *Body) part() (p query.Part, err *counter.Error) {
@@ -96,6 +97,9 @@ func (b *Body) partField(p *query.Part, name string) (err *counter.Error) {
 	case "present":
 		p.Kind = query.Presence
 		p.Key, err = b.Text(name)
+	case "hold":
+		p.Kind = query.Hold
+		p.Hold, err = b.Text(name)
 	case "ranking":
 		p.Kind = query.Ranking
 		p.Ranking, err = b.Text(name)
@@ -125,7 +129,7 @@ func (b *Body) partField(p *query.Part, name string) (err *counter.Error) {
 			err = counter.Errorf(counter.InvalidRequest, `%s is neither "asc" nor "desc"`, hint.Shorten(order)).WithParam(name)
 		}
 	default:
-		err = opjson.UnknownField([]byte(name), "group", "keys", "user", "contributors", "ranking", "limit", "order", "around", "users", "groups", "present", "ttl")
+		err = opjson.UnknownField([]byte(name), "group", "keys", "user", "contributors", "ranking", "limit", "order", "around", "users", "groups", "present", "ttl", "hold")
 	}
 	return err
 }

@@ -26,6 +26,8 @@ func AppendProblem(out []byte, e *counter.Error, definite, quoted bool, requestI
 	out = strconv.AppendBool(append(out, `,"definite":`...), definite)
 	if e.Key != "" {
 		out = opjson.AppendKeyValue(out, counter.Counter{Key: e.Key, Value: e.Value}, quoted)
+	} else if e.Code == counter.ConditionFailed {
+		out = opjson.AppendValue(append(out, `,"value":`...), e.Value, quoted)
 	}
 	if e.Revision != 0 {
 		out = opjson.AppendNumberField(out, "revision", e.Revision)

@@ -14,6 +14,8 @@ func AppendResult(out []byte, p *query.Part, r *query.Result, quoted bool) []byt
 	case p.Kind == query.Counters:
 		out = opjson.AppendReading(out, &r.Reading, false, quoted)
 		return out[:len(out)-1]
+	case p.Kind == query.Hold:
+		return AppendHolds(out, r.Hold, quoted)
 	case p.Kind == query.Presence:
 		out = opjson.AppendStringField(opjson.AppendString(append(out, `{"group":`...), p.Group), "key", p.Key)
 		return append(opjson.AppendStringField(opjson.AppendStringField(out, "user", p.User), "ttl", p.TTL.String()), '}')

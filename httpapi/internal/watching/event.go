@@ -19,14 +19,16 @@ func AppendEvents(out []byte, events []counter.Event, quoted bool) []byte {
 
 // appendEvent appends {"revision","type","group","key","value","delta","amount","hold",
 // "contributor","expired","user","timeMs"}. A delete has no value, only increases and decreases have a
-// delta, and only confirms an amount. Changes by anonymous callers have no user.
+// delta, and only confirms an amount. Changes by anonymous callers have no user. A once has "id" in
+// place of "key" and "value".
 func appendEvent(out []byte, e *counter.Event, quoted bool) []byte {
 	out = opjson.AppendRevision(out, e.Revision)
 	out = append(out, `,"type":"`...)
 	out = append(out, e.Kind.String()...)
 	out = opjson.AppendString(append(out, `","group":`...), e.Group)
-	out = opjson.AppendString(append(out, `,"key":`...), e.Key)
-	if !e.Kind.Info().TakesKeys {
+	out = opjson.AppendStringField(out, "id", e.ID)
+	out = opjson.AppendStringField(out, "key", e.Key)
+	if !e.Kind.Info().TakesKeys && e.Kind != counter.Once {
 		out = opjson.AppendValue(append(out, `,"value":`...), e.Value, quoted)
 	}
 	if e.Kind.Info().HasDelta {

@@ -13,6 +13,7 @@ import (
 // Query holds the query parameters that only watches have.
 type Query struct {
 	Confirms bool // confirms=true
+	Once     bool // once=true
 
 	groups []string        // group=, in the order of the request
 	named  map[string]bool // the elements of groups

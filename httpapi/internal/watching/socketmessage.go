@@ -26,6 +26,7 @@ type clientMessage struct {
 	token, user     string
 	body            []byte // JSON, as in the HTTP request
 	stale, confirms bool
+	once            bool
 }
 
 // clientFields has the fields of each type of message, beside "type". The first ones are required.
@@ -35,7 +36,7 @@ var clientFields = map[string]struct {
 }{
 	"auth":  {0, []string{"token", "user"}},
 	"query": {2, []string{"id", "body", "consistency"}},
-	"watch": {2, []string{"id", "body", "confirms"}},
+	"watch": {2, []string{"id", "body", "confirms", "once"}},
 	"end":   {1, []string{"id"}},
 }
 
@@ -91,6 +92,8 @@ func (m *clientMessage) readField(b *decode.Body, name string) (err *counter.Err
 		m.body = bytes.Clone(m.body)
 	case "confirms":
 		m.confirms, err = b.Boolean(name)
+	case "once":
+		m.once, err = b.Boolean(name)
 	case "consistency":
 		var consistency string
 		consistency, err = b.Text(name)
@@ -98,7 +101,7 @@ func (m *clientMessage) readField(b *decode.Body, name string) (err *counter.Err
 			err = counter.Errorf(counter.InvalidRequest, `%s is neither "stale" nor "linearizable"`, hint.Shorten(consistency)).WithParam(name)
 		}
 	default:
-		err = opjson.UnknownField([]byte(name), "type", "id", "body", "token", "user", "consistency", "confirms")
+		err = opjson.UnknownField([]byte(name), "type", "id", "body", "token", "user", "consistency", "confirms", "once")
 	}
 	return err
 }

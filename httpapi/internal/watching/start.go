@@ -126,7 +126,7 @@ func (s *Server) prepareMany(param string, selections []watch.Selection, cursor 
 func (c *Call) watch(format watchFormat, after position, param string, selections ...watch.Selection) (Replier, *counter.Error) {
 	s, header, credentials := c.Server, c.W.Header(), c.R.Header
 	for i := range selections {
-		selections[i].Confirms = c.Confirms
+		selections[i].Confirms, selections[i].Once = c.Confirms, c.Once
 	}
 	request := newWatchRequest(format, after, param, selections)
 	request.Since, request.Authenticate = c.since, func() (identity.Principal, error) { return s.Authenticate(credentials) }

@@ -1,0 +1,75 @@
+package fsm
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"tally/counter"
+)
+
+// Require changes nothing, and stores no result for retries. Its modRevision is the Condition that
+// any operation can have. As for the premises of a decision, what has expired is removed first.
+
+// require tests the counters in the scratch memory, or a user's contributions to them.
+func (s step) require(o *counter.Operation) *refusal {
+	for _, c := range o.Counters {
+		if refused := s.requireWithin(o, c.Key, counter.Bounds{Min: c.Value, Max: c.Value, HasMin: true, HasMax: true}); refused != nil {
+			return refused
+		}
+	}
+	for _, key := range o.Keys {
+		if refused := s.requireWithin(o, key, o.Bounds); refused != nil {
+			return refused
+		}
+	}
+	if !o.All {
+		return nil
+	}
+	for _, cell := range s.scratch.cells.List() {
+		if refused := s.requireWithin(o, cell.Key, o.Bounds); refused != nil {
+			return refused
+		}
+	}
+	return nil
+}
+
+func (s step) requireWithin(o *counter.Operation, key string, b counter.Bounds) *refusal {
+	value := s.scratch.cells.ValueAt(s.scratch.cells.Find(key))
+	if o.Contributor != "" {
+		value = s.contributions.get(counter.Name{Group: o.Group, Key: key}, o.Contributor).amount
+	}
+	if b.HasMin && value < b.Min || b.HasMax && value > b.Max {
+		return &refusal{code: counter.ConditionFailed, key: strings.Clone(key), found: value}
+	}
+	return nil
+}
+
+// explainRequire explains why Require was refused.
+func (r *refusal) explainRequire(o *counter.Operation) *counter.Error {
+	err := &counter.Error{Code: counter.ConditionFailed, Key: r.key, Value: r.found}
+	subject := "the counter " + strconv.QuoteToASCII(r.key)
+	if r.code == counter.RevisionMismatch {
+		subject, err.Param = "the group's modRevision", "modRevision"
+	} else if o.Contributor != "" {
+		subject = "the contribution of " + strconv.QuoteToASCII(o.Contributor) + " to " + subject
+	}
+	err.Detail = fmt.Sprintf("%s is %d, and %s is required; nothing was changed", subject, r.found, r.required(o))
+	return err
+}
+
+// required describes the value that o would have accepted.
+func (r *refusal) required(o *counter.Operation) string {
+	if r.code == counter.RevisionMismatch {
+		return fmt.Sprint(o.Condition.ModRevision)
+	}
+	for _, c := range o.Counters {
+		if c.Key == r.key {
+			return fmt.Sprint(c.Value)
+		}
+	}
+	if o.Bounds.HasMin && r.found < o.Bounds.Min {
+		return fmt.Sprint("at least ", o.Bounds.Min)
+	}
+	return fmt.Sprint("at most ", o.Bounds.Max)
+}
