@@ -35,11 +35,11 @@ func (c *call) readBody() *counter.Error {
 	case c.body.Len() == 0 && c.route.body == optionalBody:
 		return nil
 	case c.body.Len() == 0:
-		return counter.Errorf(counter.InvalidRequest, "the body is missing; send a JSON object")
+		return c.explainBody(counter.Errorf(counter.InvalidRequest, "the body is missing; send a JSON object"))
 	case c.route.body == untypedBody:
 		return nil
 	}
-	return decode.CheckContentType(c.r.Header)
+	return c.explainBody(decode.CheckContentType(c.r.Header))
 }
 
 // checkNoBody returns an error if there is a body. It reads one byte at most, because callers without

@@ -123,7 +123,7 @@ func (c *call) run(ec echo.Context) *counter.Error {
 	// A CORS preflight request carries the query of the actual request, so its query is ignored.
 	if c.route.method != http.MethodOptions {
 		if err := c.query.decode(rawQuery, c.route.query); err != nil {
-			return err
+			return c.explainQuery(err)
 		}
 	}
 	if err := c.readBody(); err != nil {

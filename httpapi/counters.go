@@ -83,7 +83,7 @@ func changeGroup(kind counter.Kind) func(*call) *counter.Error {
 		case namesKey:
 			o.Counters = []counter.Counter{{Key: c.key, Value: 1}}
 		}
-		if err := c.body.Change(o); err != nil {
+		if err := c.decodeChange(o); err != nil {
 			return err
 		}
 		result, err := c.Propose(m)

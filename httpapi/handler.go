@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/hex"
 	"fmt"
@@ -30,6 +31,7 @@ type Handler struct {
 	service  *service.Service
 	watching *watching.Server
 	echo     *echo.Echo
+	table    []route // the routes that this node serves
 	cors     *cors
 	locator  *locator
 	hosts    hosts // nil if callers need credentials
@@ -37,7 +39,7 @@ type Handler struct {
 	scrape   http.Handler  // GET /metrics, nil if there is no such route
 	scraping chan struct{} // holds a value while scrape runs
 
-	script func() (tallyjs.Script, error) // compresses /tally.js at its first call
+	scripts tallyjs.Scripts
 
 	// A generated request ID consists of a random per-process prefix and a sequence number.
 	requestIDPrefix string
@@ -64,7 +66,6 @@ func New(config Config) (*Handler, error) {
 			return nil, err
 		}
 	}
-	h.script = sync.OnceValues(func() (tallyjs.Script, error) { return tallyjs.New(config.Authenticate != nil) })
 	var set metric.Set
 	h.metrics = newMetrics(&set, h.service.Bodies)
 	h.watching = &watching.Server{Service: h.service, Interval: config.WatchInterval, ClusterID: config.ClusterID, Authenticate: h.config.Authenticate}
@@ -117,6 +118,7 @@ func (h *Handler) register(table []route) error {
 			methods[rt.path] = append(methods[rt.path], http.MethodHead)
 		}
 	}
+	h.table = slices.Clone(table)
 	for path := range methods {
 		methods[path] = append(methods[path], http.MethodOptions)
 		allow := strings.Join(methods[path], ", ")
@@ -162,7 +164,11 @@ func (h *Handler) serveUnrouted(err error, c echo.Context) {
 }
 
 func (c *call) notFound() *counter.Error {
-	return counter.Errorf(counter.RouteNotFound, "there is nothing at %s; GET / shows examples, and GET /openapi.yaml lists all paths", hint.Shorten(c.r.URL.Path))
+	advice := "GET / shows examples, and GET /openapi.yaml lists all paths"
+	if nearest := nearestRoute(c.handler.table, c.r.Method, cmp.Or(c.r.URL.RawPath, c.r.URL.EscapedPath())); nearest != "" {
+		advice = "the nearest route is " + nearest + "; " + advice
+	}
+	return counter.Errorf(counter.RouteNotFound, "there is nothing at %s; %s", hint.Shorten(c.r.URL.Path), advice)
 }
 
 func (c *call) methodNotAllowed() *counter.Error {

@@ -107,7 +107,7 @@ func (c *call) openapi() *counter.Error {
 func (c *call) welcome() *counter.Error {
 	config := &c.handler.config
 	url := cmp.Or(config.ListenURL, "http://"+c.r.Host)
-	c.out = fmt.Appendf(c.out, `# Tally %[1]s, node %[2]s. Paste into a terminal:
+	c.out = fmt.Appendf(c.out, `# Tally %[1]s, node %[2]s. Open the console at %[3]s/console/ or paste into a terminal:
 curl -X POST %[3]s/v1/groups/room/counters/likes/increase
 curl -X PUT %[3]s/v1/groups/room/counters -H 'Content-Type: application/json' -d '{"counters":{"likes":10,"views":100}}'
 curl %[3]s/v1/groups/room/counters

@@ -37,12 +37,12 @@ func TestDescriptionIsServed(t *testing.T) {
 
 func TestWelcome(t *testing.T) {
 	body := newAPI(t).get("/").body
-	if strings.Count(body, "\ncurl ") != 5 || strings.Count(body, "http://127.0.0.1:8101/") != 5 || !strings.Contains(body, "1.0.0") {
+	if strings.Count(body, "\ncurl ") != 5 || strings.Count(body, "http://127.0.0.1:8101/") != 6 || !strings.Contains(body, "1.0.0") {
 		t.Errorf("got %s", body)
 	}
 	// Without Config.ListenURL the commands have the address of the request.
 	body = newAPI(t, func(c *httpapi.Config) { c.ListenURL = "" }).get("/").body
-	if strings.Count(body, "http://example.com/") != 5 {
+	if strings.Count(body, "http://example.com/") != 6 || !strings.Contains(body, "http://example.com/console/") {
 		t.Errorf("got %s", body)
 	}
 }

@@ -8,12 +8,13 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"tally/counter"
+	"tally/internal/tallyjs"
 )
 
 // script replies with the module that defines the HTML elements. Every site may load it; the calls of
 // the elements are checked like all others.
 func (c *call) script() *counter.Error {
-	script, err := c.handler.script()
+	script, err := c.handler.scripts.For(c.handler.scriptSettings())
 	if err != nil {
 		return c.handler.service.Classify(&c.caller, err)
 	}
@@ -31,6 +32,15 @@ func (c *call) script() *counter.Error {
 		return c.replyWith(http.StatusNotModified, nil, nil)
 	}
 	return c.replyWith(http.StatusOK, []string{"text/javascript; charset=utf-8"}, body)
+}
+
+// scriptSettings tells the elements what visitors can do. It follows reloads of the rules.
+func (h *Handler) scriptSettings() tallyjs.Settings {
+	if needsNoTokens := h.hosts != nil; needsNoTokens {
+		return tallyjs.Settings{LikesCreateCounters: true}
+	}
+	visitor, err := h.config.Authenticate(http.Header{})
+	return tallyjs.Settings{NeedsTokens: true, LikesCreateCounters: err == nil && visitor.GuestsCreateCounters()}
 }
 
 func acceptsGzip(header http.Header) bool {

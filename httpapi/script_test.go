@@ -6,11 +6,32 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
+
+	"tally/server"
 )
 
 // scriptBytesMax is what a page may have to download for its elements.
 const scriptBytesMax = 30_000
+
+func TestScriptSaysWhetherLikesCreateCounters(t *testing.T) {
+	onSite(t, 1, func(*server.Config) {}, func(t *testing.T, s site) {
+		for rule, want := range map[string]string{
+			"who: [guests], may: [contribute]":                 "true",
+			"who: [guests], may: [contribute], existing: true": "false",
+			"who: [guests], may: [increase]":                   "false",
+			"who: [users], may: [contribute]":                  "false",
+		} {
+			s.setRules("- {groups: [g], who: [anyone], may: [read]}\n- {groups: [g], keys: [likes], max: 1, " + rule + "}")
+			w := httptest.NewRecorder()
+			s.handler.ServeHTTP(w, httptest.NewRequest("GET", "/tally.js", nil))
+			if !strings.Contains(w.Body.String(), "needsTokens: true, likesCreateCounters: "+want) {
+				t.Errorf("%s: got %.80s, want %s", rule, w.Body, want)
+			}
+		}
+	})
+}
 
 func TestScriptIsSmallAndCanBeCached(t *testing.T) {
 	a := newAPI(t)

@@ -47,6 +47,14 @@ type rule struct {
 // UnderRules reports whether rules decide what the caller may do.
 func (p Principal) UnderRules() bool { return p.rules != nil }
 
+// GuestsCreateCounters reports whether any of the rules that p is under lets a guest contribute to a
+// counter that does not exist yet. It is a hint for pages, not a permission check.
+func (p Principal) GuestsCreateCounters() bool {
+	return p.rules != nil && slices.ContainsFunc(p.rules.list, func(r rule) bool {
+		return r.who&guests != 0 && slices.Contains(r.may, Contribute) && !r.existing
+	})
+}
+
 // scope is one group, or all groups with a prefix.
 type scope struct {
 	group  string

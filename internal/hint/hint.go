@@ -27,6 +27,9 @@ func List(known []string) string {
 	return "use one of " + strings.Join(quoted, ", ")
 }
 
+// IsTypo reports whether unknown is a misspelling of word.
+func IsTypo(unknown, word string) bool { return word != "" && nearest(unknown, []string{word}) != "" }
+
 // nearest returns the known word of which unknown is a typo, or "". It begins with the same letter,
 // at most a third of its letters differ, and no other word is as close: "mix" is not "min".
 func nearest(unknown string, known []string) string {

@@ -8,6 +8,7 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
+	"sync"
 )
 
 //go:generate go run ./bundle ../../sdk/js/src tally.min.js
@@ -18,11 +19,38 @@ var bundle string
 // Script is the module, as text and compressed.
 type Script struct{ Plain, Gzip []byte }
 
-// New returns the script of a node. needsTokens says whether visitors must become guests.
-func New(needsTokens bool) (Script, error) {
-	plain := fmt.Appendf(nil, "const NEEDS_TOKENS = %t;\n%s", needsTokens, bundle)
+// Settings are what a node tells the elements about itself.
+type Settings struct {
+	// NeedsTokens means that visitors must become guests.
+	NeedsTokens bool
+	// LikesCreateCounters means that a like button is shown before its counter exists.
+	LikesCreateCounters bool
+}
+
+// Scripts compresses each script only once. The zero value is ready for concurrent use.
+type Scripts struct {
+	mu   sync.Mutex
+	made map[Settings]Script
+}
+
+// For returns the script of a node with these settings.
+func (s *Scripts) For(settings Settings) (Script, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if script, ok := s.made[settings]; ok {
+		return script, nil
+	}
+	plain := fmt.Appendf(nil, "const SETTINGS = { needsTokens: %t, likesCreateCounters: %t };\n%s",
+		settings.NeedsTokens, settings.LikesCreateCounters, bundle)
 	compressed, err := compress(plain)
-	return Script{Plain: plain, Gzip: compressed}, err
+	if err != nil {
+		return Script{}, err
+	}
+	if s.made == nil {
+		s.made = make(map[Settings]Script)
+	}
+	s.made[settings] = Script{Plain: plain, Gzip: compressed}
+	return s.made[settings], nil
 }
 
 func compress(plain []byte) ([]byte, error) {

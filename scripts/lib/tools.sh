@@ -30,6 +30,9 @@ debian_packages() { # $1: tool
     caddy | chromium | curl | git | haproxy | mount | nginx | npm | openssl | postgresql) echo "$1" ;;
     python3 | restic | rpm | shellcheck | sqlite3 | strace) echo "$1" ;;
     etcd) echo etcd-server ;;
+    firefox-esr) echo firefox-esr ;;
+    WebKitWebDriver) echo webkit2gtk-driver ;;
+    Xvfb) echo xvfb ;;
     gcc) echo gcc libc6-dev ;;
     ip) echo iproute2 ;;
     mkfs.ext4) echo e2fsprogs ;;

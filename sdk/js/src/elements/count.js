@@ -1,9 +1,10 @@
 import { CounterElement } from './counter.js'
 
-/** <tally-count> shows a counter. With the attribute increase, it adds 1 for each view of the page. */
+/** <tally-count> shows a counter. With the attribute increase, it adds 1 for each visit of the page. */
 export class TallyCount extends CounterElement {
-  /** The counters that this page has increased. A page can show one twice, or render it again. */
-  static #increased = new Set()
+  static observedAttributes = [...CounterElement.observedAttributes, 'increase']
+  /** @type {import('./views.js').Views | undefined} set by the class that is defined */
+  views
   #count = this.addPart(this.root, 'span', 'count')
 
   constructor() {
@@ -13,12 +14,11 @@ export class TallyCount extends CounterElement {
   /** @param {import('../../types/index.d.ts').Int64 | undefined} value */
   show(value) {
     this.showNumber(this.#count, value)
-    queueMicrotask(() => this.#increase()) // a page may set the group and the key one after the other
+    const name = this.hasAttribute('increase') ? this.storeName : undefined
+    this.views?.set(this, name === undefined ? undefined : { name, count: () => this.#increase() })
   }
 
   #increase() {
-    if (this.storeName === undefined || !this.hasAttribute('increase') || TallyCount.#increased.has(this.storeName)) return
-    TallyCount.#increased.add(this.storeName)
     const { group, key } = this.names
     this.visitor?.increase(group, key).catch((error) => this.report(error.message))
   }

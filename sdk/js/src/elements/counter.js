@@ -5,25 +5,35 @@ import { LOADING, Stores } from '../optimistic.js'
 // Up to here a number is written out. Greater ones are rounded, so that the width stays the same.
 const EXACT_MAX = 9999
 
+// Without !important, a page's display would win over hidden. With an absolute position, .unseen
+// would escape from a row that scrolls, and widen the page.
 const STYLE = `
-  :host { display: inline-block; min-width: 4.5em; font-variant-numeric: tabular-nums; white-space: nowrap }
-  :host([hidden]) { display: none }
-  .unseen { position: absolute; width: 1px; height: 1px; overflow: hidden; clip-path: inset(50%) }`
+  :host { display: inline-block; font-variant-numeric: tabular-nums; white-space: nowrap }
+  :host([hidden]) { display: none !important }
+  .unseen { display: inline-block; width: 1px; height: 1px; margin-inline-start: -1px; overflow: hidden; clip-path: inset(50%) }`
+
+/** @param {string} text */
+const shellWord = (text) => (/^[\w:=./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`)
 
 /**
  * An element that follows one counter while it is in the page. Visitors see a value or nothing.
  * The reason for nothing goes to the browser's console, for the developer.
  */
 export class CounterElement extends HTMLElement {
-  static observedAttributes = ['group', 'key']
+  static observedAttributes = ['group', 'counter', 'key']
   /** @type {import('./visitor.js').Visitor | undefined} set by the class that is defined */
   visitor
   /** The key if the attribute is missing. */
   defaultKey = ''
+  /** @type {number | undefined} what is shown for a counter that does not exist */
+  initialValue
   /** Whether the element needs the visitor's own contribution. */
   mine = false
   /** @type {string | undefined} of the store that is followed */
   storeName
+  #style
+  /** @type {CSSStyleSheet | undefined} */
+  #sheet
   #stop = () => {}
   /** @type {string | undefined} */
   #lastProblem
@@ -31,16 +41,14 @@ export class CounterElement extends HTMLElement {
   /** @param {string} style */
   constructor(style) {
     super()
-    // A page whose policy forbids inline styles still accepts this.
-    const sheet = new CSSStyleSheet()
-    sheet.replaceSync(STYLE + style)
+    this.#style = STYLE + style
     this.root = this.attachShadow({ mode: 'open' })
-    this.root.adoptedStyleSheets = [sheet]
   }
 
-  // These are no properties "group" and "key", because frameworks would then assign to them.
+  // These are no properties "group" and "counter", because frameworks would then assign to them.
+  // "key" is the older name of "counter". React and Vue keep it for themselves.
   get names() {
-    return { group: this.getAttribute('group') ?? '', key: this.getAttribute('key') ?? this.defaultKey }
+    return { group: this.getAttribute('group') ?? '', key: this.getAttribute('counter') ?? this.getAttribute('key') ?? this.defaultKey }
   }
 
   get stores() {
@@ -48,6 +56,7 @@ export class CounterElement extends HTMLElement {
   }
 
   connectedCallback() {
+    this.#adoptStyle()
     this.#follow()
   }
 
@@ -57,6 +66,18 @@ export class CounterElement extends HTMLElement {
 
   attributeChangedCallback() {
     this.#follow()
+  }
+
+  /**
+   * A page whose policy forbids inline styles still accepts a constructed sheet. It belongs to one
+   * document, and is lost when the element moves into a template or a frame.
+   */
+  #adoptStyle() {
+    const view = this.ownerDocument.defaultView
+    if (!view || (this.#sheet && this.root.adoptedStyleSheets.includes(this.#sheet))) return
+    this.#sheet = new view.CSSStyleSheet()
+    this.#sheet.replaceSync(this.#style)
+    this.root.adoptedStyleSheets = [this.#sheet, ...this.root.adoptedStyleSheets]
   }
 
   #follow() {
@@ -69,17 +90,17 @@ export class CounterElement extends HTMLElement {
       this.#stop = name === undefined ? () => {} : this.stores.subscribe(name, () => this.#update())
     }
     this.#update()
-    if (this.isConnected && !named) this.report('it needs the attributes group and key')
+    if (this.isConnected && !named) this.report('it needs the attributes group and counter')
   }
 
   #update() {
     const { key } = this.names
     const state = this.storeName === undefined ? LOADING : this.stores.state(this.storeName)
     const counters = state.result?.counters
-    const value = counters && Object.hasOwn(counters, key) ? counters[key] : undefined
+    const value = counters && (Object.hasOwn(counters, key) ? counters[key] : this.initialValue)
     const error = state.refusal ?? state.error
     if (error) this.report(error.message)
-    else if (counters && value === undefined) this.report(`the counter does not exist; create it: tally increase ${this.names.group} ${key}=0`)
+    else if (counters && value === undefined) this.report(`the counter does not exist; create it: tally increase ${shellWord(this.names.group)} ${shellWord(`${key}=0`)}`)
     this.show(value, state)
   }
 

@@ -25,7 +25,10 @@ export class TallyLike extends CounterElement {
     this.#button.append(heart())
     this.#count = this.addPart(this.#button, 'span', 'count')
     this.#button.disabled = true
-    this.#button.addEventListener('click', () => this.#toggle())
+    this.#button.addEventListener('click', (event) => {
+      event.preventDefault() // a link around the button must not be followed
+      this.#toggle()
+    })
     this.#status.className = 'unseen'
     this.#status.setAttribute('role', 'status')
   }

@@ -4,8 +4,8 @@ import { execFileSync } from 'node:child_process'
 import { chromium } from 'playwright-core'
 import { missingForCluster } from './cluster.js'
 
-const executablePath = find()
-const args = ['--headless', '--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking', '--disable-component-update', '--disable-sync']
+export const executablePath = find()
+export const args = ['--headless', '--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking', '--disable-component-update', '--disable-sync']
 // Playwright turns the back/forward cache off, but visitors have it.
 const ignoreDefaultArgs = ['--disable-back-forward-cache']
 

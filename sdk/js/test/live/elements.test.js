@@ -37,10 +37,10 @@ test('the like button of the README', skipFor(missingForBrowser()), async (t) =>
     { method: 'PUT', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify({ counters }) })
   await set('room', { likes: 13, views: 12345 })
   const [html] = codeIn('README.md', 'html').map((code) => code.replace('http://127.0.0.1:8102', cluster.nodes.n1))
-  const site = await serve(t, { '/': `${html}<tally-count group="room" key="views"></tally-count><tally-like group="new" label="Clap"></tally-like>` })
+  const site = await serve(t, { '/': `${html}<tally-count group="room" key="views"></tally-count><tally-like group="new" label="Clap"></tally-like><tally-count group="my post" counter="views"></tally-count>` })
   const newVisitor = await startBrowser(t)
   const [ann, bob] = [await newVisitor(), await newVisitor()]
-  const warning = ann.waitForEvent('console', (message) => message.text().includes('tally increase new likes=0'))
+  const warning = ann.waitForEvent('console', (message) => message.text().includes("tally increase 'my post' views=0"))
   await Promise.all([ann.goto(site), bob.goto(site)])
 
   await button(ann, 'Like 13', false).waitFor()
@@ -51,12 +51,11 @@ test('the like button of the README', skipFor(missingForBrowser()), async (t) =>
   await ann.getByTitle('12,345').getByText('12K').waitFor()
 
   await warning
-  assert.equal(await ann.getByRole('button').count(), 1, 'a counter that does not exist has no button')
-  await set('new', { likes: 2 })
-  await button(ann, 'Clap 2', false).waitFor()
+  await button(bob, 'Clap 0', false).click() // creates the counter
+  await button(ann, 'Clap 1', false).waitFor()
 
   await ann.locator('tally-like').first().evaluate((element) => element.setAttribute('group', 'new'))
-  await button(ann, 'Like 2', false).waitFor()
+  await button(ann, 'Like 1', false).waitFor()
   await ann.reload()
   await button(ann, 'Like 14', true).click()
   await button(bob, 'Like 13', false).waitFor()
@@ -67,7 +66,7 @@ test('from an empty server to likes, and back from its backup', skipFor(missingF
   const [, start, backUp, build, restore] = codeIn('docs/using/one-server.md', 'sh')
   const [tags] = codeIn('docs/using/one-server.md', 'html').map((code) => server.local(code))
   const posts = Array.from({ length: 50 }, (_, i) => `<p><tally-like group=post:müll-${i}></tally-like> likes`).join('')
-  const pages = { '/': `<p>${tags}<p>The end`, '/all': tags + posts }
+  const pages = { '/': `<p>${tags}<p>The end`, '/all': tags + posts, '/new': tags.replaceAll('hello', 'new') }
   const site = await serve(t, pages)
 
   const token = await server.run(start)
@@ -77,6 +76,10 @@ test('from an empty server to likes, and back from its backup', skipFor(missingF
   assert.equal(await server.run('cat /etc/tally/backup.env'), settings, 'repeating the step has replaced the password')
   server.write('public/index.html', pages['/all'])
   await server.run(`TALLY_TOKEN=${token}\n${build}`)
+  const slug = 'я'.repeat(70)
+  server.write('public/long.html', `<tally-like group="post:${slug}"></tally-like>`)
+  await assert.rejects(server.run(`TALLY_TOKEN=${token}\n${build}`), { stderr: new RegExp(`post:${slug}: .*at most 128`) })
+  await server.run('rm public/long.html')
   assert.equal(await server.run("curl -s -o /dev/null -w '%{http_code}' https://likes.example.org/metrics"), '404')
 
   const newVisitor = await startBrowser(t)
@@ -95,6 +98,9 @@ test('from an empty server to likes, and back from its backup', skipFor(missingF
   await button(ann, 'Like 0', false).click()
   await ann.locator('tally-count').getByText('1', { exact: true }).waitFor()
   assert.deepEqual(await layout(), before, 'the page has shifted')
+
+  await Promise.all([bob.waitForEvent('console', (message) => message.text().includes('tally increase post:new likes=0')), bob.goto(`${site}/new`)])
+  assert.equal(await bob.getByRole('button').count(), 0, 'a counter that visitors cannot create has no button')
 
   await bob.goto(`${site}/all`)
   await button(bob, 'Like 1', false).waitFor()

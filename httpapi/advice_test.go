@@ -1,0 +1,67 @@
+package httpapi_test
+
+import (
+	"strings"
+	"testing"
+
+	"tally/counter"
+)
+
+func TestUnknownPathNamesTheNearestRoute(t *testing.T) {
+	a := newAPI(t)
+	for request, want := range map[string]string{
+		"GET /healthz":       "GET /readyz",
+		"GET /metric":        "GET /metrics",
+		"GET /openapi.json":  "GET /openapi.yaml",
+		"GET /api/v2/groups": "GET /v1/groups",
+		"GET /v1/groups/g":   "GET /v1/groups/g/counters",
+		"GET /v1/cluster/":   "GET /v1/cluster",
+
+		"POST /v1/groups/g/counters/a/increment": "POST /v1/groups/g/counters/a/increase",
+		"GET /v1/groups/g/counters/a/DECR":       "POST /v1/groups/g/counters/a/decrease",
+		"POST /v1/groups/g/increment":            "POST /v1/groups/g/increase",
+		"POST /v1/groups/g/counters/a/increase/": "POST /v1/groups/g/counters/a/increase",
+		"POST /groups/a%2Fb/likes/increase":      "POST /v1/groups/a%2Fb/counters/likes/increase",
+		"PUT /v1/groups/g/counters/a/":           "PUT /v1/groups/g/counters/a",
+		"DELETE /v1/group/g/counter/a":           "DELETE /v1/groups/g/counters/a",
+
+		"GET /nowhere":                                "",
+		"GET /console/none.js":                        "",
+		"GET /group/g/counter/a":                      "", // three mistakes
+		"GET /cluster/members/n1":                     "", // it could only be removed
+		"GET /v1/groups/" + strings.Repeat("g", 1024): "",
+	} {
+		method, target, _ := strings.Cut(request, " ")
+		detail := a.do(method, target, "").problem(counter.RouteNotFound).Detail
+		_, suggestion, _ := strings.Cut(detail, "the nearest route is ")
+		if got, _, _ := strings.Cut(suggestion, ";"); got != want {
+			t.Errorf("%.60s: got %q, want the route %q", request, detail, want)
+		}
+	}
+}
+
+func TestMisplacedAmountIsShownTheBody(t *testing.T) {
+	const likes, form, json = "/v1/groups/g/counters/likes", "application/x-www-form-urlencoded", "application/json"
+	for _, test := range []struct {
+		method, target, body, contentType string
+		code                              counter.Code
+		want                              int64
+	}{
+		{"POST", likes + "/increase?value=5", "", json, counter.InvalidRequest, 5},
+		{"POST", likes + "/decrease?by=5", "", json, counter.InvalidRequest, -5},
+		{"POST", likes + "/increase", "5", form, counter.UnsupportedMediaType, 5},
+		{"POST", likes + "/increase", "value=5", form, counter.UnsupportedMediaType, 5},
+		{"PUT", likes, "5\n", json, counter.InvalidRequest, 5},
+		{"PUT", likes, "", json, counter.InvalidRequest, 1},
+		{"POST", "/v1/groups/g/increase", "5", json, counter.InvalidRequest, 5},
+	} {
+		a := newAPI(t)
+		detail := a.do(test.method, test.target, test.body, "Content-Type", test.contentType).problem(test.code).Detail
+		_, example, _ := strings.Cut(detail, "such as ")
+		path, _, _ := strings.Cut(test.target, "?")
+		a.do(test.method, path, example).ok()
+		if got := a.backend.groups["g"].counters["likes"]; got != test.want {
+			t.Errorf("%+v: following %q counted %d", test, detail, got)
+		}
+	}
+}

@@ -1,0 +1,205 @@
+// The HTML elements in real sites: frameworks, routers, layouts and three browser engines.
+
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { writeFileSync } from 'node:fs'
+import http from 'node:http'
+import path from 'node:path'
+import { after, before, describe, test } from 'node:test'
+import { pathToFileURL } from 'node:url'
+import { build } from 'esbuild'
+import { launch, missingForBrowser } from './chromium.js'
+import { Cluster, root, skipFor } from './cluster.js'
+import { missingOf, openInChromium, openInFirefox, openInWebKit } from './engines.js'
+import { codeIn } from './manual.js'
+
+/** @typedef {import('node:test').TestContext} TestContext */
+
+const RULES = `
+- {who: [anyone], groups: ["*"], may: [read, watch]}
+- {who: [guests], groups: ["*"], keys: [likes, stars], may: [contribute], max: 1}
+- {who: [guests], groups: ["*"], keys: [views], may: [increase], max: 1}`
+
+// For the scripts of pages.
+const HELPERS = `<script>
+  const part = (tag, name) => document.querySelector(tag).shadowRoot?.querySelector('[part~=' + name + ']')
+  const shown = (tag) => part(tag, 'count')?.textContent
+  const nextTask = () => new Promise((resolve) => setTimeout(resolve, 10))
+  const until = async (condition) => { while (!(await condition())) await nextTask() }
+  const report = (text) => fetch('/report?' + encodeURIComponent(text))
+  addEventListener('error', (event) => report(event.message))
+  addEventListener('unhandledrejection', (event) => report(event.reason))
+</script>`
+
+const timeout = 180_000
+const viewsOf = (/** @type {string} */ group) => `<tally-count group="${group}" counter="views" increase></tally-count>`
+
+describe('the elements', skipFor(missingForBrowser()), () => {
+  /** @type {Cluster} */
+  let cluster
+  /** @type {import('playwright-core').Browser} */
+  let browser
+  /** The script and the style of the manual. */
+  let head = ''
+
+  before(async () => {
+    cluster = await Cluster.prepare()
+    const secret = write('secret', 'a secret of at least 32 characters')
+    Object.assign(cluster.environment, { TALLY_IDENTITY: 'jwt', TALLY_JWT_SECRET_FILE: secret, TALLY_GUEST_SECRET_FILE: secret, TALLY_USER_RULES_FILE: write('rules', RULES) })
+    await cluster.run('up', '--nodes', '1')
+    browser = await launch()
+    const [snippet] = codeIn('docs/using/elements.md', 'html')
+    head = snippet.slice(0, snippet.indexOf('<tally-')).replace('https://likes.example.org', cluster.nodes.n1)
+  })
+  after(async () => {
+    await browser?.close()
+    cluster?.end()
+  })
+
+  /** @type {(name: string, text: string) => string} */
+  function write(name, text) {
+    const file = path.join(cluster.directory, name)
+    writeFileSync(file, text, { mode: 0o600 })
+    return file
+  }
+
+  const countersURL = (/** @type {string} */ group) => `${cluster.nodes.n1}/v1/groups/${group}/counters`
+  const counters = async (/** @type {string} */ group) => (await (await fetch(countersURL(group))).json()).counters
+
+  /**
+   * @param {TestContext} t
+   * @param {Record<string, string>} pages bodies by path
+   */
+  async function serve(t, pages) {
+    const site = http.createServer((request, response) => {
+      const [name, query] = request.url.split('?')
+      if (name === '/report') site.emit('report', decodeURIComponent(query))
+      response.writeHead(200, { 'Content-Type': 'text/html; charset=utf-8' })
+      response.end(`<!doctype html><html lang="en">${HELPERS}${head}<body>${pages[name] ?? ''}`)
+    })
+    await once(site.listen(0, '127.0.0.1'), 'listening')
+    t.after(() => site.close().closeAllConnections())
+    return { url: `http://127.0.0.1:${site.address().port}/`, report: once(site, 'report') }
+  }
+
+  /** @type {(t: TestContext, body: string) => Promise<import('playwright-core').Page>} */
+  async function visit(t, body) {
+    const page = await browser.newPage()
+    t.after(() => page.close())
+    page.setDefaultTimeout(60_000)
+    page.on('pageerror', (error) => assert.fail(error))
+    await page.goto((await serve(t, { '/': body })).url)
+    return page
+  }
+
+  test('name their counter in React', { timeout }, async (t) => {
+    const contents = `import { createRoot } from 'react-dom/client'
+      createRoot(document.querySelector('main')).render(<p>${viewsOf('react')}<tally-like group="react" counter="stars" /></p>)`
+    const stdin = { contents, loader: 'jsx', resolveDir: path.join(root, 'sdk/js') }
+    const { outputFiles } = await build({ stdin, jsx: 'automatic', bundle: true, minify: true, write: false })
+    const page = await visit(t, '<main></main><tally-count id="stars" group="react" key="stars"></tally-count>')
+    await page.addScriptTag({ content: outputFiles[0].text })
+    await page.getByRole('button').click()
+    await page.waitForFunction("shown('#stars') === '1' && shown('main tally-count') === '1'")
+    assert.deepEqual(await counters('react'), { stars: 1, views: 1 })
+  })
+
+  for (const [group, list, post, setup = ''] of [
+    ['paths', '/', '/post'],
+    ['queries', '/', '/?p=1'],
+    ['fragments', '/#/', '/#/post'],
+    ['old-browsers', '/', '/post', '<script>window.navigation = undefined</script>'],
+  ]) {
+    test(`count each visit through a router once: ${group}`, { timeout }, async (t) => {
+      const page = await visit(t, `${setup}<main></main>`)
+      const go = (/** @type {string} */ address) => page.evaluate(`history.pushState(null, '', '${address}'), nextTask()`)
+      const render = (/** @type {string} */ html) => page.evaluate(`document.querySelector('main').innerHTML = '${html}', nextTask()`)
+      for (const views of [1, 2]) {
+        await go(post)
+        await render(viewsOf(group).repeat(2))
+        await render('loading')
+        await render(viewsOf(group))
+        await go(`${post}${post.includes('?') ? '&' : '?'}sort=new`)
+        await render(viewsOf(group))
+        await page.waitForFunction(`shown('tally-count') >= ${views}`)
+        await go(list)
+        await render('all posts')
+      }
+      await page.waitForFunction("!Object.keys(localStorage).some((name) => name.startsWith('tally-change'))")
+      assert.deepEqual(await counters(group), { views: 2 })
+    })
+  }
+
+  test('count a prerendered page only when it is opened', { timeout }, async (t) => {
+    // A prerendered page cannot send messages, but it shares the storage.
+    const ready = (/** @type {string} */ name) => `${viewsOf(name)}<tally-like group="${name}"></tally-like><script type="module">
+      await until(() => shown('tally-like'))
+      localStorage.${name} = 'ready'
+      await until(() => shown('tally-count'))
+      report('${name} is counted, ' + document.visibilityState)
+    </script>`
+    const { url, report } = await serve(t, {
+      '/skipped': ready('skipped'),
+      '/opened': ready('opened'),
+      '/': `<script type="speculationrules">{"prerender": [{"urls": ["/skipped", "/opened"]}]}</script>
+        <script>until(() => localStorage.skipped && localStorage.opened).then(() => (location = '/opened'))</script>`,
+    })
+    openInChromium(t, url)
+    assert.deepEqual(await report, ['opened is counted, visible'])
+    assert.deepEqual([await counters('skipped'), await counters('opened')], [{}, { views: 1 }])
+  })
+
+  test('fit into text, links and rows that scroll', { timeout }, async (t) => {
+    const card = '<a href="#followed" style="flex: 0 0 300px"><tally-like group="layout"></tally-like></a>'
+    const page = await visit(t, `<p>${viewsOf('layout')} <span>views</span></p>
+      <div style="display: flex; overflow-x: auto">${card.repeat(20)}</div>
+      <tally-like hidden group="layout"></tally-like><template></template><iframe></iframe>`)
+    await page.getByRole('button').first().click()
+    await page.waitForFunction("shown('tally-like') === '1' && shown('tally-count') === '1'")
+    assert.doesNotMatch(page.url(), /followed/)
+    assert.equal(await page.evaluate('document.documentElement.scrollWidth'), page.viewportSize().width)
+    assert.equal(await page.locator('[hidden]').boundingBox(), null)
+    const number = await page.locator('tally-count [part=count]').boundingBox()
+    const word = await page.getByText('views', { exact: true }).boundingBox()
+    assert.ok(word.x - number.x - number.width < 8, 'more than a space follows the number')
+
+    const widths = await page.locator('tally-like').first().evaluate((like) =>
+      [document.body, document.querySelector('iframe').contentDocument.body].map((body) => {
+        document.querySelector('template').content.append(like)
+        body.append(like)
+        return like.shadowRoot.querySelector('svg').getBoundingClientRect().width
+      }))
+    assert.deepEqual(widths, [16, 16], 'the heart has lost its style')
+  })
+
+  test('advise a page in a file to use a web server', { timeout }, async (t) => {
+    const page = await visit(t, '')
+    const advice = page.waitForEvent('console', (message) => message.text().includes('does not allow'))
+    await page.goto(pathToFileURL(write('index.html', `${head}<tally-like group="file"></tally-like>`)).href)
+    assert.match((await advice).text(), /opened as files \(run "python3 -m http.server/)
+  })
+
+  for (const [engine, open, programs] of [['Firefox', openInFirefox, ['firefox-esr']], ['WebKit', openInWebKit, ['WebKitWebDriver', 'Xvfb']]]) {
+    test(`count views, and remember a like, in ${engine}`, { timeout, ...skipFor(missingOf(programs)) }, async (t) => {
+      // The heart changes before the node knows. #total shows only what the node has sent.
+      const post = `${viewsOf(engine)}<tally-like group="${engine}"></tally-like><tally-count id="total" group="${engine}" counter="likes"></tally-count>`
+      const { url, report } = await serve(t, {
+        '/': `${post}<script type="module">
+          await until(() => shown('tally-count') === '1' && shown('tally-like') === '0')
+          part('tally-like', 'button').click()
+          await until(() => shown('#total') === '1')
+          location = '/again'
+        </script>`,
+        '/again': `${post}<script type="module">
+          await until(() => shown('tally-count') === '2' && part('tally-like', 'pressed'))
+          part('tally-like', 'button').click()
+          await until(() => shown('#total') === '0')
+          report('the heart is ' + part('tally-like', 'icon').getBoundingClientRect().width + ' px wide')
+        </script>`,
+      })
+      await open(t, url)
+      assert.deepEqual(await report, ['the heart is 16 px wide'])
+      assert.deepEqual(await counters(engine), { likes: 0, views: 2 })
+    })
+  }
+})
