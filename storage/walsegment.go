@@ -78,6 +78,7 @@ type segment struct {
 	// corrupt is the highest index in an invalid batch, and lost the highest that cannot be read.
 	// They are 0 in an intact segment.
 	corrupt, lost uint64
+	intactBytes   int // where scanSegment found the first batch that is not valid
 }
 
 // next returns the index that follows the entries in the file.
@@ -197,6 +198,7 @@ func scanSegment(info segmentInfo, data []byte, synced int) segment {
 		}
 		s.offsets, s.end = offsets, end
 	}
+	s.intactBytes = s.end
 	switch {
 	case s.end > 0 && !bytes.HasPrefix(data, info.appendHeader(nil)): // the file of another segment
 		s = segment{segmentInfo: info}

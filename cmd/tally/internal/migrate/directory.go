@@ -42,9 +42,9 @@ func readDirectory(dir string) (d directory, err error) {
 		return d, err
 	}
 	d = directory{nodeID: identity.NodeID, logStore: storage.LogStoreBolt, machine: fsm.NewMachine(fsm.Config{HighestLevel: 1})}
-	name, open := "log.bolt", openBolt
+	name, open := "log.bolt", openBoltLog
 	if _, err := os.Stat(filepath.Join(dir, "log.wal")); err == nil {
-		d.logStore, name, open = storage.LogStoreWAL, "log.wal", openWAL
+		d.logStore, name, open = storage.LogStoreWAL, "log.wal", storage.OpenOldWAL
 	}
 	log, err := openOwn(open, filepath.Join(dir, name), identity)
 	if err != nil {
@@ -76,14 +76,15 @@ func readIdentity(dir string) (identity storage.Identity, err error) {
 }
 
 // openOwn opens a file, and checks that it belongs to the same data directory as identity.
-func openOwn(open func(string) (file, error), path string, identity storage.Identity) (file, error) {
+func openOwn[F file](open func(string) (F, error), path string, identity storage.Identity) (F, error) {
+	var none F
 	f, err := open(path)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", filepath.Base(path), err)
+		return none, fmt.Errorf("%s: %w", filepath.Base(path), err)
 	}
 	found, err := f.Get([]byte("Incarnation"))
 	if err != nil || string(found) != identity.Incarnation {
-		return nil, errors.Join(fmt.Errorf("%s is empty, or does not belong to node.json", filepath.Base(path)), f.Close())
+		return none, errors.Join(fmt.Errorf("%s is empty, or does not belong to node.json", filepath.Base(path)), f.Close())
 	}
 	return f, nil
 }

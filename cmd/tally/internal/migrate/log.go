@@ -5,33 +5,23 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"io"
 	"os"
-	"path/filepath"
-	"reflect"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
-	wal "github.com/hashicorp/raft-wal"
-	walfs "github.com/hashicorp/raft-wal/fs"
-	"github.com/hashicorp/raft-wal/metadb"
-	"github.com/hashicorp/raft-wal/segment"
-	"github.com/hashicorp/raft-wal/types"
 	"go.etcd.io/bbolt"
 
 	"tally/fsm"
+	"tally/storage"
 )
 
 // file is an old log or stable.bolt.
-type file interface {
-	raft.LogStore
-	raft.StableStore
-	io.Closer
-}
+type file = storage.OldLog
 
-func openBolt(path string) (file, error) {
+func openBoltLog(path string) (file, error) { return openBolt(path) }
+
+func openBolt(path string) (*raftboltdb.BoltStore, error) {
 	if err := checkNotEmpty(path); err != nil {
 		return nil, err
 	}
@@ -45,71 +35,6 @@ func checkNotEmpty(path string) error {
 		err = errors.New("the file is empty")
 	}
 	return err
-}
-
-func openWAL(path string) (file, error) {
-	if err := checkNotEmpty(filepath.Join(path, metadb.FileName)); err != nil {
-		return nil, err
-	}
-	list := &metadb.BoltMetaDB{}
-	log, err := wal.Open(path, wal.WithLogger(hclog.NewNullLogger()), wal.WithMetaStore(list),
-		wal.WithSegmentFiler(segments{segment.NewFiler(path, walfs.New()), path}))
-	if err != nil {
-		return nil, errors.Join(err, list.Close())
-	}
-	return walFile{log, list}, nil
-}
-
-// walFile also closes the list of segments, which raft-wal leaves open and locked.
-type walFile struct {
-	*wal.WAL
-	list io.Closer
-}
-
-func (f walFile) Close() error { return errors.Join(f.WAL.Close(), f.list.Close()) }
-
-// segments keeps raft-wal from repairing a log, which it would do without a word.
-type segments struct {
-	types.SegmentFiler
-	dir string
-}
-
-// Create implements types.SegmentFiler. raft-wal calls it if the last segment is missing.
-func (segments) Create(info types.SegmentInfo) (types.SegmentWriter, error) {
-	return nil, fmt.Errorf("the segment %s is missing", segment.FileName(info))
-}
-
-// Delete implements types.SegmentFiler. Unused segments stay.
-func (segments) Delete(_, _ uint64) error { return nil }
-
-// RecoverTail implements types.SegmentFiler. raft-wal takes the first bytes that it cannot read for
-// a torn write, and drops the rest of the segment. But only the last batch can be torn, so the
-// segment is damaged if more than one batch ends in that rest.
-func (s segments) RecoverTail(info types.SegmentInfo) (types.SegmentWriter, error) {
-	name := segment.FileName(info)
-	data, err := os.ReadFile(filepath.Join(s.dir, name))
-	if err != nil {
-		return nil, err
-	}
-	if len(data) < int(info.SizeLimit) { // a segment is created at its full size
-		return nil, fmt.Errorf("the segment %s is truncated", name)
-	}
-	tail, err := s.SegmentFiler.RecoverTail(info)
-	if err != nil {
-		return nil, err
-	}
-	const frameBytes = 8 // of a commit frame, and the alignment of all frames
-	end := int(reflect.ValueOf(tail).Elem().FieldByName("writer").FieldByName("writeOffset").Uint())
-	batches := 0
-	for at := end; at+frameBytes <= len(data); at += frameBytes {
-		if binary.LittleEndian.Uint32(data[at:]) == uint32(segment.FrameCommit) {
-			batches++
-		}
-	}
-	if batches > 1 {
-		return nil, errors.Join(fmt.Errorf("the segment %s is damaged after byte %d", name, end), tail.Close())
-	}
-	return tail, nil
 }
 
 // checkedLog verifies each entry that is read.
