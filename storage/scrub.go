@@ -20,7 +20,7 @@ const (
 	// A scrub pauses for scrubPause after each scrubStepBytes, so it reads at most 1 MiB per second.
 	scrubStepBytes = 256 << 10
 	scrubPause     = 250 * time.Millisecond
-	// scrubEntryBytesMin is what a small entry counts as, because each entry costs a system call.
+	// scrubEntryBytesMin is what a small entry counts as, because much of the work is the same for any size.
 	scrubEntryBytesMin = 1 << 10
 )
 

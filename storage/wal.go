@@ -115,9 +115,8 @@ func (l *walLog) GetLog(index uint64, entry *raft.Log) error {
 	if !found {
 		return raft.ErrLogNotFound
 	}
-	from, to := s.span(index)
-	data := make([]byte, to-from)
-	if err := l.reader.readAt(l.dir, s.segmentInfo, data, from); err != nil {
+	data, err := l.reader.read(l.dir, &s, index)
+	if err != nil {
 		if now, found := l.find(index); !found || now.ID != s.ID {
 			return raft.ErrLogNotFound // the segment was deleted meanwhile
 		}
