@@ -1,6 +1,7 @@
 package rafttransport
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -78,6 +79,7 @@ type Transport struct {
 	config     Config
 	snapshots  *raft.NetworkTransport
 	entries    *connections
+	outages    outages
 	requests   chan raft.RPC   // incoming requests, consumed by Raft
 	delivering chan struct{}   // semaphore of capacity 1, held while Raft gets entries or a snapshot
 	stalled    sync.Map        // raft.ServerID to the term in which its last entries timed out; see heartbeat
@@ -97,6 +99,7 @@ func New(config Config) *Transport {
 	ctx, cancel := context.WithCancel(config.Port.Context())
 	t := &Transport{
 		config:     config,
+		outages:    outages{logger: cmp.Or(config.Logger, hclog.NewNullLogger()), byNode: map[raft.ServerID]*outage{}},
 		requests:   make(chan raft.RPC),
 		delivering: make(chan struct{}, 1),
 		ctx:        ctx,
@@ -151,7 +154,7 @@ func (t *Transport) Consumer() <-chan raft.RPC { return t.requests }
 // AppendEntries implements raft.Transport.
 func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if isHeartbeat(args) {
-		return t.heartbeat(id, target, args, resp)
+		return t.recorded(id, heartbeatRequest, t.heartbeat(id, target, args, resp))
 	}
 	if err := t.waitUntilSendable(id, args); err != nil {
 		return err
@@ -162,7 +165,9 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 		var part *raft.AppendEntriesRequest
 		part, rest = splitRequest(all)
 		part = limitCommitIndex(part)
-		err := t.retryUntilReachable(id, args.Term, func() error { return t.entries.send(id, t.address(id, target), part, resp) })
+		err := t.retryUntilReachable(id, args.Term, func() error {
+			return t.recorded(id, entriesRequest, t.entries.send(id, t.address(id, target), part, resp))
+		})
 		if errors.Is(err, os.ErrDeadlineExceeded) {
 			t.stalled.Store(id, args.Term)
 		}
@@ -180,6 +185,14 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 	return nil
 }
 
+// recorded passes the result of a request to t.outages, and returns it.
+func (t *Transport) recorded(id raft.ServerID, kind requestKind, err error) error {
+	if t.ctx.Err() == nil { // otherwise this node is the one that stops
+		t.outages.record(id, kind, err)
+	}
+	return err
+}
+
 // isHeartbeat reports whether a request is a heartbeat. The library sends heartbeats without the
 // index of an entry, in parallel with the requests that replicate entries.
 func isHeartbeat(args *raft.AppendEntriesRequest) bool {
@@ -188,13 +201,15 @@ func isHeartbeat(args *raft.AppendEntriesRequest) bool {
 
 // RequestVote implements raft.Transport.
 func (t *Transport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	return retryStale(func() error { return t.NetworkTransport.RequestVote(id, t.route(id, target), args, resp) })
+	err := retryStale(func() error { return t.NetworkTransport.RequestVote(id, t.route(id, target), args, resp) })
+	return t.recorded(id, voteRequest, err)
 }
 
 // RequestPreVote implements raft.WithPreVote.
 func (t *Transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	t.forgetLeader(args)
-	return retryStale(func() error { return t.NetworkTransport.RequestPreVote(id, t.route(id, target), args, resp) })
+	err := retryStale(func() error { return t.NetworkTransport.RequestPreVote(id, t.route(id, target), args, resp) })
+	return t.recorded(id, voteRequest, err)
 }
 
 // TimeoutNow implements raft.Transport.

@@ -354,7 +354,7 @@ func (d *directory) openSnapshots(logger hclog.Logger) error {
 		return err
 	}
 	const retainAll = math.MaxInt // see snapshotFiles.removeOld
-	inner, err := raft.NewFileSnapshotStoreWithLogger(d.path, retainAll, logger.Named("snapshots"))
+	inner, err := raft.NewFileSnapshotStoreWithLogger(d.path, retainAll, snapshotsLogger{logger.Named("snapshots")})
 	if err != nil {
 		return fmt.Errorf("%s: %w", snapshotsDir, err)
 	}

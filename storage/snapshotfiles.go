@@ -47,6 +47,17 @@ type snapshotFiles struct {
 	writing map[string]bool // the temporary directories of unfinished snapshots
 }
 
+// snapshotsLogger is the logger of raft.FileSnapshotStore.
+type snapshotsLogger struct{ hclog.Logger }
+
+// Warn implements hclog.Logger. It drops what the library says whenever it lists the snapshots while
+// one is being written. removeTemporary deletes real leftovers.
+func (l snapshotsLogger) Warn(message string, fields ...any) {
+	if message != "found temporary snapshot" {
+		l.Logger.Warn(message, fields...)
+	}
+}
+
 // List implements raft.SnapshotStore. It omits a snapshot whose meta.json is damaged, as the library
 // does if it cannot decode the file. With a wrong index, Raft would skip entries. With wrong members,
 // it would count a wrong majority.
@@ -170,12 +181,22 @@ func (s *snapshotFiles) removeOld() error {
 	}
 	for name, index := range indexes {
 		if index <= list[0].Index {
-			if err := os.RemoveAll(filepath.Join(s.path, name)); err != nil {
+			if err := s.remove(name); err != nil {
 				return err
 			}
 		}
 	}
 	return nil
+}
+
+// remove deletes a complete snapshot. That takes long for a large one, and the library would warn
+// about its missing meta.json meanwhile. So the snapshot first gets a temporary name, if possible.
+func (s *snapshotFiles) remove(name string) error {
+	path := filepath.Join(s.path, name)
+	if os.Rename(path, path+temporarySuffix) == nil {
+		path += temporarySuffix
+	}
+	return os.RemoveAll(path)
 }
 
 // snapshotFile is a snapshot that is being written.

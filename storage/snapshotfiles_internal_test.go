@@ -3,6 +3,7 @@ package storage
 import (
 	"io"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
@@ -63,5 +64,19 @@ func TestSnapshotOlderThanAllRetained(t *testing.T) {
 	}
 	if list, err := d.snapshots.List(); err != nil || len(list) != snapshotsRetained || list[0].Index != 9 || list[1].Index != 8 {
 		t.Errorf("snapshots %v, %v", list, err)
+	}
+}
+
+func TestSnapshotsLogNoWarning(t *testing.T) {
+	var lines strings.Builder
+	d := &directory{path: t.TempDir()}
+	must(t, d.openSnapshots(hclog.New(&hclog.LoggerOptions{Level: hclog.Warn, Output: &lines})))
+	sink, err := d.snapshots.Create(raft.SnapshotVersionMax, 7, 1, raft.Configuration{}, 1, nil)
+	must(t, err)
+	_, err = d.snapshots.List()
+	must(t, err)
+	must(t, sink.Close())
+	if lines.Len() > 0 {
+		t.Errorf("a list during a snapshot has logged %s", &lines)
 	}
 }
