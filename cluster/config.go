@@ -72,6 +72,10 @@ type Settings struct {
 	// TrailingLogs is the number of log entries to keep after a snapshot, so that
 	// followers that lag behind do not need the snapshot.
 	TrailingLogs uint64
+	// ScaleWithState lets the log grow beyond SnapshotThreshold and TrailingLogs, to about the size of
+	// the last snapshot each, as far as both fit into LogBytesMax. A large state is then written less
+	// often, and a node that was away can catch up from the log.
+	ScaleWithState bool
 	// LogBytesMax limits the log by size, because an entry may have a few bytes or a megabyte.
 	// Whenever the log has grown by this many bytes, the node takes a snapshot and keeps about as
 	// many bytes of the log. 0 means no limit.

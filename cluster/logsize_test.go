@@ -125,6 +125,38 @@ func TestLogIsBoundedAfterAFailedSnapshot(t *testing.T) {
 	})
 }
 
+// With ScaleWithState, the counts of entries neither cause snapshots nor cut the log, but the log
+// stays within LogBytesMax.
+func TestLogScalesWithState(t *testing.T) {
+	const limit, entryBytes = server.LogBytesMaxMin, 100 * 130
+	scale := func(config *server.Config) {
+		config.ScaleWithState, config.LogBytesMax = true, limit
+		config.SnapshotThreshold, config.TrailingLogs, config.SnapshotInterval = 2, 2, time.Second
+	}
+	operation := fmt.Sprintf(`{"op":"increase","group":"%s","counters":{"%s":1}}`, strings.Repeat("g", 62), strings.Repeat("k", 60))
+	batch := `{"operations":[` + strings.Repeat(operation+",", 99) + operation + `]}`
+	clustertest.Run(t, clustertest.Options{Nodes: 1, Configure: scale}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		snapshots := map[uint64]bool{}
+		for range 2 * limit / entryBytes {
+			if reply := leader.Do(http.MethodPost, "/v1/batch", batch); !reply.OK() {
+				t.Fatal(reply)
+			}
+			time.Sleep(time.Second) // virtual: one check
+			first, last, snapshot := leader.Disk().Extent()
+			if snapshot > 0 {
+				snapshots[snapshot] = true
+			}
+			if bytes := (last - first + 1) * entryBytes; len(snapshots) > 1 && (bytes > limit || bytes < limit*4/10) {
+				t.Fatalf("the log has %d bytes, and the limit is %d", bytes, limit)
+			}
+		}
+		if len(snapshots) < 3 || len(snapshots) > 5 {
+			t.Errorf("%d snapshots, want about 4", len(snapshots))
+		}
+	})
+}
+
 // largeBatch returns a batch with as many operations as are allowed, and its approximate
 // size in the log.
 func largeBatch() (body string, bytes int) {

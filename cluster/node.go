@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -130,13 +131,16 @@ func (n *Node) openRaft() (err error) {
 	defer close(r.Opened)
 	options := raft.DefaultConfig()
 	options.LocalID = raft.ServerID(config.NodeID)
-	options.Logger = config.Logger.Named("raft")
+	options.Logger = raftnode.Logger{Logger: config.Logger.Named("raft")}
 	options.HeartbeatTimeout = config.HeartbeatTimeout
 	options.ElectionTimeout = config.ElectionTimeout
 	options.LeaderLeaseTimeout = config.LeaderLeaseTimeout
 	options.CommitTimeout = config.CommitTimeout
 	options.SnapshotInterval = config.SnapshotInterval
 	options.SnapshotThreshold = config.SnapshotThreshold
+	if config.ScaleWithState {
+		options.SnapshotThreshold = math.MaxUint64 // the compactor takes all snapshots
+	}
 	options.TrailingLogs = config.TrailingLogs
 	options.MaxAppendEntries = cmp.Or(config.AppendEntriesMax, writes.BatchSizeMax)
 	options.BatchApplyCh = true // the library's queue has room for MaxAppendEntries proposals
@@ -261,6 +265,7 @@ func (n *Node) connectParts() *members.Bootstrapper {
 	n.disk = &compaction.DiskSpace{NodeID: config.NodeID, ReserveBytes: config.DiskReserveBytes, Measure: config.Storage.FreeBytes, Logger: logger}
 	n.compactor = &compaction.Compactor{
 		LogBytesMax: config.LogBytesMax, TrailingLogs: config.TrailingLogs, SnapshotInterval: config.SnapshotInterval,
+		SnapshotThreshold: config.SnapshotThreshold, ScaleWithState: config.ScaleWithState,
 		Raft: n.raft, Storage: config.Storage, Logger: logger,
 	}
 	n.proposer = writes.New(writes.Config{

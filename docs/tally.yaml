@@ -299,12 +299,14 @@ log-store: ""
 # How often to check whether a snapshot is due (the node waits up to twice as long),
 # and how many log entries since the last snapshot make one due. After a restart the
 # node applies the entries since its last snapshot again.
-snapshot-interval: 10s
-snapshot-threshold: 65536
+# Unless you set one of these two or trailing-logs, both numbers of entries grow with
+# the size of the state, within log-bytes-max.
+# snapshot-interval: 10s
+# snapshot-threshold: 65536
 
 # Number of log entries to keep after a snapshot. A follower that is further behind
 # needs the whole snapshot.
-trailing-logs: 102400
+# trailing-logs: 102400
 
 # The same in bytes: take a snapshot after this much log, and keep no more after it.
 # 0 is no limit.

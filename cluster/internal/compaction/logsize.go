@@ -29,6 +29,8 @@ const (
 type Compactor struct {
 	LogBytesMax, TrailingLogs uint64
 	SnapshotInterval          time.Duration
+	SnapshotThreshold         uint64
+	ScaleWithState            bool
 
 	Raft    *raftnode.Node
 	Storage *storage.Store
@@ -50,11 +52,15 @@ func (c *Compactor) BoundLogSize(ctx context.Context) {
 	// Initially they refer to the end of the newest snapshot.
 	lastIndex, _ := c.Raft.SnapshotEnd()
 	lastBytes := uint64(0)
+	share := backlogShare()
 	for raftnode.Sleep(ctx, logSizeInterval) {
 		c.repair(ctx)
 		index, bytes := c.Raft.Machine.AppliedBytes()
 		grown := bytes - lastBytes
-		limit := c.outgrown()
+		limit, pending := c.outgrown(), c.currentBacklog(index)
+		if limit == 0 && c.fillsShare(pending, share) {
+			limit = c.LogBytesMax / 2
+		}
 		// LogBytesMax triggers a snapshot, and also caps the limit that outgrown returns.
 		if c.LogBytesMax > 0 && max(grown, limit) >= c.LogBytesMax {
 			limit = c.LogBytesMax
@@ -63,14 +69,14 @@ func (c *Compactor) BoundLogSize(ctx context.Context) {
 			continue
 		}
 		fitting := float64(index-lastIndex) * float64(limit) / float64(grown)
-		trailing := min(max(1, uint64(fitting)), c.TrailingLogs)
+		trailing := min(max(1, uint64(fitting)), c.trailingMax(pending))
 		c.Logger.Info("the log is long; taking a snapshot", "node", c.Raft.ID, "index", index, "bytes", grown, "bytes_kept", limit, "trailing_logs", trailing)
 		if err := truncateLog(ctx, c.Raft, trailing, c.TrailingLogs); err != nil {
 			c.Logger.Warn("cannot truncate the log", "error", err)
 			raftnode.Sleep(ctx, min(c.SnapshotInterval, snapshotRetryMax))
 			continue
 		}
-		lastIndex, lastBytes = index, bytes
+		lastIndex, lastBytes, share = index, bytes, backlogShare()
 	}
 }
 

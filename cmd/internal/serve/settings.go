@@ -173,8 +173,8 @@ func (s *settings) flagGroups() []flagGroup {
 		group("Log and snapshots", func(f *pflag.FlagSet) {
 			f.StringVar((*string)(&c.LogStore), "log-store", string(c.LogStore), "format of the log on disk: wal, or boltdb, which needs twice as many syncs; a log of the other format is converted at the start (default: that of the data directory, wal for a new one)")
 			f.DurationVar(&c.SnapshotInterval, "snapshot-interval", c.SnapshotInterval, "how often to check whether a snapshot is due")
-			f.Uint64Var(&c.SnapshotThreshold, "snapshot-threshold", c.SnapshotThreshold, "take a snapshot after this many log entries")
-			f.Uint64Var(&c.TrailingLogs, "trailing-logs", c.TrailingLogs, "number of log entries to keep after a snapshot, for followers that lag behind")
+			f.Uint64Var(&c.SnapshotThreshold, "snapshot-threshold", c.SnapshotThreshold, "take a snapshot after this many log entries; the default grows with the state")
+			f.Uint64Var(&c.TrailingLogs, "trailing-logs", c.TrailingLogs, "number of log entries to keep after a snapshot, for followers that lag behind; the default grows with the state")
 			f.Uint64Var(&c.LogBytesMax, "log-bytes-max", c.LogBytesMax, "take a snapshot after this many bytes of log, and keep no more after it (0: no limit)")
 			f.Uint64Var(&c.DiskReserveBytes, "disk-reserve-bytes", c.DiskReserveBytes, "refuse changes when fewer bytes are free on the disk (0: never)")
 		}),

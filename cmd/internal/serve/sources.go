@@ -49,6 +49,7 @@ func (s *settings) resolve(flags *pflag.FlagSet, environ []string) error {
 		return err
 	}
 	s.given = given
+	s.Node.ScaleWithState = !given["snapshot-threshold"] && !given["snapshot-interval"] && !given["trailing-logs"]
 	if !s.standsAlone() && !given["node-id"] {
 		return errors.New("set --node-id: each node of a cluster needs its own ID")
 	}

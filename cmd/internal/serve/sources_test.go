@@ -41,6 +41,7 @@ func TestPrecedence(t *testing.T) {
 	storageTimeout := func(s settings) any { return s.Node.StorageTimeout }
 	logBytes := func(s settings) any { return s.Node.LogBytesMax }
 	refuseGroups := func(s settings) any { return strings.Join(s.Node.RefuseGroups, " ") }
+	scales := func(s settings) any { return s.Node.ScaleWithState }
 	for _, test := range []struct {
 		name    string
 		args    []string
@@ -54,6 +55,10 @@ func TestPrecedence(t *testing.T) {
 		{"environment beats file", nil, []string{"TALLY_STORAGE_TIMEOUT=4s"}, "storage-timeout: 3s", storageTimeout, 4 * time.Second},
 		{"flag beats environment", []string{"--storage-timeout=5s"}, []string{"TALLY_STORAGE_TIMEOUT=4s"}, "storage-timeout: 3s", storageTimeout, 5 * time.Second},
 		{"a flag set to its default is set", []string{"--storage-timeout=2s"}, []string{"TALLY_STORAGE_TIMEOUT=4s"}, "", storageTimeout, 2 * time.Second},
+		{"the log scales with the state", nil, nil, "", scales, true},
+		{"a threshold that is set stays", []string{"--snapshot-threshold=65536"}, nil, "", scales, false},
+		{"an interval that is set stays", nil, []string{"TALLY_SNAPSHOT_INTERVAL=1h"}, "", scales, false},
+		{"trailing logs that are set stay", nil, nil, "trailing-logs: 100", scales, false},
 		{"lists replace", nil, nil, `refuse-groups: ["a*", "b,c"]`, refuseGroups, "a* b,c"},
 		{"lists in the environment have commas", nil, []string{"TALLY_REFUSE_GROUPS=a,b"}, "", refuseGroups, "a b"},
 		{"an empty list empties", nil, []string{"TALLY_REFUSE_GROUPS="}, "", refuseGroups, ""},
@@ -157,7 +162,7 @@ func TestWrongSources(t *testing.T) {
 }
 
 // TestSampleConfiguration: docs/tally.yaml has every setting with its default. It does not set
-// state-bytes-max, whose default depends on the memory limit.
+// those whose defaults adapt to the memory limit or to the state.
 func TestSampleConfiguration(t *testing.T) {
 	sample, err := readFile(filepath.Join("..", "..", "..", "docs", "tally.yaml"))
 	if err != nil {
@@ -168,9 +173,10 @@ func TestSampleConfiguration(t *testing.T) {
 	for _, g := range s.flagGroups() {
 		flags.AddFlagSet(g.Flags)
 	}
+	unset := map[string]bool{"config": true, "state-bytes-max": true, "snapshot-interval": true, "snapshot-threshold": true, "trailing-logs": true}
 	flags.VisitAll(func(f *pflag.Flag) {
-		if _, named := sample.values[f.Name]; f.Name != "config" && f.Name != "state-bytes-max" && !named {
-			t.Errorf("the sample lacks %s", f.Name)
+		if _, named := sample.values[f.Name]; named == unset[f.Name] {
+			t.Errorf("the sample sets %s: %t, want %t", f.Name, named, !named)
 		}
 	})
 	want := map[string]string{}
@@ -191,6 +197,7 @@ func TestEveryFieldHasAFlag(t *testing.T) {
 	process := map[string]bool{
 		"Logger": true, "Metrics": true, "Fatal": true, "Version": true, "BucketKeys": true,
 		"Observe": true, "Between": true, "AppendEntriesMax": true, "Network": true, "OpenStorage": true, "Clock": true, "HighestLevel": true,
+		"ScaleWithState": true, // follows from which flags are set
 	}
 	known := map[string]bool{}
 	s := defaultSettings()
