@@ -73,10 +73,10 @@ main() {
   done
 
   step "a secured cluster needs TLS and tokens"
-  documented 1 secure.md Secure 1
-  together secure.md Secure 2
-  together secure.md Secure 3
-  documented 1 secure.md Secure 4
+  documented 1 secure.md "TLS and tokens" 1
+  together secure.md "TLS and tokens" 2
+  together secure.md "TLS and tokens" 3
+  documented 1 secure.md "TLS and tokens" 4
   healthy 4 1 2 3
   quietly on 1 curl --silent --cacert tls/ca.crt https://10.0.0.2:8101/v1/cluster
   printed '"status":401'
