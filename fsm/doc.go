@@ -12,11 +12,15 @@
 //	command.go      commands and their encoding
 //	level.go        which formats and rules the cluster uses
 //	machine.go      what Raft calls: applying, snapshots, locks
+//	prepare.go      the work on a command that precedes applying it
 //	read.go         what the node calls: reads, and Lookup, which recognises retries
+//	query.go        reads of several groups and rankings at one revision
 //	state.go        the state and the effects of each command
 //	mutation.go     the effects of a mutation, all or nothing
 //	op_counters.go  set, increase, decrease, delete: applied, stored for retries, and refused
 //	op_holds.go     the same for holds; op_contributions.go for contributions
+//	op_once.go      the same for once; ids.go stores its IDs
+//	op_require.go   the same for conditions
 //	decision.go     the premises of a transaction, and its reply
 //	internal/groups the counters of all groups, in memory and in snapshots
 //	idempotency.go  the table of completed requests, and which of them are evicted
@@ -29,6 +33,7 @@
 //	fingerprint.go  what makes two requests equal
 //	replay.go       the stored results of completed requests
 //	internal/sorted the ordered map for all of these except the groups
+//	epoch.go        the epochs that cursors name
 //	member.go       which node may use which ID
 //	hash.go         the hash of the whole state
 //	checkpoint.go   earlier hashes, to compare nodes

@@ -4,7 +4,7 @@ import js from '@eslint/js'
 import globals from 'globals'
 
 export default [
-  { ignores: ['**/dist/', '**/.next/', '.cluster/', 'jepsen-runs/', 'console/page/uplot.js', '**/*.min.js'] },
+  { ignores: ['**/dist/', '**/.next/', '**/.vitepress/.temp/', '.cluster/', 'jepsen-runs/', 'console/page/uplot.js', '**/*.min.js'] },
   js.configs.recommended,
   {
     languageOptions: { globals: { ...globals.browser, ...globals.node } },
