@@ -1,0 +1,26 @@
+// Turns the index of the manual into the site's navigation.
+
+import path from 'node:path'
+import { pageOf } from './pages.js'
+
+/** @typedef {{ text: string, link?: string, collapsed?: boolean, items?: Item[] }} Item */
+
+/**
+ * Headings become groups, and the first link of each table row becomes an entry.
+ *
+ * @param {string} index the text of docs/README.md
+ * @returns {Item[]}
+ */
+export function sidebar(index) {
+  return groups(index, '##').map((group) => ({ ...group, collapsed: true }))
+}
+
+/** @param {string} text @param {string} level @returns {Item[]} */
+function groups(text, level) {
+  return text.split(`\n${level} `).slice(1).map((section) => {
+    const [own] = section.split('\n#')
+    const entries = [...own.matchAll(/^\| \[(.+?)\]\((.+?)\)/gm)]
+      .map(([, title, file]) => ({ text: title, link: `/${pageOf(path.join('docs', file))}` }))
+    return { text: own.split('\n')[0], items: [...entries, ...groups(section, `${level}#`)] }
+  })
+}
