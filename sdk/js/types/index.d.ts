@@ -98,9 +98,10 @@ export interface ChangeOptions extends CallOptions {
   /**
    * The ID of a payment or an event. If the group has seen it within the `ttl`, nothing is changed,
    * and the call is rejected with the reason `already_applied`. The default `ttl` is `'168h'`. In a
-   * batch, the ID belongs to the group of the first operation. No rule allows this to users.
+   * batch, the ID belongs to the group of the first operation, unless it has a `group`. No
+   * rule allows this to users.
    */
-  once?: string | { id: string; ttl?: string | Date }
+  once?: string | { id: string; ttl?: string | Date; group?: string }
 }
 
 export interface Expiry {
@@ -250,8 +251,33 @@ export type Operation =
   | { op: 'confirmHold'; group: string; hold: string } & Settlement
   | { op: 'releaseHold'; group: string; hold: string }
 
-/** The result of each operation, in its place. It is that of the call with the same name. */
-export type BatchResults<Operations extends readonly Operation[]> = { -readonly [I in keyof Operations]: Awaited<ReturnType<Chat[Operations[I]['op']]>> }
+/**
+ * A condition of a `batch`. It sees the earlier operations, and what is missing counts as 0. If it is
+ * not met, nothing is changed, and the call is rejected with the reason `condition_failed`. The error
+ * has the `operation`, the `key` and the actual `value`. It needs cluster level 7.
+ */
+export interface Requirement {
+  op: 'require'
+  group: string
+  /** This counter must have the `value`, or lie within `min` and `max`. */
+  key?: string
+  value?: Int64
+  /** These counters must have these values. */
+  counters?: Record<string, Int64>
+  /** These counters must lie within `min` and `max`. */
+  keys?: readonly string[]
+  /** All counters that the group has must lie within `min` and `max`. */
+  all?: boolean
+  min?: Int64
+  max?: Int64
+  /** Tests this user's contributions instead of the counters. */
+  user?: string
+  /** The group must have this `modRevision`, which is 0 if it has no counters. */
+  modRevision?: number
+}
+
+/** The result of each operation, in its place. It is that of the call with the same name. A condition has none. */
+export type BatchResults<Operations extends readonly (Operation | Requirement)[]> = { -readonly [I in keyof Operations]: Awaited<ReturnType<(Chat & { require(): undefined })[Operations[I]['op']]>> }
 
 export interface BatchGroupCountersOptions extends ChangeOptions {
   /** Up to 1,000 operations, applied in order. All of them are applied, or none. */
@@ -410,8 +436,8 @@ export interface LoggedChange {
   /** By the leader's clock. */
   time: Date
   /**
-   * The position after this change. Use it only with the same prefix and the same `confirms`. It is
-   * empty for a confirm that comes with the first state.
+   * The position after this change. Use it only with the same prefix and the same `confirms` and
+   * `once`. It is empty for a confirm that comes with the first state.
    */
   cursor: string
   /** Who has made the change. */
@@ -431,6 +457,13 @@ export interface ChangePage {
   changes: (LoggedChange | GroupState)[]
   /** The position after the page. Store it even if there are no changes, because old cursors expire. */
   cursor: string
+}
+
+/** An ID of `once`. The changes of its batch follow, with the same `revision`. */
+export type RecordedID = { type: 'once'; id: string } & Pick<LoggedChange, 'group' | 'revision' | 'time' | 'cursor' | 'user'>
+
+export interface ChangePageWithIDs extends Omit<ChangePage, 'changes'> {
+  changes: (LoggedChange | GroupState | RecordedID)[]
 }
 
 export interface Group {
@@ -547,6 +580,19 @@ export interface PresencePart {
 
 export type Part = GroupPart | ContributorsPart | RankingPart | PresencePart
 
+/** Reads one hold. If it does not exist, the part has the error `hold_not_found`. */
+export interface HoldPart {
+  group: string
+  hold: string
+}
+
+export interface HoldResult {
+  group: string
+  revision: number
+  /** One for each counter of the hold. */
+  holds: Hold[]
+}
+
 export interface GroupResult {
   group: string
   revision: number
@@ -572,6 +618,7 @@ export type OrError<Result> = (Result & { error?: undefined }) | ({ [Field in ke
 export type ResultOf<P extends Part> = P extends { ranking: string } ? OrError<RankingPage>
   : P extends { contributors: string } ? OrError<ContributorsPage>
   : P extends { present: string } ? OrError<PresenceResult>
+  : P extends { hold: string } ? OrError<HoldResult>
   : OrError<GroupResult>
 
 /** The result of each part, in its place. */
@@ -647,7 +694,7 @@ export interface Chat {
    * Makes changes in order, all of them or none. It counts as one change towards the rate limit. A
    * user can have 20 operations, and a service 1,000.
    */
-  batch<const Operations extends readonly Operation[]>(operations: Operations, options?: ChangeOptions): Promise<BatchResults<Operations>>
+  batch<const Operations extends readonly (Operation | Requirement)[]>(operations: Operations, options?: ChangeOptions): Promise<BatchResults<Operations>>
   /** Lists the holds of a group: `for await (const { hold, key, value } of tally.holds('show'))`. */
   holds(group: string, options?: CallOptions): AsyncGenerator<Hold, void, void>
   /**
@@ -679,6 +726,8 @@ export interface Chat {
    * @returns a function that ends the watch
    */
   watchPrefix(prefix: string, callback: (groups: ReadonlyMap<string, Readonly<Record<string, Int64>>>, changes: GroupChange[]) => void, failed?: (error: TallyError) => void): () => void
+  /** With `once: true`, `changes` also yields the IDs of `once`, from cluster level 7 on. */
+  changes(prefix: string, options: ChangesOptions & { once: boolean }): AsyncGenerator<ChangePageWithIDs, void, void>
   /**
    * Yields every change of the groups whose IDs start with `prefix`, once and in order, and continues
    * on another node if one fails. It reads the next page only when the loop asks for it. If no node

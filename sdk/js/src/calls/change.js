@@ -59,7 +59,7 @@ export function singleRequest(operations) {
  * @param {Operation} operation
  */
 function isResult(result, { op, group, user, counters = {}, keys = Object.keys(counters) }) {
-  if (op === 'once') return result.group === group
+  if (op === 'once' || op === 'require') return result.group === group
   if (user !== undefined) return areContributions(result, group, keys)
   return (op === 'delete' ? areDeleted : op === 'confirm' || op === 'release' ? areEnded : areCounters)(result, group)
 }

@@ -1,8 +1,10 @@
-import { decodeCounters, decodeInt64 } from '../int64.js'
-import { TIMEOUT_MAX_MS, checkArray, checkNoOthers, checkOptions, checkPrefix, groupPath } from '../parameters.js'
+import { TallyError } from '../errors.js'
+import { decodeCounters } from '../int64.js'
+import { TIMEOUT_MAX_MS, checkArray, checkGroup, checkNoOthers, checkOptions, checkPrefix, groupPath } from '../parameters.js'
 import { batchRequest, singleRequest, withoutOperation } from './change.js'
 import { onceOf } from './once.js'
-import { areCounters } from './replies.js'
+import { query } from './queries.js'
+import { areCounters, decodeHold } from './replies.js'
 import { encodeCall } from './short.js'
 
 /**
@@ -88,7 +90,7 @@ export class Counters {
   }
 
   /**
-   * @param {readonly import('../../types/index.d.ts').Operation[]} operations
+   * @param {readonly (import('../../types/index.d.ts').Operation | import('../../types/index.d.ts').Requirement)[]} operations
    * @param {ChangeOptions} [options]
    * @returns {Promise<any>}
    */
@@ -108,8 +110,21 @@ export class Counters {
   async *holds(group, options) {
     const path = `${groupPath(group)}/holds?int64=string`
     for await (const { holds } of this.#calls.pages(path, (reply) => reply.group === group && Array.isArray(reply.holds), options)) {
-      for (const { value, ...hold } of holds) yield { ...hold, value: decodeInt64(value) }
+      yield* holds.map(decodeHold)
     }
+  }
+
+  /**
+   * @param {string} group
+   * @param {string} hold
+   * @param {CallOptions} [options]
+   */
+  async getHold(group, hold, options) {
+    checkGroup(group)
+    if (typeof hold !== 'string') throw TallyError.refused('invalid_request', 'hold is not a string')
+    const { results: [{ holds, error }] } = await query(this.#calls, [{ group, hold }], options)
+    if (error) throw error
+    return holds
   }
 
   /**

@@ -5,7 +5,7 @@ import { checkNoOthers } from '../parameters.js'
 import { batchRequest } from './change.js'
 
 /**
- * @typedef {{id: string, ttl: string | Date}} Once
+ * @typedef {{id: string, ttl: string | Date, group?: string}} Once
  * @typedef {import('./change.js').Operation} Operation
  */
 
@@ -21,10 +21,10 @@ const TTL_DEFAULT = '168h'
  */
 export function onceOf(options) {
   if (typeof options !== 'object' || options === null || !('once' in options)) return {}
-  const { id, ttl = TTL_DEFAULT, ...others } = typeof options.once === 'string' ? { id: options.once } : { ...options.once }
+  const { id, ttl = TTL_DEFAULT, group, ...others } = typeof options.once === 'string' ? { id: options.once } : { ...options.once }
   if (typeof id !== 'string' || id === '') throw TallyError.refused('invalid_request', "once has no ID; pass a non-empty string, or {id, ttl: '72h'}")
-  checkNoOthers(others, 'once has an id and a ttl')
-  return { once: { id, ttl } }
+  checkNoOthers(others, 'once has an id, a ttl and a group')
+  return { once: { id, ttl, ...(group !== undefined && { group }) } }
 }
 
 /**

@@ -5,10 +5,10 @@ import { decodeCounters, isInteger } from '../int64.js'
 import { checkArray, checkNoOthers, checkOptions, userOf } from '../parameters.js'
 import { decodeProblem } from '../transport/request.js'
 import { decodePage, isPage } from './rankings.js'
-import { areContributions, decodeContributions, noContributions } from './replies.js'
+import { areContributions, decodeContributions, decodeHold, noContributions } from './replies.js'
 
 /**
- * @typedef {import('../../types/index.d.ts').Part} Part
+ * @typedef {import('../../types/index.d.ts').Part | import('../../types/index.d.ts').HoldPart} Part
  * @typedef {import('../transport/request.js').Request} Request
  */
 
@@ -94,8 +94,8 @@ function isMine(part) {
 }
 
 /** @param {any} part */
-function readsGroup({ contributors, ranking, present }) {
-  return contributors === undefined && ranking === undefined && present === undefined
+function readsGroup({ contributors, ranking, present, hold }) {
+  return contributors === undefined && ranking === undefined && present === undefined && hold === undefined
 }
 
 /**
@@ -158,11 +158,12 @@ export function queryRequest(reads, { user, consistency }, live = false) {
  * @param {any} result
  * @param {any} part
  */
-function isResult(result, { group, contributors, ranking, present }) {
+function isResult(result, { group, contributors, ranking, present, hold }) {
   if (result.error) return decodeProblem(result.error) !== undefined
   if (ranking !== undefined) return result.name === ranking && isPage(result)
   if (result.group !== group) return false
   if (contributors !== undefined) return isPage(result)
+  if (hold !== undefined) return Array.isArray(result.holds)
   return present !== undefined || (Object.values(result.counters).every(isInteger) && areContributions(result, group, []))
 }
 
@@ -171,5 +172,6 @@ export function decodePart(result) {
   const { error, entries, counters, contributions } = result
   if (error) return { error: decodeProblem(error) }
   if (entries) return decodePage(result)
+  if (result.holds) return { ...result, holds: result.holds.map(decodeHold) }
   return { ...result, ...(counters && { counters: decodeCounters(counters) }), ...(contributions && { contributions: decodeContributions(contributions) }) }
 }

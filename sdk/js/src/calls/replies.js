@@ -35,6 +35,14 @@ export function decodeContributions(contributions = {}) {
 }
 
 /**
+ * @param {any} hold
+ * @returns {import('../../types/index.d.ts').Hold}
+ */
+export function decodeHold({ value, ...hold }) {
+  return { ...hold, value: decodeInt64(value) }
+}
+
+/**
  * Returns the contributions of a caller that is no user yet. Nodes tell only users how many
  * contributors there are.
  *

@@ -2,6 +2,7 @@
 
 import { TallyError } from '../errors.js'
 import { checkKey, encodeOperation } from '../parameters.js'
+import { encodeRequirement } from './require.js'
 
 /**
  * @typedef {object} Kind
@@ -58,7 +59,8 @@ const KINDS = {
 export function encodeCall(call, index) {
   const { op, group, ...fields } = call ?? {}
   try {
-    if (!Object.hasOwn(KINDS, op)) throw TallyError.refused('invalid_request', `op is not one of ${Object.keys(KINDS).join(', ')}`)
+    if (op === 'require') return { operation: encodeRequirement(call), plain: () => undefined }
+    if (!Object.hasOwn(KINDS, op)) throw TallyError.refused('invalid_request', `op is not one of ${Object.keys(KINDS).join(', ')}, require`)
     const { operation, result } = KINDS[op]
     return {
       operation: encodeOperation(/** @type {any} */ ({ ...operation(fields), groupID: group }), index),

@@ -30,7 +30,7 @@ const CURSOR = /^([0-9]+(?:-[0-9a-f]+)?)(?:\+([0-9]+))?$/
  * @param {import('../session.js').Session} session
  * @param {import('../calls/counters.js').Counters} counters
  * @param {string} prefix
- * @param {import('../../types/index.d.ts').ChangesOptions} [options]
+ * @param {import('../../types/index.d.ts').ChangesOptions & {once?: boolean}} [options]
  */
 export async function* consume(session, counters, prefix, options) {
   checkPrefix(prefix)
@@ -52,21 +52,22 @@ export async function* consume(session, counters, prefix, options) {
  * the consumer does.
  *
  * @param {ConsumerConfig} config
- * @param {Omit<import('../../types/index.d.ts').ChangesOptions, keyof import('../../types/index.d.ts').CallOptions>} options
+ * @param {Omit<import('../../types/index.d.ts').ChangesOptions, keyof import('../../types/index.d.ts').CallOptions> & {once?: boolean}} options
  * @returns {AsyncGenerator<ChangePage, void, void>}
  */
-async function* pages(config, { cursor, since, confirms, ...others }) {
-  checkNoOthers(others, 'the options are cursor, since, confirms, signal and timeout')
+async function* pages(config, { cursor, since, confirms, once, ...others }) {
+  checkNoOthers(others, 'the options are cursor, since, confirms, once, signal and timeout')
+  const optional = { ...(confirms && { confirms: 'true' }), ...(once && { once: 'true' }) }
   let { position, skip } = parseCursor(cursor)
   /** @type {Record<string, string>} */
   const start = since === undefined || since === 'now' ? {} : { since: encodeTime(since) }
   if (position === undefined && since === undefined) {
-    const state = await copy(config, confirms)
+    const state = await copy(config, optional)
     position = state.cursor
     yield state
   }
   for (;;) {
-    const query = new URLSearchParams({ prefix: config.prefix, ...(position === undefined ? start : { cursor: position }), ...(confirms && { confirms: 'true' }), int64: 'string' })
+    const query = new URLSearchParams({ prefix: config.prefix, ...(position === undefined ? start : { cursor: position }), ...optional, int64: 'string' })
     // Without a position the poll does not wait, so that the consumer gets a cursor at once.
     const reply = await poll(config, `/v1/watch?${query}`, position === undefined ? 0 : WAIT_MS)
     if (position !== undefined && revisionOf(reply.cursor) <= revisionOf(position)) continue
@@ -121,24 +122,24 @@ function poll(config, path, waitMs) {
 
 /**
  * Returns the state of all groups, with the cursor at which it is complete. The state does not show
- * the holds that were confirmed meanwhile, so these come before it. Their cursor is empty.
+ * the confirms and IDs that arrive meanwhile, so these come before it. Their cursor is empty.
  *
  * @param {ConsumerConfig} config
- * @param {boolean} [confirms]
+ * @param {Record<string, string>} optional the parameters that request confirms and IDs
  * @returns {Promise<ChangePage>}
  */
-function copy(config, confirms) {
+function copy(config, optional) {
   /** @type {object[]} */
-  let confirmed = []
+  let earlier = []
   return first(config, ({ resolve, ...failures }) => {
     const watch = new PrefixWatch(config.session, {
       ...config,
       ...failures,
-      confirmed: confirms ? (events) => (confirmed = events.map((event) => ({ ...decodeChange(event), cursor: '' }))) : undefined,
+      optional: { parameters: optional, received: (events) => (earlier = events.map((event) => ({ ...decodeChange(event), cursor: '' }))) },
       updated(groups) {
         const cursor = /** @type {string} */ (watch.cursor)
         const resets = [...groups].map(([group, counters]) => ({ type: 'reset', group, counters, revision: revisionOf(cursor) }))
-        resolve({ changes: [...confirmed, ...resets], cursor })
+        resolve({ changes: [...earlier, ...resets], cursor })
       },
     })
     return watch

@@ -13,7 +13,7 @@ import { Subscription } from './subscription.js'
  * @property {string} prefix
  * @property {(signal: AbortSignal) => AsyncIterable<Page>} list lists the groups with their counters, and retries until a node answers
  * @property {(groups: Map<string, Counters>, changes: GroupChange[]) => void} updated
- * @property {(confirms: WatchEvent[]) => void} [confirmed] gets the holds that were confirmed during a copy, before its update
+ * @property {{parameters: Record<string, string>, received: (events: WatchEvent[]) => void}} [optional] requests confirms and IDs, and gets those of a copy before its update
  * @property {(error: any) => void} failed called when the nodes refuse the watch, which then ends
  * @property {import('./subscription.js').Kind['expired']} expired
  */
@@ -39,7 +39,7 @@ export function watchPrefix(session, counters, prefix, callback, failed) {
   })
 }
 
-const isConfirm = (/** @type {{type: string}} */ event) => event.type === 'confirm'
+const isOptional = (/** @type {{type: string}} */ event) => event.type === 'confirm' || event.type === 'once'
 
 /** A copy that is not complete yet. */
 class Draft {
@@ -110,7 +110,7 @@ export class PrefixWatch {
       this.#startOver()
       throw failure
     }
-    const query = new URLSearchParams({ prefix: this.#config.prefix, int64: 'string', ...(this.#config.confirmed && { confirms: 'true' }), ...(this.#cursor !== undefined && { cursor: this.#cursor }) })
+    const query = new URLSearchParams({ prefix: this.#config.prefix, int64: 'string', ...this.#config.optional?.parameters, ...(this.#cursor !== undefined && { cursor: this.#cursor }) })
     const request = { method: 'GET', path: `/v1/watch?${query}`, mutates: false, accepts: isWatchReply }
     if (this.#cursor === undefined) await receive({ request, waitMs: 0, take: ({ cursor }) => this.#begin(cursor) })
     else await receive({ request, waitMs: this.#draft?.listed ? CATCH_UP_MS : undefined, take: (reply) => this.#take(reply) })
@@ -176,8 +176,8 @@ export class PrefixWatch {
     // The cursor begins with its revision. The rest names the cluster.
     if (!draft?.listed || this.#cursor === undefined || Number.parseInt(this.#cursor, 10) < draft.newest) return
     // The list includes some of the events. They do no harm, because all newer ones follow them.
-    for (const event of draft.events) if (!isConfirm(event)) apply(draft.groups, event)
-    this.#config.confirmed?.(draft.events.filter(isConfirm))
+    for (const event of draft.events) if (!isOptional(event)) apply(draft.groups, event)
+    this.#config.optional?.received(draft.events.filter(isOptional))
     const changes = this.#copied ? compareGroups(this.#groups, draft.groups) : []
     this.#groups.clear() // callers may have kept the map
     for (const [group, counters] of draft.groups) this.#groups.set(group, counters)
