@@ -63,19 +63,27 @@ type failure struct {
 	refusal *counter.Error
 	// definite means that this attempt changed nothing.
 	definite bool
+	// local means that the request could not be made, which says nothing about the endpoint.
+	local bool
+	// unsent means that there was no connection.
+	unsent bool
 	// status is that of a reply other than 200, or 0.
 	status int
 }
 
 // attempt sends the request to one endpoint once. It returns nil on success.
 func (c *Client) attempt(ctx context.Context, to *endpoint, r *request) *failure {
-	ctx, cancel := context.WithTimeout(ctx, r.wait+c.attemptTime(ctx, r))
-	defer cancel()
-	return c.exchange(ctx, to, r)
+	limit := c.config.attemptTimeout
+	if deadline, ok := ctx.Deadline(); ok {
+		limit = c.attemptTime(time.Until(deadline), r)
+	}
+	return c.attemptBy(ctx, time.Now().Add(r.wait+limit), to, r)
 }
 
-// exchange is attempt without a time limit of its own.
-func (c *Client) exchange(ctx context.Context, to *endpoint, r *request) *failure {
+// attemptBy is attempt with a given deadline.
+func (c *Client) attemptBy(ctx context.Context, deadline time.Time, to *endpoint, r *request) *failure {
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
 	response, times, failed := c.send(ctx, to, r)
 	if failed != nil {
 		return failed
@@ -103,15 +111,14 @@ func (c *Client) exchange(ctx context.Context, to *endpoint, r *request) *failur
 // half of the remaining time, so that one of them can be tried. A change without an idempotency key
 // cannot be retried and gets all of the remaining time: giving up early would only make its outcome
 // unknown.
-func (c *Client) attemptTime(ctx context.Context, r *request) time.Duration {
-	deadline, ok := ctx.Deadline()
-	if ok && r.changes && !r.repeatable && r.key == "" {
-		return time.Until(deadline)
+func (c *Client) attemptTime(left time.Duration, r *request) time.Duration {
+	if r.changes && !r.repeatable && r.key == "" {
+		return left
 	}
-	if !ok || c.endpoints.count() == 1 {
+	if left/2 >= c.config.attemptTimeout || c.endpoints.count() == 1 {
 		return c.config.attemptTimeout
 	}
-	return min(c.config.attemptTimeout, max(time.Until(deadline)/2, attemptTimeMin))
+	return min(c.config.attemptTimeout, max(left/2, attemptTimeMin))
 }
 
 // attemptTimeMin is the shortest time limit of an attempt. Shorter attempts would rarely succeed.
@@ -123,14 +130,14 @@ func (c *Client) send(ctx context.Context, to *endpoint, r *request) (_ *http.Re
 	var seen trace
 	request, err := c.newRequest(seen.in(ctx), to, r)
 	if err != nil {
-		return nil, 0, &failure{err: err, definite: true}
+		return nil, 0, &failure{err: err, definite: true, local: true}
 	}
-	c.nameHome(request)
+	c.nameHome(to, request)
 	response, err := c.http.Do(request)
 	if err != nil {
-		return nil, 0, &failure{err: err, definite: !r.changes || seen.neverSent()}
+		return nil, 0, &failure{err: err, definite: !r.changes || seen.neverSent(), unsent: seen.neverSent()}
 	}
-	if failed := c.checkHome(to, r, response, seen.written.Load()); failed != nil {
+	if failed := c.checkHome(ctx, to, r, response, seen.written.Load()); failed != nil {
 		return nil, 0, failed
 	}
 	return response, seen.written.Load(), nil
@@ -185,6 +192,9 @@ func (c *Client) newRequest(ctx context.Context, to *endpoint, r *request) (*htt
 		}
 		token = &current
 	}
+	if !fitsHeader(*token) {
+		return nil, errors.New("the token contains a newline or another control character; remove it")
+	}
 	if *token != "" {
 		request.Header.Set("Authorization", "Bearer "+*token)
 	}
@@ -195,22 +205,6 @@ func (c *Client) newRequest(ctx context.Context, to *endpoint, r *request) (*htt
 		request.Header.Set("X-Tally-Timeout", timeout)
 	}
 	return request, nil
-}
-
-// token returns the token for an attempt, or "" if there is none.
-func (c *Client) token(ctx context.Context) (string, error) {
-	if c.config.token == nil {
-		return "", nil
-	}
-	token, err := c.config.token(ctx)
-	if err != nil {
-		return "", fmt.Errorf("cannot get a token: %w", err)
-	}
-	token = strings.TrimSpace(token) // tokens from files end with a newline
-	if !fitsHeader(token) {
-		return "", errors.New("the token contains a newline or another control character; remove it")
-	}
-	return token, nil
 }
 
 // timeoutHeader returns the value of X-Tally-Timeout, or "" if the attempt has no deadline. A node

@@ -60,7 +60,7 @@ func (c *Client) backup(ctx context.Context, path string, to io.Writer) error {
 // tryBackup asks one node for a backup, which must begin before the deadline. If there are other
 // nodes, it waits for half of the remaining time, so that one of them can be tried.
 func (c *Client) tryBackup(ctx context.Context, deadline time.Time, path string, to io.Writer) (began bool, _ *failure) {
-	from := c.endpoints.pickAny()
+	from := c.pickAny(ctx)
 	connection, cancel := context.WithCancel(ctx)
 	defer cancel()
 	limit := time.Until(deadline)
@@ -77,7 +77,10 @@ func (c *Client) tryBackup(ctx context.Context, deadline time.Time, path string,
 		c.note(ctx, from, failed)
 		return false, failed
 	}
-	defer func() { _ = response.Body.Close() }()
+	defer func() {
+		cancel() // first, because Close can wait for the rest of the body
+		_ = response.Body.Close()
+	}()
 	if response.StatusCode != http.StatusOK {
 		problem, _ := readBounded(response.Body, replyBytesMax) // refused handles a truncated body
 		failed := refused(from, &request{}, response, problem)

@@ -36,7 +36,7 @@ func BenchmarkSharedCalls(b *testing.B) {
 			return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(reply))}, nil
 		})
 		b.Run(name, func(b *testing.B) {
-			c, err := client.New(nil, client.WithoutDiscovery(), client.WithHTTPClient(&http.Client{Transport: node}))
+			c, err := client.New(nil, client.WithoutDiscovery(), client.WithSharing(), client.WithHTTPClient(&http.Client{Transport: node}))
 			must(err)
 			defer func() { must(c.Close()) }()
 			b.ReportAllocs()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"time"
 
 	"tally/counter"
@@ -16,15 +17,17 @@ import (
 // key ends it: any other refusal says nothing about earlier attempts. Without such an answer the
 // call returns counter.OutcomeUnknown.
 type call struct {
-	client  *Client
-	request *request
-	keyed   bool // the request has an idempotency key, so it can be retried
-	ownKey  bool // the client created the key, so it may replace it if nothing was changed
+	client   *Client
+	request  *request
+	deadline time.Time
+	keyed    bool // the request has an idempotency key, so it can be retried
+	ownKey   bool // the client created the key, so it may replace it if nothing was changed
 
 	indefinite bool // an attempt may have changed something, in this call or an earlier one with the same key
 	refusals   int  // permanent refusals since indefinite was set
 	keys       int  // number of keys created
 	last       *failure
+	lost       int       // number of attempts that may have arrived, and got no answer of a node
 	failures   int       // number of failed attempts
 	retryAt    time.Time // earliest time to use an endpoint that has failed
 	notBefore  time.Time // earliest time to use any endpoint, after a refusal that other nodes would repeat
@@ -61,48 +64,102 @@ func (c *call) newKey() {
 	c.request.key = c.client.NewIdempotencyKey()
 }
 
-func (c *call) run(ctx context.Context) error {
-	if _, ok := ctx.Deadline(); !ok {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, c.client.config.timeout)
-		defer cancel()
+// deadlineOf returns the deadline of a call that begins now.
+func (c *Client) deadlineOf(ctx context.Context) time.Time {
+	if deadline, ok := ctx.Deadline(); ok {
+		return deadline
 	}
+	return time.Now().Add(c.config.timeout)
+}
+
+// run makes the first attempt. Most calls end with it, and need no timer of their own.
+func (c *call) run(ctx context.Context) error {
+	c.deadline = c.client.deadlineOf(ctx)
+	to, _ := c.pick(ctx)
+	if ctx.Err() != nil {
+		return c.over(ctx)
+	}
+	if failed := c.attempt(ctx, to); failed != nil {
+		return c.retry(ctx, to, failed)
+	}
+	return nil
+}
+
+// retry continues a call whose attempt at an endpoint has failed.
+func (c *call) retry(ctx context.Context, to *endpoint, failed *failure) error {
+	ctx, cancel := context.WithDeadline(ctx, c.deadline)
+	defer cancel()
+	for failed != nil {
+		if ended, err := c.judge(ctx, failed); ended {
+			return err
+		}
+		if to = c.next(ctx, to); to == nil {
+			return c.over(ctx)
+		}
+		failed = c.attempt(ctx, to)
+	}
+	return nil
+}
+
+// next waits for the next attempt, and returns its endpoint. It returns nil if the time is over.
+func (c *call) next(ctx context.Context, previous *endpoint) *endpoint {
 	for {
 		change := c.client.endpoints.change()
-		to, avoided := c.client.endpoints.pick()
+		to, avoided := c.pick(ctx)
 		wait := time.Until(c.notBefore)
-		if nodes := c.client.endpoints.count(); avoided || c.failures >= nodes {
+		if avoided || to == previous || c.failures >= c.client.endpoints.count() {
 			wait = max(wait, time.Until(c.retryAt))
 		}
 		switch c.pause(ctx, wait, change) {
-		case pickAgain:
-			continue
+		case goOn:
+			return to
 		case outOfTime:
-			return c.over(ctx)
-		}
-		failed := c.attempt(ctx, to)
-		c.client.note(ctx, to, failed)
-		if failed == nil {
 			return nil
-		}
-		if ended, err := c.judge(ctx, failed); ended {
-			return err
+		case pickAgain:
 		}
 	}
 }
 
-// attempt makes one attempt. Only the first may share a request with other calls.
-func (c *call) attempt(ctx context.Context, to *endpoint) *failure {
-	if c.last == nil {
-		return c.client.attemptShared(ctx, to, c.request)
+// pick is endpoints.pick, after the check that a discovered endpoint needs.
+func (c *call) pick(ctx context.Context) (to *endpoint, avoided bool) {
+	to, avoided = c.client.endpoints.pick()
+	if !to.given && c.client.awaitCheck(ctx, c.deadline) {
+		return c.client.endpoints.pick()
 	}
-	return c.client.attempt(ctx, to, c.request)
+	return to, avoided
+}
+
+// attempt makes one attempt, and records what it has shown about the endpoint.
+func (c *call) attempt(ctx context.Context, to *endpoint) (failed *failure) {
+	now := time.Now()
+	left := c.deadline.Sub(now)
+	limit := min(left, c.request.wait+c.client.attemptTime(left, c.request))
+	deadline := now.Add(limit)
+	switch {
+	case !c.client.mayShare(ctx, c.request):
+		failed = c.client.attemptBy(ctx, deadline, to, c.request)
+	case limit >= sharedTimeMin && c.lost < sharedLossesMax && to.takes(c.request.form):
+		failed = c.client.attemptShared(ctx, deadline, limit, to, c.request)
+	case c.last == nil:
+		failed = c.client.attemptBy(ctx, deadline, to, c.request)
+	default:
+		failed = c.client.retryAlone(ctx, deadline, to, c.request)
+	}
+	if failed != nil && failed.refusal == nil && !failed.local && !failed.unsent {
+		c.lost++
+	}
+	c.client.note(ctx, to, failed)
+	return failed
 }
 
 // delay sets the earliest time to use an endpoint that has failed. It depends only on the
 // failures of this call, because other calls may have failed for other reasons.
 func (c *call) delay(f *failure) {
-	wait := backoff(c.failures/c.client.endpoints.count(), backoffMin, backoffMax)
+	jitter := rand.Float64()
+	if c.client.lanes != nil {
+		jitter = c.client.lanes.jitter
+	}
+	wait := backoffWith(jitter, c.failures/c.client.endpoints.count(), backoffMin, backoffMax)
 	if f.refusal != nil {
 		wait = max(wait, f.refusal.RetryAfter)
 	}

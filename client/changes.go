@@ -189,7 +189,7 @@ func (f *changeFeed) poll(ctx context.Context) (events []Event, position string,
 			return nil, "", fmt.Errorf("client: %w", err)
 		case gap && giveUp.IsZero():
 			giveUp = time.Now().Add(f.client.config.timeout)
-			f.client.refresh(refreshAfterFailure)
+			f.client.refresh(ctx, refreshAfterFailure)
 		case gap && last, !gap && !errors.Is(err, ErrUnreachable):
 			return nil, "", fmt.Errorf("client: %w", err)
 		case !gap:
@@ -219,7 +219,14 @@ func (f *changeFeed) round(ctx context.Context, r *request) (wait time.Duration,
 		if ctx.Err() != nil {
 			return 0, ctx.Err()
 		}
-		failed := f.client.attempt(ctx, to, r)
+		if gap == nil && !f.client.mayCall(ctx, to) { // any member may fill a gap
+			reason = cmp.Or(reason, fmt.Errorf("%s is not a configured endpoint", to.url))
+			silent++
+			continue
+		}
+		poll, cancel := f.client.whileUsable(ctx, to)
+		failed := f.client.attempt(poll, to, r)
+		cancel()
 		f.client.note(ctx, to, failed)
 		switch {
 		case failed == nil:

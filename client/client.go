@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"net/http"
 	"sync"
@@ -22,19 +23,21 @@ var ErrClosed = errors.New("the client is closed")
 // Client calls a cluster. It is safe for concurrent use. Use one client for the whole process: it
 // shares connections, requests, and what it knows about the cluster.
 type Client struct {
-	config    config
-	http      *http.Client
-	endpoints *endpoints
-	home      home
-	clock     clock
-	lanes     *lanes     // nil with WithoutSharing
-	coalescer *coalescer // nil unless coalescing is on
-	warned    sync.Map   // has the warnings that were logged as keys
+	config      config
+	http        *http.Client
+	endpoints   *endpoints
+	home        home
+	clock       clock
+	lanes       *lanes        // nil without automatic batching
+	loneRetries chan struct{} // a semaphore; see retryAlone
+	coalescer   *coalescer    // nil unless coalescing is on
+	warned      sync.Map      // has the warnings that were logged as keys
 
-	life       context.Context // ends with Close
-	end        context.CancelFunc
-	background sync.WaitGroup // goroutines that ask for the members, or survey the endpoints
-	noAdmin    atomic.Bool    // the token may not see the cluster, so discovery asks only for its nodes
+	life        context.Context // ends with Close
+	end         context.CancelFunc
+	background  sync.WaitGroup // goroutines that ask for the members, or probe the endpoints
+	noAdmin     atomic.Bool    // the token may not see the cluster, so discovery asks only for its nodes
+	needsCaller atomic.Bool    // a plugged function panics without the values of a call
 
 	mu         sync.Mutex
 	closed     bool
@@ -64,18 +67,24 @@ func New(list []string, options ...Option) (*Client, error) {
 	if config.caFile != "" {
 		scheme = "https://"
 	}
-	endpoints, err := newEndpoints(list, scheme, config.token != nil)
+	endpoints, err := newEndpoints(list, scheme, config.token != "" || config.tokenSource != nil)
 	if err != nil {
 		return nil, err
 	}
+	endpoints.direct = config.directLeader
 	httpClient, err := newHTTPClient(config.http, config.caFile)
 	if err != nil {
 		return nil, err
 	}
 	c := &Client{config: config, http: httpClient, endpoints: endpoints}
 	c.life, c.end = context.WithCancel(context.Background())
-	if !config.unshared {
-		c.lanes = &lanes{send: c.sendShared, byKey: map[laneKey]*lane{}}
+	sharing := isPlain(httpClient.Transport)
+	if config.sharing != nil {
+		sharing = *config.sharing
+	}
+	if sharing {
+		c.loneRetries = make(chan struct{}, loneRetriesMax)
+		c.lanes = &lanes{send: c.sendShared, jitter: rand.Float64(), byKey: map[laneKey]*lane{}}
 	}
 	if config.coalescing > 0 {
 		c.coalescer = newCoalescer(c, config.coalescing)
@@ -147,6 +156,16 @@ func (c *Client) Close() error {
 	c.background.Wait()
 	c.http.CloseIdleConnections()
 	return nil
+}
+
+// inBackground starts work that Close waits for. It returns false if the client is closed.
+func (c *Client) inBackground(work func()) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.closed {
+		c.background.Go(work)
+	}
+	return !c.closed
 }
 
 // open returns an error if the client is closed.

@@ -72,10 +72,8 @@ func (c *Client) cluster(ctx context.Context, r *request) (cluster counter.Clust
 	}
 	if err = c.do(ctx, r); err == nil {
 		c.endpoints.learn(cluster)
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		if c.config.discovery && !c.closed {
-			c.background.Go(c.addMembers)
+		if c.config.discovery {
+			c.inBackground(func() { c.addMembers(c.withValuesOf(c.life, ctx)) })
 		}
 	}
 	return cluster, err

@@ -9,7 +9,7 @@ import (
 	"tally/counter"
 )
 
-// inFlightMax is how many batches a coalescer has in flight at once. At the limit, additions
+// inFlightMax is how many batches of one token are in flight at once. At the limit, additions
 // accumulate in the next batch, so batches grow when the cluster is slow.
 const inFlightMax = 4
 
@@ -20,8 +20,15 @@ type coalescer struct {
 	window  time.Duration
 	senders sync.WaitGroup // one for each batch in flight
 
-	mu       sync.Mutex
-	ended    bool     // the client is closed
+	mu     sync.Mutex
+	ended  bool              // the client is closed
+	queues map[string]*queue // by token, without idle queues
+}
+
+// queue has the batches of one token. It is guarded by coalescer.mu.
+type queue struct {
+	*coalescer
+	token    string
 	open     *batch   // the batch that additions join, nil if there are none
 	due      bool     // the open batch's window has elapsed
 	closed   []*batch // full or too old to join, waiting to be sent, oldest first
@@ -35,6 +42,8 @@ const joinPart = 8
 // batch is a batch of additions: at most counter.BatchOperationsMax cells, each of which becomes
 // one operation.
 type batch struct {
+	token    string
+	owner    context.Context // of the first addition; see tokenOwner
 	deadline time.Time
 	timer    *time.Timer // fires when the window ends, and again to close a delayed batch
 	closed   bool        // no addition may join
@@ -52,12 +61,20 @@ type name struct {
 }
 
 func newCoalescer(client *Client, window time.Duration) *coalescer {
-	return &coalescer{client: client, window: window}
+	return &coalescer{client: client, window: window, queues: map[string]*queue{}}
+}
+
+// tokenOf returns the token that an addition shares with its batch, or "" without a token source.
+func (c *coalescer) tokenOf(ctx context.Context) (string, error) {
+	if c.client.config.tokenSource == nil {
+		return "", nil
+	}
+	return c.client.tokenBy(ctx, time.Now().Add(c.client.config.attemptTimeout))
 }
 
 // add implements Counter.Add.
-func (c *coalescer) add(ctx context.Context, to *Counter, delta int64) (int64, error) {
-	joined, at, err := c.join(to, delta)
+func (c *coalescer) add(ctx context.Context, token string, to *Counter, delta int64) (int64, error) {
+	joined, at, err := c.join(ctx, token, to, delta)
 	if err != nil {
 		return 0, err
 	}
@@ -82,15 +99,15 @@ func (c *coalescer) wait(ctx context.Context, joined *cell, at int) error {
 }
 
 // join adds delta to a cell of the open batch and returns the cell and the position in it.
-func (c *coalescer) join(to *Counter, delta int64) (joined *cell, at int, err error) {
+func (c *coalescer) join(ctx context.Context, token string, to *Counter, delta int64) (joined *cell, at int, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	newest := &to.up
 	if delta < 0 {
 		newest = &to.down
 	}
-	if joined = *newest; joined == nil || joined.batch.closed || !joined.fits(delta) {
-		if joined, err = c.cellLocked(name{to.group, to.key, delta < 0}, delta); err != nil {
+	if joined = *newest; joined == nil || joined.batch.closed || joined.batch.token != token || !joined.fits(delta) {
+		if joined, err = c.cellLocked(ctx, token, name{to.group, to.key, delta < 0}, delta); err != nil {
 			return nil, 0, err
 		}
 		*newest = joined
@@ -99,12 +116,13 @@ func (c *coalescer) join(to *Counter, delta int64) (joined *cell, at int, err er
 }
 
 // cellLocked returns a cell of the open batch that can take delta without overflowing.
-func (c *coalescer) cellLocked(n name, delta int64) (*cell, error) {
+func (c *coalescer) cellLocked(ctx context.Context, token string, n name, delta int64) (*cell, error) {
 	if c.ended {
 		return nil, errClosed()
 	}
-	if c.open != nil {
-		if one := c.open.newest[n]; one != nil && one.fits(delta) {
+	q := c.queues[token]
+	if q != nil && q.open != nil {
+		if one := q.open.newest[n]; one != nil && one.fits(delta) {
 			return one, nil
 		}
 	}
@@ -112,21 +130,26 @@ func (c *coalescer) cellLocked(n name, delta int64) (*cell, error) {
 	if err := checkNames(n.group, []string{n.key}); err != nil {
 		return nil, err
 	}
-	return c.openLocked().newCell(n), nil
+	if q == nil {
+		q = &queue{coalescer: c, token: token}
+	}
+	b := q.openLocked(ctx)
+	c.queues[token] = q
+	return b.newCell(n), nil
 }
 
 // openLocked returns the open batch, with room for another cell.
-func (c *coalescer) openLocked() *batch {
-	if c.open != nil && len(c.open.cells) == counter.BatchOperationsMax {
-		c.closeLocked()
-		c.sendLocked()
+func (q *queue) openLocked(ctx context.Context) *batch {
+	if q.open != nil && len(q.open.cells) == counter.BatchOperationsMax {
+		q.closeLocked()
+		q.sendLocked()
 	}
-	if c.open == nil {
-		b := &batch{deadline: time.Now().Add(c.client.config.timeout), newest: make(map[name]*cell)}
-		c.open = b
-		b.timer = time.AfterFunc(c.window, func() { c.expire(b) })
+	if q.open == nil {
+		b := &batch{token: q.token, owner: ctx, deadline: time.Now().Add(q.client.config.timeout), newest: make(map[name]*cell)}
+		q.open = b
+		b.timer = time.AfterFunc(q.window, func() { q.expire(b) })
 	}
-	return c.open
+	return q.open
 }
 
 func (b *batch) newCell(n name) *cell {
@@ -138,63 +161,67 @@ func (b *batch) newCell(n name) *cell {
 
 // expire sends the batch when its window has passed. If too many batches are in flight, additions
 // may join until expire is called again.
-func (c *coalescer) expire(b *batch) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+func (q *queue) expire(b *batch) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
 	switch {
-	case c.open != b:
-	case c.due:
-		c.closeLocked()
+	case q.open != b:
+	case q.due:
+		q.closeLocked()
 	default:
-		c.due = true
-		c.sendLocked()
-		if c.open == b {
-			b.timer.Reset(c.client.config.timeout / joinPart)
+		q.due = true
+		q.sendLocked()
+		if q.open == b {
+			b.timer.Reset(q.client.config.timeout / joinPart)
 		}
 	}
 }
 
 // closeLocked moves the open batch to the send queue.
-func (c *coalescer) closeLocked() {
-	c.open.closed = true
-	c.open.timer.Stop()
-	c.closed = append(c.closed, c.open)
-	c.open, c.due = nil, false
+func (q *queue) closeLocked() {
+	q.open.closed = true
+	q.open.timer.Stop()
+	q.closed = append(q.closed, q.open)
+	q.open, q.due = nil, false
 }
 
 // sendLocked sends waiting batches until inFlightMax is reached.
-func (c *coalescer) sendLocked() {
-	for c.inFlight < inFlightMax {
-		if len(c.closed) == 0 && c.due {
-			c.closeLocked()
+func (q *queue) sendLocked() {
+	for q.inFlight < inFlightMax {
+		if len(q.closed) == 0 && q.due {
+			q.closeLocked()
 		}
-		if len(c.closed) == 0 {
+		if len(q.closed) == 0 {
+			if q.open == nil && q.inFlight == 0 {
+				delete(q.queues, q.token)
+			}
 			return
 		}
-		b := c.closed[0]
-		c.closed = c.closed[1:]
+		b := q.closed[0]
+		q.closed = q.closed[1:]
 		b.sealed = true
 		// Skip cells whose additions have all been withdrawn.
 		cells := slices.DeleteFunc(b.cells, func(one *cell) bool { return one.waiting == 0 })
+		ctx := context.WithValue(context.Background(), tokenOwner{}, b.owner)
 		// Free these, because a Counter retains the batch through its last cell.
-		b.cells, b.newest = nil, nil
+		b.cells, b.newest, b.owner = nil, nil, nil
 		if len(cells) == 0 {
 			continue
 		}
-		c.inFlight++
-		c.senders.Go(func() { c.send(cells, b.deadline) })
+		q.inFlight++
+		q.senders.Go(func() { q.send(ctx, cells, b.deadline) })
 	}
 }
 
 // send sends the cells and then starts the next batch.
-func (c *coalescer) send(cells []*cell, deadline time.Time) {
-	ctx, cancel := context.WithDeadline(context.Background(), deadline)
+func (q *queue) send(ctx context.Context, cells []*cell, deadline time.Time) {
+	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	(&batchSender{client: c.client, ctx: ctx}).send(cells)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.inFlight--
-	c.sendLocked()
+	(&batchSender{client: q.client, ctx: ctx}).send(cells)
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.inFlight--
+	q.sendLocked()
 }
 
 // leave withdraws an addition whose context has ended. If it has already been sent, the outcome
@@ -218,10 +245,12 @@ func (c *coalescer) leave(ctx context.Context, from *cell, at int) error {
 func (c *coalescer) close() {
 	c.mu.Lock()
 	c.ended = true
-	if c.open != nil {
-		c.closeLocked()
+	for _, q := range c.queues {
+		if q.open != nil {
+			q.closeLocked()
+		}
+		q.sendLocked()
 	}
-	c.sendLocked()
 	c.mu.Unlock()
 	c.senders.Wait()
 }

@@ -25,14 +25,17 @@ func (c *Client) Counter(group, key string) *Counter {
 // Add adds delta, which may be negative, and returns the new value.
 //
 // With [WithCoalescing], the client collects the additions to all counters within the window and
-// sends them as one atomic batch. Add returns when the batch is durable, with the value after its
-// own addition. An addition that overflows (counter.OutOfRange) fails alone.
+// sends those with the same token as one atomic batch. Add returns when the batch is durable, with
+// the value after its own addition. An addition that overflows (counter.OutOfRange) fails alone.
 //
 // If the context ends before the batch is sent, the addition is withdrawn and Add returns the
 // context's error. If it ends later, Add returns counter.OutcomeUnknown.
 func (c *Counter) Add(ctx context.Context, delta int64) (int64, error) {
-	if c.client.coalescer != nil {
-		return c.client.coalescer.add(ctx, c, delta)
+	if coalescer := c.client.coalescer; coalescer != nil {
+		// Without a token, the addition becomes a call of its own, which keeps asking for one.
+		if token, err := coalescer.tokenOf(ctx); err == nil {
+			return coalescer.add(ctx, token, c, delta)
+		}
 	}
 	result, err := c.client.Increase(ctx, c.group, map[string]int64{c.key: delta})
 	if err != nil {

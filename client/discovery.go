@@ -20,10 +20,10 @@ func (c *Client) note(ctx context.Context, to *endpoint, f *failure) {
 	switch {
 	case f == nil:
 		c.endpoints.answered(to)
-		c.refresh(refreshInterval)
+		c.refresh(ctx, refreshInterval)
 		return
-	case f.refusal == nil && ctx.Err() == context.Canceled:
-		return // the caller cancelled, which says nothing about the endpoint
+	case f.local, f.refusal == nil && ctx.Err() == context.Canceled:
+		return // this says nothing about the endpoint
 	case f.refusal == nil:
 		c.endpoints.failed(to, f)
 	case f.refusal.Code != counter.RateLimited && isTemporary(f.refusal.Code):
@@ -33,12 +33,12 @@ func (c *Client) note(ctx context.Context, to *endpoint, f *failure) {
 		c.endpoints.answered(to)
 		return
 	}
-	c.refresh(refreshAfterFailure)
+	c.refresh(ctx, refreshAfterFailure)
 }
 
 // refresh asks a node for the members and the leader in the background. It does nothing if a
 // refresh is in progress or ended less than age ago.
-func (c *Client) refresh(age time.Duration) {
+func (c *Client) refresh(ctx context.Context, age time.Duration) {
 	if !c.config.discovery {
 		return
 	}
@@ -49,7 +49,7 @@ func (c *Client) refresh(age time.Duration) {
 	}
 	c.refreshing = true
 	c.background.Go(func() {
-		c.refreshNow()
+		c.refreshNow(c.withValuesOf(c.life, ctx))
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.refreshing, c.refreshed = false, time.Now()
@@ -58,49 +58,72 @@ func (c *Client) refresh(age time.Duration) {
 
 // refreshNow makes one attempt to fetch the members. If it fails, the client keeps its endpoints.
 // It always fails for users, who may not find the nodes.
-func (c *Client) refreshNow() {
+func (c *Client) refreshNow(ctx context.Context) {
 	to, _ := c.endpoints.pick()
-	cluster, f := c.ask(to)
+	cluster, f := c.ask(ctx, to)
 	if f == nil {
 		c.endpoints.learn(cluster)
-	} else if f.refusal == nil && c.life.Err() == nil {
+		if to.given {
+			c.endpoints.confirm()
+		}
+	} else if f.refusal == nil && !f.local && ctx.Err() == nil {
 		c.endpoints.failed(to, f)
 	}
-	c.addMembers() // also after a failure: the only known node may be down
+	c.addMembers(ctx) // also after a failure: the only known node may be down
 }
 
-// ask returns the members that a node knows. It prefers /v1/cluster, which only admins may read,
+// ask returns the members that a node knows. ctx has the values of the call that has caused the
+// question. If that caller may not find the nodes, ask tries without these values: many programs
+// then use a token of their own.
+func (c *Client) ask(ctx context.Context, to *endpoint) (cluster counter.Cluster, f *failure) {
+	cluster, f = c.askAs(ctx, to)
+	denied := f != nil && (f.local || f.status == http.StatusUnauthorized || f.status == http.StatusForbidden)
+	if !denied || !c.config.hasPlugins() || c.needsCaller.Load() {
+		return cluster, f
+	}
+	defer func() {
+		if recover() != nil { // a plugged function has asserted the type of a missing value
+			c.needsCaller.Store(true)
+		}
+	}()
+	if own, failed := c.askAs(c.life, to); failed == nil {
+		return own, nil
+	}
+	return cluster, f
+}
+
+// askAs asks with the credentials for ctx. It prefers /v1/cluster, which only admins may read,
 // because nodes of 0.11.0 have no /v1/nodes.
-func (c *Client) ask(to *endpoint) (counter.Cluster, *failure) {
+func (c *Client) askAs(ctx context.Context, to *endpoint) (counter.Cluster, *failure) {
 	if !c.noAdmin.Load() {
-		cluster, f := c.askAt(to, "/v1/cluster")
+		cluster, f := c.askAt(ctx, to, "/v1/cluster")
 		if f == nil || f.refusal == nil || f.refusal.Code != counter.Forbidden {
 			return cluster, f
 		}
 		c.noAdmin.Store(true)
 	}
-	return c.askAt(to, "/v1/nodes")
+	return c.askAt(ctx, to, "/v1/nodes")
 }
 
-func (c *Client) askAt(to *endpoint, path string) (cluster counter.Cluster, _ *failure) {
+func (c *Client) askAt(ctx context.Context, to *endpoint, path string) (cluster counter.Cluster, _ *failure) {
 	r := &request{method: http.MethodGet, path: path, decode: func(r *reply) (err error) {
 		cluster, err = decodeCluster(r.body)
 		return err
 	}}
-	return cluster, c.attempt(c.life, to, r)
+	return cluster, c.attempt(ctx, to, r)
 }
 
 // addMembers adds the members whose URLs lead to a node of the same cluster. An advertised URL may
 // be unreachable from the client or lead to another cluster, such as http://127.0.0.1:8101 behind a
 // forwarded port. addMembers also asks an unreachable leader, so that pick prefers it again once it
 // answers.
-func (c *Client) addMembers() {
+func (c *Client) addMembers(ctx context.Context) {
 	var asking sync.WaitGroup
 	probed, clusterID := c.endpoints.toProbe()
 	for _, one := range probed {
 		asking.Go(func() {
 			// A new cluster has no ID for a moment.
-			if other, f := c.ask(one); f == nil && (clusterID == "" || other.ClusterID == clusterID) {
+			if other, f := c.ask(ctx, one); f == nil && (clusterID == "" || other.ClusterID == clusterID) {
 				c.endpoints.answered(one)
 				c.endpoints.add(one)
 			}

@@ -20,10 +20,15 @@ type endpoint struct {
 	// lacking has the time until which calls do not use a *sharedForm, because the node has not known it.
 	lacking sync.Map
 
-	// Guarded by endpoints.mu.
-	avoidUntil  time.Time // after failures; other endpoints are preferred until then
-	failures    int       // since it last answered
-	unreachable bool      // the last attempt got no answer from the node
+	health // guarded by endpoints.mu
+}
+
+// health is what the last attempts have shown about an endpoint. It is zero if the endpoint works.
+type health struct {
+	avoidUntil  time.Time    // after failures; other endpoints are preferred until then
+	failures    int          // since it last answered
+	unreachable bool         // the last attempt got no answer from the node
+	refusal     counter.Code // of the last attempt, if the node has refused it
 }
 
 // endpoints are the nodes that the client knows: first those that the caller configured, then those
@@ -33,6 +38,8 @@ type endpoints struct {
 	// hidden means that the client has a token and every configured URL is https or loopback. The
 	// token then never crosses the network in plain text.
 	hidden bool
+	direct bool        // see WithDirectLeader
+	given  []*endpoint // the configured ones, with which list begins
 
 	mu      sync.Mutex
 	list    []*endpoint
@@ -40,6 +47,11 @@ type endpoints struct {
 	leader  string          // URL of the leader, "" if unknown
 	next    int             // index at which the search for an endpoint other than the leader starts
 	changed chan struct{}   // closed and replaced when the list or the leader changes
+
+	// See configured.go.
+	gateway  bool          // calls stay with the configured endpoints
+	checked  time.Time     // when the last check has ended
+	checking chan struct{} // closed at the end of the check in progress; nil if there is none
 }
 
 // newEndpoints parses the configured endpoints. scheme is the default URL scheme. hasToken says
@@ -57,6 +69,7 @@ func newEndpoints(list []string, scheme string, hasToken bool) (*endpoints, erro
 		e.secure = e.secure && isHTTPS(u)
 		e.hidden = e.hidden && (isHTTPS(u) || isLoopback(u))
 	}
+	e.given = slices.Clone(e.list)
 	return e, nil
 }
 
@@ -108,7 +121,7 @@ func (e *endpoints) pick() (_ *endpoint, avoided bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	now := time.Now()
-	if leader := e.find(e.leader); leader != nil && !leader.unreachable && !leader.avoidUntil.After(now) {
+	if leader := e.find(e.leader); leader != nil && !leader.unreachable && !leader.avoidUntil.After(now) && slices.Contains(e.usableLocked(now), leader) {
 		return leader, false
 	}
 	best := e.pickLocked(now)
@@ -123,22 +136,25 @@ func (e *endpoints) pickAny() *endpoint {
 	return e.pickLocked(time.Now())
 }
 
-// startingAt returns all endpoints, beginning with first. If that is not in the list, it begins with
-// the result of pickAny.
+// startingAt returns all endpoints, the usable ones first. It begins with first if that is usable,
+// and otherwise with the result of pickAny.
 func (e *endpoints) startingAt(first *endpoint) []*endpoint {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	i := slices.Index(e.list, first)
+	now := time.Now()
+	usable := e.usableLocked(now)
+	i := slices.Index(usable, first)
 	if i < 0 {
-		i = slices.Index(e.list, e.pickLocked(time.Now()))
+		i = slices.Index(usable, e.pickLocked(now))
 	}
-	return slices.Concat(e.list[i:], e.list[:i])
+	return slices.Concat(usable[i:], usable[:i], e.list[len(usable):])
 }
 
 func (e *endpoints) pickLocked(now time.Time) *endpoint {
 	var best *endpoint
-	for i := range e.list {
-		one := e.list[(e.next+i)%len(e.list)]
+	usable := e.usableLocked(now)
+	for i := range usable {
+		one := usable[(e.next+i)%len(usable)]
 		if best == nil || later(best.avoidUntil, one.avoidUntil, now) {
 			best = one
 		}
@@ -153,7 +169,7 @@ func later(a, b, now time.Time) bool { return a.After(now) && a.After(b) }
 func (e *endpoints) answered(one *endpoint) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	one.failures, one.avoidUntil, one.unreachable = 0, time.Time{}, false
+	one.health = health{}
 }
 
 // Waits after failures. They double each time and are partly random, so that many clients do not
@@ -180,7 +196,13 @@ func (e *endpoints) failed(one *endpoint, f *failure) {
 		wait = removedPause
 	}
 	one.failures++
-	one.unreachable = f.refusal == nil
+	if e.gateway && one.given && f.refusal == nil && !one.unreachable {
+		e.checked = time.Time{} // one broken connection is no outage, so calls wait for a check
+	}
+	one.unreachable, one.refusal = true, ""
+	if f.refusal != nil {
+		one.unreachable, one.refusal = false, f.refusal.Code
+	}
 	one.avoidUntil = time.Now().Add(wait)
 	if i := slices.Index(e.list, one); i >= 0 {
 		e.next = (i + 1) % len(e.list)
@@ -194,11 +216,16 @@ func (e *endpoints) failed(one *endpoint, f *failure) {
 // between limit/2 and limit, where limit starts at shortest and doubles with each failure, up to
 // longest.
 func backoff(failures int, shortest, longest time.Duration) time.Duration {
+	return backoffWith(rand.Float64(), failures, shortest, longest)
+}
+
+// backoffWith is backoff with a given random number from 0 to 1.
+func backoffWith(jitter float64, failures int, shortest, longest time.Duration) time.Duration {
 	limit := longest
 	if failures < 16 {
 		limit = min(longest, shortest<<failures)
 	}
-	return limit/2 + rand.N(limit/2)
+	return limit/2 + time.Duration(jitter*float64(limit/2))
 }
 
 // leads records the leader that a node has reported.
@@ -224,6 +251,7 @@ func (e *endpoints) learn(cluster counter.Cluster) {
 		u, _ := parseEndpoint(m.URL, "")
 		members[u] = true
 	}
+	e.gateway = !e.direct && e.isGateway(members)
 	if cluster.Leader != nil && !members[""] {
 		e.list = slices.DeleteFunc(e.list, func(one *endpoint) bool { return !one.given && !members[one.url] })
 	}

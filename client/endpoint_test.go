@@ -149,7 +149,7 @@ func TestAnotherClusterIsNotTakenForAMember(t *testing.T) {
 				}
 				return given.RoundTrip(r)
 			})
-			c, err := client.New([]string{"forwarded:9000"}, client.WithHTTPClient(&http.Client{Transport: transport}))
+			c, err := client.New([]string{"forwarded:9000"}, client.WithDirectLeader(), client.WithHTTPClient(&http.Client{Transport: transport}))
 			if err != nil {
 				t.Fatal(err)
 			}

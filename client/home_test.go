@@ -45,11 +45,6 @@ func (m *machines) count(cluster string) int {
 func (m *machines) RoundTrip(r *http.Request) (*http.Response, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if httptrace.ContextClientTrace(r.Context()) == nil { // a script expects one
-		r = r.WithContext(httptrace.WithClientTrace(r.Context(), &httptrace.ClientTrace{
-			GetConn: func(string) {}, GotConn: func(httptrace.GotConnInfo) {}, WroteHeaders: func() {},
-		}))
-	}
 	node, runs := m.nodes[r.URL.Hostname()]
 	if !runs {
 		httptrace.ContextClientTrace(r.Context()).GetConn("")
@@ -77,7 +72,7 @@ func (m *machines) RoundTrip(r *http.Request) (*http.Response, error) {
 
 func TestClientUsesOneCluster(t *testing.T) {
 	own, lost := fakeNode{cluster: "own"}, fakeNode{cluster: "own", leaderless: true}
-	other, restored := fakeNode{cluster: "other"}, fakeNode{cluster: "other; restored"}
+	other, restored := fakeNode{cluster: "other"}, fakeNode{cluster: "other; restored from own"}
 	for name, c := range map[string]struct {
 		nodes  map[string]fakeNode
 		counts string // the cluster; "" if calls fail
@@ -86,6 +81,7 @@ func TestClientUsesOneCluster(t *testing.T) {
 		"a node has begun its own cluster": {map[string]fakeNode{"a": other, "c": own}, "own", time.Second},
 		"a restored copy runs beside it":   {map[string]fakeNode{"a": restored, "c": own}, "own", time.Second},
 		"it is down":                       {map[string]fakeNode{"a": other}, "", 0},
+		"another one was restored":         {map[string]fakeNode{"a": {cluster: "other; restored"}}, "", 0},
 		"it has no leader":                 {map[string]fakeNode{"a": other, "b": other, "c": lost}, "", 0},
 		"it was restored on one machine":   {map[string]fakeNode{"b": restored}, "other", 8 * time.Second},
 		"one old node outlives a restore":  {map[string]fakeNode{"a": lost, "b": restored}, "other", 8 * time.Second},
@@ -166,16 +162,26 @@ func TestNodesSayWhetherTheirClusterWasRestored(t *testing.T) {
 
 	cluster, err := calls.Cluster(t.Context())
 	must(err)
-	named := func(url string) string {
-		response, err := http.Get(url + "/livez")
+	named := func(url string, wanted ...string) string {
+		request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url+"/readyz", nil)
+		must(err)
+		request.Header["X-Tally-Cluster"] = wanted
+		response, err := http.DefaultClient.Do(request)
 		must(err)
 		must(response.Body.Close())
 		return response.Header.Get("X-Tally-Cluster")
 	}
-	if got := named(original); got != cluster.ClusterID {
-		t.Errorf("cluster %s is named %q", cluster.ClusterID, got)
-	}
-	if id, restored := strings.CutSuffix(named(copied), "; restored"); !restored || id == cluster.ClusterID {
+	id, restored := strings.CutSuffix(named(copied), "; restored")
+	if !restored || id == cluster.ClusterID {
 		t.Errorf("the copy is named %q", named(copied))
+	}
+	for _, test := range []struct{ url, wanted, named string }{
+		{original, id, cluster.ClusterID},
+		{copied, cluster.ClusterID, id + "; restored from " + cluster.ClusterID},
+		{copied, "unrelated", id + "; restored"},
+	} {
+		if got := named(test.url, test.wanted); got != test.named {
+			t.Errorf("a request for %s gets %q, want %q", test.wanted, got, test.named)
+		}
 	}
 }

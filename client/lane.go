@@ -14,6 +14,8 @@ const (
 	// lanePatience is how long calls wait for one of these requests to end. Then the requests no
 	// longer count, because a slow change or a hanging connection must not hold up later calls.
 	lanePatience = 10 * time.Millisecond
+	// lanePatienceMax limits the wait, which doubles as long as no request ends.
+	lanePatienceMax = 160 * time.Millisecond
 	// sharedBytesMax limits the parts of one request.
 	sharedBytesMax = 256 << 10
 )
@@ -32,6 +34,8 @@ type laneKey struct {
 type lanes struct {
 	// send sends a request for the calls, and sets their answers.
 	send func(ctx context.Context, key laneKey, calls []*waiter)
+	// jitter is the same for the backoff of all calls, so that those of one request are retried together.
+	jitter float64
 
 	mu    sync.Mutex
 	byKey map[laneKey]*lane // without idle lanes
@@ -44,10 +48,25 @@ type lane struct {
 	collecting bool // a sender is about to take the queue
 	queue      []*waiter
 	patience   *time.Timer // runs while the queue waits for the end of a request
+	// stalled is how long calls wait while no request ends, or 0. A stalled lane sends one request
+	// after each wait, so that a node that hangs gets few connections.
+	stalled time.Duration
 }
+
+// hasRoom reports whether the queue can be sent now.
+func (l *lane) hasRoom() bool {
+	if l.stalled > 0 && len(l.queue) < l.key.form.partsMax {
+		return l.requests == 0
+	}
+	return l.requests < laneRequestsMax
+}
+
+// wait returns how long the queue waits for room.
+func (l *lane) wait() time.Duration { return max(lanePatience, l.stalled) }
 
 // waiter is a call in a queue, or in a shared request.
 type waiter struct {
+	ctx      context.Context
 	request  *request
 	key      string    // the idempotency key of a change
 	deadline time.Time // of the attempt
@@ -105,6 +124,10 @@ func (ls *lanes) finish(l *lane) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	l.requests--
+	if newest := ls.byKey[l.key]; newest != nil && newest.stalled > 0 {
+		newest.stalled = 0
+		ls.advanceLocked(newest)
+	}
 	ls.advanceLocked(l)
 }
 
@@ -116,7 +139,7 @@ func (ls *lanes) advanceLocked(l *lane) {
 		if l.requests == 0 && ls.byKey[l.key] == l {
 			delete(ls.byKey, l.key)
 		}
-	case l.requests < laneRequestsMax:
+	case l.hasRoom():
 		if l.patience != nil {
 			l.patience.Stop()
 			l.patience = nil
@@ -125,7 +148,7 @@ func (ls *lanes) advanceLocked(l *lane) {
 		l.collecting = true
 		go ls.sendQueue(l)
 	case l.patience == nil:
-		l.patience = time.AfterFunc(lanePatience, func() { ls.overtake(l) })
+		l.patience = time.AfterFunc(l.wait(), func() { ls.overtake(l) })
 	}
 }
 
@@ -136,7 +159,7 @@ func (ls *lanes) overtake(slow *lane) {
 	if slow.patience == nil || ls.byKey[slow.key] != slow {
 		return // a request has ended just in time
 	}
-	l := &lane{key: slow.key, queue: slow.queue}
+	l := &lane{key: slow.key, queue: slow.queue, stalled: min(2*slow.wait(), lanePatienceMax, slow.key.limit/4)}
 	slow.queue = nil
 	ls.byKey[l.key] = l
 	ls.advanceLocked(l)

@@ -23,7 +23,8 @@ const (
 type Option func(*config)
 
 type config struct {
-	token          func(context.Context) (string, error) // nil for none
+	token          string
+	tokenSource    func(context.Context) (string, error) // replaces token, unless nil
 	user           string
 	timeout        time.Duration
 	attemptTimeout time.Duration
@@ -31,22 +32,26 @@ type config struct {
 	caFile         string
 	coalescing     time.Duration
 	discovery      bool
-	unshared       bool
+	directLeader   bool
+	sharing        *bool // nil if the transport decides
 }
 
 // WithToken sends a bearer token with every request. If all configured endpoints are https, the
 // token is never sent over http. If they are https or on this machine, it is never sent over http to
 // another machine.
 func WithToken(token string) Option {
-	return WithTokenSource(func(context.Context) (string, error) { return token, nil })
+	return func(c *config) { c.token, c.tokenSource = token, nil }
 }
 
 // WithTokenSource is WithToken for tokens that expire. The client calls source concurrently before
 // every attempt, so source should cache the token until shortly before it expires. A watch
 // reconnects with a new token when the old one expires. If source returns an error, the attempt is
 // not sent.
+//
+// source gets the context of the call, and can return another token for each caller. Only calls with
+// the same token are batched or coalesced.
 func WithTokenSource(source func(context.Context) (string, error)) Option {
-	return func(c *config) { c.token = source }
+	return func(c *config) { c.token, c.tokenSource = "", source }
 }
 
 // WithUser sends a user name, which nodes with --identity none accept without proof.
@@ -69,22 +74,37 @@ func WithCAFile(path string) Option { return func(c *config) { c.caFile = path }
 
 // WithHTTPClient sends requests through the given client, for example to configure a proxy. Its
 // Timeout should be 0, because it would end watches. Redirects are never followed. If the client
-// has a Transport, WithCAFile cannot be used.
+// has a Transport, WithCAFile cannot be used. A custom Transport turns automatic batching off: see
+// [WithSharing].
 func WithHTTPClient(client *http.Client) Option { return func(c *config) { c.http = client } }
 
 // WithCoalescing sends all additions by [Counter.Add] within the window as one atomic batch. This
 // allows far more additions per second, each a little slower. The window must be less than the
 // timeout. 0, the default, disables it.
+//
+// A batch belongs to many calls, so a Transport sees none of the values of their contexts. If callers
+// have different credentials, pass them with [WithTokenSource].
 func WithCoalescing(window time.Duration) Option { return func(c *config) { c.coalescing = window } }
 
 // WithoutDiscovery makes the client use only the configured endpoints. Use it in networks where the
 // URLs that nodes advertise are unreachable.
 func WithoutDiscovery() Option { return func(c *config) { c.discovery = false } }
 
-// WithoutSharing sends each call in a request of its own. By default, concurrent changes share
-// requests, and so do concurrent calls of Get and GetStale. The context of a shared request has none
-// of the values of the calls' contexts, so use this option if your Transport needs them.
-func WithoutSharing() Option { return func(c *config) { c.unshared = true } }
+// WithDirectLeader sends calls to the leader's own address, even if the configured endpoints are
+// gateways or load balancers. By default, calls stay with such endpoints while they answer. It has
+// no effect with [WithoutDiscovery].
+func WithDirectLeader() Option { return func(c *config) { c.directLeader = true } }
+
+// WithoutSharing turns automatic batching off, and sends each call in a request of its own. By
+// default, concurrent changes share requests, and so do concurrent calls of Get and GetStale.
+func WithoutSharing() Option { return func(c *config) { c.sharing = new(false) } }
+
+// WithSharing turns automatic batching on for a client with a custom Transport. That is any
+// RoundTripper except an *http.Transport that reuses connections and has no Proxy of its own.
+//
+// The context of a shared request has none of the values of the calls' contexts. Do not use this
+// option if the Transport takes credentials from the context.
+func WithSharing() Option { return func(c *config) { c.sharing = new(true) } }
 
 // CallOption configures one call that changes counters.
 type CallOption func(*callOptions)

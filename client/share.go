@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/bits"
 	"net/http"
+	"net/http/httptrace"
 	"time"
 
 	"github.com/go-json-experiment/json"
@@ -16,8 +17,8 @@ import (
 	"tally/internal/opjson"
 )
 
-// Concurrent calls share requests. Only the first attempt of a call is shared. A retry is sent alone,
-// so that the node can make it wait without delaying other calls.
+// Concurrent calls share requests. Retries do, too: otherwise a failover would open a connection for
+// each call.
 
 // sharedForm is a kind of request that carries many calls. Its reply is {"results":[...]}.
 type sharedForm struct {
@@ -42,6 +43,11 @@ const (
 	sharedTimeMin = 4 * lanePatience
 	// unsharedTime is how long calls are sent alone to an endpoint that does not know a form.
 	unsharedTime = time.Minute
+	// sharedLossesMax is how many responses a call loses before it is sent alone. The cause can be
+	// a proxy that fails on shared requests.
+	sharedLossesMax = 2
+	// loneRetriesMax is how many calls that have left their shared requests are sent at once.
+	loneRetriesMax = 128
 )
 
 // answer is what a shared request has for one call.
@@ -52,24 +58,24 @@ type answer struct {
 	alone  bool     // the request changed nothing, and the call may succeed alone
 }
 
-// attemptShared is like attempt, but may share the request with other calls.
-func (c *Client) attemptShared(ctx context.Context, to *endpoint, r *request) *failure {
-	if c.lanes == nil || r.form == nil || len(r.part) > partBytesMax || !to.takes(r.form) {
-		return c.attempt(ctx, to, r)
+// mayShare reports whether a call can be part of a shared request. The hooks of a trace in ctx
+// expect a request of their own.
+func (c *Client) mayShare(ctx context.Context, r *request) bool {
+	if c.lanes == nil || r.form == nil || len(r.part) > partBytesMax {
+		return false
 	}
-	limit := c.attemptTime(ctx, r)
-	w := &waiter{request: r, key: r.key, deadline: time.Now().Add(limit)}
-	if end, _ := ctx.Deadline(); end.Before(w.deadline) {
-		w.deadline, limit = end, time.Until(end)
-	}
-	if limit < sharedTimeMin {
-		return c.attempt(ctx, to, r)
-	}
+	return c.config.sharing != nil || httptrace.ContextClientTrace(ctx) == nil
+}
+
+// attemptShared is like attemptBy, but may share the request with other calls. limit is the time
+// until the deadline. The wait needs no timer, because a shared request ends with its first deadline.
+func (c *Client) attemptShared(ctx context.Context, deadline time.Time, limit time.Duration, to *endpoint, r *request) *failure {
 	// A token source may return another token for each context.
-	token, err := c.tokenBy(ctx, w.deadline)
+	token, err := c.tokenBy(ctx, deadline)
 	if err != nil {
-		return &failure{err: err, definite: true}
+		return &failure{err: err, definite: true, local: true}
 	}
+	w := &waiter{ctx: ctx, request: r, key: r.key, deadline: deadline}
 	turn := c.lanes.join(laneKey{to: to, form: r.form, token: token, limit: roundLimit(limit)}, w)
 	if turn == nil {
 		select {
@@ -88,20 +94,27 @@ func (c *Client) attemptShared(ctx context.Context, to *endpoint, r *request) *f
 	if ctx.Err() != nil {
 		return &failure{err: fmt.Errorf("%s: %w", to.url, ctx.Err()), definite: true}
 	}
-	ctx, cancel := context.WithDeadline(ctx, w.deadline)
-	defer cancel()
 	withToken := *r
-	withToken.token = &token
-	return c.exchange(ctx, to, &withToken)
+	withToken.token = new(token)
+	if turn == nil {
+		return c.retryAlone(ctx, deadline, to, &withToken)
+	}
+	return c.attemptBy(ctx, deadline, to, &withToken)
 }
 
-func (c *Client) tokenBy(ctx context.Context, deadline time.Time) (string, error) {
-	if c.config.token == nil {
-		return "", nil
-	}
-	ctx, cancel := context.WithDeadline(ctx, deadline)
+// retryAlone is attemptBy for a call that a shared request has not served. Thousands of calls can
+// come here at once, so they take turns.
+func (c *Client) retryAlone(ctx context.Context, deadline time.Time, to *endpoint, r *request) *failure {
+	// Half of the time is left for the node, so that it can answer before the deadline.
+	waiting, cancel := context.WithTimeout(ctx, time.Until(deadline)/2)
 	defer cancel()
-	return c.token(ctx)
+	select {
+	case c.loneRetries <- struct{}{}:
+		defer func() { <-c.loneRetries }()
+		return c.attemptBy(ctx, deadline, to, r)
+	case <-waiting.Done():
+		return &failure{err: fmt.Errorf("%s: waiting for the retries of other calls: %w", to.url, waiting.Err()), definite: true, local: true}
+	}
 }
 
 // roundLimit rounds a time limit down, by less than a fifth. A shared request ends with the first
@@ -111,8 +124,7 @@ func roundLimit(limit time.Duration) time.Duration {
 	return limit >> dropped << dropped
 }
 
-// sendShared sends one request for the calls, and sets their answers. ctx has none of their values,
-// because these belong to one call each.
+// sendShared sends one request for the calls, and sets their answers.
 func (c *Client) sendShared(ctx context.Context, key laneKey, calls []*waiter) {
 	deadline := calls[0].deadline
 	for _, w := range calls {
@@ -120,9 +132,11 @@ func (c *Client) sendShared(ctx context.Context, key laneKey, calls []*waiter) {
 			deadline = w.deadline
 		}
 	}
-	ctx, cancel := context.WithDeadline(ctx, deadline)
-	defer cancel()
-	failed := c.exchange(ctx, key.to, &request{
+	if c.config.sharing == nil {
+		// The transport is plain, but its dialer may expect the values of a call.
+		ctx = c.withValuesOf(ctx, calls[0].ctx)
+	}
+	failed := c.attemptBy(ctx, deadline, key.to, &request{
 		method: http.MethodPost, path: key.form.path, body: key.form.body(calls), changes: key.form.changes, token: &key.token,
 		decode: func(r *reply) error {
 			results, err := splitResults(r.body, len(calls))
@@ -150,7 +164,7 @@ func lacksForm(f *failure) bool {
 	if f.refusal != nil {
 		return f.refusal.Code == counter.RouteNotFound || f.refusal.Code == counter.MethodNotAllowed
 	}
-	return 400 <= f.status && f.status < 500
+	return 400 <= f.status && f.status < 500 && f.status != http.StatusRequestTimeout && f.status != http.StatusTooManyRequests
 }
 
 // takes reports whether requests of the form are worth sending to the endpoint.

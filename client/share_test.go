@@ -81,7 +81,7 @@ func dialTapped(t *testing.T, c *clustertest.Cluster, n *clustertest.Node, optio
 		return c.Network().Host("client").Dial(ctx, addr)
 	}}
 	p := &tap{next: transport}
-	made, err := client.New([]string{n.ID + ":8101"}, append(options, client.WithHTTPClient(&http.Client{Transport: p}))...)
+	made, err := client.New([]string{n.ID + ":8101"}, append([]client.Option{client.WithSharing(), client.WithHTTPClient(&http.Client{Transport: p})}, options...)...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -346,15 +346,15 @@ func TestFailedBulkIsRepeatedAlone(t *testing.T) {
 	for name, test := range map[string]struct {
 		reply   func(*http.Request, string) http.HandlerFunc
 		applied bool // the node gets the bulk, too
-		bulks   int  // in two rounds
+		bulks   int  // in two rounds; 0 if the first retry is shared, too
 		atOnce  bool
 	}{
 		"an older node":       {reply: always(refuse(counter.RouteNotFound, nil)), bulks: 1, atOnce: true},
 		"too large":           {reply: always(refuse(counter.BodyTooLarge, nil)), bulks: 2, atOnce: true},
 		"changes must wait":   {reply: backlog, bulks: 2, atOnce: true},
 		"a proxy forbids it":  {reply: always(proxy(http.StatusForbidden)), bulks: 1},
-		"the reply is lost":   {reply: always(proxy(http.StatusBadGateway)), applied: true, bulks: 2},
-		"results are missing": {reply: always(ok(`{"results":[]}`)), applied: true, bulks: 2},
+		"the reply is lost":   {reply: always(proxy(http.StatusBadGateway)), applied: true},
+		"results are missing": {reply: always(ok(`{"results":[]}`)), applied: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			tapped(t, func(t *testing.T, calls *client.Client, p *tap) {
@@ -375,7 +375,14 @@ func TestFailedBulkIsRepeatedAlone(t *testing.T) {
 					t.Errorf("it took %v", took)
 				}
 				addTogether(t, calls, "h")
-				if len(p.requests("/v1/bulk")) != test.bulks {
+				shared := 0
+				for _, r := range p.requests("/v1/bulk") {
+					shared += strings.Count(r.body, `"group":"h"`)
+				}
+				if test.bulks == 0 && (shared < 2*crowd-client.LaneRequestsMax || shared > 2*crowd) {
+					t.Errorf("%d attempts of %d calls were shared", shared, crowd)
+				}
+				if test.bulks > 0 && len(p.requests("/v1/bulk")) != test.bulks {
 					t.Errorf("%d bulks, want %d", len(p.requests("/v1/bulk")), test.bulks)
 				}
 			})

@@ -171,10 +171,10 @@ func (w *watch) pause(ctx context.Context) bool {
 
 // connect watches over one connection. It returns nil if the watch should reconnect.
 func (w *watch) connect(ctx context.Context, take func(message) error) error {
-	to := w.client.endpoints.pickAny()
+	to := w.client.pickAny(ctx)
 	w.failures++
 	w.wait = 0
-	connection, cancel := context.WithCancel(ctx)
+	connection, cancel := w.client.whileUsable(ctx, to)
 	defer cancel()
 	idle := time.AfterFunc(w.client.config.attemptTimeout, cancel)
 	defer idle.Stop()
@@ -184,13 +184,16 @@ func (w *watch) connect(ctx context.Context, take func(message) error) error {
 		w.note(ctx, to, failed)
 		return nil
 	}
-	defer func() { _ = response.Body.Close() }()
+	defer func() {
+		cancel() // first, because Close can wait for the rest of the body
+		_ = response.Body.Close()
+	}()
 	body := &idleReader{body: response.Body, idle: idle}
 	if response.StatusCode != http.StatusOK {
 		return w.refused(ctx, to, response, body)
 	}
 	w.client.note(ctx, to, nil)
-	err := w.read(body, take)
+	err := w.read(ctx, body, take)
 	if err == errStopped {
 		return err
 	}
@@ -230,7 +233,7 @@ func (w *watch) refused(ctx context.Context, to *endpoint, response *http.Respon
 }
 
 // read passes on the messages of the stream until it ends.
-func (w *watch) read(from io.Reader, take func(message) error) error {
+func (w *watch) read(ctx context.Context, from io.Reader, take func(message) error) error {
 	messages := newStream(from)
 	for {
 		m, err := messages.next()
@@ -238,7 +241,7 @@ func (w *watch) read(from io.Reader, take func(message) error) error {
 			return err
 		}
 		w.stall.end()
-		w.client.refresh(refreshInterval) // the client may make no other calls
+		w.client.refresh(ctx, refreshInterval) // the client may make no other calls
 		if err := take(m); err != nil {
 			return err
 		}

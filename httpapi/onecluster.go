@@ -11,8 +11,9 @@ const clusterHeader = "X-Tally-Cluster"
 
 // origin is the cluster of this node.
 type origin struct {
-	id     string
-	header []string // the value of clusterHeader, which all replies share
+	id       string
+	restored bool
+	header   []string // the value of clusterHeader, which all replies share
 }
 
 // knownOrigin returns nil until the node knows its cluster.
@@ -24,7 +25,7 @@ func (h *Handler) knownOrigin() *origin {
 	if id == "" {
 		return nil
 	}
-	known := &origin{id: id, header: []string{id}}
+	known := &origin{id: id, restored: restored, header: []string{id}}
 	if restored {
 		known.header[0] += "; restored"
 	}
@@ -43,6 +44,9 @@ func (c *call) admitCluster() *counter.Error {
 			return counter.Errorf(counter.NoLeader, "this node does not know its cluster yet; use another node, or try again")
 		}
 		if wanted != own.id {
+			if own.restored && c.handler.service.Continues(wanted) { // the client may follow
+				c.w.Header().Set(clusterHeader, own.header[0]+" from "+wanted)
+			}
 			return counter.Errorf(counter.WrongCluster, "this node belongs to cluster %s, not to %s; give the client the endpoints of one cluster", own.id, hint.Shorten(wanted)).WithParam(clusterHeader)
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/cespare/xxhash/v2"
+
 	"tally/counter"
 	"tally/watch"
 )
@@ -32,6 +34,13 @@ func (s *Service) EndOfEpochAt(revision uint64) uint64 {
 		return end
 	}
 	return math.MaxUint64
+}
+
+// Continues reports whether the log began in the cluster with this ID, or has passed through it. The
+// first epoch of each cluster has the hash of its ID as the tag, and a restore keeps the epochs.
+func (s *Service) Continues(clusterID string) bool {
+	_, known := s.config.Epochs.EpochEnd(max(1, uint32(xxhash.Sum64String(clusterID))))
+	return known
 }
 
 // catchUp waits until watches can see every revision that any node has reported to a client.

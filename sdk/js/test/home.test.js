@@ -17,10 +17,11 @@ async function prepare(t, hosts = ['a', 'b', 'c']) {
   /** @type {string[]} the cluster of each change that was made */
   const applied = []
   const fetch = async (/** @type {string} */ url, /** @type {import('../types/index.d.ts').FetchInit} */ { method, headers }) => {
-    const header = nodes[new URL(url).host]
-    if (header === undefined) throw new TypeError('fetch failed', { cause: { code: 'ECONNREFUSED' } })
-    const [id] = header.split(';')
+    const node = nodes[new URL(url).host]
+    if (node === undefined) throw new TypeError('fetch failed', { cause: { code: 'ECONNREFUSED' } })
     const wanted = headers['X-Tally-Cluster']
+    const header = node.endsWith(` from ${wanted}`) ? node : node.split(' from ')[0]
+    const [id] = header.split(';')
     if (wanted !== undefined && id === '') throw new TypeError('the preflight has failed')
     if (wanted !== undefined && wanted !== id) return refusal('wrong_cluster', 421, { 'X-Tally-Cluster': header })
     if (method === 'POST') applied.push(id)
@@ -39,7 +40,7 @@ async function prepare(t, hosts = ['a', 'b', 'c']) {
 test('a client neither changes nor reads another cluster', async (t) => {
   const { nodes, applied, change, read } = await prepare(t)
   for (const home of ['a', 'b', 'c', 'a']) {
-    Object.assign(nodes, { a: 'other', b: 'other; restored', c: 'other', [home]: 'old' })
+    Object.assign(nodes, { a: 'other', b: 'other; restored from old', c: 'other', [home]: 'old' })
     assert.deepEqual([await change(), await read()], [{ value: 1 }, { n: 1, old: 1 }])
   }
   assert.deepEqual(applied, Array(5).fill('old'))
@@ -47,15 +48,17 @@ test('a client neither changes nor reads another cluster', async (t) => {
 
 test('an outage does not move a client to another cluster', async (t) => {
   const { nodes, applied, change } = await prepare(t)
-  Object.assign(nodes, { a: undefined, b: undefined, c: 'other' })
-  assert.equal(await change(), 'wrong_cluster true')
+  for (const c of ['other', 'other; restored from third']) {
+    Object.assign(nodes, { a: undefined, b: undefined, c })
+    assert.equal(await change(), 'wrong_cluster true')
+  }
   nodes.a = 'old'
   await change()
   assert.deepEqual(applied, ['old', 'old'])
 })
 
 for (const [what, after, hosts] of /** @type {[string, object, string[]?][]} */ ([
-  ['a restore', { a: undefined, b: undefined, c: 'new; restored' }],
+  ['a restore', { a: undefined, b: undefined, c: 'new; restored from old' }],
   ['a cluster that has taken all endpoints', { a: 'new', b: 'new', c: 'new' }],
   ['its only endpoint', { a: 'new' }, ['a']],
 ])) {
@@ -65,6 +68,12 @@ for (const [what, after, hosts] of /** @type {[string, object, string[]?][]} */ 
     assert.deepEqual([await change(), applied], [{ value: 1 }, ['old', 'new']])
   })
 }
+
+test('a client that only reads follows a restore', async (t) => {
+  const { nodes, read } = await prepare(t)
+  Object.assign(nodes, { a: undefined, b: undefined, c: 'new; restored from old' })
+  assert.deepEqual(await read(), { n: 1, new: 1 })
+})
 
 test('a client continues with nodes that name no cluster', async (t) => {
   const { nodes, change } = await prepare(t)

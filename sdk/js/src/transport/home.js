@@ -7,7 +7,8 @@ import { Scope, pause } from '../scope.js'
 /**
  * @typedef {import('./endpoints.js').Endpoint} Endpoint
  * @typedef {import('../../types/index.d.ts').FetchResponse} FetchResponse
- * @typedef {{id: string, restored: boolean, ready: boolean}} Origin the cluster that a reply names; its id is '' if there is none
+ * @typedef {{id: string, restored: boolean, source?: string, ready: boolean}} Origin the cluster that a reply names; its id is '' if
+ *   there is none. source is the cluster that the request has named, if this one was restored from it.
  */
 
 const HEADER = 'X-Tally-Cluster'
@@ -115,7 +116,7 @@ export class Home {
 
   /**
    * Reports whether other clusters have taken all endpoints, or home is lost and the other cluster
-   * was restored. An outage alone never moves a client to an unrelated cluster.
+   * was restored from it. An outage alone never moves a client to an unrelated cluster.
    *
    * @param {Endpoint} at
    * @param {Origin} other
@@ -128,7 +129,10 @@ export class Home {
       if (answers.every(({ id }, i) => id !== this.#id && (id !== '' || this.#list[i] === at))) return true
       await pause(SURVEY_PAUSE_MS, signal)
     }
-    return other.restored && !this.#served
+    if (!other.restored) return false
+    // Reads and sockets do not name home, so their replies have no source.
+    const source = other.source ?? (await askReady(at, signal, { [HEADER]: String(this.#id) })).source
+    return source === this.#id && !this.#served
   }
 }
 
@@ -138,19 +142,20 @@ export class Home {
  */
 function originOf({ status, headers }) {
   const [id, more = ''] = (headers.get(HEADER) ?? '').split(';')
-  return { id, restored: more.includes('restored'), ready: status === 200 }
+  return { id, restored: more.includes('restored'), source: more.split('restored from ')[1], ready: status === 200 }
 }
 
 /**
  * @param {Endpoint} endpoint
  * @param {AbortSignal} signal
+ * @param {Record<string, string>} [headers]
  * @returns {Promise<Origin>}
  */
-async function askReady(endpoint, signal) {
+async function askReady(endpoint, signal, headers = {}) {
   const { fetch } = endpoint
   const scope = new Scope([signal], SURVEY_TIMEOUT_MS)
   try {
-    const response = await scope.wait(fetch(`${endpoint}/readyz`, { method: 'GET', headers: {}, signal: scope.signal, redirect: 'manual' }))
+    const response = await scope.wait(fetch(`${endpoint}/readyz`, { method: 'GET', headers, signal: scope.signal, redirect: 'manual' }))
     await scope.wait(response.text())
     return originOf(response)
   } catch {

@@ -1,0 +1,148 @@
+package client_test
+
+import (
+	"cmp"
+	"context"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"net/url"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"tally/client"
+	"tally/internal/testkit/clustertest"
+)
+
+type tenantKey struct{}
+
+func asTenant(ctx context.Context, name string) context.Context {
+	return context.WithValue(ctx, tenantKey{}, name)
+}
+
+// tenantOf panics without a tenant, as many programs do.
+func tenantOf(ctx context.Context) string { return ctx.Value(tenantKey{}).(string) }
+
+func tenantToken(ctx context.Context) (string, error) { return tenantOf(ctx), nil }
+
+func TestTransportSeesEachCallWithItsContext(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Nodes: 1}, func(t *testing.T, c *clustertest.Cluster) {
+		endpoints := []string{c.WaitLeader().ID + ":8101"}
+		for _, hook := range []string{"RoundTrip", "Proxy", "dialer", "trace", "plain"} {
+			var ann, all atomic.Int64
+			see := func(ctx context.Context) {
+				all.Add(1)
+				if tenantOf(ctx) == "ann" {
+					ann.Add(1)
+				}
+			}
+			standard := &http.Transport{DisableKeepAlives: hook == "dialer", DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
+				if hook == "dialer" || hook == "plain" {
+					see(ctx)
+				}
+				time.Sleep(tapDelay)
+				return c.Network().Host("client").Dial(ctx, addr)
+			}}
+			given := &http.Client{Transport: standard}
+			switch hook {
+			case "RoundTrip":
+				given.Transport = roundTripper(func(r *http.Request) (*http.Response, error) {
+					see(r.Context())
+					return standard.RoundTrip(r)
+				})
+			case "Proxy":
+				standard.Proxy = func(r *http.Request) (*url.URL, error) {
+					see(r.Context())
+					return nil, nil
+				}
+			}
+			calls, err := client.New(endpoints, client.WithoutDiscovery(), client.WithHTTPClient(given))
+			must(err)
+			together(crowd, func(i int) {
+				own := asTenant(t.Context(), []string{"ann", "bob"}[i%2])
+				ctx := own
+				if hook == "trace" {
+					ctx = httptrace.WithClientTrace(own, &httptrace.ClientTrace{GetConn: func(string) { see(own) }})
+				}
+				var err error
+				if i < crowd/2 {
+					_, err = plusOne(ctx, calls, "g")
+				} else {
+					_, err = calls.Get(ctx, "g")
+				}
+				if err != nil {
+					t.Error(err)
+				}
+			})
+			if each := all.Load() == crowd && ann.Load() == crowd/2; each == (hook == "plain") {
+				t.Errorf("%s has seen %d of %d calls, and %d of them as Ann's", hook, all.Load(), crowd, ann.Load())
+			}
+			must(calls.Close())
+			time.Sleep(time.Second)
+			standard.CloseIdleConnections()
+		}
+	})
+}
+
+func TestOnlyAdditionsWithOneTokenCoalesce(t *testing.T) {
+	tapped(t, func(t *testing.T, calls *client.Client, p *tap) {
+		var requests atomic.Int64
+		p.instead = func(r *http.Request, _ string) http.HandlerFunc {
+			if r.Context().Value(tenantKey{}) != nil {
+				t.Error("the transport sees one caller's values for a batch")
+			}
+			if requests.Add(1) <= 2 {
+				return proxy(http.StatusBadGateway)
+			}
+			return nil
+		}
+		n := calls.Counter("g", "n")
+		together(crowd, func(i int) {
+			if _, err := n.Add(asTenant(t.Context(), []string{"ann", "bob"}[i%2]), int64(1+i%2)); err != nil {
+				t.Error(err)
+			}
+		})
+		sums := map[string]string{"Bearer ann": `"n":50}`, "Bearer bob": `"n":100}`}
+		for _, r := range p.requests("/v1/") {
+			if sum, known := sums[r.header.Get("Authorization")]; !known || !strings.Contains(r.body, sum) {
+				t.Errorf("%s has sent %s", r.header.Get("Authorization"), r.body)
+			}
+		}
+		if requests.Load() != 4 {
+			t.Errorf("%d requests, want two attempts for each tenant", requests.Load())
+		}
+	}, client.WithCoalescing(10*time.Millisecond), client.WithTokenSource(tenantToken))
+}
+
+func TestDiscoveryAndProbesHaveTheValuesOfACall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, ctx := newSite(), asTenant(t.Context(), "ann")
+		s.inspect = func(r *http.Request) {
+			if r.Context().Value(tenantKey{}) != "ann" {
+				t.Errorf("%s has no tenant", r.URL)
+			}
+		}
+		c := s.dial(ctx, t, "old-follower", client.WithTokenSource(tenantToken))
+		wantOnly(t, s.likeFor(ctx, t, c, 5*time.Second), "old at old-leader")
+		s.point("old-follower", "new")
+		s.likeFor(ctx, t, c, 10*time.Second)
+		wantOnly(t, s.likeFor(ctx, t, c, time.Second), "new at ")
+	})
+}
+
+func TestDiscoveryForCallersWhoMayNotFindNodes(t *testing.T) {
+	orService := func(ctx context.Context) (string, error) {
+		name, _ := ctx.Value(tenantKey{}).(string)
+		return cmp.Or(name, "service"), nil
+	}
+	for place, source := range map[string]func(context.Context) (string, error){"old at old-leader": orService, "old at old-follower": tenantToken} {
+		synctest.Test(t, func(t *testing.T) {
+			s, ctx := newSite(), asTenant(t.Context(), "user")
+			c := s.dial(ctx, t, "old-follower", client.WithTokenSource(source))
+			wantOnly(t, s.likeFor(ctx, t, c, time.Minute), place)
+		})
+	}
+}
