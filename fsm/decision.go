@@ -62,7 +62,7 @@ func (s *state) decide(m *counter.Mutation, events *[]counter.Event) *Applied {
 		}
 		found := s.groups.Get(groups.NameOf(p.Group)).Read(p.Group, nil, s.appliedIndex, s.timeMs)
 		if found.Digest(p.Aspect) != p.Digest {
-			return s.answer(nil, counter.Errorf(counter.RevisionMismatch, "a group has changed since the transaction read it"))
+			return s.answer(counter.Errorf(counter.RevisionMismatch, "a group has changed since the transaction read it"))
 		}
 	}
 	outcomes, refusal := s.mutate(m, events)

@@ -120,6 +120,7 @@ func (m *Machine) ApplyBatch(entries []*raft.Log) []any {
 			responses[i] = applied
 		}
 	}
+	m.state.scratch.results = results{} // they would keep their commands in memory
 	return responses
 }
 

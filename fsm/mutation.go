@@ -9,9 +9,10 @@ import (
 
 // scratch is memory that mutations reuse.
 type scratch struct {
-	cells groups.Cells
-	bytes []byte
-	undo  []undo
+	cells   groups.Cells
+	bytes   []byte
+	undo    []undo
+	results results
 	// prefetched is never read. It keeps the compiler from removing Store.Prefetch.
 	prefetched byte
 }
@@ -41,8 +42,8 @@ func (s *state) mutate(m *counter.Mutation, events *[]counter.Event) ([]counter.
 	if len(m.Operations) > 1 {
 		s.scratch.prefetched = s.groups.Prefetch(m.Operations)
 	}
-	outcomes := make([]counter.Outcome, len(m.Operations))
-	results := make([]counter.Counter, changed) // backing array for the Counters of all outcomes
+	outcomes := s.scratch.results.outcomes.take(len(m.Operations))
+	results := s.scratch.results.counters.take(changed) // backing array for the Counters of all outcomes
 	if events != nil {
 		*events = slices.Grow(*events, changed+deleted)
 	}

@@ -3,6 +3,7 @@ package fsm
 import (
 	"github.com/hashicorp/raft"
 
+	"tally/counter"
 	"tally/fsm/internal/groups"
 	"tally/internal/wire"
 )
@@ -16,6 +17,7 @@ const prefetchGroupsMin = 10_000
 // prepare does work for the next entries that is cheaper at once than for each. It
 // never affects their results. It needs no lock on the goroutine that applies entries.
 func (s *state) prepare(entries []*raft.Log) {
+	s.scratch.results = newResults(len(entries))
 	if len(entries) == 1 || s.groups.Count < prefetchGroupsMin {
 		return
 	}
@@ -24,6 +26,31 @@ func (s *state) prepare(entries []*raft.Log) {
 		ids[i] = firstGroup(entry.Data)
 	}
 	s.scratch.prefetched = s.groups.PrefetchIDs(ids[:len(entries)])
+}
+
+// results is memory for the results of the next entries. Most entries change one counter. The memory
+// is never reused, because callers keep their results.
+type results struct {
+	answers  block[Applied]
+	outcomes block[counter.Outcome]
+	counters block[counter.Counter]
+}
+
+func newResults(entries int) results {
+	return results{make([]Applied, entries), make([]counter.Outcome, entries), make([]counter.Counter, entries)}
+}
+
+// block has zero values that were allocated together.
+type block[T any] []T
+
+// take returns count zero values. It allocates them if the block has too few.
+func (b *block[T]) take(count int) []T {
+	if count == 0 || count > len(*b) {
+		return make([]T, count)
+	}
+	taken := (*b)[:count:count]
+	*b = (*b)[count:]
+	return taken
 }
 
 // firstGroup returns the group of the first operation in an encoded mutation. It verifies nothing,

@@ -74,19 +74,19 @@ func (s *state) apply(c *Command, events *[]counter.Event) *Applied {
 func (s *state) applyCommand(c *Command, events *[]counter.Event) *Applied {
 	switch c.Type {
 	case TypeTerm:
-		return s.answer(nil, s.beginTerm(c.ClusterID, c.Level))
+		return s.answer(s.beginTerm(c.ClusterID, c.Level))
 	case TypeMember:
-		return s.answer(nil, s.pin(c.Member))
+		return s.answer(s.pin(c.Member))
 	case TypeLevel:
 		s.setLevel(c.Level, c.Held)
-		return s.answer(nil, nil)
+		return s.answer(nil)
 	case TypeExpire:
 		s.expire(c.ExpireMax, events)
-		return s.answer(nil, nil)
+		return s.answer(nil)
 	case TypeRanking:
 		refusal := s.rankings.declare(c.Ranking)
 		s.buildRankings() // so that a small one is ready at once
-		return s.answer(nil, refusal)
+		return s.answer(refusal)
 	}
 	// The leader has validated the mutation. Do not check names and lengths again here: those
 	// limits may differ between builds, and all nodes must reach the same result.
@@ -112,7 +112,7 @@ func (s *state) mutateOnce(m *counter.Mutation, events *[]counter.Event) *Applie
 		return s.unlessRepeated(m, earlier)
 	}
 	if s.idempotency.isAhead(&f, s.timeMs) {
-		return s.unlessRepeated(m, s.answer(nil, ahead(f.timeMs, s.timeMs)))
+		return s.unlessRepeated(m, s.answer(ahead(f.timeMs, s.timeMs)))
 	}
 	if err := s.backlog(m, s.timeMs); err != nil {
 		return &Applied{Err: err}
@@ -155,9 +155,9 @@ func (s *state) recall(f *fingerprint, m *counter.Mutation) *Applied {
 	case found && e.request == f.request:
 		return e.replay(m)
 	case found:
-		return s.answer(nil, reused(s.timeMs))
+		return s.answer(reused(s.timeMs))
 	case s.idempotency.isExpired(f, s.timeMs):
-		return s.answer(nil, expired(f.timeMs, s.idempotency.watermarkAt(s.timeMs), s.timeMs))
+		return s.answer(expired(f.timeMs, s.idempotency.watermarkAt(s.timeMs), s.timeMs))
 	}
 	return nil
 }
@@ -165,18 +165,20 @@ func (s *state) recall(f *fingerprint, m *counter.Mutation) *Applied {
 // answerMutation returns the answer to a mutation that is not a retry.
 func (s *state) answerMutation(m *counter.Mutation, outcomes []counter.Outcome, refusal *refusal) *Applied {
 	if refusal != nil {
-		return s.answer(nil, refusal.explain(m))
+		return s.answer(refusal.explain(m))
 	}
-	return s.answer(outcomes, nil)
+	applied := &s.scratch.results.answers.take(1)[0]
+	applied.Result = counter.Result{Revision: s.appliedIndex, Outcomes: outcomes}
+	return applied
 }
 
-// answer wraps err, or outcomes if err is nil, in an Applied with the current revision.
-func (s *state) answer(outcomes []counter.Outcome, err *counter.Error) *Applied {
+// answer wraps err, which may be nil, in an Applied with the current revision.
+func (s *state) answer(err *counter.Error) *Applied {
 	if err != nil {
 		err.Revision = s.appliedIndex
 		return &Applied{Err: err}
 	}
-	return &Applied{Result: counter.Result{Revision: s.appliedIndex, Outcomes: outcomes}}
+	return &Applied{Result: counter.Result{Revision: s.appliedIndex}}
 }
 
 // beginTerm stores the leader's term. A cluster's first term command also sets the cluster ID and
