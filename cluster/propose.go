@@ -2,7 +2,9 @@ package cluster
 
 import (
 	"context"
+	"slices"
 
+	"tally/cluster/internal/status"
 	"tally/cluster/internal/writes"
 	"tally/counter"
 	"tally/fsm"
@@ -16,55 +18,104 @@ import (
 // Errors are of type *counter.Error. After a definite one, nothing was changed. After
 // counter.OutcomeUnknown, the change may have been made or may be made later.
 func (n *Node) Propose(ctx context.Context, m *counter.Mutation) (counter.Result, error) {
-	hasKey := m.IdempotencyKey != ""
-	var result counter.Result
-	err := n.leadership.Retry(ctx, hasKey, writes.IsFinal, func() (err *counter.Error) {
-		result, err = n.proposeOnce(ctx, m)
-		return err
+	results, errs := n.ProposeAll(ctx, []*counter.Mutation{m})
+	if errs[0] != nil {
+		return counter.Result{}, errs[0]
+	}
+	return results[0], nil
+}
+
+// ProposeAll is like [Node.Propose] for each mutation, in any order. It returns when each has its
+// result or its error. A follower forwards the mutations together.
+//
+// If there are several, one whose group has a backlog of expired shares is refused instead of
+// repeated, because it would delay the results of the others.
+func (n *Node) ProposeAll(ctx context.Context, mutations []*counter.Mutation) ([]counter.Result, []*counter.Error) {
+	changes := make([]change, len(mutations))
+	for i, m := range mutations {
+		changes[i].Mutation = m
+		changes[i].attempts = status.Attempts{Repeatable: m.IdempotencyKey != "", IsFinal: writes.IsFinal}
+	}
+	n.leadership.Repeat(ctx, func() (again bool) {
+		n.attempt(ctx, changes)
+		for i := range changes {
+			if c := &changes[i]; !c.settled {
+				repeat := c.attempts.Judge(c.Err)
+				c.settled = !repeat || len(changes) > 1 && fsm.IsBacklog(c.Err)
+				again = again || !c.settled
+			}
+		}
+		return again
 	})
-	switch {
-	case err == nil:
-		return result, nil
-	case hasKey && err.Code == counter.OutcomeUnknown:
-		err = counter.Errorf(counter.OutcomeUnknown, "the change may have been made, or be made later; repeat the request with the same idempotency key until you are told")
+	results, errs := make([]counter.Result, len(changes)), make([]*counter.Error, len(changes))
+	for i := range changes {
+		c := &changes[i]
+		switch err := n.leadership.Outcome(&c.attempts); {
+		case err == nil:
+			results[i] = *c.Result
+		case c.attempts.Repeatable && err.Code == counter.OutcomeUnknown:
+			errs[i] = counter.Errorf(counter.OutcomeUnknown, "the change may have been applied, or may still be; repeat the request with the same idempotency key to get its result: it is applied at most once")
+		default:
+			errs[i] = err
+		}
 	}
-	return counter.Result{}, err
+	return results, errs
 }
 
-// Size estimates for an encoded command and each of its operations. They let most commands be
-// encoded with a single allocation.
-const (
-	commandBytes   = 120
-	operationBytes = 40
-)
+// change is a mutation with its attempts.
+type change struct {
+	writes.Change
+	attempts status.Attempts
+	settled  bool // it gets no further attempt
+}
 
-// proposeOnce submits the mutation here or sends it to the leader.
-func (n *Node) proposeOnce(ctx context.Context, m *counter.Mutation) (counter.Result, *counter.Error) {
+// attempt makes one attempt for each change that is not settled.
+func (n *Node) attempt(ctx context.Context, changes []change) {
 	leader := n.raft.LeaderID()
-	if leader == "" {
-		return counter.Result{}, counter.Errorf(counter.NoLeader, "no leader is known")
+	levels := map[fsm.Level]*counter.Error{} // a check can take a round trip
+	accepted := make([]*writes.Change, 0, len(changes))
+	for i := range changes {
+		switch c := &changes[i]; {
+		case c.settled:
+		case leader == "":
+			c.Err = errNoLeader()
+		default:
+			level := fsm.LevelOf(c.Mutation)
+			if _, checked := levels[level]; !checked {
+				levels[level] = n.checkLevel(ctx, level)
+			}
+			if c.Err = levels[level]; c.Err == nil {
+				accepted = append(accepted, &c.Change)
+			}
+		}
 	}
-	if err := n.checkLevel(ctx, fsm.LevelOf(m)); err != nil {
-		return counter.Result{}, err
-	}
-	// Encode the command anew for each attempt, because Raft may retain the previous bytes. Encode
-	// only once a leader is known, to save memory while many large batches are waiting.
-	command, err := encodeMutation(m)
-	if err != nil {
-		return counter.Result{}, err
-	}
-	if leader != n.config.NodeID {
-		return n.proposer.Forward(ctx, leader, command)
-	}
-	return n.proposer.ProposeMutation(ctx, command, m)
+	// Encode anew for each attempt, because Raft may retain the previous bytes. Encode only once a
+	// leader is known, to save memory while many large batches are waiting.
+	n.proposer.Propose(ctx, leader, encode(accepted))
 }
 
-func encodeMutation(m *counter.Mutation) ([]byte, *counter.Error) {
-	command := (&fsm.Command{Type: fsm.TypeMutation, Mutation: *m}).Append(make([]byte, 0, commandBytes+operationBytes*len(m.Operations)))
-	if len(command) > peer.PayloadBytesMax { // too large to forward or replicate
-		return nil, counter.Errorf(counter.BodyTooLarge, "the change has more than %d MiB; send it in several parts", peer.PayloadBytesMax>>20)
+func errNoLeader() *counter.Error {
+	return counter.Errorf(counter.NoLeader, "no leader is known; try again, and if this lasts, check that a majority of the nodes is running")
+}
+
+// encode sets the commands of the changes. It refuses those that are too large to forward or
+// replicate, and returns the others.
+func encode(changes []*writes.Change) []*writes.Change {
+	const headBytes, operationBytes = 24, 40 // estimates, so that most lists need one allocation
+	size := 0
+	for _, c := range changes {
+		m := c.Mutation
+		size += headBytes + len(m.User) + len(m.RequestID) + len(m.IdempotencyKey) + operationBytes*len(m.Operations)
 	}
-	return command, nil
+	room := make([]byte, 0, size)
+	for _, c := range changes {
+		command := (&fsm.Command{Type: fsm.TypeMutation, Mutation: *c.Mutation}).Append(room)
+		c.Command, room = slices.Clip(command), command[len(command):]
+		if len(command) > peer.PayloadBytesMax {
+			c.Err = counter.Errorf(counter.BodyTooLarge, "the change has more than %d MiB; send it in several parts", peer.PayloadBytesMax>>20)
+		}
+	}
+	return slices.DeleteFunc(changes, func(c *writes.Change) bool { return c.Err != nil })
 }
 
 // checkLevel refuses a command that needs a higher level than the active one. Older builds cannot

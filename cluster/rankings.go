@@ -26,19 +26,17 @@ func (n *Node) DeclareRanking(ctx context.Context, r counter.Ranking) error {
 		return counter.Errorf(counter.StateFull, "the state takes more than %d MiB, and a ranking would add to it; delete counters, or raise --state-bytes-max", limit>>20)
 	}
 	command := &fsm.Command{Type: fsm.TypeRanking, Ranking: r}
-	err := n.leadership.Retry(ctx, false, writes.IsFinal, func() (err *counter.Error) {
+	err := n.leadership.Retry(ctx, false, writes.IsFinal, func() *counter.Error {
 		leader := n.raft.LeaderID()
 		if leader == "" {
-			return counter.Errorf(counter.NoLeader, "no leader is known")
+			return errNoLeader()
 		}
 		if err := n.checkLevel(ctx, command.LowestLevel()); err != nil {
 			return err
 		}
-		if leader == n.config.NodeID {
-			return n.proposer.ProposeCommand(ctx, command, false)
-		}
-		_, err = n.proposer.Forward(ctx, leader, command.Append(nil))
-		return err
+		declaration := &writes.Change{Command: command.Append(nil)}
+		n.proposer.Propose(ctx, leader, []*writes.Change{declaration})
+		return declaration.Err
 	})
 	if err != nil {
 		return err

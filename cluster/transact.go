@@ -31,7 +31,7 @@ func (n *Node) Transact(ctx context.Context, t *draft.Transaction) ([]byte, erro
 	err := n.leadership.Retry(ctx, t.IdempotencyKey != "", writes.IsFinal, func() (err *counter.Error) {
 		switch leader := n.raft.LeaderID(); leader {
 		case "":
-			err = counter.Errorf(counter.NoLeader, "no leader is known")
+			err = errNoLeader()
 		case n.config.NodeID:
 			reply, err = n.runner.Run(ctx, t)
 		default:

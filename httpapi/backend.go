@@ -2,12 +2,9 @@ package httpapi
 
 import (
 	"context"
-	"errors"
 	"io"
 
 	"tally/counter"
-	"tally/internal/query"
-	"tally/service"
 )
 
 // Backend is the node behind the API. Its methods are safe for concurrent use and
@@ -50,39 +47,4 @@ type Backend interface {
 	// Ready returns the checks that decide whether the node is ready for reads, or for writes too.
 	// It is ready if all are OK.
 	Ready(writes bool) []counter.Check
-}
-
-// forService returns the backend as a service.Backend, with its methods for contributions and
-// queries if it has them.
-func forService(b Backend) service.Backend {
-	if all, ok := b.(interface {
-		service.ContributionBackend
-		queryBackend
-	}); ok {
-		return struct {
-			serviceBackend
-			service.ContributionBackend
-			queryBackend
-		}{serviceBackend{b}, all, all}
-	}
-	if contributions, ok := b.(service.ContributionBackend); ok {
-		return struct {
-			serviceBackend
-			service.ContributionBackend
-		}{serviceBackend{b}, contributions}
-	}
-	return serviceBackend{b}
-}
-
-// queryBackend has the methods that queries of several parts need.
-type queryBackend interface {
-	Query(ctx context.Context, caller counter.Caller, parts []query.Part, stale bool) (query.Reply, error)
-	RankingStamps() query.Stamps
-}
-
-// serviceBackend adds the method of service.Backend that the HTTP API never uses.
-type serviceBackend struct{ Backend }
-
-func (serviceBackend) ReadGroups(context.Context, counter.Caller, []string, []string, bool) ([]counter.Reading, error) {
-	return nil, errors.ErrUnsupported
 }

@@ -13,6 +13,7 @@ import (
 
 	"tally/counter"
 	"tally/identity"
+	"tally/internal/backend"
 	"tally/service"
 	"tally/watch"
 )
@@ -83,6 +84,9 @@ type Config struct {
 	Origin func() (id string, restored bool)
 	// Removed reports whether the node was removed from its cluster. Nil means that it never is.
 	Removed func() bool
+	// Addresses returns the members and the leader without calling other nodes, because every process
+	// of every service asks for them. Nil means that Backend.Cluster is asked.
+	Addresses func() counter.Cluster
 	// Overview returns the reply of GET /v1/cluster/overview. Nil means that it is empty.
 	Overview func(context.Context) counter.Overview
 	// NodeID, Version and ListenURL are shown by GET /.
@@ -110,7 +114,8 @@ func (c Config) withDefaults() (Config, error) {
 	c.WatchInterval = cmp.Or(c.WatchInterval, DefaultWatchInterval)
 	if c.Service == nil {
 		c.Service = service.New(service.Config{
-			Backend: forService(c.Backend), Hub: c.Hub, RequestTimeout: c.RequestTimeout, Refuse: service.RefuseGroups(c.RefuseGroups),
+			Node: backend.Adapt(backend.Released{Backend: c.Backend, Hub: c.Hub, Logger: c.Logger}),
+			Hub:  c.Hub, RequestTimeout: c.RequestTimeout, Refuse: service.RefuseGroups(c.RefuseGroups),
 			UserOperationsMax: c.UserOperationsMax, UserWatchersMax: c.UserWatchersMax, Logger: c.Logger,
 		})
 	}

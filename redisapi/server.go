@@ -14,6 +14,7 @@ import (
 
 	"tally/counter"
 	"tally/identity"
+	"tally/internal/backend"
 	"tally/internal/connlimit"
 	"tally/service"
 )
@@ -24,14 +25,6 @@ type Backend interface {
 	ReadGroups(ctx context.Context, caller counter.Caller, groups, keys []string, stale bool) ([]counter.Reading, error)
 	List(ctx context.Context, prefix, after string, limit int, counters bool) (counter.GroupPage, error)
 }
-
-// serviceBackend makes a Backend a service.Backend. No command calls the methods that it lacks.
-type serviceBackend struct {
-	Backend
-	unused
-}
-
-type unused struct{ service.Backend }
 
 // Config is what a Server needs. All fields are required unless their comment says otherwise.
 type Config struct {
@@ -99,7 +92,7 @@ type Server struct {
 func Open(config Config) *Server {
 	if config.Service == nil {
 		config.Service = service.New(service.Config{
-			Backend: serviceBackend{Backend: config.Backend}, Refuse: config.CheckGroup,
+			Node: backend.Adapt(backend.Released{Backend: config.Backend, Logger: config.Logger}), Refuse: config.CheckGroup,
 			UserOperationsMax: config.UserOperationsMax, RequestTimeout: config.RequestTimeout, Logger: config.Logger,
 		})
 	}

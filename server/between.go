@@ -1,10 +1,10 @@
 package server
 
 import (
-	"tally/cluster"
 	"tally/fsm"
 	"tally/httpapi"
 	"tally/internal/archive"
+	"tally/internal/backend"
 )
 
 // Between holds test hooks that wrap the interfaces between a node's components. Nil hooks are
@@ -22,11 +22,11 @@ func between[T any](wrap func(T) T, part T) T {
 	return wrap(part)
 }
 
-// hookedBackend is a backend that Between may have wrapped. Methods that httpapi.Backend lacks come
-// from the node, because it is embedded deeper.
-type hookedBackend struct {
-	httpapi.Backend
-	unhooked
+// backends returns the Raft node as the HTTP API and the service see it, through Between.Backend.
+func (n *Node) backends() (httpapi.Backend, backend.Node) {
+	if n.config.Between.Backend == nil {
+		return n.cluster, n.cluster
+	}
+	hook := n.config.Between.Backend(n.cluster)
+	return hook, backend.Adapt(backend.Released{Backend: hook, Transactor: n.cluster, Wrapped: n.cluster, Logger: n.logger})
 }
-
-type unhooked struct{ *cluster.Node }

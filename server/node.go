@@ -286,10 +286,9 @@ func (n *Node) serve(listener, redis net.Listener) error {
 		return err
 	}
 	n.callers.Store(callers)
-	backend := between(n.config.Between.Backend, httpapi.Backend(n.cluster))
+	backend, node := n.backends()
 	n.service = service.New(service.Config{
-		Backend:           hookedBackend{backend, unhooked{n.cluster}},
-		Transactor:        n.cluster,
+		Node:              node,
 		Hub:               n.hub,
 		Epochs:            n.machine,
 		RequestTimeout:    n.config.RequestTimeout,
@@ -327,6 +326,7 @@ func (n *Node) serve(listener, redis net.Listener) error {
 		ClusterID:      n.cluster.ID,
 		Origin:         n.cluster.Origin,
 		Removed:        n.cluster.Removed,
+		Addresses:      n.cluster.Addresses,
 		Overview:       n.Overview,
 		NodeID:         n.config.NodeID,
 		Version:        n.config.Version,

@@ -3,6 +3,7 @@ package service
 import (
 	"cmp"
 	"context"
+	"fmt"
 
 	"tally/counter"
 )
@@ -12,11 +13,6 @@ const (
 	bulkChangesMax     = 1000
 	userBulkChangesMax = 100 // for a caller with a rate limit
 )
-
-// bulkBackend is a Backend that proposes many mutations at once.
-type bulkBackend interface {
-	ProposeAll(ctx context.Context, mutations []*counter.Mutation) ([]counter.Result, []*counter.Error)
-}
 
 // BulkChange is one of the independent changes of a bulk. ChangeAll sets Result or Err.
 type BulkChange struct {
@@ -45,6 +41,12 @@ func (s *Service) ChangeAll(ctx context.Context, c *Caller, changes []BulkChange
 	if limit := s.ChangesMax(c); len(changes) > limit {
 		return TooManyChanges(limit)
 	}
+	s.change(ctx, c, changes)
+	return nil
+}
+
+// change checks and proposes the changes that have no error yet, and sets their results.
+func (s *Service) change(ctx context.Context, c *Caller, changes []BulkChange) {
 	mutations := make([]*counter.Mutation, 0, len(changes))
 	for i := range changes {
 		change, m := &changes[i], &changes[i].Mutation
@@ -61,36 +63,26 @@ func (s *Service) ChangeAll(ctx context.Context, c *Caller, changes []BulkChange
 		}
 	}
 	if len(mutations) == 0 {
-		return nil
+		return
 	}
 	ctx, cancel := s.limitTime(ctx, c)
 	defer cancel()
-	results, errs := s.proposeAll(ctx, c, mutations)
+	results, errs := s.node.ProposeAll(ctx, mutations)
 	next := 0
 	for i := range changes {
 		if change := &changes[i]; change.Err == nil {
-			change.Result, change.Err = results[next], errs[next]
+			if change.Err = errs[next]; change.Err == nil {
+				change.Result, change.Err = s.checkOutcomes(c, &change.Mutation, &results[next])
+			}
 			next++
 		}
 	}
-	return nil
 }
 
-// proposeAll is like propose for each mutation. A backend without bulks gets one after the other.
-func (s *Service) proposeAll(ctx context.Context, c *Caller, mutations []*counter.Mutation) ([]counter.Result, []*counter.Error) {
-	backend, ok := s.config.Backend.(bulkBackend)
-	if !ok {
-		results, errs := make([]counter.Result, len(mutations)), make([]*counter.Error, len(mutations))
-		for i, m := range mutations {
-			results[i], errs[i] = s.propose(ctx, c, m)
-		}
-		return results, errs
+// checkOutcomes returns the result if it has an outcome for each operation, as the protocols expect.
+func (s *Service) checkOutcomes(c *Caller, m *counter.Mutation, result *counter.Result) (counter.Result, *counter.Error) {
+	if len(result.Outcomes) != len(m.Operations) {
+		return counter.Result{}, s.Classify(c, fmt.Errorf("wrong number of outcomes at index %d: %d for %d operations", result.Revision, len(result.Outcomes), len(m.Operations)))
 	}
-	results, errs := backend.ProposeAll(ctx, mutations)
-	for i, m := range mutations {
-		if errs[i] == nil {
-			errs[i] = s.Classify(c, checkOutcomes(&results[i], len(m.Operations)))
-		}
-	}
-	return results, errs
+	return *result, nil
 }

@@ -22,17 +22,9 @@ func (s *Service) OperationsMax(c *Caller) int {
 // Change checks a mutation and asks the backend to apply it. The result has one outcome for each
 // operation.
 func (s *Service) Change(ctx context.Context, c *Caller, m *counter.Mutation) (counter.Result, *counter.Error) {
-	m.Caller, m.RequestID = c.counted(), c.RequestID
-	if err := s.Check(c, m); err != nil {
-		return counter.Result{}, err
-	}
-	if key := c.ownKey(m.IdempotencyKey); key != m.IdempotencyKey {
-		m = new(*m) // the caller may send its mutation again
-		m.IdempotencyKey = key
-	}
-	ctx, cancel := s.limitTime(ctx, c)
-	defer cancel()
-	return s.propose(ctx, c, m)
+	one := []BulkChange{{Mutation: *m}}
+	s.change(ctx, c, one)
+	return one[0].Result, one[0].Err
 }
 
 // ownKey returns the idempotency key under which the change of a caller is remembered. Keys belong
@@ -90,25 +82,6 @@ func at(index int, list bool, err *counter.Error) *counter.Error {
 		err.Operation = new(index)
 	}
 	return err
-}
-
-func (s *Service) propose(ctx context.Context, c *Caller, m *counter.Mutation) (counter.Result, *counter.Error) {
-	operations := len(m.Operations)
-	result, err := s.config.Backend.Propose(ctx, m)
-	if err == nil {
-		err = checkOutcomes(&result, operations)
-	}
-	if err != nil {
-		return counter.Result{}, s.Classify(c, err)
-	}
-	return result, nil
-}
-
-func checkOutcomes(result *counter.Result, operations int) error {
-	if len(result.Outcomes) != operations {
-		return fmt.Errorf("wrong number of outcomes at index %d: %d for %d operations", result.Revision, len(result.Outcomes), operations)
-	}
-	return nil
 }
 
 // deleteCountersMax limits a request to delete groups. After deleting this many counters, it
@@ -177,7 +150,7 @@ func mayDeleteGroups(c *Caller, prefix string) *counter.Error {
 func (s *Service) deleteGroups(ctx context.Context, c *Caller, prefix, after string, limit int, chosen func(database int) bool) (counter.GroupPage, *counter.Quota, *counter.Error) {
 	ctx, cancel := s.limitTime(ctx, c) // listing and deleting share one timeout
 	defer cancel()
-	page, failure := s.config.Backend.List(ctx, prefix, after, min(limit, s.OperationsMax(c)), false)
+	page, failure := s.node.List(ctx, prefix, after, min(limit, s.OperationsMax(c)), false)
 	if failure != nil || len(page.Groups) == 0 {
 		return page, nil, s.Classify(c, failure)
 	}
@@ -194,7 +167,7 @@ func (s *Service) deleteGroups(ctx context.Context, c *Caller, prefix, after str
 	if m.Operations == nil {
 		return page, nil, nil
 	}
-	result, err := s.propose(ctx, c, &m)
+	result, err := s.node.Propose(ctx, &m)
 	page.Revision = result.Revision
-	return page, result.Quota, err
+	return page, result.Quota, s.Classify(c, err)
 }

@@ -6,6 +6,7 @@ import (
 
 	"tally/counter"
 	"tally/identity"
+	"tally/internal/backend"
 )
 
 // ContributionBackend is the part of the node that has contributions and rankings. cluster.Node
@@ -22,13 +23,12 @@ type ContributionBackend interface {
 // withContributions makes a call within the time limit, if the backend is a ContributionBackend.
 // Backends that were written for httpapi.Backend are not.
 func withContributions[T any](ctx context.Context, s *Service, c *Caller, call func(context.Context, ContributionBackend) (T, error)) (result T, _ *counter.Error) {
-	backend, ok := s.config.Backend.(ContributionBackend)
-	if !ok {
+	if !backend.HasContributions(s.node) {
 		return result, counter.Errorf(counter.RouteNotFound, "this server has no contributions and no rankings")
 	}
 	ctx, cancel := s.limitTime(ctx, c)
 	defer cancel()
-	result, err := call(ctx, backend)
+	result, err := call(ctx, s.node)
 	return result, s.Classify(c, err)
 }
 
@@ -133,7 +133,7 @@ func (s *Service) WithdrawAll(ctx context.Context, c *Caller, user, after string
 		for _, n := range page.Names {
 			m.Operations = append(m.Operations, counter.Operation{Kind: counter.Withdraw, Group: n.Group, Keys: []string{n.Key}, Contributor: user})
 		}
-		result, err = s.config.Backend.Propose(ctx, &m)
+		result, err = s.node.Propose(ctx, &m)
 		return page, err
 	})
 	audit.End(result.Revision, err, "contributions", len(page.Names))

@@ -78,7 +78,7 @@ func (s *Service) Live(ctx context.Context, c *Caller, r *LiveRequest) (*Live, *
 		return nil, nil, err
 	}
 	var failure error
-	if w.viewer, failure = s.config.Hub.Live().Join(s.queries(), r.Format, reads); failure != nil {
+	if w.viewer, failure = s.config.Hub.Live().Join(s.node, r.Format, reads); failure != nil {
 		w.admitted.budget.Release(c, w.admitted.taken)
 		return nil, nil, s.Classify(c, failure)
 	}
@@ -122,7 +122,7 @@ func (w *Live) enter(ctx context.Context, format live.Format, plan *livePlan) {
 			continue
 		}
 		p := presentPart{index: i, value: format.Value(&plan.parts[i], new(query.Result), 0)}
-		if p.Presence, plan.refusals[i] = s.config.Hub.Live().Present(s.queries(), c.counted(), o, w.isConnected); p.Presence != nil {
+		if p.Presence, plan.refusals[i] = s.config.Hub.Live().Present(s.node, c.counted(), o, w.isConnected); p.Presence != nil {
 			w.presences = append(w.presences, p)
 		}
 	}
@@ -169,7 +169,7 @@ func (w *Live) begin(ctx context.Context, r *LiveRequest, plan *livePlan, reads 
 	read := func(caller counter.Caller, parts []query.Part) (query.Reply, *counter.Error) {
 		ctx, cancel := s.limitTime(ctx, c)
 		defer cancel()
-		reply, err := s.queries().Query(ctx, caller, parts, r.Stale)
+		reply, err := s.node.Query(ctx, caller, parts, r.Stale)
 		quota = cmp.Or(reply.Quota, quota)
 		return reply, s.Classify(c, err)
 	}

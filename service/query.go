@@ -3,11 +3,9 @@ package service
 import (
 	"cmp"
 	"context"
-	"slices"
 
 	"tally/counter"
 	"tally/identity"
-	"tally/internal/live"
 	"tally/internal/query"
 )
 
@@ -34,7 +32,7 @@ func (s *Service) Query(ctx context.Context, c *Caller, parts []query.Part, stal
 	}
 	ctx, cancel := s.limitTime(ctx, c)
 	defer cancel()
-	reply, err := s.queries().Query(ctx, c.counted(), reads, stale)
+	reply, err := s.node.Query(ctx, c.counted(), reads, stale)
 	if err != nil {
 		return query.Reply{}, s.Classify(c, err)
 	}
@@ -93,59 +91,4 @@ func (s *Service) permitPart(c *Caller, p *query.Part) (err *counter.Error) {
 		return err
 	}
 	return cmp.Or(err, p.Page.Check())
-}
-
-// queries returns the backend as one that answers queries.
-func (s *Service) queries() live.Backend {
-	if backend, ok := s.config.Backend.(live.Backend); ok {
-		return backend
-	}
-	return singleReads{s.config.Backend, s}
-}
-
-// singleReads lets a Backend without queries answer those that are one read, so that its rankings
-// can be watched.
-type singleReads struct {
-	Backend
-	service *Service
-}
-
-func (b singleReads) RankingStamps() query.Stamps { return query.Stamps{"": b.published()} }
-
-func (b singleReads) published() uint64 {
-	if b.service.config.Hub == nil {
-		return 0
-	}
-	return b.service.Published()
-}
-
-func (b singleReads) Query(ctx context.Context, caller counter.Caller, parts []query.Part, stale bool) (query.Reply, error) {
-	var r query.Result
-	var err error
-	more, ok := b.Backend.(ContributionBackend)
-	if len(parts) == 0 {
-		reading, err := b.Read(ctx, caller, "", nil, stale)
-		return query.Reply{Revision: reading.Revision, Quota: reading.Quota}, err
-	}
-	switch p := &parts[0]; {
-	case !ok || len(parts) > 1 || p.Names != nil:
-		return query.Reply{}, counter.Errorf(counter.RouteNotFound, "this server has no queries")
-	case p.Kind == query.Contributors:
-		r.Page, err = more.Contributors(ctx, caller, counter.Name{Group: p.Group, Key: p.Key}, p.Page, stale)
-	case p.Kind == query.Ranking:
-		r.Page, err = more.Ranking(ctx, caller, p.Ranking, p.Page, stale)
-	case p.User != "":
-		r.Reading, err = more.ReadContributions(ctx, caller, p.Group, p.Keys, p.User, stale)
-	default:
-		r.Reading, err = b.Read(ctx, caller, p.Group, p.Keys, stale)
-	}
-	reply := query.Reply{Revision: max(r.Page.Revision, r.Reading.Revision), Quota: cmp.Or(r.Page.Quota, r.Reading.Quota)}
-	if r.Err = b.service.Classify(new(Caller), err); r.Err != nil {
-		if !slices.Contains([]counter.Code{counter.RankingNotFound, counter.RankingNotReady}, r.Err.Code) {
-			return reply, err
-		}
-		reply.Revision, reply.Quota = max(reply.Revision, b.published()), r.Err.Quota
-	}
-	reply.Results = []query.Result{r}
-	return reply, nil
 }

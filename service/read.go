@@ -18,7 +18,7 @@ func (s *Service) Read(ctx context.Context, c *Caller, group string, keys []stri
 	}
 	ctx, cancel := s.limitTime(ctx, c)
 	defer cancel()
-	reading, err := s.config.Backend.Read(ctx, c.counted(), group, keys, stale)
+	reading, err := s.node.Read(ctx, c.counted(), group, keys, stale)
 	return reading, s.Classify(c, err)
 }
 
@@ -39,7 +39,7 @@ func (s *Service) ReadGroups(ctx context.Context, c *Caller, groups, keys []stri
 	ctx, cancel := s.limitTime(ctx, c)
 	defer cancel()
 	local := stale || current && (s.config.FreeReads || !c.UnderLimit())
-	readings, err := s.config.Backend.ReadGroups(ctx, c.counted(), groups, keys, local)
+	readings, err := s.node.ReadGroups(ctx, c.counted(), groups, keys, local)
 	for i := 0; i < len(readings) && len(keys) == 0 && c.Principal.UnderRules(); i++ {
 		r := &readings[i]
 		if allowed, _ := c.Principal.CheckKeys(identity.Read, groups[i], nil); allowed != nil {
@@ -66,7 +66,7 @@ func (s *Service) Holds(ctx context.Context, c *Caller, group, after string, lim
 	}
 	ctx, cancel := s.limitTime(ctx, c)
 	defer cancel()
-	page, err := s.config.Backend.Holds(ctx, c.counted(), group, after, limit)
+	page, err := s.node.Holds(ctx, c.counted(), group, after, limit)
 	return page, s.Classify(c, err)
 }
 
@@ -82,7 +82,7 @@ func (s *Service) List(ctx context.Context, c *Caller, prefix, after string, lim
 	}
 	ctx, cancel := s.limitTime(ctx, c)
 	defer cancel()
-	page, err := s.config.Backend.List(ctx, prefix, after, limit, counters)
+	page, err := s.node.List(ctx, prefix, after, limit, counters)
 	return page, s.Classify(c, err)
 }
 

@@ -10,7 +10,6 @@ package service
 import (
 	"cmp"
 	"context"
-	"errors"
 	"net/netip"
 	"strings"
 	"sync/atomic"
@@ -20,6 +19,7 @@ import (
 
 	"tally/counter"
 	"tally/identity"
+	"tally/internal/backend"
 	"tally/watch"
 )
 
@@ -35,6 +35,8 @@ type Backend interface {
 // Config is what a Service needs. Backend, RequestTimeout, Refuse and Logger are required.
 type Config struct {
 	Backend Backend
+	// Node replaces Backend and Transactor. It is for the packages of this module, and its type grows.
+	Node backend.Node
 	// Transactor is nil if the backend runs no transactions.
 	Transactor Transactor
 	// Hub provides the events for watches. Nil means that nothing can be watched.
@@ -76,13 +78,18 @@ type Service struct {
 	transacts  atomic.Bool // the cluster is known to run transactions
 	slow       slowLines
 	config     Config
+	node       backend.Node
 	keyChanges atomic.Uint64 // how often KeysChanged was called
 }
 
 // New returns a service.
 func New(config Config) *Service {
 	config.Epochs = cmp.Or(config.Epochs, Epochs(noEpochs{}))
-	s := &Service{config: config}
+	s := &Service{config: config, node: config.Node}
+	if s.node == nil {
+		s.node = backend.Adapt(backend.Released{Backend: config.Backend, Transactor: config.Transactor, Hub: config.Hub, Logger: config.Logger})
+	}
+	s.config.Backend = s.node
 	s.makeBudgets()
 	return s
 }
@@ -156,21 +163,11 @@ func (s *Service) limitTime(ctx context.Context, c *Caller) (context.Context, co
 // Classify returns the *counter.Error in err, or nil if err is nil. Any other error is a bug in the
 // server: it is logged, and the client is told only that there was one.
 func (s *Service) Classify(c *Caller, err error) *counter.Error {
-	if known, ok := errors.AsType[*counter.Error](err); err == nil || ok && known != nil {
-		return known
-	}
-	s.config.Logger.Error("backend returned an unknown error", "request_id", c.RequestID, "error", err)
-	return Bug(c)
+	return backend.Classify(s.config.Logger, c.RequestID, err)
 }
 
 // Bug returns the error for a request that met a bug in the server. Its outcome is unknown.
-func Bug(c *Caller) *counter.Error {
-	err := counter.Errorf(counter.Internal, "the server has a bug; its log has the details")
-	if c.RequestID != "" {
-		err.Detail += " under this request ID"
-	}
-	return err
-}
+func Bug(c *Caller) *counter.Error { return backend.Bug(c.RequestID) }
 
 // IsTemporary reports whether the same request may succeed later.
 func IsTemporary(err *counter.Error) bool {

@@ -17,12 +17,12 @@ type Transactor interface {
 
 // CanTransact reports whether the cluster runs transactions. Once it does, it always will.
 func (s *Service) CanTransact(ctx context.Context, c *Caller) (bool, *counter.Error) {
-	if s.config.Transactor == nil || s.transacts.Load() {
-		return s.config.Transactor != nil, nil
+	if s.transacts.Load() {
+		return true, nil
 	}
 	ctx, cancel := s.limitTime(ctx, c)
 	defer cancel()
-	can, err := s.config.Transactor.CanTransact(ctx)
+	can, err := s.node.CanTransact(ctx)
 	s.transacts.CompareAndSwap(false, can)
 	return can, s.Classify(c, err)
 }
@@ -62,7 +62,7 @@ func (s *Service) Transact(ctx context.Context, c *Caller, t *draft.Transaction)
 	t.Caller, t.RequestID = c.counted(), c.RequestID
 	ctx, cancel := s.limitTime(ctx, c)
 	defer cancel()
-	reply, err := s.config.Transactor.Transact(ctx, t)
+	reply, err := s.node.Transact(ctx, t)
 	return reply, s.Classify(c, err)
 }
 
@@ -71,11 +71,8 @@ func (s *Service) CountKeys(ctx context.Context, c *Caller, stale bool) (counts 
 	if err := checkPrefix(c, "", identity.List); err != nil {
 		return counts, err
 	}
-	if s.config.Transactor == nil {
-		return counts, counter.Errorf(counter.InvalidRequest, "this server cannot count its keys")
-	}
 	ctx, cancel := s.limitTime(ctx, c)
 	defer cancel()
-	counts, err := s.config.Transactor.CountKeys(ctx, stale)
+	counts, err := s.node.CountKeys(ctx, stale)
 	return counts, s.Classify(c, err)
 }

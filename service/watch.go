@@ -205,7 +205,7 @@ func (w *Watch) countIf(ctx context.Context, immediate bool) *counter.Error {
 	if !immediate || w.counted {
 		return nil
 	}
-	reading, err := w.service.config.Backend.Read(ctx, w.Caller.countedForWatch(), w.group, nil, true)
+	reading, err := w.service.node.Read(ctx, w.Caller.countedForWatch(), w.group, nil, true)
 	w.counted, w.Quota = true, reading.Quota
 	return w.service.Classify(&w.Caller, err)
 }

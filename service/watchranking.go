@@ -7,6 +7,7 @@ import (
 
 	"tally/counter"
 	"tally/identity"
+	"tally/internal/backend"
 	"tally/watch"
 )
 
@@ -39,15 +40,14 @@ func (s *Service) WatchRanking(c *Caller, r *RankingWatchRequest) (*RankingWatch
 	if err := cmp.Or(c.Principal.Check(identity.WatchCounters), w.checkName(), q.Check()); err != nil {
 		return nil, err
 	}
-	backend, ok := s.config.Backend.(ContributionBackend)
-	if !ok || s.config.Hub == nil {
+	if !backend.HasContributions(s.node) || s.config.Hub == nil {
 		return nil, counter.Errorf(counter.RouteNotFound, "this server has no watches of rankings")
 	}
 	read := func() (page counter.RankPage, err error) {
 		if top.Ranking == "" {
-			return backend.Contributors(context.Background(), counter.Caller{}, top.Counter, q, true)
+			return s.node.Contributors(context.Background(), counter.Caller{}, top.Counter, q, true)
 		}
-		return backend.Ranking(context.Background(), counter.Caller{}, top.Ranking, q, true)
+		return s.node.Ranking(context.Background(), counter.Caller{}, top.Ranking, q, true)
 	}
 	source := watch.Source{Interval: r.Interval, Read: func() (counter.RankPage, *counter.Error) {
 		page, err := read()
@@ -95,7 +95,7 @@ func (w *RankingWatch) First(ctx context.Context, stale, resumed bool) (*watch.P
 	// Any read waits until this node has applied those changes, and tells their revision.
 	limited, cancel := s.limitTime(ctx, c)
 	defer cancel()
-	reading, err := s.config.Backend.Read(limited, counted, cmp.Or(w.top.Ranking, w.top.Counter.Group), nil, stale)
+	reading, err := s.node.Read(limited, counted, cmp.Or(w.top.Ranking, w.top.Counter.Group), nil, stale)
 	if err != nil {
 		return nil, nil, s.Classify(c, err)
 	}

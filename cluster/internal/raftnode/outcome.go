@@ -90,12 +90,14 @@ func FailAtShutdown(future raft.Future, stopped chan struct{}) bool {
 	if value.Kind() != reflect.Pointer || value.Elem().Kind() != reflect.Struct {
 		return false
 	}
-	// Each proposal passes here, and searching for a promoted field is slow.
-	field := value.Elem().FieldByName("deferError")
-	if field.IsValid() {
-		field = field.FieldByName("ShutdownCh")
+	// Each proposal passes here, and searching by name is slow. Futures begin with an embedded
+	// deferError, whose last field is ShutdownCh.
+	base := value.Elem()
+	for base.Field(0).Kind() == reflect.Struct {
+		base = base.Field(0)
 	}
-	if !field.IsValid() {
+	field := base.Field(base.NumField() - 1)
+	if !field.CanInterface() {
 		return false
 	}
 	shutdownCh, ok := field.Addr().Interface().(*chan struct{})

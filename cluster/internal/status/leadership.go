@@ -98,13 +98,16 @@ func (l *Leadership) NoLeader(last *counter.Error) *counter.Error {
 // applies to all attempts.
 func (l *Leadership) Retry(ctx context.Context, repeatable bool, isFinal func(*counter.Error) bool, attempt func() *counter.Error) *counter.Error {
 	attempts := Attempts{Repeatable: repeatable, IsFinal: isFinal}
+	l.Repeat(ctx, func() bool { return attempts.Judge(attempt()) })
+	return l.Outcome(&attempts)
+}
+
+// Repeat calls round until it reports false or Wait fails.
+func (l *Leadership) Repeat(ctx context.Context, round func() (again bool)) {
 	for {
 		change := l.Change()
-		if err, again := attempts.Judge(attempt()); !again {
-			return err
-		}
-		if l.Wait(ctx, change) != nil {
-			return l.GiveUp(&attempts)
+		if !round() || l.Wait(ctx, change) != nil {
+			return
 		}
 	}
 }
@@ -118,33 +121,27 @@ type Attempts struct {
 	unknown *counter.Error // error of an earlier attempt that may have succeeded
 }
 
-// Judge takes the error of an attempt. It returns the error of the request, or that another attempt
-// should follow.
-func (a *Attempts) Judge(err *counter.Error) (_ *counter.Error, again bool) {
+// Judge records the error of an attempt, and reports whether another attempt should follow.
+func (a *Attempts) Judge(err *counter.Error) (again bool) {
 	a.last = err
-	switch {
-	case err == nil:
-		return nil, false
-	case !err.Definite() && a.Repeatable:
+	if err != nil && !err.Definite() && a.Repeatable {
 		a.unknown = err
-		return nil, true
-	case worthRetrying(err):
-		return nil, true
-	case a.unknown != nil && !a.IsFinal(err):
-		return a.unknown, false
+		return true
 	}
-	return err, false
+	return err != nil && worthRetrying(err)
 }
 
-// GiveUp returns the error of a request that gets no further attempt, although Judge asked for one.
-func (l *Leadership) GiveUp(a *Attempts) *counter.Error {
+// Outcome returns the error of a request that gets no further attempt, or nil if it has succeeded.
+func (l *Leadership) Outcome(a *Attempts) *counter.Error {
 	switch {
-	case a.unknown != nil:
+	case a.last == nil:
+		return nil
+	case a.unknown != nil && (worthRetrying(a.last) || !a.IsFinal(a.last)):
 		return a.unknown
-	case fsm.IsBacklog(a.last):
-		return a.last
+	case worthRetrying(a.last) && !fsm.IsBacklog(a.last):
+		return l.NoLeader(a.last)
 	}
-	return l.NoLeader(a.last)
+	return a.last
 }
 
 // worthRetrying reports whether the error is definite and another leader, or the same one a

@@ -92,17 +92,16 @@ type run struct {
 type attempt struct {
 	reply    []byte
 	err      *counter.Error
-	proposed func() (counter.Result, *counter.Error) // waits for the state machine; nil if there is no entry
+	proposed func() (*counter.Result, *counter.Error) // waits for the state machine; nil if there is no entry
 	effects  []*effect
 }
 
-// Forward sends a transaction to the leader. See writes.Proposer.Forward.
+// Forward sends a transaction to the leader.
 func (r *Runner) Forward(ctx context.Context, leader string, t *draft.Transaction) ([]byte, *counter.Error) {
-	r.Proposer.Forwarded.Add(1)
-	defer r.Proposer.Forwarded.Add(-1)
-	if r.Proposer.Closing.Load() {
-		return nil, counter.Errorf(counter.ShuttingDown, "%s is shutting down; ask another node", r.Raft.ID)
+	if err := r.Proposer.BeginForwarding(1); err != nil {
+		return nil, err
 	}
+	defer r.Proposer.EndForwarding(1)
 	request := message.AppendTransaction(make([]byte, 0, 128+len(t.Program)), t)
 	if len(request) > peer.PayloadBytesMax {
 		return nil, tooLarge()
@@ -339,7 +338,7 @@ func (r *Runner) finish(a *attempt) ([]byte, *counter.Error) {
 		}
 	}
 	r.mu.Unlock()
-	if result.Replayed {
+	if result != nil && result.Replayed {
 		return []byte(result.Reply), nil
 	}
 	return a.reply, err

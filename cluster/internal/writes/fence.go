@@ -48,7 +48,7 @@ func (q *Proposer) Fence(groups, kept map[string]bool) {
 		if p.changes(kept) {
 			held = append(held, p)
 		} else {
-			q.queue <- p // submit has counted it, so there is room
+			q.queue <- []*proposal{p} // submit has counted it, so there is room
 		}
 	}
 	f.groups, f.kept, f.held = groups, kept, held

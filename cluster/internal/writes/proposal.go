@@ -20,20 +20,24 @@ type proposal struct {
 	opensTerm bool
 	// verdict is the rate limiter's decision, or nil if the mutation is not subject to a limit.
 	verdict *limits.Verdict
-	// complete is called once with the result or the error, unless the proposal was abandoned.
-	complete func(*fsm.Applied, *counter.Error)
+	// key is a copy for inFlightKeys, because the caller may reuse a mutation that is completed.
+	key scopedKey
+	// done is called once applied or err is set, unless the proposal was abandoned.
+	done    func(*proposal)
+	applied *fsm.Applied
+	err     *counter.Error
 
 	// state settles the race between the proposer, which takes the proposal, and the
 	// caller, which may abandon it. An abandoned proposal is certain never to be applied.
-	state      atomic.Int32
-	future     raft.ApplyFuture
-	proposedAt time.Time
+	state  atomic.Int32
+	future raft.ApplyFuture
 }
 
 const (
 	proposalQueued int32 = iota
 	proposalTaken
 	proposalAbandoned
+	proposalCompleted
 )
 
 // take claims p for the proposer. It reports false if p was abandoned. It is idempotent.
@@ -41,13 +45,26 @@ func (p *proposal) take() bool {
 	return p.state.CompareAndSwap(proposalQueued, proposalTaken) || p.state.Load() == proposalTaken
 }
 
-// abandon withdraws p if it is still queued, and reports whether it did. An abandoned proposal is
-// neither proposed nor completed.
-func (p *proposal) abandon() bool {
-	return p.state.CompareAndSwap(proposalQueued, proposalAbandoned)
+// complete answers p with the result of the state machine, or with an error.
+func (p *proposal) complete(applied *fsm.Applied, err *counter.Error) {
+	p.applied, p.err = applied, err
+	p.state.Store(proposalCompleted)
+	p.done(p)
 }
 
-func (p *proposal) hasKey() bool { return p.mutation != nil && p.mutation.IdempotencyKey != "" }
+// collect returns the outcome of p to a caller that stops waiting. If p is still queued, it is
+// abandoned, and will neither be proposed nor completed.
+func (p *proposal) collect() (*counter.Result, *counter.Error) {
+	switch {
+	case p.state.CompareAndSwap(proposalQueued, proposalAbandoned):
+		return nil, errNotProposed()
+	case p.state.Load() != proposalCompleted:
+		return nil, counter.Errorf(counter.OutcomeUnknown, "the change was not committed before its deadline and may be later; read before you repeat it")
+	case p.err != nil:
+		return nil, p.err
+	}
+	return &p.applied.Result, p.applied.Err
+}
 
 // quota returns the caller's remaining quota, or nil if the mutation is not subject to a limit.
 func (p *proposal) quota() *counter.Quota {

@@ -12,7 +12,7 @@ func withKey(user, key string) *proposal {
 }
 
 func TestRetryWaitsForTheAttemptInFlight(t *testing.T) {
-	keys := newInFlightKeys()
+	keys := inFlightKeys{}
 	first, second, third := withKey("ann", "k"), withKey("ann", "k"), withKey("ann", "k")
 	if !keys.add(first) {
 		t.Fatal("the first attempt must not wait")
@@ -20,16 +20,7 @@ func TestRetryWaitsForTheAttemptInFlight(t *testing.T) {
 	if keys.add(second) || keys.add(third) {
 		t.Fatal("a retry must wait while the first attempt is in flight")
 	}
-	if released := keys.takeReleased(); len(released) != 0 {
-		t.Fatalf("%d retries released before the first attempt was completed", len(released))
-	}
-	keys.remove(first)
-	select {
-	case <-keys.wake:
-	default:
-		t.Error("the proposer was not woken")
-	}
-	if released := keys.takeReleased(); !slices.Equal(released, []*proposal{second, third}) {
+	if released := keys.remove(first); !slices.Equal(released, []*proposal{second, third}) {
 		t.Errorf("released %v", released)
 	}
 	if !keys.add(second) || keys.add(third) {
@@ -38,7 +29,7 @@ func TestRetryWaitsForTheAttemptInFlight(t *testing.T) {
 }
 
 func TestInFlightKeysAreScopedToTheUser(t *testing.T) {
-	keys := newInFlightKeys()
+	keys := inFlightKeys{}
 	for _, p := range []*proposal{withKey("ann", "k"), withKey("bob", "k"), withKey("", "k"), withKey("ann", "l")} {
 		if !keys.add(p) {
 			t.Errorf("%q of %q waits for another user or key", p.mutation.IdempotencyKey, p.mutation.User)

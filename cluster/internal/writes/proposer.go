@@ -11,7 +11,6 @@ import (
 
 	"tally/cluster/internal/limits"
 	"tally/cluster/internal/logtime"
-	"tally/cluster/internal/message"
 	"tally/cluster/internal/raftnode"
 	"tally/counter"
 	"tally/fsm"
@@ -53,10 +52,10 @@ type Metrics struct {
 type Proposer struct {
 	Config
 
-	queue     chan *proposal      // large enough that submit never blocks
-	batches   chan []*proposal    // in flight, in the order of the log
-	completed chan completedBatch // sent by Answer, received by Run
-	keys      *inFlightKeys       // idempotency keys of proposals in flight
+	queue     chan []*proposal   // large enough that submit never blocks
+	batches   chan proposedBatch // in flight, in the order of the log
+	completed chan proposedBatch // sent by Answer, received by Run
+	keys      inFlightKeys       // only Run uses it
 	fence     fence
 	// Unanswered is the number of proposals that were submitted and not answered yet.
 	// unansweredBytes is the size of their commands.
@@ -66,140 +65,47 @@ type Proposer struct {
 	Closing         atomic.Bool  // no proposal is accepted any more
 	// BacklogMs is the log time at which a mutation was last refused for a backlog of expired shares.
 	BacklogMs atomic.Int64
-	// stateBytes is how much memory the counters took when the last batch was proposed.
-	// Only Run uses it.
-	stateBytes uint64
+}
+
+// proposedBatch has the proposals that were given to Raft together.
+type proposedBatch struct {
+	proposals []*proposal
+	at        time.Time
 }
 
 func New(config Config) *Proposer {
 	return &Proposer{
 		Config:    config,
-		queue:     make(chan *proposal, config.ProposalsMax),
-		batches:   make(chan []*proposal, batchesInFlightMax),
-		completed: make(chan completedBatch, batchesInFlightMax),
-		keys:      newInFlightKeys(),
+		queue:     make(chan []*proposal, config.ProposalsMax),
+		batches:   make(chan proposedBatch, batchesInFlightMax),
+		completed: make(chan proposedBatch, batchesInFlightMax),
+		keys:      inFlightKeys{},
 	}
-}
-
-// ProposeMutation proposes command, the encoded form of m. It fails on a follower.
-func (q *Proposer) ProposeMutation(ctx context.Context, command []byte, m *counter.Mutation) (counter.Result, *counter.Error) {
-	applied, err := q.propose(ctx, &proposal{command: command, mutation: m})
-	if err != nil {
-		return counter.Result{}, err
-	}
-	return applied.Result, applied.Err
-}
-
-// Begin is like ProposeMutation, but returns once the command has its place in the order of
-// proposals. Unless it fails, the caller must call wait.
-func (q *Proposer) Begin(ctx context.Context, command []byte, m *counter.Mutation) (wait func() (counter.Result, *counter.Error), _ *counter.Error) {
-	p := &proposal{command: command, mutation: m}
-	answered, err := q.start(ctx, p)
-	if err != nil {
-		return nil, err
-	}
-	return func() (counter.Result, *counter.Error) {
-		applied, err := q.await(ctx, p, answered)
-		if err != nil {
-			return counter.Result{}, err
-		}
-		return applied.Result, applied.Err
-	}, nil
-}
-
-// Forward sends the command to the leader. It increments Forwarded before it checks whether the
-// node is closing, so that drain waits for every command that is sent.
-func (q *Proposer) Forward(ctx context.Context, leader string, command []byte) (counter.Result, *counter.Error) {
-	q.Forwarded.Add(1)
-	defer q.Forwarded.Add(-1)
-	if q.Closing.Load() {
-		return counter.Result{}, q.shuttingDown()
-	}
-	return message.CallLeader(ctx, q.Port, leader, message.MethodPropose, command)
-}
-
-// HandlePropose proposes a command that another node has forwarded. It never forwards the command
-// again.
-func (q *Proposer) HandlePropose(call *peer.Call) {
-	command, err := fsm.DecodeCommand(call.Payload)
-	if err != nil {
-		call.Reply(message.AppendRefusal(nil, counter.Errorf(counter.InvalidRequest, "the forwarded command cannot be decoded: %v", err)))
-		return
-	}
-	if command.Type != fsm.TypeMutation && command.Type != fsm.TypeRanking {
-		call.Reply(message.AppendRefusal(nil, counter.Errorf(counter.InvalidRequest, "commands of type %d are not forwarded", command.Type)))
-		return
-	}
-	p := &proposal{command: call.Payload, deadline: call.Deadline}
-	if command.Type == fsm.TypeMutation {
-		p.mutation = &command.Mutation
-	}
-	p.complete = func(applied *fsm.Applied, err *counter.Error) { call.Reply(message.AppendApplied(nil, applied, err)) }
-	if err := q.submit(p); err != nil {
-		call.Reply(message.AppendRefusal(nil, err))
-	}
-}
-
-// ProposeCommand proposes an internal command, as opposed to a client's mutation. It fails on a
-// follower.
-func (q *Proposer) ProposeCommand(ctx context.Context, command *fsm.Command, opensTerm bool) *counter.Error {
-	applied, err := q.propose(ctx, &proposal{command: command.Append(nil), opensTerm: opensTerm})
-	if err != nil {
-		return err
-	}
-	return applied.Err
-}
-
-// propose submits p and waits for the result until ctx ends or Raft has stopped.
-func (q *Proposer) propose(ctx context.Context, p *proposal) (*fsm.Applied, *counter.Error) {
-	answered, err := q.start(ctx, p)
-	if err != nil {
-		return nil, err
-	}
-	return q.await(ctx, p, answered)
-}
-
-type answer struct {
-	applied *fsm.Applied
-	err     *counter.Error
-}
-
-func (q *Proposer) start(ctx context.Context, p *proposal) (<-chan answer, *counter.Error) {
-	answered := make(chan answer, 1)
-	p.complete = func(applied *fsm.Applied, err *counter.Error) { answered <- answer{applied, err} }
-	p.deadline, _ = ctx.Deadline()
-	return answered, q.submit(p)
-}
-
-func (q *Proposer) await(ctx context.Context, p *proposal, answered <-chan answer) (*fsm.Applied, *counter.Error) {
-	select {
-	case a := <-answered:
-		return a.applied, a.err
-	case <-ctx.Done():
-	case <-q.Raft.Stopped:
-	}
-	if p.abandon() {
-		return nil, errNotProposed()
-	}
-	select {
-	case a := <-answered: // the result arrived just in time
-		return a.applied, a.err
-	default:
-	}
-	return nil, errNotCommitted()
 }
 
 func errNotProposed() *counter.Error {
 	return counter.Errorf(counter.Overloaded, "the change waited for the log until its deadline; try again later")
 }
 
-func errNotCommitted() *counter.Error {
-	return counter.Errorf(counter.OutcomeUnknown, "the change was not committed before its deadline and may be later; read before you repeat it")
+// submit queues the proposals together, so that they join one batch. It completes those that it
+// refuses, and never blocks.
+func (q *Proposer) submit(proposals []proposal) {
+	accepted := make([]*proposal, 0, len(proposals))
+	for i := range proposals {
+		p := &proposals[i]
+		if err := q.accept(p); err != nil {
+			p.complete(nil, err)
+		} else if !q.fence.holds(p) {
+			accepted = append(accepted, p)
+		}
+	}
+	if len(accepted) > 0 {
+		q.queue <- accepted
+	}
 }
 
-// submit queues p or returns the reason for refusing it, which is definite. It never
-// blocks.
-func (q *Proposer) submit(p *proposal) *counter.Error {
+// accept counts p as unanswered, or returns the reason for refusing it, which is definite.
+func (q *Proposer) accept(p *proposal) *counter.Error {
 	// The leader validates mutations only here. The state machine does not validate them.
 	if p.mutation != nil {
 		if err := p.mutation.Check(); err != nil {
@@ -218,9 +124,6 @@ func (q *Proposer) submit(p *proposal) *counter.Error {
 	if q.Closing.Load() && !p.opensTerm { // a leader must open its term before it can resign
 		q.forget(p)
 		return q.shuttingDown()
-	}
-	if !q.fence.holds(p) {
-		q.queue <- p
 	}
 	return nil
 }
@@ -247,19 +150,17 @@ func (q *Proposer) Run(ctx context.Context) {
 		}
 		select {
 		case <-ctx.Done():
-			q.Closing.Store(true)
-			for _, p := range q.gather(next, math.MaxInt) {
-				q.refuse(p, q.shuttingDown())
-			}
+			q.refuseRest(next)
 			return
-		case p := <-queue:
-			next = q.gather(append(next, p), BatchSizeMax)
-		case <-q.keys.wake:
-			next = append(next, q.keys.takeReleased()...)
+		case submitted := <-queue:
+			next = q.gather(append(next, submitted...), BatchSizeMax)
 		case batch := <-q.completed:
+			for _, p := range batch.proposals {
+				next = append(next, q.keys.remove(p)...)
+			}
 			batches--
-			if proposals -= batch.size; proposals == 0 {
-				delay.begin(len(next), batch)
+			if proposals -= len(batch.proposals); proposals == 0 {
+				delay.begin(len(next), completedBatch{size: len(batch.proposals), latency: time.Since(batch.at)})
 			}
 		case <-delay.expired:
 			delay.end()
@@ -277,12 +178,25 @@ func (q *Proposer) Run(ctx context.Context) {
 	}
 }
 
+// refuseRest refuses the next batch, and all other proposals that Raft has not received.
+func (q *Proposer) refuseRest(next []*proposal) {
+	q.Closing.Store(true)
+	for _, p := range q.gather(next, math.MaxInt) {
+		q.refuse(p, q.shuttingDown())
+	}
+	for _, retries := range q.keys {
+		for _, p := range retries {
+			q.refuse(p, counter.Errorf(counter.OutcomeUnknown, "another attempt with this idempotency key was in flight when %s stopped; repeat the request with the same key", q.Raft.ID))
+		}
+	}
+}
+
 // gather moves queued proposals into a batch until it has the given size or the queue is empty.
 func (q *Proposer) gather(batch []*proposal, size int) []*proposal {
 	for len(batch) < size {
 		select {
-		case p := <-q.queue:
-			batch = append(batch, p)
+		case submitted := <-q.queue:
+			batch = append(batch, submitted...)
 		default:
 			return batch
 		}
@@ -290,33 +204,43 @@ func (q *Proposer) gather(batch []*proposal, size int) []*proposal {
 	return batch
 }
 
+// moment is what the proposals of a batch share, so that the clocks and the state are read once.
+type moment struct {
+	readyTerm  uint64 // in which this node may propose if it leads; see raftnode.Node.Ready
+	now        time.Time
+	stampMs    int64
+	stateBytes uint64
+}
+
 // proposeBatch gives a batch to Raft, except for proposals that were abandoned or that
 // can be answered without the log. It returns how many it has proposed.
 func (q *Proposer) proposeBatch(batch []*proposal) int {
-	q.stateBytes = q.Raft.Machine.Bytes()
+	// The term is read first: a leader knows the log time and the clocks only once it is ready.
+	machine := q.Raft.Machine
+	at := &moment{readyTerm: machine.AppliedTermCommand(), now: time.Now(), stampMs: q.Clock.NowMs(machine.TimeMs()), stateBytes: machine.Bytes()}
 	proposed := batch[:0]
 	for _, p := range batch {
 		switch {
 		case !p.take():
 			q.forget(p)
-		case q.apply(p):
+		case q.apply(p, at):
 			proposed = append(proposed, p)
 		}
 	}
 	if len(proposed) > 0 {
-		q.batches <- proposed
+		q.batches <- proposedBatch{proposed, at.now}
 	}
 	return len(proposed)
 }
 
 // apply passes p to Raft and reports whether it did. If not, p has either been answered or been
 // queued behind another attempt with the same idempotency key.
-func (q *Proposer) apply(p *proposal) bool {
-	if err := q.check(p); err != nil {
+func (q *Proposer) apply(p *proposal, at *moment) bool {
+	if err := q.check(p, at); err != nil {
 		q.refuse(p, err)
 		return false
 	}
-	if p.hasKey() {
+	if p.mutation != nil && p.mutation.IdempotencyKey != "" {
 		if applied, known := q.Raft.Machine.Lookup(p.mutation); known {
 			q.replay(p, applied)
 			return false
@@ -325,12 +249,11 @@ func (q *Proposer) apply(p *proposal) bool {
 			return false
 		}
 	}
-	if err := q.admit(p); err != nil {
+	if err := q.admit(p, at); err != nil {
+		q.keys.remove(p) // no retry waits for it yet
 		q.refuse(p, err)
-		q.keys.remove(p)
 		return false
 	}
-	p.proposedAt = time.Now()
 	// This is the only call of raft.Apply. The library keeps p.command for its cache and
 	// for replication, so p.command must not change from now on.
 	p.future = q.Raft.Apply(p.command, 0)
@@ -338,15 +261,15 @@ func (q *Proposer) apply(p *proposal) bool {
 }
 
 // check returns why the leader does not propose p, or nil.
-func (q *Proposer) check(p *proposal) *counter.Error {
+func (q *Proposer) check(p *proposal, at *moment) *counter.Error {
 	switch {
 	case !q.Raft.Leads():
 		return counter.Errorf(counter.NotLeader, "%s is not the leader", q.Raft.ID)
 	case p.opensTerm:
 		return nil
-	case !q.Raft.Ready():
+	case at.readyTerm != q.Raft.CurrentTerm():
 		return counter.Errorf(counter.NotLeader, "%s leads but has not applied a command of its term yet; try again", q.Raft.ID)
-	case !p.deadline.IsZero() && time.Now().After(p.deadline):
+	case !p.deadline.IsZero() && at.now.After(p.deadline):
 		return errNotProposed()
 	}
 	return nil
@@ -354,7 +277,7 @@ func (q *Proposer) check(p *proposal) *counter.Error {
 
 // checkRoom refuses mutations that add counters, holds or IDs when the state is full. For users with a
 // call limit, the state is full at 90%. The rest is reserved for services.
-func (q *Proposer) checkRoom(p *proposal) *counter.Error {
+func (q *Proposer) checkRoom(p *proposal, at *moment) *counter.Error {
 	if q.StateBytesMax == 0 || p.mutation == nil {
 		return nil
 	}
@@ -362,7 +285,7 @@ func (q *Proposer) checkRoom(p *proposal) *counter.Error {
 	if p.mutation.Limited { // also without a user: presence is that of many
 		room -= room / 10
 	}
-	if q.stateBytes < room || q.Raft.Machine.HasAll(p.mutation) {
+	if at.stateBytes < room || q.Raft.Machine.HasAll(p.mutation) {
 		return nil
 	}
 	q.Metrics.StateFull.Inc()
@@ -371,14 +294,14 @@ func (q *Proposer) checkRoom(p *proposal) *counter.Error {
 
 // admit checks the disk, the memory and the call limit, and writes the time into the command. It is
 // not called for retries of completed changes, which need neither space nor a timestamp.
-func (q *Proposer) admit(p *proposal) *counter.Error {
+func (q *Proposer) admit(p *proposal, at *moment) *counter.Error {
 	if p.mutation != nil { // membership changes stay allowed, because they may fix a full disk
 		if err := q.Disk.Refuse(); err != nil {
 			return err
 		}
 	}
-	stampMs := q.Clock.NowMs(q.Raft.Machine.TimeMs())
-	if err := q.checkRoom(p); err != nil {
+	stampMs := at.stampMs
+	if err := q.checkRoom(p, at); err != nil {
 		// The refusal counts as a call, or a user could keep the leader busy with refusals. It is not
 		// in the log, so the next leader does not know of it.
 		if p.verdict = q.Limits.AdmitMutation(p.mutation, stampMs); p.verdict != nil && !p.verdict.OK {
@@ -434,27 +357,23 @@ func (q *Proposer) replay(p *proposal, applied *fsm.Applied) {
 // Answer completes the proposals in flight, in the order of the log, until Run has ended.
 func (q *Proposer) Answer() {
 	for batch := range q.batches {
-		proposedAt := batch[0].proposedAt
-		for _, p := range batch {
+		for _, p := range batch.proposals {
 			raftnode.FailAtShutdown(p.future, q.Raft.Stopped)
 			err := p.future.Error()
+			latency := time.Since(batch.at)
 			q.forget(p)
-			if q.Transfer.Stuck(err, time.Now()) {
+			if q.Transfer.Stuck(err, batch.at.Add(latency)) {
 				q.Fatal(raftnode.ErrStuckTransfer)
 			}
-			q.complete(p, err)
-			q.keys.remove(p)
+			q.complete(p, err, latency)
 		}
-		q.completed <- completedBatch{size: len(batch), latency: time.Since(proposedAt)}
-	}
-	for _, p := range q.keys.takeReleased() {
-		q.refuse(p, counter.Errorf(counter.OutcomeUnknown, "another attempt with this idempotency key was in flight when %s stopped; repeat the request with the same key", q.Raft.ID))
+		q.completed <- batch
 	}
 }
 
 // complete answers a proposal with the result of the state machine or the error of
 // the library.
-func (q *Proposer) complete(p *proposal, err error) {
+func (q *Proposer) complete(p *proposal, err error, latency time.Duration) {
 	if err != nil {
 		q.Metrics.Failed.Inc()
 		failure := raftnode.Outcome(err)
@@ -465,7 +384,7 @@ func (q *Proposer) complete(p *proposal, err error) {
 		return
 	}
 	q.Metrics.Applied.Inc()
-	q.Metrics.CommitSeconds.Observe(time.Since(p.proposedAt).Seconds())
+	q.Metrics.CommitSeconds.Observe(latency.Seconds())
 	applied := p.future.Response().(*fsm.Applied)
 	setQuota(applied, p.quota())
 	p.complete(applied, nil)

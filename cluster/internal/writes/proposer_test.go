@@ -23,7 +23,7 @@ func TestDrainSeesEveryAcceptedProposal(t *testing.T) {
 			q.Closing.Store(true)
 			counted = q.Unanswered.Load()
 		})
-		both.Go(func() { refusal = q.submit(&proposal{mutation: large}) })
+		both.Go(func() { refusal = q.accept(&proposal{mutation: large}) })
 		both.Wait()
 		if refusal == nil && counted == 0 || refusal != nil && refusal.Code != counter.ShuttingDown {
 			t.Fatalf("the node counted %d proposals, and the refusal is %v", counted, refusal)

@@ -12,7 +12,6 @@ import (
 	"tally/httpapi/internal/encode"
 	"tally/internal/live"
 	"tally/internal/opjson"
-	"tally/internal/query"
 	"tally/service"
 )
 
@@ -83,17 +82,6 @@ func (m results) appendValues(out []byte, f framing, changed []int) []byte {
 		out = append(out[:len(out)-1], "}}"...)
 	}
 	return f.end(out, start)
-}
-
-// appendUpdate appends a message if values have changed. It never waits. After an error the query
-// must end.
-func (m results) appendUpdate(out []byte, f framing) ([]byte, *counter.Error) {
-	var scratch [query.UserPartsMax]int
-	changed, err := m.query.Poll(scratch[:0])
-	if err != nil || len(changed) == 0 {
-		return out, err
-	}
-	return m.appendValues(out, f, changed), nil
 }
 
 // appendEmptyProgress appends a progress message without a position.

@@ -33,24 +33,20 @@ const (
 // each watch of groups has a goroutine (subscription.go). A timer sends progress messages, and ends
 // a socket whose time is over. All of them write to the wire under mu, without waiting.
 type socket struct {
-	server  *Server
+	wire
 	header  http.Header    // of the handshake
 	caller  service.Caller // without a principal
 	cluster string         // the value of X-Tally-Cluster
 	quoted  bool
 	setBusy func(bool)
 
-	mu            sync.Mutex
 	state         socketState
 	session       *service.Session // nil before the first message; only the reader sets it
 	subscriptions map[int64]*subscription
 	idleSince     time.Time // when the last subscription ended
 	timer         *time.Timer
 
-	wire     wire
 	due      time.Time // of the next progress message
-	blocked  bool      // finish is writing
-	queue    []byte    // what was sent meanwhile
 	finishes uint64    // how often finish has ended
 	finished sync.Cond // is signalled then
 }
@@ -69,13 +65,13 @@ func (c *Call) OpenSocket() (Replier, *counter.Error) {
 		return nil, counter.Errorf(counter.InvalidRequest, "this path takes only a WebSocket; a proxy must use HTTP/1.1, and pass on the headers Upgrade and Connection").WithParam("Upgrade")
 	}
 	s := &socket{
-		server: c.Server, header: c.R.Header, caller: *c.Caller, cluster: c.W.Header().Get("X-Tally-Cluster"), quoted: c.Quoted,
-		setBusy: c.SetBusy, subscriptions: map[int64]*subscription{}, wire: wire{tcp: c.Socket, release: c.Hijacked},
+		header: c.R.Header, caller: *c.Caller, cluster: c.W.Header().Get("X-Tally-Cluster"), quoted: c.Quoted,
+		setBusy: c.SetBusy, subscriptions: map[int64]*subscription{}, wire: wire{server: c.Server, tcp: c.Socket, release: c.Hijacked},
 	}
 	if c.Hijacked == nil { // the server is not that of httpapi
-		s.setBusy, s.wire.release = func(bool) {}, func() {}
+		s.setBusy, s.release = func(bool) {}, func() {}
 	}
-	s.finished.L = &s.mu
+	s.owner, s.finished.L = s, &s.mu
 	return &handshake{socket: s, w: c.W, r: c.R}, nil
 }
 
@@ -93,11 +89,11 @@ func (h *handshake) Serve() bool {
 	if conn == nil {
 		return false
 	}
-	if s.wire.conn = conn; err == nil && s.wire.tcp != nil {
-		err = s.wire.tcp.Take()
+	if s.conn = conn; err == nil && s.tcp != nil {
+		err = s.tcp.Take()
 	}
 	if err != nil {
-		s.wire.close(true)
+		s.disconnectLocked(true)
 		return true
 	}
 	s.server.sockets.Inc()
@@ -157,44 +153,16 @@ func (s *socket) sendLocked(frames []byte) {
 		return
 	}
 	s.due = time.Now().Add(progressInterval - jitter(progressJitter))
-	if s.blocked {
-		s.queue = append(s.queue, frames...)
-	} else {
-		s.writeLocked(frames)
-	}
+	s.writeLocked(frames)
 }
 
-func (s *socket) writeLocked(frames []byte) {
-	if rest, err := s.wire.send(frames); err != nil {
-		s.closeLocked()
-	} else if rest != nil {
-		s.blocked = true
-		go s.finish(rest)
-	}
-}
-
-// finish waits until the client has read the rest of a write. Then it sends the queue, and the newest
-// values of the queries that have changed meanwhile.
-func (s *socket) finish(rest []byte) {
-	err := s.wire.finish(rest)
-	s.server.countDropped(err)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if err != nil {
-		s.closeLocked()
-	}
+// catchUpLocked implements wireOwner.
+func (s *socket) catchUpLocked() {
 	for _, u := range s.subscriptions {
-		if u.missed {
-			u.updateLocked()
-		}
+		u.catchUpLocked()
 	}
-	queue := s.queue
-	s.blocked, s.queue = false, nil
 	s.finishes++
 	s.finished.Broadcast()
-	if len(queue) > 0 && s.state != socketClosed {
-		s.writeLocked(queue)
-	}
 }
 
 // awaitClientLocked waits until the kernel has taken all that was sent so far. It releases mu meanwhile.
@@ -245,7 +213,7 @@ func (s *socket) closeLocked() {
 	s.state = socketClosed
 	s.removeAllLocked()
 	s.timer.Stop()
-	s.wire.close(s.blocked)
+	s.disconnectLocked(false)
 	s.server.sockets.Dec()
 }
 

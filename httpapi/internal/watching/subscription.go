@@ -7,7 +7,6 @@ import (
 
 	"tally/counter"
 	"tally/httpapi/internal/decode"
-	"tally/internal/live"
 	"tally/internal/query"
 	"tally/service"
 	"tally/watch"
@@ -20,11 +19,7 @@ type subscription struct {
 	socket  *socket
 	cancel  context.CancelFunc // ends its goroutine
 	removed bool
-
-	// Only for live queries.
-	results      // query is nil until it has started
-	begun   bool // the first values were sent
-	missed  bool // it was woken while the socket was blocked
+	sender  // only for live queries
 }
 
 // A serveFunc starts a subscription on a goroutine of its own, because that can wait for the leader.
@@ -55,6 +50,7 @@ func (s *Server) decodeSubscription(m *clientMessage, body *decode.Body, caller 
 func (s *socket) startLocked(id int64, serve serveFunc) {
 	ctx, cancel := context.WithCancel(context.Background())
 	u := &subscription{envelope: envelope{id}, socket: s, cancel: cancel}
+	u.sender = sender{over: &s.wire, to: u, replies: s.server.subscriptions.replies}
 	s.subscriptions[id] = u
 	s.server.subscriptions.open.Inc()
 	s.setBusy(true)
@@ -72,9 +68,7 @@ func (u *subscription) removeLocked() {
 	s := u.socket
 	u.removed = true
 	u.cancel()
-	if u.query != nil {
-		u.query.Close()
-	}
+	u.stopLocked()
 	s.server.subscriptions.open.Dec()
 	delete(s.subscriptions, u.id)
 	if len(s.subscriptions) == 0 {
@@ -147,50 +141,8 @@ func (u *subscription) startQuery(ctx context.Context, caller *service.Caller, p
 	return nil
 }
 
-var _ live.Sink = (*subscription)(nil)
-
-// Wake implements live.Sink.
-func (u *subscription) Wake() time.Duration {
-	u.socket.mu.Lock()
-	defer u.socket.mu.Unlock()
-	u.wakeLocked()
-	return 0
-}
+// sendLocked implements outlet.
+func (u *subscription) sendLocked(message []byte) { u.socket.sendLocked(message) }
 
 // Tick implements live.Sink. The socket has its own timer.
 func (u *subscription) Tick() {}
-
-// wakeLocked sends what has changed in a live query. A slow client gets only the newest values, later.
-func (u *subscription) wakeLocked() {
-	if u.query == nil || u.removed {
-		return
-	}
-	if u.missed = true; !u.socket.blocked || u.query.MustAuthenticate() || u.query.Refusal() != nil {
-		u.updateLocked()
-	}
-}
-
-func (u *subscription) updateLocked() {
-	s := u.socket
-	if u.missed = false; u.query.MustAuthenticate() {
-		go func() { // it can wait for an identity provider
-			u.query.Authenticate()
-			u.query.Again()
-		}()
-		return
-	}
-	buffer := s.server.takeBuffer()
-	defer s.server.putBuffer(buffer)
-	var err *counter.Error
-	if u.begun {
-		*buffer, err = u.appendUpdate(*buffer, &u.envelope)
-	} else if _, err = u.query.Poll(nil); err == nil {
-		*buffer, u.begun = u.appendValues(*buffer, &u.envelope, nil), true
-	}
-	if err != nil {
-		u.refuseLocked(err)
-	} else if len(*buffer) > 0 {
-		s.server.subscriptions.replies.Inc()
-		s.sendLocked(*buffer)
-	}
-}

@@ -1,0 +1,79 @@
+// Package backend describes the node behind package service. Unlike the released interfaces, Node
+// can grow. adapter.go serves programs that implement those.
+package backend
+
+import (
+	"context"
+	"errors"
+
+	"github.com/hashicorp/go-hclog"
+
+	"tally/counter"
+	"tally/internal/draft"
+	"tally/internal/query"
+)
+
+// Node is all that the service asks of a node. cluster.Node implements and describes the methods.
+type Node interface {
+	core
+	bulks
+	reads
+	groupReads
+	contributions
+	queries
+	transactions
+}
+
+// The parts of a Node that a program's backend can have. All released interfaces have core. A new
+// method needs a new part, because no program has it.
+type (
+	core interface {
+		Propose(ctx context.Context, m *counter.Mutation) (counter.Result, error)
+		List(ctx context.Context, prefix, after string, limit int, counters bool) (counter.GroupPage, error)
+	}
+	bulks interface {
+		ProposeAll(ctx context.Context, mutations []*counter.Mutation) ([]counter.Result, []*counter.Error)
+	}
+	reads interface {
+		Read(ctx context.Context, caller counter.Caller, group string, keys []string, stale bool) (counter.Reading, error)
+		Holds(ctx context.Context, caller counter.Caller, group, after string, limit int) (counter.HoldPage, error)
+	}
+	groupReads interface {
+		ReadGroups(ctx context.Context, caller counter.Caller, groups, keys []string, stale bool) ([]counter.Reading, error)
+	}
+	contributions interface {
+		ReadContributions(ctx context.Context, caller counter.Caller, group string, keys []string, user string, stale bool) (counter.Reading, error)
+		Contributors(ctx context.Context, caller counter.Caller, name counter.Name, q counter.RankQuery, stale bool) (counter.RankPage, error)
+		FindContributions(ctx context.Context, user, after string, limit int) (counter.NamePage, error)
+		DeclareRanking(ctx context.Context, r counter.Ranking) error
+		Rankings(ctx context.Context) ([]counter.RankingStatus, error)
+		Ranking(ctx context.Context, caller counter.Caller, name string, q counter.RankQuery, stale bool) (counter.RankPage, error)
+	}
+	queries interface {
+		Query(ctx context.Context, caller counter.Caller, parts []query.Part, stale bool) (query.Reply, error)
+		RankingStamps() query.Stamps
+	}
+	transactions interface {
+		CanTransact(ctx context.Context) (bool, error)
+		Transact(ctx context.Context, t *draft.Transaction) ([]byte, error)
+		CountKeys(ctx context.Context, stale bool) ([counter.RedisDatabases]counter.KeyCount, error)
+	}
+)
+
+// Classify returns the *counter.Error in err, or nil if err is nil. It logs any other error as a bug.
+func Classify(logger hclog.Logger, requestID string, err error) *counter.Error {
+	if known, ok := errors.AsType[*counter.Error](err); err == nil || ok && known != nil {
+		return known
+	}
+	logger.Error("backend returned an unknown error", "request_id", requestID, "error", err)
+	return Bug(requestID)
+}
+
+// Bug returns the error for a request that met a bug in the server.
+func Bug(requestID string) *counter.Error {
+	err := counter.Errorf(counter.Internal, "the server has a bug; its log has the details")
+	if requestID != "" {
+		err.Detail += " under this request ID"
+	}
+	return err
+}
