@@ -27,7 +27,7 @@ import { watchTop } from './subscribe/ranking.js'
 export function assemble(options) {
   const session = new Session(options)
   const following = new Following(session)
-  const calls = new Calls(session, following, Boolean(options.guest), options.share)
+  const calls = new Calls(session, following, Boolean(options.guest), options.share, options.fetch !== undefined)
   return { session, following, calls, counters: new Counters(calls), live: new LiveQueries(session, options.pollInterval) }
 }
 

@@ -18,3 +18,6 @@ export const TYPES = Object.freeze({
   NET_STATE_CONNECTED: 'connected',
   NET_STATE_DISCONNECTED: 'disconnected',
 })
+
+/** Marks the options of a click in a hook, so that it joins the queue even outside a page. The hooks are another bundle. */
+export const CLICK = Symbol.for('tally.click')

@@ -1,6 +1,8 @@
 // What the hooks and the elements display. Those that show the same part share one store, and the
 // client combines the live queries of all stores.
 
+import { CLICK } from './names.js'
+
 /**
  * @typedef {import('../types/index.d.ts').Chat} Chat
  * @typedef {import('../types/index.d.ts').Int64} Int64
@@ -100,12 +102,11 @@ class Store {
   /** The revision of the read after the user's last change. The stream may still bring older results. */
   #floor = 0
   #floorEndMs = 0
-  /** @type {Int64 | undefined} the value of the last click, until it is sent */
-  #unsent
-  /** @type {Promise<void> | undefined} */
-  #sending
-  /** @type {Promise<TallyError | undefined>[]} changes whose outcome is not known yet, oldest first */
-  #sent = []
+  #clicks = 0
+  /** Resolved when the last click has its outcome. */
+  #settled = Promise.resolve()
+  /** True if a click has succeeded since the last read. */
+  #behind = false
   /** @type {Int64 | undefined} the value of the last click if its outcome is unknown; a page sends it later */
   #doubted
 
@@ -129,45 +130,37 @@ class Store {
   }
 
   /**
-   * Shows the value at once, and sends it after the change that is under way. It never rejects.
+   * Shows the value at once, and passes it to the client, whose queue keeps the order. It never rejects.
    *
    * @param {Int64} value
    */
   contribute(value) {
-    this.#unsent = value
+    const { group, keys: [key] } = /** @type {{group: string, keys: string[]}} */ (this.#part)
+    /** @type {{}} */
+    const options = { [CLICK]: true }
+    const change = value === 0 ? this.#tally.withdraw(group, key, options) : this.#tally.contribute(group, key, { ...options, value })
+    this.#settled = this.#showOutcome(change)
     this.#doubted = undefined
     this.#update({ wanted: value, refusal: undefined })
-    // A page can end at any moment. Its client stores changes, and keeps their order.
-    if (typeof document === 'object' && 'addEventListener' in globalThis) this.#flush()
-    return (this.#sending ??= this.#send())
+    return this.#settled
   }
 
-  /** Sends one change at a time, so that they cannot overtake each other. The last click wins. */
-  async #send() {
-    let changed = false
-    while (this.#unsent !== undefined || this.#sent.length > 0) {
-      if (this.#sent.length === 0) this.#flush()
-      const refusal = await this.#sent.shift()
-      changed ||= !refusal
-      if (this.#unsent !== undefined || this.#sent.length > 0) continue
-      this.#doubted = refusal?.definite === false ? this.state.wanted : undefined
-      if (refusal) this.#update({ refusal }) // before the read, during which the page may be left
-      if (changed) await this.#catchUp()
-    }
-    this.#sending = undefined
-    this.#update({ wanted: undefined })
-  }
-
-  /** Passes the last click to the client. */
-  #flush() {
-    const { group, keys: [key] } = /** @type {{group: string, keys: string[]}} */ (this.#part)
-    const value = this.#unsent
-    if (value === undefined) return
-    this.#unsent = undefined
-    const change = value === 0 ? this.#tally.withdraw(group, key) : this.#tally.contribute(group, key, { value })
+  /** @type {(change: Promise<unknown>) => Promise<void>} only the last click decides what is shown */
+  async #showOutcome(change) {
+    const click = ++this.#clicks
     const term = this.#term
-    // The next user must not see this error.
-    this.#sent.push(change.then(() => undefined, (error) => (term === this.#term ? error : undefined)))
+    const refusal = await change.then(() => undefined, (error) => error)
+    this.#behind ||= !refusal
+    if (click !== this.#clicks) return this.#settled
+    // The next user must not see the error. It shows before the read, during which the page may be left.
+    if (refusal && term === this.#term) {
+      this.#doubted = refusal.definite === false ? this.state.wanted : undefined
+      this.#update({ refusal })
+    }
+    if (this.#behind) await this.#catchUp()
+    if (click !== this.#clicks) return this.#settled
+    this.#behind = false
+    this.#update({ wanted: undefined })
   }
 
   /**
@@ -220,8 +213,7 @@ class Store {
   }
 
   /**
-   * Makes sure that nothing of one user is shown to the next, or sent in their name. Even a counter
-   * may be private.
+   * Makes sure that nothing of one user is shown to the next. Even a counter may be private.
    *
    * @returns {boolean} whether it has started again
    */
@@ -235,7 +227,7 @@ class Store {
 
   #forget() {
     this.#term++
-    this.#unsent = this.#doubted = undefined
+    this.#doubted = undefined
     this.#floor = 0
     this.#update({ result: undefined, error: undefined, wanted: undefined, refusal: undefined })
     this.#connect()

@@ -182,17 +182,29 @@ export function checkNoOthers(others, advice = 'bounds, expiry and holds belong 
   if (name !== undefined) throw TallyError.refused('invalid_request', `there is no option ${JSON.stringify(name)} here; ${advice}`)
 }
 
+// Words in the names of options that ask to remove less, or something else.
+const NARROWING = new Set([
+  'prefix', 'prefixes', 'group', 'groups', 'key', 'keys', 'counter', 'counters', 'filter', 'match', 'pattern', 'where', 'only',
+  'except', 'exclude', 'include', 'keep', 'limit', 'cursor', 'before', 'after', 'since', 'until', 'older', 'newer', 'if', 'once',
+  'dry', 'dryrun', 'preview', 'simulate',
+])
+
 /**
  * Checks the options of a call that removes something, and has no options of its own. An ignored
- * one, such as dryRun, would remove more than its caller wants.
+ * one, such as dryRun, would remove more than its caller wants. Others do no harm, and programs pass
+ * one object to many calls.
  *
  * @param {import('../types/index.d.ts').CallOptions | undefined} options
  * @param {string} call
+ * @param {string[]} [harmless] names that do not narrow this call
  */
-export function checkRemoval(options, call) {
-  // Even `prefix: undefined` shows that the caller expects a limit.
-  const name = Object.keys(checkOptions(options, '{timeout: 5000}')).find((name) => name !== 'signal' && name !== 'timeout')
-  if (name !== undefined) throw TallyError.refused('invalid_request', `${call} has no option ${JSON.stringify(name)}, so nothing was removed; its options are signal and timeout`)
+export function checkRemoval(options, call, harmless = []) {
+  for (const [name, value] of Object.entries(checkOptions(options, '{timeout: 5000}'))) {
+    // Even `prefix: undefined` shows that the caller expects a limit.
+    const [word] = name.split(/(?=[A-Z_-])/)
+    if (!NARROWING.has(word.toLowerCase()) || harmless.includes(name) || Object.is(value, false)) continue
+    throw TallyError.refused('invalid_request', `${call} has no option ${JSON.stringify(name)}, so nothing was removed; its options are signal and timeout`)
+  }
 }
 
 /** @param {unknown} callback */

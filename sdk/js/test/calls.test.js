@@ -82,7 +82,7 @@ for (const [name, answers, error] of settled) {
   })
 }
 
-test('a call that removes something refuses options that it does not know', async (t) => {
+test('a call that removes something refuses options that ask it to remove less', async (t) => {
   const node = await FakeNode.start(t, [])
   const tally = /** @type {any} */ (TIM.connect(node.url, { userID: 'ann' }))
   /** @type {((options: object) => Promise<unknown>)[]} */
@@ -98,10 +98,22 @@ test('a call that removes something refuses options that it does not know', asyn
     (options) => tally.batchGroupCounters({ operations: [{ op: 'delete', groupID: 'g' }], ...options }),
   ]
   for (const call of calls) {
-    for (const options of [{ prefix: 'board:' }, { dryRun: true }]) await assert.rejects(call(options), { reason: 'invalid_request', definite: true }, String(call))
+    for (const options of [{ only: 'board:' }, { dryRun: true }]) await assert.rejects(call(options), { reason: 'invalid_request', definite: true }, String(call))
   }
   await assert.rejects(calls[0]({ prefix: undefined }), { message: /withdrawAll has no option "prefix"/ })
   assert.equal(node.received.length, 0)
+})
+
+test('withdrawAll and deleteRanking ignore options that do not change what is removed', async (t) => {
+  const node = await FakeNode.start(t, [], json({ user: 'ann', withdrawn: 2, name: 'top' }))
+  const tally = /** @type {any} */ (TIM.connect(node.url))
+  const options = { timeout: 20_000, idempotencyKey: 'k', requestId: 'r', user: 'ann', dryRun: false }
+  assert.equal(await tally.withdrawAll('ann', options), 2)
+  await tally.deleteRanking('top', { ...options, prefix: 'post:', key: 'likes' })
+  for (const name of ['group', 'groupID', 'keyList', 'limit', 'dry_run', 'olderThan']) {
+    await assert.rejects(tally.withdrawAll('ann', { [name]: 1 }), { reason: 'invalid_request' }, name)
+  }
+  assert.equal(node.received.length, 2)
 })
 
 test('whose outcome stays unknown says so, with the key to go on', async (t) => {

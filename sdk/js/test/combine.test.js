@@ -59,6 +59,7 @@ test('outside a page, reads that wait for another one begin when it ends', async
   const urls = []
   /** @type {import('../types/index.d.ts').Chat} */
   const tally = connect('http://node.test', {
+    share: true,
     async fetch(url, { body }) {
       if (urls.push(url) === 1) later.push(tally.get('2'), tally.get('3'))
       return Response.json(body ? { revision: 1, results: JSON.parse(body).reads.map(resultOf) } : resultOf({ group: '1' }))

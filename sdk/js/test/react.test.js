@@ -42,12 +42,12 @@ class Client extends Emitter {
   }
 
   /**
-   * @param {string} name of the only call that is under way
+   * @param {string} name of the oldest call that is under way
    * @param {object} [reply] an error, or the result of a query
    */
   answer(name, reply) {
-    assert.deepEqual(this.calls.map(({ name }) => name), [name])
-    const [call] = this.calls.splice(0)
+    assert.equal(this.calls[0]?.name, name)
+    const [call] = this.calls.splice(0, 1)
     return act(async () => (reply instanceof Error ? call.reject(reply) : call.resolve({ results: [reply] })))
   }
 
@@ -163,9 +163,11 @@ test('the first like of a guest stays while the client gets its guest', async (t
 test('the next user neither sees nor sends the clicks of the last', async (t) => {
   const { tally, click, seen } = await button(t)
   for (const _ of [1, 2, 3]) await click()
+  const made = tally.calls.map(({ name }) => name)
+  assert.deepEqual(made, ['contribute 1', 'withdraw', 'contribute 1'])
   await tally.become('bob')
   assert.equal(seen.at(-1), '♡', 'even the counter may be private')
-  await tally.answer('contribute 1')
+  for (const name of made) await tally.answer(name)
   await tally.answer('query', likes(2, 8, 0))
   assert.deepEqual([seen.at(-1), tally.calls], ['♡8', []])
 })

@@ -1,6 +1,7 @@
 // Concurrent changes of a service share bulks. The tests run in virtual time.
 
 import assert from 'node:assert/strict'
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { test } from 'node:test'
 import { connect } from '../src/index.js'
 import { down, refusal, silent, virtualTime } from './simulation.js'
@@ -52,7 +53,8 @@ function start(t, options = {}) {
       return error ? Response.json(error, { status: error.status }) : Response.json(isBatch ? reply : reply.results[0])
     })
   }
-  const tally = connect('http://node.test', { token: 'token', fetch, ...options })
+  const tally = connect('http://node.test', { token: 'token', fetch, share: true, ...options })
+  tally.setLogLevel(4)
   t.after(() => tally.destroy())
   /** @type {(calls: Promise<any>[], ms?: number) => Promise<any[]>} the result or the error of each */
   const all = async (calls, ms = 20_000) => {
@@ -153,11 +155,96 @@ const failures = {
   'missing results': [(_, answer) => answer() && Response.json({ results: [] }), 2],
 }
 for (const [name, [reply, bulks]] of Object.entries(failures)) {
-  test(`after ${name}, each change is repeated alone and counts once`, async (t) => {
+  test(`after ${name}, each change is repeated and counts once`, async (t) => {
     const { node, all, add, values } = start(t)
-    node.answer = (path, body, answer) => (path === '/v1/bulk' ? reply(body, answer) : answer())
+    const failed = new Set()
+    node.answer = (path, body, answer) => {
+      const isRetry = path === '/v1/bulk' && JSON.stringify([...failed]).includes(body.changes[0].idempotencyKey)
+      if (path !== '/v1/bulk' || isRetry) return answer()
+      failed.add(body)
+      return reply(body, answer)
+    }
     const outcomes = [...await all(add(20), 200), ...await all(add(20), 200)]
     assert.deepEqual(outcomes.map(({ value }) => value).sort((a, b) => a - b), range(40).map((i) => i + 1))
-    assert.deepEqual([values.g, node.bulks().length], [40, bulks])
+    assert.deepEqual([values.g, failed.size], [40, bulks])
   })
 }
+
+test('changes go alone if a proxy breaks every bulk', async (t) => {
+  const { node, all, add, values } = start(t)
+  node.answer = (path, _, answer) => (path === '/v1/bulk' ? new Response('', { status: 502 }) : answer())
+  for (const _ of range(5)) await all(add(20))
+  const bulks = node.bulks().length
+  await all(add(20))
+  assert.deepEqual([values.g, node.bulks().length], [120, bulks])
+})
+
+test('a change that was applied alone gets its result when its retry is in a bulk', async (t) => {
+  const { node, all, add, values } = start(t)
+  t.mock.method(Math, 'random', () => 0) // the retry begins after 50 ms
+  node.answer = (_path, _body, answer) => (node.requests.length === 1 ? answer() && down(/** @type {any} */ ({})) : answer())
+  const others = new Promise((resolve) => setTimeout(() => resolve(Promise.all(add(20, 'h'))), TRIP_MS + 49))
+  const [result] = await all([...add(1), others])
+  assert.ok(JSON.stringify(node.bulks()).includes(node.requests[0].headers['Idempotency-Key']))
+  assert.deepEqual([result, values], [{ value: 1 }, { g: 1, h: 20 }])
+})
+
+for (const [name, fault] of Object.entries({ killed: down, frozen: silent })) {
+  test(`after the leader is ${name}, retries share bulks and one probe of each node`, async (t) => {
+    const pass = virtualTime(t)
+    const result = { group: 'g', counters: { n: '1' } }
+    /** @type {string[]} */
+    const urls = []
+    let leader = ''
+    let electedMs = 0
+    const tally = connect(['http://a.test', 'http://b.test', 'http://c.test'], {
+      share: true,
+      async fetch(url, init) {
+        const { host } = new URL(url)
+        leader ||= host
+        urls.push(url)
+        if (electedMs > 0 && host === leader) return fault(init)
+        await new Promise((resolve) => setTimeout(resolve, Math.max(TRIP_MS, init.body ? electedMs - Date.now() : 0)))
+        const { changes } = JSON.parse(init.body ?? '{}')
+        return Response.json(changes ? { results: changes.map(() => ({ results: [result] })) } : result, { headers: { 'X-Tally-Cluster': 'c' } })
+      },
+    })
+    await Promise.all([tally.increase('g', 'n'), pass(100)])
+    electedMs = Date.now() + 2000
+    await Promise.all([...range(500).map(() => tally.increase('g', 'n')), pass(6000)])
+    const probes = urls.filter((url) => url.endsWith('/livez'))
+    assert.ok(probes.length > 0 && probes.length === new Set(probes).size, String(probes))
+    assert.ok(urls.length < 60, `${urls.length} requests`)
+  })
+}
+
+test('calls that begin one by one during an election need few connections', async (t) => {
+  const { node, add, pass } = start(t)
+  node.answer = () => silent(/** @type {any} */ ({}))
+  for (const _ of range(500)) {
+    add(1)[0].catch(() => {})
+    await pass(4)
+  }
+  assert.ok(node.requests.length < 125, `${node.requests.length} requests`)
+})
+
+test('a custom fetch sees each attempt in the async context of its call, unless share is true', async (t) => {
+  const context = new AsyncLocalStorage()
+  t.after(() => context.disable())
+  /** @type {unknown[]} */
+  const asked = []
+  const token = () => `token${asked.push(context.getStore())}`
+  const { tally, node, all, values } = start(t, { share: undefined, token })
+  /** @type {string[]} */
+  const seen = []
+  node.answer = (path, _, answer) => {
+    const attempt = seen.filter((text) => text.endsWith(path)).length
+    seen.push(`${context.getStore()} ${path}`)
+    return attempt === 0 ? refusal('rate_limited', 429) : attempt === 1 ? answer() && down(/** @type {any} */ ({})) : answer()
+  }
+  const tenants = range(20).map((i) => `tenant${i}`)
+  await all(tenants.flatMap((tenant) => context.run(tenant, () => [tally.increase(tenant, 'n'), tally.get(tenant)])))
+  const wanted = tenants.flatMap((tenant) => ['increase', 'counters'].flatMap((action) => Array(3).fill(`${tenant} /v1/groups/${tenant}/${action}`)))
+  assert.deepEqual(seen.sort(), wanted.sort())
+  assert.deepEqual([Object.values(values), asked], [Array(20).fill(1), ['tenant0']])
+})

@@ -13,13 +13,18 @@ import { mintUUIDv7, timeOfUUIDv7 } from './uuidv7.js'
  * @property {AbortSignal} [signal]
  * @property {number} [timeout] milliseconds for the whole call
  * @property {string} [idempotencyKey] of an earlier call whose outcome is unknown
+ *
+ * What the attempts of a request tell the queue.
+ * @typedef {object} Journal
+ * @property {() => boolean} isShared whether another page may send the request, too
+ * @property {(key: string) => void} sending called before each attempt; it can throw to end the call
  */
 
 // How often a call may take a new key because the old one has a wrong time. The first time
 // corrects the clock. The second is for a device whose clock was set in between.
-const NEW_KEYS_MAX = 2
+export const NEW_KEYS_MAX = 2
 // The age at which the cluster forgets a key, unless its table is full earlier.
-const KEY_AGE_MAX_MS = 600_000
+export const KEY_AGE_MAX_MS = 600_000
 
 /**
  * Completes one call, with several nodes and attempts but one idempotency key.
@@ -59,18 +64,6 @@ export class Caller {
    * @returns {Promise<any>} the reply
    */
   async call(request, identity, scope, idempotencyKey) {
-    const { journal } = request
-    if (!journal) return this.#complete(request, identity, scope, idempotencyKey)
-    try {
-      return await this.#complete(request, identity, scope, idempotencyKey ?? journal.key)
-    } catch (error) {
-      if (error instanceof TallyError && error.definite) journal.refused()
-      throw error
-    }
-  }
-
-  /** @type {Caller['call']} */
-  async #complete(request, identity, scope, idempotencyKey) {
     const attempts = new Attempts(request, idempotencyKey ?? (request.mutates && !request.repeatable ? mintUUIDv7(this.#clock.now()) : undefined), idempotencyKey !== undefined)
     let renewed = false
     while (!scope.signal.aborted) {
@@ -79,10 +72,10 @@ export class Caller {
       // unknown. A tenth of the time is left for the network. Reads do not send the header, because
       // browsers would need a preflight request for it.
       const waitMs = Math.max(1, Math.floor(0.9 * Math.min(this.#attemptMs, scope.remainingMs)))
-      const headers = request.mutates ? { ...identity.headers, 'X-Tally-Timeout': `${waitMs}ms` } : identity.headers
+      const headers = request.mutates ? { ...identity.headers, ...request.headers, 'X-Tally-Timeout': `${waitMs}ms` } : identity.headers
       const sentMs = Date.now() // unlike timers, it includes the time that the device sleeps
       try {
-        const attempt = (attempts.isFirst && request.share) || send
+        const attempt = request.share ?? send
         return await attempt(endpoint, request, attempts.begin(headers), scope.signal, this.#attemptMs)
       } catch (error) {
         if (!(error instanceof TallyError)) throw error
@@ -98,7 +91,7 @@ export class Caller {
         }
         if (error.reason === 'idempotency_key_reused' && request.asBatch) {
           // An earlier attempt may have been a batch in a bulk. To the nodes, that is another request.
-          request = request.asBatch()
+          request = { ...request, ...request.asBatch(), asBatch: undefined }
           continue
         }
         if (error.serverTimeMs !== undefined && error.reason === 'idempotency_key_expired') this.#clock.correct(error.serverTimeMs)
@@ -159,10 +152,6 @@ class Attempts {
     this.#uncertain = uncertain
   }
 
-  get isFirst() {
-    return this.#count === 0
-  }
-
   /**
    * Records that an attempt begins, and returns its headers.
    *
@@ -183,7 +172,7 @@ class Attempts {
   failed(failure, tookMs) {
     this.#count++
     this.#last = failure
-    this.#uncertain ||= Boolean(this.#request.journal?.shared) // another page may have sent it
+    this.#uncertain ||= Boolean(this.#request.journal?.isShared()) // another page may have sent it
     const earlier = this.#uncertain
     this.#uncertain ||= !failure.definite
     const { reason, revision, status, serverTimeMs } = failure

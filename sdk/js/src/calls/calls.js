@@ -1,10 +1,13 @@
+import { TallyError } from '../errors.js'
+import { CLICK } from '../names.js'
 import { checkIdempotencyKey, checkOptions } from '../parameters.js'
 import { inNextServer, inPage, inWorkers } from '../runtime.js'
 import { batchRequest, byCaller, decodeResult } from './change.js'
 import { changeOnce, onceOf } from './once.js'
-import { Outbox } from './outbox.js'
 import { ChangeQueue } from './queue.js'
 import { Reads } from './reads.js'
+import { Repeats } from './repeats.js'
+import { Sender } from './sender.js'
 import { Sharing } from './sharing.js'
 import { encodeCall } from './short.js'
 
@@ -14,30 +17,50 @@ import { encodeCall } from './short.js'
  * @typedef {import('../identity/credentials.js').Identity} Identity
  * @typedef {import('../transport/request.js').Request} Request
  * @typedef {import('./change.js').Operation} Operation
+ *
+ * @typedef {object} Change
+ * @property {Operation[]} operations
+ * @property {(operations: Operation[]) => Request} requestOf
+ * @property {import('../scope.js').Scope} scope
+ * @property {boolean} patient it waits if the user is over the rate limit
+ * @property {string} [idempotencyKey]
  */
 
 /** How calls are made: with a time limit, a current token, and few requests. */
 export class Calls {
   #reads
   #queue
-  #outbox
+  #sender
+  #repeats
   #sharing
+  #guest
+  /** True if each request must be made by its own call, in that call's async context. */
+  #separate
+  /** @type {Identity | undefined} the last caller that was over the rate limit */
+  #limited
 
   /**
    * @param {import('../session.js').Session} session
    * @param {import('../subscribe/following.js').Following} following
    * @param {boolean} guest the client has the option guest
    * @param {boolean} [share] the option share
+   * @param {boolean} [customFetch] the client has the option fetch
    */
-  constructor(session, following, guest, share = true) {
-    if (typeof share !== 'boolean') throw new TypeError('share is true or false')
+  constructor(session, following, guest, share, customFetch = false) {
+    if (share !== undefined && typeof share !== 'boolean') throw new TypeError('share is true or false')
     this.session = session
     this.following = following
-    this.#reads = share ? new Reads(session.caller) : undefined
-    // The changes of a page or a guest wait in the queue instead.
-    this.#sharing = share && !guest && !inPage() && !inWorkers() && !inNextServer() ? new Sharing() : undefined
-    this.#queue = new ChangeQueue(session.caller, guest || inPage())
-    this.#outbox = new Outbox(session)
+    this.#guest = guest
+    // A server's fetch may take a tenant's token from the async context. A page or a guest is one visitor.
+    const visitor = guest || inPage()
+    const needsContext = customFetch && !visitor && share !== true
+    const shares = share ?? !needsContext
+    this.#separate = needsContext || inWorkers()
+    this.#reads = shares ? new Reads(session.caller) : undefined
+    this.#sharing = shares && !visitor && !inWorkers() && !inNextServer() ? new Sharing() : undefined
+    this.#sender = new Sender(session)
+    this.#queue = new ChangeQueue(session, this.#sender)
+    this.#repeats = new Repeats(session.caller)
   }
 
   /**
@@ -105,7 +128,7 @@ export class Calls {
   async changeShort(options, requestOf = batchRequest) {
     const { signal, timeout, idempotencyKey, once: _, ...call } = options
     const { operation, plain } = encodeCall(call, 0)
-    const [result] = await this.change([operation], requestOf, { signal, timeout, idempotencyKey, ...onceOf(options), patient: true })
+    const [result] = await this.change([operation], requestOf, { signal, timeout, idempotencyKey, ...onceOf(options), patient: true, click: CLICK in options })
     return plain(result)
   }
 
@@ -115,36 +138,89 @@ export class Calls {
    *
    * @param {Operation[]} given
    * @param {(operations: Operation[]) => Request} requestOf
-   * @param {Omit<ChangeOptions, 'once'> & {once?: import('./once.js').Once, patient?: boolean}} options patient waits if the user is over the rate limit
+   * @param {Omit<ChangeOptions, 'once'> & {once?: import('./once.js').Once, patient?: boolean, click?: boolean}} options patient waits if the user is over the rate limit
    * @returns {Promise<any[]>} the result of each operation
    */
   async change(given, requestOf, { once, ...options }) {
     if (once) return changeOnce(once, given, (operations, asBatch) => this.change(operations, asBatch, options))
-    const { signal, timeout, idempotencyKey, patient } = options
+    const { signal, timeout, idempotencyKey, patient = false, click } = options
     const { session } = this
     session.requireReady(idempotencyKey)
     if (idempotencyKey !== undefined) checkIdempotencyKey(idempotencyKey)
     /** @type {Operation[]} a copy, because the caller may change its own */
-    const copy = JSON.parse(JSON.stringify(given))
+    const operations = JSON.parse(JSON.stringify(given))
+    const queued = inPage() || click || (this.#guest && patient && !this.#separate)
     const reply = await session.within({ signal, timeout }, (scope) => {
-      // A program that has its own key repeats the call itself.
-      const entry = idempotencyKey === undefined ? this.#outbox.add(copy, requestOf !== batchRequest, scope) : undefined
-      const sent = session.credentials.use({ needsUser: true, scope, idempotencyKey }, async (identity) => {
-        const operations = byCaller(copy, identity.user)
-        entry?.bind(identity, session.credentials.isGuest)
-        await this.following.watchFirst([...new Set(operations.map(({ group }) => group))], scope)
-        await this.#outbox.sendEarlier(operations, scope, entry)
-        const request = requestOf(operations)
-        // The nodes may know the caller's key from a request that was no batch, and a bulk has only batches.
-        const alone = entry || (idempotencyKey !== undefined && request.asBatch)
-        const share = alone ? undefined : this.#sharing?.sender(request.asBatch?.() ?? request)
-        const change = { operations, request: { ...request, journal: entry, share }, identity, scope, entry }
-        if (idempotencyKey !== undefined) return this.#queue.repeat(change, idempotencyKey)
-        return patient ? this.#queue.send(change) : session.caller.call(change.request, identity, scope)
-      })
-      return entry ? this.#outbox.settle(entry, sent, scope) : sent
+      const change = { operations, requestOf, scope, patient, idempotencyKey }
+      return queued ? this.#sendQueued(change) : session.credentials.use({ needsUser: true, scope, idempotencyKey }, (identity) => this.#sendAtOnce(change, identity))
     })
     return (reply.results ?? [reply]).map(decodeResult)
+  }
+
+  /**
+   * Returns the operations of a change with their user, once their groups are watched.
+   *
+   * @param {Change} change
+   * @param {Identity} identity
+   */
+  async #prepare({ operations, scope }, identity) {
+    const named = byCaller(operations, identity.user)
+    await this.following.watchFirst([...new Set(operations.map(({ group }) => group))], scope)
+    return named
+  }
+
+  /**
+   * Makes the change of a server. It joins the queue only if its user has reached the rate limit.
+   *
+   * @param {Change} change
+   * @param {Identity} identity
+   */
+  async #sendAtOnce(change, identity) {
+    const { scope, patient, idempotencyKey } = change
+    const mayQueue = patient && !this.#separate && idempotencyKey === undefined
+    if (mayQueue && this.#limited && this.#limited.user === identity.user) return this.#sendQueued(change, identity)
+    const operations = await this.#prepare(change, identity)
+    const request = change.requestOf(operations)
+    // The nodes may know the caller's key from a request that was no batch, and a bulk has only batches.
+    if (idempotencyKey === undefined || !request.asBatch) request.share = this.#sharing?.sender(request.asBatch?.() ?? request)
+    if (idempotencyKey !== undefined) return this.#repeats.send(idempotencyKey, operations, request, identity, scope)
+    try {
+      return await this.session.caller.call({ ...request, patient: patient && !mayQueue }, identity, scope)
+    } catch (error) {
+      if (!mayQueue || !(error instanceof TallyError) || !error.definite || error.status !== 429) throw error
+      this.#limited = identity
+      this.#sender.postpone(error)
+      return this.#sendQueued(change, identity)
+    }
+  }
+
+  /**
+   * @param {Change} change
+   * @param {Identity} [caller] if the call has its token already
+   */
+  async #sendQueued(change, caller) {
+    const { requestOf, scope, idempotencyKey } = change
+    const { credentials } = this.session
+    const key = idempotencyKey === undefined ? undefined : this.#repeats.requestKey(idempotencyKey)
+    const pending = this.#queue.add(change.operations, requestOf !== batchRequest, { scope, key, patient: change.patient && key === undefined })
+    const send = async (/** @type {Identity} */ identity) => {
+      pending.bind(identity, credentials.isGuest)
+      const operations = await this.#prepare(change, identity)
+      if (idempotencyKey === undefined) return this.#queue.turn(pending)
+      await this.#queue.turn(pending).catch((error) => {
+        throw TallyError.outcomeUnknown(error, idempotencyKey)
+      })
+      return this.#repeats.send(idempotencyKey, operations, requestOf(operations), identity, scope)
+    }
+    try {
+      const reply = await (caller ? send(caller) : credentials.use({ needsUser: true, scope, idempotencyKey }, send))
+      this.#queue.end(pending)
+      return reply
+    } catch (cause) {
+      const error = this.#queue.fail(pending, cause)
+      if (key === undefined && error instanceof TallyError && !error.definite) this.#repeats.remember(pending)
+      throw error
+    }
   }
 
   /**

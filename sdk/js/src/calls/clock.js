@@ -8,19 +8,23 @@ const ITEM = 'tally-clock'
  */
 export class Clock {
   #offsetMs = 0
+  /** False if the storage lacks the last correction. */
+  #saved = true
 
-  constructor() {
+  /** The correction, which another page may have made. */
+  get offsetMs() {
     try {
-      const offsetMs = inPage() ? Number(localStorage.getItem(ITEM)) : 0
+      const offsetMs = inPage() && this.#saved ? Number(localStorage.getItem(ITEM) ?? this.#offsetMs) : this.#offsetMs
       if (Date.now() + offsetMs > 0 && Number.isSafeInteger(offsetMs)) this.#offsetMs = offsetMs
     } catch {
       // There is no storage.
     }
+    return this.#offsetMs
   }
 
   /** @returns {number} Unix milliseconds */
   now() {
-    return Date.now() + this.#offsetMs
+    return Date.now() + this.offsetMs
   }
 
   /** @param {number} serverTimeMs the cluster's current time */
@@ -29,7 +33,7 @@ export class Clock {
     try {
       if (inPage()) localStorage.setItem(ITEM, String(this.#offsetMs))
     } catch {
-      // The storage is missing or full.
+      this.#saved = false // the storage is missing or full
     }
   }
 }

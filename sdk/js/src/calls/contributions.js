@@ -137,14 +137,14 @@ export class Contributions {
 }
 
 /** @type {Record<string, number>} */
-const UNITS_MS = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 }
+const UNITS_MS = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 }
 
 /**
  * @param {unknown} ttl such as '1m30s'
  * @returns {number} milliseconds
  */
 export function parseDuration(ttl) {
-  const part = /([0-9]+(?:\.[0-9]+)?)(ms|s|m|h)/g
+  const part = /([0-9]+(?:\.[0-9]+)?)(ms|s|m|h|d)/g
   if (typeof ttl !== 'string' || ttl === '' || ttl.replace(part, '') !== '') throw TallyError.refused('invalid_request', 'ttl is not a duration, such as \'60s\'')
   return [...ttl.matchAll(part)].reduce((sum, [, number, unit]) => sum + Number(number) * UNITS_MS[unit], 0)
 }

@@ -1,267 +1,265 @@
-import { isSameUser } from '../identity/credentials.js'
+// The queue of a visitor's changes. All tabs see the same one, through the outbox. Its rules:
+//
+//  1. A like or vote is a desired state. The last click wins.
+//  2. An increase is an amount. It counts at most once.
+//  3. No change is applied after a later change of the same counter, unless their order does not matter.
+//  4. A call that has failed definitely is never sent later, nor is any rejected call with Tencent's names.
+//
+// For the first and the third, a change waits until each earlier one that conflicts with it has been
+// answered or cancelled. test/model.test.js checks the rules.
+
 import { TallyError, givenUp } from '../errors.js'
 import { TIMEOUT_MAX_MS } from '../parameters.js'
-import { isRefused } from '../transport/request.js'
-import { inWorkers } from '../runtime.js'
-import { Scope, pause } from '../scope.js'
-import { batchRequest } from './change.js'
-import { journalOf } from './outbox.js'
+import { inPage } from '../runtime.js'
+import { pause } from '../scope.js'
+import { KEY_AGE_MAX_MS } from './caller.js'
+import { canWait } from './operations.js'
+import * as outbox from './outbox.js'
+import { GRACE_MS, Pending, byAge, isVisitor, ownerOf } from './pending.js'
+import { mintUUIDv7, timeOfUUIDv7 } from './uuidv7.js'
 
-/**
- * @typedef {import('./change.js').Operation} Operation
- * @typedef {import('../identity/credentials.js').Identity} Identity
- *
- * @typedef {object} Change
- * @property {Operation[]} operations
- * @property {import('../transport/request.js').Request} request makes the change alone
- * @property {Identity} identity
- * @property {Scope} scope
- * @property {import('./outbox.js').Entry} [entry] if the change is stored
- *
- * @typedef {object} Place
- * @property {number} order
- * @property {(reply: any) => void} resolve
- * @property {(error: unknown) => void} reject
- * @property {TallyError} [failure] why it still waits
- *
- * @typedef {Change & Place} Waiting
- */
+// How many changes the outbox keeps for sending, and how many more only for their order.
+const CHANGES_MAX = 200
+// The pause after a stored change could not be sent.
+const RETRY_MS = 5000
+// How often the changes of other clients are checked. Those that crash or share this page send no event.
+const POLL_MS = 500
 
-// The default of --user-operations-max.
-const OPERATIONS_MAX = 20
-// How long to wait if a refusal has no Retry-After, and at least.
-const RETRY_MS = 1000
-const RETRY_MIN_MS = 20
-// How many batches with an unknown outcome can be repeated.
-const UNSETTLED_MAX = 1000
-// The key that a caller gets for its operation in such a batch.
-const SHARED_KEY = /^batch:([0-9a-f-]{36}):([0-9]+)$/
-// A batch must not time out before its first change does.
-const TIMER_SLACK_MS = 50
-
-/**
- * Keeps the changes of a user within the rate limit. It sends one request at a time, in the order of
- * the calls. Changes that wait meanwhile become one batch, and each keeps its own result.
- */
 export class ChangeQueue {
-  #caller
-  #always
-  /** @type {Identity | undefined} the last caller that was over the limit */
-  #limited
-  /** @type {Waiting[]} oldest first; none of them may have been applied */
-  #waiting = []
-  #count = 0
-  #running = false
-  /** No request is sent before this time, by performance.now. */
-  #resumeMs = 0
-  #rest = new AbortController()
-  /** The most operations that the nodes take. */
-  #sizeMax = OPERATIONS_MAX
-  /** The most operations of the next batch. */
-  #sizeNext = Infinity
-  /** @type {Map<string, {batch: Operation[], sender: Identity}>} batches whose outcome a caller does not know, by their key */
-  #unsettled = new Map()
+  #session
+  #sender
+  /** @type {Pending[]} oldest first */
+  #changes = []
+  #scheduled = false
+  // Calls have one request at a time. Leftovers have another, so that they delay no unrelated click.
+  #sendingCalls = false
+  /** @type {AbortController | undefined} set while leftovers are sent; ends the pause after a failure */
+  #sendingLeftovers
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  #timer
 
   /**
-   * @param {import('./caller.js').Caller} caller
-   * @param {boolean} always otherwise only a user who was over the limit waits, so services never do
+   * @param {import('../session.js').Session} session
+   * @param {import('./sender.js').Sender} sender
    */
-  constructor(caller, always) {
-    this.#caller = caller
-    this.#always = always
-  }
-
-  /**
-   * @param {Change} change
-   * @returns {Promise<any>} the reply to its request, or to a batch with only its operation
-   */
-  async send(change) {
-    const { request, identity, scope } = change
-    if (inWorkers()) return this.#caller.call({ ...request, patient: true }, identity, scope)
-    const order = this.#count++
-    /** @type {TallyError | undefined} */
-    let failure
-    if (!this.#always && !(this.#limited && this.#limited.user === identity.user)) {
-      try {
-        return await this.#caller.call(request, identity, scope)
-      } catch (error) {
-        if (!isOverLimit(error)) throw error
-        this.#overLimit((failure = error), identity)
-      }
-    }
-    scope.signal.addEventListener('abort', () => this.#dropEnded())
-    return new Promise((resolve, reject) => {
-      this.#add([{ ...change, order, failure, resolve, reject }])
-      if (!this.#running) void this.#run()
+  constructor(session, sender) {
+    this.#session = session
+    this.#sender = sender
+    if (!inPage()) return
+    session.changes.on('hide', () => {
+      this.#load()
+      for (const change of this.#changes) if (change.call) change.update({ ownedMs: 0 })
     })
-  }
-
-  /**
-   * Makes a change under the caller's key. If the change was in a batch, it repeats that batch.
-   *
-   * @param {Change} change
-   * @param {string} idempotencyKey
-   */
-  async repeat({ operations, request, identity, scope }, idempotencyKey) {
-    const [, key, place] = SHARED_KEY.exec(idempotencyKey) ?? []
-    if (key === undefined) return this.#caller.call(request, identity, scope, idempotencyKey)
-    const index = Number(place)
-    const { batch, sender } = this.#unsettled.get(key) ?? {}
-    // A key belongs to its user. For another user, the nodes would apply the whole batch again.
-    if (!batch || !sender || !isSameUser(sender, identity)) throw TallyError.forgotten(new TallyError('idempotency_key_expired', 'only the client and the user that have sent a batch can repeat it'), idempotencyKey)
-    if (JSON.stringify(operations) !== JSON.stringify([batch[index]])) throw TallyError.refused('idempotency_key_reused', 'this idempotencyKey belongs to another change; repeat the call with the same parameters')
-    try {
-      return { results: [(await this.#caller.call(batchRequest(batch), identity, scope, key)).results[index]] }
-    } catch (error) {
-      if (!(error instanceof TallyError)) throw error
-      if (!error.definite) throw Object.assign(error, { idempotencyKey })
-      if (culpritOf(batch, error) === index) throw error.at(0)
-      throw new TallyError('aborted', 'the batch that had this change was refused, so nothing was changed; make the call again, without idempotencyKey', { cause: error })
-    }
-  }
-
-  /** @param {Waiting[]} changes */
-  #add(changes) {
-    this.#waiting = [...this.#waiting, ...changes].sort((a, b) => a.order - b.order)
-    this.#dropEnded()
-  }
-
-  /** Rejects the waiting changes whose calls have ended. */
-  #dropEnded() {
-    this.#waiting = this.#waiting.filter(({ scope, failure, reject }) => {
-      if (scope.timedOut) reject(failure?.at(undefined) ?? new TallyError('timeout', 'the time was over while earlier changes waited for the nodes'))
-      else if (scope.signal.aborted) reject(givenUp(scope.signal.reason))
-      return !scope.signal.aborted
+    session.changes.on('user', ({ data }) => {
+      for (const { call } of this.#changes) if (call && data.another) call.signedOut = true
     })
-    if (this.#waiting.length === 0) this.#rest.abort()
+    for (const name of ['user', 'wake', 'end']) session.changes.on(name, () => this.#wake())
+    session.changes.on('storage', this.#schedule)
+    this.#load()
+    this.#schedule()
   }
 
   /**
-   * @param {TallyError} error
-   * @param {Identity} identity
+   * Gives the change of a call its place, and saves it. Call `turn` next, and then `end` or `fail`.
+   *
+   * @param {import('./change.js').Operation[]} operations
+   * @param {boolean} single
+   * @param {Omit<import('./pending.js').Call, 'clockOffsetMs'>} call
    */
-  #overLimit(error, identity) {
-    this.#limited = identity
-    this.#resumeMs = performance.now() + Math.max(error.retryAfterMs ?? RETRY_MS, RETRY_MIN_MS)
+  add(operations, single, call) {
+    const { credentials, endpoints, clock, suspended } = this.#session
+    const saved = this.#load()
+    const key = mintUUIDv7(clock.now())
+    const guest = credentials.isGuest
+    const caller = guest && credentials.mayBeNobody ? null : ownerOf(credentials.current)
+    const orderOnly = call.key !== undefined || !operations.every(canWait)
+    const change = new Pending({
+      id: key, nodes: endpoints.urls, guest, operations, single, key, orderOnly, unsent: true,
+      owner: credentials.isKnown ? caller : '',
+      madeMs: Math.max(Date.now(), (this.#changes.at(-1)?.item.madeMs ?? 0) + 1),
+      ownedMs: suspended ? 0 : Date.now() + call.scope.remainingMs + GRACE_MS,
+    }, { ...call, clockOffsetMs: clock.offsetMs })
+
+    // An outbox that is full of views still takes likes, or an older like in it would win.
+    const room = change.isDesiredState ? 2 * CHANGES_MAX : CHANGES_MAX
+    change.fits = saved.filter((item) => Boolean(item.orderOnly) === orderOnly).length < room
+    change.update({}, guest || (credentials.isKnown && isVisitor(credentials.current)))
+    this.#changes.push(change)
+    call.scope.signal.addEventListener('abort', this.#schedule)
+    return change
   }
 
-  async #run() {
-    this.#running = true
-    await undefined // the other changes of this moment join
-    while (this.#waiting.length > 0) {
-      const restMs = this.#resumeMs - performance.now()
-      if (restMs > 0) await pause(Math.min(restMs, TIMEOUT_MAX_MS), (this.#rest = new AbortController()).signal)
-      else await this.#sendNext()
+  /**
+   * Sends a change in its turn, and returns the reply. A call with a key only waits for its turn.
+   *
+   * @param {Pending} change
+   * @returns {Promise<any>}
+   */
+  turn(change) {
+    change.rest()
+    this.#wake()
+    return new Promise((resolve, reject) => Object.assign(change.call ?? {}, { resolve, reject }))
+  }
+
+  /** @param {Pending} change whose call has succeeded */
+  end(change) {
+    change.finish()
+    this.#schedule()
+  }
+
+  /**
+   * @param {Pending} change whose call has failed
+   * @param {unknown} cause
+   */
+  fail(change, cause) {
+    this.#schedule()
+    return change.callFailed(cause)
+  }
+
+  /** Takes over what other pages have done, and returns the items of all clusters. */
+  #load() {
+    const saved = inPage() ? outbox.loadAll() : []
+    const { urls } = this.#session.endpoints
+    const items = new Map(saved.filter(({ nodes }) => nodes.some((url) => urls.includes(url))).map((item) => [item.id, item]))
+    const known = new Set(this.#changes.map(({ item }) => item.id))
+    for (const item of items.values()) if (!known.has(item.id)) this.#changes.push(new Pending(item))
+    for (const change of this.#changes) change.reload(items.get(change.item.id))
+    this.#changes.sort((a, b) => byAge(a.item, b.item))
+    for (const change of this.#changes.filter((change) => this.#isObsolete(change))) {
+      change.gone = true
+      change.finish()
     }
-    this.#running = false
+    this.#changes = this.#changes.filter(({ state }) => state !== 'done')
+    return saved
   }
 
-  async #sendNext() {
-    const [first] = this.#waiting
-    const size = Math.min(this.#sizeMax, this.#sizeNext)
-    // A change that another page may send must keep its own key.
-    const end = this.#waiting.findIndex(({ operations, identity, entry }, i) => i === size || operations.length !== 1 || identity !== first.identity || entry?.shared)
-    const batch = this.#waiting.splice(0, end < 0 ? size : Math.max(end, 1))
-    this.#sizeNext = Infinity
+  /** @param {Pending} change */
+  #isObsolete(change) {
+    const { state, item } = change
+    if (state === 'stored') return item.told && item.unsent && this.#changes.some((later) => change.isReplacedBy(later))
+    if (state !== 'abandoned') return false
+    const expired = this.#session.clock.now() - timeOfUUIDv7(change.requestKey) > KEY_AGE_MAX_MS
+    return expired || (item.unsent && this.#heldUpBy(change))
+  }
+
+  #wake() {
+    this.#sendingLeftovers?.abort()
+    this.#schedule()
+  }
+
+  /** Advances when the other changes of this moment have joined. */
+  #schedule = async () => {
+    if (this.#scheduled) return
+    this.#scheduled = true
+    await undefined
+    this.#scheduled = false
+    this.#advance()
+  }
+
+  /** Starts every request that can start now. */
+  #advance() {
+    this.#load()
+    for (const change of this.#in('waiting')) this.#advanceCall(change)
+    const { restMs } = this.#sender
+    if (!this.#sendingCalls && restMs <= 0) void this.#sendCalls()
+    const active = this.#session.ready && !this.#session.suspended
+    if (active && !this.#sendingLeftovers && this.#nextLeftover()) void this.#sendLeftover()
+
+    clearTimeout(this.#timer)
+    if (restMs > 0 && this.#in('waiting').length > 0) this.#timer = setTimeout(this.#schedule, Math.min(restMs, TIMEOUT_MAX_MS))
+    else if (active && this.#in('foreign').length > 0) this.#timer = setTimeout(this.#schedule, POLL_MS)
+  }
+
+  /** @param {Pending} change is rejected if its call is over, or starts if it joins no batch */
+  #advanceCall(change) {
+    const { scope, patient, key, failure, resolve } = /** @type {import('./pending.js').Call} */ (change.call)
+    if (scope.timedOut) {
+      const reason = failure ?? this.#sender.obstacle
+      return change.reject(reason?.at(undefined) ?? new TallyError('timeout', 'the time was over while earlier changes waited for the nodes'))
+    }
+    if (scope.signal.aborted) return change.reject(givenUp(scope.signal.reason))
+    const overtaken = this.#sender.overtaken(change)
+    if (overtaken) return change.finish(overtaken)
+    if (patient || this.#isHeldUp(change)) return
+    change.state = 'sending'
+    if (key === undefined) void this.#sender.sendCalls([change]).then(this.#schedule)
+    else resolve?.(undefined)
+  }
+
+  async #sendCalls() {
+    const changes = this.#combine()
+    if (changes.length === 0) return
+    this.#sendingCalls = true
+    await this.#sender.sendCalls(changes)
+    this.#sendingCalls = false
+    this.#schedule()
+  }
+
+  /** Returns the changes of the next request, in the order of their calls. */
+  #combine() {
+    /** @type {Pending[]} */
+    const batch = []
+    for (const change of this.#in('waiting')) {
+      if (!change.call?.patient || this.#isHeldUp(change, batch)) continue
+      const [first = change] = batch
+      const joins = !change.inDoubt && change.item.operations.length === 1 && change.call.identity === first.call?.identity
+      if (!joins) return batch.length > 0 ? batch : this.#sentWith(change)
+      batch.push(change)
+      if (batch.length >= this.#sender.batchSize) break
+    }
+    return batch
+  }
+
+  /** Returns the next change without a call that this page can settle. Those that hold up a call come first. */
+  #nextLeftover() {
+    const { isKnown, isGuest, current } = this.#session.credentials
+    const me = ownerOf(current)
+    const mine = this.#in('stored', 'abandoned').filter(({ item: { owner } }) => !isKnown || (owner === null ? isGuest : owner === me))
+    const isDue = (/** @type {Pending} */ change) => {
+      const ready = change.state === 'stored' ? !this.#isHeldUp(change) : this.#heldUpBy(change)
+      return ready && this.#sentWith(change).every((other) => mine.includes(other))
+    }
+    const calls = this.#in('waiting')
+    const urgent = mine.filter((change) => calls.some((later) => change.holdsUp(later)))
+    return urgent.find(isDue) ?? mine.find(isDue)
+  }
+
+  async #sendLeftover() {
+    const session = this.#session
+    const { credentials } = session
+    this.#sendingLeftovers = new AbortController()
     try {
-      if (batch.length > 1) await this.#sendBatch(batch)
-      else first.resolve(await this.#caller.call(first.request, first.identity, first.scope))
-    } catch (error) {
-      if (isOverLimit(error)) this.#postpone(batch, error)
-      else for (const { reject } of batch) reject(error)
+      await session.within(undefined, (scope) => credentials.use({ needsUser: credentials.isKnown, scope }, async (identity) => {
+        this.#load() // time has passed, and the user may have changed
+        const change = this.#nextLeftover()
+        if (!change || identity !== session.credentials.current || (credentials.isGuest && credentials.mayBeNobody)) return
+        if (change.item.owner === null) change.bind(identity, true)
+        await this.#sender.sendLeftovers(this.#sentWith(change), identity, scope, this.#heldUpBy(change))
+      }))
+    } catch {
+      await pause(RETRY_MS, this.#sendingLeftovers.signal)
     }
+    this.#sendingLeftovers = undefined
+    this.#schedule()
   }
 
-  /**
-   * Sends a batch until it is settled, or until all its calls have ended. Each call that ends
-   * interrupts the request, to learn whether its change may have been applied.
-   *
-   * @param {Waiting[]} batch
-   */
-  async #sendBatch(batch) {
-    const operations = batch.map(({ operations: [operation] }) => operation)
-    const request = { ...batchRequest(operations), journal: journalOf(batch.map(({ entry }) => entry), operations) }
-    /** @type {string | undefined} */
-    let key
-    for (let open = batch; open.length > 0;) {
-      const leftMs = Math.min(...open.map(({ scope }) => scope.remainingMs + TIMER_SLACK_MS), TIMEOUT_MAX_MS)
-      const scope = new Scope(open.map(({ scope }) => scope.signal), Math.max(leftMs, TIMER_SLACK_MS))
-      try {
-        const { results } = await this.#caller.call(request, batch[0].identity, scope, key)
-        return batch.forEach(({ resolve }, i) => resolve({ results: [results[i]] }))
-      } catch (error) {
-        if (!(error instanceof TallyError)) throw error
-        if (error.definite) return scope.signal.aborted ? this.#postpone(open, error) : this.#refused(batch, open, error)
-        key = /** @type {string} */ (error.idempotencyKey)
-        this.#remember(key, operations, batch[0].identity)
-        const ended = scope.signal.aborted ? open.filter(({ scope }) => scope.signal.aborted) : open
-        for (const change of ended) change.reject(Object.assign(error.at(undefined), { name: error.name, idempotencyKey: `batch:${key}:${batch.indexOf(change)}` }))
-        open = open.filter((change) => !ended.includes(change))
-      } finally {
-        scope.end()
-      }
-    }
+  /** @type {(...states: Pending['state'][]) => Pending[]} */
+  #in(...states) {
+    return this.#changes.filter(({ state }) => states.includes(state))
   }
 
-  /**
-   * Handles a batch that has changed nothing. One refused change must not fail the others.
-   *
-   * @param {Waiting[]} batch
-   * @param {Waiting[]} open those whose calls have not ended
-   * @param {TallyError} error
-   */
-  #refused(batch, open, error) {
-    const { status, operation } = error
-    if (status === 429) return this.#postpone(open, error)
-    if (status === 401) return open.forEach(({ reject }) => reject(error.at(undefined)))
-    const culprit = batch[culpritOf(batch.map(({ operations }) => operations[0]), error) ?? -1]
-    if (culprit) culprit.reject(error.at(0))
-    else if (status === 413) this.#sizeMax = Math.ceil(batch.length / 2)
-    else this.#sizeNext = Math.min(operation || Math.ceil(batch.length / 2), batch.length - 1)
-    this.#add(open.filter((change) => change !== culprit))
+  /** @param {Pending} change */
+  #sentWith(change) {
+    return this.#changes.filter(({ state, requestKey }) => state !== 'done' && requestKey === change.requestKey)
   }
 
-  /**
-   * Puts changes that were not applied back into the queue.
-   *
-   * @param {Waiting[]} changes
-   * @param {TallyError} error
-   */
-  #postpone(changes, error) {
-    if (isOverLimit(error)) this.#overLimit(error, changes[0].identity)
-    if (error.reason !== 'aborted') for (const change of [...changes, ...this.#waiting]) change.failure = error
-    this.#add(changes)
+  /** @type {(change: Pending, batch?: Pending[]) => boolean} a batch keeps the order of its own changes */
+  #isHeldUp(change, batch = []) {
+    return this.#changes.some((earlier) => earlier.state !== 'done' && earlier.holdsUp(change) && !batch.includes(earlier))
   }
 
-  /**
-   * @param {string} key
-   * @param {Operation[]} batch
-   * @param {Identity} sender
-   */
-  #remember(key, batch, sender) {
-    this.#unsettled.set(key, { batch, sender })
-    const [oldest] = this.#unsettled.keys()
-    if (this.#unsettled.size > UNSETTLED_MAX) this.#unsettled.delete(oldest)
+  /** @param {Pending} change */
+  #heldUpBy(change) {
+    return this.#in('waiting', 'stored').find((later) => change.holdsUp(later))
   }
-}
-
-/**
- * @param {unknown} error
- * @returns {error is TallyError & {status: 429}}
- */
-function isOverLimit(error) {
-  return error instanceof TallyError && error.definite && error.status === 429
-}
-
-/**
- * Returns the index of the operation that would get this refusal alone, too. That is not certain
- * after another operation on its group: bounds and the `max` of rules count them together.
- *
- * @param {Operation[]} operations
- * @param {TallyError} error
- */
-function culpritOf(operations, error) {
-  const { operation: index } = error
-  if (index === undefined || !isRefused(error) || error.status === 413) return undefined
-  return operations.findIndex(({ group }) => group === operations[index]?.group) === index ? index : undefined
 }

@@ -48,7 +48,7 @@ export class Rankings {
    * @param {CallOptions} [options]
    */
   async deleteRanking(name, options) {
-    checkRemoval(options, 'deleteRanking')
+    checkRemoval(options, 'deleteRanking', ['prefix', 'key', 'limit']) // those of declareRanking and ranking
     await this.#calls.repeatable({ method: 'DELETE', path: rankingPath(name), accepts: (reply) => reply.name === name }, options)
   }
 

@@ -1,6 +1,5 @@
 // Concurrent changes of a service share requests to /v1/bulk. Each keeps its own idempotency key and
-// its own result. Only the first attempt is shared, so that a node can make a retry wait without
-// delaying other calls.
+// its own result. Retries share them too, or a failover would open a connection for each call.
 
 import { TallyError } from '../errors.js'
 import { decodeProblem, isRefused, send } from '../transport/request.js'
@@ -12,6 +11,7 @@ import { decodeProblem, isRefused, send } from '../transport/request.js'
  *
  * @typedef {object} Attempt
  * @property {Request} batch the change as a batch
+ * @property {boolean} single alone, it is no batch
  * @property {Headers} headers with the idempotency key
  * @property {number} endMs when the node must have answered, by Date.now
  * @property {(leftMs: number) => Promise<any>} alone sends the change in its own request
@@ -27,6 +27,12 @@ import { decodeProblem, isRefused, send } from '../transport/request.js'
  * @property {number} requests in progress
  * @property {Attempt[]} queue
  * @property {ReturnType<typeof setTimeout>} [patience] runs while the queue waits for the end of a request
+ *
+ * @typedef {object} Traffic what all lanes of an endpoint know
+ * @property {number} requests in progress
+ * @property {number} noBulksMs the end of the time without bulks, by Date.now
+ * @property {number} broken how many bulks in a row have broken off, each after a single change got through
+ * @property {boolean} answered a single change has succeeded since the last bulk broke off
  */
 
 // How many requests of a lane are in progress at once.
@@ -34,6 +40,9 @@ const REQUESTS_MAX = 4
 // How long calls wait for one of these requests to end. Then the requests no longer count, because a
 // slow change or a hanging connection must not hold up later calls.
 const PATIENCE_MS = 10
+// The wait doubles with each so many requests in progress, because the node itself is slow then.
+const REQUESTS_PER_DOUBLING = 16
+const PATIENCE_MAX_MS = 250
 // The shortest time limit of an attempt that can afford to wait.
 const WAIT_MIN_MS = 4 * PATIENCE_MS
 // The limits of a bulk, and of a change in it. A character has up to three bytes.
@@ -42,12 +51,21 @@ const CHARACTERS_MAX = 256 * 1024
 const CHANGE_CHARACTERS_MAX = 8 * 1024
 // How long changes are sent alone to an endpoint without bulks.
 const NO_BULKS_MS = 60_000
+// After so many broken bulks, a proxy seems to pass only single changes.
+const BROKEN_MAX = 5
 
 export class Sharing {
   /** @type {Map<string, Lane>} by name, without idle ones */
   #lanes = new Map()
-  /** @type {WeakMap<Endpoint, number>} the end of the time without bulks, by Date.now */
-  #noBulksMs = new WeakMap()
+  /** @type {Map<Endpoint, Traffic>} */
+  #traffic = new Map()
+
+  /** @param {Endpoint} endpoint */
+  #trafficOf(endpoint) {
+    const traffic = this.#traffic.get(endpoint) ?? { requests: 0, noBulksMs: 0, broken: 0, answered: false }
+    this.#traffic.set(endpoint, traffic)
+    return traffic
+  }
 
   /**
    * Returns a replacement for `send`, whose reply may be that of the batch.
@@ -58,14 +76,20 @@ export class Sharing {
   sender(batch) {
     return (endpoint, request, headers, signal, timeoutMs) => {
       const waitMs = Number.parseInt(headers['X-Tally-Timeout'], 10)
-      const alone = (leftMs = waitMs) => send(endpoint, request, { ...headers, 'X-Tally-Timeout': `${leftMs}ms` }, signal, timeoutMs)
-      if (waitMs < WAIT_MIN_MS || String(batch.body).length > CHANGE_CHARACTERS_MAX || Date.now() < (this.#noBulksMs.get(endpoint) ?? 0)) return alone()
+      const traffic = this.#trafficOf(endpoint)
+      const alone = async (leftMs = waitMs) => {
+        const { broken } = traffic
+        const reply = await send(endpoint, request, { ...headers, 'X-Tally-Timeout': `${leftMs}ms` }, signal, timeoutMs)
+        traffic.answered ||= broken === traffic.broken
+        return reply
+      }
+      if (waitMs < WAIT_MIN_MS || String(batch.body).length > CHANGE_CHARACTERS_MAX || Date.now() < traffic.noBulksMs) return alone()
       // A bulk ends with the first time limit of its changes, so only similar limits share one.
       const name = [endpoint, headers.Authorization, headers['X-Tally-User'], Math.floor(4 * Math.log2(waitMs))].join('\n')
       const lane = this.#lanes.get(name) ?? { name, endpoint, timeoutMs, requests: 0, queue: [] }
       this.#lanes.set(name, lane)
       if (lane.requests < REQUESTS_MAX) return this.#count(lane, alone)
-      return this.#wait(lane, { batch, headers, endMs: Date.now() + waitMs, alone }, signal)
+      return this.#wait(lane, { batch, single: Boolean(request.asBatch), headers, endMs: Date.now() + waitMs, alone }, signal)
     }
   }
 
@@ -94,10 +118,13 @@ export class Sharing {
    * @param {() => Promise<any>} request
    */
   async #count(lane, request) {
+    const traffic = this.#trafficOf(lane.endpoint)
+    traffic.requests++
     lane.requests++
     try {
       return await request()
     } finally {
+      traffic.requests--
       lane.requests--
       this.#advance(lane)
     }
@@ -115,8 +142,14 @@ export class Sharing {
       const attempts = take(lane.queue)
       if (attempts.length > 0) void this.#count(lane, () => (attempts.length === 1 ? sendAlone(attempts[0]) : this.#sendBulk(lane, attempts)))
     }
-    if (lane.queue.length > 0) lane.patience ??= setTimeout(() => this.#overtake(lane), PATIENCE_MS)
+    if (lane.queue.length > 0) lane.patience ??= setTimeout(() => this.#overtake(lane), this.#patienceMs(lane))
     else if (lane.requests === 0 && this.#lanes.get(lane.name) === lane) this.#lanes.delete(lane.name)
+  }
+
+  /** @param {Lane} lane */
+  #patienceMs({ endpoint, queue: [first] }) {
+    const doublings = Math.floor(this.#trafficOf(endpoint).requests / REQUESTS_PER_DOUBLING)
+    return Math.min(PATIENCE_MS * 2 ** doublings, PATIENCE_MAX_MS, (first.endMs - Date.now()) / 4)
   }
 
   /**
@@ -137,6 +170,7 @@ export class Sharing {
    * @param {Attempt[]} attempts
    */
   async #sendBulk({ endpoint, timeoutMs }, attempts) {
+    const traffic = this.#trafficOf(endpoint)
     const control = new AbortController()
     let waiting = attempts.length
     for (const attempt of attempts) attempt.leave = () => --waiting === 0 && control.abort()
@@ -144,12 +178,20 @@ export class Sharing {
     const { 'Idempotency-Key': _, ...headers } = attempts[0].headers
     try {
       const { results } = await send(endpoint, bulkRequest(attempts), { ...headers, 'X-Tally-Timeout': `${waitMs}ms` }, control.signal, timeoutMs)
+      traffic.broken = 0
       attempts.forEach((attempt, i) => settle(attempt, results[i]))
     } catch (error) {
       if (!(error instanceof TallyError)) return attempts.forEach(({ reject }) => reject(error))
       // The node is older, or a proxy does not pass the path.
       const unknown = error.status === 404 || error.status === 405 || (isRefused(error) && error.reason === 'unreachable')
-      if (unknown) this.#noBulksMs.set(endpoint, Date.now() + NO_BULKS_MS)
+      if (error.reason === 'unreachable' && !control.signal.aborted && traffic.answered) {
+        traffic.broken++
+        traffic.answered = false
+      }
+      if (unknown || traffic.broken >= BROKEN_MAX) {
+        traffic.noBulksMs = Date.now() + NO_BULKS_MS
+        traffic.broken = 0
+      }
       // Another refusal may be about the size of the request.
       const alone = error.definite && (unknown || (isRefused(error) && error.status !== 401))
       for (const attempt of attempts) {
@@ -196,6 +238,8 @@ function bulkRequest(attempts) {
 function settle(attempt, result) {
   const error = decodeProblem(result.error, result.retryAfter && result.retryAfter * 1000)
   if (!error) attempt.resolve(result)
+  // An earlier attempt may have gone alone. To the nodes, that is another request.
+  else if (error.reason === 'idempotency_key_reused' && attempt.single) void sendAlone(attempt)
   // A bulk refuses a change that would have to wait for its group. Alone, it can wait, if there is time.
   else if (error.reason === 'overloaded' && error.definite && attempt.endMs - Date.now() >= WAIT_MIN_MS) void sendAlone(attempt)
   else attempt.reject(error)

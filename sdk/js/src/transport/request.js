@@ -2,7 +2,7 @@
 
 import { TallyError } from '../errors.js'
 import { decodeInt64 } from '../int64.js'
-import { inNextServer, inPage, isNextInterruption } from '../runtime.js'
+import { inNextServer, inPage, inWorkers, isNextInterruption } from '../runtime.js'
 import { Scope } from '../scope.js'
 import { corsAdvice } from './cors.js'
 
@@ -12,11 +12,12 @@ import { corsAdvice } from './cors.js'
  * @property {string} path path and query, without the endpoint
  * @property {string} [body] JSON
  * @property {boolean} mutates
+ * @property {Headers} [headers] of a change, besides those of its caller
  * @property {boolean} [repeatable] the change takes no idempotency key
  * @property {boolean} [patient] the call waits if the caller is over the rate limit
  * @property {boolean} [cacheable] caches may keep the reply
- * @property {import('../calls/outbox.js').Journal} [journal] stores the change for the next page
- * @property {typeof send} [share] makes the first attempt, perhaps together with those of other calls
+ * @property {import('../calls/caller.js').Journal} [journal] stores the change for the next page
+ * @property {typeof send} [share] makes an attempt, perhaps together with those of other calls
  * @property {() => Request} [asBatch] the same change as a batch, if it is none
  * @property {(error: TallyError) => void} [retrying] called before each retry; it can throw to end a read
  * @property {(reply: any) => boolean} accepts reports whether a reply is valid for this request
@@ -30,6 +31,11 @@ import { corsAdvice } from './cors.js'
 // has up to three bytes, and other scripts need some room, too.
 const KEEPALIVE_CHARACTERS_MAX = 16_000
 let keptAlive = 0
+
+/** @type {Request} */
+const PROBE = { method: 'GET', path: '/livez', mutates: false, accepts: () => true }
+/** @type {WeakMap<Endpoint, {scope: Scope, done: Promise<void>, waiting: number}>} those under way */
+const probes = new WeakMap()
 
 /**
  * Sends a request and returns the reply's JSON. An error is a TallyError, whose `definite` is
@@ -118,15 +124,44 @@ export async function open(endpoint, request, headers, scope, keepalive) {
 }
 
 /**
+ * Waits for a probe of the node. After a failover all changes need one, so they share it.
+ *
+ * @param {Endpoint} endpoint
+ * @param {Scope} scope
+ */
+async function confirmCluster(endpoint, scope) {
+  if (inWorkers() || inNextServer()) return probe(endpoint, scope)
+  let shared = probes.get(endpoint)
+  if (!shared) {
+    const own = new Scope([], scope.remainingMs)
+    shared = { scope: own, done: probe(endpoint, own), waiting: 0 }
+    probes.set(endpoint, shared)
+  }
+  shared.waiting++
+  try {
+    await scope.wait(shared.done)
+  } catch (error) {
+    if (scope.signal.aborted) throw broken(error, endpoint, PROBE, scope)
+    throw error instanceof TallyError ? error.at(undefined) : error
+  } finally {
+    shared.waiting--
+    if (shared.waiting === 0) {
+      probes.delete(endpoint)
+      shared.scope.abort()
+      shared.scope.end()
+    }
+  }
+}
+
+/**
  * Asks a node for its cluster, and throws if that is not the client's own, or if there is no reply.
  *
  * @param {Endpoint} endpoint
  * @param {Scope} scope
  */
-export async function confirmCluster(endpoint, scope) {
-  const request = { method: 'GET', path: '/livez', mutates: false, accepts: () => true }
+async function probe(endpoint, scope) {
   try {
-    const response = await open(endpoint, request, {}, scope)
+    const response = await open(endpoint, PROBE, {}, scope)
     await scope.wait(response.text()).catch(() => {})
   } catch (error) {
     // A proxy may hide this path.

@@ -11,6 +11,7 @@ test('changes in bulks count once, also with once, while the leader is killed', 
   let bulks = 0
   const tally = connect(cluster.endpoints, {
     timeout: 60_000,
+    share: true,
     fetch(url, init) {
       if (url.includes('/v1/bulk')) bulks++
       return fetch(url, init)
@@ -38,6 +39,7 @@ test('changes whose bulk is applied, but not answered, get their results', skipF
   let lost = 0
   const tally = connect(cluster.endpoints, {
     timeout: 60_000,
+    share: true,
     async fetch(url, init) {
       const response = await fetch(url, init)
       if (!url.includes('/v1/bulk')) return response

@@ -1,0 +1,78 @@
+// What the queue must know about operations.
+
+import { pathWith } from '../parameters.js'
+import { batchRequest } from './change.js'
+
+/** @typedef {import('./change.js').Operation & {ttl?: unknown, keep?: string, exclusive?: string[]}} Operation */
+
+const INT64_MIN = '-9223372036854775808'
+const INT64_MAX = '9223372036854775807'
+
+/** @type {(operation: Operation) => boolean} */
+const isAmount = ({ op }) => op === 'increase' || op === 'decrease' || op === 'increase-contribution'
+
+/** @type {(operation: Operation) => boolean} repeating such an operation does no harm */
+export const isDesiredState = ({ op }) => op === 'contribute' || op === 'withdraw'
+
+/** @type {(operation: Operation) => string[]} */
+const keysOf = ({ keys, counters, exclusive }) => [keys ?? Object.keys(counters ?? {}), exclusive ?? []].flat()
+
+/**
+ * Reports whether an operation still does what the visitor wanted if it is made hours later.
+ *
+ * @param {Operation} operation
+ */
+export function canWait(operation) {
+  return operation.hold === undefined && (isAmount(operation) || (isDesiredState(operation) && operation.ttl === undefined))
+}
+
+/**
+ * Reports whether the order of two operations matters.
+ *
+ * @param {Operation} a
+ * @param {Operation} b
+ */
+export function conflict(a, b) {
+  if (a.group !== b.group || (isAmount(a) && isAmount(b))) return false
+  if (a.all || b.all || (a.hold !== undefined && a.hold === b.hold)) return true
+  // A rule on the nodes can make the answers of a poll exclusive, without the client knowing it.
+  if (a.op === 'contribute' && b.op === 'contribute') return true
+  return keysOf(a).some((key) => keysOf(b).includes(key))
+}
+
+/**
+ * Reports whether a later operation leaves nothing of an earlier one. A rule may keep the best of two
+ * values, so only a withdrawal replaces another value.
+ *
+ * @param {Operation} later
+ * @param {Operation} earlier
+ */
+export function replaces(later, earlier) {
+  if (!isDesiredState(later) || !isDesiredState(earlier) || later.group !== earlier.group || later.user !== earlier.user) return false
+  if (later.op === 'withdraw') return keysOf(earlier).every((key) => keysOf(later).includes(key))
+  return JSON.stringify(later) === JSON.stringify(earlier)
+}
+
+/**
+ * Returns a request that the state machine always refuses. Sent under the key of an earlier request,
+ * it uses up that key, so the earlier request can no longer be applied.
+ *
+ * @param {Operation[]} operations of the user; the request needs no other permission than one of them
+ * @returns {import('../transport/request.js').Request}
+ */
+export function cancelRequest(operations) {
+  const model = operations.find((operation) => isAmount(operation) || isDesiredState(operation) || operation.op === 'set') ?? operations[0]
+  const { op, group, user, counters = {} } = model
+  if (op === 'set') {
+    const path = pathWith('/v1/groups/{group}/counters', { group })
+    const headers = { 'If-Match': `"${INT64_MAX}"` }
+    return { method: 'PUT', path, headers, body: JSON.stringify({ counters }), mutates: true, accepts: () => true }
+  }
+  const [key = 'none'] = keysOf(model)
+  const one = { group, user, counters: { [key]: '1' } }
+  const tooHigh = { ...one, max: INT64_MIN }
+  const tooLow = { ...one, min: INT64_MAX }
+  if (user !== undefined) return batchRequest([{ op: 'withdraw', group, user, keys: [key] }, { op: 'contribute', ...tooHigh }])
+  const lowers = (op === 'decrease') !== (Object.values(counters)[0] < 0)
+  return batchRequest([lowers ? { op: 'decrease', ...tooLow } : { op: 'increase', ...tooHigh }])
+}

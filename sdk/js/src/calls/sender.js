@@ -1,0 +1,258 @@
+// Makes the requests that the queue has chosen, and gives each change its outcome.
+
+import { TallyError } from '../errors.js'
+import { TIMEOUT_MAX_MS } from '../parameters.js'
+import { Scope } from '../scope.js'
+import { isRefused } from '../transport/request.js'
+import { KEY_AGE_MAX_MS, NEW_KEYS_MAX } from './caller.js'
+import { batchRequest, byCaller, singleRequest } from './change.js'
+import { cancelRequest } from './operations.js'
+import { mintUUIDv7 } from './uuidv7.js'
+
+/**
+ * @typedef {import('./change.js').Operation} Operation
+ * @typedef {import('../identity/credentials.js').Identity} Identity
+ * @typedef {import('./pending.js').Pending} Pending
+ */
+
+// The default of --user-operations-max.
+const OPERATIONS_MAX = 20
+// How long to wait if a refusal has no Retry-After, and at least.
+const RETRY_MS = 1000
+const RETRY_MIN_MS = 20
+// A batch must not time out before its first change does.
+const TIMER_SLACK_MS = 50
+
+// A call goes on after a refusal, because it cannot know about earlier attempts. A leftover would
+// hold up later changes that way.
+const AS_LEFTOVER = {
+  patient: true,
+  retrying(/** @type {TallyError} */ error) {
+    if (isRefused(error) && error.reason !== 'unreachable') throw error
+  },
+}
+
+/** Ends the attempts of a request, because another page has acted on one of its changes. */
+class Outdated extends Error {}
+
+export class Sender {
+  /** @type {TallyError | undefined} why the last request was postponed */
+  obstacle
+  /** The most operations of the next batch. */
+  batchSize = OPERATIONS_MAX
+  /** The most operations that the nodes take. */
+  #sizeMax = OPERATIONS_MAX
+  #resumeMs = 0
+  #session
+
+  /** @param {import('../session.js').Session} session */
+  constructor(session) {
+    this.#session = session
+  }
+
+  /** How long the user is still over the rate limit. */
+  get restMs() {
+    return this.#resumeMs - performance.now()
+  }
+
+  /** @param {TallyError} error of a request that has changed nothing, and can be made again */
+  postpone(error) {
+    if (error.reason !== 'aborted') this.obstacle = error
+    if (error.status === 429) this.#resumeMs = performance.now() + Math.max(error.retryAfterMs ?? RETRY_MS, RETRY_MIN_MS)
+  }
+
+  /**
+   * Returns an error if another page has settled a change, and its call cannot ask for the result
+   * without the risk of making the change now. A key of a wrong clock can have become valid.
+   *
+   * @param {Pending} change
+   */
+  overtaken({ gone, inDoubt, call, publicKey }) {
+    if (gone && !inDoubt) return new TallyError('aborted', 'a later change was made while the page was away, so nothing was sent')
+    if (!gone || call?.clockOffsetMs === this.#session.clock.offsetMs) return undefined
+    return TallyError.forgotten(new TallyError('idempotency_key_expired', 'the clock was wrong'), publicKey)
+  }
+
+  /**
+   * Sends changes of which at least one has a call. Each call that ends interrupts the request, to
+   * learn whether its change may have been applied.
+   *
+   * @param {Pending[]} changes
+   */
+  async sendCalls(changes) {
+    const calls = changes.flatMap(({ call }) => call ?? [])
+    const leftMs = Math.max(0, Math.min(...calls.map(({ scope }) => scope.remainingMs)))
+    const signals = calls.map(({ scope }) => scope.signal)
+    const scope = calls.length === 1 ? calls[0].scope : new Scope(signals, Math.min(leftMs + TIMER_SLACK_MS, TIMEOUT_MAX_MS))
+    this.batchSize = this.#sizeMax
+    await this.#send(changes, /** @type {Identity} */ (calls[0].identity), scope, {})
+    if (calls.length > 1) scope.end()
+  }
+
+  /**
+   * Settles a request whose calls are over. If it has a change that must not be sent later, it is
+   * cancelled first. Repeating it then only tells whether it had been applied.
+   *
+   * @param {Pending[]} changes
+   * @param {Identity} identity
+   * @param {Scope} scope
+   * @param {Pending} [later] waits for them
+   */
+  async sendLeftovers(changes, identity, scope, later) {
+    const [{ item, requestKey }] = changes
+    let stored = changes.filter(({ durable }) => durable)
+    if (stored.length < (item.batch?.operations.length ?? 1)) {
+      const operations = byCaller([...(item.batch ?? item).operations, ...(later?.item.operations ?? [])], identity.user)
+      await this.#session.caller.call({ ...cancelRequest(operations), ...AS_LEFTOVER }, identity, scope, requestKey).catch((error) => {
+        if (isUnsettled(error)) throw error
+      })
+      for (const change of stillIn(changes, requestKey)) if (!change.durable) change.finish()
+      stored = stillIn(stored, requestKey)
+    }
+    const error = stored.length > 0 && await this.#send(stored, identity, scope, AS_LEFTOVER)
+    if (isUnsettled(error) && !scope.timedOut) throw error
+  }
+
+  /**
+   * @param {Pending[]} changes
+   * @param {Identity} identity
+   * @param {Scope} scope
+   * @param {Partial<import('../transport/request.js').Request>} options
+   * @returns {Promise<unknown>} the error of the request
+   */
+  async #send(changes, identity, scope, options) {
+    const [{ item, inDoubt, requestKey }] = changes
+    const combined = changes.length > 1 || item.batch !== undefined
+    const keys = changes.map((change) => change.requestKey)
+    for (const change of changes) change.state = 'sending'
+    try {
+      const operations = item.batch?.operations ?? byCaller(changes.flatMap((change) => change.item.operations), identity.user)
+      const request = item.single && !combined ? singleRequest(operations) : batchRequest(operations)
+      const journal = this.#journal(changes, keys, combined ? operations : undefined)
+      const reply = await this.#session.caller.call({ ...request, ...options, journal }, identity, scope, inDoubt ? requestKey : undefined)
+      this.obstacle = undefined
+      for (const change of stillIn(changes, keys[0])) {
+        const { batch } = change.item
+        change.call?.resolve?.(batch ? { results: [reply.results[batch.place]] } : reply)
+        change.finish()
+      }
+      return undefined
+    } catch (error) {
+      if (error instanceof TallyError) this.#failed(stillIn(changes, keys[0]), error, scope)
+      else if (!(error instanceof Outdated)) for (const change of changes) change.finish(error)
+      return error
+    } finally {
+      for (const change of changes) if (change.state === 'sending') change.rest()
+    }
+  }
+
+  /**
+   * Returns the journal that saves the key of a request before each attempt.
+   *
+   * @param {Pending[]} changes
+   * @param {string[]} keys the last key of each change; it is kept current
+   * @param {Operation[] | undefined} operations of their batch
+   * @returns {import('./caller.js').Journal}
+   */
+  #journal(changes, keys, operations) {
+    const isOutdated = (/** @type {Pending} */ change, /** @type {string} */ key) => {
+      if (change.call) return this.overtaken(change) || (change.gone && key !== change.requestKey)
+      return changes.every(({ call }) => !call) && (change.gone || !change.durable)
+    }
+    return {
+      isShared: () => changes.some(({ durable, shared }) => durable && shared),
+      sending(key) {
+        for (const change of changes) change.reload()
+        if (changes.some((change, i) => change.requestKey !== keys[i] || isOutdated(change, key))) throw new Outdated()
+        keys.fill(key)
+        changes.forEach((change, place) => {
+          if (change.requestKey !== key) change.update({ unsent: false, ...(operations ? { batch: { key, operations, place } } : { key }) })
+          else if (change.item.unsent) change.update({ unsent: false })
+        })
+      },
+    }
+  }
+
+  /**
+   * @param {Pending[]} changes
+   * @param {TallyError} error of their request
+   * @param {Scope} scope
+   */
+  #failed(changes, error, scope) {
+    const calls = changes.flatMap(({ call }) => call ?? [])
+    // Only the state machine knows about the attempts of other pages.
+    const proven = error.definite && (error.revision !== undefined || !changes.some(({ durable, shared }) => durable && shared))
+    if (error.reason === 'idempotency_key_expired' && !error.definite) {
+      for (const change of changes) this.#expired(change, error)
+    } else if (!proven && (calls.length > 0 || isUnsettled(error))) {
+      const last = /** @type {TallyError} */ (error.reason === 'outcome_unknown' ? error.cause : error)
+      if (last.reason !== 'aborted') for (const call of calls) call.failure = last
+      this.obstacle = undefined
+    } else if (proven && (scope.signal.aborted || (error.status === 429 && calls[0]?.patient))) {
+      for (const change of changes) change.update({ unsent: true, batch: undefined })
+      this.postpone(error)
+    } else {
+      for (const change of changes) this.#refused(change, error, proven)
+    }
+  }
+
+  /**
+   * Gives a desired state a new key. After ten minutes that is safe only for a guest, because a user
+   * may have clicked again on another device.
+   *
+   * @param {Pending} change
+   * @param {TallyError} error
+   */
+  #expired(change, error) {
+    const { clock, credentials } = this.#session
+    const current = (change.item.guest ?? credentials.isGuest) || Date.now() - change.item.madeMs < KEY_AGE_MAX_MS
+    const wanted = change.isDesiredState && current && !change.gone && (change.call || change.durable)
+    if (!wanted || change.renewals >= NEW_KEYS_MAX) return change.finish(Object.assign(error.at(undefined), { idempotencyKey: change.publicKey }))
+    change.renewals++
+    change.update({ key: mintUUIDv7(clock.now()), batch: undefined })
+  }
+
+  /**
+   * Ends a change that is refused. The other changes of its batch go back into the queue.
+   *
+   * @param {Pending} change
+   * @param {TallyError} error
+   * @param {boolean} proven no attempt was applied
+   */
+  #refused(change, error, proven) {
+    const { batch } = change.item
+    const culprit = batch && culpritOf(batch.operations, error)
+    if (batch && batch.place !== culprit && error.status !== 401) {
+      const { length } = batch.operations
+      if (error.status === 413) this.batchSize = this.#sizeMax = Math.ceil(length / 2)
+      else if (culprit === undefined) this.batchSize = Math.min(error.operation || Math.ceil(length / 2), length - 1)
+      return proven || change.isDesiredState ? change.update({ unsent: true, batch: undefined }) : change.finish()
+    }
+    const own = batch ? error.at(culprit === undefined ? undefined : 0) : error
+    if (error.revision !== undefined || !change.call) return change.finish(own)
+    change.update({ unsent: true, batch: undefined })
+    change.reject(own)
+  }
+}
+
+/** @type {(changes: Pending[], key: string) => Pending[]} returns those that no other page has moved to another request */
+function stillIn(changes, key) {
+  for (const change of changes) change.reload()
+  return changes.filter(({ state, requestKey }) => state !== 'done' && requestKey === key)
+}
+
+/** @type {(error: any) => boolean} reports whether a leftover must be tried again */
+const isUnsettled = (error) => error?.reason === 'outcome_unknown' || error?.status === 401
+
+/**
+ * Returns the index of the operation that would get this refusal alone, too. That is not certain
+ * after another operation on its group: bounds and the `max` of rules count them together.
+ *
+ * @param {Operation[]} operations
+ * @param {TallyError} error
+ */
+export function culpritOf(operations, error) {
+  const { operation: index } = error
+  if (index === undefined || !isRefused(error) || error.status === 413) return undefined
+  return operations.findIndex(({ group }) => group === operations[index]?.group) === index ? index : undefined
+}

@@ -1,0 +1,225 @@
+// Random visits, checked against the four rules at the top of src/calls/queue.js.
+// TALLY_SEED repeats a visit, and TALLY_VISITS sets their number.
+
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Browser, problem } from './browser.js'
+import { chanceOf, seedsOf } from './fakenode.js'
+
+/**
+ * @typedef {import('./browser.js').Tab} Tab
+ *
+ * @typedef {object} Click
+ * @property {number} id the value that it sends, by which the log names it; later clicks have greater ones
+ * @property {string} kind
+ * @property {string} group
+ * @property {string} user
+ * @property {Tab} tab
+ * @property {'running' | 'succeeded' | 'failed' | 'unknown'} outcome
+ * @property {boolean} [aborted]
+ */
+
+const VISITS = Number(process.env.TALLY_VISITS ?? (process.env.TEST_TIER === 'all' ? 1000 : 100))
+const STEPS = 14
+const USERS = ['', 'ann']
+
+/** @type {Record<string, {groups: string[], call: (tally: any, group: string, value: number, options: object) => Promise<unknown>}>} */
+const KINDS = {
+  like: { groups: ['post', 'post', 'poll'], call: (tally, group, value, options) => tally.contribute(group, 'n', { value, ...options }) },
+  unlike: { groups: ['post'], call: (tally, group, _, options) => tally.withdraw(group, 'n', options) },
+  increase: { groups: ['level', 'views'], call: (tally, group, value, options) => tally.increase(group, 'n', { value, ...options }) },
+  refused: { groups: ['views'], call: (tally, group, value, options) => tally.increase(group, 'n', { value, max: 0, ...options }) },
+  set: { groups: ['level'], call: (tally, group, value, options) => tally.set(group, 'n', value, options) },
+  gift: { groups: ['level', 'views'], call: (tally, groupID, value, options) => tally.increaseGroupCounter({ groupID, key: 'n', value, ...options }) },
+}
+const isDesired = (/** @type {Click} */ { kind }) => kind === 'like' || kind === 'unlike'
+const isAmount = (/** @type {Click} */ { kind }) => kind === 'increase' || kind === 'gift'
+
+class Visit {
+  /** @type {Click[]} */
+  clicks = []
+  /** @type {string[]} */
+  story = []
+  /** @type {string[]} */
+  violations = []
+  #browser
+  #chance
+  /** @type {(() => void)[]} */
+  #aborts = []
+
+  /** @param {Browser} browser @param {() => number} chance */
+  constructor(browser, chance) {
+    this.#browser = browser
+    this.#chance = chance
+  }
+
+  /** @type {<T>(list: T[]) => T} */
+  #choose = (list) => list[Math.floor(this.#chance() * list.length)]
+
+  /** @param {Tab['state']} state */
+  #tabs(state) {
+    return this.#browser.tabs.filter((tab) => tab.state === state)
+  }
+
+  async run() {
+    const browser = this.#browser
+    browser.urls = this.#choose([['a'], ['a', 'b', 'c']]).map((host) => `http://${host}.test`)
+    browser.skewMs = this.#choose([0, 0, 0, 0, -180, -11, 3, 180]) * 60_000
+    browser.fate = this.#fate
+    browser.sending = this.#checkRequest
+    this.story.push(`${browser.urls.length} endpoints, clock ${browser.skewMs}`)
+    await browser.open(this.#choose(USERS))
+    for (let step = 0; step < STEPS; step++) {
+      const tab = this.#choose(this.#tabs('shown'))
+      const action = this.#chance() < 0.45 ? 'click' : this.#choose(Object.keys(this.#actions))
+      const pauseMs = this.#choose([0, 0, 10, 30, 100, 500, 2000, 6000])
+      this.story.push(`${action} in tab ${browser.tabs.indexOf(tab)}, then ${pauseMs} ms`)
+      await this.#actions[action](tab)
+      await browser.pass(pauseMs)
+    }
+
+    // The network heals, and each user returns. Cached pages come back last, with their old calls.
+    browser.online = true
+    browser.fate = () => ({})
+    for (const user of USERS) await browser.open(user)
+    await browser.pass(150_000)
+    while (this.#tabs('cached').length > 0) await this.#show()
+    await browser.pass(30_000)
+    this.#checkLog()
+  }
+
+  /** @type {Browser['fate']} */
+  #fate = (path) => {
+    if (this.#chance() < 0.7) return {}
+    const answer = problem('no_leader', 503)
+    const faults = [{ lost: true }, { answer }, { answer, lost: true }, { delayMs: 1500 }, { delayMs: 8000 }, { delayMs: 30_000 }]
+    // The limit for new guests refuses a click for good.
+    return this.#choose(path === '/v1/guests' ? faults : [...faults, { answer: problem('rate_limited', 429) }])
+  }
+
+  /** @type {Record<string, (tab: Tab) => unknown>} */
+  #actions = {
+    click: (tab) => this.#browser.within(tab, () => {
+      for (let count = this.#choose([1, 1, 2, 3]); count > 0; count--) this.#click(tab)
+    }),
+    abort: () => this.#aborts.pop()?.(),
+    offline: () => (this.#browser.online = false),
+    online: () => (this.#browser.online = true),
+    announce: (tab) => {
+      this.#browser.online = true
+      return this.#browser.emit(tab, 'online')
+    },
+    open: (tab) => this.#browser.open(tab.user),
+    reload: (tab) => this.#leave(tab, 'closed'),
+    link: (tab) => this.#leave(tab, 'cached'),
+    back: () => this.#show(),
+    crash: (tab) => {
+      tab.state = 'closed'
+      return this.#browser.open(tab.user)
+    },
+    signIn: (tab) => {
+      tab.user = this.#choose(USERS)
+      return this.#browser.within(tab, () => tab.tally.userChanged())
+    },
+  }
+
+  /** @type {(tab: Tab, state: Tab['state']) => Promise<void>} */
+  async #leave(tab, state) {
+    await this.#browser.emit(tab, 'pagehide')
+    tab.state = state
+    await this.#browser.open(tab.user)
+  }
+
+  async #show() {
+    const [tab] = this.#tabs('cached')
+    if (!tab) return
+    tab.state = 'shown'
+    await this.#browser.emit(tab, 'pageshow')
+  }
+
+  /** @param {Tab} tab */
+  #click(tab) {
+    const kind = this.#choose(['like', ...Object.keys(KINDS)])
+    /** @type {Click} */
+    const click = { id: this.clicks.length + 1, kind, group: this.#choose(KINDS[kind].groups), user: tab.user, tab, outcome: 'running' }
+    const control = new AbortController()
+    const timeout = this.#choose([1000, 3000, 15_000])
+    this.clicks.push(click)
+    this.story.push(`  ${click.id}: ${kind} ${click.group} as "${click.user}", for ${timeout} ms`)
+    this.#aborts.push(() => {
+      if (click.outcome !== 'running' || tab.state !== 'shown') return undefined
+      click.aborted = true
+      return this.#browser.within(tab, () => control.abort())
+    })
+    KINDS[kind].call(tab.tally, click.group, click.id, { timeout, signal: control.signal }).then(() => (click.outcome = 'succeeded'), (error) => {
+      this.#expect(error.reason !== undefined, `errors: ${error.stack}`)
+      this.story.push(`  ${click.id}: ${error.reason}`)
+      click.outcome = error.definite ? 'failed' : 'unknown'
+    })
+  }
+
+  /** @type {(holds: unknown, violation: string) => void} */
+  #expect(holds, violation) {
+    if (!holds) this.violations.push(violation)
+  }
+
+  /** @type {Browser['sending']} */
+  #checkRequest = ({ body = '{}', headers }) => {
+    const request = JSON.parse(body)
+    for (const { counters, max } of request.operations ?? [request]) {
+      const click = this.clicks[counters?.n - 1]
+      if (!click || max !== undefined || headers['If-Match']) continue // the cluster applies no such request
+      const rejected = click.outcome === 'failed' || (click.kind === 'gift' && click.outcome === 'unknown')
+      this.#expect(!rejected, `rule 4: click ${click.id} was sent after its call had failed`)
+    }
+  }
+
+  #checkLog() {
+    const log = this.#browser.cluster.log.map(({ user, operation }) => ({ user: user.replace(/^guest.*/, ''), group: operation.group, id: Number(operation.counters?.n ?? 0) }))
+    this.story.push(`log: ${log.map(({ id }) => id || 'unlike')}`)
+    this.#expect(this.#browser.stored === 0, 'storage: changes are left')
+    for (const click of this.clicks) {
+      const { id, kind, outcome } = click
+      const sameCounter = (/** @type {{user: string, group: string}} */ { user, group }) => user === click.user && group === click.group
+      const applied = log.filter(sameCounter).map((entry) => entry.id)
+      const later = this.clicks.slice(id).filter(sameCounter)
+      const count = applied.filter((other) => other === id).length
+
+      if (isDesired(click) && later.length === 0 && !click.aborted) {
+        this.#expect((applied.at(-1) ?? 0) === (kind === 'like' ? id : 0), `rule 1: click ${id} was the last, and has not won`)
+      }
+      this.#expect(outcome !== 'running' || click.tab.state === 'closed', `calls: click ${id} has no outcome`)
+      if (kind === 'unlike') continue
+
+      this.#expect(count === log.filter((entry) => entry.id === id).length, `users: click ${id} was sent as another user`)
+      this.#expect(count <= 1 || isDesired(click), `rule 2: click ${id} has counted ${count} times`)
+      const promised = kind === 'increase' && outcome !== 'failed' && !click.aborted && this.#browser.skewMs === 0
+      this.#expect(count > 0 || !(promised || outcome === 'succeeded'), `rule 2: click ${id} is lost`)
+      for (const other of later.filter((other) => applied.includes(other.id) && !(isAmount(click) && isAmount(other)))) {
+        this.#expect(applied.lastIndexOf(id) < applied.lastIndexOf(other.id), `rule 3: click ${id} was applied after click ${other.id}`)
+      }
+      this.#expect(count === 0 || outcome !== 'failed', `rule 4: click ${id} has failed, and has counted`)
+    }
+  }
+}
+
+/** Returns what went wrong, or ''. */
+async function visitAll() {
+  /** @type {Record<string, number>} how many visits break each rule */
+  const broken = {}
+  let example = ''
+  for (const seed of seedsOf(VISITS)) {
+    const chance = chanceOf(seed)
+    await Browser.run(chance, async (browser) => {
+      const visit = new Visit(browser, chance)
+      await visit.run()
+      for (const rule of new Set(visit.violations.map((text) => text.split(':')[0]))) broken[rule] = (broken[rule] ?? 0) + 1
+      if (visit.violations.length > 0) example ||= [`TALLY_SEED=${seed}`, ...visit.story, ...visit.violations].join('\n')
+    })
+  }
+  return example && `${JSON.stringify(broken)}\n${example}`
+}
+
+// Inside a test, Node.js tracks every promise, which is much slower.
+const report = await visitAll()
+test(`${VISITS} random visits keep the four rules`, () => assert.ok(report === '', report))
