@@ -46,7 +46,7 @@ function begin(token) {
       }
       if (signal.aborted) return
       if (!view) start(tally, get, token, signal)
-      $('main').classList.toggle('limited', !allowed)
+      $('#dashboard').classList.toggle('limited', !allowed)
       view ??= new ClusterView(signal)
       if (allowed) view.show(...replies)
     })
@@ -55,8 +55,8 @@ function begin(token) {
 
 /** Shows the page when the nodes have accepted the caller. */
 function start(tally, get, token, signal) {
-  $('#sign-in').hidden = true
-  $('main').hidden = false
+  $('#entrance').hidden = true
+  $('#dashboard').hidden = false
   $('#sign-out').hidden = !token
   listGroups(get, signal)
   listRankings(get, signal)
@@ -91,9 +91,9 @@ function decode(name) {
 
 function askForToken(problem = '') {
   session.abort()
-  $('main').hidden = true
+  $('#dashboard').hidden = true
   $('#sign-out').hidden = true
-  $('#sign-in').hidden = false
+  $('#entrance').hidden = false
   $('#sign-in [role=alert]').textContent = problem
   $('#sign-in input').focus()
 }

@@ -5,4 +5,7 @@ import { readFileSync } from 'node:fs'
 
 const read = (/** @type {string} */ name) => readFileSync(new URL(`../node_modules/uplot/${name}`, import.meta.url), 'utf8').trim()
 
-console.log(`/*\n${read('LICENSE')}\n*/\n${read('dist/uPlot.iife.min.js')}\nexport default uPlot`)
+// uPlot throws while it loads if navigator.language is no language tag, such as "C" in WebKitGTK.
+const language = "const navigator = { language: 'en' }; // the console's language, instead of the browser's"
+
+console.log(`/*\n${read('LICENSE')}\n*/\n${language}\n${read('dist/uPlot.iife.min.js')}\nexport default uPlot`)

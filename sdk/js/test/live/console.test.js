@@ -8,6 +8,7 @@ import { writeFileSync } from 'node:fs'
 import net from 'node:net'
 import path from 'node:path'
 import { after, before, describe, test } from 'node:test'
+import axe from 'axe-core'
 import { connect } from '../../src/index.js'
 import { launch, missingForBrowser } from './chromium.js'
 import { Cluster, skipFor } from './cluster.js'
@@ -96,6 +97,36 @@ describe('the console', skipFor(missingForBrowser()), () => {
 
       await page.reload()
       await page.getByLabel('Token').waitFor() // the token was nowhere but in memory
+    })
+
+    test('starts in any language, and passes axe-core', async (t) => {
+      await tally.contribute('axe:1', 'likes', { user: 'ann' })
+      await tally.declareRanking('axe', { prefix: 'axe:', key: 'likes' })
+      t.after(async () => {
+        await tally.deleteRanking('axe')
+        await tally.delete('axe:1', 'likes')
+      })
+      const page = await open(t, cluster.nodes.n1)
+      await page.addInitScript(() => Object.defineProperty(navigator, 'language', { value: 'C' }))
+      await page.reload()
+      await page.evaluate(axe.source)
+      const audit = async (/** @type {string} */ selector) => {
+        await page.locator(selector).first().waitFor()
+        for (const [colorScheme, width] of /** @type {const} */ ([['dark', 360], ['light', 1280]])) {
+          await page.emulateMedia({ colorScheme })
+          await page.setViewportSize({ width, height: 800 })
+          /** @type {import('axe-core').Result[]} */
+          const violations = await page.evaluate("axe.run({ resultTypes: ['violations'] }).then(({ violations }) => violations)")
+          assert.deepEqual(violations.map(({ id, nodes }) => `${id}, ${colorScheme}: ${nodes[0].html}`), [])
+        }
+      }
+      await audit('#sign-in')
+      await signIn(page, admin)
+      await audit('.leader .badge')
+      await page.locator('#rankings a', { hasText: 'axe' }).click()
+      await audit('#ranking li')
+      await page.locator('#ranking li a').click()
+      await audit('#contributors li')
     })
 
     test('says that a shortened token is not valid', async (t) => {
