@@ -73,6 +73,13 @@ func TestFramesOfSockets(t *testing.T) {
 		masked(0x80, "{}"):   websocket.StatusProtocolError, // continues nothing
 		masked(0x81, "\xff"): websocket.StatusInvalidFramePayloadData,
 		masked(0x88, ""):     websocket.StatusNormalClosure,
+
+		masked(0x88, "\x03\xe9bye"):  websocket.StatusNormalClosure,
+		masked(0x88, "\x13\x87"):     websocket.StatusNormalClosure, // 4999
+		masked(0x88, "\x13\x88"):     websocket.StatusProtocolError, // 5000
+		masked(0x88, "\x03\xed"):     websocket.StatusProtocolError, // 1005 is never sent
+		masked(0x88, "\x03"):         websocket.StatusProtocolError,
+		masked(0x88, "\x03\xe8\xff"): websocket.StatusInvalidFramePayloadData,
 	} {
 		onPipes(t, func(_ *testing.T, a *api, p port) {
 			c := p.open("")
@@ -92,6 +99,19 @@ func TestFramesOfSockets(t *testing.T) {
 		}
 		_ = c.conn.Write(t.Context(), websocket.MessageBinary, []byte("{}"))
 		c.wantError(0, counter.InvalidRequest)
+	})
+}
+
+func TestHandshakeWithTwoConnectionLines(t *testing.T) {
+	onPipes(t, func(t *testing.T, _ *api, p port) {
+		conn, _ := p.dial()
+		defer conn.Close()
+		_, _ = io.WriteString(conn, "GET /v1/socket HTTP/1.1\r\nHost: localhost\r\nUpgrade: websocket\r\n"+
+			"Connection: keep-alive\r\nConnection: Upgrade\r\n"+
+			"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n")
+		if response, _ := io.ReadAll(conn); !strings.HasPrefix(string(response), "HTTP/1.1 101 ") {
+			t.Errorf("got %q", response)
+		}
 	})
 }
 

@@ -85,6 +85,8 @@ type handshake struct {
 // Serve implements Replier.
 func (h *handshake) Serve() bool {
 	s := h.socket
+	// Several lines of a header are one list, but the library reads only the first.
+	h.r.Header.Set("Connection", strings.Join(h.r.Header["Connection"], ", "))
 	conn, buffered, _, err := ws.HTTPUpgrader{Timeout: authTimeout, Header: h.w.Header()}.Upgrade(h.r, h.w)
 	if conn == nil {
 		return false
