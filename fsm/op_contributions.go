@@ -123,7 +123,7 @@ const contributionOutOfBounds counter.Code = "contribution_out_of_bounds"
 func (r *refusal) explainContribution(o *counter.Operation) *counter.Error {
 	switch key := strconv.QuoteToASCII(o.Counters[r.counter].Key); r.code {
 	case counter.OutOfRange:
-		return counter.Errorf(r.code, "the counter %s is %d; it or the contribution would be no signed 64-bit integer, and nothing was changed", key, r.found)
+		return counter.Errorf(r.code, "the counter %s is %d; it or the contribution would overflow a signed 64-bit integer, and nothing was changed", key, r.found)
 	case counter.TooManyContributors:
 		return counter.Errorf(r.code, "the counter %s has %d contributors, which is the limit; nothing was changed; use another counter", key, counter.ContributorsMax)
 	case counter.OutOfBounds:

@@ -271,7 +271,7 @@ func (r *refusal) explainCounter(o *counter.Operation) *counter.Error {
 	key := strconv.QuoteToASCII(given.Key)
 	switch r.code {
 	case counter.OutOfRange:
-		return counter.Errorf(r.code, "the counter %s is %d; to %s it by %d gives no signed 64-bit integer, and nothing was changed", key, r.found, o.Kind, given.Value)
+		return counter.Errorf(r.code, "the counter %s is %d; to %s it by %d would overflow a signed 64-bit integer, and nothing was changed", key, r.found, o.Kind, given.Value)
 	case counter.OutOfBounds:
 		if o.Hold != "" { // a renewal changes the counter only by the difference
 			return r.outOfBounds(o, "the counter %s is %d; to hold %d in all would cross the bound %s, and nothing was changed", key, r.found, given.Value, explainBound(o, given.Value))

@@ -61,11 +61,11 @@ func (r *refusal) explainOperation(o *counter.Operation) *counter.Error {
 	case o.Kind == counter.Require:
 		return r.explainRequire(o)
 	case r.code == counter.RevisionMismatch && r.found == 0:
-		return counter.Errorf(r.code, "the group has no counters, and modRevision %d was asked for; read the group again and decide anew", asked)
+		return counter.Errorf(r.code, "the group has no counters, and modRevision %d was asked for; read the group again, and retry if the change still applies", asked)
 	case r.code == counter.RevisionMismatch && asked == 0:
-		return counter.Errorf(r.code, "the group exists already, with modRevision %d; read it and decide anew", r.found)
+		return counter.Errorf(r.code, "the group exists already, with modRevision %d; read it, and send its modRevision to change it", r.found)
 	case r.code == counter.RevisionMismatch:
-		return counter.Errorf(r.code, "the group's modRevision is %d, and %d was asked for; read the group again and decide anew", r.found, asked)
+		return counter.Errorf(r.code, "the group's modRevision is %d, and %d was asked for; read the group again, and retry if the change still applies", r.found, asked)
 	case o.Kind == counter.Once:
 		return r.explainOnce(o)
 	case o.Kind.Info().EndsHold:

@@ -32,7 +32,7 @@ func (s *Service) ChangesMax(c *Caller) int {
 
 // TooManyChanges returns the error for a bulk with more than limit changes.
 func TooManyChanges(limit int) *counter.Error {
-	return counter.Errorf(counter.BodyTooLarge, "the bulk has more than %d changes; send several bulks", limit).WithParam("changes")
+	return counter.Errorf(counter.BodyTooLarge, "the bulk request has more than %d changes; split it into several requests", limit).WithParam("changes")
 }
 
 // ChangeAll is like Change for each of the changes, in any order. They share the timeout. If it

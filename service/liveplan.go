@@ -102,5 +102,5 @@ func (w *Live) checkAgain() *counter.Error {
 	case w.single && refusal != nil:
 		return new(*refusal)
 	}
-	return counter.Errorf(counter.Overloaded, "the rules of users have changed, or what the token allows; send the query again")
+	return counter.Errorf(counter.Overloaded, "the user rules or the token's permissions have changed; send the query again")
 }

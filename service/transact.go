@@ -40,7 +40,7 @@ func (s *Service) CheckTransaction(c *Caller) *counter.Error {
 // it does.
 func (s *Service) CheckScript(c *Caller) *counter.Error {
 	if c.UnderLimit() {
-		return counter.Errorf(counter.Forbidden, "callers with a call limit may not run scripts; use a token with role service")
+		return counter.Errorf(counter.Forbidden, "rate-limited callers may not run scripts; use a token with role service")
 	}
 	return s.CheckTransaction(c)
 }

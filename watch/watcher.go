@@ -220,7 +220,7 @@ func (w *Watcher) Poll() (Batch, error) {
 		}
 		w.forgetLast()
 	}
-	return Batch{}, counter.Errorf(counter.Overloaded, "events are dropped faster than this watcher can read them; give the node a larger ring")
+	return Batch{}, counter.Errorf(counter.Overloaded, "events are dropped faster than this watcher can read them; raise --watch-events-max and --watch-bytes-max")
 }
 
 // findGaps marks for a reset each group whose unread events have been dropped, and reports whether

@@ -114,7 +114,7 @@ func (m *Membership) Route(ctx context.Context, request Request) *counter.Error 
 	case leader == m.Raft.ID:
 		return m.Serve(ctx, request)
 	case leader == "":
-		return counter.Errorf(counter.NoLeader, "no leader is known")
+		return counter.Errorf(counter.NoLeader, "no leader is known; try again, and if this lasts, check that a majority of the nodes is running")
 	case request.Forwarded:
 		return counter.Errorf(counter.NotLeader, "%s is not the leader", m.Raft.ID)
 	}

@@ -59,7 +59,7 @@ func (p *proposal) collect() (*counter.Result, *counter.Error) {
 	case p.state.CompareAndSwap(proposalQueued, proposalAbandoned):
 		return nil, errNotProposed()
 	case p.state.Load() != proposalCompleted:
-		return nil, counter.Errorf(counter.OutcomeUnknown, "the change was not committed before its deadline and may be later; read before you repeat it")
+		return nil, counter.Errorf(counter.OutcomeUnknown, "the change was not committed before its deadline, but may still be; read before you repeat it")
 	case p.err != nil:
 		return nil, p.err
 	}

@@ -50,7 +50,7 @@ func (b *Body) anyBulk(changesMax, operationsMax int) ([]service.BulkChange, *co
 		})
 	})
 	if err == nil && len(changes) == 0 {
-		err = counter.Errorf(counter.InvalidRequest, `the bulk has no changes; send some, such as "changes":[{"operations":[...]}]`).WithParam("changes")
+		err = counter.Errorf(counter.InvalidRequest, `the bulk request has no changes; send some, such as "changes":[{"operations":[...]}]`).WithParam("changes")
 	}
 	return changes, err
 }

@@ -22,7 +22,7 @@ func CheckContentType(header http.Header) *counter.Error {
 	mediaType, parameters, err := mime.ParseMediaType(contentType)
 	charset := parameters["charset"]
 	if err != nil || mediaType != "application/json" || charset != "" && !strings.EqualFold(charset, "utf-8") {
-		return counter.Errorf(counter.UnsupportedMediaType, "the body is said to be %s; add the header \"Content-Type: application/json\"", hint.Shorten(contentType)).WithParam("Content-Type")
+		return counter.Errorf(counter.UnsupportedMediaType, "the Content-Type is %s; add the header \"Content-Type: application/json\"", hint.Shorten(contentType)).WithParam("Content-Type")
 	}
 	return nil
 }

@@ -230,7 +230,7 @@ func (r *socketReader) authenticate(m *clientMessage) *counter.Error {
 		if renewed {
 			u.wakeLocked() // the new token may allow less
 		} else {
-			u.refuseLocked(counter.Errorf(counter.Overloaded, "the socket has got the token of another caller; subscribe again"))
+			u.refuseLocked(counter.Errorf(counter.Overloaded, "the socket now has another user's token; subscribe again"))
 		}
 	}
 	if !renewed {
