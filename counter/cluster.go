@@ -1,5 +1,7 @@
 package counter
 
+import "time"
+
 // Cluster is the cluster as one node sees it: the reply of GET /v1/cluster.
 type Cluster struct {
 	ClusterID string  `json:"clusterId"`
@@ -23,7 +25,15 @@ type Archive struct {
 	Revision uint64 `json:"revision"`         // the newest one that can be restored, or 0
 	// LagSeconds is the age of the oldest change that is not in the archive, or 0 if there is none.
 	LagSeconds float64 `json:"lagSeconds"`
-	Error      string  `json:"error,omitempty"` // the last failure since the last upload
+	Error      string  `json:"error,omitempty"` // why the leader cannot reach or write the archive
+	// IntervalSeconds is the time between two uploads, and so the normal lag.
+	IntervalSeconds float64 `json:"intervalSeconds,omitempty"`
+	// MaintenanceError says why the leader cannot read the archive back, or cannot prune it.
+	MaintenanceError string `json:"maintenanceError,omitempty"`
+	// Loss describes the last objects or states that were found to be lost. It is set for a day after
+	// LossTime, even if the archive has been repaired.
+	Loss     string    `json:"loss,omitempty"`
+	LossTime time.Time `json:"lossTime,omitzero"`
 }
 
 // Member is a node in the Raft configuration, along with the status it just reported. For an

@@ -1,9 +1,10 @@
 package counter
 
 import (
-	"strconv"
 	"strings"
 	"time"
+
+	"tally/internal/timetext"
 )
 
 // Expiry sets the expiry time of the counters in an operation. The zero value leaves their expiry
@@ -45,19 +46,17 @@ const (
 	ExpiryTimeMaxMs = 253402300799999
 )
 
-// ParseExpiry parses a duration such as "30s" or "24h", a time such as "2027-01-01T00:00:00Z", or
+// ParseExpiry parses a duration such as "30s" or "7d", a time such as "2027-01-01T00:00:00Z", or
 // "none".
 func ParseExpiry(text string) (Expiry, *Error) {
 	if text == "none" {
 		return Expiry{Rule: ExpireNever}, nil
 	}
 	expiry := Expiry{}
-	if d, err := time.ParseDuration(text); err == nil {
+	if d, err := timetext.ParseDuration(text); err == nil {
 		expiry = Expiry{Rule: ExpireAfter, Ms: d.Milliseconds()}
 	} else if t, err := time.Parse(time.RFC3339, strings.ToUpper(text)); err == nil {
 		expiry = Expiry{Rule: ExpireAt, Ms: t.UnixMilli()}
-	} else if days, err := strconv.ParseUint(strings.TrimSuffix(text, "d"), 10, 16); err == nil && strings.HasSuffix(text, "d") {
-		return expiry, Errorf(InvalidRequest, "%s is not a duration, because the largest unit is the hour; write \"%dh\"", quote(text), days*24)
 	} else {
 		return expiry, Errorf(InvalidRequest, "%s is neither a duration such as \"30s\" or \"24h\", nor a time such as \"2027-01-01T00:00:00Z\", nor \"none\"", quote(text))
 	}

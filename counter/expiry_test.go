@@ -11,6 +11,7 @@ func TestParseExpiry(t *testing.T) {
 		"none":                        {Rule: counter.ExpireNever},
 		"1s":                          {Rule: counter.ExpireAfter, Ms: 1000},
 		"1m30s":                       {Rule: counter.ExpireAfter, Ms: 90_000},
+		"7d":                          {Rule: counter.ExpireAfter, Ms: 604_800_000},
 		"87600h":                      {Rule: counter.ExpireAfter, Ms: 315_360_000_000},
 		"2027-01-01T00:00:00Z":        {Rule: counter.ExpireAt, Ms: 1_798_761_600_000},
 		"2027-01-01T01:00:00.5+01:00": {Rule: counter.ExpireAt, Ms: 1_798_761_600_500},
@@ -20,7 +21,7 @@ func TestParseExpiry(t *testing.T) {
 			t.Errorf("%s: %+v, %v, want %+v", text, got, err, want)
 		}
 	}
-	for _, text := range []string{"", "0s", "999ms", "-1s", "87601h", "24", "1d", "never", "tomorrow", "2027-01-01", "1969-12-31T23:59:59Z", "0000-01-01T00:00:00Z"} {
+	for _, text := range []string{"", "0s", "999ms", "-1s", "87601h", "24", "1w", "never", "tomorrow", "2027-01-01", "1969-12-31T23:59:59Z", "0000-01-01T00:00:00Z"} {
 		if got, err := counter.ParseExpiry(text); err == nil {
 			t.Errorf("%q is accepted as %+v", text, got)
 		}

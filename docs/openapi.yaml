@@ -2694,8 +2694,21 @@ components:
               type: number
               minimum: 0
             error:
-              description: The last failure since the last upload.
+              description: Why the leader cannot reach or write the archive.
               type: string
+            intervalSeconds:
+              description: The time between two uploads, and so the normal lag.
+              type: number
+            maintenanceError:
+              description: Why the leader cannot read the archive back, or cannot prune it.
+              type: string
+            loss:
+              description: The last objects or states that were found to be lost, for 24 hours.
+              type: string
+            lossTime:
+              description: When that loss was found.
+              type: string
+              format: date-time
         members:
           type: array
           items:

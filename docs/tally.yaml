@@ -256,6 +256,9 @@ backup-keep: 168h
 backup-endpoint: ""
 backup-region: ""
 
+# Where a URL has the name of the bucket: auto, path or host.
+backup-url-style: auto
+
 # The keys are AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment. Without
 # them, this allows asking the cloud's metadata service for keys.
 backup-instance-role: false

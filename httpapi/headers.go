@@ -4,10 +4,10 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
-	"time"
 
 	"tally/counter"
 	"tally/httpapi/internal/decode"
+	"tally/internal/timetext"
 )
 
 // decodeHeaders reads the headers that change what a request means. Such a header is an
@@ -114,7 +114,7 @@ func (c *call) decodeTimeout() *counter.Error {
 	if !given {
 		return nil
 	}
-	timeout, err := time.ParseDuration(lines[0])
+	timeout, err := timetext.ParseDuration(lines[0])
 	if err != nil || timeout <= 0 || len(lines) > 1 {
 		return counter.Errorf(counter.InvalidRequest, "X-Tally-Timeout takes one positive duration, such as 500ms or 2s").WithParam("X-Tally-Timeout")
 	}

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"os"
 	"time"
 
+	"tally/fsm"
 	"tally/internal/archive"
 )
 
@@ -43,7 +45,7 @@ func (c *Config) validateArchive() error {
 
 func (c *Config) openStore(location string) (archive.Store, error) {
 	store, err := archive.Open(location, archive.Access{
-		Endpoint: c.BackupEndpoint, Region: c.BackupRegion, Keys: c.BucketKeys, InstanceRole: c.BackupInstanceRole,
+		Endpoint: c.BackupEndpoint, Region: c.BackupRegion, URLStyle: c.BackupURLStyle, Keys: c.BucketKeys, InstanceRole: c.BackupInstanceRole,
 		// An archive on the node's own disk must stop growing before the node refuses changes.
 		ReserveBytes: 2 * min(cmp.Or(c.DiskReserveBytes, Default().DiskReserveBytes), 1<<60),
 	})
@@ -62,15 +64,51 @@ func (n *Node) openArchive() error {
 	if err != nil {
 		return err
 	}
+	if c := &n.config; c.BackupEndpoint != "" && !archive.IsURL(c.BackupTo) && !archive.IsURL(c.RestoreFrom) {
+		c.Logger.Warn("--backup-to is a local directory, so --backup-endpoint has no effect; for a bucket, write s3://BUCKET/PREFIX", "archive", c.BackupTo)
+	}
 	n.archive, err = archive.NewWriter(archive.Config{
 		Store: store, Location: n.config.BackupTo, Interval: n.config.BackupInterval, Keep: n.config.BackupKeep,
+		DataDir: n.config.DataDir, Records: n.storage.Stable,
 		Machine: n.machine, Log: n.storage.Log, Logger: n.config.Logger.Named("archive"), Registerer: n.config.Metrics,
 	})
 	return err
 }
 
-// openRestoreFrom returns the backup in RestoreFrom, which is a file or the newest state of an archive.
+// openRestoreFrom returns the backup in RestoreFrom, and warns if BackupTo has a newer state.
 func (c *Config) openRestoreFrom(ctx context.Context) (io.ReadCloser, error) {
+	backup, err := c.openBackup(ctx)
+	if err != nil || c.BackupTo == "" {
+		return backup, err
+	}
+	var beginning bytes.Buffer
+	if _, revision, err := fsm.Identify(io.TeeReader(backup, &beginning)); err == nil { // else the restore fails
+		if err := c.warnOfNewerArchive(ctx, revision); err != nil {
+			c.Logger.Warn("cannot see whether the archive is newer than --restore-from", "archive", c.BackupTo, "error", err)
+		}
+	}
+	return struct {
+		io.Reader
+		io.Closer
+	}{io.MultiReader(&beginning, backup), backup}, nil
+}
+
+// warnOfNewerArchive compares revisions, which also grow from one restored cluster to the next.
+func (c *Config) warnOfNewerArchive(ctx context.Context, restored uint64) error {
+	store, err := c.openStore(c.BackupTo)
+	if err != nil {
+		return err
+	}
+	series, end, err := archive.Newest(ctx, store)
+	if end.Revision > restored {
+		c.Logger.Warn("restoring an older state than the archive has; unless you mean that, stop the nodes, empty their data directories, and set --restore-from to the newer series",
+			"restore-from", c.RestoreFrom, "revision", restored, "newer", c.BackupTo+"/"+series, "until", end.String())
+	}
+	return err
+}
+
+// openBackup opens RestoreFrom, which is a file or the newest state of an archive.
+func (c *Config) openBackup(ctx context.Context) (io.ReadCloser, error) {
 	if !archive.IsArchive(c.RestoreFrom) {
 		return os.Open(c.RestoreFrom)
 	}
@@ -78,7 +116,7 @@ func (c *Config) openRestoreFrom(ctx context.Context) (io.ReadCloser, error) {
 	if err != nil {
 		return nil, err
 	}
-	state, err := archive.Read(ctx, store, archive.Until{})
+	state, err := archive.Read(ctx, store, archive.Until{}, nil)
 	if err != nil {
 		return nil, err
 	}

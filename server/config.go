@@ -95,6 +95,8 @@ type Config struct {
 	BackupKeep time.Duration
 	// BackupEndpoint is the URL of the S3 service, which a bucket needs. BackupRegion is optional.
 	BackupEndpoint, BackupRegion string
+	// BackupURLStyle says where a URL has the name of the bucket: "path", "host", or "auto" like "".
+	BackupURLStyle string
 	// A bucket also needs BucketKeys, or else BackupInstanceRole. That allows asking the cloud's
 	// metadata service for credentials.
 	BucketKeys         BucketKeys
@@ -267,6 +269,7 @@ func Default() Config {
 		HistoryBytesMax:   10 << 30,
 		BackupInterval:    archive.DefaultInterval,
 		BackupKeep:        archive.DefaultKeep,
+		BackupURLStyle:    "auto",
 		Identity:          IdentityNone,
 		MetricsFor:        MetricsForAnyone,
 		UserSigAdmins:     []string{identity.DefaultUserSigAdmin},

@@ -23,9 +23,10 @@ import (
 // samplesPerRange is how many random revisions are restored in each range, besides its two ends.
 const samplesPerRange = 10
 
-// init adds two subcommands that read an archive in a directory, as tally does:
+// init adds subcommands that read an archive in a directory, as tally does:
 //
 //	node newest DIR         writes the newest state as a backup
+//	node revision DIR R     fails unless revision R can be restored
 //	node sample DIR SEED    checks the archive, restores random revisions, and writes history.Restores
 func init() {
 	var err error
@@ -34,6 +35,8 @@ func init() {
 		err = writeNewest(args[1])
 	case len(args) == 3 && args[0] == "sample":
 		err = writeSamples(args[1], args[2])
+	case len(args) == 3 && args[0] == "revision":
+		err = tryRevision(args[1], args[2])
 	default:
 		return
 	}
@@ -48,7 +51,7 @@ func openState(dir string, until archive.Until) (io.ReadCloser, error) {
 	if err != nil {
 		return nil, err
 	}
-	state, err := archive.Read(context.Background(), store, until)
+	state, err := archive.Read(context.Background(), store, until, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -64,13 +67,21 @@ func writeNewest(dir string) error {
 	return errors.Join(err, backup.Close())
 }
 
+func tryRevision(dir, text string) error {
+	revision, err := strconv.ParseUint(text, 10, 64)
+	if err == nil {
+		_, err = restoreRevision(dir, revision)
+	}
+	return err
+}
+
 func writeSamples(dir, seedText string) error {
 	seed, seedErr := strconv.ParseUint(seedText, 10, 64)
 	store, err := archive.Open(dir, archive.Access{})
 	if err = errors.Join(seedErr, err); err != nil {
 		return err
 	}
-	reports, err := archive.Check(context.Background(), store)
+	reports, err := archive.Check(context.Background(), store, nil)
 	restores, random := history.Restores{Series: len(reports)}, rand.New(rand.NewPCG(seed, 0))
 	if err != nil {
 		restores.Problems = []string{err.Error()}

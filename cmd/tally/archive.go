@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -27,7 +28,7 @@ type source struct {
 }
 
 func (p *program) sourceFlags(c *cobra.Command) *source {
-	s := &source{program: p, bucket: pflag.NewFlagSet("bucket", pflag.ContinueOnError)}
+	s := &source{program: p, config: server.Default(), bucket: pflag.NewFlagSet("bucket", pflag.ContinueOnError)}
 	serve.BucketFlags(s.bucket, &s.config)
 	c.Flags().AddFlagSet(s.bucket)
 	return s
@@ -35,7 +36,7 @@ func (p *program) sourceFlags(c *cobra.Command) *source {
 
 // withUntil adds the flag --until.
 func (s *source) withUntil(c *cobra.Command) *source {
-	c.Flags().Var(&s.until, "until", "with an archive: the last `time` or revision to include, such as 2030-01-01T14:02:00Z (default: everything)")
+	c.Flags().Var(&s.until, "until", "with an archive: the last `time` or revision to include, such as 2030-01-01T14:02:00Z, or 90m for that long ago (default: everything)")
 	return s
 }
 
@@ -46,7 +47,7 @@ type untilValue struct {
 }
 
 func (u *untilValue) Set(text string) (err error) {
-	u.Until, err = archive.ParseUntil(text)
+	u.Until, err = archive.ParseUntil(text, time.Now())
 	u.text = text
 	return err
 }
@@ -68,7 +69,7 @@ func (s *source) store(location string) (store archive.Store, err error) {
 	}
 	store, err = archive.Open(location, archive.Access{
 		Endpoint: s.config.BackupEndpoint, Region: s.config.BackupRegion, InstanceRole: s.config.BackupInstanceRole,
-		Keys: serve.BucketKeys(s.program.Environ),
+		URLStyle: s.config.BackupURLStyle, Keys: serve.BucketKeys(s.program.Environ),
 	})
 	if err != nil {
 		return nil, usageError{err}
@@ -89,23 +90,57 @@ func (s *source) open(ctx context.Context, location string) (io.ReadCloser, erro
 	if err != nil {
 		return nil, err
 	}
-	state, err := archive.Read(ctx, store, s.until.Until)
+	shown := newProgress(s.program.Stderr)
+	state, err := archive.Read(ctx, store, s.until.Until, downloadProgress(shown))
+	shown.clear()
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", location, err)
 	}
-	if s.until.Time.After(state.End.Time) {
+	fmt.Fprintf(s.program.Stderr, "reached the state of %v\n", state.Reached)
+	if state.Warning != "" {
+		fmt.Fprintln(s.program.Stderr, "warning:", state.Warning)
+	} else if s.until.Time.After(state.End.Time) {
 		fmt.Fprintf(s.program.Stderr, "note: the last change in the archive is from %v; if the cluster made later ones, they are missing\n", state.End)
 	}
 	return state.Backup(), nil
 }
 
-// check replays an archive, and prints what can be restored. It fails if anything is missing.
-func (s *source) check(ctx context.Context, location string) error {
+// expiryTime returns the time at which an export looks at deadlines, or the zero time for that of the
+// state. It is never in the future, which would drop counters that still live.
+func (s *source) expiryTime() time.Time {
+	if now := time.Now(); s.until.Time.After(now) {
+		return now
+	}
+	return s.until.Time
+}
+
+// downloadProgress shows nothing without a terminal, where cron would mail it.
+func downloadProgress(shown *progress) archive.Progress {
+	if !shown.terminal {
+		return nil
+	}
+	step := shown.step("KiB of the archive read")
+	return func(done, total int64) { step(int(done>>10), int(total>>10)) }
+}
+
+// checkAge returns an error if a backup is older than maxAge, unless that is 0.
+func checkAge(location string, at, now time.Time, maxAge time.Duration) error {
+	if age := now.Sub(at); maxAge > 0 && age > maxAge {
+		return fmt.Errorf("%s is %v old, which is more than --max-age; it has no change after %s", location, age.Round(time.Second), at.UTC().Format(time.RFC3339))
+	}
+	return nil
+}
+
+// check replays an archive, and prints what can be restored. It fails if anything is missing, or if
+// all series are older than maxAge.
+func (s *source) check(ctx context.Context, location string, maxAge time.Duration) error {
 	store, err := s.store(location)
 	if err != nil {
 		return err
 	}
-	reports, err := archive.Check(ctx, store)
+	began, shown := time.Now(), newProgress(s.program.Stderr)
+	reports, err := archive.Check(ctx, store, downloadProgress(shown))
+	shown.clear()
 	if err != nil {
 		return fmt.Errorf("%s: %w", location, err)
 	}
@@ -129,10 +164,14 @@ func (s *source) check(ctx context.Context, location string) error {
 	if err := s.program.print(d); err != nil {
 		return err
 	}
-	if len(problems) > 0 {
-		return fmt.Errorf("%s is incomplete; only the listed times can be restored\n%s", location, strings.Join(problems, "\n"))
+	newest := slices.MaxFunc(reports, func(a, b archive.Report) int { return a.CompleteAt.Compare(b.CompleteAt) })
+	if err = checkAge(location, newest.CompleteAt, began, maxAge); err != nil {
+		err = fmt.Errorf("%w\n\"tally status\" shows whether uploads fail. An idle cluster renews its archive once an hour, so allow 2h", err)
 	}
-	return nil
+	if len(problems) > 0 {
+		return errors.Join(fmt.Errorf("%s is incomplete; only the listed times can be restored\n%s", location, strings.Join(problems, "\n")), err)
+	}
+	return err
 }
 
 // describeArchive returns the line of "tally status" about the archive, after a newline, or "".
@@ -147,8 +186,29 @@ func describeArchive(a *counter.Archive) string {
 	if a.LagSeconds > 0 {
 		text += fmt.Sprintf("; the oldest missing change is %v old", time.Duration(a.LagSeconds)*time.Second)
 	}
-	if a.Error != "" {
-		text += "; " + a.Error
+	return strings.Join(append([]string{text}, archiveProblems(a)...), "; ")
+}
+
+// archiveProblems returns the failures and the loss that a status reports.
+func archiveProblems(a *counter.Archive) []string {
+	problems := slices.DeleteFunc([]string{a.Error, a.MaintenanceError}, func(text string) bool { return text == "" })
+	if a.Loss != "" {
+		problems = append(problems, fmt.Sprintf("at %s: %s", a.LossTime.Format(time.RFC3339), a.Loss))
 	}
-	return text
+	return problems
+}
+
+// judgeArchive adds the archive to the result of "tally check". warnLag comes on top of the interval.
+func (r *checkResult) judgeArchive(a *counter.Archive, warnLag time.Duration) {
+	if a == nil {
+		return
+	}
+	limit := a.IntervalSeconds + warnLag.Seconds()
+	if a.LagSeconds > limit {
+		r.add(checkWarning, "the archive is %v behind", time.Duration(a.LagSeconds)*time.Second)
+	}
+	for _, problem := range archiveProblems(a) {
+		r.add(checkWarning, "archive: %s", problem)
+	}
+	r.performance = append(r.performance, fmt.Sprintf("archive_lag=%.3fs;%g;;0", a.LagSeconds, limit))
 }

@@ -31,10 +31,11 @@ program that reads it there must look at the exit code. If FILE has a backup of 
 is kept under another name.
 
 --check also takes the archive of "tally serve --backup-to". It replays all of it, and prints the times that can
-be restored. It fails if an object is corrupt, or if there is a gap.`,
+be restored. It fails if an object is corrupt, or if there is a gap. With --max-age, it also fails if uploads
+have stopped. The age of a backup file is that of its last change.`,
 		Example: `  tally backup tally.backup
   tally backup --check tally.backup
-  tally backup --check /mnt/archive
+  tally backup --check /mnt/archive --max-age 2h
 
   # Without a majority: what one node has
   tally -e 10.0.0.1:8101 backup --stale stale.backup
@@ -46,6 +47,7 @@ be restored. It fails if an object is corrupt, or if there is a gap.`,
 	stale := c.Flags().Bool("stale", false, "write what one node has, without asking the others; recent changes may be missing")
 	check := c.Flags().Bool("check", false, "read the file, verify all of it, and say what it contains; needs no cluster, but as much memory as a node")
 	keep := c.Flags().Int("keep", 1, "`number` of backups to keep; the earlier ones become FILE.1, FILE.2 and so on")
+	maxAge := c.Flags().Duration("max-age", 0, "with --check: fail if the backup or the archive is older, such as 2h")
 	from := p.sourceFlags(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if err := exclusive(c, "stale", "check"); err != nil {
@@ -56,10 +58,12 @@ be restored. It fails if an object is corrupt, or if there is a gap.`,
 			return usagef("--keep %d is out of range; use 1 to %d", *keep, keepMax)
 		case *keep > 1 && (*check || args[0] == "-"):
 			return usagef("--keep is for writing a file; leave it out")
+		case c.Flags().Changed("max-age") && (!*check || *maxAge <= 0):
+			return usagef("--max-age needs --check and a positive duration, such as 2h")
 		case *check && archive.IsArchive(args[0]):
-			return from.check(c.Context(), args[0])
+			return from.check(c.Context(), args[0], *maxAge)
 		case *check:
-			return p.checkBackup(c.Context(), args[0])
+			return p.checkBackup(c.Context(), args[0], *maxAge)
 		case archive.IsURL(args[0]):
 			return usagef("this command writes a file; to keep an archive in a bucket, start the nodes with --backup-to")
 		}
@@ -209,7 +213,7 @@ func (p *program) openBackup(ctx context.Context, name string) (io.ReadCloser, e
 	return reader, nil
 }
 
-func (p *program) checkBackup(ctx context.Context, name string) error {
+func (p *program) checkBackup(ctx context.Context, name string, maxAge time.Duration) error {
 	file, err := p.openBackup(ctx, name)
 	if err != nil {
 		return err
@@ -219,7 +223,10 @@ func (p *program) checkBackup(ctx context.Context, name string) error {
 	if err := errors.Join(machine.Restore(counted), file.Close()); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
-	return p.print(contentsDocument(machine.Contents(), counted.bytes))
+	if err := p.print(contentsDocument(machine.Contents(), counted.bytes)); err != nil {
+		return err
+	}
+	return checkAge(name, time.UnixMilli(machine.TimeMs()), time.Now(), maxAge)
 }
 
 type countingReader struct {

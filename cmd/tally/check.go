@@ -42,6 +42,7 @@ type checkFlags struct {
 	warnLag, criticalLag uint64
 	probe                string
 	warnProbe            time.Duration
+	warnArchiveLag       time.Duration
 }
 
 func (p *program) checkCommand() *cobra.Command {
@@ -54,6 +55,7 @@ a shell script.
 Exit codes:
   0  OK        there is a leader, all members answer, and their data agrees
   1  WARNING   a member does not answer, is behind or has failed to reload a file, but everything works
+               or the archive is behind, fails, or has lost something in the last 24 hours
   2  CRITICAL  no node answers, no leader, too few voters, data that differs, two clusters, or a failed probe
   3  UNKNOWN   the check was not possible: wrong arguments, or no permission
 
@@ -68,6 +70,7 @@ Exit codes:
 	c.Flags().Uint64Var(&flags.criticalLag, "critical-lag", 1_000_000, "critical if a member is more `entries` behind")
 	c.Flags().StringVar(&flags.probe, "probe", "", "also change and read a counter of this `group`")
 	c.Flags().DurationVar(&flags.warnProbe, "warn-probe", time.Second, "warn if the probe takes longer")
+	c.Flags().DurationVar(&flags.warnArchiveLag, "warn-archive-lag", 5*time.Minute, "warn if an upload to the archive is overdue for longer")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if c.Flags().Changed("probe") && flags.probe == "" { // perhaps an unset shell variable
 			return usagef("--probe is empty; name a group, or leave the flag out")
@@ -77,6 +80,7 @@ Exit codes:
 			return err
 		}
 		result := flags.judge(assess(cluster))
+		result.judgeArchive(cluster.Archive, flags.warnArchiveLag)
 		if err := p.checkOneCluster(c.Context()); err != nil {
 			result.add(checkCritical, "%v", err)
 		}

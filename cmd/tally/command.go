@@ -89,12 +89,18 @@ func newCommand(p *program) *cobra.Command {
 	p.completeFlags(root)
 	readNumbers(root)
 	root.SetUsageTemplate(root.UsageTemplate() + "{{if not .HasParent}}\n" + exitCodes + "{{end}}")
+	usage := root.UsageFunc()
+	root.SetUsageFunc(func(c *cobra.Command) error {
+		c.Flags().VisitAll(serve.HideZeroDuration)
+		return usage(c)
+	})
 	return root
 }
 
 // readNumbers applies serve.ReadNumbers to c and all commands below it.
 func readNumbers(c *cobra.Command) {
 	serve.ReadNumbers(c.Flags())
+	serve.ReadNumbers(c.PersistentFlags())
 	for _, child := range c.Commands() {
 		readNumbers(child)
 	}

@@ -94,7 +94,7 @@ func exportFrom(ctx context.Context, from *source, location, prefix string, user
 	if err != nil {
 		return nil, err
 	}
-	export, err := bulk.ReadBackupAt(ctx, backup, from.until.Time, prefix, users)
+	export, err := bulk.ReadBackupAt(ctx, backup, from.expiryTime(), prefix, users)
 	if err = errors.Join(err, backup.Close()); err != nil {
 		return nil, fmt.Errorf("%s: %w", location, err)
 	}

@@ -48,9 +48,10 @@ function showSummary({ members, leader, level, levelHeld, node, archive }, repor
   tile('#health', `${up} of ${members.length} up`, `${leader ? `${leader.id} leads` : 'no leader'} · level ${level}${levelHeld ? ', held' : ''}`, up < members.length || !leader)
   $('#archive').hidden = !archive
   if (archive) {
-    const { lagSeconds, revision, error } = archive
-    const note = error ?? (revision ? `up to revision ${revision}` : 'nothing to restore yet')
-    tile('#archive', lagSeconds ? `${format(Math.ceil(lagSeconds))} s behind` : 'up to date', note, Boolean(error) || lagSeconds > ARCHIVE_ALARM_SECONDS)
+    const { lagSeconds, revision, error, maintenanceError, loss } = archive
+    const problems = [error, maintenanceError, loss].filter(Boolean).join('; ')
+    const note = problems || (revision ? `up to revision ${revision}` : 'nothing to restore yet')
+    tile('#archive', lagSeconds ? `${format(Math.ceil(lagSeconds))} s behind` : 'up to date', note, Boolean(problems) || lagSeconds > ARCHIVE_ALARM_SECONDS)
   }
   $('#memory meter').hidden = true
   if (!reports.has(node)) return ['#total', '#viewers', '#memory', '#disk'].forEach((id) => tile(id, '–', `not reported by ${node}`))

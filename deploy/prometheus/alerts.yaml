@@ -193,6 +193,25 @@ groups:
             If all disks were lost now, so would these changes be. "tally status" shows the leader's error.
             Check the bucket, its keys, and that all nodes run with --backup-to.
 
+      - alert: TallyArchiveLoss
+        expr: max by (job) (tally_archive_loss) == 1
+        labels: { severity: warning }
+        annotations:
+          summary: "The archive of {{ $labels.job }} has lost objects or states in the last 24 hours"
+          description: >-
+            "tally status" says what was lost. The leader uploads a new base backup if one is needed. Look for
+            the cause: a lifecycle rule, a failing disk, a copy of the cluster, or nodes with different directories.
+
+      - alert: TallyArchiveMaintenanceFails
+        expr: max by (job) (tally_archive_maintenance_failing) == 1
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "The archive of {{ $labels.job }} cannot be verified or pruned"
+          description: >-
+            "tally status" shows the error. The keys must allow listing, reading and deleting, and a retention
+            lock must not be longer than --backup-keep.
+
       - alert: TallyArchiveGap
         expr: increase(tally_archive_gaps_total[1h]) > 0
         labels: { severity: warning }

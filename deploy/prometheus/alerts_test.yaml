@@ -177,6 +177,16 @@ tests:
       - { eval_time: 25m, expr: *firing, exp_samples: [{ labels: '{alertname="TallyArchiveGap"}', value: 1 }] }
       - { eval_time: 90m, expr: *firing }
 
+  - name: an object of the archive is lost, and later pruning is refused
+    interval: 1m
+    input_series:
+      - { series: 'tally_archive_loss{job="tally", instance="n1"}', values: 0x5 1x10 0x60 }
+      - { series: 'tally_archive_maintenance_failing{job="tally", instance="n1"}', values: 0x20 1x55 }
+    promql_expr_test:
+      - { eval_time: 10m, expr: *firing, exp_samples: [{ labels: '{alertname="TallyArchiveLoss"}', value: 1 }] }
+      - { eval_time: 40m, expr: *firing }
+      - { eval_time: 60m, expr: *firing, exp_samples: [{ labels: '{alertname="TallyArchiveMaintenanceFails"}', value: 1 }] }
+
   - name: certificates expire, and the new ones are broken
     interval: 1m
     input_series:

@@ -26,7 +26,8 @@ func rules() []rule {
 	const parts = "counter fsm storage peer rafttransport ratelimit cluster watch identity service httpapi redisapi"
 	const clusterBase = "counter fsm peer raft modules cluster/internal/raftnode cluster/internal/message"
 	return []rule{
-		{"counter", ""},
+		{"internal/timetext", ""},
+		{"counter", "internal/timetext"},
 		{"internal/arithmetic", "counter"},
 		{"internal/query", "counter modules internal/wire"},
 		{"internal/live", "counter modules internal/query"},
@@ -42,7 +43,7 @@ func rules() []rule {
 		{"storage", "raft modules internal/logentry internal/filemode internal/metric"},
 		{"internal/packed", "counter internal/wire"},
 		{"internal/history", "counter storage modules internal/metric internal/packed internal/wire"},
-		{"internal/archive", "counter fsm raft modules internal/logentry internal/metric"},
+		{"internal/archive", "counter fsm raft modules internal/logentry internal/metric internal/timetext"},
 		{"internal/tlsfiles", "modules internal/filemode internal/metric internal/textfile"},
 		{"peer", "modules internal/tlsfiles internal/connlimit internal/wire internal/metric"},
 		{"rafttransport", "peer raft modules internal/logentry internal/wire"},
@@ -71,13 +72,13 @@ func rules() []rule {
 		{"console", "sdk"},
 		{"internal/tallyjs/bundle", "modules"},
 		{"internal/tallyjs", ""},
-		{"httpapi", "counter identity watch service internal/backend docs console internal/tallyjs echo modules internal/opjson internal/query internal/live internal/nonblock internal/hint internal/tlsfiles internal/connlimit internal/metric internal/textfile"},
+		{"httpapi", "counter identity watch service internal/backend docs console internal/tallyjs echo modules internal/opjson internal/query internal/live internal/nonblock internal/hint internal/tlsfiles internal/connlimit internal/metric internal/textfile internal/timetext"},
 		{"redisapi", "counter identity service internal/backend modules internal/arithmetic internal/connlimit internal/draft internal/hint internal/wire"},
 		{"server/servertest", "server client"},
 		{"server", parts + " raft modules internal/backend internal/archive internal/history internal/metric internal/tlsfiles internal/connlimit"},
 		{"client", "counter modules internal/opjson internal/textfile"},
 		{"cmd/tally/internal/migrate", "counter fsm storage cluster server internal/wire raft modules"},
-		{"cmd", "counter fsm client internal/opjson identity server internal/archive internal/certs internal/launch internal/load internal/readyz internal/tlsfiles modules internal/textfile internal/hint"},
+		{"cmd", "counter fsm client internal/opjson identity server internal/archive internal/certs internal/launch internal/load internal/readyz internal/tlsfiles modules internal/textfile internal/hint internal/timetext"},
 
 		// Not in the node.
 		{"internal/certs", "counter"},

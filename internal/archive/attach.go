@@ -1,69 +1,129 @@
 package archive
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"io/fs"
-	"path"
+	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
 
 // A copy of a cluster's volumes has the same cluster ID, and so has a cluster whose volumes were
-// rolled back. Two rules keep their histories apart:
-//
-//   - A leader continues a series only if the newest entry there is in its own log.
-//   - The file "owner" names the run that writes the series, and is read before each write. A run
-//     is a cluster from its start until all of its nodes have stopped. The nodes tell each other its
-//     random ID and never store it, so a copy has another one.
-//
-// The owner also proves that a series is the cluster's own if the log no longer has its newest entry.
-const (
-	ownerFile     = "owner"
-	ownerBytesMax = 256
-)
+// rolled back. A leader continues a series only if the newest entry there is in its own log, and no
+// running cluster refuses its claim. If the log no longer has that entry, the newest claim must be
+// the cluster's own.
 
-// errTaken means that the series is no longer as this leader has left it.
-var errTaken = errors.New("another cluster has taken the series, or files were deleted")
+// attachment is a series that a leader has claimed.
+type attachment struct {
+	series *series
+	claim  claim
+	wait   time.Duration // before the first upload
+	// contested means that another run has had the series, and may have written until now.
+	contested bool
+}
 
-// attach returns the series that this leader writes, and makes its run the owner.
-func (w *Writer) attach(ctx context.Context) (s *series, run string, err error) {
+// attach returns the series that this leader writes.
+func (w *Writer) attach(ctx context.Context) (a attachment, err error) {
 	if err := w.catchUp(ctx); err != nil && !w.isStopping() {
-		return nil, "", err // a node that is cut off must not take the series from its successor
+		return a, err // a node that is cut off must not take the series from its successor
 	}
-	var name, owner string
-	err = w.retry(ctx, "read the archive", func() (err error) {
-		s, owner, err = w.choose(ctx)
+	err = w.retry(ctx, taskOpen, func() error {
+		known, promised := w.progress.expectation()
+		if err := w.checkDirectory(known); err != nil {
+			w.progress.retract()
+			return err
+		}
+		chosen, err := w.choose(ctx)
+		if err != nil {
+			return err
+		}
+		w.reportSurprise(chosen, known.Series, promised)
+		a, err = w.take(ctx, chosen)
 		return err
 	})
-	if err != nil {
-		return nil, "", err
+	return a, err
+}
+
+// checkDirectory creates the directory of a first archive. Later it must exist, because a node would
+// otherwise write to its own disk while a share is not mounted.
+func (w *Writer) checkDirectory(known record) error {
+	d, ok := w.config.Store.(*directory)
+	if !ok {
+		return nil
 	}
-	if name, run = s.name, w.progress.ensureRun(); owner == run {
-		return s, run, nil
+	if known.Series == "" {
+		if err := w.createDirectory(); err != nil {
+			return err
+		}
 	}
-	err = w.retry(ctx, "write to the archive", func() error {
-		return w.config.Store.Put(ctx, path.Join(name, ownerFile), strings.NewReader(run))
-	})
-	if err != nil {
-		return nil, "", err
+	mounted, err := d.check(known.Mounted)
+	if err == nil {
+		w.progress.setMounted(mounted)
 	}
-	// The earlier owner may have written until now.
-	before := s.head()
-	err = w.retry(ctx, "read the archive", func() (err error) {
-		s, err = listSeries(ctx, w.config.Store, name)
-		return err
-	})
-	if err != nil {
-		return nil, "", err
+	return err
+}
+
+func (w *Writer) createDirectory() error {
+	d, ok := w.config.Store.(*directory)
+	if !ok {
+		return nil
 	}
-	if head := s.head(); head != before && w.compare(head) != same {
-		return nil, "", errTaken
+	created, err := d.create()
+	if created && onOneFileSystem(d.root, w.config.DataDir) {
+		w.config.Logger.Warn("created the archive on the file system of the data directory, so one failure can destroy both; is a share not mounted?", "archive", d.root)
 	}
-	return s, run, nil
+	return err
+}
+
+// reportSurprise reports if the chosen series lacks what the cluster has uploaded before.
+func (w *Writer) reportSurprise(c candidate, expected string, promised uint64) {
+	s := c.series
+	if promised > 0 { // a node remembers no revision across a restart
+		promised = max(promised, s.head().last)
+	}
+	switch {
+	case c.isNew && numberOfSeries(s.name) > 1 && s.name != expected:
+		if c.afterGap {
+			w.metrics.gaps.Inc()
+		}
+		w.reportLoss(fmt.Sprintf("beginning a new series, %s, without the earlier states; the cluster was rolled back or copied, or has run for long without its archive", s.name))
+	case strings.HasPrefix(expected, w.config.Machine.ClusterID()) && s.end() < promised:
+		lost := "all earlier states"
+		if s.end() > 0 {
+			lost = fmt.Sprintf("the revisions %d to %d", s.end()+1, promised)
+		}
+		w.metrics.failures.Inc()
+		w.reportLoss(fmt.Sprintf("the leader did not find %s in the series %s; files were deleted, or the nodes do not share one archive", lost, expected))
+	default:
+		return
+	}
+	w.progress.expect(s.name, s.end())
+}
+
+// take claims a series, unless the newest claim says the same.
+func (w *Writer) take(ctx context.Context, c candidate) (attachment, error) {
+	run, now := w.progress.ensureRun(), w.node.Now()
+	a := attachment{series: c.series, claim: c.own, wait: c.wait}
+	if c.own.number == 0 {
+		a.claim = claim{Run: run, First: c.newest.number + 1, FromMs: now.Add(c.wait).UnixMilli()}
+	} else {
+		a.wait = min(c.wait, time.UnixMilli(c.own.FromMs).Sub(now)) // what an earlier leader has left
+	}
+	a.contested = a.wait > 0 || !c.isHeldBy(run)
+	a.claim.PollMs, a.claim.KeepMs = w.pollPeriod().Milliseconds(), w.config.Keep.Milliseconds()
+	if c.owner != "" && c.owner != run {
+		// Version 0.12.0 reads no claims, but stops without this file. A bucket may have locked it.
+		if err := w.config.Store.Delete(ctx, c.series.path(ownerFile)); err != nil {
+			w.config.Logger.Info("cannot delete the file that names the earlier owner of the series", "error", err)
+		}
+	}
+	if a.claim == c.newest {
+		return a, nil
+	}
+	a.claim.number = c.newest.number + 1
+	return a, writeClaim(ctx, w.config.Store, c.series.name, a.claim)
 }
 
 // catchUp waits until this node is known to have every committed entry.
@@ -80,54 +140,65 @@ func (w *Writer) catchUp(ctx context.Context) error {
 	}
 }
 
-// choose returns the series to continue and its owner, or else a new series.
-func (w *Writer) choose(ctx context.Context) (_ *series, owner string, err error) {
+// candidate is a series that a leader may write.
+type candidate struct {
+	series *series
+	standing
+	isNew    bool
+	afterGap bool // it is new because the log has lost the end of the series before it
+}
+
+// relatedSeries returns the series with this cluster's ID, newest first.
+func (w *Writer) relatedSeries(ctx context.Context) ([]string, error) {
 	files, err := w.config.Store.List(ctx, "")
-	if err != nil {
-		return nil, "", err
-	}
-	clusterID, run := w.config.Machine.ClusterID(), w.Run()
+	clusterID := w.config.Machine.ClusterID()
 	names := slices.DeleteFunc(seriesNames(files), func(name string) bool { return !strings.HasPrefix(name, clusterID) })
-	owners, own, number := map[string]string{}, map[string]int{}, 0
-	for _, name := range names {
-		if owners[name], err = w.readOwner(ctx, name); err != nil {
-			return nil, "", err
-		}
-		if run != "" && owners[name] == run {
-			own[name] = 1
-		}
-		number = max(number, numberOfSeries(name))
+	slices.SortFunc(names, func(a, b string) int { return numberOfSeries(b) - numberOfSeries(a) })
+	return names, err
+}
+
+// choose returns the series of this run, or else another that the log continues, or else a new one.
+func (w *Writer) choose(ctx context.Context) (candidate, error) {
+	names, err := w.relatedSeries(ctx)
+	if err != nil {
+		return candidate{}, err
 	}
-	slices.SortFunc(names, func(a, b string) int { return cmp.Or(own[b]-own[a], numberOfSeries(b)-numberOfSeries(a)) })
-	compacted := false // the log has lost the end of the likeliest series
+	number := 1
+	if len(names) > 0 {
+		number = numberOfSeries(names[0]) + 1
+	}
+	best := candidate{series: &series{name: nameOfSeries(w.config.Machine.ClusterID(), number)}, isNew: true}
 	for i, name := range names {
-		s, err := listSeries(ctx, w.config.Store, name)
-		if err != nil {
-			return nil, "", err
-		}
-		if s.head().last > w.config.Machine.AppliedIndex() {
-			// A newer leader may have written this.
-			if err := w.catchUp(ctx); err != nil {
-				return nil, "", err
-			}
-		}
-		verdict := w.compare(s.head())
-		if verdict == same || verdict == unknown && own[name] == 1 {
-			return s, owners[name], nil
-		}
-		if i == 0 {
-			compacted = verdict == unknown
+		c, verdict, err := w.examine(ctx, name)
+		switch {
+		case err != nil:
+			return candidate{}, err
+		case verdict != different && c.isHeldBy(w.Run()):
+			return c, nil
+		case verdict == same && best.isNew:
+			best = c
+		case verdict == unknown && i == 0:
+			best.afterGap = true
 		}
 	}
-	if compacted {
-		w.metrics.gaps.Inc()
+	return best, nil
+}
+
+func (w *Writer) examine(ctx context.Context, name string) (c candidate, _ verdict, err error) {
+	if _, abandoned := w.abandoned.Load(name); abandoned {
+		return c, different, nil
 	}
-	s := &series{name: nameOfSeries(clusterID, number+1)}
-	if number > 0 {
-		w.config.Logger.Warn("beginning a new series, because the log does not continue the earlier ones; the cluster was rolled back or copied, or has run for long without its archive",
-			"archive", w.config.Location, "series", s.name)
+	if c.series, err = listSeries(ctx, w.config.Store, name); err != nil {
+		return c, different, err
 	}
-	return s, "", nil
+	if c.standing, err = readStanding(ctx, w.config.Store, c.series, w.Run()); err != nil || c.refused {
+		return c, different, err
+	}
+	head := c.series.head()
+	if head.last > w.config.Machine.AppliedIndex() {
+		err = w.catchUp(ctx) // a newer leader may have written this
+	}
+	return c, w.compare(head), err
 }
 
 // A verdict says whether a series ends with an entry of this node's history.
@@ -152,13 +223,4 @@ func (w *Writer) compare(head object) verdict {
 		return different
 	}
 	return same
-}
-
-// readOwner returns the run that owns a series, or "".
-func (w *Writer) readOwner(ctx context.Context, series string) (string, error) {
-	owner, err := readFile(ctx, w.config.Store, path.Join(series, ownerFile), ownerBytesMax)
-	if errors.Is(err, fs.ErrNotExist) {
-		return "", nil
-	}
-	return string(owner), err
 }

@@ -22,13 +22,21 @@ import (
 // lone is a leader without Raft. Its entries after the first are filler, which changes no state.
 type lone struct {
 	machine *fsm.Machine
+	writer  *archive.Writer
+	frozen  atomic.Bool // its clock stands at the first entry
 	filler  []byte
 	read    atomic.Uint64 // the newest entry that the Writer has asked for
 }
 
 func (*lone) Leading() bool                 { return true }
 func (*lone) CatchUp(context.Context) error { return nil }
-func (*lone) Now() time.Time                { return time.Now() }
+
+func (l *lone) Now() time.Time {
+	if l.frozen.Load() {
+		return time.UnixMilli(l.machine.TimeMs())
+	}
+	return time.Now()
+}
 
 func (l *lone) entry(index uint64) *raft.Log {
 	if index == 1 {
@@ -51,16 +59,21 @@ func (l *lone) apply(count int) {
 }
 
 // startLone returns a leader whose first base is in the store. Its filler cannot be compressed.
-func startLone(t *testing.T, store archive.Store, fillerBytes int) *lone {
+func startLone(t *testing.T, store archive.Store, fillerBytes int, changes ...func(*archive.Config)) *lone {
 	l := &lone{machine: fsm.NewMachine(fsm.Config{}), filler: make([]byte, fillerBytes)}
 	_, _ = rand.NewChaCha8([32]byte{}).Read(l.filler) // never fails
 	l.apply(1)
-	w, err := archive.NewWriter(archive.Config{
-		Store: store, Interval: archive.DefaultInterval, Keep: archive.DefaultKeep, Machine: l.machine, Log: l, Logger: hclog.NewNullLogger(),
-	})
+	config := archive.Config{
+		Store: store, Interval: archive.DefaultInterval, Keep: archive.DefaultKeep, Machine: l.machine, Log: l, Records: raft.NewInmemStore(), Logger: hclog.NewNullLogger(),
+	}
+	for _, change := range changes {
+		change(&config)
+	}
+	w, err := archive.NewWriter(config)
 	if err != nil {
 		t.Fatal(err)
 	}
+	l.writer = w
 	w.Start(l)
 	t.Cleanup(func() { w.Close(context.Background()) })
 	synctest.Wait()

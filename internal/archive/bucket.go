@@ -11,6 +11,8 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"net"
+	"net/http"
 	"net/url"
 	"path"
 	"strings"
@@ -39,7 +41,8 @@ type bucket struct {
 	name, prefix string
 }
 
-func openBucket(location string, access Access) (Store, error) {
+// openBucket uses the library's transport if transport is nil.
+func openBucket(location string, access Access, transport http.RoundTripper) (Store, error) {
 	name, prefix, _ := strings.Cut(strings.TrimPrefix(location, bucketScheme), "/")
 	if strings.Contains(name, ":") && strings.Contains(location, "@") { // the location appears in logs
 		return nil, fmt.Errorf("want %sBUCKET/PREFIX without keys; put those into AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", bucketScheme)
@@ -58,11 +61,37 @@ func openBucket(location string, access Access) (Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	client, err := minio.New(endpoint.Host, &minio.Options{Creds: keys, Secure: endpoint.Scheme == "https", Region: access.Region, MaxRetries: 3})
+	lookup, err := bucketLookup(access.URLStyle, endpoint.Hostname())
+	if err != nil {
+		return nil, err
+	}
+	client, err := minio.New(endpoint.Host, &minio.Options{
+		Creds: keys, Secure: endpoint.Scheme == "https", Region: access.Region, BucketLookup: lookup, Transport: transport, MaxRetries: 3,
+	})
 	if err != nil {
 		return nil, fmt.Errorf("backup-endpoint: %w", err)
 	}
+	// The library prefers Amazon's dual-stack hosts, which a firewall or a private network may lack.
+	client.SetS3EnableDualstack(strings.Contains(endpoint.Host, ".dualstack."))
 	return &bucket{client: minio.Core{Client: client}, name: name, prefix: strings.Trim(prefix, "/")}, nil
+}
+
+func bucketLookup(style, host string) (minio.BucketLookupType, error) {
+	switch style {
+	case "", "auto":
+		if strings.HasPrefix(host, "cos.") && strings.HasSuffix(host, ".myqcloud.com") { // Tencent COS
+			return minio.BucketLookupDNS, nil
+		}
+		return minio.BucketLookupAuto, nil
+	case "path":
+		return minio.BucketLookupPath, nil
+	case "host":
+		if net.ParseIP(host) != nil {
+			return 0, errors.New("backup-url-style host needs a name in backup-endpoint, not an IP address")
+		}
+		return minio.BucketLookupDNS, nil
+	}
+	return 0, fmt.Errorf("backup-url-style %q is unknown; use auto, path or host", style)
 }
 
 // credentials uses exactly one source. The library's chain of sources would hide errors, and
@@ -155,8 +184,17 @@ func withUploadTimeout(ctx context.Context, bytes int) (context.Context, context
 
 // Get implements Store.
 func (b *bucket) Get(ctx context.Context, name string) (io.ReadCloser, error) {
+	return b.getFrom(ctx, name, 0)
+}
+
+// getFrom opens a file after its first bytes.
+func (b *bucket) getFrom(ctx context.Context, name string, offset int64) (io.ReadCloser, error) {
+	var options minio.GetObjectOptions
+	if offset > 0 {
+		options.Set("Range", fmt.Sprintf("bytes=%d-", offset))
+	}
 	ctx, dog := newWatchdog(ctx)
-	body, _, _, err := b.client.GetObject(ctx, b.name, b.key(name), minio.GetObjectOptions{})
+	body, _, header, err := b.client.GetObject(ctx, b.name, b.key(name), options)
 	if err != nil {
 		dog.stop()
 		if minio.ToErrorResponse(err).Code == minio.NoSuchKey {
@@ -164,7 +202,10 @@ func (b *bucket) Get(ctx context.Context, name string) (io.ReadCloser, error) {
 		}
 		return nil, err
 	}
-	return &watchedBody{body: body, dog: dog}, nil
+	if header.Get("Content-Range") != "" { // a server may ignore the range
+		offset = 0
+	}
+	return skip(&watchedBody{body: body, dog: dog}, offset)
 }
 
 // List implements Store.
@@ -181,7 +222,11 @@ func (b *bucket) List(ctx context.Context, folder string) ([]File, error) {
 			return nil, info.Err
 		}
 		dog.feed()
-		files = append(files, File{Name: path.Base(info.Key), Bytes: info.Size})
+		stored := info.LastModified
+		if !stored.IsZero() && stored.Nanosecond() == 0 { // many services round it down
+			stored = stored.Add(time.Second)
+		}
+		files = append(files, File{Name: path.Base(info.Key), Bytes: info.Size, Stored: stored})
 	}
 	return files, context.Cause(ctx) // the library ends a cancelled list without an error
 }

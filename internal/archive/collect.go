@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -126,7 +127,7 @@ func (c *collector) skip(ctx context.Context) error {
 	}
 	next := max(c.next+1, c.config.Machine.AppliedIndex())
 	c.metrics.gaps.Inc()
-	c.config.Logger.Warn("the archive has a gap, because the log was compacted before its upload; a new base follows", "from", c.next, "to", next-1)
+	c.reportLoss(fmt.Sprintf("the archive has a gap from revision %d to %d, because the log was compacted before its upload", c.next, next-1))
 	c.next, c.lastCut = next, time.Time{}
 	return nil
 }

@@ -14,23 +14,85 @@ import (
 // temporarySuffix ends the name of a file that is being written, or was when its writer crashed.
 const temporarySuffix = ".tmp"
 
-// directory is a Store in a file system. Only its owner can read what it creates.
+// directory is a Store in a file system. Only its owner can read what it creates, unless the root
+// is shared through a group.
 type directory struct {
 	root         string
 	reserveBytes uint64
 }
 
-// Put implements Store.
+// create creates the root if it is missing.
+func (d *directory) create() (created bool, err error) {
+	if _, err := os.Stat(d.root); !errors.Is(err, fs.ErrNotExist) {
+		return false, err
+	}
+	err = makeFolder(d.root)
+	return err == nil, err
+}
+
+func (d *directory) statRoot() (fs.FileInfo, error) {
+	root, err := os.Stat(d.root)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("the directory %s is missing; mount it on every node, or create it if the archive is lost", d.root)
+	}
+	return root, err
+}
+
+// check reports whether the root is a mount point. It fails if the root is missing, or if it was a
+// mount point and is now the empty directory below it.
+func (d *directory) check(wasMounted bool) (mounted bool, err error) {
+	if _, err := d.statRoot(); err != nil {
+		return false, err
+	}
+	entries, err := os.ReadDir(d.root)
+	if err != nil {
+		return false, err
+	}
+	mounted = !onOneFileSystem(d.root, d.root+"/..") // filepath.Dir would not follow a link
+	if wasMounted && !mounted && len(entries) == 0 {
+		return false, fmt.Errorf("nothing is mounted at %s any more; mount it, or put any file into it to use it as it is", d.root)
+	}
+	return mounted, nil
+}
+
+func onOneFileSystem(a, b string) bool {
+	var first, second syscall.Stat_t
+	return syscall.Stat(a, &first) == nil && syscall.Stat(b, &second) == nil && first.Dev == second.Dev
+}
+
+// share opens a new file or folder to the group of its parent, if that has the setgid bit and lets
+// its group write. The umask does not count, because services often have a strict one.
+func share(path string, parent fs.FileInfo, mode fs.FileMode) {
+	const shared = fs.ModeSetgid | 0o070
+	stat, ok := parent.Sys().(*syscall.Stat_t)
+	if !ok || parent.Mode()&shared != shared {
+		return
+	}
+	// Some file systems refuse both calls, and take owners and modes from the options of the mount.
+	if os.Chown(path, -1, int(stat.Gid)) == nil && os.Chmod(path, mode) != nil {
+		_ = os.Chmod(path, mode.Perm()) // systemd can forbid the setgid bit
+	}
+}
+
+// Put implements Store. It never creates the root, and never replaces a file.
 func (d *directory) Put(ctx context.Context, name string, content io.Reader) error {
 	path := filepath.Join(d.root, name)
 	folder := filepath.Dir(path)
-	if err := makeFolder(folder); err != nil {
+	root, err := d.statRoot()
+	if err != nil {
+		return err
+	}
+	if _, err := os.Lstat(path); err == nil {
+		return fmt.Errorf("%s: %w", path, fs.ErrExist)
+	}
+	if err := makeChild(folder); err != nil {
 		return err
 	}
 	file, err := os.CreateTemp(folder, filepath.Base(path)+".*"+temporarySuffix)
 	if err != nil {
 		return err
 	}
+	share(file.Name(), root, 0o640)
 	_, err = io.Copy(&sparingWriter{ctx: ctx, file: file, reserveBytes: d.reserveBytes}, content)
 	if err = errors.Join(err, file.Sync(), file.Close()); err == nil {
 		err = os.Rename(file.Name(), path)
@@ -46,14 +108,25 @@ func makeFolder(path string) error {
 	if _, err := os.Stat(path); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	parent := filepath.Dir(path)
-	if err := makeFolder(parent); err != nil {
+	if err := makeFolder(filepath.Dir(path)); err != nil {
 		return err
 	}
-	if err := os.Mkdir(path, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+	return makeChild(path)
+}
+
+// makeChild creates a folder durably, unless it exists. Its parent must exist.
+func makeChild(path string) error {
+	parent, err := os.Stat(filepath.Dir(path))
+	if err != nil {
 		return err
 	}
-	return syncFolder(parent)
+	if err := os.Mkdir(path, 0o700); errors.Is(err, fs.ErrExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	share(path, parent, fs.ModeSetgid|0o770)
+	return syncFolder(filepath.Dir(path))
 }
 
 func syncFolder(path string) error {
@@ -89,7 +162,12 @@ func (d *directory) Get(ctx context.Context, name string) (io.ReadCloser, error)
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	return os.Open(filepath.Join(d.root, name))
+	path := filepath.Join(d.root, name)
+	// NFS remembers that a file is missing, such as the next claim, until its folder is opened.
+	if folder, err := os.Open(filepath.Dir(path)); err == nil {
+		_ = folder.Close() // it was not used
+	}
+	return os.Open(path)
 }
 
 // List implements Store.
@@ -105,7 +183,7 @@ func (d *directory) List(_ context.Context, folder string) ([]File, error) {
 			return nil, err
 		}
 		if err == nil {
-			files = append(files, File{Name: entry.Name(), Bytes: info.Size()})
+			files = append(files, File{Name: entry.Name(), Bytes: info.Size(), Stored: info.ModTime()})
 		}
 	}
 	return files, nil

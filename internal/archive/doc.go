@@ -5,20 +5,24 @@
 //
 // Writing:
 //
-//	writer.go    the Writer of a node, which works while the node leads
-//	attach.go    which series a leader continues, and when it begins a new one
-//	collect.go   reads the log into compressed chunks, before Raft deletes it
-//	upload.go    uploads the chunks in order, and the bases beside them
-//	prune.go     deletes what is older than the retention
-//	progress.go  the age of the oldest change that is not in the archive
-//	guard.go     keeps empty nodes from beginning a cluster beside an archive
+//	writer.go     the Writer of a node, which works while the node leads
+//	attach.go     which series a leader continues, and when it begins a new one
+//	claim.go      the files that keep a copy of a cluster out of its series; hold.go answers them
+//	collect.go    reads the log into compressed chunks, before Raft deletes it
+//	upload.go     uploads the chunks in order, and the bases beside them
+//	inventory.go  what the leader believes the series to have
+//	verify.go     compares that with the store, and reads objects back
+//	prune.go      deletes what is older than the retention
+//	progress.go   the status on every node; record.go keeps it across a restart
+//	guard.go      keeps empty nodes from beginning a cluster beside an archive
 //
 // Reading:
 //
-//	series.go    what the names of the objects say can be restored
-//	replay.go    loads a base, applies entries, and verifies state hashes
-//	restore.go   the state at a time or a revision
-//	check.go     replays everything
+//	series.go     what the names of the objects say can be restored
+//	retrying.go   repeats and resumes downloads
+//	replay.go     loads a base, applies entries, and verifies state hashes
+//	restore.go    the state at a time or a revision, which until.go selects
+//	check.go      replays everything
 //
 // No lock and no conditional write is needed. Committed entries are equal on all nodes, and a name
 // includes a hash of its last entry. So two leaders may upload overlapping ranges.

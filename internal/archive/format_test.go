@@ -96,7 +96,7 @@ func contentOf(t *testing.T, data []byte) []byte {
 
 func TestGoldenSeriesIsRestored(t *testing.T) {
 	for revision := uint64(3); revision <= 6; revision++ {
-		state, err := Read(t.Context(), &directory{root: golden}, Until{Revision: revision})
+		state, err := Read(t.Context(), &directory{root: golden}, Until{Revision: revision}, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -127,7 +127,7 @@ func TestGoldenSeriesIsWritten(t *testing.T) {
 func TestStateHashIsVerified(t *testing.T) {
 	store := storeOf(t, encodeSeries(t, goldenEntries(), "00000000000000aa"))
 	for _, until := range []Until{{}, {Revision: 3}, {Revision: 5}} {
-		if _, err := Read(t.Context(), store, until); err == nil || !strings.Contains(err.Error(), "but the cluster had 00000000000000aa") {
+		if _, err := Read(t.Context(), store, until, nil); err == nil || !strings.Contains(err.Error(), "but the cluster had 00000000000000aa") {
 			t.Errorf("until %+v: %v", until, err)
 		}
 	}
@@ -137,7 +137,7 @@ func TestNewerVersionIsNoCorruption(t *testing.T) {
 	for name := range encodeSeries(t, goldenEntries(), "") {
 		files := encodeSeries(t, goldenEntries(), "")
 		files[name][headerBytes-1]++
-		if _, err := Read(t.Context(), storeOf(t, files), Until{}); !errors.Is(err, errVersion) || strings.Contains(err.Error(), "corrupt") {
+		if _, err := Read(t.Context(), storeOf(t, files), Until{}, nil); !errors.Is(err, errVersion) || strings.Contains(err.Error(), "corrupt") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -156,6 +156,9 @@ func FuzzObject(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Fuzz(func(t *testing.T, name string, data []byte) {
+		if c := decodeClaim(7, data); c.number != 7 {
+			t.Errorf("got the claim %+v", c)
+		}
 		s := newSeries("", []File{{Name: name}})
 		for _, o := range slices.Concat(s.bases, s.logs) {
 			for _, encoded := range [][]byte{data, encoder.EncodeAll(data, appendHeader(nil))} {

@@ -19,15 +19,19 @@ import (
 	"tally/server"
 )
 
-// memory is a Store that counts its calls, and can fail or hang.
+// memory is a Store that counts its calls, and can fail or hang. Like a bucket with a retention lock,
+// it refuses to replace a file.
 type memory struct {
-	mu    sync.Mutex
-	files map[string][]byte
-	calls map[string]int // by method
-	fault func(ctx context.Context, method, name string) error
+	mu     sync.Mutex
+	files  map[string][]byte
+	calls  map[string]int       // by method
+	stored map[string]time.Time // by the store's clock
+	fault  func(ctx context.Context, method, name string) error
 }
 
-func newMemory() *memory { return &memory{files: map[string][]byte{}, calls: map[string]int{}} }
+func newMemory() *memory {
+	return &memory{files: map[string][]byte{}, calls: map[string]int{}, stored: map[string]time.Time{}}
+}
 
 var errAway = errors.New("the bucket is away")
 
@@ -67,8 +71,29 @@ func (m *memory) Put(ctx context.Context, name string, content io.Reader) error 
 	if err != nil {
 		return err
 	}
-	return m.call(ctx, "put", name, func() { m.files[name] = data })
+	var refusal error
+	err = m.call(ctx, "put", name, func() {
+		if m.files[name] != nil {
+			refusal = fs.ErrExist
+			return
+		}
+		m.files[name], m.stored[name] = data, time.Now()
+	})
+	return errors.Join(err, refusal)
 }
+
+// damage changes a file behind the back of the cluster. If change returns nil, it deletes the file.
+func (m *memory) damage(name string, change func([]byte) []byte) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.files[name] = change(bytes.Clone(m.files[name])); m.files[name] == nil {
+		delete(m.files, name)
+	}
+}
+
+func flip(data []byte) []byte { data[len(data)-1] ^= 4; return data }
+
+func remove([]byte) []byte { return nil }
 
 func (m *memory) Get(ctx context.Context, name string) (io.ReadCloser, error) {
 	var data []byte
@@ -87,7 +112,7 @@ func (m *memory) List(ctx context.Context, folder string) (files []archive.File,
 		for name, data := range m.files {
 			if rest, ok := strings.CutPrefix(name, strings.TrimPrefix(folder+"/", "/")); ok {
 				rest, _, _ = strings.Cut(rest, "/")
-				found[rest] = archive.File{Name: rest, Bytes: int64(len(data))}
+				found[rest] = archive.File{Name: rest, Bytes: int64(len(data)), Stored: m.stored[name]}
 			}
 		}
 	})
@@ -178,7 +203,7 @@ func settle(c *clustertest.Cluster) (series string) {
 
 func restore(t *testing.T, store archive.Store, until archive.Until) *fsm.Machine {
 	t.Helper()
-	state, err := archive.Read(t.Context(), store, until)
+	state, err := archive.Read(t.Context(), store, until, nil)
 	if err != nil {
 		t.Fatalf("until %+v: %v", until, err)
 	}
@@ -206,7 +231,7 @@ func wantNewest(t *testing.T, store archive.Store, n *clustertest.Node) {
 
 func wantRefusal(t *testing.T, store archive.Store, until archive.Until, texts ...string) {
 	t.Helper()
-	_, err := archive.Read(t.Context(), store, until)
+	_, err := archive.Read(t.Context(), store, until, nil)
 	for _, text := range texts {
 		if err == nil || !strings.Contains(err.Error(), text) {
 			t.Errorf("until %+v: got %v, want an error with %q", until, err, text)
@@ -217,7 +242,7 @@ func wantRefusal(t *testing.T, store archive.Store, until archive.Until, texts .
 // check returns the report of the only series. It has one problem for each of the texts.
 func check(t *testing.T, store archive.Store, problems ...string) archive.Report {
 	t.Helper()
-	reports, err := archive.Check(t.Context(), store)
+	reports, err := archive.Check(t.Context(), store, nil)
 	if err != nil || len(reports) != 1 {
 		t.Fatalf("got %+v, %v; want one series", reports, err)
 	}

@@ -3,6 +3,7 @@ package archive
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
+	"tally/counter"
 	"tally/internal/metric"
 )
 
@@ -20,12 +21,15 @@ func RegisterOff(registerer prometheus.Registerer) error {
 func newMetrics(registerer prometheus.Registerer, w *Writer) (*metrics, error) {
 	var set metric.Set
 	set.GaugeFunc("tally_archive_enabled", "1 if this node has --backup-to.", func() float64 { return metric.OneIf(w != nil) })
-	set.GaugeFunc("tally_archive_lag_seconds", "Age of the oldest change that is not in the archive.", func() float64 {
+	status := func() counter.Archive {
 		if w == nil {
-			return 0
+			return counter.Archive{}
 		}
-		return w.Status().LagSeconds
-	})
+		return w.Status()
+	}
+	set.GaugeFunc("tally_archive_lag_seconds", "Age of the oldest change that is not in the archive.", func() float64 { return status().LagSeconds })
+	set.GaugeFunc("tally_archive_loss", "1 for a day after objects or states were found to be lost.", func() float64 { return metric.OneIf(status().Loss != "") })
+	set.GaugeFunc("tally_archive_maintenance_failing", "1 while the leader cannot verify or prune the archive.", func() float64 { return metric.OneIf(status().MaintenanceError != "") })
 	m := &metrics{
 		uploads:  set.Counters("tally_archive_uploads_total", "Objects that this node has uploaded.", "kind"),
 		bytes:    set.Counters("tally_archive_uploaded_bytes_total", "Size of these objects.", "kind"),

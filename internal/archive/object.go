@@ -21,7 +21,8 @@ import (
 //
 //	base-LAST-LAST-TIME-MARK.zst   the state after entry LAST
 //	log-FIRST-LAST-TIME-MARK.zst   the entries FIRST to LAST
-//	owner                          see attach.go
+//	idle-LAST-TIME                 a marker: at TIME, LAST was still the newest entry
+//	claim-NUMBER                   see claim.go
 //
 // Indexes have 16 digits. TIME is the log time at LAST, and MARK is a hash of that entry.
 //
@@ -55,6 +56,7 @@ type kind string
 const (
 	kindBase kind = "base"
 	kindLog  kind = "log"
+	kindIdle kind = "idle"
 )
 
 // object is a file of a series, as its name describes it.
@@ -64,9 +66,37 @@ type object struct {
 	timeMs      int64
 	mark        uint64
 	bytes       int64
+	storedMs    int64 // when the store received it, by the store's clock; 0 if unknown
+}
+
+// objectID is the part of an object that is in its name.
+type objectID object
+
+func (o object) id() objectID {
+	o.bytes, o.storedMs = 0, 0
+	return objectID(o)
+}
+
+// replaces reports whether no state from the base o on needs the other object.
+func (o object) replaces(other object) bool {
+	if other.kind == kindBase && other.last == o.last {
+		return other.timeMs < o.timeMs
+	}
+	return other.last <= o.last
+}
+
+// pastMs returns the time of an object. If log time is in the future, the store's clock counts.
+func (o object) pastMs(nowMs int64) int64 {
+	if o.storedMs != 0 && o.timeMs > nowMs+clockSkewMax.Milliseconds() {
+		return o.storedMs
+	}
+	return o.timeMs
 }
 
 func (o object) name() string {
+	if o.kind == kindIdle {
+		return fmt.Sprintf("%s-%016d-%s", o.kind, o.last, time.UnixMilli(o.timeMs).UTC().Format(timeLayout))
+	}
 	return fmt.Sprintf("%s-%016d-%016d-%s-%016x.zst", o.kind, o.first, o.last, time.UnixMilli(o.timeMs).UTC().Format(timeLayout), o.mark)
 }
 
@@ -75,9 +105,14 @@ func (o object) end() Point { return pointAt(o.last, o.timeMs) }
 // objectName also matches the beginning of a temporary file's name.
 var objectName = regexp.MustCompile(`^(base|log)-(\d{16})-(\d{16})-([0-9T.]{19}Z)-([0-9a-f]{16})\.zst`)
 
+var markerName = regexp.MustCompile(`^idle-(\d{16})-([0-9T.]{19}Z)`)
+
 // parseName returns the object whose name is at the beginning of text.
 func parseName(text string) (o object, ok bool) {
 	match := objectName.FindStringSubmatch(text)
+	if marker := markerName.FindStringSubmatch(text); marker != nil {
+		match = []string{text, string(kindIdle), marker[1], marker[1], marker[2], "0"}
+	}
 	if match == nil {
 		return object{}, false
 	}

@@ -2,71 +2,101 @@ package archive
 
 import (
 	"context"
-	"io"
+	"fmt"
 	"slices"
 	"time"
 )
 
-// graceMax is added to the retention, so that a restore of the oldest time can finish.
-const graceMax = time.Hour
-
 // oldBases returns the bases from before the retention. The newest of them must stay.
-func (t *tenure) oldBases(s *series) []object {
-	limit := t.node.Now().Add(-t.config.Keep - min(t.basePeriod(), graceMax)).UnixMilli()
-	if young := slices.IndexFunc(s.bases, func(o object) bool { return o.timeMs > limit }); young >= 0 {
-		return s.bases[:young]
+func (m *maintainer) oldBases(ctx context.Context, s *series) ([]object, error) {
+	if old := m.basesOlderThan(s, m.config.Keep); len(old) <= 1 {
+		return old, nil
+	}
+	keep, err := m.longestKeep(ctx)
+	return m.basesOlderThan(s, keep), err
+}
+
+// basesOlderThan returns the bases that are old by the clocks of both the cluster and the store. One
+// clock that is ahead would otherwise delete the whole past.
+func (m *maintainer) basesOlderThan(s *series, keep time.Duration) []object {
+	ageMs := (keep + m.roundPeriod()).Milliseconds() // so that a restore of the oldest time can finish
+	nowMs := m.earliestNowMs()
+	// The newest file shows the time of the store, unless the store is full.
+	knowsStore := s.storedMs != 0 && m.Status().Error == ""
+	for i, base := range s.bases {
+		if nowMs-base.pastMs(nowMs) < ageMs || knowsStore && s.storedMs-base.storedMs < keep.Milliseconds() {
+			return s.bases[:i]
+		}
 	}
 	return s.bases
 }
 
-func (t *tenure) hasExpired(s *series) bool { return len(t.oldBases(s)) > 1 }
+// earliestNowMs returns the time by the slowest clock. Log time stays ahead long after the clocks
+// were corrected. A jump of this machine's clock counts only after one retention.
+func (m *maintainer) earliestNowMs() int64 {
+	now := time.Now()
+	m.steady = steadyClock(m.steady, now, m.config.Keep)
+	return min(m.node.Now().UnixMilli(), now.UnixMilli(), m.steady.UnixMilli()+now.Sub(m.steady).Milliseconds())
+}
+
+// steadyClock returns the reading of the clock from which monotonic time is counted: now, unless
+// the clock has jumped ahead since the last one.
+func steadyClock(last, now time.Time, patience time.Duration) time.Time {
+	elapsed := now.Sub(last)
+	if jump := now.Round(0).Sub(last) - elapsed; jump > clockSkewMax && elapsed < patience {
+		return last
+	}
+	return now
+}
+
+// longestKeep returns the longest retention of the clusters whose past is in this series: this one,
+// and those with the same ID that have begun a later series.
+func (m *maintainer) longestKeep(ctx context.Context) (time.Duration, error) {
+	names, err := m.relatedSeries(ctx)
+	if err != nil {
+		return 0, err
+	}
+	keep := m.config.Keep
+	for _, name := range names {
+		if numberOfSeries(name) <= numberOfSeries(m.name) {
+			continue
+		}
+		first, err := readClaim(ctx, m.config.Store, name, 1)
+		if err != nil {
+			return 0, err
+		}
+		if m.earliestNowMs() < first.FromMs+first.KeepMs {
+			keep = max(keep, time.Duration(first.KeepMs)*time.Millisecond)
+		}
+	}
+	return keep, nil
+}
 
 // prune deletes what no state within the retention needs.
-func (t *tenure) prune(ctx context.Context) error {
-	t.mu.Lock()
-	end := t.end
-	t.mu.Unlock()
-	s, err := listSeries(ctx, t.config.Store, t.name)
-	if err != nil {
-		return err
-	}
-	if s.end() < end {
-		return errTaken // looking again leads to a new base
-	}
+func (m *maintainer) prune(ctx context.Context, s *series, old []object) error {
 	// The base that becomes the oldest must be intact, because nothing can replace it afterwards.
-	r := &reader{store: t.config.Store, series: s}
-	for t.hasExpired(s) {
-		kept := newest(t.oldBases(s))
-		err := r.readBase(ctx, kept, func(content io.Reader) error {
-			_, err := io.Copy(io.Discard, content)
-			return err
-		})
-		if err == nil {
-			return t.deleteBefore(ctx, s, kept)
+	for ; len(old) > 0; old = old[:len(old)-1] {
+		kept := old[len(old)-1]
+		if len(m.needless(s, kept)) == 0 {
+			return nil
 		}
-		if !isUnusable(err) {
+		intact, err := m.verify(ctx, kept)
+		if err != nil {
 			return err
 		}
-		t.report("verify a base", err)
+		if intact {
+			return m.deleteBefore(ctx, s, kept)
+		}
 	}
 	return nil
 }
 
-// deleteBefore deletes the objects that a base replaces. It begins with the oldest, so the rest of
-// the series has no gap if it is interrupted.
-func (t *tenure) deleteBefore(ctx context.Context, s *series, kept object) error {
-	if err := t.checkOwner(ctx); err != nil {
-		return err
-	}
-	var names []string
-	for _, base := range s.bases {
-		if base.last < kept.last {
-			names = append(names, base.name())
-		}
-	}
-	for _, log := range s.logs {
-		if log.last <= kept.last {
-			names = append(names, log.name())
+// needless returns the files that can go if a base is the oldest. Bases come first, oldest first, so
+// the rest of the series has no gap if their deletion is interrupted.
+func (m *maintainer) needless(s *series, kept object) (names []string) {
+	for _, o := range s.objects() {
+		if kept.replaces(o) {
+			names = append(names, o.name())
 		}
 	}
 	for _, name := range s.temporary {
@@ -74,14 +104,30 @@ func (t *tenure) deleteBefore(ctx context.Context, s *series, kept object) error
 			names = append(names, name)
 		}
 	}
-	for _, name := range names {
-		if t.isStopping() {
-			return nil
-		}
-		if err := t.config.Store.Delete(ctx, s.path(name)); err != nil {
-			return err
+	// Markers stay for the retention too, because a bucket may lock them for that long.
+	nowMs := m.earliestNowMs()
+	for _, marker := range s.markers {
+		if nowMs-marker.pastMs(nowMs) > (m.config.Keep + m.roundPeriod()).Milliseconds() {
+			names = append(names, marker.name())
 		}
 	}
-	t.config.Logger.Info("archive pruned", "series", s.name, "files", len(names), "oldest", kept.end().String())
+	return names
+}
+
+func (m *maintainer) deleteBefore(ctx context.Context, s *series, kept object) error {
+	if err := m.confirm(ctx, false); err != nil {
+		return err
+	}
+	replaced := slices.DeleteFunc(s.objects(), func(o object) bool { return !kept.replaces(o) })
+	m.inventory.remove(replaced...)
+	m.wakeBases() // the inventory lacks kept if an earlier leader has uploaded it late
+	for _, name := range m.needless(s, kept) {
+		if err := m.config.Store.Delete(ctx, s.path(name)); err != nil {
+			return fmt.Errorf("delete %s: %w", s.path(name), err)
+		}
+	}
+	if len(replaced) > 0 {
+		m.config.Logger.Info("archive pruned", "series", s.name, "files", len(replaced), "oldest", kept.end().String())
+	}
 	return nil
 }

@@ -31,6 +31,9 @@ type unusableError struct {
 // Error implements error.
 func (e *unusableError) Error() string { return fmt.Sprintf("%s is corrupt: %v", e.name, e.err) }
 
+// Unwrap returns the reason.
+func (e *unusableError) Unwrap() error { return e.err }
+
 func isUnusable(err error) bool { return errors.As(err, new(*unusableError)) }
 
 // reader reads the objects of a series. It drops those that are unusable from the series.
@@ -38,6 +41,26 @@ type reader struct {
 	store    Store
 	series   *series
 	problems []error // one for each dropped object
+
+	progress    Progress // may be nil
+	done, total int64
+}
+
+// Progress is told how many bytes of a series have been read, and about how many will be.
+type Progress func(done, total int64)
+
+// plan adds objects to those that will be read.
+func (r *reader) plan(objects ...object) {
+	for _, o := range objects {
+		r.total += o.bytes
+	}
+}
+
+func (r *reader) advance(bytes int) {
+	r.done += int64(bytes)
+	if r.progress != nil {
+		r.progress(r.done, max(r.done, r.total))
+	}
 }
 
 // reject drops an object. It returns an unusableError, unless this build is too old for the object.
@@ -62,7 +85,7 @@ func (r *reader) readBase(ctx context.Context, base object, use func(io.Reader) 
 		return err
 	}
 	defer func() { _ = file.Close() }() // it was only read
-	source := &sourceReader{ctx: ctx, from: file}
+	source := &sourceReader{ctx: ctx, from: file, advance: r.advance}
 	content, err := decompress(source)
 	if err == nil {
 		err = errors.Join(use(content), content.Close())
@@ -78,9 +101,10 @@ func (r *reader) readBase(ctx context.Context, base object, use func(io.Reader) 
 
 // sourceReader remembers a failure of the store, so that it is not mistaken for corruption.
 type sourceReader struct {
-	ctx  context.Context
-	from io.Reader
-	err  error
+	ctx     context.Context
+	from    io.Reader
+	advance func(bytes int)
+	err     error
 }
 
 // Read implements io.Reader.
@@ -89,6 +113,7 @@ func (r *sourceReader) Read(p []byte) (int, error) {
 		return 0, r.err
 	}
 	n, err := r.from.Read(p)
+	r.advance(n)
 	if err != io.EOF {
 		r.err = err
 	}
@@ -130,6 +155,7 @@ func (p *replay) run(ctx context.Context, until Until) (state *fsm.Frozen, err e
 			if d.err != nil {
 				return nil, d.err
 			}
+			p.advance(len(d.data))
 			content, err := d.decode()
 			if err != nil {
 				if err = p.reject(d.object, err); !isUnusable(err) {
@@ -190,9 +216,14 @@ type download struct {
 
 func (d download) decode() (logContent, error) {
 	if d.missing {
-		return logContent{}, errors.New("it has been deleted")
+		return logContent{}, fs.ErrNotExist
 	}
 	return decodeLog(d.object, d.data)
+}
+
+func (r *reader) fetch(ctx context.Context, o object) download {
+	data, err := readFile(ctx, r.store, r.series.path(o.name()), logBytesMax)
+	return download{object: o, data: data, missing: errors.Is(err, fs.ErrNotExist), err: ignoreMissing(err)}
 }
 
 // download yields the objects in order. A week can have 60,000, so it fetches several at a time.
@@ -207,10 +238,7 @@ func (r *reader) download(ctx context.Context, chain []object) iter.Seq[download
 			for ; len(chain) > 0 && len(ahead) < downloadsAhead; chain = chain[1:] {
 				o, done := chain[0], make(chan download, 1)
 				ahead = append(ahead, done)
-				fetching.Go(func() {
-					data, err := readFile(ctx, r.store, r.series.path(o.name()), logBytesMax)
-					done <- download{object: o, data: data, missing: errors.Is(err, fs.ErrNotExist), err: ignoreMissing(err)}
-				})
+				fetching.Go(func() { done <- r.fetch(ctx, o) })
 			}
 			if !yield(<-ahead[0]) {
 				return

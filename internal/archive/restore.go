@@ -6,53 +6,20 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strconv"
 	"time"
-
-	"github.com/hashicorp/raft"
 
 	"tally/fsm"
 )
 
 var errEmpty = errors.New("there is no archive; check the location, which is the backup-to of the nodes")
 
-// Until selects a state: the last one at a revision or at a time. The zero value selects the newest.
-type Until struct {
-	Revision uint64
-	Time     time.Time
-}
-
-// ParseUntil reads a revision, or a time with its zone.
-func ParseUntil(text string) (Until, error) {
-	if revision, err := strconv.ParseUint(text, 10, 64); err == nil && revision > 0 {
-		return Until{Revision: revision}, nil
-	}
-	if at, err := time.Parse(time.RFC3339Nano, text); err == nil && !at.IsZero() {
-		return Until{Time: at}, nil
-	}
-	return Until{}, fmt.Errorf("%q is neither a revision nor a time with seconds and a zone, such as 2030-01-01T14:02:00Z or 2030-01-01T15:02:00+01:00", text)
-}
-
-// includes reports whether a change is part of the selected state.
-func (u Until) includes(revision uint64, timeMs int64) bool {
-	return (u.Revision == 0 || revision <= u.Revision) && (u.Time.IsZero() || timeMs <= u.Time.UnixMilli())
-}
-
-// count returns how many of the entries precede the first one that is not included.
-func (u Until) count(entries []raft.Log) int {
-	for i := range entries {
-		if !u.includes(entries[i].Index, fsm.TimeOf(&entries[i])) {
-			return i
-		}
-	}
-	return len(entries)
-}
-
 // State is a verified state from an archive.
 type State struct {
 	frozen *fsm.Frozen
-	// End is the newest state in the series.
-	End Point
+	// Reached is this state, and End the newest one in the series.
+	Reached, End Point
+	// Warning says why this may not be the state that was meant, or is "".
+	Warning string
 }
 
 // Backup returns the state in the form of a backup file. The caller closes it.
@@ -64,7 +31,8 @@ func (s *State) Backup() io.ReadCloser {
 
 // Read returns a state of the only series in the store. If it cannot, the error says what can be
 // restored. It never returns an earlier state in place of one that is lost.
-func Read(ctx context.Context, store Store, until Until) (*State, error) {
+func Read(ctx context.Context, store Store, until Until, progress Progress) (*State, error) {
+	store = &retrying{Store: store}
 	all, err := findSeries(ctx, store)
 	if err != nil {
 		return nil, err
@@ -76,14 +44,15 @@ func Read(ctx context.Context, store Store, until Until) (*State, error) {
 		}
 		return nil, fmt.Errorf("the archive has %d series; choose one by adding /SERIES to its location:%s", len(all), text)
 	}
-	r := &reader{store: store, series: all[0]}
+	r := &reader{store: store, series: all[0], progress: progress}
+	until, warning := until.resolve(r.series, time.Now())
 	head := r.series.head()
 	frozen, err := r.read(ctx, until, head.last)
 	switch {
 	case err != nil:
 		return nil, err
 	case frozen != nil:
-		return &State{frozen: frozen, End: head.end()}, nil
+		return &State{frozen: frozen, Reached: pointAt(frozen.Index, frozen.TimeMs), End: head.end(), Warning: warning}, nil
 	case len(r.problems) > 0:
 		err = errors.Join(r.problems...)
 	case until == Until{}:
@@ -96,12 +65,28 @@ func Read(ctx context.Context, store Store, until Until) (*State, error) {
 	return nil, fmt.Errorf("%w\nWith --until, you can restore:%s", err, r.series.describeRanges())
 }
 
+// Newest returns the series with the latest change, and its end. It reads only the names of objects.
+// The result is the zero value if there is no archive.
+func Newest(ctx context.Context, store Store) (series string, end Point, err error) {
+	all, err := findSeries(ctx, store)
+	if errors.Is(err, errEmpty) {
+		return "", Point{}, nil
+	}
+	if err != nil {
+		return "", Point{}, err
+	}
+	last := all[len(all)-1]
+	return last.name, last.head().end(), nil
+}
+
 // read returns the selected state, or nil if the series lacks it. head is its newest entry.
 func (r *reader) read(ctx context.Context, until Until, head uint64) (*fsm.Frozen, error) {
 	for _, base := range slices.Backward(slices.Clone(r.series.bases)) {
 		if !until.includes(base.last, base.timeMs) {
 			continue
 		}
+		r.plan(base)
+		r.plan(slices.DeleteFunc(r.series.chain(base.last), func(o object) bool { return !until.includes(o.first, o.timeMs) })...)
 		p, err := r.load(ctx, base)
 		if isUnusable(err) {
 			continue // an older base may lead to the same state

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"tally/counter"
@@ -79,7 +80,7 @@ func TestDamageNeverLeadsToAWrongState(t *testing.T) {
 			damaged.files[name] = damage(damaged.files[name])
 			for i := 5; i < len(moments); i += 9 {
 				until := archive.Until{Revision: moments[i].hash.Index}
-				if _, err := archive.Read(t.Context(), damaged, until); err != nil {
+				if _, err := archive.Read(t.Context(), damaged, until, nil); err != nil {
 					wantRefusal(t, damaged, until, name+" is corrupt", "With --until, you can restore:")
 				} else if got := restore(t, damaged, until).StateHash(); got != moments[i].hash {
 					t.Errorf("%s %s: got %v, want %v", name, how, got, moments[i].hash)
@@ -88,7 +89,7 @@ func TestDamageNeverLeadsToAWrongState(t *testing.T) {
 			if name == series.names("log-")[0] {
 				continue // the first base has its only entry
 			}
-			reports, err := archive.Check(t.Context(), damaged)
+			reports, err := archive.Check(t.Context(), damaged, nil)
 			if err != nil || len(reports[0].Problems) == 0 || !strings.Contains(reports[0].Problems[0], name) {
 				t.Fatalf("%s %s: the check says %+v, %v", name, how, reports, err)
 			}
@@ -112,10 +113,12 @@ func TestFailingStoreIsNoCorruption(t *testing.T) {
 			}
 			return nil
 		})
-		_, readErr := archive.Read(t.Context(), series, archive.Until{Revision: moments[0].hash.Index})
-		if _, checkErr := archive.Check(t.Context(), series); !errors.Is(readErr, errAway) || !errors.Is(checkErr, errAway) {
-			t.Errorf("%s: got %v and %v", kind, readErr, checkErr)
-		}
+		synctest.Test(t, func(t *testing.T) { // the retries take a minute
+			_, readErr := archive.Read(t.Context(), series, archive.Until{Revision: moments[0].hash.Index}, nil)
+			if _, checkErr := archive.Check(t.Context(), series, nil); !errors.Is(readErr, errAway) || !errors.Is(checkErr, errAway) {
+				t.Errorf("%s: got %v and %v", kind, readErr, checkErr)
+			}
+		})
 	}
 }
 
@@ -143,9 +146,10 @@ func TestParseUntil(t *testing.T) {
 	at := time.Date(2030, 1, 1, 14, 2, 0, 0, time.UTC)
 	for text, want := range map[string]archive.Until{
 		"81233": {Revision: 81233}, "2030-01-01T14:02:00Z": {Time: at}, "2030-01-01T15:02:00.5+01:00": {Time: at.Add(500 * time.Millisecond)},
+		"1d": {Time: at}, "Tue Jan  1 14:02:00 UTC 2030": {Time: at}, "-1h": {},
 		"": {}, "0": {}, "-1": {}, "14:02": {}, "2030-01-01": {}, "2030-01-01T14:02:00": {}, "0001-01-01T00:00:00Z": {},
 	} {
-		got, err := archive.ParseUntil(text)
+		got, err := archive.ParseUntil(text, at.Add(24*time.Hour))
 		if got.Revision != want.Revision || !got.Time.Equal(want.Time) || (err != nil) != (want == archive.Until{}) {
 			t.Errorf("%q: got %+v, %v", text, got, err)
 		}

@@ -65,6 +65,9 @@ type series struct {
 	name        string   // the folder; "" if the store is the series itself
 	bases, logs []object // sorted by their first index
 	temporary   []string // the files that a crash has left, or that are being written
+	markers     []object
+	claims      []int // their numbers, sorted
+	storedMs    int64 // the newest time of a file, by the store's clock
 }
 
 func listSeries(ctx context.Context, store Store, name string) (*series, error) {
@@ -77,36 +80,70 @@ func newSeries(name string, files []File) *series {
 	for _, file := range files {
 		o, ok := parseName(file.Name)
 		o.bytes = file.Bytes
+		if !file.Stored.IsZero() {
+			o.storedMs = file.Stored.UnixMilli()
+			s.storedMs = max(s.storedMs, o.storedMs)
+		}
+		number, _ := strconv.Atoi(strings.TrimPrefix(file.Name, claimPrefix)) // 0 for other files
 		switch {
+		case number > 0 && file.Name == claimName(number):
+			s.claims = append(s.claims, number)
 		case !ok:
 		case strings.HasSuffix(file.Name, temporarySuffix):
 			s.temporary = append(s.temporary, file.Name)
 		case file.Name != o.name():
 		case o.kind == kindBase:
 			s.bases = append(s.bases, o)
+		case o.kind == kindIdle:
+			s.markers = append(s.markers, o)
 		default:
 			s.logs = append(s.logs, o)
 		}
 	}
 	slices.SortFunc(s.bases, byFirst)
 	slices.SortFunc(s.logs, byFirst)
+	slices.Sort(s.claims)
 	return s
 }
 
-func byFirst(a, b object) int { return cmp.Compare(a.first, b.first) }
+func byFirst(a, b object) int {
+	return cmp.Or(cmp.Compare(a.first, b.first), cmp.Compare(a.timeMs, b.timeMs))
+}
 
 func (s *series) path(name string) string { return path.Join(s.name, name) }
 
-// drop forgets an object that cannot be used.
-func (s *series) drop(o object) {
-	same := func(other object) bool { return other == o }
-	s.bases, s.logs = slices.DeleteFunc(s.bases, same), slices.DeleteFunc(s.logs, same)
+// objects returns the bases, and then the log objects.
+func (s *series) objects() []object { return slices.Concat(s.bases, s.logs) }
+
+// clone returns a series with the same objects.
+func (s *series) clone() *series {
+	return &series{name: s.name, bases: slices.Clone(s.bases), logs: slices.Clone(s.logs)}
+}
+
+// among returns a function that reports whether an object is one of these.
+func among(objects []object) func(object) bool {
+	ids := make(map[objectID]bool, len(objects))
+	for _, o := range objects {
+		ids[o.id()] = true
+	}
+	return func(o object) bool { return ids[o.id()] }
+}
+
+// without returns the objects that the other series lacks.
+func (s *series) without(other *series) []object {
+	return slices.DeleteFunc(s.objects(), among(other.objects()))
+}
+
+// drop forgets objects that cannot be used.
+func (s *series) drop(objects ...object) {
+	dropped := among(objects)
+	s.bases, s.logs = slices.DeleteFunc(s.bases, dropped), slices.DeleteFunc(s.logs, dropped)
 }
 
 // newest returns the object that ends last, or the zero value.
 func newest(objects []object) (last object) {
 	for _, o := range objects {
-		if o.last > last.last {
+		if o.last > last.last || o.last == last.last && o.timeMs > last.timeMs {
 			last = o
 		}
 	}

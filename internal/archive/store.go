@@ -7,11 +7,13 @@ import (
 	"io"
 	"os"
 	"strings"
+	"time"
 )
 
 // Store is a directory or a bucket. Names have slashes. Its methods may be called concurrently.
 type Store interface {
-	// Put creates or replaces a file. The file appears only when it is complete and durable.
+	// Put creates a file, which appears only when it is complete and durable. It may refuse a name
+	// that exists.
 	Put(ctx context.Context, name string, content io.Reader) error
 	// Get opens a file. The error wraps fs.ErrNotExist if there is none.
 	Get(ctx context.Context, name string) (io.ReadCloser, error)
@@ -25,6 +27,8 @@ type Store interface {
 type File struct {
 	Name  string // without the folder
 	Bytes int64
+	// Stored is a time by which the store had the file, by its own clock. It may be zero.
+	Stored time.Time
 }
 
 // Access says how to reach a store.
@@ -34,7 +38,9 @@ type Access struct {
 	Endpoint string
 	// Region is that of the bucket. If it is empty, the service is asked.
 	Region string
-	Keys   Keys
+	// URLStyle says where a URL has the name of the bucket: "path", "host", or "auto" like "".
+	URLStyle string
+	Keys     Keys
 	// InstanceRole allows asking the cloud's metadata service for credentials, if Keys is empty.
 	InstanceRole bool
 	// ReserveBytes is the free space that is left on the disk of a directory.
@@ -64,7 +70,7 @@ func Open(location string, access Access) (Store, error) {
 	case location == "":
 		return nil, errors.New("the location of the archive is empty")
 	case strings.HasPrefix(location, bucketScheme):
-		return openBucket(location, access)
+		return openBucket(location, access, nil)
 	case IsURL(location):
 		return nil, fmt.Errorf("an archive is a directory or %sBUCKET/PREFIX; put the URL of an S3 service into backup-endpoint", bucketScheme)
 	}

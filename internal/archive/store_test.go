@@ -66,7 +66,7 @@ func testStore(t *testing.T, store archive.Store, large int) {
 	for _, f := range []struct {
 		name    string
 		content []byte
-	}{{"one/small", []byte("old")}, {"one/small", []byte("newer")}, {"one/large", random}, {"one-2/other", []byte("x")}} {
+	}{{"one/small", []byte("newer")}, {"one/large", random}, {"one-2/other", []byte("x")}} {
 		if err := store.Put(ctx, f.name, bytes.NewReader(f.content)); err != nil {
 			t.Fatal(err)
 		}
@@ -93,11 +93,24 @@ func testStore(t *testing.T, store archive.Store, large int) {
 const severalParts = 16<<20 + 1
 
 func TestDirectory(t *testing.T) {
-	dir := filepath.Join(t.TempDir(), "new", "archive")
+	dir := t.TempDir()
 	testStore(t, open(t, dir, archive.Access{}), 100_000)
-	for _, name := range []string{"", "one", "one/small"} {
+	for _, name := range []string{"one", "one/small"} {
 		if info, err := os.Stat(filepath.Join(dir, name)); err != nil || info.Mode().Perm()&0o077 != 0 {
 			t.Errorf("other users can read %q: %v", name, err)
+		}
+	}
+}
+
+func TestDirectoryIsSharedThroughItsGroup(t *testing.T) {
+	dir := t.TempDir()
+	if err := errors.Join(os.Chown(dir, -1, os.Getegid()), os.Chmod(dir, fs.ModeSetgid|0o770)); err != nil {
+		t.Fatal(err)
+	}
+	testStore(t, open(t, dir, archive.Access{}), 100)
+	for name, want := range map[string]fs.FileMode{"one": 0o770, "one/small": 0o640} {
+		if info, err := os.Stat(filepath.Join(dir, name)); err != nil || info.Mode().Perm() != want {
+			t.Errorf("%s: got %v, %v; want %v", name, info, err, want)
 		}
 	}
 }
@@ -149,6 +162,8 @@ func TestWrongSettings(t *testing.T) {
 		{"s3:///prefix", archive.Access{Endpoint: endpoint, Keys: keys}, "want s3://BUCKET/PREFIX"},
 		{"s3://id:secret@bucket/prefix", archive.Access{Endpoint: endpoint, Keys: keys}, "without keys"},
 		{"s3://id:secret/rest@bucket/prefix", archive.Access{Endpoint: endpoint, Keys: keys}, "without keys"},
+		{"s3://bucket", archive.Access{Endpoint: endpoint, Keys: keys, URLStyle: "dns"}, "use auto, path or host"},
+		{"s3://bucket", archive.Access{Endpoint: endpoint, Keys: keys, URLStyle: "host"}, "not an IP address"},
 		{"s3://bucket", archive.Access{Keys: keys}, "needs backup-endpoint"},
 		{"s3://bucket", archive.Access{Endpoint: "127.0.0.1:1", Keys: keys}, "want https://host"},
 		{"s3://bucket", archive.Access{Endpoint: endpoint + "/bucket", Keys: keys}, "without a bucket"},

@@ -3,6 +3,8 @@ package archive
 import (
 	"context"
 	"errors"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -51,6 +53,7 @@ type Log interface {
 type Config struct {
 	Store    Store
 	Location string // of the store, for messages
+	DataDir  string // of the node
 	// Interval is the longest time for which a change waits for its upload.
 	Interval time.Duration
 	// Keep is how far back a state can be restored.
@@ -58,6 +61,7 @@ type Config struct {
 
 	Machine    *fsm.Machine
 	Log        Log
+	Records    Records
 	Logger     hclog.Logger
 	Registerer prometheus.Registerer
 }
@@ -71,45 +75,61 @@ type Writer struct {
 	progress progress
 	guard    guard
 
+	loaded    record                    // from before the start
+	steady    time.Time                 // see earliestNowMs; only the maintainer uses it
+	abandoned sync.Map                  // the names of series in which this node has found another history
+	waitEnd   atomic.Pointer[time.Time] // when the wait after the last claim ends
+
 	stopping chan struct{} // closed by Close
-	done     chan struct{} // closed when run has returned
+	done     chan struct{} // closed when the goroutines have returned
 	cancel   context.CancelFunc
 }
 
 // NewWriter returns a Writer that does nothing until Start.
 func NewWriter(config Config) (*Writer, error) {
 	w := &Writer{config: config, stopping: make(chan struct{}), done: make(chan struct{})}
+	w.loaded, w.steady = loadRecord(config.Records), time.Now()
+	w.progress.resume(w.loaded, config.Location)
 	var err error
 	w.metrics, err = newMetrics(config.Registerer, w)
 	return w, err
 }
 
-// Start starts the goroutine that Close ends.
+// Start starts the goroutines that Close ends.
 func (w *Writer) Start(node Node) {
 	ctx, cancel := context.WithCancel(context.Background())
 	w.node, w.cancel = node, cancel
-	go w.run(ctx)
+	go func() {
+		defer close(w.done)
+		var recording sync.WaitGroup
+		recording.Go(func() { w.keepRecord(ctx, w.loaded) })
+		w.run(ctx)
+		recording.Wait()
+	}()
 }
 
 // Close uploads the rest if the node leads. Call it after Raft has ended, while the log is open. It
 // gives up after stopTimeout, or when ctx ends.
 func (w *Writer) Close(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
-	defer cancel()
 	if ctx.Err() == nil {
 		close(w.stopping)
 	}
+	w.awaitDone(ctx, stopTimeout)
+	if end := w.waitEnd.Load(); end != nil { // the wait after a claim does not count
+		w.awaitDone(ctx, time.Until(*end)+stopTimeout)
+	}
+	w.cancel()
+	w.awaitDone(context.WithoutCancel(ctx), abandonTimeout)
+	if archived, applied := w.Status().Revision, w.config.Machine.AppliedIndex(); w.node.Leading() && archived < applied {
+		w.config.Logger.Warn("stopping with changes that are not in the archive; the next leader uploads them", "archived", archived, "applied", applied)
+	}
+}
+
+func (w *Writer) awaitDone(ctx context.Context, limit time.Duration) {
 	select {
 	case <-w.done:
 	case <-ctx.Done():
-	}
-	w.cancel()
-	select {
-	case <-w.done:
-	case <-time.After(abandonTimeout):
-	}
-	if archived, applied := w.Status().Revision, w.config.Machine.AppliedIndex(); w.node.Leading() && archived < applied {
-		w.config.Logger.Warn("stopping with changes that are not in the archive; the next leader uploads them", "archived", archived, "applied", applied)
+	case <-time.After(limit):
 	}
 }
 
@@ -125,14 +145,22 @@ func (w *Writer) isStopping() bool {
 // errDeposed ends the work of a leader. Its successor continues from what the store has.
 var errDeposed = errors.New("another node leads")
 
+func endsTenure(err error) bool { return errors.Is(err, errTaken) || errors.Is(err, errDeposed) }
+
 func (w *Writer) run(ctx context.Context) {
-	defer close(w.done)
+	// A new location is a first start, even if this node hears of the series in the old one.
+	if w.loaded.Location != "" && w.loaded.Location != w.config.Location {
+		w.report(taskOpen, w.createDirectory())
+	}
 	for ctx.Err() == nil {
 		last := w.isStopping()
 		if w.node.Leading() {
 			err := w.lead(ctx)
 			if err == nil {
 				return // everything is uploaded
+			}
+			if errors.Is(err, errTaken) {
+				w.progress.retract()
 			}
 			if !errors.Is(err, errDeposed) && ctx.Err() == nil {
 				w.config.Logger.Info("looking at the archive again", "reason", err)
@@ -157,14 +185,26 @@ func (w *Writer) pause(ctx context.Context, d time.Duration) {
 	}
 }
 
+// sleep waits, and reports whether ctx has not ended.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}
+
 // retry calls try until it succeeds, so that no upload is ever skipped. It gives up if this node is
 // no longer responsible, or stops.
-func (w *Writer) retry(ctx context.Context, what string, try func() error) error {
+func (w *Writer) retry(ctx context.Context, what task, try func() error) error {
 	pause, left := retryMin, stopAttempts
 	for {
 		err := try()
 		switch {
-		case err == nil || errors.Is(err, errTaken):
+		case err == nil:
+			w.report(what, nil)
+			return nil
+		case endsTenure(err):
 			return err
 		case ctx.Err() != nil:
 			return ctx.Err()
@@ -182,10 +222,32 @@ func (w *Writer) retry(ctx context.Context, what string, try func() error) error
 	}
 }
 
-// report counts a failure, and shows it in the status. It logs one a minute.
-func (w *Writer) report(what string, err error) {
-	w.metrics.failures.Inc()
-	if w.progress.fail("cannot " + what + ": " + err.Error()) {
-		w.config.Logger.Warn("cannot "+what+"; trying again", "archive", w.config.Location, "error", err)
+// A task is work that can fail. Its text follows "cannot".
+type task string
+
+const (
+	taskOpen     task = "open the archive"
+	taskLog      task = "upload changes"
+	taskBase     task = "upload a base"
+	taskRead     task = "read the archive"
+	taskMaintain task = "verify or prune the archive"
+)
+
+// report counts a failure, and shows it in the status until the task succeeds. It logs one a minute.
+func (w *Writer) report(what task, err error) {
+	if err == nil {
+		w.progress.succeed(what)
+		return
 	}
+	w.metrics.failures.Inc()
+	text := "cannot " + string(what)
+	if w.progress.fail(what, text+": "+err.Error()) {
+		w.config.Logger.Warn(text+"; trying again", "archive", w.config.Location, "error", err)
+	}
+}
+
+// reportLoss shows in the status that the archive lacks something that it should have.
+func (w *Writer) reportLoss(text string) {
+	w.progress.lose(text)
+	w.config.Logger.Warn(text, "archive", w.config.Location)
 }

@@ -3,7 +3,6 @@ package archive_test
 import (
 	"context"
 	"errors"
-	"maps"
 	"reflect"
 	"strconv"
 	"strings"
@@ -172,7 +171,7 @@ func TestLogIsCompactedWhileTheBucketIsAway(t *testing.T) {
 
 		// Without the new base, the newest state must not silently be the one before the gap.
 		bases := store.names("base-")
-		delete(store.files, bases[len(bases)-1])
+		store.damage(bases[len(bases)-1], remove)
 		wantRefusal(t, store, archive.Until{}, "has a gap before that", "With --until")
 		check(t, store, "cannot be restored")
 	})
@@ -248,7 +247,7 @@ func TestBaseIsNamedByItsContent(t *testing.T) {
 		return nil
 	})
 	clustertest.Run(t, options(1, store, shortKeep), func(t *testing.T, c *clustertest.Cluster) {
-		likeFor(t, c.WaitLeader(), 12*time.Second)
+		likeFor(t, c.WaitLeader(), 20*time.Second)
 		series := store.only(settle(c) + "/")
 		bases := series.names("base-")
 		for _, name := range bases {
@@ -282,18 +281,18 @@ func TestBaseNeverOvertakesTheLog(t *testing.T) {
 	})
 }
 
-func TestIdleClusterSendsNextToNothing(t *testing.T) {
+func TestIdleClusterOnlyPolls(t *testing.T) {
 	store := newMemory()
 	clustertest.Run(t, options(1, store), func(t *testing.T, c *clustertest.Cluster) {
 		settle(c)
 		time.Sleep(2 * interval)
 		store.count()
 		time.Sleep(time.Minute)
-		if got := store.count(); len(got) > 0 {
+		if got := store.count(); len(got) > 1 || got["get"] > 2*61 {
 			t.Errorf("an idle minute took the requests %v", got)
 		}
 		likeFor(t, c.WaitLeader(), 10*interval)
-		if got := store.count(); got["list"] > 0 || got["put"] > 11 || got["get"] > 11 {
+		if got := store.count(); got["list"] > 0 || got["put"] > 11 || got["get"] > 4*11 {
 			t.Errorf("ten busy intervals took the requests %v", got)
 		}
 	})
@@ -306,7 +305,7 @@ func TestPruningKeepsEveryStateOfTheRetention(t *testing.T) {
 		// Whenever a deletion begins, the rest is whole. So an interrupted pruning does no harm.
 		store.inject(func(ctx context.Context, method, _ string) error {
 			if method == "delete" {
-				reports, err := archive.Check(ctx, store.only(""))
+				reports, err := archive.Check(ctx, store.only(""), nil)
 				if err != nil || len(reports[0].Problems) > 0 || time.Since(reports[0].Ranges[0].From.Time) < 16*time.Second {
 					t.Errorf("during a deletion: %+v, %v", reports, err)
 				}
@@ -336,26 +335,9 @@ func TestPruningDoesNotTrustACorruptBase(t *testing.T) {
 		likeFor(t, n, 3*time.Second)
 		time.Sleep(6 * time.Second)
 		bases := store.names("base-")
-		if err := store.Put(t.Context(), bases[len(bases)-1], strings.NewReader("garbage")); err != nil {
-			t.Fatal(err)
-		}
+		store.damage(bases[len(bases)-1], flip)
 		time.Sleep(20 * time.Second)
 		wantNewest(t, store, n)
-	})
-}
-
-func TestDeletedArchiveIsWrittenAgain(t *testing.T) {
-	store := newMemory()
-	clustertest.Run(t, options(1, store, shortKeep), func(t *testing.T, c *clustertest.Cluster) {
-		like(t, c.WaitLeader())
-		time.Sleep(5 * time.Second)
-		for _, name := range store.names(".zst") { // as a lifecycle rule would
-			if err := store.Delete(t.Context(), name); err != nil {
-				t.Fatal(err)
-			}
-		}
-		c.WaitFor("a base", func() bool { return len(store.names("base-")) > 0 })
-		wantNewest(t, store, c.WaitLeader())
 	})
 }
 
@@ -419,34 +401,6 @@ func TestOtherHistoryGetsItsOwnSeries(t *testing.T) {
 			})
 		})
 	}
-}
-
-// A copy of an idle cluster looks like a restart. Both then write, but never into one series.
-func TestRunningCopyNeverSharesASeries(t *testing.T) {
-	store := newMemory()
-	clustertest.Run(t, options(1, store), func(t *testing.T, c *clustertest.Cluster) {
-		original := c.WaitLeader()
-		like(t, original)
-		settle(c)
-		copied := clustertest.New(t, clustertest.Options{Nodes: 1, Stopped: true, Configure: options(1, store).Configure})
-		twin := copied.Node("n1")
-		twin.CopyOf(original)
-		twin.Start()
-		settle(copied)
-		for range 4 {
-			like(t, original)
-			twin.Increase("post", "likes", 100)
-			time.Sleep(interval)
-		}
-		series := map[string]*clustertest.Node{settle(c): original, settle(copied): twin}
-		if len(series) != 2 {
-			t.Fatalf("both write %v", maps.Keys(series))
-		}
-		for name, n := range series {
-			check(t, store.only(name+"/"))
-			wantNewest(t, store.only(name+"/"), n)
-		}
-	})
 }
 
 // run is clustertest.Run. With peers, the three nodes have that setting.

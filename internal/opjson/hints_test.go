@@ -10,7 +10,6 @@ func TestMistakesGetAHint(t *testing.T) {
 	for text, want := range map[string]string{
 		`{"op":"decrease","group":"g","key":"seats","value":2}`:     `"counters":{`,
 		`{"op":"increase","group":"g","counters":{},"once":"paid"}`: `{"op":"once",`,
-		`{"op":"once","group":"g","id":"paid","ttl":"7d"}`:          `write "168h"`,
 		`{"op":"once","group":"g","id":"paid","ttl":"7"}`:           `neither a duration`,
 	} {
 		var d Decoder

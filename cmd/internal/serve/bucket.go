@@ -13,6 +13,7 @@ import (
 func BucketFlags(f *pflag.FlagSet, c *server.Config) {
 	f.StringVar(&c.BackupEndpoint, "backup-endpoint", c.BackupEndpoint, "`URL` of the S3 service, which a bucket needs; its keys are AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment")
 	f.StringVar(&c.BackupRegion, "backup-region", c.BackupRegion, "`region` of the bucket (default: the service is asked)")
+	f.StringVar(&c.BackupURLStyle, "backup-url-style", c.BackupURLStyle, "`place` of the bucket's name in URLs: auto, path or host")
 	f.BoolVar(&c.BackupInstanceRole, "backup-instance-role", c.BackupInstanceRole, "without keys in the environment, get them from the cloud's metadata service")
 }
 

@@ -11,13 +11,15 @@ import (
 )
 
 // ReadNumbers makes the integer flags read 010 as ten; pflag takes it for octal. Flags with "bytes"
-// in their names also take units, as in 2GiB.
+// in their names also take units, as in 2GiB, and durations take days.
 func ReadNumbers(flags *pflag.FlagSet) {
 	flags.VisitAll(func(f *pflag.Flag) {
 		if _, done := f.Value.(sizeValue); done {
 			return
 		}
 		switch f.Value.Type() {
+		case "duration":
+			f.Value = durationValue{f.Value}
 		case "int", "int64", "uint", "uint64":
 			if f.Value = (decimalValue{f.Value}); strings.Contains(f.Name, "bytes") {
 				f.Value = sizeValue{f.Value}
@@ -63,6 +65,7 @@ func withUnits(flags *pflag.FlagSet) *pflag.FlagSet {
 		if size, isSize := flag.Value.(sizeValue); isSize {
 			flag.Value, flag.DefValue = shownSize{size}, withUnit(flag.DefValue)
 		}
+		HideZeroDuration(&flag)
 		shown.AddFlag(&flag)
 	})
 	return shown

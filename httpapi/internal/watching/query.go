@@ -7,6 +7,7 @@ import (
 
 	"tally/counter"
 	"tally/internal/hint"
+	"tally/internal/timetext"
 	"tally/watch"
 )
 
@@ -49,7 +50,7 @@ func (q *Query) SetSince(text string) *counter.Error {
 
 // SetWait reads how long a long poll waits: wait=30s.
 func (q *Query) SetWait(text string) *counter.Error {
-	wait, err := time.ParseDuration(text)
+	wait, err := timetext.ParseDuration(text)
 	switch {
 	case err != nil:
 		return counter.Errorf(counter.InvalidRequest, "%s is not a duration; write it like 500ms, 30s or 5m", hint.Shorten(text))

@@ -1,0 +1,26 @@
+package serve
+
+import (
+	"github.com/spf13/pflag"
+
+	"tally/internal/timetext"
+)
+
+// durationValue makes a duration flag take days, as in 7d.
+type durationValue struct{ pflag.Value }
+
+func (v durationValue) Set(text string) error {
+	d, err := timetext.ParseDuration(text)
+	if err != nil {
+		return err
+	}
+	return v.Value.Set(d.String())
+}
+
+// HideZeroDuration keeps "(default 0s)" out of the help for a flag. pflag does that only for its own
+// type.
+func HideZeroDuration(f *pflag.Flag) {
+	if f.DefValue == "0s" {
+		f.DefValue = "0"
+	}
+}

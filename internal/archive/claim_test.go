@@ -1,0 +1,114 @@
+package archive_test
+
+import (
+	"context"
+	"io"
+	"strings"
+	"testing"
+	"time"
+
+	"tally/internal/archive"
+	"tally/internal/testkit/clustertest"
+	"tally/server"
+)
+
+// A copy of an idle cluster looks like a restart. It has a shorter retention here.
+func TestCopyLeavesThePastOfTheOriginal(t *testing.T) {
+	for _, original := range []string{"runs", "is stopped", "is cut off from the bucket"} {
+		t.Run("the original "+original, func(t *testing.T) {
+			store := newMemory()
+			link := &faultyLink{Store: store, faults: newMemory()}
+			clustertest.Run(t, options(1, link), func(t *testing.T, c *clustertest.Cluster) {
+				n := c.WaitLeader()
+				settle(c)
+				past := like(t, n)
+				first := settle(c)
+				copied := clustertest.New(t, clustertest.Options{Nodes: 1, Stopped: true, Configure: options(1, store, shortKeep).Configure})
+				twin := copied.Node("n1")
+				twin.CopyOf(n)
+				if original == "is stopped" {
+					n.Crash()
+				} else if original != "runs" {
+					link.faults.inject(away)
+				}
+				twin.Start()
+				settle(copied)
+				link.faults.inject(nil)
+				if original == "is stopped" {
+					n.Start()
+				}
+				for range 25 {
+					like(t, c.WaitLeader())
+					twin.Increase("post", "likes", 100)
+					time.Sleep(interval)
+				}
+				ours, theirs := settle(c), settle(copied)
+				if loss := n.Status().Archive.Loss; ours == theirs || (ours == first) != (original == "runs") || (ours == first) != (loss == "") {
+					t.Fatalf("after %s, the original writes %s and reports %q; the copy writes %s", first, ours, loss, theirs)
+				}
+				for name, n := range map[string]*clustertest.Node{ours: n, theirs: twin} {
+					check(t, store.only(name+"/"))
+					wantNewest(t, store.only(name+"/"), n)
+				}
+				if got := likesOf(restore(t, store.only(first+"/"), archive.Until{Revision: past})); got != 1 {
+					t.Errorf("the past has %d likes, want 1", got)
+				}
+			})
+		})
+	}
+}
+
+func TestStopRightAfterARestartUploadsTheRest(t *testing.T) {
+	store := newMemory()
+	usually := func(c *server.Config) { c.BackupInterval = archive.DefaultInterval }
+	clustertest.Run(t, options(1, store, usually), func(t *testing.T, c *clustertest.Cluster) {
+		n := c.WaitLeader()
+		settle(c)
+		n.Restart()
+		like(t, c.WaitLeader())
+		must(t, n.Close())
+		if got := likesOf(restore(t, store, archive.Until{})); got != 1 {
+			t.Errorf("got %d likes, want 1", got)
+		}
+	})
+}
+
+// Version 0.12.0 writes the file "owner" instead of claims.
+func TestSeriesWithoutClaimsIsContinued(t *testing.T) {
+	store := newMemory()
+	clustertest.Run(t, options(1, store), func(t *testing.T, c *clustertest.Cluster) {
+		n, series := c.WaitLeader(), settle(c)
+		must(t, n.Close(), store.Put(t.Context(), series+"/owner", strings.NewReader("ANEARLIERRUN")))
+		store.damage(store.names("claim-")[0], remove)
+		n.Start()
+		like(t, c.WaitLeader())
+		if settle(c) != series || len(store.names("base-")) != 1 || len(store.names("owner")) != 0 || n.Status().Archive.Loss != "" {
+			t.Errorf("got %v and %+v", store.names(""), n.Status().Archive)
+		}
+		wantNewest(t, store, n)
+	})
+}
+
+// A copy that runs version 0.12.0 writes without a claim.
+func TestSeriesWithAnotherHistoryIsAbandoned(t *testing.T) {
+	store := newMemory()
+	clustertest.Run(t, options(1, store, shortKeep), func(t *testing.T, c *clustertest.Cluster) {
+		series := settle(c)
+		must(t, store.Put(t.Context(), series+"/log-0000000000000002-0000000000000002-20000101T000000.000Z-00000000000000aa.zst", strings.NewReader("x")))
+		awaitLoss(c, "beginning a new series")
+		wantNewest(t, store.only(settle(c)+"/"), c.WaitLeader())
+	})
+}
+
+// faultyLink is one cluster's way to a shared Store. Without reads, a leader writes nothing.
+type faultyLink struct {
+	archive.Store
+	faults *memory
+}
+
+func (l *faultyLink) Get(ctx context.Context, name string) (io.ReadCloser, error) {
+	if err := l.faults.call(ctx, "get", name, func() {}); err != nil {
+		return nil, err
+	}
+	return l.Store.Get(ctx, name)
+}

@@ -1,0 +1,223 @@
+package archive_test
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"tally/internal/archive"
+	"tally/internal/testkit/clustertest"
+	"tally/server"
+)
+
+// These tests check one invariant: the revision in the status can be restored. Otherwise the cluster
+// repairs the archive, and reports the loss.
+
+func must(t *testing.T, errs ...error) {
+	t.Helper()
+	if err := errors.Join(errs...); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// awaitLoss waits until every node reports a loss with the text.
+func awaitLoss(c *clustertest.Cluster, text string) {
+	c.WaitFor("the loss "+text, func() bool { return strings.Contains(c.WaitLeader().Status().Archive.Loss, text) })
+	time.Sleep(time.Second) // the followers hear of it; reading metrics again and again is slow
+	for _, n := range c.Nodes() {
+		c.WaitFor("the metric of "+n.ID, func() bool { return metricOf(n, "tally_archive_loss") == "1" })
+	}
+}
+
+// The cluster is idle, so a new base has the revision of an object that it replaces.
+func TestDamageIsRepairedWithinARound(t *testing.T) {
+	for name, test := range map[string]struct {
+		files  string // a part of their names
+		change func([]byte) []byte
+		loss   string
+	}{
+		"a corrupt base":       {"base-", flip, "states from revision 1 to 5 were lost"},
+		"another version":      {"base-", func(data []byte) []byte { data[19]++; return data }, "unknown version"},
+		"only a header":        {"base-", func(data []byte) []byte { return data[:20] }, "is corrupt"},
+		"a deleted base":       {"base-", remove, "was deleted; states from revision 1 to 5 were lost"},
+		"a corrupt log object": {"log-0000000000000004", flip, "states from revision 4 to 5 were lost"},
+		"a deleted log object": {"log-0000000000000002", remove, "states from revision 2 to 5 were lost"},
+		"no objects":           {".zst", remove, "4 objects of the series"},
+		"no series":            {"", remove, "did not find all earlier states"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				const round = time.Minute
+				store := newMemory()
+				l := startLone(t, store, 0, func(c *archive.Config) { c.Keep = 7 * round })
+				l.frozen.Store(true) // no base is due by its age
+				for range 2 {
+					l.apply(2)
+					time.Sleep(round)
+				}
+				for range 2 { // the second time, only the new base is needed
+					for _, name := range store.names(test.files) {
+						store.damage(name, test.change)
+					}
+					time.Sleep(round + time.Second)
+					if status := l.writer.Status(); status.Revision != 5 || !strings.Contains(status.Loss, test.loss) || status.Error != "" {
+						t.Fatalf("got %+v, want the loss %q", status, test.loss)
+					}
+					restore(t, store, archive.Until{Revision: 5})
+					test.files, test.change, test.loss = "base-0000000000000005", flip, "base-0000000000000005"
+				}
+			})
+		})
+	}
+}
+
+func TestNewLeaderReadsTheArchiveBack(t *testing.T) {
+	store := newMemory()
+	clustertest.Run(t, options(3, store), func(t *testing.T, c *clustertest.Cluster) {
+		like(t, c.WaitLeader())
+		settle(c)
+		time.Sleep(2 * time.Second)
+		store.damage(store.names("base-")[0], flip)
+		c.WaitLeader().TransferLeadership("")
+		awaitLoss(c, "is corrupt")
+		settle(c)
+		wantNewest(t, store, c.WaitLeader())
+	})
+}
+
+func TestNodesThatShareNoArchiveSaySo(t *testing.T) {
+	own := func(c *server.Config) { options(0, newMemory()).Configure(c) }
+	clustertest.Run(t, options(3, nil, own), func(t *testing.T, c *clustertest.Cluster) {
+		settle(c)
+		time.Sleep(2 * time.Second)
+		c.WaitLeader().TransferLeadership("")
+		awaitLoss(c, "the nodes do not share one archive")
+	})
+}
+
+func TestRestartForgetsNeitherLagNorLoss(t *testing.T) {
+	store := newMemory()
+	clustertest.Run(t, options(1, store), func(t *testing.T, c *clustertest.Cluster) {
+		n := c.WaitLeader()
+		settle(c)
+		must(t, n.Close())
+		for _, name := range store.names("") {
+			store.damage(name, remove)
+		}
+		n.Start()
+		awaitLoss(c, "did not find all earlier states")
+		store.inject(away)
+		like(t, n)
+		time.Sleep(10 * time.Second)
+		n.Crash()
+		n.Start()
+		if status := c.WaitLeader().Status().Archive; status.LagSeconds < 9 || status.Loss == "" {
+			t.Errorf("got %+v", status)
+		}
+		store.inject(nil)
+		c.WaitFor("no lag", func() bool { return n.Status().Archive.LagSeconds == 0 })
+	})
+}
+
+func TestUnmountedDirectoryIsNotCreatedAgain(t *testing.T) {
+	mount := filepath.Join(t.TempDir(), "mount")
+	dir := filepath.Join(mount, "archive")
+	inDirectory := func(c *server.Config) { c.BackupTo, c.Between.Archive, c.DataDir = dir, nil, filepath.Dir(mount) }
+	clustertest.Run(t, options(1, nil, inDirectory), func(t *testing.T, c *clustertest.Cluster) {
+		n := c.WaitLeader()
+		settle(c)
+		if info, err := os.Stat(dir); err != nil || info.Mode().Perm() != 0o700 || !strings.Contains(c.Log(), "on the file system of the data directory") {
+			t.Errorf("the first start has created %v, %v, or has not said so", info, err)
+		}
+		must(t, os.Rename(mount, mount+".away"))
+		for range 2 {
+			likeFor(t, c.WaitLeader(), 4*time.Second)
+			_, err := os.Stat(mount)
+			if status := n.Status().Archive; !errors.Is(err, fs.ErrNotExist) || status.Revision != 0 || !strings.Contains(status.Error, "is missing; mount it") {
+				t.Fatalf("got %v and %+v", err, status)
+			}
+			n.Restart()
+		}
+		must(t, os.Rename(mount+".away", mount))
+		settle(c)
+		check(t, open(t, dir, archive.Access{}))
+		wantNewest(t, open(t, dir, archive.Access{}), n)
+		if status := n.Status().Archive; status.Error+status.Loss != "" {
+			t.Errorf("got %+v", status)
+		}
+
+		// Another location is a first start.
+		n.Configure(func(c *server.Config) { c.BackupTo, c.BackupEndpoint = dir+"2", "http://127.0.0.1:1" })
+		n.Restart()
+		settle(c)
+		if !strings.Contains(c.Log(), "--backup-endpoint has no effect") {
+			t.Error("an endpoint without a bucket gets no warning")
+		}
+	})
+}
+
+// forgetful is a Store that loses the response to each upload.
+type forgetful struct{ *memory }
+
+func (s forgetful) Put(ctx context.Context, name string, content io.Reader) error {
+	return errors.Join(s.memory.Put(ctx, name, content), errAway)
+}
+
+func TestLostResponsesOverwriteNothing(t *testing.T) {
+	store := newMemory()
+	clustertest.Run(t, options(1, forgetful{store}), func(t *testing.T, c *clustertest.Cluster) {
+		settle(c)
+		likeFor(t, c.WaitLeader(), 2*time.Second)
+		settle(c)
+		if puts, files := store.count()["put"], store.names(""); puts != len(files) {
+			t.Errorf("%d uploads have made the files %v", puts, files)
+		}
+		wantNewest(t, store, c.WaitLeader())
+	})
+}
+
+func TestRefusedPruningShowsUntilItWorks(t *testing.T) {
+	store := newMemory()
+	store.inject(func(_ context.Context, method, _ string) error {
+		if method == "delete" {
+			return fs.ErrPermission
+		}
+		return nil
+	})
+	clustertest.Run(t, options(1, store, shortKeep), func(t *testing.T, c *clustertest.Cluster) {
+		n := c.WaitLeader()
+		likeFor(t, n, 24*time.Second)
+		settle(c)
+		if status := n.Status().Archive; !strings.Contains(status.MaintenanceError, "permission denied") || metricOf(n, "tally_archive_maintenance_failing") != "1" {
+			t.Errorf("got %+v", status)
+		}
+		store.inject(nil)
+		time.Sleep(5 * time.Second)
+		if status := n.Status().Archive; status.MaintenanceError+status.Loss != "" {
+			t.Errorf("got %+v", status)
+		}
+	})
+}
+
+func TestIdleArchiveStaysYoungOnlyWhileItsClusterRuns(t *testing.T) {
+	store := newMemory()
+	clustertest.Run(t, options(1, store, shortKeep), func(t *testing.T, c *clustertest.Cluster) {
+		settle(c)
+		time.Sleep(30 * time.Second)
+		if age, markers := time.Since(check(t, store).CompleteAt), store.names("idle-"); age > 3*time.Second || len(markers) > 10 {
+			t.Errorf("the archive is %v old, and has %v", age, markers)
+		}
+		c.WaitLeader().Crash()
+		time.Sleep(time.Hour)
+		if age := time.Since(check(t, store).CompleteAt); age < time.Hour {
+			t.Errorf("the archive is %v old", age)
+		}
+	})
+}
