@@ -18,7 +18,7 @@ func (s settings) archives() bool { return s.Archive && len(s.Shipped) == 0 }
 
 // tormentBucket makes the bucket fail and stall until stop is called.
 func tormentBucket(ctx context.Context, s settings, archive *proc.Archive) (stop func()) {
-	if archive == nil || len(s.Nemeses) == 0 {
+	if archive == nil || archive.IsDirectory() || len(s.Nemeses) == 0 {
 		return func() {}
 	}
 	ctx, cancel := context.WithCancel(ctx)

@@ -102,7 +102,7 @@ func introduce(r *record, s settings, folder, shared string, kinds []nemesis.Kin
 func play(ctx context.Context, s settings, r *record, folder string, kinds []nemesis.Kind) (err error) {
 	cluster, err := proc.Open(proc.Config{
 		Dir: folder, Binary: proc.BinaryPath(folder), Flags: s.nodeFlags(), TLS: s.TLS, Peers: s.Peers,
-		Machines: s.Nodes, DiskBytes: s.DiskMiB << 20, Can: r.Can, Archive: s.archives(),
+		Machines: s.Nodes, DiskBytes: s.DiskMiB << 20, Can: r.Can, Archive: s.archives(), ArchiveDirectory: s.Directory,
 	})
 	if err != nil {
 		return fmt.Errorf("create the machines: %w", err)

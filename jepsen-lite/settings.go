@@ -44,6 +44,7 @@ type settings struct {
 	Peers     bool
 	History   bool
 	Archive   bool
+	Directory bool // of the archive
 	DiskMiB   int64
 	List      bool
 	Check     string
@@ -75,6 +76,7 @@ func parseSettings(args []string) (s settings, err error) {
 	f.BoolVar(&s.Peers, "peers", false, "the nodes run with --peers, and change the members themselves")
 	f.BoolVar(&s.History, "history", true, "the nodes run with --history, and the workload watch has consumers")
 	f.BoolVar(&s.Archive, "archive", true, "the nodes keep an archive in a bucket that fails and stalls; not with --shipped")
+	f.BoolVar(&s.Directory, "archive-directory", false, "the archive is a shared directory instead")
 	f.Int64Var(&s.DiskMiB, "disk-mib", 128, "size of each node's disk, in MiB")
 	f.BoolVar(&s.List, "list", false, "list the kinds of faults and the workloads, and exit")
 	f.StringVar(&s.Check, "check", "", "check the run in this `folder` again, and exit")

@@ -14,10 +14,10 @@ import (
 const uploadTime = 1500 * time.Millisecond
 
 func archiveKinds() []Kind {
-	return []Kind{{
+	return append(archiveDamageKinds(), Kind{
 		Name: history.RestoreArchive, Does: "all nodes are lost under load, and the archive becomes a new cluster",
 		Affects: Processes | Network | Clocks | Members | Leader, Mode: WithOperator, Archive: true, Inject: restoreArchive,
-	}}
+	})
 }
 
 // restoreArchive kills all nodes one interval and one upload after the fault has begun. The checkers
@@ -55,8 +55,9 @@ func restoreArchive(i *Injection) error {
 
 // archiver is a leader, and the series that it writes.
 type archiver struct {
-	leader proc.Leader
-	series string
+	leader   proc.Leader
+	series   string
+	revision uint64 // which its status says can be restored
 }
 
 // awaitArchive waits until the archive has what the leader had applied at the call.
@@ -74,7 +75,7 @@ func awaitArchive(i *Injection) (a archiver, err error) {
 		if self, _ := member(view, view.Node); leader != a.leader {
 			applied = self.AppliedIndex
 		}
-		a = archiver{leader: leader, series: view.Archive.Series}
+		a = archiver{leader: leader, series: view.Archive.Series, revision: view.Archive.Revision}
 		return view.Archive.Revision >= applied, nil
 	})
 	return a, err

@@ -31,6 +31,8 @@ type Config struct {
 	Peers bool
 	// Archive gives the nodes a bucket for their continuous backup.
 	Archive bool
+	// ArchiveDirectory gives them a directory in place of the bucket.
+	ArchiveDirectory bool
 	// Machines is the number of machines, 1 to 9.
 	Machines int
 	// DiskBytes is the size of each machine's file system.

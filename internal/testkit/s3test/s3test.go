@@ -1,5 +1,6 @@
 // Package s3test is a bucket that fails and stalls on request. It speaks as much of S3 as an archive
 // needs, and checks no signatures. Its objects are plain files, so its directory is an archive, too.
+// Like a bucket with a retention lock, it never replaces an object.
 package s3test
 
 import (
@@ -23,11 +24,12 @@ type Fault string
 
 // The faults.
 const (
-	Healthy    Fault = "healthy"
-	Refuse     Fault = "refuse"     // status 503, without an effect
-	LoseReply  Fault = "lose reply" // the request has its effect, and the connection breaks
-	Stall      Fault = "stall"      // the request waits for another fault, even if its client has gone
-	bucketName       = "bucket"
+	Healthy      Fault = "healthy"
+	Refuse       Fault = "refuse"        // status 503, without an effect
+	LoseReply    Fault = "lose reply"    // the request has its effect, and the connection breaks
+	Stall        Fault = "stall"         // the request waits for another fault, even if its client has gone
+	RefuseDelete Fault = "refuse delete" // status 403 for deletions only
+	bucketName         = "bucket"
 )
 
 // Location is the archive in every Bucket.
@@ -43,6 +45,7 @@ type Bucket struct {
 	dir     string
 	server  http.Server
 	serving sync.WaitGroup
+	files   sync.RWMutex // Replace locks out the requests
 
 	mu       sync.Mutex
 	fault    Fault
@@ -83,6 +86,13 @@ func (b *Bucket) Inject(f Fault) {
 	b.fault, b.changed = f, make(chan struct{})
 }
 
+// Replace moves a directory into the place of the bucket's objects.
+func (b *Bucket) Replace(dir string) error {
+	b.files.Lock()
+	defer b.files.Unlock()
+	return errors.Join(os.RemoveAll(b.dir), os.Rename(dir, b.dir))
+}
+
 // Requests returns how many requests have met a fault.
 func (b *Bucket) Requests(f Fault) int {
 	b.mu.Lock()
@@ -121,12 +131,18 @@ func (b *Bucket) handle(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusServiceUnavailable, "ServiceUnavailable")
 		return
 	}
+	if fault == RefuseDelete && r.Method == http.MethodDelete {
+		refuse(w, http.StatusForbidden, "AccessDenied")
+		return
+	}
 	reply, err := b.do(r, body)
 	switch {
 	case fault == LoseReply:
 		panic(http.ErrAbortHandler)
 	case errors.Is(err, fs.ErrNotExist):
 		refuse(w, http.StatusNotFound, "NoSuchKey")
+	case errors.Is(err, fs.ErrExist):
+		refuse(w, http.StatusForbidden, "RetentionPolicyNotMet")
 	case err != nil:
 		refuse(w, http.StatusBadRequest, "InvalidRequest")
 	case r.Method == http.MethodDelete:
@@ -144,6 +160,8 @@ func refuse(w http.ResponseWriter, status int, code string) {
 }
 
 func (b *Bucket) do(r *http.Request, body []byte) (reply []byte, err error) {
+	b.files.RLock()
+	defer b.files.RUnlock()
 	query := r.URL.Query()
 	key := strings.TrimPrefix(strings.TrimPrefix(r.URL.Path, "/"+bucketName), "/")
 	path := filepath.Join(b.dir, key)
@@ -190,7 +208,7 @@ func (b *Bucket) doMultipart(method, id, path string, body []byte) (reply []byte
 	return []byte("<CompleteMultipartUploadResult><Bucket>" + bucketName + "</Bucket></CompleteMultipartUploadResult>"), b.write(path, content)
 }
 
-// write replaces a file atomically. The name of the temporary file is none of an archive.
+// write creates a file atomically. The name of the temporary file is none of an archive.
 func (b *Bucket) write(path string, content []byte) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
@@ -199,7 +217,7 @@ func (b *Bucket) write(path string, content []byte) error {
 	if err := os.WriteFile(temporary, content, 0o644); err != nil {
 		return err
 	}
-	return os.Rename(temporary, path)
+	return errors.Join(os.Link(temporary, path), os.Remove(temporary))
 }
 
 // list returns one folder, on one page.
