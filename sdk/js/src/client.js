@@ -1,3 +1,4 @@
+import { batchingFor } from './calls/batching.js'
 import { Calls } from './calls/calls.js'
 import { Contributions } from './calls/contributions.js'
 import { Counters } from './calls/counters.js'
@@ -9,6 +10,7 @@ import { Session } from './session.js'
 import { consume } from './subscribe/consumer.js'
 import { Following } from './subscribe/following.js'
 import { LiveQueries } from './subscribe/live.js'
+import { Polling } from './subscribe/polled.js'
 import { watchPrefix } from './subscribe/prefix.js'
 import { watchTop } from './subscribe/ranking.js'
 
@@ -27,8 +29,8 @@ import { watchTop } from './subscribe/ranking.js'
 export function assemble(options) {
   const session = new Session(options)
   const following = new Following(session)
-  const calls = new Calls(session, following, Boolean(options.guest), options.share, options.fetch !== undefined)
-  return { session, following, calls, counters: new Counters(calls), live: new LiveQueries(session, options.pollInterval) }
+  const calls = new Calls(session, following, Boolean(options.guest), batchingFor(session, options))
+  return { session, following, calls, counters: new Counters(calls), live: new LiveQueries(session, new Polling(session, options.pollInterval)) }
 }
 
 /** One user's client. It only delegates; types/index.d.ts describes its calls. */

@@ -1,14 +1,12 @@
 import { TallyError } from '../errors.js'
 import { CLICK } from '../names.js'
 import { checkIdempotencyKey, checkOptions } from '../parameters.js'
-import { inNextServer, inPage, inWorkers } from '../runtime.js'
+import { inPage } from '../runtime.js'
 import { batchRequest, byCaller, decodeResult } from './change.js'
 import { changeOnce, onceOf } from './once.js'
 import { ChangeQueue } from './queue.js'
-import { Reads } from './reads.js'
 import { Repeats } from './repeats.js'
 import { Sender } from './sender.js'
-import { Sharing } from './sharing.js'
 import { encodeCall } from './short.js'
 
 /**
@@ -43,21 +41,15 @@ export class Calls {
    * @param {import('../session.js').Session} session
    * @param {import('../subscribe/following.js').Following} following
    * @param {boolean} guest the client has the option guest
-   * @param {boolean} [share] the option share
-   * @param {boolean} [customFetch] the client has the option fetch
+   * @param {import('./batching.js').Batching} batching
    */
-  constructor(session, following, guest, share, customFetch = false) {
-    if (share !== undefined && typeof share !== 'boolean') throw new TypeError('share is true or false')
+  constructor(session, following, guest, { reads, sharing, separate = false }) {
     this.session = session
     this.following = following
     this.#guest = guest
-    // A server's fetch may take a tenant's token from the async context. A page or a guest is one visitor.
-    const visitor = guest || inPage()
-    const needsContext = customFetch && !visitor && share !== true
-    const shares = share ?? !needsContext
-    this.#separate = needsContext || inWorkers()
-    this.#reads = shares ? new Reads(session.caller) : undefined
-    this.#sharing = shares && !visitor && !inWorkers() && !inNextServer() ? new Sharing() : undefined
+    this.#separate = separate
+    this.#reads = reads
+    this.#sharing = sharing
     this.#sender = new Sender(session)
     this.#queue = new ChangeQueue(session, this.#sender)
     this.#repeats = new Repeats(session.caller)

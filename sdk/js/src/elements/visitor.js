@@ -1,6 +1,6 @@
 import { Calls } from '../calls/calls.js'
-import { Contributions } from '../calls/contributions.js'
 import { query } from '../calls/queries.js'
+import { Reads } from '../calls/reads.js'
 import { Session } from '../session.js'
 import { LiveQueries } from '../subscribe/live.js'
 
@@ -20,12 +20,9 @@ export class Visitor {
     /** @type {any} No group is watched, so no change waits for a watch. */
     const following = { async watchFirst() {} }
     this.#session = session
-    this.#calls = new Calls(session, following, true)
+    this.#calls = new Calls(session, following, true, { reads: new Reads(session.caller) })
 
-    const contributions = new Contributions(this.#calls)
-    const queries = new LiveQueries(session, undefined)
-    this.contribute = contributions.contribute.bind(contributions)
-    this.withdraw = contributions.withdraw.bind(contributions)
+    const queries = new LiveQueries(session)
     this.live = queries.live.bind(queries)
     this.on = session.events.on.bind(session.events)
     this.off = session.events.off.bind(session.events)
@@ -46,6 +43,16 @@ export class Visitor {
    */
   increase(group, key) {
     return this.#calls.changeShort({ op: 'increase', group, key })
+  }
+
+  /** @type {import('../calls/contributions.js').Contributions['contribute']} */
+  contribute(group, key, options) {
+    return this.#calls.changeShort({ ...options, op: 'contribute', group, key })
+  }
+
+  /** @type {import('../calls/contributions.js').Contributions['withdraw']} */
+  withdraw(group, key, options) {
+    return this.#calls.changeShort({ ...options, op: 'withdraw', group, key })
   }
 }
 

@@ -1,12 +1,11 @@
 import { PartList, checkQuery, withDefaultUser, withMine } from '../calls/queries.js'
 import { GATHER_MS } from '../calls/reads.js'
-import { TallyError } from '../errors.js'
 import { checkCallback, checkOptions } from '../parameters.js'
 import { pause } from '../scope.js'
-import { isPollInterval, isPublic, startPolling } from './polled.js'
 import { watchQuery } from './query.js'
 
 /**
+ * @typedef {import('../errors.js').TallyError} TallyError
  * @typedef {import('../calls/queries.js').Part} Part
  *
  * @typedef {object} Listener
@@ -25,7 +24,6 @@ const FIRST_REPLY_MS = 3000
 // How long presence waits for a guest before the other parts are shown, and when it asks again.
 const GUEST_WAIT_MS = 2000
 const GUEST_RETRY_MS = 10_000
-const BAD_INTERVAL = 'pollInterval is milliseconds, at least 1000'
 
 /** One caller's live query. */
 class Viewer {
@@ -103,7 +101,7 @@ class Stream {
  */
 export class LiveQueries {
   #session
-  #pollInterval
+  #polling
   /** @type {Set<Viewer>} those without a stream */
   #waiting = new Set()
   /** @type {Set<Stream>} */
@@ -115,12 +113,11 @@ export class LiveQueries {
 
   /**
    * @param {import('../session.js').Session} session
-   * @param {number} [pollInterval] for all live queries that can be polled
+   * @param {import('./polled.js').Polling} [polling] missing in /tally.js, which never polls
    */
-  constructor(session, pollInterval) {
-    if (pollInterval !== undefined && !isPollInterval(pollInterval)) throw new TypeError(BAD_INTERVAL)
+  constructor(session, polling) {
     this.#session = session
-    this.#pollInterval = pollInterval
+    this.#polling = polling
     session.changes.on('user', ({ data: { another } }) => {
       if (!another) return
       for (const viewer of [...this.#waiting, ...[...this.#streams].flatMap(({ viewers }) => [...viewers.keys()])]) viewer.forget()
@@ -137,14 +134,11 @@ export class LiveQueries {
     const session = this.#session
     const { failed, pollInterval, ...rest } = checkOptions(options)
     const own = withDefaultUser(checkQuery(parts, rest), rest.user)
-    const pollable = own.length > 0 && own.every(isPublic) && rest.consistency !== 'linearizable'
-    if (pollInterval !== undefined && !isPollInterval(pollInterval)) throw TallyError.refused('invalid_request', BAD_INTERVAL)
-    if (pollInterval !== undefined && !pollable) throw TallyError.refused('invalid_request', 'only stale reads of groups and of the top of rankings can be polled; use another live query for the other parts')
-    const intervalMs = pollable ? pollInterval ?? this.#pollInterval : undefined
+    const poll = this.#polling?.starterFor(own, rest.consistency, pollInterval)
     checkCallback(callback)
     return session.watches.start({ method: 'live', name: 'live', details: own, callback, failed }, (callbacks) => {
       const listener = { ...callbacks, parts: own, consistency: rest.consistency }
-      return intervalMs === undefined ? this.#add(listener) : startPolling(session, intervalMs, listener)
+      return poll ? poll(listener) : this.#add(listener)
     })
   }
 

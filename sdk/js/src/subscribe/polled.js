@@ -18,7 +18,7 @@ import { Subscription } from './subscription.js'
 const INTERVAL_MIN_MS = 1000
 
 /** @param {unknown} ms */
-export function isPollInterval(ms) {
+function isPollInterval(ms) {
   return typeof ms === 'number' && ms >= INTERVAL_MIN_MS && ms <= TIMEOUT_MAX_MS
 }
 
@@ -27,7 +27,7 @@ export function isPollInterval(ms) {
  *
  * @param {Part} part
  */
-export function isPublic(part) {
+function isPublic(part) {
   const known = 'ranking' in part ? ['ranking', 'limit', 'order'] : 'contributors' in part ? ['group', 'contributors', 'limit', 'order'] : ['group', 'keys']
   return Object.keys(part).every((name) => known.includes(name))
 }
@@ -40,7 +40,7 @@ export function isPublic(part) {
  * @param {number} intervalMs
  * @param {import('./live.js').Listener} listener
  */
-export function startPolling(session, intervalMs, { parts, updated, expired, failed }) {
+function startPolling(session, intervalMs, { parts, updated, expired, failed }) {
   const requests = parts.map(requestOf)
   /** @type {any[]} */
   let results = []
@@ -101,4 +101,38 @@ function requestOf({ group, keys = [], contributors, ranking, limit, order }) {
  */
 function retrying(error) {
   if (error.reason === 'ranking_not_ready') throw error
+}
+
+const BAD_INTERVAL = 'pollInterval is milliseconds, at least 1000'
+
+/** Decides which live queries of a client are polled. */
+export class Polling {
+  #session
+  #pollInterval
+
+  /**
+   * @param {import('../session.js').Session} session
+   * @param {number} [pollInterval] for all live queries that can be polled
+   */
+  constructor(session, pollInterval) {
+    if (pollInterval !== undefined && !isPollInterval(pollInterval)) throw new TypeError(BAD_INTERVAL)
+    this.#session = session
+    this.#pollInterval = pollInterval
+  }
+
+  /**
+   * Returns the function that starts a live query, or undefined if it needs a stream.
+   *
+   * @param {import('../calls/queries.js').Part[]} parts
+   * @param {string} [consistency]
+   * @param {number} [pollInterval] of this live query
+   * @returns {((listener: import('./live.js').Listener) => () => void) | undefined}
+   */
+  starterFor(parts, consistency, pollInterval) {
+    const pollable = parts.length > 0 && parts.every(isPublic) && consistency !== 'linearizable'
+    if (pollInterval !== undefined && !isPollInterval(pollInterval)) throw TallyError.refused('invalid_request', BAD_INTERVAL)
+    if (pollInterval !== undefined && !pollable) throw TallyError.refused('invalid_request', 'only stale reads of groups and of the top of rankings can be polled; use another live query for the other parts')
+    const intervalMs = pollable ? pollInterval ?? this.#pollInterval : undefined
+    return intervalMs === undefined ? undefined : (listener) => startPolling(this.#session, intervalMs, listener)
+  }
 }
