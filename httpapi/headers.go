@@ -138,7 +138,7 @@ func (c *call) decodeIdempotencyKey() *counter.Error {
 func (c *call) checkIdempotencyKey(keys []string) *counter.Error {
 	switch {
 	case c.route.class == mutatesEach:
-		return counter.Errorf(counter.InvalidRequest, "a bulk has no idempotency key; give each change its own, as \"idempotencyKey\"")
+		return counter.Errorf(counter.InvalidRequest, "a bulk request has no idempotency key; give each change its own, as \"idempotencyKey\"")
 	case c.route.class != mutates:
 		return counter.Errorf(counter.InvalidRequest, "this request takes no idempotency key; leave the header out")
 	case len(keys) != 1:

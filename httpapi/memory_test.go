@@ -149,7 +149,7 @@ func apply(groups map[string]*memoryGroup, revision uint64, o *counter.Operation
 		g = &memoryGroup{counters: make(map[string]int64), expires: make(map[string]int64)}
 	}
 	if o.Condition.Checked && o.Condition.ModRevision != g.modRevision {
-		return counter.Outcome{}, counter.Errorf(counter.RevisionMismatch, "the group's modRevision is %d, and %d was asked for; read the group again and decide anew", g.modRevision, o.Condition.ModRevision)
+		return counter.Outcome{}, counter.Errorf(counter.RevisionMismatch, "the group's modRevision is %d, and %d was asked for; read the group again, and retry if the change still applies", g.modRevision, o.Condition.ModRevision)
 	}
 	outcome := counter.Outcome{Group: o.Group}
 	if o.Kind.Info().EndsHold {
@@ -178,7 +178,7 @@ func apply(groups map[string]*memoryGroup, revision uint64, o *counter.Operation
 		value, ok := combine(o.Kind, g.counters[c.Key], c.Value)
 		if !ok {
 			return outcome, counter.Errorf(counter.OutOfRange,
-				"the counter %q is %d; to %s it by %d gives no signed 64-bit integer, and nothing was changed",
+				"the counter %q is %d; to %s it by %d would overflow a signed 64-bit integer, and nothing was changed",
 				c.Key, g.counters[c.Key], o.Kind, c.Value)
 		}
 		amount := value - g.counters[c.Key]

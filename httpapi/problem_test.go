@@ -141,7 +141,7 @@ func TestClientShortensTheDeadline(t *testing.T) {
 			a := newAPI(t)
 			a.backend.fail = func(ctx context.Context) error {
 				<-ctx.Done()
-				return counter.Errorf(counter.NoLeader, "no leader is known")
+				return counter.Errorf(counter.NoLeader, "no leader is known; try again, and if this lasts, check that a majority of the nodes is running")
 			}
 			started := time.Now()
 			a.do("POST", "/v1/groups/g/counters/a/increase", "", "X-Tally-Timeout", c.header, "X-Tally-User", c.user).problem(c.code)
@@ -161,7 +161,7 @@ func TestListingAndDeletingShareOneDeadline(t *testing.T) {
 			case <-time.After(2 * time.Second):
 				return nil
 			case <-ctx.Done():
-				return counter.Errorf(counter.NoLeader, "no leader is known")
+				return counter.Errorf(counter.NoLeader, "no leader is known; try again, and if this lasts, check that a majority of the nodes is running")
 			}
 		}
 		a.do("DELETE", "/v1/groups?prefix=g", "", "X-Tally-Timeout", "3s").problem(counter.NoLeader)

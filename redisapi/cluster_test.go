@@ -385,7 +385,7 @@ func TestProgramsAreCheckedAgainstTheToken(t *testing.T) {
 	}, func(t *testing.T, cluster *clustertest.Cluster) {
 		c := connect(t, cluster, follower(cluster))
 		c.expect("AUTH "+mint(identity.Claims{Role: identity.RoleUser}), "OK")
-		c.check(c.call("EVAL", "return 1", "0"), "-NOPERM callers with a call limit may not run scripts...")
+		c.check(c.call("EVAL", "return 1", "0"), "-NOPERM rate-limited callers may not run scripts...")
 		c.expect("SCRIPT FLUSH\nGETSET k 1\nDBSIZE", "-NOPERM ... | null | -NOPERM ...")
 		for _, claims := range []identity.Claims{
 			{Role: identity.RoleUser}, {Role: identity.RoleService, Groups: []string{"rl:*"}}, {Role: identity.RoleService, May: []identity.Verb{identity.List}},

@@ -19,7 +19,7 @@ func TestRequestsWithoutALeaderRarelyPoll(t *testing.T) {
 		attempts := 0
 		_ = l.Retry(ctx, false, func(*counter.Error) bool { return false }, func() *counter.Error {
 			attempts++
-			return counter.Errorf(counter.NoLeader, "no leader is known")
+			return counter.Errorf(counter.NoLeader, "no leader is known; try again, and if this lasts, check that a majority of the nodes is running")
 		})
 		if attempts > 10 {
 			t.Errorf("a request made %d attempts in one second", attempts)
