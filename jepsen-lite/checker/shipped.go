@@ -23,7 +23,7 @@ func judgeShipped(h *history.History, floors Floors) Verdict {
 	run := newShippedRun(h)
 	v := Verdict{Outcome: Valid, Stats: run.stats()}
 	for _, result := range []Result{
-		run.checkCounted(), run.checkReads(), run.checkShown(), run.checkConsumed(), run.checkCurrent(),
+		run.checkCounted(), run.checkTenants(), run.checkReads(), run.checkShown(), run.checkConsumed(), run.checkCurrent(),
 		checkFaults(v.Stats, floors), run.checkComplete(),
 	} {
 		v.Add(result)
@@ -149,6 +149,33 @@ func (run *shippedRun) checkCounted() Result {
 	}
 	result.summarize("%d changes were reported as done, %d as not done, and %d as unknown",
 		outcomes[history.TypeOK], outcomes[history.TypeFail], outcomes[history.TypeInfo])
+	return *result
+}
+
+// checkTenants checks that each change was made as its caller. The change feed names the user.
+func (run *shippedRun) checkTenants() Result {
+	result := newResult("tenants")
+	users := map[string]string{} // by counter
+	for _, r := range run.Reports {
+		if r.What.Page == nil {
+			continue
+		}
+		for _, step := range r.What.Page.Steps {
+			if step.Delta {
+				users[step.Key] = step.User
+			}
+		}
+	}
+	for _, c := range run.changes {
+		user, consumed := users[c.Key]
+		if consumed && c.Tenant != "" {
+			result.Checked++
+		}
+		if consumed && user != c.Tenant {
+			result.violation("%v was called by %q, but made as %q", c, c.Tenant, user)
+		}
+	}
+	result.summarize("%d changes of tenants who share a client were compared with the change feed", result.Checked)
 	return *result
 }
 

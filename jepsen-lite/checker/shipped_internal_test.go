@@ -78,6 +78,7 @@ func TestShippedChecks(t *testing.T) {
 		{"lost in a recovery", func(s *story) { s.fault(history.RecoverSurvivor, func() { s.change("x", ok, 0) }) }, "counted"},
 		{"lost after a rollback", func(s *story) { loseOne(s); s.change("x", ok, 0) }, "counted"},
 
+		{"made as another user", func(s *story) { s.change("x", ok, 7).Tenant = "ann"; s.page("x") }, "tenants"},
 		{"a stale read", func(s *story) { s.report("reader", history.Report{Read: &history.ReportedRead{Least: 2, Beat: 1}}) }, "reads"},
 		{"a viewer goes back", func(s *story) { s.show(2); s.show(1) }, "followed"},
 		{"a viewer goes back with the cluster", func(s *story) { loseOne(s); s.show(1) }, ""},

@@ -37,6 +37,8 @@ type ReportedChange struct {
 	Began time.Duration `json:"began"`
 	Key   string        `json:"key"`
 	Delta int64         `json:"delta"`
+	// Tenant is the user in the context of the call, or "".
+	Tenant string `json:"tenant,omitempty"`
 	// Excessive means that the change exceeds its own bound, and must be refused.
 	Excessive bool   `json:"excessive,omitempty"`
 	Outcome   Type   `json:"outcome"`         // ok, fail or info
@@ -68,6 +70,8 @@ type Step struct {
 	// Value replaces the counter, or is added to it if Delta is set.
 	Value int64 `json:"value,omitempty"`
 	Delta bool  `json:"delta,omitempty"`
+	// User has made the change, if Delta is set.
+	User string `json:"user,omitempty"`
 }
 
 // Lag is how long a task needed to become current while a majority of the nodes was healthy.

@@ -1,6 +1,7 @@
 // Calls the JavaScript client for jepsen-lite. Each line of the input is a request, and each line of
 // the output is an answer with the request's ID. nodejs.go has their fields.
 
+import { AsyncLocalStorage } from 'node:async_hooks'
 import process from 'node:process'
 import { createInterface } from 'node:readline'
 import { URL, pathToFileURL } from 'node:url'
@@ -24,14 +25,26 @@ const fail = (id, error) => answer(id, { error: String(error), code: error.reaso
 
 function stepsOf(change) {
   if (change.type === 'reset') return Object.entries(change.counters).map(([key, value]) => ({ key, value }))
-  if (change.type === 'increase') return [{ key: change.key, value: change.delta, delta: true }]
+  if (change.type === 'increase') return [{ key: change.key, value: change.delta, delta: true, user: change.user }]
   return [{ key: change.key, value: change.value }]
+}
+
+const tenants = new AsyncLocalStorage()
+
+function fetchAsTenant(url, init) {
+  const tenant = tenants.getStore()
+  return globalThis.fetch(url, { ...init, headers: { ...init.headers, ...(tenant && { 'X-Tally-User': tenant }) } })
 }
 
 const calls = {
   connect(_, { id, endpoints, transport }) {
     // With a fetch of its own, a client uses no socket.
-    const options = { stream: { fetch: (url, init) => globalThis.fetch(url, init) }, poll: { watch: 'poll' }, socket: {} }
+    const options = {
+      stream: { fetch: (url, init) => globalThis.fetch(url, init), share: true },
+      poll: { watch: 'poll' },
+      socket: {},
+      tenants: { fetch: fetchAsTenant },
+    }
     const tally = connect(endpoints, options[transport])
     clients.set(id, tally)
     answer(id, {})
@@ -80,7 +93,7 @@ const calls = {
 
 async function serve(request) {
   try {
-    await calls[request.call](clients.get(request.client), request)
+    await tenants.run(request.tenant, calls[request.call], clients.get(request.client), request)
   } catch (error) {
     fail(request.id, error)
   }

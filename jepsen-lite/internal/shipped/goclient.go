@@ -11,14 +11,10 @@ import (
 	"tally/jepsen-lite/history"
 )
 
-// goClient is the Go client with its default settings.
+// goClient is the Go client.
 type goClient struct{ *client.Client }
 
-func newGoClient(endpoints []string, proxied bool) (library, error) {
-	var options []client.Option
-	if proxied {
-		options = append(options, client.WithoutDiscovery()) // the nodes also serve other routes
-	}
+func newGoClient(endpoints []string, options ...client.Option) (library, error) {
 	c, err := client.New(endpoints, options...)
 	return goClient{c}, err
 }
@@ -30,6 +26,7 @@ func (c goClient) increase(ctx context.Context, group string, change *history.Re
 	if change.Excessive {
 		options = append(options, client.Max(0))
 	}
+	ctx = context.WithValue(ctx, tenantKey{}, change.Tenant)
 	result, err := c.Increase(ctx, group, map[string]int64{change.Key: change.Delta}, options...)
 	if err == nil {
 		change.Outcome = history.TypeOK
@@ -111,7 +108,7 @@ func stepsOf(events []client.Event) (steps []history.Step) {
 				steps = append(steps, history.Step{Key: c.Key, Value: c.Value})
 			}
 		case e.Kind == counter.Increase:
-			steps = append(steps, history.Step{Key: e.Key, Value: e.Delta, Delta: true})
+			steps = append(steps, history.Step{Key: e.Key, Value: e.Delta, Delta: true, User: e.User})
 		default:
 			steps = append(steps, history.Step{Key: e.Key, Value: e.Value})
 		}

@@ -25,6 +25,9 @@ const (
 	poll   = "poll"
 )
 
+// tenantFetch is the transport of a client whose fetch names the tenant of each call.
+const tenantFetch = "tenants"
+
 func newJSClient(ctx context.Context, process *nodeJS, endpoints []string, transport string) (library, error) {
 	c := &jsClient{process: process, endpoints: endpoints, transport: transport}
 	a, err := c.ask(ctx, request{Call: "connect", Endpoints: endpoints, Transport: transport})
@@ -64,7 +67,7 @@ func (c *jsClient) ask(ctx context.Context, r request) (answer, error) {
 }
 
 func (c *jsClient) increase(ctx context.Context, group string, change *history.ReportedChange) {
-	a, err := c.ask(ctx, request{Call: "increase", Group: group, Key: change.Key, Delta: change.Delta, Excessive: change.Excessive})
+	a, err := c.ask(ctx, request{Call: "increase", Group: group, Key: change.Key, Delta: change.Delta, Excessive: change.Excessive, Tenant: change.Tenant})
 	if err == nil {
 		change.Outcome, change.Value = history.TypeOK, a.Value
 		return

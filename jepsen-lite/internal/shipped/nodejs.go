@@ -33,6 +33,7 @@ type request struct {
 	Key       string   `json:"key,omitempty"`
 	Delta     int64    `json:"delta,omitempty"`
 	Excessive bool     `json:"excessive,omitempty"`
+	Tenant    string   `json:"tenant,omitempty"`
 	Prefix    string   `json:"prefix,omitempty"`
 	Cursor    string   `json:"cursor,omitempty"`
 }

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"tally/client"
 	"tally/jepsen-lite/history"
 )
 
@@ -95,7 +96,7 @@ func (s *Suite) addDirect(ctx context.Context) error {
 			s.addApplication(u)
 		}
 	}
-	return nil
+	return s.addTenants(ctx, urls)
 }
 
 // audienceSize is the number of clients behind a proxy that only hold a live query.
@@ -134,11 +135,15 @@ func (s *Suite) addProxied(ctx context.Context, route string) error {
 
 // newUsers creates one client of each library. The number and the seed choose one of the transports.
 func (s *Suite) newUsers(ctx context.Context, route string, number int, endpoints, transports []string) (users []user, err error) {
+	var options []client.Option
+	if route != Direct {
+		options = append(options, client.WithoutDiscovery()) // a failover would hide the proxy's faults
+	}
 	for _, name := range s.config.Libraries {
 		var l library
 		reads := readsInARow
 		if name == Go {
-			l, err = newGoClient(endpoints, route != Direct)
+			l, err = newGoClient(endpoints, options...)
 		} else {
 			transport := transports[(uint64(number)+s.config.Seed)%uint64(len(transports))]
 			name += "-" + transport

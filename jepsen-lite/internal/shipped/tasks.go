@@ -21,6 +21,7 @@ type user struct {
 	library library
 	// readsInARow is the length of each sequence of reads in a burst.
 	readsInARow int
+	hasTenants  bool // see addTenants
 }
 
 // task is one thing that an application does with its client, during the whole run.
@@ -77,6 +78,9 @@ func (t *task) change(ctx context.Context) {
 func (t *task) changeOnce(ctx context.Context, excessive bool) {
 	number := t.suite.changes.Add(1)
 	change := history.ReportedChange{Began: t.now(), Key: fmt.Sprint("c", number), Delta: number, Excessive: excessive}
+	if t.hasTenants {
+		change.Tenant = tenantOf(number)
+	}
 	t.library.increase(ctx, fmt.Sprint(prefix, number/groupSize), &change)
 	t.report(history.Report{Change: &change})
 	if change.Outcome == history.TypeOK {
