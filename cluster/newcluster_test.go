@@ -169,6 +169,10 @@ func TestOldRevisionsAreTooOld(t *testing.T) {
 		n1 := c.Node("n1")
 		mustIncrease(t, n1, 1)
 		old := n1.Read(group).Header.Get("ETag")
+		// A prefix watcher at the very last revision would have missed nothing.
+		if reply := n1.Increase("other", "a", 1); !reply.OK() {
+			t.Fatal(reply)
+		}
 		n1.Recover()
 		n1.Start()
 		c.WaitLeader(n1)

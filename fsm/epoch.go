@@ -125,3 +125,21 @@ func (m *Machine) EpochEnd(tag uint32) (end uint64, known bool) {
 	}
 	return 0, false
 }
+
+// SkipRestore returns the position at which this cluster's log begins, if position is the last
+// revision of the state from which it was restored. No change lies between the two. It returns other
+// positions as they are.
+func (m *Machine) SkipRestore(position uint64) uint64 {
+	list := m.sharedEpochs()
+	i := sort.Search(len(list), func(i int) bool { return list[i].after > position }) - 1
+	if i <= 0 || list[i].after != position {
+		return position
+	}
+	// Read the index first. If the epoch has not ended afterwards, the index is within it.
+	applied := m.AppliedIndex()
+	if list[i].tag != tagOf([]byte(m.ClusterID())) {
+		return position
+	}
+	end, _ := m.EpochEnd(list[i].tag)
+	return max(position, min(end, applied))
+}

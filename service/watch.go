@@ -130,6 +130,8 @@ func (w *Watch) start(ctx context.Context, r *WatchRequest) *counter.Error {
 			r.Selections[i].Reset = true
 		}
 		after = 0
+	case r.Selections[0].Prefix:
+		after = s.skipRestore(after)
 	}
 	resets := 0
 	for i := range r.Selections {
