@@ -67,6 +67,7 @@ if [ -n "$time" ]; then
 else
   run --time 6m --full-rate 30s "$every"
   run --time 90s --nodes 5 --tls --together 0.4 "$every" --nemesis partition-majorities-ring,partition-bridge,partition-halves,partition-leader,kill-minority,kill-majority,pause-minority,pause-majority,power-cut-one,power-cut-all,loss,member-replace
+  run --time 90s --archive-directory "$every" --nemesis archive-corrupt,archive-delete,archive-unmount,archive-claim,kill-all,restore-archive
   run --time 40s --workload redis --clients 4 --rate 400 --nemesis kill-leader,partition-leader,pause-leader
   run --time 60s --nodes 5 --peers --tls "$every" --nemesis volumes-lost,scale,kill-minority
   run --time 80s --node-flags "--log-store boltdb" --history=false "$every" --nemesis power-cut-one,power-cut-leader,power-cut-all,disk-error,disk-hang,disk-full,kill-all,kill-one,rolling-restart

@@ -71,12 +71,19 @@ archive:
   # The URL of the S3 service. Without a region, the service is asked.
   endpoint: ""
   region: ""
+  # Where a URL has the name of the bucket: auto, path or host.
+  urlStyle: auto
   # An existing Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
   secretName: ""
   # Without a Secret: ask the cloud's metadata service for keys.
   instanceRole: false
   interval: 10s
   keep: 168h
+  # A CronJob downloads and replays the archive; "" turns it off. The job fails if the archive is
+  # corrupt, has a gap or is older than maxAge, and if it has not finished by its deadline.
+  checkSchedule: "0 3 * * *"
+  checkDeadlineSeconds: 21600
+  maxAge: 2h
 
 # With the name of an existing claim, a CronJob writes tally.backup to it.
 backup:

@@ -670,7 +670,16 @@ export interface Cluster {
   level: number
   levelHeld?: boolean
   /** The continuous backup, if the nodes have one. */
-  archive?: { series?: string; revision: number; lagSeconds: number; error?: string }
+  archive?: {
+    series?: string
+    revision: number
+    lagSeconds: number
+    intervalSeconds?: number
+    error?: string
+    maintenanceError?: string
+    loss?: string
+    lossTime?: string
+  }
   members: Member[]
 }
 

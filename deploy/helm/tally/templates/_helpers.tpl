@@ -72,3 +72,19 @@ securityContext:
   readOnlyRootFilesystem: true
   capabilities: { drop: [ALL] }
 {{- end }}
+
+{{/* The environment with which tally reaches a bucket. It takes the values under "archive". */}}
+{{- define "tally.bucketEnv" -}}
+- { name: TALLY_BACKUP_ENDPOINT, value: {{ quote .endpoint }} }
+- { name: TALLY_BACKUP_REGION, value: {{ .region | default "" | quote }} }
+- { name: TALLY_BACKUP_INSTANCE_ROLE, value: {{ .instanceRole | default false | quote }} }
+{{- if ne (.urlStyle | default "auto") "auto" }}
+- { name: TALLY_BACKUP_URL_STYLE, value: {{ quote .urlStyle }} }
+{{- end }}
+{{- if .secretName }}
+{{- range $key := list "AWS_ACCESS_KEY_ID" "AWS_SECRET_ACCESS_KEY" }}
+- name: {{ $key }}
+  valueFrom: { secretKeyRef: { name: {{ quote $.secretName }}, key: {{ $key }} } }
+{{- end }}
+{{- end }}
+{{- end }}

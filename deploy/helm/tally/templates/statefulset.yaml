@@ -118,15 +118,7 @@ spec:
             - { name: TALLY_CA_FILE, value: /etc/tally/tls/ca.crt }
             - { name: TALLY_TOKEN_FILE, value: /run/tally/token }
             {{- if $bucket }}
-            - { name: TALLY_BACKUP_ENDPOINT, value: {{ quote $archive.endpoint }} }
-            - { name: TALLY_BACKUP_REGION, value: {{ $archive.region | default "" | quote }} }
-            - { name: TALLY_BACKUP_INSTANCE_ROLE, value: {{ $archive.instanceRole | default false | quote }} }
-            {{- with $archive.secretName }}
-            {{- range $key := list "AWS_ACCESS_KEY_ID" "AWS_SECRET_ACCESS_KEY" }}
-            - name: {{ $key }}
-              valueFrom: { secretKeyRef: { name: {{ quote $archive.secretName }}, key: {{ $key }} } }
-            {{- end }}
-            {{- end }}
+            {{- include "tally.bucketEnv" $archive | nindent 12 }}
             {{- end }}
             {{- range .Values.extraEnv }}
             - {{ toJson . }}
