@@ -36,7 +36,7 @@ type ChangePage struct {
 //     cursor completes the state, and no reset follows it.
 //
 // Every later event has a cursor too. A cursor inside a revision counts events, so use it only with
-// the same prefix, and the same choice of [Confirms].
+// the same prefix, and the same choice of [Confirms] and [OnceIDs].
 //
 // Changes continues on another node if one fails, or lacks the changes after the cursor. It waits while
 // a node says that a member may have them; see [WhenStalled]. If they are gone, or the cluster has lost
@@ -121,7 +121,7 @@ func (f *changeFeed) start(ctx context.Context, receive func(ChangePage) bool) (
 	case given == "now" || !f.options.since.IsZero():
 		return nil
 	}
-	state := &prefixWatch{client: f.client, prefix: f.prefix, confirms: f.options.confirms, stall: stall{report: f.options.stalled}}
+	state := &prefixWatch{client: f.client, prefix: f.prefix, optional: f.options.optional, stall: stall{report: f.options.stalled}}
 	for {
 		f.position, err = state.copy(ctx, func(events []Event) bool {
 			return len(events) == 0 || receive(ChangePage{Events: events, Cursor: events[len(events)-1].Cursor})
@@ -268,9 +268,7 @@ func (f *changeFeed) request() *request {
 	case !f.options.since.IsZero():
 		query.Set("since", f.options.since.UTC().Format(time.RFC3339Nano))
 	}
-	if f.options.confirms {
-		query.Set("confirms", "true")
-	}
+	f.options.optional.addTo(query)
 	query.Set("wait", r.wait.String())
 	r.path = "/v1/watch?" + query.Encode()
 	return r

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"net/url"
 	"strconv"
 
 	"tally/counter"
@@ -19,6 +20,19 @@ type Event struct {
 	// batch, only the last event has a cursor, because a watch cannot resume inside the group.
 	// [Client.Changes] can, so all its changes have a cursor.
 	Cursor string
+}
+
+// optionalEvents selects the events that change no counter, which nodes send only on request.
+type optionalEvents struct{ confirms, once bool }
+
+// addTo adds the parameters that request the events.
+func (o optionalEvents) addTo(query url.Values) {
+	if o.confirms {
+		query.Set("confirms", "true")
+	}
+	if o.once {
+		query.Set("once", "true")
+	}
 }
 
 // Selection is one of the groups of a watch.

@@ -146,9 +146,9 @@ func ExampleClient_Batch() {
 	defer func() { _ = c.Close() }()
 
 	result, err := c.Batch(context.Background(), []counter.Operation{
-		{Kind: counter.Set, Group: "room", Counters: []counter.Counter{{Key: "seats", Value: 40}}},
-		{Kind: counter.Decrease, Group: "room", Counters: []counter.Counter{{Key: "seats", Value: 2}}},
-		{Kind: counter.Increase, Group: "house", Counters: []counter.Counter{{Key: "guests", Value: 2}}},
+		client.OpSet("room", map[string]int64{"seats": 40}),
+		client.OpDecrease("room", map[string]int64{"seats": 2}, client.Min(0)),
+		client.OpIncrease("house", map[string]int64{"guests": 2}, client.TTL(time.Hour)),
 	})
 	if err != nil {
 		fmt.Println(err)

@@ -69,8 +69,12 @@ func (c *Client) ReleaseHold(ctx context.Context, group, id string, options ...C
 }
 
 // Batch applies up to counter.BatchOperationsMax operations on any groups, in order, all or none.
-// If an operation fails, the error has its index. The HTTP API has no Condition, Expiry.Existing,
-// ContributionMax, Inherit or Whole in a batch, so these are refused with counter.InvalidRequest.
+// If an operation fails, the error has its index. Make the operations with [OpIncrease], [OpRequire]
+// and the like.
+//
+// In a literal, a value without its flag field, such as Expiry.Ms without a Rule, has no effect, and
+// the client logs a warning with log/slog. The HTTP API has no Expiry.Existing, ContributionMax,
+// Inherit or Whole, and a Condition only for Require. These are refused with counter.InvalidRequest.
 func (c *Client) Batch(ctx context.Context, operations []counter.Operation, options ...CallOption) (counter.Result, error) {
 	return c.mutate(ctx, &counter.Mutation{Operations: operations, Batch: true}, options)
 }
@@ -111,17 +115,20 @@ func (c *Client) mutate(ctx context.Context, m *counter.Mutation, options []Call
 	switch {
 	case o.condition.Checked && o.operation.Kind != counter.Set:
 		return counter.Result{}, invalid(counter.Errorf(counter.InvalidRequest, "only Set can be conditional"))
-	case o.condition.Checked && o.once != nil:
-		return counter.Result{}, invalid(counter.Errorf(counter.InvalidRequest, "a conditional set cannot have an ID of once; use either the condition or the ID"))
+	case o.mistake != "":
+		return counter.Result{}, invalid(counter.Errorf(counter.InvalidRequest, "%s", o.mistake))
 	case o.held && o.operation.Hold == "":
 		return counter.Result{}, invalid(counter.CheckHold(""))
 	case m.Batch && len(options) > 0 && !reflect.ValueOf(*o.operation).IsZero():
-		return counter.Result{}, invalid(counter.Errorf(counter.InvalidRequest, "the only options of a batch are IdempotencyKey and Once; set the fields of its operations instead"))
+		return counter.Result{}, invalid(counter.Errorf(counter.InvalidRequest, "the only options of a batch are IdempotencyKey and Once; pass the others to its operations, such as OpIncrease"))
+	case o.condition.Checked && o.once != nil:
+		return c.conditionalSetOnce(ctx, &o)
 	}
 	o.addOnce(m)
 	if err := checkMutation(m); err != nil {
 		return o.hideOnce(m, counter.Result{}, err)
 	}
+	c.warnOfIgnoredValues(m.Operations)
 	o.operation.Condition = o.condition // it is sent as a header
 	if err := c.open(); err != nil {
 		if m.IdempotencyKey != "" {
@@ -140,6 +147,9 @@ func (c *Client) mutate(ctx context.Context, m *counter.Mutation, options []Call
 // checkMutation returns an error if m is invalid, or if the HTTP API cannot express it.
 func checkMutation(m *counter.Mutation) error {
 	for i := range m.Operations {
+		if mistake := mistakeOf(&m.Operations[i]); mistake != "" {
+			return invalid(&counter.Error{Code: counter.InvalidRequest, Detail: mistake, Operation: new(i)})
+		}
 		if name := m.Operations[i].Unsendable(); name != "" {
 			return invalid(counter.Errorf(counter.InvalidRequest, "operation %d has %s, which the HTTP API does not support in an operation", i, name))
 		}
@@ -152,7 +162,7 @@ func checkMutation(m *counter.Mutation) error {
 
 // mutationRequest returns the request for a mutation. It stores the reply in result.
 func mutationRequest(m *counter.Mutation, result *counter.Result) *request {
-	if condition := m.Operations[0].Condition; condition.Checked {
+	if condition := m.Operations[0].Condition; condition.Checked && !m.Batch {
 		return conditionalSet(&m.Operations[0], result)
 	}
 	body := appendBatch(make([]byte, 0, 128), m.Operations)

@@ -1,7 +1,9 @@
 package client
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -17,12 +19,40 @@ import (
 // idempotency key, it can have been an earlier attempt of this very call.
 //
 // In a [Client.Batch], the ID belongs to the group of the first operation, and counts as one more
-// operation. To delete or withdraw, use [Client.DeleteKeys] or [Client.WithdrawKeys]. A
-// conditional Set cannot have an ID. Once needs cluster level 6.
+// operation. To delete or withdraw, use [Client.DeleteKeys] or [Client.WithdrawKeys]. Once needs
+// cluster level 6. A conditional Set with an ID needs level 7, and the permission to read.
 func Once(id string, ttl time.Duration) CallOption {
 	return func(o *callOptions) {
-		o.once = &counter.Operation{Kind: counter.Once, ID: id, Expiry: counter.Expiry{Rule: counter.ExpireAfter, Ms: ttl.Milliseconds()}}
+		o.once = new(OpOnce("", id, ttl))
 	}
+}
+
+// OpOnce returns [Once] as an operation, for a batch with several IDs or with an ID of another group.
+func OpOnce(group, id string, ttl time.Duration) counter.Operation {
+	return counter.Operation{Kind: counter.Once, Group: group, ID: id, Expiry: counter.Expiry{Rule: counter.ExpireAfter, Ms: ttl.Milliseconds()}}
+}
+
+// conditionalSetOnce sends a conditional set with an ID as a batch. Its answers are those of any
+// conditional set.
+func (c *Client) conditionalSetOnce(ctx context.Context, o *callOptions) (counter.Result, error) {
+	o.once.Group = o.operation.Group
+	var options []CallOption
+	if o.keyed {
+		options = append(options, IdempotencyKey(o.key))
+	}
+	condition := OpRequireRevision(o.operation.Group, o.condition.ModRevision)
+	result, err := c.Batch(ctx, []counter.Operation{condition, *o.operation, *o.once}, options...)
+	if err == nil {
+		result.Outcomes = result.Outcomes[1:2]
+	}
+	if refusal, ok := errors.AsType[*counter.Error](err); ok {
+		refusal.Operation = nil
+		if refusal.Code == counter.ConditionFailed {
+			refusal.Code = counter.RevisionMismatch
+			err = fmt.Errorf("client: %w", refusal)
+		}
+	}
+	return result, err
 }
 
 // addOnce adds the operation of the option Once to m. It goes last, so that the others keep their

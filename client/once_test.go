@@ -67,7 +67,7 @@ func TestEveryChangeTakesOnce(t *testing.T) {
 	if _, err := c.Batch(ctx, nil, client.Once("new", time.Hour)); !errors.Is(err, counter.InvalidRequest) {
 		t.Errorf("an empty batch: %v", err)
 	}
-	for _, options := range [][]option{{client.Once("", time.Hour)}, {client.Once("new", 0)}, {client.Once("new", time.Hour), client.IfAbsent()}} {
+	for _, options := range [][]option{{client.Once("", time.Hour)}, {client.Once("new", 0)}} {
 		if _, err := c.Set(ctx, "g", one, options...); !errors.Is(err, counter.InvalidRequest) {
 			t.Errorf("invalid options: %v", err)
 		}

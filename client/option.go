@@ -116,6 +116,7 @@ type callOptions struct {
 	held      bool   // Hold was used
 	keyed     bool   // IdempotencyKey was used
 	key       string // its argument
+	mistake   string // why an option does not fit, "" if all do
 }
 
 // IfRevision makes Set conditional: the group must still have this ModRevision, which comes from an
@@ -216,7 +217,7 @@ type watchOptions struct {
 	position string   // where to start, "" for a reset
 	keys     []string // nil for all
 	since    time.Time
-	confirms bool
+	optional optionalEvents
 	stalled  func(error)
 }
 
@@ -239,7 +240,12 @@ func Since(start time.Time) WatchOption { return func(o *watchOptions) { o.since
 
 // Confirms adds an event of the kind counter.Confirm for each counter of a confirmed hold. It applies
 // to Changes only.
-func Confirms() WatchOption { return func(o *watchOptions) { o.confirms = true } }
+func Confirms() WatchOption { return func(o *watchOptions) { o.optional.confirms = true } }
+
+// OnceIDs adds an event of the kind counter.Once for each ID that [Once] records in the groups. It
+// has the revision of its batch, and precedes the batch's changes. IDs from before cluster level 7
+// have no events. It applies to Changes only.
+func OnceIDs() WatchOption { return func(o *watchOptions) { o.optional.once = true } }
 
 // Keys limits events and resets to these counters. It applies to Watch only.
 func Keys(keys ...string) WatchOption { return func(o *watchOptions) { o.keys = keys } }

@@ -44,7 +44,7 @@ func (c *Client) WatchPrefix(ctx context.Context, prefix string, options ...Watc
 type prefixWatch struct {
 	client   *Client
 	prefix   string
-	confirms bool // copy also delivers the holds that are confirmed meanwhile
+	optional optionalEvents // copy also delivers those that happen meanwhile
 	stall    stall
 }
 
@@ -84,12 +84,13 @@ func (w *prefixWatch) from(position string) *watch {
 // poll returns the changes after a position, possibly none, and the position after them. It does not
 // wait for changes. Without a position it returns the current one.
 func (w *prefixWatch) poll(ctx context.Context, after string) (events []Event, position string, err error) {
-	path := w.path("wait", "0s")
+	path, more := w.path("wait", "0s"), url.Values{}
 	if after != "" {
-		path += "&" + url.Values{"cursor": {after}}.Encode()
+		more.Set("cursor", after)
 	}
-	if w.confirms {
-		path += "&confirms=true"
+	w.optional.addTo(more)
+	if len(more) > 0 {
+		path += "&" + more.Encode()
 	}
 	err = w.retry(ctx, func() error {
 		return w.client.do(ctx, &request{method: http.MethodGet, path: path, decode: func(r *reply) (err error) {
@@ -147,7 +148,7 @@ const reachInterval = time.Second
 // changes that a page already includes, judging by the group's ModRevision. It polls because an
 // idle stream reports its position only every 10 seconds.
 //
-// A page does not show confirms. So with them, copy polls after each page. Those that are older than
+// A page does not show confirms and IDs. So with them, copy polls after each page. Those that are older than
 // their group's state come before the page, because they have older values.
 func (w *prefixWatch) copy(ctx context.Context, receive func([]Event) bool) (position string, err error) {
 	if _, position, err = w.poll(ctx, ""); err != nil {
@@ -179,7 +180,7 @@ func (w *prefixWatch) copy(ctx context.Context, receive func([]Event) bool) (pos
 			}
 			newest = max(newest, end.Revision)
 		}
-		if !more || w.confirms || time.Since(asked) >= reachInterval {
+		if !more || w.optional != (optionalEvents{}) || time.Since(asked) >= reachInterval {
 			var changes []Event
 			if changes, position, err = w.reach(ctx, position, newest); err != nil {
 				return "", err
@@ -190,7 +191,7 @@ func (w *prefixWatch) copy(ctx context.Context, receive func([]Event) bool) (pos
 				e.Cursor = "" // the copy is not complete
 				if e.Revision > listed[e.Group] {
 					events = append(events, e)
-				} else if e.Kind == counter.Confirm {
+				} else if e.Kind == counter.Confirm || e.Kind == counter.Once {
 					earlier = append(earlier, e)
 				}
 			}

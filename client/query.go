@@ -21,6 +21,7 @@ import (
 //
 //	Part{Group: "post:1"}                        // the counters of a group
 //	Part{Group: "live:1", Contributors: "gifts"} // the top contributors of a counter
+//	Part{Group: "show:1", Hold: "order-17"}      // one hold, or the error counter.HoldNotFound
 //	Part{Ranking: "busiest"}                     // the top of a ranking of groups
 //	Part{Group: "live:1", Present: "viewers"}    // counts the user while Live runs
 type Part struct {
@@ -28,6 +29,7 @@ type Part struct {
 	Contributors string // the key of a counter
 	Ranking      string
 	Present      string // the key of a counter
+	Hold         string // the ID of a hold
 
 	// Keys selects counters of the group. Without keys, all are read.
 	Keys []string
@@ -49,6 +51,7 @@ type Part struct {
 type PartResult struct {
 	Reading *counter.Reading  // of a group
 	Page    *counter.RankPage // of either ranking
+	Hold    *counter.HoldPage // of a hold, with an element for each of its counters
 	Err     error             // a *counter.Error, if the part is refused or not ready
 }
 
@@ -134,6 +137,7 @@ func encodeParts(parts []Part) ([]byte, error) {
 		Contributors string   `json:"contributors,omitzero"`
 		Ranking      string   `json:"ranking,omitzero"`
 		Present      string   `json:"present,omitzero"`
+		Hold         string   `json:"hold,omitzero"`
 		Keys         []string `json:"keys,omitempty"`
 		User         string   `json:"user,omitzero"`
 		Limit        int      `json:"limit,omitzero"`
@@ -147,7 +151,7 @@ func encodeParts(parts []Part) ([]byte, error) {
 	for i, p := range parts {
 		reads[i] = read{
 			Group: p.Group, Contributors: p.Contributors, Ranking: p.Ranking, Present: p.Present, Keys: p.Keys, User: p.User,
-			Limit: p.Limit, Around: p.Around, Users: p.Users, Groups: p.Groups,
+			Limit: p.Limit, Around: p.Around, Users: p.Users, Groups: p.Groups, Hold: p.Hold,
 		}
 		if p.Ascending {
 			reads[i].Order = "asc"
@@ -214,15 +218,20 @@ func (r PartResult) split() (_ PartResult, revision uint64) {
 		r.Page = new(*r.Page)
 		revision, r.Page.Revision = r.Page.Revision, 0
 	}
+	if r.Hold != nil {
+		r.Hold = new(*r.Hold)
+		revision, r.Hold.Revision = r.Hold.Revision, 0
+	}
 	return r, revision
 }
 
 // decodePart decodes the result of a part, which has the shape of the single read, or is {"error"}.
 func decodePart(text []byte, part *Part) (PartResult, error) {
 	var head struct {
-		Error jsontext.Value `json:"error"`
-		Group string         `json:"group"`
-		Name  string         `json:"name"`
+		Error    jsontext.Value `json:"error"`
+		Group    string         `json:"group"`
+		Name     string         `json:"name"`
+		Revision uint64         `json:"revision"`
 	}
 	switch err := json.Unmarshal(text, &head); {
 	case err != nil:
@@ -232,6 +241,9 @@ func decodePart(text []byte, part *Part) (PartResult, error) {
 		return PartResult{Err: refusal}, err
 	case head.Group != part.Group || head.Name != part.Ranking:
 		return PartResult{}, errors.New("it is for another group or ranking")
+	case part.Hold != "":
+		holds, _, err := decodeHolds(text, part.Group)
+		return PartResult{Hold: &counter.HoldPage{Group: part.Group, Revision: head.Revision, Holds: holds}}, err
 	case part.Present != "":
 		return PartResult{}, nil
 	case part.Ranking != "" || part.Contributors != "":

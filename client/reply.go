@@ -85,7 +85,7 @@ func (o *outcome) of(operation *counter.Operation) (counter.Outcome, error) {
 		return decoded, fmt.Errorf("it is for group %q, not %q", o.Group, operation.Group)
 	}
 	switch {
-	case operation.Kind == counter.Once:
+	case operation.Kind == counter.Once, operation.Kind == counter.Require:
 		return decoded, nil
 	case operation.Kind.Info().Contributes:
 		var err error
@@ -288,6 +288,7 @@ func (e *Event) decode(raw jsontext.Value) error {
 		Hold        string            `json:"hold"`
 		User        string            `json:"user"`
 		Contributor string            `json:"contributor"`
+		ID          string            `json:"id"`
 		TimeMs      int64             `json:"timeMs"`
 		Counters    *map[string]int64 `json:"counters"`
 	}
@@ -305,8 +306,13 @@ func (e *Event) decode(raw jsontext.Value) error {
 	kind, known := counter.ParseKind(content.Type)
 	info := kind.Info()
 	switch {
-	case !known || info.Contributes || info.Kind == counter.Once:
+	case !known || info.Contributes || kind == counter.Require:
 		return fmt.Errorf("an event has the unknown type %q", content.Type)
+	case kind == counter.Once:
+		if content.Group == "" || content.ID == "" || content.Revision == 0 {
+			return fmt.Errorf("an event of type %q has no group, ID or revision", kind)
+		}
+		e.ID = content.ID
 	case content.Group == "" || content.Key == "" || content.Revision == 0:
 		return fmt.Errorf("an event has no group, key or revision")
 	case info.TakesKeys == (content.Value != nil) || info.HasDelta != (content.Delta != nil):

@@ -80,6 +80,8 @@ func (s *Service) permitPart(c *Caller, p *query.Part) (err *counter.Error) {
 			p.Keys, err = checkContributor(c, p.Group, p.Keys, p.User)
 		}
 		return err
+	case query.Hold:
+		return cmp.Or(s.checkHolds(c, p.Group), counter.CheckHold(p.Hold))
 	case query.Contributors:
 		err = s.CheckContributors(c, counter.Name{Group: p.Group, Key: p.Key}, identity.Read)
 	case query.Ranking:

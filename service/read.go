@@ -52,22 +52,30 @@ func (s *Service) ReadGroups(ctx context.Context, c *Caller, groups, keys []stri
 
 // Holds returns up to limit holds of a group. after is "" or the cursor of an earlier page.
 func (s *Service) Holds(ctx context.Context, c *Caller, group, after string, limit int) (counter.HoldPage, *counter.Error) {
-	if err := s.CheckGroup(group); err != nil {
-		return counter.HoldPage{}, err.WithParam("group")
-	}
-	verbs := []identity.Verb{identity.Read}
-	if c.Principal.UnderRules() {
-		verbs = append(verbs, identity.Contributors) // the ID of a hold often names a user
-	}
-	for _, verb := range verbs {
-		if err := c.Principal.CheckGroup(verb, group); err != nil {
-			return counter.HoldPage{}, err
-		}
+	if err := s.checkHolds(c, group); err != nil {
+		return counter.HoldPage{}, err
 	}
 	ctx, cancel := s.limitTime(ctx, c)
 	defer cancel()
 	page, err := s.node.Holds(ctx, c.counted(), group, after, limit)
 	return page, s.Classify(c, err)
+}
+
+// checkHolds returns an error unless the caller may read the holds of a group.
+func (s *Service) checkHolds(c *Caller, group string) *counter.Error {
+	if err := s.CheckGroup(group); err != nil {
+		return err.WithParam("group")
+	}
+	return checkIDs(c, identity.Read, group)
+}
+
+// checkIDs returns an error unless the caller may read or watch the IDs of a group's holds, or of
+// once. They belong to the whole group, and often name a user.
+func checkIDs(c *Caller, verb identity.Verb, group string) *counter.Error {
+	if err := c.Principal.CheckGroup(verb, group); err != nil || !c.Principal.UnderRules() {
+		return err
+	}
+	return c.Principal.CheckGroup(identity.Contributors, group)
 }
 
 // List returns up to limit groups whose ID starts with prefix and is greater than after, sorted by

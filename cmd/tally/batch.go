@@ -24,9 +24,13 @@ func (p *program) batchCommand() *cobra.Command {
 		Use:   "batch",
 		Short: "Apply changes to many groups at once, all or none",
 		Long: `Read changes as JSON from standard input or --file, and apply all of them or none.
-The format is that of POST /v1/batch, {"operations": [...]}, or only the array.`,
+The format is that of POST /v1/batch, {"operations": [...]}, or only the array.
+
+The operation "require" is a condition. If it is not met, nothing is changed, and the exit code is 8.`,
 		Example: `  echo '[{"op":"decrease","group":"stock","counters":{"shirts":1}},
          {"op":"increase","group":"sold","counters":{"shirts":1}}]' | tally batch
+  echo '[{"op":"require","group":"acme:2030-01","counters":{"closed":0}},
+         {"op":"increase","group":"acme:2030-01","counters":{"tokens":120}}]' | tally batch
   tally batch --file changes.json -o json`,
 		Args: arguments(0, 0, "< changes.json"),
 	}
@@ -166,7 +170,9 @@ func batchDocument(result counter.Result, operations []counter.Operation) docume
 		if operations[i].Kind == counter.Once {
 			d.rows = append(d.rows, []string{op, o.Group, operations[i].ID, ""})
 		}
-		if operations[i].All {
+		if operations[i].Kind == counter.Require {
+			d.rows = append(d.rows, []string{op, o.Group, "", ""})
+		} else if operations[i].All {
 			d.rows = append(d.rows, []string{op, o.Group, "", strconv.Itoa(o.DeletedCount)})
 		}
 	}

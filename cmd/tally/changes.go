@@ -17,14 +17,16 @@ import (
 )
 
 // consumes reports whether the flags ask for a feed of changes, in which a gap is an error.
-func (w *watchFlags) consumes() bool { return w.cursorFile != "" || w.since != "" || w.confirms }
+func (w *watchFlags) consumes() bool {
+	return w.cursorFile != "" || w.since != "" || w.confirms || w.onceIDs
+}
 
 // feedOptions returns the options of the feed. A stored cursor overrides --after and --since, so the
 // same command line starts a consumer and continues it.
 func (w *watchFlags) feedOptions(now time.Time) ([]client.WatchOption, error) {
 	switch {
 	case !w.all:
-		return nil, usagef("--cursor-file, --since and --confirms work only with --prefix")
+		return nil, usagef("--cursor-file, --since, --confirms and --once work only with --prefix")
 	case w.since != "" && w.after != "":
 		return nil, usagef("choose --since or --after")
 	}
@@ -38,6 +40,9 @@ func (w *watchFlags) feedOptions(now time.Time) ([]client.WatchOption, error) {
 	}
 	if w.confirms {
 		options = append(options, client.Confirms())
+	}
+	if w.onceIDs {
+		options = append(options, client.OnceIDs())
 	}
 	if w.cursorFile == "" {
 		return options, nil

@@ -24,6 +24,7 @@ const (
 	exitOutput      = 5  // the command succeeded, but its result could not be written
 	exitOutOfBounds = 6  // --min, --max or the held amount does not allow the change; nothing was changed
 	exitRepeated    = 7  // the ID of --once is known; nothing was changed
+	exitCondition   = 8  // a condition of a batch is not met; nothing was changed
 	exitUsage       = 64 // EX_USAGE of sysexits.h; 2 is the exit code of a panic in Go
 	exitInterrupted = 130
 )
@@ -38,6 +39,7 @@ const exitCodes = `Exit codes:
   5    success, but the result could not be written to standard output
   6    --min, --max or the held amount does not allow the change; nothing was changed
   7    a change with the ID of --once was made before; nothing was changed now
+  8    an operation "require" of a batch is not met; nothing was changed
   64   wrong arguments or settings
   130  interrupted by Ctrl-C
 "tally check" and "tally serve" have exit codes of their own, see their help pages.
@@ -134,6 +136,8 @@ func explainCode(err error, text string) explanation {
 		e.code = exitOutOfBounds
 	case errors.Is(err, counter.AlreadyApplied):
 		e.code = exitRepeated
+	case errors.Is(err, counter.ConditionFailed):
+		e.code = exitCondition
 	case errors.Is(err, counter.RevisionMismatch):
 		e.next = "To read the group with its modRevision: tally get GROUP -o json"
 	case errors.Is(err, counter.RankingNotReady):

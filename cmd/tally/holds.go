@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -14,41 +15,62 @@ import (
 
 func (p *program) holdsCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use:   "holds GROUP",
-		Short: "List the holds of a group",
+		Use:   "holds GROUP [HOLD]",
+		Short: "List the holds of a group, or read one",
 		Long: `List the holds of a group: changes that are undone when their time is up. "tally increase" and
-"tally decrease" begin a hold with --hold and --ttl.`,
+"tally decrease" begin a hold with --hold and --ttl.
+
+With HOLD, show only that hold. If it does not exist, the exit code is 1.`,
 		Example: `  tally holds show
-  tally holds show -o json`,
-		Args:              arguments(1, 1, "GROUP"),
+  tally holds show order-17 -o json`,
+		Args:              arguments(1, 2, "GROUP [HOLD]"),
 		ValidArgsFunction: p.completeGroups,
 	}
 	c.RunE = func(c *cobra.Command, args []string) error {
 		return p.with(func(calls *client.Client) error {
-			type element struct {
-				Hold    string `json:"hold"`
-				Key     string `json:"key"`
-				Value   int64  `json:"value"`
-				Expires string `json:"expires"`
+			holds, err := readHolds(c.Context(), calls, args)
+			if err != nil {
+				return err
 			}
-			elements := []element{}
-			d := document{header: []string{"HOLD", "COUNTER", "CHANGED BY", "UNTIL"}}
-			for h, err := range calls.Holds(c.Context(), args[0]) {
-				if err != nil {
-					return err
-				}
-				one := element{h.ID, h.Key, h.Amount, counter.TimeText(h.ExpiresMs)}
-				elements = append(elements, one)
-				d.rows = append(d.rows, []string{one.Hold, one.Key, strconv.FormatInt(one.Value, 10), one.Expires})
-			}
-			if len(elements) == 0 {
-				d.note = "The group has no holds."
-			}
-			d.value = map[string]any{"group": args[0], "holds": elements}
-			return p.print(d)
+			return p.print(holdsDocument(args[0], holds))
 		})
 	}
 	return c
+}
+
+// readHolds reads the holds that the arguments GROUP [HOLD] name.
+func readHolds(ctx context.Context, calls *client.Client, args []string) (holds []counter.Hold, _ error) {
+	if len(args) == 2 {
+		return calls.GetHold(ctx, args[0], args[1])
+	}
+	for h, err := range calls.Holds(ctx, args[0]) {
+		if err != nil {
+			return nil, err
+		}
+		holds = append(holds, h)
+	}
+	return holds, nil
+}
+
+func holdsDocument(group string, holds []counter.Hold) document {
+	type element struct {
+		Hold    string `json:"hold"`
+		Key     string `json:"key"`
+		Value   int64  `json:"value"`
+		Expires string `json:"expires"`
+	}
+	elements := []element{}
+	d := document{header: []string{"HOLD", "COUNTER", "CHANGED BY", "UNTIL"}}
+	for _, h := range holds {
+		one := element{h.ID, h.Key, h.Amount, counter.TimeText(h.ExpiresMs)}
+		elements = append(elements, one)
+		d.rows = append(d.rows, []string{one.Hold, one.Key, strconv.FormatInt(one.Value, 10), one.Expires})
+	}
+	if len(elements) == 0 {
+		d.note = "The group has no holds."
+	}
+	d.value = map[string]any{"group": group, "holds": elements}
+	return d
 }
 
 func (p *program) confirmCommand() *cobra.Command {

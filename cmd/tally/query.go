@@ -22,12 +22,12 @@ func (p *program) queryCommand() *cobra.Command {
 		Use:   "query [GROUP...]",
 		Short: "Read many groups and rankings at once, or keep them live",
 		Long: `Read many groups and rankings with one request, all at one revision. The parts of the query are each
-GROUP, followed by its --contributors and --present, and then each --ranking. For other queries, --file
+GROUP, followed by its --contributors, --hold and --present, and then each --ranking. For other queries, --file
 takes the JSON of POST /v1/query, {"reads": [...]}, or only the array.
 
-Each value has a line: index of the part, type (counter, contribution, contributor, ranking, present, empty
-or error), group, key, user, value, and rank. If a part is refused, the others are printed. Without
---live, the exit code is then 1.
+Each value has a line: index of the part, type (counter, contribution, contributor, ranking, hold, present,
+empty or error), group, key, user or hold, value, and rank. If a part is refused, or a hold does not exist,
+the others are printed. Without --live, the exit code is then 1.
 
 With --live, the parts that change are printed again, followed by an empty line. Each line of the json
 format has all results, and the indexes of the changed ones.`,
@@ -40,6 +40,7 @@ format has all results, and the indexes of the changed ones.`,
 	c.Flags().StringArrayVar(&f.keys, "key", nil, "read only this `counter` of each group; repeatable")
 	c.Flags().StringVar(&f.user, "for", "", "add the contributions of this `user`; --present also counts this user")
 	c.Flags().StringArrayVar(&f.contributors, "contributors", nil, "add the top contributors of this `counter` of each group; repeatable")
+	c.Flags().StringArrayVar(&f.holds, "hold", nil, "add the hold with this `ID` of each group; repeatable")
 	c.Flags().StringArrayVar(&f.rankings, "ranking", nil, "add the top of the ranking with this `name`; repeatable")
 	c.Flags().IntVar(&f.limit, "limit", 10, "maximum `number` of entries in each top")
 	c.Flags().StringVar(&f.present, "present", "", "with --live, count as a viewer in this `counter` of each group")
@@ -70,6 +71,7 @@ format has all results, and the indexes of the changed ones.`,
 // queryFlags are the flags of tally query.
 type queryFlags struct {
 	keys, contributors, rankings []string
+	holds                        []string
 	user, present, file          string
 	limit, count                 int
 	ttl                          time.Duration
@@ -77,12 +79,12 @@ type queryFlags struct {
 }
 
 func (f *queryFlags) check(c *cobra.Command, groups []string) error {
-	for _, name := range []string{"key", "for", "contributors", "ranking", "limit", "present", "ttl"} {
+	for _, name := range []string{"key", "for", "contributors", "ranking", "limit", "present", "ttl", "hold"} {
 		if err := exclusive(c, "file", name); err != nil {
 			return err
 		}
 	}
-	for _, name := range []string{"key", "for", "contributors", "present"} {
+	for _, name := range []string{"key", "for", "contributors", "present", "hold"} {
 		if c.Flags().Changed(name) && len(groups) == 0 {
 			return usagef("--%s needs a GROUP", name)
 		}
@@ -94,6 +96,8 @@ func (f *queryFlags) check(c *cobra.Command, groups []string) error {
 	switch {
 	case (f.file != "") == (len(groups)+len(f.rankings) > 0):
 		return usagef("name either groups and rankings, or a --file\nFor details, run: tally query --help")
+	case slices.Contains(f.holds, ""):
+		return usagef("--hold is empty; give it a value, or leave the flag out")
 	case f.limit < 1 || f.limit > counter.RankEntriesMax:
 		return usagef("--limit must be between 1 and %d", counter.RankEntriesMax)
 	case f.count < 0 || f.count > 0 && !f.live:
@@ -111,6 +115,9 @@ func (f *queryFlags) parts(groups []string) (parts []client.Part) {
 		parts = append(parts, client.Part{Group: group, Keys: f.keys, User: f.user})
 		for _, key := range f.contributors {
 			parts = append(parts, client.Part{Group: group, Contributors: key, Limit: f.limit})
+		}
+		for _, id := range f.holds {
+			parts = append(parts, client.Part{Group: group, Hold: id})
 		}
 		if f.present != "" {
 			parts = append(parts, client.Part{Group: group, Present: f.present, User: f.user, TTL: f.ttl})
@@ -131,6 +138,7 @@ func parseQuery(text []byte) ([]client.Part, error) {
 			Contributors nonEmpty `json:"contributors"`
 			Ranking      nonEmpty `json:"ranking"`
 			Present      nonEmpty `json:"present"`
+			Hold         nonEmpty `json:"hold"`
 			Keys         []string `json:"keys"`
 			User         nonEmpty `json:"user"`
 			Limit        int      `json:"limit"`
@@ -150,7 +158,7 @@ func parseQuery(text []byte) ([]client.Part, error) {
 	}
 	parts := make([]client.Part, len(parsed.Reads))
 	for i, r := range parsed.Reads {
-		if r.Contributors == "" && r.Ranking == "" {
+		if r.Contributors == "" && r.Ranking == "" && r.Hold == "" {
 			r.User = cmp.Or(r.User, parsed.User)
 		}
 		if r.Order != "" && r.Order != "asc" && r.Order != "desc" {
@@ -163,7 +171,7 @@ func parseQuery(text []byte) ([]client.Part, error) {
 		parts[i] = client.Part{
 			Group: r.Group, Contributors: string(r.Contributors), Ranking: string(r.Ranking), Present: string(r.Present),
 			Keys: r.Keys, User: string(r.User), Limit: r.Limit, Ascending: r.Order == "asc", Around: string(r.Around),
-			Users: r.Users, Groups: r.Groups, TTL: ttl,
+			Users: r.Users, Groups: r.Groups, TTL: ttl, Hold: string(r.Hold),
 		}
 	}
 	return parts, nil
@@ -246,6 +254,11 @@ func partOutput(part *client.Part, r client.PartResult) (value any, rows [][6]st
 			read.Contributions = []counter.Contribution{} // the output has the field even if it is empty
 		}
 		return readingJSON(read), rows
+	case r.Hold != nil:
+		for _, h := range r.Hold.Holds {
+			rows = append(rows, [6]string{"hold", part.Group, h.Key, h.ID, number(h.Amount)})
+		}
+		return holdsDocument(part.Group, r.Hold.Holds).value, rows
 	case r.Page != nil:
 		for _, e := range r.Page.Entries {
 			row := [6]string{"contributor", part.Group, part.Contributors, e.ID, number(e.Value), strconv.Itoa(e.Rank)}

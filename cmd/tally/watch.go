@@ -27,6 +27,7 @@ type watchFlags struct {
 	cursorFile string
 	since      string
 	confirms   bool
+	onceIDs    bool
 }
 
 func (p *program) watchCommand() *cobra.Command {
@@ -41,13 +42,16 @@ was interrupted for longer than nodes keep events, it shows the current counters
 With --prefix, it shows all groups that begin with the text, also new ones. A reset without a group comes
 first: forget all groups, because their counters follow.
 
-With --prefix and one of --cursor-file, --since and --confirms, it never skips changes: if no node has them
+With --prefix and one of --cursor-file, --since, --confirms and --once, it never skips changes: if no node has them
 any more, it fails. Nodes keep old changes if they run with --history. --cursor-file stores the position
 after the changes are printed. The next run continues there, whatever --since and --after say. After a
 crash, the last changes can be printed again.
 
 With --confirms, there is also the type confirm. The plain format has neither its amount nor its hold, so
 use -o json to tell sales from reservations.
+
+With --once, the type once shows the ID of each change that has one, before that change and with its
+revision. The plain format has the ID in place of the key. To exit after one event, use --count 1.
 
 In the plain format, each line has these fields, separated by tabs: revision, type (` + strings.Join(eventTypes(), ", ") + `),
 group, key, value, delta, user, and time in Unix milliseconds. A reset has one line for
@@ -73,6 +77,7 @@ A cursor that ends with +N counts events, so use it only with the same groups, p
 	c.Flags().StringVar(&w.cursorFile, "cursor-file", "", "with --prefix: store the position in this `file`, and continue from it")
 	c.Flags().StringVar(&w.since, "since", "", "with --prefix: start at this `time` (RFC 3339, or a local date), or this long ago, such as 90m or 3d")
 	c.Flags().BoolVar(&w.confirms, "confirms", false, "with --prefix: also show confirmed holds, as the type confirm")
+	c.Flags().BoolVar(&w.onceIDs, "once", false, "with --prefix: also show the IDs of changes, as the type once")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		w.all = c.Flags().Changed("prefix")
 		if w.all == (len(args) > 0) {
@@ -251,6 +256,7 @@ type eventJSON struct {
 	Revision    uint64           `json:"revision"`
 	Type        string           `json:"type"`
 	Group       string           `json:"group"`
+	ID          string           `json:"id,omitempty"`
 	Key         string           `json:"key,omitempty"`
 	Value       *int64           `json:"value,omitempty"`
 	Delta       *int64           `json:"delta,omitempty"`
@@ -270,19 +276,21 @@ const resetWord = "reset"
 func eventTypes() []string {
 	words := []string{resetWord}
 	for _, kind := range counter.AllKinds() {
-		if !kind.EndsHold && !kind.Contributes && kind.Kind != counter.Once {
+		if !kind.EndsHold && !kind.Contributes && kind.Kind != counter.Once && kind.Kind != counter.Require {
 			words = append(words, kind.Word)
 		}
 	}
 	return words
 }
 
+func hasValue(kind counter.Kind) bool { return !kind.Info().TakesKeys && kind != counter.Once }
+
 func toJSON(e client.Event) eventJSON {
 	if e.Reset != nil {
 		return eventJSON{Revision: e.Revision, Type: resetWord, Group: e.Group, Counters: byKey(e.Reset.Counters), Cursor: e.Cursor}
 	}
-	converted := eventJSON{Revision: e.Revision, Type: e.Kind.String(), Group: e.Group, Key: e.Key, Hold: e.Hold, Contributor: e.Contributor, Expired: e.Expired, User: e.User, TimeMs: e.TimeMs, Cursor: e.Cursor}
-	if !e.Kind.Info().TakesKeys {
+	converted := eventJSON{Revision: e.Revision, Type: e.Kind.String(), Group: e.Group, ID: e.ID, Key: e.Key, Hold: e.Hold, Contributor: e.Contributor, Expired: e.Expired, User: e.User, TimeMs: e.TimeMs, Cursor: e.Cursor}
+	if hasValue(e.Kind) {
 		converted.Value = &e.Value
 	}
 	if e.Kind.Info().HasDelta {
@@ -307,13 +315,13 @@ func printEventPlain(out io.Writer, e client.Event) error {
 		return writePlain(out, rows)
 	}
 	value, delta := "", ""
-	if !e.Kind.Info().TakesKeys {
+	if hasValue(e.Kind) {
 		value = strconv.FormatInt(e.Value, 10)
 	}
 	if e.Kind.Info().HasDelta {
 		delta = strconv.FormatInt(e.Delta, 10)
 	}
-	return writePlain(out, [][]string{{revision, e.Kind.String(), e.Group, e.Key, value, delta, e.User, strconv.FormatInt(e.TimeMs, 10)}})
+	return writePlain(out, [][]string{{revision, e.Kind.String(), e.Group, cmp.Or(e.Key, e.ID), value, delta, e.User, strconv.FormatInt(e.TimeMs, 10)}})
 }
 
 // printEventTable prints an event for people.
@@ -327,6 +335,8 @@ func printEventTable(out io.Writer, e client.Event) error {
 	}
 	line := fmt.Sprintf("%s  %s  %s", eventTime(time.UnixMilli(e.TimeMs), time.Now()), e.Group, e.Key)
 	switch {
+	case e.Kind == counter.Once:
+		line += "once " + e.ID
 	case e.Expired:
 		line += " expired"
 	case e.Kind.Info().TakesKeys:

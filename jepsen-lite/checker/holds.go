@@ -45,6 +45,18 @@ func (d *draft) move(key string, operand int64) (applied int64, moved bool, code
 	return applied, moved, code
 }
 
+// readHold returns the amounts and the deadlines of a hold, unless it is overdue.
+func (g group) readHold(p *history.Part, timeMs int64) history.Outcome {
+	outcome := history.Outcome{Group: p.Group}
+	for _, c := range g.counters {
+		if held := g.share(share{key: c.Key, id: p.Hold}); held.deadlineMs > timeMs {
+			put(&outcome.Counters, c.Key, held.amount)
+			put(&outcome.Expires, c.Key, held.deadlineMs)
+		}
+	}
+	return outcome
+}
+
 // endHold confirms or releases a hold on every counter that has it. A confirm with counters keeps
 // that much of the hold, and undoes the rest.
 func (d *draft) endHold() (code string) {

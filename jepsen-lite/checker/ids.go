@@ -25,13 +25,20 @@ func (r *replay) change(parts []history.Part, now stamp) (outcomes []history.Out
 		return nil, alreadyApplied, nil, nil
 	}
 	outcomes, code, expired, events = r.state.change(parts, now)
+	var recorded []history.Event
 	for _, p := range parts {
 		if p.Kind == history.Once && code == "" {
 			r.ids[groupAndID{p.Group, p.ID}] = deadlineOf(p.TTL, now.timeMs)
+			recorded = append(recorded, history.Event{Type: string(history.Once), Group: p.Group, ID: p.ID, User: now.user})
 		}
+	}
+	if now.level >= 7 {
+		events = append(recorded, events...)
 	}
 	return outcomes, code, expired, events
 }
+
+func isOnceEvent(e history.Event) bool { return e.Type == string(history.Once) }
 
 // checkLateRepeat checks an entry that got already_applied in place of idempotency_key_expired.
 func (r *replay) checkLateRepeat(e *entry) {

@@ -21,6 +21,7 @@ const (
 	holdNotFound     = "hold_not_found"
 	counterNotFound  = "counter_not_found"
 	alreadyApplied   = "already_applied"
+	conditionFailed  = "condition_failed"
 	keyReused        = "idempotency_key_reused"
 	keyExpired       = "idempotency_key_expired"
 )
@@ -107,8 +108,13 @@ type draft struct {
 }
 
 // change returns the group after one operation, and either its outcome and events, or the code of a
-// refusal. A refusal because of the bounds has an outcome, too: the counter with its value.
+// refusal. A refusal because of the bounds or a require has an outcome, too: the counter with its
+// value.
 func (g group) change(p *history.Part, now stamp) (after group, outcome history.Outcome, events []history.Event, code string) {
+	if p.Kind == history.Require {
+		outcome, code = g.require(p)
+		return g, outcome, nil, code
+	}
 	if p.IfRevision != nil && *p.IfRevision != g.modRevision {
 		return g, outcome, nil, revisionMismatch
 	}
@@ -324,7 +330,7 @@ func (s groups) change(parts []history.Part, now stamp) (outcomes []history.Outc
 			for name, old := range before {
 				s.put(name, old)
 			}
-			if code == outOfBounds {
+			if code == outOfBounds || code == conditionFailed {
 				return []history.Outcome{outcome}, code, expired, nil
 			}
 			return nil, code, expired, nil

@@ -77,6 +77,9 @@ func (c *watchCheck) prefixMessage(m *history.Message) {
 		if m.Prefix != nil {
 			f.events = c.replay.prefixed[*m.Prefix]
 		}
+		if !m.OnceIDs {
+			f.events = slices.DeleteFunc(slices.Clone(f.events), isOnceEvent)
+		}
 		c.prefixFollowers[m.Watcher] = f
 	}
 	position, err := history.RevisionOf(m.Position)

@@ -214,7 +214,7 @@ func answerOf(outcomes []history.Outcome, code string, e *entry) journal.Line {
 			c := o.Contributions[key]
 			values = append(values, c.Counter, int64(c.Contributors), c.Value, c.ExpiresMs)
 		}
-		if e.parts[i].All || e.parts[i].Kind == history.Confirm || e.parts[i].Kind == history.Release || e.parts[i].Kind == history.Once {
+		if e.parts[i].All || slices.Contains([]history.Kind{history.Confirm, history.Release, history.Once, history.Require}, e.parts[i].Kind) {
 			values = append(values, int64(o.DeletedCount+o.EndedHolds)) // only one can be set
 		}
 		line.Values = append(line.Values, values)
@@ -241,7 +241,7 @@ func replayedAnswer(e *entry) journal.Line {
 func (r *replay) publish(e *entry, events []history.Event) {
 	for _, event := range events {
 		event.Revision, event.TimeMs = e.index, e.timeMs
-		if list, watched := r.events[event.Group]; watched {
+		if list, watched := r.events[event.Group]; watched && !isOnceEvent(event) {
 			r.events[event.Group] = append(list, event)
 		}
 		for prefix, list := range r.prefixed {
@@ -276,6 +276,9 @@ func (r *replay) reading(part *history.Part) history.Outcome {
 		return history.Outcome{Page: r.page(part)}
 	}
 	g := r.read(part.Group)
+	if part.Hold != "" {
+		return g.readHold(part, r.timeMs)
+	}
 	want := history.Outcome{Group: part.Group, Counters: selected(g.counters, part.Keys), Expires: selected(g.expires, part.Keys)}
 	if part.Contributor != "" {
 		var keys []string
@@ -354,7 +357,7 @@ func (r *replay) isOf(e *entry, o *history.Operation) bool {
 
 // decided reports whether a code is a refusal by the state machine, which is in the log.
 func decided(code string) bool {
-	return slices.Contains([]string{outOfRange, outOfBounds, tooManyCounters, revisionMismatch, holdNotFound, counterNotFound, alreadyApplied}, code)
+	return slices.Contains([]string{outOfRange, outOfBounds, tooManyCounters, revisionMismatch, holdNotFound, counterNotFound, alreadyApplied, conditionFailed}, code)
 }
 
 // checkFailed checks that a request that failed has changed nothing.

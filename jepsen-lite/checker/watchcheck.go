@@ -258,7 +258,7 @@ func (c *watchCheck) missing(events []history.Event) int {
 }
 
 func sameEvent(a, b *history.Event) bool {
-	return a.Revision == b.Revision && a.Type == b.Type && a.Group == b.Group && a.Key == b.Key &&
+	return a.Revision == b.Revision && a.Type == b.Type && a.Group == b.Group && a.Key == b.Key && a.ID == b.ID &&
 		history.SameNumber(a.Value, b.Value) && history.SameNumber(a.Delta, b.Delta) && a.Hold == b.Hold && a.Expired == b.Expired &&
 		a.Contributor == b.Contributor && a.User == b.User && a.TimeMs == b.TimeMs
 }

@@ -82,7 +82,7 @@ func must(t testing.TB, err error) {
 // Publish records the events, like a node's hub.
 func (w *world) Publish(_ uint64, events []counter.Event) {
 	for _, e := range events {
-		if e.Kind == counter.Confirm { // the watchers do not ask for confirms
+		if e.Kind == counter.Confirm || e.Kind == counter.Once { // the watchers do not ask for them
 			continue
 		}
 		event := history.Event{Revision: e.Revision, Type: e.Kind.String(), Group: e.Group, Key: e.Key, User: e.User, TimeMs: e.TimeMs, Hold: e.Hold, Contributor: e.Contributor, Expired: e.Expired}
@@ -327,6 +327,9 @@ func (w *world) everyKind() {
 		}
 		if info.Contributes {
 			p.Contributor = "ann"
+		}
+		if info.Kind == counter.Require { // this one is met, and the next one is not
+			w.change(op("watch", part(history.Require, "watch-a", by("none", 0))))
 		}
 		if info.Kind == counter.Once {
 			p.Counters, p.ID, p.TTL = nil, "event-1", "1h0m0s"

@@ -72,6 +72,7 @@ const (
 	Confirm  Kind = "confirm" // ends a hold and keeps its change
 	Release  Kind = "release" // ends a hold and undoes its change
 	Once     Kind = "once"    // refuses its batch if the group has seen the ID
+	Require  Kind = "require" // refuses its batch unless the group has certain values
 	Batch    Kind = "batch"
 
 	Contribute           Kind = "contribute" // sets a user's contribution
@@ -124,7 +125,7 @@ type Part struct {
 	Counters []Counter `json:"counters,omitempty"` // new values, operands, or what a confirm keeps, in the order sent
 	Keys     []string  `json:"keys,omitempty"`     // of a delete, withdraw or read; a read of none means all
 	All      bool      `json:"all,omitempty"`      // of a delete
-	// IfRevision makes a set conditional on the group's modRevision. 0 means that the group must
+	// IfRevision makes a set or a require depend on the group's modRevision. 0 means that the group must
 	// have no counters.
 	IfRevision *uint64 `json:"ifRevision,omitempty"`
 	// Min, Max and Clamp bound the new values.
@@ -137,7 +138,7 @@ type Part struct {
 	TTL    string `json:"ttl,omitempty"`
 	IfNone bool   `json:"ifNone,omitempty"`
 	// Hold is the ID of the hold that an increase or decrease begins or renews, or that the part
-	// ends.
+	// ends or reads. The outcome of a read has the amounts and the deadlines of the hold.
 	Hold string `json:"hold,omitempty"`
 	// ID is what a once records, for its TTL.
 	ID string `json:"id,omitempty"`
@@ -333,6 +334,8 @@ type Message struct {
 	Watcher string `json:"watcher"`
 	Node    string `json:"node"`
 	Form    Form   `json:"form"`
+	// OnceIDs means that a watcher of a prefix has asked for the events of once.
+	OnceIDs bool   `json:"onceIds,omitempty"`
 	Watch   []Part `json:"watch,omitempty"` // the groups and keys; only in a watcher's first message
 	// Prefix replaces Watch for a prefix watch. It is set only in a watcher's first message.
 	Prefix *string `json:"prefix,omitempty"`
@@ -412,6 +415,7 @@ type Event struct {
 	Key         string    `json:"key,omitempty"`
 	Value       *int64    `json:"value,omitempty"`
 	Delta       *int64    `json:"delta,omitempty"`
+	ID          string    `json:"id,omitempty"` // of a once
 	Hold        string    `json:"hold,omitempty"`
 	Contributor string    `json:"contributor,omitempty"`
 	Expired     bool      `json:"expired,omitempty"` // of a delete

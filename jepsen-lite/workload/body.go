@@ -92,10 +92,13 @@ func batchBody(parts []history.Part) []byte {
 		if p.Contributor != "" {
 			out = appendText(append(out, `,"user":`...), p.Contributor)
 		}
+		if p.IfRevision != nil {
+			out = strconv.AppendUint(append(out, `,"modRevision":`...), *p.IfRevision, 10)
+		}
 		switch {
 		case p.All:
 			out = append(out, `,"all":true`...)
-		case p.Kind == history.Delete || p.Kind == history.Withdraw:
+		case len(p.Keys) > 0:
 			out = appendKeys(append(out, `,"keys":`...), p.Keys)
 		case len(p.Counters) > 0:
 			out = appendCounters(append(out, `,"counters":`...), p.Counters)
@@ -135,6 +138,8 @@ func (c *content) decode(status int, body []byte, op *history.Op) error {
 		return decodeContribution(body, c)
 	case status < 300 && op.Parts[0].Rank != nil:
 		return decodePage(body, c)
+	case status < 300 && op.Kind == history.Read && op.Parts[0].Hold != "":
+		return decodeHold(body, c)
 	}
 	return json.Unmarshal(body, c)
 }
@@ -156,7 +161,7 @@ func readReply(response *http.Response, body []byte, op *history.Op) (history.Re
 			return reply, fmt.Errorf("status %d without a code", response.StatusCode)
 		}
 		reply.Code, reply.Definite, reply.Error = c.Code, c.Definite, c.Detail
-		if c.Key != "" {
+		if c.Key != "" || c.Code == "condition_failed" {
 			reply.Outcomes = []history.Outcome{{Counters: []history.Counter{{Key: c.Key, Value: c.Value}}}}
 		}
 		return reply, nil

@@ -191,6 +191,9 @@ func route(op *history.Op) (method, path string, body []byte) {
 	if part.Rank != nil {
 		return http.MethodGet, pagePath(&part), nil
 	}
+	if op.Kind == history.Read && part.Hold != "" {
+		return http.MethodPost, "/v1/query", holdQuery(&part)
+	}
 	group := groupPath(part.Group)
 	query := url.Values{}
 	if part.Contributor != "" {

@@ -100,7 +100,7 @@ func (w *watcher) getJSON(ctx context.Context, node Node, path string, content a
 func (c *groupCopy) apply(events []history.Event) {
 	for i := range events {
 		e := &events[i]
-		if e.Revision <= c.listed[e.Group] {
+		if e.Revision <= c.listed[e.Group] || e.Type == string(history.Once) {
 			continue
 		}
 		if c.groups[e.Group] == nil {

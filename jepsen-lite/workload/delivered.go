@@ -42,6 +42,9 @@ func (w *delivered) turn(ctx context.Context, c *client) {
 		once := history.Part{Kind: history.Once, Group: group, ID: fmt.Sprint("event-", id), TTL: ttl.String()}
 		op.Parts = slices.Insert(op.Parts, c.random.IntN(len(op.Parts)+1), once)
 	}
+	if c.random.IntN(3) == 0 {
+		op.Parts = slices.Insert(op.Parts, c.random.IntN(len(op.Parts)+1), c.condition(ctx, group, "sum"))
+	}
 	if attempts == 1 {
 		c.do(ctx, op)
 		return

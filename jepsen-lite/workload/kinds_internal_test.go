@@ -48,8 +48,8 @@ func TestKindsAreSent(t *testing.T) {
 	sent := map[history.Kind]bool{}
 	for _, o := range h.Operations {
 		sent[o.Op.Kind] = true
-		for _, p := range o.Op.Parts { // only a batch can have a once
-			if p.Kind == history.Once {
+		for _, p := range o.Op.Parts { // only a batch can have these
+			if p.Kind == history.Once || p.Kind == history.Require {
 				sent[p.Kind] = true
 			}
 		}

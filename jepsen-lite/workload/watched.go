@@ -29,10 +29,15 @@ func (w *watched) turn(ctx context.Context, c *client) {
 	key := "k" + strconv.Itoa(c.random.IntN(4))
 	change := []history.Counter{{Key: key, Value: int64(c.random.IntN(100))}}
 	increase := history.Part{Kind: history.Increase, Group: groups[0], Counters: change}
-	switch c.random.IntN(14) {
+	switch c.random.IntN(17) {
+	case 14, 15:
+		c.sendGuarded(ctx, increase)
+	case 16:
+		c.one(ctx, history.Part{Kind: history.Read, Group: groups[0], Hold: "h" + strconv.Itoa(c.random.IntN(9))})
 	case 10, 11:
 		held := history.Part{Kind: history.Increase, Group: groups[0], Counters: change, Hold: "h" + strconv.Itoa(c.random.IntN(9)), TTL: ttl(c.random)}
 		c.one(ctx, held)
+		c.one(ctx, history.Part{Kind: history.Read, Group: groups[0], Hold: held.Hold})
 		if end := c.random.IntN(3); end > 0 { // otherwise it expires
 			part := history.Part{Kind: []history.Kind{"", history.Confirm, history.Release}[end], Group: groups[0], Hold: held.Hold}
 			if part.Kind == history.Confirm && c.random.IntN(2) == 0 {

@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 	"time"
 
@@ -136,7 +137,7 @@ func (w *watcher) visit(ctx context.Context, node Node) error {
 func (w *watcher) path() string {
 	query := url.Values{}
 	if w.form.Prefix() {
-		return "/v1/watch?" + url.Values{"prefix": {w.prefix}, "cursor": {w.position}}.Encode()
+		return "/v1/watch?" + url.Values{"prefix": {w.prefix}, "cursor": {w.position}, "once": {strconv.FormatBool(w.consumer)}}.Encode()
 	}
 	if !w.form.Several() {
 		if w.position != "" {
@@ -195,6 +196,7 @@ func (w *watcher) record(node Node, form history.Form, after string, t *watchMes
 
 // send adds a message to the history.
 func (w *watcher) send(m history.Message) {
+	m.OnceIDs = w.consumer
 	m.Consumer = w.consumer
 	m.Forgotten, w.forgotten = w.forgotten && m.After != "", false
 	w.suite.config.Recorder.Message(m)

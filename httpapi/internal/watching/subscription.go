@@ -30,7 +30,7 @@ type serveFunc func(ctx context.Context, u *subscription) *counter.Error
 func (s *Server) decodeSubscription(m *clientMessage, body *decode.Body, caller *service.Caller) (serveFunc, *counter.Error) {
 	body.Reset()
 	body.Write(m.body)
-	stale, confirms := m.stale, m.confirms
+	stale := m.stale
 	if m.kind == "query" {
 		parts, err := body.QueryBody(s.Service.PartsMax(caller))
 		return func(ctx context.Context, u *subscription) *counter.Error {
@@ -39,7 +39,7 @@ func (s *Server) decodeSubscription(m *clientMessage, body *decode.Body, caller 
 	}
 	selections, cursor, err := watchBody(body)
 	for i := range selections {
-		selections[i].Confirms = confirms
+		selections[i].Confirms, selections[i].Once = m.confirms, m.once
 	}
 	return func(ctx context.Context, u *subscription) *counter.Error {
 		return u.serveWatch(ctx, caller, selections, cursor)

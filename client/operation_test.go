@@ -1,0 +1,112 @@
+package client_test
+
+import (
+	"bytes"
+	"errors"
+	"log"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"tally/client"
+	"tally/counter"
+	"tally/server/servertest"
+)
+
+type amounts = map[string]int64
+
+func TestConditions(t *testing.T) {
+	c, ctx := servertest.Start(t).Client(), t.Context()
+	setup, err := c.Batch(ctx, []counter.Operation{client.OpSet("g", amounts{"a": 5}), client.OpContribute("g", "ann", amounts{"b": 2})})
+	must(err)
+	var applied int64
+	for name, test := range map[string]struct {
+		condition counter.Operation
+		found     *counter.Counter // nil if the condition is met
+	}{
+		"equal":                {client.OpRequire("g", amounts{"a": 5, "missing": 0}), nil},
+		"different":            {client.OpRequire("g", amounts{"a": 5, "b": 3}), &counter.Counter{Key: "b", Value: 2}},
+		"within":               {client.OpRequireKeys("g", []string{"a", "b"}, client.Min(2), client.Max(5)), nil},
+		"missing":              {client.OpRequireKeys("g", []string{"c"}, client.Min(1)), &counter.Counter{Key: "c"}},
+		"a contribution":       {client.OpRequire("g", amounts{"a": 0, "b": 2}, client.OfUser("ann")), nil},
+		"no contribution":      {client.OpRequireAll("g", client.OfUser("bob"), client.Min(0), client.Max(0)), nil},
+		"some contribution":    {client.OpRequireAll("g", client.OfUser("ann"), client.Min(0), client.Max(0)), &counter.Counter{Key: "b", Value: 2}},
+		"the revision":         {client.OpRequireRevision("g", setup.Revision), nil},
+		"another revision":     {client.OpRequireRevision("g", 0), &counter.Counter{Value: int64(setup.Revision)}},
+		"an earlier operation": {client.OpRequire("an earlier operation", amounts{"n": 0}), &counter.Counter{Key: "n", Value: 1}},
+	} {
+		batch := []counter.Operation{client.OpIncrease(name, amounts{"n": 1}), client.OpIncrease("sum", amounts{"n": 1}), test.condition}
+		for range 2 { // the second answer is from the idempotency table
+			_, err := c.Batch(ctx, batch, client.IdempotencyKey(name))
+			refusal, _ := errors.AsType[*counter.Error](err)
+			if test.found == nil && err == nil {
+				continue
+			}
+			if test.found == nil || !errors.Is(err, counter.ConditionFailed) || *refusal.Operation != 2 || refusal.Key != test.found.Key || refusal.Value != test.found.Value {
+				t.Errorf("%s: got %#v (%v), want %v", name, refusal, err, test.found)
+			}
+		}
+		if test.found == nil {
+			applied++
+		}
+	}
+	if sum, err := c.Counter("sum", "n").Get(ctx); sum != applied {
+		t.Errorf("%d batches were applied (%v), want %d", sum, err, applied)
+	}
+}
+
+func TestConditionalSetWithOnce(t *testing.T) {
+	c := servertest.Start(t).Client()
+	set := func(id string) (counter.Result, error) {
+		return c.Set(t.Context(), "g", amounts{"a": 1}, client.IfAbsent(), client.Once(id, time.Hour))
+	}
+	if result, err := set("first"); err != nil || len(result.Outcomes) != 1 || !slices.Equal(result.Outcomes[0].Counters, []counter.Counter{{Key: "a", Value: 1}}) {
+		t.Errorf("got %+v, %v", result, err)
+	}
+	for id, want := range map[string]counter.Code{"first": counter.AlreadyApplied, "second": counter.RevisionMismatch} {
+		if _, err := set(id); !errors.Is(err, want) {
+			t.Errorf("%s: got %v, want %s", id, err, want)
+		}
+	}
+}
+
+func TestMistakesInOperationsAreRefused(t *testing.T) {
+	c, one := servertest.Start(t).Client(), amounts{"a": 1}
+	for want, o := range map[string]counter.Operation{
+		"pass them to Batch":    client.OpIncrease("g", one, client.Once("id", time.Hour)),
+		"put OpRequireRevision": client.OpSet("g", one, client.IfAbsent()),
+		"hold":                  client.OpIncrease("g", one, client.Hold(""), client.TTL(time.Hour)),
+		"Expiry.Ms":             client.OpIncrease("g", one, client.Expire(counter.Expiry{Ms: 60000})),
+		"name of a user":        client.OpRequire("g", one, client.OfUser("")),
+		"only to conditions":    client.OpContribute("g", "ann", one, client.OfUser("bob")),
+		`needs "min" or "max"`:  client.OpRequireAll("g"),
+		`needs "keys"`:          client.OpRequireKeys("g", nil, client.Min(1)),
+		"send two operations":   client.OpRequire("g", one, client.Min(1)),
+		`"counters" is empty`:   client.OpRequire("g", nil),
+		`takes no "clamp"`:      client.OpRequireAll("g", client.Min(0), client.Clamp()),
+		"tests nothing":         {Kind: counter.Require, Group: "g"},
+		"without Checked":       {Kind: counter.Require, Group: "g", Condition: counter.Condition{ModRevision: 7}},
+		"without HasMin":        {Kind: counter.Decrease, Group: "g", Bounds: counter.Bounds{Min: 5}},
+	} {
+		_, err := c.Batch(t.Context(), []counter.Operation{client.OpDeleteAll("g"), o})
+		if refusal, _ := errors.AsType[*counter.Error](err); !errors.Is(err, counter.InvalidRequest) || !strings.Contains(err.Error(), want) || *refusal.Operation != 1 {
+			t.Errorf("got %v, want an error of operation 1 with %q", err, want)
+		}
+	}
+}
+
+// TestIgnoredValueIsLogged: released programs may switch a value off with its flag field.
+func TestIgnoredValueIsLogged(t *testing.T) {
+	c := servertest.Start(t).Client()
+	var logged bytes.Buffer
+	before := log.Writer()
+	log.SetOutput(&logged)
+	literal := client.OpIncrease("g", amounts{"a": 1})
+	literal.Expiry = counter.Expiry{Ms: 60000}
+	result, err := c.Batch(t.Context(), []counter.Operation{literal, literal})
+	log.SetOutput(before)
+	if err != nil || result.Outcomes[0].Expires != nil || strings.Count(logged.String(), "Expiry.Ms has no effect") != 1 {
+		t.Errorf("got %+v, %v, and the log %q", result, err, &logged)
+	}
+}
