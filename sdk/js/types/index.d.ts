@@ -28,8 +28,9 @@ export interface ConnectOptions {
   /** How long to wait for the reply of one node, in milliseconds. The default is 5,000. */
   attemptTimeout?: number
   /**
-   * With `false`, concurrent reads share no query, and concurrent changes of a service share no bulk.
-   * Use it if your `fetch` must see each call.
+   * Whether concurrent reads share a query, and concurrent changes of a server share a bulk. The default
+   * is `true`, except on a server with the option `fetch`, which then sees each call in that call's
+   * async context. Pass `true` if your `fetch` treats all calls alike.
    */
   share?: boolean
   /**
