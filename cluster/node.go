@@ -131,7 +131,7 @@ func (n *Node) openRaft() (err error) {
 	defer close(r.Opened)
 	options := raft.DefaultConfig()
 	options.LocalID = raft.ServerID(config.NodeID)
-	options.Logger = raftnode.Logger{Logger: config.Logger.Named("raft")}
+	options.Logger = raftLogger{config.Logger.Named("raft")}
 	options.HeartbeatTimeout = config.HeartbeatTimeout
 	options.ElectionTimeout = config.ElectionTimeout
 	options.LeaderLeaseTimeout = config.LeaderLeaseTimeout

@@ -1,22 +1,22 @@
-package raftnode
+package cluster
 
 import "github.com/hashicorp/go-hclog"
 
-// Logger is the logger for the Raft library. It lowers the level of lines that would flood the log,
+// raftLogger is the Raft library's logger. It lowers the level of lines that would flood the log,
 // or that describe normal operation.
-type Logger struct{ hclog.Logger }
+type raftLogger struct{ hclog.Logger }
 
 // Warn implements hclog.Logger.
-func (l Logger) Warn(message string, fields ...any) {
-	l.Log(levelOf(message, hclog.Warn), message, fields...)
+func (l raftLogger) Warn(message string, fields ...any) {
+	l.Log(raftLogLevel(message, hclog.Warn), message, fields...)
 }
 
 // Error implements hclog.Logger.
-func (l Logger) Error(message string, fields ...any) {
-	l.Log(levelOf(message, hclog.Error), message, fields...)
+func (l raftLogger) Error(message string, fields ...any) {
+	l.Log(raftLogLevel(message, hclog.Error), message, fields...)
 }
 
-func levelOf(message string, given hclog.Level) hclog.Level {
+func raftLogLevel(message string, given hclog.Level) hclog.Level {
 	switch message {
 	case "failed to heartbeat to", "failed to appendEntries to", "failed to make requestVote RPC", "failed to contact":
 		return hclog.Debug // package rafttransport reports the node once, and then summarizes
