@@ -2,8 +2,8 @@
 package examples
 
 import (
-	"bufio"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -22,6 +23,7 @@ import (
 	"tally/counter"
 	"tally/internal/launch"
 	"tally/internal/testkit/need"
+	"tally/internal/testkit/recipetest"
 )
 
 // timeout is long, so that a busy machine does not fail the test.
@@ -35,38 +37,53 @@ func TestExamples(t *testing.T) {
 	c := openCluster(ctx, t)
 	t.Run("seats", func(t *testing.T) { testSeats(ctx, t, c) })
 	t.Run("quota", func(t *testing.T) { testQuota(ctx, t, c) })
+	t.Run("usage", func(t *testing.T) { testUsage(ctx, t, c) })
 }
 
 // workers is how many processes of an example run at the same time.
 const workers = 4
 
+// testSeats sends each order to two workers. There are too few seats, and every fifth order is refunded.
 func testSeats(ctx context.Context, t *testing.T, c *cluster) {
-	const seats = 100 // set by the example
-	var orders, sold atomic.Int64
-	// sell sells seats until there are no more. Every fifth customer does not pay, and the others
-	// send everything twice.
-	sell := func() {
-		p := start(ctx, t, filepath.Join(c.dir, "seats"), c.urls...)
-		if answer := p.ask("reserve"); !strings.Contains(answer, "reserve ORDER") {
-			t.Errorf("the answer to an incomplete command is %q", answer)
-		}
-		for order := orders.Add(1); order < 10*seats && p.do(fmt.Sprint("reserve ", order)); order = orders.Add(1) {
-			if order%5 == 0 {
-				p.do(fmt.Sprint("cancel ", order))
-			} else if p.do(fmt.Sprint("pay ", order)) && sold.Add(1) == seats/3 {
+	const capacity, orders = 100, 90
+	open := func() func(string) string {
+		return insist(t, recipetest.Start(ctx, t, filepath.Join(c.dir, "seats"), c.urls...))
+	}
+	office := open()
+	office(fmt.Sprint("capacity 1 ", capacity))
+	var deliveries atomic.Int64
+	var answers [2 * orders]string
+	inParallel(func() {
+		ask := open()
+		for n := deliveries.Add(1) - 1; n < 2*orders; n = deliveries.Add(1) - 1 {
+			order := fmt.Sprint(n/2, " 2")
+			ask("reserve " + order)
+			answers[n] = ask("pay " + order)
+			if n/2%5 == 0 {
+				answers[n] = ask("refund " + order)
+			}
+			if n == orders/2 {
 				c.killLeader(ctx)
 			}
-			if order%5 != 0 && !(p.do(fmt.Sprint("reserve ", order)) && p.do(fmt.Sprint("pay ", order))) {
-				t.Errorf("the order %d cannot be repeated", order)
-			}
+		}
+	})
+	c.restart(ctx)
+	office("stop")
+	var states map[string]string
+	c.check(json.Unmarshal([]byte(office("orders")), &states))
+	seats := map[string]int64{}
+	for n, answer := range answers {
+		seats[answer]++ // an order has two answers and two seats
+		if state := states[fmt.Sprint(n/2)]; state != answer {
+			t.Errorf("order %d was told %q, and is %q", n/2, answer, state)
 		}
 	}
-	inParallel(sell)
-	sell() // seats that were cancelled when the others had ended
-	if sold.Load() != seats {
-		t.Errorf("%d seats were sold, not %d", sold.Load(), seats)
+	reading, err := c.client.Get(ctx, "show", "paid", "refunded", "seats")
+	want := []counter.Counter{{Key: "paid", Value: seats["paid"]}, {Key: "refunded", Value: seats["refunded"]}, {Key: "seats", Value: capacity - seats["paid"]}}
+	// Each worker may have freed the seats of one order after the last buyer was refused.
+	if !slices.Equal(reading.Counters, want) || seats["paid"] > capacity || seats["paid"] < capacity-2*workers {
+		t.Errorf("the show has %v (%v), and the answers add up to %v", reading.Counters, err, want)
 	}
-	c.restart(ctx)
 }
 
 func testQuota(ctx context.Context, t *testing.T, c *cluster) {
@@ -75,19 +92,21 @@ func testQuota(ctx context.Context, t *testing.T, c *cluster) {
 	// The watcher begins on the leader, which is killed.
 	watching, stop := context.WithCancel(ctx)
 	defer stop()
-	watcher := start(watching, t, "python3", append([]string{"quota.py", "--watch", "/customer/42", c.leader(ctx).URL}, c.urls...)...)
-	watcher.await("0")
+	watcher := recipetest.Start(watching, t, "python3", append([]string{"quota.py", "--watch", "/customer/42", c.leader(ctx).URL}, c.urls...)...)
+	if first := watcher(""); first != "0" { // it ignores its input
+		t.Fatalf("the watcher begins with %q", first)
+	}
 	var calls, allowed atomic.Int64
 	inParallel(func() {
-		p := start(ctx, t, "python3", append([]string{"quota.py"}, c.urls...)...)
-		if answer := p.ask(".."); !strings.Contains(answer, "invalid_group") {
+		ask := recipetest.Start(ctx, t, "python3", append([]string{"quota.py"}, c.urls...)...)
+		if answer := ask("call .."); !strings.Contains(answer, "invalid_group") {
 			t.Errorf("the answer to a permanent error is %q", answer)
 		}
 		for {
-			call := fmt.Sprint("/customer/42 call-", calls.Add(1))
-			switch answer := p.ask(call); answer {
+			call := fmt.Sprint("call /customer/42 call-", calls.Add(1))
+			switch answer := ask(call); answer {
 			case "allowed":
-				if again := p.ask(call); again != answer {
+				if again := ask(call); again != answer {
 					t.Errorf("the answer to %q is %q the second time", call, again)
 				}
 				if allowed.Add(1) == quota/3 {
@@ -105,8 +124,8 @@ func testQuota(ctx context.Context, t *testing.T, c *cluster) {
 		t.Fatalf("%d calls were allowed, not %d", allowed.Load(), quota)
 	}
 	for want := 1; want <= quota; want++ {
-		if line, err := watcher.lines.ReadString('\n'); line != fmt.Sprintln(want) {
-			t.Fatalf("the watcher printed %q instead of %d: %v", line, want, err)
+		if line := watcher(""); line != fmt.Sprint(want) {
+			t.Fatalf("the watcher printed %q instead of %d", line, want)
 		}
 	}
 	c.restart(ctx)
@@ -141,7 +160,7 @@ func TestQuotaFollowsTheRules(t *testing.T) {
 				fmt.Fprint(w, `{"results":[]}`)
 			}
 		}))
-		output := runQuota(t, node.URL, "", "acme\n") // it makes an ID itself
+		output := runQuota(t, node.URL, "", "call acme\n") // it makes an ID itself
 		node.Close()
 		close(bodies)
 		if !strings.Contains(output, test.want) || len(bodies) != test.attempts {
@@ -178,10 +197,10 @@ func TestQuotaWithAToken(t *testing.T) {
 	if err := errors.Join(err, n.Start(), n.AwaitReady(t.Context())); err != nil {
 		t.Fatal(err)
 	}
-	if output := runQuota(t, n.URL(), "", "acme a\n"); !strings.Contains(output, "unauthenticated") {
+	if output := runQuota(t, n.URL(), "", "call acme a\n"); !strings.Contains(output, "unauthenticated") {
 		t.Errorf("without a token: %s", output)
 	}
-	if output := runQuota(t, n.URL(), string(token), "acme a\nacme a\n"); output != "allowed\nallowed\n" {
+	if output := runQuota(t, n.URL(), string(token), "call acme a\ncall acme a\n"); output != "allowed\nallowed\n" {
 		t.Errorf("with a token: %s", output)
 	}
 }
@@ -291,62 +310,15 @@ func (c *cluster) restart(ctx context.Context) {
 	c.killed = nil
 }
 
-// program is an example that answers each line with a line.
-type program struct {
-	t     *testing.T
-	in    io.Writer
-	lines *bufio.Reader
-}
-
-func start(ctx context.Context, t *testing.T, name string, args ...string) *program {
-	cmd := exec.CommandContext(ctx, name, args...)
-	cmd.Stderr = os.Stderr
-	in, err := cmd.StdinPipe()
-	out, err2 := cmd.StdoutPipe()
-	if err := errors.Join(err, err2, cmd.Start()); err != nil {
-		t.Error(err)
-	}
-	t.Cleanup(func() {
-		// The program ends with its input, or was killed by ctx.
-		if err := errors.Join(in.Close(), cmd.Wait()); err != nil && ctx.Err() == nil {
-			t.Error(err)
+// insist makes ask repeat a command after an error. During an outage, calls can fail.
+func insist(t *testing.T, ask func(string) string) func(string) string {
+	return func(command string) (answer string) {
+		for range 20 {
+			if answer = ask(command); !strings.HasPrefix(answer, "error") {
+				return answer
+			}
 		}
-	})
-	return &program{t, in, bufio.NewReader(out)}
-}
-
-// do repeats a command until it is done, and reports whether the cluster has allowed it. During an
-// outage, calls can fail.
-func (p *program) do(command string) bool {
-	for !p.t.Failed() {
-		switch answer := p.ask(command); {
-		case answer == "done":
-			return true
-		case strings.Contains(answer, "out_of_bounds"):
-			return false
-		}
+		t.Errorf("%s: %s", command, answer)
+		return answer
 	}
-	return false
-}
-
-// await reads until the program prints a line.
-func (p *program) await(line string) {
-	for read := ""; read != line+"\n"; {
-		var err error
-		if read, err = p.lines.ReadString('\n'); err != nil {
-			p.t.Fatalf("waiting for %q: %v", line, err)
-		}
-	}
-}
-
-// ask returns the answer to a line. It is empty if the program has ended.
-func (p *program) ask(line string) string {
-	if _, err := fmt.Fprintln(p.in, line); err != nil {
-		p.t.Error(err)
-	}
-	answer, err := p.lines.ReadString('\n')
-	if err != nil {
-		p.t.Error(err)
-	}
-	return strings.TrimSpace(answer)
 }

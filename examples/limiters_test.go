@@ -18,6 +18,7 @@ import (
 
 	"tally/internal/testkit/await"
 	"tally/internal/testkit/need"
+	"tally/internal/testkit/recipetest"
 )
 
 // allow reports whether a rate limiter admits a call.
@@ -41,15 +42,15 @@ func TestLimiters(t *testing.T) {
 		c.checkLimiters(ctx, t, library{name: "ulule", prefix: "limiter:", connect: ulule}, library{name: "rails", connect: rails})
 	})
 	t.Run("python", func(t *testing.T) {
-		python, programs := pythonWithDjango(ctx, t), map[string]*program{}
+		python, programs := pythonWithDjango(ctx, t), map[string]func(string) string{}
 		for _, n := range c.nodes {
-			programs[n.RedisAddr] = start(ctx, t, python, "testdata/limiters.py", n.RedisAddr)
+			programs[n.RedisAddr] = recipetest.Start(ctx, t, python, "testdata/limiters.py", n.RedisAddr)
 		}
 		libraries := []library{{name: "django", database: 1, prefix: ":1:"}, {name: "pipeline"}, {name: "hash_pipeline"}, {name: "watch"}}
 		for i, l := range libraries {
 			libraries[i].connect = func(_ context.Context, _ *testing.T, addr string) allow {
 				return func(key string, limit int64, window time.Duration) bool {
-					return programs[addr].ask(fmt.Sprintf("%s %s %d %.0f", l.name, key, limit, window.Seconds())) == "allowed"
+					return programs[addr](fmt.Sprintf("%s %s %d %.0f", l.name, key, limit, window.Seconds())) == "allowed"
 				}
 			}
 		}

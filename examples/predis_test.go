@@ -10,6 +10,7 @@ import (
 	"tally/internal/launch"
 	"tally/internal/testkit/await"
 	"tally/internal/testkit/need"
+	"tally/internal/testkit/recipetest"
 )
 
 // TestPredis counts in Sentinel mode with the settings of docs/using/redis.md. It needs the
@@ -32,12 +33,12 @@ func TestPredis(t *testing.T) {
 	for _, n := range c.nodes {
 		arguments = append(arguments, n.RedisAddr)
 	}
-	php := start(ctx, t, "php", arguments...)
+	php := recipetest.Start(ctx, t, "php", arguments...)
 	last := 0
 	// count waits for ten successes in a row. A busy machine can cause an election at any time.
 	count := func() {
 		for row, failures := 0, 0; row < 10; row++ {
-			answer := php.ask("hits")
+			answer := php("hits")
 			value, err := strconv.Atoi(answer)
 			if err != nil {
 				if failures++; failures > 3 || t.Failed() {

@@ -1,13 +1,21 @@
-"""Allows each customer 1,000 calls a day, and counts each call once, without a client library.
+"""Meters an API and writes its invoices, without a client library: docs/using/recipes-usage.md.
 
 Start a cluster with scripts/cluster.sh up. If it needs a token, put one with the role service
 into TALLY_TOKEN. Then:
 
-    python3 examples/quota.py                 # enter a line for each call: CUSTOMER CALL_ID
+    python3 examples/quota.py                 # enter one command on each line
     python3 examples/quota.py --watch acme    # print the calls of one customer
 
-The operation once remembers the ID of a call (docs/using/once.md). So a request can be sent again
-after any failure, to any node, and a line can be entered again after this program has crashed.
+The commands, with a MONTH such as 2030-01:
+
+    reserve CUSTOMER MONTH CALL_ID TOKENS     # before a call, which starts in that month
+    bill CUSTOMER MONTH CALL_ID TOKENS MODEL  # after it; the model is small or large
+    close CUSTOMER MONTH
+    invoice CUSTOMER MONTH
+    call CUSTOMER [CALL_ID]                   # a simpler quota: 1,000 calls a day
+
+Every batch is safe to repeat. So a request can be sent again after any failure, to any node, and a
+command can be entered again after this program has crashed.
 """
 
 import argparse
@@ -16,6 +24,7 @@ import itertools
 import json
 import os
 import random
+import re
 import sys
 import time
 import urllib.error
@@ -26,6 +35,9 @@ from collections.abc import Iterator
 from typing import Any
 
 JSON = dict[str, Any]
+
+QUOTA = 10_000  # tokens in a month
+PRICES = {"small": 2, "large": 15}  # of a token, in micros: millionths of a dollar
 
 TEMPORARY = {
     "no_leader", "not_leader", "overloaded", "shutting_down", "too_many_watchers", "ranking_not_ready",
@@ -49,19 +61,27 @@ class Tally:
         if token:
             self.headers["Authorization"] = f"Bearer {token}"
 
-    def change_once(self, change_id: str, operation: JSON, seconds: float = 60) -> None:
-        """Applies the operation, unless its group has seen the ID within three days."""
-        once = {"op": "once", "group": operation["group"], "id": change_id, "ttl": "72h"}
-        body = json.dumps({"operations": [once, operation]}).encode()
+    def batch(self, *operations: JSON) -> None:
+        """Applies operations that are safe to repeat. already_applied is a success."""
+        self._send("/v1/batch", {"operations": operations})
+
+    def read(self, group: str) -> dict[str, int]:
+        (result,) = self._send("/v1/query", {"reads": [{"group": group}]})["results"]
+        if "error" in result:
+            raise Refused(result["error"]["code"], result["error"]["detail"])
+        return dict(result["counters"])
+
+    def _send(self, path: str, content: JSON, seconds: float = 60) -> JSON:
+        body = json.dumps(content).encode()
         uncertain = False  # whether an attempt may have been applied
         deadline = time.monotonic() + seconds
         while True:
-            reply = self._attempt("/v1/batch", 10, body)
+            reply = self._attempt(path, 10, body)
             code = reply.get("code")
             if code is None or code == "already_applied":
-                return
+                return reply
             uncertain = uncertain or not reply["definite"]
-            # An error with a revision says that the ID was still unknown. Others say nothing about earlier attempts.
+            # An error with a revision is the answer of the current state. Others say nothing about earlier attempts.
             if "revision" in reply or not (uncertain or code in TEMPORARY):
                 raise Refused(code, reply.get("detail"))
             if time.monotonic() > deadline:
@@ -104,16 +124,106 @@ class Tally:
         self.node = next(self.nodes)
 
 
+def reserve(tally: Tally, customer: str, month: str, call_id: str, tokens: int) -> str:
+    """Reserves a part of the quota for ten minutes. Repeating it renews the reservation."""
+    if tokens < 1:
+        raise ValueError("a reservation needs at least one token")
+    quota = group_of("tokens", customer, month)
+    try:
+        tally.batch(
+            {"op": "require", "group": quota, "user": call_id, "counters": {"billed": 0}},
+            {"op": "increase", "group": quota, "counters": {"used": tokens}, "max": QUOTA,
+             "hold": call_id, "ttl": "10m"},
+        )
+    except Refused as error:
+        if error.args[0] == "condition_failed":
+            return "already billed"
+        if error.args[0] == "out_of_bounds":
+            return "over quota"
+        raise
+    return "reserved"
+
+
+def bill(tally: Tally, customer: str, month: str, call_id: str, tokens: int, model: str) -> None:
+    """Replaces the reservation by the real amount, and adds that to the first open invoice."""
+    if tokens < 0 or model not in PRICES:
+        raise ValueError(f"a bill needs at least 0 tokens, and one of the models {list(PRICES)}")
+    quota = group_of("tokens", customer, month)
+    line = {f"{model}:tokens": tokens, f"{model}:micros": tokens * PRICES[model]}
+    settle: list[JSON] = [
+        {"op": "once", "group": group_of("usage", customer, month), "id": call_id, "ttl": "168h"},
+        {"op": "release", "group": quota, "hold": call_id},
+        {"op": "increase", "group": quota, "counters": {"used": tokens, "billed": 0},
+         "ttlIfNone": "2400h"},
+        {"op": "contribute", "group": quota, "user": call_id, "counters": {"billed": 1},
+         "ttl": "168h"},
+    ]
+    while True:
+        usage = group_of("usage", customer, month)
+        try:
+            tally.batch(
+                *settle,
+                {"op": "require", "group": usage, "counters": {"closed": 0}},
+                {"op": "increase", "group": usage, "counters": line},
+            )
+            return
+        except Refused as error:
+            if error.args[0] != "condition_failed":
+                raise
+        month = next_month(month)
+
+
+def close(tally: Tally, customer: str, month: str) -> JSON:
+    """Closes a month, and returns its final invoice."""
+    usage = group_of("usage", customer, month)
+    tally.batch({"op": "set", "group": usage, "counters": {"closed": 1}})
+    return invoice(tally, customer, month)
+
+
+def invoice(tally: Tally, customer: str, month: str) -> JSON:
+    lines = tally.read(group_of("usage", customer, month))
+    closed = lines.pop("closed", 0) == 1
+    total = sum(value for key, value in lines.items() if key.endswith(":micros"))
+    return {"closed": closed, "micros": total, "lines": lines}
+
+
+def group_of(kind: str, customer: str, month: str) -> str:
+    if not re.fullmatch(r"[0-9]{4}-(0[1-9]|1[0-2])", month):
+        raise ValueError(f"{month} is not a month such as 2030-01")
+    return f"{kind}:{customer}:{month}"
+
+
+def next_month(month: str) -> str:
+    year, number = map(int, month.split("-"))
+    return f"{year + number // 12:04}-{number % 12 + 1:02}"
+
+
 def meter(tally: Tally, customer: str, call_id: str) -> str:
     """Counts a call if the quota allows it. A call that was counted before stays allowed."""
     count = {"op": "increase", "group": customer, "counters": {"calls": 1}, "max": 1000, "ttlIfNone": "24h"}
     try:
-        tally.change_once(call_id, count)
+        tally.batch({"op": "once", "group": customer, "id": call_id, "ttl": "72h"}, count)
     except Refused as error:
         return "refused" if error.args[0] == "out_of_bounds" else f"error: {error}"
     except OutcomeUnknown:
-        return f"unknown: enter {customer} {call_id} again"
+        return f"unknown: enter call {customer} {call_id} again"
     return "allowed"
+
+
+def run(tally: Tally, line: str) -> str:
+    match line.split():
+        case ["reserve", customer, month, call_id, tokens]:
+            return reserve(tally, customer, month, call_id, int(tokens))
+        case ["bill", customer, month, call_id, tokens, model]:
+            bill(tally, customer, month, call_id, int(tokens), model)
+            return "billed"
+        case ["close", customer, month]:
+            return json.dumps(close(tally, customer, month))
+        case ["invoice", customer, month]:
+            return json.dumps(invoice(tally, customer, month))
+        case ["call", customer, *words]:
+            return meter(tally, customer, " ".join(words) or str(uuid.uuid4()))
+    raise ValueError("unknown command, or wrong number of arguments; see --help")
 
 
 def main() -> None:
@@ -130,8 +240,12 @@ def main() -> None:
         for event in tally.watch(arguments.watch):
             print(event["counters"].get("calls", 0) if event["type"] == "reset" else event.get("value", 0), flush=True)
     for line in sys.stdin:
-        customer, _, call_id = line.strip().partition(" ")
-        print(meter(tally, customer, call_id.strip() or str(uuid.uuid4())), flush=True)
+        try:
+            print(run(tally, line), flush=True)
+        except (Refused, ValueError) as error:
+            print(f"error: {error}", flush=True)
+        except OutcomeUnknown:
+            print("error: the outcome is unknown; enter the command again", flush=True)
 
 
 if __name__ == "__main__":

@@ -23,6 +23,7 @@ import (
 	"tally/internal/certs"
 	"tally/internal/launch"
 	"tally/internal/testkit/await"
+	"tally/internal/testkit/recipetest"
 )
 
 var failover = flag.Bool("failover", false, "run TestSentinelClients, which needs redis-py, and npm ci in sdk/js")
@@ -154,7 +155,7 @@ func (c *secureCluster) countDuring(ctx context.Context, t *testing.T, kinds []s
 // connect starts a client, and returns the function that increases a key with it.
 func (c *secureCluster) connect(ctx context.Context, t *testing.T, kind string, addrs []string) func(context.Context, string) []int64 {
 	arguments := append([]string{certs.CAFile(c.dir), c.token}, addrs...)
-	var p *program
+	var ask func(string) string
 	switch kind {
 	case "go-redis", "go-redis-defaults":
 		options := &redis.FailoverOptions{MasterName: "shop", SentinelAddrs: addrs, Password: c.token, SentinelPassword: c.token, TLSConfig: c.tls}
@@ -165,12 +166,12 @@ func (c *secureCluster) connect(ctx context.Context, t *testing.T, kind string, 
 		t.Cleanup(func() { _ = counting.Close() })
 		return func(ctx context.Context, key string) []int64 { return acknowledged(counting.Incr(ctx, key)) }
 	case "redis-py":
-		p = start(ctx, t, pythonWithDjango(ctx, t), append([]string{"testdata/sentinel.py"}, arguments...)...)
+		ask = recipetest.Start(ctx, t, pythonWithDjango(ctx, t), append([]string{"testdata/sentinel.py"}, arguments...)...)
 	default:
-		p = start(ctx, t, "node", append([]string{"testdata/sentinel.mjs", kind}, arguments...)...)
+		ask = recipetest.Start(ctx, t, "node", append([]string{"testdata/sentinel.mjs", kind}, arguments...)...)
 	}
 	return func(_ context.Context, key string) []int64 {
-		if value, err := strconv.ParseInt(p.ask(key), 10, 64); err == nil {
+		if value, err := strconv.ParseInt(ask(key), 10, 64); err == nil {
 			return []int64{value}
 		}
 		return nil

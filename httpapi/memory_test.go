@@ -152,6 +152,9 @@ func apply(groups map[string]*memoryGroup, revision uint64, o *counter.Operation
 		return counter.Outcome{}, counter.Errorf(counter.RevisionMismatch, "the group's modRevision is %d, and %d was asked for; read the group again, and retry if the change still applies", g.modRevision, o.Condition.ModRevision)
 	}
 	outcome := counter.Outcome{Group: o.Group}
+	if o.Kind == counter.Require {
+		return outcome, g.require(o)
+	}
 	if o.Kind.Info().EndsHold {
 		return g.endHold(o, outcome)
 	}
@@ -202,6 +205,18 @@ func apply(groups map[string]*memoryGroup, revision uint64, o *counter.Operation
 		delete(groups, o.Group)
 	}
 	return outcome, nil
+}
+
+// require tests only exact values. The tests of other conditions use a real node.
+func (g *memoryGroup) require(o *counter.Operation) *counter.Error {
+	for _, c := range o.Counters {
+		if found := g.counters[c.Key]; found != c.Value {
+			err := counter.Errorf(counter.ConditionFailed, "the counter %q is %d, and %d is required; nothing was changed", c.Key, found, c.Value)
+			err.Key, err.Value = c.Key, found
+			return err
+		}
+	}
+	return nil
 }
 
 // endHold ends a hold. It does not renew any.

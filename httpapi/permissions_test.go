@@ -53,6 +53,7 @@ func TestEveryRouteChecksGroupsAndVerbs(t *testing.T) {
 		{"increaseCounters", "POST", "/v1/groups/room:1/increase", `{"counters":{"a":1}}`, []identity.Verb{identity.Increase}},
 		{"increaseCounters", "POST", "/v1/groups/room:1/increase", `{"counters":{"a":1,"b":-1}}`, []identity.Verb{identity.Increase, identity.Decrease}},
 		{"decreaseCounters", "POST", "/v1/groups/room:1/decrease", `{"counters":{"a":1}}`, []identity.Verb{identity.Decrease}},
+		{"readHold", "GET", "/v1/groups/room:1/holds/h", "", []identity.Verb{identity.Read}},
 		{"listHolds", "GET", "/v1/groups/room:1/holds", "", []identity.Verb{identity.Read}},
 		{"readCounter", "GET", one, "", []identity.Verb{identity.Read}},
 		{"setCounter", "PUT", one, `{"value":1}`, []identity.Verb{identity.Set}},
@@ -88,6 +89,10 @@ func TestEveryRouteChecksGroupsAndVerbs(t *testing.T) {
 		tested[c.route] = true
 		a := newAPI(t, withTokens(t))
 		a.backend.give("room:1", map[string]int64{"a": 1})
+		if c.route == "readHold" {
+			a.do("POST", one+"/increase", `{"value":1,"hold":"h","ttl":"1h"}`, "Authorization", restricted(t, nil, nil)).ok()
+			a.backend.proposed = nil
+		}
 		call := func(groups []string, may []identity.Verb) reply {
 			return a.do(c.method, c.target, c.body, "Authorization", restricted(t, groups, may))
 		}

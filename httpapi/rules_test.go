@@ -63,6 +63,7 @@ func attempts() map[string][]string {
 	plain := []string{""}
 	queries := each(`{"reads":[$]}`, `{"group":"{group}"}`, `{"group":"{group}","user":"{user}"}`, `{"group":"{group}","keys":["{key}"],"user":"{user}"}`,
 		`{"group":"{group}","contributors":"{key}"}`, `{"group":"{group}","contributors":"{key}","users":["{user}"]}`,
+		`{"group":"{group}","hold":"seat-of-bob"}`,
 		`{"ranking":"{name}"}`, `{"ranking":"{name}","groups":["{group}"]}`, `{"group":"{group}","present":"{key}","user":"{user}","ttl":"24h"}`)
 	all := map[string][]string{
 		"GET " + group + "/counters":    {"", "?key={key}", "?user={user}", "?user={user}&key={key}", "?consistency=stale", "?wait=0s&user={user}"},
@@ -92,6 +93,7 @@ func attempts() map[string][]string {
 		"DELETE /v1/rankings/{name}": plain,
 
 		"GET " + group + "/holds":               plain,
+		"GET " + group + "/holds/{id}":          plain,
 		"DELETE " + group + "/holds/{id}":       plain,
 		"POST " + group + "/holds/{id}/confirm": plain,
 

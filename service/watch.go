@@ -74,6 +74,9 @@ func (s *Service) CheckWatch(c *Caller, r *WatchRequest) *counter.Error {
 	}
 	for i := range r.Selections {
 		keys, err := c.Principal.CheckKeys(identity.Watch, r.Selections[i].Group, r.Selections[i].Keys)
+		if err == nil && r.Selections[i].Once {
+			err = checkIDs(c, identity.Watch, r.Selections[i].Group)
+		}
 		if err != nil {
 			return at(i, r.Param != "", err) // the client can continue with the other groups
 		}

@@ -72,7 +72,7 @@ func TestBilling(t *testing.T) {
 	defer stop()
 	customers.Go(func() {
 		for !stopped.Load() {
-			if _, err := tally.Batch(t.Context(), calls); err != nil {
+			if _, err := tally.Batch(t.Context(), calls, client.Once(fmt.Sprint("event-", batches.Load()), time.Hour)); err != nil {
 				t.Error(err)
 				return
 			}
@@ -128,6 +128,10 @@ func TestBilling(t *testing.T) {
 		if billed := count(db, `SELECT sum(amount) FROM usage WHERE customer = $1`, customer); billed != counted || billed != each*batches.Load() {
 			t.Errorf("%s made %d calls; Tally has %d, and PostgreSQL %d", customer, each*batches.Load(), counted, billed)
 		}
+		const explained = `SELECT count(id) FROM (SELECT id FROM events WHERE customer = $1 GROUP BY id HAVING sum(amount) = $2) AS ids`
+		if listed := count(db, explained, customer, each); listed != batches.Load() {
+			t.Errorf("%d of the %d events of %s are listed with their amounts", listed, batches.Load(), customer)
+		}
 	}
 	await.True(t, "an empty outbox", func() bool { return count(db, `SELECT count(*) FROM outbox`) == 0 })
 	if got, want := hook.accepted(), []string{"ann used 80 of 100", "bob used 720 of 900"}; !slices.Equal(got, want) {
@@ -137,11 +141,11 @@ func TestBilling(t *testing.T) {
 
 // calls makes one call for ann, two for bob, and three for eve, after a refund.
 var calls = []counter.Operation{
-	{Kind: counter.Increase, Group: prefix + "ann", Counters: []counter.Counter{{Key: "calls", Value: 1}}},
-	{Kind: counter.Increase, Group: prefix + "bob", Counters: []counter.Counter{{Key: "calls", Value: 2}}},
-	{Kind: counter.Increase, Group: "other", Counters: []counter.Counter{{Key: "calls", Value: 1}}},
-	{Kind: counter.Increase, Group: prefix + "eve", Counters: []counter.Counter{{Key: "calls", Value: 5}}},
-	{Kind: counter.Decrease, Group: prefix + "eve", Counters: []counter.Counter{{Key: "calls", Value: 2}}},
+	client.OpIncrease(prefix+"ann", map[string]int64{"calls": 1}),
+	client.OpIncrease(prefix+"bob", map[string]int64{"calls": 2}),
+	client.OpIncrease("other", map[string]int64{"calls": 1}),
+	client.OpIncrease(prefix+"eve", map[string]int64{"calls": 5}),
+	client.OpDecrease(prefix+"eve", map[string]int64{"calls": 2}),
 }
 
 // TestPageIsStoredOnce lets several consumers store the same page at the same time.

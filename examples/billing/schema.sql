@@ -16,6 +16,16 @@ CREATE TABLE IF NOT EXISTS usage (
     PRIMARY KEY (customer, meter, hour)
 );
 
+-- The changes behind each total. id is the ID of once, or NULL if the change had none.
+CREATE TABLE IF NOT EXISTS events (
+    customer text NOT NULL,
+    meter    text NOT NULL,
+    id       text,
+    time     timestamptz NOT NULL,
+    amount   numeric NOT NULL
+);
+CREATE INDEX IF NOT EXISTS events_of_customer ON events (customer, time);
+
 -- Your application fills this table.
 CREATE TABLE IF NOT EXISTS quotas (
     customer text,

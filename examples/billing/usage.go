@@ -30,7 +30,7 @@ func copyUsage(ctx context.Context, db *sql.DB, tally *client.Client, start clie
 		start = client.From(cursor)
 	}
 	first := true
-	for page, err := range tally.Changes(ctx, prefix, start) {
+	for page, err := range tally.Changes(ctx, prefix, start, client.OnceIDs()) {
 		if err != nil {
 			return err
 		}
@@ -70,12 +70,14 @@ func storePage(ctx context.Context, db *sql.DB, previous string, page client.Cha
 	return tx.Commit()
 }
 
-// book adds changes to the usage of their hour. It puts a notice into the outbox for each change that
-// takes a counter from below 80% of its quota to at least that.
+// book lists changes as events, and adds them to the usage of their hour. It puts a notice into the
+// outbox for each change that takes a counter from below 80% of its quota to at least that.
 const book = `
 WITH change AS (
     SELECT *, sign * delta AS amount FROM jsonb_to_recordset($1)
-    AS (id text, customer text, meter text, time timestamptz, value numeric, sign integer, delta numeric)
+    AS (id text, event text, customer text, meter text, time timestamptz, value numeric, sign integer, delta numeric)
+), listed AS (
+    INSERT INTO events SELECT customer, meter, event, time, amount FROM change
 ), booked AS (
     INSERT INTO usage
     SELECT customer, meter, date_trunc('hour', time, 'UTC'), sum(amount) FROM change GROUP BY 1, 2, 3
@@ -89,6 +91,7 @@ WHERE value - amount < 0.8 * quota AND value >= 0.8 * quota`
 // change is a row of the statement book.
 type change struct {
 	ID       string    `json:"id"`
+	Event    string    `json:"event,omitempty"` // the IDs of once in the same batch
 	Customer string    `json:"customer"`
 	Meter    string    `json:"meter"`
 	Time     time.Time `json:"time"`
@@ -102,11 +105,16 @@ type change struct {
 func usageIn(events []client.Event) []change {
 	signs := map[counter.Kind]int{counter.Increase: 1, counter.Decrease: -1}
 	changes := []change{}
+	ids := map[uint64][]string{} // by revision; they precede the changes of their batch, in the same page
 	for _, e := range events {
+		if e.Kind == counter.Once {
+			ids[e.Revision] = append(ids[e.Revision], e.ID)
+		}
 		if sign := signs[e.Kind]; sign != 0 {
 			changes = append(changes, change{
 				ID: e.Cursor, Customer: strings.TrimPrefix(e.Group, prefix), Meter: e.Key,
 				Time: time.UnixMilli(e.TimeMs), Value: e.Value, Sign: sign, Delta: e.Delta,
+				Event: strings.Join(ids[e.Revision], " "),
 			})
 		}
 	}

@@ -88,6 +88,7 @@ func rules() []rule {
 		{"internal/testkit/await", ""},
 		{"internal/testkit/s3test", ""},
 		{"internal/testkit/need", ""},
+		{"internal/testkit/recipetest", ""},
 		{"internal/testkit/metrictest", "modules"},
 		{"internal/testkit/pipenet", "peer"},
 		{"internal/testkit/peertest", "peer internal/testkit/pipenet modules"},

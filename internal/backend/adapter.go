@@ -101,6 +101,30 @@ func (b singleReads) published() uint64 {
 	return b.released.Hub.Published()
 }
 
+// findHold searches the list of a group's holds. Only the first page counts towards the rate limit.
+func (b singleReads) findHold(ctx context.Context, caller counter.Caller, p *query.Part) (query.Reply, error) {
+	const pageSize = 1000
+	found := counter.HoldPage{Group: p.Group}
+	for cursor, more := "", true; more; {
+		page, err := b.Holds(ctx, caller, p.Group, cursor, pageSize)
+		if err != nil {
+			return query.Reply{}, err
+		}
+		for _, h := range page.Holds {
+			if h.ID == p.Hold {
+				found.Holds = append(found.Holds, h)
+			}
+		}
+		found.Revision, found.Quota = page.Revision, cmp.Or(found.Quota, page.Quota)
+		cursor, more, caller = page.Cursor, page.More, counter.Caller{}
+	}
+	result := query.Result{Hold: &found}
+	if found.Holds == nil {
+		result = query.Result{Err: counter.Errorf(counter.HoldNotFound, "the group has no hold %+q", p.Hold)}
+	}
+	return query.Reply{Revision: found.Revision, Quota: found.Quota, Results: []query.Result{result}}, nil
+}
+
 func (b singleReads) Query(ctx context.Context, caller counter.Caller, parts []query.Part, stale bool) (query.Reply, error) {
 	var r query.Result
 	var err error
@@ -109,6 +133,8 @@ func (b singleReads) Query(ctx context.Context, caller counter.Caller, parts []q
 		return query.Reply{Revision: reading.Revision, Quota: reading.Quota}, err
 	}
 	switch p := &parts[0]; {
+	case p.Kind == query.Hold && len(parts) == 1:
+		return b.findHold(ctx, caller, p)
 	case b.contributions == nil || len(parts) > 1 || p.Names != nil:
 		return query.Reply{}, counter.Errorf(counter.RouteNotFound, "this server has no queries")
 	case p.Kind == query.Contributors:

@@ -42,6 +42,7 @@ debian_packages() { # $1: tool
     pgrep) echo procps ;;
     predis) echo php-cli php-predis ;;
     promtool) echo prometheus ;;
+    pytest) echo python3-pytest ;;
     qemu-aarch64) echo qemu-user ;;
     redis-cli) echo redis-tools ;;
     systemctl) echo systemd ;;

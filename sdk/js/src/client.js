@@ -101,6 +101,11 @@ export class Client {
     return this.#counters.holds(group, options)
   }
 
+  /** @type {Counters['getHold']} */
+  getHold(group, hold, options) {
+    return this.#counters.getHold(group, hold, options)
+  }
+
   /** @type {Counters['groups']} */
   groups(prefix, options) {
     return this.#counters.groups(prefix, options)
@@ -230,7 +235,7 @@ export class Client {
 
   /**
    * @param {string} prefix
-   * @param {import('../types/index.d.ts').ChangesOptions} [options]
+   * @param {import('../types/index.d.ts').ChangesOptions & {once?: boolean}} [options]
    */
   changes(prefix, options) {
     return consume(this.#session, this.#counters, prefix, options)

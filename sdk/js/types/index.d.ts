@@ -707,6 +707,8 @@ export interface Chat {
   batch<const Operations extends readonly (Operation | Requirement)[]>(operations: Operations, options?: ChangeOptions): Promise<BatchResults<Operations>>
   /** Lists the holds of a group: `for await (const { hold, key, value } of tally.holds('show'))`. */
   holds(group: string, options?: CallOptions): AsyncGenerator<Hold, void, void>
+  /** Reads one hold on each of its counters. If it does not exist, the reason of the error is `hold_not_found`. */
+  getHold(group: string, hold: string, options?: CallOptions): Promise<Hold[]>
   /**
    * Lists the groups whose IDs start with `prefix`, or all, sorted by the bytes of their IDs. It is
    * for callers that may list groups.

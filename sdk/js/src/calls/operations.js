@@ -34,6 +34,7 @@ export function canWait(operation) {
  */
 export function conflict(a, b) {
   if (a.group !== b.group || (isAmount(a) && isAmount(b))) return false
+  if (a.op === 'require' || b.op === 'require') return true
   if (a.all || b.all || (a.hold !== undefined && a.hold === b.hold)) return true
   // A rule on the nodes can make the answers of a poll exclusive, without the client knowing it.
   if (a.op === 'contribute' && b.op === 'contribute') return true

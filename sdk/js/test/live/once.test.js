@@ -122,8 +122,8 @@ describe('once', skipFor(missingForCluster()), () => {
     await service.set(show, 'seats', 120)
 
     // Their reservations have expired when they are made. Only ten of them will find seats.
-    for (const order of late) assert.equal(await reserve(order, new Date(Date.now() - 60_000)), 'reserved')
-    await deliverTwice(punctual, async (order) => assert.equal(await reserve(order), 'reserved'))
+    for (const order of late) assert.equal(await reserve(order, new Date(Date.now() - 60_000)), 'none')
+    await deliverTwice(punctual, async (order) => assert.equal(await reserve(order), 'held'))
 
     /** @type {Map<string, string>} */
     const answers = new Map()
@@ -133,14 +133,14 @@ describe('once', skipFor(missingForCluster()), () => {
       answers.set(order.order, answer)
     }
     await deliverTwice(orders, pay)
-    assert.deepEqual(punctual.filter(({ order }) => answers.get(order) !== 'booked'), [])
-    assert.equal([...answers.values()].filter((answer) => answer === 'booked').length, 60)
-    assert.deepEqual(await service.get(show), { seats: 0, refunds: 40 })
+    assert.deepEqual(punctual.filter(({ order }) => answers.get(order) !== 'paid'), [])
+    assert.equal([...answers.values()].filter((answer) => answer === 'paid').length, 60)
+    assert.deepEqual(await service.get(show), { seats: 0, paid: 120, refunded: 40 })
 
     // No repeat takes the seats that become free.
     await service.increase(show, 'seats', { value: 10 })
     await Promise.all(orders.flatMap((order) => [reserve(order), pay(order)]))
-    assert.deepEqual(await service.get(show), { seats: 10, refunds: 40 })
+    assert.deepEqual(await service.get(show), { seats: 10, paid: 120, refunded: 40 })
   })
 
   test('calls are billed once for what they used', async (t) => {
@@ -149,8 +149,11 @@ describe('once', skipFor(missingForCluster()), () => {
     const calls = range(90).map((i) => ({ id: `call-${i}`, customer: 'acme', started: '2030-01-31T23:59:00Z', used: [0, 60, 120][i % 3], late: i % 4 === 0 }))
     const admitted = await Promise.all([...calls, ...calls].map((call) => admit(call, 100, call.late ? new Date(Date.now() - 60_000) : '10m')))
     assert.ok(admitted.every(Boolean))
-    await deliverTwice(calls, (call) => bill(call, call.used))
-    assert.deepEqual(await service.get('tokens:acme:2030-01'), { used: sum(calls.map(({ used }) => used)) })
+    await deliverTwice(calls, async (call) => {
+      await bill(call, call.used)
+      assert.equal(await admit(call, 100), false)
+    })
+    assert.deepEqual(await service.get('tokens:acme:2030-01'), { billed: calls.length, used: sum(calls.map(({ used }) => used)) })
   })
 
   test('events feed their hour, day and month once', async (t) => {

@@ -29,7 +29,7 @@ test('the recipes', skipFor(missingForCluster()), async (t) => {
   })
   await cluster.run('up', '--nodes', '1')
 
-  const recipes = pages.flatMap((page) => page.split('\n## ').slice(1))
+  const recipes = pages.flatMap((page) => page.split('\n## ').slice(1)).filter((section) => section.includes('```js\n'))
   assert.notEqual(recipes.length, 0)
   for (const recipe of recipes) {
     await t.test(recipe.split('\n')[0], async (t) => {

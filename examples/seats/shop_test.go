@@ -1,0 +1,206 @@
+package main
+
+import (
+	"encoding/json"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"tally/internal/testkit/need"
+	"tally/internal/testkit/recipetest"
+	"tally/server/servertest"
+)
+
+const page = "../../docs/using/recipes-seats.md"
+
+var seeds = flag.Uint64("seeds", 8, "how many schedules the recipe gets")
+
+func TestReservationExpires(t *testing.T) {
+	node := servertest.Start(t)
+	s := shop{tally: node.Client(), show: "show"}
+	s.answer(t.Context(), "capacity 1 100")
+	before := s.answer(t.Context(), "reserve ann 2")
+	node.Advance(checkoutTime)
+	if after := s.answer(t.Context(), "state ann"); before != "held" || after != "none" {
+		t.Errorf("the order was %s, and is %s", before, after)
+	}
+}
+
+func TestManual(t *testing.T) {
+	s := shop{tally: servertest.Start(t).Client(), show: "show"}
+	recipetest.CheckQuotes(t, page, "go", "shop.go", "orders.go")
+	recipetest.CheckQuotes(t, "../../docs/using/local-cluster.md", "go", "shop_test.go")
+	recipetest.CheckDialogue(t, page, func(line string) string { return s.answer(t.Context(), line) })
+}
+
+func TestEveryOrder(t *testing.T) {
+	compareWithModel(t, servertest.Start(t), func(s shop, line string) string { return s.answer(t.Context(), line) })
+}
+
+// TestEveryOrderInJavaScript uses the manual's functions for the commands that they cover.
+func TestEveryOrderInJavaScript(t *testing.T) {
+	need.Program(t, "node")
+	node := servertest.Start(t)
+	call := recipetest.Start(t.Context(), t, "node", "../testdata/recipe.mjs", page, node.URL())
+	compareWithModel(t, node, func(s shop, line string) string {
+		command, order, seats := parse(line)
+		if function, ok := map[string]string{"reserve": "reserve", "pay": "paid", "state": "stateOf"}[command]; ok {
+			return call(fmt.Sprintf("%s({show: %q, order: %q, seats: %d})", function, s.show, order, seats))
+		}
+		return s.answer(t.Context(), line)
+	})
+}
+
+// compareWithModel compares the answer and the totals after each step of each schedule.
+func compareWithModel(t *testing.T, node *servertest.Node, ask func(shop, string) string) {
+	for seed := range *seeds {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			s := shop{tally: node.Client(), show: t.Name()}
+			m := model{orders: map[string]*modelOrder{}}
+			steps := schedule(rand.New(rand.NewPCG(seed, 0)))
+			for i, line := range steps {
+				if line == recipetest.Wait {
+					node.Advance(recipetest.WaitTime)
+					m.wait()
+				} else if got, want := ask(s, line), m.answer(parse(line)); !strings.HasPrefix(got, string(want)) {
+					t.Fatalf("%s: got %s, want %s, after %q", line, got, want, steps[:i])
+				}
+				reading, err := s.tally.Get(t.Context(), s.show)
+				got := amounts{}
+				for _, c := range reading.Counters {
+					got[c.Key] = c.Value
+				}
+				if err != nil || got["seats"] != m.free() || got["paid"] != m.sum(paid) || got["refunded"] != m.sum(refunded) {
+					t.Fatalf("%s: the show has %v (%v), want %d free, %d paid and %d refunded, after %q", line, got, err, m.free(), m.sum(paid), m.sum(refunded), steps[:i])
+				}
+			}
+		})
+	}
+}
+
+func schedule(random *rand.Rand) []string {
+	var commands []string
+	for i := range 10 {
+		seats := func() int { return []int{-5, 0, 4, 1 + i%3}[min(random.IntN(20), 3)] }
+		add := func(command string) { commands = append(commands, fmt.Sprintf("%s o%d %d", command, i, seats())) }
+		add("reserve")
+		if random.IntN(3) == 0 {
+			commands = append(commands, fmt.Sprint("cancel o", i))
+		}
+		add("pay")
+		if random.IntN(3) == 0 {
+			add("refund")
+		}
+		commands = append(commands, fmt.Sprint("state o", i))
+		if i%3 == 0 {
+			commands = append(commands, fmt.Sprint("capacity ", 2+i, random.IntN(14)-2), "orders")
+		}
+	}
+	commands = slices.Insert(commands, len(commands)-random.IntN(10), "stop")
+	return slices.Concat([]string{"capacity 1 6"}, recipetest.Deliver(random, commands), []string{"orders"})
+}
+
+func parse(line string) (command, name string, seats int64) {
+	_, _ = fmt.Sscan(line, &command, &name, &seats) // not all commands have arguments
+	return command, name, seats
+}
+
+// model is what the shop should do.
+type model struct {
+	capacity, version int64
+	stopped           bool
+	orders            map[string]*modelOrder
+}
+
+type modelOrder struct {
+	state         status
+	seats         int64
+	waits         int // since the reservation, which lasts for two
+	cannotReserve bool
+}
+
+func (m *model) sum(state status) (seats int64) {
+	for _, o := range m.orders {
+		if o.state == state {
+			seats += o.seats
+		}
+	}
+	return seats
+}
+
+func (m *model) free() int64 { return m.capacity - m.sum(held) - m.sum(paid) }
+
+func (m *model) wait() {
+	for _, o := range m.orders {
+		if o.waits++; o.state == held && o.waits == 2 {
+			o.state = none
+		}
+	}
+}
+
+func (m *model) answer(command, name string, seats int64) status {
+	switch command {
+	case "stop":
+		m.stopped = true
+		return stopped
+	case "capacity":
+		version, _ := strconv.ParseInt(name, 10, 64)
+		return m.resize(version, seats)
+	case "orders":
+		states := map[string]status{}
+		for name, o := range m.orders {
+			if o.state != none {
+				states[name] = o.state
+			}
+		}
+		text, _ := json.Marshal(states)
+		return status(text)
+	}
+	if m.orders[name] == nil {
+		m.orders[name] = &modelOrder{state: none}
+	}
+	return m.change(command, m.orders[name], seats)
+}
+
+func (m *model) change(command string, o *modelOrder, seats int64) status {
+	switch {
+	case command == "state":
+	case command != "cancel" && seats < 1:
+		return "error: an order needs"
+	case command == "refund" && o.state == paid && o.seats == seats:
+		o.state = refunded
+	case o.state == paid || o.state == refunded:
+	case command == "cancel":
+		o.state, o.cannotReserve = none, true
+	case command != "reserve":
+		o.state, o.seats = refunded, seats
+		if command == "pay" && !m.stopped && seats <= m.free() {
+			o.state = paid
+		}
+	case o.cannotReserve:
+	case m.stopped:
+		return stopped
+	case seats > m.free():
+		return soldOut
+	default:
+		*o = modelOrder{state: held, seats: seats, cannotReserve: true}
+	}
+	return o.state
+}
+
+func (m *model) resize(version, capacity int64) status {
+	switch {
+	case capacity < 0:
+		return "error: versions"
+	case version <= m.version:
+	case capacity < m.sum(held)+m.sum(paid):
+		return tooSmall
+	default:
+		m.capacity, m.version = capacity, version
+	}
+	return resized
+}

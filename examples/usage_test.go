@@ -1,0 +1,219 @@
+package examples
+
+import (
+	"context"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"tally/client"
+	"tally/internal/testkit/need"
+	"tally/internal/testkit/recipetest"
+	"tally/server/servertest"
+)
+
+const usagePage = "../docs/using/recipes-usage.md"
+
+var seeds = flag.Uint64("seeds", 8, "how many schedules the recipe for usage gets")
+
+var months = []string{"2030-11", "2030-12", "2031-01"}
+
+func TestUsageInTheManual(t *testing.T) {
+	need.Program(t, "python3")
+	recipetest.CheckQuotes(t, usagePage, "python", "quota.py")
+	recipetest.CheckDialogue(t, usagePage, recipetest.Start(t.Context(), t, "python3", "quota.py", servertest.Start(t).URL()))
+}
+
+func TestUsageInEveryOrder(t *testing.T) {
+	need.Program(t, "python3")
+	node := servertest.Start(t)
+	python := recipetest.Start(t.Context(), t, "python3", "quota.py", node.URL())
+	compareUsage(t, node, python, nil)
+}
+
+// TestUsageInJavaScript reserves and bills with the manual's functions.
+func TestUsageInJavaScript(t *testing.T) {
+	need.Program(t, "python3")
+	need.Program(t, "node")
+	node := servertest.Start(t)
+	python := recipetest.Start(t.Context(), t, "python3", "quota.py", node.URL())
+	call := recipetest.Start(t.Context(), t, "node", "testdata/recipe.mjs", usagePage, node.URL())
+	compareUsage(t, node, func(line string) string {
+		c := parseUsage(line)
+		if function, ok := map[string]string{"reserve": "admit", "bill": "bill"}[c.verb]; ok {
+			return call(fmt.Sprintf("%s({customer: %q, started: '%s-30T23:59:00Z', id: %q, model: %q}, %d)", function, c.customer, c.month, c.id, c.model, c.tokens))
+		}
+		return python(line)
+	}, []string{"reserved", "true", "over quota", "false", "already billed", "false", "billed", "undefined"})
+}
+
+// compareUsage compares the answer and the quotas after each step of each schedule. wording has pairs
+// of the model's answer and the program's, where they differ.
+func compareUsage(t *testing.T, node *servertest.Node, ask func(string) string, wording []string) {
+	for seed := range *seeds {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			customer, m := fmt.Sprint("c", seed), newUsageModel()
+			steps := usageSchedule(rand.New(rand.NewPCG(seed, 0)), customer)
+			for i, line := range steps {
+				if line == recipetest.Wait {
+					node.Advance(recipetest.WaitTime)
+					m.now++
+				} else if got, want := ask(line), strings.NewReplacer(wording...).Replace(m.answer(parseUsage(line))); !sameAnswer(got, want) {
+					t.Fatalf("%s: got %s, want %s, after %q", line, got, want, steps[:i])
+				}
+				for _, month := range months[:2] {
+					if got := usedQuota(t, node.Client(), customer, month); got != m.used(month) {
+						t.Fatalf("%s: %d tokens of %s are used, want %d, after %q", line, got, month, m.used(month), steps[:i])
+					}
+				}
+			}
+		})
+	}
+}
+
+func usedQuota(t *testing.T, tally *client.Client, customer, month string) (used int64) {
+	reading, err := tally.Get(t.Context(), "tokens:"+customer+":"+month, "used")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range reading.Counters {
+		used += c.Value
+	}
+	return used
+}
+
+func sameAnswer(got, want string) bool {
+	var a, b map[string]any
+	if json.Unmarshal([]byte(want), &b) != nil {
+		return strings.HasPrefix(got, want)
+	}
+	return json.Unmarshal([]byte(got), &a) == nil && reflect.DeepEqual(a, b)
+}
+
+func usageSchedule(random *rand.Rand, customer string) []string {
+	var commands, invoices []string
+	amount := func() int { return []int{-120, 0, 9000, 1 + random.IntN(3000)}[min(random.IntN(12), 3)] }
+	for i := range 16 {
+		call := fmt.Sprintf("%s %s call-%d", customer, months[i/8], i)
+		commands = append(commands, fmt.Sprintf("reserve %s %d", call, amount()), fmt.Sprintf("bill %s %d %s", call, amount(), []string{"small", "large"}[i%2]))
+		if i%8 == 5 {
+			commands = append(commands, "close "+customer+" "+months[i/8], "invoice "+customer+" "+months[i/8])
+		}
+	}
+	for _, month := range months {
+		invoices = append(invoices, "invoice "+customer+" "+month)
+	}
+	return append(recipetest.Deliver(random, commands), invoices...)
+}
+
+type usageCommand struct {
+	verb, customer, month, id, model string
+	tokens                           int64
+}
+
+func parseUsage(line string) (c usageCommand) {
+	_, _ = fmt.Sscan(line, &c.verb, &c.customer, &c.month, &c.id, &c.tokens, &c.model) // only bill has all arguments
+	return c
+}
+
+// usageModel is what the recipe should do for one customer.
+type usageModel struct {
+	now    int // in waits, of which a reservation lasts two
+	calls  map[string]modelCall
+	closed map[string]bool
+}
+
+type modelCall struct {
+	usageCommand
+	reservedUntil int
+	invoice       string // its month, "" until the call is billed
+}
+
+func newUsageModel() *usageModel {
+	return &usageModel{calls: map[string]modelCall{}, closed: map[string]bool{}}
+}
+
+// used returns the tokens that count towards the quota.
+func (m *usageModel) used(month string) (tokens int64) {
+	for _, call := range m.calls {
+		if call.month == month && (call.invoice != "" || call.reservedUntil > m.now) {
+			tokens += call.tokens
+		}
+	}
+	return tokens
+}
+
+func (m *usageModel) answer(c usageCommand) string {
+	switch call := m.calls[c.id]; {
+	case c.verb == "close" || c.verb == "invoice":
+		m.closed[c.month] = m.closed[c.month] || c.verb == "close"
+		return m.invoice(c.month)
+	case c.tokens < 0 || c.tokens == 0 && c.verb == "reserve":
+		return "error: a "
+	case c.verb == "bill":
+		if call.invoice == "" {
+			open := slices.IndexFunc(months, func(month string) bool { return month >= c.month && !m.closed[month] })
+			m.calls[c.id] = modelCall{usageCommand: c, invoice: months[open]}
+		}
+		return "billed"
+	case call.invoice != "":
+		return "already billed"
+	case call.reservedUntil <= m.now && m.used(c.month)+c.tokens > 10_000:
+		return "over quota"
+	}
+	m.calls[c.id] = modelCall{usageCommand: c, reservedUntil: m.now + 2}
+	return "reserved"
+}
+
+func (m *usageModel) invoice(month string) string {
+	lines, total := map[string]int64{}, int64(0)
+	for _, call := range m.calls {
+		if call.invoice == month {
+			cost := call.tokens * map[string]int64{"small": 2, "large": 15}[call.model]
+			lines[call.model+":tokens"] += call.tokens
+			lines[call.model+":micros"] += cost
+			total += cost
+		}
+	}
+	text, _ := json.Marshal(map[string]any{"closed": m.closed[month], "micros": total, "lines": lines})
+	return string(text)
+}
+
+// testUsage runs each job on two workers, while the leader is killed and the month is closed.
+func testUsage(ctx context.Context, t *testing.T, c *cluster) {
+	need.Program(t, "python3")
+	const jobs, tokens = 90, 7
+	command := append([]string{"quota.py"}, c.urls...)
+	var deliveries atomic.Int64
+	var closed string
+	inParallel(func() {
+		ask := insist(t, recipetest.Start(ctx, t, "python3", command...))
+		for n := deliveries.Add(1); n <= 2*jobs; n = deliveries.Add(1) {
+			call := fmt.Sprint("acme 2030-12 job-", (n+1)/2)
+			if ask("reserve "+call+" 1000") == "reserved" {
+				ask(fmt.Sprint("bill ", call, " ", tokens, " small"))
+			}
+			if n == jobs/2 {
+				c.killLeader(ctx)
+				closed = ask("close acme 2030-12")
+			}
+		}
+	})
+	c.restart(ctx)
+	ask := insist(t, recipetest.Start(ctx, t, "python3", command...))
+	if now := ask("invoice acme 2030-12"); now != closed {
+		t.Errorf("the invoice was closed as %s, and is %s", closed, now)
+	}
+	var december, january struct{ Micros int64 }
+	c.check(json.Unmarshal([]byte(closed), &december))
+	c.check(json.Unmarshal([]byte(ask("invoice acme 2031-01")), &january))
+	if used := usedQuota(t, c.client, "acme", "2030-12"); used != jobs*tokens || december.Micros+january.Micros != 2*jobs*tokens {
+		t.Errorf("%d tokens are used, and cost %d and %d; want %d at 2 each", used, december.Micros, january.Micros, jobs*tokens)
+	}
+}
