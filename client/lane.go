@@ -67,7 +67,7 @@ func (l *lane) wait() time.Duration { return max(lanePatience, l.stalled) }
 // waiter is a call in a queue, or in a shared request.
 type waiter struct {
 	ctx      context.Context
-	request  *request
+	part     []byte    // see request, which is reused when the call has left
 	key      string    // the idempotency key of a change
 	deadline time.Time // of the attempt
 	done     chan struct{}
@@ -192,7 +192,7 @@ func (ls *lanes) take(l *lane, cancel context.CancelFunc) []*waiter {
 		w := l.queue[0]
 		l.queue[0], l.queue = nil, l.queue[1:]
 		if !w.left {
-			calls, size = append(calls, w), size+len(w.request.part)
+			calls, size = append(calls, w), size+len(w.part)
 		}
 	}
 	switch len(calls) {

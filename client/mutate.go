@@ -76,7 +76,7 @@ func (c *Client) ReleaseHold(ctx context.Context, group, id string, options ...C
 // the client logs a warning with log/slog. The HTTP API has no Expiry.Existing, ContributionMax,
 // Inherit or Whole, and a Condition only for Require. These are refused with counter.InvalidRequest.
 func (c *Client) Batch(ctx context.Context, operations []counter.Operation, options ...CallOption) (counter.Result, error) {
-	return c.mutate(ctx, &counter.Mutation{Operations: operations, Batch: true}, options)
+	return c.mutate(ctx, pendingBatch(operations), options)
 }
 
 // CheckBatch returns the error that Batch would get for the form of the operations, or for lack of
@@ -94,19 +94,20 @@ func (c *Client) CheckBatch(ctx context.Context, operations []counter.Operation)
 
 // change applies one operation.
 func (c *Client) change(ctx context.Context, operation counter.Operation, options []CallOption) (counter.Result, error) {
-	return c.mutate(ctx, &counter.Mutation{Operations: []counter.Operation{operation}}, options)
+	return c.mutate(ctx, pendingChange(operation), options)
 }
 
-// mutate validates and sends a mutation.
-func (c *Client) mutate(ctx context.Context, m *counter.Mutation, options []CallOption) (counter.Result, error) {
-	var o callOptions
+// mutate validates and sends a mutation, and recycles p.
+func (c *Client) mutate(ctx context.Context, p *pending, options []CallOption) (counter.Result, error) {
+	defer p.recycle()
+	m, o := &p.mutation, &p.options
 	if m.Batch {
 		o.operation = new(counter.Operation)
 	} else {
 		o.operation = &m.Operations[0]
 	}
 	for _, option := range options {
-		option(&o)
+		option(o)
 	}
 	if o.keyed && (o.key == "" || strings.Trim(o.key, " ") != o.key) {
 		return counter.Result{}, invalid(counter.Errorf(counter.InvalidRequest, "the idempotency key is empty, or begins or ends with a space; give it 1 to %d characters", counter.IdempotencyKeyCharactersMax).WithParam(keyHeader))
@@ -122,7 +123,7 @@ func (c *Client) mutate(ctx context.Context, m *counter.Mutation, options []Call
 	case m.Batch && len(options) > 0 && !reflect.ValueOf(*o.operation).IsZero():
 		return counter.Result{}, invalid(counter.Errorf(counter.InvalidRequest, "the only options of a batch are IdempotencyKey and Once; pass the others to its operations, such as OpIncrease"))
 	case o.condition.Checked && o.once != nil:
-		return c.conditionalSetOnce(ctx, &o)
+		return c.conditionalSetOnce(ctx, o)
 	}
 	o.addOnce(m)
 	if err := checkMutation(m); err != nil {
@@ -136,12 +137,12 @@ func (c *Client) mutate(ctx context.Context, m *counter.Mutation, options []Call
 		}
 		return counter.Result{}, err
 	}
-	var result counter.Result
-	err := c.callWithKey(ctx, mutationRequest(m, &result), m.IdempotencyKey)
+	p.request = mutationRequest(m, &p.result)
+	err := c.callWithKey(ctx, &p.request, m.IdempotencyKey)
 	if refusal, ok := errors.AsType[*counter.Error](err); ok && !m.Batch {
 		refusal.Operation = nil // the index is meaningful only for a batch
 	}
-	return o.hideOnce(m, result, err)
+	return o.hideOnce(m, p.result, err)
 }
 
 // checkMutation returns an error if m is invalid, or if the HTTP API cannot express it.
@@ -161,12 +162,12 @@ func checkMutation(m *counter.Mutation) error {
 }
 
 // mutationRequest returns the request for a mutation. It stores the reply in result.
-func mutationRequest(m *counter.Mutation, result *counter.Result) *request {
+func mutationRequest(m *counter.Mutation, result *counter.Result) request {
 	if condition := m.Operations[0].Condition; condition.Checked && !m.Batch {
 		return conditionalSet(&m.Operations[0], result)
 	}
 	body := appendBatch(make([]byte, 0, 128), m.Operations)
-	return &request{
+	return request{
 		method: http.MethodPost, path: "/v1/batch", changes: true,
 		body: body, form: sharedChanges, part: body,
 		decode: func(r *reply) (err error) {
@@ -177,13 +178,13 @@ func mutationRequest(m *counter.Mutation, result *counter.Result) *request {
 	}
 }
 
-func conditionalSet(o *counter.Operation, result *counter.Result) *request {
+func conditionalSet(o *counter.Operation, result *counter.Result) request {
 	header := http.Header{"If-Match": {`"` + formatRevision(o.Condition.ModRevision) + `"`}}
 	if o.Condition.ModRevision == 0 {
 		header = http.Header{"If-None-Match": {"*"}}
 	}
 	query := url.Values{}
-	return &request{
+	return request{
 		method: http.MethodPut, path: withQuery("/v1/groups/"+segment("group", o.Group, query)+"/counters", query), header: header, changes: true,
 		body: opjson.AppendChangeFields([]byte("{"), o),
 		decode: func(r *reply) (err error) {

@@ -105,7 +105,7 @@ func (s *batchSender) applyAll(cells []*cell) (counter.Result, error) {
 
 func (s *batchSender) apply(operations []counter.Operation) (result counter.Result, err error) {
 	m := &counter.Mutation{Operations: operations, Batch: true}
-	err = s.client.callWithKey(s.ctx, mutationRequest(m, &result), "")
+	err = s.client.callWithKey(s.ctx, new(mutationRequest(m, &result)), "")
 	// Return an error without the idempotency key. The key belongs to the whole batch, so a caller
 	// cannot use it to retry one addition.
 	if errors.Is(err, counter.OutcomeUnknown) {

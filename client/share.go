@@ -75,7 +75,7 @@ func (c *Client) attemptShared(ctx context.Context, deadline time.Time, limit ti
 	if err != nil {
 		return &failure{err: err, definite: true, local: true}
 	}
-	w := &waiter{ctx: ctx, request: r, key: r.key, deadline: deadline}
+	w := &waiter{ctx: ctx, part: r.part, key: r.key, deadline: deadline}
 	turn := c.lanes.join(laneKey{to: to, form: r.form, token: token, limit: roundLimit(limit)}, w)
 	if turn == nil {
 		select {
@@ -179,12 +179,12 @@ func (e *endpoint) lacks(form *sharedForm) { e.lacking.Store(form, time.Now().Ad
 func (f *sharedForm) body(calls []*waiter) []byte {
 	size := len(`{"":[]}`) + len(f.field)
 	for _, w := range calls {
-		size += len(`"idempotencyKey":"",,`) + len(w.key) + len(w.request.part)
+		size += len(`"idempotencyKey":"",,`) + len(w.key) + len(w.part)
 	}
 	out := append(opjson.AppendString(append(make([]byte, 0, size), '{'), f.field), ":["...)
 	for _, w := range calls {
 		out = opjson.AppendStringField(append(opjson.Comma(out), '{'), "idempotencyKey", w.key)
-		out = append(opjson.Comma(out), w.request.part[1:]...)
+		out = append(opjson.Comma(out), w.part[1:]...)
 	}
 	return append(out, "]}"...)
 }
