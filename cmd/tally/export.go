@@ -7,6 +7,7 @@ import (
 	"io"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -14,6 +15,7 @@ import (
 	"tally/client"
 	"tally/cmd/tally/internal/bulk"
 	"tally/counter"
+	"tally/internal/archive"
 )
 
 func (p *program) exportCommand() *cobra.Command {
@@ -32,17 +34,20 @@ includes what holds and contributions have added. For a complete copy, use "tall
 
 The command reads a backup. So it needs the role admin, and as much memory as a node.
 
-With --from, it needs no cluster. Together with "tally import", --until then undoes a mistake in one prefix.`,
+With --from, it needs no cluster. --until then selects an earlier state. --deleted selects the groups that
+were deleted, each as it was at that moment and with its contributions, for "tally import --merge".`,
 		Example: `  tally export counters.csv
   tally export --contributions --prefix season:07 standings.csv
   tally export --prefix room: --format jsonl | gzip > rooms.jsonl.gz
-  tally export --from /mnt/archive --until 81233 --prefix post: --contributions posts.csv`,
+  tally export --from /mnt/archive --until 81233 --prefix post: --contributions posts.csv
+  tally export --from /mnt/archive --deleted 81234-81290 --prefix post: posts.csv`,
 		Args: arguments(0, 1, "[FILE]"),
 	}
 	prefix := c.Flags().String("prefix", "", "only groups whose IDs begin with `text`")
 	users := c.Flags().Bool("contributions", false, "also write what each user has given, with the column user")
 	format := c.Flags().String("format", "", "`csv` or jsonl (default: jsonl if FILE ends with .jsonl, .ndjson or .json, otherwise csv)")
 	location := c.Flags().String("from", "", "read this `archive` or backup file instead of the cluster")
+	deleted := c.Flags().String("deleted", "", "with an archive: the groups that were deleted at these `revisions`, such as 81234 or 81234-81290")
 	from := p.sourceFlags(c).withUntil(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		name := append(args, "-")[0]
@@ -52,6 +57,10 @@ With --from, it needs no cluster. Together with "tally import", --until then und
 		}
 		var export *bulk.Export
 		switch {
+		case c.Flags().Changed("deleted") && (*location == "" || c.Flags().Changed("until")):
+			err = usagef("--deleted needs --from with an archive, and takes no --until")
+		case c.Flags().Changed("deleted"):
+			export, err = exportDeleted(c.Context(), from, *location, *prefix, *deleted)
 		case *location != "":
 			export, err = exportFrom(c.Context(), from, *location, *prefix, *users)
 		case c.Flags().Changed("from") || c.Flags().Changed("until"):
@@ -99,6 +108,45 @@ func exportFrom(ctx context.Context, from *source, location, prefix string, user
 		return nil, fmt.Errorf("%s: %w", location, err)
 	}
 	return export, nil
+}
+
+func exportDeleted(ctx context.Context, from *source, location, prefix, revisions string) (*bulk.Export, error) {
+	first, last, err := parseRevisions(revisions)
+	if err != nil {
+		return nil, err
+	}
+	if !archive.IsArchive(location) {
+		return nil, usagef("--deleted needs an archive, and %s is none; name the --backup-to of the nodes", location)
+	}
+	store, err := from.store(location)
+	if err != nil {
+		return nil, err
+	}
+	shown := newProgress(from.program.Stderr)
+	defer shown.clear()
+	deleted := bulk.Deleted{Prefix: prefix}
+	if err := archive.Observe(ctx, store, first, last, deleted.Observe, downloadProgress(shown)); err != nil {
+		return nil, fmt.Errorf("%s: %w", location, err)
+	}
+	export, err := deleted.Export()
+	if err == nil && len(export.Rows) == 0 {
+		err = fmt.Errorf("no group that begins with %q was deleted at %s; take the revisions from the audit log", prefix, revisions)
+	}
+	return export, err
+}
+
+// parseRevisions reads FIRST-LAST, or one revision.
+func parseRevisions(text string) (first, last uint64, _ error) {
+	from, to, isRange := strings.Cut(text, "-")
+	if !isRange {
+		to = from
+	}
+	first, firstErr := strconv.ParseUint(from, 10, 64)
+	last, lastErr := strconv.ParseUint(to, 10, 64)
+	if firstErr != nil || lastErr != nil || first == 0 || first > last {
+		return 0, 0, usagef("--deleted %q is not valid; write a revision, or the first and the last, such as 81234-81290", text)
+	}
+	return first, last, nil
 }
 
 func (p *program) exportFormat(flag, name string) (bulk.Format, error) {

@@ -41,6 +41,10 @@ All rows are checked first. If one is wrong, nothing is changed. Values are set,
 can be repeated. Other counters stay as they are. A counter changes by as much as its contributions do,
 so if it already has the number of its likes, the file also needs a row with the total.
 
+--merge adds the file to what the cluster has, while clients keep counting. Plain counts are added. A user's
+contributions are added only if that user has none in the group. For 7 days, merging the same file again
+changes nothing more. It needs cluster level 7, and a token that allows read, increase and contribute.
+
 --from-redis copies integer keys and hashes with their expiry, under the names that the Redis port uses.
 It lists the keys that it skips. The password can be in REDISCLI_AUTH.
 
@@ -49,6 +53,7 @@ contribute for contributions, and delete if counters have expires. If these have
 		Example: `  tally import counters.csv
   tally import --dry-run counters.csv
   tally import --names exact likes.csv
+  tally import --merge deleted.csv
   gunzip < counters.jsonl.gz | tally import -
   tally import --from-redis redis://127.0.0.1:6379/0 --match 'room:*'`,
 	}
@@ -60,10 +65,15 @@ contribute for contributions, and delete if counters have expires. If these have
 	users := c.Flags().Bool("contributions", false, "require the column user, or with =false ignore it (default: use it if the file has it)")
 	dryRun := c.Flags().Bool("dry-run", false, "check the rows and the permissions, and count the values to overwrite, but change nothing")
 	totals := c.Flags().Bool("totals", false, "let a row with an empty user set its counter, whatever its contributions add up to")
+	merge := c.Flags().Bool("merge", false, "add the rows to what the cluster has, instead of setting values")
+	mergeID := c.Flags().String("merge-id", "", "with --merge: runs with the same `name` add each row once (default: a hash of the file)")
 	c.Args = func(c *cobra.Command, args []string) error {
+		if c.Flags().Changed("merge-id") && (!*merge || *mergeID == "") {
+			return usagef("--merge-id needs a name, and --merge")
+		}
 		if c.Flags().Changed("from-redis") {
 			return cmp.Or(exclusive(c, "from-redis", "names"), exclusive(c, "from-redis", "contributions"),
-				exclusive(c, "from-redis", "totals"), arguments(0, 0, importForm)(c, args))
+				exclusive(c, "from-redis", "totals"), exclusive(c, "from-redis", "merge"), arguments(0, 0, importForm)(c, args))
 		}
 		for _, flag := range []string{"match", "redis-ca-file"} {
 			if c.Flags().Changed(flag) {
@@ -101,6 +111,9 @@ contribute for contributions, and delete if counters have expires. If these have
 		size := table.Size()
 		result.Counters, result.Groups, result.Contributions = size.Counters, size.Groups, size.Contributions
 		return p.with(func(calls *client.Client) error {
+			if *merge {
+				return p.merge(ctx, bulk.Merge{Table: table, Cluster: calls, ID: cmp.Or(*mergeID, table.Hash)}, result, status)
+			}
 			err := checkImport(ctx, table, calls, status)
 			if err == nil && !*dryRun {
 				err = table.Write(ctx, calls, status.step(rowsWord(size)+" set"))
@@ -136,7 +149,7 @@ func checkImport(ctx context.Context, table *bulk.Table, calls *client.Client, s
 	if err != nil {
 		return err
 	}
-	if note := table.CountedTwice(ctx, calls.Query); note != "" {
+	for _, note := range table.CheckTotals(ctx, calls.Query) {
 		status.println("note: " + note)
 	}
 	return table.Check(ctx, calls, status.step("groups checked"))
@@ -252,6 +265,9 @@ type importResult struct {
 	DryRun        bool `json:"dryRun,omitempty"`
 	// Overwritten is how many existing values a dry run would replace by other ones.
 	Overwritten *int `json:"overwritten,omitzero"`
+
+	MergeID string       `json:"mergeId,omitempty"`
+	Merged  *bulk.Merged `json:"merged,omitzero"`
 }
 
 func (r importResult) document() document {
@@ -265,6 +281,13 @@ func (r importResult) document() document {
 	}
 	if r.Overwritten != nil {
 		d.rows = append(d.rows, []string{"overwritten", strconv.Itoa(*r.Overwritten)})
+	}
+	if m := r.Merged; m != nil {
+		d.rows = append(d.rows, []string{"rows added", strconv.Itoa(m.Added)},
+			[]string{"rows superseded", strconv.Itoa(m.Superseded)}, []string{"rows repeated", strconv.Itoa(m.Repeated)})
+	}
+	if r.MergeID != "" {
+		d.rows = append(d.rows, []string{"merge ID", r.MergeID})
 	}
 	if r.DryRun {
 		d.header[0] = "CHECKED"

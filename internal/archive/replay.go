@@ -41,6 +41,7 @@ type reader struct {
 	store    Store
 	series   *series
 	problems []error // one for each dropped object
+	observed observation
 
 	progress    Progress // may be nil
 	done, total int64
@@ -201,7 +202,7 @@ func (p *replay) applyAll(entries []raft.Log) {
 		for i := range part {
 			batch = append(batch, &part[i])
 		}
-		p.machine.ApplyBatch(batch)
+		p.observed.apply(p.machine, batch)
 	}
 	p.reached += uint64(len(entries))
 }

@@ -32,8 +32,12 @@ func (s *State) Backup() io.ReadCloser {
 // Read returns a state of the only series in the store. If it cannot, the error says what can be
 // restored. It never returns an earlier state in place of one that is lost.
 func Read(ctx context.Context, store Store, until Until, progress Progress) (*State, error) {
-	store = &retrying{Store: store}
-	all, err := findSeries(ctx, store)
+	r := &reader{store: &retrying{Store: store}, progress: progress}
+	return r.readState(ctx, until)
+}
+
+func (r *reader) readState(ctx context.Context, until Until) (*State, error) {
+	all, err := findSeries(ctx, r.store)
 	if err != nil {
 		return nil, err
 	}
@@ -44,7 +48,7 @@ func Read(ctx context.Context, store Store, until Until, progress Progress) (*St
 		}
 		return nil, fmt.Errorf("the archive has %d series; choose one by adding /SERIES to its location:%s", len(all), text)
 	}
-	r := &reader{store: store, series: all[0], progress: progress}
+	r.series = all[0]
 	until, warning := until.resolve(r.series, time.Now())
 	head := r.series.head()
 	frozen, err := r.read(ctx, until, head.last)
@@ -82,7 +86,7 @@ func Newest(ctx context.Context, store Store) (series string, end Point, err err
 // read returns the selected state, or nil if the series lacks it. head is its newest entry.
 func (r *reader) read(ctx context.Context, until Until, head uint64) (*fsm.Frozen, error) {
 	for _, base := range slices.Backward(slices.Clone(r.series.bases)) {
-		if !until.includes(base.last, base.timeMs) {
+		if !until.includes(base.last, base.timeMs) || r.observed.isMissedBy(base) {
 			continue
 		}
 		r.plan(base)

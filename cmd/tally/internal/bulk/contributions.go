@@ -13,8 +13,8 @@ import (
 )
 
 // dropRepeated removes the rows of one counter that repeat an earlier row, and finds those that
-// contradict one.
-func (t *Table) dropRepeated(rows []Row) []Row {
+// contradict one. likes is the result of areLikes for the file.
+func (t *Table) dropRepeated(rows []Row, likes bool) []Row {
 	if len(rows) == 1 {
 		return rows
 	}
@@ -35,7 +35,7 @@ func (t *Table) dropRepeated(rows []Row) []Row {
 			t.problems.addf(&row, "%s has another expiry in %s; keep one of them", row.what(), first.place())
 		case row.User != "":
 			t.remark("rows that repeat the contribution of a user", "each counts once, so add them up first if they are gifts or scores", row.User, row.Line)
-		case t.options.Users != IgnoreUsers && areSeparateEvents(first, &row):
+		case t.options.Users != IgnoreUsers && likes && row.ignored.users != first.ignored.users:
 			t.problems.addf(&row, "%s is also set in %s, by a row that differs only in an ignored column, so only one would count; "+
 				`name the column with the users "user", add the rows up, or pass --contributions=false if they only repeat the total`, row.what(), first.place())
 		case row.Value == 1:
@@ -47,18 +47,18 @@ func (t *Table) dropRepeated(rows []Row) []Row {
 	return kept
 }
 
-// areSeparateEvents reports whether two rows that set a counter to the same value seem to be two likes
-// or gifts. Other such rows repeat a total, as a join does.
-func areSeparateEvents(a, b *Row) bool {
-	return a.Value != 0 && a.ignored.users != b.ignored.users || (a.Value == 1 || a.Value == -1) && a.ignored.others != b.ignored.others
+// areLikes reports whether the file is a list of likes or votes, and has no totals. In any other file,
+// rows that repeat a counter can come from a join, and a first row without a user is a total.
+func areLikes(all []Row) bool {
+	return !hasFormOfExport(all) && !slices.ContainsFunc(all, func(r Row) bool { return r.Value != 1 && r.Value != -1 })
 }
 
-// hasFormOfExport reports whether each counter begins with its total and an expires, as in an export.
+// hasFormOfExport reports whether each counter begins with its only total and an expires, as in an export.
 // The totals of an export are right even if plain decreases have made them smaller than their
 // contributions.
 func hasFormOfExport(all []Row) bool {
 	for rows := range runs(all, sameCounter) {
-		if rows[0].User != "" || rows[0].Expiry.Rule == counter.KeepExpiry {
+		if rows[0].User != "" || rows[0].Expiry.Rule == counter.KeepExpiry || totalOf(rows[1:]) != nil {
 			return false
 		}
 	}
@@ -74,7 +74,7 @@ func totalOf(rows []Row) *Row {
 }
 
 // checkContributions finds the mistakes that show only in all rows of one counter together.
-func (t *Table) checkContributions(rows []Row, exported bool) {
+func (t *Table) checkContributions(rows []Row, likes bool) {
 	total, sum, count := totalOf(rows), int64(0), 0
 	for i := range rows {
 		row := &rows[i]
@@ -96,10 +96,10 @@ func (t *Table) checkContributions(rows []Row, exported bool) {
 	if total == nil || len(rows) == 1 || total.Value == sum || t.options.Totals {
 		return
 	}
-	// A total can include more than the contributions, such as likes without names, but hardly less.
+	// A total can include more than the contributions, such as likes without names.
 	includesSum := sum == 0 || sum > 0 == (total.Value > sum)
 	switch {
-	case total == &rows[0] && (includesSum || exported):
+	case total == &rows[0] && (includesSum || !likes):
 		t.remark("counters that a row without a user sets to another value than the sum of their contributions",
 			"if that is a mistake, remove the row", total.Group, total.Line)
 	default: // probably the NULL of a deleted account, which must not set the counter to 1
@@ -152,41 +152,6 @@ func (t *Table) Ambiguous() bool {
 // partsMax is how many parts of a query nodes accept from every caller.
 const partsMax = 100
 
-// CountedTwice returns a note if contributions would be added to a counter that has a value but no
-// contributors. That value is often their number, from an earlier import. One query reads a sample of
-// the counters. If it fails, there is no note.
-func (t *Table) CountedTwice(ctx context.Context, query func(context.Context, ...client.Part) (client.QueryResult, error)) string {
-	var firsts []*Row
-	for rows := range runs(t.rows, sameCounter) {
-		if totalOf(rows) == nil {
-			firsts = append(firsts, &rows[0])
-		}
-	}
-	if len(firsts) == 0 {
-		return ""
-	}
-	parts := make([]client.Part, min(len(firsts), partsMax))
-	for i := range parts {
-		row := firsts[i*len(firsts)/len(parts)]
-		parts[i] = client.Part{Group: row.Group, Keys: []string{row.Key}, User: row.User}
-	}
-	reply, err := query(ctx, parts...)
-	if err != nil {
-		return ""
-	}
-	for _, result := range reply.Results {
-		if result.Reading == nil {
-			continue
-		}
-		if given := result.Reading.Contributions; len(given) > 0 && given[0].Contributors == 0 && given[0].Counter != 0 {
-			return fmt.Sprintf("contributions are added to counters that already have a value, such as %s of %s, which is %d; "+
-				"if that value includes them, give each counter a first row with an empty user and its total",
-				hint.Shorten(given[0].Key), hint.Shorten(result.Reading.Group), given[0].Counter)
-		}
-	}
-	return ""
-}
-
 const chooseUsers = "pass --contributions to set what each user has given, or --contributions=false to ignore the column user"
 
 // CheckMeaning returns an error if the values of the counters would depend on whether the column user
@@ -195,7 +160,7 @@ func (t *Table) CheckMeaning(ctx context.Context, query func(context.Context, ..
 	for rows := range slices.Chunk(slices.DeleteFunc(slices.Clone(t.rows), func(r Row) bool { return r.User == "" }), partsMax) {
 		parts := make([]client.Part, len(rows))
 		for i, row := range rows {
-			parts[i] = client.Part{Group: row.Group, Keys: []string{row.Key}, User: row.User}
+			parts[i] = row.part()
 		}
 		reply, err := query(ctx, parts...)
 		if errors.Is(err, counter.RouteNotFound) {

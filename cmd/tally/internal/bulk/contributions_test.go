@@ -55,8 +55,10 @@ func TestRowsAreNotDroppedUnasked(t *testing.T) {
 		want    string // in the error; "" if the file is accepted
 	}{
 		{"group,key,user_id,value\ng,k,ann,1\ng,k,bob,1", Options{}, dropped},
-		{"group,key,user_id,value\ng,k,ann,50\ng,k,bob,50", Options{}, dropped},
-		{"group,key,value,at\ng,k,1,noon\ng,k,1,midnight", Options{}, dropped},
+		{"group,key,user_id,value\ng,k,ann,50\ng,k,bob,50", Options{}, ""}, // a quota, joined with the members of its team,
+		{"group,key,value,tag\ng,k,1,go\ng,k,1,db", Options{}, ""},
+		{"group,key,user_id,value\ng,k,ann,1\ng,k,bob,1\nh,k,cy,5", Options{}, ""},
+		{"group,key,user_id,value,expires\ng,k,ann,1,\ng,k,bob,1,", Options{}, dropped},
 		{`{"group":"g","key":"k","value":1,"userId":1}` + "\n" + `{"group":"g","key":"k","value":1,"userId":2}`, Options{}, dropped},
 		{"group,key,user_id,value\ng,k,ann,7\ng,k,bob,7", Options{Users: IgnoreUsers}, ""},
 		{"group,key,user_id,value\ng,k,ann,1\ng,k,ann,1\nh,k,bob,1", Options{}, ""},
@@ -67,6 +69,7 @@ func TestRowsAreNotDroppedUnasked(t *testing.T) {
 		{usersHeader + nullFirst + "\nh,k,ann,1", Options{}, contradicts},
 		{usersHeader + nullFirst, Options{}, ""}, // an export of a counter that was decreased
 		{"group,key,user,value\n" + nullFirst, Options{Totals: true}, ""},
+		{"group,key,user,value\ng,k,,40\ng,k,ann,50\ng,k,bob,30", Options{}, ""},
 		{"group,key,user,value\ng,k,,9\ng,k,ann,1", Options{}, ""},
 	} {
 		if _, err := Parse([]byte(test.text), now, test.options); (err == nil) != (test.want == "") || !strings.Contains(fmt.Sprint(err), test.want) {

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"io"
+	"math"
 	"time"
 
 	"tally/counter"
@@ -78,24 +79,24 @@ func exportOf(ctx context.Context, machine *fsm.Machine, contents fsm.Contents, 
 	for after, more := "", true; more && ctx.Err() == nil; {
 		page := machine.List(prefix, after, 1000, true)
 		for _, g := range page.Groups {
-			for _, c := range g.Counters {
-				e.Rows = append(e.Rows, Row{Group: g.Group, Key: c.Key, Value: c.Value, Expiry: expiryAt(g.Expires[c.Key])})
-				name := counter.Name{Group: g.Group, Key: c.Key}
-				if e.Cluster.Contributions > 0 {
-					e.Contributions += machine.Contributors(name, counter.RankQuery{Limit: 1}).Count
-				}
-				if users {
-					e.addContributions(machine, name)
-				}
-			}
-			if e.Cluster.Holds > 0 {
-				e.Holds += len(machine.Holds(g.Group, "", e.Cluster.Holds).Holds)
-			}
+			e.addGroup(machine, g)
 			after = g.Group
 		}
 		more = page.More
 	}
 	return e, ctx.Err()
+}
+
+func (e *Export) addGroup(machine *fsm.Machine, g counter.GroupSummary) {
+	for _, c := range g.Counters {
+		e.Rows = append(e.Rows, Row{Group: g.Group, Key: c.Key, Value: c.Value, Expiry: expiryAt(g.Expires[c.Key])})
+		name := counter.Name{Group: g.Group, Key: c.Key}
+		e.Contributions += machine.Contributors(name, counter.RankQuery{Limit: 1}).Count
+		if e.Users {
+			e.addContributions(machine, name)
+		}
+	}
+	e.Holds += len(machine.Holds(g.Group, "", math.MaxInt32).Holds)
 }
 
 func (e *Export) addContributions(machine *fsm.Machine, n counter.Name) {

@@ -16,13 +16,7 @@ import (
 // their rows. Those that do not exist there do not count. It changes nothing.
 func (t *Table) Overwritten(ctx context.Context, query func(context.Context, ...client.Part) (client.QueryResult, error)) (count int, _ error) {
 	var contributions []*Row // to counters that exist
-	err := readEach(ctx, query, t.groups, func(rows []Row) client.Part {
-		part := client.Part{Group: rows[0].Group}
-		for rows := range runs(rows, sameCounter) {
-			part.Keys = append(part.Keys, rows[0].Key)
-		}
-		return part
-	}, func(rows []Row, found *counter.Reading) {
+	err := readEach(ctx, query, t.groups, partOfGroup, func(rows []Row, found *counter.Reading) {
 		for i := range rows {
 			at := slices.IndexFunc(found.Counters, func(c counter.Counter) bool { return c.Key == rows[i].Key })
 			if at >= 0 && rows[i].User != "" {
@@ -35,14 +29,26 @@ func (t *Table) Overwritten(ctx context.Context, query func(context.Context, ...
 	if err != nil {
 		return 0, err
 	}
-	err = readEach(ctx, query, contributions, func(row *Row) client.Part {
-		return client.Part{Group: row.Group, Keys: []string{row.Key}, User: row.User}
-	}, func(row *Row, found *counter.Reading) {
+	err = readEach(ctx, query, contributions, (*Row).part, func(row *Row, found *counter.Reading) {
 		if given := found.Contributions; len(given) > 0 && given[0].Value != 0 && given[0].Value != row.Value {
 			count++
 		}
 	})
 	return count, err
+}
+
+// partOfGroup reads the counters that the rows of one group name.
+func partOfGroup(rows []Row) client.Part {
+	part := client.Part{Group: rows[0].Group}
+	for rows := range runs(rows, sameCounter) {
+		part.Keys = append(part.Keys, rows[0].Key)
+	}
+	return part
+}
+
+// part reads the counter of the row, with the contribution of its user.
+func (r *Row) part() client.Part {
+	return client.Part{Group: r.Group, Keys: []string{r.Key}, User: r.User}
 }
 
 // readEach reads the part of each item, many in one query. Calls of take do not overlap.

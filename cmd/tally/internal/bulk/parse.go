@@ -101,7 +101,7 @@ func Parse(data []byte, now time.Time, options Options) (*Table, error) {
 		text = strings.NewReplacer("\r\r\n", "\n", "\r\n", "\n", "\r", "\n").Replace(text)
 	}
 	text = strings.TrimSuffix(text, "\x1A") // the end of a file in DOS
-	t := &Table{options: options}
+	t := &Table{options: options, Hash: fmt.Sprintf("%016x", xxhash.Sum64String(text))}
 	t.rows = make([]Row, 0, min(strings.Count(text, "\n"), 1<<20)) // growing takes much of the time otherwise
 	if legacy {
 		t.notef("the file is not UTF-8, and is read as Windows-1252")

@@ -93,6 +93,8 @@ func sizeOf(rows []Row) Size {
 type Table struct {
 	// Notes tell the user about parts of the source that are not imported as they are.
 	Notes []string
+	// Hash identifies the content of the file. It is "" if there is no file.
+	Hash string
 
 	options  Options
 	rows     []Row
@@ -136,11 +138,11 @@ func (t *Table) finish(nowMs int64) {
 		}
 		return cmp.Or(strings.Compare(a.Key, b.Key), a.Line-b.Line)
 	})
-	exported := hasFormOfExport(t.rows)
+	likes := areLikes(t.rows)
 	kept, expiredCounters, expiredContributions := t.rows[:0], 0, 0
 	for rows := range runs(t.rows, sameCounter) {
-		rows = t.dropRepeated(rows)
-		t.checkContributions(rows, exported)
+		rows = t.dropRepeated(rows, likes)
+		t.checkContributions(rows, likes)
 		for i := range rows {
 			rows[i].ignored = ignoredCells{}
 		}

@@ -1,0 +1,154 @@
+package bulk
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"tally/counter"
+)
+
+// MergeMemory is for how long a cluster remembers what a merge has added.
+const MergeMemory = 7 * 24 * time.Hour
+
+const mergesInFlight = 16
+
+// Merge adds a table to what a cluster has, while clients keep counting. Plain counts are added. A
+// user's contributions are added only if the user has none in that group.
+type Merge struct {
+	Table   *Table
+	Cluster Cluster
+	// ID names the merge. Within MergeMemory, merges with one ID add each counter and user once.
+	ID string
+}
+
+// Merged counts rows by what has become of them.
+type Merged struct {
+	Added      int `json:"added"`
+	Superseded int `json:"superseded"` // of users who have contributions in the cluster
+	Repeated   int `json:"repeated"`   // that an earlier run has handled
+}
+
+func (m Merged) rows() int { return m.Added + m.Superseded + m.Repeated }
+
+// Check returns an error if rows cannot be added, or if the token may not add them. It changes nothing.
+func (m Merge) Check(ctx context.Context) error {
+	var problems Problems
+	for rows := range runs(m.Table.rows, sameCounter) {
+		if total := totalOf(rows); total != nil && !plainCount(rows).IsInt64() {
+			problems.addf(total, "without its contributions, %s does not fit a signed 64-bit integer; correct the total", total.what())
+		}
+	}
+	if err := problems.err(); err != nil {
+		return err
+	}
+	return m.eachBatch(ctx, func(batch []addition) error {
+		operations, owners := operationsOf(batch)
+		err := m.Cluster.CheckBatch(ctx, operations)
+		if owner, named := refusedOwner(err, owners); named {
+			return refusalAt(batch, owner, err)
+		}
+		return err
+	})
+}
+
+// Write adds the rows. After an error other than *Incomplete, nothing was changed.
+func (m Merge) Write(ctx context.Context, progress Progress) (Merged, error) {
+	var (
+		mu      sync.Mutex
+		all     Merged
+		changed bool // or may have
+	)
+	err := m.eachBatch(ctx, func(batch []addition) error {
+		done, err := m.send(ctx, batch)
+		mu.Lock()
+		defer mu.Unlock()
+		changed = changed || err == nil || errors.Is(err, counter.OutcomeUnknown)
+		all.Added += done.Added
+		all.Superseded += done.Superseded
+		all.Repeated += done.Repeated
+		progress(all.rows(), len(m.Table.rows))
+		return err
+	})
+	if err != nil && changed {
+		return all, &Incomplete{all.rows(), err}
+	}
+	return all, err
+}
+
+// send applies a batch. Each refusal by once or require settles an addition, and the rest is sent again.
+func (m Merge) send(ctx context.Context, batch []addition) (done Merged, _ error) {
+	for len(batch) > 0 {
+		operations, owners := operationsOf(batch)
+		_, err := m.Cluster.Batch(ctx, operations)
+		if err == nil {
+			break
+		}
+		switch owner, named := refusedOwner(err, owners); {
+		case !named:
+			return done, err
+		case errors.Is(err, counter.AlreadyApplied) && owner == wholeBatch:
+			for _, a := range batch {
+				done.Repeated += len(a.rows)
+			}
+			return done, nil
+		case errors.Is(err, counter.AlreadyApplied):
+			done.Repeated += len(batch[owner].rows)
+			batch = slices.Delete(batch, owner, owner+1)
+		case errors.Is(err, counter.ConditionFailed):
+			batch[owner].superseded = true
+		default:
+			return done, refusalAt(batch, owner, err)
+		}
+	}
+	for _, a := range batch {
+		if a.superseded {
+			done.Superseded += len(a.rows)
+		} else {
+			done.Added += len(a.rows)
+		}
+	}
+	return done, nil
+}
+
+// refusedOwner returns the owner of the operation that err names, if it names one.
+func refusedOwner(err error, owners []int) (owner int, named bool) {
+	if refusal, ok := errors.AsType[*counter.Error](err); ok && refusal.Operation != nil && *refusal.Operation < len(owners) {
+		return owners[*refusal.Operation], true
+	}
+	return 0, false
+}
+
+// refusalAt adds the line of the file to err.
+func refusalAt(batch []addition, owner int, err error) error {
+	if owner == wholeBatch {
+		owner = 0
+	}
+	return fmt.Errorf("%s: %w", batch[owner].rows[0].place(), err)
+}
+
+// eachBatch calls send for several parts of the table at a time, until one call fails or ctx ends. It
+// waits for the calls in flight, so that their outcomes are known.
+func (m Merge) eachBatch(ctx context.Context, send func([]addition) error) error {
+	sends, running := errgroup.WithContext(ctx)
+	sends.SetLimit(mergesInFlight)
+	for rows := range m.Table.parts() {
+		sends.Go(func() error {
+			for batch := range batchesOf(m.ID, rows) {
+				if err := running.Err(); err != nil {
+					return err
+				}
+				if err := send(batch); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}
+	return sends.Wait()
+}

@@ -1,0 +1,146 @@
+package bulk
+
+import (
+	"crypto/sha256"
+	"encoding/base64"
+	"iter"
+	"math/big"
+	"strings"
+
+	"tally/counter"
+)
+
+// addition is the unit of a merge: the plain count of one counter, or all contributions of one user
+// to one group. It is applied whole and at most once.
+type addition struct {
+	rows []Row
+	id   string
+	// superseded means that the user has contributions in the cluster. The ID is still recorded, or a
+	// repeated merge would add the rows after the user has withdrawn those.
+	superseded bool
+}
+
+// additionsOf returns the additions for the rows of one group. Plain counts come first, because they
+// create the counters with their deadlines. Users follow in the order of their rows.
+func additionsOf(mergeID string, group []Row) []addition {
+	var counts, users []addition
+	indexOf := map[string]int{}
+	for rows := range runs(group, sameCounter) {
+		for _, row := range rows {
+			switch at, known := indexOf[row.User]; {
+			case row.User == "":
+				row.Value = plainCount(rows).Int64()
+				counts = append(counts, addition{rows: []Row{row}, id: onceID(mergeID, row.Group, "counter", row.Key)})
+			case row.Value == 0: // the same as no contribution
+			case known:
+				users[at].rows = append(users[at].rows, row)
+			default:
+				indexOf[row.User] = len(users)
+				users = append(users, addition{rows: []Row{row}, id: onceID(mergeID, row.Group, "user", row.User)})
+			}
+		}
+	}
+	return append(counts, users...)
+}
+
+// plainCount returns the total of one counter without its contributions.
+func plainCount(rows []Row) *big.Int {
+	count := new(big.Int)
+	for _, row := range rows {
+		if row.User == "" {
+			count.Add(count, big.NewInt(row.Value))
+		} else {
+			count.Sub(count, big.NewInt(row.Value))
+		}
+	}
+	return count
+}
+
+// onceID returns a short ID for a list of names. Clusters remember these IDs, so they must be the same
+// in every version.
+func onceID(names ...string) string {
+	sum := sha256.Sum256([]byte(strings.Join(names, "\x00")))
+	return "merge:" + base64.RawURLEncoding.EncodeToString(sum[:16])
+}
+
+// mergeRowsMax is the size from which a batch takes no further addition. It is small, because a refusal
+// names only one operation, and the rest of the batch is then sent again.
+const mergeRowsMax = 50
+
+// batchesOf yields the additions for some whole groups, as many at a time as one batch takes.
+func batchesOf(mergeID string, rows []Row) iter.Seq[[]addition] {
+	return func(yield func([]addition) bool) {
+		var batch []addition
+		size := 0
+		for group := range runs(rows, sameGroup) {
+			for _, a := range additionsOf(mergeID, group) {
+				if size >= mergeRowsMax {
+					if !yield(batch) {
+						return
+					}
+					batch, size = nil, 0
+				}
+				batch = append(batch, a)
+				size += len(a.rows)
+			}
+		}
+		if len(batch) > 0 {
+			yield(batch)
+		}
+	}
+}
+
+// wholeBatch is the owner of an operation that belongs to no single addition.
+const wholeBatch = -1
+
+// operationsOf returns the operations of a batch, and for each the index of its addition. The first
+// records an ID for all additions together, so that a repeated merge skips them with one request.
+func operationsOf(batch []addition) (operations []counter.Operation, owners []int) {
+	var ids []string
+	for _, a := range batch {
+		ids = append(ids, a.id)
+	}
+	operations = append(operations, once(batch[0].rows[0].Group, onceID(ids...)))
+	owners = append(owners, wholeBatch)
+	for i, a := range batch {
+		for _, o := range a.operations(int64(i)) {
+			operations = append(operations, o)
+			owners = append(owners, i)
+		}
+	}
+	return operations, owners
+}
+
+func (a *addition) operations(tiebreak int64) []counter.Operation {
+	first := &a.rows[0]
+	operations := []counter.Operation{once(first.Group, a.id)}
+	if a.superseded {
+		return operations
+	}
+	if first.User == "" {
+		return append(operations, first.merged(counter.Increase))
+	}
+	none := counter.Bounds{HasMin: true, HasMax: true}
+	operations = append(operations, counter.Operation{Kind: counter.Require, Group: first.Group, Contributor: first.User, All: true, Bounds: none})
+	for _, row := range a.rows {
+		o := row.merged(counter.Contribute)
+		o.Tiebreak = tiebreak
+		operations = append(operations, o)
+	}
+	return operations
+}
+
+// merged returns the operation that adds the row. A deadline that the cluster already has stays.
+func (r *Row) merged(kind counter.Kind) counter.Operation {
+	o := counter.Operation{Kind: kind, Group: r.Group, Contributor: r.User, Counters: []counter.Counter{{Key: r.Key, Value: r.Value}}}
+	if r.Expiry.Rule == counter.ExpireAt || r.Expiry.Rule == counter.ExpireAfter {
+		o.Expiry = r.Expiry
+		o.Expiry.IfNone = true
+	}
+	return o
+}
+
+func once(group, id string) counter.Operation {
+	expiry := counter.Expiry{Rule: counter.ExpireAfter, Ms: MergeMemory.Milliseconds()}
+	return counter.Operation{Kind: counter.Once, Group: group, ID: id, Expiry: expiry}
+}

@@ -1,0 +1,49 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"tally/cmd/tally/internal/bulk"
+	"tally/counter"
+)
+
+// merge is "tally import --merge".
+func (p *program) merge(ctx context.Context, merge bulk.Merge, result importResult, status *progress) error {
+	err := merge.Check(ctx)
+	if err == nil {
+		err = merge.Table.Check(ctx, merge.Cluster, status.step("groups checked"))
+	}
+	status.clear()
+	if errors.Is(err, counter.InvalidRequest) {
+		status.println("note: --merge needs cluster level 7; tally status shows the level")
+	}
+	if err != nil {
+		return p.importFailed(err, merge.Table.Size())
+	}
+	result.MergeID = merge.ID
+	if result.DryRun {
+		status.println("note: nothing was changed, because of --dry-run")
+		return p.print(result.document())
+	}
+
+	merged, err := merge.Write(ctx, status.step("rows merged"))
+	status.clear()
+	days := bulk.MergeMemory.Hours() / 24
+	if incomplete, ok := errors.AsType[*bulk.Incomplete](err); ok {
+		fmt.Fprintf(p.Stderr, "tally: the merge has stopped after %d of %d rows: %s\n"+
+			"Remove the cause and repeat the command within %v days; nothing counts twice. If you edit the file, add --merge-id %q.\n",
+			incomplete.Written, merge.Table.Size().Rows, explain(incomplete.Cause, true).text, days, merge.ID)
+		return exitError(exitUnknown)
+	}
+	if err != nil {
+		return err
+	}
+	if merged.Repeated > 0 {
+		status.println(fmt.Sprintf("note: rows that were already merged in the last %v days are left out: %d; "+
+			"to add them a second time, pass a new --merge-id", days, merged.Repeated))
+	}
+	result.Merged = &merged
+	return p.print(result.document())
+}
