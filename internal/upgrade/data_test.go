@@ -212,6 +212,9 @@ func (c *cluster) write(through *client.Client, group string) []change {
 	if c.status().Level >= 5 {
 		changes = append(changes, changesOfLevel5(group)...)
 	}
+	if c.status().Level >= 6 {
+		changes = append(changes, changesOfLevel6(group)...)
+	}
 	record := func(change *change) {
 		change.key = through.NewIdempotencyKey()
 		change.result = c.send(through, *change)
@@ -344,6 +347,7 @@ func (c *cluster) members() []string {
 func (c *cluster) wantData(want contents, changes []change) {
 	c.t.Helper()
 	c.retry(c.client, changes)
+	c.wantIDs(changes)
 	if got := c.read(); !reflect.DeepEqual(got, want) {
 		c.t.Errorf("the data is\n%+v, want\n%+v", got, want)
 	}

@@ -7,11 +7,10 @@ export TEST_TIER=all
 npm_packages sdk/js
 build_tally
 
-# These tests compute for seconds on one goroutine, or only test the checker. The race detector would
+# These tests compute for seconds on one goroutine. The race detector would
 # slow them down, and find nothing that other tests do not show it.
 without_race="TestOnce|TestOnceAgainstTheModel|TestOnceFindsMistakes|TestBytes|TestDeletedGroupsFreeTheirMemory"
-without_race+="|TestRefusedBatchesKeepNoMemory|TestMemoryOfAUser|TestLimits"
-without_race+="|TestFalsified|TestUnknown|TestPlantedBugsAreFound|TestDamagedEntriesAreFound"
+without_race+="|TestRefusedBatchesKeepNoMemory|TestMemoryOfAUser"
 
 # Only the race detector needs cgo, not the programs that tests build. By default it lets each
 # process sleep for a second before it exits, and the tests start hundreds.

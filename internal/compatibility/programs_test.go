@@ -1,0 +1,92 @@
+//go:build compatibility
+
+package compatibility
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"tally/internal/launch"
+)
+
+// programTimeout is long, because it includes compiling on a busy machine.
+const programTimeout = 5 * time.Minute
+
+// TestPrograms compares behavior. testdata/programs has a folder for each release, with programs that
+// were right for it, and fail unless they get what they expect. Each runs with the clients and the node
+// of its release, which proves that, and then with those of the checkout.
+func TestPrograms(t *testing.T) {
+	eachRelease(t, func(t *testing.T, release string) {
+		version, _, _ := strings.Cut(filepath.Base(release), "-")
+		programs, _ := filepath.Glob(absolute(t, "testdata/programs/"+version+"/*"))
+		if len(programs) == 0 {
+			t.Fatalf("testdata/programs/%s has no programs", version)
+		}
+		t.Run("release", func(t *testing.T) { runPrograms(t, release, programs) })
+		t.Run("checkout", func(t *testing.T) { runPrograms(t, absolute(t, checkout), programs) })
+	})
+}
+
+func runPrograms(t *testing.T, tree string, programs []string) {
+	environment := startNode(t, tree)
+	interpreters := map[string][]string{
+		".go":  {"go", "-C", tree, "run", "-buildvcs=false"},
+		".mjs": {"node"},
+		".sh":  {"bash", "-euxo", "pipefail"},
+	}
+	for _, program := range programs {
+		t.Run(filepath.Base(program), func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), programTimeout)
+			defer cancel()
+			interpreter := interpreters[filepath.Ext(program)]
+			cmd := exec.CommandContext(ctx, interpreter[0], append(interpreter[1:], program)...)
+			cmd.Dir, cmd.Env, cmd.WaitDelay = t.TempDir(), environment, time.Second
+			if output, err := cmd.CombinedOutput(); err != nil {
+				t.Errorf("%v\n%s", err, output)
+			}
+		})
+	}
+}
+
+// startNode builds tally from a tree, and starts a node that requires tokens. It returns the
+// environment of the programs.
+func startNode(t *testing.T, tree string) []string {
+	dir := t.TempDir()
+	tally, secret := filepath.Join(dir, "tally"), filepath.Join(dir, "secret")
+	run(t, tree, "go", "build", "-buildvcs=false", "-o", tally, "./cmd/tally")
+	if err := os.WriteFile(secret, []byte(strings.Repeat("secret", 10)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	nodes, err := launch.Nodes(dir, 1, 0, tally, "serve")
+	if err != nil {
+		t.Fatal(err)
+	}
+	n := nodes[0]
+	n.Command = append(n.Command, "--identity", "jwt", "--jwt-secret-file", secret, "--redis-addr", n.RedisAddr, "--storage-timeout", "2m")
+	if err := n.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = n.Kill() })
+	ctx, cancel := context.WithTimeout(t.Context(), programTimeout)
+	defer cancel()
+	if err := n.AwaitReady(ctx); err != nil {
+		t.Fatal(err)
+	}
+	token := func(role string) string {
+		return run(t, dir, tally, "token", "--secret-file", secret, "--user", "root", "--role", role)[0]
+	}
+	return append(os.Environ(),
+		"PATH="+dir+":"+os.Getenv("PATH"),
+		"SDK="+filepath.Join(tree, "sdk/js/src/index.js"),
+		"REDIS=redis://"+n.RedisAddr,
+		"TALLY_ENDPOINTS="+n.URL(),
+		"TALLY_TIMEOUT=1m",
+		"TALLY_TOKEN="+token("admin"),
+		"SERVICE_TOKEN="+token("service"),
+	)
+}
