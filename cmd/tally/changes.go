@@ -7,13 +7,13 @@ import (
 	"io"
 	"os"
 	"regexp"
-	"strconv"
 	"strings"
 	"time"
 
 	"tally/client"
 	"tally/counter"
 	"tally/internal/textfile"
+	"tally/internal/timetext"
 )
 
 // consumes reports whether the flags ask for a feed of changes, in which a gap is an error.
@@ -54,20 +54,17 @@ func (w *watchFlags) feedOptions(now time.Time) ([]client.WatchOption, error) {
 	return options, err
 }
 
-// parseSince parses a time in RFC 3339, a date in the zone of now, or a duration before now.
-// A duration can also be a number of days of 24 hours, such as 3d.
+// parseSince parses a time with its zone, a date in the zone of now, or a duration before now.
 func parseSince(text string, now time.Time) (time.Time, error) {
-	since, err := time.Parse(time.RFC3339, text)
+	since, err := time.ParseInLocation(time.DateOnly, text, now.Location())
 	if err != nil {
-		since, err = time.ParseInLocation(time.DateOnly, text, now.Location())
+		since, err = timetext.ParseTime(text, now.Location())
 	}
-	if ago, invalid := time.ParseDuration(text); invalid == nil {
+	if ago, invalid := timetext.ParseDuration(text); invalid == nil {
 		since, err = now.Add(-ago), nil
 	}
-	if number, ok := strings.CutSuffix(text, "d"); ok {
-		if days, invalid := strconv.ParseUint(number, 10, 16); invalid == nil {
-			since, err = now.UTC().AddDate(0, 0, -int(days)), nil
-		}
+	if err != nil && !errors.Is(err, timetext.ErrNoTime) {
+		return time.Time{}, usagef("--since %q: %w", text, err)
 	}
 	if err != nil || since.After(now) || since.Unix() < 0 {
 		return time.Time{}, usagef("--since %q: want a past time such as 2026-01-31T08:00:00Z or 2026-01-31, or a duration such as 90m or 3d", text)

@@ -15,6 +15,7 @@ import (
 
 	"tally/client"
 	"tally/counter"
+	"tally/internal/timetext"
 )
 
 func (p *program) queryCommand() *cobra.Command {
@@ -164,7 +165,7 @@ func parseQuery(text []byte) ([]client.Part, error) {
 		if r.Order != "" && r.Order != "asc" && r.Order != "desc" {
 			return nil, fmt.Errorf("part %d of the query, counted from 0: \"order\" must be asc or desc", i)
 		}
-		ttl, err := time.ParseDuration(cmp.Or(string(r.TTL), "0"))
+		ttl, err := timetext.ParseDuration(cmp.Or(string(r.TTL), "0"))
 		if err != nil {
 			return nil, fmt.Errorf("part %d of the query, counted from 0: \"ttl\" must be a duration, such as 30s", i)
 		}

@@ -83,7 +83,7 @@ func (w *Writer) reportSurprise(c candidate, expected string, promised uint64) {
 	if promised > 0 { // a node remembers no revision across a restart
 		promised = max(promised, s.head().last)
 	}
-	switch {
+	switch past := describeLoss(w.vanished, s.ranges()); {
 	case c.isNew && numberOfSeries(s.name) > 1 && s.name != expected:
 		if c.afterGap {
 			w.metrics.gaps.Inc()
@@ -96,9 +96,13 @@ func (w *Writer) reportSurprise(c candidate, expected string, promised uint64) {
 		}
 		w.metrics.failures.Inc()
 		w.reportLoss(fmt.Sprintf("the leader did not find %s in the series %s; files were deleted, or the nodes do not share one archive", lost, expected))
+	case past != "": // a base was on its way when the rest vanished
+		w.metrics.failures.Inc()
+		w.reportLoss(fmt.Sprintf("files of the series %s were deleted; %s", s.name, past))
 	default:
 		return
 	}
+	w.vanished = nil
 	w.progress.expect(s.name, s.end())
 }
 

@@ -92,6 +92,34 @@ func TestNewLeaderReadsTheArchiveBack(t *testing.T) {
 	})
 }
 
+func TestLostPastIsReportedEvenIfTheNewestStateIsIntact(t *testing.T) {
+	for loss, damage := range map[string]func(*memory){
+		"were deleted; states from revision 1 to 2 were lost": func(store *memory) {
+			for _, name := range store.names("") {
+				store.damage(name, remove)
+			}
+		},
+		"states from revision 2 to 2 were lost": func(store *memory) { store.damage(store.names("log-")[1], flip) },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			store := newMemory()
+			l := startLone(t, store, 0, func(c *archive.Config) { c.Keep = 7 * time.Minute })
+			time.Sleep(90 * time.Second) // between two rounds, and the next change gets a base
+			store.inject(func(_ context.Context, method, name string) error {
+				if method == "put" && strings.Contains(name, "base-") {
+					damage(store)
+				}
+				return nil
+			})
+			l.apply(2)
+			time.Sleep(time.Minute)
+			if status := l.writer.Status(); status.Revision != 3 || !strings.Contains(status.Loss, loss) {
+				t.Errorf("got %+v, want %q", status, loss)
+			}
+		})
+	}
+}
+
 func TestNodesThatShareNoArchiveSaySo(t *testing.T) {
 	own := func(c *server.Config) { options(0, newMemory()).Configure(c) }
 	clustertest.Run(t, options(3, nil, own), func(t *testing.T, c *clustertest.Cluster) {

@@ -45,6 +45,7 @@ type tenure struct {
 // lead writes the archive. It returns nil if the Writer stops and everything is uploaded.
 func (w *Writer) lead(ctx context.Context) error {
 	a, err := w.attach(ctx)
+	w.vanished = nil
 	if err != nil {
 		return err
 	}
@@ -70,7 +71,11 @@ func (w *Writer) lead(ctx context.Context) error {
 		group.Go(func() error { return t.maintain(background) })
 		return t.uploadBases(ctx)
 	})
-	return group.Wait()
+	if err = group.Wait(); errors.Is(err, errTaken) {
+		w.progress.retract()
+		w.vanished = t.inventory.snapshot().ranges()
+	}
+	return err
 }
 
 // awaitAnswer gives a running cluster the time to refuse the claim.

@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,6 +25,7 @@ type maintainer struct {
 	*tenure
 	intact  map[objectID]bool // the objects that were read back
 	cleared time.Time         // when intact was emptied
+	seen    *series           // the inventory at the last round that read all new objects
 	failing bool              // the last round has failed
 }
 
@@ -31,7 +33,7 @@ func (t *tenure) roundPeriod() time.Duration { return min(t.basePeriod(), roundP
 
 // maintain makes a round at once and then periodically, until ctx ends.
 func (t *tenure) maintain(ctx context.Context) error {
-	m := maintainer{tenure: t, intact: map[objectID]bool{}, cleared: time.Now()}
+	m := maintainer{tenure: t, intact: map[objectID]bool{}, cleared: time.Now(), seen: t.inventory.snapshot()}
 	for pause := time.Duration(0); sleep(ctx, pause); {
 		err := m.round(ctx)
 		switch {
@@ -78,6 +80,13 @@ func (m *maintainer) round(ctx context.Context) error {
 	if err := m.verifyNewest(ctx); err != nil {
 		return err
 	}
+	// Each upload is read back once, even if a new base has followed it.
+	for _, o := range expected.without(m.seen) {
+		if _, err := m.verify(ctx, o); err != nil {
+			return err
+		}
+	}
+	m.seen = expected
 	// A full disk refuses the marker, and needs the pruning.
 	return errors.Join(m.markIdle(ctx, listed), m.prune(ctx, listed, old))
 }
@@ -136,21 +145,21 @@ func (m *maintainer) verify(ctx context.Context, o object) (intact bool, err err
 
 // discard reports objects as lost. A new base follows if the newest state has needed them.
 func (m *maintainer) discard(ctx context.Context, reason string, objects ...object) error {
+	if !slices.ContainsFunc(objects, among(m.inventory.snapshot().objects())) {
+		return nil // reported before
+	}
 	// If the claim has vanished too, then a share may only be unmounted.
 	if err := m.confirm(ctx, false); err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(objects, among(m.inventory.snapshot().objects())) {
-		return nil // reported before
-	}
 	before, after := m.inventory.remove(objects...)
 	m.metrics.failures.Inc()
-	m.reportLoss(reason + "; " + describeLoss(before, after))
+	m.reportLoss(reason + "; " + cmp.Or(describeLoss(before, after), "other objects have the same changes"))
 	m.wakeBases()
 	return nil
 }
 
-// describeLoss says which states are in the first ranges, but not in the second.
+// describeLoss says which states are in the first ranges, but not in the second, or returns "".
 func describeLoss(before, after []Range) string {
 	var first, last uint64
 	for _, r := range before {
@@ -171,7 +180,7 @@ func describeLoss(before, after []Range) string {
 		}
 	}
 	if first == 0 {
-		return "other objects have the same changes"
+		return ""
 	}
 	return fmt.Sprintf("states from revision %d to %d were lost", first, last)
 }

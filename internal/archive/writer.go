@@ -77,6 +77,7 @@ type Writer struct {
 
 	loaded    record                    // from before the start
 	steady    time.Time                 // see earliestNowMs; only the maintainer uses it
+	vanished  []Range                   // what the series had when its claim vanished; only run uses it
 	abandoned sync.Map                  // the names of series in which this node has found another history
 	waitEnd   atomic.Pointer[time.Time] // when the wait after the last claim ends
 
@@ -159,13 +160,12 @@ func (w *Writer) run(ctx context.Context) {
 			if err == nil {
 				return // everything is uploaded
 			}
-			if errors.Is(err, errTaken) {
-				w.progress.retract()
-			}
 			if !errors.Is(err, errDeposed) && ctx.Err() == nil {
 				w.config.Logger.Info("looking at the archive again", "reason", err)
 				w.pause(ctx, time.Second)
 			}
+		} else {
+			w.vanished = nil // another leader prunes
 		}
 		if last {
 			return

@@ -84,6 +84,8 @@ archive:
   checkSchedule: "0 3 * * *"
   checkDeadlineSeconds: 21600
   maxAge: 2h
+  # The check needs up to twice the memory of a node. By default, it gets a node's resources.
+  checkResources: {}
 
 # With the name of an existing claim, a CronJob writes tally.backup to it.
 backup:

@@ -3,7 +3,7 @@
 apiVersion: batch/v1
 kind: CronJob
 metadata:
-  name: {{ include "tally.name" . }}-check
+  name: {{ include "tally.name" . | trunc 46 }}-check
   labels: {{- include "tally.labels" . | nindent 4 }}
 spec:
   schedule: {{ quote $archive.checkSchedule }}
@@ -19,7 +19,8 @@ spec:
           restartPolicy: Never
           containers:
             - name: check
-              {{- include "tally.container" . | nindent 14 }}
+              {{- $values := dict "image" .Values.image "resources" ($archive.checkResources | default .Values.resources) }}
+              {{- include "tally.container" (dict "Values" $values) | nindent 14 }}
               args: [backup, --check, {{ quote $archive.to }}, --max-age={{ $archive.maxAge | default "2h" }}]
               env:
                 {{- if hasPrefix "s3://" $archive.to }}
