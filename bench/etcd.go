@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"context"
-	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -36,14 +35,7 @@ func (b *bench) etcd(ctx context.Context) (*system, error) {
 			"--initial-cluster", strings.Join(members, ","),
 		})
 	}
-	s := &system{name: etcdName, nodes: nodes, requests: map[string]request{
-		"increase": overHTTP(func(number int) []byte {
-			return httpRequest(http.MethodPost, "/v3/kv/put", fmt.Sprintf(`{"key":"%s","value":"MTIzNDU="}`, base64.StdEncoding.EncodeToString([]byte(group(number%groups)))))
-		}),
-		"read": overHTTP(func(number int) []byte {
-			return httpRequest(http.MethodPost, "/v3/kv/range", fmt.Sprintf(`{"key":"%s"}`, base64.StdEncoding.EncodeToString([]byte(group(number%groups)))))
-		}),
-	}}
+	s := &system{name: etcdName, nodes: nodes, requests: map[string]request{"increase": overGRPC()}}
 	s.leader = func(ctx context.Context) (int, error) {
 		for i, n := range nodes {
 			// A killed member returns an error.
@@ -79,21 +71,28 @@ func leadsEtcd(ctx context.Context, url string) (bool, error) {
 // grpcConnections is how many connections the requests share, as in etcd's own benchmark.
 const grpcConnections = 16
 
-// overGRPC returns a view of the etcd cluster s that sends changes over gRPC, etcd's native
-// protocol.
-func overGRPC(s *system) *system {
+// overGRPC returns a put in etcd's native protocol.
+func overGRPC() request {
 	clients := make([]http.Client, grpcConnections)
 	for i := range clients {
 		transport := &http.Transport{Protocols: new(http.Protocols)}
 		transport.Protocols.SetUnencryptedHTTP2(true)
 		clients[i].Transport = transport
 	}
-	put := func(_ int, addrs ...string) sender {
+	return func(connections int, addrs ...string) sender {
+		// Each member has its share of the requests, so that one which hangs does not hold up all.
+		free := make(chan string, connections*len(addrs))
+		for i := range cap(free) {
+			free <- addrs[i%len(addrs)]
+		}
 		return func(ctx context.Context, number int) error {
-			return putOverGRPC(ctx, &clients[number%len(clients)], addrs[0], group(number%groups))
+			addr := <-free
+			defer func() { free <- addr }()
+			ctx, cancel := context.WithTimeout(ctx, replyTimeout)
+			defer cancel()
+			return putOverGRPC(ctx, &clients[number%len(clients)], addr, group(number%groups))
 		}
 	}
-	return &system{name: "etcd, gRPC", nodes: s.nodes, leader: s.leader, requests: map[string]request{"increase": put}}
 }
 
 // putOverGRPC sends an HTTP/2 request whose body is a length-prefixed protobuf message.

@@ -98,9 +98,9 @@ func main() {
 	root.AddCommand(peers, redis, scripts, failover, filled, start, pauses, ranks, entries, imports, audience, history, archive,
 		b.command("watch", "How soon do changes reach 10,000 clients, and what do these clients cost?", b.watch),
 		b.command("abuse", "How much do one user and 10,000 broken connections slow down the others?", b.abuse),
-		&cobra.Command{Use: "clients", Short: "How many calls does the Go client make, compared with those of etcd and NATS?", RunE: func(*cobra.Command, []string) error {
-			return errors.New("this is the module bench/clients; run scripts/bench.sh clients")
-		}},
+		elsewhere("clients", "How many calls does the Go client make, compared with those of etcd, NATS, PostgreSQL and Redis?"),
+		elsewhere("large", "How fast is a cluster with millions of groups, and how soon does a stopped node catch up?"),
+		b.command("storm", "What does a failover cost a service with 3,000 calls in progress?", b.storm), stormService(),
 		b.command("client", "How many increments can one process make with the Go client?", b.client),
 	)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
@@ -114,6 +114,13 @@ func main() {
 func (b *bench) command(name, question string, measure func(context.Context) error) *cobra.Command {
 	return &cobra.Command{Use: name, Short: question, Args: cobra.NoArgs, RunE: func(c *cobra.Command, _ []string) error {
 		return b.run(c.Context(), measure)
+	}}
+}
+
+// elsewhere lists a command of the module bench/clients in the help.
+func elsewhere(name, question string) *cobra.Command {
+	return &cobra.Command{Use: name, Short: question, RunE: func(*cobra.Command, []string) error {
+		return errors.New("this is the module bench/clients; run scripts/bench.sh " + name)
 	}}
 }
 

@@ -72,15 +72,12 @@ func (b *bench) startPeers(ctx context.Context) ([]*system, error) {
 	if err != nil {
 		return nil, err
 	}
-	if b.wants("etcd") && installed("etcd", "etcd-server") {
+	if b.wants("etcd") && b.wants("grpc") && installed("etcd", "etcd-server") {
 		etcd, err := b.etcd(ctx)
 		if err != nil {
 			return nil, err
 		}
 		systems = append(systems, etcd)
-		if b.wants("grpc") {
-			systems = append(systems, overGRPC(etcd))
-		}
 	}
 	if b.hasRedis() {
 		redis, err := b.redis(ctx)

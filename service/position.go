@@ -51,7 +51,7 @@ func (w *Watch) catchUp(ctx context.Context, caller counter.Caller) (counter.Rea
 	}
 	ctx, cancel := s.limitTime(ctx, &w.Caller)
 	defer cancel()
-	reading, err := s.config.Backend.Read(ctx, caller, w.group, nil, false)
+	reading, err := s.node.Read(ctx, caller, w.group, nil, false)
 	if err == nil {
 		err = s.config.Hub.WaitPublished(ctx, reading.Revision)
 	}

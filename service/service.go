@@ -89,7 +89,6 @@ func New(config Config) *Service {
 	if s.node == nil {
 		s.node = backend.Adapt(backend.Released{Backend: config.Backend, Transactor: config.Transactor, Hub: config.Hub, Logger: config.Logger})
 	}
-	s.config.Backend = s.node
 	s.makeBudgets()
 	return s
 }

@@ -2,41 +2,70 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"os"
 	"path/filepath"
-	"runtime/pprof"
+	"strconv"
 	"time"
 )
 
-// cpuTime returns the CPU time that the nodes and this process have used. It is 0 without /proc.
-func (s *system) cpuTime() time.Duration {
-	total := cpuTimeOf(os.Getpid())
+// usage is what a system has used so far. It is 0 without /proc.
+type usage struct {
+	client, nodes time.Duration // CPU time; a node's includes its child processes
+	residentBytes int           // of the largest process of a node
+}
+
+// Fields of /proc/PID/stat. Times are in hundredths of a second.
+const (
+	statParent   = 4
+	statUser     = 14
+	statSystem   = 15
+	statResident = 24 // in pages
+)
+
+func (s *system) usage(clientPID int) (u usage) {
+	isNode := map[int]bool{}
 	for _, n := range s.nodes {
-		total += cpuTimeOf(n.Process.PID)
+		isNode[n.Process.PID] = true
 	}
-	return total
+	entries, _ := os.ReadDir("/proc")
+	for _, entry := range entries {
+		pid, _ := strconv.Atoi(entry.Name())
+		stat := readStat(pid)
+		used := time.Duration(stat[statUser]+stat[statSystem]) * 10 * time.Millisecond
+		if pid == clientPID {
+			u.client = used
+		} else if isNode[pid] || isNode[stat[statParent]] {
+			u.nodes += used
+			u.residentBytes = max(u.residentBytes, stat[statResident]*os.Getpagesize())
+		}
+	}
+	return u
 }
 
-// cpuTimeOf adds the fields 14 and 15 of a process, which count hundredths of a second. Field 2 is a
-// name in parentheses.
-func cpuTimeOf(pid int) time.Duration {
-	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	fields := bytes.Fields(stat[bytes.LastIndexByte(stat, ')')+1:])
-	var user, system time.Duration
-	if len(fields) > 12 {
-		_, _ = fmt.Sscan(string(fields[11])+" "+string(fields[12]), &user, &system)
+// readStat returns the numbers of a process by field, all 0 if there is no such process.
+func readStat(pid int) (stat [statResident + 1]int) {
+	const afterName = 3 // the name is in parentheses, and can have spaces
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	for i, field := range bytes.Fields(text[bytes.LastIndexByte(text, ')')+1:]) {
+		if afterName+i < len(stat) {
+			stat[afterName+i], _ = strconv.Atoi(string(field))
+		}
 	}
-	return (user + system) * 10 * time.Millisecond
+	return stat
 }
 
-// profile writes CPU profiles of this process and of Tally's nodes, for the time that during takes.
-// The other end is cmd/node/profile.go.
-func (b *bench) profile(name string, s *system, during func() error) error {
-	profiles := map[string]*bytes.Buffer{"client": {}}
+// profile writes CPU profiles of Tally's client and nodes in one more turn. The other end is
+// cmd/node/profile.go.
+func (b *bench) profile(ctx context.Context, w work, s *system) error {
+	path := func(who string) string { return filepath.Join(b.profiles, w.name+"-"+who+".pprof") }
+	if err := os.MkdirAll(b.profiles, 0o755); err != nil {
+		return err
+	}
 	conns := map[string]*net.UnixConn{}
 	for _, n := range s.nodes {
 		conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Name: fmt.Sprintf("%s.%d", s.tallyPath(), n.Process.PID)})
@@ -44,21 +73,18 @@ func (b *bench) profile(name string, s *system, during func() error) error {
 			return err
 		}
 		defer func() { _ = conn.Close() }()
-		conns[n.ID], profiles[n.ID] = conn, new(bytes.Buffer)
+		conns[n.ID] = conn
 	}
-	if err := pprof.StartCPUProfile(profiles["client"]); err != nil {
+	w.profile = path("client")
+	_, err := b.turn(ctx, w, s)
+	if err := errors.Join(err, s.resume(ctx)); err != nil {
 		return err
 	}
-	err := errors.Join(during(), os.MkdirAll(b.profiles, 0o755))
-	pprof.StopCPUProfile()
 	for id, conn := range conns {
 		err = errors.Join(err, conn.CloseWrite())
-		_, failure := io.Copy(profiles[id], conn)
-		err = errors.Join(err, failure)
+		profile, failure := io.ReadAll(conn)
+		err = errors.Join(err, failure, os.WriteFile(path(id), profile, 0o644))
 	}
-	for who, profile := range profiles {
-		err = errors.Join(err, os.WriteFile(filepath.Join(b.profiles, name+"-"+who+".pprof"), profile.Bytes(), 0o644))
-	}
-	fmt.Printf("  profiles: %s\n", filepath.Join(b.profiles, name+"-*.pprof"))
-	return err
+	fmt.Printf("  profiles: %s\n", path("*"))
+	return errors.Join(err, s.rest())
 }

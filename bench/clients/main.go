@@ -1,11 +1,12 @@
-// Command clients compares Tally with etcd and with the counters of NATS JetStream, each through its
-// own Go client with default settings:
+// Command clients compares Tally with etcd, NATS JetStream, PostgreSQL and Redis, each through its
+// own Go client. It also compares a large state with a small one:
 //
 //	scripts/bench.sh clients --help
+//	scripts/bench.sh large --help
 //
 // Each system has three nodes on loopback, and syncs a change before it answers. This is a module of
-// its own, so that the product depends on neither etcd nor NATS. It builds both servers from the
-// versions in go.mod. After a change of the product's go.mod, run "go mod tidy" here.
+// its own, so that the product depends on none of them. It builds etcd and NATS from the versions in
+// go.mod. After a change of the product's go.mod, run "go mod tidy" here.
 package main
 
 import (
@@ -30,57 +31,69 @@ type bench struct {
 	works    []string      // empty means all
 	without  []string      // systems to leave out
 	profiles string        // directory for CPU profiles; empty means none
+	old      string        // a commit; empty means none
+	groups   int           // of the large state
+	down     time.Duration // how long one of its nodes is stopped
 	dir      string        // temporary
 }
 
 func main() {
 	b := new(bench)
-	list := func(to *[]string, allowed []string) func(string) error {
-		return func(text string) error {
-			for name := range strings.SplitSeq(text, ",") {
-				if !slices.Contains(allowed, name) {
-					return fmt.Errorf("use some of %s", strings.Join(allowed, ", "))
-				}
-				*to = append(*to, name)
-			}
-			return nil
-		}
-	}
-	flags := flag.NewFlagSet("scripts/bench.sh clients", flag.ExitOnError)
-	flags.IntVar(&b.rounds, "rounds", 3, "`number` of turns of each system")
-	flags.DurationVar(&b.duration, "time", 2*time.Second, "how long a turn takes")
-	flags.Func("work", "only these `works`: "+strings.Join(workNames(), ", "), list(&b.works, workNames()))
-	flags.Func("without", "leave out these `systems`: etcd, nats", list(&b.without, []string{"etcd", "nats"}))
-	flags.StringVar(&b.profiles, "profile", "", "write CPU profiles of Tally's client and nodes in one more turn into this `directory`")
-	_ = flags.Parse(os.Args[1:]) // it exits after an error
-	if flags.NArg() > 0 || b.rounds < 1 || b.duration <= 0 {
-		fmt.Fprintln(os.Stderr, "clients takes only flags, and --rounds and --time must be more than 0")
+	measure, err := b.parse(os.Args[1:])
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
 		os.Exit(2)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
-	err := b.run(ctx)
+	if b.dir, err = os.MkdirTemp("", "tally-bench-"); err == nil {
+		err = errors.Join(measure(ctx), os.RemoveAll(b.dir))
+	}
 	stop()
 	if err != nil {
-		fmt.Fprintln(os.Stderr, "clients:", err)
+		fmt.Fprintln(os.Stderr, "bench:", err)
 		os.Exit(1)
 	}
 }
 
-func (b *bench) run(ctx context.Context) (err error) {
-	if b.dir, err = os.MkdirTemp("", "tally-bench-"); err != nil {
-		return err
+// parse reads the command and its flags, and returns its measurement.
+func (b *bench) parse(arguments []string) (measure func(context.Context) error, _ error) {
+	command := "clients"
+	if len(arguments) > 0 && (arguments[0] == "clients" || arguments[0] == "large") {
+		command, arguments = arguments[0], arguments[1:]
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(b.dir)) }()
-	for _, s := range setups() {
-		s.works = slices.DeleteFunc(s.works, func(w work) bool { return b.works != nil && !slices.Contains(b.works, w.name) })
-		if len(s.works) == 0 {
-			continue
-		}
-		if err := b.measure(ctx, s); err != nil {
-			return err
-		}
+	flags := flag.NewFlagSet("scripts/bench.sh "+command, flag.ExitOnError)
+	b.groups = 3_000_000
+	if command == "large" {
+		measure, b.duration = b.large, 20*time.Second
+		flags.IntVar(&b.groups, "groups", b.groups, "`number` of groups in the large state")
+		flags.DurationVar(&b.down, "down", 15*time.Second, "how long a follower is down under load; 0 leaves that out")
+	} else {
+		measure, b.duration = b.clients, 2*time.Second
+		listFlag(flags, "work", "only these `works`", workNames(), &b.works)
+		listFlag(flags, "without", "leave out these `systems`", []string{"etcd", "nats", "postgresql", "redis"}, &b.without)
 	}
-	return nil
+	flags.IntVar(&b.rounds, "rounds", 3, "`number` of turns of each system")
+	flags.DurationVar(&b.duration, "time", b.duration, "how long a turn takes")
+	flags.StringVar(&b.old, "old", "", "also measure the nodes and the client of an older `commit`, from 0.12.0 on")
+	flags.StringVar(&b.profiles, "profile", "", "write CPU profiles of Tally's client and nodes in one more turn into this `directory`")
+	_ = flags.Parse(arguments) // it exits after an error
+	if flags.NArg() > 0 || b.rounds < 1 || b.duration <= 0 || b.groups < 1 || b.down < 0 {
+		return nil, fmt.Errorf("%s takes only flags, and its numbers and times must be more than 0", command)
+	}
+	return measure, nil
+}
+
+// listFlag defines a flag that takes some of the allowed names.
+func listFlag(flags *flag.FlagSet, name, usage string, allowed []string, to *[]string) {
+	flags.Func(name, usage+": "+strings.Join(allowed, ", "), func(text string) error {
+		for name := range strings.SplitSeq(text, ",") {
+			if !slices.Contains(allowed, name) {
+				return fmt.Errorf("use some of %s", strings.Join(allowed, ", "))
+			}
+			*to = append(*to, name)
+		}
+		return nil
+	})
 }
 
 // build compiles a program of a module into bin/. Go does nothing if it is up to date.
@@ -89,10 +102,15 @@ func build(ctx context.Context, name, module string, arguments ...string) (strin
 	if err != nil {
 		return "", err
 	}
-	cmd := exec.CommandContext(ctx, "go", append([]string{"-C", module, "build", "-o", program}, arguments...)...)
-	cmd.Stderr = os.Stderr
-	if err := cmd.Run(); err != nil {
-		return "", fmt.Errorf("building %s: %w", name, err)
+	_, err = execute(ctx, append([]string{"go", "-C", module, "build", "-o", program}, arguments...)...)
+	return program, err
+}
+
+// execute runs a command and returns its output.
+func execute(ctx context.Context, command ...string) (string, error) {
+	out, err := exec.CommandContext(ctx, command[0], command[1:]...).CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("%s: %w\n%s", strings.Join(command, " "), err, out)
 	}
-	return program, nil
+	return strings.TrimSpace(string(out)), nil
 }

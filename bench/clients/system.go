@@ -5,29 +5,54 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strconv"
 	"time"
 
 	"tally/internal/launch"
 )
 
-// keyCount is the number of counters that the calls use in turn.
-const keyCount = 200
+// smallGroups is the number of groups or keys, except in the large state.
+const smallGroups = 200
+
+func groupID(number int) string { return "group" + strconv.Itoa(1_000_000+number) }
 
 // system is three nodes, with one client that calls their leader.
 type system struct {
 	name      string
 	syncDelay time.Duration // added to each sync
 	profiled  bool
-	// start starts the nodes, and sets the functions below.
+	groups    int
+	commit    string // of Tally; empty means this tree
+	rests     bool   // the nodes are stopped between its turns
+	// find returns the installed server and its version. It is nil if start builds the server.
+	find func(ctx context.Context) (program, version string, err error)
+	// start starts the nodes, and sets caller for Tally, or else the functions below.
 	start func(ctx context.Context, s *system) error
 
-	change func(ctx context.Context, key string) error
-	read   func(ctx context.Context, key string) error // nil unless reads are linearizable
-	close  func()
+	caller     []string // the command of bench/caller
+	change     func(ctx context.Context, key string) error
+	loneChange func(ctx context.Context, key string) error // if not nil, replaces change for one goroutine
+	read       func(ctx context.Context, key string) error // nil unless reads are linearizable
+	close      func()
 
-	dir   string
-	nodes []*launch.Node
-	keys  []string
+	dir     string
+	nodes   []*launch.Node
+	program string // what find has returned
+}
+
+// installed reports whether the system can be measured, and prints its version or why not.
+func (s *system) installed(ctx context.Context) bool {
+	if s.find == nil {
+		return true
+	}
+	program, version, err := s.find(ctx)
+	if err != nil {
+		fmt.Printf("%s is left out: %v\n", s.name, err)
+		return false
+	}
+	s.program = program
+	fmt.Println(version)
+	return true
 }
 
 // open starts the system below dir, and creates its counters.
@@ -38,15 +63,17 @@ func (s *system) open(ctx context.Context, dir string) (err error) {
 	if s.nodes, err = launch.Nodes(s.dir, 3, 0); err != nil {
 		return err
 	}
-	if err := s.start(ctx, s); err != nil {
+	if err := s.start(ctx, s); err != nil || s.change == nil {
 		return err
 	}
-	for i := range keyCount {
-		key := fmt.Sprintf("group%07d", i)
-		if err := s.until(ctx, func(ctx context.Context) error { return s.change(ctx, key) }); err != nil {
+	create := s.change
+	if s.loneChange != nil {
+		create = s.loneChange
+	}
+	for i := range s.groups {
+		if err := s.until(ctx, func(ctx context.Context) error { return create(ctx, groupID(i)) }); err != nil {
 			return err
 		}
-		s.keys = append(s.keys, key)
 	}
 	return nil
 }
@@ -76,6 +103,9 @@ func (s *system) until(ctx context.Context, call func(context.Context) error) er
 			return nil
 		}
 		for _, n := range s.nodes {
+			if n.Process == nil {
+				continue
+			}
 			if _, exited := n.Process.Exit(); exited {
 				return n.Ended()
 			}
@@ -88,12 +118,14 @@ func (s *system) until(ctx context.Context, call func(context.Context) error) er
 	}
 }
 
-func (s *system) stop() (err error) {
-	if s.close != nil {
-		s.close()
-	}
-	for _, n := range s.nodes {
-		err = errors.Join(err, n.Kill())
+func stopAll(systems []*system) (err error) {
+	for _, s := range systems {
+		if s.close != nil {
+			s.close()
+		}
+		for _, n := range s.nodes {
+			err = errors.Join(err, n.Kill())
+		}
 	}
 	return err
 }

@@ -3,16 +3,23 @@ package main
 import (
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"tally/client"
+	"tally/counter"
 	"tally/identity"
 	"tally/internal/certs"
 	"tally/internal/launch"
+	"tally/internal/load"
 )
 
 func startTally(ctx context.Context, s *system) error {
@@ -30,6 +37,7 @@ func startSecureTally(ctx context.Context, s *system) error {
 	if err != nil {
 		return err
 	}
+	s.caller = []string{"--ca-file", certs.CAFile(s.dir), "--token", token}
 	return s.startTally(ctx, func(n *launch.Node) []string {
 		cert, key := certs.CertFile(s.dir, n.ID), certs.KeyFile(s.dir, n.ID)
 		return []string{
@@ -43,14 +51,11 @@ func startSecureTally(ctx context.Context, s *system) error {
 func (s *system) tallyPath() string { return filepath.Join(s.dir, "node") }
 
 func (s *system) startTally(ctx context.Context, flags func(*launch.Node) []string, options ...client.Option) error {
-	tags := ""
-	if s.profiled {
-		tags = "profile"
-	}
-	program, err := build(ctx, "bench-node"+tags, ".", "-tags", tags, "./cmd/node")
+	program, caller, err := s.buildTally(ctx)
 	if err != nil {
 		return err
 	}
+	s.caller = append([]string{caller}, s.caller...)
 	if err := os.Symlink(program, s.tallyPath()); err != nil {
 		return err
 	}
@@ -66,7 +71,6 @@ func (s *system) startTally(ctx context.Context, flags func(*launch.Node) []stri
 			return err
 		}
 	}
-	// A client that met the election would look for the leader again only much later.
 	if err := s.until(ctx, func(ctx context.Context) error { return readFromAll(ctx, s.nodes, options) }); err != nil {
 		return err
 	}
@@ -74,16 +78,75 @@ func (s *system) startTally(ctx context.Context, flags func(*launch.Node) []stri
 	if err != nil {
 		return err
 	}
-	s.close = func() { _ = c.Close() }
-	s.change = func(ctx context.Context, key string) error {
-		_, err := c.Increase(ctx, key, map[string]int64{"likes": 1})
-		return err
+	return errors.Join(fill(ctx, c, s.groups), c.Close())
+}
+
+// buildTally returns the programs of the nodes and of the client.
+func (s *system) buildTally(ctx context.Context) (node, caller string, err error) {
+	tree, suffix, tags := ".", "", ""
+	if s.commit != "" {
+		tree, suffix = filepath.Join(s.dir, "sources"), "-old"
+		if _, err := execute(ctx, "scripts/sources.sh", s.commit, tree); err != nil {
+			return "", "", err
+		}
+		if _, err := execute(ctx, "cp", "-R", "bench/caller", filepath.Join(tree, "bench")); err != nil {
+			return "", "", err
+		}
+	} else if s.profiled {
+		tags = "profile"
 	}
-	s.read = func(ctx context.Context, key string) error {
-		_, err := c.Get(ctx, key)
-		return err
+	if node, err = build(ctx, "bench-node"+tags+suffix, tree, "-tags", tags, "./cmd/node"); err != nil {
+		return "", "", err
 	}
-	return nil
+	caller, err = build(ctx, "bench-caller"+suffix, tree, "./bench/caller")
+	return node, caller, err
+}
+
+// fill creates groups of two counters.
+func fill(ctx context.Context, c *client.Client, groups int) error {
+	counters := []counter.Counter{{Key: "likes", Value: 1}, {Key: "views", Value: 1}}
+	batches, failed := errgroup.WithContext(ctx)
+	batches.SetLimit(4)
+	for first := 0; first < groups && failed.Err() == nil; first += counter.BatchOperationsMax {
+		batches.Go(func() error {
+			operations := make([]counter.Operation, min(groups-first, counter.BatchOperationsMax))
+			for i := range operations {
+				operations[i] = counter.Operation{Kind: counter.Set, Group: groupID(first + i), Counters: counters}
+			}
+			_, err := c.Batch(ctx, operations)
+			return err
+		})
+	}
+	return errors.Join(batches.Wait(), ctx.Err())
+}
+
+// startCaller starts bench/caller, and waits for the end of its warm-up.
+func (s *system) startCaller(ctx context.Context, w work, groups int, duration time.Duration) (*turnClient, error) {
+	cmd := exec.CommandContext(ctx, s.caller[0], s.caller[1:]...)
+	cmd.Args = append(cmd.Args, fmt.Sprint("--goroutines=", w.goroutines), fmt.Sprint("--groups=", groups), fmt.Sprint("--reads=", w.reads),
+		fmt.Sprint("--warmup=", warmup), fmt.Sprint("--time=", duration), "--profile="+w.profile)
+	for _, n := range s.nodes {
+		cmd.Args = append(cmd.Args, n.HTTPAddr) // it finds the leader itself
+	}
+	cmd.Stderr = os.Stderr
+	input, err := cmd.StdinPipe()
+	output, failure := cmd.StdoutPipe()
+	if err := errors.Join(err, failure); err != nil {
+		return nil, err
+	}
+	if err := cmd.Start(); err != nil {
+		return nil, err
+	}
+	reports := json.NewDecoder(output)
+	c := &turnClient{pid: cmd.Process.Pid, close: func() error { return errors.Join(input.Close(), cmd.Wait()) }}
+	c.report = func() (report load.Report, err error) {
+		err = reports.Decode(&report)
+		return report, err
+	}
+	if _, err := c.report(); err != nil {
+		return nil, errors.Join(err, c.close())
+	}
+	return c, nil
 }
 
 func readFromAll(ctx context.Context, nodes []*launch.Node, options []client.Option) error {

@@ -1,0 +1,107 @@
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"tally/internal/launch"
+)
+
+const (
+	createTable = `CREATE TABLE counters (name text, key text, value bigint NOT NULL, PRIMARY KEY (name, key))`
+	upsert      = `INSERT INTO counters VALUES ($1, 'likes', 1) ON CONFLICT (name, key) DO UPDATE SET value = counters.value + 1 RETURNING value`
+
+	// nobody is the user and the group of the servers if this program is root, which they refuse to be.
+	nobody = 65534
+)
+
+// findPostgreSQL looks in PATH, and then where Debian puts the server.
+func findPostgreSQL(ctx context.Context) (program, version string, err error) {
+	if program, err = exec.LookPath("postgres"); err != nil {
+		found, _ := filepath.Glob("/usr/lib/postgresql/*/bin/postgres")
+		if len(found) == 0 {
+			return "", "", err
+		}
+		program = found[len(found)-1]
+	}
+	version, err = execute(ctx, program, "--version")
+	return program, version, err
+}
+
+// startPostgreSQL starts a primary with two standbys, of which one must sync each commit. Reads are
+// left out, because they ask no quorum.
+func startPostgreSQL(ctx context.Context, s *system) error {
+	password := rand.Text()
+	url := "postgres://bench:" + password + "@" + s.nodes[0].HTTPAddr + "/postgres?sslmode=disable"
+	pool, err := pgxpool.New(ctx, url+"&pool_max_conns=64")
+	if err != nil {
+		return err
+	}
+	s.close = func() {
+		for _, n := range s.nodes {
+			if n.Process != nil { // SIGKILL would leave child processes and shared memory behind
+				_, _ = n.Process.End(syscall.SIGQUIT, 10*time.Second)
+			}
+		}
+		pool.Close()
+	}
+	s.change = func(ctx context.Context, key string) error { return pool.QueryRow(ctx, upsert, key).Scan(new(int64)) }
+	if err := s.startPrimary(ctx, password); err != nil {
+		return err
+	}
+	if err := s.until(ctx, pool.Ping); err != nil {
+		return err
+	}
+	for _, n := range s.nodes[1:] {
+		if err := s.launchPostgreSQL(ctx, n, "pg_basebackup", "--dbname", url, "--write-recovery-conf", "--checkpoint", "fast"); err != nil {
+			return err
+		}
+	}
+	if err := s.until(ctx, func(ctx context.Context) error {
+		return pool.QueryRow(ctx, `SELECT FROM pg_stat_replication WHERE sync_state = 'quorum' HAVING count(*) = 2`).Scan()
+	}); err != nil {
+		return err
+	}
+	_, err = pool.Exec(ctx, createTable)
+	return err
+}
+
+func (s *system) startPrimary(ctx context.Context, password string) error {
+	file := filepath.Join(s.dir, "password")
+	if err := os.WriteFile(file, []byte(password), 0o600); err != nil {
+		return err
+	}
+	if os.Geteuid() == 0 {
+		if err := errors.Join(os.Chmod(filepath.Dir(s.dir), 0o711), os.Chown(s.dir, nobody, nobody), os.Chown(file, nobody, nobody)); err != nil {
+			return err
+		}
+	}
+	return s.launchPostgreSQL(ctx, s.nodes[0], "initdb", "--username", "bench", "--pwfile", file, "--auth", "password", "--locale", "C")
+}
+
+// launchPostgreSQL creates the data directory of a node with one of PostgreSQL's tools, and starts it.
+func (s *system) launchPostgreSQL(ctx context.Context, n *launch.Node, tool string, arguments ...string) error {
+	create := append([]string{filepath.Join(filepath.Dir(s.program), tool), "--pgdata", n.DataDir, "--no-sync"}, arguments...)
+	if _, err := execute(ctx, unprivileged(create...)...); err != nil {
+		return err
+	}
+	host, port, _ := net.SplitHostPort(n.HTTPAddr)
+	return s.launch(n, unprivileged(s.program, "-D", n.DataDir, "-h", host, "-p", port, "-k", "", "-c", "synchronous_standby_names=ANY 1 (*)")...)
+}
+
+func unprivileged(command ...string) []string {
+	if os.Geteuid() != 0 {
+		return command
+	}
+	return append([]string{"setpriv", fmt.Sprint("--reuid=", nobody), fmt.Sprint("--regid=", nobody), "--clear-groups", "--pdeathsig=QUIT"}, command...)
+}

@@ -1,0 +1,66 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"strings"
+
+	"github.com/redis/go-redis/v9"
+)
+
+func findRedis(ctx context.Context) (program, version string, err error) {
+	program = "redis-server"
+	if version, err = execute(ctx, program, "--version"); err != nil {
+		return "", "", err
+	}
+	var major, minor int
+	_, number, _ := strings.Cut(version, " v=")
+	if _, err := fmt.Sscanf(number, "%d.%d", &major, &minor); err != nil || major < 7 || major == 7 && minor < 2 {
+		return "", "", fmt.Errorf("WAITAOF needs version 7.2 or later, and PATH has %s", version)
+	}
+	return program, version, nil
+}
+
+// startRedis starts a primary with two replicas. A change waits until the primary and one replica
+// have synced it. Reads are left out, because they ask no quorum.
+func startRedis(ctx context.Context, s *system) error {
+	host, primary, _ := net.SplitHostPort(s.nodes[0].RedisAddr)
+	for _, n := range s.nodes {
+		_, port, _ := net.SplitHostPort(n.RedisAddr)
+		command := []string{
+			s.program, "--bind", host, "--port", port, "--dir", n.DataDir, "--save", "",
+			"--appendonly", "yes", "--appendfsync", "always", "--repl-diskless-sync-delay", "0",
+		}
+		if port != primary {
+			command = append(command, "--replicaof", host, primary)
+		}
+		if err := os.Mkdir(n.DataDir, 0o700); err != nil {
+			return err
+		}
+		if err := s.launch(n, command...); err != nil {
+			return err
+		}
+	}
+	c := redis.NewClient(&redis.Options{Addr: s.nodes[0].RedisAddr, PoolSize: 512}) // WAITAOF blocks its connection
+	s.close = func() { _ = c.Close() }
+	s.change = func(ctx context.Context, key string) error { return increaseInRedis(ctx, c, key, 1, false) }
+	s.loneChange = func(ctx context.Context, key string) error { return increaseInRedis(ctx, c, key, 1, true) }
+	return s.until(ctx, func(ctx context.Context) error { return increaseInRedis(ctx, c, groupID(0), 2, true) })
+}
+
+// increaseInRedis sends HINCRBY and WAITAOF in one pipeline.
+//
+// A replica answers the primary's request for its offset before it syncs. It reports the sync at the
+// next request, or else once per second. So a lone caller sends WAIT first, to cause two requests.
+func increaseInRedis(ctx context.Context, c *redis.Client, key string, replicas int, lone bool) error {
+	pipeline := c.Pipeline()
+	pipeline.HIncrBy(ctx, key, "likes", 1)
+	if lone {
+		pipeline.Do(ctx, "WAIT", replicas, 0)
+	}
+	pipeline.Do(ctx, "WAITAOF", 1, replicas, 0)
+	_, err := pipeline.Exec(ctx)
+	return err
+}
