@@ -507,7 +507,6 @@ paths:
       summary: Read one hold
       description: A hold that has ended or never existed is `hold_not_found`.
       parameters:
-        - $ref: "#/components/parameters/Consistency"
         - $ref: "#/components/parameters/Int64"
       responses:
         "200":

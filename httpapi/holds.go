@@ -5,7 +5,6 @@ import (
 
 	"tally/counter"
 	"tally/httpapi/internal/encode"
-	"tally/internal/query"
 )
 
 // The reads of holds. changeGroup creates and ends them.
@@ -25,8 +24,7 @@ func (c *call) listHolds() *counter.Error {
 }
 
 func (c *call) readHold() *counter.Error {
-	parts := []query.Part{{Kind: query.Hold, Group: c.group, Hold: c.id}}
-	reply, err := c.handler.service.Query(c.r.Context(), &c.caller, parts, c.query.stale)
+	reply, err := c.handler.service.Hold(c.r.Context(), &c.caller, c.group, c.id)
 	if err != nil {
 		return err
 	}

@@ -93,7 +93,7 @@ func routes() []route {
 		{name: "decreaseCounter", method: POST, path: one + "/decrease", action: identity.WriteCounters, class: mutates, body: optionalBody, query: q("int64"), handle: changeGroup(counter.Decrease)},
 
 		{name: "listHolds", method: GET, path: group + "/holds", action: identity.ReadCounters, class: reads, query: q("limit", "cursor", "int64"), handle: (*call).listHolds},
-		{name: "readHold", method: GET, path: group + "/holds/:id", action: identity.ReadCounters, class: reads, query: q("consistency", "int64"), handle: (*call).readHold},
+		{name: "readHold", method: GET, path: group + "/holds/:id", action: identity.ReadCounters, class: reads, query: q("int64"), handle: (*call).readHold},
 		{name: "releaseHold", method: DELETE, path: group + "/holds/:id", action: identity.WriteCounters, class: mutates, handle: changeGroup(counter.Release)},
 		{name: "confirmHold", method: POST, path: group + "/holds/:id/confirm", action: identity.WriteCounters, class: mutates, body: optionalBody, handle: changeGroup(counter.Confirm)},
 

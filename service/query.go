@@ -52,6 +52,15 @@ func (s *Service) Query(ctx context.Context, c *Caller, parts []query.Part, stal
 	return reply, nil
 }
 
+// Hold is a Query for one hold, which is refused as a whole if the caller may not read it.
+func (s *Service) Hold(ctx context.Context, c *Caller, group, id string) (query.Reply, *counter.Error) {
+	part := query.Part{Kind: query.Hold, Group: group, Hold: id}
+	if err := s.permitPart(c, &part); err != nil {
+		return query.Reply{}, err
+	}
+	return s.Query(ctx, c, []query.Part{part}, false)
+}
+
 // checkQuery checks the role of the caller, and the size of the query.
 func (s *Service) checkQuery(c *Caller, parts []query.Part) *counter.Error {
 	if err := c.Principal.Check(identity.ReadCounters); err != nil {

@@ -186,6 +186,7 @@ func TestEveryRequestIsChecked(t *testing.T) {
 			return second(s.Ranking(ctx, c, "r", counter.RankQuery{Limit: 1}, false))
 		},
 		"CountKeys": func(c *service.Caller, _ string) *counter.Error { return second(s.CountKeys(ctx, c, false)) },
+		"Hold":      func(c *service.Caller, g string) *counter.Error { return second(s.Hold(ctx, c, g, "h")) },
 		"Holds":     func(c *service.Caller, g string) *counter.Error { return second(s.Holds(ctx, c, g, "", 1)) },
 		"List":      func(c *service.Caller, g string) *counter.Error { return second(s.List(ctx, c, g, "", 1, true)) },
 		"DeleteGroups": func(c *service.Caller, g string) *counter.Error {
