@@ -34,6 +34,9 @@ func findPostgreSQL(ctx context.Context) (program, version string, err error) {
 		}
 		program = found[len(found)-1]
 	}
+	if program, err = filepath.EvalSymlinks(program); err != nil { // its tools are beside the real file
+		return "", "", err
+	}
 	version, err = execute(ctx, program, "--version")
 	return program, version, err
 }
