@@ -9,17 +9,17 @@ info:
     `{group}` and `{key}` in a path are percent-decoded exactly once: `a%2Fb` is the key `a/b`, and `a%252Fb` is the
     key `a%2Fb`. Unknown query parameters and fields, duplicate names, data after the JSON object, and a body where
     none is expected are errors. HEAD works wherever GET does, and OPTIONS on every path. Later versions can add fields
-    to replies.
+    to responses.
 
     A name in a path can be `-`, with the name itself in the query, where proxies do not change it:
     `/v1/groups/-/counters/-?group=a%2Fb&key=..`.
 
     The header `X-Tally-Timeout`, such as `500ms`, shortens how long the node waits for the cluster.
 
-    Replies name the node's cluster in `X-Tally-Cluster`. A request that names another cluster in this header gets `wrong_cluster`.
+    Responses name the node's cluster in `X-Tally-Cluster`. A request that names another cluster in this header gets `wrong_cluster`.
 
-    Rules can allow reads and watches without a token. If such a GET has `consistency=stale`, its reply has
-    `Cache-Control: public` and an ETag of its content, and `If-None-Match` can get 304. All other replies have `private, no-store`.
+    Rules can allow reads and watches without a token. If such a GET has `consistency=stale`, its response has
+    `Cache-Control: public` and an ETag of its content, and `If-None-Match` can get 304. All other responses have `private, no-store`.
 
     Every error is an `application/problem+json` (RFC 9457). `definite` says whether *this attempt* certainly changed
     nothing; see docs/using/retries.md.
@@ -40,7 +40,7 @@ tags:
       the entry that reached its value first comes first.
 
       The top of a ranking can be watched. A request with `wait` or `version` is a long poll. With `Accept: text/event-stream`
-      the reply is a stream of server-sent events of the type `ranking`, each with a page as data. Without changes there is a
+      the response is a stream of server-sent events of the type `ranking`, each with a page as data. Without changes there is a
       message of type `progress` at least every 10 s. If the watch is refused later, the last message has the type `expired`
       (the token) or `error`, and a Problem as data.
   - name: queries
@@ -48,23 +48,23 @@ tags:
       Read many groups and rankings at one revision; see docs/using/queries.md.
 
       A query, and the read of a group, can be live; see docs/using/queries.md. A request with `wait` or `version` is a long
-      poll. With `Accept: text/event-stream` the reply is a stream of server-sent events. The first has the reply as data. For a
-      query, later ones have `{"changed":{"<index>":<result>}}`, and for a group the reply again. Messages of the types
+      poll. With `Accept: text/event-stream` the response is a stream of server-sent events. The first has the response as data. For a
+      query, later ones have `{"changed":{"<index>":<result>}}`, and for a group the response again. Messages of the types
       `progress`, `expired` and `error` are as for rankings.
   - name: watches
     description: |
-      Get every change once and in order. A long poll replies when there is an event after the position, or when the time
-      is over. Its reply has the position for the next request.
+      Get every change once and in order. A long poll responds when there is an event after the position, or when the time
+      is over. Its response has the position for the next request.
 
-      With `Accept: text/event-stream` the reply is a stream of server-sent events with one message for each revision. The
-      `data` of a message is the same as the reply to a long poll. Its `id` is the position, which `Last-Event-ID` takes.
+      With `Accept: text/event-stream` the response is a stream of server-sent events with one message for each revision. The
+      `data` of a message is the same as the response to a long poll. Its `id` is the position, which `Last-Event-ID` takes.
       Without events there is a message of type `progress` at least every 10 s. When the token expires, the last message has
       the type `expired`, no `id`, and a Problem as data.
   - name: cluster
     description: Show the cluster and change its members.
   - name: original
     description: |
-      The server API of Tencent Cloud Chat, for programs written for it; see docs/using/original-api.md. All replies have status
+      The server API of Tencent Cloud Chat, for programs written for it; see docs/using/original-api.md. All responses have status
       200, even errors.
   - name: process
     description: Show the state of one node. These need no token.
@@ -97,7 +97,7 @@ paths:
           description: The counters of the group at one revision.
           headers:
             ETag:
-              description: The group's modRevision in quotation marks, for If-Match. A live read has none, and a public reply has a hash.
+              description: The group's modRevision in quotation marks, for If-Match. A live read has none, and a public response has a hash.
               schema: {type: string, pattern: '^"[0-9]+"$'}
             X-Request-Id: {$ref: "#/components/headers/RequestID"}
             Cache-Control: {$ref: "#/components/headers/CacheControl"}
@@ -192,7 +192,7 @@ paths:
           description: The counter.
           headers:
             ETag:
-              description: The group's modRevision in quotation marks. A public reply has a hash.
+              description: The group's modRevision in quotation marks. A public response has a hash.
               schema: {type: string, pattern: '^"[0-9]+"$'}
             X-Request-Id: {$ref: "#/components/headers/RequestID"}
             Cache-Control: {$ref: "#/components/headers/CacheControl"}
@@ -477,11 +477,11 @@ paths:
       parameters:
         - name: limit
           in: query
-          description: How many holds the reply can have.
+          description: How many holds the response can have.
           schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
         - name: cursor
           in: query
-          description: "`next` of an earlier reply, unchanged."
+          description: "`next` of an earlier response, unchanged."
           schema: {type: string}
         - $ref: "#/components/parameters/Int64"
       responses:
@@ -573,7 +573,7 @@ paths:
         - $ref: "#/components/parameters/IfPublicChanged"
       responses:
         "200": {$ref: "#/components/responses/ContributionReply"}
-        "304": {description: The public reply has not changed.}
+        "304": {description: The public response has not changed.}
         default: {$ref: "#/components/responses/ProblemReply"}
     put:
       operationId: contribute
@@ -637,12 +637,12 @@ paths:
       tags: [contributions]
       summary: List all contributions of a user
       description: |
-        One request searches a bounded number of counters. If the reply has `next`, send the same request with this `cursor`,
+        One request searches a bounded number of counters. If the response has `next`, send the same request with this `cursor`,
         even if the list is empty.
       parameters:
         - name: limit
           in: query
-          description: How many contributions the reply can have.
+          description: How many contributions the response can have.
           schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
         - $ref: "#/components/parameters/Cursor"
         - $ref: "#/components/parameters/Int64"
@@ -679,7 +679,7 @@ paths:
       tags: [contributions]
       summary: Remove all contributions of a user
       description: |
-        One request removes up to 1,000 contributions, all or none. If the reply has `next`, send the same request with this
+        One request removes up to 1,000 contributions, all or none. If the response has `next`, send the same request with this
         `cursor`, even if nothing was removed. It can be repeated, and takes no idempotency key.
       parameters:
         - $ref: "#/components/parameters/Cursor"
@@ -706,8 +706,8 @@ paths:
       tags: [contributions]
       summary: Get a guest, or renew its token
       description: |
-        Without a token, the reply has a new guest. With the token of a guest as bearer token, it has the same guest and a new
-        token. Tokens are valid for 365 days on all nodes. Nodes without `--guest-secret-file` reply with `route_not_found`. See
+        Without a token, the response has a new guest. With the token of a guest as bearer token, it has the same guest and a new
+        token. Tokens are valid for 365 days on all nodes. Nodes without `--guest-secret-file` respond with `route_not_found`. See
         docs/using/visitors.md.
       responses:
         "200":
@@ -757,7 +757,7 @@ paths:
               schema: {$ref: "#/components/schemas/ContributorPage"}
             text/event-stream:
               schema: {type: string}
-        "304": {description: The public reply has not changed.}
+        "304": {description: The public response has not changed.}
         default: {$ref: "#/components/responses/ProblemReply"}
 
   /v1/rankings/{name}:
@@ -792,7 +792,7 @@ paths:
               schema: {$ref: "#/components/schemas/RankingPage"}
             text/event-stream:
               schema: {type: string}
-        "304": {description: The public reply has not changed.}
+        "304": {description: The public response has not changed.}
         default: {$ref: "#/components/responses/ProblemReply"}
     put:
       operationId: declareRanking
@@ -894,11 +894,11 @@ paths:
           schema: {type: string}
         - name: limit
           in: query
-          description: How many groups the reply can have.
+          description: How many groups the response can have.
           schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
         - name: cursor
           in: query
-          description: "`next` of an earlier reply, unchanged."
+          description: "`next` of an earlier response, unchanged."
           schema: {type: string}
         - name: counters
           in: query
@@ -939,7 +939,7 @@ paths:
       tags: [counters]
       summary: Delete all groups with a prefix
       description: |
-        One request deletes up to 1,000 groups, all or none. If the reply has `next`, send the same request with this `cursor`.
+        One request deletes up to 1,000 groups, all or none. If the response has `next`, send the same request with this `cursor`.
         It can be repeated, and takes no idempotency key.
       parameters:
         - name: prefix
@@ -956,7 +956,7 @@ paths:
           schema: {type: integer, minimum: 1, maximum: 1000, default: 1000}
         - name: cursor
           in: query
-          description: "`next` of an earlier reply, unchanged."
+          description: "`next` of an earlier response, unchanged."
           schema: {type: string}
       responses:
         "200":
@@ -988,12 +988,12 @@ paths:
         - name: after
           in: query
           description: |
-            The `cursor` of an earlier watch or the `revision` of any reply, to get all later events. `now` starts with the next
+            The `cursor` of an earlier watch or the `revision` of any response, to get all later events. `now` starts with the next
             event. Without it the first event is a `reset` with the state of the group.
           schema: {type: string, pattern: '^(now|(0|[1-9][0-9]*)(-[0-9a-f]{8})?)$'}
         - name: cursor
           in: query
-          description: The `cursor` of an earlier reply, as for the other watches. It overrides `after`.
+          description: The `cursor` of an earlier response, as for the other watches. It overrides `after`.
           schema: {type: string}
         - $ref: "#/components/parameters/Wait"
         - $ref: "#/components/parameters/Confirms"
@@ -1026,7 +1026,7 @@ paths:
       summary: Watch up to 1,000 groups, or all with a prefix, on one connection
       description: |
         Name either groups or a prefix. A prefix needs the role `service`. Its watch has no `reset`: without a cursor it starts
-        with the next event, and if the node no longer has all events after the cursor, the reply is 410 `position_too_old`.
+        with the next event, and if the node no longer has all events after the cursor, the response is 410 `position_too_old`.
       parameters:
         - name: group
           in: query
@@ -1046,8 +1046,8 @@ paths:
         - name: cursor
           in: query
           description: |
-            `cursor` of an earlier reply, unchanged. Groups that were watched then continue. All others begin with a `reset`. For
-            a prefix, the `revision` of any reply is a cursor, too.
+            `cursor` of an earlier response, unchanged. Groups that were watched then continue. All others begin with a `reset`. For
+            a prefix, the `revision` of any response is a cursor, too.
           schema: {$ref: "#/components/schemas/WatchCursor"}
         - name: since
           in: query
@@ -1316,7 +1316,7 @@ paths:
       x-tally-role: service
       tags: [original]
       summary: Set, increase or decrease counters of a group
-      description: Either all change or none. The reply has the new values in the order of the request.
+      description: Either all change or none. The response has the new values in the order of the request.
       parameters:
         - $ref: "#/components/parameters/SDKAppID"
         - $ref: "#/components/parameters/Identifier"
@@ -1350,7 +1350,7 @@ paths:
       x-tally-role: service
       tags: [original]
       summary: Read some or all counters of a group
-      description: Keys that do not exist are absent. The reply has the order of the request, or is sorted by key.
+      description: Keys that do not exist are absent. The response has the order of the request, or is sorted by key.
       parameters:
         - $ref: "#/components/parameters/SDKAppID"
         - $ref: "#/components/parameters/Identifier"
@@ -1628,7 +1628,7 @@ components:
     RankLimit:
       name: limit
       in: query
-      description: How many entries the reply can have.
+      description: How many entries the response can have.
       schema: {type: integer, minimum: 1, maximum: 1000, default: 10}
     Order:
       name: order
@@ -1644,19 +1644,19 @@ components:
       name: wait
       in: query
       description: |
-        Makes the request a long poll, which waits this long for a reply that differs from `version`: from `0s` to `5m`, or 30
+        Makes the request a long poll, which waits this long for a response that differs from `version`: from `0s` to `5m`, or 30
         seconds if only `version` is given. It excludes the parameters `around` and `cursor`.
       schema: {type: string}
     VersionParameter:
       name: version
       in: query
-      description: "`version` of the reply that the client has. If it is absent or empty, a long poll replies at once."
+      description: "`version` of the response that the client has. If it is absent or empty, a long poll responds at once."
       allowEmptyValue: true
       schema: {type: string, pattern: "^([0-9a-f]{16})?$"}
     Cursor:
       name: cursor
       in: query
-      description: "`next` of an earlier reply, unchanged."
+      description: "`next` of an earlier response, unchanged."
       schema: {type: string}
     KeysParameter:
       name: key
@@ -1679,7 +1679,7 @@ components:
     Int64:
       name: int64
       in: query
-      description: The JSON type of values in the reply. Use `string` in JavaScript, whose numbers lose digits beyond 2^53.
+      description: The JSON type of values in the response. Use `string` in JavaScript, whose numbers lose digits beyond 2^53.
       schema: {type: string, enum: [number, string], default: number}
     Wait:
       name: wait
@@ -1721,7 +1721,7 @@ components:
     IfPublicChanged:
       name: If-None-Match
       in: header
-      description: ETags of earlier stale reads without a token. If the reply would have one of them, the status is 304.
+      description: ETags of earlier stale reads without a token. If the response would have one of them, the status is 304.
       schema: {type: string}
     IfNoneMatch:
       name: If-None-Match
@@ -1764,7 +1764,7 @@ components:
 
   headers:
     RequestID:
-      description: The X-Request-Id of the request if it was visible ASCII of at most 128 bytes, otherwise a new one. A reply that caches may share has `public`.
+      description: The X-Request-Id of the request if it was visible ASCII of at most 128 bytes, otherwise a new one. A response that caches may share has `public`.
       required: true
       schema: {type: string, pattern: "^[!-~]{1,128}$"}
     CacheControl:
@@ -1774,7 +1774,7 @@ components:
         x-go-type: string # oapi-codegen cannot decode a header into a union
         anyOf: [{type: string, const: "private, no-store"}, {type: string, pattern: "^public, max-age=[0-9]+$"}]
     NoStore:
-      description: Replies must not be cached.
+      description: Responses must not be cached.
       schema: {type: string, const: "private, no-store"}
     PreferenceApplied:
       description: The waiting time, if it came from `Prefer`.
@@ -2081,7 +2081,7 @@ components:
     Value:
       description: |
         A signed 64-bit integer in plain decimal, as a JSON number or a string. `1.0`, `1e3`, `"01"`, `"+1"` and `""` are
-        errors. Replies have numbers, or strings with `int64=string`.
+        errors. Responses have numbers, or strings with `int64=string`.
       oneOf:
         - type: integer
           format: int64
@@ -2391,7 +2391,7 @@ components:
             definite: {type: boolean}
             param: {type: string}
     Version:
-      description: Only in live reads. A hash of the reply without its revisions, which is the same on every node.
+      description: Only in live reads. A hash of the response without its revisions, which is the same on every node.
       type: string
       pattern: "^[0-9a-f]{16}$"
     WatchReply:
@@ -2661,7 +2661,7 @@ components:
       properties:
         clusterId: {type: string}
         node:
-          description: The node that sent this reply.
+          description: The node that sent this response.
           $ref: "#/components/schemas/NodeID"
         leader: {$ref: "#/components/schemas/Leader"}
         term: {type: integer, format: int64, minimum: 0}
@@ -2670,7 +2670,7 @@ components:
           type: integer
           minimum: 0
         notReady:
-          description: Why the node that sent this reply is not ready for clients, and what it waits for.
+          description: Why the node that sent this response is not ready for clients, and what it waits for.
           type: string
         levelHeld:
           description: The level does not rise by itself after an upgrade.
