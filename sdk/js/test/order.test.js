@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { conflict } from '../src/calls/operations.js'
 import { mintUUIDv7 } from '../src/calls/uuidv7.js'
 import { connect } from '../src/index.js'
 import { Stores } from '../src/optimistic.js'
@@ -23,6 +24,20 @@ async function outcomes(browser, ...calls) {
   await browser.pass(60_000, () => all !== undefined)
   return all ?? assert.fail('a call has not ended')
 }
+
+test('the order matters for a whole group, a hold and the answers of a poll', () => {
+  const increase = { op: 'increase', counters: { n: '1' }, hold: 'h' }
+  for (const [a, b, matters] of /** @type {any[]} */ ([
+    [increase, { op: 'delete', all: true }, true],
+    [increase, { op: 'require', modRevision: 0 }, true],
+    [increase, { op: 'release', hold: 'h' }, true],
+    [increase, { op: 'release', hold: 'other' }, false],
+    [increase, { op: 'set', counters: { other: '1' } }, false],
+    [{ op: 'contribute', counters: { yes: '1' } }, { op: 'contribute', counters: { no: '1' } }, true],
+  ])) {
+    assert.deepEqual([conflict(a, b), conflict(b, a)], [matters, matters], JSON.stringify(b))
+  }
+})
 
 inBrowser('the views and likes of 50 posts need five requests', async (browser) => {
   const { tally } = await browser.open('ann')

@@ -14,6 +14,9 @@ const isAmount = ({ op }) => op === 'increase' || op === 'decrease' || op === 'i
 /** @type {(operation: Operation) => boolean} repeating such an operation does no harm */
 export const isDesiredState = ({ op }) => op === 'contribute' || op === 'withdraw'
 
+/** @type {(operation: Operation) => boolean} */
+const coversGroup = (operation) => Boolean(operation.all) || 'modRevision' in operation
+
 /** @type {(operation: Operation) => string[]} */
 const keysOf = ({ keys, counters, exclusive }) => [keys ?? Object.keys(counters ?? {}), exclusive ?? []].flat()
 
@@ -35,7 +38,7 @@ export function canWait(operation) {
 export function conflict(a, b) {
   if (a.group !== b.group || (isAmount(a) && isAmount(b))) return false
   if (a.op === 'require' || b.op === 'require') return true
-  if (a.all || b.all || (a.hold !== undefined && a.hold === b.hold)) return true
+  if (coversGroup(a) || coversGroup(b) || (a.hold !== undefined && a.hold === b.hold)) return true
   // A rule on the nodes can make the answers of a poll exclusive, without the client knowing it.
   if (a.op === 'contribute' && b.op === 'contribute') return true
   return keysOf(a).some((key) => keysOf(b).includes(key))
