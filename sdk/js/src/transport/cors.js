@@ -4,10 +4,11 @@
  * @param {import('./endpoints.js').Endpoint} endpoint
  */
 export function corsAdvice(endpoint) {
+  if (!globalThis.location) return '' // not a browser; Cloudflare Workers have an origin, but no CORS
   // In a frame without a URL of its own, only the first is the origin that requests have.
-  const origin = globalThis.origin ?? globalThis.location?.origin
+  const origin = globalThis.origin ?? location.origin
   if (origin === undefined || `${endpoint}/`.startsWith(`${origin}/`)) return ''
-  if (globalThis.location?.protocol === 'file:') {
+  if (location.protocol === 'file:') {
     return ', or does not allow pages that are opened as files (run "python3 -m http.server --bind 127.0.0.1" in the folder, and open http://127.0.0.1:8000)'
   }
   if (origin === 'null') return ', or does not allow pages without an origin (load the page from a web server; a sandboxed frame needs allow-same-origin)'
