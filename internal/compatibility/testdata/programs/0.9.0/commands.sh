@@ -11,7 +11,7 @@ tally restore nightly --node-id n1 --data-dir restored
 
 redis() { REDISCLI_AUTH=$TALLY_TOKEN redis-cli -u "$REDIS" "$@"; }
 [ "$(redis HINCRBY shell seats 4)" = 5 ]
-[[ $(redis INCR shell) = WRONGTYPE* ]]
+[[ $(redis HINCRBY shell seats many) = ERR* ]]
 
 # A quoted idempotency key.
 for _ in 1 2; do
