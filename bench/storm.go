@@ -22,7 +22,6 @@ import (
 const (
 	stormCallers  = 3000
 	stormFilesMax = 1024
-	stormWarmUp   = time.Second
 	// stormTimeout limits a turn, apart from --time.
 	stormTimeout = 2 * time.Minute
 )
@@ -113,7 +112,6 @@ func (b *bench) runService(ctx context.Context, command []string, leader *launch
 	}
 	lines := bufio.NewReader(output)
 	if _, err = lines.ReadString('\n'); err == nil {
-		time.Sleep(stormWarmUp)
 		err = leader.Process.Signal(fault)
 		time.Sleep(b.duration)
 	}

@@ -20,7 +20,7 @@ import (
 const stormCallersCommand = "storm-callers"
 
 // stormService is the Go service of the benchmark "storm". It needs a process of its own, for the
-// limit of open files. It prints a line when it has begun, and a stormReport after its input has ended.
+// limit of open files. It prints a line when it is warm, and a stormReport after its input has ended.
 func stormService() *cobra.Command {
 	return &cobra.Command{Use: stormCallersCommand + " GROUP URL...", Hidden: true, Args: cobra.MinimumNArgs(2), RunE: func(command *cobra.Command, args []string) error {
 		c, err := client.New(args[1:])
@@ -48,6 +48,9 @@ func callUntilInputEnds(ctx context.Context, n *client.Counter) (report stormRep
 				} else {
 					report.Failed++
 				}
+				if report.Done+report.Failed == 3*stormCallers {
+					fmt.Println("warm")
+				}
 				mu.Unlock()
 			}
 		})
@@ -57,7 +60,6 @@ func callUntilInputEnds(ctx context.Context, n *client.Counter) (report stormRep
 			report.Files = max(report.Files, countOpenFiles())
 		}
 	})
-	fmt.Println("calling")
 	_, _ = io.Copy(io.Discard, os.Stdin)
 	ended.Store(true)
 	callers.Wait()

@@ -15,6 +15,7 @@ const tally = connect(urls)
 Math.random = random
 tally.setLogLevel(4)
 
+let calls = 0
 const report = { done: 0, failed: 0, slowestMs: 0, files: 0 }
 
 async function callUntilInputEnds() {
@@ -22,6 +23,7 @@ async function callUntilInputEnds() {
     const beganMs = Date.now()
     await tally.increase(group, 'n').then(() => report.done++, () => report.failed++)
     report.slowestMs = Math.max(report.slowestMs, Date.now() - beganMs)
+    if (++calls === 3 * Number(callers)) process.stdout.write('warm\n')
   }
 }
 
@@ -31,7 +33,5 @@ setInterval(() => {
 }, 50)
 
 process.stdin.resume()
-const calls = Array.from({ length: Number(callers) }, callUntilInputEnds)
-process.stdout.write('calling\n')
-await Promise.all(calls)
+await Promise.all(Array.from({ length: Number(callers) }, callUntilInputEnds))
 process.stdout.write(`${JSON.stringify(report)}\n`, () => process.exit())
