@@ -10,13 +10,14 @@ import { refusal, virtualTime } from './simulation.js'
  *
  * @param {import('node:test').TestContext} t
  */
-async function prepare(t, hosts = ['a', 'b', 'c']) {
+async function prepare(t, hosts = ['a', 'b', 'c'], probeMs = 0) {
   const pass = virtualTime(t)
   /** @type {Record<string, string | undefined>} the header of each node; undefined if it is down */
   const nodes = { a: 'old', b: 'old', c: 'old' }
   /** @type {string[]} the cluster of each change that was made */
   const applied = []
   const fetch = async (/** @type {string} */ url, /** @type {import('../types/index.d.ts').FetchInit} */ { method, headers }) => {
+    if (probeMs > 0 && url.endsWith('/readyz')) await new Promise((resolve) => setTimeout(resolve, probeMs))
     const node = nodes[new URL(url).host]
     if (node === undefined) throw new TypeError('fetch failed', { cause: { code: 'ECONNREFUSED' } })
     const wanted = headers['X-Tally-Cluster']
@@ -69,9 +70,16 @@ for (const [what, after, hosts] of /** @type {[string, object, string[]?][]} */ 
   })
 }
 
-test('a client that only reads follows a restore', async (t) => {
-  const { nodes, read } = await prepare(t)
+test('a client follows a restore even if its probes get no answer', async (t) => {
+  const { nodes, applied, change } = await prepare(t, undefined, 60_000)
   Object.assign(nodes, { a: undefined, b: undefined, c: 'new; restored from old' })
+  assert.deepEqual([await change(), applied], [{ value: 1 }, ['old', 'new']])
+})
+
+test('a client that only reads follows a restore, even if its probes are slow', async (t) => {
+  const { nodes, read } = await prepare(t, undefined, 1500)
+  Object.assign(nodes, { a: undefined, b: undefined, c: 'new; restored from old' })
+  await read() // the move can take longer than a call
   assert.deepEqual(await read(), { n: 1, new: 1 })
 })
 

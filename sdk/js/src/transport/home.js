@@ -29,6 +29,8 @@ export class Home {
   /** True if home has made a change since the survey began. */
   #served = false
   #surveying = false
+  /** @type {Origin | undefined} the last cluster that has said that it was restored from home */
+  #successor
   #end = new AbortController()
 
   /**
@@ -85,6 +87,7 @@ export class Home {
       this.#served ||= mutates && origin.ready
       return
     }
+    if (origin.source === this.#id) this.#successor = origin
     void this.#survey(endpoint, origin)
     // A proxy may have dropped the header of the request, so that the node did not refuse it.
     const definite = !mutates || response.status === 421
@@ -107,6 +110,7 @@ export class Home {
     this.#served = false
     if (await this.#isReplaced(at, other)) {
       this.#id = other.id
+      this.#successor = undefined
       this.#moved()
     } else {
       await pause(SURVEY_REST_MS, this.#end.signal)
@@ -130,8 +134,9 @@ export class Home {
       await pause(SURVEY_PAUSE_MS, signal)
     }
     if (!other.restored) return false
-    // Reads and sockets do not name home, so their replies have no source.
-    const source = other.source ?? (await askReady(at, signal, { [HEADER]: String(this.#id) })).source
+    // Reads and sockets do not name home, so their replies have no source. A busy process needs time
+    // for the question, and stays with a lost cluster until it gets the answer.
+    const { source } = this.#successor?.id === other.id ? this.#successor : await askReady(at, signal, SURVEY_MS, { [HEADER]: String(this.#id) })
     return source === this.#id && !this.#served
   }
 }
@@ -148,12 +153,13 @@ function originOf({ status, headers }) {
 /**
  * @param {Endpoint} endpoint
  * @param {AbortSignal} signal
+ * @param {number} [timeoutMs]
  * @param {Record<string, string>} [headers]
  * @returns {Promise<Origin>}
  */
-async function askReady(endpoint, signal, headers = {}) {
+async function askReady(endpoint, signal, timeoutMs = SURVEY_TIMEOUT_MS, headers = {}) {
   const { fetch } = endpoint
-  const scope = new Scope([signal], SURVEY_TIMEOUT_MS)
+  const scope = new Scope([signal], timeoutMs)
   try {
     const response = await scope.wait(fetch(`${endpoint}/readyz`, { method: 'GET', headers, signal: scope.signal, redirect: 'manual' }))
     await scope.wait(response.text())
