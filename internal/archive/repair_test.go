@@ -57,7 +57,8 @@ func TestDamageIsRepairedWithinARound(t *testing.T) {
 				const round = time.Minute
 				store := newMemory()
 				l := startLone(t, store, 0, func(c *archive.Config) { c.Keep = 7 * round })
-				l.frozen.Store(true) // no base is due by its age
+				l.frozen.Store(true)    // no base is due by its age
+				time.Sleep(time.Second) // no round begins during the damage
 				for range 2 {
 					l.apply(2)
 					time.Sleep(round)

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -102,21 +103,31 @@ func corruptBases(f *archiveFault) error {
 	if len(bases) == 0 {
 		return f.brokenPromise(errors.New("the archive has caught up, but has no base"))
 	}
-	next, flipped := bases[len(bases)-1], ""
+	next, flipped := bases[len(bases)-1], map[string]bool{}
+	flipBack := func(loss string) (err error) {
+		for path := range flipped {
+			if !strings.Contains(loss, filepath.Base(path)) {
+				err = errors.Join(err, flipLastBit(path))
+				delete(flipped, path)
+			}
+		}
+		return err
+	}
+	f.Heal(func() error { return flipBack("") })
 	return f.awaitStatus("a report of the corruption", func(status counter.Archive) (bool, error) {
 		if f.reports(status, "is corrupt") {
-			return true, nil
+			err := flipBack(status.Loss) // the leader has until its next round to notice the others
+			return err == nil, err
 		}
 		// This base was listed before the status was read, so it is not the repair.
 		path := next
 		if bases := f.files("base-*.zst"); len(bases) > 0 {
 			next = bases[len(bases)-1]
 		}
-		if path == flipped {
+		if flipped[path] {
 			return false, nil
 		}
-		flipped = path
-		f.Heal(func() error { return flipLastBit(path) })
+		flipped[path] = true
 		return false, flipLastBit(path)
 	})
 }
@@ -139,7 +150,8 @@ func flipLastBit(path string) error {
 }
 
 func deleteBases(f *archiveFault) error {
-	for _, path := range f.files("base-*.zst") {
+	// The newest goes first, so that a leader that lists them meanwhile misses that one.
+	for _, path := range slices.Backward(f.files("base-*.zst")) {
 		if err := os.RemoveAll(path); err != nil {
 			return err
 		}
