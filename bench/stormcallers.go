@@ -49,6 +49,7 @@ func callUntilInputEnds(ctx context.Context, n *client.Counter) (report stormRep
 					report.Failed++
 				}
 				if report.Done+report.Failed == 3*stormCallers {
+					report.SlowestMs = 0 // the start of the process does not count
 					fmt.Println("warm")
 				}
 				mu.Unlock()

@@ -23,7 +23,10 @@ async function callUntilInputEnds() {
     const beganMs = Date.now()
     await tally.increase(group, 'n').then(() => report.done++, () => report.failed++)
     report.slowestMs = Math.max(report.slowestMs, Date.now() - beganMs)
-    if (++calls === 3 * Number(callers)) process.stdout.write('warm\n')
+    if (++calls === 3 * Number(callers)) {
+      report.slowestMs = 0 // the start of the process does not count
+      process.stdout.write('warm\n')
+    }
   }
 }
 
