@@ -68,6 +68,13 @@ test('on a phone, without other hosts', async (t) => {
     await page.locator('main').getByRole('heading', { name: /point-in-time/i }).first().waitFor()
   })
 
+  await t.test('the search takes a whole question', async () => {
+    await open('')
+    await page.getByRole('button', { name: 'Search' }).click()
+    await page.locator('#localsearch-input').fill('How do I replace a dead node?')
+    await page.locator('.results li:first-child a[href*="/operating/members.html"]').waitFor()
+  })
+
   await t.test('the menu is the index', async () => {
     await open('docs/using/counters.html')
     await page.getByRole('button', { name: 'Menu' }).click()

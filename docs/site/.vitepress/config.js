@@ -3,6 +3,15 @@ import path from 'node:path'
 import { defineConfig } from 'vitepress'
 import { sidebar } from '../sidebar.js'
 
+// VitePress sends these functions to the browser as text, so they can use nothing outside themselves.
+const searchOptions = {
+  // The filler words of a question would rank the longest sections first.
+  processTerm: (/** @type {string} */ term) =>
+    /^(a|an|and|are|can|do|does|for|how|i|in|is|it|my|of|on|the|to|what|which)$/i.test(term) ? null : term.toLowerCase(),
+  // Guides come before long listings and the pages for maintainers.
+  boostDocument: (/** @type {string} */ id) => /internals|decisions|ARCHITECTURE|CHANGELOG|tally-yaml/.test(id) ? 0.3 : 1,
+}
+
 export default defineConfig({
   title: 'Tally',
   description: 'A replicated store for counters',
@@ -24,6 +33,6 @@ export default defineConfig({
     nav: [{ text: 'Manual', link: '/docs/' }, { text: 'HTTP reference', link: '/docs/openapi-yaml' }],
     sidebar: sidebar(readFileSync(path.join(import.meta.dirname, '../../README.md'), 'utf8')),
     outline: [2, 3],
-    search: { provider: 'local', options: { detailedView: true } },
+    search: { provider: 'local', options: { detailedView: true, miniSearch: { searchOptions } } },
   },
 })
