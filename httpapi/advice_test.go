@@ -65,3 +65,26 @@ func TestMisplacedAmountIsShownTheBody(t *testing.T) {
 		}
 	}
 }
+
+func TestFirstMistakesGetAdvice(t *testing.T) {
+	const likes = "/v1/groups/g/counters/likes"
+	a := newAPI(t)
+	for _, test := range []struct {
+		target, body string
+		code         counter.Code
+		want         string
+	}{
+		{"/v1/counters/likes", "", counter.RouteNotFound, "/v1/groups/GROUP/counters/KEY"},
+		{likes + "/reset", "", counter.RouteNotFound, "PUT sets it"},
+		{likes, "", counter.MethodNotAllowed, "/KEY/increase"},
+		{"/v1/groups", "", counter.MethodNotAllowed, "creates the group"},
+		{likes + "/increase", `{"value":1,"idempotencyKey":"k"}`, counter.InvalidRequest, "header Idempotency-Key"},
+		{likes + "/increase", `{"value":1,"user":"ann"}`, counter.InvalidRequest, "/contributions/USER"},
+		{likes + "/increase", `{"value":1,"ttl":60}`, counter.InvalidRequest, `"60s"`},
+		{"/v1/batch", `[]`, counter.InvalidRequest, `{"operations":[`},
+	} {
+		if detail := a.do("POST", test.target, test.body).problem(test.code).Detail; !strings.Contains(detail, test.want) {
+			t.Errorf("POST %s %s: %q lacks %q", test.target, test.body, detail, test.want)
+		}
+	}
+}

@@ -50,8 +50,15 @@ func (c *call) explainBody(err *counter.Error) *counter.Error {
 func (c *call) decodeChange(o *counter.Operation) *counter.Error {
 	text, isBare := c.bareBody()
 	err := c.body.Change(o)
-	if err != nil && isBare {
+	switch {
+	case err == nil:
+		return nil
+	case isBare:
 		return c.withBodyExample(err, text)
+	case err.Code == counter.InvalidRequest && err.Param == "idempotencyKey":
+		err.Detail += "; an idempotency key belongs in the header Idempotency-Key"
+	case err.Code == counter.InvalidRequest && err.Param == "user":
+		err.Detail += "; to count each user once, PUT to /v1/groups/GROUP/counters/KEY/contributions/USER"
 	}
 	return err
 }

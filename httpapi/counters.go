@@ -104,7 +104,12 @@ func (c *call) batchOperations() ([]counter.Operation, *counter.Error) {
 	if operations := decode.CompactBatch(c.body.String(), operationsMax); operations != nil {
 		return operations, nil
 	}
-	return c.body.BatchBody(operationsMax)
+	_, isBare := c.bareBody()
+	operations, err := c.body.BatchBody(operationsMax)
+	if err != nil && isBare {
+		err.Detail += `; a batch looks like {"operations":[{"op":"increase","group":"room","counters":{"likes":1}}]}`
+	}
+	return operations, err
 }
 
 func (c *call) checkBatch() *counter.Error {

@@ -167,13 +167,19 @@ func (c *call) notFound() *counter.Error {
 	advice := "GET / shows examples, and GET /openapi.yaml lists all paths"
 	if nearest := nearestRoute(c.handler.table, c.r.Method, cmp.Or(c.r.URL.RawPath, c.r.URL.EscapedPath())); nearest != "" {
 		advice = "the nearest route is " + nearest + "; " + advice
+	} else if strings.Contains(c.r.URL.Path, "/counter") {
+		advice = "a counter is at /v1/groups/GROUP/counters/KEY: GET reads it, PUT sets it, and POST to .../increase adds to it; " + advice
 	}
 	return counter.Errorf(counter.RouteNotFound, "there is nothing at %s; %s", hint.Shorten(c.r.URL.Path), advice)
 }
 
 func (c *call) methodNotAllowed() *counter.Error {
 	c.w.Header()["Allow"] = []string{c.route.allow}
-	return counter.Errorf(counter.MethodNotAllowed, "the path does not take %s; it takes %s", hint.Shorten(c.r.Method), c.route.allow)
+	err := counter.Errorf(counter.MethodNotAllowed, "the path does not take %s; it takes %s", hint.Shorten(c.r.Method), c.route.allow)
+	if c.r.Method == http.MethodPost && (c.r.URL.Path == "/v1/groups" || strings.Contains(c.r.URL.Path, "/counters")) {
+		err.Detail += "; to count, POST to /v1/groups/GROUP/counters/KEY/increase, which also creates the group and the counter"
+	}
+	return err
 }
 
 // ServeHTTP answers one request.

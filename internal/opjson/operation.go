@@ -75,6 +75,9 @@ func (d *Decoder) option(o *counter.Operation, name []byte, others ...string) (e
 
 // Expiry reads "ttl" or "ttlIfNone".
 func (d *Decoder) Expiry(name string) (counter.Expiry, *counter.Error) {
+	if d.json.PeekKind() == '0' {
+		return counter.Expiry{}, counter.Errorf(counter.InvalidRequest, `%q is a number; send a string with a unit, such as "60s"`, name).WithParam(name)
+	}
 	text, err := d.Text(name)
 	if err != nil {
 		return counter.Expiry{}, err
@@ -96,7 +99,7 @@ func (d *Decoder) countersField(param string) ([]counter.Counter, *counter.Error
 	}
 	err := d.Fields(param, "", func(name []byte) *counter.Error {
 		if len(list) == counter.GroupCountersMax {
-			return counter.Errorf(counter.TooManyCounters, "more than %d counters are named, and a group holds no more; name fewer", counter.GroupCountersMax)
+			return counter.Errorf(counter.TooManyCounters, "more than %d counters are named, and a group holds no more; split them over several groups", counter.GroupCountersMax)
 		}
 		key := string(name)
 		value, err := d.Value(param, key)
