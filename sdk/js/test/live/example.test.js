@@ -102,7 +102,11 @@ test('the live stream counts each of three users once, while the leader is kille
 
   // Half an hour later, the chart needs other groups, and has moved its likes to the left.
   const known = reads[0].size
-  await ann.clock.setSystemTime(Date.now() + 1_800_000)
+  // Playwright's clock would also set performance.now back, which delays the next live query.
+  await ann.evaluate(() => {
+    const { now } = Date
+    Date.now = () => now() + 1_800_000
+  })
   await until(() => reads[0].size > known)
   await ann.locator('#bars i:nth-child(-n+31):not([title^="0,"])').first().waitFor({ state: 'attached' })
   await shows([ann], { hour: '2 in the last hour' })
