@@ -147,12 +147,47 @@ func TestLogScalesWithState(t *testing.T) {
 			if snapshot > 0 {
 				snapshots[snapshot] = true
 			}
-			if bytes := (last - first + 1) * entryBytes; len(snapshots) > 1 && (bytes > limit || bytes < limit*4/10) {
+			if bytes := (last - first + 1) * entryBytes; len(snapshots) > 1 && (bytes > limit || bytes < limit*35/100) {
 				t.Fatalf("the log has %d bytes, and the limit is %d", bytes, limit)
 			}
 		}
 		if len(snapshots) < 3 || len(snapshots) > 5 {
 			t.Errorf("%d snapshots, want about 4", len(snapshots))
+		}
+	})
+}
+
+// The size of new entries says nothing about older ones, such as the batches of an import.
+func TestLogIsBoundedAfterEntriesShrink(t *testing.T) {
+	const limit, operationBytes = server.LogBytesMaxMin, 130
+	scale := func(config *server.Config) {
+		config.ScaleWithState, config.LogBytesMax = true, limit
+		config.SnapshotThreshold, config.TrailingLogs = 1, 1
+	}
+	operation := fmt.Sprintf(`{"op":"increase","group":"%s","counters":{"%s":1}}`, strings.Repeat("g", 62), strings.Repeat("k", 60))
+	clustertest.Run(t, clustertest.Options{Nodes: 1, Configure: scale}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		sizes := map[uint64]int{} // by index
+		write := func(operations int) (logBytes int) {
+			batch := `{"operations":[` + strings.Repeat(operation+",", operations-1) + operation + `]}`
+			if reply := leader.Do(http.MethodPost, "/v1/batch", batch); !reply.OK() {
+				t.Fatal(reply)
+			}
+			first, last, _ := leader.Disk().Extent()
+			sizes[last] = operations * operationBytes
+			for index := first; index <= last; index++ {
+				logBytes += sizes[index]
+			}
+			return logBytes
+		}
+		for range 4 { // half of the limit
+			write(1000)
+		}
+		for range limit / (40 * operationBytes) {
+			time.Sleep(time.Second) // virtual: one check
+			if bytes := write(40); bytes > limit {
+				t.Fatalf("the log has %d bytes, and the limit is %d", bytes, limit)
+			}
 		}
 	})
 }

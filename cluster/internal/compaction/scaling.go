@@ -45,5 +45,6 @@ func (c *Compactor) trailingMax(b backlog) uint64 {
 		return math.MaxUint64
 	}
 	entryBytes := b.diskBytes() / float64(b.entries)
-	return max(c.TrailingLogs, uint64(float64(c.LogBytesMax/2)/entryBytes))
+	fitting := uint64(float64(c.LogBytesMax/2) / entryBytes)
+	return max(c.TrailingLogs, min(fitting, b.entries)) // older entries may be much larger
 }
