@@ -5,6 +5,7 @@ import (
 	"context"
 	"reflect"
 	"slices"
+	"sync"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -30,8 +31,11 @@ type adapter struct {
 	contributions
 	queries
 	transactions
-	bulks    bulks
-	released Released
+	bulks bulks
+	// wrapsNode means that the backend passes changes on to a node. Each waits for its commit there,
+	// so the changes of a bulk request would miss their timeout if they were made one after the other.
+	wrapsNode bool
+	released  Released
 }
 
 // Adapt returns a Node that uses all parts which the program's backend has.
@@ -39,8 +43,11 @@ func Adapt(r Released) Node {
 	a := &adapter{core: r.Backend, reads: part[reads](r), groupReads: part[groupReads](r), contributions: part[contributions](r), released: r}
 	a.queries = cmp.Or(part[queries](r), queries(singleReads{a}))
 	a.transactions = cmp.Or(r.Transactor, transactions(noTransactions{}))
-	if own, ok := r.Backend.(bulks); ok && !inheritsBulks(own) {
+	own, hasBulks := r.Backend.(bulks)
+	if hasBulks && !inheritsBulks(own) {
 		a.bulks = own
+	} else {
+		a.wrapsNode = hasBulks || r.Wrapped != nil
 	}
 	return a
 }
@@ -72,10 +79,19 @@ func (a *adapter) ProposeAll(ctx context.Context, mutations []*counter.Mutation)
 		return a.bulks.ProposeAll(ctx, mutations)
 	}
 	results, errs := make([]counter.Result, len(mutations)), make([]*counter.Error, len(mutations))
+	var running sync.WaitGroup
 	for i, m := range mutations {
-		result, err := a.Propose(ctx, new(*m)) // a copy, because the backend may keep and change it
-		results[i], errs[i] = result, Classify(a.released.Logger, m.RequestID, err)
+		propose := func() {
+			result, err := a.Propose(ctx, new(*m)) // a copy, because the backend may keep and change it
+			results[i], errs[i] = result, Classify(a.released.Logger, m.RequestID, err)
+		}
+		if a.wrapsNode && len(mutations) > 1 {
+			running.Go(propose)
+		} else {
+			propose()
+		}
 	}
+	running.Wait()
 	return results, errs
 }
 
