@@ -84,9 +84,6 @@ type Config struct {
 	Origin func() (id string, restored bool)
 	// Removed reports whether the node was removed from its cluster. Nil means that it never is.
 	Removed func() bool
-	// Addresses returns the members and the leader without calling other nodes, because every process
-	// of every service asks for them. Nil means that Backend.Cluster is asked.
-	Addresses func() counter.Cluster
 	// Overview returns the reply of GET /v1/cluster/overview. Nil means that it is empty.
 	Overview func(context.Context) counter.Overview
 	// NodeID, Version and ListenURL are shown by GET /.

@@ -9,9 +9,11 @@ import (
 
 // listNodes tells a service where the nodes are, and nothing else about the cluster.
 func (c *call) listNodes() *counter.Error {
-	ask := c.handler.config.Backend.Cluster
-	if addresses := c.handler.config.Addresses; addresses != nil {
-		ask = func(context.Context) (counter.Cluster, error) { return addresses(), nil }
+	backend := c.handler.config.Backend
+	ask := backend.Cluster
+	if quick, ok := backend.(interface{ Addresses() counter.Cluster }); ok {
+		// Every process of every service asks, so this must not call the other nodes.
+		ask = func(context.Context) (counter.Cluster, error) { return quick.Addresses(), nil }
 	}
 	cluster, err := service.Administer(c.r.Context(), c.handler.service, &c.caller, c.route.action, ask)
 	if err != nil {

@@ -326,7 +326,6 @@ func (n *Node) serve(listener, redis net.Listener) error {
 		ClusterID:      n.cluster.ID,
 		Origin:         n.cluster.Origin,
 		Removed:        n.cluster.Removed,
-		Addresses:      n.cluster.Addresses,
 		Overview:       n.Overview,
 		NodeID:         n.config.NodeID,
 		Version:        n.config.Version,
