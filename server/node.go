@@ -256,7 +256,7 @@ func (n *Node) clusterConfig() cluster.Config {
 		NonVoter:           n.config.NonVoter,
 		Peers:              n.config.peerList(),
 		PeerAlias:          n.config.peerAlias(),
-		Settings:           n.config.Settings,
+		Settings:           between(n.config.Between.Settings, n.config.Settings),
 		Limits:             n.limits,
 		Excluded:           n.hub.Exclude,
 		Contact:            n.hub.SetContact,

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"tally/cluster"
 	"tally/counter"
 	"tally/fsm"
 	"tally/jepsen-lite/workload"
@@ -27,6 +28,7 @@ type Plan struct {
 	MonotonicLogs bool          // logs accept consecutive indexes only
 	ShortLogs     bool          // nodes take snapshots very often; see SnapshotThreshold
 	NoSnapshots   bool          // no snapshots, so a restart replays the whole log
+	ScaledLogs    bool          // snapshots follow the size of the log, as with the default flags
 	Latency       time.Duration // of the network, in one direction
 	SyncTime      time.Duration // of a write to the log
 	LatePublisher bool          // watchers learn of some changes late
@@ -109,6 +111,7 @@ func NewPlan(seed uint64) Plan {
 	}
 	p.Peers = seed%peersEvery == 0
 	p.History = seed%4 == 1
+	p.ScaledLogs = seed%5 == 4 && !p.NoSnapshots
 	return p
 }
 
@@ -152,6 +155,19 @@ func (p Plan) configure(config *server.Config) {
 	case !p.NoSnapshots:
 		config.SnapshotThreshold = 200
 	}
+	if p.ScaledLogs {
+		config.Between.Settings = p.scaleLogs
+	}
+}
+
+// scaleLogs sets a limit for the log that a run reaches many times. Operators cannot set so small a one.
+func (p Plan) scaleLogs(s cluster.Settings) cluster.Settings {
+	s.ScaleWithState, s.LogBytesMax = true, 32<<10
+	s.SnapshotThreshold, s.TrailingLogs = p.SnapshotThreshold, p.TrailingLogs
+	if p.ShortLogs {
+		s.LogBytesMax = 2 << 10
+	}
+	return s
 }
 
 // latePublisher delays every third event, as a busy thread would.

@@ -80,6 +80,22 @@ func TestAllWorkloads(t *testing.T) {
 	}
 }
 
+// The fault "snapshot-install" succeeds only if nodes delete entries. With ScaledLogs, the Raft
+// library never does that by itself.
+func TestScaledLogs(t *testing.T) {
+	plan := shortLogs(4)
+	plan.ScaledLogs, plan.Operated, plan.Workloads = true, false, []string{"counter", "retry"}
+	plan.Duration, plan.Rate = 20*time.Second, 40
+	faults := sim.Planted{Only: []string{"snapshot-install"}}
+	report := run(t, plan, faults)
+	for repeats := 0; report.Outcome() == checker.Unknown && repeats < repeatsMax; repeats++ {
+		report = run(t, plan, faults)
+	}
+	if report.Outcome() != checker.Valid {
+		t.Error(report)
+	}
+}
+
 func enough(seeds int, start time.Time) bool {
 	if *simSeeds > 0 {
 		return seeds >= *simSeeds
