@@ -75,8 +75,17 @@ func startPostgreSQL(ctx context.Context, s *system) error {
 	}); err != nil {
 		return err
 	}
-	_, err = pool.Exec(ctx, createTable)
-	return err
+	if _, err := pool.Exec(ctx, createTable); err != nil {
+		return err
+	}
+	for range pool.Config().MaxConns { // each connection starts a process, which no turn should wait for
+		conn, err := pool.Acquire(ctx)
+		if err != nil {
+			return err
+		}
+		defer conn.Release()
+	}
+	return nil
 }
 
 func (s *system) startPrimary(ctx context.Context, password string) error {
