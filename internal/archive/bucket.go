@@ -196,8 +196,8 @@ func (b *bucket) getFrom(ctx context.Context, name string, offset int64) (io.Rea
 	ctx, dog := newWatchdog(ctx)
 	body, _, header, err := b.client.GetObject(ctx, b.name, b.key(name), options)
 	if err != nil {
-		dog.stop()
-		if minio.ToErrorResponse(err).Code == minio.NoSuchKey {
+		defer dog.stop()
+		if b.isMissing(ctx, name, err) {
 			err = fmt.Errorf("%s: %w", name, fs.ErrNotExist)
 		}
 		return nil, err
@@ -206,6 +206,20 @@ func (b *bucket) getFrom(ctx context.Context, name string, offset int64) (io.Rea
 		offset = 0
 	}
 	return skip(&watchedBody{body: body, dog: dog}, offset)
+}
+
+// isMissing reports whether a download has failed because the file does not exist. Some services, such
+// as older versions of Ceph, deny access to a missing file if the keys may list only a prefix.
+func (b *bucket) isMissing(ctx context.Context, name string, err error) bool {
+	if code := minio.ToErrorResponse(err).Code; code != minio.AccessDenied {
+		return code == minio.NoSuchKey
+	}
+	for info := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: b.key(name)}) {
+		if info.Err != nil || info.Key == b.key(name) {
+			return false
+		}
+	}
+	return ctx.Err() == nil // the library ends a cancelled list without an error
 }
 
 // List implements Store.

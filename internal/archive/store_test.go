@@ -128,6 +128,18 @@ func TestBucket(t *testing.T) {
 	testStore(t, store, 100_000)
 }
 
+// A leader reads a missing claim before each upload. It must not take a denied object for a lost one.
+func TestDeniedFileIsMissingOnlyIfItIsNotListed(t *testing.T) {
+	bucket, store := testBucket(t)
+	must(t, store.Put(t.Context(), "one/file", strings.NewReader("content")))
+	bucket.Inject(s3test.RefuseGet)
+	for name, missing := range map[string]bool{"one/file": false, "one/fi": true, "one/other": true} {
+		if _, err := store.Get(t.Context(), name); err == nil || errors.Is(err, fs.ErrNotExist) != missing {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}
+
 func TestBucketWithSeveralParts(t *testing.T) {
 	need.Slow(t)
 	bucket, store := testBucket(t)

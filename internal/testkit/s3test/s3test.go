@@ -29,6 +29,7 @@ const (
 	LoseReply    Fault = "lose reply"    // the request has its effect, and the connection breaks
 	Stall        Fault = "stall"         // the request waits for another fault, even if its client has gone
 	RefuseDelete Fault = "refuse delete" // status 403 for deletions only
+	RefuseGet    Fault = "refuse get"    // status 403 for downloads only, also of missing objects
 	bucketName         = "bucket"
 )
 
@@ -131,7 +132,8 @@ func (b *Bucket) handle(w http.ResponseWriter, r *http.Request) {
 		refuse(w, http.StatusServiceUnavailable, "ServiceUnavailable")
 		return
 	}
-	if fault == RefuseDelete && r.Method == http.MethodDelete {
+	isDownload := r.Method == http.MethodGet && r.URL.RawQuery == ""
+	if fault == RefuseDelete && r.Method == http.MethodDelete || fault == RefuseGet && isDownload {
 		refuse(w, http.StatusForbidden, "AccessDenied")
 		return
 	}
@@ -220,7 +222,7 @@ func (b *Bucket) write(path string, content []byte) error {
 	return errors.Join(os.Link(temporary, path), os.Remove(temporary))
 }
 
-// list returns one folder, on one page.
+// list returns the names in one folder that have the prefix, on one page.
 func (b *Bucket) list(prefix string) ([]byte, error) {
 	type entry struct {
 		Key, Prefix string `xml:",omitempty"`
@@ -230,15 +232,16 @@ func (b *Bucket) list(prefix string) ([]byte, error) {
 		XMLName                  xml.Name `xml:"ListBucketResult"`
 		Contents, CommonPrefixes []entry
 	}
-	files, err := os.ReadDir(filepath.Join(b.dir, prefix))
+	folder, start := filepath.Split(prefix)
+	files, err := os.ReadDir(filepath.Join(b.dir, folder))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	for _, file := range slices.DeleteFunc(files, func(f fs.DirEntry) bool { return f.Name()[0] == '.' }) {
+	for _, file := range slices.DeleteFunc(files, func(f fs.DirEntry) bool { return f.Name()[0] == '.' || !strings.HasPrefix(f.Name(), start) }) {
 		if file.IsDir() {
-			result.CommonPrefixes = append(result.CommonPrefixes, entry{Prefix: prefix + file.Name() + "/"})
+			result.CommonPrefixes = append(result.CommonPrefixes, entry{Prefix: folder + file.Name() + "/"})
 		} else if info, err := file.Info(); err == nil {
-			result.Contents = append(result.Contents, entry{Key: prefix + file.Name(), Size: info.Size()})
+			result.Contents = append(result.Contents, entry{Key: folder + file.Name(), Size: info.Size()})
 		}
 	}
 	return xml.Marshal(result)
