@@ -204,7 +204,7 @@ func (r *checkResult) judgeArchive(a *counter.Archive, warnLag time.Duration) {
 		return
 	}
 	limit := a.IntervalSeconds + warnLag.Seconds()
-	if a.LagSeconds > limit {
+	if a.LagSeconds > limit && a.IntervalSeconds > 0 { // version 0.12.0 does not report its interval, which may be long
 		r.add(checkWarning, "the archive is %v behind", time.Duration(a.LagSeconds)*time.Second)
 	}
 	for _, problem := range archiveProblems(a) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"tally/counter"
 )
@@ -137,6 +138,26 @@ func TestYAMLQuotesPossibleNumbers(t *testing.T) {
 		var out bytes.Buffer
 		if err := writeYAML(&out, name); err != nil || out.String() != `"`+name+`"`+"\n" {
 			t.Errorf("got %q, %v", out.String(), err)
+		}
+	}
+}
+
+func TestCheckJudgesTheArchive(t *testing.T) {
+	for name, c := range map[string]struct {
+		archive counter.Archive
+		want    int
+	}{
+		"within its interval": {counter.Archive{IntervalSeconds: 3600, LagSeconds: 3660}, checkOK},
+		"overdue":             {counter.Archive{IntervalSeconds: 3600, LagSeconds: 3661}, checkWarning},
+		"unknown interval":    {counter.Archive{LagSeconds: 3000}, checkOK},
+		"failed upload":       {counter.Archive{Error: "refused"}, checkWarning},
+		"failed pruning":      {counter.Archive{MaintenanceError: "refused"}, checkWarning},
+		"loss":                {counter.Archive{Loss: "deleted"}, checkWarning},
+	} {
+		var result checkResult
+		result.judgeArchive(&c.archive, time.Minute)
+		if result.code != c.want {
+			t.Errorf("%s: got %d, want %d", name, result.code, c.want)
 		}
 	}
 }
