@@ -43,7 +43,8 @@ so if it already has the number of its likes, the file also needs a row with the
 
 --merge adds the file to what the cluster has, while clients keep counting. Plain counts are added. A user's
 contributions are added only if that user has none in the group. For 7 days, merging the same file again
-changes nothing more. It needs cluster level 7, and a token that allows read, increase and contribute.
+changes nothing more. It needs cluster level 7, and a token that allows read, increase, contribute and
+contributors. Add delete if counters have expires, and decrease if plain counts are negative.
 
 --from-redis copies integer keys and hashes with their expiry, under the names that the Redis port uses.
 It lists the keys that it skips. The password can be in REDISCLI_AUTH.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -47,6 +48,9 @@ func (m Merge) Check(ctx context.Context) error {
 	if err := problems.err(); err != nil {
 		return err
 	}
+	if err := m.checkLevel(ctx); err != nil {
+		return err
+	}
 	return m.eachBatch(ctx, func(batch []addition) error {
 		operations, owners := operationsOf(batch)
 		err := m.Cluster.CheckBatch(ctx, operations)
@@ -55,6 +59,17 @@ func (m Merge) Check(ctx context.Context) error {
 		}
 		return err
 	})
+}
+
+// checkLevel sends a condition that always holds. CheckBatch does not look at the cluster level, and
+// a token with limited permissions may not read it.
+func (m Merge) checkLevel(ctx context.Context) error {
+	if len(m.Table.rows) == 0 {
+		return nil
+	}
+	anyValue := counter.Bounds{HasMin: true, Min: math.MinInt64}
+	_, err := m.Cluster.Batch(ctx, []counter.Operation{{Kind: counter.Require, Group: m.Table.rows[0].Group, All: true, Bounds: anyValue}})
+	return err
 }
 
 // Write adds the rows. After an error other than *Incomplete, nothing was changed.

@@ -11,6 +11,8 @@ import (
 
 	"tally/client"
 	"tally/counter"
+	"tally/fsm"
+	"tally/server"
 	"tally/server/servertest"
 )
 
@@ -128,5 +130,18 @@ func TestMergeRefusesAPlainCountThatOverflows(t *testing.T) {
 	table := parse(t, usersHeader+"g,k,,9223372036854775807\ng,k,ann,-2")
 	if err := (Merge{Table: table}).Check(t.Context()); !strings.HasPrefix(fmt.Sprint(err), "line 2: without its contributions") {
 		t.Errorf("got %v", err)
+	}
+}
+
+// Level 6 would accept the plain counts, and then refuse the first contribution.
+func TestMergeChecksTheLevelAndChangesNothing(t *testing.T) {
+	for level, want := range map[fsm.Level]error{6: counter.UpgradeNeeded, 7: nil} {
+		calls := servertest.Start(t, func(c *server.Config) { c.HighestLevel = level }).Client()
+		if err := (Merge{parse(t, usersHeader+"g,views,,5\nh,likes,ann,1"), calls, "a"}).Check(t.Context()); !errors.Is(err, want) {
+			t.Errorf("level %d: got %v, want %v", level, err, want)
+		}
+		for group, err := range calls.Groups(t.Context(), "") {
+			t.Errorf("level %d: the check has created %v: %v", level, group, err)
+		}
 	}
 }
