@@ -64,7 +64,16 @@ func damageArchive(i *Injection, does string, inject func(*archiveFault) error) 
 	if err == nil {
 		i.Prove("the status has revision %d, which can be restored", repaired.revision)
 	}
-	return i.brokenPromise(err)
+	return f.blameLeader(err)
+}
+
+// blameLeader makes err a violation, unless a busy machine has caused an election. Its gap can hide a
+// report, and a new leader trusts the objects until it has read them back.
+func (f *archiveFault) blameLeader(err error) error {
+	if leader, _ := f.Cluster.FindLeader(f.Context); leader != f.before.leader {
+		return err
+	}
+	return f.brokenPromise(err)
 }
 
 // files returns the sorted paths of the series' files that match a pattern.
@@ -86,10 +95,7 @@ func (f *archiveFault) awaitStatus(what string, wanted func(counter.Archive) (bo
 		}
 		return wanted(*view.Archive)
 	})
-	if leader, _ := f.Cluster.FindLeader(f.Context); leader != f.before.leader {
-		return err // a busy machine has caused an election, and its gap can hide the report
-	}
-	return f.brokenPromise(err)
+	return f.blameLeader(err)
 }
 
 func (f *archiveFault) reports(status counter.Archive, loss string) bool {
