@@ -79,9 +79,9 @@ archive:
   instanceRole: false
   interval: 10s
   keep: 168h
-  # A CronJob downloads and replays the archive; "" turns it off. The job fails if the archive is
-  # corrupt, has a gap or is older than maxAge, and if it has not finished by its deadline.
-  checkSchedule: "0 3 * * *"
+  # With a schedule such as "0 3 * * *", a CronJob downloads and replays the whole archive. The job
+  # fails if the archive is corrupt, has a gap or is older than maxAge, or if it misses its deadline.
+  checkSchedule: ""
   checkDeadlineSeconds: 21600
   maxAge: 2h
   # The check needs up to twice the memory of a node. By default, it gets a node's resources.
