@@ -1,6 +1,7 @@
 // Each kind of subscription against each failure, in virtual time.
 
 import assert from 'node:assert/strict'
+import { AsyncResource } from 'node:async_hooks'
 import { test } from 'node:test'
 import { inPages } from './page.js'
 import { withSockets } from './sockets.js'
@@ -228,7 +229,7 @@ for (const kind of Object.keys(KINDS)) {
 const RESTARTS = {
   'at once': (renew, start) => [renew(), start()],
   'before it has a token': (renew, start) => [setTimeout(renew, 500), start()],
-  'from a timer': (renew, start) => [renew(), setTimeout(start, 2000)],
+  'from a timer': (renew, start) => [renew(), setTimeout(AsyncResource.bind(start), 2000)], // only real timers keep the async context
   async 'after an await'(renew, start) {
     await new Promise((resolve) => setTimeout(resolve, 500))
     await renew()
@@ -238,7 +239,6 @@ const RESTARTS = {
 
 for (const kind of ['watch', 'watchPrefix', 'watchRanking', 'watchContributors', 'live']) {
   for (const [how, restart] of Object.entries(RESTARTS)) {
-    if (kind === 'live' && how === 'from a timer') continue // that is a second live query
     for (const [source, afterMs, form] of /** @type {const} */ ([['login', 0, 'socket'], ['login', 1000, 'stream'], ['function', 0, 'poll'], ['function', 1000, 'socket']])) {
       test(`${kind} that is restarted ${how} gets each change once (${source}, after ${afterMs} ms)`, async (t) => {
         const { cluster, shown, ended } = await prepare(t, kind, form)
@@ -264,29 +264,74 @@ for (const kind of ['watch', 'watchPrefix', 'watchRanking', 'watchContributors',
   }
 }
 
-for (const [name, { kind = 'watch', before = 1, afterLoginMs = 0, next = KINDS[kind] }] of Object.entries(/** @type {Record<string, {kind?: string, before?: number, afterLoginMs?: number, next?: Kind}>} */ ({
-  'a watch with another callback': { next: (tally, show, failed) => tally.watch('g', (counters) => show(counters.n), failed) },
-  'one more of several watches': { before: 2 },
-  'a much later watch': { afterLoginMs: 31_000 },
-  'a live query outside of failed': { kind: 'live' },
-}))) {
-  test(`${name} replaces none whose token was refused`, async (t) => {
-    const { cluster, shown } = await prepare(t, kind, 'stream')
-    const tally = cluster.connect({ token: 'old' })
-    const show = (/** @type {unknown} */ value) => shown.push(value)
-    for (let i = 0; i < before; i++) KINDS[kind](tally, show, () => {})
-    await cluster.pass(1000)
-    cluster.expire('old')
-    await cluster.pass(1000)
-    await tally.login({ userID: 'ann', userSig: 'new' })
-    await cluster.pass(afterLoginMs)
-    next(tally, show, () => {})
-    await cluster.pass(5000)
-    shown.length = 0
-    cluster.increase()
-    await cluster.pass(1000)
-    assert.deepEqual(shown, Array(before + 1).fill(2))
-  })
+/**
+ * Programs whose token expires. Each returns what it does later, if anything.
+ *
+ * @typedef {(name: string, failed?: () => unknown) => () => void} Watch
+ * @type {Record<string, {want: string[], needsContext?: boolean, run: (watch: Watch, other: Watch) => (() => unknown) | void}>}
+ */
+const NEIGHBORS = {
+  'a second watch replaces none': {
+    want: ['ann', 'bob'],
+    run(watch) {
+      watch('ann')
+      return () => watch('bob')
+    },
+  },
+  'a second watch replaces none while failed waits': {
+    want: ['ann', 'bob'],
+    needsContext: true,
+    run(watch) {
+      watch('ann', () => new Promise(() => {}))
+      return () => watch('bob')
+    },
+  },
+  'failed can add a watch with another callback': {
+    want: ['ann', 'BOB'],
+    run: (watch, other) => void watch('ann', () => other('bob')),
+  },
+  'a restart replaces only its own watch': {
+    want: ['ann', 'cy', 'new bob'],
+    run(watch) {
+      watch('ann')
+      watch('bob', async () => {
+        await new Promise((resolve) => setTimeout(resolve, 100))
+        watch('new bob')
+      })
+      watch('cy')
+    },
+  },
+  'a restart after a stop replaces none': {
+    want: ['ann', 'new bob'],
+    run(watch) {
+      watch('ann')
+      const stop = watch('bob', () => [stop(), watch('new bob')])
+    },
+  },
+}
+
+for (const [name, { want, needsContext, run }] of Object.entries(NEIGHBORS)) {
+  for (const place of needsContext ? ['server'] : ['server', 'page']) {
+    test(`after a refused token, ${name} (${place})`, async (t) => {
+      if (place === 'page') inPages(t)
+      const { cluster, shown } = await prepare(t, 'watch', 'stream')
+      const tally = cluster.connect({ watch: 'stream', token: 'old' })
+      const later = run(
+        (user, failed = () => {}) => tally.watch('g', () => shown.push(user), failed),
+        (user) => tally.watch('g', () => shown.push(user.toUpperCase()), () => {}),
+      )
+      await cluster.pass(1000)
+      cluster.expire('old')
+      await cluster.pass(1000)
+      await tally.login({ userID: 'ann', userSig: 'new' })
+      later?.()
+      await cluster.pass(5000)
+      shown.length = 0
+      cluster.increase()
+      await cluster.pass(1000)
+      assert.deepEqual(shown, want)
+    })
+  }
 }
 
 for (const kind of ['live', 'watchRanking']) {

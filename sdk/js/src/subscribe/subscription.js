@@ -113,7 +113,6 @@ export class Subscription {
     const { credentials, carriers } = this.#session
     const take = (/** @type {any} */ reply) => {
       this.state = 'live'
-      this.#session.watches.resumed()
       channel.take(reply)
       this.#succeeded()
       this.#refusals = 0
