@@ -38,6 +38,7 @@ type Client struct {
 	background  sync.WaitGroup // goroutines that ask for the members, or probe the endpoints
 	noAdmin     atomic.Bool    // the token may not see the cluster, so discovery asks only for its nodes
 	needsCaller atomic.Bool    // a plugged function panics without the values of a call
+	sameToken   atomic.Bool    // the token source has last read no value of its context, so it treats all callers alike
 
 	mu         sync.Mutex
 	closed     bool

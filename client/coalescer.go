@@ -64,12 +64,20 @@ func newCoalescer(client *Client, window time.Duration) *coalescer {
 	return &coalescer{client: client, window: window, queues: map[string]*queue{}}
 }
 
-// tokenOf returns the token that an addition shares with its batch, or "" without a token source.
+// anyToken stands for the token of additions whose callers make no difference. Real tokens are trimmed.
+const anyToken = " "
+
+// tokenOf returns the token that an addition shares with its batch. A source that ignores the caller
+// is asked only for whole batches: it may be slow, or sign a new token each time.
 func (c *coalescer) tokenOf(ctx context.Context) (string, error) {
-	if c.client.config.tokenSource == nil {
-		return "", nil
+	if c.client.config.tokenSource == nil || c.client.sameToken.Load() {
+		return anyToken, nil
 	}
-	return c.client.tokenBy(ctx, time.Now().Add(c.client.config.attemptTimeout))
+	token, err := c.client.tokenBy(ctx, time.Now().Add(c.client.config.attemptTimeout))
+	if c.client.sameToken.Load() {
+		token = anyToken
+	}
+	return token, err
 }
 
 // add implements Counter.Add.
@@ -202,7 +210,10 @@ func (q *queue) sendLocked() {
 		b.sealed = true
 		// Skip cells whose additions have all been withdrawn.
 		cells := slices.DeleteFunc(b.cells, func(one *cell) bool { return one.waiting == 0 })
-		ctx := context.WithValue(context.Background(), tokenOwner{}, b.owner)
+		ctx := context.Background()
+		if b.token != anyToken {
+			ctx = context.WithValue(ctx, tokenOwner{}, b.owner)
+		}
 		// Free these, because a Counter retains the batch through its last cell.
 		b.cells, b.newest, b.owner = nil, nil, nil
 		if len(cells) == 0 {

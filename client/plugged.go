@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"reflect"
 	"strings"
+	"sync/atomic"
 	"time"
 )
 
@@ -65,11 +66,25 @@ func (c *Client) token(ctx context.Context) (token string, err error) {
 		if owner, ok := ctx.Value(tokenOwner{}).(context.Context); ok {
 			ctx = c.withValuesOf(ctx, owner)
 		}
-		if token, err = c.config.tokenSource(ctx); err != nil {
+		given := &observed{Context: ctx}
+		if token, err = c.config.tokenSource(given); err != nil {
+			c.sameToken.Store(false)
 			return "", fmt.Errorf("cannot get a token: %w", err)
 		}
+		c.sameToken.Store(!given.read.Load())
 	}
 	return strings.TrimSpace(token), nil // tokens from files end with a newline
+}
+
+// observed is a context that records whether one of its values was asked for.
+type observed struct {
+	context.Context
+	read atomic.Bool
+}
+
+func (o *observed) Value(key any) any {
+	o.read.Store(true)
+	return o.Context.Value(key)
 }
 
 // tokenBy is token with a deadline.

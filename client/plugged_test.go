@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -115,6 +116,24 @@ func TestOnlyAdditionsWithOneTokenCoalesce(t *testing.T) {
 			t.Errorf("%d requests, want two attempts for each tenant", requests.Load())
 		}
 	}, client.WithCoalescing(10*time.Millisecond), client.WithTokenSource(tenantToken))
+}
+
+func TestAdditionsCoalesceIfTheSourceIgnoresTheCaller(t *testing.T) {
+	var signed atomic.Int64
+	sign := func(context.Context) (string, error) { return strconv.FormatInt(signed.Add(1), 10), nil }
+	tapped(t, func(t *testing.T, calls *client.Client, p *tap) {
+		add := func(i int) {
+			if _, err := calls.Counter("g", "n").Add(asTenant(t.Context(), strconv.Itoa(i)), 1); err != nil {
+				t.Error(err)
+			}
+		}
+		together(crowd, add)
+		before := signed.Load()
+		together(crowd, add)
+		if requests, tokens := len(p.requests("/v1/")), signed.Load()-before; requests != 2 || tokens != 1 {
+			t.Errorf("two rounds took %d requests, and the second took %d tokens; want 2 and 1", requests, tokens)
+		}
+	}, client.WithCoalescing(10*time.Millisecond), client.WithTokenSource(sign))
 }
 
 func TestDiscoveryAndProbesHaveTheValuesOfACall(t *testing.T) {
