@@ -15,7 +15,7 @@ func Example() {
 	if err != nil {
 		panic(err)
 	}
-	defer node.Close()
+	defer func() { _ = node.Close() }()
 	ctx, tally := context.Background(), node.Client()
 
 	_, err = tally.Increase(ctx, "show:1", map[string]int64{"taken": 2}, client.Hold("order-7"), client.TTL(10*time.Minute))

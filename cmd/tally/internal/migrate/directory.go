@@ -55,7 +55,7 @@ func readDirectory(dir string) (d directory, err error) {
 	if err != nil {
 		return d, err
 	}
-	defer stable.Close()
+	defer func() { _ = stable.Close() }() // it was only read
 	checked := checkedLog{log}
 	d.survivor, err = cluster.ReadSurvivor(&storage.Store{
 		Log:       checked,
