@@ -242,6 +242,9 @@ func (w *Watch) Refusal() *counter.Error {
 		if selection.Keys == nil && keys != nil {
 			err = principal.CheckGroup(identity.Watch, selection.Group)
 		}
+		if err == nil && selection.Once {
+			err = checkIDs(&w.Caller, identity.Watch, selection.Group)
+		}
 		w.revoked = cmp.Or(w.revoked, err)
 	}
 	return nil
