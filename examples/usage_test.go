@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"tally/client"
 	"tally/internal/testkit/need"
@@ -56,14 +57,18 @@ func TestUsageInJavaScript(t *testing.T) {
 // compareUsage compares the answer and the quotas after each step of each schedule. wording has pairs
 // of the model's answer and the program's, where they differ.
 func compareUsage(t *testing.T, node *servertest.Node, ask func(string) string, wording []string) {
+	schedules := map[string][]string{"limits": usageLimits} // by customer
 	for seed := range *seeds {
-		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			customer, m := fmt.Sprint("c", seed), newUsageModel()
-			steps := usageSchedule(rand.New(rand.NewPCG(seed, 0)), customer)
+		customer := fmt.Sprint("seed-", seed)
+		schedules[customer] = usageSchedule(rand.New(rand.NewPCG(seed, 0)), customer)
+	}
+	for customer, steps := range schedules {
+		t.Run(customer, func(t *testing.T) {
+			m := newUsageModel()
 			for i, line := range steps {
-				if line == recipetest.Wait {
-					node.Advance(recipetest.WaitTime)
-					m.now++
+				if waits := recipetest.Waits(line); waits > 0 {
+					node.Advance(time.Duration(waits) * recipetest.WaitTime)
+					m.now += waits
 				} else if got, want := ask(line), strings.NewReplacer(wording...).Replace(m.answer(parseUsage(line))); !sameAnswer(got, want) {
 					t.Fatalf("%s: got %s, want %s, after %q", line, got, want, steps[:i])
 				}
@@ -94,6 +99,17 @@ func sameAnswer(got, want string) bool {
 		return strings.HasPrefix(got, want)
 	}
 	return json.Unmarshal([]byte(got), &a) == nil && reflect.DeepEqual(a, b)
+}
+
+// usageLimits has what random schedules miss: the last token of the quota, and the last day of an ID.
+var usageLimits = []string{
+	"bill limits 2030-11 a 120 small",
+	recipetest.WaitDays,
+	"reserve limits 2030-11 a 9000",
+	"bill limits 2030-11 a 120 small",
+	"reserve limits 2030-11 b 9881",
+	"reserve limits 2030-11 c 9880",
+	"invoice limits 2030-11",
 }
 
 func usageSchedule(random *rand.Rand, customer string) []string {

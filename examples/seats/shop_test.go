@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"tally/internal/testkit/need"
 	"tally/internal/testkit/recipetest"
@@ -57,29 +58,62 @@ func TestEveryOrderInJavaScript(t *testing.T) {
 
 // compareWithModel compares the answer and the totals after each step of each schedule.
 func compareWithModel(t *testing.T, node *servertest.Node, ask func(shop, string) string) {
+	t.Run("days later", func(t *testing.T) {
+		newSale(t, node, ask).run("capacity 1 6", "reserve ann 2", "cancel bob", "pay eve 2",
+			recipetest.WaitDays, "reserve ann 2", "reserve bob 2", "pay eve 2")
+	})
 	for seed := range *seeds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			s := shop{tally: node.Client(), show: t.Name()}
-			m := model{orders: map[string]*modelOrder{}}
-			steps := schedule(rand.New(rand.NewPCG(seed, 0)))
-			for i, line := range steps {
-				if line == recipetest.Wait {
-					node.Advance(recipetest.WaitTime)
-					m.wait()
-				} else if got, want := ask(s, line), m.answer(parse(line)); !strings.HasPrefix(got, string(want)) {
-					t.Fatalf("%s: got %s, want %s, after %q", line, got, want, steps[:i])
-				}
-				reading, err := s.tally.Get(t.Context(), s.show)
-				got := amounts{}
-				for _, c := range reading.Counters {
-					got[c.Key] = c.Value
-				}
-				if err != nil || got["seats"] != m.free() || got["paid"] != m.sum(paid) || got["refunded"] != m.sum(refunded) {
-					t.Fatalf("%s: the show has %v (%v), want %d free, %d paid and %d refunded, after %q", line, got, err, m.free(), m.sum(paid), m.sum(refunded), steps[:i])
-				}
-			}
+			newSale(t, node, ask).run(schedule(rand.New(rand.NewPCG(seed, 0)))...)
 		})
 	}
+}
+
+// sale is a shop beside its model.
+type sale struct {
+	t     *testing.T
+	node  *servertest.Node
+	ask   func(shop, string) string
+	shop  shop
+	model model
+	done  []string
+}
+
+func newSale(t *testing.T, node *servertest.Node, ask func(shop, string) string) *sale {
+	return &sale{t: t, node: node, ask: ask, shop: shop{tally: node.Client(), show: t.Name()}, model: model{orders: map[string]*modelOrder{}}}
+}
+
+func (s *sale) run(steps ...string) {
+	for _, line := range steps {
+		waits := recipetest.Waits(line)
+		if waits == 0 {
+			s.check(line, s.ask(s.shop, line))
+			continue
+		}
+		s.node.Advance(time.Duration(waits) * recipetest.WaitTime)
+		s.model.wait(waits)
+		s.checkTotals(line)
+	}
+}
+
+// check gives the model a command that the shop has answered.
+func (s *sale) check(line, got string) {
+	if want := s.model.answer(parse(line)); !strings.HasPrefix(got, string(want)) {
+		s.t.Fatalf("%s: got %s, want %s, after %q", line, got, want, s.done)
+	}
+	s.checkTotals(line)
+}
+
+func (s *sale) checkTotals(line string) {
+	reading, err := s.shop.tally.Get(s.t.Context(), s.shop.show)
+	got, m := amounts{}, &s.model
+	for _, c := range reading.Counters {
+		got[c.Key] = c.Value
+	}
+	if err != nil || got["seats"] != m.free() || got["paid"] != m.sum(paid) || got["refunded"] != m.sum(refunded) {
+		s.t.Fatalf("%s: the show has %v (%v), want %d free, %d paid and %d refunded, after %q", line, got, err, m.free(), m.sum(paid), m.sum(refunded), s.done)
+	}
+	s.done = append(s.done, line)
 }
 
 func schedule(random *rand.Rand) []string {
@@ -134,9 +168,9 @@ func (m *model) sum(state status) (seats int64) {
 
 func (m *model) free() int64 { return m.capacity - m.sum(held) - m.sum(paid) }
 
-func (m *model) wait() {
+func (m *model) wait(waits int) {
 	for _, o := range m.orders {
-		if o.waits++; o.state == held && o.waits == 2 {
+		if o.waits += waits; o.state == held && o.waits >= 2 {
 			o.state = none
 		}
 	}

@@ -23,6 +23,14 @@ const Wait = "wait"
 // of an idempotency key: a client cannot know the outcome if its key expires during the request.
 const WaitTime = 7 * time.Minute
 
+// WaitDays is the step in which almost seven days pass. The recipes remember an ID for that long.
+const WaitDays = "wait for days"
+
+// Waits returns how many times WaitTime passes in a step, which is 0 for a command.
+func Waits(step string) int {
+	return map[string]int{Wait: 1, WaitDays: int(167 * time.Hour / WaitTime)}[step]
+}
+
 // Deliver returns the commands as a bad queue delivers them: dropped, repeated, late and out of order.
 // A Wait can come between any two.
 func Deliver(random *rand.Rand, commands []string) (schedule []string) {
