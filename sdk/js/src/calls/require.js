@@ -1,6 +1,7 @@
 // The operation require, which is a condition of a batch.
 
 import { TallyError } from '../errors.js'
+import { encodeInt64 } from '../int64.js'
 import { checkGroup, checkKey, encodeConditions, encodeCounters, namedUser } from '../parameters.js'
 
 /**
@@ -13,9 +14,16 @@ export function encodeRequirement(requirement) {
   // JSON would leave the field out, and the condition would test less than its caller thinks.
   const [unset] = Object.entries(requirement).find(([, value]) => value === undefined) ?? []
   if (unset !== undefined) throw TallyError.refused('invalid_request', `${unset} of require is undefined; give it a value, or leave it out`)
-  const { op, group, counters, ...others } = withoutShortForm(requirement)
+  const { op, group, counters, modRevision, ...others } = withoutShortForm(requirement)
   checkGroup(group)
-  return { op, group, ...encodeConditions(others), ...namedUser(requirement), ...(counters !== undefined && { counters: encodeCounters(counters) }) }
+  return {
+    op,
+    group,
+    ...encodeConditions(others),
+    ...namedUser(requirement),
+    ...(counters !== undefined && { counters: encodeCounters(counters) }),
+    ...(modRevision !== undefined && { modRevision: encodeInt64(modRevision, 'modRevision') }),
+  }
 }
 
 /**

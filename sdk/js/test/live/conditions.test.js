@@ -24,7 +24,7 @@ test('conditions, holds and IDs', skipFor(missingForCluster()), async (t) => {
     const failed = { reason: 'condition_failed', definite: true, operation: 1 }
     await assert.rejects(guarded({ keys: ['likes', 'big'], max: 1 }), { ...failed, key: 'big', value: 2n ** 60n })
     await assert.rejects(guarded({ key: 'likes', value: 0, user: 'ann' }), { ...failed, key: 'likes', value: 1 })
-    await assert.rejects(guarded({ modRevision: 0 }), { ...failed, value: modRevision })
+    await assert.rejects(guarded({ modRevision: 0n }), { ...failed, value: modRevision })
     for (const fields of [{}, { key: 'likes' }, { key: 'likes', min: 0, max: undefined }, { key: 'likes', min: 0, mx: 0 }, { key: 'a', keys: ['b'], min: 0 }, { modRevision: -1 }]) {
       await assert.rejects(guarded(fields), { reason: 'invalid_request', operation: 1 })
     }
