@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"slices"
 
 	"tally/counter"
 	"tally/identity"
@@ -68,8 +69,14 @@ func (s *Service) Check(c *Caller, m *counter.Mutation) *counter.Error {
 			return at(i, m.Batch, err)
 		}
 	}
+	// A user who may only read must not be able to fill the log and the idempotency table.
+	if c.Principal.Role == identity.RoleUser && !slices.ContainsFunc(m.Operations, isChange) {
+		return counter.Errorf(counter.Forbidden, "role user may send conditions only together with a change; to test a value, read it")
+	}
 	return nil
 }
+
+func isChange(o counter.Operation) bool { return o.Kind != counter.Require }
 
 // TooManyOperations returns the error for a mutation with more than limit operations.
 func TooManyOperations(limit int) *counter.Error {
