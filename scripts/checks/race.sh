@@ -1,10 +1,7 @@
 # All Go tests, the slow ones too, of the packages whose goroutines share state, with the race detector.
-# Needs: linux root gcc git strace curl openssl python3 sqlite3 postgresql promtool weed
-# Needs: nginx nginx-stream haproxy caddy redis-cli redis-8.8 django predis pytest
-# Needs: node npm ip nft mkfs.ext4 mount
+# Needs: linux gcc weed redis-cli redis-8.8
 
 export TEST_TIER=all
-npm_packages sdk/js
 build_tally
 
 # These tests compute for seconds on one goroutine. The race detector would

@@ -1,6 +1,6 @@
 # All Go tests, the slow ones too, of the packages that the check race leaves out.
 # Needs: linux root git strace curl openssl python3 sqlite3 postgresql promtool weed
-# Needs: nginx nginx-stream haproxy caddy redis-cli redis-8.8 django predis
+# Needs: nginx nginx-stream haproxy caddy redis-cli redis-8.8 django predis pytest
 # Needs: node npm ip nft mkfs.ext4 mount
 
 export TEST_TIER=all
