@@ -197,6 +197,8 @@ func (m *Machine) StateHash() counter.StateHash {
 
 // StateHashAt returns the hash of all state at index. It is known for the applied index and
 // for the Checkpoints.
+//
+// Deprecated: use [Machine.StateHash] and [Machine.Checkpoints].
 func (m *Machine) StateHashAt(index uint64) (hash string, known bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

@@ -136,6 +136,8 @@ func (p Principal) checkClaims(verb Verb, groups scope) *counter.Error {
 }
 
 // CheckOperation returns the error of Permit for an operation on its own, and leaves it unchanged.
+//
+// Deprecated: use [Principal.Permit], which also applies the rules.
 func (p Principal) CheckOperation(o *counter.Operation) *counter.Error {
 	return p.Permit(new(*o), new(Usage))
 }

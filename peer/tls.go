@@ -38,9 +38,12 @@ func (a Alias) names(nodeID string) string {
 }
 
 // CheckTLS returns an error if the TLS files cannot be loaded or the certificate is not for nodeID.
+//
+// Deprecated: use [Alias.CheckTLS]. The alias may be nil.
 func CheckTLS(files tlsfiles.Files, nodeID string) error { return Alias(nil).CheckTLS(files, nodeID) }
 
-// CheckTLS is like the function CheckTLS, but also accepts the node's aliases.
+// CheckTLS returns an error if the TLS files cannot be loaded, or if the certificate is neither for
+// nodeID nor for one of its aliases.
 func (a Alias) CheckTLS(files tlsfiles.Files, nodeID string) error {
 	if !files.Enabled() {
 		return nil
