@@ -180,8 +180,11 @@ func describeArchive(a *counter.Archive) string {
 		return ""
 	}
 	text := fmt.Sprintf("\nthe archive has everything up to revision %d", a.Revision)
-	if a.Revision == 0 {
+	switch {
+	case a.Revision == 0:
 		text = "\nthe archive has nothing that can be restored yet"
+	case a.Loss != "":
+		text = fmt.Sprintf("\nthe archive can restore revision %d", a.Revision)
 	}
 	if a.LagSeconds > 0 {
 		text += fmt.Sprintf("; the oldest missing change is %v old", time.Duration(a.LagSeconds)*time.Second)

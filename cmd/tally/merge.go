@@ -40,6 +40,10 @@ func (p *program) merge(ctx context.Context, merge bulk.Merge, result importResu
 	if err != nil {
 		return err
 	}
+	if merged.Superseded > 0 {
+		status.println(fmt.Sprintf("note: rows of users who already have a contribution in the group are left out: %d; "+
+			"keep the file if it has gifts, claps or scores, because those are left out too", merged.Superseded))
+	}
 	if merged.Repeated > 0 {
 		status.println(fmt.Sprintf("note: rows that were already merged in the last %v days are left out: %d; "+
 			"to add them a second time, pass a new --merge-id", days, merged.Repeated))
