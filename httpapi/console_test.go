@@ -40,9 +40,6 @@ func TestConsoleIsComplete(t *testing.T) {
 		t.Fatalf("no modules of the client: %v", err)
 	}
 	for _, module := range modules {
-		if strings.Contains(module, "/elements/") || strings.Contains(module, "/react/") {
-			continue // they are for /tally.js
-		}
 		if file := "/console/sdk/" + strings.TrimPrefix(module, "js/src/"); !seen[file] {
 			t.Errorf("%s was not loaded, but %d others", file, len(seen))
 		}

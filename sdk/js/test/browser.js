@@ -59,7 +59,10 @@ export class Cluster {
     const refused = operations.findIndex(({ min, max }) => min !== undefined || max !== undefined)
     if (refused >= 0) return problem('out_of_bounds', 409, { revision: 1, operation: refused })
     for (const operation of operations) this.log.push({ user, operation })
-    const results = operations.map(({ group, user }) => (user ? { group, contributions: { n: { value: '1', counter: '1' } } } : { group, counters: { n: '1' } }))
+    const results = operations.map(({ group, user, keys, counters }) => {
+      const [key] = keys ?? Object.keys(counters)
+      return user ? { group, contributions: { [key]: { value: '1', counter: '1' } } } : { group, counters: { [key]: '1' } }
+    })
     return { status: 200, body: body.operations ? { results } : results[0] }
   }
 }

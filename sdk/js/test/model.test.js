@@ -17,6 +17,7 @@ import { chanceOf, seedsOf } from './fakenode.js'
  * @property {Tab} tab
  * @property {'running' | 'succeeded' | 'failed' | 'unknown'} outcome
  * @property {boolean} [aborted]
+ * @property {boolean} [expired] the cluster has forgotten the keys of its time
  */
 
 const VISITS = Number(process.env.TALLY_VISITS ?? (process.env.TEST_TIER === 'all' ? 1000 : 100))
@@ -109,6 +110,7 @@ class Visit {
       this.#browser.online = true
       return this.#browser.emit(tab, 'online')
     },
+    sleep: () => this.#sleep(),
     open: (tab) => this.#browser.open(tab.user),
     reload: (tab) => this.#leave(tab, 'closed'),
     link: (tab) => this.#leave(tab, 'cached'),
@@ -128,6 +130,15 @@ class Visit {
     await this.#browser.emit(tab, 'pagehide')
     tab.state = state
     await this.#browser.open(tab.user)
+  }
+
+  /** The device sleeps until its keys have expired. Requests under way still arrive. */
+  async #sleep() {
+    const tabs = this.#tabs('shown')
+    for (const tab of tabs) tab.state = 'cached'
+    await this.#browser.pass(11 * 60_000)
+    for (const tab of tabs) tab.state = 'shown'
+    for (const click of this.clicks) click.expired = true
   }
 
   async #show() {
@@ -185,7 +196,9 @@ class Visit {
       const later = this.clicks.slice(id).filter(sameCounter)
       const count = applied.filter((other) => other === id).length
 
-      if (isDesired(click) && later.length === 0 && !click.aborted) {
+      // A signed-in user may have clicked on another device since.
+      const stale = click.expired && click.user !== '' && outcome !== 'succeeded'
+      if (isDesired(click) && later.length === 0 && !click.aborted && !stale) {
         this.#expect((applied.at(-1) ?? 0) === (kind === 'like' ? id : 0), `rule 1: click ${id} was the last, and has not won`)
       }
       this.#expect(outcome !== 'running' || click.tab.state === 'closed', `calls: click ${id} has no outcome`)
@@ -193,7 +206,7 @@ class Visit {
 
       this.#expect(count === log.filter((entry) => entry.id === id).length, `users: click ${id} was sent as another user`)
       this.#expect(count <= 1 || isDesired(click), `rule 2: click ${id} has counted ${count} times`)
-      const promised = kind === 'increase' && outcome !== 'failed' && !click.aborted && this.#browser.skewMs === 0
+      const promised = kind === 'increase' && outcome !== 'failed' && !click.aborted && !click.expired && this.#browser.skewMs === 0
       this.#expect(count > 0 || !(promised || outcome === 'succeeded'), `rule 2: click ${id} is lost`)
       for (const other of later.filter((other) => applied.includes(other.id) && !(isAmount(click) && isAmount(other)))) {
         this.#expect(applied.lastIndexOf(id) < applied.lastIndexOf(other.id), `rule 3: click ${id} was applied after click ${other.id}`)

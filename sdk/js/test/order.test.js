@@ -6,7 +6,7 @@ import { conflict } from '../src/calls/operations.js'
 import { mintUUIDv7 } from '../src/calls/uuidv7.js'
 import { connect } from '../src/index.js'
 import { Stores } from '../src/optimistic.js'
-import { Browser, Cluster } from './browser.js'
+import { Browser, Cluster, problem } from './browser.js'
 import { chanceOf, tokenWith } from './fakenode.js'
 import { virtualTime } from './simulation.js'
 
@@ -47,16 +47,43 @@ inBrowser('the views and likes of 50 posts need five requests', async (browser) 
   assert.deepEqual([browser.cluster.log.length, requests], [100, 5])
 })
 
-inBrowser('a click replaces unsent ones, and their keys do not bring them back', async (browser) => {
+inBrowser('a click replaces equal unsent ones, and their keys do not bring them back', async (browser) => {
   const { tally } = await browser.open('')
   browser.online = false
   const [{ idempotencyKey }] = await outcomes(browser, tally.contribute('a', 'n'))
   await outcomes(browser, tally.withdraw('a', 'n'), tally.contribute('a', 'n'), tally.withdraw('a', 'n'))
-  assert.equal(browser.stored, 1)
+  assert.equal(browser.stored, 2)
   browser.online = true
   await browser.pass(20_000)
   const [{ reason }] = await outcomes(browser, tally.contribute('a', 'n', { idempotencyKey }))
-  assert.deepEqual([reason, applied(browser.cluster)], ['idempotency_key_expired', ['withdraw a']])
+  assert.deepEqual([reason, applied(browser.cluster)], ['idempotency_key_expired', ['contribute a', 'withdraw a']])
+})
+
+inBrowser('a vote that is taken back is still sent, because a rule may let it replace another answer', async (browser) => {
+  const { tally } = await browser.open('')
+  browser.online = false
+  await outcomes(browser, tally.contribute('poll', 'tea'))
+  await outcomes(browser, tally.contribute('poll', 'coffee'))
+  await outcomes(browser, tally.withdraw('poll', 'coffee'))
+  browser.online = true
+  await browser.pass(20_000)
+  const clicks = browser.cluster.log.map(({ operation: { op, keys, counters } }) => `${op} ${keys ?? Object.keys(counters)}`)
+  assert.deepEqual(clicks, ['contribute tea', 'contribute coffee', 'withdraw coffee'])
+})
+
+inBrowser('a tab does not send a gift whose call has failed during its probe', async (browser) => {
+  browser.urls = ['http://a.test', 'http://b.test']
+  const helper = await browser.open('ann')
+  await outcomes(browser, helper.tally.increase('first', 'n'))
+  const giver = await browser.open('ann')
+  browser.fate = (path) => (path === '/livez' ? { delayMs: 2000 } : { answer: problem('no_leader', 503) })
+  const gift = giver.tally.increaseGroupCounter({ groupID: 'gifts', key: 'n', value: 1, timeout: 1000 })
+  await browser.emit(giver, 'pagehide')
+  await browser.emit(giver, 'pageshow')
+  const [{ reason }] = await outcomes(browser, gift)
+  browser.fate = () => ({})
+  await browser.pass(20_000)
+  assert.deepEqual([reason, applied(browser.cluster)], ['outcome_unknown', ['increase first']])
 })
 
 inBrowser('an increase whose batch was cancelled counts once, and its key gives its result', async (browser) => {

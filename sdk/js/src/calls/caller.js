@@ -17,7 +17,7 @@ import { mintUUIDv7, timeOfUUIDv7 } from './uuidv7.js'
  * What the attempts of a request tell the queue.
  * @typedef {object} Journal
  * @property {() => boolean} isShared whether another page may send the request, too
- * @property {(key: string) => void} sending called before each attempt; it can throw to end the call
+ * @property {(key: string) => void} sending called before each attempt, and again after its probe; it can throw to end the call
  */
 
 // How often a call may take a new key because the old one has a wrong time. The first time

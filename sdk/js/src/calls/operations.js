@@ -14,9 +14,6 @@ const isAmount = ({ op }) => op === 'increase' || op === 'decrease' || op === 'i
 /** @type {(operation: Operation) => boolean} repeating such an operation does no harm */
 export const isDesiredState = ({ op }) => op === 'contribute' || op === 'withdraw'
 
-/** @type {(operation: Operation) => boolean} */
-const coversGroup = (operation) => Boolean(operation.all) || 'modRevision' in operation
-
 /** @type {(operation: Operation) => string[]} */
 const keysOf = ({ keys, counters, exclusive }) => [keys ?? Object.keys(counters ?? {}), exclusive ?? []].flat()
 
@@ -38,23 +35,21 @@ export function canWait(operation) {
 export function conflict(a, b) {
   if (a.group !== b.group || (isAmount(a) && isAmount(b))) return false
   if (a.op === 'require' || b.op === 'require') return true
-  if (coversGroup(a) || coversGroup(b) || (a.hold !== undefined && a.hold === b.hold)) return true
+  if (a.all || b.all || (a.hold !== undefined && a.hold === b.hold)) return true
   // A rule on the nodes can make the answers of a poll exclusive, without the client knowing it.
   if (a.op === 'contribute' && b.op === 'contribute') return true
   return keysOf(a).some((key) => keysOf(b).includes(key))
 }
 
 /**
- * Reports whether a later operation leaves nothing of an earlier one. A rule may keep the best of two
- * values, so only a withdrawal replaces another value.
+ * Reports whether a later operation leaves nothing of an earlier one. Only an equal one is sure to:
+ * a rule may keep the best of two values, or let a vote withdraw another answer.
  *
  * @param {Operation} later
  * @param {Operation} earlier
  */
 export function replaces(later, earlier) {
-  if (!isDesiredState(later) || !isDesiredState(earlier) || later.group !== earlier.group || later.user !== earlier.user) return false
-  if (later.op === 'withdraw') return keysOf(earlier).every((key) => keysOf(later).includes(key))
-  return JSON.stringify(later) === JSON.stringify(earlier)
+  return isDesiredState(later) && JSON.stringify(later) === JSON.stringify(earlier)
 }
 
 /**

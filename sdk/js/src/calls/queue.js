@@ -31,7 +31,8 @@ export class ChangeQueue {
   /** @type {Pending[]} oldest first */
   #changes = []
   #scheduled = false
-  // Calls have one request at a time. Leftovers have another, so that they delay no unrelated click.
+  // Calls have one request at a time. Leftovers, the changes whose calls are over, have another,
+  // so that they delay no unrelated click.
   #sendingCalls = false
   /** @type {AbortController | undefined} set while leftovers are sent; ends the pause after a failure */
   #sendingLeftovers
@@ -120,9 +121,12 @@ export class ChangeQueue {
   #load() {
     const saved = inPage() ? outbox.loadAll() : []
     const { urls } = this.#session.endpoints
-    const items = new Map(saved.filter(({ nodes }) => nodes.some((url) => urls.includes(url))).map((item) => [item.id, item]))
+    const ofCluster = saved.filter(({ nodes }) => nodes.some((url) => urls.includes(url)))
+    const items = new Map(ofCluster.map((item) => [item.id, item]))
     const known = new Set(this.#changes.map(({ item }) => item.id))
-    for (const item of items.values()) if (!known.has(item.id)) this.#changes.push(new Pending(item))
+    for (const item of items.values()) {
+      if (!known.has(item.id)) this.#changes.push(new Pending(item))
+    }
     for (const change of this.#changes) change.reload(items.get(change.item.id))
     this.#changes.sort((a, b) => byAge(a.item, b.item))
     for (const change of this.#changes.filter((change) => this.#isObsolete(change))) {
@@ -139,7 +143,7 @@ export class ChangeQueue {
     if (state === 'stored') return item.told && item.unsent && this.#changes.some((later) => change.isReplacedBy(later))
     if (state !== 'abandoned') return false
     const expired = this.#session.clock.now() - timeOfUUIDv7(change.requestKey) > KEY_AGE_MAX_MS
-    return expired || (item.unsent && this.#heldUpBy(change))
+    return expired || (item.unsent && this.#firstBehind(change))
   }
 
   #wake() {
@@ -166,8 +170,11 @@ export class ChangeQueue {
     if (active && !this.#sendingLeftovers && this.#nextLeftover()) void this.#sendLeftover()
 
     clearTimeout(this.#timer)
-    if (restMs > 0 && this.#in('waiting').length > 0) this.#timer = setTimeout(this.#schedule, Math.min(restMs, TIMEOUT_MAX_MS))
-    else if (active && this.#in('foreign').length > 0) this.#timer = setTimeout(this.#schedule, POLL_MS)
+    if (restMs > 0 && this.#in('waiting').length > 0) {
+      this.#timer = setTimeout(this.#schedule, Math.min(restMs, TIMEOUT_MAX_MS))
+    } else if (active && this.#in('foreign').length > 0) {
+      this.#timer = setTimeout(this.#schedule, POLL_MS)
+    }
   }
 
   /** @param {Pending} change is rejected if its call is over, or starts if it joins no batch */
@@ -216,7 +223,7 @@ export class ChangeQueue {
     const me = ownerOf(current)
     const mine = this.#in('stored', 'abandoned').filter(({ item: { owner } }) => !isKnown || (owner === null ? isGuest : owner === me))
     const isDue = (/** @type {Pending} */ change) => {
-      const ready = change.state === 'stored' ? !this.#isHeldUp(change) : this.#heldUpBy(change)
+      const ready = change.state === 'stored' ? !this.#isHeldUp(change) : this.#firstBehind(change)
       return ready && this.#sentWith(change).every((other) => mine.includes(other))
     }
     const calls = this.#in('waiting')
@@ -234,7 +241,7 @@ export class ChangeQueue {
         const change = this.#nextLeftover()
         if (!change || identity !== session.credentials.current || (credentials.isGuest && credentials.mayBeNobody)) return
         if (change.item.owner === null) change.bind(identity, true)
-        await this.#sender.sendLeftovers(this.#sentWith(change), identity, scope, this.#heldUpBy(change))
+        await this.#sender.sendLeftovers(this.#sentWith(change), identity, scope, this.#firstBehind(change))
       }))
     } catch {
       await pause(RETRY_MS, this.#sendingLeftovers.signal)
@@ -258,8 +265,8 @@ export class ChangeQueue {
     return this.#changes.some((earlier) => earlier.state !== 'done' && earlier.holdsUp(change) && !batch.includes(earlier))
   }
 
-  /** @param {Pending} change */
-  #heldUpBy(change) {
+  /** @param {Pending} change returns the first change that it holds up */
+  #firstBehind(change) {
     return this.#in('waiting', 'stored').find((later) => change.holdsUp(later))
   }
 }

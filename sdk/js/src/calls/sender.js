@@ -160,7 +160,7 @@ export class Sender {
       return changes.every(({ call }) => !call) && (change.gone || !change.durable)
     }
     return {
-      isShared: () => changes.some(({ durable, shared }) => durable && shared),
+      isShared: () => othersMaySend(changes),
       sending(key) {
         for (const change of changes) change.reload()
         if (changes.some((change, i) => change.requestKey !== keys[i] || isOutdated(change, key))) throw new Outdated()
@@ -181,7 +181,7 @@ export class Sender {
   #failed(changes, error, scope) {
     const calls = changes.flatMap(({ call }) => call ?? [])
     // Only the state machine knows about the attempts of other pages.
-    const proven = error.definite && (error.revision !== undefined || !changes.some(({ durable, shared }) => durable && shared))
+    const proven = error.definite && (error.revision !== undefined || !othersMaySend(changes))
     if (error.reason === 'idempotency_key_expired' && !error.definite) {
       for (const change of changes) this.#expired(change, error)
     } else if (!proven && (calls.length > 0 || isUnsettled(error))) {
@@ -223,15 +223,30 @@ export class Sender {
     const { batch } = change.item
     const culprit = batch && culpritOf(batch.operations, error)
     if (batch && batch.place !== culprit && error.status !== 401) {
-      const { length } = batch.operations
-      if (error.status === 413) this.batchSize = this.#sizeMax = Math.ceil(length / 2)
-      else if (culprit === undefined) this.batchSize = Math.min(error.operation || Math.ceil(length / 2), length - 1)
-      return proven || change.isDesiredState ? change.update({ unsent: true, batch: undefined }) : change.finish()
+      if (culprit === undefined) this.#shrinkBatch(batch.operations.length, error)
+      if (!proven && !change.isDesiredState) return change.finish() // an amount could count twice
+      return change.update({ unsent: true, batch: undefined })
     }
     const own = batch ? error.at(culprit === undefined ? undefined : 0) : error
     if (error.revision !== undefined || !change.call) return change.finish(own)
     change.update({ unsent: true, batch: undefined })
     change.reject(own)
+  }
+
+  /**
+   * Makes the next batch smaller, to find the change that was refused.
+   *
+   * @param {number} length of the refused batch
+   * @param {TallyError} error
+   */
+  #shrinkBatch(length, error) {
+    const half = Math.ceil(length / 2)
+    if (error.status === 413) {
+      this.#sizeMax = half
+      this.batchSize = half
+    } else {
+      this.batchSize = Math.min(error.operation || half, length - 1)
+    }
   }
 }
 
@@ -240,6 +255,9 @@ function stillIn(changes, key) {
   for (const change of changes) change.reload()
   return changes.filter(({ state, requestKey }) => state !== 'done' && requestKey === key)
 }
+
+/** @type {(changes: Pending[]) => boolean} */
+const othersMaySend = (changes) => changes.some(({ durable, shared }) => durable && shared)
 
 /** @type {(error: any) => boolean} reports whether a leftover must be tried again */
 const isUnsettled = (error) => error?.reason === 'outcome_unknown' || error?.status === 401

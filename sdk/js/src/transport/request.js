@@ -84,7 +84,11 @@ export async function send(endpoint, request, headers, signal, timeoutMs) {
  */
 export async function open(endpoint, request, headers, scope, keepalive) {
   const { fetch, home } = endpoint
-  if (request.mutates && home.doubts(endpoint)) await confirmCluster(endpoint, scope)
+  if (request.mutates && home.doubts(endpoint)) {
+    await confirmCluster(endpoint, scope)
+    // Another page may have completed or abandoned the change meanwhile.
+    request.journal?.sending(headers['Idempotency-Key'])
+  }
   if (request.mutates) headers = { ...headers, ...home.headers(endpoint) }
   let response, text
   try {

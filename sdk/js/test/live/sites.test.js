@@ -130,6 +130,16 @@ describe('the elements', skipFor(missingForBrowser()), () => {
     })
   }
 
+  test('count the views of 50 posts within the rate limit', { timeout }, async (t) => {
+    const page = await visit(t, '<main></main>')
+    const limited = []
+    page.on('response', (response) => response.status() === 429 && limited.push(response.url()))
+    const posts = Array.from({ length: 50 }, (_, i) => viewsOf(`list-${i}`)).join('')
+    await page.evaluate(`document.querySelector('main').innerHTML = '${posts}'`)
+    await page.waitForFunction("[...document.querySelectorAll('tally-count')].every(({ shadowRoot }) => shadowRoot.textContent === '1')")
+    assert.deepEqual(limited, [])
+  })
+
   test('count a prerendered page only when it is opened', { timeout }, async (t) => {
     // A prerendered page cannot send messages, but it shares the storage.
     const ready = (/** @type {string} */ name) => `${viewsOf(name)}<tally-like group="${name}"></tally-like><script type="module">
