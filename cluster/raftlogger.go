@@ -22,6 +22,8 @@ func raftLogLevel(message string, given hclog.Level) hclog.Level {
 		return hclog.Debug // package rafttransport reports the node once, and then summarizes
 	case "appendEntries rejected, sending older logs", "failed to get previous log":
 		return hclog.Info // this is how a leader finds the end of a follower's log
+	case "peer has newer term, stopping replication":
+		return hclog.Info // this is how a leadership transfer ends
 	}
 	return given
 }

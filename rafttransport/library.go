@@ -50,7 +50,10 @@ func (t *Transport) route(id raft.ServerID, configured raft.ServerAddress) raft.
 
 // dialer is the raft.StreamLayer with which the library opens connections. It accepts
 // none; see serveLibrary.
-type dialer struct{ transport *Transport }
+type dialer struct {
+	transport *Transport
+	closed    chan struct{}
+}
 
 var _ raft.StreamLayer = dialer{}
 
@@ -64,14 +67,17 @@ func (d dialer) Dial(route raft.ServerAddress, _ time.Duration) (net.Conn, error
 	return &sendingConn{Conn: conn}, nil
 }
 
-// Accept waits until the transport is closed.
+// Accept waits for Close. If it returned earlier, the library would log an error.
 func (d dialer) Accept() (net.Conn, error) {
-	<-d.transport.ctx.Done()
+	<-d.closed
 	return nil, raft.ErrTransportShutdown
 }
 
-// Close implements raft.StreamLayer. Transport.Close does the work.
-func (d dialer) Close() error { return nil }
+// Close implements raft.StreamLayer. The library calls it once.
+func (d dialer) Close() error {
+	close(d.closed)
+	return nil
+}
 
 // Addr returns the address that Raft uses for this node.
 func (d dialer) Addr() net.Addr { return localAddr(d.transport.config.LocalAddr) }
@@ -110,7 +116,7 @@ func (c *sendingConn) Write(p []byte) (int, error) {
 func (t *Transport) serveLibrary(raw net.Conn, from peer.Hello) error {
 	conn := &receivingConn{Conn: raw, transport: t, closed: make(chan struct{})}
 	decoder := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream:                  &singleListener{conn: conn},
+		Stream:                  &singleListener{conn: conn, closed: make(chan struct{})},
 		Logger:                  t.config.Logger,
 		MsgpackUseNewTimeFormat: true,
 	})
@@ -147,22 +153,26 @@ func (t *Transport) serveLibrary(raw net.Conn, from peer.Hello) error {
 type singleListener struct {
 	conn     *receivingConn
 	accepted bool
+	closed   chan struct{}
 }
 
 var _ raft.StreamLayer = (*singleListener)(nil)
 
-// Accept returns the connection. Further calls wait until it is closed.
+// Accept returns the connection. Further calls wait for Close, as dialer.Accept does.
 func (l *singleListener) Accept() (net.Conn, error) {
 	if !l.accepted {
 		l.accepted = true
 		return l.conn, nil
 	}
-	<-l.conn.closed
+	<-l.closed
 	return nil, raft.ErrTransportShutdown
 }
 
-// Close closes the connection.
-func (l *singleListener) Close() error { return l.conn.Close() }
+// Close closes the connection. The library calls it once.
+func (l *singleListener) Close() error {
+	close(l.closed)
+	return l.conn.Close()
+}
 
 // Addr is this node's end of the connection.
 func (l *singleListener) Addr() net.Addr { return l.conn.LocalAddr() }

@@ -119,7 +119,7 @@ func New(config Config) *Transport {
 // snapshots.
 func (t *Transport) newLibrary(timeout time.Duration) *raft.NetworkTransport {
 	library := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream:                  dialer{t},
+		Stream:                  dialer{transport: t, closed: make(chan struct{})},
 		MaxPool:                 idleConnectionsMax,
 		Timeout:                 timeout,
 		Logger:                  t.config.Logger,
