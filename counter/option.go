@@ -76,10 +76,19 @@ func (p option) fits(k Kind) bool { return p.kinds&(1<<k) != 0 }
 func (o *Operation) checkOptions() (err *Error) {
 	o.options(false, func(p option) {
 		if !p.fits(o.Kind) && err == nil {
-			err = Errorf(InvalidRequest, "%s takes no %q; its fields are %q", o.Kind, p.name, o.Kind.names(operand, modifier)).WithParam(p.name)
+			err = p.misplacedIn(o.Kind).WithParam(p.name)
 		}
 	})
 	return err
+}
+
+// misplacedIn returns the error for a kind that does not take p. For a modifier it suggests no
+// operands, because they differ between routes.
+func (p option) misplacedIn(k Kind) *Error {
+	if options := k.Options(); p.role == modifier && len(options) > 0 {
+		return Errorf(InvalidRequest, "%s takes no %q; its options are %q", k, p.name, options)
+	}
+	return Errorf(InvalidRequest, "%s takes no %q; its fields are %q", k, p.name, k.names(operand, modifier))
 }
 
 // Level returns the lowest cluster level that supports the kind, the group and the options of o.

@@ -66,6 +66,41 @@ func TestMisplacedAmountIsShownTheBody(t *testing.T) {
 	}
 }
 
+func TestObjectWithoutItsAmountIsCorrected(t *testing.T) {
+	const group, likes = "/v1/groups/g", "/v1/groups/g/counters/likes"
+	a := newAPI(t)
+	for _, test := range []struct{ method, target, body, want string }{
+		{"POST", likes + "/increase", `{"max":5}`, `{"max":5,"value":1}`},
+		{"POST", group + "/increase", `{"max":5}`, `{"counters":{"likes":1},"max":5}`},
+		{"POST", likes + "/increase", `{"likes":5}`, `{"value":5}`},
+		{"POST", likes + "/decrease", `{"by":2,"min":0}`, `{"min":0,"value":2}`},
+		{"PUT", likes, `{}`, `{"value":1}`},
+		{"PUT", group + "/counters", `{"a":5,"b":6}`, `{"counters":{"a":5,"b":6}}`},
+
+		{"PUT", likes, `{"a":5,"b":6}`, ""},
+		{"PUT", likes, `{"value":5,"b":6}`, ""},
+		{"PUT", likes, `{"likes":"many"}`, ""},
+		{"PUT", likes, `{"likes":5` + strings.Repeat(" ", 256) + `}`, ""},
+		{"POST", likes + "/increase", `{"mix":5}`, ""},
+		{"POST", likes + "/increase", `{"ttl":5}`, ""},
+	} {
+		detail := a.do(test.method, test.target, test.body).problem(counter.InvalidRequest).Detail
+		if _, example, _ := strings.Cut(detail, "a body such as "); example != test.want {
+			t.Errorf("%+v: got %q", test, detail)
+		} else if example != "" {
+			a.do(test.method, test.target, example).ok()
+		}
+	}
+}
+
+func TestMisplacedOptionListsOnlyOptions(t *testing.T) {
+	const want = `set takes no "min"; its options are ["ttl" "ttlIfNone" "existing" "keep"]`
+	reply := newAPI(t).do("PUT", "/v1/groups/g/counters/likes", `{"value":1,"min":0}`)
+	if got := reply.problem(counter.InvalidRequest).Detail; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
 func TestFirstMistakesGetAdvice(t *testing.T) {
 	const likes = "/v1/groups/g/counters/likes"
 	a := newAPI(t)

@@ -111,14 +111,28 @@ func (p *program) root(c *cobra.Command, args []string) error {
 		return c.Help()
 	}
 	text := fmt.Sprintf("unknown command %q", args[0])
-	// A word with another first letter is rarely a typo: "reset" and "unset" do not mean "set".
-	near := slices.DeleteFunc(c.SuggestionsFor(args[0]), func(name string) bool {
-		return !strings.HasPrefix(strings.ToLower(args[0]), name[:1])
-	})
-	if len(near) > 0 {
+	if near := commandsNear(c, strings.ToLower(args[0])); len(near) > 0 {
 		text += fmt.Sprintf("; did you mean \"%s\"?", strings.Join(near, `" or "`))
 	}
 	return usagef("%s\nAll commands: tally --help", text)
+}
+
+// commandsNear returns the commands for which word is another name or a typo.
+func commandsNear(root *cobra.Command, word string) []string {
+	switch word {
+	case "list", "ls", "keys":
+		return []string{"groups", "get"}
+	case "read", "show":
+		return []string{"get"}
+	case "add", "increment":
+		return []string{"increase"}
+	case "subtract", "decrement":
+		return []string{"decrease"}
+	}
+	// A word with another first letter is rarely a typo: "reset" and "unset" do not mean "set".
+	return slices.DeleteFunc(root.SuggestionsFor(word), func(name string) bool {
+		return !strings.HasPrefix(word, name[:1])
+	})
 }
 
 // adaptStandardCommands adds examples to cobra's built-in help and completion commands.
