@@ -271,6 +271,9 @@ func TestHistoryOfAnotherCluster(t *testing.T) {
 		n, old := f.Node("n1"), fromStart()
 		f.writeSnapshot()
 		f.expect(n, old, "", "")
+		current := *old
+		f.write(1)
+		f.expect(n, &current, "", "")
 		n.Recover()
 		n.Start()
 		f.WaitLeader()
@@ -279,6 +282,7 @@ func TestHistoryOfAnotherCluster(t *testing.T) {
 		c := &consumer{query: "since=" + since.UTC().Format(time.RFC3339Nano), last: f.written}
 		f.writeSnapshot()
 		f.expect(n, old, counter.PositionTooOld, "the history continues after")
+		f.expect(n, &current, "", "") // it has missed nothing
 		f.expect(n, fromStart(), counter.PositionTooOld, "no node has")
 		f.expect(n, c, "", "")
 	})
