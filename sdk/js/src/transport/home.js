@@ -147,7 +147,7 @@ export class Home {
  */
 function originOf({ status, headers }) {
   const [id, more = ''] = (headers.get(HEADER) ?? '').split(';')
-  return { id, restored: more.includes('restored'), source: more.split('restored from ')[1], ready: status === 200 }
+  return { id, restored: more.includes('restored'), source: /restored from (.*)/.exec(more)?.[1], ready: status === 200 }
 }
 
 /**
