@@ -49,10 +49,10 @@ tier_all() {
 }
 
 tier_long() {
-  start computing 10 fuzz_long simulation_long
   run planted_all
+  start computing 19 simulation_long fuzz_long
+  run faults_long shipped_long repeats
   finish computing
-  run repeats faults_long shipped_long
 }
 
 # Nodes that tests start would read TALLY_... as their settings. Only these two are for tests.

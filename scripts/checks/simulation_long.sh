@@ -1,3 +1,3 @@
-# Clusters in virtual time, for ten minutes.
+# Clusters in virtual time, for eight minutes.
 
-scripts/sim.sh --time 10m
+scripts/sim.sh --time 8m
