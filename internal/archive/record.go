@@ -44,7 +44,8 @@ func loadRecord(records Records) (r record) {
 // keepRecord stores each change of the record until the Writer stops.
 func (w *Writer) keepRecord(ctx context.Context, saved record) {
 	for !w.isStopping() {
-		if w.pause(ctx, recordPeriod); ctx.Err() != nil {
+		w.pause(ctx, recordPeriod)
+		if ctx.Err() != nil {
 			return
 		}
 		// A follower hears of an upload a second or two later.
