@@ -134,7 +134,10 @@ func powerCutSending(f *fault) error {
 		n.Kill()
 	}
 	before := leader.Disk().Calls(storage.OpStoreLogs)
-	leader.Disk().Inject(storage.OpStoreLogs, memdisk.Fault{Torn: f.random.IntN(2) == 0, Hang: true})
+	// A follower gets only one message before the leader has synced. If that has a single entry, a torn
+	// write can leave the leader with as much.
+	torn := f.random.IntN(2) == 0 && f.world.plan.AppendEntriesMax > 1
+	leader.Disk().Inject(storage.OpStoreLogs, memdisk.Fault{Torn: torn, Hang: true})
 	err = f.await("a follower has more entries than the leader", func() bool {
 		return leader.Disk().Calls(storage.OpStoreLogs) > before && lastIndex(reached[0]) > lastIndex(leader)
 	})
