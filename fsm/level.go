@@ -16,7 +16,7 @@ import "tally/counter"
 //	4  2026-12-26  contributions, rankings, decisions, escaped IDs; holds expire before counters; quoted idempotency keys
 //	5  2026-12-27  keep; tiebreaks; settled holds; mutations see no overdue shares; the idempotency table has one limit of bytes
 //	6  2026-12-28  once; epochs
-//	7  unreleased  require; events of once
+//	7  2026-12-28  require; events of once
 type Level uint8
 
 // HighestLevel is the newest level that this build supports.

@@ -46,6 +46,7 @@ func TestNewKindsNeedALevel(t *testing.T) {
 		4: {counter.Contribute, counter.IncreaseContribution, counter.Withdraw},
 		5: {},
 		6: {counter.Once},
+		7: {counter.Require},
 	}
 	for level, kinds := range released {
 		for _, kind := range kinds {
