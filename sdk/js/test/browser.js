@@ -194,6 +194,7 @@ export class Browser {
     }
     return {
       document: {},
+      navigator: {}, // as without HTTPS; the locks of Node.js run in real time, and outlast a closed tab
       setTimeout: (/** @type {() => void} */ run, ms = 0) => this.#after(ms, this.#current, run),
       clearTimeout: (/** @type {any} */ timer) => this.#timers.delete(timer),
       addEventListener: (/** @type {string} */ name, /** @type {() => void} */ listener) => this.#current?.listeners.push([name, listener]),

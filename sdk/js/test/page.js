@@ -11,6 +11,7 @@ export function inPages(t) {
   let events = new EventTarget()
   const globals = {
     document: {},
+    navigator: {}, // as without HTTPS; the locks of Node.js run in real time, and outlast a closed tab
     localStorage: {
       get length() {
         return items.size
