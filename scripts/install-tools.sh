@@ -46,7 +46,7 @@ install_from_conda() { # tools
     rm -rf "${tools_directory:?}/$tool"
     # shellcheck disable=SC2086 # packages are words
     persist micromamba create -y -q -p "$tools_directory/$tool" -c conda-forge $packages || continue
-    ln -sf "$tools_directory/$tool/bin/$command" "$tools_directory/bin/"
+    ln -sf "$tools_directory/$tool/bin/${command%:*}" "$tools_directory/bin/${command#*:}"
   done
 }
 

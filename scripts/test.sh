@@ -21,17 +21,17 @@ command -v go >/dev/null || { echo "Go is missing: see https://go.dev/dl"; exit 
 
 # Each tier is a schedule. Checks that mostly wait run beside those that compute.
 
-tier_quick() { # $1: the check with the Go tests
+tier_quick() { # $1: the check with the Go tests, then further checks of JavaScript
   run format vet
   start processes 0 readme jepsen
-  start javascript 0 js_unit
+  start javascript 0 js_unit "${@:2}"
   run "$1"
   finish javascript
   finish processes
 }
 
 tier_all() {
-  tier_quick newest_go # race and slow run the same tests with the installed Go
+  tier_quick newest_go newest_node # race and slow run the same tests with the installed Go
   start idle 19 modules shell workflow lint_js lint_python lint darwin # they get the CPU that is left
   run builds
   start simulating 0 simulation # it uses one core, and so does fuzz

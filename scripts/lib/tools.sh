@@ -50,7 +50,8 @@ debian_packages() { # $1: tool
 }
 
 # conda_package prints the command of a tool that Debian lacks or has too old, and then the packages
-# of conda-forge that provide it.
+# of conda-forge that provide it. A command of the form PROGRAM:LINK is linked under another name, so
+# that it does not hide the program of the system.
 conda_package() { # $1: tool
   case $1 in
     coredns | docker-compose) echo "$1 $1" ;;
@@ -62,6 +63,7 @@ conda_package() { # $1: tool
     kube-apiserver | kube-controller-manager) echo "$1" kubernetes-server=1.34 ;;
     kubectl) echo kubectl kubernetes-client=1.34 ;;
     mypy) echo mypy mypy=2.3 ;;
+    newest-node) echo node:newest-node nodejs=26 ;;
     redis-8.8) echo redis-server redis-server=8.8 ;;
     ruff) echo ruff ruff=0.16 ;;
     weed) echo weed seaweedfs=4 ;;
