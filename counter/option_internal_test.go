@@ -69,6 +69,7 @@ func TestNewOptionsNeedALevel(t *testing.T) {
 		4: {"user", "existing", "exclusive", "Inherit", "Whole", "ContributionMax"},
 		5: {"tiebreak", "keep", "counters"},
 		6: {"id"},
+		7: {"modRevision"},
 	}
 	got := map[uint8][]string{}
 	for _, p := range optionsOf(new(Operation), true) {

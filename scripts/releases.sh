@@ -11,6 +11,7 @@ releases=(
   0.10.0-06cb3cc6ef7018737a99174104d70f13d8409f77
   0.11.0-11e2d74144dc90c962c5b7235395738532ce46bf
   0.12.0-41b81a88daa39457b22b90778fcd9228782d816d
+  0.13.0-4a324ed746fa89229893870f55f530220513f081
 )
 
 # The directories stay, because Go's build cache finds a package only under the same path.

@@ -67,7 +67,9 @@ func startNode(t *testing.T, tree string) []string {
 		t.Fatal(err)
 	}
 	n := nodes[0]
-	n.Command = append(n.Command, "--identity", "jwt", "--jwt-secret-file", secret, "--redis-addr", n.RedisAddr, "--storage-timeout", "2m")
+	n.Command = append(n.Command, "--identity", "jwt", "--jwt-secret-file", secret, "--redis-addr", n.RedisAddr)
+	// On a busy machine, the last request of a burst waits for long.
+	n.Command = append(n.Command, "--storage-timeout", "2m", "--request-timeout", "30s")
 	if err := n.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -49,6 +49,7 @@ func testData(t *testing.T, release, store string, end func(*cluster, *launch.No
 	})
 	changes := c.write(c.client, "snapshot")
 	c.writeRedis(n1, "snapshot")
+	c.merge(release, "snapshot")
 	c.addAndRemove(release, "removed-snapshot")
 	c.tally(release, "cluster", "level", "hold")
 	c.awaitSameState()
@@ -64,6 +65,7 @@ func testData(t *testing.T, release, store string, end func(*cluster, *launch.No
 	half = c.status().Members[0].AppliedIndex
 	changes = append(changes, c.write(c.client, "log")...)
 	c.writeRedis(n1, "log")
+	c.merge(release, "log")
 	c.addAndRemove(release, "removed-log")
 	c.awaitSameState()
 	data, members := c.read(), c.members()
@@ -79,6 +81,7 @@ func testData(t *testing.T, release, store string, end func(*cluster, *launch.No
 	t.Log("the data directories")
 	c.serve(*checkout, nodes)
 	c.wantData(data, changes)
+	c.wantMerged(release, "snapshot", "log")
 	c.awaitSameState()
 	if got := c.members(); !reflect.DeepEqual(got, members) {
 		t.Errorf("the cluster is\n%+v, want\n%+v", got, members)
@@ -101,6 +104,7 @@ func testData(t *testing.T, release, store string, end func(*cluster, *launch.No
 		data.Groups[i].ModRevision = restored
 	}
 	c.wantData(data, changes)
+	c.wantMerged(release, "snapshot", "log")
 }
 
 // serve starts nodes, and waits until they are ready.
@@ -214,6 +218,9 @@ func (c *cluster) write(through *client.Client, group string) []change {
 	}
 	if c.status().Level >= 6 {
 		changes = append(changes, changesOfLevel6(group)...)
+	}
+	if c.status().Level >= 7 {
+		changes = append(changes, changesOfLevel7(group)...)
 	}
 	record := func(change *change) {
 		change.key = through.NewIdempotencyKey()
