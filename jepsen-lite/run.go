@@ -166,6 +166,7 @@ func exercise(ctx context.Context, s settings, r *record, faults nemesis.Config)
 	})
 	defer timer.Stop()
 
+	faults.Suite = suite
 	faults.Probe, faults.AwaitHistory = suite.Probe, suite.AwaitHistory
 	healBucket := tormentBucket(ctx, s, cluster.Archive())
 	faultErr := makeFaults(ctx, s, r, faults)

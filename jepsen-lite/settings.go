@@ -116,7 +116,7 @@ func parseSettings(args []string) (s settings, err error) {
 func (s settings) kindNames() []string {
 	var names []string
 	for _, k := range nemesis.Kinds() {
-		if k.Shipped && len(s.Shipped) == 0 || k.Archive && !s.archives() {
+		if k.Shipped && len(s.Shipped) == 0 || k.Workloads && len(s.Shipped) > 0 || k.Archive && !s.archives() {
 			continue
 		}
 		if k.Mode == nemesis.AnyMode || (k.Mode == nemesis.WithPeers) == s.Peers {

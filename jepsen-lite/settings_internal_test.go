@@ -25,6 +25,7 @@ func TestSettings(t *testing.T) {
 		{"--workload kill-one", "there is no"},
 		{"--shipped go,js --via nginx --nemesis volumes-roll-back,kill-one", ""},
 		{"--nemesis volumes-roll-back", "there is no"},
+		{"--shipped go --nemesis surge", "there is no"},
 		{"--shipped python", "there is no"},
 		{"--via nginx", "needs --shipped"},
 		{"--shipped go --via all --nodes 5", "three nodes"},

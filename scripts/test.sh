@@ -45,7 +45,7 @@ tier_all() {
   run install packages arm64
   finish pods
   finish idle
-  run faults shipped planted
+  run faults surge shipped planted
 }
 
 tier_long() {

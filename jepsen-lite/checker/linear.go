@@ -144,10 +144,11 @@ func describeState(state groups) string {
 // partitionOf returns the partition of a request, or "" if it is not checked. Watched groups and
 // limiters have histories that are too long, and a ranking can show all groups. Counters with an
 // expiry, a hold or a contribution also change between requests, at log times that clients do not
-// know.
+// know. A surge has too many concurrent requests; the checks "replay" and "real time" cover them.
 func partitionOf(o *history.Op) string {
 	workload, _, _ := strings.Cut(o.Parts[0].Group, "-")
-	if o.Parts[0].Kind == history.Stale || o.Parts[0].Rank != nil || slices.Contains([]string{"watch", "query", "expiring", "held", "delivered", "contributed", "admitted"}, workload) {
+	unchecked := []string{"watch", "query", "expiring", "held", "delivered", "contributed", "admitted", history.Surge}
+	if o.Parts[0].Kind == history.Stale || o.Parts[0].Rank != nil || slices.Contains(unchecked, workload) {
 		return ""
 	}
 	name, _, _ := strings.Cut(o.Parts[0].Group, ".")

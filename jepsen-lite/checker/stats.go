@@ -146,6 +146,7 @@ const unknownMaxDefault = 0.05
 // checkFloors checks that the run had enough activity. Too little makes the outcome unknown, not
 // invalid.
 func checkFloors(s Stats, floors Floors) Result {
+	s = s.withoutSurges()
 	result := newResult("floors")
 	result.Checked = s.Operations
 	if s.Operations < floors.Operations || s.Operations == 0 {
@@ -184,6 +185,21 @@ func checkFloors(s Stats, floors Floors) Result {
 	}
 	result.summarize("%d requests; of %d changes the outcome of %d is unknown (%s)", s.Operations, changes, unknown, percent(unknown, changes))
 	return *result
+}
+
+// withoutSurges leaves out the requests of crowds. Many of them are meant to fail, and their number
+// would hide workloads that did too little.
+func (s Stats) withoutSurges() Stats {
+	var others []KindStats
+	for _, k := range s.ByKind {
+		if k.Workload == history.Surge {
+			s.Operations -= k.total()
+		} else {
+			others = append(others, k)
+		}
+	}
+	s.ByKind = others
+	return s
 }
 
 func percent(part, whole int) string {

@@ -431,6 +431,9 @@ const (
 	RestoreArchive  = "restore-archive"
 )
 
+// Surge is the kind of fault in which a crowd calls, and the workload of the crowd's requests.
+const Surge = "surge"
+
 // Fault is the start or the end of a fault.
 type Fault struct {
 	// Kind is the name, such as "kill-leader".

@@ -16,7 +16,7 @@ const uploadTime = 1500 * time.Millisecond
 func archiveKinds() []Kind {
 	return append(archiveDamageKinds(), Kind{
 		Name: history.RestoreArchive, Does: "all nodes are lost under load, and the archive becomes a new cluster",
-		Affects: Processes | Network | Clocks | Members | Leader, Mode: WithOperator, Archive: true, Inject: restoreArchive,
+		Affects: Processes | Network | Clocks | Members | Leader | Load, Mode: WithOperator, Archive: true, Inject: restoreArchive,
 	})
 }
 

@@ -25,7 +25,7 @@ const noticeTime = 3 * proc.ArchiveKeep / 7
 func archiveDamageKinds() []Kind {
 	kind := func(name, does string, inject func(*archiveFault) error) Kind {
 		return Kind{
-			Name: name, Does: does, Affects: Processes | Network | Members | Leader, Archive: true,
+			Name: name, Does: does, Affects: Processes | Network | Members | Leader | Load, Archive: true,
 			Inject: func(i *Injection) error { return damageArchive(i, does, inject) },
 		}
 	}

@@ -26,7 +26,7 @@ func diskKinds() []Kind {
 		{Name: "power-cut-leader", Does: "the leader's machine loses power", Affects: Leader, Inject: powerCutLeader},
 		{
 			Name: "power-cut-sending", Does: "the leader loses power after it has sent entries, before it has synced them",
-			MachinesMin: 3, Affects: Network | Members | Leader, Inject: powerCutSending,
+			MachinesMin: 3, Affects: Network | Members | Leader | Load, Inject: powerCutSending,
 		},
 		{Name: "power-cut-all", Does: "all machines lose power at once", Inject: func(i *Injection) error {
 			return powerCut(i, i.Cluster.Machines())

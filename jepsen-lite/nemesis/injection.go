@@ -13,6 +13,7 @@ import (
 
 	"tally/jepsen-lite/history"
 	"tally/jepsen-lite/proc"
+	"tally/jepsen-lite/workload"
 )
 
 const (
@@ -33,6 +34,7 @@ type Injection struct {
 	Context context.Context
 
 	awaitClients func(context.Context, Situation) error
+	suite        *workload.Suite
 
 	alone   bool // no other fault is injected at the same time
 	begin   func(targets []string, detail string)

@@ -25,6 +25,8 @@ type Kind struct {
 	Mode Mode
 	// Shipped means that the fault needs a run with the Go client or the JavaScript client.
 	Shipped bool
+	// Workloads means that the fault needs a run with the workloads instead of those clients.
+	Workloads bool
 	// Archive means that the fault needs nodes that keep an archive.
 	Archive bool
 	// Erases means that a minority of the nodes can lose its history.
@@ -54,11 +56,12 @@ const (
 	Clocks    Parts = 4
 	Members   Parts = 8  // the membership, and the majority needed to change it
 	Leader    Parts = 16 // the fault needs a certain leader, or a change of leader
+	Load      Parts = 32 // the fault overloads the nodes, or needs them to react in time
 )
 
 // Kinds returns all kinds of faults in the order of the documentation.
 func Kinds() []Kind {
-	return slices.Concat(processKinds(), networkKinds(), diskKinds(), clockKinds(), memberKinds(), newClusterKinds(), archiveKinds(), peerKinds(), shippedKinds())
+	return slices.Concat(processKinds(), networkKinds(), diskKinds(), clockKinds(), loadKinds(), memberKinds(), newClusterKinds(), archiveKinds(), peerKinds(), shippedKinds())
 }
 
 // Possible splits kinds into the faults that can run with the given machines and capabilities, and

@@ -14,6 +14,7 @@ import (
 
 	"tally/jepsen-lite/history"
 	"tally/jepsen-lite/proc"
+	"tally/jepsen-lite/workload"
 )
 
 // Config has the parameters of Run.
@@ -34,6 +35,8 @@ type Config struct {
 	AwaitHistory func(context.Context) error
 	// AwaitClients waits until the clients are current, or late. Only the kinds with Shipped call it.
 	AwaitClients func(context.Context, Situation) error
+	// Suite sends the requests of a surge. Only the kinds with Workloads use it.
+	Suite *workload.Suite
 	// Report is called at the end of each fault, to print it. It may be nil.
 	Report func(Fault)
 }
@@ -144,7 +147,10 @@ func (n *nemesis) makeTurn(ctx context.Context, turn turn) {
 // makeOne injects one fault and heals it.
 func (n *nemesis) makeOne(ctx context.Context, kind Kind, with string, random *rand.Rand) Fault {
 	fault := Fault{Kind: kind.Name, With: with, Begin: n.Clock()}
-	i := &Injection{Cluster: n.Cluster, Rand: random, Context: ctx, alone: with == "", removal: n.Recorder.Removal, awaitClients: n.AwaitClients}
+	i := &Injection{
+		Cluster: n.Cluster, Rand: random, Context: ctx, alone: with == "",
+		removal: n.Recorder.Removal, awaitClients: n.AwaitClients, suite: n.Suite,
+	}
 	i.begin = func(targets []string, detail string) {
 		fault.Begin = n.Clock()
 		n.Recorder.Fault(history.Fault{Kind: kind.Name, Phase: history.Begin, Targets: targets, Detail: detail})

@@ -14,7 +14,7 @@ import (
 func newClusterKinds() []Kind {
 	// Clocks is included because the new cluster begins with one node, which cannot tell that its
 	// clock is wrong.
-	const all = Processes | Network | Clocks | Members | Leader
+	const all = Processes | Network | Clocks | Members | Leader | Load
 	return []Kind{
 		{Name: history.RecoverSurvivor, Does: "all nodes except for one are lost for good, and it becomes a new cluster", MachinesMin: 3,
 			Affects: all, Mode: WithOperator, Inject: recoverSurvivor},

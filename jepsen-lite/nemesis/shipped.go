@@ -30,7 +30,7 @@ type Situation struct {
 // shippedKinds returns the faults for runs with the Go client and the JavaScript client. Most of them
 // last until every client is current, so a client cannot just wait for their end.
 func shippedKinds() []Kind {
-	const all = Processes | Network | Clocks | Members | Leader
+	const all = Processes | Network | Clocks | Members | Leader | Load
 	kinds := []Kind{
 		{Name: "cut-off-each", Does: "each node in turn is cut off from the other nodes until all clients are current", Inject: cutOffEach},
 		{Name: "node-stays-frozen", Does: "SIGSTOP any node until all clients are current", Inject: stayFrozen},

@@ -24,6 +24,7 @@ const (
 	members   parts = 8
 	leaders   parts = 16 // the fault needs a certain leader, or a change of leader
 	disks     parts = 32 // the fault needs a node to react to its disk
+	load      parts = 64
 )
 
 // allKinds returns the kinds of faults. Reordering them changes the faults that each seed produces.

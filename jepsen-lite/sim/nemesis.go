@@ -36,6 +36,9 @@ func newNemesis(w *world) *nemesis {
 	if w.plan.Peers {
 		all = slices.Concat(processKinds(), networkKinds(), clockKinds(), slices.Repeat(peerKinds(), operatorRepeats), slices.Repeat(settingKinds(), settingRepeats))
 	}
+	if w.planted.Only != nil {
+		all = append(all, loadKinds()...)
+	}
 	for _, k := range all {
 		switch {
 		case w.planted.Only != nil && !slices.Contains(w.planted.Only, k.name):

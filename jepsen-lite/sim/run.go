@@ -27,7 +27,7 @@ type Planted struct {
 	Machine func(id string, machine *fsm.Machine) journal.Machine
 	// UnsyncedLogs makes disks report syncs of the log without doing them.
 	UnsyncedLogs bool
-	// Only lists the kinds of faults to inject. nil means all.
+	// Only lists the kinds of faults to inject. nil means all except for surges.
 	Only []string
 }
 

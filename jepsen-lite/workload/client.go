@@ -25,6 +25,8 @@ type client struct {
 	recorder *history.Recorder
 	timeout  time.Duration
 	final    bool // all faults are healed
+	// nodeTimeout shortens how long the node may take for a request. 0 means the node's own limit.
+	nodeTimeout time.Duration
 
 	process int // history process ID; replaced after each unknown outcome
 	// revisions are the last modRevisions that the client saw, for conditional sets.
@@ -102,6 +104,9 @@ func (c *client) exchange(ctx context.Context, id uint64, op *history.Op) (histo
 		return history.NeverSent, history.Reply{Error: err.Error()}
 	}
 	request.Header.Set("X-Request-Id", strconv.FormatUint(id, 10))
+	if c.nodeTimeout > 0 {
+		request.Header.Set("X-Tally-Timeout", c.nodeTimeout.String())
+	}
 	response, err := c.http.Do(request)
 	if err != nil {
 		return transportOf(err), history.Reply{Error: err.Error()}
