@@ -1,0 +1,113 @@
+package surge
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"tally/bench/internal/offer"
+	"tally/bench/internal/rig"
+	"tally/internal/launch"
+)
+
+const viewerRules = `
+- groups: ["` + offer.Room + `"]
+  keys: [likes]
+  may: [increase]
+  max: 1
+- groups: ["` + offer.Room + `"]
+  may: [read, watch]
+`
+
+// cluster is the nodes of Tally in one round.
+type cluster struct {
+	*rig.Tally
+	victims, survivors []*launch.Node
+}
+
+func (r *run) startCluster(ctx context.Context, s subject) (*cluster, error) {
+	config := rig.TallyConfig{Command: s.node, Redis: s.callers.Action == offer.Redis, Tokens: s.kind == crowd, TLS: s.tls}
+	if config.Tokens {
+		rules := filepath.Join(r.rig.Dir, "rules.yaml")
+		if err := os.WriteFile(rules, []byte(viewerRules), 0o600); err != nil {
+			return nil, err
+		}
+		config.Command = slices.Concat(s.node, []string{"--user-rules-file", rules})
+	}
+	tally, err := r.rig.StartTally(ctx, config)
+	return &cluster{Tally: tally}, err
+}
+
+// introduce returns callers with what they must know about the cluster.
+func (c *cluster) introduce(callers offer.Callers) offer.Callers {
+	callers.SecretFile, callers.CAFile = c.SecretFile, c.CAFile
+	for _, n := range c.Nodes {
+		addr := n.HTTPAddr
+		if callers.Action == offer.Redis {
+			addr = n.RedisAddr
+		}
+		callers.Addrs = append(callers.Addrs, addr)
+	}
+	return callers
+}
+
+func (c *cluster) chooseVictim(ctx context.Context, v victim) error {
+	leader, err := c.Leader(ctx)
+	for i, n := range c.Nodes {
+		if v == theLeader && i == leader || v == aFollower && i == (leader+1)%len(c.Nodes) {
+			c.victims = append(c.victims, n)
+		} else {
+			c.survivors = append(c.survivors, n)
+		}
+	}
+	return err
+}
+
+// leaderships returns how many elections the survivors have won, and saves their metrics. It waits
+// for a leader first, so that a cluster that has lost its leader counts an election.
+func (c *cluster) leaderships(ctx context.Context) (sum int, _ error) {
+	if err := c.Await(ctx, c.survivors...); err != nil {
+		return 0, err
+	}
+	for _, n := range c.survivors {
+		var metrics []byte
+		scrape := func(ctx context.Context) (err error) {
+			metrics, err = c.Call(ctx, n, http.MethodGet, "/metrics")
+			return err
+		}
+		if err := rig.Until(ctx, scrape, n); err != nil {
+			return 0, err
+		}
+		won, err := rig.Metric(metrics, "tally_cluster_leaderships_total")
+		if err := errors.Join(err, os.WriteFile(n.DataDir+".metrics", metrics, 0o644)); err != nil {
+			return 0, err
+		}
+		sum += int(won)
+	}
+	return sum, nil
+}
+
+// closeCluster kills the nodes, keeps their logs and metrics, and removes their data.
+func (r *run) closeCluster(c *cluster, name string) error {
+	err := rig.Kill(c.Nodes)
+	for _, n := range c.Nodes {
+		for _, file := range []string{n.Log, n.DataDir + ".metrics"} {
+			if text, missing := os.ReadFile(file); missing == nil {
+				err = errors.Join(err, r.keep(name, filepath.Base(file), text))
+			}
+		}
+	}
+	return errors.Join(err, os.RemoveAll(c.Dir()))
+}
+
+// keep writes a file of the named round, if logs are wanted.
+func (r *run) keep(name, file string, text []byte) error {
+	if r.Logs == "" {
+		return nil
+	}
+	dir := filepath.Join(r.Logs, name)
+	return errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, file), text, 0o644))
+}

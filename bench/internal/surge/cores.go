@@ -1,0 +1,45 @@
+package surge
+
+import (
+	"context"
+	"errors"
+	"os"
+	"os/exec"
+	"strconv"
+
+	"tally/bench/internal/proc"
+	"tally/bench/internal/rig"
+)
+
+// divideCores confines this process and its later children to one core, and returns another.
+func divideCores(ctx context.Context) (forNodes string, err error) {
+	cores := proc.Cores()
+	if len(cores) < 2 {
+		return "", errors.New("a surge needs Linux and two cores")
+	}
+	own := strconv.Itoa(cores[len(cores)-1])
+	_, err = rig.Execute(ctx, "taskset", "-a", "-c", "-p", own, strconv.Itoa(os.Getpid()))
+	return strconv.Itoa(cores[0]), err
+}
+
+// ownSession returns a command that runs in a new session. Linux divides a core between sessions
+// first (autogroups), so the nodes' share does not depend on their threads or on the callers.
+func ownSession(command ...string) []string { return append([]string{"setsid"}, command...) }
+
+// withBusyLoops keeps a core busy while during runs.
+func withBusyLoops(core string, count int, during func() error) error {
+	// The loop ends by itself if this process is killed.
+	script := "while [ -d /proc/" + strconv.Itoa(os.Getpid()) + " ]; do :; done"
+	command := ownSession("taskset", "-c", core, "sh", "-c", script)
+	for range count {
+		loop := exec.Command(command[0], command[1:]...)
+		if err := loop.Start(); err != nil {
+			return err
+		}
+		defer func() {
+			_ = loop.Process.Kill()
+			_ = loop.Wait() // it reports the signal
+		}()
+	}
+	return during()
+}

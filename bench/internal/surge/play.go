@@ -1,0 +1,138 @@
+package surge
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"tally/bench/internal/offer"
+	"tally/bench/internal/proc"
+	"tally/bench/internal/rig"
+)
+
+// observation is all that was measured during one plan.
+type observation struct {
+	offer.Result
+	nodes, callers usage
+	gifts, probes  score // only beside a crowd
+	elections      int
+	countsLeaders  bool // false for other systems
+}
+
+// play offers a plan to new nodes. The name is for its files.
+func (r *run) play(ctx context.Context, s subject, name string, plan offer.Plan) (observation, error) {
+	p := &trial{run: r, subject: s, name: name, plan: plan}
+	play := p.withTally
+	if s.kind == rival {
+		play = p.withRival
+	}
+	err := play(ctx)
+	return p.seen, errors.Join(err, r.keep(name, "timeline.txt", timeline(plan, p.seen.Slots)))
+}
+
+// trial is a plan in progress.
+type trial struct {
+	*run
+	subject subject
+	name    string
+	plan    offer.Plan
+	seen    observation
+}
+
+// A task runs beside the driver. Its context ends when the driver has reported.
+type task func(ctx context.Context, start time.Time) error
+
+func (p *trial) withRival(ctx context.Context) error {
+	return p.withDriver(ctx, p.rig.Core, func(driver *rig.Child) error {
+		return p.offer(ctx, driver, proc.Children(driver.Process.Pid), nil)
+	})
+}
+
+func (p *trial) withTally(ctx context.Context) (err error) {
+	c, err := p.startCluster(ctx, p.subject)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, p.closeCluster(c, p.name)) }()
+	callers, err := json.Marshal(c.introduce(p.subject.callers))
+	if err != nil {
+		return err
+	}
+	return p.withDriver(ctx, string(callers), func(driver *rig.Child) error {
+		if err := c.chooseVictim(ctx, p.subject.kills); err != nil {
+			return err
+		}
+		before, err := c.leaderships(ctx)
+		if err != nil {
+			return err
+		}
+		profiled := c.survivors
+		if !p.subject.profiled {
+			profiled = nil
+		}
+		load := func() error { return p.offer(ctx, driver, rig.PIDs(c.Nodes), p.tasks(c)) }
+		if err := p.rig.ProfileAll(ctx, p.name, profiled, load); err != nil {
+			return err
+		}
+		after, err := c.leaderships(ctx)
+		p.seen.elections, p.seen.countsLeaders = after-before, true
+		return err
+	})
+}
+
+// withDriver starts the subject's driver, and calls use when it is ready.
+func (p *trial) withDriver(ctx context.Context, argument string, use func(*rig.Child) error) error {
+	driver, err := rig.StartChild(ctx, append(ownSession(p.subject.driver...), argument)...)
+	if err != nil {
+		return err
+	}
+	if err = driver.Receive(new(string)); err == nil {
+		err = use(driver)
+	}
+	return errors.Join(err, driver.Close())
+}
+
+func (p *trial) tasks(c *cluster) []task {
+	kill := func(ctx context.Context, start time.Time) error {
+		if !awaitSlot(ctx, start, p.plan.From) {
+			return nil
+		}
+		return rig.Kill(c.victims)
+	}
+	if p.subject.kind != crowd {
+		return []task{kill}
+	}
+	return []task{
+		kill,
+		p.seen.gifts.count(p.plan, c, http.MethodPost, "/v1/groups/"+offer.Room+"/counters/gifts/increase"),
+		p.seen.probes.count(p.plan, c, http.MethodGet, "/readyz"),
+	}
+}
+
+// offer slows the nodes down, and has the driver follow the plan.
+func (p *trial) offer(ctx context.Context, driver *rig.Child, nodes []int, tasks []task) error {
+	tasks = append(tasks,
+		p.seen.nodes.sample(p.plan, proc.WithChildren(nodes...)...),
+		p.seen.callers.sample(p.plan, driver.Process.Pid))
+	return withBusyLoops(p.rig.Core, p.subject.loops, func() error {
+		beside, stop := context.WithCancel(ctx)
+		start := time.Now()
+		var all errgroup.Group
+		for _, t := range tasks {
+			all.Go(func() error { return t(beside, start) })
+		}
+		err := errors.Join(driver.Send(p.plan), driver.Receive(&p.seen.Result))
+		awaitSlot(ctx, start, p.plan.To+1) // the tasks must see the end of the surge
+		stop()
+		return errors.Join(err, all.Wait(), ctx.Err())
+	})
+}
+
+// awaitSlot waits until a slot begins. It returns false if ctx ends first.
+func awaitSlot(ctx context.Context, start time.Time, slot int) bool {
+	return rig.Sleep(ctx, timeOf(slot)-time.Since(start)) == nil
+}

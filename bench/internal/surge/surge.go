@@ -1,0 +1,162 @@
+// Package surge measures what happens when calls arrive faster than a cluster can answer.
+//
+// The nodes share one core with busy loops, so that the callers on a second core can outrun them.
+// Each case first measures the capacity in a closed loop. A round then offers half of that, the
+// surge, and half again. Every round has new nodes and callers, because a collapse outlasts its cause.
+package surge
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"tally/bench/internal/offer"
+	"tally/bench/internal/rig"
+)
+
+const (
+	capacityCallers = 512
+	capacityTime    = 3 * time.Second
+	warmup          = time.Second // before the capacity is measured, and before a surge
+
+	defaultFactor = 2
+	calmFactor    = 0.5 // before and after a surge
+	factorMax     = 100
+)
+
+// Config describes a run.
+type Config struct {
+	Cases    []Case
+	Factors  []float64 // of the capacity; empty means the case's default
+	Rounds   int
+	Time     time.Duration // of the surge; 0 means the case's default
+	After    time.Duration
+	Loops    int // negative means the case's default
+	Capacity int // calls per second; 0 measures it
+
+	Viewers  int
+	Patience time.Duration
+	Polite   bool
+
+	Old       string // a commit to measure, too
+	Program   string // a tally that replaces the nodes of this tree
+	NodeFlags []string
+	Logs      string // directory
+	Chart     string // file
+	BuildOnly bool
+}
+
+func (c *Config) check() error {
+	switch {
+	case slices.ContainsFunc(c.Factors, func(f float64) bool { return !(f > 0 && f <= factorMax) }):
+		return fmt.Errorf("--factors must be more than 0, and at most %d", factorMax)
+	case c.Time != 0 && c.Time < time.Second:
+		return errors.New("--time must be at least 1s")
+	case c.After < 0 || c.Capacity < 0:
+		return errors.New("--after and --capacity must not be negative")
+	case c.Rounds < 1 || c.Viewers < 1 || c.Patience <= 0:
+		return errors.New("--rounds, --viewers and --patience must be more than 0")
+	}
+	return nil
+}
+
+type run struct {
+	Config
+	rig *rig.Rig
+}
+
+// Run measures the cases, and prints each round when it ends.
+func Run(ctx context.Context, on *rig.Rig, config Config) error {
+	if err := config.check(); err != nil {
+		return err
+	}
+	if config.Program != "" && on.Profiles != "" {
+		return errors.New("--profile needs the nodes of this tree; leave out --program")
+	}
+	r := &run{config, on}
+	subjects, err := r.buildAll(ctx)
+	if err != nil || r.BuildOnly {
+		return err
+	}
+	if on.Core, err = divideCores(ctx); err != nil {
+		return err
+	}
+	fmt.Print(legend)
+	var curves []curve
+	for _, s := range subjects {
+		rounds, err := r.measure(ctx, s)
+		if err != nil {
+			return fmt.Errorf("%s: %w", s.name, cmp.Or(ctx.Err(), err))
+		}
+		curves = append(curves, curveOf(s.label(), rounds))
+		if err := writeChart(r.Chart, curves); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *run) measure(ctx context.Context, s subject) (rounds []round, err error) {
+	capacity := float64(r.Capacity)
+	if capacity == 0 {
+		if capacity, err = r.capacity(ctx, s); err != nil {
+			return nil, err
+		}
+	}
+	printHeading(s, capacity)
+	factors := r.Factors
+	if len(factors) == 0 {
+		factors = []float64{cmp.Or(s.factor, defaultFactor)}
+	}
+	for number := range r.Rounds {
+		for _, factor := range factors {
+			one := round{factor: factor, capacity: capacity, plan: surgePlan(capacity, factor, s.length, r.After)}
+			name := fmt.Sprintf("%s-%gx-%d", s.name, factor, number+1)
+			if one.observation, err = r.play(ctx, s, name, one.plan); err != nil {
+				return nil, err
+			}
+			one.print()
+			rounds = append(rounds, one)
+		}
+	}
+	return rounds, nil
+}
+
+// capacity returns how many calls succeed per second in a closed loop.
+func (r *run) capacity(ctx context.Context, s subject) (float64, error) {
+	s.kills, s.profiled, s.callers.Connected = nobody, false, true
+	plan := surgePlan(0, 0, capacityTime, 0)
+	plan.Callers = cmp.Or(s.inFlight, capacityCallers)
+	o, err := r.play(ctx, s, s.name+"-capacity", plan)
+	if err != nil {
+		return 0, err
+	}
+	sum := offer.Sum(o.Slots[plan.From:])
+	if sum.Answered == 0 {
+		return 0, fmt.Errorf("no call succeeded: %v", o.Examples)
+	}
+	if failed := sum.Offered - sum.Done; failed > 0 || o.elections > 0 {
+		fmt.Printf("\nThe next capacity may be too low: %d failed calls, %d elections. %v\n", failed, o.elections, o.Examples)
+	}
+	return float64(sum.Answered) / capacityTime.Seconds(), nil
+}
+
+func surgePlan(capacity, factor float64, length, after time.Duration) offer.Plan {
+	phase := func(factor float64, d time.Duration) []int {
+		due := math.Round(capacity * factor * offer.SlotTime.Seconds())
+		return slices.Repeat([]int{int(due)}, slotsIn(d))
+	}
+	return offer.Plan{
+		Due:  slices.Concat(phase(calmFactor, warmup), phase(factor, length), phase(calmFactor, after)),
+		From: slotsIn(warmup),
+		To:   slotsIn(warmup + length),
+	}
+}
+
+func slotsIn(d time.Duration) int { return int(d / offer.SlotTime) }
+
+func timeOf(slots int) time.Duration { return time.Duration(slots) * offer.SlotTime }
