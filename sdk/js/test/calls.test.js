@@ -110,7 +110,7 @@ test('withdrawAll and deleteRanking ignore options that do not change what is re
   const options = { timeout: 20_000, idempotencyKey: 'k', requestId: 'r', user: 'ann', dryRun: false }
   assert.equal(await tally.withdrawAll('ann', options), 2)
   await tally.deleteRanking('top', { ...options, prefix: 'post:', key: 'likes' })
-  for (const name of ['group', 'groupID', 'keyList', 'limit', 'dry_run', 'olderThan']) {
+  for (const name of ['group', 'groupID', 'keyList', 'limit', 'dry_run', 'isDryRun', 'is_dry_run', 'DRY_RUN', 'shouldSimulate', 'olderThan']) {
     await assert.rejects(tally.withdrawAll('ann', { [name]: 1 }), { reason: 'invalid_request' }, name)
   }
   assert.equal(node.received.length, 2)
