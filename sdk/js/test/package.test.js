@@ -1,6 +1,7 @@
 // Tests the files of the package as users load them.
 
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { test } from 'node:test'
@@ -30,6 +31,11 @@ test('import', async (t) => {
 test('require', async (t) => {
   const node = await FakeNode.start(t, [], increased)
   await counts(createRequire(import.meta.url)('tally-sdk'), node.url)
+})
+
+test('require has all types', () => {
+  const generated = execFileSync(process.execPath, ['commonjs.js'], { cwd: new URL('.', import.meta.url), encoding: 'utf8' })
+  assert.equal(readFileSync(new URL('../types/require.d.cts', import.meta.url), 'utf8'), generated)
 })
 
 test('script', async (t) => {

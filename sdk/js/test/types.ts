@@ -1,7 +1,7 @@
 // Compile-time checks: code written for the original, and the original's
 // signatures (its documentation, and its package's declarations of version 3.4.3).
 
-import sdk, { TIM, TencentCloudChat, TallyError, type Chat, type Int64 } from '../dist/tally.mjs'
+import sdk, { TIM, TencentCloudChat, TallyError, type Chat, type ChatSDK, type Int64, type Part } from '../dist/tally.mjs'
 
 // The calls as the original declares them.
 interface Original {
@@ -36,7 +36,12 @@ chat.on(TIM.EVENT.GROUP_COUNTER_DELETED, (event) => {
   return event.data.value
 })
 // @ts-expect-error there is no such event
-chat.on('onMessageReceived', () => {})
+chat.on('onNothing', () => {})
+
+const room: ChatSDK = chat
+room.on(TencentCloudChat.EVENT.ERROR, (event) => event.data.code)
+room.off(TencentCloudChat.EVENT.MESSAGE_RECEIVED, () => {})
+void room.joinGroup({ groupID: 'g', type: TencentCloudChat.TYPES.GRP_AVCHATROOM })
 
 chat.joinGroup({ groupID: 'g', signal: new AbortController().signal }).catch((error: unknown) => {
   if (error instanceof TallyError) return [error.code.toFixed(), error.definite, error.idempotencyKey?.length]
@@ -65,6 +70,11 @@ chat.live([{ group: 'g' }, { group: 'g', contributors: 'a' }, { ranking: 'top' }
 void chat.query(['a', 'b'].map((group) => ({ group }))).then(({ results }) => results.map(({ counters }) => counters?.likes))
 // @ts-expect-error a part names a group or a ranking
 void chat.query([{ keys: ['a'] }])
+
+const parts: Part[] = [{ group: 'g' }, { group: 'g', hold: 'h' }]
+void chat.query(parts).then(({ results: [, held] }) => 'holds' in held && held.holds?.[0].key)
+void chat.query([{ group: 'g', hold: 'h' }]).then(({ results: [held] }) => held.error ?? held.holds[0].key)
+void parts.map((part) => 'ranking' in part || 'contributors' in part || 'present' in part || part.keys)
 
 // Each result of a batch has the type of its call.
 void chat.batch([{ op: 'increase', group: 'g', key: 'a' }, { op: 'contribute', group: 'g', key: 'a', keep: 'highest' }, { op: 'delete', group: 'g', key: 'a' }]).then(([counter, mine, existed]) => {

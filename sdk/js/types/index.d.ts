@@ -579,7 +579,8 @@ export interface PresencePart {
   user?: string
 }
 
-export type Part = GroupPart | ContributorsPart | RankingPart | PresencePart
+// A hold is no case of its own here, so that code which tells the four cases apart keeps compiling.
+export type Part = (GroupPart & Partial<HoldPart>) | ContributorsPart | RankingPart | PresencePart
 
 /** Reads one hold. If it does not exist, the part has the error `hold_not_found`. */
 export interface HoldPart {
@@ -620,6 +621,7 @@ export type ResultOf<P extends Part> = P extends { ranking: string } ? OrError<R
   : P extends { contributors: string } ? OrError<ContributorsPage>
   : P extends { present: string } ? OrError<PresenceResult>
   : P extends { hold: string } ? OrError<HoldResult>
+  : 'hold' extends keyof P ? OrError<GroupResult & Partial<HoldResult>>
   : OrError<GroupResult>
 
 /** The result of each part, in its place. */
@@ -821,8 +823,8 @@ export interface Chat {
   deleteGroupCounters(options: DeleteGroupCountersOptions): Promise<IMResponse<DeletedData>>
   batchGroupCounters(options: BatchGroupCountersOptions): Promise<IMResponse<BatchData>>
 
-  /** Resolves when no later change of the group can be missed. */
-  joinGroup(options: { groupID: string } & CallOptions): Promise<IMResponse<{ status: 'JoinedSuccess' | 'AlreadyInGroup'; group: { groupID: string } }>>
+  /** Resolves when no later change of the group can be missed. `type` and `applyMessage` are ignored. */
+  joinGroup(options: { groupID: string; type?: string; applyMessage?: string } & CallOptions): Promise<IMResponse<{ status: 'JoinedSuccess' | 'AlreadyInGroup'; group: { groupID: string } }>>
   quitGroup(groupID: string): Promise<IMResponse<{ groupID: string }>>
 
   on(name: 'onGroupCounterUpdated', handler: (event: UpdatedEvent) => void, context?: unknown): void
@@ -830,9 +832,10 @@ export interface Chat {
   on(name: 'kickedOut', handler: (event: KickedOutEvent) => void, context?: unknown): void
   on(name: 'netStateChange', handler: (event: NetStateEvent) => void, context?: unknown): void
   on(name: 'userChanged', handler: (event: UserChangedEvent) => void, context?: unknown): void
+  on(name: SilentEventName, handler: (event: any) => void, context?: unknown): void
   on(name: 'sdkStateReady' | 'sdkStateNotReady' | 'sdkDestroy', handler: (event: StateEvent) => void, context?: unknown): void
   /** Without a context, removes the handler with any context. */
-  off(name: EventName, handler: (event: any) => void, context?: unknown): void
+  off(name: EventName | SilentEventName, handler: (event: any) => void, context?: unknown): void
 
   /**
    * Call it when a user has signed in or out. The client forgets its token at once, and asks the token
@@ -886,7 +889,16 @@ export interface TallyError extends Error {
   retryAfterMs?: number
 }
 
-export type EventName = SDK['EVENT'][keyof SDK['EVENT']]
+/** The events that a client emits. */
+export type EventName =
+  | 'onGroupCounterUpdated' | 'onGroupCounterDeleted' | 'kickedOut' | 'netStateChange' | 'userChanged'
+  | 'sdkStateReady' | 'sdkStateNotReady' | 'sdkDestroy'
+
+/** The other events of Tencent Cloud Chat. Their handlers are never called. */
+export type SilentEventName = Exclude<SDK['EVENT'][keyof SDK['EVENT']], EventName>
+
+/** The name of the client in Tencent Cloud Chat's types. */
+export type ChatSDK = Chat
 
 export interface SDK {
   readonly EVENT: {
@@ -898,6 +910,37 @@ export interface SDK {
     readonly KICKED_OUT: 'kickedOut'
     readonly NET_STATE_CHANGE: 'netStateChange'
     readonly USER_CHANGED: 'userChanged'
+    readonly ALL_RECEIVE_MESSAGE_OPT_UPDATED: 'onAllReceiveMessageOptUpdated'
+    readonly BLACKLIST_UPDATED: 'blacklistUpdated'
+    readonly CONVERSATION_GROUP_LIST_UPDATED: 'onConversationGroupListUpdated'
+    readonly CONVERSATION_IN_GROUP_UPDATED: 'onConversationInGroupUpdated'
+    readonly CONVERSATION_LIST_UPDATED: 'onConversationListUpdated'
+    readonly ERROR: 'error'
+    readonly FRIEND_APPLICATION_LIST_UPDATED: 'onFriendApplicationListUpdated'
+    readonly FRIEND_GROUP_LIST_UPDATED: 'onFriendGroupListUpdated'
+    readonly FRIEND_LIST_UPDATED: 'onFriendListUpdated'
+    readonly GROUP_ATTRIBUTES_UPDATED: 'groupAttributesUpdated'
+    readonly GROUP_LIST_UPDATED: 'onGroupListUpdated'
+    readonly MESSAGE_EXTENSIONS_DELETED: 'onMessageExtensionsDeleted'
+    readonly MESSAGE_EXTENSIONS_UPDATED: 'onMessageExtensionsUpdated'
+    readonly MESSAGE_MODIFIED: 'onMessageModified'
+    readonly MESSAGE_REACTIONS_UPDATED: 'onMessageReactionsUpdated'
+    readonly MESSAGE_READ_BY_PEER: 'onMessageReadByPeer'
+    readonly MESSAGE_READ_RECEIPT_RECEIVED: 'onMessageReadReceiptReceived'
+    readonly MESSAGE_RECEIVED: 'onMessageReceived'
+    readonly MESSAGE_REVOKED: 'onMessageRevoked'
+    readonly MUTUAL_FOLLOWERS_LIST_UPDATED: 'onMutualFollowersListUpdated'
+    readonly MY_FOLLOWERS_LIST_UPDATED: 'onMyFollowersListUpdated'
+    readonly MY_FOLLOWING_LIST_UPDATED: 'onMyFollowingListUpdated'
+    readonly PINNED_GROUP_MESSAGE_UPDATED: 'onPinnedGroupMessageUpdated'
+    readonly PROFILE_UPDATED: 'onProfileUpdated'
+    readonly ROOM_CUSTOM_DATA_RECEIVED: 'onRoomCustomDataReceived'
+    readonly SERVER_CONFIG_UPDATED: 'onServerConfigUpdated'
+    readonly TOPIC_CREATED: 'onTopicCreated'
+    readonly TOPIC_DELETED: 'onTopicDeleted'
+    readonly TOPIC_UPDATED: 'onTopicUpdated'
+    readonly TOTAL_UNREAD_MESSAGE_COUNT_UPDATED: 'onTotalUnreadMessageCountUpdated'
+    readonly USER_STATUS_UPDATED: 'onUserStatusUpdated'
   }
   readonly TYPES: {
     readonly JOIN_STATUS_SUCCESS: 'JoinedSuccess'
@@ -905,6 +948,16 @@ export interface SDK {
     readonly KICKED_OUT_USERSIG_EXPIRED: 'userSigExpired'
     readonly NET_STATE_CONNECTED: 'connected'
     readonly NET_STATE_DISCONNECTED: 'disconnected'
+    readonly GRP_WORK: 'Private'
+    readonly GRP_PUBLIC: 'Public'
+    readonly GRP_MEETING: 'ChatRoom'
+    readonly GRP_AVCHATROOM: 'AVChatRoom'
+    readonly GRP_COMMUNITY: 'Community'
+    readonly KICKED_OUT_MULT_ACCOUNT: 'multipleAccount'
+    readonly KICKED_OUT_MULT_DEVICE: 'multipleDevice'
+    readonly KICKED_OUT_REST_API: 'REST_API_Kick'
+    readonly JOIN_STATUS_WAIT_APPROVAL: 'WaitAdminApproval'
+    readonly NET_STATE_CONNECTING: 'connecting'
   }
   /** For `error instanceof TIM.TallyError`. */
   readonly TallyError: abstract new (...of: never) => TallyError
