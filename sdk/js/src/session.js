@@ -1,5 +1,6 @@
 import { Caller } from './calls/caller.js'
 import { Clock } from './calls/clock.js'
+import { Queued } from './calls/queued.js'
 import { Emitter } from './emitter.js'
 import { TallyError, notReady } from './errors.js'
 import { Credentials, isSameUser } from './identity/credentials.js'
@@ -27,6 +28,7 @@ export class Session {
   /** The handlers of the client's own parts, for 'user', 'hide', 'wake', 'storage' and 'end'. */
   changes = new Emitter((error) => this.error(error))
   clock = new Clock()
+  queued = new Queued()
   ready = true
   /** True while the page is left. Subscriptions then have no connection. */
   suspended = false

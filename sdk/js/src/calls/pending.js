@@ -149,6 +149,11 @@ export class Pending {
     if (this.call) Object.assign(this.call, { identity, signedOut: false })
   }
 
+  /** Records that a request with its saved key begins. */
+  markSent() {
+    if (this.item.unsent) this.update({ unsent: false })
+  }
+
   /** @param {unknown} error ends the wait of its call, which may return with a new guest */
   reject(error) {
     this.state = 'preparing'
