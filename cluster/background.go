@@ -9,7 +9,6 @@ import (
 	"tally/cluster/internal/raftnode"
 	"tally/cluster/internal/status"
 	"tally/counter"
-	"tally/fsm"
 )
 
 const (
@@ -24,21 +23,6 @@ const (
 	// contactTimeout is how long after its last successful probe a node has lost contact. It is the
 	// pause between two probes, and more than an election takes.
 	contactTimeout = 6 * time.Second
-
-	// expireInterval is how often the leader checks whether counters or holds have expired.
-	expireInterval = 100 * time.Millisecond
-	// expireCountMax is roughly how many counters, holds and contributions one expire command removes,
-	// of each. It limits how long the command blocks the state machine.
-	expireCountMax = 256
-	// expirePause is the pause between expire commands while there is a backlog, so that other
-	// changes and watchers can keep up.
-	expirePause = 10 * time.Millisecond
-	// expireHurriedMax replaces expireCountMax while changes wait for the backlog of their groups. There
-	// is no pause then.
-	expireHurriedMax = 1024
-	// expireFullInterval is the time between expire commands while the disks are nearly full. The
-	// remaining space is for votes and membership changes.
-	expireFullInterval = 10 * time.Second
 )
 
 // exchangePeriodically requests the status of the other members once a second until the node
@@ -57,7 +41,11 @@ func (n *Node) exchangePeriodically() {
 			n.config.Fatal(err)
 			return
 		}
-		n.config.Excluded(n.members.Exclusion())
+		exclusion := n.members.Exclusion()
+		n.config.Excluded(exclusion)
+		if exclusion != "" {
+			n.leadership.Notify()
+		}
 		n.updateClock()
 		n.hearArchive(view)
 		n.disk.Observe(view)
@@ -139,45 +127,5 @@ func (n *Node) checkReads() {
 func (n *Node) reportContact(current bool) {
 	if n.config.Contact != nil {
 		n.config.Contact(current)
-	}
-}
-
-// expire removes expired counters and undoes expired holds while this node leads, until ctx ends.
-func (n *Node) expire(ctx context.Context) {
-	pause := expireInterval
-	for raftnode.Sleep(ctx, pause) {
-		pause = expireInterval
-		if !n.raft.Ready() || !n.hasExpired() {
-			continue
-		}
-		count, backlogPause := uint64(expireCountMax), expirePause
-		if n.machine.TimeMs() < n.proposer.BacklogMs.Load()+time.Second.Milliseconds() {
-			count, backlogPause = expireHurriedMax, 0
-		}
-		err := n.proposer.ProposeCommand(ctx, &fsm.Command{Type: fsm.TypeExpire, ExpireMax: count}, false)
-		switch {
-		case err != nil:
-			n.logger.Debug("cannot remove what has expired", "error", err)
-		case n.disk.Refuse() != nil:
-			pause = expireFullInterval
-		case n.hasExpired():
-			pause = backlogPause
-		}
-	}
-}
-
-func (n *Node) hasExpired() bool { return n.machine.NextDeadline() <= n.Now().UnixMilli() }
-
-// ExpireDue reads Config.Clock again, and returns when everything that is due has expired. A leader
-// soon does both by itself, so this is only for tests that move the clock. It fails on a follower.
-func (n *Node) ExpireDue(ctx context.Context) error {
-	n.updateClock()
-	for { // at least one command, which advances log time
-		if err := n.proposer.ProposeCommand(ctx, &fsm.Command{Type: fsm.TypeExpire, ExpireMax: expireHurriedMax}, false); err != nil {
-			return err
-		}
-		if !n.hasExpired() {
-			return nil
-		}
 	}
 }

@@ -213,3 +213,28 @@ func TestBacklogOutlastsARequest(t *testing.T) {
 		wantGroups(t, c, 1)
 	})
 }
+
+// One expire command for each round trip would remove a third of what these callers create.
+func TestExpiryKeepsUpWithCallers(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		for _, follower := range c.Others(leader) {
+			c.Delay(leader, follower, 100*time.Millisecond)
+		}
+		for round := range 40 {
+			m := &counter.Mutation{Batch: true}
+			for i := range counter.BatchOperationsMax {
+				m.Operations = append(m.Operations, counter.Operation{
+					Kind: counter.Set, Group: fmt.Sprint(round, ":", i), Counters: []counter.Counter{{Key: "a"}, {Key: "b"}, {Key: "c"}},
+					Expiry: counter.Expiry{Rule: counter.ExpireAfter, Ms: 1000},
+				})
+			}
+			if _, err := leader.Process().Cluster().Propose(t.Context(), m); err != nil {
+				t.Fatal(err)
+			}
+			if lateMs := leader.Machine().TimeMs() - leader.Machine().NextDeadline(); lateMs > 1500 {
+				t.Fatalf("after %d batches, the oldest counter expired %d ms ago", round, lateMs)
+			}
+		}
+	})
+}

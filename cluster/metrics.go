@@ -58,6 +58,7 @@ func (m *metrics) register(n *Node, registerer prometheus.Registerer) error {
 	m.GaugeFunc("tally_cluster_members", "Members of the Raft configuration.", func() float64 { return float64(len(n.raft.Servers())) })
 	m.GaugeFunc("tally_cluster_peers_mismatch", "1 while this node's --peers or --voters differ from the members, or from their settings.", func() float64 { return metric.OneIf(n.peersMismatch() != "") })
 	m.GaugeFunc("tally_cluster_proposals_waiting", "Commands that wait for the log.", func() float64 { return float64(n.proposer.Unanswered.Load()) })
+	m.GaugeFunc("tally_cluster_expiry_backlog_seconds", "How long ago the oldest counter, hold, contribution or ID expired that is not removed yet.", func() float64 { return n.expiryBacklog().Seconds() })
 	m.GaugeFunc("tally_cluster_clock_skew_seconds", "How far this node's wall clock is ahead of the median of the voters'.", func() float64 { return n.clock.OwnSkew().Seconds() })
 	m.GaugeFunc("tally_cluster_log_time_ahead_seconds", "How far log time is ahead of the median of the voters' clocks. It is behind while there are no changes.",
 		func() float64 { return float64(n.machine.TimeMs()-n.clock.AgreedMs()) / 1000 })

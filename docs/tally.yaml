@@ -167,6 +167,9 @@ request-timeout: 5s
 # Maximum number of HTTP and Redis connections together. A new one then closes an idle one.
 # 0 uses the limit of open files (ulimit -n) minus a reserve for the node itself.
 connections-max: 0
+# The memory that the node may use. Near it, new connections are refused. 0: the limit of the
+# container, if any.
+memory-bytes-max: 0
 
 # Memory for all counters in bytes; 0 is no limit. When it is full, changes that add
 # groups or counters are refused with 409 state_full. Other changes and deletes continue.

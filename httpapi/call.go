@@ -79,6 +79,7 @@ func (h *Handler) serveCall(ec echo.Context, rt *route, observer routeMetrics) w
 	defer c.releaseBody() // deferred separately, because the function above may panic again
 	if err := c.run(ec); err != nil {
 		service.DelayRefusal(c.r.Context(), err, func() { setBusy(c.r, false) })
+		service.TakeTurn(h.service, &c.caller) // a crowd can be refused at once
 		c.replyError(err)
 	}
 	return c.watchReply
@@ -106,6 +107,9 @@ func (c *call) run(ec echo.Context) *counter.Error {
 		if err := c.handler.service.Admit(&c.caller, c.route.action, c.authenticate); err != nil {
 			return err
 		}
+	}
+	if err := c.admitLoad(); err != nil {
+		return err
 	}
 	if c.route.isAudited() {
 		c.locate()

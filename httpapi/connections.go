@@ -23,6 +23,7 @@ type connection struct {
 	*connlimit.Conn                // its rank is connlimit.Busy while it is busy, and otherwise 0
 	pacer           watching.Pacer // shared by the connection's long polls
 	set             *connlimit.Set
+	admitted        bool // the node had memory for one of its requests
 }
 
 // remove forgets a connection that a stream has taken from net/http, and has closed.

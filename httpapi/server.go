@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"tally/internal/admission"
 	"tally/internal/connlimit"
 	"tally/internal/nonblock"
 	"tally/internal/tlsfiles"
@@ -43,7 +44,9 @@ type ServerConfig struct {
 	// one is closed; see connections. 0 means no limit.
 	ConnectionsMax int
 	// Budget, unless it is nil, replaces ConnectionsMax with a limit that other ports share.
-	Budget     *connlimit.Budget
+	Budget *connlimit.Budget
+	// Admission, unless it is nil, makes the connections take turns.
+	Admission  *admission.Controller
 	Logger     hclog.Logger
 	Registerer prometheus.Registerer // nil: no metrics
 }
@@ -62,6 +65,9 @@ type Server struct {
 func Open(config ServerConfig) *Server {
 	open := cmp.Or(config.Budget, connlimit.NewBudget(config.ConnectionsMax)).NewSet("tally_http_connections_evicted_total")
 	s := &Server{listener: nonblock.Listener(config.Listener), connections: connections{open}, tls: config.TLS, done: make(chan struct{})}
+	if config.Admission != nil {
+		s.listener = config.Admission.Listener(s.listener, s.tls != nil)
+	}
 	if config.Registerer != nil {
 		config.Registerer.MustRegister(s.connections.Evictions)
 		if s.tls != nil {

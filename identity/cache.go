@@ -6,7 +6,7 @@ import (
 )
 
 // cacheTokensMax is how many tokens are cached.
-const cacheTokensMax = 1 << 14
+const cacheTokensMax = 1 << 15
 
 // cache holds verified tokens, keyed by hash. Verifying an RSA or Ed25519 signature would cost more
 // than the rest of the request.

@@ -37,6 +37,8 @@ type pipeline struct {
 	pipelined bool
 	// refusedAlone means that the last command arrived alone and got TRYAGAIN.
 	refusedAlone bool
+	// hasMemory means that the connection has passed checkMemory before.
+	hasMemory bool
 	// halted, if not nil, is the error with which all further commands are refused.
 	halted error
 	closed bool // the connection ends after the replies
@@ -48,6 +50,20 @@ type pipeline struct {
 func (p *pipeline) begin() {
 	p.current, p.pipelined, p.refusedAlone = false, false, false
 	p.authenticate()
+	p.checkMemory()
+}
+
+// checkMemory ends the connection if the node has no memory for it. That depends on the caller, so a
+// client may sign in first.
+func (p *pipeline) checkMemory() {
+	if !p.authenticated || p.halted != nil {
+		return
+	}
+	if err := service.CheckMemory(p.server.service, &p.caller, !p.hasMemory); err != nil {
+		p.halt(err)
+		return
+	}
+	p.hasMemory = true
 }
 
 // halt refuses all commands that follow. The connection then ends, because only the client knows which
@@ -269,6 +285,7 @@ func (p *pipeline) refused(failure *counter.Error) {
 	}
 	p.closed = p.closed || p.server.isCutOff(failure)
 	service.DelayRefusal(p.server.ctx, failure, p.markIdle)
+	service.TakeTurn(p.server.service, &p.caller) // a crowd can be refused at once
 }
 
 func errAfterRefusal() error {

@@ -72,6 +72,7 @@ func (p *pipeline) signIn(a []string) error {
 		return p.refusedToken
 	}
 	p.signedIn = true
+	p.checkMemory()
 	return nil
 }
 

@@ -120,6 +120,9 @@ type Config struct {
 	// is reached, a new connection closes an idle one. 0 means the highest
 	// possible number: the limit of open files minus a reserve for the node.
 	ConnectionsMax int
+	// MemoryBytesMax is the memory limit of the process. Near it, the node refuses connections. 0 means
+	// no limit.
+	MemoryBytesMax uint64
 
 	// UserMutationsMax and UserReadsMax are the maximum numbers of changes and reads that a user
 	// may make in a UserCallsWindow. More are refused as rate_limited. The leader's values apply to

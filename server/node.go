@@ -49,6 +49,7 @@ type Node struct {
 	limits    cluster.Limits
 	accepts   connectionLimits
 	clients   *connlimit.Budget
+	admitter  *admitter
 	machine   *fsm.Machine
 	cluster   *cluster.Node
 	service   *service.Service
@@ -174,6 +175,10 @@ func (n *Node) open() (err error) {
 		undo = append(undo, func() error { n.archive.Close(context.Background()); return nil })
 	}
 
+	if n.admitter, err = n.openAdmission(); err != nil {
+		return err
+	}
+	undo = append(undo, n.admitter.close)
 	return n.serve(listener, redis)
 }
 
@@ -289,6 +294,7 @@ func (n *Node) serve(listener, redis net.Listener) error {
 	backend, node := n.backends()
 	n.service = service.New(service.Config{
 		Node:              node,
+		Admission:         n.admitter.Controller,
 		Hub:               n.hub,
 		Epochs:            n.machine,
 		RequestTimeout:    n.config.RequestTimeout,
@@ -352,6 +358,7 @@ func (n *Node) serve(listener, redis net.Listener) error {
 		Listener:   listener,
 		TLS:        certificate,
 		Budget:     n.clients,
+		Admission:  n.admitter.Controller,
 		Logger:     n.config.Logger.Named("httpapi"),
 		Registerer: n.config.Metrics,
 	})
@@ -430,6 +437,7 @@ func (n *Node) Close(ctx context.Context) error {
 	err := n.cluster.Close(ctx)
 	err = errors.Join(err, <-drained)
 	n.serving.Wait()
+	err = errors.Join(err, n.admitter.close())
 	if n.history != nil {
 		n.history.Close(ctx)
 	}

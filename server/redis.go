@@ -20,7 +20,7 @@ func (n *Node) openRedis(listener net.Listener, certificate *tlsfiles.Keyring, e
 		Service:      n.service,
 		Engine:       engine,
 		Authenticate: n.verifyToken(),
-		Listener:     listener,
+		Listener:     n.admitter.Listener(listener, certificate != nil),
 		Budget:       n.clients,
 		Nodes:        n.cluster.RedisAddrs,
 		Standing:     n.cluster.Standing,

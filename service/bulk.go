@@ -48,6 +48,7 @@ func (s *Service) ChangeAll(ctx context.Context, c *Caller, changes []BulkChange
 // change checks and proposes the changes that have no error yet, and sets their results.
 func (s *Service) change(ctx context.Context, c *Caller, changes []BulkChange) {
 	mutations := make([]*counter.Mutation, 0, len(changes))
+	var w work
 	for i := range changes {
 		change, m := &changes[i], &changes[i].Mutation
 		if i > 0 && c.Principal.IsVisitor() { // Admit has counted the first
@@ -61,6 +62,7 @@ func (s *Service) change(ctx context.Context, c *Caller, changes []BulkChange) {
 			s.warnOfRenewedHold(c, m)
 			m.IdempotencyKey = c.ownKey(m.IdempotencyKey)
 			mutations = append(mutations, m)
+			w.items += len(m.Operations)
 		}
 	}
 	if len(mutations) == 0 {
@@ -68,6 +70,14 @@ func (s *Service) change(ctx context.Context, c *Caller, changes []BulkChange) {
 	}
 	ctx, cancel := s.limitTime(ctx, c)
 	defer cancel()
+	place, refusal := s.begin(ctx, c, w)
+	if refusal != nil {
+		for i := range changes {
+			changes[i].Err = cmp.Or(changes[i].Err, refusal)
+		}
+		return
+	}
+	defer place.Release()
 	results, errs := s.node.ProposeAll(ctx, mutations)
 	next := 0
 	for i := range changes {

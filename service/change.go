@@ -157,6 +157,11 @@ func mayDeleteGroups(c *Caller, prefix string) *counter.Error {
 func (s *Service) deleteGroups(ctx context.Context, c *Caller, prefix, after string, limit int, chosen func(database int) bool) (counter.GroupPage, *counter.Quota, *counter.Error) {
 	ctx, cancel := s.limitTime(ctx, c) // listing and deleting share one timeout
 	defer cancel()
+	place, refusal := s.begin(ctx, c, work{items: limit})
+	if refusal != nil {
+		return counter.GroupPage{}, nil, refusal
+	}
+	defer place.Release()
 	page, failure := s.node.List(ctx, prefix, after, min(limit, s.OperationsMax(c)), false)
 	if failure != nil || len(page.Groups) == 0 {
 		return page, nil, s.Classify(c, failure)

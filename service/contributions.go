@@ -20,16 +20,15 @@ type ContributionBackend interface {
 	Ranking(ctx context.Context, caller counter.Caller, name string, q counter.RankQuery, stale bool) (counter.RankPage, error)
 }
 
-// withContributions makes a call within the time limit, if the backend is a ContributionBackend.
+// withContributions is like admitted, if the backend is a ContributionBackend.
 // Backends that were written for httpapi.Backend are not.
-func withContributions[T any](ctx context.Context, s *Service, c *Caller, call func(context.Context, ContributionBackend) (T, error)) (result T, _ *counter.Error) {
+func withContributions[T any](ctx context.Context, s *Service, c *Caller, w work, call func(context.Context, ContributionBackend) (T, error)) (result T, _ *counter.Error) {
 	if !backend.HasContributions(s.node) {
 		return result, counter.Errorf(counter.RouteNotFound, "this server has no contributions and no rankings")
 	}
-	ctx, cancel := s.limitTime(ctx, c)
-	defer cancel()
-	result, err := call(ctx, s.node)
-	return result, s.Classify(c, err)
+	return admitted(ctx, s, c, w, func(ctx context.Context) (T, error) {
+		return call(ctx, s.node)
+	})
 }
 
 // ReadContributions is like Read, and adds the user's contribution to each counter. That of another
@@ -42,7 +41,7 @@ func (s *Service) ReadContributions(ctx context.Context, c *Caller, group string
 	if refusal != nil {
 		return counter.Reading{}, refusal
 	}
-	return withContributions(ctx, s, c, func(ctx context.Context, b ContributionBackend) (counter.Reading, error) {
+	return withContributions(ctx, s, c, work{local: stale}, func(ctx context.Context, b ContributionBackend) (counter.Reading, error) {
 		return b.ReadContributions(ctx, c.counted(), group, keys, user, stale)
 	})
 }
@@ -66,7 +65,7 @@ func (s *Service) Contributors(ctx context.Context, c *Caller, name counter.Name
 	if err := q.Check(); err != nil {
 		return counter.RankPage{}, err
 	}
-	return withContributions(ctx, s, c, func(ctx context.Context, b ContributionBackend) (counter.RankPage, error) {
+	return withContributions(ctx, s, c, work{items: q.Limit, local: stale}, func(ctx context.Context, b ContributionBackend) (counter.RankPage, error) {
 		return b.Contributors(ctx, c.counted(), name, q, stale)
 	})
 }
@@ -91,7 +90,7 @@ func (s *Service) ContributionsOf(ctx context.Context, c *Caller, user, after st
 	if err := checkWholeUser(c, user, identity.ListGroups, identity.List, identity.Read, identity.Contributors); err != nil {
 		return nil, counter.NamePage{}, err
 	}
-	page, err := withContributions(ctx, s, c, func(ctx context.Context, b ContributionBackend) (counter.NamePage, error) {
+	page, err := withContributions(ctx, s, c, work{items: limit}, func(ctx context.Context, b ContributionBackend) (counter.NamePage, error) {
 		page, err := b.FindContributions(ctx, user, after, limit)
 		for i := 0; err == nil && i < len(page.Names); i++ {
 			// The search was linearizable, so this node's state is recent enough.
@@ -124,7 +123,7 @@ func (s *Service) WithdrawAll(ctx context.Context, c *Caller, user, after string
 	}
 	audit := BeginAudit(s, c, "withdraw-all", "user", user)
 	var result counter.Result
-	page, err := withContributions(ctx, s, c, func(ctx context.Context, b ContributionBackend) (counter.NamePage, error) {
+	page, err := withContributions(ctx, s, c, work{items: s.OperationsMax(c)}, func(ctx context.Context, b ContributionBackend) (counter.NamePage, error) {
 		page, err := b.FindContributions(ctx, user, after, s.OperationsMax(c))
 		if err != nil || len(page.Names) == 0 {
 			return page, err

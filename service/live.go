@@ -167,11 +167,9 @@ func (w *Live) begin(ctx context.Context, r *LiveRequest, plan *livePlan, reads 
 		}
 	}
 	read := func(caller counter.Caller, parts []query.Part) (query.Reply, *counter.Error) {
-		ctx, cancel := s.limitTime(ctx, c)
-		defer cancel()
-		reply, err := s.node.Query(ctx, caller, parts, r.Stale)
+		reply, err := s.readParts(ctx, c, caller, parts, r.Stale)
 		quota = cmp.Or(reply.Quota, quota)
-		return reply, s.Classify(c, err)
+		return reply, err
 	}
 	if slices.ContainsFunc(plan.presence, func(o *counter.Operation) bool { return o != nil }) {
 		if counted.UnderLimit() { // a request over the rate limit must change nothing

@@ -49,13 +49,13 @@ func (w *Watch) catchUp(ctx context.Context, caller counter.Caller) (counter.Rea
 	if err := s.config.Hub.CheckContact(); err != nil {
 		return counter.Reading{}, s.Classify(&w.Caller, err)
 	}
-	ctx, cancel := s.limitTime(ctx, &w.Caller)
-	defer cancel()
-	reading, err := s.node.Read(ctx, caller, w.group, nil, false)
-	if err == nil {
-		err = s.config.Hub.WaitPublished(ctx, reading.Revision)
-	}
-	return reading, s.Classify(&w.Caller, err)
+	return admitted(ctx, s, &w.Caller, work{}, func(ctx context.Context) (counter.Reading, error) {
+		reading, err := s.node.Read(ctx, caller, w.group, nil, false)
+		if err != nil {
+			return reading, err
+		}
+		return reading, s.config.Hub.WaitPublished(ctx, reading.Revision)
+	})
 }
 
 // locate checks the position of a request. lost, unless "", says why the log has no such position.

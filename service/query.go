@@ -30,11 +30,9 @@ func (s *Service) Query(ctx context.Context, c *Caller, parts []query.Part, stal
 			reads = append(reads, p)
 		}
 	}
-	ctx, cancel := s.limitTime(ctx, c)
-	defer cancel()
-	reply, err := s.node.Query(ctx, c.counted(), reads, stale)
+	reply, err := s.readParts(ctx, c, c.counted(), reads, stale)
 	if err != nil {
-		return query.Reply{}, s.Classify(c, err)
+		return query.Reply{}, err
 	}
 	for i := range results {
 		r := &results[i]
@@ -102,4 +100,15 @@ func (s *Service) permitPart(c *Caller, p *query.Part) (err *counter.Error) {
 		return err
 	}
 	return cmp.Or(err, p.Page.Check())
+}
+
+// readParts reads parts that are permitted. counted pays for the read with its rate limit.
+func (s *Service) readParts(ctx context.Context, c *Caller, counted counter.Caller, parts []query.Part, stale bool) (query.Reply, *counter.Error) {
+	w := work{local: stale}
+	for i := range parts {
+		w.items += max(1, parts[i].Entries())
+	}
+	return admitted(ctx, s, c, w, func(ctx context.Context) (query.Reply, error) {
+		return s.node.Query(ctx, counted, parts, stale)
+	})
 }

@@ -33,7 +33,7 @@ func (s *Service) changeRanking(ctx context.Context, c *Caller, action string, r
 		return err
 	}
 	audit := BeginAudit(s, c, action, "name", r.Name)
-	_, err := withContributions(ctx, s, c, func(ctx context.Context, b ContributionBackend) (struct{}, error) {
+	_, err := withContributions(ctx, s, c, work{}, func(ctx context.Context, b ContributionBackend) (struct{}, error) {
 		return struct{}{}, b.DeclareRanking(ctx, r)
 	})
 	audit.End(0, err)
@@ -45,7 +45,7 @@ func (s *Service) Rankings(ctx context.Context, c *Caller) ([]counter.RankingSta
 	if err := c.Principal.Check(identity.ManageRankings); err != nil {
 		return nil, err
 	}
-	list, err := withContributions(ctx, s, c, func(ctx context.Context, b ContributionBackend) ([]counter.RankingStatus, error) {
+	list, err := withContributions(ctx, s, c, work{}, func(ctx context.Context, b ContributionBackend) ([]counter.RankingStatus, error) {
 		return b.Rankings(ctx)
 	})
 	return slices.DeleteFunc(list, func(r counter.RankingStatus) bool { return CheckRanking(c, &r.Ranking) != nil }), err
@@ -62,7 +62,7 @@ func (s *Service) Ranking(ctx context.Context, c *Caller, name string, q counter
 	if err := q.Check(); err != nil {
 		return counter.RankPage{}, err
 	}
-	page, err := withContributions(ctx, s, c, func(ctx context.Context, b ContributionBackend) (counter.RankPage, error) {
+	page, err := withContributions(ctx, s, c, work{items: q.Limit, local: stale}, func(ctx context.Context, b ContributionBackend) (counter.RankPage, error) {
 		return b.Ranking(ctx, c.counted(), name, q, stale)
 	})
 	// The declaration is checked after the read, because it can be replaced at any time.

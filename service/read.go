@@ -16,10 +16,9 @@ func (s *Service) Read(ctx context.Context, c *Caller, group string, keys []stri
 	if refusal != nil {
 		return counter.Reading{}, refusal
 	}
-	ctx, cancel := s.limitTime(ctx, c)
-	defer cancel()
-	reading, err := s.node.Read(ctx, c.counted(), group, keys, stale)
-	return reading, s.Classify(c, err)
+	return admitted(ctx, s, c, work{local: stale}, func(ctx context.Context) (counter.Reading, error) {
+		return s.node.Read(ctx, c.counted(), group, keys, stale)
+	})
 }
 
 // ReadGroups is like Read for several groups. It reads them at one revision and counts as one call.
@@ -36,10 +35,10 @@ func (s *Service) ReadGroups(ctx context.Context, c *Caller, groups, keys []stri
 			return nil, err
 		}
 	}
-	ctx, cancel := s.limitTime(ctx, c)
-	defer cancel()
 	local := stale || current && (s.config.FreeReads || !c.UnderLimit())
-	readings, err := s.node.ReadGroups(ctx, c.counted(), groups, keys, local)
+	readings, err := admitted(ctx, s, c, work{items: len(groups), local: local}, func(ctx context.Context) ([]counter.Reading, error) {
+		return s.node.ReadGroups(ctx, c.counted(), groups, keys, local)
+	})
 	for i := 0; i < len(readings) && len(keys) == 0 && c.Principal.UnderRules(); i++ {
 		r := &readings[i]
 		if allowed, _ := c.Principal.CheckKeys(identity.Read, groups[i], nil); allowed != nil {
@@ -47,7 +46,7 @@ func (s *Service) ReadGroups(ctx context.Context, c *Caller, groups, keys []stri
 			maps.DeleteFunc(r.Expires, func(key string, _ int64) bool { return !slices.Contains(allowed, key) })
 		}
 	}
-	return readings, s.Classify(c, err)
+	return readings, err
 }
 
 // Holds returns up to limit holds of a group. after is "" or the cursor of an earlier page.
@@ -55,10 +54,9 @@ func (s *Service) Holds(ctx context.Context, c *Caller, group, after string, lim
 	if err := s.checkHolds(c, group); err != nil {
 		return counter.HoldPage{}, err
 	}
-	ctx, cancel := s.limitTime(ctx, c)
-	defer cancel()
-	page, err := s.node.Holds(ctx, c.counted(), group, after, limit)
-	return page, s.Classify(c, err)
+	return admitted(ctx, s, c, work{items: limit}, func(ctx context.Context) (counter.HoldPage, error) {
+		return s.node.Holds(ctx, c.counted(), group, after, limit)
+	})
 }
 
 // checkHolds returns an error unless the caller may read the holds of a group.
@@ -88,10 +86,9 @@ func (s *Service) List(ctx context.Context, c *Caller, prefix, after string, lim
 	if err := checkPrefix(c, prefix, verbs...); err != nil {
 		return counter.GroupPage{}, err
 	}
-	ctx, cancel := s.limitTime(ctx, c)
-	defer cancel()
-	page, err := s.node.List(ctx, prefix, after, limit, counters)
-	return page, s.Classify(c, err)
+	return admitted(ctx, s, c, work{items: limit}, func(ctx context.Context) (counter.GroupPage, error) {
+		return s.node.List(ctx, prefix, after, limit, counters)
+	})
 }
 
 // checkRead returns the keys to read, nil for all.

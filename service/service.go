@@ -19,6 +19,7 @@ import (
 
 	"tally/counter"
 	"tally/identity"
+	"tally/internal/admission"
 	"tally/internal/backend"
 	"tally/watch"
 )
@@ -37,6 +38,8 @@ type Config struct {
 	Backend Backend
 	// Node replaces Backend and Transactor. It is for the packages of this module, and its type grows.
 	Node backend.Node
+	// Admission is for the packages of this module, too. Nil means a new controller.
+	Admission *admission.Controller
 	// Transactor is nil if the backend runs no transactions.
 	Transactor Transactor
 	// Hub provides the events for watches. Nil means that nothing can be watched.
@@ -64,8 +67,7 @@ type Config struct {
 	Logger         hclog.Logger
 }
 
-// Service admits requests and passes them to the backend. It starts no goroutines and is safe for
-// concurrent use.
+// Service admits requests and passes them to the backend. It is safe for concurrent use.
 type Service struct {
 	// The bytes of large HTTP bodies, of large Redis transactions, and of large unread replies.
 	Bodies, Transactions, Replies *Budget
@@ -86,6 +88,9 @@ type Service struct {
 // New returns a service.
 func New(config Config) *Service {
 	config.Epochs = cmp.Or(config.Epochs, Epochs(noEpochs{}))
+	if config.Admission == nil {
+		config.Admission = admission.New(admission.Config{})
+	}
 	s := &Service{config: config, node: config.Node}
 	if s.node == nil {
 		s.node = backend.Adapt(backend.Released{Backend: config.Backend, Transactor: config.Transactor, Hub: config.Hub, Logger: config.Logger})

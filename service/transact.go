@@ -53,6 +53,9 @@ func (s *Service) CheckRead(c *Caller, group string) *counter.Error {
 	return c.Principal.CheckGroup(identity.Read, group)
 }
 
+// programBytesPerItem is about the size of one command in a program.
+const programBytesPerItem = 64
+
 // Transact asks the leader to run a transaction. CanTransact must have reported true. The program
 // must call CheckRead and Check for all that it does, because nothing else can know what that is.
 func (s *Service) Transact(ctx context.Context, c *Caller, t *draft.Transaction) ([]byte, *counter.Error) {
@@ -60,10 +63,9 @@ func (s *Service) Transact(ctx context.Context, c *Caller, t *draft.Transaction)
 		return nil, err
 	}
 	t.Caller, t.RequestID = c.counted(), c.RequestID
-	ctx, cancel := s.limitTime(ctx, c)
-	defer cancel()
-	reply, err := s.node.Transact(ctx, t)
-	return reply, s.Classify(c, err)
+	return admitted(ctx, s, c, work{items: len(t.Program) / programBytesPerItem}, func(ctx context.Context) ([]byte, error) {
+		return s.node.Transact(ctx, t)
+	})
 }
 
 // CountKeys returns the number of groups in each database of Redis.
@@ -71,8 +73,7 @@ func (s *Service) CountKeys(ctx context.Context, c *Caller, stale bool) (counts 
 	if err := checkPrefix(c, "", identity.List); err != nil {
 		return counts, err
 	}
-	ctx, cancel := s.limitTime(ctx, c)
-	defer cancel()
-	counts, err := s.node.CountKeys(ctx, stale)
-	return counts, s.Classify(c, err)
+	return admitted(ctx, s, c, work{local: stale}, func(ctx context.Context) ([counter.RedisDatabases]counter.KeyCount, error) {
+		return s.node.CountKeys(ctx, stale)
+	})
 }

@@ -90,6 +90,7 @@ func (s *Service) Watch(ctx context.Context, c *Caller, r *WatchRequest) (*Watch
 	if err := s.CheckWatch(c, r); err != nil {
 		return nil, err
 	}
+	TakeTurn(s, c)
 	// Check the user's limit before locate, which can wait for the leader. Otherwise
 	// watches over the limit would keep connections busy.
 	w := new(s.newWatch(c, r.Authenticate))
@@ -194,6 +195,10 @@ func (w *Watch) Poll() (watch.Batch, error) {
 	}
 	return batch, err
 }
+
+// TakeTurn waits until the watcher may be sent its events, and returns how long that took. One change
+// can wake thousands of watchers.
+func (w *Watch) TakeTurn() time.Duration { return w.service.config.Admission.WatchTurn() }
 
 // HasReset reports whether one of the changes is a reset.
 func HasReset(changes []watch.Change) bool {

@@ -138,6 +138,17 @@ groups:
             At the limit, new groups and counters are refused with state_full. Delete counters, let them
             expire, or raise --state-bytes-max on all nodes if they have the memory.
 
+      - alert: TallyOverloaded
+        expr: sum by (job, instance) (rate(tally_admission_refused_total[2m])) > 1
+        for: 3m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} refuses {{ $value | humanize }} requests per second"
+          description: >-
+            Clients send more than the node can answer in time. The label "queue" of
+            tally_admission_refused_total says whose requests are refused. If it is "memory", add
+            memory or nodes. Otherwise add CPUs, or let the clients combine their calls.
+
       - alert: TallyWatchesRefused
         expr: increase(tally_watch_refused_total[5m]) > 0
         labels: { severity: warning }

@@ -262,3 +262,11 @@ tests:
         exp_samples:
           - { labels: '{alertname="TallyClockWrong"}', value: 1 }
           - { labels: '{alertname="TallyLogTimeAhead"}', value: 1 }
+
+  - name: a short surge, and later a long one
+    interval: 1m
+    input_series:
+      - { series: 'tally_admission_refused_total{job="tally", instance="n1", queue="users"}', values: 0x2 9000x7 9000+9000x10 }
+    promql_expr_test:
+      - { eval_time: 6m, expr: *firing }
+      - { eval_time: 18m, expr: *firing, exp_samples: [{ labels: '{alertname="TallyOverloaded"}', value: 1 }] }

@@ -2,7 +2,6 @@
 package nonblock
 
 import (
-	"crypto/tls"
 	"net"
 	"runtime"
 	"sync"
@@ -46,8 +45,8 @@ func (l listener) Accept() (net.Conn, error) {
 
 // Under returns the Conn that conn is or writes to, nil if there is none.
 func Under(conn net.Conn) *Conn {
-	if encrypted, ok := conn.(*tls.Conn); ok {
-		conn = encrypted.NetConn()
+	if wrapper, ok := conn.(interface{ NetConn() net.Conn }); ok {
+		return Under(wrapper.NetConn())
 	}
 	c, _ := conn.(*Conn)
 	return c

@@ -11,13 +11,8 @@ import (
 	"tally/fsm"
 )
 
-const (
-	// LeaderRetry is the longest time that a request waits before it tries the same leader again.
-	LeaderRetry = 20 * time.Millisecond
-	// noLeaderRetry replaces LeaderRetry while no leader is known. A new leader wakes all requests
-	// anyway, and thousands of polling requests would delay its election.
-	noLeaderRetry = 200 * time.Millisecond
-)
+// LeaderRetry is the longest time that a request waits before it tries the same leader again.
+const LeaderRetry = 20 * time.Millisecond
 
 // Leadership makes requests wait for a leader.
 type Leadership struct {
@@ -32,8 +27,8 @@ func NewLeadership(raft *raftnode.Node, members *Members) *Leadership {
 	return &Leadership{raft: raft, members: members, changed: make(chan struct{})}
 }
 
-// Change returns a channel that is closed when another node becomes leader, or when the
-// leader becomes ready.
+// Change returns a channel that is closed when another node becomes leader, when the
+// leader becomes ready, or when this node is excluded.
 func (l *Leadership) Change() <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -56,9 +51,9 @@ func (l *Leadership) Wait(ctx context.Context, change <-chan struct{}) error {
 	if l.members.Exclusion() != "" {
 		return errExcluded
 	}
-	retry := LeaderRetry
-	if l.raft.LeaderID() == "" {
-		retry = noLeaderRetry
+	var retry <-chan time.Time // without a leader, only a change can help
+	if l.raft.LeaderID() != "" {
+		retry = time.After(LeaderRetry)
 	}
 	select {
 	case <-ctx.Done():
@@ -66,7 +61,7 @@ func (l *Leadership) Wait(ctx context.Context, change <-chan struct{}) error {
 	case <-l.raft.Tasks.Ctx.Done():
 		return l.raft.Tasks.Ctx.Err()
 	case <-change:
-	case <-time.After(retry):
+	case <-retry:
 	}
 	return nil
 }

@@ -65,6 +65,8 @@ type Proposer struct {
 	Closing         atomic.Bool  // no proposal is accepted any more
 	// BacklogMs is the log time at which a mutation was last refused for a backlog of expired shares.
 	BacklogMs atomic.Int64
+	// Expiring counts the counters, shares and IDs to which proposed mutations may have given a deadline.
+	Expiring atomic.Int64
 }
 
 // proposedBatch has the proposals that were given to Raft together.
@@ -257,7 +259,20 @@ func (q *Proposer) apply(p *proposal, at *moment) bool {
 	// This is the only call of raft.Apply. The library keeps p.command for its cache and
 	// for replication, so p.command must not change from now on.
 	p.future = q.Raft.Apply(p.command, 0)
+	if p.mutation != nil {
+		q.Expiring.Add(countExpiring(p.mutation))
+	}
 	return true
+}
+
+func countExpiring(m *counter.Mutation) (count int64) {
+	for i := range m.Operations {
+		o := &m.Operations[i]
+		if o.Expiry.Ms != 0 || o.Inherit || o.Hold != "" || o.Kind == counter.Once {
+			count += int64(max(1, len(o.Counters)))
+		}
+	}
+	return count
 }
 
 // check returns why the leader does not propose p, or nil.

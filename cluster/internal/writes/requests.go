@@ -46,6 +46,17 @@ func (q *Proposer) ProposeCommand(ctx context.Context, command *fsm.Command, ope
 	return err
 }
 
+// ProposeCopies is like ProposeCommand for several copies of a command. It returns the error of the first.
+func (q *Proposer) ProposeCopies(ctx context.Context, command *fsm.Command, count int) *counter.Error {
+	copies := make([]proposal, count)
+	for i := range copies {
+		copies[i].command = command.Append(nil) // each gets its own timestamp
+	}
+	q.await(ctx, q.start(ctx, copies))
+	_, err := copies[0].collect()
+	return err
+}
+
 // Begin proposes command, the encoded form of m, on this node. It returns once the command has its
 // place in the order of proposals. Unless it fails, the caller must call wait.
 func (q *Proposer) Begin(ctx context.Context, command []byte, m *counter.Mutation) (wait func() (*counter.Result, *counter.Error), _ *counter.Error) {

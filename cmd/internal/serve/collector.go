@@ -3,6 +3,7 @@ package serve
 import (
 	"context"
 	"os"
+	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 	"sync"
@@ -46,6 +47,8 @@ func (p *pacer) run(ctx context.Context) {
 	defer ticker.Stop()
 	percent, other := 100, int64(0)
 	defer debug.SetGCPercent(debug.SetGCPercent(percent))
+	var early earlyCollector
+	defer early.wait()
 	for {
 		live := max(liveBytes(), heapBytesMin)
 		garbage := loadingGarbageBytes(live)
@@ -53,6 +56,10 @@ func (p *pacer) run(ctx context.Context) {
 			state := int64((*stateBytes)())
 			other = otherBytes(other, live, state)
 			garbage = garbageBytes(live, state, other)
+		}
+		if runtime.NumGoroutine() > crowdGoroutines {
+			early.startAfter(garbage)
+			garbage += garbage / 2
 		}
 		// Each change stops all goroutines briefly, so small ones are skipped.
 		if want := int(100 * garbage / live); max(want-percent, percent-want) > percent/20 {

@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"cmp"
 	"os"
 	"runtime"
 	"runtime/debug"
@@ -15,12 +16,13 @@ import (
 const baseBytes = 64 << 20
 
 // fitIntoLimits adapts Go's runtime to the limits of the process's cgroups, except for what the
-// environment sets. It returns the value for --state-bytes-max.
-func (s *settings) fitIntoLimits(logger hclog.Logger) (stateBytesMax uint64) {
+// environment sets. It returns the values for --memory-bytes-max and --state-bytes-max.
+func (s *settings) fitIntoLimits(logger hclog.Logger) (memoryBytesMax, stateBytesMax uint64) {
 	limits, err := process.ReadLimits()
 	if err != nil {
-		logger.Warn("cannot read the memory limit; if there is one, set GOMEMLIMIT and --state-bytes-max", "error", err)
+		logger.Warn("cannot read the memory limit; if there is one, set --memory-bytes-max", "error", err)
 	}
+	limits.MemoryBytes = cmp.Or(s.Node.MemoryBytesMax, limits.MemoryBytes)
 	// Setting GOMAXPROCS stops the runtime from following changes of the limit, so do it only if needed.
 	if want := processors(runtime.GOMAXPROCS(0), limits.Processors); want != runtime.GOMAXPROCS(0) && os.Getenv("GOMAXPROCS") == "" {
 		runtime.GOMAXPROCS(want)
@@ -29,7 +31,7 @@ func (s *settings) fitIntoLimits(logger hclog.Logger) (stateBytesMax uint64) {
 		// The rest is for the program's code and the kernel's buffers.
 		debug.SetMemoryLimit(int64(limits.MemoryBytes / 10 * 9))
 	}
-	return s.stateBytesMax(limits.MemoryBytes, logger)
+	return limits.MemoryBytes, s.stateBytesMax(limits.MemoryBytes, logger)
 }
 
 // processors returns GOMAXPROCS, given its default and the limit of the cgroup, or 0 for none.

@@ -20,9 +20,8 @@ type events struct {
 	quoted  bool // values as strings
 	pacer   *Pacer
 
-	turn   *time.Timer // runs while the watch has a turn; see turns.go
-	late   bool        // it has waited long for its last turn
-	behind bool        // it is late, or has more events than one batch
+	late   bool // it has waited long for its last turn
+	behind bool // it is late, or has more events than one batch
 }
 
 // newEvents returns the source of a watcher. ctx ends when the client disconnects.
@@ -53,13 +52,30 @@ func (w *events) caller() *service.Caller { return &w.watcher.Caller }
 func (w *events) refusal() *counter.Error { return w.watcher.Refusal() }
 
 func (w *events) wait(until time.Time) bool {
-	w.endTurn()
 	woken, connected := w.sleep(w.watcher.Ready(), until)
 	if !woken {
 		w.late = false
 		return connected
 	}
-	return w.keepPace() && w.takeTurn()
+	if !w.keepPace() {
+		return false
+	}
+	waited := w.watcher.TakeTurn()
+	w.late = waited > behindAfter
+	return true
+}
+
+// behindAfter is the wait for a turn from which a watch counts as behind.
+const behindAfter = 250 * time.Millisecond
+
+// setBehind keeps the metric of the watches that are behind.
+func (w *events) setBehind(behind bool) {
+	if behind && !w.behind {
+		w.server.behind.Inc()
+	} else if w.behind && !behind {
+		w.server.behind.Dec()
+	}
+	w.behind = behind
 }
 
 // fetch leaves the position unchanged if it fails.
@@ -128,7 +144,6 @@ func (w *events) sent() {
 func (w *events) hasUnsentProgress() bool { return w.batch.More }
 
 func (w *events) close() {
-	w.endTurn()
 	w.setBehind(false)
 	w.stopTimer()
 	w.watcher.Close()

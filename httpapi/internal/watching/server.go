@@ -36,7 +36,6 @@ type Server struct {
 	sockets                       prometheus.Gauge
 	dropped                       prometheus.Counter
 	behind                        prometheus.Gauge
-	turns                         chan struct{}   // see turns.go
 	encodingLocks                 [256]sync.Mutex // indexed by one byte of the hash of the user; see appendChangesInTurn
 	buffers                       sync.Pool       // of *[]byte, for replies
 	bodies                        sync.Pool       // of *decode.Body, for the messages of sockets
@@ -54,7 +53,6 @@ func (s *Server) Init(set *metric.Set) {
 	s.behind = set.Gauges("tally_http_watches_behind", "Watches of events that have a backlog, or wait long for their turn.").WithLabelValues()
 	s.sockets = set.Gauges("tally_http_sockets_open", "Open WebSockets.").WithLabelValues()
 	s.bodies.New = func() any { return new(decode.Body) }
-	s.turns = newTurns()
 	s.buffers.New = func() any { return new([]byte) }
 	open := set.Gauges("tally_http_watches_open", "Open watches, by form (poll, stream or socket).", "form")
 	replies := set.Counters("tally_http_watch_replies_total", "Replies with events, by form. A stream has many.", "form")

@@ -1,0 +1,35 @@
+package httpapi
+
+import (
+	"tally/counter"
+	"tally/identity"
+	"tally/service"
+)
+
+// isUrgent reports whether operators need the route during an overload.
+func (rt *route) isUrgent() bool {
+	switch rt.action {
+	case identity.SeeCluster, identity.ChangeCluster, identity.Profile:
+		return true
+	}
+	return rt.probe || rt.name == "metrics"
+}
+
+// admitLoad applies the admission control that precedes a handler. The service admits the calls of
+// the backend.
+func (c *call) admitLoad() *counter.Error {
+	if c.route.isUrgent() {
+		return nil
+	}
+	if one := connectionOf(c.r); one != nil {
+		if err := service.CheckMemory(c.handler.service, &c.caller, !one.admitted); err != nil {
+			c.w.Header()["Connection"] = []string{"close"}
+			return err
+		}
+		one.admitted = true
+	}
+	if c.route.action == anyone {
+		service.TakeTurn(c.handler.service, &c.caller)
+	}
+	return nil
+}

@@ -1,0 +1,166 @@
+package admission
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"tally/counter"
+)
+
+const roundTime = time.Millisecond
+
+// inRounds runs a test with a controller whose rounds take roundTime.
+func inRounds(t *testing.T, test func(*testing.T, *Controller)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		c := New(Config{Yield: func() { time.Sleep(roundTime) }})
+		defer c.Close()
+		test(t, c)
+	})
+}
+
+func begin(c *Controller, r Request, timeout time.Duration) (Place, *counter.Error) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	place, err := c.Begin(ctx, r)
+	place.ctx = context.Background() // the caller is still there when the test releases the place
+	return place, err
+}
+
+// fill takes places until a request is refused.
+func fill(c *Controller, r Request) (held []Place) {
+	for {
+		place, err := begin(c, r, time.Second)
+		if err != nil {
+			return held
+		}
+		held = append(held, place)
+	}
+}
+
+func TestPlaces(t *testing.T) {
+	for items, want := range map[int]int{1: placesMin, 3 * itemsPerUnit: placesMin / 4, 100_000: placesMin / costMax} {
+		inRounds(t, func(t *testing.T, c *Controller) {
+			if got := len(fill(c, Request{Class: Users, Items: items})); got != want {
+				t.Errorf("%d requests of %d items began, want %d", got, items, want)
+			}
+			if got := len(fill(c, Request{Class: Services})); got != placesReserved {
+				t.Errorf("another class got %d places, want %d", got, placesReserved)
+			}
+			if _, err := begin(c, Request{Class: Users, Local: true}, time.Second); err != nil {
+				t.Errorf("local work: %v", err)
+			}
+		})
+	}
+	if got := (&places{freed: 1e6}).limit(); got != placesMax {
+		t.Errorf("the limit can reach %d", got)
+	}
+}
+
+// Requests that have waited for a leader in the cluster must not make room for a larger crowd.
+func TestStalledRequestsAddNoPlaces(t *testing.T) {
+	inRounds(t, func(t *testing.T, c *Controller) {
+		for _, place := range fill(c, Request{}) {
+			place.Release()
+		}
+		if got := len(fill(c, Request{})); got != placesMin {
+			t.Errorf("%d requests began, want %d", got, placesMin)
+		}
+	})
+}
+
+func TestRefusals(t *testing.T) {
+	inRounds(t, func(t *testing.T, c *Controller) {
+		fill(c, Request{})
+		seconds := map[time.Duration]bool{}
+		for range 300 {
+			_, err := begin(c, Request{}, time.Minute)
+			if err.Code != counter.Overloaded || !err.Definite() || err.RetryAfter <= 0 || err.RetryAfter > retrySpreadMax {
+				t.Fatalf("got %v, to be retried after %v", err, err.RetryAfter)
+			}
+			seconds[err.RetryAfter.Truncate(time.Second)] = true
+		}
+		if len(seconds) < 8 {
+			t.Errorf("callers return only after %v", seconds)
+		}
+		c.config.HasLeader = func() bool { return false }
+		if _, err := begin(c, Request{}, time.Second); err.Code != counter.NoLeader {
+			t.Errorf("without a leader: %v", err)
+		}
+	})
+}
+
+func TestOrder(t *testing.T) {
+	for disconnects, want := range map[bool][]int{false: {0, 1, 2}, true: {2, 1, 0}} {
+		inRounds(t, func(t *testing.T, c *Controller) {
+			held := fill(c, Request{})
+			began := make(chan int)
+			for i := range want {
+				go func() {
+					_, _ = c.Begin(t.Context(), Request{})
+					began <- i
+				}()
+				synctest.Wait()
+			}
+			if disconnects {
+				gone, cancel := context.WithCancel(t.Context())
+				cancel()
+				_, _ = c.Begin(gone, Request{})
+			}
+			var got []int
+			for i := range want {
+				held[i].Release()
+				got = append(got, <-began)
+			}
+			if !slices.Equal(got, want) {
+				t.Errorf("the order is %v, want %v", got, want)
+			}
+		})
+	}
+}
+
+func TestRoundsBoundLocalWork(t *testing.T) {
+	inRounds(t, func(t *testing.T, c *Controller) {
+		const rounds = 50
+		started := time.Now()
+		var crowd sync.WaitGroup
+		for range (1 + rounds) * c.watch.perRound {
+			crowd.Go(func() { c.WatchTurn() })
+		}
+		synctest.Wait()
+		c.Turn(Services)
+		if waited := time.Since(started); waited != 0 {
+			t.Errorf("another queue waited for %v", waited)
+		}
+		crowd.Wait()
+		if took := time.Since(started); took != rounds*roundTime {
+			t.Errorf("the crowd took %v, want %v", took, rounds*roundTime)
+		}
+	})
+}
+
+func TestPollerEndsRounds(t *testing.T) {
+	poller, err := OpenPoller()
+	if err != nil {
+		t.Fatal(err)
+	}
+	rounds := 0
+	c := New(Config{Yield: func() {
+		poller.Yield()
+		rounds++
+	}})
+	for i := range 20 * c.watch.perRound {
+		c.WatchTurn()
+		if i == 10*c.watch.perRound { // connections can outlive a node's shutdown
+			err = poller.Close()
+		}
+	}
+	c.Close()
+	if rounds != 20 || err != nil {
+		t.Errorf("%d rounds, want 20; error %v", rounds, err)
+	}
+}

@@ -1,0 +1,96 @@
+package admission
+
+import (
+	"context"
+	"errors"
+	"net"
+	"os"
+	"time"
+)
+
+const (
+	// handshakeWaitMax is how long a TLS handshake waits for its turn. Then the connection is closed.
+	handshakeWaitMax = 10 * time.Second
+	// handshakeTimeout is how long a handshake may take after it has waited.
+	handshakeTimeout = 5 * time.Second
+)
+
+var errHandshakeRefused = errors.New("the node has more TLS handshakes than it can answer in time")
+
+// Listener returns a listener whose connections take a turn whenever they have received something.
+// encrypted says that the caller puts TLS on top of it.
+func (c *Controller) Listener(l net.Listener, encrypted bool) net.Listener {
+	return &listener{Listener: l, controller: c, encrypted: encrypted}
+}
+
+type listener struct {
+	net.Listener
+	controller *Controller
+	encrypted  bool
+}
+
+func (l *listener) Accept() (net.Conn, error) {
+	c := l.controller
+	for {
+		accepted, err := l.Listener.Accept()
+		if err != nil {
+			return nil, err
+		}
+		c.enter(context.Background(), c.accept, 1)
+		if c.config.Memory.usage() < closeNewAt {
+			return &conn{Conn: accepted, controller: c, beforeHandshake: l.encrypted}, nil
+		}
+		c.metrics.refusedForMemory.Inc()
+		_ = accepted.Close()
+	}
+}
+
+type conn struct {
+	net.Conn
+	controller      *Controller
+	beforeHandshake bool
+}
+
+// Read takes its turn after the bytes have arrived, so a slow client occupies nothing. The end of a
+// connection takes a turn too, because a crowd can also leave at once.
+func (c *conn) Read(buffer []byte) (int, error) {
+	n, err := c.Conn.Read(buffer)
+	switch {
+	case errors.Is(err, os.ErrDeadlineExceeded): // net/http ends a read like this after each request
+	case c.beforeHandshake && n > 0:
+		c.beforeHandshake = false
+		if !c.awaitHandshake() {
+			return 0, errHandshakeRefused
+		}
+	default:
+		c.controller.enter(context.Background(), c.controller.read, 1)
+	}
+	return n, err
+}
+
+// awaitHandshake reports whether the handshake may begin.
+func (c *conn) awaitHandshake() bool {
+	ctx, cancel := context.WithTimeout(context.Background(), handshakeWaitMax)
+	defer cancel()
+	q := c.controller.handshake
+	waited, admitted := c.controller.enter(ctx, q, 1)
+	if !admitted {
+		q.metrics.refused.Inc()
+		c.controller.Turn(Visitors) // for closing the connection
+	} else if waited > time.Second {
+		// The server's deadline is for slow clients, and must not count the wait.
+		_ = c.SetDeadline(time.Now().Add(handshakeTimeout))
+	}
+	return admitted
+}
+
+// NetConn returns the connection below, as tls.Conn does.
+func (c *conn) NetConn() net.Conn { return c.Conn }
+
+// CloseWrite lets a server end its side first, so that its last response is not lost in a reset.
+func (c *conn) CloseWrite() error {
+	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
+		return half.CloseWrite()
+	}
+	return errors.ErrUnsupported
+}

@@ -1,0 +1,101 @@
+package admission
+
+import (
+	"errors"
+	"io"
+	"net"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// backlog is a listener that has some connections, and is then closed.
+type backlog struct {
+	net.Listener
+	conns []net.Conn
+}
+
+func (b *backlog) Accept() (net.Conn, error) {
+	if len(b.conns) == 0 {
+		return nil, net.ErrClosed
+	}
+	first := b.conns[0]
+	b.conns = b.conns[1:]
+	return first, nil
+}
+
+func connect(c *Controller, encrypted bool) (client, server net.Conn, err error) {
+	client, server = net.Pipe()
+	server, err = c.Listener(&backlog{conns: []net.Conn{server}}, encrypted).Accept()
+	return client, server, err
+}
+
+func TestConnectionsWaitForTheRound(t *testing.T) {
+	for _, test := range []struct {
+		encrypted   bool
+		round, took time.Duration
+		err         error
+	}{
+		{false, time.Minute, time.Minute, nil},
+		{true, 8 * time.Second, 8 * time.Second, nil},
+		{true, time.Minute, handshakeWaitMax, errHandshakeRefused},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := New(Config{Yield: func() { time.Sleep(test.round) }})
+			defer c.Close()
+			client, server, _ := connect(c, test.encrypted)
+			defer server.Close()
+			c.enter(t.Context(), c.read, c.read.perRound)
+			c.enter(t.Context(), c.handshake, c.handshake.perRound)
+			go func() {
+				_, _ = client.Write([]byte("hello"))
+				_, _ = io.Copy(io.Discard, client)
+			}()
+			started := time.Now()
+			_ = server.SetDeadline(started.Add(handshakeTimeout))
+			_, err := server.Read(make([]byte, 5))
+			if took := time.Since(started); took != test.took || !errors.Is(err, test.err) {
+				t.Errorf("%+v: got %v after %v", test, err, took)
+			}
+			if test.encrypted && err == nil {
+				if _, err := server.Write([]byte("hello")); err != nil {
+					t.Errorf("the handshake cannot continue after its wait: %v", err)
+				}
+			}
+		})
+	}
+}
+
+func TestMemory(t *testing.T) {
+	const limit = 1 << 30
+	type served struct{ newUser, user, newService, service, probe bool }
+	all := served{true, true, true, true, true}
+	for _, test := range []struct {
+		share         float64 // in use at the last collection
+		measured, now int     // connections
+		want          served
+	}{
+		{0.6, 10_000, 10_000, all},
+		{0.7, 10_000, 10_000, served{user: true, newService: true, service: true, probe: true}},
+		{0.8, 10_000, 10_000, served{service: true, probe: true}},
+		{0.9, 10_000, 10_000, served{service: true}},
+		{0.6, 10_000, 20_000, served{service: true}},
+		{0.8, 10_000, 1000, all},
+		{0.9, connectionsAlways, connectionsAlways, all},
+	} {
+		connections := test.measured
+		memory := &Memory{LimitBytes: limit, Connections: func() int { return connections }}
+		memory.record(int64(test.share * limit))
+		connections = test.now
+		c := New(Config{Memory: memory})
+		_, _, err := connect(c, false)
+		got := served{
+			newUser: c.CheckMemory(Users, true) == nil, user: c.CheckMemory(Users, false) == nil,
+			newService: c.CheckMemory(Services, true) == nil, service: c.CheckMemory(Services, false) == nil,
+			probe: err == nil,
+		}
+		if got != test.want {
+			t.Errorf("%+v: got %+v", test, got)
+		}
+	}
+}

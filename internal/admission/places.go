@@ -1,0 +1,92 @@
+package admission
+
+import (
+	"context"
+	"math"
+	"time"
+)
+
+const (
+	// A node has placesMin places, plus those that were freed in about the last placesWindow.
+	placesMin    = 256
+	placesWindow = 250 * time.Millisecond
+	placesMax    = 8192
+	// placesReserved is how many places a class can take even if other classes hold all.
+	placesReserved = 32
+
+	// A request that took stalledAfter has waited for something like an election. It says nothing about
+	// what the cluster can do.
+	stalledAfter = time.Second
+	// latencySamples is about how many requests make up the average latency.
+	latencySamples = 64
+)
+
+// places bounds the requests that wait for the cluster. Controller.mu guards it.
+type places struct {
+	held    int
+	freed   float64       // decays with placesWindow
+	freedAt time.Time     // up to which freed has decayed
+	latency time.Duration // moving average of how long a place is held
+}
+
+func (p *places) limit() int { return min(placesMin+int(p.freed), placesMax) }
+
+func (p *places) hasRoom(q *queue) bool {
+	if p.held < placesMin || q.held < placesReserved {
+		return true
+	}
+	p.decay(time.Now())
+	return p.held < p.limit()
+}
+
+// needed returns how much time a request should have left when it begins.
+func (p *places) needed() time.Duration { return 2 * p.latency }
+
+func (p *places) take(q *queue, count int) {
+	p.held += count
+	q.held += count
+}
+
+func (p *places) free(place Place, now time.Time) {
+	p.held -= place.cost
+	place.queue.held -= place.cost
+	if place.ctx.Err() != nil { // it began too late, and the cluster may still be working on it
+		place.queue.newest = newestAfterLoss
+		return
+	}
+	if took := now.Sub(place.since); took < stalledAfter {
+		p.decay(now)
+		p.freed += float64(place.cost)
+		p.latency += (took - p.latency) / latencySamples
+	}
+}
+
+func (p *places) decay(now time.Time) {
+	if passed := now.Sub(p.freedAt); passed >= time.Millisecond {
+		p.freed *= math.Exp(-float64(passed) / float64(placesWindow))
+		p.freedAt = now
+	}
+}
+
+// Place is what a request holds while it waits for the cluster. The zero value holds nothing.
+type Place struct {
+	controller *Controller
+	ctx        context.Context // of the request
+	queue      *queue
+	cost       int
+	since      time.Time
+}
+
+// Release lets other requests begin. Call it once, before cancelling the request's context, and before
+// writing to the client.
+func (p Place) Release() {
+	c := p.controller
+	if c == nil {
+		return
+	}
+	now := time.Now()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.places.free(p, now)
+	c.serveLocked(c.requests[:], now)
+}

@@ -1,0 +1,50 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"sync"
+
+	"tally/internal/admission"
+	"tally/peer"
+)
+
+// admitter owns the admission control of a node.
+type admitter struct {
+	*admission.Controller
+	poller    *admission.Poller // nil on a simulated network
+	stop      context.CancelFunc
+	measuring sync.WaitGroup
+}
+
+func (n *Node) openAdmission() (_ *admitter, err error) {
+	a := new(admitter)
+	config := admission.Config{HasLeader: func() bool { return n.cluster.Leader() != nil }}
+	if _, isTCP := n.config.Network.(peer.TCP); isTCP {
+		if a.poller, err = admission.OpenPoller(); err != nil {
+			return nil, err
+		}
+		config.Yield = a.poller.Yield
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	a.stop = cancel
+	if limit := n.config.MemoryBytesMax; limit > 0 {
+		config.Memory = &admission.Memory{LimitBytes: limit, Connections: n.clients.Used}
+		a.measuring.Go(func() { config.Memory.Run(ctx) })
+	}
+	a.Controller = admission.New(config)
+	if err := a.Metrics.Register(n.config.Metrics); err != nil {
+		return nil, errors.Join(err, a.close())
+	}
+	return a, nil
+}
+
+func (a *admitter) close() error {
+	a.stop()
+	a.measuring.Wait()
+	a.Close()
+	if a.poller == nil {
+		return nil
+	}
+	return a.poller.Close()
+}

@@ -1,0 +1,74 @@
+package server_test
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"tally/identity"
+	"tally/internal/testkit/clustertest"
+)
+
+// tapLike lets each user of a crowd like once. The returned function waits for the responses. Those
+// that fail must have the error code.
+func tapLike(t *testing.T, n *clustertest.Node, users int, timeout, code string) (wait func()) {
+	var crowd sync.WaitGroup
+	for i := range users {
+		crowd.Go(func() {
+			header := map[string]string{identity.UserHeader: fmt.Sprint("u", i), "X-Tally-Timeout": timeout}
+			reply := n.DoWith(header, "POST", "/v1/groups/live/counters/likes/increase", "")
+			if !reply.OK() && !strings.Contains(reply.String(), code) {
+				t.Errorf("got %v, want %s", reply, code)
+			}
+		})
+	}
+	return crowd.Wait
+}
+
+func TestGiftOvertakesLikes(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		const users = 3000
+		leader := c.WaitLeader()
+		for _, follower := range c.Others(leader) {
+			c.Delay(leader, follower, 100*time.Millisecond)
+		}
+		wait := tapLike(t, leader, users, "5s", "no error")
+		time.Sleep(time.Millisecond)
+		if gift := leader.Increase("live", "gifts", 1); !gift.OK() {
+			t.Error(gift)
+		}
+		if likes := leader.Machine().Read("live", []string{"likes"}).Counters[0].Value; likes > users/2 {
+			t.Errorf("the gift has waited for %d likes", likes)
+		}
+		wait()
+	})
+}
+
+func TestCrowdWithoutALeader(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		const users = 600
+		follower := c.Others(c.WaitLeader())[0]
+		c.WaitAgree()
+		c.Isolate(follower)
+		c.WaitFor("the loss of the leader", func() bool { return follower.LeaderID() == "" })
+
+		wait := tapLike(t, follower, users, "2s", "no_leader")
+		time.Sleep(time.Millisecond)
+		started := time.Now()
+		stale := follower.DoWith(map[string]string{identity.UserHeader: "reader"}, "GET", "/v1/groups/live/counters?consistency=stale", "")
+		if took := time.Since(started); !stale.OK() || took > 0 {
+			t.Errorf("a stale read got %v after %v", stale, took)
+		}
+		wait()
+
+		wait = tapLike(t, follower, users, "5s", "no error")
+		c.Heal()
+		wait()
+		c.WaitAgree()
+		if likes := follower.Machine().Read("live", nil).Counters[0].Value; likes != users {
+			t.Errorf("%d likes were counted, want %d", likes, users)
+		}
+	})
+}

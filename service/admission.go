@@ -1,0 +1,54 @@
+package service
+
+import (
+	"context"
+
+	"tally/counter"
+	"tally/identity"
+	"tally/internal/admission"
+)
+
+// class returns the share of the node that the caller uses.
+func (c *Caller) class() admission.Class {
+	switch p := &c.Principal; {
+	case p.Role == "" || p.IsVisitor():
+		return admission.Visitors
+	case p.Role == identity.RoleUser || p.Limited:
+		return admission.Users
+	}
+	return admission.Services
+}
+
+// work describes a call of the backend for admission control.
+type work struct {
+	items int  // operations or results
+	local bool // it does not need the leader
+}
+
+// admitted makes a call of the backend when admission control allows it. The wait and the call share
+// the request's timeout.
+func admitted[T any](ctx context.Context, s *Service, c *Caller, w work, call func(context.Context) (T, error)) (result T, _ *counter.Error) {
+	ctx, cancel := s.limitTime(ctx, c)
+	defer cancel()
+	place, refusal := s.begin(ctx, c, w)
+	if refusal != nil {
+		return result, refusal
+	}
+	defer place.Release()
+	result, err := call(ctx)
+	return result, s.Classify(c, err)
+}
+
+func (s *Service) begin(ctx context.Context, c *Caller, w work) (admission.Place, *counter.Error) {
+	return s.config.Admission.Begin(ctx, admission.Request{Class: c.class(), Items: w.items, Local: w.local})
+}
+
+// TakeTurn waits until a protocol may do a little work for the caller without the backend, such as
+// sending an error.
+func TakeTurn(s *Service, c *Caller) { s.config.Admission.Turn(c.class()) }
+
+// CheckMemory refuses a request if the node has no memory for its connection, which the protocol must
+// then close. isNew means that no earlier request of the connection has passed this check.
+func CheckMemory(s *Service, c *Caller, isNew bool) *counter.Error {
+	return s.config.Admission.CheckMemory(c.class(), isNew)
+}
