@@ -140,11 +140,13 @@ oidc-may-claim: ""
 metrics-for: anyone
 
 # For the API compatible with Tencent Cloud Chat (docs/using/original-api.md): the
-# file with the key of UserSigs, the application ID in them, and the users that are
-# accepted. Without key and application ID its clients authenticate like all others.
+# file with the key of UserSigs, the application ID in them, and the users who may
+# call it. Without key and application ID its clients authenticate like all others.
 usersig-key-file: ""
 sdkappid: 0
 usersig-admins: [administrator]
+# With identity jwt: accept every valid UserSig as a token with the role user.
+usersig-users: false
 
 # With identity none: host names under which clients may call the node, besides
 # localhost, IP addresses, and the host of advertise-http-url.

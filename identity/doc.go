@@ -19,7 +19,7 @@
 // for anyone, it accepts requests without a token.
 //
 // A UserSigVerifier verifies the credentials of the API compatible with Tencent Cloud Chat, which
-// comments call the original.
+// comments call the original. With Config.UserSigs, a Verifier accepts them as bearer tokens of users.
 //
 // Permissions (principal.go) lists what each role may do. Principal.CheckGroup (restriction.go)
 // decides whether a caller may do something with a group. The role and the claims must allow it,

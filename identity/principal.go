@@ -79,7 +79,8 @@ type Principal struct {
 	Limited bool
 	// Expires is when the credentials expire, zero for never. Watches must end then.
 	Expires time.Time
-	// OfProvider means that the token is from a Provider.
+	// OfProvider means that the token is from a Provider, or is a UserSig. The name was then chosen
+	// for another system, so a service can have the same name.
 	OfProvider bool
 
 	issued  time.Time    // only inside the Verifier; zero if the token does not say

@@ -99,28 +99,36 @@ func (v *UserSigVerifier) Authenticate(query url.Values) (Principal, error) {
 	if query.Get("sdkappid") != strconv.FormatUint(v.config.AppID, 10) {
 		return Principal{}, refuse("this sdkappid is not served here").WithParam("sdkappid")
 	}
-	return v.verify(query.Get("identifier"), query.Get("usersig"))
-}
-
-// verify checks that the signature is valid and belongs to the user.
-func (v *UserSigVerifier) verify(user, signature string) (Principal, error) {
-	document, err := decodeUserSig(signature)
+	document, err := v.verify(query.Get("usersig"))
 	if err != nil {
-		return Principal{}, refuse("the usersig cannot be decoded; create a new one").WithParam("usersig")
-	}
-	if !slices.ContainsFunc(v.config.Key.verifiers(), func(secret jwt.VerificationKey) bool { return document.isSigned(secret.([]byte)) }) {
-		return Principal{}, refuse("the usersig is signed with another key; create a new one with the key of this cluster").WithParam("usersig")
-	}
-	if err := document.check(user, v.config.AppID, v.config.Now()); err != nil {
 		return Principal{}, err
 	}
-	if err := v.config.Revoked.check(user, time.Unix(document.Time, 0)); err != nil {
-		return Principal{}, err.WithParam("usersig")
+	user := query.Get("identifier")
+	if document.Identifier != user {
+		return Principal{}, refuse("the usersig belongs to another identifier").WithParam("identifier")
 	}
 	if !slices.Contains(v.config.Admins, user) {
 		return Principal{}, counter.Errorf(counter.Forbidden, "only administrators of the application may call this; use the UserSig of an administrator").WithParam("identifier")
 	}
 	return Principal{User: user, Role: RoleService, Expires: document.expires()}, nil
+}
+
+// verify returns the contents of a UserSig if it is valid now.
+func (v *UserSigVerifier) verify(signature string) (*userSig, *counter.Error) {
+	document, err := decodeUserSig(signature)
+	if err != nil {
+		return nil, refuse("the usersig cannot be decoded; create a new one").WithParam("usersig")
+	}
+	if !slices.ContainsFunc(v.config.Key.verifiers(), func(secret jwt.VerificationKey) bool { return document.isSigned(secret.([]byte)) }) {
+		return nil, refuse("the usersig is signed with another key; create a new one with the key of this cluster").WithParam("usersig")
+	}
+	if err := document.check(v.config.AppID, v.config.Now()); err != nil {
+		return nil, err
+	}
+	if err := v.config.Revoked.check(document.Identifier, time.Unix(document.Time, 0)); err != nil {
+		return nil, err.WithParam("usersig")
+	}
+	return document, nil
 }
 
 // userSig is the JSON object in a UserSig.
@@ -179,8 +187,8 @@ func (d *userSig) isSigned(secret []byte) bool {
 	return hmac.Equal([]byte(d.Sig), []byte(base64.StdEncoding.EncodeToString(mac.Sum(nil))))
 }
 
-// check compares a signed document with the request and the time.
-func (d *userSig) check(user string, appID uint64, now time.Time) error {
+// check compares a signed document with the application and the time.
+func (d *userSig) check(appID uint64, now time.Time) *counter.Error {
 	const secondsMax = 1 << 40 // later than any real date, and the sum of two does not overflow
 	if d.Version != "2.0" || d.Time < 0 || d.Time > secondsMax || d.Expire <= 0 || d.Expire > secondsMax {
 		return refuse("the usersig has another version or invalid times; create a new one").WithParam("usersig")
@@ -194,10 +202,10 @@ func (d *userSig) check(user string, appID uint64, now time.Time) error {
 		return refuse("the userbuf of the usersig is not base64; create a new usersig").WithParam("usersig")
 	}
 	switch {
+	case d.Identifier == "":
+		return refuse("the usersig has no identifier; create a new one").WithParam("identifier")
 	case d.AppID != appID:
 		return refuse("the usersig is for another sdkappid").WithParam("sdkappid")
-	case d.Identifier != user:
-		return refuse("the usersig belongs to another identifier").WithParam("identifier")
 	case now.Add(Leeway).Before(time.Unix(d.Time, 0)):
 		return refuse("the usersig is not valid yet: the server's time is %s; correct the clocks", now.UTC().Format(time.RFC3339)).WithParam("usersig")
 	case !now.Before(d.expires()):

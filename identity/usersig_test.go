@@ -204,7 +204,11 @@ func FuzzUserSig(f *testing.F) {
 	f.Add(packed(f, []byte(`{"TLS.ver":"2.0","TLS.sig":""}`)))
 	f.Add(packed(f, bytes.Repeat([]byte("{"), 9<<10)))
 	f.Add("eJw*")
+	tokens := acceptingUserSigs(f, identity.Config{}, &now)
 	f.Fuzz(func(t *testing.T, signature string) {
+		if p, err := tokens.Verify(signature); err == nil && (p.User != "administrator" || p.Role != identity.RoleUser) {
+			t.Fatalf("as a token, %q lets %+v in", signature, p)
+		}
 		p, err := v.Authenticate(query("administrator", signature))
 		if err == nil && p.Expires.Unix() != good["TLS.time"].(int64)+3600 {
 			t.Fatalf("%q lets %+v in", signature, p)

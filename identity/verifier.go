@@ -29,7 +29,7 @@ const (
 
 // Config configures a Verifier.
 type Config struct {
-	// Keys verify Tally's own tokens; at least one, unless there is a Provider or a GuestSecret.
+	// Keys verify Tally's own tokens; at least one, unless there is a Provider, a GuestSecret or UserSigs.
 	Keys []Key
 	// Issuer is the required iss. "" accepts any.
 	Issuer string
@@ -43,7 +43,9 @@ type Config struct {
 	Rules *Rules
 	// GuestSecret, unless nil, signs and verifies the tokens of guests.
 	GuestSecret *Key
-	// Revoked applies to all tokens: Tally's own, those of the Provider, and those of guests.
+	// UserSigs, unless nil, makes each valid UserSig a token with RoleUser, even an administrator's.
+	UserSigs *UserSigVerifier
+	// Revoked applies to every kind of token.
 	Revoked Revocations
 	// Now is the clock; nil means time.Now.
 	Now func() time.Time
@@ -64,7 +66,7 @@ func NewVerifier(config Config) (*Verifier, error) {
 	if slices.ContainsFunc(config.Keys, func(key Key) bool { return key.material == nil }) {
 		return nil, errors.New("identity: an empty key")
 	}
-	if len(config.Keys) == 0 && config.Provider == nil && config.GuestSecret == nil {
+	if len(config.Keys) == 0 && config.Provider == nil && config.GuestSecret == nil && config.UserSigs == nil {
 		return nil, errors.New("identity: there is no key; configure a secret file, files with public keys or a provider")
 	}
 	v := &Verifier{config: config, keyring: newKeyring(config.Keys)}
@@ -110,7 +112,9 @@ func (v *Verifier) Verify(token string) (Principal, error) {
 	}
 	p.issued = time.Time{} // so that equal callers stay equal
 	if p.Role == RoleUser {
-		if p.rules = v.config.Rules; p.rules == nil && (p.OfProvider || p.IsVisitor()) {
+		// Anyone can sign up with a provider or become a guest. Only the application makes UserSigs.
+		stranger := p.IsVisitor() || p.OfProvider && !isUserSig(token)
+		if p.rules = v.config.Rules; p.rules == nil && stranger {
 			p.rules = new(Rules)
 		}
 	}
@@ -118,6 +122,9 @@ func (v *Verifier) Verify(token string) (Principal, error) {
 }
 
 func (v *Verifier) verify(token string) (Principal, error) {
+	if isUserSig(token) {
+		return v.verifyUserSig(token)
+	}
 	bytesMax := TokenBytesMax
 	if v.config.Provider != nil {
 		bytesMax = ProviderTokenBytesMax
@@ -140,6 +147,9 @@ func (v *Verifier) verify(token string) (Principal, error) {
 		return p, err
 	}
 	if len(v.keys) == 0 && v.config.Provider == nil {
+		if v.guests == nil {
+			return Principal{}, refuse("the token is not a UserSig; start the nodes with --jwt-secret-file for other tokens")
+		}
 		return Principal{}, refuse("the token is not that of a guest of this cluster; get a new guest, or start the nodes with --jwt-secret-file for other tokens")
 	}
 	var c claims

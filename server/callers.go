@@ -134,6 +134,9 @@ func (c *Config) verifier(provider *identity.Provider) (*identity.Verifier, erro
 		if c.UserRulesFile != "" {
 			return nil, errors.New("user-rules-file has no effect with identity none, where every caller is an admin; set identity jwt")
 		}
+		if c.UserSigUsers {
+			return nil, errors.New("usersig-users has no effect with identity none, where every caller is an admin; set identity jwt")
+		}
 		if c.RevokedTokensFile != "" && c.UserSigKeyFile == "" {
 			return nil, errors.New("revoked-tokens-file has no effect with identity none, where callers need no token; set identity jwt")
 		}
@@ -160,14 +163,19 @@ func (c *Config) verifier(provider *identity.Provider) (*identity.Verifier, erro
 			}
 			config.GuestSecret = &secret
 		}
+		if c.UserSigUsers {
+			if config.UserSigs, err = c.userSigVerifier(); err != nil {
+				return nil, err
+			}
+		}
 		return identity.NewVerifier(config)
 	}
 	return nil, fmt.Errorf("identity %q is unknown; use none or jwt", c.Identity)
 }
 
 func (c *Config) readKeys() ([]identity.Key, error) {
-	if c.JWTSecretFile == "" && len(c.JWTKeyFiles) == 0 && c.OIDCIssuer == "" && c.GuestSecretFile == "" {
-		return nil, errors.New("identity jwt needs a key to verify tokens; set jwt-secret-file or jwt-key-file, or oidc-issuer, or guest-secret-file")
+	if c.JWTSecretFile == "" && len(c.JWTKeyFiles) == 0 && c.OIDCIssuer == "" && c.GuestSecretFile == "" && !c.UserSigUsers {
+		return nil, errors.New("identity jwt needs a key to verify tokens; set jwt-secret-file or jwt-key-file, or oidc-issuer, or guest-secret-file, or usersig-users")
 	}
 	var keys []identity.Key
 	if c.JWTSecretFile != "" {

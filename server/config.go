@@ -156,7 +156,8 @@ type Config struct {
 	// Identity is how clients authenticate: IdentityNone or IdentityJWT.
 	Identity string
 	// JWTSecretFile has the secret of HS256 tokens. JWTKeyFiles have the public keys of
-	// other tokens, as PEM or JWKS. IdentityJWT needs one of these files, or OIDCIssuer.
+	// other tokens, as PEM or JWKS. IdentityJWT needs one of these files, OIDCIssuer,
+	// GuestSecretFile or UserSigUsers.
 	// Node.Reload reads them again.
 	JWTSecretFile string
 	JWTKeyFiles   []string
@@ -196,8 +197,11 @@ type Config struct {
 	// or neither. If they are unset, clients of that API authenticate like all others.
 	UserSigKeyFile string
 	SDKAppID       uint64
-	// UserSigAdmins are the users whose UserSigs are accepted.
+	// UserSigAdmins are the users who may call that API.
 	UserSigAdmins []string
+	// UserSigUsers accepts every valid UserSig as a bearer token with the role user. It needs
+	// IdentityJWT and UserSigKeyFile.
+	UserSigUsers bool
 	// AllowedHosts are host names under which clients may call a node with IdentityNone, in
 	// addition to localhost, IP addresses, and the host of AdvertiseHTTPURL.
 	AllowedHosts []string

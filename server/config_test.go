@@ -156,6 +156,8 @@ func TestUserSigSettingsAreComplete(t *testing.T) {
 	}{
 		"key without application": {func(c *server.Config) { c.UserSigKeyFile = "key" }, "belong together"},
 		"application without key": {func(c *server.Config) { c.SDKAppID = 1 }, "belong together"},
+		"users without tokens":    {func(c *server.Config) { c.UserSigUsers = true }, "set identity jwt"},
+		"users without a key":     {func(c *server.Config) { c.UserSigUsers, c.Identity = true, server.IdentityJWT }, "set usersig-key-file"},
 		"no admins":               {func(c *server.Config) { c.UserSigKeyFile, c.SDKAppID, c.UserSigAdmins = "key", 1, nil }, "name at least one"},
 	} {
 		config := server.Default()

@@ -12,7 +12,7 @@ func (c *Config) validateUserSig() error {
 		return errors.New("usersig-key-file and sdkappid belong together; set both or neither")
 	}
 	if c.UserSigKeyFile != "" && len(c.UserSigAdmins) == 0 {
-		return errors.New("usersig-admins is empty, so no UserSig would be accepted; name at least one user")
+		return errors.New("usersig-admins is empty, so nobody could call the server API; name at least one user")
 	}
 	_, err := c.userSigVerifier()
 	return err
@@ -21,6 +21,9 @@ func (c *Config) validateUserSig() error {
 // userSigVerifier returns the verifier for clients of the API compatible with Tencent Cloud Chat,
 // or nil if that is not configured.
 func (c *Config) userSigVerifier() (*identity.UserSigVerifier, error) {
+	if c.UserSigUsers && (c.UserSigKeyFile == "" || c.SDKAppID == 0) {
+		return nil, errors.New("usersig-users needs the application's key and ID; set usersig-key-file and sdkappid")
+	}
 	if c.UserSigKeyFile == "" {
 		return nil, nil
 	}

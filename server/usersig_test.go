@@ -17,7 +17,9 @@ import (
 	"testing"
 	"time"
 
+	"tally/client"
 	"tally/server"
+	"tally/server/servertest"
 )
 
 func TestUserSigAdminIsNoGuest(t *testing.T) {
@@ -72,6 +74,26 @@ func TestUserSigOpensTheOriginalsAPI(t *testing.T) {
 		if err != nil || reply.StatusCode != 200 || !strings.Contains(string(text), c.want) {
 			t.Errorf("%s: got %d %s, %v; want %s", c.user, reply.StatusCode, text, err, c.want)
 		}
+	}
+}
+
+func TestUserSigUsersNeedNoJWTSecret(t *testing.T) {
+	key := strings.Repeat("k", 64)
+	path := filepath.Join(t.TempDir(), "key")
+	if err := os.WriteFile(path, []byte(key), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	node := servertest.Start(t, func(c *server.Config) {
+		c.Identity, c.UserSigUsers = server.IdentityJWT, true
+		c.UserSigKeyFile, c.SDKAppID = path, 1400000000
+	})
+	ann, err := client.New([]string{node.URL()}, client.WithoutDiscovery(), client.WithToken(userSig(t, key, "ann")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ann.Close()
+	if _, err := ann.Get(t.Context(), "room"); err != nil {
+		t.Error(err)
 	}
 }
 
