@@ -3,7 +3,9 @@
 
 import { timingSafeEqual } from 'node:crypto'
 import { sign, signature } from '../token.js'
-import { GIFTS, STREAMS, minuteOf } from './page/catalog.js'
+import { GIFTS, STREAMS, minuteOf, walletOf } from './page/catalog.js'
+
+const WELCOME_COINS = 300
 
 /**
  * Adds the likes that each stream gains or loses to the group of the minute, which lasts an hour.
@@ -39,18 +41,46 @@ export function backend(tally, secret, endpoints) {
     // A real backend checks a password here. Or the nodes accept the tokens of your provider.
     async '/sign-in'(/** @type {any} */ { name }) {
       if (typeof name !== 'string' || !/^\P{C}{1,24}$/u.test(name)) throw new RangeError('Enter a name of 1 to 24 characters.')
+      // A real backend adds coins after a payment, with the payment's ID.
+      await tally.increase(walletOf(name), 'coins', { value: WELCOME_COINS, once: 'welcome' }).catch(ignoreRepeat)
       return { token: sign(secret, name), endpoints, now: Date.now() }
     },
 
-    // A real backend takes the payment here, and uses its ID as the idempotency key.
-    async '/gifts'(/** @type {any} */ { token, stream, gift }) {
+    async '/gifts'(/** @type {any} */ { token, id, stream, gift }) {
       const [head, claims = '', given = ''] = String(token).split('.')
       const [actual, expected] = [given, signature(secret, `${head}.${claims}`)].map((text) => Buffer.from(text))
       const valid = actual.length === expected.length && timingSafeEqual(actual, expected)
       const { sub, exp = 0 } = valid ? JSON.parse(Buffer.from(claims, 'base64url').toString()) : {}
       if (exp < Date.now() / 1000) throw new RangeError('Sign in again.')
       if (!STREAMS.has(stream) || !GIFTS.has(gift)) throw new RangeError('There is no such stream or gift.')
-      return tally.increaseContribution(stream, 'gifts', { user: sub, value: GIFTS.get(gift) })
+      if (typeof id !== 'string' || !/^[\w-]{1,64}$/.test(id)) throw new RangeError('The gift needs an ID.')
+      await payGift(tally, { id, user: sub, stream, gift })
+      return {}
     },
   }))
+}
+
+/**
+ * Takes the coins, counts the gift and ranks its giver: all or nothing, and once for each ID.
+ *
+ * @param {import('../../sdk/js/types/index.d.ts').Chat} tally
+ * @param {{id: string, user: string, stream: string, gift: string}} order
+ */
+async function payGift(tally, { id, user, stream, gift }) {
+  const value = GIFTS.get(gift)
+  try {
+    await tally.batch([
+      { op: 'decrease', group: walletOf(user), key: 'coins', value, min: 0 },
+      { op: 'increase', group: stream, key: gift },
+      { op: 'increaseContribution', group: stream, key: 'gifts', user, value },
+    ], { once: { id: `gift:${id}`, ttl: '24h' } })
+  } catch (/** @type {any} */ error) {
+    if (error.reason === 'out_of_bounds') throw new RangeError('You have too few coins.', { cause: error })
+    ignoreRepeat(error)
+  }
+}
+
+/** @param {{reason?: string}} error */
+function ignoreRepeat(error) {
+  if (error.reason !== 'already_applied') throw error
 }

@@ -5,3 +5,4 @@
 - {groups: ["live:*"], keys: [lake, summit, forest], may: [contribute], max: 1, existing: true, exclusive: true}
 # Everybody sees the givers, but only the backend books gifts.
 - {groups: ["live:*"], keys: [gifts], may: [contributors]}
+- {groups: ["wallet:{sub}"], may: [read, watch]}

@@ -15,6 +15,9 @@ export const ANSWERS = new Map([['lake', 'The lake'], ['summit', 'The summit'], 
 /** @type {Map<string, number>} coins by gift */
 export const GIFTS = new Map([['Star', 10], ['Gem', 50], ['Crown', 200]])
 
+/** @param {string} user */
+export const walletOf = (user) => `wallet:${user}`
+
 /**
  * Returns the group that counts the likes of a stream in one minute.
  *

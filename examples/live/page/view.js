@@ -90,7 +90,7 @@ export function showStream(id) {
 }
 
 /** @param {string} text */
-export function showProblem(text) {
+function showProblem(text) {
   clearTimeout(problemTimer)
   $('#problem').textContent = text
 }
@@ -116,7 +116,7 @@ function explain(error, text) {
 
 /** @param {Record<string, number | bigint>} counters */
 export function showCounters(counters) {
-  for (const key of ['viewers', 'likes']) $(`#${key}`).textContent = format(counters[key])
+  $('#viewers').textContent = format(counters.viewers)
   $('#coins').textContent = format(counters.gifts)
   if (likes !== undefined && counters.likes > likes && $('#hearts').children.length < HEARTS_MAX) {
     const heart = make('floating')
@@ -136,10 +136,30 @@ export function showCounters(counters) {
 }
 
 /** @param {Record<string, {value: number | bigint}>} contributions */
-export function showMine(contributions) {
-  for (const [key, button] of [...answers, /** @type {const} */ (['likes', $('#like')])]) {
+export function showVote(contributions) {
+  for (const [key, button] of answers) {
     button.ariaPressed = String(contributions[key]?.value > 0)
   }
+}
+
+/**
+ * @param {boolean} liked
+ * @param {number} count
+ */
+export function showLike(liked, count) {
+  $('#like').removeAttribute('disabled')
+  $('#like').ariaPressed = String(liked)
+  $('#likes').textContent = format(count)
+}
+
+/** @param {number | bigint} [coins] */
+export function showWallet(coins) {
+  $('#wallet').textContent = `${format(coins)} coins left`
+}
+
+/** @param {boolean} unavailable */
+export function showOutage(unavailable) {
+  $('#outage').textContent = unavailable ? 'The numbers are not available right now. The page keeps trying.' : ''
 }
 
 /**
@@ -194,20 +214,20 @@ function onClick(button, action) {
   button.onclick = async () => {
     if (button.ariaBusy) return
     button.ariaBusy = 'true'
-    try {
-      await action()
-    } catch (error) {
-      const { definite } = /** @type {{definite?: boolean}} */ (error)
-      showError(error, definite ? 'Your click was not saved. Please try again later.' : 'Your click may not have been saved.')
-      problemTimer = window.setTimeout(() => showProblem(''), PROBLEM_MS)
-    }
+    await action().catch(showFailedClick)
     button.ariaBusy = null
   }
 }
 
-/** @param {(likes: boolean) => Promise<unknown>} change */
-export function onLike(change) {
-  onClick($('#like'), () => change($('#like').ariaPressed !== 'true'))
+/** @param {{definite?: boolean}} error */
+function showFailedClick(error) {
+  showError(error, error.definite ? 'Your click was not saved. Please try again later.' : 'Your click may not have been saved.')
+  problemTimer = window.setTimeout(() => showProblem(''), PROBLEM_MS)
+}
+
+/** @param {() => Promise<unknown>} toggle runs for every click, because the client keeps their order */
+export function onLike(toggle) {
+  $('#like').onclick = () => toggle().catch(showFailedClick)
 }
 
 /** @param {(answer: string) => Promise<unknown>} vote */

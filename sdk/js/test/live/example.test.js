@@ -11,6 +11,7 @@ import { skipFor } from './cluster.js'
 import { startExample } from './example.js'
 
 const PATIENCE_MS = 60_000
+const OUTAGE_CHECK = JSON.stringify({ reads: [{ group: 'live:sunset' }] })
 
 /** Runs in a page, and returns what it shows. */
 function read() {
@@ -24,6 +25,8 @@ function read() {
     busiest: texts('#streams li:nth-child(-n+2) :is(span, b)'),
     pressed: texts('[aria-pressed=true] span') + (document.querySelector('#like[aria-pressed=true]') ? ' ♥' : ''),
     rank: texts('#rank'),
+    wallet: texts('#wallet'),
+    outage: texts('#outage'),
     problem: texts('#problem'),
   }
 }
@@ -60,7 +63,7 @@ test('the live stream counts each of three users once, while the leader is kille
     const page = await browser.newPage({ reducedMotion: 'reduce', viewport: { width: i === 2 ? 360 : 1000, height: 800 } })
     page.setDefaultTimeout(PATIENCE_MS)
     page.on('pageerror', (error) => assert.fail(error))
-    page.on('request', (request) => /\/v1\/(?!batch)/.test(request.url()) && reads[i].add(request.postData() ?? request.url()))
+    page.on('request', (request) => /\/v1\/(?!batch)/.test(request.url()) && request.postData() !== OUTAGE_CHECK && reads[i].add(request.postData() ?? request.url()))
     page.on('websocket', (socket) => socket.on('framesent', ({ payload }) => {
       const { body } = JSON.parse(String(payload))
       if (body) reads[i].add(JSON.stringify(body))
@@ -83,20 +86,23 @@ test('the live stream counts each of three users once, while the leader is kille
   assert.deepEqual(reads.map(({ size }) => size), [1, 1, 1])
 
   // Visitors never see the text of an error.
-  await ann.route('**/gifts', (route) => route.fulfill({ status: 503, body: 'start the nodes' }), { times: 1 })
+  await ann.route('**/gifts', (route) => route.fulfill({ status: 503, body: 'start the nodes' }), { times: 2 })
   await Promise.all([click(ann, 'Crown'), ann.getByText('Your click may not have been saved.', { exact: true }).waitFor()])
 
   await example.killLeader()
   await Promise.all([click(ann, 'Like'), click(bob, 'The summit').then(() => click(bob, 'Crown')), click(zoe, 'Gem')])
+  // The response to this gift is lost, so the page sends it again.
+  await ann.route('**/gifts', (route) => route.fetch().then(() => route.abort()), { times: 1 })
   await click(ann, 'Star')
   const numbers = { viewers: '3', likes: '2', hour: '2 in the last hour', poll: '3 votes 67% 33% 0%', givers: '330 1 Bob 210 2 <b>Zoë</b> 60 2 Ann 60', problem: '' }
-  await shows([ann], { ...numbers, pressed: 'The lake', rank: 'You are #2 of 3, with 60 coins' })
+  await shows([ann], { ...numbers, wallet: '240 coins left', pressed: 'The lake', rank: 'You are #2 of 3, with 60 coins' })
   await shows([bob], { ...numbers, pressed: 'The summit ♥', rank: 'You are #1 of 3, with 210 coins' })
   await shows([zoe], { ...numbers, pressed: 'The lake ♥', rank: 'You are #2 of 3, with 60 coins' })
   assert.equal(await zoe.evaluate('document.documentElement.scrollWidth'), 360)
 
+  await Promise.all([click(bob, 'Crown'), bob.getByText('You have too few coins.').waitFor()])
   await bob.reload()
-  await shows([bob], { ...numbers, pressed: 'The summit ♥' })
+  await shows([bob], { ...numbers, wallet: '90 coins left', pressed: 'The summit ♥' })
   await zoe.getByRole('link', { name: 'Counting stars' }).click()
   await zoe.getByRole('heading', { name: 'Counting stars' }).waitFor()
 
@@ -111,9 +117,21 @@ test('the live stream counts each of three users once, while the leader is kille
   await ann.locator('#bars i:nth-child(-n+31):not([title^="0,"])').first().waitFor({ state: 'attached' })
   await shows([ann], { hour: '2 in the last hour' })
 
+  // While the nodes answer Zoë as without a quorum, her like shows, and so does the outage.
+  await zoe.route('**/v1/**', (route) => route.fulfill({
+    status: 503,
+    headers: { 'Access-Control-Allow-Origin': '*', 'Content-Type': 'application/problem+json' },
+    json: { code: 'no_leader', definite: true, status: 503, detail: 'there is no leader' },
+  }))
+  await click(zoe, 'Like')
+  await shows([zoe], { likes: '1', pressed: ' ♥' })
+  await click(zoe, 'Like')
+  await shows([zoe], { outage: 'The numbers are not available right now. The page keeps trying.' })
+  await zoe.unrouteAll()
+
   // Zoë leaves the first stream when the ttl of her presence is over.
   await shows(pages, { busiest: 'Sunset over the ridge 2 Counting stars 1' })
-  await shows([zoe], { viewers: '1', likes: '0', pressed: '' })
+  await shows([zoe], { viewers: '1', likes: '0', pressed: '', outage: '' })
 
   // Neither the nodes nor the backend let a user make up numbers.
   const post = (/** @type {string} */ path, /** @type {unknown} */ body) => fetch(example.url + path, { method: 'POST', body: JSON.stringify(body) })
@@ -129,8 +147,10 @@ test('the live stream counts each of three users once, while the leader is kille
   assert.ok(counted.length > 0 && counted.every((/** @type {any} */ { expires }) => expires.likes))
   await assert.rejects(tally.contribute(counted[0].group, 'likes'), { reason: 'forbidden' })
   await assert.rejects(tally.withdraw('live:sunset', 'likes', { user: 'Bob' }), { reason: 'forbidden' })
-  const gift = { token, stream: 'live:sunset', gift: 'Crown' }
-  for (const wrong of [{ ...gift, token: `${token.slice(0, -4)}AAAA` }, { ...gift, gift: 'Castle' }, null]) assert.equal((await post('gifts', wrong)).status, 400)
+  await assert.rejects(tally.increase('wallet:Ann', 'coins'), { reason: 'forbidden' })
+  await assert.rejects(tally.get('wallet:Bob'), { reason: 'forbidden' })
+  const gift = { token, id: 'a', stream: 'live:sunset', gift: 'Crown' }
+  for (const wrong of [{ ...gift, token: `${token.slice(0, -4)}AAAA` }, { ...gift, gift: 'Castle' }, { ...gift, id: '' }, null]) assert.equal((await post('gifts', wrong)).status, 400)
   assert.equal((await post('sign-in', { name: '' })).status, 400)
   assert.equal((await fetch(`${example.url}backend.js`)).status, 404)
 })

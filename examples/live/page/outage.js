@@ -1,0 +1,29 @@
+// Tells a quiet stream from an unavailable cluster. The event netStateChange is not enough, because
+// a node that has lost its quorum still answers.
+
+const QUIET_MS = 5000
+const READ_TIMEOUT_MS = 5000 // longer than an election
+
+/**
+ * Tries a read whenever the page has had no new numbers for a while.
+ *
+ * @param {(options: {timeout: number}) => Promise<unknown>} read
+ * @param {(unavailable: boolean) => void} show
+ * @returns {() => void} call it when numbers arrive
+ */
+export function detectOutages(read, show) {
+  let timer = setTimeout(check, QUIET_MS)
+
+  function check() {
+    read({ timeout: READ_TIMEOUT_MS }).then(() => report(false), () => report(true))
+  }
+
+  /** @param {boolean} unavailable */
+  function report(unavailable) {
+    show(unavailable)
+    clearTimeout(timer)
+    timer = setTimeout(check, QUIET_MS)
+  }
+
+  return () => report(false)
+}
