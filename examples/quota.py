@@ -164,6 +164,8 @@ def bill(tally: Tally, customer: str, month: str, call_id: str, tokens: int, mod
             tally.batch(
                 *settle,
                 {"op": "require", "group": usage, "counters": {"closed": 0}},
+                # Creates the counter, so that closing needs no room in the group or in memory.
+                {"op": "set", "group": usage, "counters": {"closed": 0}, "keep": "highest"},
                 {"op": "increase", "group": usage, "counters": line},
             )
             return

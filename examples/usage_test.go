@@ -3,6 +3,7 @@ package examples
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -14,8 +15,10 @@ import (
 	"time"
 
 	"tally/client"
+	"tally/counter"
 	"tally/internal/testkit/need"
 	"tally/internal/testkit/recipetest"
+	"tally/server"
 	"tally/server/servertest"
 )
 
@@ -38,13 +41,13 @@ func TestUsageInEveryOrder(t *testing.T) {
 	compareUsage(t, node, python, nil)
 }
 
-// TestUsageInJavaScript reserves and bills with the manual's functions.
+// TestUsageInJavaScript reserves and bills with quota.js.
 func TestUsageInJavaScript(t *testing.T) {
 	need.Program(t, "python3")
 	need.Program(t, "node")
 	node := servertest.Start(t)
 	python := recipetest.Start(t.Context(), t, "python3", "quota.py", node.URL())
-	call := recipetest.Start(t.Context(), t, "node", "testdata/recipe.mjs", usagePage, node.URL())
+	call := recipetest.Start(t.Context(), t, "node", "testdata/recipe.mjs", "quota.js", node.URL())
 	compareUsage(t, node, func(line string) string {
 		c := parseUsage(line)
 		if function, ok := map[string]string{"reserve": "admit", "bill": "bill"}[c.verb]; ok {
@@ -52,6 +55,43 @@ func TestUsageInJavaScript(t *testing.T) {
 		}
 		return python(line)
 	}, []string{"reserved", "true", "over quota", "false", "already billed", "false", "billed", "undefined"})
+}
+
+// TestUsageClosesWithoutRoom closes a month whose group, or the whole state, takes no more counters.
+func TestUsageClosesWithoutRoom(t *testing.T) {
+	need.Program(t, "python3")
+	need.Program(t, "node")
+	node := servertest.Start(t, func(c *server.Config) { c.StateBytesMax = 1 << 20 })
+	python := recipetest.Start(t.Context(), t, "python3", "quota.py", node.URL())
+	javaScript := recipetest.Start(t.Context(), t, "node", "testdata/recipe.mjs", "quota.js", node.URL())
+	python("bill crowded 2030-01 a 5 small")
+	python("bill python 2030-01 a 5 small")
+	javaScript("bill({customer: 'js', started: '2030-01-02', id: 'a'}, 5)")
+
+	fillUntil(t, node, counter.TooManyCounters, 1, func(int) string { return "usage:crowded:2030-01" })
+	fillUntil(t, node, counter.StateFull, 1000, func(n int) string { return fmt.Sprint("filler:", n) })
+	for _, customer := range []string{"crowded", "python", "js"} {
+		if got := python("close " + customer + " 2030-01"); !strings.HasPrefix(got, `{"closed": true, "micros": 10,`) {
+			t.Errorf("%s: got %s, want a closed invoice of 10 micros", customer, got)
+		}
+	}
+}
+
+// fillUntil creates counters in batches until the node refuses one with the code.
+func fillUntil(t *testing.T, node *servertest.Node, code counter.Code, batchSize int, groupOf func(n int) string) {
+	for first := 0; ; first += batchSize {
+		var batch []counter.Operation
+		for n := first; n < first+batchSize; n++ {
+			batch = append(batch, client.OpIncrease(groupOf(n), map[string]int64{fmt.Sprint(n): 1}))
+		}
+		_, err := node.Client().Batch(t.Context(), batch)
+		if errors.Is(err, code) {
+			return
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
 }
 
 // compareUsage compares the answer and the quotas after each step of each schedule. wording has pairs

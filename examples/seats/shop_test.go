@@ -42,11 +42,11 @@ func TestEveryOrder(t *testing.T) {
 	compareWithModel(t, servertest.Start(t), func(s shop, line string) string { return s.answer(t.Context(), line) })
 }
 
-// TestEveryOrderInJavaScript uses the manual's functions for the commands that they cover.
+// TestEveryOrderInJavaScript uses the functions of seats.js for the commands that they cover.
 func TestEveryOrderInJavaScript(t *testing.T) {
 	need.Program(t, "node")
 	node := servertest.Start(t)
-	call := recipetest.Start(t.Context(), t, "node", "../testdata/recipe.mjs", page, node.URL())
+	call := recipetest.Start(t.Context(), t, "node", "../testdata/recipe.mjs", "../seats.js", node.URL())
 	compareWithModel(t, node, func(s shop, line string) string {
 		command, order, seats := parse(line)
 		if function, ok := map[string]string{"reserve": "reserve", "pay": "paid", "state": "stateOf"}[command]; ok {

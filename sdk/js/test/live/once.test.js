@@ -4,6 +4,8 @@ import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import { after, before, describe, test } from 'node:test'
+import * as quota from '../../../../examples/quota.js'
+import * as seats from '../../../../examples/seats.js'
 import { TallyError, connect } from '../../src/index.js'
 import { Cluster, missingForCluster, root, skipFor } from './cluster.js'
 
@@ -22,6 +24,14 @@ function recipe(page, names, service) {
   const text = readFileSync(path.join(root, 'docs', 'using', page), 'utf8')
   const blocks = [...text.matchAll(/^```js\n(.*?)^```/gms)].map(([, code]) => code).filter((code) => !code.includes('console.log'))
   return Function('service', `${blocks.join('')}\nreturn { ${names} }`)(service)
+}
+
+/**
+ * @param {Record<string, Function>} example whose functions take a client first
+ * @param {import('../../types/index.d.ts').Chat} service
+ */
+function withClient(example, service) {
+  return Object.fromEntries(Object.entries(example).map(([name, call]) => [name, call.bind(undefined, service)]))
 }
 
 /**
@@ -115,7 +125,7 @@ describe('once', skipFor(missingForCluster()), () => {
 
   test('payments take their seats once, or get a refund', async (t) => {
     const service = client(t)
-    const { reserve, paid } = recipe('recipes-seats.md', ['reserve', 'paid'], client(t, { fetch: forgetfulFetch() }))
+    const { reserve, paid } = withClient(seats, client(t, { fetch: forgetfulFetch() }))
     const show = 'show:1'
     const orders = range(80).map((i) => ({ show, order: `order-${i}`, seats: 2 }))
     const [late, punctual] = [orders.slice(0, 30), orders.slice(30)]
@@ -145,7 +155,7 @@ describe('once', skipFor(missingForCluster()), () => {
 
   test('calls are billed once for what they used', async (t) => {
     const service = client(t)
-    const { admit, bill } = recipe('recipes-usage.md', ['admit', 'bill'], client(t, { fetch: forgetfulFetch() }))
+    const { admit, bill } = withClient(quota, client(t, { fetch: forgetfulFetch() }))
     const calls = range(90).map((i) => ({ id: `call-${i}`, customer: 'acme', started: '2030-01-31T23:59:00Z', used: [0, 60, 120][i % 3], late: i % 4 === 0 }))
     const admitted = await Promise.all([...calls, ...calls].map((call) => admit(call, 100, call.late ? new Date(Date.now() - 60_000) : '10m')))
     assert.ok(admitted.every(Boolean))

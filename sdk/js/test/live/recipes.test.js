@@ -9,7 +9,7 @@ import { sign } from '../../../../examples/token.js'
 import { connect } from '../../src/index.js'
 import { Cluster, missingForCluster, root, skipFor } from './cluster.js'
 
-const pages = ['recipes.md', 'recipes-seats.md', 'recipes-usage.md'].map((name) => readFileSync(path.join(root, 'docs', 'using', name), 'utf8'))
+const pages = ['recipes.md', 'recipes-usage.md'].map((name) => readFileSync(path.join(root, 'docs', 'using', name), 'utf8'))
 const blocks = (/** @type {string} */ text, /** @type {string} */ language) => [...text.matchAll(new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\``, 'gms'))].map(([, code]) => code).join('')
 
 test('the recipes', skipFor(missingForCluster()), async (t) => {
