@@ -3,6 +3,7 @@ import { Calls } from './calls/calls.js'
 import { Contributions } from './calls/contributions.js'
 import { Counters } from './calls/counters.js'
 import { query } from './calls/queries.js'
+import { QUEUED } from './calls/queued.js'
 import { Rankings, contributorsPath, rankingPath } from './calls/rankings.js'
 import { EVENT } from './names.js'
 import { checkOptions } from './parameters.js'
@@ -52,6 +53,11 @@ export class Client {
     this.#contributions = new Contributions(calls)
     this.#rankings = new Rankings(calls)
     this.#live = live
+  }
+
+  /** For the hooks. */
+  get [QUEUED]() {
+    return this.#session.queued
   }
 
   // --- counters ---

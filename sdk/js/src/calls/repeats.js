@@ -58,7 +58,7 @@ export class Repeats {
     const call = (request, key) => this.#caller.call(request, identity, scope, key).catch((error) => {
       throw error.definite === false ? Object.assign(error, { idempotencyKey }) : error
     })
-    if (unsent) change.update({ unsent: false })
+    change.markSent()
     if (!batch) return call(request, key)
     try {
       const { results } = await call(batchRequest(batch.operations), batch.key)

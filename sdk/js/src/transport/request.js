@@ -20,6 +20,7 @@ import { corsAdvice } from './cors.js'
  * @property {typeof send} [share] makes an attempt, perhaps together with those of other calls
  * @property {() => Request} [asBatch] the same change as a batch, if it is none
  * @property {(error: TallyError) => void} [retrying] called before each retry; it can throw to end a read
+ * @property {(headers: FetchResponse['headers']) => void} [answered] called with the headers of each response
  * @property {(reply: any) => boolean} accepts reports whether a reply is valid for this request
  *
  * @typedef {Record<string, string>} Headers
@@ -116,6 +117,7 @@ export async function open(endpoint, request, headers, scope, keepalive) {
     response.body?.getReader().cancel().catch(() => {})
     throw error
   }
+  request.answered?.(response.headers)
   if (response.ok) return response
   try {
     text = await scope.wait(response.text())
