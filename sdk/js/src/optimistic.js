@@ -1,6 +1,7 @@
 // What the hooks and the elements display. Those that show the same part share one store, and the
 // client combines the live queries of all stores.
 
+import { QUEUED, SETTLED } from './calls/queued.js'
 import { CLICK } from './names.js'
 
 /**
@@ -109,6 +110,12 @@ class Store {
   #behind = false
   /** @type {Int64 | undefined} the value of the last click if its outcome is unknown; a page sends it later */
   #doubted
+  /** True while the call of the last click runs. */
+  #calling = false
+  /** @type {Int64 | undefined} the contribution that the queue will still send */
+  #queued
+  /** @type {(() => void) | undefined} */
+  #leaveQueue
 
   /**
    * @param {Chat} tally
@@ -121,12 +128,14 @@ class Store {
     for (const event of LOGIN_EVENTS) tally.on(event, this.#restart)
     tally.on('userChanged', this.#userChanged)
     this.#restart()
+    this.#followQueue()
   }
 
   close() {
     for (const event of LOGIN_EVENTS) this.#tally.off(event, this.#restart)
     this.#tally.off('userChanged', this.#userChanged)
     this.#stop()
+    this.#leaveQueue?.()
   }
 
   /**
@@ -149,9 +158,11 @@ class Store {
   async #showOutcome(change) {
     const click = ++this.#clicks
     const term = this.#term
-    const refusal = await change.then(() => undefined, (error) => error)
+    this.#calling = true
+    const refusal = await change.then(() => undefined, (error) => (error?.[SETTLED] ? undefined : error))
     this.#behind ||= !refusal
     if (click !== this.#clicks) return this.#settled
+    this.#calling = false
     // The next user must not see the error. It shows before the read, during which the page may be left.
     if (refusal && term === this.#term) {
       this.#doubted = refusal.definite === false ? this.state.wanted : undefined
@@ -160,7 +171,25 @@ class Store {
     if (this.#behind) await this.#catchUp()
     if (click !== this.#clicks) return this.#settled
     this.#behind = false
-    this.#update({ wanted: undefined })
+    this.#update({ wanted: this.#queued, refusal: this.#refusalAt(this.state.result) })
+  }
+
+  #followQueue() {
+    const { group, keys, mine } = /** @type {{group: string, keys: string[], mine?: boolean}} */ (this.#part)
+    /** @type {import('./calls/queued.js').Queued | undefined} missing in a client of an earlier version */
+    const queued = Reflect.get(this.#tally, QUEUED)
+    this.#leaveQueue?.()
+    this.#queued = undefined
+    if (mine) this.#leaveQueue = queued?.follow(group, keys[0], (value) => this.#showQueued(value))
+  }
+
+  /** @param {Int64 | undefined} value stays until a read has its outcome, as that of a click does */
+  #showQueued(value) {
+    this.#queued = value
+    this.#behind ||= value === undefined
+    if (this.#calling) return
+    if (value === undefined) this.#settled = this.#showOutcome(Promise.resolve())
+    else this.#update({ wanted: value, refusal: undefined })
   }
 
   /**
@@ -202,14 +231,15 @@ class Store {
     if (result.error) return this.#update({ error: result.error })
     if (result.revision < this.#floor && performance.now() < this.#floorEndMs) return this.#update({ error: undefined })
     this.#floor = 0
-    this.#update({ result, error: undefined, refusal: this.#hasDoubted(result) ? undefined : this.state.refusal })
+    this.#update({ result, error: undefined, refusal: this.#refusalAt(result) })
   }
 
-  /** @param {any} result */
-  #hasDoubted({ contributions }) {
-    if (this.#doubted === undefined) return false
+  /** @param {any} result ends the error of a click with an unknown outcome, if it has that click */
+  #refusalAt(result) {
+    const { refusal } = this.state
+    if (this.#doubted === undefined || this.#queued !== undefined || !result) return refusal
     const { keys: [key] } = /** @type {{group: string, keys: string[]}} */ (this.#part)
-    return BigInt(contributions?.[key]?.value ?? 0) === BigInt(this.#doubted)
+    return BigInt(result.contributions?.[key]?.value ?? 0) === BigInt(this.#doubted) ? undefined : refusal
   }
 
   /**
@@ -227,10 +257,12 @@ class Store {
 
   #forget() {
     this.#term++
+    this.#calling = false
     this.#doubted = undefined
     this.#floor = 0
     this.#update({ result: undefined, error: undefined, wanted: undefined, refusal: undefined })
     this.#connect()
+    this.#followQueue()
   }
 
   /** @param {State} change */

@@ -5,6 +5,11 @@ export function inPage() {
   return typeof document === 'object'
 }
 
+/** Reports whether the client's page is hidden. A phone may then stop it without any further event. */
+export function isHidden() {
+  return inPage() && document.hidden
+}
+
 /**
  * Reports whether the client runs in Cloudflare Workers. A request's timers and connections end with
  * it there, so no call may wait for a call of another request.

@@ -8,6 +8,7 @@ import { Guest } from './identity/guest.js'
 import { EVENT, TYPES } from './names.js'
 import { followPage } from './page.js'
 import { checkTimeout, isTimeout } from './parameters.js'
+import { isHidden } from './runtime.js'
 import { Scope } from './scope.js'
 import { Watches } from './subscribe/watches.js'
 import { Carriers } from './transport/carriers.js'
@@ -25,7 +26,7 @@ export class Session {
   watches = new Watches(this)
   /** The handlers of the program. */
   events = new Emitter((error, name) => this.error(`a handler of ${name} has thrown`, error))
-  /** The handlers of the client's own parts, for 'user', 'hide', 'wake', 'storage' and 'end'. */
+  /** The handlers of the client's own parts, for 'user', 'identified', 'hide', 'wake', 'storage' and 'end'. */
   changes = new Emitter((error) => this.error(error))
   clock = new Clock()
   queued = new Queued()
@@ -60,6 +61,7 @@ export class Session {
     this.#leavePage = followPage({
       hide: () => this.#hide(),
       show: () => this.#wake(false),
+      visibility: () => this.changes.emit(isHidden() ? 'hide' : 'wake', {}),
       online: () => this.#wake(this.suspended),
       storage: () => this.changes.emit('storage', {}),
     })
@@ -125,9 +127,14 @@ export class Session {
     if (identity === this.credentials.current && identity.headers.Authorization) this.kickedOut()
   }
 
-  /** @param {Omit<import('./identity/credentials.js').CredentialsConfig, 'timeoutMs' | 'changed'>} who */
+  /** @param {Omit<import('./identity/credentials.js').CredentialsConfig, 'timeoutMs' | 'changed' | 'identified'>} who */
   #identify(who) {
-    return new Credentials({ ...who, timeoutMs: this.timeoutMs, changed: (sameUser) => (sameUser ? this.#tokenChanged() : this.#userChanged()) })
+    return new Credentials({
+      ...who,
+      timeoutMs: this.timeoutMs,
+      changed: (sameUser) => (sameUser ? this.#tokenChanged() : this.#userChanged()),
+      identified: () => this.changes.emit('identified', {}),
+    })
   }
 
   #tokenChanged() {

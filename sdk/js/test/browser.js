@@ -1,5 +1,5 @@
 // A model of one browser, a bad network and a cluster, in virtual time. Each timer belongs to a tab,
-// so a tab that is closed or cached runs no code.
+// so a tab that is closed, cached or suspended runs no code.
 
 import { timeOfUUIDv7 } from '../src/calls/uuidv7.js'
 import { connect } from '../src/index.js'
@@ -7,64 +7,117 @@ import { tokenWith } from './fakenode.js'
 
 /**
  * @typedef {import('../types/index.d.ts').FetchInit} FetchInit
- * @typedef {{status: number, body: any}} Answer
+ * @typedef {{status: number, body: any, headers?: Record<string, string>}} Answer
  *
  * @typedef {object} Tab
- * @property {'shown' | 'cached' | 'closed'} state
+ * @property {'shown' | 'cached' | 'suspended' | 'closed'} state
+ * @property {boolean} [hidden]
  * @property {[string, (event: object) => void][]} listeners
  * @property {string} user who is signed in, or '' for the guest
+ * @property {string} [answered] the last user that the token function has named
  * @property {any} [tally]
  */
 
 const KEY_AGE_MAX_MS = 600_000
 const KEY_AHEAD_MAX_MS = 60_000
+const CHANGES_MAX = 20
+const WINDOW_MS = 5000
+const CLAPS_MAX = 10
 
 /** @type {(code: string, status: number, more?: object) => Answer} */
 export const problem = (code, status, more) => ({ status, body: { type: `urn:tally:error:${code}`, code, status, definite: true, ...more } })
 
-/** Has the idempotency table of a cluster. Instead of counters, it keeps the operations that it has applied. */
+/**
+ * Has the idempotency table, the rate limit and the rules of a cluster. Instead of counters, it keeps
+ * the operations that it has applied.
+ */
 export class Cluster {
-  /** @type {{user: string, operation: any}[]} */
+  /** Groups that no rule allows. Another rule limits the operations on "claps" in one request. */
+  forbidden = ['secret']
+  limited = true
+  /** @type {{user: string, operation: any, atMs: number}[]} */
   log = []
   /** @type {Map<string, {request: string, answer: Answer}>} */
   #keys = new Map()
+  /** @type {{user: string, atMs: number}[]} the requests that count towards the rate limit */
+  #counted = []
   #guests = 0
 
   /** @type {(path: string, init: FetchInit, nowMs: number) => Answer} */
   answer(path, { headers, body = '' }, nowMs) {
     if (path === '/livez' || path === '/readyz') return { status: 200, body: {} }
-    const { sub } = JSON.parse(Buffer.from(headers.Authorization?.split('.')[1] ?? 'e30', 'base64url').toString())
+    const sub = userOf(headers)
     if (path === '/v1/guests') {
       const user = sub ?? `guest${++this.#guests}`
       return { status: 200, body: { user, token: tokenWith({ sub: user }) } }
     }
 
+    // As on a node, the rules come before the idempotency table.
+    const operation = this.#firstForbidden(operationsOf(path, JSON.parse(body)))
+    if (operation >= 0) return problem('forbidden', 403, { operation })
+
     const key = headers['Idempotency-Key']
     const ageMs = nowMs - timeOfUUIDv7(key)
     if (ageMs >= KEY_AGE_MAX_MS || -ageMs > KEY_AHEAD_MAX_MS) return problem('idempotency_key_expired', 422, { revision: 1, serverTimeMs: nowMs })
     const request = `${path} ${headers['If-Match']} ${body}`
-    const first = this.#keys.get(sub + key) ?? {
-      request,
-      answer: headers['If-Match'] ? problem('revision_mismatch', 412, { revision: 1 }) : this.#apply(sub, path, JSON.parse(body)),
-    }
-    this.#keys.set(sub + key, first)
-    return first.request === request ? first.answer : problem('idempotency_key_reused', 422, { revision: 1 })
+    const first = this.#keys.get(sub + key)
+    if (first) return first.request === request ? first.answer : problem('idempotency_key_reused', 422, { revision: 1 })
+    return this.#withinLimit(sub, nowMs, () => {
+      const answer = headers['If-Match'] ? problem('revision_mismatch', 412, { revision: 1 }) : this.#apply(sub, path, JSON.parse(body), nowMs)
+      this.#keys.set(sub + key, { request, answer })
+      return answer
+    })
   }
 
-  /** @type {(user: string, path: string, body: any) => Answer} Every bound is crossed. */
-  #apply(user, path, body) {
-    const [, , , group, action] = path.split('/')
-    /** @type {any[]} */
-    const operations = body.operations ?? [{ ...body, group, op: action === 'counters' ? 'set' : action }]
+  /** @param {FetchInit} init reports whether another request has used up its key */
+  hasCancelled({ headers, body = '' }) {
+    const first = this.#keys.get(userOf(headers) + headers['Idempotency-Key'])
+    return first !== undefined && !first.request.endsWith(body)
+  }
+
+  /** @param {{group: string}[]} operations */
+  #firstForbidden(operations) {
+    let claps = 0
+    return operations.findIndex(({ group }) => this.forbidden.includes(group) || (group === 'claps' && ++claps > CLAPS_MAX))
+  }
+
+  /** @type {(user: string, nowMs: number, change: () => Answer) => Answer} */
+  #withinLimit(user, nowMs, change) {
+    if (!this.limited) return change()
+    const recent = this.#counted.filter((call) => call.user === user && call.atMs > nowMs - WINDOW_MS)
+    const seconds = Math.ceil(((recent[0]?.atMs ?? nowMs) + WINDOW_MS - nowMs) / 1000)
+    const headers = {
+      'RateLimit-Policy': `"mutations";q=${CHANGES_MAX};w=${WINDOW_MS / 1000}`,
+      RateLimit: `"mutations";r=${Math.max(0, CHANGES_MAX - recent.length - 1)};t=${seconds}`,
+    }
+    if (recent.length >= CHANGES_MAX) {
+      return { ...problem('rate_limited', 429, { errorCode: 2996 }), headers: { ...headers, 'Retry-After': String(seconds) } }
+    }
+    this.#counted.push({ user, atMs: nowMs })
+    return { ...change(), headers }
+  }
+
+  /** @type {(user: string, path: string, body: any, atMs: number) => Answer} Every bound is crossed. */
+  #apply(user, path, body, atMs) {
+    const operations = operationsOf(path, body)
     const refused = operations.findIndex(({ min, max }) => min !== undefined || max !== undefined)
     if (refused >= 0) return problem('out_of_bounds', 409, { revision: 1, operation: refused })
-    for (const operation of operations) this.log.push({ user, operation })
+    for (const operation of operations) this.log.push({ user, operation, atMs })
     const results = operations.map(({ group, user, keys, counters }) => {
       const [key] = keys ?? Object.keys(counters)
       return user ? { group, contributions: { [key]: { value: '1', counter: '1' } } } : { group, counters: { [key]: '1' } }
     })
     return { status: 200, body: body.operations ? { results } : results[0] }
   }
+}
+
+/** @type {(headers: FetchInit['headers']) => string} */
+const userOf = ({ Authorization }) => JSON.parse(Buffer.from(Authorization?.split('.')[1] ?? 'e30', 'base64url').toString()).sub
+
+/** @type {(path: string, body: any) => any[]} */
+function operationsOf(path, body) {
+  const [, , , group, action] = path.split('/')
+  return body.operations ?? [{ ...body, group, op: action === 'counters' ? 'set' : action }]
 }
 
 export class Browser {
@@ -121,11 +174,35 @@ export class Browser {
     const tab = { state: 'shown', listeners: [], user }
     this.tabs.push(tab)
     await this.within(tab, () => {
-      tab.tally = connect(this.urls, { guest: true, token: () => tab.user && tokenWith({ sub: tab.user }), fetch: this.#fetch, ...options })
+      tab.tally = connect(this.urls, { guest: true, token: () => this.#token(tab), fetch: this.#fetch, ...options })
       tab.tally.setLogLevel(4)
       void tab.tally.userChanged()
     })
     return tab
+  }
+
+  /** @param {Tab} tab knows its user after loading or signing in, and needs the network to ask again */
+  #token(tab) {
+    if (!this.online && tab.answered === tab.user) throw new TypeError('Failed to fetch')
+    tab.answered = tab.user
+    return tab.user && tokenWith({ sub: tab.user })
+  }
+
+  /** @type {(tab: Tab, state: Tab['state']) => Promise<void>} A phone suspends a hidden tab without pagehide. */
+  async leave(tab, state) {
+    tab.hidden = true
+    await this.emit(tab, 'visibilitychange')
+    if (state !== 'suspended') await this.emit(tab, 'pagehide')
+    tab.state = state
+  }
+
+  /** @param {Tab} tab */
+  async show(tab) {
+    const cached = tab.state === 'cached'
+    tab.state = 'shown'
+    tab.hidden = false
+    await this.emit(tab, 'visibilitychange')
+    if (cached) await this.emit(tab, 'pageshow')
   }
 
   /** @type {(tab: Tab | undefined, run: () => unknown) => Promise<void>} runs code of a tab, and all that it causes at once */
@@ -172,8 +249,9 @@ export class Browser {
     const { pathname } = new URL(url)
     const { delayMs = 20, lost, answer } = this.fate(pathname)
     this.#after(delayMs, undefined, () => {
-      const { status, body } = answer ?? this.cluster.answer(pathname, init, this.nowMs)
-      const response = { ok: status === 200, status, headers: new Map([['X-Tally-Cluster', 'c']]), text: async () => JSON.stringify(body) }
+      const { status, body, headers } = answer ?? this.cluster.answer(pathname, init, this.nowMs)
+      const all = new Map(Object.entries({ ...headers, 'X-Tally-Cluster': 'c' }))
+      const response = { ok: status === 200, status, headers: all, text: async () => JSON.stringify(body) }
       this.#after(20, tab, lost ? fail : () => resolve(response))
     })
   })
@@ -184,7 +262,7 @@ export class Browser {
     const told = new Set()
     const tellOthers = () => {
       for (const tab of this.tabs) {
-        if (tab === this.#current || tab.state !== 'shown' || told.has(tab)) continue
+        if (tab === this.#current || !['shown', 'suspended'].includes(tab.state) || told.has(tab)) continue
         told.add(tab)
         this.#after(1, tab, () => {
           told.delete(tab)
@@ -193,7 +271,7 @@ export class Browser {
       }
     }
     return {
-      document: {},
+      document: Object.defineProperty({}, 'hidden', { get: () => Boolean(this.#current?.hidden) }),
       navigator: {}, // as without HTTPS; the locks of Node.js run in real time, and outlast a closed tab
       setTimeout: (/** @type {() => void} */ run, ms = 0) => this.#after(ms, this.#current, run),
       clearTimeout: (/** @type {any} */ timer) => this.#timers.delete(timer),

@@ -1,8 +1,10 @@
-// Random visits, checked against the four rules at the top of src/calls/queue.js.
+// Random visits, checked against the seven rules at the top of src/calls/queue.js.
 // TALLY_SEED repeats a visit, and TALLY_VISITS sets their number.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { QUEUED } from '../src/calls/queued.js'
+import { Stores } from '../src/optimistic.js'
 import { Browser, problem } from './browser.js'
 import { chanceOf, seedsOf } from './fakenode.js'
 
@@ -15,6 +17,8 @@ import { chanceOf, seedsOf } from './fakenode.js'
  * @property {string} group
  * @property {string} user
  * @property {Tab} tab
+ * @property {number} atMs
+ * @property {number} [endMs]
  * @property {'running' | 'succeeded' | 'failed' | 'unknown'} outcome
  * @property {boolean} [aborted]
  * @property {boolean} [expired] the cluster has forgotten the keys of its time
@@ -23,13 +27,17 @@ import { chanceOf, seedsOf } from './fakenode.js'
 const VISITS = Number(process.env.TALLY_VISITS ?? (process.env.TEST_TIER === 'all' ? 1000 : 100))
 const STEPS = 14
 const USERS = ['', 'ann']
+const HEART = JSON.stringify({ group: 'post', keys: ['n'], mine: true })
+const FRESH_MS = 1000
+// Errors that a click can only have got from another one in its batch.
+const REFUSALS = ['forbidden', 'out_of_bounds', 'idempotency_key_reused']
 
 /** @type {Record<string, {groups: string[], call: (tally: any, group: string, value: number, options: object) => Promise<unknown>}>} */
 const KINDS = {
   like: { groups: ['post', 'post', 'poll'], call: (tally, group, value, options) => tally.contribute(group, 'n', { value, ...options }) },
   unlike: { groups: ['post'], call: (tally, group, _, options) => tally.withdraw(group, 'n', options) },
   increase: { groups: ['level', 'views'], call: (tally, group, value, options) => tally.increase(group, 'n', { value, ...options }) },
-  refused: { groups: ['views'], call: (tally, group, value, options) => tally.increase(group, 'n', { value, max: 0, ...options }) },
+  refused: { groups: ['views', 'secret'], call: (tally, group, value, options) => tally.increase(group, 'n', { value, max: 0, ...options }) },
   set: { groups: ['level'], call: (tally, group, value, options) => tally.set(group, 'n', value, options) },
   gift: { groups: ['level', 'views'], call: (tally, groupID, value, options) => tally.increaseGroupCounter({ groupID, key: 'n', value, ...options }) },
 }
@@ -47,6 +55,8 @@ class Visit {
   #chance
   /** @type {(() => void)[]} */
   #aborts = []
+  /** @type {Map<Tab, Stores>} */
+  #hearts = new Map()
 
   /** @param {Browser} browser @param {() => number} chance */
   constructor(browser, chance) {
@@ -77,16 +87,56 @@ class Visit {
       this.story.push(`${action} in tab ${browser.tabs.indexOf(tab)}, then ${pauseMs} ms`)
       await this.#actions[action](tab)
       await browser.pass(pauseMs)
+      if (pauseMs > 0) await this.#checkHearts()
     }
 
     // The network heals, and each user returns. Cached pages come back last, with their old calls.
     browser.online = true
     browser.fate = () => ({})
     for (const user of USERS) await browser.open(user)
+    await this.#tapBesideOldChanges(this.#choose(browser.tabs.slice(-USERS.length)))
     await browser.pass(150_000)
-    while (this.#tabs('cached').length > 0) await this.#show()
+    while (this.#away.length > 0) await this.#show()
     await browser.pass(30_000)
+    await this.#checkHearts()
     this.#checkLog()
+    await this.#visitForTheLastTime()
+  }
+
+  /** @param {Tab} tab */
+  async #tapBesideOldChanges(tab) {
+    const first = this.clicks.length
+    // Calls that still run are not old, and may use up the rate limit.
+    const busy = this.clicks.some((click) => click.outcome === 'running' && click.tab.state === 'shown' && click.user === tab.user)
+    for (let i = 0; i < 4; i++) {
+      await this.#tap(tab, 'increase', 'fresh')
+      await this.#browser.pass(FRESH_MS)
+    }
+    if (!busy) this.#checkFresh(this.clicks.slice(first))
+  }
+
+  /** On a healthy network, the visitor changes tabs, claps, likes, and never returns. */
+  async #visitForTheLastTime() {
+    const browser = this.#browser
+    const first = this.clicks.length
+    for (const tab of browser.tabs) tab.state = 'closed'
+    const other = await browser.open(this.#choose(USERS))
+    await this.#tap(other, 'like', 'last')
+    await browser.pass(this.#choose([10, 100]))
+    await browser.leave(other, 'suspended')
+
+    const tab = await browser.open(other.user)
+    await this.#tap(tab, 'like', 'last')
+    await browser.pass(FRESH_MS)
+    const pauseMs = this.#choose([70, 120, 300])
+    for (let count = this.#choose([1, 12, 30]); count > 0; count--) {
+      await browser.pass(pauseMs)
+      await this.#tap(tab, 'increase', 'claps')
+    }
+    await this.#tap(tab, 'like', 'last')
+    await browser.leave(tab, this.#choose(['closed', 'suspended']))
+    await browser.pass(FRESH_MS)
+    this.#checkFresh(this.clicks.slice(first))
   }
 
   /** @type {Browser['fate']} */
@@ -103,6 +153,10 @@ class Visit {
     click: (tab) => this.#browser.within(tab, () => {
       for (let count = this.#choose([1, 1, 2, 3]); count > 0; count--) this.#click(tab)
     }),
+    applaud: (tab) => this.#browser.within(tab, () => {
+      const timeout = this.#choose([3000, 15_000])
+      for (let i = 0; i < 12; i++) this.#click(tab, 'increase', 'claps', timeout)
+    }),
     abort: () => this.#aborts.pop()?.(),
     offline: () => (this.#browser.online = false),
     online: () => (this.#browser.online = true),
@@ -114,6 +168,7 @@ class Visit {
     open: (tab) => this.#browser.open(tab.user),
     reload: (tab) => this.#leave(tab, 'closed'),
     link: (tab) => this.#leave(tab, 'cached'),
+    suspend: (tab) => this.#leave(tab, 'suspended'),
     back: () => this.#show(),
     crash: (tab) => {
       tab.state = 'closed'
@@ -121,14 +176,14 @@ class Visit {
     },
     signIn: (tab) => {
       tab.user = this.#choose(USERS)
+      tab.answered = undefined
       return this.#browser.within(tab, () => tab.tally.userChanged())
     },
   }
 
   /** @type {(tab: Tab, state: Tab['state']) => Promise<void>} */
   async #leave(tab, state) {
-    await this.#browser.emit(tab, 'pagehide')
-    tab.state = state
+    await this.#browser.leave(tab, state)
     await this.#browser.open(tab.user)
   }
 
@@ -141,20 +196,30 @@ class Visit {
     for (const click of this.clicks) click.expired = true
   }
 
+  get #away() {
+    return [...this.#tabs('suspended'), ...this.#tabs('cached')]
+  }
+
   async #show() {
-    const [tab] = this.#tabs('cached')
-    if (!tab) return
-    tab.state = 'shown'
-    await this.#browser.emit(tab, 'pageshow')
+    const [tab] = this.#away
+    if (tab) await this.#browser.show(tab)
+  }
+
+  /** @type {(tab: Tab, kind: string, group: string) => Promise<void>} */
+  #tap(tab, kind, group) {
+    return this.#browser.within(tab, () => this.#click(tab, kind, group, 15_000))
   }
 
   /** @param {Tab} tab */
-  #click(tab) {
-    const kind = this.#choose(['like', ...Object.keys(KINDS)])
+  #click(
+    tab,
+    kind = this.#choose(['like', ...Object.keys(KINDS)]),
+    group = this.#choose(KINDS[kind].groups),
+    timeout = this.#choose([1000, 3000, 15_000]),
+  ) {
     /** @type {Click} */
-    const click = { id: this.clicks.length + 1, kind, group: this.#choose(KINDS[kind].groups), user: tab.user, tab, outcome: 'running' }
+    const click = { id: this.clicks.length + 1, kind, group, user: tab.user, tab, atMs: this.#browser.nowMs, outcome: 'running' }
     const control = new AbortController()
-    const timeout = this.#choose([1000, 3000, 15_000])
     this.clicks.push(click)
     this.story.push(`  ${click.id}: ${kind} ${click.group} as "${click.user}", for ${timeout} ms`)
     this.#aborts.push(() => {
@@ -164,9 +229,11 @@ class Visit {
     })
     KINDS[kind].call(tab.tally, click.group, click.id, { timeout, signal: control.signal }).then(() => (click.outcome = 'succeeded'), (error) => {
       this.#expect(error.reason !== undefined, `errors: ${error.stack}`)
+      const cancelled = kind === 'set' && error.status === 422 && this.clicks.slice(click.id).some((later) => later.group === group)
+      this.#expect(kind === 'refused' || cancelled || !REFUSALS.includes(error.reason), `rule 5: click ${click.id} was refused`)
       this.story.push(`  ${click.id}: ${error.reason}`)
       click.outcome = error.definite ? 'failed' : 'unknown'
-    })
+    }).then(() => (click.endMs = this.#browser.nowMs))
   }
 
   /** @type {(holds: unknown, violation: string) => void} */
@@ -175,18 +242,47 @@ class Visit {
   }
 
   /** @type {Browser['sending']} */
-  #checkRequest = ({ body = '{}', headers }) => {
+  #checkRequest = (init) => {
+    const { body = '{}', headers } = init
     const request = JSON.parse(body)
     for (const { counters, max } of request.operations ?? [request]) {
       const click = this.clicks[counters?.n - 1]
       if (!click || max !== undefined || headers['If-Match']) continue // the cluster applies no such request
       const rejected = click.outcome === 'failed' || (click.kind === 'gift' && click.outcome === 'unknown')
-      this.#expect(!rejected, `rule 4: click ${click.id} was sent after its call had failed`)
+      this.#expect(!rejected || this.#browser.cluster.hasCancelled(init), `rule 4: click ${click.id} was sent after its call had failed`)
+    }
+  }
+
+  get #log() {
+    return this.#browser.cluster.log.map(({ user, operation: { group, counters }, atMs }) => (
+      { user: user.replace(/^guest.*/, ''), group, id: Number(counters?.n ?? 0), atMs }
+    ))
+  }
+
+  /** @param {Click[]} clicks on a healthy network */
+  #checkFresh(clicks) {
+    const log = this.#log
+    for (const { id, atMs } of clicks) {
+      const tookMs = (log.find((entry) => entry.id === id)?.atMs ?? Infinity) - atMs
+      this.#expect(tookMs <= FRESH_MS, `rule 6: click ${id} has counted after ${tookMs} ms`)
+    }
+  }
+
+  /** Once the call of the last click is over, each tab shows that click, whether it has counted yet or not. */
+  async #checkHearts() {
+    for (const tab of this.#tabs('shown')) {
+      if (!this.#hearts.has(tab)) await this.#browser.within(tab, () => this.#hearts.set(tab, showHeart(tab)))
+      const onPost = (/** @type {{user: string, group: string}} */ { user, group }) => user === tab.user && group === 'post'
+      const last = this.clicks.filter(onPost).at(-1)
+      const recent = this.#browser.nowMs - (last?.endMs ?? 0) <= 1 // its storage event is on its way
+      if (last && (last.outcome === 'running' || recent || last.aborted || last.expired)) continue
+      const shown = this.#hearts.get(tab)?.state(HEART).wanted ?? this.#log.filter(onPost).at(-1)?.id ?? 0
+      this.#expect(shown === (last?.kind === 'like' ? last.id : 0), `rule 7: a tab shows ${shown} after click ${last?.id}`)
     }
   }
 
   #checkLog() {
-    const log = this.#browser.cluster.log.map(({ user, operation }) => ({ user: user.replace(/^guest.*/, ''), group: operation.group, id: Number(operation.counters?.n ?? 0) }))
+    const log = this.#log
     this.story.push(`log: ${log.map(({ id }) => id || 'unlike')}`)
     this.#expect(this.#browser.stored === 0, 'storage: changes are left')
     for (const click of this.clicks) {
@@ -207,13 +303,28 @@ class Visit {
       this.#expect(count === log.filter((entry) => entry.id === id).length, `users: click ${id} was sent as another user`)
       this.#expect(count <= 1 || isDesired(click), `rule 2: click ${id} has counted ${count} times`)
       const promised = kind === 'increase' && outcome !== 'failed' && !click.aborted && !click.expired && this.#browser.skewMs === 0
-      this.#expect(count > 0 || !(promised || outcome === 'succeeded'), `rule 2: click ${id} is lost`)
+      this.#expect(count > 0 || !(promised || outcome === 'succeeded'), `rule 5: click ${id} is lost`)
       for (const other of later.filter((other) => applied.includes(other.id) && !(isAmount(click) && isAmount(other)))) {
         this.#expect(applied.lastIndexOf(id) < applied.lastIndexOf(other.id), `rule 3: click ${id} was applied after click ${other.id}`)
       }
       this.#expect(count === 0 || outcome !== 'failed', `rule 4: click ${id} has failed, and has counted`)
     }
   }
+}
+
+/** @param {Tab} tab gets the store of a like button, without its reads: the log has the cluster's value */
+function showHeart({ tally }) {
+  const stores = Stores.of(/** @type {any} */ ({
+    get user() {
+      return tally.user
+    },
+    on: tally.on.bind(tally),
+    live: () => () => {},
+    query: async () => ({ results: [{ revision: 1 }] }),
+    [QUEUED]: tally[QUEUED],
+  }))
+  stores.subscribe(HEART, () => {})
+  return stores
 }
 
 /** Returns what went wrong, or ''. */
@@ -235,4 +346,4 @@ async function visitAll() {
 
 // Inside a test, Node.js tracks every promise, which is much slower.
 const report = await visitAll()
-test(`${VISITS} random visits keep the four rules`, () => assert.ok(report === '', report))
+test(`${VISITS} random visits keep the seven rules`, () => assert.ok(report === '', report))

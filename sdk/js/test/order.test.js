@@ -3,6 +3,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { conflict } from '../src/calls/operations.js'
+import { Pace } from '../src/calls/pace.js'
+import { QUEUED } from '../src/calls/queued.js'
 import { mintUUIDv7 } from '../src/calls/uuidv7.js'
 import { connect } from '../src/index.js'
 import { Stores } from '../src/optimistic.js'
@@ -30,6 +32,7 @@ test('the order matters for a whole group, a hold and the answers of a poll', ()
   for (const [a, b, matters] of /** @type {any[]} */ ([
     [increase, { op: 'delete', all: true }, true],
     [increase, { op: 'require', modRevision: 0 }, true],
+    [increase, { op: 'unknown' }, true],
     [increase, { op: 'release', hold: 'h' }, true],
     [increase, { op: 'release', hold: 'other' }, false],
     [increase, { op: 'set', counters: { other: '1' } }, false],
@@ -134,6 +137,133 @@ inBrowser('the changes that 0.12.0 has stored are sent once, without the set in 
   for (const user of ['ann', 'ann', '']) await browser.open(user)
   await browser.pass(5000)
   assert.deepEqual([applied(browser.cluster).sort(), browser.stored], [['contribute d', 'increase a', 'increase b', 'increase c', 'set a'], 0])
+})
+
+/** @type {(count: number, call: () => Promise<unknown>) => Promise<unknown>[]} */
+const times = (count, call) => Array.from({ length: count }, () => call().catch((error) => error))
+
+for (const [name, limited, timeout, tookMs] of /** @type {const} */ ([
+  ['are spread out after half of the rate limit', true, 15_000, 400 + 2 * 625],
+  ['without a rate limit do not wait', false, 15_000, 480],
+  ['with little time do not wait', true, 3000, 480],
+])) {
+  inBrowser(`calls in a row ${name}`, async (browser) => {
+    browser.cluster.limited = limited
+    const { tally } = await browser.open('ann')
+    const startMs = browser.nowMs
+    for (let i = 0; i < 12; i++) await outcomes(browser, tally.increase('a', 'n', { timeout }))
+    assert.deepEqual([browser.cluster.log.length, browser.nowMs - startMs], [12, tookMs])
+  })
+}
+
+inBrowser('a click waits for 750 ms at most, however low the limit is', async () => {
+  const pace = new Pace()
+  pace.sending()
+  pace.answered({ get: (name) => (name === 'RateLimit' ? '"mutations";r=1;t=60' : '"mutations";q=2;w=60') })
+  assert.deepEqual([pace.freshWaitMs(), pace.oldWaitMs], [750, 60_000])
+})
+
+inBrowser("the 21st call with Tencent's names gets 2996", async (browser) => {
+  const { tally } = await browser.open('ann')
+  const codes = []
+  while (codes.length < 21) {
+    const [{ code }] = await outcomes(browser, tally.increaseGroupCounter({ groupID: 'a', key: 'n', value: 1 }))
+    codes.push(code)
+  }
+  assert.deepEqual(codes, [...Array(20).fill(0), 2996])
+})
+
+for (const [name, requests] of /** @type {const} */ ([['is left share requests', 7], ['crashes leave half of the rate limit', 10]])) {
+  inBrowser(`the changes of a page that ${name}`, async (browser) => {
+    const tab = await browser.open('ann')
+    browser.online = false
+    for (const count of [1, 30, 29]) await browser.within(tab, () => times(count, () => tab.tally.increase('claps', 'n')))
+    if (name.startsWith('is left')) await browser.leave(tab, 'closed')
+    tab.state = 'closed'
+    await browser.pass(20_000)
+    browser.online = true
+    let sent = 0
+    browser.sending = () => sent++
+    await browser.open('ann')
+    await browser.pass(4000)
+    assert.equal(sent, requests)
+    await browser.pass(60_000)
+    assert.equal(browser.cluster.log.length, 60)
+  })
+}
+
+inBrowser('cancellations do not use up the rate limit', async (browser) => {
+  const { tally } = await browser.open('ann')
+  browser.online = false
+  await outcomes(browser, ...times(25, () => tally.increaseGroupCounter({ groupID: 'a', key: 'n', value: 1, timeout: 100 })))
+  browser.online = true
+  const set = tally.set('a', 'n', 1)
+  await outcomes(browser)
+  await browser.pass(2000)
+  await outcomes(browser, set, tally.increaseGroupCounter({ groupID: 'b', key: 'n', value: 1 }))
+  assert.deepEqual(applied(browser.cluster), ['increase b', 'set a'])
+})
+
+inBrowser('a forbidden change takes no other with it when the page is left', async (browser) => {
+  const tab = await browser.open('ann')
+  for (const group of ['a', 'secret', 'b']) await browser.within(tab, () => tab.tally.increase(group, 'n'))
+  await browser.leave(tab, 'closed')
+  await browser.pass(1000)
+  assert.deepEqual(applied(browser.cluster), ['increase a', 'increase b'])
+})
+
+inBrowser('a batch that has counted before its rules changed neither counts again nor fails definitely', async (browser) => {
+  const { tally } = await browser.open('ann')
+  browser.fate = () => {
+    if (browser.cluster.log.length === 0) return { lost: true }
+    browser.cluster.forbidden = ['a']
+    return {}
+  }
+  const errors = await outcomes(browser, tally.increase('a', 'n'), tally.increase('b', 'n'))
+  await browser.pass(20_000)
+  assert.deepEqual(errors.map(({ definite }) => definite), [false, false])
+  assert.deepEqual([applied(browser.cluster), browser.stored], [['increase a', 'increase b'], 0])
+})
+
+inBrowser('a set succeeds although another tab has cancelled its batch', async (browser) => {
+  await browser.open('ann')
+  const tab = await browser.open('ann')
+  browser.online = false
+  const calls = [tab.tally.set('a', 'n', 1), tab.tally.increase('b', 'n')]
+  await outcomes(browser)
+  await browser.leave(tab, 'suspended')
+  browser.online = true
+  await browser.pass(1000)
+  await browser.show(tab)
+  assert.deepEqual(await outcomes(browser, ...calls), [{ value: 1 }, { value: 1 }])
+  assert.deepEqual(applied(browser.cluster), ['increase b', 'set a'])
+})
+
+inBrowser('the next page shows the like of a visitor who is no guest yet', async (browser) => {
+  browser.online = false
+  const tab = await browser.open('')
+  await browser.within(tab, () => tab.tally.contribute('a', 'n'))
+  tab.state = 'closed' // this like holds up the next one, so no request causes the report
+  await outcomes(browser, (await browser.open('')).tally.contribute('a', 'n', { value: 2, timeout: 100 }))
+  const { tally } = await browser.open('')
+  let shown
+  tally[QUEUED].follow('a', 'n', (/** @type {number} */ value) => (shown = value))
+  assert.equal(shown, 2)
+})
+
+inBrowser('a hidden tab releases the lock for a new guest', async (browser) => {
+  let locks = 0
+  const request = async (/** @type {any[]} */ ...parameters) => {
+    locks++
+    await parameters[2]()
+    locks--
+  }
+  Object.assign(navigator, { locks: { request } })
+  const tab = await browser.open('')
+  await browser.within(tab, () => tab.tally.contribute('a', 'n'))
+  assert.equal(locks, 1)
+  await browser.leave(tab, 'suspended')
+  assert.equal(locks, 0)
 })
 
 test('outside a page, as in React Native, the clicks of a hook keep their order', async (t) => {

@@ -113,7 +113,8 @@ for (const properly of [true, false]) {
       for (const [name, text] of items) site.browser.items.set(name, text)
       site.open()
       await site.pass(properly ? 2000 : 25_000)
-      assert.deepEqual(site.applied.map((text) => text.replace(/^g\d /, '')), ['increase a', 'contribute b', 'withdraw b', 'increase c'])
+      const byGroup = ['a', 'b', 'c'].flatMap((group) => site.applied.filter((text) => text.endsWith(group)))
+      assert.deepEqual(byGroup.map((text) => text.replace(/^g\d /, '')), ['increase a', 'contribute b', 'withdraw b', 'increase c'])
       assert.deepEqual([site.stored, site.changes.every(({ keepalive }) => keepalive)], [0, true])
     })
   }

@@ -22,6 +22,7 @@ export function inPages(t) {
       removeItem: items.delete.bind(items),
     },
     addEventListener: (/** @type {string} */ name, /** @type {() => void} */ listener) => events.addEventListener(name, listener),
+    removeEventListener: (/** @type {string} */ name, /** @type {() => void} */ listener) => events.removeEventListener(name, listener),
   }
   for (const [name, value] of Object.entries(globals)) {
     const original = Object.getOwnPropertyDescriptor(globalThis, name)

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { act, createElement as h, useLayoutEffect } from 'react'
 import { renderToString } from 'react-dom/server'
+import { QUEUED, Queued, SETTLED } from '../src/calls/queued.js'
 import { Emitter } from '../src/emitter.js'
 import { useContribution, useContributors, useCounter, useRanking } from '../src/react/index.js'
 import { mount } from './dom.js'
@@ -14,7 +15,8 @@ class Client extends Emitter {
   user = 'ann'
   /** @type {Set<{part: any, callback: (results: any[]) => void, failed: (error: Error) => void}>} */
   streams = new Set()
-  started = 0
+  started = 0;
+  [QUEUED] = new Queued()
   /** @type {{name: string, resolve: (reply?: any) => void, reject: (error: Error) => void}[]} without a reply */
   calls = []
 
@@ -49,6 +51,12 @@ class Client extends Emitter {
     assert.equal(this.calls[0]?.name, name)
     const [call] = this.calls.splice(0, 1)
     return act(async () => (reply instanceof Error ? call.reject(reply) : call.resolve({ results: [reply] })))
+  }
+
+  /** @param {...string} values the contributions that have outlasted their calls */
+  queue(...values) {
+    const operations = values.map((likes) => ({ op: 'contribute', group: 'post:1', counters: { likes } }))
+    return act(async () => this[QUEUED].publish([{ operations: /** @type {any} */ (operations), isLeftover: true }]))
   }
 
   /** @param {string | undefined} user */
@@ -195,6 +203,26 @@ test('the error of a click with an unknown outcome ends when the click has count
   await tally.send(likes(2, 8, 0))
   await tally.send(likes(3, 9, 1))
   assert.deepEqual(seen.slice(-3), ['♡7 unknown', '♡8 unknown', '♥9'])
+})
+
+for (const [name, result, last] of /** @type {const} */ ([['has counted', likes(2, 8, 1), '♥8'], ['is refused', likes(2, 7, 0), '♡7 unknown']])) {
+  test(`a like that waits in the queue is shown until it ${name}`, async (t) => {
+    const { tally, click, seen } = await button(t)
+    await click()
+    await tally.queue('1')
+    await tally.answer('contribute 1', Object.assign(new Error('unknown'), { definite: false }))
+    await tally.queue()
+    await tally.answer('query', result)
+    assert.deepEqual(seen, ['♡7', '♥8', '♥8 unknown', last])
+  })
+}
+
+test('a click that another tab has completed shows no error', async (t) => {
+  const { tally, click, seen } = await button(t)
+  await click()
+  await tally.answer('contribute 1', Object.assign(new Error('unknown'), { definite: false, [SETTLED]: true }))
+  await tally.answer('query', likes(3, 7, 0))
+  assert.deepEqual(seen, ['♡7', '♥8', '♡7'])
 })
 
 test('in any order of clicks and replies, the button shows the last click', async (t) => {

@@ -7,6 +7,8 @@ import { batchRequest } from './change.js'
 
 const INT64_MIN = '-9223372036854775808'
 const INT64_MAX = '9223372036854775807'
+// The kinds that touch only the counters or the hold that they name. Any other conflicts with its whole group.
+const NARROW = ['increase', 'decrease', 'set', 'delete', 'contribute', 'increase-contribution', 'withdraw', 'confirm', 'release', 'once']
 
 /** @type {(operation: Operation) => boolean} */
 const isAmount = ({ op }) => op === 'increase' || op === 'decrease' || op === 'increase-contribution'
@@ -34,11 +36,16 @@ export function canWait(operation) {
  */
 export function conflict(a, b) {
   if (a.group !== b.group || (isAmount(a) && isAmount(b))) return false
-  if (a.op === 'require' || b.op === 'require') return true
+  if (!NARROW.includes(a.op) || !NARROW.includes(b.op)) return true
   if (a.all || b.all || (a.hold !== undefined && a.hold === b.hold)) return true
   // A rule on the nodes can make the answers of a poll exclusive, without the client knowing it.
   if (a.op === 'contribute' && b.op === 'contribute') return true
-  return keysOf(a).some((key) => keysOf(b).includes(key))
+  return sameCounter(a, b)
+}
+
+/** @type {(a: Operation, b: Operation) => boolean} */
+export function sameCounter(a, b) {
+  return a.group === b.group && keysOf(a).some((key) => keysOf(b).includes(key))
 }
 
 /**
@@ -53,14 +60,22 @@ export function replaces(later, earlier) {
 }
 
 /**
- * Returns a request that the state machine always refuses. Sent under the key of an earlier request,
- * it uses up that key, so the earlier request can no longer be applied.
+ * Returns requests that the state machine always refuses. Sent under the key of an earlier request,
+ * one of them uses up that key, so the earlier request can no longer be applied.
  *
- * @param {Operation[]} operations of the user; the request needs no other permission than one of them
+ * @param {Operation[]} operations of the user; each request needs no other permission than one of them
+ */
+export function cancelRequests(operations) {
+  const models = operations.filter((operation) => isAmount(operation) || isDesiredState(operation) || operation.op === 'set')
+  const requests = (models.length > 0 ? models : [operations[0]]).map(cancelRequest)
+  return [...new Map(requests.map((request) => [request.path + request.body, request])).values()]
+}
+
+/**
+ * @param {Operation} model
  * @returns {import('../transport/request.js').Request}
  */
-export function cancelRequest(operations) {
-  const model = operations.find((operation) => isAmount(operation) || isDesiredState(operation) || operation.op === 'set') ?? operations[0]
+function cancelRequest(model) {
   const { op, group, user, counters = {} } = model
   if (op === 'set') {
     const path = pathWith('/v1/groups/{group}/counters', { group })

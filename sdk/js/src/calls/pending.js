@@ -1,4 +1,4 @@
-// One change in the queue.
+// One change in the queue. Only its own methods change it. Its state says what it waits for:
 //
 //   preparing   its call waits for a token or a watch
 //   waiting     its call waits for its turn
@@ -8,8 +8,13 @@
 //   abandoned   it is never sent again, but a request with it may still arrive
 //   done        it has left the queue
 //
-// At first only its own page sends a change, under any key and in any batch. It becomes *shared* when
-// that page is left or its call is over. Then pages use only the saved key, so they need no lock.
+// Its custody says which pages know it:
+//
+//   memory      only its page
+//   overflow    only its page, and for good, because the outbox was full
+//   owned       it is saved, but only its page sends it, under any key and in any batch
+//   shared      its page was hidden or its call is over; pages use only the saved key, so they need no lock
+//   gone        it was shared, and has been completed, replaced or cancelled elsewhere
 
 import { TallyError } from '../errors.js'
 import { isPrivileged } from '../identity/token.js'
@@ -17,6 +22,7 @@ import { inPage } from '../runtime.js'
 import { isRefused } from '../transport/request.js'
 import { conflict, isDesiredState, replaces } from './operations.js'
 import * as outbox from './outbox.js'
+import { SETTLED } from './queued.js'
 
 /**
  * @typedef {import('../identity/credentials.js').Identity} Identity
@@ -36,6 +42,8 @@ import * as outbox from './outbox.js'
 
 /** How long a change stays with its page after the time of its call. Timers of hidden tabs are late. */
 export const GRACE_MS = 2000
+// For how long a change that was handed over still counts as a fresh click.
+const FRESH_MS = 1000
 
 /** @type {(identity: Identity) => string} */
 export const ownerOf = ({ user, subject }) => JSON.stringify([user, subject])
@@ -45,28 +53,67 @@ export const isVisitor = ({ user, headers }) => user !== undefined && !isPrivile
 
 export class Pending {
   /** @type {'preparing' | 'waiting' | 'sending' | 'foreign' | 'stored' | 'abandoned' | 'done'} */
-  state = 'preparing'
-  /** True if its item was removed while it was shared: it has been completed, replaced or cancelled. */
-  gone = false
-  /** False if the outbox was full. */
-  fits = true
-  renewals = 0
-  #saved
-  #shared = false
+  #state = 'preparing'
+  /** @type {'memory' | 'overflow' | 'owned' | 'shared' | 'gone'} */
+  #custody
+  #item
+  #call
+  #renewals = 0
+  #sinceMs = performance.now()
 
   /**
    * @param {Item} item
    * @param {Call} [call] missing if the item was loaded
    */
   constructor(item, call) {
-    this.item = item
-    this.call = call
-    this.#saved = !call
+    this.#item = item
+    this.#call = call
+    this.#custody = call ? 'memory' : 'owned'
+  }
+
+  get state() {
+    return this.#state
+  }
+
+  /** @returns {Readonly<Item>} */
+  get item() {
+    return this.#item
+  }
+
+  /** @returns {Readonly<Call> | undefined} */
+  get call() {
+    return this.#call
+  }
+
+  /** How often its key has expired. */
+  get renewals() {
+    return this.#renewals
+  }
+
+  /** For how long this page has known it. */
+  get ageMs() {
+    return performance.now() - this.#sinceMs
+  }
+
+  get gone() {
+    return this.#custody === 'gone'
+  }
+
+  get #saved() {
+    return this.#custody !== 'memory' && this.#custody !== 'overflow'
   }
 
   get shared() {
-    // Its page stops treating it as its own well before another page may act on it.
-    return (this.#shared ||= this.#saved && Date.now() >= this.item.ownedMs - (this.call ? GRACE_MS / 2 : 0))
+    // Its page stops treating it as its own well before another page may act on it. That is final,
+    // even if the clock goes back.
+    const marginMs = this.call ? GRACE_MS / 2 : 0
+    if (this.#custody === 'owned' && Date.now() >= this.item.ownedMs - marginMs) this.#custody = 'shared'
+    return this.#custody === 'shared' || this.gone
+  }
+
+  /** True if it can join no batch any more, and gives way to fresh clicks. */
+  get isOld() {
+    return !this.call || (this.durable && this.shared && this.ageMs > FRESH_MS)
   }
 
   /** True if it outlasts its page. */
@@ -77,6 +124,11 @@ export class Pending {
   /** True if it may have been applied, so that it must keep its key and its batch. */
   get inDoubt() {
     return !this.item.unsent || (this.durable && this.shared)
+  }
+
+  /** True if it can be put into a new batch. */
+  get canJoin() {
+    return !this.inDoubt && this.item.operations.length === 1
   }
 
   get isDesiredState() {
@@ -112,28 +164,24 @@ export class Pending {
     return later.durable && this.#isBefore(later) && this.item.operations.every((a) => later.item.operations.some((b) => replaces(b, a)))
   }
 
+  // --- transitions ---
+
+  /** Saves a new change. */
+  save() {
+    this.#update({}, true)
+  }
+
+  /** Keeps a new change out of the full outbox. */
+  overflow() {
+    this.#custody = 'overflow'
+  }
+
   /** Learns what other pages have done with it. */
   reload(item = this.#saved ? outbox.load(this.item.id) : undefined) {
     if (this.state === 'done') return
-    if (item) this.item = item
-    else if (this.#saved && (this.shared || !this.call)) this.gone = true
-    if (!this.call && this.state !== 'sending') this.rest()
-  }
-
-  /** Sets the state that it has between requests. */
-  rest() {
-    if (this.call) this.state = 'waiting'
-    else if (this.gone) this.state = 'done'
-    else if (this.#saved && !this.shared) this.state = 'foreign'
-    else this.state = this.durable ? 'stored' : 'abandoned'
-  }
-
-  /** @param {Partial<Item>} fields */
-  update(fields, save = this.#saved) {
-    Object.assign(this.item, fields)
-    if (this.gone || this.state === 'done' || !this.fits || !inPage()) return
-    if (!save && this.#saved) outbox.remove(this.item.id)
-    this.#saved = save && (outbox.save(this.item) || this.shared)
+    if (item) this.#item = item
+    else if (this.#saved && (this.shared || !this.call)) this.#custody = 'gone'
+    if (!this.call && this.state !== 'sending') this.#rest()
   }
 
   /**
@@ -145,18 +193,71 @@ export class Pending {
     const owner = ownerOf(identity)
     const same = this.item.owner === null ? guest : this.item.owner === owner
     if (this.inDoubt && !same) throw new TallyError('aborted', 'the user has changed')
-    this.update({ owner, guest }, isVisitor(identity))
+    this.#update({ owner, guest }, isVisitor(identity))
     if (this.call) Object.assign(this.call, { identity, signedOut: false })
   }
 
-  /** Records that a request with its saved key begins. */
-  markSent() {
-    if (this.item.unsent) this.update({ unsent: false })
+  /** Records that the user of its call has signed out. */
+  signOut() {
+    if (this.#call) this.#call.signedOut = true
+  }
+
+  /** @returns {Promise<any>} the reply for its call */
+  awaitTurn() {
+    this.#rest()
+    return new Promise((resolve, reject) => Object.assign(this.#call ?? {}, { resolve, reject }))
+  }
+
+  /** Lets other pages complete it, because its own may never run again. */
+  handOver() {
+    if (this.call) this.#update({ ownedMs: 0 })
+  }
+
+  beginRequest() {
+    this.#state = 'sending'
+  }
+
+  /**
+   * Records that an attempt begins.
+   *
+   * @param {string} [key]
+   * @param {Item['batch']} [batch] if the key is that of a batch
+   */
+  markSent(key = this.requestKey, batch) {
+    if (key !== this.requestKey) this.#update({ unsent: false, ...(batch ? { batch } : { key }) })
+    else if (this.item.unsent) this.#update({ unsent: false })
+  }
+
+  /** Takes it out of a request that was not applied. */
+  markUnsent() {
+    this.#update({ unsent: true, batch: undefined })
+  }
+
+  /** @param {TallyError} failure why its request has no outcome yet */
+  markUnanswered(failure) {
+    if (this.#call) this.#call.failure = failure
+  }
+
+  /** @param {string} key replaces one that has expired */
+  renew(key) {
+    this.#renewals++
+    this.#update({ key, batch: undefined })
+  }
+
+  endRequest() {
+    if (this.state === 'sending') this.#rest()
+  }
+
+  /** @param {any} reply to its request */
+  succeed(reply) {
+    const { batch } = this.item
+    this.call?.resolve?.(batch ? { results: [reply.results[batch.place]] } : reply)
+    this.finish()
   }
 
   /** @param {unknown} error ends the wait of its call, which may return with a new guest */
   reject(error) {
-    this.state = 'preparing'
+    this.#state = 'preparing'
     this.call?.reject?.(error)
   }
 
@@ -164,7 +265,13 @@ export class Pending {
   finish(error) {
     if (error) this.reject(error)
     if (this.#saved) outbox.remove(this.item.id)
-    this.state = 'done'
+    this.#state = 'done'
+  }
+
+  /** Ends a change that a later one has replaced, or that no longer keeps any order. */
+  discard() {
+    this.finish()
+    this.#custody = 'gone'
   }
 
   /**
@@ -174,6 +281,13 @@ export class Pending {
    */
   callFailed(cause) {
     this.reload()
+    const error = this.#endCall(cause)
+    if (this.gone && error instanceof TallyError && !error.definite) Object.defineProperty(error, SETTLED, { value: true })
+    return error
+  }
+
+  /** @param {unknown} cause */
+  #endCall(cause) {
     const { scope, patient, signedOut } = /** @type {Call} */ (this.call)
     if (this.state === 'done' || !(cause instanceof TallyError)) {
       this.finish()
@@ -184,12 +298,33 @@ export class Pending {
     const userChanged = signedOut || cause.reason === 'aborted'
     const wanted = inDoubt || userChanged || (this.isDesiredState && (scope.timedOut || isOutage(cause)))
     const sendLater = this.durable && patient && wanted && !givenUp
-    this.call = undefined
-    if (sendLater) this.update({ ownedMs: 0, told: true })
-    else if (inDoubt && inPage()) this.update({ ownedMs: 0, orderOnly: true, unsent: false })
+    this.#call = undefined
+    if (sendLater) this.#update({ ownedMs: 0, told: true })
+    else if (inDoubt && inPage()) this.#update({ ownedMs: 0, told: true, orderOnly: true, unsent: false })
     else this.finish()
     this.reload()
     return sendLater || inDoubt ? Object.assign(TallyError.outcomeUnknown(cause, this.publicKey), { name: cause.name }) : cause
+  }
+
+  /** Sets the state that it has between requests. */
+  #rest() {
+    if (this.call) this.#state = 'waiting'
+    else if (this.gone) this.#state = 'done'
+    else if (this.#saved && !this.shared) this.#state = 'foreign'
+    else this.#state = this.durable ? 'stored' : 'abandoned'
+  }
+
+  /** @param {Partial<Item>} fields */
+  #update(fields, save = this.#saved) {
+    Object.assign(this.#item, fields)
+    if (this.gone || this.#custody === 'overflow' || this.state === 'done' || !inPage()) return
+    if (!save) {
+      if (this.#saved) outbox.remove(this.item.id)
+      this.#custody = 'memory'
+      return
+    }
+    const written = outbox.save(this.#item)
+    if (!this.shared) this.#custody = written ? 'owned' : 'memory'
   }
 }
 

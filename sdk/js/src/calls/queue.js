@@ -4,17 +4,22 @@
 //  2. An increase is an amount. It counts at most once.
 //  3. No change is applied after a later change of the same counter, unless their order does not matter.
 //  4. A call that has failed definitely is never sent later, nor is any rejected call with Tencent's names.
+//  5. A change that would succeed alone is not lost or refused because it was combined with others.
+//  6. On a healthy network, a fresh click is sent within a second, or when the page is left.
+//  7. The page shows the cluster's value together with the likes and votes that the queue will still send.
 //
 // For the first and the third, a change waits until each earlier one that conflicts with it has been
-// answered or cancelled. test/model.test.js checks the rules.
+// answered or cancelled. sender.js keeps the fifth, pace.js the sixth, and queued.js the seventh.
+// test/model.test.js checks the rules.
 
 import { TallyError, givenUp } from '../errors.js'
 import { TIMEOUT_MAX_MS } from '../parameters.js'
-import { inPage } from '../runtime.js'
+import { inPage, isHidden } from '../runtime.js'
 import { pause } from '../scope.js'
 import { KEY_AGE_MAX_MS } from './caller.js'
 import { canWait } from './operations.js'
 import * as outbox from './outbox.js'
+import { isHeldUp, lastRequests, nextRequest, sentWith } from './packing.js'
 import { GRACE_MS, Pending, byAge, isVisitor, ownerOf } from './pending.js'
 import { mintUUIDv7, timeOfUUIDv7 } from './uuidv7.js'
 
@@ -24,6 +29,8 @@ const CHANGES_MAX = 200
 const RETRY_MS = 5000
 // How often the changes of other clients are checked. Those that crash or share this page send no event.
 const POLL_MS = 500
+// A call with less time than this does not wait for others to join it.
+const HURRY_MS = 3000
 
 export class ChangeQueue {
   #session
@@ -47,15 +54,13 @@ export class ChangeQueue {
     this.#session = session
     this.#sender = sender
     if (!inPage()) return
-    session.changes.on('hide', () => {
-      this.#load()
-      for (const change of this.#changes) if (change.call) change.update({ ownedMs: 0 })
-    })
+    session.changes.on('hide', () => this.#leave())
     session.changes.on('user', ({ data }) => {
-      for (const { call } of this.#changes) if (call && data.another) call.signedOut = true
+      if (data.another) for (const change of this.#changes) change.signOut()
+      this.#publish()
     })
     for (const name of ['user', 'wake', 'end']) session.changes.on(name, () => this.#wake())
-    session.changes.on('storage', this.#schedule)
+    for (const name of ['storage', 'identified']) session.changes.on(name, this.#schedule)
     this.#load()
     this.#schedule()
   }
@@ -83,8 +88,8 @@ export class ChangeQueue {
 
     // An outbox that is full of views still takes likes, or an older like in it would win.
     const room = change.isDesiredState ? 2 * CHANGES_MAX : CHANGES_MAX
-    change.fits = saved.filter((item) => Boolean(item.orderOnly) === orderOnly).length < room
-    change.update({}, guest || (credentials.isKnown && isVisitor(credentials.current)))
+    if (saved.filter((item) => Boolean(item.orderOnly) === orderOnly).length >= room) change.overflow()
+    else if (guest || (credentials.isKnown && isVisitor(credentials.current))) change.save()
     this.#changes.push(change)
     call.scope.signal.addEventListener('abort', this.#schedule)
     return change
@@ -97,9 +102,8 @@ export class ChangeQueue {
    * @returns {Promise<any>}
    */
   turn(change) {
-    change.rest()
     this.#wake()
-    return new Promise((resolve, reject) => Object.assign(change.call ?? {}, { resolve, reject }))
+    return change.awaitTurn()
   }
 
   /** @param {Pending} change whose call has succeeded */
@@ -113,8 +117,10 @@ export class ChangeQueue {
    * @param {unknown} cause
    */
   fail(change, cause) {
+    const error = change.callFailed(cause)
+    this.#publish() // before a hook learns of the error
     this.#schedule()
-    return change.callFailed(cause)
+    return error
   }
 
   /** Takes over what other pages have done, and returns the items of all clusters. */
@@ -129,10 +135,7 @@ export class ChangeQueue {
     }
     for (const change of this.#changes) change.reload(items.get(change.item.id))
     this.#changes.sort((a, b) => byAge(a.item, b.item))
-    for (const change of this.#changes.filter((change) => this.#isObsolete(change))) {
-      change.gone = true
-      change.finish()
-    }
+    for (const change of this.#changes.filter((change) => this.#isObsolete(change))) change.discard()
     this.#changes = this.#changes.filter(({ state }) => state !== 'done')
     return saved
   }
@@ -164,17 +167,40 @@ export class ChangeQueue {
   #advance() {
     this.#load()
     for (const change of this.#in('waiting')) this.#advanceCall(change)
-    const { restMs } = this.#sender
-    if (!this.#sendingCalls && restMs <= 0) void this.#sendCalls()
+    if (this.#session.suspended) this.#flush()
     const active = this.#session.ready && !this.#session.suspended
-    if (active && !this.#sendingLeftovers && this.#nextLeftover()) void this.#sendLeftover()
-
+    const waitMs = Math.min(
+      this.#startCalls(),
+      active ? this.#startLeftover() : Infinity,
+      active && this.#in('foreign').length > 0 ? POLL_MS : Infinity,
+    )
     clearTimeout(this.#timer)
-    if (restMs > 0 && this.#in('waiting').length > 0) {
-      this.#timer = setTimeout(this.#schedule, Math.min(restMs, TIMEOUT_MAX_MS))
-    } else if (active && this.#in('foreign').length > 0) {
-      this.#timer = setTimeout(this.#schedule, POLL_MS)
+    if (waitMs < Infinity) this.#timer = setTimeout(this.#schedule, Math.min(waitMs, TIMEOUT_MAX_MS))
+    this.#publish()
+  }
+
+  /** Sends what it can, and leaves the rest to other pages. A hidden page may never run again. */
+  #leave() {
+    this.#load()
+    for (const change of this.#in('waiting')) this.#advanceCall(change)
+    this.#flush() // first, because shared changes can no longer be combined
+    for (const change of this.#changes) change.handOver()
+    this.#schedule()
+  }
+
+  #flush() {
+    const { batchSize, pace, restMs } = this.#sender
+    // Over the rate limit, a request only serves to store its batch for the next page.
+    const fresh = this.#patient().filter((change) => !change.isOld && (restMs <= 0 || (change.durable && !change.shared)))
+    for (const changes of lastRequests(this.#changes, fresh, batchSize, pace.roomToLeave)) {
+      void this.#sender.sendCalls(changes).then(this.#schedule)
     }
+  }
+
+  #publish() {
+    const kept = this.#changes.filter((change) => change.durable && !change.gone && change.state !== 'done')
+    const mine = this.#session.credentials.isKnown ? this.#ofUser(kept) : []
+    this.#session.queued.publish(mine.map(({ item, call, shared }) => ({ operations: item.operations, isLeftover: !call && shared })))
   }
 
   /** @param {Pending} change is rejected if its call is over, or starts if it joins no batch */
@@ -187,48 +213,84 @@ export class ChangeQueue {
     if (scope.signal.aborted) return change.reject(givenUp(scope.signal.reason))
     const overtaken = this.#sender.overtaken(change)
     if (overtaken) return change.finish(overtaken)
-    if (patient || this.#isHeldUp(change)) return
-    change.state = 'sending'
+    if (patient || isHeldUp(this.#changes, change)) return
+    change.beginRequest()
     if (key === undefined) void this.#sender.sendCalls([change]).then(this.#schedule)
     else resolve?.(undefined)
   }
 
-  async #sendCalls() {
-    const changes = this.#combine()
-    if (changes.length === 0) return
+  /** @returns {number} when to try again, or Infinity if an event will tell */
+  #startCalls() {
+    const { restMs, batchSize } = this.#sender
+    const waiting = this.#patient()
+    if (this.#sendingCalls || waiting.length === 0) return Infinity
+    if (restMs > 0) return restMs
+    const urgent = this.#urgent()
+    const first = nextRequest(this.#changes, waiting.filter((change) => urgent.has(change)), batchSize)
+    const changes = first.length > 0 ? first : nextRequest(this.#changes, waiting, batchSize)
+    if (changes.length === 0) return Infinity
+    const waitMs = this.#waitMs(changes, urgent)
+    if (waitMs > 0) return waitMs
+    void this.#sendCalls(changes)
+    return Infinity
+  }
+
+  /** @returns {number} as #startCalls */
+  #startLeftover() {
+    const change = !this.#sendingLeftovers && this.#nextLeftover()
+    if (!change) return Infinity
+    const waitMs = this.#waitMs([change], this.#urgent())
+    if (waitMs > 0) return waitMs
+    void this.#sendLeftover()
+    return Infinity
+  }
+
+  /**
+   * Returns how long a request must still wait to spare the rate limit.
+   *
+   * @param {Pending[]} changes
+   * @param {Set<Pending>} urgent
+   */
+  #waitMs(changes, urgent) {
+    const { pace } = this.#sender
+    if (!changes.some((change) => urgent.has(change))) return pace.oldWaitMs
+    if (changes.every(({ isOld }) => isOld)) return pace.urgentWaitMs
+    // Waiting saves requests only if later clicks can join this one.
+    const isOpen = changes.every(({ canJoin }) => canJoin) && changes.length < this.#sender.batchSize
+    const fresh = this.#in('waiting').filter(({ isOld }) => !isOld)
+    const isLast = fresh.every((change) => changes.includes(change) || isHeldUp(this.#changes, change, changes))
+    const hasTime = !isHidden() && fresh.every(({ call }) => call && call.scope.remainingMs > HURRY_MS)
+    return isOpen && isLast && hasTime ? pace.freshWaitMs(changes[0].ageMs) : 0
+  }
+
+  /** Returns the fresh clicks that wait, and the old changes that they wait for. */
+  #urgent() {
+    const urgent = new Set(this.#in('waiting').filter(({ isOld }) => !isOld))
+    const old = this.#changes.filter(({ isOld }) => isOld)
+    for (const later of urgent) {
+      for (const change of old) if (change.holdsUp(later)) urgent.add(change)
+    }
+    return urgent
+  }
+
+  /** @param {Pending[]} changes */
+  async #sendCalls(changes) {
     this.#sendingCalls = true
     await this.#sender.sendCalls(changes)
     this.#sendingCalls = false
     this.#schedule()
   }
 
-  /** Returns the changes of the next request, in the order of their calls. */
-  #combine() {
-    /** @type {Pending[]} */
-    const batch = []
-    for (const change of this.#in('waiting')) {
-      if (!change.call?.patient || this.#isHeldUp(change, batch)) continue
-      const [first = change] = batch
-      const joins = !change.inDoubt && change.item.operations.length === 1 && change.call.identity === first.call?.identity
-      if (!joins) return batch.length > 0 ? batch : this.#sentWith(change)
-      batch.push(change)
-      if (batch.length >= this.#sender.batchSize) break
-    }
-    return batch
-  }
-
   /** Returns the next change without a call that this page can settle. Those that hold up a call come first. */
   #nextLeftover() {
-    const { isKnown, isGuest, current } = this.#session.credentials
-    const me = ownerOf(current)
-    const mine = this.#in('stored', 'abandoned').filter(({ item: { owner } }) => !isKnown || (owner === null ? isGuest : owner === me))
+    const leftovers = this.#in('stored', 'abandoned')
+    const mine = this.#session.credentials.isKnown ? this.#ofUser(leftovers) : leftovers
     const isDue = (/** @type {Pending} */ change) => {
-      const ready = change.state === 'stored' ? !this.#isHeldUp(change) : this.#firstBehind(change)
-      return ready && this.#sentWith(change).every((other) => mine.includes(other))
+      const ready = change.state === 'stored' ? !isHeldUp(this.#changes, change) : this.#firstBehind(change)
+      return ready && sentWith(this.#changes, change).every((other) => mine.includes(other))
     }
-    const calls = this.#in('waiting')
-    const urgent = mine.filter((change) => calls.some((later) => change.holdsUp(later)))
-    return urgent.find(isDue) ?? mine.find(isDue)
+    const urgent = this.#urgent()
+    return mine.find((change) => urgent.has(change) && isDue(change)) ?? mine.find(isDue)
   }
 
   async #sendLeftover() {
@@ -241,7 +303,7 @@ export class ChangeQueue {
         const change = this.#nextLeftover()
         if (!change || identity !== session.credentials.current || (credentials.isGuest && credentials.mayBeNobody)) return
         if (change.item.owner === null) change.bind(identity, true)
-        await this.#sender.sendLeftovers(this.#sentWith(change), identity, scope, this.#firstBehind(change))
+        await this.#sender.sendLeftovers(sentWith(this.#changes, change), identity, scope, this.#firstBehind(change))
       }))
     } catch {
       await pause(RETRY_MS, this.#sendingLeftovers.signal)
@@ -255,14 +317,16 @@ export class ChangeQueue {
     return this.#changes.filter(({ state }) => states.includes(state))
   }
 
-  /** @param {Pending} change */
-  #sentWith(change) {
-    return this.#changes.filter(({ state, requestKey }) => state !== 'done' && requestKey === change.requestKey)
+  /** Returns the waiting changes that may share requests. */
+  #patient() {
+    return this.#in('waiting').filter(({ call }) => call?.patient)
   }
 
-  /** @type {(change: Pending, batch?: Pending[]) => boolean} a batch keeps the order of its own changes */
-  #isHeldUp(change, batch = []) {
-    return this.#changes.some((earlier) => earlier.state !== 'done' && earlier.holdsUp(change) && !batch.includes(earlier))
+  /** @param {Pending[]} changes returns those of the current user */
+  #ofUser(changes) {
+    const { isGuest, current } = this.#session.credentials
+    const me = ownerOf(current)
+    return changes.filter(({ item: { owner } }) => (owner === null ? isGuest : owner === me))
   }
 
   /** @param {Pending} change returns the first change that it holds up */

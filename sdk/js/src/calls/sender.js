@@ -2,11 +2,13 @@
 
 import { TallyError } from '../errors.js'
 import { TIMEOUT_MAX_MS } from '../parameters.js'
+import { inPage } from '../runtime.js'
 import { Scope } from '../scope.js'
 import { isRefused } from '../transport/request.js'
 import { KEY_AGE_MAX_MS, NEW_KEYS_MAX } from './caller.js'
 import { batchRequest, byCaller, singleRequest } from './change.js'
-import { cancelRequest } from './operations.js'
+import { cancelRequests } from './operations.js'
+import { Pace } from './pace.js'
 import { mintUUIDv7 } from './uuidv7.js'
 
 /**
@@ -23,12 +25,26 @@ const RETRY_MIN_MS = 20
 // A batch must not time out before its first change does.
 const TIMER_SLACK_MS = 50
 
-// A call goes on after a refusal, because it cannot know about earlier attempts. A leftover would
-// hold up later changes that way.
+/** Ends the attempts of a request that a node refuses, although an earlier one may have been applied. */
+class Doubted extends Error {
+  /** @param {TallyError} refusal */
+  constructor(refusal) {
+    super()
+    this.refusal = refusal
+  }
+}
+
+// Caller would go on after such a refusal, and hold up later changes. Only a token is worth waiting for.
+const AS_CALL = {
+  retrying(/** @type {TallyError} */ error) {
+    if (isRefusedByNode(error) && error.status !== 401) throw new Doubted(error)
+  },
+}
 const AS_LEFTOVER = {
   patient: true,
   retrying(/** @type {TallyError} */ error) {
-    if (isRefused(error) && error.reason !== 'unreachable') throw error
+    AS_CALL.retrying(error)
+    if (isRefusedByNode(error)) throw TallyError.outcomeUnknown(error)
   },
 }
 
@@ -36,6 +52,7 @@ const AS_LEFTOVER = {
 class Outdated extends Error {}
 
 export class Sender {
+  pace = new Pace()
   /** @type {TallyError | undefined} why the last request was postponed */
   obstacle
   /** The most operations of the next batch. */
@@ -85,7 +102,7 @@ export class Sender {
     const signals = calls.map(({ scope }) => scope.signal)
     const scope = calls.length === 1 ? calls[0].scope : new Scope(signals, Math.min(leftMs + TIMER_SLACK_MS, TIMEOUT_MAX_MS))
     this.batchSize = this.#sizeMax
-    await this.#send(changes, /** @type {Identity} */ (calls[0].identity), scope, {})
+    await this.#send(changes, /** @type {Identity} */ (calls[0].identity), scope, calls[0].patient ? AS_CALL : {})
     if (calls.length > 1) scope.end()
   }
 
@@ -100,17 +117,43 @@ export class Sender {
    */
   async sendLeftovers(changes, identity, scope, later) {
     const [{ item, requestKey }] = changes
-    let stored = changes.filter(({ durable }) => durable)
-    if (stored.length < (item.batch?.operations.length ?? 1)) {
+    let rest = changes
+    if (changes.filter(({ durable }) => durable).length < (item.batch?.operations.length ?? 1)) {
       const operations = byCaller([...(item.batch ?? item).operations, ...(later?.item.operations ?? [])], identity.user)
-      await this.#session.caller.call({ ...cancelRequest(operations), ...AS_LEFTOVER }, identity, scope, requestKey).catch((error) => {
-        if (isUnsettled(error)) throw error
-      })
-      for (const change of stillIn(changes, requestKey)) if (!change.durable) change.finish()
-      stored = stillIn(stored, requestKey)
+      await this.#cancel(requestKey, operations, identity, scope)
+      rest = stillIn(changes, requestKey)
+      // A call in a hidden page must not fail because of its batch. That page sends its change again.
+      for (const change of rest) if (!change.durable && (change.item.told || !item.batch)) change.finish()
+      rest = stillIn(rest, requestKey)
     }
-    const error = stored.length > 0 && await this.#send(stored, identity, scope, AS_LEFTOVER)
+    const error = rest.length > 0 && await this.#send(rest, identity, scope, AS_LEFTOVER)
     if (isUnsettled(error) && !scope.timedOut) throw error
+  }
+
+  /**
+   * Uses up the key of a request. Rules may forbid some of the ways to do that. Every page tries them
+   * in the same order, and so gets the same answer.
+   *
+   * @param {string} key
+   * @param {Operation[]} operations
+   * @param {Identity} identity
+   * @param {Scope} scope
+   * @returns {Promise<boolean>} true if the request certainly was not applied
+   */
+  async #cancel(key, operations, identity, scope) {
+    for (const request of cancelRequests(operations)) {
+      const error = await this.#call({ ...request, ...AS_LEFTOVER }, identity, scope, key).catch((error) => error)
+      if (error instanceof Doubted) continue
+      if (isUnsettled(error)) throw error
+      return error instanceof TallyError && error.revision !== undefined && !error.reason.startsWith('idempotency_key')
+    }
+    return false
+  }
+
+  /** @type {import('./caller.js').Caller['call']} */
+  #call(request, identity, scope, key) {
+    this.pace.sending()
+    return this.#session.caller.call({ ...request, answered: inPage() ? this.pace.answered : undefined }, identity, scope, key)
   }
 
   /**
@@ -124,25 +167,49 @@ export class Sender {
     const [{ item, inDoubt, requestKey }] = changes
     const combined = changes.length > 1 || item.batch !== undefined
     const keys = changes.map((change) => change.requestKey)
-    for (const change of changes) change.state = 'sending'
+    for (const change of changes) change.beginRequest()
     try {
       const operations = item.batch?.operations ?? byCaller(changes.flatMap((change) => change.item.operations), identity.user)
       const request = item.single && !combined ? singleRequest(operations) : batchRequest(operations)
       const journal = this.#journal(changes, keys, combined ? operations : undefined)
-      const reply = await this.#session.caller.call({ ...request, ...options, journal }, identity, scope, inDoubt ? requestKey : undefined)
+      const reply = await this.#call({ ...request, ...options, journal }, identity, scope, inDoubt ? requestKey : undefined)
       this.obstacle = undefined
-      for (const change of stillIn(changes, keys[0])) {
-        const { batch } = change.item
-        change.call?.resolve?.(batch ? { results: [reply.results[batch.place]] } : reply)
-        change.finish()
-      }
+      for (const change of stillIn(changes, keys[0])) change.succeed(reply)
       return undefined
     } catch (error) {
+      if (error instanceof Doubted) return await this.#doubted(stillIn(changes, keys[0]), error.refusal, identity, scope)
       if (error instanceof TallyError) this.#failed(stillIn(changes, keys[0]), error, scope)
       else if (!(error instanceof Outdated)) for (const change of changes) change.finish(error)
       return error
     } finally {
-      for (const change of changes) if (change.state === 'sending') change.rest()
+      for (const change of changes) change.endRequest()
+    }
+  }
+
+  /**
+   * Settles a request that was refused before it reached the idempotency table. The rules may have
+   * allowed an earlier attempt, so a batch is cancelled before its changes are sent without it.
+   *
+   * @param {Pending[]} changes
+   * @param {TallyError} refusal
+   * @param {Identity} identity
+   * @param {Scope} scope
+   * @returns {Promise<unknown>} the error of the request
+   */
+  async #doubted(changes, refusal, identity, scope) {
+    if (changes.length === 0) return refusal
+    const [{ item: { batch }, requestKey }] = changes
+    try {
+      const proven = batch !== undefined && await this.#cancel(requestKey, batch.operations, identity, scope)
+      for (const change of stillIn(changes, requestKey)) {
+        if (proven || !change.call) this.#refused(change, refusal, proven)
+        else change.reject(refusal.at(undefined))
+      }
+      return refusal
+    } catch (error) {
+      // Calls would come back at once for a token that is still refused.
+      if (!scope.signal.aborted) for (const change of changes) if (change.call) change.reject(refusal.at(undefined))
+      return error
     }
   }
 
@@ -155,9 +222,10 @@ export class Sender {
    * @returns {import('./caller.js').Journal}
    */
   #journal(changes, keys, operations) {
+    const stored = changes.filter(({ durable }) => durable) // without a call, the others are cancelled
     const isOutdated = (/** @type {Pending} */ change, /** @type {string} */ key) => {
       if (change.call) return this.overtaken(change) || (change.gone && key !== change.requestKey)
-      return changes.every(({ call }) => !call) && (change.gone || !change.durable)
+      return changes.every(({ call }) => !call) && (change.gone || (!change.durable && stored.includes(change)))
     }
     return {
       isShared: () => othersMaySend(changes),
@@ -165,10 +233,7 @@ export class Sender {
         for (const change of changes) change.reload()
         if (changes.some((change, i) => change.requestKey !== keys[i] || isOutdated(change, key))) throw new Outdated()
         keys.fill(key)
-        changes.forEach((change, place) => {
-          if (change.requestKey !== key) change.update({ unsent: false, ...(operations ? { batch: { key, operations, place } } : { key }) })
-          else if (change.item.unsent) change.update({ unsent: false })
-        })
+        changes.forEach((change, place) => change.markSent(key, operations && { key, operations, place }))
       },
     }
   }
@@ -186,10 +251,10 @@ export class Sender {
       for (const change of changes) this.#expired(change, error)
     } else if (!proven && (calls.length > 0 || isUnsettled(error))) {
       const last = /** @type {TallyError} */ (error.reason === 'outcome_unknown' ? error.cause : error)
-      if (last.reason !== 'aborted') for (const call of calls) call.failure = last
+      if (last.reason !== 'aborted') for (const change of changes) change.markUnanswered(last)
       this.obstacle = undefined
     } else if (proven && (scope.signal.aborted || (error.status === 429 && calls[0]?.patient))) {
-      for (const change of changes) change.update({ unsent: true, batch: undefined })
+      for (const change of changes) change.markUnsent()
       this.postpone(error)
     } else {
       for (const change of changes) this.#refused(change, error, proven)
@@ -208,8 +273,7 @@ export class Sender {
     const current = (change.item.guest ?? credentials.isGuest) || Date.now() - change.item.madeMs < KEY_AGE_MAX_MS
     const wanted = change.isDesiredState && current && !change.gone && (change.call || change.durable)
     if (!wanted || change.renewals >= NEW_KEYS_MAX) return change.finish(Object.assign(error.at(undefined), { idempotencyKey: change.publicKey }))
-    change.renewals++
-    change.update({ key: mintUUIDv7(clock.now()), batch: undefined })
+    change.renew(mintUUIDv7(clock.now()))
   }
 
   /**
@@ -224,12 +288,12 @@ export class Sender {
     const culprit = batch && culpritOf(batch.operations, error)
     if (batch && batch.place !== culprit && error.status !== 401) {
       if (culprit === undefined) this.#shrinkBatch(batch.operations.length, error)
-      if (!proven && !change.isDesiredState) return change.finish() // an amount could count twice
-      return change.update({ unsent: true, batch: undefined })
+      if (!proven && !(change.isDesiredState && change.durable)) return change.finish() // it may have counted
+      return change.markUnsent()
     }
     const own = batch ? error.at(culprit === undefined ? undefined : 0) : error
     if (error.revision !== undefined || !change.call) return change.finish(own)
-    change.update({ unsent: true, batch: undefined })
+    change.markUnsent()
     change.reject(own)
   }
 
@@ -259,8 +323,11 @@ function stillIn(changes, key) {
 /** @type {(changes: Pending[]) => boolean} */
 const othersMaySend = (changes) => changes.some(({ durable, shared }) => durable && shared)
 
+/** @type {(error: TallyError) => boolean} */
+const isRefusedByNode = (error) => isRefused(error) && error.reason !== 'unreachable'
+
 /** @type {(error: any) => boolean} reports whether a leftover must be tried again */
-const isUnsettled = (error) => error?.reason === 'outcome_unknown' || error?.status === 401
+const isUnsettled = (error) => error?.reason === 'outcome_unknown'
 
 /**
  * Returns the index of the operation that would get this refusal alone, too. That is not certain

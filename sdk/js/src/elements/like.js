@@ -52,7 +52,8 @@ export class TallyLike extends CounterElement {
     this.#button.setAttribute('part', this.#pressed ? 'button pressed' : 'button')
     this.#button.setAttribute('aria-pressed', String(this.#pressed))
     this.#button.setAttribute('aria-label', `${this.getAttribute('label') ?? 'Like'} ${this.#count.textContent}`)
-    const status = refusal ? this.getAttribute('failed-label') ?? 'Your click was not saved.' : ''
+    const takenBack = refusal && (refusal.definite || wanted === undefined)
+    const status = takenBack ? this.getAttribute('failed-label') ?? 'Your click was not saved.' : ''
     if (status !== this.#status.textContent) this.#status.textContent = status // or it would be read again
   }
 }

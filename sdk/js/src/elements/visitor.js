@@ -1,5 +1,6 @@
 import { Calls } from '../calls/calls.js'
 import { query } from '../calls/queries.js'
+import { QUEUED } from '../calls/queued.js'
 import { Reads } from '../calls/reads.js'
 import { Session } from '../session.js'
 import { LiveQueries } from '../subscribe/live.js'
@@ -26,6 +27,10 @@ export class Visitor {
     this.live = queries.live.bind(queries)
     this.on = session.events.on.bind(session.events)
     this.off = session.events.off.bind(session.events)
+  }
+
+  get [QUEUED]() {
+    return this.#session.queued
   }
 
   get user() {

@@ -19,6 +19,7 @@ import { remainingMs, subjectOf } from './token.js'
  * @property {import('./guest.js').Guest} [guest] is the caller while there is no token
  * @property {number} timeoutMs how long the token function may take
  * @property {(sameUser: boolean) => void} changed called when the caller has another token
+ * @property {() => void} identified called when `isKnown` becomes true, even if the caller stays nobody
  */
 
 // A token is renewed when a quarter of its time is left, but at most this long before its end.
@@ -131,14 +132,15 @@ export class Credentials {
   }
 
   /**
-   * Gets a token if there is none, or if it expires soon. If that fails, the old one stays in use.
+   * Gets a token if there is none, or if it expires soon. If that fails, the old one stays in use,
+   * and a guest stays a guest.
    *
    * @param {boolean} [needsUser] creates a guest
    */
   async prepare(needsUser = false) {
     if (typeof this.#config.token === 'function' && Date.now() >= this.#dueMs) {
       await this.#ask().catch((error) => {
-        if (this.#token === undefined || isNextInterruption(error)) throw error
+        if ((this.#token === undefined && !this.isGuest) || isNextInterruption(error)) throw error
       })
     }
     await this.#guest?.prepare(needsUser)
@@ -211,8 +213,10 @@ export class Credentials {
     } finally {
       scope.end()
     }
+    const first = !this.#answered
     this.#answered = true
     this.#update()
+    if (first) this.#config.identified()
   }
 
   #update(after = this.#identify()) {

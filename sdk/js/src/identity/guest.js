@@ -1,4 +1,5 @@
 import { TallyError } from '../errors.js'
+import { isHidden } from '../runtime.js'
 import { Scope } from '../scope.js'
 import { remainingMs } from './token.js'
 
@@ -122,6 +123,9 @@ export class Guest {
       if (!locks) return locked(undefined)
       locks.request(NAME, { signal: scope.signal }, () => new Promise(locked)).catch(() => locked(undefined))
     })
+    // A hidden tab may be suspended, and would hold up the first click in the visible one.
+    const release = () => isHidden() && unlock?.()
+    globalThis.addEventListener?.('visibilitychange', release)
     try {
       this.load()
       if (this.token !== token) return
@@ -130,6 +134,7 @@ export class Guest {
       if (this.token === token) this.#store(next, formers)
     } finally {
       scope.end()
+      globalThis.removeEventListener?.('visibilitychange', release)
       unlock?.()
     }
   }
