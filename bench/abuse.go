@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"tally/bench/internal/rig"
+	"tally/bench/internal/turns"
 	"tally/counter"
 	"tally/internal/load"
 )
@@ -40,10 +42,10 @@ func (b *bench) abuse(ctx context.Context) error {
 			return b.turn(ctx, work{request: "increase", connections: 64, rate: 500}, tally)
 		}
 	}
-	return b.compare(ctx, "500 changes of others per second", []contender{
-		{name: "no attack", turn: during(func(context.Context, *system, *sync.WaitGroup) {})},
-		{name: "one user", turn: during(attackAsUser)},
-		{name: "10,000 connections", turn: during(attackAsStranger)},
+	return b.compare(ctx, "500 changes of others per second", []turns.Contender{
+		{Name: "no attack", Turn: during(func(context.Context, *system, *sync.WaitGroup) {})},
+		{Name: "one user", Turn: during(attackAsUser)},
+		{Name: "10,000 connections", Turn: during(attackAsStranger)},
 	})
 }
 
@@ -67,7 +69,7 @@ func attackAsUser(ctx context.Context, s *system, attackers *sync.WaitGroup) {
 			func() { hold(ctx, n.HTTPAddr, unfinished) },
 		} {
 			attackers.Go(func() {
-				for sleep(ctx, abuseInterval) == nil {
+				for rig.Sleep(ctx, abuseInterval) == nil {
 					act()
 				}
 			})

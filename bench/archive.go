@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"time"
 
+	"tally/bench/internal/rig"
+	"tally/bench/internal/turns"
 	"tally/internal/launch"
 	"tally/internal/load"
 	"tally/internal/testkit/s3test"
@@ -25,10 +27,7 @@ func (b *bench) archive(ctx context.Context) error {
 		return errors.New("--entries must be more than 0")
 	}
 	perSecond, err := b.archiveWrites(ctx)
-	for _, n := range b.nodes { // idle nodes would use CPU in the next measurement
-		err = errors.Join(err, n.Kill())
-	}
-	if err != nil {
+	if err := errors.Join(err, b.KillAll()); err != nil { // idle nodes would use CPU in the next measurement
 		return err
 	}
 	return b.replays(ctx, perSecond)
@@ -42,19 +41,19 @@ func (b *bench) archiveWrites(ctx context.Context) (perSecond float64, err error
 		return 0, err
 	}
 	w := chosen[0]
-	var contenders []contender
+	var contenders []turns.Contender
 	var rates []float64
 	for _, variant := range []struct {
 		name  string
 		fault s3test.Fault
 	}{{"without archive", ""}, {"with archive", s3test.Healthy}, {"bucket hangs", s3test.Stall}} {
-		bucket := s3test.New(filepath.Join(b.dir, variant.name))
+		bucket := s3test.New(filepath.Join(b.Dir, variant.name))
 		defer func() { err = errors.Join(err, bucket.Close()) }()
 		s, err := b.tallyWithBucket(ctx, variant.name, bucket, variant.fault)
 		if err != nil {
 			return 0, err
 		}
-		contenders = append(contenders, contender{name: s.name, turn: func(ctx context.Context) (load.Report, error) {
+		contenders = append(contenders, turns.Contender{Name: s.name, Turn: func(ctx context.Context) (load.Report, error) {
 			report, err := b.turn(ctx, w, s)
 			if variant.fault == "" {
 				rates = append(rates, report.PerSecond)
@@ -65,7 +64,7 @@ func (b *bench) archiveWrites(ctx context.Context) (perSecond float64, err error
 	if err := b.compare(ctx, w.name+": "+w.what, contenders); err != nil {
 		return 0, err
 	}
-	return median(rates), nil
+	return turns.Median(rates), nil
 }
 
 // tallyWithBucket starts three nodes. They write to the bucket, unless its fault is "".
@@ -95,18 +94,18 @@ func (b *bench) tallyWithBucket(ctx context.Context, name string, bucket *s3test
 
 // awaitBase waits until a leader has begun its series.
 func awaitBase(ctx context.Context, n *launch.Node) error {
-	return until(ctx, n, func() error {
+	return rig.Until(ctx, func(ctx context.Context) error {
 		if count, err := metric(ctx, n, `tally_archive_uploads_total{kind="base"}`); err != nil || count > 0 {
 			return err
 		}
 		return errors.New("no base was uploaded")
-	})
+	}, n)
 }
 
 // replays compares "tally backup --check" of a short and a long archive of single changes.
 func (b *bench) replays(ctx context.Context, clusterPerSecond float64) error {
-	program := filepath.Join(b.dir, "tally")
-	if _, err := execute(ctx, ".", "go", "build", "-o", program, "./cmd/tally"); err != nil {
+	program := filepath.Join(b.Dir, "tally")
+	if _, err := rig.Execute(ctx, "go", "build", "-o", program, "./cmd/tally"); err != nil {
 		return err
 	}
 	sizes := []int{b.entriesArchived, longerArchive * b.entriesArchived}
@@ -132,17 +131,17 @@ func (b *bench) replays(ctx context.Context, clusterPerSecond float64) error {
 	fmt.Printf("\nreplay of single changes of %d groups\n", groups)
 	for i, size := range sizes {
 		files, _ := filepath.Glob(filepath.Join(dirs[i], "*", "log-*")) // the pattern is valid
-		perSecond := float64(size) / median(seconds[i])
+		perSecond := float64(size) / turns.Median(seconds[i])
 		fmt.Printf("  %d entries: %.2f s, %.0f per second, %.1f times the cluster's rate, %.0f MiB of memory, %.1f bytes for an entry\n",
-			size, median(seconds[i]), perSecond, perSecond/clusterPerSecond, median(mebibytes[i]), float64(bytesOf(files))/float64(size))
+			size, turns.Median(seconds[i]), perSecond, perSecond/clusterPerSecond, turns.Median(mebibytes[i]), float64(bytesOf(files))/float64(size))
 	}
-	fmt.Printf("  long to short: %.1f times the time, %.2f times the memory\n", median(ratios(seconds[1], seconds[0])), median(ratios(mebibytes[1], mebibytes[0])))
+	fmt.Printf("  long to short: %.1f times the time, %.2f times the memory\n", turns.Median(turns.Ratios(seconds[1], seconds[0])), turns.Median(turns.Ratios(mebibytes[1], mebibytes[0])))
 	return nil
 }
 
 // fillArchive returns a directory with an archive of single changes.
 func (b *bench) fillArchive(ctx context.Context, changes int) (dir string, err error) {
-	dir = filepath.Join(b.dir, fmt.Sprint("archive-", changes))
+	dir = filepath.Join(b.Dir, fmt.Sprint("archive-", changes))
 	n, err := b.single(b.program, "--backup-to", dir)
 	if err != nil {
 		return "", err

@@ -9,6 +9,8 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"tally/bench/internal/proc"
+	"tally/bench/internal/turns"
 	"tally/internal/launch"
 	"tally/internal/load"
 )
@@ -73,7 +75,7 @@ func (b *bench) audience(ctx context.Context) error {
 	shows = slices.DeleteFunc(shows, func(s show) bool {
 		return s.name == "nchan" && !hasNchan() || s.name == "page-http2" && !installed("nginx", "nginx")
 	})
-	turns := map[string][]figures{}
+	measured := map[string][]figures{}
 	for round := range b.rounds {
 		for _, s := range shows {
 			fmt.Fprintf(os.Stderr, "%s round %d: %s\n", time.Now().Format(time.TimeOnly), round+1, s.name)
@@ -81,10 +83,10 @@ func (b *bench) audience(ctx context.Context) error {
 			if err != nil {
 				return fmt.Errorf("%s: %w", s.name, err)
 			}
-			turns[s.name] = append(turns[s.name], f)
+			measured[s.name] = append(measured[s.name], f)
 		}
 	}
-	return printShows(shows, turns)
+	return printShows(shows, measured)
 }
 
 func (b *bench) perform(ctx context.Context, s show) (f figures, err error) {
@@ -116,7 +118,7 @@ func (b *bench) perform(ctx context.Context, s show) (f figures, err error) {
 		if n == nil {
 			return 0
 		}
-		return cpuTime(n.Process.PID).Seconds()
+		return proc.CPUTime(n.Process.PID).Seconds()
 	}
 	var likes load.Report
 	began, messages, bytes := time.Now(), c.messages.Load(), c.bytes.Load()
@@ -125,8 +127,8 @@ func (b *bench) perform(ctx context.Context, s show) (f figures, err error) {
 		likes, err = load.Run(ctx, load.Config{Rate: s.rate, Even: true, Workers: writers, Duration: b.duration, Drain: drain, Call: venue.like(c.like)})
 		return err
 	}
-	if b.profiles != "" && s.viewers > 0 && !s.kill && s.name != "nchan" {
-		err = b.profile(ctx, "audience-"+s.name, venue.measured, run)
+	if b.Profiles != "" && s.viewers > 0 && !s.kill && s.name != "nchan" {
+		err = b.Profile(ctx, "audience-"+s.name, venue.measured, run)
 	} else {
 		err = run()
 	}
@@ -159,24 +161,24 @@ func killUnder(ctx context.Context, c *crowd, n *launch.Node) time.Duration {
 
 // printShows prints medians. What a node needs for the likes themselves is taken from the show
 // "nobody" of the same round, and does not count for a message or a viewer.
-func printShows(shows []show, turns map[string][]figures) error {
+func printShows(shows []show, measured map[string][]figures) error {
 	out := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(out, "\tviewers\tlikes/s\tage p99 ms\tmessages/s\tbytes/s\tcores\tµs/message\tKB/viewer\tlike p50 ms\tlike max ms\tfailed\t")
 	var notes []string
 	for _, s := range shows {
 		of := func(figure func(f, idle figures) float64) float64 {
 			var values []float64
-			for round, f := range turns[s.name] {
+			for round, f := range measured[s.name] {
 				var idle figures
-				if nobody := turns["nobody"]; nobody != nil && s.name != "nchan" {
+				if nobody := measured["nobody"]; nobody != nil && s.name != "nchan" {
 					idle = nobody[round]
 					idle.cpu *= s.rate / shows[0].rate
 				}
 				values = append(values, figure(f, idle))
 			}
-			return median(values)
+			return turns.Median(values)
 		}
-		age, cores := of(func(f, _ figures) float64 { return milliseconds(f.age.P99) }), of(func(f, _ figures) float64 { return f.cpu })
+		age, cores := of(func(f, _ figures) float64 { return turns.Milliseconds(f.age.P99) }), of(func(f, _ figures) float64 { return f.cpu })
 		fmt.Fprintf(out, "%s\t%d\t%g\t", s.name, s.viewers, s.rate)
 		switch {
 		case s.viewers == 0:
@@ -190,8 +192,8 @@ func printShows(shows []show, turns map[string][]figures) error {
 				of(func(f, idle figures) float64 { return (f.cpu - idle.cpu) / f.messages / float64(s.viewers) * 1e6 }),
 				of(func(f, idle figures) float64 { return (f.memory - idle.memory) / float64(s.viewers) / 1000 }))
 		}
-		fmt.Fprintf(out, "%.2f\t%.0f\t%.0f\t\n", of(func(f, _ figures) float64 { return milliseconds(f.change.P50) }),
-			of(func(f, _ figures) float64 { return milliseconds(f.change.Max) }), of(func(f, _ figures) float64 { return float64(f.failed) }))
+		fmt.Fprintf(out, "%.2f\t%.0f\t%.0f\t\n", of(func(f, _ figures) float64 { return turns.Milliseconds(f.change.P50) }),
+			of(func(f, _ figures) float64 { return turns.Milliseconds(f.change.Max) }), of(func(f, _ figures) float64 { return float64(f.failed) }))
 		if proxy := of(func(f, _ figures) float64 { return f.proxyCPU }); proxy > 0 {
 			notes = append(notes, fmt.Sprintf("%s: nginx takes %.2f more cores", s.name, proxy))
 		}

@@ -4,15 +4,11 @@ import (
 	"bufio"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
-
-	"tally/internal/load"
 )
 
 // TestConnectionsReconnect: a refused request or a lost connection does not affect the next
@@ -47,56 +43,6 @@ func TestReadRedis(t *testing.T) {
 			t.Errorf("%q: %v", reply, err)
 		}
 	}
-}
-
-// TestRatiosAreOfOneRound: the second round is slow for both systems, which does not change the ratio.
-func TestRatiosAreOfOneRound(t *testing.T) {
-	turn := func(perSecond float64, p99 time.Duration) load.Report {
-		return load.Report{PerSecond: perSecond, Failed: 1, Latency: load.Latency{P50: time.Millisecond, P99: p99}}
-	}
-	var out strings.Builder
-	err := printTurns(&out, []contender{{name: "a", cpu: &cpuMeter{[]float64{20, 31, 22}}}, {name: "b", reference: true, cpu: &cpuMeter{[]float64{9, 8, 7}}}}, [][]load.Report{
-		{turn(1000, 2*time.Millisecond), turn(100, 9*time.Millisecond), turn(1200, 3*time.Millisecond)},
-		{turn(500, 4*time.Millisecond), turn(50, 5*time.Millisecond), turn(480, 6*time.Millisecond)},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	lines := strings.Split(out.String(), "\n")
-	for i, want := range []string{"a 1000 100 to 1200 1.00 3.00 3 2.00 2.00 to 2.50 1.00 1.00 to 1.00 22.0 20.0 to 31.0", "b 480 50 to 500 1.00 5.00 3 1.00 1.00 to 1.00 1.00 1.00 to 1.00 8.0 7.0 to 9.0"} {
-		if got := strings.Join(strings.Fields(lines[i+1]), " "); got != want {
-			t.Errorf("got %q, want %q", got, want)
-		}
-	}
-}
-
-func TestParseCPUTime(t *testing.T) {
-	for stat, want := range map[string]time.Duration{"7 (a) b) S 1 7 7 0 -1 4194304 90 0 0 0 120 35 8 9 20 0 1\n": 1550 * time.Millisecond, "": 0} {
-		if got := parseCPUTime([]byte(stat)); got != want {
-			t.Errorf("%q: %v, want %v", stat, got, want)
-		}
-	}
-}
-
-// TestDelaysDoNotAddUp: each byte takes half a round trip, however many are underway.
-func TestDelaysDoNotAddUp(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := conditions{roundTrip: 2 * time.Millisecond, delays: load.NewLatencies()}
-		sender, from := net.Pipe()
-		to, receiver := net.Pipe()
-		go c.forward(to, from)
-		begin := time.Now()
-		for _, text := range []string{"a", "b", "c"} {
-			if _, err := io.WriteString(sender, text); err != nil {
-				t.Fatal(err)
-			}
-		}
-		sender.Close()
-		got, err := io.ReadAll(receiver)
-		if took := time.Since(begin); string(got) != "abc" || err != nil || took != time.Millisecond {
-			t.Errorf("%q after %v, %v; want abc after 1ms", got, took, err)
-		}
-	})
 }
 
 func TestChoose(t *testing.T) {

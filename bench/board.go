@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"tally/bench/internal/rig"
 	"tally/counter"
 	"tally/internal/launch"
 )
@@ -92,7 +93,7 @@ func (b board) rankGroups(ctx context.Context, n *launch.Node) error {
 func (b board) awaitRankings(ctx context.Context, n *launch.Node) error {
 	for {
 		var list struct{ Rankings []counter.RankingStatus }
-		body, err := get(ctx, n.URL()+"/v1/rankings")
+		body, err := rig.Get(ctx, n.URL()+"/v1/rankings")
 		if err := errors.Join(err, json.Unmarshal(body, &list)); err != nil || len(list.Rankings) == 0 {
 			return err
 		}
@@ -102,7 +103,7 @@ func (b board) awaitRankings(ctx context.Context, n *launch.Node) error {
 		case r.Ready:
 			return nil
 		}
-		if err := sleep(ctx, startInterval); err != nil {
+		if err := rig.Sleep(ctx, startInterval); err != nil {
 			return err
 		}
 	}

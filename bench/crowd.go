@@ -18,6 +18,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"tally/bench/internal/rig"
 	"tally/internal/load"
 )
 
@@ -76,7 +77,7 @@ func (c *crowd) view(ctx context.Context, viewer int, stream io.ReadCloser, open
 		if stream != nil {
 			c.read(viewer, stream)
 		}
-		if sleep(ctx, time.Second+rand.N(2*time.Second)) != nil {
+		if rig.Sleep(ctx, time.Second+rand.N(2*time.Second)) != nil {
 			return
 		}
 		stream, _ = open(ctx, viewer, attempt) // nil after an error
@@ -136,7 +137,7 @@ func (c *crowd) await(ctx context.Context, likes int64) error {
 			viewer++
 		} else if time.Now().After(deadline) {
 			return fmt.Errorf("viewer %d shows %d likes instead of %d", viewer, shown, likes)
-		} else if err := sleep(ctx, 10*awaitInterval); err != nil {
+		} else if err := rig.Sleep(ctx, 10*awaitInterval); err != nil {
 			return err
 		}
 	}

@@ -9,12 +9,13 @@
 // Systems that are compared run at the same time and are measured in turns (A B A B). So other load
 // on the machine affects all of them. Only ratios within one run mean anything.
 //
-// Where to look: build.go compiles the variants of Tally. system.go starts nodes, and tally.go,
-// etcd.go and redis.go define each system's command line and requests. conditions.go slows down
-// their disks and their network. connection.go sends requests. board.go fills nodes with a
-// leaderboard. compare.go alternates between the systems and prints a table. Each measurement has a
-// file with its name. Package internal/load generates the load and records latencies, as for
-// "tally bench".
+// Where to look: each measurement has a file with its name. tally.go, etcd.go and redis.go define
+// each system's requests, and connection.go sends them. board.go fills nodes with a leaderboard.
+// Package tally/internal/load generates the load and records latencies, as for "tally bench".
+//
+// The module bench/clients shares the packages in bench/internal: rig builds and starts systems and
+// slows them down, turns compares them, and proc reads what they use. Packages surge, offer and
+// driver are the command "surge".
 //
 // A new load is a line in works (peers.go) with its request for each system, or a line in
 // redisWorks (redisclients.go), scriptWorks (scripts.go) or rankWorks (ranks.go). It then has all

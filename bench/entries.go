@@ -101,7 +101,7 @@ func (b *bench) redisServer(ctx context.Context, _ board) (server, error) {
 	}
 	n := redis.nodes[0]
 	return server{
-		node: n, start: redis.start,
+		node: n, start: redis.restart,
 		settle:  func(context.Context) error { return nil }, // it syncs each change, and loads them all
 		counted: func(ctx context.Context) (float64, error) { return usedMemory(ctx, n) },
 	}, nil

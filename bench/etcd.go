@@ -3,69 +3,22 @@ package main
 import (
 	"bytes"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
-	"strings"
-)
 
-const etcdName = "etcd"
+	"tally/bench/internal/rig"
+)
 
 // etcd starts three members of etcd with default settings.
 func (b *bench) etcd(ctx context.Context) (*system, error) {
-	nodes, err := b.newNodes(3)
+	nodes, err := b.StartEtcd(ctx, "etcd")
 	if err != nil {
 		return nil, err
 	}
-	peers, err := b.peerAddrs(ctx, nodes)
-	if err != nil {
-		return nil, err
-	}
-	var members []string
-	for i, n := range nodes {
-		members = append(members, n.ID+"=http://"+peers[i])
-	}
-	for i, n := range nodes {
-		n.Command = b.slowSyncs([]string{
-			"etcd", "--name", n.ID, "--data-dir", n.DataDir, "--log-level", "error",
-			"--listen-client-urls", n.URL(), "--advertise-client-urls", n.URL(),
-			"--listen-peer-urls", "http://" + n.PeerAddr, "--initial-advertise-peer-urls", "http://" + peers[i],
-			"--initial-cluster", strings.Join(members, ","),
-		})
-	}
-	s := &system{name: etcdName, nodes: nodes, requests: map[string]request{"increase": overGRPC()}}
-	s.leader = func(ctx context.Context) (int, error) {
-		for i, n := range nodes {
-			// A killed member returns an error.
-			if leads, err := leadsEtcd(ctx, n.URL()); err == nil && leads {
-				return i, nil
-			}
-		}
-		return 0, errors.New("etcd has no leader")
-	}
-	return s, s.start(ctx)
-}
-
-func leadsEtcd(ctx context.Context, url string) (bool, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, url+"/v3/maintenance/status", strings.NewReader("{}"))
-	if err != nil {
-		return false, err
-	}
-	response, err := http.DefaultClient.Do(request)
-	if err != nil {
-		return false, err
-	}
-	defer response.Body.Close()
-	var status struct {
-		Header struct {
-			MemberID string `json:"member_id"`
-		} `json:"header"`
-		Leader string `json:"leader"`
-	}
-	err = json.NewDecoder(response.Body).Decode(&status)
-	return status.Leader == status.Header.MemberID, err
+	s := &system{name: "etcd", nodes: nodes, reference: true, requests: map[string]request{"increase": overGRPC()}}
+	s.leader = func(ctx context.Context) (int, error) { return rig.EtcdLeader(ctx, nodes) }
+	return s, s.await(ctx, nodes...)
 }
 
 // grpcConnections is how many connections the requests share, as in etcd's own benchmark.

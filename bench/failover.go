@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"tally/bench/internal/turns"
 	"tally/internal/load"
 )
 
@@ -44,7 +45,7 @@ func (b *bench) failover(ctx context.Context) error {
 	}
 	fmt.Printf("\npause of all changes after the leader was killed, %d times\n", b.rounds)
 	for i, s := range systems {
-		fmt.Printf("  %s: median %.2f s, longest %.2f s\n", s.name, median(pauses[i]), slices.Max(pauses[i]))
+		fmt.Printf("  %s: median %.2f s, longest %.2f s\n", s.name, turns.Median(pauses[i]), slices.Max(pauses[i]))
 	}
 	return nil
 }

@@ -1,21 +1,19 @@
 package main
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
 	"os"
 	"path/filepath"
-	"strings"
 	"text/tabwriter"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"tally/bench/internal/proc"
+	"tally/bench/internal/rig"
 	"tally/client"
 	"tally/counter"
 	"tally/internal/launch"
@@ -28,27 +26,28 @@ const (
 
 // filledTurn has the results for one number of groups.
 type filledTurn struct {
-	groups                int
-	start, join, snapshot time.Duration
-	memory                []memory // of the nodes that started and joined
+	groups         int
+	join, snapshot time.Duration
+	memory         []memory // of the nodes that started and joined
 }
 
 // filled measures nodes with many groups: how long they take to start, to join and to write a
 // snapshot, and their memory.
 func (b *bench) filled(ctx context.Context) error {
 	table := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "groups\tstart\tjoin\tsnapshot\tmemory after start: idle\tpeak\tafter join: idle\tpeak")
+	fmt.Fprintln(table, "groups\tjoin\tsnapshot\tmemory after start: idle\tpeak\tafter join: idle\tpeak")
 	for _, groups := range b.groups {
 		t, err := b.fillAndRestart(ctx, groups)
 		if err != nil {
 			return fmt.Errorf("%d groups: %w", groups, err)
 		}
-		fmt.Fprintf(table, "%d\t%.2f s\t%.2f s\t%.2f s", t.groups, t.start.Seconds(), t.join.Seconds(), t.snapshot.Seconds())
+		fmt.Fprintf(table, "%d\t%.2f s\t%.2f s", t.groups, t.join.Seconds(), t.snapshot.Seconds())
 		for _, m := range t.memory {
 			fmt.Fprintf(table, "\t%d MB\t%d MB", m.idle>>20, m.peak>>20)
 		}
 		fmt.Fprintln(table)
 	}
+	fmt.Println()
 	return table.Flush()
 }
 
@@ -75,16 +74,13 @@ func (b *bench) provide(ctx context.Context, n *launch.Node, groups int) error {
 // fillAndRestart fills a node, kills it, starts it again, and lets a second node join.
 func (b *bench) fillAndRestart(ctx context.Context, groups int) (t filledTurn, err error) {
 	t.groups = groups
-	first, err := b.single(b.program)
+	first, err := b.restarts(ctx, groups)
 	if err != nil {
-		return t, err
-	}
-	if err := b.provide(ctx, first, groups); err != nil {
 		return t, err
 	}
 	// With these flags, the node writes a snapshot soon after its start.
 	first.Command = append(first.Command, "--snapshot-threshold", "1", "--snapshot-interval", "2s")
-	if t.start, err = startReady(ctx, first); err != nil {
+	if _, err := startReady(ctx, first); err != nil {
 		return t, err
 	}
 	if t.snapshot, err = snapshotTime(ctx, first); err != nil {
@@ -165,7 +161,7 @@ func awaitShortLog(ctx context.Context, n *launch.Node) error {
 		if err := errors.Join(logErr, err); err != nil || bytes < max(4<<20, snapshot/16) {
 			return err
 		}
-		if err := sleep(ctx, startInterval); err != nil {
+		if err := rig.Sleep(ctx, startInterval); err != nil {
 			return err
 		}
 	}
@@ -184,41 +180,19 @@ func snapshotTime(ctx context.Context, n *launch.Node) (time.Duration, error) {
 			seconds, err := metric(ctx, n, name+"_sum")
 			return time.Duration(seconds / count * float64(time.Second)), err
 		}
-		if err := sleep(ctx, startInterval); err != nil {
+		if err := rig.Sleep(ctx, startInterval); err != nil {
 			return 0, err
 		}
 	}
 }
 
-// get returns the body of a reply, which must have status 200.
-func get(ctx context.Context, url string) ([]byte, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return nil, err
-	}
-	response, err := http.DefaultClient.Do(request)
-	if err != nil {
-		return nil, err
-	}
-	defer response.Body.Close()
-	if response.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%s: status %d", url, response.StatusCode)
-	}
-	return io.ReadAll(response.Body)
-}
-
 // metric reads a metric without labels.
 func metric(ctx context.Context, n *launch.Node, name string) (value float64, err error) {
-	text, err := get(ctx, n.URL()+"/metrics")
+	text, err := rig.Get(ctx, n.URL()+"/metrics")
 	if err != nil {
 		return 0, err
 	}
-	_, rest, found := strings.Cut("\n"+string(text), "\n"+name+" ")
-	if !found {
-		return 0, fmt.Errorf("%s has no metric %s", n.ID, name)
-	}
-	_, err = fmt.Sscan(rest, &value)
-	return value, err
+	return rig.Metric(text, name)
 }
 
 // memory holds the idle and peak resident memory of a process, in bytes.
@@ -226,7 +200,7 @@ type memory struct{ idle, peak int64 }
 
 // addMemory waits until the node has been idle for a while, and records its memory.
 func (t *filledTurn) addMemory(ctx context.Context, n *launch.Node) error {
-	if err := sleep(ctx, idleTime); err != nil {
+	if err := rig.Sleep(ctx, idleTime); err != nil {
 		return err
 	}
 	m, err := memoryOf(n)
@@ -236,34 +210,9 @@ func (t *filledTurn) addMemory(ctx context.Context, n *launch.Node) error {
 
 // memoryOf reads a node's memory usage from /proc. It works only on Linux.
 func memoryOf(n *launch.Node) (m memory, err error) {
-	file, err := os.Open(fmt.Sprintf("/proc/%d/status", n.Process.PID))
-	if err != nil {
-		return m, err
+	m.idle, m.peak = proc.Memory(n.Process.PID)
+	if m.peak == 0 {
+		return m, fmt.Errorf("/proc does not have the memory of %s", n.ID)
 	}
-	defer file.Close()
-	lines := bufio.NewScanner(file)
-	for lines.Scan() {
-		var kilobytes int64
-		switch name, value, _ := strings.Cut(lines.Text(), ":"); name {
-		case "VmRSS":
-			_, err = fmt.Sscan(value, &kilobytes)
-			m.idle = kilobytes << 10
-		case "VmHWM":
-			_, err = fmt.Sscan(value, &kilobytes)
-			m.peak = kilobytes << 10
-		}
-		if err != nil {
-			return m, err
-		}
-	}
-	return m, lines.Err()
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
+	return m, nil
 }

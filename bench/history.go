@@ -15,6 +15,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"tally/bench/internal/rig"
+	"tally/bench/internal/turns"
 	"tally/counter"
 	"tally/internal/launch"
 	"tally/internal/load"
@@ -36,10 +38,8 @@ func (b *bench) history(ctx context.Context) error {
 		if err := measure(ctx); err != nil {
 			return err
 		}
-		for _, n := range b.nodes { // idle nodes would use CPU in the next measurement
-			if err := n.Kill(); err != nil {
-				return err
-			}
+		if err := b.KillAll(); err != nil { // idle nodes would use CPU in the next measurement
+			return err
 		}
 	}
 	return nil
@@ -63,9 +63,9 @@ func (b *bench) historyWrites(ctx context.Context) error {
 		return err
 	}
 	for _, w := range chosen {
-		var contenders []contender
+		var contenders []turns.Contender
 		for _, s := range []*system{off, on} {
-			contenders = append(contenders, contender{name: s.name, turn: func(ctx context.Context) (load.Report, error) { return b.turn(ctx, w, s) }})
+			contenders = append(contenders, turns.Contender{Name: s.name, Turn: func(ctx context.Context) (load.Report, error) { return b.turn(ctx, w, s) }})
 		}
 		if err := b.compare(ctx, w.name+": "+w.what, contenders); err != nil {
 			return err
@@ -94,15 +94,15 @@ func (b *bench) catchUp(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	err = b.compare(ctx, fmt.Sprintf("catching up with %d single increases by long polls, in events per second", backlog), []contender{
-		{name: "from memory", turn: func(ctx context.Context) (load.Report, error) {
+	err = b.compare(ctx, fmt.Sprintf("catching up with %d single increases by long polls, in events per second", backlog), []turns.Contender{
+		{Name: "from memory", Turn: func(ctx context.Context) (load.Report, error) {
 			start, _, err := pollChanges(ctx, memory, "now")
 			if err := errors.Join(err, increaseSingly(ctx, memory, backlog)); err != nil {
 				return load.Report{}, err
 			}
 			return readBacklog(ctx, memory, start, backlog)
 		}},
-		{name: "from disk", turn: func(ctx context.Context) (load.Report, error) { return readBacklog(ctx, disk, first, backlog) }},
+		{Name: "from disk", Turn: func(ctx context.Context) (load.Report, error) { return readBacklog(ctx, disk, first, backlog) }},
 	})
 	if err == nil {
 		fmt.Printf("\ndisk for a single increase of a random one of %d groups: %.1f bytes\n", groups, size/float64(backlog))
@@ -113,7 +113,7 @@ func (b *bench) catchUp(ctx context.Context) error {
 // oldCursors compares the time to the first reply after random cursors in the older half of a short
 // and of a long history.
 func (b *bench) oldCursors(ctx context.Context) error {
-	var contenders []contender
+	var contenders []turns.Contender
 	for _, events := range []int{b.size, longerHistory * b.size} {
 		n, first, last, err := b.nodeWithHistory(ctx, func(n *launch.Node) error {
 			return fill(ctx, n, events, func(int) counter.Operation {
@@ -126,7 +126,7 @@ func (b *bench) oldCursors(ctx context.Context) error {
 		poll := overHTTP(func(int) []byte {
 			return httpRequest(http.MethodGet, changesPath(fmt.Sprint(first+rand.Uint64N((last-first)/2))), "")
 		})
-		contenders = append(contenders, contender{name: fmt.Sprint(events, " events"), turn: func(ctx context.Context) (load.Report, error) {
+		contenders = append(contenders, turns.Contender{Name: fmt.Sprint(events, " events"), Turn: func(ctx context.Context) (load.Report, error) {
 			return b.load(ctx, 1, 0, poll(1, n.HTTPAddr))
 		}})
 	}
@@ -204,7 +204,7 @@ func changesPath(after string) string {
 // pollChanges returns the revision after one reply, and its number of events. It does not decode
 // them, because that would take longer than the node takes to send them.
 func pollChanges(ctx context.Context, n *launch.Node, after string) (position uint64, events int, err error) {
-	body, err := get(ctx, n.URL()+changesPath(after))
+	body, err := rig.Get(ctx, n.URL()+changesPath(after))
 	if err != nil {
 		return 0, 0, err
 	}

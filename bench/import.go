@@ -12,7 +12,8 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"tally/internal/launch"
+	"tally/bench/internal/proc"
+	"tally/bench/internal/rig"
 )
 
 // importWork is a table of likes.
@@ -44,8 +45,8 @@ func (b *bench) imports(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	program := filepath.Join(b.dir, "tally")
-	if _, err := execute(ctx, ".", "go", "build", "-o", program, "./cmd/tally"); err != nil {
+	program := filepath.Join(b.Dir, "tally")
+	if _, err := rig.Execute(ctx, "go", "build", "-o", program, "./cmd/tally"); err != nil {
 		return err
 	}
 	for _, w := range chosen {
@@ -57,7 +58,7 @@ func (b *bench) imports(ctx context.Context) error {
 }
 
 func (b *bench) importAndExport(ctx context.Context, program string, w importWork) (err error) {
-	in, out := filepath.Join(b.dir, w.name+".csv"), filepath.Join(b.dir, w.name+"-export.csv")
+	in, out := filepath.Join(b.Dir, w.name+".csv"), filepath.Join(b.Dir, w.name+"-export.csv")
 	if err := os.WriteFile(in, w.file(b.size), 0o600); err != nil {
 		return err
 	}
@@ -75,23 +76,16 @@ func (b *bench) importAndExport(ctx context.Context, program string, w importWor
 	fmt.Fprintln(table, "  command\tseconds\tCPU seconds: command\tall nodes")
 	for _, step := range [][]string{{"import", "import", in}, {"import again", "import", in}, {"export", "export", "--contributions", out}} {
 		command := exec.CommandContext(ctx, program, append(step[1:], "--endpoints", strings.Join(urls, ","))...)
-		begin, before := time.Now(), cpuTimeOf(s.nodes)
+		begin, before := time.Now(), proc.CPUTime(rig.PIDs(s.nodes)...)
 		if output, err := command.CombinedOutput(); err != nil {
 			return fmt.Errorf("%s: %w\n%s", step[0], err, output)
 		}
 		fmt.Fprintf(table, "  %s\t%.1f\t%.1f\t%.1f\n", step[0], time.Since(begin).Seconds(),
-			(command.ProcessState.UserTime() + command.ProcessState.SystemTime()).Seconds(), (cpuTimeOf(s.nodes) - before).Seconds())
+			(command.ProcessState.UserTime() + command.ProcessState.SystemTime()).Seconds(), (proc.CPUTime(rig.PIDs(s.nodes)...) - before).Seconds())
 	}
 	exported, err := os.ReadFile(out)
 	if likes := bytes.Count(exported, []byte(",likes,")) - bytes.Count(exported, []byte(",likes,,")); err == nil && likes != b.size {
 		err = fmt.Errorf("the export has %d likes instead of %d", likes, b.size)
 	}
 	return errors.Join(table.Flush(), err)
-}
-
-func cpuTimeOf(nodes []*launch.Node) (sum time.Duration) {
-	for _, n := range nodes {
-		sum += cpuTime(n.Process.PID)
-	}
-	return sum
 }

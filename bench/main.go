@@ -13,36 +13,33 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"tally/internal/launch"
-	"tally/internal/load"
+	"tally/bench/internal/rig"
 )
 
 // bench is a run of this program.
 type bench struct {
+	rig.Rig
+
 	rounds   int
 	duration time.Duration // length of one measurement
 	works    []string      // empty means all
 	old      string        // a commit; empty means none
 	without  []string      // systems to leave out
-	profiles string        // directory for CPU profiles; empty means none
 	groups   []int         // group counts for the "filled" benchmark
 	size     int           // number of groups, holds, contributions or counters
 	viewers  int           // of the benchmark "audience"
 	counters int           // counters per group
 	keep     string        // directory with filled nodes; empty means none
-	conditions
 
 	entriesArchived int // of the benchmark "archive"
 
-	dir     string // temporary
 	program string // path of the node binary
-	nodes   []*launch.Node
 	// redisPort makes nodes serve Redis clients.
 	redisPort bool
 }
 
 func main() {
-	b := &bench{conditions: conditions{delays: load.NewLatencies()}}
+	b := new(bench)
 	root := &cobra.Command{Use: "scripts/bench.sh", Short: "Measure clusters on this machine", SilenceUsage: true}
 	root.CompletionOptions.DisableDefaultCmd = true
 	root.PersistentFlags().IntVar(&b.rounds, "rounds", 3, "`number` of turns of each system")
@@ -66,7 +63,7 @@ func main() {
 	history.Flags().IntVar(&b.size, "size", 1_000_000, "`number` of events in the shorter history; the longer has ten times as many")
 	audience.Flags().StringSliceVar(&b.works, "work", nil, "only these `works`: "+names(b.shows()))
 	audience.Flags().IntVar(&b.viewers, "viewers", 9000, "`number` of viewers; each likes once in ten seconds")
-	audience.Flags().StringVar(&b.profiles, "profile", "", "write CPU profiles of the viewers' node into this `directory`")
+	audience.Flags().StringVar(&b.Profiles, "profile", "", "write CPU profiles of the viewers' node into this `directory`")
 	peers.Flags().StringSliceVar(&b.works, "work", nil, "only these `works`: "+names(works()))
 	redis.Flags().StringSliceVar(&b.works, "work", nil, "only these `works`: "+names(redisWorks()))
 	scripts.Flags().StringSliceVar(&b.works, "work", nil, "only these `works`: "+names(scriptWorks()))
@@ -76,8 +73,8 @@ func main() {
 	imports.Flags().StringSliceVar(&b.works, "work", nil, "only these `works`: "+names(importWorks()))
 	filled.Flags().IntSliceVar(&b.groups, "groups", []int{100_000, 1_000_000, 5_000_000}, "`numbers` of groups, one after the other")
 	for _, c := range []*cobra.Command{peers, redis, scripts, failover} {
-		c.Flags().DurationVar(&b.syncDelay, "sync-delay", 0, "make each sync of each system this much slower; needs strace")
-		c.Flags().DurationVar(&b.roundTrip, "round-trip", 0, "make a round trip between the nodes of each system this much slower")
+		c.Flags().DurationVar(&b.SyncDelay, "sync-delay", 0, "make each sync of each system this much slower; needs strace")
+		c.Flags().DurationVar(&b.RoundTrip, "round-trip", 0, "make a round trip between the nodes of each system this much slower")
 	}
 	for _, c := range []*cobra.Command{peers, redis, scripts, ranks, entries} {
 		c.Flags().StringSliceVar(&b.without, "without", nil, "leave out these `systems`: "+strings.Join(optionalSystems(), ", "))
@@ -86,7 +83,7 @@ func main() {
 		c.Flags().StringVar(&b.old, "old", "", "also measure the build of an older `commit`")
 	}
 	for _, c := range []*cobra.Command{peers, redis, scripts, start} {
-		c.Flags().StringVar(&b.profiles, "profile", "", "after each table, write a CPU profile of the leader in one more turn into this `directory`")
+		c.Flags().StringVar(&b.Profiles, "profile", "", "after each table, write a CPU profile of the leader in one more turn into this `directory`")
 	}
 	for _, c := range []*cobra.Command{start, pauses, ranks, entries, imports} {
 		c.Flags().IntVar(&b.size, "size", 1_000_000, "`number` of groups, holds, contributions or counters")
@@ -101,7 +98,7 @@ func main() {
 		elsewhere("clients", "How many calls does the Go client make, compared with those of etcd, NATS, PostgreSQL and Redis?"),
 		elsewhere("large", "How fast is a cluster with millions of groups, and how soon does a stopped node catch up?"),
 		b.command("storm", "What does a failover cost a service with 3,000 calls in progress?", b.storm), stormService(),
-		b.command("client", "How many increments can one process make with the Go client?", b.client),
+		elsewhere("client", "How many increments can one process make with the Go client?"),
 	)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	err := root.ExecuteContext(ctx)
@@ -117,43 +114,33 @@ func (b *bench) command(name, question string, measure func(context.Context) err
 	}}
 }
 
-// elsewhere lists a command of the module bench/clients in the help.
+// elsewhere returns a command that the module bench/clients implements.
 func elsewhere(name, question string) *cobra.Command {
-	return &cobra.Command{Use: name, Short: question, RunE: func(*cobra.Command, []string) error {
-		return errors.New("this is the module bench/clients; run scripts/bench.sh " + name)
+	return &cobra.Command{Use: name, Short: question, DisableFlagParsing: true, RunE: func(c *cobra.Command, flags []string) error {
+		program, err := rig.Build(c.Context(), "bench-clients", "bench/clients", ".")
+		if err != nil {
+			return err
+		}
+		return syscall.Exec(program, append([]string{program, name}, flags...), os.Environ())
 	}}
 }
 
 // run builds the program of a node and measures it.
-func (b *bench) run(ctx context.Context, measure func(context.Context) error) (err error) {
+func (b *bench) run(ctx context.Context, measure func(context.Context) error) error {
 	if b.rounds < 1 || b.duration <= 0 || b.size < 1 {
 		return errors.New("--rounds, --time and --size must be more than 0")
-	}
-	if b.syncDelay < 0 || b.roundTrip < 0 {
-		return errors.New("--sync-delay and --round-trip must not be negative")
 	}
 	for _, name := range b.without {
 		if !slices.Contains(optionalSystems(), name) {
 			return fmt.Errorf("--without %s: use some of %s", name, strings.Join(optionalSystems(), ", "))
 		}
 	}
-	if b.dir, err = os.MkdirTemp("", "tally-bench-"); err != nil {
-		return err
-	}
-	defer func() {
-		for _, n := range b.nodes {
-			err = errors.Join(err, n.Kill())
+	return b.Run(ctx, func(ctx context.Context) (err error) {
+		if b.program, err = b.BuildNode(ctx, ""); err != nil {
+			return err
 		}
-		err = errors.Join(err, os.RemoveAll(b.dir))
-	}()
-	if b.program, err = b.build(ctx); err != nil {
-		return err
-	}
-	if err := measure(ctx); err != nil {
-		return err
-	}
-	b.conditions.print()
-	return nil
+		return measure(ctx)
+	})
 }
 
 // optionalSystems returns the values of --without.

@@ -9,6 +9,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"tally/bench/internal/rig"
+	"tally/bench/internal/turns"
 	"tally/client"
 	"tally/counter"
 	"tally/internal/launch"
@@ -89,7 +91,7 @@ func (b *bench) manyHolds(what string, end func(context.Context, *client.Client)
 		}
 		var ending errgroup.Group
 		ending.Go(func() error {
-			if err := sleep(ctx, warmup+b.duration/10); err != nil {
+			if err := rig.Sleep(ctx, warmup+b.duration/10); err != nil {
 				return err
 			}
 			_, err := end(ctx, c)
@@ -106,7 +108,7 @@ func (b *bench) manyHolds(what string, end func(context.Context, *client.Client)
 			return errors.Join(errors.New("the counter did not end during the measurement"), err)
 		}
 		fmt.Printf("a counter with %d holds %s: other changes take %.1f ms, at most %.1f ms; %d failed\n",
-			b.size, what, milliseconds(report.Latency.P50), milliseconds(report.Latency.Max), report.Failed+report.NotSent)
+			b.size, what, turns.Milliseconds(report.Latency.P50), turns.Milliseconds(report.Latency.Max), report.Failed+report.NotSent)
 		return nil
 	}
 }
@@ -141,13 +143,13 @@ func (b *bench) disturb(ctx context.Context, n *launch.Node, c *client.Client, w
 	defer stop()
 	happening.Go(func() error {
 		defer stop()
-		if err := sleep(ctx, warmup); err != nil {
+		if err := rig.Sleep(ctx, warmup); err != nil {
 			return err
 		}
 		begin := time.Now()
 		err := event(ctx, n)
 		took = time.Since(begin)
-		return errors.Join(err, sleep(ctx, b.duration/2))
+		return errors.Join(err, rig.Sleep(ctx, b.duration/2))
 	})
 	// Each change follows the previous one at once, so that no pause falls between them.
 	latencies := load.NewLatencies()
@@ -161,7 +163,7 @@ func (b *bench) disturb(ctx context.Context, n *launch.Node, c *client.Client, w
 		return err
 	}
 	waits := latencies.Summary()
-	fmt.Printf("%s in %.3f s: other changes take %.1f ms, at most %.1f ms\n", what, took.Seconds(), milliseconds(waits.P50), milliseconds(waits.Max))
+	fmt.Printf("%s in %.3f s: other changes take %.1f ms, at most %.1f ms\n", what, took.Seconds(), turns.Milliseconds(waits.P50), turns.Milliseconds(waits.Max))
 	return nil
 }
 
@@ -193,7 +195,7 @@ func (b *bench) midnight(ctx context.Context, n *launch.Node, c *client.Client) 
 	var late, page time.Duration
 	callers, ctx := errgroup.WithContext(ctx)
 	callers.Go(func() error {
-		for wait := time.Until(holdEnds); sleep(ctx, wait) == nil; wait = probeInterval {
+		for wait := time.Until(holdEnds); rig.Sleep(ctx, wait) == nil; wait = probeInterval {
 			if _, err := c.Increase(ctx, "show", seat, client.Max(1)); !hasCode(err, counter.OutOfBounds) {
 				late = time.Since(holdEnds)
 				return err
@@ -202,9 +204,9 @@ func (b *bench) midnight(ctx context.Context, n *launch.Node, c *client.Client) 
 		return ctx.Err()
 	})
 	callers.Go(func() error {
-		for wait := time.Until(holdEnds); sleep(ctx, wait) == nil; wait = b.duration / 10 {
+		for wait := time.Until(holdEnds); rig.Sleep(ctx, wait) == nil; wait = b.duration / 10 {
 			begin := time.Now()
-			_, err := get(ctx, n.URL()+"/v1/groups?prefix=group:")
+			_, err := rig.Get(ctx, n.URL()+"/v1/groups?prefix=group:")
 			if page = max(page, time.Since(begin)); err != nil || time.Since(midnight) > b.duration {
 				return err
 			}
@@ -215,7 +217,7 @@ func (b *bench) midnight(ctx context.Context, n *launch.Node, c *client.Client) 
 		return err
 	}
 	fmt.Printf("%d counters expire at once: a hold is undone %.1f ms late; a page of their groups takes at most %.1f ms\n",
-		b.size, milliseconds(late), milliseconds(page))
+		b.size, turns.Milliseconds(late), turns.Milliseconds(page))
 	return nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 
+	"tally/bench/internal/turns"
 	"tally/internal/load"
 )
 
@@ -27,6 +28,7 @@ func works() []work {
 		{name: "increase-1", what: "changes, one at a time", request: "increase", connections: 1},
 		{name: "increase-64", what: "changes over 64 connections", request: "increase", connections: 64},
 		{name: "increase-256", what: "changes over 256 connections", request: "increase", connections: 256},
+		{name: "increase-512", what: "changes over 512 connections", request: "increase", connections: 512},
 		{name: "steady-4000", what: "4,000 changes become due per second, and latency counts from then", request: "increase", connections: 256, rate: 4000},
 		{name: "hot-64", what: "changes of one counter over 64 connections", request: "hot", connections: 64},
 		{name: "follower-64", what: "changes through a follower over 64 connections", request: "increase", connections: 64, follower: true},
@@ -46,14 +48,14 @@ func (b *bench) peers(ctx context.Context) error {
 		return err
 	}
 	for _, w := range chosen {
-		var contenders []contender
+		var contenders []turns.Contender
 		for _, s := range systems {
 			if s.requests[w.request] == nil || w.follower && len(s.nodes) == 1 {
 				continue
 			}
-			contenders = append(contenders, contender{
-				name: s.name, reference: s.name == etcdName,
-				turn: func(ctx context.Context) (load.Report, error) { return b.turn(ctx, w, s) },
+			contenders = append(contenders, turns.Contender{
+				Name: s.name, Reference: s.reference,
+				Turn: func(ctx context.Context) (load.Report, error) { return b.turn(ctx, w, s) },
 			})
 		}
 		if err := b.compare(ctx, w.name+": "+w.what, contenders); err != nil {
@@ -99,6 +101,8 @@ func installed(program, debianPackage string) bool {
 
 // turn measures workload w once on system s.
 func (b *bench) turn(ctx context.Context, w work, s *system) (load.Report, error) {
+	ctx, cancel := context.WithCancel(ctx) // closes the connections
+	defer cancel()
 	node, err := s.leader(ctx)
 	if err != nil {
 		return load.Report{}, err

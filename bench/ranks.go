@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 
+	"tally/bench/internal/turns"
 	"tally/internal/launch"
 	"tally/internal/load"
 )
@@ -66,13 +67,13 @@ func (b *bench) ranks(ctx context.Context) error {
 		boards = append(boards, s)
 	}
 	for _, w := range chosen {
-		var contenders []contender
+		var contenders []turns.Contender
 		for _, r := range w.requests {
 			for _, s := range boards {
 				if r.method == "" && s.redis == nil {
 					continue
 				}
-				contenders = append(contenders, contender{name: fmt.Sprintf("%s, %d", r.name, s.size), turn: func(ctx context.Context) (load.Report, error) {
+				contenders = append(contenders, turns.Contender{Name: fmt.Sprintf("%s, %d", r.name, s.size), Turn: func(ctx context.Context) (load.Report, error) {
 					return b.load(ctx, rankConnections, 0, s.sender(r))
 				}})
 			}

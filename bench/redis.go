@@ -16,7 +16,7 @@ func (b *bench) hasRedis() bool { return b.wants("redis") && installed("redis-se
 
 // redis starts one Redis that syncs each change. It replicates nothing.
 func (b *bench) redis(ctx context.Context) (*system, error) {
-	nodes, err := b.newNodes(1)
+	nodes, err := b.NewNodes(1)
 	if err != nil {
 		return nil, err
 	}
@@ -25,10 +25,12 @@ func (b *bench) redis(ctx context.Context) (*system, error) {
 	if err != nil {
 		return nil, err
 	}
-	nodes[0].Command = b.slowSyncs([]string{
+	if err := b.Launch(nodes[0],
 		"redis-server", "--port", port, "--bind", "127.0.0.1", "--dir", filepath.Dir(nodes[0].DataDir),
 		"--appendonly", "yes", "--appendfsync", "always", "--save", "",
-	})
+	); err != nil {
+		return nil, err
+	}
 	s := &system{
 		name: "redis, one node", nodes: nodes,
 		leader: func(context.Context) (int, error) { return 0, nil },
@@ -38,7 +40,7 @@ func (b *bench) redis(ctx context.Context) (*system, error) {
 			}, readRedis)
 		}},
 	}
-	return s, s.start(ctx)
+	return s, s.await(ctx, nodes...)
 }
 
 // redisCommand returns the bytes that client libraries send for a command.

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"tally/bench/internal/turns"
 	"tally/internal/load"
 )
 
@@ -28,7 +29,7 @@ func redisWorks() []redisWork {
 	hincrby := []string{"HINCRBY", "group:__rand_int__", "likes", "1"}
 	const key = "count:__rand_int__"
 	return []redisWork{
-		{64, 1, hincrby}, {256, 1, hincrby}, {64, 16, hincrby}, {64, 64, hincrby},
+		{1, 1, hincrby}, {64, 1, hincrby}, {256, 1, hincrby}, {512, 1, hincrby}, {64, 16, hincrby}, {64, 64, hincrby},
 		{64, 1, []string{"INCR", key}}, {64, 1, []string{"SET", key, "1", "EX", "60"}}, {64, 1, []string{"GET", key}},
 	}
 }
@@ -53,10 +54,10 @@ func (b *bench) redisClients(ctx context.Context) error {
 		systems = append(systems, redis)
 	}
 	for _, w := range chosen {
-		var contenders []contender
+		var contenders []turns.Contender
 		for _, s := range systems {
-			cpu := &cpuMeter{}
-			contenders = append(contenders, contender{name: s.name, reference: s == redis, cpu: cpu, turn: w.turns(s, b.duration, cpu)})
+			cpu := &turns.Costs{}
+			contenders = append(contenders, turns.Contender{Name: s.name, Reference: s.reference || s == redis, Costs: cpu, Turn: w.turns(s, b.duration, cpu)})
 		}
 		title := fmt.Sprintf("%s: %s over %d connections, %d in each pipeline", w, w.command[0], w.connections, w.pipeline)
 		if err := b.compare(ctx, title, contenders); err != nil {
@@ -72,7 +73,7 @@ func (b *bench) redisClients(ctx context.Context) error {
 // turns returns a function that sends the load to the leader of s for about duration.
 // redis-benchmark takes a number of requests, which follows from the rate of the previous turn, or
 // of a short trial.
-func (w redisWork) turns(s *system, duration time.Duration, cpu *cpuMeter) func(context.Context) (load.Report, error) {
+func (w redisWork) turns(s *system, duration time.Duration, cpu *turns.Costs) func(context.Context) (load.Report, error) {
 	var last load.Report
 	return func(ctx context.Context) (load.Report, error) {
 		leader, err := s.leader(ctx)
@@ -86,7 +87,7 @@ func (w redisWork) turns(s *system, duration time.Duration, cpu *cpuMeter) func(
 			}
 		}
 		requests := max(1, int(last.PerSecond*duration.Seconds())/inFlight) * inFlight
-		last, err = cpu.measure(s.nodes[leader], func() (load.Report, int, error) {
+		last, err = withLeaderCPU(cpu, s.nodes[leader], func() (load.Report, int, error) {
 			report, err := w.run(ctx, addr, requests)
 			return report, requests, err
 		})

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync/atomic"
 
+	"tally/bench/internal/turns"
 	"tally/internal/load"
 )
 
@@ -56,7 +57,7 @@ func (b *bench) scripts(ctx context.Context) error {
 	}
 	sha := fmt.Sprintf("%x", sha1.Sum([]byte(fixedWindow)))
 	for _, w := range chosen {
-		var contenders []contender
+		var contenders []turns.Contender
 		for _, s := range systems {
 			contenders = append(contenders,
 				b.limiter(w, s, "INCR", func(key string) []byte { return redisCommand("INCR", "plain:"+key) }),
@@ -73,13 +74,13 @@ func (b *bench) scripts(ctx context.Context) error {
 }
 
 // limiter returns the contender that sends a command for the keys of w.
-func (b *bench) limiter(w scriptWork, s *system, name string, command func(key string) []byte) contender {
+func (b *bench) limiter(w scriptWork, s *system, name string, command func(key string) []byte) turns.Contender {
 	requests := make([][]byte, w.keys)
 	for i := range requests {
 		requests[i] = command(group(i))
 	}
-	cpu := &cpuMeter{}
-	return contender{name: s.name + ", " + name, cpu: cpu, turn: func(ctx context.Context) (load.Report, error) {
+	cpu := &turns.Costs{}
+	return turns.Contender{Name: s.name + ", " + name, Costs: cpu, Turn: func(ctx context.Context) (load.Report, error) {
 		ctx, cancel := context.WithCancel(ctx) // closes the connections
 		defer cancel()
 		leader, err := s.leader(ctx)
@@ -98,7 +99,7 @@ func (b *bench) limiter(w scriptWork, s *system, name string, command func(key s
 				return load.Report{}, err
 			}
 		}
-		return cpu.measure(s.nodes[leader], func() (load.Report, int, error) {
+		return withLeaderCPU(cpu, s.nodes[leader], func() (load.Report, int, error) {
 			var sent atomic.Int64
 			report, err := b.load(ctx, scriptConnections, 0, over(addrs, 1, func(number int) []byte {
 				sent.Add(1)

@@ -15,6 +15,8 @@ import (
 
 	"github.com/gobwas/ws"
 	"github.com/gobwas/ws/wsutil"
+
+	"tally/bench/internal/rig"
 )
 
 // A viewer's token lasts tokenLife. As in the JavaScript client, it is renewed when a quarter is left.
@@ -43,7 +45,7 @@ func overSocket(addrs []string, encrypted bool, query func(viewer int) string, t
 			wait := rand.N(tokenRenewal)
 			err = send(`{"type":"auth","token":%q}`, token(viewer, wait+tokenLife-tokenRenewal))
 			go func() {
-				for sleep(ctx, wait) == nil && send(`{"type":"auth","token":%q}`, token(viewer, tokenLife)) == nil {
+				for rig.Sleep(ctx, wait) == nil && send(`{"type":"auth","token":%q}`, token(viewer, tokenLife)) == nil {
 					wait = tokenRenewal
 				}
 			}()

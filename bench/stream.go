@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"tally/bench/internal/rig"
 	"tally/internal/load"
 )
 
@@ -92,7 +93,7 @@ func (s *streams) await(ctx context.Context, events int) error {
 		if time.Now().After(deadline) {
 			return fmt.Errorf("the streams have received %d events instead of %d", s.received.Load(), events)
 		}
-		if err := sleep(ctx, awaitInterval); err != nil {
+		if err := rig.Sleep(ctx, awaitInterval); err != nil {
 			return err
 		}
 	}

@@ -2,12 +2,11 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 
+	"tally/bench/internal/rig"
 	"tally/client"
 	"tally/counter"
 	"tally/internal/launch"
@@ -17,6 +16,28 @@ const (
 	groups          = 1000 // number of Tally groups, or of keys in other systems
 	batchOperations = 100
 )
+
+// variant is a build of Tally with its flags.
+type variant struct {
+	name, program string
+	flags         []string
+}
+
+const boltdbName = "tally, boltdb"
+
+// variants returns the variants to compare. The first is this tree with its default settings, and
+// the older commit is the last.
+func (b *bench) variants(ctx context.Context) ([]variant, error) {
+	variants := []variant{{name: "tally", program: b.program}}
+	if b.wants("boltdb") {
+		variants = append(variants, variant{boltdbName, b.program, []string{"--log-store", "boltdb"}})
+	}
+	if b.old == "" {
+		return variants, nil
+	}
+	program, err := b.BuildNode(ctx, b.old)
+	return append(variants, variant{name: "tally, " + b.old, program: program}), err
+}
 
 // tallies starts a cluster of each variant.
 func (b *bench) tallies(ctx context.Context) (systems []*system, err error) {
@@ -29,6 +50,7 @@ func (b *bench) tallies(ctx context.Context) (systems []*system, err error) {
 		if err != nil {
 			return nil, err
 		}
+		s.reference = v.program != b.program
 		systems = append(systems, s)
 	}
 	return systems, nil
@@ -36,74 +58,41 @@ func (b *bench) tallies(ctx context.Context) (systems []*system, err error) {
 
 // tally starts three nodes of Tally.
 func (b *bench) tally(ctx context.Context, name, program string, flags ...string) (*system, error) {
-	nodes, err := b.newNodes(3)
+	command := append([]string{program, "--log-level", "warn"}, flags...)
+	cluster, err := b.StartTally(ctx, rig.TallyConfig{Command: command, Redis: b.redisPort})
 	if err != nil {
 		return nil, err
 	}
-	peers, err := b.peerAddrs(ctx, nodes)
-	if err != nil {
-		return nil, err
-	}
-	var members []string
-	for i, n := range nodes {
-		members = append(members, n.ID+"="+peers[i])
-	}
-	for i, n := range nodes {
-		n.Command = b.slowSyncs(append([]string{
-			program, "--log-level", "warn", "--node-id", n.ID, "--data-dir", n.DataDir, "--http-addr", n.HTTPAddr,
-			"--peer-addr", n.PeerAddr, "--advertise-peer-addr", peers[i], "--initial-cluster", strings.Join(members, ","),
-		}, flags...))
-		if b.redisPort {
-			n.Command = append(n.Command, "--redis-addr", n.RedisAddr)
-		}
-	}
-	s := tallyOf(name, nodes)
-	return s, s.start(ctx)
+	s := &system{name: name, nodes: cluster.Nodes, leader: cluster.Leader, requests: tallyRequests()}
+	return s, s.await(ctx, s.nodes...)
 }
 
 // single returns a node that is a cluster of its own, and was not started yet.
 func (b *bench) single(program string, flags ...string) (*launch.Node, error) {
-	nodes, err := b.newNodes(1, append([]string{program, "--log-level", "warn"}, flags...)...)
+	nodes, err := b.NewNodes(1, append([]string{program, "--log-level", "warn"}, flags...)...)
 	if err != nil {
 		return nil, err
 	}
 	return nodes[0], nil
 }
 
-// tallyOf returns a cluster that was not started yet.
-func tallyOf(name string, nodes []*launch.Node) *system {
-	s := &system{name: name, nodes: nodes, requests: map[string]request{
+func tallyRequests() map[string]request {
+	return map[string]request{
 		"increase": overHTTP(increase(groups)),
 		"hot":      overHTTP(increase(1)),
 		"batch":    overHTTP(increaseBatch()),
 		"read": overHTTP(func(number int) []byte {
 			return httpRequest(http.MethodGet, "/v1/groups/"+group(number%groups)+"/counters", "")
 		}),
-	}}
-	s.leader = func(ctx context.Context) (int, error) {
-		c, err := s.client()
-		if err != nil {
-			return 0, err
-		}
-		defer func() { _ = c.Close() }()
-		cluster, err := c.Cluster(ctx)
-		if err != nil {
-			return 0, err
-		}
-		if cluster.Leader == nil {
-			return 0, errors.New("the cluster has no leader")
-		}
-		return slices.IndexFunc(nodes, func(n *launch.Node) bool { return n.ID == cluster.Leader.ID }), nil
 	}
-	return s
 }
 
-func (s *system) client(options ...client.Option) (*client.Client, error) {
+func (s *system) client() (*client.Client, error) {
 	var urls []string
 	for _, n := range s.nodes {
 		urls = append(urls, n.URL())
 	}
-	return client.New(urls, options...)
+	return client.New(urls)
 }
 
 func group(number int) string { return fmt.Sprintf("group:%07d", number) }

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"tally/bench/internal/rig"
 	"tally/identity"
 	"tally/internal/certs"
 	"tally/internal/launch"
@@ -124,13 +125,13 @@ func (b *bench) pageVenue(ctx context.Context, by carrier) (*venue, error) {
 			return httpRequest("POST", fmt.Sprintf("/v1/groups/live/counters/likes/contributions/viewer-%d/increase", total()%int64(b.viewers)), "")
 		}, readHTTP)
 	}
-	return s, until(ctx, node, func() error {
+	return s, rig.Until(ctx, func(ctx context.Context) error {
 		stream, err := s.open(ctx, 0, 0)
 		if err == nil {
 			err = stream.Close()
 		}
 		return err
-	})
+	}, node)
 }
 
 const (
@@ -175,7 +176,7 @@ func (b *bench) nchanVenue(ctx context.Context) (*venue, error) {
 
 // nginx starts one process of nginx. server continues its directive "listen".
 func (b *bench) nginx(ctx context.Context, modules, server string) (*launch.Node, error) {
-	nodes, err := b.newNodes(1)
+	nodes, err := b.NewNodes(1)
 	if err != nil {
 		return nil, err
 	}
@@ -193,11 +194,11 @@ func (b *bench) nginx(ctx context.Context, modules, server string) (*launch.Node
 	if err := errors.Join(os.WriteFile(path, []byte(config), 0o600), n.Start()); err != nil {
 		return nil, err
 	}
-	return n, until(ctx, n, func() error {
+	return n, rig.Until(ctx, func(ctx context.Context) error {
 		conn, err := net.Dial("tcp", n.HTTPAddr)
 		if err == nil {
 			err = conn.Close()
 		}
 		return err
-	})
+	}, n)
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"tally/bench/internal/turns"
 	"tally/internal/launch"
 	"tally/internal/load"
 )
@@ -72,9 +73,9 @@ func (b *bench) idle(ctx context.Context, watched *system, node *launch.Node) er
 		return err
 	}
 	fmt.Printf("\nmemory of an idle stream: %d KB\n", (after.idle-before.idle)/idleStreams/1000)
-	return b.compare(ctx, "changes over 64 connections, without and with 10,000 idle streams", []contender{
-		{name: "without", turn: func(ctx context.Context) (load.Report, error) { return b.turn(ctx, increases, plain) }},
-		{name: "with", turn: func(ctx context.Context) (load.Report, error) { return b.turn(ctx, increases, watched) }},
+	return b.compare(ctx, "changes over 64 connections, without and with 10,000 idle streams", []turns.Contender{
+		{Name: "without", Turn: func(ctx context.Context) (load.Report, error) { return b.turn(ctx, increases, plain) }},
+		{Name: "with", Turn: func(ctx context.Context) (load.Report, error) { return b.turn(ctx, increases, watched) }},
 	})
 }
 
@@ -104,7 +105,7 @@ func (b *bench) delays(ctx context.Context, node *launch.Node, streams, groupsEa
 		return err
 	}
 	delay := s.delays.Summary()
-	fmt.Printf("  delay since the change was sent: p50 %.2f ms, p99 %.2f ms\n", milliseconds(delay.P50), milliseconds(delay.P99))
+	fmt.Printf("  delay since the change was sent: p50 %.2f ms, p99 %.2f ms\n", turns.Milliseconds(delay.P50), turns.Milliseconds(delay.P99))
 	return nil
 }
 
@@ -153,6 +154,6 @@ func (b *bench) replay(ctx context.Context, tally *system, node *launch.Node) er
 		}
 		perSecond = append(perSecond, float64(changes)/time.Since(begin).Seconds())
 	}
-	fmt.Printf("\na client that missed %d events receives %.0f per second\n", changes, median(perSecond))
+	fmt.Printf("\na client that missed %d events receives %.0f per second\n", changes, turns.Median(perSecond))
 	return nil
 }

@@ -1,6 +1,6 @@
 // Command caller sends the load of one turn of bench/clients through Tally's Go client. It is a
 // program of its own, so that it can also be built with the client of an older commit. For that it
-// must stay one file, and use only what 0.12.0 has.
+// must use only what 0.12.0 has.
 //
 // It prints a load.Report after the warm-up and another after the turn, and exits when its standard
 // input ends.
@@ -25,7 +25,7 @@ import (
 
 type settings struct {
 	goroutines, groups     int
-	reads                  bool
+	reads, coalesces       bool
 	warmup, duration       time.Duration
 	caFile, token, profile string
 }
@@ -35,6 +35,7 @@ func main() {
 	flag.IntVar(&s.goroutines, "goroutines", 1, "calls in flight")
 	flag.IntVar(&s.groups, "groups", 1, "groups to call")
 	flag.BoolVar(&s.reads, "reads", false, "read instead of changing")
+	flag.BoolVar(&s.coalesces, "coalesces", false, "call Counter.Add, with coalescing")
 	flag.DurationVar(&s.warmup, "warmup", time.Second, "length of the warm-up")
 	flag.DurationVar(&s.duration, "time", time.Second, "length of the turn")
 	flag.StringVar(&s.caFile, "ca-file", "", "CA of the nodes, if they use TLS")
@@ -53,6 +54,9 @@ func (s *settings) run(endpoints []string) (err error) {
 	var options []client.Option
 	if s.caFile != "" {
 		options = append(options, client.WithCAFile(s.caFile), client.WithToken(s.token))
+	}
+	if s.coalesces {
+		options = append(options, client.WithCoalescing(10*time.Millisecond))
 	}
 	c, err := client.New(endpoints, options...)
 	if err != nil {
@@ -89,9 +93,12 @@ func (s *settings) run(endpoints []string) (err error) {
 func (s *settings) call(c *client.Client) func(context.Context, int) error {
 	return func(ctx context.Context, _ int) (err error) {
 		group := string(strconv.AppendInt([]byte("group"), int64(1_000_000+rand.IntN(s.groups)), 10))
-		if s.reads {
+		switch {
+		case s.reads:
 			_, err = c.Get(ctx, group)
-		} else {
+		case s.coalesces:
+			_, err = c.Counter(group, "likes").Add(ctx, 1)
+		default:
 			_, err = c.Increase(ctx, group, map[string]int64{"likes": 1})
 		}
 		return err

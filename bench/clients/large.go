@@ -4,13 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
-	"slices"
 	"syscall"
 	"time"
 
-	"tally/client"
-	"tally/internal/launch"
+	"tally/bench/internal/rig"
 )
 
 // catchUpMax is how long a restarted node may take to serve reads.
@@ -19,15 +16,15 @@ const catchUpMax = 2 * time.Minute
 // large compares a cluster that has many groups with one that has few, under lasting load.
 func (b *bench) large(ctx context.Context) (err error) {
 	big := &system{name: fmt.Sprint(b.groups, " groups"), groups: b.groups}
-	small := &system{name: fmt.Sprint(smallGroups, " groups"), groups: smallGroups}
+	small := &system{name: fmt.Sprint(smallGroups, " groups"), groups: smallGroups, reference: true}
 	systems := []*system{big, small}
 	if b.old != "" {
 		systems = append(systems, &system{name: big.name + ", " + b.old, groups: b.groups, commit: b.old})
 	}
 	defer func() { err = errors.Join(err, stopAll(systems)) }()
 	for _, s := range systems {
-		s.start, s.rests, s.profiled = startTally, true, b.profiles != ""
-		if err := s.open(ctx, b.dir); err != nil {
+		s.start, s.rests = startTally, true
+		if err := s.open(ctx, &b.Rig); err != nil {
 			return fmt.Errorf("%s: %w", s.name, err)
 		}
 		if err := s.rest(); err != nil {
@@ -59,12 +56,7 @@ func (s *system) resume(ctx context.Context) error {
 		return err
 	}
 	time.Sleep(time.Second) // all timers have expired, so an election can follow
-	for _, n := range s.nodes {
-		if err := s.until(ctx, func(ctx context.Context) error { return readAt(ctx, n) }); err != nil {
-			return err
-		}
-	}
-	return nil
+	return s.tally.Await(ctx, s.nodes...)
 }
 
 func (s *system) signalResting(signal syscall.Signal) (err error) {
@@ -86,23 +78,25 @@ func (b *bench) catchUp(ctx context.Context, w work, s *system) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, c.close(), s.rest()) }()
-	follower, err := s.follower(ctx)
+	leader, err := s.tally.Leader(ctx)
 	if err != nil {
 		return err
 	}
+	follower := s.nodes[(leader+1)%len(s.nodes)]
 	if err := follower.Kill(); err != nil {
 		return err
 	}
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(b.down):
+	if err := rig.Sleep(ctx, b.down); err != nil {
+		return err
 	}
 	if err := follower.Start(); err != nil {
 		return err
 	}
 	for started := time.Now(); time.Since(started) < catchUpMax; time.Sleep(50 * time.Millisecond) {
-		if readAt(ctx, follower) == nil {
+		attempt, cancel := context.WithTimeout(ctx, 10*time.Second)
+		err := s.tally.Read(attempt, follower)
+		cancel()
+		if err == nil {
 			fmt.Printf("  %s: %.1f s\n", s.name, time.Since(started).Seconds())
 			return nil
 		}
@@ -114,39 +108,5 @@ func (b *bench) catchUp(ctx context.Context, w work, s *system) (err error) {
 		}
 	}
 	fmt.Printf("  %s: more than %v\n", s.name, catchUpMax)
-	return nil
-}
-
-func (s *system) follower(ctx context.Context) (*launch.Node, error) {
-	c, err := client.New([]string{s.nodes[0].HTTPAddr})
-	if err != nil {
-		return nil, err
-	}
-	cluster, err := c.Cluster(ctx)
-	if err := errors.Join(err, c.Close()); err != nil {
-		return nil, err
-	}
-	if cluster.Leader == nil {
-		return nil, errors.New("there is no leader")
-	}
-	return s.nodes[slices.IndexFunc(s.nodes, func(n *launch.Node) bool { return n.ID != cluster.Leader.ID })], nil
-}
-
-// readAt makes one linearizable read at the node. A client would retry at another one.
-func readAt(ctx context.Context, n *launch.Node) error {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
-	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, n.URL()+"/v1/groups/"+groupID(0)+"/counters", nil)
-	if err != nil {
-		return err
-	}
-	response, err := http.DefaultClient.Do(request)
-	if err != nil {
-		return err
-	}
-	defer response.Body.Close()
-	if response.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s answers a read with %s", n.ID, response.Status)
-	}
 	return nil
 }

@@ -11,30 +11,29 @@ package main
 
 import (
 	"context"
-	"errors"
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"os/signal"
-	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
 	"time"
+
+	"tally/bench/internal/rig"
 )
 
 // bench is a run of this program. Its working directory is the root of the repository.
 type bench struct {
+	rig.Rig
+
 	rounds   int
 	duration time.Duration // of one turn
 	works    []string      // empty means all
 	without  []string      // systems to leave out
-	profiles string        // directory for CPU profiles; empty means none
 	old      string        // a commit; empty means none
 	groups   int           // of the large state
 	down     time.Duration // how long one of its nodes is stopped
-	dir      string        // temporary
 }
 
 func main() {
@@ -45,9 +44,7 @@ func main() {
 		os.Exit(2)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
-	if b.dir, err = os.MkdirTemp("", "tally-bench-"); err == nil {
-		err = errors.Join(measure(ctx), os.RemoveAll(b.dir))
-	}
+	err = b.Run(ctx, measure)
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
@@ -57,25 +54,41 @@ func main() {
 
 // parse reads the command and its flags, and returns its measurement.
 func (b *bench) parse(arguments []string) (measure func(context.Context) error, _ error) {
+	switch { // only "scripts/bench.sh surge" uses these two
+	case len(arguments) == 2 && arguments[0] == "provide":
+		return func(ctx context.Context) error {
+			_, err := provide(ctx, arguments[1])
+			return err
+		}, nil
+	case len(arguments) == 3 && arguments[0] == "drive":
+		b.Core = arguments[2]
+		return func(ctx context.Context) error { return b.drive(ctx, arguments[1]) }, nil
+	}
 	command := "clients"
-	if len(arguments) > 0 && (arguments[0] == "clients" || arguments[0] == "large") {
+	if len(arguments) > 0 && slices.Contains([]string{"clients", "client", "large"}, arguments[0]) {
 		command, arguments = arguments[0], arguments[1:]
 	}
 	flags := flag.NewFlagSet("scripts/bench.sh "+command, flag.ExitOnError)
 	b.groups = 3_000_000
-	if command == "large" {
+	switch command {
+	case "large":
 		measure, b.duration = b.large, 20*time.Second
 		flags.IntVar(&b.groups, "groups", b.groups, "`number` of groups in the large state")
 		flags.DurationVar(&b.down, "down", 15*time.Second, "how long a follower is down under load; 0 leaves that out")
-	} else {
+	case "client":
+		measure, b.duration, b.works = b.clients, 5*time.Second, []string{coalescingWork}
+	default:
 		measure, b.duration = b.clients, 2*time.Second
 		listFlag(flags, "work", "only these `works`", workNames(), &b.works)
 		listFlag(flags, "without", "leave out these `systems`", []string{"etcd", "nats", "postgresql", "redis"}, &b.without)
+		flags.DurationVar(&b.SyncDelay, "sync-delay", 0, "make each sync of each system this much slower; needs strace")
+		flags.DurationVar(&b.RoundTrip, "round-trip", 0, "make a round trip between nodes this much slower, and measure only Tally")
+		flags.DurationVar(&b.ClientRoundTrip, "client-round-trip", 0, "make a round trip of the client this much slower, and measure only Tally")
 	}
 	flags.IntVar(&b.rounds, "rounds", 3, "`number` of turns of each system")
 	flags.DurationVar(&b.duration, "time", b.duration, "how long a turn takes")
 	flags.StringVar(&b.old, "old", "", "also measure the nodes and the client of an older `commit`, from 0.12.0 on")
-	flags.StringVar(&b.profiles, "profile", "", "write CPU profiles of Tally's client and nodes in one more turn into this `directory`")
+	flags.StringVar(&b.Profiles, "profile", "", "write CPU profiles of Tally's client and nodes in one more turn into this `directory`")
 	_ = flags.Parse(arguments) // it exits after an error
 	if flags.NArg() > 0 || b.rounds < 1 || b.duration <= 0 || b.groups < 1 || b.down < 0 {
 		return nil, fmt.Errorf("%s takes only flags, and its numbers and times must be more than 0", command)
@@ -94,23 +107,4 @@ func listFlag(flags *flag.FlagSet, name, usage string, allowed []string, to *[]s
 		}
 		return nil
 	})
-}
-
-// build compiles a program of a module into bin/. Go does nothing if it is up to date.
-func build(ctx context.Context, name, module string, arguments ...string) (string, error) {
-	program, err := filepath.Abs(filepath.Join("bin", name))
-	if err != nil {
-		return "", err
-	}
-	_, err = execute(ctx, append([]string{"go", "-C", module, "build", "-o", program}, arguments...)...)
-	return program, err
-}
-
-// execute runs a command and returns its output.
-func execute(ctx context.Context, command ...string) (string, error) {
-	out, err := exec.CommandContext(ctx, command[0], command[1:]...).CombinedOutput()
-	if err != nil {
-		return "", fmt.Errorf("%s: %w\n%s", strings.Join(command, " "), err, out)
-	}
-	return strings.TrimSpace(string(out)), nil
 }

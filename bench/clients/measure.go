@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"text/tabwriter"
 	"time"
 
+	"tally/bench/internal/proc"
+	"tally/bench/internal/rig"
+	"tally/bench/internal/turns"
 	"tally/internal/load"
 )
 
@@ -17,6 +19,7 @@ type work struct {
 	name       string
 	goroutines int
 	reads      bool
+	coalesces  bool
 	hot        bool   // all calls go to one counter
 	profile    string // file for a CPU profile of Tally's client
 }
@@ -26,8 +29,12 @@ type setup struct {
 	title     string
 	syncDelay time.Duration
 	secure    bool // compares Tally with TLS and a token to Tally without them
+	onlyTally bool
 	works     []work
 }
+
+// coalescingWork is also the command "client".
+const coalescingWork = "add-10000"
 
 func setups() []setup {
 	return []setup{
@@ -39,6 +46,7 @@ func setups() []setup {
 		{title: ", with TLS and a service's token", secure: true, works: []work{
 			{name: "tls-64", goroutines: 64}, {name: "tls-512", goroutines: 512}, {name: "tls-read-64", goroutines: 64, reads: true},
 		}},
+		{title: ", with Counter.Add and coalescing", onlyTally: true, works: []work{{name: coalescingWork, goroutines: 10_000, coalesces: true}}},
 	}
 }
 
@@ -67,20 +75,23 @@ func (b *bench) clients(ctx context.Context) error {
 
 // contenders returns the systems of a setup that are wanted.
 func (b *bench) contenders(s setup) []*system {
-	systems := []*system{{name: "tally", start: startTally}}
+	systems := []*system{{name: "tally", start: startTally, reference: true}}
 	if s.secure {
 		return slices.Insert(systems, 0, &system{name: "tally, TLS", start: startSecureTally})
 	}
 	if b.old != "" {
-		systems = append(systems, &system{name: "tally, " + b.old, commit: b.old, start: startTally})
+		systems = append(systems, &system{name: "tally, " + b.old, commit: b.old, start: startTally, reference: true})
 	}
-	systems = append(systems, &system{name: "etcd", start: startEtcd}, &system{name: "nats", start: startNATS},
-		&system{name: "postgresql", start: startPostgreSQL, find: findPostgreSQL}, &system{name: "redis", start: startRedis, find: findRedis})
+	if !s.onlyTally && b.RoundTrip == 0 && b.ClientRoundTrip == 0 {
+		systems = append(systems, rivals()...)
+	}
 	return slices.DeleteFunc(systems, func(one *system) bool { return slices.Contains(b.without, one.name) })
 }
 
 // measure starts the systems of a setup, and prints a table for each of its works.
 func (b *bench) measure(ctx context.Context, s setup) (err error) {
+	b.SyncDelay += s.syncDelay
+	defer func() { b.SyncDelay -= s.syncDelay }()
 	var systems []*system
 	defer func() { err = errors.Join(err, stopAll(systems)) }()
 	for _, one := range b.contenders(s) {
@@ -88,8 +99,8 @@ func (b *bench) measure(ctx context.Context, s setup) (err error) {
 			continue
 		}
 		systems = append(systems, one)
-		one.groups, one.syncDelay, one.profiled = smallGroups, s.syncDelay, b.profiles != ""
-		if err := one.open(ctx, b.dir); err != nil {
+		one.groups = smallGroups
+		if err := one.open(ctx, &b.Rig); err != nil {
 			return fmt.Errorf("%s: %w", one.name, err)
 		}
 	}
@@ -102,26 +113,19 @@ func (b *bench) measure(ctx context.Context, s setup) (err error) {
 	return nil
 }
 
-// turn is one measurement of one system.
-type turn struct {
-	perSecond           float64
-	p50, p99            float64 // in milliseconds
-	clientCPU, nodesCPU float64 // in microseconds for each call
-	memory              float64 // resident at the end, of the largest node, in MiB
-	failed              uint64
-}
-
-// compare measures the systems in turns. The first is the one that the others are compared with.
+// compare measures the systems in turns. If profiles are wanted, the first gets one more turn.
 func (b *bench) compare(ctx context.Context, w work, title string, systems []*system) error {
-	turns := make([][]turn, len(systems))
-	for range b.rounds {
-		for i, s := range systems {
-			t, err := b.turn(ctx, w, s)
-			if err != nil {
-				return fmt.Errorf("%s: %w", s.name, err)
+	var contenders []turns.Contender
+	for _, s := range systems {
+		c := turns.Contender{Name: s.name, Reference: s.reference, Costs: new(turns.Costs)}
+		c.Turn = func(ctx context.Context) (load.Report, error) {
+			if err := s.resume(ctx); err != nil {
+				return load.Report{}, err
 			}
-			turns[i] = append(turns[i], t)
+			report, err := b.turn(ctx, w, s, c.Costs)
+			return report, errors.Join(err, s.rest())
 		}
+		contenders = append(contenders, c)
 	}
 	what := "changes"
 	if w.reads {
@@ -129,8 +133,8 @@ func (b *bench) compare(ctx context.Context, w work, title string, systems []*sy
 	} else if w.hot {
 		what = "changes of one counter"
 	}
-	fmt.Printf("\n%s: %s by %d goroutines%s; ratios are %s to each system\n", w.name, what, w.goroutines, title, systems[0].name)
-	if err := printTurns(systems, turns); err != nil || b.profiles == "" {
+	title = fmt.Sprintf("%s: %s by %d goroutines%s", w.name, what, w.goroutines, title)
+	if err := turns.Compare(ctx, os.Stdout, title, b.rounds, contenders); err != nil || b.Profiles == "" {
 		return err
 	}
 	return b.profile(ctx, w, systems[0])
@@ -171,50 +175,37 @@ func (s *system) startClient(ctx context.Context, w work, duration time.Duration
 	return &turnClient{pid: os.Getpid(), report: func() (load.Report, error) { return load.Run(ctx, config) }, close: func() error { return nil }}, err
 }
 
-func (b *bench) turn(ctx context.Context, w work, s *system) (turn, error) {
-	if err := s.resume(ctx); err != nil {
-		return turn{}, err
-	}
+// turn measures a system once. Its costs are the CPU time for each call, and the resident memory of
+// the largest node at the end.
+func (b *bench) turn(ctx context.Context, w work, s *system, costs *turns.Costs) (load.Report, error) {
+	nodes := proc.WithChildren(rig.PIDs(s.nodes)...)
 	c, err := s.startClient(ctx, w, b.duration)
 	if err != nil {
-		return turn{}, err
+		return load.Report{}, err
 	}
-	before := s.usage(c.pid)
+	clientBefore, nodesBefore := proc.CPUTime(c.pid), proc.CPUTime(nodes...)
 	report, err := c.report()
-	after := s.usage(c.pid)
-	if err := errors.Join(err, c.close(), s.rest(), ctx.Err()); err != nil {
-		return turn{}, err
-	}
-	if report.Acknowledged == 0 {
-		return turn{}, fmt.Errorf("no call succeeded: %v", report.Failures)
-	}
 	perCall := func(used time.Duration) float64 { return float64(used.Microseconds()) / float64(report.Acknowledged) }
-	return turn{
-		perSecond: report.PerSecond, p50: report.Latency.P50.Seconds() * 1000, p99: report.Latency.P99.Seconds() * 1000, failed: report.Failed,
-		clientCPU: perCall(after.client - before.client), nodesCPU: perCall(after.nodes - before.nodes), memory: float64(after.residentBytes) / (1 << 20),
-	}, nil
-}
-
-// printTurns prints medians. Each round gives a ratio, so load that slows a whole round does not
-// change it.
-func printTurns(systems []*system, turns [][]turn) error {
-	table := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
-	_, _ = fmt.Fprintln(table, "  system\tper second\tp50 ms\tp99 ms\tclient µs\tnodes µs\tnode MiB\tfailed\trate ratio\trange\tp50 ratio\tp99 ratio")
-	for i, s := range systems {
-		var perSecond, p50, p99, clientCPU, nodesCPU, memory, rateRatio, p50Ratio, p99Ratio []float64
-		var failed uint64
-		for round, t := range turns[i] {
-			first := turns[0][round]
-			perSecond, p50, p99 = append(perSecond, t.perSecond), append(p50, t.p50), append(p99, t.p99)
-			clientCPU, nodesCPU, memory = append(clientCPU, t.clientCPU), append(nodesCPU, t.nodesCPU), append(memory, t.memory)
-			rateRatio, p50Ratio, p99Ratio = append(rateRatio, first.perSecond/t.perSecond), append(p50Ratio, first.p50/t.p50), append(p99Ratio, first.p99/t.p99)
-			failed += t.failed
-		}
-		_, _ = fmt.Fprintf(table, "  %s\t%.0f\t%.2f\t%.2f\t%.1f\t%.1f\t%.0f\t%d\t%.2f\t%.2f to %.2f\t%.2f\t%.2f\n", s.name,
-			median(perSecond), median(p50), median(p99), median(clientCPU), median(nodesCPU), median(memory), failed,
-			median(rateRatio), slices.Min(rateRatio), slices.Max(rateRatio), median(p50Ratio), median(p99Ratio))
+	costs.Add("client µs", perCall(proc.CPUTime(c.pid)-clientBefore))
+	costs.Add("nodes µs", perCall(proc.CPUTime(nodes...)-nodesBefore))
+	memory, _ := proc.Memory(nodes...)
+	costs.Add("node MiB", float64(memory)/(1<<20))
+	if err == nil && report.Acknowledged == 0 {
+		err = fmt.Errorf("no call succeeded: %v", report.Failures)
 	}
-	return table.Flush()
+	return report, errors.Join(err, c.close(), ctx.Err())
 }
 
-func median(values []float64) float64 { return slices.Sorted(slices.Values(values))[len(values)/2] }
+// profile writes CPU profiles of Tally's client and nodes in one more turn.
+func (b *bench) profile(ctx context.Context, w work, s *system) error {
+	if err := s.resume(ctx); err != nil {
+		return err
+	}
+	w.profile = b.ProfilePath(w.name + "-client")
+	fmt.Printf("  profile: go tool pprof -top %s\n", w.profile)
+	err := b.ProfileAll(ctx, w.name, s.nodes, func() error {
+		_, err := b.turn(ctx, w, s, new(turns.Costs))
+		return err
+	})
+	return errors.Join(err, s.rest())
+}

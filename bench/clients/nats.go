@@ -25,9 +25,8 @@ cluster {name: bench, listen: %s, routes: [%s]}
 
 // startNATS starts a stream of counters with three replicas. A change has no ID against repeats.
 // Reads are left out, because they are not linearizable.
-func startNATS(ctx context.Context, s *system) error {
-	program, err := build(ctx, "bench-nats", "bench/clients", "github.com/nats-io/nats-server/v2")
-	if err != nil {
+func startNATS(ctx context.Context, s *system) (err error) {
+	if s.nodes, err = s.rig.NewNodes(3); err != nil {
 		return err
 	}
 	var routes []string
@@ -35,11 +34,11 @@ func startNATS(ctx context.Context, s *system) error {
 		routes = append(routes, `"nats://`+n.PeerAddr+`"`)
 	}
 	for _, n := range s.nodes {
-		file := filepath.Join(s.dir, n.ID+".conf")
+		file := filepath.Join(s.dir(), n.ID+".conf")
 		if err := os.WriteFile(file, fmt.Appendf(nil, natsSettings, n.ID, n.HTTPAddr, n.DataDir, n.PeerAddr, strings.Join(routes, ",")), 0o600); err != nil {
 			return err
 		}
-		if err := s.launch(n, program, "--config", file); err != nil {
+		if err := s.rig.Launch(n, s.program, "--config", file); err != nil {
 			return err
 		}
 	}

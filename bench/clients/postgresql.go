@@ -12,8 +12,10 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"tally/bench/internal/rig"
 	"tally/internal/launch"
 )
 
@@ -37,13 +39,16 @@ func findPostgreSQL(ctx context.Context) (program, version string, err error) {
 	if program, err = filepath.EvalSymlinks(program); err != nil { // its tools are beside the real file
 		return "", "", err
 	}
-	version, err = execute(ctx, program, "--version")
+	version, err = rig.Execute(ctx, program, "--version")
 	return program, version, err
 }
 
 // startPostgreSQL starts a primary with two standbys, of which one must sync each commit. Reads are
 // left out, because they ask no quorum.
-func startPostgreSQL(ctx context.Context, s *system) error {
+func startPostgreSQL(ctx context.Context, s *system) (err error) {
+	if s.nodes, err = s.rig.NewNodes(3); err != nil {
+		return err
+	}
 	password := rand.Text()
 	url := "postgres://bench:" + password + "@" + s.nodes[0].HTTPAddr + "/postgres?sslmode=disable"
 	pool, err := pgxpool.New(ctx, url+"&pool_max_conns=64")
@@ -58,7 +63,18 @@ func startPostgreSQL(ctx context.Context, s *system) error {
 		}
 		pool.Close()
 	}
-	s.change = func(ctx context.Context, key string) error { return pool.QueryRow(ctx, upsert, key).Scan(new(int64)) }
+	s.change = func(ctx context.Context, key string) error {
+		conn, err := pool.Acquire(ctx)
+		if err != nil {
+			return fmt.Errorf("%w: %w", errRefused, err)
+		}
+		defer conn.Release()
+		err = conn.QueryRow(ctx, upsert, key).Scan(new(int64))
+		if pgconn.SafeToRetry(err) {
+			return fmt.Errorf("%w: %w", errRefused, err)
+		}
+		return err
+	}
 	if err := s.startPrimary(ctx, password); err != nil {
 		return err
 	}
@@ -89,12 +105,12 @@ func startPostgreSQL(ctx context.Context, s *system) error {
 }
 
 func (s *system) startPrimary(ctx context.Context, password string) error {
-	file := filepath.Join(s.dir, "password")
+	file := filepath.Join(s.dir(), "password")
 	if err := os.WriteFile(file, []byte(password), 0o600); err != nil {
 		return err
 	}
 	if os.Geteuid() == 0 {
-		if err := errors.Join(os.Chmod(filepath.Dir(s.dir), 0o711), os.Chown(s.dir, nobody, nobody), os.Chown(file, nobody, nobody)); err != nil {
+		if err := errors.Join(os.Chmod(filepath.Dir(s.dir()), 0o711), os.Chown(s.dir(), nobody, nobody), os.Chown(file, nobody, nobody)); err != nil {
 			return err
 		}
 	}
@@ -104,11 +120,11 @@ func (s *system) startPrimary(ctx context.Context, password string) error {
 // launchPostgreSQL creates the data directory of a node with one of PostgreSQL's tools, and starts it.
 func (s *system) launchPostgreSQL(ctx context.Context, n *launch.Node, tool string, arguments ...string) error {
 	create := append([]string{filepath.Join(filepath.Dir(s.program), tool), "--pgdata", n.DataDir, "--no-sync"}, arguments...)
-	if _, err := execute(ctx, unprivileged(create...)...); err != nil {
+	if _, err := rig.Execute(ctx, unprivileged(create...)...); err != nil {
 		return err
 	}
 	host, port, _ := net.SplitHostPort(n.HTTPAddr)
-	return s.launch(n, unprivileged(s.program, "-D", n.DataDir, "-h", host, "-p", port, "-k", "", "-c", "synchronous_standby_names=ANY 1 (*)")...)
+	return s.rig.Launch(n, unprivileged(s.program, "-D", n.DataDir, "-h", host, "-p", port, "-k", "", "-c", "synchronous_standby_names=ANY 1 (*)")...)
 }
 
 func unprivileged(command ...string) []string {

@@ -8,11 +8,13 @@ import (
 	"strings"
 
 	"github.com/redis/go-redis/v9"
+
+	"tally/bench/internal/rig"
 )
 
 func findRedis(ctx context.Context) (program, version string, err error) {
 	program = "redis-server"
-	if version, err = execute(ctx, program, "--version"); err != nil {
+	if version, err = rig.Execute(ctx, program, "--version"); err != nil {
 		return "", "", err
 	}
 	var major, minor int
@@ -25,7 +27,10 @@ func findRedis(ctx context.Context) (program, version string, err error) {
 
 // startRedis starts a primary with two replicas. A change waits until the primary and one replica
 // have synced it. Reads are left out, because they ask no quorum.
-func startRedis(ctx context.Context, s *system) error {
+func startRedis(ctx context.Context, s *system) (err error) {
+	if s.nodes, err = s.rig.NewNodes(3); err != nil {
+		return err
+	}
 	host, primary, _ := net.SplitHostPort(s.nodes[0].RedisAddr)
 	for _, n := range s.nodes {
 		_, port, _ := net.SplitHostPort(n.RedisAddr)
@@ -39,7 +44,7 @@ func startRedis(ctx context.Context, s *system) error {
 		if err := os.Mkdir(n.DataDir, 0o700); err != nil {
 			return err
 		}
-		if err := s.launch(n, command...); err != nil {
+		if err := s.rig.Launch(n, command...); err != nil {
 			return err
 		}
 	}

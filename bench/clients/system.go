@@ -4,10 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
+	"path/filepath"
 	"strconv"
-	"time"
+	"strings"
 
+	"tally/bench/internal/rig"
 	"tally/internal/launch"
 )
 
@@ -19,12 +20,11 @@ func groupID(number int) string { return "group" + strconv.Itoa(1_000_000+number
 // system is three nodes, with one client that calls their leader.
 type system struct {
 	name      string
-	syncDelay time.Duration // added to each sync
-	profiled  bool
+	reference bool // see turns.Contender
 	groups    int
 	commit    string // of Tally; empty means this tree
 	rests     bool   // the nodes are stopped between its turns
-	// find returns the installed server and its version. It is nil if start builds the server.
+	// find returns the server and its version. It is nil for Tally.
 	find func(ctx context.Context) (program, version string, err error)
 	// start starts the nodes, and sets caller for Tally, or else the functions below.
 	start func(ctx context.Context, s *system) error
@@ -35,9 +35,32 @@ type system struct {
 	read       func(ctx context.Context, key string) error // nil unless reads are linearizable
 	close      func()
 
-	dir     string
+	rig     *rig.Rig
+	tally   *rig.Tally // nil for a rival
 	nodes   []*launch.Node
 	program string // what find has returned
+}
+
+// rivals returns the systems that Tally is compared with.
+func rivals() []*system {
+	return []*system{
+		{name: "etcd", start: startEtcd, find: compiled("bench-etcd", "go.etcd.io/etcd/server/v3")},
+		{name: "nats", start: startNATS, find: compiled("bench-nats", "github.com/nats-io/nats-server/v2")},
+		{name: "postgresql", start: startPostgreSQL, find: findPostgreSQL},
+		{name: "redis", start: startRedis, find: findRedis},
+	}
+}
+
+// compiled returns a function that builds a server, in the version of go.mod.
+func compiled(name, path string) func(context.Context) (program, version string, err error) {
+	return func(ctx context.Context) (program, version string, err error) {
+		if program, err = rig.Build(ctx, name, "bench/clients", path); err != nil {
+			return "", "", err
+		}
+		version, err = rig.Execute(ctx, program, "--version")
+		version, _, _ = strings.Cut(version, "\n")
+		return program, version, err
+	}
 }
 
 // installed reports whether the system can be measured, and prints its version or why not.
@@ -55,14 +78,9 @@ func (s *system) installed(ctx context.Context) bool {
 	return true
 }
 
-// open starts the system below dir, and creates its counters.
-func (s *system) open(ctx context.Context, dir string) (err error) {
-	if s.dir, err = os.MkdirTemp(dir, "nodes-"); err != nil {
-		return err
-	}
-	if s.nodes, err = launch.Nodes(s.dir, 3, 0); err != nil {
-		return err
-	}
+// open starts the system, and creates its counters.
+func (s *system) open(ctx context.Context, on *rig.Rig) error {
+	s.rig = on
 	if err := s.start(ctx, s); err != nil || s.change == nil {
 		return err
 	}
@@ -78,44 +96,11 @@ func (s *system) open(ctx context.Context, dir string) (err error) {
 	return nil
 }
 
-// launch starts a node with the command.
-func (s *system) launch(n *launch.Node, command ...string) error {
-	n.Command = command
-	if s.syncDelay > 0 {
-		// With -D, the program keeps the process ID, and strace ends when the program is killed.
-		n.Command = append([]string{
-			"strace", "-D", "-f", "--seccomp-bpf", "-o", os.DevNull, "-e", "trace=fsync,fdatasync",
-			"-e", fmt.Sprintf("inject=fsync,fdatasync:delay_exit=%d", s.syncDelay.Microseconds()),
-		}, command...)
-	}
-	return n.Start()
-}
+// dir returns the directory of all nodes.
+func (s *system) dir() string { return filepath.Dir(s.nodes[0].DataDir) }
 
-// until repeats a call to nodes that are starting, until it succeeds.
 func (s *system) until(ctx context.Context, call func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
-	for {
-		attempt, cancel := context.WithTimeout(ctx, 2*time.Second)
-		err := call(attempt)
-		cancel()
-		if err == nil {
-			return nil
-		}
-		for _, n := range s.nodes {
-			if n.Process == nil {
-				continue
-			}
-			if _, exited := n.Process.Exit(); exited {
-				return n.Ended()
-			}
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("the nodes do not answer: %w", err)
-		case <-time.After(50 * time.Millisecond):
-		}
-	}
+	return rig.Until(ctx, call, s.nodes...)
 }
 
 func stopAll(systems []*system) (err error) {
@@ -123,9 +108,7 @@ func stopAll(systems []*system) (err error) {
 		if s.close != nil {
 			s.close()
 		}
-		for _, n := range s.nodes {
-			err = errors.Join(err, n.Kill())
-		}
+		err = errors.Join(err, rig.Kill(s.nodes))
 	}
 	return err
 }

@@ -31,7 +31,7 @@ func (r *Rig) Run(ctx context.Context, measure func(context.Context) error) (err
 	if r.Dir, err = os.MkdirTemp("", "tally-bench-"); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, Kill(r.nodes), os.RemoveAll(r.Dir)) }()
+	defer func() { err = errors.Join(err, r.KillAll(), os.RemoveAll(r.Dir)) }()
 	if err := measure(ctx); err != nil {
 		return err
 	}
@@ -49,6 +49,9 @@ func (r *Rig) NewNodes(count int, command ...string) ([]*launch.Node, error) {
 	r.nodes = append(r.nodes, nodes...)
 	return nodes, err
 }
+
+// KillAll ends all nodes of the run.
+func (r *Rig) KillAll() error { return Kill(r.nodes) }
 
 // Kill ends the nodes that run.
 func Kill(nodes []*launch.Node) (err error) {

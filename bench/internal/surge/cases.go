@@ -58,6 +58,8 @@ func Cases() []Case {
 			kind: goService, callers: traced, kills: theLeader, factor: calmFactor,
 		},
 		{name: "node", what: "a client in Node.js increases", kind: nodeService},
+		{name: "etcd", what: "etcd gets puts from its Go client", kind: rival},
+		{name: "postgresql", what: "PostgreSQL gets upserts from a pool of 64", kind: rival},
 	}
 }
 
