@@ -13,20 +13,25 @@ import (
 
 // Fields of /proc/PID/stat.
 const (
-	statAfterName = 3
-	statParent    = 4
-	statUser      = 14
-	statSystem    = 15
+	statAfterName   = 3
+	statParent      = 4
+	statUser        = 14
+	statSystem      = 15
+	statEndedUser   = 16 // of children that have ended
+	statEndedSystem = 17
 )
 
 // clockTick is the unit of times in /proc, on every Linux.
 const clockTick = 10 * time.Millisecond
 
-// CPUTime returns the CPU time that the processes have used together, including that in the kernel.
+// CPUTime returns the CPU time that the processes have used together, including that in the kernel
+// and that of children that have ended.
 func CPUTime(pids ...int) (sum time.Duration) {
 	for _, pid := range pids {
 		stat := read(pid, "stat")
-		sum += time.Duration(statField(stat, statUser)+statField(stat, statSystem)) * clockTick
+		for _, field := range []int{statUser, statSystem, statEndedUser, statEndedSystem} {
+			sum += time.Duration(statField(stat, field)) * clockTick
+		}
 	}
 	return sum
 }

@@ -12,9 +12,10 @@ type Case struct {
 	kind       kind
 	callers    offer.Callers // the fields that differ between cases
 	tls        bool
-	kills      victim  // when the surge begins
-	factor     float64 // replaces defaultFactor
-	inFlight   int     // replaces capacityCallers
+	kills      victim        // when the surge begins
+	factor     float64       // replaces defaultFactor
+	inFlight   int           // replaces capacityCallers
+	warmup     time.Duration // replaces defaultWarmup
 }
 
 func (c Case) String() string { return c.name }
@@ -57,7 +58,8 @@ func Cases() []Case {
 			name: "failover", what: "as traced, and the leader is killed, which needs one election",
 			kind: goService, callers: traced, kills: theLeader, factor: calmFactor,
 		},
-		{name: "node", what: "a client in Node.js increases", kind: nodeService},
+		// Node.js is slow until it has compiled the client.
+		{name: "node", what: "a client in Node.js increases", kind: nodeService, warmup: 2 * time.Second},
 		{name: "etcd", what: "etcd gets puts from its Go client", kind: rival},
 		{name: "postgresql", what: "PostgreSQL gets upserts from a pool of 64", kind: rival},
 	}

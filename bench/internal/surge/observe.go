@@ -46,18 +46,17 @@ type usage struct {
 // sampleSlots is the interval at which memory and open files are read.
 const sampleSlots = 5
 
-// sample returns a task that measures the processes.
-func (u *usage) sample(plan offer.Plan, pids ...int) task {
+// sample returns a task that measures the listed processes. PostgreSQL replaces some in a surge.
+func (u *usage) sample(plan offer.Plan, list func() []int) task {
 	return func(ctx context.Context, start time.Time) error {
-		before := make([]time.Duration, len(pids))
+		pids := list()
+		var before time.Duration
 		for slot := 0; awaitSlot(ctx, start, slot); slot++ {
-			for i, pid := range pids {
-				switch slot {
-				case plan.From:
-					before[i] = proc.CPUTime(pid)
-				case plan.To:
-					u.cpu += max(0, proc.CPUTime(pid)-before[i]) // a process that has ended has 0
-				}
+			switch slot {
+			case plan.From:
+				before = proc.CPUTime(list()...)
+			case plan.To:
+				u.cpu = proc.CPUTime(list()...) - before
 			}
 			if slot%sampleSlots == 0 {
 				_, peak := proc.Memory(pids...)

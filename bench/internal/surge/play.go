@@ -74,7 +74,7 @@ func (p *trial) withTally(ctx context.Context) (err error) {
 		if !p.subject.profiled {
 			profiled = nil
 		}
-		load := func() error { return p.offer(ctx, driver, rig.PIDs(c.Nodes), p.tasks(c)) }
+		load := func() error { return p.offer(ctx, driver, rig.PIDs(c.survivors), p.tasks(c)) }
 		if err := p.rig.ProfileAll(ctx, p.name, profiled, load); err != nil {
 			return err
 		}
@@ -116,8 +116,8 @@ func (p *trial) tasks(c *cluster) []task {
 // offer slows the nodes down, and has the driver follow the plan.
 func (p *trial) offer(ctx context.Context, driver *rig.Child, nodes []int, tasks []task) error {
 	tasks = append(tasks,
-		p.seen.nodes.sample(p.plan, proc.WithChildren(nodes...)...),
-		p.seen.callers.sample(p.plan, driver.Process.Pid))
+		p.seen.nodes.sample(p.plan, func() []int { return proc.WithChildren(nodes...) }),
+		p.seen.callers.sample(p.plan, func() []int { return []int{driver.Process.Pid} }))
 	return withBusyLoops(p.rig.Core, p.subject.loops, func() error {
 		beside, stop := context.WithCancel(ctx)
 		start := time.Now()

@@ -12,7 +12,7 @@ import (
 
 // collapse returns a round whose system fails from the middle of the surge until some time after it.
 func collapse(outlasts time.Duration) round {
-	r := round{factor: 2, capacity: 1000, plan: surgePlan(1000, 2, 4*time.Second, 5*time.Second)}
+	r := round{factor: 2, capacity: 1000, plan: Case{}.plan(1000, 2, 4*time.Second, 5*time.Second)}
 	for slot, due := range r.plan.Due {
 		done := min(due, 100)
 		s := offer.Slot{Offered: due, Done: done, Prompt: done, Answered: done, Refused: due - done}

@@ -21,7 +21,7 @@ import (
 const (
 	capacityCallers = 512
 	capacityTime    = 3 * time.Second
-	warmup          = time.Second // before the capacity is measured, and before a surge
+	defaultWarmup   = time.Second // before the capacity is measured, and before a surge
 
 	defaultFactor = 2
 	calmFactor    = 0.5 // before and after a surge
@@ -114,7 +114,7 @@ func (r *run) measure(ctx context.Context, s subject) (rounds []round, err error
 	}
 	for number := range r.Rounds {
 		for _, factor := range factors {
-			one := round{factor: factor, capacity: capacity, plan: surgePlan(capacity, factor, s.length, r.After)}
+			one := round{factor: factor, capacity: capacity, plan: s.plan(capacity, factor, s.length, r.After)}
 			name := fmt.Sprintf("%s-%gx-%d", s.name, factor, number+1)
 			if one.observation, err = r.play(ctx, s, name, one.plan); err != nil {
 				return nil, err
@@ -129,7 +129,7 @@ func (r *run) measure(ctx context.Context, s subject) (rounds []round, err error
 // capacity returns how many calls succeed per second in a closed loop.
 func (r *run) capacity(ctx context.Context, s subject) (float64, error) {
 	s.kills, s.profiled, s.callers.Connected = nobody, false, true
-	plan := surgePlan(0, 0, capacityTime, 0)
+	plan := s.plan(0, 0, capacityTime, 0)
 	plan.Callers = cmp.Or(s.inFlight, capacityCallers)
 	o, err := r.play(ctx, s, s.name+"-capacity", plan)
 	if err != nil {
@@ -145,7 +145,8 @@ func (r *run) capacity(ctx context.Context, s subject) (float64, error) {
 	return float64(sum.Answered) / capacityTime.Seconds(), nil
 }
 
-func surgePlan(capacity, factor float64, length, after time.Duration) offer.Plan {
+func (c Case) plan(capacity, factor float64, length, after time.Duration) offer.Plan {
+	warmup := cmp.Or(c.warmup, defaultWarmup)
 	phase := func(factor float64, d time.Duration) []int {
 		due := math.Round(capacity * factor * offer.SlotTime.Seconds())
 		return slices.Repeat([]int{int(due)}, slotsIn(d))
