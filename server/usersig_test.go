@@ -19,7 +19,6 @@ import (
 
 	"tally/client"
 	"tally/server"
-	"tally/server/servertest"
 )
 
 func TestUserSigAdminIsNoGuest(t *testing.T) {
@@ -40,24 +39,8 @@ func TestUserSigAdminIsNoGuest(t *testing.T) {
 
 // TestUserSigOpensTheOriginalsAPI: only admins with a valid signature are served.
 func TestUserSigOpensTheOriginalsAPI(t *testing.T) {
-	const key = "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
-	path := filepath.Join(t.TempDir(), "key")
-	if err := os.WriteFile(path, []byte(key+"\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	config := server.Default()
-	config.DataDir, config.HTTPAddr, config.PeerAddr = t.TempDir(), "127.0.0.1:0", "127.0.0.1:0"
-	config.Fatal = func(err error) { t.Error(err) }
-	config.UserSigKeyFile, config.SDKAppID = path, 1400000000
-	n, err := server.Open(config)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := n.Close(context.Background()); err != nil {
-			t.Error(err)
-		}
-	})
+	key := strings.Repeat("k", 64)
+	n := openWithUserSigKey(t, server.Default(), key)
 	for _, c := range []struct{ user, key, want string }{
 		{"administrator", key, `"ErrorCode":0,"GroupCounter":[{"Key":"like","Value":5}]`},
 		{"administrator", key[1:] + "0", `"ErrorCode":60004`},
@@ -79,15 +62,10 @@ func TestUserSigOpensTheOriginalsAPI(t *testing.T) {
 
 func TestUserSigUsersNeedNoJWTSecret(t *testing.T) {
 	key := strings.Repeat("k", 64)
-	path := filepath.Join(t.TempDir(), "key")
-	if err := os.WriteFile(path, []byte(key), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	node := servertest.Start(t, func(c *server.Config) {
-		c.Identity, c.UserSigUsers = server.IdentityJWT, true
-		c.UserSigKeyFile, c.SDKAppID = path, 1400000000
-	})
-	ann, err := client.New([]string{node.URL()}, client.WithoutDiscovery(), client.WithToken(userSig(t, key, "ann")))
+	config := server.Default()
+	config.Identity, config.UserSigUsers = server.IdentityJWT, true
+	n := openWithUserSigKey(t, config, key)
+	ann, err := client.New([]string{n.HTTPURL()}, client.WithoutDiscovery(), client.WithToken(userSig(t, key, "ann")))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -95,6 +73,27 @@ func TestUserSigUsersNeedNoJWTSecret(t *testing.T) {
 	if _, err := ann.Get(t.Context(), "room"); err != nil {
 		t.Error(err)
 	}
+}
+
+func openWithUserSigKey(t *testing.T, config server.Config, key string) *server.Node {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "key")
+	if err := os.WriteFile(path, []byte(key+"\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	config.DataDir, config.HTTPAddr, config.PeerAddr = t.TempDir(), "127.0.0.1:0", "127.0.0.1:0"
+	config.Fatal = func(err error) { t.Error(err) }
+	config.UserSigKeyFile, config.SDKAppID = path, 1400000000
+	n, err := server.Open(config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := n.Close(context.Background()); err != nil {
+			t.Error(err)
+		}
+	})
+	return n
 }
 
 // userSig returns a signature that is valid for an hour.
