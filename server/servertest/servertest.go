@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"tally/client"
+	"tally/counter"
 	"tally/server"
 )
 
@@ -33,7 +34,10 @@ type Node struct {
 	node   *server.Node
 	client *client.Client
 	dir    string
-	ahead  atomic.Int64 // of the machine's clock, in nanoseconds
+	clock  func() time.Time // of the settings
+	ahead  atomic.Int64     // of clock, in nanoseconds
+
+	advancing sync.Mutex
 
 	closing  sync.Once
 	closeErr error
@@ -89,8 +93,8 @@ func defaults(dir string) server.Config {
 }
 
 func (n *Node) open(config server.Config) (err error) {
-	clock := config.Clock
-	config.Clock = func() time.Time { return clock().Add(time.Duration(n.ahead.Load())) }
+	n.clock = config.Clock
+	config.Clock = func() time.Time { return n.clock().Add(time.Duration(n.ahead.Load())) }
 	if n.node, err = server.Open(config); err != nil {
 		return err
 	}
@@ -124,7 +128,11 @@ func (n *Node) Advance(d time.Duration) {
 	if d < 0 {
 		panic(fmt.Errorf("servertest: Advance(%v): the time of a cluster never goes back", d))
 	}
-	n.ahead.Add(int64(d))
+	n.advancing.Lock()
+	defer n.advancing.Unlock()
+	// The node's time runs on even if its clock stands still, and deadlines were set by that time.
+	ahead := max(time.Duration(n.ahead.Load()), n.Now().Sub(n.clock()))
+	n.ahead.Store(int64(ahead + d))
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	if err := n.node.Cluster().ExpireDue(ctx); err != nil {
@@ -137,7 +145,11 @@ func (n *Node) Advance(d time.Duration) {
 // a key is refused, and a key from the far future always is.
 func (n *Node) setClientClock(ctx context.Context) {
 	const futureKey = "e0000000-0000-7000-8000-000000000000"
-	_, _ = n.client.DeleteAll(ctx, "servertest", client.IdempotencyKey(futureKey))
+	change := []counter.Operation{client.OpDeleteAll("servertest")}
+	// With a key, the client would repeat a change that needs a token until the timeout.
+	if n.client.CheckBatch(ctx, change) == nil {
+		_, _ = n.client.Batch(ctx, change, client.IdempotencyKey(futureKey))
+	}
 }
 
 // Close stops the node and removes its temporary directory. Further calls return the same result.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -66,6 +67,37 @@ func TestClientFollowsTheClock(t *testing.T) {
 	}
 	if got, err := tally.Counter("servertest", "n").Get(t.Context()); err != nil || got != 3 {
 		t.Errorf("n is %d (%v), want 3", got, err)
+	}
+}
+
+func TestAdvanceWithAFixedClock(t *testing.T) {
+	t.Parallel()
+	fixed := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
+	node := servertest.Start(t, func(c *server.Config) { c.Clock = func() time.Time { return fixed } })
+	for range 5 {
+		for began := node.Now(); node.Now().Sub(began) < 20*time.Millisecond; {
+			if _, err := node.Client().Set(t.Context(), "cart", map[string]int64{"n": 1}, client.TTL(time.Hour)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		node.Advance(time.Hour)
+		if _, err := node.Client().Counter("cart", "n").Get(t.Context()); !errors.Is(err, counter.CounterNotFound) {
+			t.Fatalf("the counter has not expired: %v", err)
+		}
+	}
+}
+
+func TestTokensCauseNoTimeouts(t *testing.T) {
+	t.Parallel()
+	secret := filepath.Join(t.TempDir(), "secret")
+	if err := os.WriteFile(secret, []byte(strings.Repeat("secret", 10)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	began := time.Now()
+	node := servertest.Start(t, func(c *server.Config) { c.Identity, c.JWTSecretFile = server.IdentityJWT, secret })
+	node.Advance(time.Hour)
+	if took := time.Since(began); took > 55*time.Second {
+		t.Errorf("a step has waited for its timeout: %v", took)
 	}
 }
 
