@@ -67,6 +67,10 @@ type failure struct {
 	local bool
 	// unsent means that there was no connection.
 	unsent bool
+	// dropped means that the call has spent its time in the queue.
+	dropped bool
+	// waited is how long the request of a call was in flight.
+	waited time.Duration
 	// status is that of a reply other than 200, or 0.
 	status int
 }
@@ -132,12 +136,11 @@ func (c *Client) send(ctx context.Context, to *endpoint, r *request) (_ *http.Re
 	if err != nil {
 		return nil, 0, &failure{err: err, definite: true, local: true}
 	}
-	c.nameHome(to, request)
 	response, err := c.http.Do(request)
 	if err != nil {
 		return nil, 0, &failure{err: err, definite: !r.changes || seen.neverSent(), unsent: seen.neverSent()}
 	}
-	if failed := c.checkHome(ctx, to, r, response, seen.written.Load()); failed != nil {
+	if failed := c.checkHome(to, r, response, seen.written.Load()); failed != nil {
 		return nil, 0, failed
 	}
 	return response, seen.written.Load(), nil
@@ -175,6 +178,7 @@ func (c *Client) newRequest(ctx context.Context, to *endpoint, r *request) (*htt
 	// net/http retries requests with an idempotency key when a connection breaks. This would hide an
 	// attempt from the client. Without GetBody it cannot retry.
 	request.GetBody = nil
+	c.nameHome(to, request)
 	for name, values := range r.header {
 		request.Header[name] = values
 	}

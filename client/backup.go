@@ -28,7 +28,9 @@ func (c *Client) BackupStale(ctx context.Context, to io.Writer) error {
 	return c.backup(ctx, "/v1/backup?consistency=stale", to)
 }
 
-func (c *Client) backup(ctx context.Context, path string, to io.Writer) error {
+func (c *Client) backup(caller context.Context, path string, to io.Writer) error {
+	ctx := lend(caller)
+	defer ctx.end()
 	deadline := time.Now().Add(c.config.timeout)
 	var refusal error // the latest refusal; more useful to report than a later timeout
 	for failures := 0; ; failures++ {

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,6 +28,7 @@ type call struct {
 	refusals   int  // permanent refusals since indefinite was set
 	keys       int  // number of keys created
 	last       *failure
+	previous   *endpoint // of the last attempt
 	lost       int       // number of attempts that may have arrived, and got no answer of a node
 	failures   int       // number of failed attempts
 	retryAt    time.Time // earliest time to use an endpoint that has failed
@@ -73,91 +75,66 @@ func (c *Client) deadlineOf(ctx context.Context) time.Time {
 }
 
 // run makes the first attempt. Most calls end with it, and need no timer of their own.
-func (c *call) run(ctx context.Context) error {
+func (c *call) run(caller context.Context) error {
+	ctx := lend(caller)
+	defer ctx.end()
 	c.deadline = c.client.deadlineOf(ctx)
-	to, _ := c.pick(ctx)
 	if ctx.Err() != nil {
 		return c.over(ctx)
 	}
-	if failed := c.attempt(ctx, to); failed != nil {
-		return c.retry(ctx, to, failed)
+	if failed := c.attempt(ctx); failed != nil {
+		return c.retry(ctx, failed)
 	}
 	return nil
 }
 
-// retry continues a call whose attempt at an endpoint has failed.
-func (c *call) retry(ctx context.Context, to *endpoint, failed *failure) error {
+// retry continues a call whose attempt has failed.
+func (c *call) retry(ctx context.Context, failed *failure) error {
 	ctx, cancel := context.WithDeadline(ctx, c.deadline)
 	defer cancel()
 	for failed != nil {
+		if failed.dropped {
+			return c.shed(ctx)
+		}
 		if ended, err := c.judge(ctx, failed); ended {
 			return err
 		}
-		if to = c.next(ctx, to); to == nil {
+		if !c.pause(ctx) {
 			return c.over(ctx)
 		}
-		failed = c.attempt(ctx, to)
+		failed = c.attempt(ctx)
 	}
 	return nil
 }
 
-// next waits for the next attempt, and returns its endpoint. It returns nil if the time is over.
-func (c *call) next(ctx context.Context, previous *endpoint) *endpoint {
-	for {
+// pause waits for the next attempt. It returns false, at once, if ctx would end first.
+func (c *call) pause(ctx context.Context) bool {
+	for ctx.Err() == nil {
 		change := c.client.endpoints.change()
-		to, avoided := c.pick(ctx)
+		to, avoided := c.client.pick(ctx, c.deadline)
 		wait := time.Until(c.notBefore)
-		if avoided || to == previous || c.failures >= c.client.endpoints.count() {
+		if avoided || to == c.previous || c.last.local || c.failures >= c.client.endpoints.count() {
 			wait = max(wait, time.Until(c.retryAt))
 		}
-		switch c.pause(ctx, wait, change) {
-		case goOn:
-			return to
-		case outOfTime:
-			return nil
-		case pickAgain:
+		if wait <= 0 || wait >= time.Until(c.deadline) {
+			return wait <= 0
+		}
+		select {
+		case <-time.After(wait):
+			return true
+		case <-change: // another endpoint may be better now
+		case <-ctx.Done():
 		}
 	}
-}
-
-// pick is endpoints.pick, after the check that a discovered endpoint needs.
-func (c *call) pick(ctx context.Context) (to *endpoint, avoided bool) {
-	to, avoided = c.client.endpoints.pick()
-	if !to.given && c.client.awaitCheck(ctx, c.deadline) {
-		return c.client.endpoints.pick()
-	}
-	return to, avoided
-}
-
-// attempt makes one attempt, and records what it has shown about the endpoint.
-func (c *call) attempt(ctx context.Context, to *endpoint) (failed *failure) {
-	now := time.Now()
-	left := c.deadline.Sub(now)
-	limit := min(left, c.request.wait+c.client.attemptTime(left, c.request))
-	deadline := now.Add(limit)
-	switch {
-	case !c.client.mayShare(ctx, c.request):
-		failed = c.client.attemptBy(ctx, deadline, to, c.request)
-	case limit >= sharedTimeMin && c.lost < sharedLossesMax && to.takes(c.request.form):
-		failed = c.client.attemptShared(ctx, deadline, limit, to, c.request)
-	case c.last == nil:
-		failed = c.client.attemptBy(ctx, deadline, to, c.request)
-	default:
-		failed = c.client.retryAlone(ctx, deadline, to, c.request)
-	}
-	if failed != nil && failed.refusal == nil && !failed.local && !failed.unsent {
-		c.lost++
-	}
-	c.client.note(ctx, to, failed)
-	return failed
+	return false
 }
 
 // delay sets the earliest time to use an endpoint that has failed. It depends only on the
 // failures of this call, because other calls may have failed for other reasons.
 func (c *call) delay(f *failure) {
 	jitter := rand.Float64()
-	if c.client.lanes != nil {
-		jitter = c.client.lanes.jitter
+	if c.client.sharing {
+		jitter = c.client.jitter
 	}
 	wait := backoffWith(jitter, c.failures/c.client.endpoints.count(), backoffMin, backoffMax)
 	if f.refusal != nil {
@@ -237,34 +214,18 @@ func isTemporary(code counter.Code) bool {
 	return false
 }
 
-// afterPause says what a call does next.
-type afterPause int
-
-const (
-	goOn      afterPause = iota // use the endpoint
-	pickAgain                   // another endpoint may be better now
-	outOfTime                   // end the call
-)
-
-// pause waits before the next attempt, or until another endpoint may be better. It returns at once
-// if ctx would end first.
-func (c *call) pause(ctx context.Context, wait time.Duration, change <-chan struct{}) afterPause {
-	if deadline, ok := ctx.Deadline(); ctx.Err() != nil || ok && wait > 0 && time.Until(deadline) <= wait {
-		return outOfTime
+// shed returns the error of a call that has spent its time in the queue. It also matches the errors
+// that the call would have got from waiting for a node.
+func (c *call) shed(ctx context.Context) error {
+	if c.indefinite || c.last != nil {
+		return fmt.Errorf("%w; no time was left to send it: %w", c.over(ctx), context.DeadlineExceeded)
 	}
-	if wait <= 0 {
-		return goOn
+	reason := ErrUnreachable
+	if c.client.endpoints.lackLeader() {
+		reason = fmt.Errorf("%w: %w", reason, counter.NoLeader)
 	}
-	timer := time.NewTimer(wait)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return goOn
-	case <-change:
-		return pickAgain
-	case <-ctx.Done():
-		return outOfTime
-	}
+	refusal := counter.Errorf(counter.Overloaded, "the call waited behind others, and was not sent; make fewer calls, or allow more time")
+	return fmt.Errorf("client: %w (%w: %w)", refusal, reason, context.DeadlineExceeded)
 }
 
 // over returns the error of a call that has run out of time.
@@ -289,7 +250,7 @@ func (c *call) unknown(ctx context.Context) error {
 	} else if c.request.repeatable {
 		advice = "repeat it until it is answered"
 	}
-	last := ctx.Err() // if this call has made no attempt
+	last := cmp.Or(ctx.Err(), context.DeadlineExceeded) // if this call has made no attempt
 	if c.last != nil {
 		last = c.last.err
 	}

@@ -419,7 +419,7 @@ func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) { retur
 func TestReadsAreRepeated(t *testing.T) {
 	server := serve(t, reset, refuse(counter.Internal, map[string]any{"definite": true}), ok(`{"group":"room","revision":5,"modRevision":4,"counters":{"a":-9223372036854775808},"new":true}`))
 	reading, err := dial(t, nil, server).Get(t.Context(), "room")
-	if err != nil || reading.Counters[0].Value != -9223372036854775808 || reading.Revision != 5 || reading.ModRevision != 4 {
+	if err != nil || reading.Value("a") != -9223372036854775808 || reading.Value("missing") != 0 || reading.Revision != 5 || reading.ModRevision != 4 {
 		t.Errorf("%+v, %v", reading, err)
 	}
 	_, err = dial(t, within(200*time.Millisecond), serve(t, cutOff)).Get(t.Context(), "room")

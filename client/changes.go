@@ -189,7 +189,7 @@ func (f *changeFeed) poll(ctx context.Context) (events []Event, position string,
 			return nil, "", fmt.Errorf("client: %w", err)
 		case gap && giveUp.IsZero():
 			giveUp = time.Now().Add(f.client.config.timeout)
-			f.client.refresh(ctx, refreshAfterFailure)
+			f.client.prober.refresh(refreshAfterFailure)
 		case gap && last, !gap && !errors.Is(err, ErrUnreachable):
 			return nil, "", fmt.Errorf("client: %w", err)
 		case !gap:

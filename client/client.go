@@ -23,27 +23,26 @@ var ErrClosed = errors.New("the client is closed")
 // Client calls a cluster. It is safe for concurrent use. Use one client for the whole process: it
 // shares connections, requests, and what it knows about the cluster.
 type Client struct {
-	config      config
-	http        *http.Client
-	endpoints   *endpoints
-	home        home
-	clock       clock
-	lanes       *lanes        // nil without automatic batching
-	loneRetries chan struct{} // a semaphore; see retryAlone
-	coalescer   *coalescer    // nil unless coalescing is on
-	warned      sync.Map      // has the warnings that were logged as keys
+	config    config
+	http      *http.Client
+	endpoints *endpoints
+	prober    prober
+	clock     clock
+	queue     *queue
+	sharing   bool       // automatic batching is on
+	lacking   sync.Map   // the time until which a *sharedForm is not used
+	jitter    float64    // of all backoffs, so that the calls of one request are retried together
+	coalescer *coalescer // nil unless coalescing is on
+	warned    sync.Map   // has the warnings that were logged as keys
 
-	life        context.Context // ends with Close
-	end         context.CancelFunc
-	background  sync.WaitGroup // goroutines that ask for the members, or probe the endpoints
-	noAdmin     atomic.Bool    // the token may not see the cluster, so discovery asks only for its nodes
-	needsCaller atomic.Bool    // a plugged function panics without the values of a call
-	sameToken   atomic.Bool    // the token source has last read no value of its context, so it treats all callers alike
+	life       context.Context // ends with Close
+	end        context.CancelFunc
+	background sync.WaitGroup         // has the prober while it runs
+	lastToken  atomic.Pointer[string] // of the token source
+	sameToken  atomic.Bool            // the token source has last read no value of its context, so it treats all callers alike
 
-	mu         sync.Mutex
-	closed     bool
-	refreshing bool      // a goroutine is asking for the members
-	refreshed  time.Time // when the last refresh ended
+	mu     sync.Mutex
+	closed bool
 }
 
 // New returns a client for the given endpoints. An endpoint is host:port, or a URL with http:// or
@@ -78,14 +77,12 @@ func New(list []string, options ...Option) (*Client, error) {
 		return nil, err
 	}
 	c := &Client{config: config, http: httpClient, endpoints: endpoints}
+	c.prober.client = c
 	c.life, c.end = context.WithCancel(context.Background())
-	sharing := isPlain(httpClient.Transport)
+	c.queue, c.jitter = newQueue(c.sendShared), rand.Float64()
+	c.sharing = isPlain(httpClient.Transport)
 	if config.sharing != nil {
-		sharing = *config.sharing
-	}
-	if sharing {
-		c.loneRetries = make(chan struct{}, loneRetriesMax)
-		c.lanes = &lanes{send: c.sendShared, jitter: rand.Float64(), byKey: map[laneKey]*lane{}}
+		c.sharing = *config.sharing
 	}
 	if config.coalescing > 0 {
 		c.coalescer = newCoalescer(c, config.coalescing)
@@ -113,6 +110,7 @@ func newHTTPClient(given *http.Client, caFile string) (*http.Client, error) {
 			TLSClientConfig:        &tls.Config{RootCAs: authorities},
 			TLSHandshakeTimeout:    2 * time.Second,
 			MaxIdleConnsPerHost:    256, // many goroutines share one client
+			MaxIdleConns:           384, // with requestsMax, fewer than 1,024 open files
 			IdleConnTimeout:        time.Minute,
 			MaxResponseHeaderBytes: 64 << 10,
 			DisableCompression:     true,
@@ -141,7 +139,7 @@ func readCAFile(path string) (*x509.CertPool, error) {
 }
 
 // Close sends all coalesced additions, waits for their answers, and closes idle connections. Calls
-// in progress continue; later ones fail with ErrClosed.
+// in progress continue; later ones fail with ErrClosed. To end a watch or Live, cancel its context.
 func (c *Client) Close() error {
 	c.mu.Lock()
 	closed := c.closed

@@ -71,9 +71,9 @@ func (c *Client) cluster(ctx context.Context, r *request) (cluster counter.Clust
 		return err
 	}
 	if err = c.do(ctx, r); err == nil {
-		c.endpoints.learn(cluster)
+		c.endpoints.learn(cluster, false)
 		if c.config.discovery {
-			c.inBackground(func() { c.addMembers(c.withValuesOf(c.life, ctx)) })
+			c.prober.start(addMembers)
 		}
 	}
 	return cluster, err

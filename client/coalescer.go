@@ -21,12 +21,12 @@ type coalescer struct {
 	senders sync.WaitGroup // one for each batch in flight
 
 	mu     sync.Mutex
-	ended  bool              // the client is closed
-	queues map[string]*queue // by token, without idle queues
+	ended  bool                   // the client is closed
+	queues map[string]*batchQueue // by token, without idle queues
 }
 
-// queue has the batches of one token. It is guarded by coalescer.mu.
-type queue struct {
+// batchQueue has the batches of one token. It is guarded by coalescer.mu.
+type batchQueue struct {
 	*coalescer
 	token    string
 	open     *batch   // the batch that additions join, nil if there are none
@@ -43,7 +43,6 @@ const joinPart = 8
 // one operation.
 type batch struct {
 	token    string
-	owner    context.Context // of the first addition; see tokenOwner
 	deadline time.Time
 	timer    *time.Timer // fires when the window ends, and again to close a delayed batch
 	closed   bool        // no addition may join
@@ -61,7 +60,7 @@ type name struct {
 }
 
 func newCoalescer(client *Client, window time.Duration) *coalescer {
-	return &coalescer{client: client, window: window, queues: map[string]*queue{}}
+	return &coalescer{client: client, window: window, queues: map[string]*batchQueue{}}
 }
 
 // anyToken stands for the token of additions whose callers make no difference. Real tokens are trimmed.
@@ -73,7 +72,9 @@ func (c *coalescer) tokenOf(ctx context.Context) (string, error) {
 	if c.client.config.tokenSource == nil || c.client.sameToken.Load() {
 		return anyToken, nil
 	}
-	token, err := c.client.tokenBy(ctx, time.Now().Add(c.client.config.attemptTimeout))
+	lent := lend(ctx)
+	defer lent.end()
+	token, err := c.client.tokenBy(lent, time.Now().Add(c.client.config.attemptTimeout))
 	if c.client.sameToken.Load() {
 		token = anyToken
 	}
@@ -82,7 +83,7 @@ func (c *coalescer) tokenOf(ctx context.Context) (string, error) {
 
 // add implements Counter.Add.
 func (c *coalescer) add(ctx context.Context, token string, to *Counter, delta int64) (int64, error) {
-	joined, at, err := c.join(ctx, token, to, delta)
+	joined, at, err := c.join(token, to, delta)
 	if err != nil {
 		return 0, err
 	}
@@ -107,7 +108,7 @@ func (c *coalescer) wait(ctx context.Context, joined *cell, at int) error {
 }
 
 // join adds delta to a cell of the open batch and returns the cell and the position in it.
-func (c *coalescer) join(ctx context.Context, token string, to *Counter, delta int64) (joined *cell, at int, err error) {
+func (c *coalescer) join(token string, to *Counter, delta int64) (joined *cell, at int, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	newest := &to.up
@@ -115,7 +116,7 @@ func (c *coalescer) join(ctx context.Context, token string, to *Counter, delta i
 		newest = &to.down
 	}
 	if joined = *newest; joined == nil || joined.batch.closed || joined.batch.token != token || !joined.fits(delta) {
-		if joined, err = c.cellLocked(ctx, token, name{to.group, to.key, delta < 0}, delta); err != nil {
+		if joined, err = c.cellLocked(token, name{to.group, to.key, delta < 0}, delta); err != nil {
 			return nil, 0, err
 		}
 		*newest = joined
@@ -124,7 +125,7 @@ func (c *coalescer) join(ctx context.Context, token string, to *Counter, delta i
 }
 
 // cellLocked returns a cell of the open batch that can take delta without overflowing.
-func (c *coalescer) cellLocked(ctx context.Context, token string, n name, delta int64) (*cell, error) {
+func (c *coalescer) cellLocked(token string, n name, delta int64) (*cell, error) {
 	if c.ended {
 		return nil, errClosed()
 	}
@@ -139,21 +140,21 @@ func (c *coalescer) cellLocked(ctx context.Context, token string, n name, delta 
 		return nil, err
 	}
 	if q == nil {
-		q = &queue{coalescer: c, token: token}
+		q = &batchQueue{coalescer: c, token: token}
 	}
-	b := q.openLocked(ctx)
+	b := q.openLocked()
 	c.queues[token] = q
 	return b.newCell(n), nil
 }
 
 // openLocked returns the open batch, with room for another cell.
-func (q *queue) openLocked(ctx context.Context) *batch {
+func (q *batchQueue) openLocked() *batch {
 	if q.open != nil && len(q.open.cells) == counter.BatchOperationsMax {
 		q.closeLocked()
 		q.sendLocked()
 	}
 	if q.open == nil {
-		b := &batch{token: q.token, owner: ctx, deadline: time.Now().Add(q.client.config.timeout), newest: make(map[name]*cell)}
+		b := &batch{token: q.token, deadline: time.Now().Add(q.client.config.timeout), newest: make(map[name]*cell)}
 		q.open = b
 		b.timer = time.AfterFunc(q.window, func() { q.expire(b) })
 	}
@@ -169,7 +170,7 @@ func (b *batch) newCell(n name) *cell {
 
 // expire sends the batch when its window has passed. If too many batches are in flight, additions
 // may join until expire is called again.
-func (q *queue) expire(b *batch) {
+func (q *batchQueue) expire(b *batch) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch {
@@ -186,7 +187,7 @@ func (q *queue) expire(b *batch) {
 }
 
 // closeLocked moves the open batch to the send queue.
-func (q *queue) closeLocked() {
+func (q *batchQueue) closeLocked() {
 	q.open.closed = true
 	q.open.timer.Stop()
 	q.closed = append(q.closed, q.open)
@@ -194,7 +195,7 @@ func (q *queue) closeLocked() {
 }
 
 // sendLocked sends waiting batches until inFlightMax is reached.
-func (q *queue) sendLocked() {
+func (q *batchQueue) sendLocked() {
 	for q.inFlight < inFlightMax {
 		if len(q.closed) == 0 && q.due {
 			q.closeLocked()
@@ -212,10 +213,10 @@ func (q *queue) sendLocked() {
 		cells := slices.DeleteFunc(b.cells, func(one *cell) bool { return one.waiting == 0 })
 		ctx := context.Background()
 		if b.token != anyToken {
-			ctx = context.WithValue(ctx, tokenOwner{}, b.owner)
+			ctx = context.WithValue(ctx, fixedToken{q.client}, b.token)
 		}
 		// Free these, because a Counter retains the batch through its last cell.
-		b.cells, b.newest, b.owner = nil, nil, nil
+		b.cells, b.newest = nil, nil
 		if len(cells) == 0 {
 			continue
 		}
@@ -225,7 +226,7 @@ func (q *queue) sendLocked() {
 }
 
 // send sends the cells and then starts the next batch.
-func (q *queue) send(ctx context.Context, cells []*cell, deadline time.Time) {
+func (q *batchQueue) send(ctx context.Context, cells []*cell, deadline time.Time) {
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	(&batchSender{client: q.client, ctx: ctx}).send(cells)

@@ -1,18 +1,16 @@
 package client
 
 import (
+	"cmp"
 	"context"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
-
-	"tally/counter"
 )
 
 // The configured endpoints decide which cluster a client uses. If they are gateways, calls stay
 // with them while they answer. A client that calls discovered members checks where the configured
-// endpoints lead. Only calls start checks, so an idle client sends nothing.
+// endpoints lead.
 const (
 	// checkInterval is the age of a check at which a call starts the next one.
 	checkInterval = 2 * time.Second
@@ -28,57 +26,36 @@ func (e *endpoints) isGateway(members map[string]bool) bool {
 	})
 }
 
-// usableLocked returns the endpoints that calls may use now: all, or only the configured ones.
-func (e *endpoints) usableLocked(now time.Time) []*endpoint {
-	elsewhere := true
-	for _, one := range e.given {
-		if e.gateway && one.keepsCalls(now) {
-			return e.given
-		}
-		elsewhere = elsewhere && one.refusal == counter.WrongCluster
+// pick returns the endpoint for a call, after the check that a discovered one needs.
+func (c *Client) pick(ctx context.Context, deadline time.Time) (to *endpoint, avoided bool) {
+	if to, avoided = c.endpoints.pick(); to.given {
+		return to, avoided
 	}
-	if elsewhere { // the client is about to move
-		return e.given
-	}
-	return e.list
+	c.awaitCheck(ctx, deadline)
+	return c.endpoints.pick()
 }
 
-// keepsCalls reports whether a gateway gives no reason to fail over. The caller holds endpoints.mu.
-func (e *endpoint) keepsCalls(now time.Time) bool {
-	switch e.refusal {
-	case counter.WrongCluster, counter.Overloaded, counter.RankingNotReady:
-		return true
-	}
-	return !e.unreachable && !e.avoidUntil.After(now)
-}
-
-func (e *endpoints) isUsable(one *endpoint) bool {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return slices.Contains(e.usableLocked(time.Now()), one)
-}
-
-// mayCall reports whether a call may use the endpoint now. It can wait for a check.
+// mayCall reports whether a watch may use the endpoint now. It can wait for a check.
 func (c *Client) mayCall(ctx context.Context, to *endpoint) bool {
-	if to.given {
-		return true
+	if !to.given {
+		c.awaitCheck(ctx, c.deadlineOf(ctx))
 	}
-	c.awaitCheck(ctx, c.deadlineOf(ctx))
-	return c.endpoints.isUsable(to)
+	return c.endpoints.startingAt(to)[0] == to
 }
 
-// pickAny is endpoints.pickAny, after the check that a discovered endpoint needs.
+// pickAny is pick without preferring the leader.
 func (c *Client) pickAny(ctx context.Context) *endpoint {
-	if to := c.endpoints.pickAny(); c.mayCall(ctx, to) {
+	if to := c.endpoints.startingAt(nil)[0]; c.mayCall(ctx, to) {
 		return to
 	}
-	return c.endpoints.pickAny()
+	return c.endpoints.startingAt(nil)[0]
 }
 
 // whileUsable returns the context for a stream or a long poll. At a discovered endpoint, it ends
 // when the configured endpoints lead to another cluster, or a gateway answers again.
-func (c *Client) whileUsable(ctx context.Context, to *endpoint) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancel(ctx)
+func (c *Client) whileUsable(caller context.Context, to *endpoint) (context.Context, context.CancelFunc) {
+	lent := lend(caller)
+	ctx, cancel := context.WithCancel(lent)
 	if !to.given {
 		go func() {
 			for sleep(ctx, checkInterval) {
@@ -88,80 +65,40 @@ func (c *Client) whileUsable(ctx context.Context, to *endpoint) (context.Context
 			}
 		}()
 	}
-	return ctx, cancel
+	return ctx, func() {
+		cancel()
+		lent.end()
+	}
 }
 
 // awaitCheck starts a check if one is due, and waits for it if the last one is too old. It leaves
 // most of the time until the deadline for the call.
-func (c *Client) awaitCheck(ctx context.Context, deadline time.Time) (waited bool) {
-	start, done := c.endpoints.beginCheck()
-	if start {
-		background := c.withValuesOf(c.life, ctx)
-		if !c.inBackground(func() { c.check(background) }) {
-			c.endpoints.endCheck()
+func (c *Client) awaitCheck(ctx context.Context, deadline time.Time) {
+	limit := time.Now().Add(time.Until(deadline) / 4)
+	for ctx.Err() == nil {
+		change := c.endpoints.change()
+		due, wait := c.endpoints.needCheck()
+		if due {
+			c.prober.start(checkEndpoints)
 		}
-	}
-	if done == nil {
-		return false
-	}
-	select {
-	case <-done:
-	case <-ctx.Done():
-	case <-time.After(min(checkWaitMax, time.Until(deadline)/4)):
-	}
-	return true
-}
-
-// beginCheck reports whether the caller must start a check. done is nil while the last one is valid.
-func (e *endpoints) beginCheck() (start bool, done <-chan struct{}) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	age := time.Since(e.checked)
-	if start = age >= checkInterval && e.checking == nil; start {
-		e.checking = make(chan struct{})
-	}
-	if age < checkLifetime {
-		return start, nil
-	}
-	return start, e.checking
-}
-
-func (e *endpoints) endCheck() {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	close(e.checking)
-	e.checked, e.checking = time.Now(), nil
-}
-
-// confirm makes a check unnecessary, because the client's cluster has answered at a configured endpoint.
-func (e *endpoints) confirm() {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.checked = time.Now()
-}
-
-// check probes each configured endpoint once, for all calls.
-func (c *Client) check(ctx context.Context) {
-	defer c.endpoints.endCheck()
-	for _, answer := range c.probeAll(ctx, c.endpoints.given) {
-		c.endpoints.probed(answer)
-		if answer.foreign {
-			c.beginSurvey(ctx, answer.at, answer.origin)
+		if wait = min(wait, time.Until(limit)); wait <= 0 {
+			return
+		}
+		select {
+		case <-change:
+		case <-ctx.Done():
+		case <-time.After(wait):
 		}
 	}
 }
 
-// probed records the answer of a configured endpoint.
-func (e *endpoints) probed(answer readiness) {
+// needCheck reports whether a check is due, and how much longer calls wait for it.
+func (e *endpoints) needCheck() (due bool, wait time.Duration) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	one := answer.at
-	switch {
-	case answer.foreign:
-		one.refusal = counter.WrongCluster
-	case answer.status != http.StatusOK && answer.status != http.StatusTooManyRequests: // a gateway's rate limit is no outage
-		one.unreachable, one.refusal = true, ""
-	case one.unreachable || one.refusal == counter.WrongCluster:
-		one.health = health{}
+	if age := time.Since(e.checked); age < checkLifetime {
+		return age >= checkInterval, 0
 	}
+	e.awaited = cmp.Or(e.awaited, time.Now())
+	return true, checkWaitMax - time.Since(e.awaited)
 }

@@ -20,9 +20,9 @@
 // as their context.
 //
 // Where to look: attempt.go sends one request to one node. call.go decides about retries and
-// when a call ends. endpoint.go selects the node, configured.go says when that may be a discovered
-// one, and home.go keeps the client in one cluster. lane.go decides which calls share a request, and
-// share.go sends it. coalescer.go collects additions into batches.
+// when a call ends. turn.go takes each attempt through queue.go, whose limit is in limit.go, and
+// share.go sends the requests that calls share. choose.go chooses the cluster and the node from what
+// calls and prober.go have found. coalescer.go collects additions into batches.
 //
 // The package imports no server code. It writes no files and reads no environment variables.
 package client

@@ -1,6 +1,8 @@
 package client
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
@@ -8,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"tally/counter"
@@ -17,18 +20,18 @@ import (
 type endpoint struct {
 	url   string // scheme, host and path, without a slash at the end
 	given bool   // configured by the caller, so it is never removed
-	// lacking has the time until which calls do not use a *sharedForm, because the node has not known it.
-	lacking sync.Map
 
 	health // guarded by endpoints.mu
 }
 
-// health is what the last attempts have shown about an endpoint. It is zero if the endpoint works.
+// health is what the last attempts have shown about an endpoint.
 type health struct {
 	avoidUntil  time.Time    // after failures; other endpoints are preferred until then
 	failures    int          // since it last answered
 	unreachable bool         // the last attempt got no answer from the node
 	refusal     counter.Code // of the last attempt, if the node has refused it
+	answeredAt  time.Time
+	silentSince time.Time // when the first request was sent that was cancelled since then
 }
 
 // endpoints are the nodes that the client knows: first those that the caller configured, then those
@@ -38,26 +41,24 @@ type endpoints struct {
 	// hidden means that the client has a token and every configured URL is https or loopback. The
 	// token then never crosses the network in plain text.
 	hidden bool
-	direct bool        // see WithDirectLeader
-	given  []*endpoint // the configured ones, with which list begins
+	direct bool // see WithDirectLeader
+	// home is the ID of the one cluster that the client uses, even if its endpoints lead to several.
+	// It is the first cluster that answers, until another one has replaced it.
+	home atomic.Pointer[string]
 
-	mu      sync.Mutex
-	list    []*endpoint
+	mu sync.Mutex
+	view
 	cluster counter.Cluster // the last status; some of its members may not be in the list yet
-	leader  string          // URL of the leader, "" if unknown
-	next    int             // index at which the search for an endpoint other than the leader starts
-	changed chan struct{}   // closed and replaced when the list or the leader changes
-
-	// See configured.go.
-	gateway  bool          // calls stay with the configured endpoints
-	checked  time.Time     // when the last check has ended
-	checking chan struct{} // closed at the end of the check in progress; nil if there is none
+	changed chan struct{}   // closed and replaced when the view changes
+	checked time.Time       // when the configured endpoints were last checked
+	awaited time.Time       // since when calls wait for the next check
+	stayed  time.Time       // when the last rival was dismissed
 }
 
 // newEndpoints parses the configured endpoints. scheme is the default URL scheme. hasToken says
 // whether the client has a token.
 func newEndpoints(list []string, scheme string, hasToken bool) (*endpoints, error) {
-	e := &endpoints{secure: true, hidden: hasToken, next: rand.IntN(len(list)), changed: make(chan struct{})}
+	e := &endpoints{secure: true, hidden: hasToken, view: view{next: rand.IntN(len(list))}, changed: make(chan struct{})}
 	for _, text := range list {
 		u, err := parseEndpoint(text, scheme)
 		if err != nil {
@@ -104,72 +105,86 @@ func parseEndpoint(text, scheme string) (string, error) {
 	return origin.String() + strings.TrimRight(u.EscapedPath(), "/"), nil
 }
 
-func (e *endpoints) find(u string) *endpoint {
-	if i := slices.IndexFunc(e.list, func(one *endpoint) bool { return one.url == u }); i >= 0 {
-		return e.list[i]
+func (v *view) find(u string) *endpoint {
+	if i := slices.IndexFunc(v.list, func(one *endpoint) bool { return one.url == u }); i >= 0 {
+		return v.list[i]
 	}
 	return nil
 }
 
-// pick returns the endpoint to use next. It prefers the leader, which need not forward requests,
-// and then any endpoint that has not failed recently. It does not prefer an unreachable leader,
-// because the other nodes may still reach it and forward requests.
-//
-// If all have failed recently, pick returns the endpoint whose backoff ends first and sets avoided.
-// An endpoint that failed for one call may still work for the next.
+// pick returns the endpoint for a call, and whether it has failed recently. An endpoint that failed
+// for one call may still work for the next.
 func (e *endpoints) pick() (_ *endpoint, avoided bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	now := time.Now()
-	if leader := e.find(e.leader); leader != nil && !leader.unreachable && !leader.avoidUntil.After(now) && slices.Contains(e.usableLocked(now), leader) {
-		return leader, false
-	}
-	best := e.pickLocked(now)
-	return best, best.avoidUntil.After(now)
-}
-
-// pickAny is pick without preferring the leader. Watches use it, to spare the leader: every node
-// has all events.
-func (e *endpoints) pickAny() *endpoint {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.pickLocked(time.Now())
+	to := choose(e.view, now).call
+	return to, to.avoidUntil.After(now)
 }
 
 // startingAt returns all endpoints, the usable ones first. It begins with first if that is usable,
-// and otherwise with the result of pickAny.
+// and otherwise with the best one for a watch.
 func (e *endpoints) startingAt(first *endpoint) []*endpoint {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	now := time.Now()
-	usable := e.usableLocked(now)
-	i := slices.Index(usable, first)
+	c := choose(e.view, time.Now())
+	i := slices.Index(c.usable, first)
 	if i < 0 {
-		i = slices.Index(usable, e.pickLocked(now))
+		i = slices.Index(c.usable, c.watch)
 	}
-	return slices.Concat(usable[i:], usable[:i], e.list[len(usable):])
+	return slices.Concat(c.usable[i:], c.usable[:i], e.list[len(c.usable):])
 }
 
-func (e *endpoints) pickLocked(now time.Time) *endpoint {
-	var best *endpoint
-	usable := e.usableLocked(now)
-	for i := range usable {
-		one := usable[(e.next+i)%len(usable)]
-		if best == nil || later(best.avoidUntil, one.avoidUntil, now) {
-			best = one
-		}
+// note records the result of an attempt: whether the endpoint works, and which node is the leader.
+func (c *Client) note(ctx context.Context, to *endpoint, f *failure) {
+	switch {
+	case f == nil:
+		c.endpoints.answered(to)
+		c.prober.refresh(refreshInterval)
+	case f.refusal != nil && (f.refusal.Code == counter.RateLimited || !isTemporary(f.refusal.Code)):
+		c.endpoints.answered(to)
+	case !f.local && !c.endpoints.excuses(to, f, f.refusal == nil && ctx.Err() == context.Canceled):
+		c.endpoints.failed(to, f)
+		c.prober.refresh(refreshAfterFailure)
 	}
-	return best
 }
-
-// later reports whether a is after both b and now.
-func later(a, b, now time.Time) bool { return a.After(now) && a.After(b) }
 
 // answered records that the endpoint works.
 func (e *endpoints) answered(one *endpoint) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	one.health = health{}
+	one.health = health{answeredAt: time.Now()}
+}
+
+// silenceMax is how long a node may serve nothing before it no longer counts as merely busy.
+const silenceMax = time.Second
+
+// excuses reports whether a failure is no reason to leave the endpoint. Leaving a busy node only
+// adds work, because the others forward to the same leader.
+func (e *endpoints) excuses(one *endpoint, f *failure, cancelled bool) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	switch {
+	case cancelled && f.waited == 0: // a watch has ended
+		return true
+	case cancelled:
+		if one.silentSince.IsZero() {
+			one.silentSince = time.Now().Add(-min(f.waited, time.Since(one.answeredAt)))
+		}
+		return time.Since(one.silentSince) < silenceMax
+	case errors.Is(f.err, counter.Overloaded):
+		return f.waited > 0 && one.url == e.leader && time.Since(one.answeredAt) < silenceMax
+	}
+	return f.isLate() && time.Since(one.answeredAt) < f.waited/2
+}
+
+// lackLeader reports whether a node has just said that it has no leader.
+func (e *endpoints) lackLeader() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.leader == "" && slices.ContainsFunc(e.list, func(one *endpoint) bool {
+		return one.refusal == counter.NoLeader && time.Since(one.avoidUntil) < DefaultAttemptTimeout
+	})
 }
 
 // Waits after failures. They double each time and are partly random, so that many clients do not
@@ -210,6 +225,9 @@ func (e *endpoints) failed(one *endpoint, f *failure) {
 	if e.leader == one.url {
 		e.leader = ""
 	}
+	if f.refusal != nil && f.refusal.Leader != nil && f.refusal.Leader.URL != "" {
+		e.leader, _ = parseEndpoint(f.refusal.Leader.URL, "")
+	}
 }
 
 // backoff returns how long to wait after the given number of earlier failures. The wait is random
@@ -228,24 +246,17 @@ func backoffWith(jitter float64, failures int, shortest, longest time.Duration) 
 	return limit/2 + time.Duration(jitter*float64(limit/2))
 }
 
-// leads records the leader that a node has reported.
-func (e *endpoints) leads(leader *counter.Leader) {
-	if leader == nil || leader.URL == "" {
-		return
-	}
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.leader, _ = parseEndpoint(leader.URL, "")
-}
-
 // learn records the leader and removes endpoints that are no longer members, except configured
 // ones. If the URL of a member is unknown, nothing is removed: an endpoint could belong to that
 // member. A node that knows no leader may have an outdated list of members, so its answer also
-// removes nothing.
-func (e *endpoints) learn(cluster counter.Cluster) {
+// removes nothing. The answer of a configured endpoint replaces a check.
+func (e *endpoints) learn(cluster counter.Cluster, configured bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.cluster = cluster
+	if configured {
+		e.checked = time.Now()
+	}
 	members := make(map[string]bool)
 	for _, m := range cluster.Members {
 		u, _ := parseEndpoint(m.URL, "")
@@ -289,6 +300,7 @@ func (e *endpoints) toProbe() (found []*endpoint, clusterID string) {
 func (e *endpoints) add(one *endpoint) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	one.health = health{}
 	if e.find(one.url) == nil {
 		e.list = append(e.list, one)
 		e.notifyLocked()

@@ -19,7 +19,7 @@ func TestOutageCausesNoRetryStorm(t *testing.T) {
 	}{
 		"the node hangs":       {hang, 64},
 		"there is no leader":   {refuse(counter.NoLeader, nil), 64},
-		"requests are refused": {refuse(counter.BodyTooLarge, nil), 64 + client.LoneRetriesMax},
+		"requests are refused": {refuse(counter.BodyTooLarge, nil), client.RequestsMax},
 	} {
 		t.Run(name, func(t *testing.T) {
 			tapped(t, func(t *testing.T, calls *client.Client, p *tap) {

@@ -47,7 +47,7 @@ func FuzzReply(f *testing.F) {
 		}
 		if cluster, err := decodeCluster(body); err == nil {
 			endpoints, _ := newEndpoints([]string{"127.0.0.1:1"}, "http://", false)
-			endpoints.learn(cluster)
+			endpoints.learn(cluster, false)
 			if one, _ := endpoints.pick(); one == nil {
 				t.Error("no endpoint is left")
 			}

@@ -1,12 +1,10 @@
 package client
 
 import (
-	"context"
+	"cmp"
 	"net/http"
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"tally/counter"
@@ -16,25 +14,6 @@ import (
 // began with the data of another one. A node refuses a request that names another cluster.
 // If its data comes from that one, the refusal has "ID; restored from OTHER".
 const clusterHeader = "X-Tally-Cluster"
-
-// A survey asks all endpoints every surveyPause. After surveyTime without a leader, a cluster
-// counts as lost: elections take less time.
-const (
-	surveyTime    = 5 * time.Second
-	surveyPause   = 250 * time.Millisecond
-	surveyTimeout = time.Second // for one endpoint
-	// switchTime is how long the configured endpoints must lead elsewhere while home is ready. One
-	// stray node behind a load balancer must not move the client.
-	switchTime = time.Second
-)
-
-// home is the one cluster that a client uses, even if its endpoints lead to several. It is the
-// first cluster that answers. The client moves only to a cluster that has replaced its home.
-type home struct {
-	id        atomic.Pointer[string] // nil until a cluster has answered
-	served    atomic.Bool            // home has made a change at a configured endpoint since the survey began
-	surveying atomic.Bool
-}
 
 // origin is the cluster that a reply names. Its id is "" if the reply names none.
 type origin struct {
@@ -51,7 +30,7 @@ func originOf(response *http.Response) origin {
 // nameHome makes the nodes of other clusters refuse the request. A client with one endpoint has no
 // choice, and uses the cluster that answers there.
 func (c *Client) nameHome(to *endpoint, request *http.Request) {
-	if id := c.home.id.Load(); id != nil && !c.isOnly(to) {
+	if id := c.endpoints.home.Load(); id != nil && !c.isOnly(to) {
 		request.Header[clusterHeader] = []string{*id}
 	}
 }
@@ -60,150 +39,105 @@ func (c *Client) isOnly(to *endpoint) bool { return to.given && c.endpoints.coun
 
 // checkHome returns a failure, and closes the response, if another cluster has sent it. times is
 // how often the request was transmitted.
-func (c *Client) checkHome(ctx context.Context, to *endpoint, r *request, response *http.Response, times int32) *failure {
+func (c *Client) checkHome(to *endpoint, r *request, response *http.Response, times int32) *failure {
 	from := originOf(response)
 	if from.id == "" {
 		return nil
 	}
-	if response.StatusCode < 500 && c.home.id.Load() == nil {
-		c.home.id.CompareAndSwap(nil, new(from.id))
+	if response.StatusCode < 500 && c.endpoints.home.Load() == nil {
+		c.endpoints.home.CompareAndSwap(nil, new(from.id))
 	}
-	id := c.home.id.Load()
+	id := c.endpoints.home.Load()
 	refused := response.StatusCode == http.StatusMisdirectedRequest
 	switch {
 	case id == nil:
 		return nil
 	case *id == from.id:
 		if to.given && r.changes && response.StatusCode == http.StatusOK {
-			c.home.served.Store(true)
+			c.endpoints.refuteRival()
 		}
 		return nil
 	case !refused && c.isOnly(to):
-		c.home.id.Store(new(from.id))
+		c.endpoints.home.Store(new(from.id))
 		return nil
 	}
 	_ = response.Body.Close()
-	c.beginSurvey(ctx, to, from)
+	if c.endpoints.suspect(to, from) {
+		c.prober.start(checkEndpoints)
+	}
 	refusal := counter.Errorf(counter.WrongCluster, "%s belongs to cluster %s, but this client uses cluster %s; give it the endpoints of one cluster", to.url, from.id, *id)
 	// A proxy may have dropped the header of the request, so that the node did not refuse it.
 	return &failure{err: refusal, refusal: refusal, definite: !r.changes || refused && times <= 1}
 }
 
-// beginSurvey finds out in the background whether other, which has answered at an endpoint, has
-// replaced home. Calls keep retrying meanwhile.
-func (c *Client) beginSurvey(ctx context.Context, at *endpoint, other origin) {
-	id := *c.home.id.Load()
-	if other.id == id || !at.given && other.source != id || c.home.surveying.Swap(true) {
-		return
-	}
-	c.home.served.Store(false)
-	c.inBackground(func() {
-		defer c.home.surveying.Store(false)
-		if !c.isReplaced(c.withValuesOf(c.life, ctx), at, other.source == id) {
-			sleep(c.life, refreshAfterFailure)
-			return
-		}
-		c.mu.Lock()
-		c.refreshed = time.Time{} // the next call looks for the new members
-		c.mu.Unlock()
-		c.home.id.Store(&other.id)
-		c.endpoints.moved(at)
-	})
-}
-
-// isReplaced reports whether the cluster at an endpoint has replaced home. That is so if other
-// clusters have taken all configured endpoints, or if home is lost and the cluster was restored from
-// it. An outage alone never moves a client to an unrelated cluster.
-func (c *Client) isReplaced(ctx context.Context, at *endpoint, restored bool) bool {
-	for began := time.Now(); time.Since(began) < surveyTime; {
-		taken, alive := at.given, false
-		for _, answer := range c.probeAll(ctx, c.endpoints.startingAt(at)) {
-			own := answer.id != "" && !answer.foreign
-			ready := own && answer.status == http.StatusOK
-			if ready && (answer.at.given || !at.given) { // a discovered member does not outweigh a configured endpoint
-				return false
-			}
-			alive = alive || ready
-			if answer.at.given && !answer.foreign && (own || answer.at != at) {
-				taken = false
-			}
-		}
-		switch {
-		case ctx.Err() != nil, c.home.served.Load(), !taken && !restored:
-			return false
-		case taken && (!alive || time.Since(began) >= switchTime):
-			return true
-		}
-		sleep(ctx, surveyPause)
-	}
-	return restored && ctx.Err() == nil && !c.home.served.Load()
-}
-
-// readiness is the answer of an endpoint to a probe.
-type readiness struct {
-	origin
-	at      *endpoint
-	status  int  // 0 if there is no answer
-	foreign bool // it names another cluster than home
-}
-
-func (c *Client) probeAll(ctx context.Context, list []*endpoint) []readiness {
-	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
-	defer cancel()
-	answers := make([]readiness, len(list))
-	var asking sync.WaitGroup
-	for i, one := range list {
-		asking.Go(func() {
-			answers[i] = c.probe(ctx, one)
-		})
-	}
-	asking.Wait()
-	return answers
-}
-
-// probe asks which cluster is at an endpoint, and whether it is ready.
-func (c *Client) probe(ctx context.Context, at *endpoint) readiness {
-	answer := c.probeWith(ctx, at, &request{method: http.MethodGet, path: "/readyz", token: new("")})
-	if answer.id != "" || answer.status == 0 || answer.status >= 500 || !c.config.discovery {
-		return answer
-	}
-	// A gateway may answer /readyz itself, or pass only the API.
-	second := c.probeWith(ctx, at, &request{method: http.MethodGet, path: "/v1/nodes"})
-	if second.status == http.StatusNotFound { // a node of 0.11.0
-		return answer
-	}
-	if second.id != "" && second.status == http.StatusForbidden { // a node has answered a user
-		second.status = http.StatusOK
-	}
-	return second
-}
-
-func (c *Client) probeWith(ctx context.Context, at *endpoint, r *request) readiness {
-	request, err := c.newRequest(new(trace).in(ctx), at, r)
-	if err != nil {
-		return readiness{at: at}
-	}
-	c.nameHome(at, request)
-	response, err := c.http.Do(request)
-	if err != nil {
-		return readiness{at: at}
-	}
-	defer func() { _ = response.Body.Close() }()
-	_, _ = readBounded(response.Body, replyBytesMax) // so that the connection is reused
-	from, id := originOf(response), c.home.id.Load()
-	return readiness{origin: from, at: at, status: response.StatusCode, foreign: from.id != "" && id != nil && from.id != *id}
-}
-
-// moved forgets the members and the leader of the previous cluster, and wakes the waiting calls.
-// They prefer the endpoint at which the new cluster has answered, until its leader is known.
-func (e *endpoints) moved(at *endpoint) {
+// suspect records that another cluster has answered, and reports whether there is a rival to check.
+func (e *endpoints) suspect(at *endpoint, other origin) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.cluster, e.leader = counter.Cluster{}, at.url
-	e.list = slices.DeleteFunc(e.list, func(one *endpoint) bool { return !one.given && one != at })
+	id := *e.home.Load()
+	restored := other.source == id
+	if e.rival == nil && other.id != id && (at.given || restored) && time.Since(e.stayed) >= refreshAfterFailure {
+		e.rival = &rival{id: other.id, at: at, restored: restored}
+	}
+	return e.rival != nil
+}
+
+func (e *endpoints) refuteRival() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.rival != nil {
+		e.rival.refuted = true
+	}
+}
+
+// toCheck returns the configured endpoints, or all of them if there is a rival.
+func (e *endpoints) toCheck() ([]*endpoint, *rival) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.rival == nil {
+		return e.given, nil
+	}
+	e.rival.since = cmp.Or(e.rival.since, time.Now())
+	return slices.Clone(e.list), e.rival
+}
+
+// settle records the answers for a result of toCheck, and acts on the verdict.
+func (e *endpoints) settle(answers []readiness, r *rival) verdict {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	defer e.notifyLocked()
+	e.checked, e.awaited = time.Now(), time.Time{}
+	for _, answer := range answers[:len(e.given)] {
+		switch one := answer.at; {
+		case answer.foreign:
+			one.refusal = counter.WrongCluster
+		case answer.status != http.StatusOK && answer.status != http.StatusTooManyRequests: // a gateway's rate limit is no outage
+			one.unreachable, one.refusal = true, ""
+		case one.unreachable || one.refusal == counter.WrongCluster:
+			one.health = health{}
+		}
+	}
+	if r == nil {
+		return stay
+	}
+	r.answers = answers
+	v := choose(e.view, time.Now()).cluster
+	if v == stay {
+		e.rival, e.stayed = nil, time.Now()
+	}
+	if v == move {
+		e.moveLocked(r)
+	}
+	return v
+}
+
+// moveLocked makes the rival home. Calls prefer its endpoint until its leader is known.
+func (e *endpoints) moveLocked(to *rival) {
+	e.home.Store(&to.id)
+	e.cluster, e.leader, e.rival = counter.Cluster{}, to.at.url, nil
+	e.list = slices.DeleteFunc(e.list, func(one *endpoint) bool { return !one.given && one != to.at })
 	for _, one := range e.list {
 		one.refusal = ""
 	}
-	at.health = health{}
-	e.notifyLocked()
+	to.at.health = health{}
 }

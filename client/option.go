@@ -49,7 +49,7 @@ func WithToken(token string) Option {
 // not sent.
 //
 // source gets the context of the call, and can return another token for each caller. Only calls with
-// the same token are batched or coalesced.
+// the same token are batched or coalesced. A coalesced batch keeps that token for all its attempts.
 func WithTokenSource(source func(context.Context) (string, error)) Option {
 	return func(c *config) { c.token, c.tokenSource = "", source }
 }

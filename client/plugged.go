@@ -1,11 +1,13 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
 	"reflect"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -23,9 +25,47 @@ func isPlain(transport http.RoundTripper) bool {
 	return standard.Proxy == nil || reflect.ValueOf(standard.Proxy).Pointer() == reflect.ValueOf(http.ProxyFromEnvironment).Pointer()
 }
 
-// hasPlugins reports whether functions of the program see the contexts of requests.
-func (c *config) hasPlugins() bool {
-	return c.tokenSource != nil || c.http != nil && c.http.Transport != nil
+// loan is a caller's context for the time of its call. Frameworks such as Gin reuse a context
+// afterwards, when goroutines of net/http and of the client can still hold it.
+type loan struct {
+	done <-chan struct{}
+
+	mu     sync.Mutex
+	caller context.Context
+}
+
+func lend(caller context.Context) *loan { return &loan{caller: caller, done: caller.Done()} }
+
+// end makes sure that the caller's context is not used again.
+func (l *loan) end() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.caller = context.Background()
+}
+
+func (l *loan) Done() <-chan struct{} { return l.done }
+
+func (l *loan) Deadline() (time.Time, bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.caller.Deadline()
+}
+
+func (l *loan) Value(key any) any {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.caller.Value(key)
+}
+
+func (l *loan) Err() error {
+	select {
+	case <-l.done:
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		return cmp.Or(l.caller.Err(), context.Canceled)
+	default:
+		return nil
+	}
 }
 
 // borrowed is a context that ends with one context, and has the values of another one.
@@ -38,42 +78,30 @@ func (b borrowed) Value(key any) any {
 	if value := b.Context.Value(key); value != nil {
 		return value
 	}
-	value := b.values.Value(key)
-	switch fmt.Sprintf("%T", value) { // package nettrace is internal
-	case "*httptrace.ClientTrace", "*nettrace.Trace":
-		return nil // a call's hooks must not run for other requests
-	}
-	return value
+	return b.values.Value(key)
 }
 
-// withValuesOf adds the values of a call's context to ctx, for work that the call has caused. Only
-// plugged functions need them, and some web frameworks reuse a context after its call.
-func (c *Client) withValuesOf(ctx, call context.Context) context.Context {
-	if !c.config.hasPlugins() {
-		return ctx
-	}
-	return borrowed{ctx, context.WithoutCancel(call)}
-}
-
-// tokenOwner is the key of a context whose values only the token source may see. A coalesced batch
-// has callers with one token, but a transport could tell them apart by other values.
-type tokenOwner struct{}
+// fixedToken is the context key of a token that replaces the client's token source, for work that
+// outlasts the call which got the token.
+type fixedToken struct{ of *Client }
 
 // token returns the token for an attempt, or "" if there is none.
-func (c *Client) token(ctx context.Context) (token string, err error) {
-	token = c.config.token
-	if c.config.tokenSource != nil {
-		if owner, ok := ctx.Value(tokenOwner{}).(context.Context); ok {
-			ctx = c.withValuesOf(ctx, owner)
-		}
-		given := &observed{Context: ctx}
-		if token, err = c.config.tokenSource(given); err != nil {
-			c.sameToken.Store(false)
-			return "", fmt.Errorf("cannot get a token: %w", err)
-		}
-		c.sameToken.Store(!given.read.Load())
+func (c *Client) token(ctx context.Context) (string, error) {
+	if c.config.tokenSource == nil {
+		return strings.TrimSpace(c.config.token), nil // tokens from files end with a newline
 	}
-	return strings.TrimSpace(token), nil // tokens from files end with a newline
+	if token, ok := ctx.Value(fixedToken{c}).(string); ok {
+		return token, nil
+	}
+	given := &observed{Context: ctx}
+	token, err := c.config.tokenSource(given)
+	c.sameToken.Store(err == nil && !given.read.Load())
+	if err != nil {
+		return "", fmt.Errorf("cannot get a token: %w", err)
+	}
+	token = strings.TrimSpace(token)
+	c.lastToken.Store(&token)
+	return token, nil
 }
 
 // observed is a context that records whether one of its values was asked for.

@@ -36,7 +36,7 @@ func TestTransportSeesEachCallWithItsContext(t *testing.T) {
 			var ann, all atomic.Int64
 			see := func(ctx context.Context) {
 				all.Add(1)
-				if tenantOf(ctx) == "ann" {
+				if ctx.Value(tenantKey{}) == "ann" {
 					ann.Add(1)
 				}
 			}
@@ -136,12 +136,12 @@ func TestAdditionsCoalesceIfTheSourceIgnoresTheCaller(t *testing.T) {
 	}, client.WithCoalescing(10*time.Millisecond), client.WithTokenSource(sign))
 }
 
-func TestDiscoveryAndProbesHaveTheValuesOfACall(t *testing.T) {
+func TestDiscoveryAndProbesHaveOnlyTheTokenOfACall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, ctx := newSite(), asTenant(t.Context(), "ann")
 		s.inspect = func(r *http.Request) {
-			if r.Context().Value(tenantKey{}) != "ann" {
-				t.Errorf("%s has no tenant", r.URL)
+			if r.Context().Value(tenantKey{}) != nil && r.Method == http.MethodGet {
+				t.Errorf("%s has the values of a call", r.URL)
 			}
 		}
 		c := s.dial(ctx, t, "old-follower", client.WithTokenSource(tenantToken))
@@ -164,4 +164,63 @@ func TestDiscoveryForCallersWhoMayNotFindNodes(t *testing.T) {
 			wantOnly(t, s.likeFor(ctx, t, c, time.Minute), place)
 		})
 	}
+}
+
+// recycled is a context that a web framework reuses after its call.
+type recycled struct {
+	t      *testing.T
+	caller context.Context
+	over   atomic.Bool
+}
+
+func (r *recycled) use() context.Context {
+	if r.over.Load() {
+		r.t.Error("a context is used after its call")
+	}
+	return r.caller
+}
+
+func (r *recycled) Deadline() (time.Time, bool) { return r.use().Deadline() }
+func (r *recycled) Done() <-chan struct{}       { return r.use().Done() }
+func (r *recycled) Err() error                  { return r.use().Err() }
+func (r *recycled) Value(key any) any           { return r.use().Value(key) }
+
+// Half of the callers leave while their batches, dials and probes continue.
+func TestNoContextIsUsedAfterItsCall(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Nodes: 1}, func(t *testing.T, c *clustertest.Cluster) {
+		for _, option := range []client.Option{client.WithDirectLeader(), client.WithoutSharing(), client.WithCoalescing(50 * time.Millisecond)} {
+			transport := &http.Transport{DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
+				time.Sleep(100 * time.Millisecond)
+				_ = ctx.Value(tenantKey{})
+				return c.Network().Host("client").Dial(ctx, addr)
+			}}
+			calls, err := client.New([]string{c.WaitLeader().ID + ":8101"}, option, client.WithTokenSource(tenantToken), client.WithHTTPClient(&http.Client{Transport: transport}))
+			must(err)
+			together(30, func(i int) {
+				time.Sleep(time.Duration(i))
+				caller, cancel := impatient(asTenant(t.Context(), "ann"), 30*time.Millisecond+time.Duration(i%2)*time.Second)
+				defer cancel()
+				ctx := &recycled{t: t, caller: caller}
+				defer ctx.over.Store(true)
+				if _, err := calls.Counter("g", "n").Add(ctx, 1); (err == nil) != (i%2 == 1) {
+					t.Errorf("call %d: got %v", i, err)
+				}
+				_, _ = calls.Cluster(ctx)
+				for _, err := range calls.Watch(ctx, "g") {
+					_ = err // the cancellation
+				}
+			})
+			time.Sleep(time.Second)
+			must(calls.Close())
+		}
+	})
+}
+
+func TestProbesSurviveATransportThatNeedsACaller(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, ctx := newSite(), asTenant(t.Context(), "ann")
+		s.inspect = func(r *http.Request) { tenantOf(r.Context()) }
+		c := s.dial(ctx, t, "old-follower")
+		wantOnly(t, s.likeFor(ctx, t, c, time.Minute), "old at ")
+	})
 }

@@ -39,124 +39,68 @@ var (
 const (
 	// partBytesMax is the size of the largest part. A larger call gains little, and would delay others.
 	partBytesMax = 8 << 10
-	// sharedTimeMin is the shortest time limit of an attempt that can afford to wait in a queue.
-	sharedTimeMin = 4 * lanePatience
-	// unsharedTime is how long calls are sent alone to an endpoint that does not know a form.
+	// unsharedTime is how long calls are sent alone after an endpoint has not known their form.
 	unsharedTime = time.Minute
 	// sharedLossesMax is how many responses a call loses before it is sent alone. The cause can be
 	// a proxy that fails on shared requests.
 	sharedLossesMax = 2
-	// loneRetriesMax is how many calls that have left their shared requests are sent at once.
-	loneRetriesMax = 128
 )
 
 // answer is what a shared request has for one call.
 type answer struct {
+	from   *endpoint
 	text   []byte   // the call's result
 	resent bool     // see reply
 	failed *failure // the request failed as a whole
-	alone  bool     // the request changed nothing, and the call may succeed alone
 }
 
 // mayShare reports whether a call can be part of a shared request. The hooks of a trace in ctx
 // expect a request of their own.
 func (c *Client) mayShare(ctx context.Context, r *request) bool {
-	if c.lanes == nil || r.form == nil || len(r.part) > partBytesMax {
+	if !c.sharing || r.form == nil || len(r.part) > partBytesMax {
+		return false
+	}
+	if until, lacks := c.lacking.Load(r.form); lacks && time.Now().Before(until.(time.Time)) {
 		return false
 	}
 	return c.config.sharing != nil || httptrace.ContextClientTrace(ctx) == nil
 }
 
-// attemptShared is like attemptBy, but may share the request with other calls. limit is the time
-// until the deadline. The wait needs no timer, because a shared request ends with its first deadline.
-func (c *Client) attemptShared(ctx context.Context, deadline time.Time, limit time.Duration, to *endpoint, r *request) *failure {
-	// A token source may return another token for each context.
-	token, err := c.tokenBy(ctx, deadline)
-	if err != nil {
-		return &failure{err: err, definite: true, local: true}
-	}
-	w := &waiter{ctx: ctx, part: r.part, key: r.key, deadline: deadline}
-	turn := c.lanes.join(laneKey{to: to, form: r.form, token: token, limit: roundLimit(limit)}, w)
-	if turn == nil {
-		select {
-		case <-w.done:
-			turn = w.turn
-		case <-ctx.Done():
-			sent := c.lanes.leave(w)
-			return &failure{err: fmt.Errorf("%s: %w", to.url, ctx.Err()), definite: !sent || !r.changes}
-		}
-	}
-	if turn != nil {
-		defer c.lanes.finish(turn)
-	} else if f, alone := w.answer.judge(to, r); !alone {
-		return f
-	}
-	if ctx.Err() != nil {
-		return &failure{err: fmt.Errorf("%s: %w", to.url, ctx.Err()), definite: true}
-	}
-	withToken := *r
-	withToken.token = new(token)
-	if turn == nil {
-		return c.retryAlone(ctx, deadline, to, &withToken)
-	}
-	return c.attemptBy(ctx, deadline, to, &withToken)
+// roundTime rounds the time that a call has left down, by less than a fifth. A shared request ends
+// with the first deadline of its calls, so only calls with similar times share one.
+func roundTime(left time.Duration) time.Duration {
+	zeros := max(bits.Len64(uint64(left))-3, 0)
+	return left >> zeros << zeros
 }
 
-// retryAlone is attemptBy for a call that a shared request has not served. Thousands of calls can
-// come here at once, so they take turns.
-func (c *Client) retryAlone(ctx context.Context, deadline time.Time, to *endpoint, r *request) *failure {
-	// Half of the time is left for the node, so that it can answer before the deadline.
-	waiting, cancel := context.WithTimeout(ctx, time.Until(deadline)/2)
-	defer cancel()
-	select {
-	case c.loneRetries <- struct{}{}:
-		defer func() { <-c.loneRetries }()
-		return c.attemptBy(ctx, deadline, to, r)
-	case <-waiting.Done():
-		return &failure{err: fmt.Errorf("%s: waiting for the retries of other calls: %w", to.url, waiting.Err()), definite: true, local: true}
-	}
-}
-
-// roundLimit rounds a time limit down, by less than a fifth. A shared request ends with the first
-// deadline of its calls, so only calls with similar limits share one.
-func roundLimit(limit time.Duration) time.Duration {
-	dropped := bits.Len64(uint64(limit)) - 3
-	return limit >> dropped << dropped
-}
-
-// sendShared sends one request for the calls, and sets their answers.
-func (c *Client) sendShared(ctx context.Context, key laneKey, calls []*waiter) {
-	deadline := calls[0].deadline
-	for _, w := range calls {
-		if w.deadline.Before(deadline) {
-			deadline = w.deadline
-		}
-	}
-	if c.config.sharing == nil {
+// sendShared sends one request for the calls of a flight, and sets their answers.
+func (c *Client) sendShared(ctx context.Context, f *flight) pressure {
+	if c.config.sharing == nil && c.config.http != nil {
 		// The transport is plain, but its dialer may expect the values of a call.
-		ctx = c.withValuesOf(ctx, calls[0].ctx)
+		ctx = borrowed{ctx, f.calls[0].ctx}
 	}
-	failed := c.attemptBy(ctx, deadline, key.to, &request{
-		method: http.MethodPost, path: key.form.path, body: key.form.body(calls), changes: key.form.changes, token: &key.token,
+	overloaded := false
+	from, failed := c.fly(ctx, f, request{
+		method: http.MethodPost, path: f.form.path, body: f.form.body(f.calls), changes: f.form.changes,
 		decode: func(r *reply) error {
-			results, err := splitResults(r.body, len(calls))
+			overloaded = bytes.Contains(r.body, []byte(`"code":"overloaded"`))
+			results, err := splitResults(r.body, len(f.calls))
 			for i, text := range results {
-				calls[i].answer = answer{text: text, resent: r.resent}
+				f.calls[i].answer = answer{text: text, resent: r.resent}
 			}
 			return err
 		},
 	})
-	if failed == nil {
-		return
+	if failed != nil && lacksForm(failed) {
+		c.lacking.Store(f.form, time.Now().Add(unsharedTime))
 	}
-	if lacksForm(failed) {
-		key.to.lacks(key.form)
+	for _, w := range f.calls {
+		w.answer.from, w.answer.failed = from, failed
 	}
-	// A permanent refusal may be about the size of the request, or about one of its parts.
-	alone := failed.definite && failed.refusal != nil && !isTemporary(failed.refusal.Code)
-	for _, w := range calls {
-		w.answer = answer{failed: failed, alone: alone}
+	if overloaded {
+		return congested
 	}
+	return pressureOf(failed)
 }
 
 // lacksForm reports whether the request came to an older node, or to a proxy that does not pass it.
@@ -166,14 +110,6 @@ func lacksForm(f *failure) bool {
 	}
 	return 400 <= f.status && f.status < 500 && f.status != http.StatusRequestTimeout && f.status != http.StatusTooManyRequests
 }
-
-// takes reports whether requests of the form are worth sending to the endpoint.
-func (e *endpoint) takes(form *sharedForm) bool {
-	until, lacks := e.lacking.Load(form)
-	return !lacks || time.Now().After(until.(time.Time))
-}
-
-func (e *endpoint) lacks(form *sharedForm) { e.lacking.Store(form, time.Now().Add(unsharedTime)) }
 
 // body returns the body of a request for the calls.
 func (f *sharedForm) body(calls []*waiter) []byte {
@@ -229,19 +165,20 @@ func splitResults(body []byte, count int) ([][]byte, error) {
 }
 
 // judge returns the result of the attempt for r, or that r must be sent alone now.
-func (a *answer) judge(to *endpoint, r *request) (_ *failure, alone bool) {
+func (a *answer) judge(r *request) (_ *failure, alone bool) {
 	if a.failed != nil {
 		own := *a.failed
 		if own.refusal != nil { // callers may change their errors
 			own.refusal = new(*own.refusal)
 			own.err = own.refusal
 		}
-		return &own, a.alone
+		// A permanent refusal may be about the size of the request, or about one of its parts.
+		return &own, own.definite && own.refusal != nil && !isTemporary(own.refusal.Code)
 	}
 	refusal, definite, err := a.decode(r)
 	switch {
 	case err != nil:
-		return &failure{err: fmt.Errorf("%s: the reply cannot be understood: %w", to.url, err), definite: !r.changes}, false
+		return &failure{err: fmt.Errorf("%s: the reply cannot be understood: %w", a.from.url, err), definite: !r.changes}, false
 	case refusal == nil:
 		return nil, false
 	}

@@ -112,7 +112,7 @@ func together(count int, call func(i int)) {
 // occupy starts so many calls, one after the other, that later calls must wait for a request.
 func occupy(call func()) (wait func()) {
 	var calls sync.WaitGroup
-	for range client.LaneRequestsMax {
+	for range client.EagerRequests {
 		calls.Go(call)
 		synctest.Wait()
 	}
@@ -123,7 +123,7 @@ func plusOne(ctx context.Context, calls *client.Client, group string, options ..
 	return calls.Increase(ctx, group, map[string]int64{"n": 1}, options...)
 }
 
-// addTogether makes a crowd of increases, after the lane has been occupied by other ones.
+// addTogether makes a crowd of increases, while other ones are in flight.
 func addTogether(t *testing.T, calls *client.Client, group string) {
 	defer occupy(func() { _, _ = plusOne(t.Context(), calls, "other") })()
 	together(crowd, func(int) {
@@ -379,7 +379,7 @@ func TestFailedBulkIsRepeatedAlone(t *testing.T) {
 				for _, r := range p.requests("/v1/bulk") {
 					shared += strings.Count(r.body, `"group":"h"`)
 				}
-				if test.bulks == 0 && (shared < 2*crowd-client.LaneRequestsMax || shared > 2*crowd) {
+				if test.bulks == 0 && (shared < 2*crowd-client.EagerRequests || shared > 2*crowd) {
 					t.Errorf("%d attempts of %d calls were shared", shared, crowd)
 				}
 				if test.bulks > 0 && len(p.requests("/v1/bulk")) != test.bulks {

@@ -241,7 +241,7 @@ func (w *watch) read(ctx context.Context, from io.Reader, take func(message) err
 			return err
 		}
 		w.stall.end()
-		w.client.refresh(ctx, refreshInterval) // the client may make no other calls
+		w.client.prober.refresh(refreshInterval) // the client may make no other calls
 		if err := take(m); err != nil {
 			return err
 		}

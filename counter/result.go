@@ -86,6 +86,16 @@ type Reading struct {
 	Quota *Quota
 }
 
+// Value returns the value of a counter, or 0 if the reading does not have it.
+func (r Reading) Value(key string) int64 {
+	for _, one := range r.Counters {
+		if one.Key == key {
+			return one.Value
+		}
+	}
+	return 0
+}
+
 // GroupPage is one page of the list of groups, sorted bytewise by ID.
 type GroupPage struct {
 	// Revision is the revision at which the listing began. A page is not read atomically, so a

@@ -1,0 +1,7 @@
+package client
+
+// Limits of the queue.
+const (
+	EagerRequests = eagerRequests
+	RequestsMax   = requestsMax
+)

@@ -1,0 +1,303 @@
+package client_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"math/rand/v2"
+	"net/http"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"tally/client"
+	"tally/counter"
+)
+
+// busyCluster makes changes one after the other in virtual time, even for callers who have left.
+// Reads cost nothing.
+type busyCluster struct {
+	perCall    time.Duration
+	distance   time.Duration // of a round trip
+	backlogMax time.Duration // beyond it, requests are refused; 0 for no limit
+
+	mu             sync.Mutex
+	freeAt         time.Time
+	applied        int
+	open, mostOpen int
+}
+
+func (b *busyCluster) RoundTrip(r *http.Request) (*http.Response, error) {
+	calls, reply := 0, `{"group":"g","revision":7,"modRevision":7,"counters":{}}`
+	if r.Body != nil {
+		body, _ := io.ReadAll(r.Body)
+		calls, reply = bytes.Count(body, []byte(`"group"`)), `{"revision":7,"results":[{"group":"g","counters":{"n":1}}]}`
+	}
+	if r.URL.Path == "/v1/bulk" {
+		reply = `{"results":[` + strings.Repeat(reply+",", calls-1) + reply + "]}"
+	}
+	wait, status := b.begin(calls)
+	defer b.end()
+	if status != http.StatusOK {
+		reply = `{"code":"overloaded","definite":true}`
+	}
+	select {
+	case <-time.After(wait + b.distance):
+		return &http.Response{StatusCode: status, Header: http.Header{"Retry-After": {"1"}}, Body: io.NopCloser(strings.NewReader(reply))}, nil
+	case <-r.Context().Done():
+		return nil, r.Context().Err()
+	}
+}
+
+func (b *busyCluster) begin(calls int) (wait time.Duration, status int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.open++
+	b.mostOpen = max(b.mostOpen, b.open)
+	backlog := max(0, time.Until(b.freeAt))
+	if calls == 0 {
+		return 0, http.StatusOK
+	}
+	if b.backlogMax > 0 && backlog > b.backlogMax {
+		return b.backlogMax, http.StatusServiceUnavailable
+	}
+	b.applied += calls
+	b.freeAt = time.Now().Add(backlog + time.Duration(calls)*b.perCall)
+	return time.Until(b.freeAt), http.StatusOK
+}
+
+func (b *busyCluster) end() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.open--
+}
+
+// dialTwo returns a client for the hosts a and b behind a transport.
+func dialTwo(t *testing.T, transport http.RoundTripper, options ...client.Option) *client.Client {
+	c, err := client.New([]string{"a:1", "b:1"}, append(options, client.WithoutDiscovery(), client.WithHTTPClient(&http.Client{Transport: transport}))...)
+	must(err)
+	t.Cleanup(func() { must(c.Close()) })
+	return c
+}
+
+// impatient returns a context without a deadline, like that of a request whose sender hangs up.
+func impatient(parent context.Context, after time.Duration) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(parent)
+	time.AfterFunc(after, cancel)
+	return ctx, cancel
+}
+
+// Calls arrive at twice the capacity, and then at half of it.
+func TestSurge(t *testing.T) {
+	const capacity, surge, seconds = 1000, 8, 12
+	for name, test := range map[string]struct {
+		clients               int
+		alone, cancels, reads bool
+		distance, backlogMax  time.Duration
+	}{
+		"one client":          {clients: 1},
+		"20 clients":          {clients: 20},
+		"20 without batching": {clients: 20, alone: true},
+		"beside quick reads":  {clients: 1, alone: true, reads: true},
+		"at a distance":       {clients: 1, distance: 50 * time.Millisecond},
+		"callers cancel":      {clients: 1, cancels: true},
+		"nodes refuse":        {clients: 20, backlogMax: 100 * time.Millisecond},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				cluster := &busyCluster{perCall: time.Second / capacity, distance: test.distance + time.Millisecond, backlogMax: test.backlogMax}
+				sharing, limited, unknownMax := client.WithSharing(), context.WithTimeout, int64(0.01*2*capacity*surge)
+				if test.alone {
+					sharing = client.WithoutSharing()
+				}
+				if test.cancels {
+					limited = impatient
+					unknownMax += capacity / 2 // those in flight when the first caller gives up
+				}
+				var clients []*client.Client
+				for range test.clients {
+					clients = append(clients, dialTwo(t, cluster, sharing))
+				}
+				var good, unknown, late atomic.Int64
+				began := time.Now()
+				call := func(c *client.Client) {
+					ctx, cancel := limited(t.Context(), 2*time.Second)
+					defer cancel()
+					_, err := plusOne(ctx, c, "g")
+					switch second := time.Since(began).Seconds(); {
+					case err == nil && second < surge:
+						good.Add(1)
+					case err != nil && second > surge+3:
+						late.Add(1)
+					case errors.Is(err, counter.OutcomeUnknown):
+						unknown.Add(1)
+					}
+				}
+				var calls sync.WaitGroup
+				for random := rand.New(rand.NewPCG(1, 2)); time.Since(began).Seconds() < seconds; {
+					c, gap := clients[random.IntN(len(clients))], cluster.perCall/2
+					calls.Go(func() { call(c) })
+					if test.reads {
+						calls.Go(func() { _, _ = c.GetStale(t.Context(), "g") })
+					}
+					if time.Since(began).Seconds() > surge {
+						gap *= 4
+					}
+					time.Sleep(time.Duration(random.ExpFloat64() * float64(gap)))
+				}
+				calls.Wait()
+				t.Logf("%d calls succeeded in the surge, %d ended unknown, and %d failed after it", good.Load(), unknown.Load(), late.Load())
+				if good.Load() < 0.8*capacity*surge || unknown.Load() > unknownMax || late.Load() > 0 {
+					t.Fail()
+				}
+			})
+		})
+	}
+}
+
+// Each caller waits for its answer, so the cluster can serve all of them.
+func TestQueueCostsNoThroughput(t *testing.T) {
+	const ms = time.Millisecond
+	for name, test := range map[string]struct {
+		sharing                   client.Option
+		callers, calls            int
+		perCall, distance, within time.Duration
+	}{
+		"at a distance":        {client.WithSharing(), 512, 20, 0, 50 * ms, 1400 * ms},
+		"alone at a distance":  {client.WithoutSharing(), 512, 20, 0, 50 * ms, 1150 * ms},
+		"at a great distance":  {client.WithSharing(), 2000, 5, 0, 600 * ms, 5000 * ms},
+		"a burst":              {client.WithSharing(), 20_000, 1, 400 * time.Microsecond, ms, 8100 * ms},
+		"a burst of lone ones": {client.WithoutSharing(), 5000, 1, ms / 10, 50 * ms, 700 * ms},
+		"no caller is starved": {client.WithSharing(), 2000, 7, ms, ms, 14100 * ms},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				cluster := &busyCluster{perCall: test.perCall, distance: test.distance}
+				c, began := dialTwo(t, cluster, test.sharing), time.Now()
+				var failed atomic.Int64
+				together(test.callers, func(int) {
+					for range test.calls {
+						if _, err := plusOne(t.Context(), c, "g"); err != nil {
+							failed.Add(1)
+						}
+					}
+				})
+				t.Logf("%d calls failed in %v, with up to %d requests", failed.Load(), time.Since(began), cluster.mostOpen)
+				if failed.Load() > 0 || time.Since(began) > test.within || cluster.mostOpen > client.RequestsMax {
+					t.Fail()
+				}
+			})
+		})
+	}
+}
+
+func TestLimitRecoversWhenTheClusterStaysFarAway(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := new(busyCluster)
+		c := dialTwo(t, cluster, client.WithSharing())
+		var took time.Duration
+		for _, cluster.distance = range []time.Duration{time.Millisecond, 300 * time.Millisecond, 300 * time.Millisecond} {
+			began := time.Now()
+			together(512, func(int) {
+				for range 20 {
+					_, _ = plusOne(t.Context(), c, "g")
+				}
+			})
+			took = time.Since(began)
+		}
+		if took > 25*cluster.distance {
+			t.Errorf("20 round trips took %v", took)
+		}
+	})
+}
+
+func TestCallThatWasNeverSentFailsDefinitely(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := &busyCluster{perCall: time.Millisecond}
+		c := dialTwo(t, cluster, client.WithTimeout(2*time.Second))
+		var shed atomic.Int64
+		together(3000, func(int) {
+			_, err := plusOne(t.Context(), c, "g")
+			if errors.Is(err, counter.Overloaded) && errors.Is(err, client.ErrUnreachable) && errors.Is(err, context.DeadlineExceeded) {
+				shed.Add(1)
+			} else if err != nil {
+				t.Error(err)
+			}
+		})
+		if cluster.applied < 1000 || cluster.applied+int(shed.Load()) != 3000 {
+			t.Errorf("%d calls were applied, and %d shed", cluster.applied, shed.Load())
+		}
+	})
+}
+
+func TestTokenMayExpireInTheQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := &busyCluster{perCall: 4 * time.Millisecond}
+		refusing := &script{steps: steps(refuse(counter.Unauthenticated, nil))}
+		c := dialTwo(t, roundTripper(func(r *http.Request) (*http.Response, error) {
+			if r.Header.Get("Authorization") < "Bearer "+time.Now().Add(-2*time.Second).Format(time.RFC3339) {
+				return refusing.RoundTrip(r)
+			}
+			return cluster.RoundTrip(r)
+		}), client.WithTokenSource(func(context.Context) (string, error) { return time.Now().Format(time.RFC3339), nil }))
+		together(1500, func(int) { _, _ = plusOne(t.Context(), c, "g") })
+		if cluster.applied != 1500 || len(refusing.requests()) == 0 {
+			t.Errorf("%d calls were applied after %d refusals", cluster.applied, len(refusing.requests()))
+		}
+	})
+}
+
+func TestRetriesLeaveRoomForFirstAttempts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		node := &script{steps: steps(func(w http.ResponseWriter, r *http.Request) {
+			time.Sleep(500 * time.Millisecond)
+			if r.Method == http.MethodGet {
+				reset(w, r)
+			}
+			increased(7, 1)(w, r)
+		})}
+		c := virtually(t, node)
+		var failing sync.WaitGroup
+		failing.Go(func() { together(1500, func(int) { _, _ = c.Get(t.Context(), "g") }) })
+		time.Sleep(7 * time.Second)
+		began := time.Now()
+		if _, err := like(c); err != nil || time.Since(began) > time.Second {
+			t.Errorf("got %v after %v", err, time.Since(began))
+		}
+		failing.Wait()
+		time.Sleep(time.Second) // for the node's handlers
+	})
+}
+
+func TestOnlyASilentNodeIsLeft(t *testing.T) {
+	for _, silent := range []bool{false, true} {
+		for _, limited := range []func(context.Context, time.Duration) (context.Context, context.CancelFunc){impatient, context.WithTimeout} {
+			synctest.Test(t, func(t *testing.T) {
+				var first, last atomic.Value
+				var requests atomic.Int64
+				c := dialTwo(t, &script{steps: steps(func(w http.ResponseWriter, r *http.Request) {
+					first.CompareAndSwap(nil, r.URL.Host)
+					last.Store(r.URL.Host)
+					if r.URL.Host == first.Load() && (silent || requests.Add(1) == 10) {
+						time.Sleep(time.Second)
+					}
+					increased(7, 1)(w, r)
+				})})
+				together(crowd, func(i int) {
+					time.Sleep(time.Duration(i) * 20 * time.Millisecond)
+					ctx, cancel := limited(t.Context(), 300*time.Millisecond)
+					defer cancel()
+					_, _ = c.Counter("room", "likes").Add(ctx, 1)
+				})
+				time.Sleep(time.Second) // for the node's handlers
+				if left := first.Load() != last.Load(); left != silent {
+					t.Errorf("silent: %v, left: %v", silent, left)
+				}
+			})
+		}
+	}
+}
