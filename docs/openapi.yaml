@@ -2871,6 +2871,11 @@ components:
         revision:
           description: The log index at which the state machine refused the change.
           $ref: "#/components/schemas/Revision"
+        credentialsHash:
+          description: >-
+            Whose request exceeded a user's rate limit: the first 32 hex digits of the SHA-256 of the
+            value of `Authorization`, a newline, and the value of `X-Tally-User`.
+          type: string
         serverTimeMs:
           description: The cluster's time in Unix milliseconds, with `idempotency_key_expired`, to correct a clock.
           type: integer

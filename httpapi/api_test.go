@@ -228,7 +228,7 @@ type problem struct {
 	Type, Title, Detail, Code, Param, RequestID string
 	Status, ErrorCode                           int
 	Definite                                    bool
-	Key                                         string
+	Key, CredentialsHash                        string
 	Value                                       json.Number
 	Revision                                    uint64
 	ServerTimeMs                                int64

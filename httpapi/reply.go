@@ -96,5 +96,8 @@ func (c *call) replyError(e *counter.Error) {
 	}
 	definite := info.Definite || c.route.class == reads // a read never changes anything
 	c.out = encode.AppendProblem(c.out[:0], e, definite, c.query.quoted, c.caller.RequestID)
+	if e.Code == counter.RateLimited && e.Quota != nil {
+		c.out = encode.WithCredentialsHash(c.out, c.r.Header.Get("Authorization"), c.r.Header.Get(identity.UserHeader))
+	}
 	_ = c.reply(info.Status, encode.ProblemType)
 }
