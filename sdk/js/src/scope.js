@@ -8,7 +8,12 @@ export class TimeOver extends Error {}
  * otherwise the other signals keep a reference to it.
  */
 export class Scope {
-  #controller = new AbortController()
+  /** @type {AbortController | undefined} made on demand, because it costs more than the rest of a batched call */
+  #controller
+  /** @type {unknown} undefined until it is aborted */
+  #reason
+  /** @type {Set<() => void>} */
+  #listeners = new Set()
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   #timer
   /** When the time is over, by Date.now. */
@@ -22,23 +27,32 @@ export class Scope {
    */
   constructor(signals, ms) {
     for (const signal of signals) {
-      if (signal?.aborted) this.abort(signal.reason)
-      const abort = () => this.abort(signal?.reason)
+      if (!signal) continue
+      if (signal.aborted) this.abort(signal.reason)
+      const abort = () => this.abort(signal.reason)
       // The `signal` option of addEventListener cannot remove this listener: in Node.js 20, the
       // option stops working after a garbage collection.
-      signal?.addEventListener('abort', abort)
-      this.#removals.push(() => signal?.removeEventListener('abort', abort))
+      signal.addEventListener('abort', abort)
+      this.#removals.push(() => signal.removeEventListener('abort', abort))
     }
     this.extend(ms)
   }
 
   get signal() {
+    if (!this.#controller) {
+      this.#controller = new AbortController()
+      if (this.aborted) this.#controller.abort(this.#reason)
+    }
     return this.#controller.signal
+  }
+
+  get aborted() {
+    return this.#reason !== undefined
   }
 
   /** True if its time, or that of an enclosing scope, is over. */
   get timedOut() {
-    return this.signal.reason instanceof TimeOver
+    return this.#reason instanceof TimeOver
   }
 
   /** Milliseconds until its own time is over. */
@@ -48,7 +62,19 @@ export class Scope {
 
   /** @param {unknown} [reason] */
   abort(reason) {
-    this.#controller.abort(reason)
+    if (this.aborted) return
+    this.#reason = reason === undefined ? Object.assign(new Error('aborted'), { name: 'AbortError' }) : reason
+    for (const listener of this.#listeners) listener()
+    this.#controller?.abort(this.#reason)
+  }
+
+  /**
+   * @param {() => void} listener called if the scope is aborted from now on
+   * @returns {() => void} removes the listener
+   */
+  listen(listener) {
+    this.#listeners.add(listener)
+    return () => this.#listeners.delete(listener)
   }
 
   /**
@@ -71,12 +97,10 @@ export class Scope {
    * @returns {Promise<T>}
    */
   wait(promise) {
-    const { signal } = this
     return new Promise((resolve, reject) => {
-      const stop = () => reject(signal.reason)
-      if (signal.aborted) stop()
-      signal.addEventListener('abort', stop)
-      promise.then(resolve, reject).finally(() => signal.removeEventListener('abort', stop))
+      const stop = () => reject(this.#reason)
+      if (this.aborted) stop()
+      void promise.then(resolve, reject).then(this.listen(stop))
     })
   }
 

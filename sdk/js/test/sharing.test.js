@@ -1,7 +1,8 @@
 // Concurrent changes of a service share bulks. The tests run in virtual time.
 
 import assert from 'node:assert/strict'
-import { AsyncLocalStorage } from 'node:async_hooks'
+import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks'
+import { createHash } from 'node:crypto'
 import { test } from 'node:test'
 import { connect } from '../src/index.js'
 import { down, refusal, silent, virtualTime } from './simulation.js'
@@ -135,14 +136,14 @@ test('a change that leaves a bulk tells the node how much time is left', async (
     return Response.json({ results: body.changes.map(() => ({ error: problemOf('overloaded', 503) })) })
   }
   await all(add(20, 'g', { timeout: 1000 }))
-  assert.equal(node.requests.at(-1)?.headers['X-Tally-Timeout'], `${900 - 600 - 2 * TRIP_MS}ms`)
+  assert.equal(node.requests.at(-1)?.headers['X-Tally-Timeout'], `${Math.floor(0.9 * (1000 - 600 - 2 * TRIP_MS))}ms`)
 })
 
 test('only changes with similar time limits share a bulk', async (t) => {
   const { node, all, add } = start(t)
   await all([...add(20), ...add(20, 'hurried', { timeout: 200 })])
   const limits = node.bulks().map(({ body, headers }) => [body.changes.length, body.changes[0].operations[0].group, headers['X-Tally-Timeout']])
-  assert.deepEqual(limits, [[16, 'g', '4498ms'], [16, 'hurried', '178ms']])
+  assert.deepEqual(limits, [[16, 'g', '4500ms'], [16, 'hurried', '178ms']])
 })
 
 /** @type {Record<string, [(body: any, answer: () => Response) => Response | Promise<Response>, number]>} a reply, and the bulks of two rounds */
@@ -181,12 +182,17 @@ test('changes go alone if a proxy breaks every bulk', async (t) => {
 
 test('a change that was applied alone gets its result when its retry is in a bulk', async (t) => {
   const { node, all, add, values } = start(t)
-  t.mock.method(Math, 'random', () => 0) // the retry begins after 50 ms
-  node.answer = (_path, _body, answer) => (node.requests.length === 1 ? answer() && down(/** @type {any} */ ({})) : answer())
-  const others = new Promise((resolve) => setTimeout(() => resolve(Promise.all(add(20, 'h'))), TRIP_MS + 49))
-  const [result] = await all([...add(1), others])
-  assert.ok(JSON.stringify(node.bulks()).includes(node.requests[0].headers['Idempotency-Key']))
-  assert.deepEqual([result, values], [{ value: 1 }, { g: 1, h: 20 }])
+  t.mock.method(Math, 'random', () => 0) // all retries begin together
+  const electedMs = Date.now() + 500
+  node.answer = async (_path, _body, answer) => {
+    const response = answer()
+    if (Date.now() >= electedMs) return response
+    await new Promise((resolve) => setTimeout(resolve, electedMs - Date.now()))
+    return down(/** @type {any} */ ({}))
+  }
+  const results = await all(range(10).map((i) => new Promise((resolve) => setTimeout(() => resolve(add(1)[0]), 20 * i))))
+  assert.ok(JSON.stringify(node.bulks()).includes(node.requests[9].headers['Idempotency-Key']))
+  assert.deepEqual([results, values], [range(10).map((i) => ({ value: i + 1 })), { g: 10 }])
 })
 
 for (const [name, fault] of Object.entries({ killed: down, frozen: silent })) {
@@ -247,4 +253,36 @@ test('a custom fetch sees each attempt in the async context of its call, unless 
   const wanted = tenants.flatMap((tenant) => ['increase', 'counters'].flatMap((action) => Array(3).fill(`${tenant} /v1/groups/${tenant}/${action}`)))
   assert.deepEqual(seen.sort(), wanted.sort())
   assert.deepEqual([Object.values(values), asked], [Array(20).fill(1), ['tenant0']])
+})
+
+test('at the rate limit, a custom fetch combines only the calls that had the token of the client', async (t) => {
+  const context = new AsyncLocalStorage()
+  t.after(() => context.disable())
+  const sha256 = (/** @type {any} */ data) => createHash('sha256').update(data).digest()
+  // The real digest runs in another thread, outside of virtual time.
+  t.mock.method(crypto.subtle, 'digest', async (/** @type {string} */ _, /** @type {any} */ data) => Uint8Array.from(sha256(data)).buffer)
+  const { tally, node, all } = start(t, { share: undefined })
+  // Like real timers, these keep the async context.
+  const virtual = setTimeout
+  Object.assign(globalThis, { setTimeout: (/** @type {() => void} */ run, ms = 0) => virtual(AsyncResource.bind(run), ms) })
+  const control = new AbortController()
+  const aborted = context.run('token', () => tally.increase('g', 'n', { signal: control.signal }).catch(({ reason }) => reason))
+  context.run('tenant', () => setTimeout(() => control.abort(), 500))
+  const freeMs = Date.now() + 1000
+  /** @type {string[]} */
+  const combined = []
+  node.answer = (_, { operations, reads }, answer) => {
+    const credentialsHash = sha256(`Bearer ${context.getStore()}\n`).toString('hex', 0, 16)
+    if (Date.now() < freeMs) return Response.json({ ...problemOf('rate_limited', 429), credentialsHash }, { status: 429, headers: { 'Retry-After': '1' } })
+    /** @type {{group: string}[] | undefined} */
+    const parts = operations ?? reads
+    if (!parts) return answer()
+    combined.push(...parts.map(({ group }) => `${context.getStore()} ${group.slice(0, -1)}`))
+    return Response.json({ revision: 1, results: parts.map(({ group }) => ({ group, revision: 1, counters: { n: '1' } })) })
+  }
+  const callAs = (/** @type {string} */ token, /** @type {number} */ i) => context.run(token, () => [tally.increase(token + i, 'n'), tally.get(token + i)])
+  const outcomes = await all(range(10).flatMap((i) => [...callAs('token', i), ...callAs('tenant', i)]))
+  assert.deepEqual([outcomes.filter(({ reason }) => reason), new Set(combined)], [[], new Set(['token token'])])
+  assert.equal(await aborted, 'aborted')
+  assert.ok(combined.length >= 18, `${combined.length} calls were combined`)
 })

@@ -30,7 +30,8 @@ export interface ConnectOptions {
   /**
    * Whether concurrent reads share a query, and concurrent changes of a server share a bulk. The default
    * is `true`, except on a server with the option `fetch`, which then sees each call in that call's
-   * async context. Pass `true` if your `fetch` treats all calls alike.
+   * async context. Pass `true` if your `fetch` treats all calls alike. Pass `false` if calls with the
+   * client's own token must stay separate even at a user's rate limit.
    */
   share?: boolean
   /**

@@ -1,6 +1,7 @@
 import { inNextServer, inPage, inWorkers } from '../runtime.js'
+import { Dispatcher } from './dispatcher.js'
+import { provesIdentity } from './proof.js'
 import { Reads } from './reads.js'
-import { Sharing } from './sharing.js'
 
 /**
  * Which calls of a client can share a request. Calls gets these parts from outside, so that /tally.js
@@ -8,8 +9,10 @@ import { Sharing } from './sharing.js'
  *
  * @typedef {object} Batching
  * @property {Reads} [reads]
- * @property {Sharing} [sharing]
+ * @property {Dispatcher} [dispatcher] limits what a server has in flight
+ * @property {boolean} [bulks] changes share bulks
  * @property {boolean} [separate] each request must be made by its own call, in that call's async context
+ * @property {typeof provesIdentity} [proves] if present, a call is combined only after a refusal that passes it
  */
 
 /**
@@ -23,9 +26,12 @@ export function batchingFor(session, { guest, share, fetch }) {
   const visitor = guest || inPage()
   const needsContext = fetch !== undefined && !visitor && share !== true
   const shares = share ?? !needsContext
+  const proves = needsContext && share !== false && !inWorkers() ? provesIdentity : undefined
   return {
+    proves,
     separate: needsContext || inWorkers(),
-    reads: shares ? new Reads(session.caller) : undefined,
-    sharing: shares && !visitor && !inWorkers() && !inNextServer() ? new Sharing() : undefined,
+    reads: shares || proves ? new Reads(session.caller) : undefined,
+    dispatcher: inPage() || inWorkers() ? undefined : new Dispatcher(session.endpoints),
+    bulks: shares && !visitor && !inNextServer(),
   }
 }

@@ -1,10 +1,13 @@
 import { TallyError, givenUp } from '../errors.js'
 import { TIMEOUT_MAX_MS } from '../parameters.js'
-import { isRefused, send } from '../transport/request.js'
+import { inPage } from '../runtime.js'
+import { isRefused } from '../transport/request.js'
 import { Scope, backoff, pause } from '../scope.js'
+import { sendAlone } from './attempt.js'
 import { mintUUIDv7, timeOfUUIDv7 } from './uuidv7.js'
 
 /**
+ * @typedef {import('./attempt.js').Attempt} Attempt
  * @typedef {import('../transport/request.js').Request} Request
  * @typedef {import('../transport/request.js').Headers} Headers
  * @typedef {import('../identity/credentials.js').Identity} Identity
@@ -25,6 +28,14 @@ import { mintUUIDv7, timeOfUUIDv7 } from './uuidv7.js'
 export const NEW_KEYS_MAX = 2
 // The age at which the cluster forgets a key, unless its table is full earlier.
 export const KEY_AGE_MAX_MS = 600_000
+// The longest Retry-After that is followed after a failure, which may be over long before.
+const RETRY_AFTER_MAX_MS = 5000
+// Up to this share is added to Retry-After at random, so that a crowd does not return at once. It is
+// smaller for an election, where it would prolong the outage.
+const JITTER = 0.5
+const ELECTION_JITTER = 0.1
+// The code of a timeout, which a call that found no room in time has too.
+const NETWORK_TIMEOUT = 2801
 
 /**
  * Completes one call, with several nodes and attempts but one idempotency key.
@@ -35,6 +46,8 @@ export class Caller {
   #clock
   #attemptMs
   #unauthenticated
+  /** @type {import('./dispatcher.js').Dispatcher | undefined} */
+  #dispatcher
   /** @type {Set<Scope>} Node.js would warn if the pauses of many calls listened to one signal */
   #pauses = new Set()
 
@@ -49,6 +62,11 @@ export class Caller {
     this.#clock = clock
     this.#attemptMs = attemptMs
     this.#unauthenticated = unauthenticated
+  }
+
+  /** @param {import('./dispatcher.js').Dispatcher} dispatcher sends all attempts from now on */
+  limitBy(dispatcher) {
+    this.#dispatcher = dispatcher
   }
 
   /** Ends the pauses between attempts, because the network is back. */
@@ -66,19 +84,19 @@ export class Caller {
   async call(request, identity, scope, idempotencyKey) {
     const attempts = new Attempts(request, idempotencyKey ?? (request.mutates && !request.repeatable ? mintUUIDv7(this.#clock.now()) : undefined), idempotencyKey !== undefined)
     let renewed = false
-    while (!scope.signal.aborted) {
-      const endpoint = this.#endpoints.current
-      // A node that finds no leader must say so before the attempt ends. Otherwise the outcome is
-      // unknown. A tenth of the time is left for the network. Reads do not send the header, because
-      // browsers would need a preflight request for it.
-      const waitMs = Math.max(1, Math.floor(0.9 * Math.min(this.#attemptMs, scope.remainingMs)))
-      const headers = request.mutates ? { ...identity.headers, ...request.headers, 'X-Tally-Timeout': `${waitMs}ms` } : identity.headers
-      const sentMs = Date.now() // unlike timers, it includes the time that the device sleeps
+    const begun = this.#endpoints.visit(request.mutates)
+    while (!scope.aborted) {
+      const headers = attempts.begin(request.mutates ? { ...identity.headers, ...request.headers } : identity.headers)
+      /** @type {Attempt} */
+      const attempt = { request, headers, scope, timeoutMs: this.#attemptMs, isRetry: attempts.isRetry, inDoubt: attempts.inDoubt }
       try {
-        const attempt = request.share ?? send
-        return await attempt(endpoint, request, attempts.begin(headers), scope.signal, this.#attemptMs)
+        if (!this.#dispatcher) return await sendAlone(attempt, this.#endpoints)
+        const reply = await this.#dispatcher.send(attempt)
+        if (reply !== undefined) return reply
+        if (begun.othersServed()) attempts.crowdedOut()
       } catch (error) {
         if (!(error instanceof TallyError)) throw error
+        const visit = attempt.visit ?? begun
         if (error.reason === 'unauthenticated') {
           /** @type {Identity | void} */
           const next = identity.renew && !renewed ? await scope.wait(identity.renew()).catch((cause) => { error.cause = cause }) : undefined
@@ -95,7 +113,7 @@ export class Caller {
           continue
         }
         if (error.serverTimeMs !== undefined && error.reason === 'idempotency_key_expired') this.#clock.correct(error.serverTimeMs)
-        switch (attempts.failed(error, Date.now() - sentMs)) {
+        switch (attempts.failed(error, Date.now() - visit.sentMs)) {
           case 'settled':
             throw error
           case 'forgotten':
@@ -104,9 +122,10 @@ export class Caller {
             attempts.renew(mintUUIDv7(this.#clock.now()))
             continue
           case 'retry':
-            if (!scope.signal.aborted) this.#endpoints.failed(endpoint, error)
+            if (error.status === 429 && !attempts.inDoubt && await request.handOver?.(error)) throw error
+            this.#judgeNode(visit, attempt, error)
             request.retrying?.(error)
-            await this.#pause(attempts.wait(this.#endpoints.count), scope)
+            await this.#pause(attempts.wait(this.#endpoints.count, visit.endpoint !== this.#endpoints.current, scope.remainingMs), scope)
             renewed = false
         }
       }
@@ -115,10 +134,25 @@ export class Caller {
   }
 
   /**
+   * Leaves the node of a failed attempt, unless it is only busy: it serves other requests. A call that
+   * fails twice moves on even then, because the node may be unable to serve this one.
+   *
+   * @param {import('../transport/endpoints.js').Visit} visit
+   * @param {Attempt} attempt
+   * @param {TallyError} error
+   */
+  #judgeNode(visit, { scope, isRetry }, error) {
+    const busy = (error.reason === 'overloaded' || error.reason === 'timeout') && visit.othersServed()
+    if (scope.aborted) this.#endpoints.abandoned(visit)
+    else if (isRetry || !busy) this.#endpoints.failed(visit.endpoint, error)
+  }
+
+  /**
    * @param {number} ms
    * @param {Scope} scope
    */
   async #pause(ms, scope) {
+    if (scope.aborted) return
     const either = new Scope([scope.signal], Infinity)
     this.#pauses.add(either)
     await pause(ms, either.signal)
@@ -150,6 +184,19 @@ class Attempts {
     this.#request = request
     this.#key = key
     this.#uncertain = uncertain
+  }
+
+  get isRetry() {
+    return this.#count > 0
+  }
+
+  get inDoubt() {
+    return this.#uncertain
+  }
+
+  /** Records that the call has ended in the client's queue, while the node served other calls. */
+  crowdedOut() {
+    this.#last ??= new TallyError('overloaded', 'calls arrive faster than the cluster answers them, so this one was not sent', { code: NETWORK_TIMEOUT })
   }
 
   /**
@@ -204,14 +251,23 @@ class Attempts {
 
   /**
    * @param {number} endpoints how many there are
+   * @param {boolean} moved the next attempt goes to another node
+   * @param {number} leftMs of the call
    * @returns {number} milliseconds until the next attempt
    */
-  wait(endpoints) {
-    const { status, retryAfterMs = 0 } = this.#last ?? {}
+  wait(endpoints, moved, leftMs) {
+    const { reason, status, retryAfterMs = 0 } = this.#last ?? {}
     const wait = backoff(this.#count, endpoints)
     if (status === 429 && this.#request.patient) return Math.min(retryAfterMs + wait, TIMEOUT_MAX_MS)
-    // If a node is busy, try the others first. The caller's limit is the same on every node.
-    return status === 429 || this.#count >= endpoints ? Math.max(wait, Math.min(retryAfterMs, 5000)) : wait
+    const overloaded = reason === 'overloaded'
+    const askedMs = overloaded ? retryAfterMs : Math.min(retryAfterMs, RETRY_AFTER_MAX_MS)
+    // Jitter must not use up the time for the next attempt.
+    const spareMs = Math.max(0, (leftMs - askedMs) / 2)
+    const jitterMs = Math.random() * Math.min(askedMs * (reason === 'no_leader' ? ELECTION_JITTER : JITTER), spareMs)
+    // Other nodes are tried first, but the caller's limit is the same on each. Pages wait for an
+    // overloaded cluster if they have the time, because nothing else limits a crowd of them.
+    const heeds = status === 429 || this.#count >= endpoints || (overloaded && spareMs > 0 && (inPage() || !moved))
+    return heeds ? Math.min(Math.max(wait, askedMs + jitterMs), TIMEOUT_MAX_MS) : wait
   }
 
   /** The error of a call whose key has expired, so its outcome stays unknown. */

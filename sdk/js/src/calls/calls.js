@@ -2,6 +2,7 @@ import { TallyError } from '../errors.js'
 import { CLICK } from '../names.js'
 import { checkIdempotencyKey, checkOptions } from '../parameters.js'
 import { inPage } from '../runtime.js'
+import { Scope } from '../scope.js'
 import { batchRequest, byCaller, decodeResult } from './change.js'
 import { changeOnce, onceOf } from './once.js'
 import { ChangeQueue } from './queue.js'
@@ -30,7 +31,8 @@ export class Calls {
   #queue
   #sender
   #repeats
-  #sharing
+  #bulks
+  #proves
   #guest
   /** True if each request must be made by its own call, in that call's async context. */
   #separate
@@ -43,13 +45,15 @@ export class Calls {
    * @param {boolean} guest the client has the option guest
    * @param {import('./batching.js').Batching} batching
    */
-  constructor(session, following, guest, { reads, sharing, separate = false }) {
+  constructor(session, following, guest, { reads, dispatcher, bulks, proves, separate = false }) {
+    if (dispatcher) session.caller.limitBy(dispatcher)
     this.session = session
     this.following = following
     this.#guest = guest
     this.#separate = separate
     this.#reads = reads
-    this.#sharing = sharing
+    this.#bulks = bulks
+    this.#proves = proves
     this.#sender = new Sender(session)
     this.#queue = new ChangeQueue(session, this.#sender)
     this.#repeats = new Repeats(session.caller)
@@ -97,7 +101,41 @@ export class Calls {
    * @param {(identity: Identity) => import('./reads.js').Read} read
    */
   async combine(options, read) {
-    return this.#run(options, (identity, scope) => this.#reads?.read(read(identity), identity, scope) ?? this.session.caller.call(read(identity).request, identity, scope))
+    return this.#run(options, (identity, scope) => this.#readCombined(read(identity), identity, scope))
+  }
+
+  /**
+   * @param {import('./reads.js').Read} read
+   * @param {Identity} identity
+   * @param {import('../scope.js').Scope} scope
+   */
+  #readCombined(read, identity, scope) {
+    const reads = this.#reads
+    if (!reads) return this.session.caller.call(read.request, identity, scope)
+    if (!this.#proves) return reads.read(read, identity, scope)
+    return this.#callUntilLimited(read.request, identity, scope, () => reads.read(read, identity, scope))
+  }
+
+  /**
+   * Makes a call alone. At the rate limit it continues with combine, if it may share a request.
+   *
+   * @param {Request} request
+   * @param {Identity} identity
+   * @param {import('../scope.js').Scope} scope
+   * @param {(refusal: TallyError) => Promise<any>} combine
+   */
+  async #callUntilLimited(request, identity, scope, combine) {
+    let handed = false
+    const handOver = async (/** @type {TallyError} */ refusal) => {
+      handed = this.#proves ? await this.#proves(refusal, identity) : !this.#separate
+      return handed
+    }
+    try {
+      return await this.session.caller.call({ ...request, patient: true, handOver }, identity, scope)
+    } catch (error) {
+      if (!handed) throw error
+      return combine(/** @type {TallyError} */ (error))
+    }
   }
 
   /**
@@ -174,16 +212,28 @@ export class Calls {
     const operations = await this.#prepare(change, identity)
     const request = change.requestOf(operations)
     // The nodes may know the caller's key from a request that was no batch, and a bulk has only batches.
-    if (idempotencyKey === undefined || !request.asBatch) request.share = this.#sharing?.sender(request.asBatch?.() ?? request)
+    if (this.#bulks && (idempotencyKey === undefined || !request.asBatch)) request.inBulk = request.asBatch?.() ?? request
     if (idempotencyKey !== undefined) return this.#repeats.send(idempotencyKey, operations, request, identity, scope)
-    try {
-      return await this.session.caller.call({ ...request, patient: patient && !mayQueue }, identity, scope)
-    } catch (error) {
-      if (!mayQueue || !(error instanceof TallyError) || !error.definite || error.status !== 429) throw error
+    if (!patient) return this.session.caller.call(request, identity, scope)
+    return this.#callUntilLimited(request, identity, scope, (error) => {
       this.#limited = identity
       this.#sender.postpone(error)
-      return this.#sendQueued(change, identity)
-    }
+      return this.#separate ? this.#sendQueuedInContext(change, identity) : this.#sendQueued(change, identity)
+    })
+  }
+
+  /**
+   * An abort makes the queue send its next request. It must reach the queue in this call's async
+   * context, because the program may abort in that of another tenant.
+   *
+   * @param {Change} change
+   * @param {Identity} identity
+   */
+  #sendQueuedInContext(change, identity) {
+    const scope = new Scope([], Math.max(0, change.scope.remainingMs))
+    const reply = this.#sendQueued({ ...change, scope }, identity).finally(() => scope.end())
+    change.scope.wait(Promise.allSettled([reply])).catch((reason) => scope.abort(reason))
+    return reply
   }
 
   /**

@@ -1,4 +1,5 @@
 import { TallyError, givenUp } from '../errors.js'
+import { TIMEOUT_MAX_MS } from '../parameters.js'
 import { PartList, queryRequest } from './queries.js'
 import { decodeProblem, isRefused } from '../transport/request.js'
 import { inNextServer, inPage, inWorkers, isNextInterruption } from '../runtime.js'
@@ -27,6 +28,8 @@ import { Scope } from '../scope.js'
 export const GATHER_MS = 10
 // How long reads are sent alone after a node without queries has answered.
 const NO_QUERIES_MS = 60_000
+// A query must not time out before its last read does.
+const TIMER_SLACK_MS = 50
 
 /** Combines reads that begin at about the same time into queries. Each keeps its own result. */
 export class Reads {
@@ -57,7 +60,7 @@ export class Reads {
     const combined = new Promise((resolve, reject) => this.#waiting.push(Object.assign(waiting, { resolve, reject })))
     const reply = scope.wait(combined).then((reply) => reply ?? this.#caller.call(read.request, identity, scope), (error) => {
       if (scope.timedOut) throw waiting.failure ?? new TallyError('timeout', 'no node has answered in time')
-      throw scope.signal.aborted ? givenUp(error) : error
+      throw scope.aborted ? givenUp(error) : error
     })
     this.#running++
     waiting.done = reply.then(() => true, (error) => isRefused(error))
@@ -97,12 +100,14 @@ export class Reads {
    * @returns {Promise<void>}
    */
   async #send(all, answered) {
-    const members = all.filter(({ scope }) => !scope.signal.aborted)
+    const members = all.filter(({ scope }) => !scope.aborted)
     if (members.length < 2 || Date.now() < this.#noQueriesMs) return members.forEach(sendAlone)
     const list = new PartList()
     const places = members.map(({ read }) => list.add(read.parts))
     try {
-      const { revision, results } = await this.#query(list.parts, members)
+      const reply = await this.#query(list.parts, members)
+      if (!reply) return members.forEach(sendAlone) // a read is left only if the clock was set
+      const { revision, results } = reply
       members.forEach((member, i) => answer(member, revision, places[i].map((place) => results[place])))
     } catch (error) {
       if (isNextInterruption(error)) return members.forEach(sendAlone)
@@ -129,17 +134,22 @@ export class Reads {
    *
    * @param {import('./queries.js').Part[]} parts
    * @param {Waiting[]} members
+   * @returns {Promise<any>} the reply, or undefined if the time is over
    */
   async #query(parts, members) {
     const [{ identity, read: { consistency } }] = members
-    const scope = new Scope([], Infinity)
+    const leftMs = members.reduce((most, { scope }) => Math.max(most, scope.remainingMs), 0)
+    const scope = new Scope([], Math.min(leftMs + TIMER_SLACK_MS, TIMEOUT_MAX_MS))
     void Promise.all(members.map(({ done }) => done)).then(() => scope.abort())
     const retrying = (/** @type {TallyError} */ error) => {
       if (error.reason === 'unreachable' && (error.status ?? 404) === 404) throw error
       for (const member of members) member.failure = error
     }
     try {
-      return await this.#caller.call({ ...queryRequest(parts, /** @type {any} */ ({ consistency })), retrying }, identity, scope)
+      return await this.#caller.call({ ...queryRequest(parts, /** @type {any} */ ({ consistency })), retrying, calls: parts.length }, identity, scope)
+    } catch (error) {
+      if (scope.timedOut) return undefined
+      throw error
     } finally {
       scope.end()
     }

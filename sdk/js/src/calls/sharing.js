@@ -1,53 +1,27 @@
 // Concurrent changes of a service share requests to /v1/bulk. Each keeps its own idempotency key and
-// its own result. Retries share them too, or a failover would open a connection for each call.
+// its own result. Retries share them too, or a failover would need a request for each call.
 
 import { TallyError } from '../errors.js'
 import { decodeProblem, isRefused, send } from '../transport/request.js'
+import { timeLeftMs, timeoutHeader } from './attempt.js'
 
 /**
- * @typedef {import('../transport/endpoints.js').Endpoint} Endpoint
- * @typedef {import('../transport/request.js').Headers} Headers
+ * @typedef {import('./attempt.js').Attempt} Attempt
  * @typedef {import('../transport/request.js').Request} Request
+ * @typedef {{reply?: any, error?: unknown, alone?: boolean}} Result alone: nothing was changed, and its own request may succeed
+ * @typedef {Map<Attempt, Result>} Results
  *
- * @typedef {object} Attempt
- * @property {Request} batch the change as a batch
- * @property {boolean} single alone, it is no batch
- * @property {Headers} headers with the idempotency key
- * @property {number} endMs when the node must have answered, by Date.now
- * @property {(leftMs: number) => Promise<any>} alone sends the change in its own request
- * @property {(reply: any) => void} resolve
- * @property {(error: unknown) => void} reject
- * @property {boolean} [left] its call has ended
- * @property {() => void} [leave] set once it may have been sent; tells its request that its call has ended
- *
- * @typedef {object} Lane attempts that may share a request
- * @property {string} name
- * @property {Endpoint} endpoint
- * @property {number} timeoutMs
- * @property {number} requests in progress
- * @property {Attempt[]} queue
- * @property {ReturnType<typeof setTimeout>} [patience] runs while the queue waits for the end of a request
- *
- * @typedef {object} Traffic what all lanes of an endpoint know
- * @property {number} requests in progress
+ * @typedef {object} Support whether bulks get through to an endpoint
  * @property {number} noBulksMs the end of the time without bulks, by Date.now
  * @property {number} broken how many bulks in a row have broken off, each after a single change got through
  * @property {boolean} answered a single change has succeeded since the last bulk broke off
  */
 
-// How many requests of a lane are in progress at once.
-const REQUESTS_MAX = 4
-// How long calls wait for one of these requests to end. Then the requests no longer count, because a
-// slow change or a hanging connection must not hold up later calls.
-const PATIENCE_MS = 10
-// The wait doubles with each so many requests in progress, because the node itself is slow then.
-const REQUESTS_PER_DOUBLING = 16
-const PATIENCE_MAX_MS = 250
-// The shortest time limit of an attempt that can afford to wait.
-const WAIT_MIN_MS = 4 * PATIENCE_MS
+// The shortest time limit of an attempt that can afford to wait for others.
+const WAIT_MIN_MS = 45
 // The limits of a bulk, and of a change in it. A character has up to three bytes.
-const CHANGES_MAX = 500
-const CHARACTERS_MAX = 256 * 1024
+export const CHANGES_MAX = 500
+export const CHARACTERS_MAX = 256 * 1024
 const CHANGE_CHARACTERS_MAX = 8 * 1024
 // How long changes are sent alone to an endpoint without bulks.
 const NO_BULKS_MS = 60_000
@@ -55,169 +29,104 @@ const NO_BULKS_MS = 60_000
 const BROKEN_MAX = 5
 
 export class Sharing {
-  /** @type {Map<string, Lane>} by name, without idle ones */
-  #lanes = new Map()
-  /** @type {Map<Endpoint, Traffic>} */
-  #traffic = new Map()
+  #endpoints
+  /** @type {Map<import('../transport/endpoints.js').Endpoint, Support>} */
+  #supports = new Map()
 
-  /** @param {Endpoint} endpoint */
-  #trafficOf(endpoint) {
-    const traffic = this.#traffic.get(endpoint) ?? { requests: 0, noBulksMs: 0, broken: 0, answered: false }
-    this.#traffic.set(endpoint, traffic)
-    return traffic
+  /** @param {import('../transport/endpoints.js').Endpoints} endpoints */
+  constructor(endpoints) {
+    this.#endpoints = endpoints
+  }
+
+  get #support() {
+    const { current } = this.#endpoints
+    const support = this.#supports.get(current) ?? { noBulksMs: 0, broken: 0, answered: false }
+    this.#supports.set(current, support)
+    return support
   }
 
   /**
-   * Returns a replacement for `send`, whose reply may be that of the batch.
+   * Returns the same name for attempts that can share a bulk, and undefined for one that must go alone.
    *
-   * @param {Request} batch
-   * @returns {typeof send}
+   * @param {Attempt} attempt
    */
-  sender(batch) {
-    return (endpoint, request, headers, signal, timeoutMs) => {
-      const waitMs = Number.parseInt(headers['X-Tally-Timeout'], 10)
-      const traffic = this.#trafficOf(endpoint)
-      const alone = async (leftMs = waitMs) => {
-        const { broken } = traffic
-        const reply = await send(endpoint, request, { ...headers, 'X-Tally-Timeout': `${leftMs}ms` }, signal, timeoutMs)
-        traffic.answered ||= broken === traffic.broken
-        return reply
-      }
-      if (waitMs < WAIT_MIN_MS || String(batch.body).length > CHANGE_CHARACTERS_MAX || Date.now() < traffic.noBulksMs) return alone()
-      // A bulk ends with the first time limit of its changes, so only similar limits share one.
-      const name = [endpoint, headers.Authorization, headers['X-Tally-User'], Math.floor(4 * Math.log2(waitMs))].join('\n')
-      const lane = this.#lanes.get(name) ?? { name, endpoint, timeoutMs, requests: 0, queue: [] }
-      this.#lanes.set(name, lane)
-      if (lane.requests < REQUESTS_MAX) return this.#count(lane, alone)
-      return this.#wait(lane, { batch, single: Boolean(request.asBatch), headers, endMs: Date.now() + waitMs, alone }, signal)
+  partyOf(attempt) {
+    const { request: { inBulk }, headers } = attempt
+    if (!inBulk || String(inBulk.body).length > CHANGE_CHARACTERS_MAX) return undefined
+    if (timeLeftMs(attempt) < WAIT_MIN_MS || Date.now() < this.#support.noBulksMs) return undefined
+    return `${headers.Authorization ?? ''}\n${headers['X-Tally-User'] ?? ''}`
+  }
+
+  /** Returns a function to call if a single change that is sent now succeeds. */
+  trackSingle() {
+    const support = this.#support
+    const { broken } = support
+    return () => {
+      support.answered ||= broken === support.broken
     }
   }
 
   /**
-   * @param {Lane} lane
-   * @param {Omit<Attempt, 'resolve' | 'reject'>} waiting
-   * @param {AbortSignal} signal
-   */
-  #wait(lane, waiting, signal) {
-    const attempt = /** @type {Attempt} */ (waiting)
-    const abort = () => {
-      attempt.left = true
-      attempt.leave?.()
-      attempt.reject(new TallyError('timeout', `${lane.endpoint} did not answer in time`, { definite: !attempt.leave, cause: signal.reason }))
-    }
-    const reply = new Promise((resolve, reject) => lane.queue.push(Object.assign(attempt, { resolve, reject })))
-    signal.addEventListener('abort', abort)
-    this.#advance(lane)
-    return reply.finally(() => signal.removeEventListener('abort', abort))
-  }
-
-  /**
-   * Counts a request while it is in progress.
+   * Sends one request, which lasts while one of its calls waits. It never rejects.
    *
-   * @param {Lane} lane
-   * @param {() => Promise<any>} request
+   * @param {Attempt[]} attempts of one party
+   * @returns {Promise<Results>}
    */
-  async #count(lane, request) {
-    const traffic = this.#trafficOf(lane.endpoint)
-    traffic.requests++
-    lane.requests++
+  async send(attempts) {
+    if (attempts.length === 0) return new Map()
+    const support = this.#support
+    const visit = this.#endpoints.visit(true)
+    for (const attempt of attempts) attempt.visit = visit
+    const { signal, end } = whileAnyWaits(attempts)
     try {
-      return await request()
-    } finally {
-      traffic.requests--
-      lane.requests--
-      this.#advance(lane)
-    }
-  }
-
-  /**
-   * Does what a lane needs after a change of its queue or its requests.
-   *
-   * @param {Lane} lane
-   */
-  #advance(lane) {
-    while (lane.queue.length > 0 && lane.requests < REQUESTS_MAX) {
-      clearTimeout(lane.patience)
-      lane.patience = undefined
-      const attempts = take(lane.queue)
-      if (attempts.length > 0) void this.#count(lane, () => (attempts.length === 1 ? sendAlone(attempts[0]) : this.#sendBulk(lane, attempts)))
-    }
-    if (lane.queue.length > 0) lane.patience ??= setTimeout(() => this.#overtake(lane), this.#patienceMs(lane))
-    else if (lane.requests === 0 && this.#lanes.get(lane.name) === lane) this.#lanes.delete(lane.name)
-  }
-
-  /** @param {Lane} lane */
-  #patienceMs({ endpoint, queue: [first] }) {
-    const doublings = Math.floor(this.#trafficOf(endpoint).requests / REQUESTS_PER_DOUBLING)
-    return Math.min(PATIENCE_MS * 2 ** doublings, PATIENCE_MAX_MS, (first.endMs - Date.now()) / 4)
-  }
-
-  /**
-   * Moves the queue to a new lane, and leaves the slow requests in the old one.
-   *
-   * @param {Lane} slow
-   */
-  #overtake(slow) {
-    const lane = { ...slow, requests: 0, queue: slow.queue.splice(0), patience: undefined }
-    this.#lanes.set(lane.name, lane)
-    this.#advance(lane)
-  }
-
-  /**
-   * Sends one request, and settles its attempts.
-   *
-   * @param {Lane} lane
-   * @param {Attempt[]} attempts
-   */
-  async #sendBulk({ endpoint, timeoutMs }, attempts) {
-    const traffic = this.#trafficOf(endpoint)
-    const control = new AbortController()
-    let waiting = attempts.length
-    for (const attempt of attempts) attempt.leave = () => --waiting === 0 && control.abort()
-    const waitMs = Math.max(1, Math.min(...attempts.map(({ endMs }) => endMs)) - Date.now())
-    const { 'Idempotency-Key': _, ...headers } = attempts[0].headers
-    try {
-      const { results } = await send(endpoint, bulkRequest(attempts), { ...headers, 'X-Tally-Timeout': `${waitMs}ms` }, control.signal, timeoutMs)
-      traffic.broken = 0
-      attempts.forEach((attempt, i) => settle(attempt, results[i]))
+      const { results } = await send(visit.endpoint, bulkRequest(attempts), bulkHeaders(attempts), signal, attempts[0].timeoutMs)
+      support.broken = 0
+      return new Map(attempts.map((attempt, i) => [attempt, resultOf(attempt, results[i])]))
     } catch (error) {
-      if (!(error instanceof TallyError)) return attempts.forEach(({ reject }) => reject(error))
-      // The node is older, or a proxy does not pass the path.
-      const unknown = error.status === 404 || error.status === 405 || (isRefused(error) && error.reason === 'unreachable')
-      if (error.reason === 'unreachable' && !control.signal.aborted && traffic.answered) {
-        traffic.broken++
-        traffic.answered = false
-      }
-      if (unknown || traffic.broken >= BROKEN_MAX) {
-        traffic.noBulksMs = Date.now() + NO_BULKS_MS
-        traffic.broken = 0
-      }
+      if (!(error instanceof TallyError)) return new Map(attempts.map((attempt) => [attempt, { error }]))
+      if (!signal.aborted) recordFailure(support, error)
       // Another refusal may be about the size of the request.
-      const alone = error.definite && (unknown || (isRefused(error) && error.status !== 401))
-      for (const attempt of attempts) {
-        if (alone) void sendAlone(attempt)
-        else attempt.reject(error.at(undefined))
-      }
+      const alone = error.definite && (lacksBulks(error) || (isRefused(error) && error.status !== 401))
+      return new Map(attempts.map((attempt) => [attempt, { error: error.at(undefined), alone }]))
+    } finally {
+      end()
     }
   }
 }
 
-/**
- * Removes as many attempts from the queue as fit a bulk.
- *
- * @param {Attempt[]} queue
- */
-function take(queue) {
-  let count = 0
-  for (let size = 0; count < Math.min(queue.length, CHANGES_MAX) && size < CHARACTERS_MAX; count++) size += String(queue[count].batch.body).length
-  return queue.splice(0, count).filter(({ left }) => !left)
+/** @param {Attempt[]} attempts */
+function whileAnyWaits(attempts) {
+  const control = new AbortController()
+  let waiting = attempts.length
+  const leave = () => {
+    waiting--
+    if (waiting === 0) control.abort()
+  }
+  const stops = attempts.map(({ scope }) => scope.listen(leave))
+  return { signal: control.signal, end: () => stops.forEach((stop) => stop()) }
 }
 
-/** @param {Attempt} attempt */
-async function sendAlone(attempt) {
-  if (attempt.left) return
-  attempt.leave = () => {} // the request has the signal of the call
-  await attempt.alone(Math.max(1, attempt.endMs - Date.now())).then(attempt.resolve, attempt.reject)
+/** @type {(error: TallyError) => boolean} reports whether the node is older, or a proxy does not pass the path */
+function lacksBulks(error) {
+  return error.status === 404 || error.status === 405 || (isRefused(error) && error.reason === 'unreachable')
+}
+
+/** @type {(support: Support, error: TallyError) => void} */
+function recordFailure(support, error) {
+  if (error.reason === 'unreachable' && support.answered) {
+    support.broken++
+    support.answered = false
+  }
+  if (lacksBulks(error) || support.broken >= BROKEN_MAX) {
+    support.noBulksMs = Date.now() + NO_BULKS_MS
+    support.broken = 0
+  }
+}
+
+/** @param {Attempt[]} attempts */
+function bulkHeaders(attempts) {
+  const { 'Idempotency-Key': _, ...headers } = attempts[0].headers
+  return { ...headers, ...timeoutHeader(Math.min(...attempts.map(timeLeftMs))) }
 }
 
 /**
@@ -225,22 +134,24 @@ async function sendAlone(attempt) {
  * @returns {Request}
  */
 function bulkRequest(attempts) {
-  const changes = attempts.map(({ headers, batch }) => `{"idempotencyKey":${JSON.stringify(headers['Idempotency-Key'])},${String(batch.body).slice(1)}`)
-  const isResult = (/** @type {any} */ result, /** @type {number} */ i) => (result.error ? decodeProblem(result.error) : attempts[i].batch.accepts(result))
+  const batches = attempts.map(({ request }) => /** @type {Request} */ (request.inBulk))
+  const changes = attempts.map(({ headers }, i) => `{"idempotencyKey":${JSON.stringify(headers['Idempotency-Key'])},${String(batches[i].body).slice(1)}`)
+  const isResult = (/** @type {any} */ result, /** @type {number} */ i) => (result.error ? decodeProblem(result.error) : batches[i].accepts(result))
   const accepts = (/** @type {any} */ { results }) => results.length === attempts.length && results.every(isResult)
   return { method: 'POST', path: '/v1/bulk?int64=string', body: `{"changes":[${changes.join()}]}`, mutates: true, accepts }
 }
 
 /**
  * @param {Attempt} attempt
- * @param {any} result its element of the reply
+ * @param {any} reply its element of the response
+ * @returns {Result}
  */
-function settle(attempt, result) {
-  const error = decodeProblem(result.error, result.retryAfter && result.retryAfter * 1000)
-  if (!error) attempt.resolve(result)
+function resultOf(attempt, reply) {
+  const error = decodeProblem(reply.error, reply.retryAfter && reply.retryAfter * 1000)
+  if (!error) return { reply }
   // An earlier attempt may have gone alone. To the nodes, that is another request.
-  else if (error.reason === 'idempotency_key_reused' && attempt.single) void sendAlone(attempt)
+  if (error.reason === 'idempotency_key_reused' && attempt.request.asBatch) return { error, alone: true }
   // A bulk refuses a change that would have to wait for its group. Alone, it can wait, if there is time.
-  else if (error.reason === 'overloaded' && error.definite && attempt.endMs - Date.now() >= WAIT_MIN_MS) void sendAlone(attempt)
-  else attempt.reject(error)
+  if (error.reason === 'overloaded' && error.definite && timeLeftMs(attempt) >= WAIT_MIN_MS) return { error, alone: true }
+  return { error }
 }

@@ -1,10 +1,19 @@
 import { globalFetch } from '../runtime.js'
 import { Home } from './home.js'
 
-/** @typedef {NonNullable<import('../../types/index.d.ts').ConnectOptions['fetch']>} Fetch */
+/**
+ * @typedef {NonNullable<import('../../types/index.d.ts').ConnectOptions['fetch']>} Fetch
+ *
+ * @typedef {object} Visit a request to a node
+ * @property {Endpoint} endpoint
+ * @property {number} sentMs by Date.now, which unlike timers includes the time that the device sleeps
+ * @property {() => boolean} othersServed reports whether the node has served a request of the same kind since
+ */
 
 /** A node, or a proxy for several. As a string, it is its URL. */
 export class Endpoint {
+  /** How many requests have succeeded. A node can fail at one kind only. */
+  served = { change: 0, read: 0 }
   #url
 
   /**
@@ -27,6 +36,8 @@ export class Endpoint {
 
 // A single failure can be a node that restarts, or a proxy that holds back streams.
 const FAILURES_MIN = 3
+// A node is left if it has been silent for so long when a caller gives up.
+const SILENCE_MS = 900
 
 /**
  * The nodes of a cluster. Every node can answer every request, so the same one is used until it
@@ -41,6 +52,8 @@ export class Endpoints {
   #changed
   /** How many attempts have failed since a node last answered. */
   #failures = 0
+  /** @type {Visit | undefined} the first abandoned request since the current node served one */
+  #silence
 
   /**
    * @param {readonly string[]} urls base URLs of the nodes
@@ -73,6 +86,31 @@ export class Endpoints {
   }
 
   /**
+   * Chooses the node for a request that is sent now.
+   *
+   * @param {boolean} mutates
+   * @returns {Visit}
+   */
+  visit(mutates) {
+    const endpoint = this.current
+    const kind = mutates ? 'change' : 'read'
+    const before = endpoint.served[kind]
+    return { endpoint, sentMs: Date.now(), othersServed: () => endpoint.served[kind] > before }
+  }
+
+  /**
+   * Records that a caller has not waited for the response. If all callers are impatient, no attempt
+   * ever fails, and only this moves the client.
+   *
+   * @param {Visit} visit
+   */
+  abandoned(visit) {
+    if (visit.endpoint !== this.current || visit.othersServed()) return
+    if (!this.#silence || this.#silence.othersServed()) this.#silence = visit
+    if (Date.now() - this.#silence.sentMs >= SILENCE_MS) this.failed(visit.endpoint)
+  }
+
+  /**
    * Changes to the next node, unless another call has already done so after the same failure.
    *
    * @param {Endpoint} endpoint the node that failed
@@ -80,6 +118,7 @@ export class Endpoints {
    */
   failed(endpoint, error) {
     if (endpoint !== this.current) return
+    this.#silence = undefined
     this.#index = (this.#index + this.#step) % this.#list.length
     if (error instanceof Error && isUnanswered(error) && ++this.#failures === this.#failuresMax) this.#changed(error)
   }

@@ -17,7 +17,9 @@ import { corsAdvice } from './cors.js'
  * @property {boolean} [patient] the call waits if the caller is over the rate limit
  * @property {boolean} [cacheable] caches may keep the reply
  * @property {import('../calls/caller.js').Journal} [journal] stores the change for the next page
- * @property {typeof send} [share] makes an attempt, perhaps together with those of other calls
+ * @property {Request} [inBulk] the change as a batch, if it may share a bulk with other calls
+ * @property {number} [calls] how many reads it combines
+ * @property {(refusal: TallyError) => Promise<boolean>} [handOver] true ends a patient call at the rate limit, so that it can be combined
  * @property {() => Request} [asBatch] the same change as a batch, if it is none
  * @property {(error: TallyError) => void} [retrying] called before each retry; it can throw to end a read
  * @property {(headers: FetchResponse['headers']) => void} [answered] called with the headers of each response
@@ -61,6 +63,7 @@ export async function send(endpoint, request, headers, signal, timeoutMs) {
       const reply = JSON.parse(await scope.wait(response.text()))
       if (request.accepts(reply)) {
         endpoint.answered()
+        endpoint.served[request.mutates ? 'change' : 'read']++
         return reply
       }
     } catch (cause) {
@@ -294,8 +297,11 @@ export function parseProblem(text, retryAfterMs) {
 export function decodeProblem(problem, retryAfterMs) {
   const { type, code, detail, title, status, errorCode, definite, revision, key, value, serverTimeMs, param, operation, requestId } = problem ?? {}
   if (typeof code !== 'string' || type !== `urn:tally:error:${code}` || typeof status !== 'number') return undefined
-  return new TallyError(code, detail ?? title ?? code, {
+  const error = new TallyError(code, detail ?? title ?? code, {
     code: errorCode, status, definite: definite === true, revision, key, serverTimeMs, param, operation, requestId, retryAfterMs,
     value: value === undefined ? undefined : decodeInt64(value),
   })
+  // It is not enumerable, so that it stays out of logs.
+  if (problem.credentialsHash) Object.defineProperty(error, 'credentialsHash', { value: problem.credentialsHash })
+  return error
 }

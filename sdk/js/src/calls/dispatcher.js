@@ -1,0 +1,90 @@
+import { TallyError } from '../errors.js'
+import { sendAlone } from './attempt.js'
+import { Backlog } from './backlog.js'
+import { Sharing } from './sharing.js'
+
+/**
+ * @typedef {import('./attempt.js').Attempt} Attempt
+ * @typedef {import('./backlog.js').Turn} Turn
+ * @typedef {import('./sharing.js').Results} Results
+ */
+
+/** Sends each attempt of a server when its turn has come, alone or in a bulk. */
+export class Dispatcher {
+  #endpoints
+  #backlog = new Backlog()
+  #sharing
+  /** @type {WeakMap<Turn, Promise<Results>>} */
+  #bulks = new WeakMap()
+
+  /** @param {import('../transport/endpoints.js').Endpoints} endpoints */
+  constructor(endpoints) {
+    this.#endpoints = endpoints
+    this.#sharing = new Sharing(endpoints)
+  }
+
+  /**
+   * A request of one attempt is made in the async context of its call, however long it has waited.
+   *
+   * @param {Attempt} attempt
+   * @returns {Promise<any>} the reply, or undefined if the call has ended and this attempt changed nothing
+   */
+  async send(attempt) {
+    let turn = await this.#backlog.wait(attempt, this.#sharing.partyOf(attempt))
+    if (turn && turn.attempts.length > 1) {
+      const reply = await this.#sendShared(attempt, turn)
+      if (reply) return reply
+      attempt.isRetry = true
+      turn = await this.#backlog.wait(attempt)
+    }
+    return turn && this.#sendAlone(attempt, turn)
+  }
+
+  /** @type {(attempt: Attempt, turn: Turn) => Promise<any>} */
+  async #sendAlone(attempt, turn) {
+    if (attempt.scope.aborted) return turn.end('other')
+    const passed = this.#sharing.trackSingle()
+    try {
+      const reply = await sendAlone(attempt, this.#endpoints)
+      if (attempt.request.inBulk) passed()
+      turn.end('served')
+      return reply
+    } catch (error) {
+      turn.end(attempt.scope.aborted ? 'unanswered' : outcomeOf(error))
+      throw error
+    }
+  }
+
+  /** @type {(attempt: Attempt, turn: Turn) => Promise<any>} returns undefined if the attempt must go alone */
+  async #sendShared(attempt, turn) {
+    const bulk = this.#bulks.get(turn) ?? this.#sendBulk(turn)
+    this.#bulks.set(turn, bulk)
+    const { scope, visit } = attempt
+    if (!visit) return undefined // its call has just ended
+    const results = await scope.wait(bulk).catch((cause) => {
+      throw new TallyError('timeout', `${visit.endpoint} did not answer in time`, { definite: false, cause })
+    })
+    const { reply, error, alone } = results.get(attempt) ?? {}
+    if (reply || alone) return reply
+    throw error
+  }
+
+  /** @param {Turn} turn */
+  async #sendBulk(turn) {
+    const results = await this.#sharing.send(turn.attempts.filter(({ scope }) => !scope.aborted))
+    const outcomes = Array.from(results.values(), ({ reply, error }) => (reply ? 'served' : outcomeOf(error)))
+    turn.end(outcomes.includes('served') ? 'served' : outcomes[0] ?? 'other')
+    return results
+  }
+}
+
+/**
+ * @param {unknown} error of a request
+ * @returns {import('./limit.js').Outcome}
+ */
+function outcomeOf(error) {
+  if (!(error instanceof TallyError)) return 'other'
+  if (error.revision !== undefined) return 'served'
+  if (error.reason === 'overloaded') return 'overloaded'
+  return error.status === undefined || error.reason === 'outcome_unknown' ? 'unanswered' : 'other'
+}

@@ -1,0 +1,172 @@
+// The queue of a server's attempts, with a cluster that has too little capacity. TALLY_SEED gives another run.
+
+import assert from 'node:assert/strict'
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { test } from 'node:test'
+import { Backlog } from '../src/calls/backlog.js'
+import { REQUESTS_MAX } from '../src/calls/limit.js'
+import { Scope } from '../src/scope.js'
+import { BusyCluster } from './busycluster.js'
+
+/** @typedef {(tally: import('../types/index.d.ts').Chat) => Promise<unknown>} Call */
+
+const seed = Number(process.env.TALLY_SEED ?? 0x2545f491)
+const range = (/** @type {number} */ length) => [...Array(length).keys()]
+const below = (/** @type {number} */ count) => Math.floor(Math.random() * count)
+
+/** @type {(name: string, run: (cluster: BusyCluster, t: import('node:test').TestContext) => Promise<void>) => void} */
+function simulate(name, run) {
+  void test(`${name} (seed ${seed})`, (t) => run(new BusyCluster(t, seed), t))
+}
+
+/** @param {number} ms */
+function signalAfter(ms) {
+  const control = new AbortController()
+  setTimeout(() => control.abort('too late'), ms)
+  return control.signal
+}
+
+/** @type {Call} */
+const increase = (tally) => tally.increase('g', 'n', { timeout: 2000 })
+
+/** @type {Record<string, {call?: Call, clients?: number, share?: boolean, unknownMax?: number, nodes?: Partial<BusyCluster>}>} */
+const surges = {
+  'changes': {},
+  'reads': { call: (tally) => tally.get(`g${below(1e6)}`, { timeout: 2000 }) },
+  'separate requests': { share: false, nodes: { capacity: 100 } },
+  '20 clients': { clients: 20, nodes: { capacity: 500 } },
+  'a distant client': { nodes: { tripMs: 50 } },
+  'nodes that refuse': { nodes: { waitMaxMs: 150 } },
+  // The client cannot know the time of a signal, so it sends some calls too late.
+  'calls with signals': { call: (tally) => tally.increase('g', 'n', { signal: signalAfter(2000) }), unknownMax: 0.08 },
+}
+for (const [name, { call = increase, clients = 1, share = true, unknownMax = 0.01, nodes }] of Object.entries(surges)) {
+  simulate(`goodput holds in a surge, and recovers: ${name}`, async (cluster, t) => {
+    const { capacity } = Object.assign(cluster, { capacity: 200, ...nodes })
+    const all = range(clients).map(() => cluster.connect({ share }))
+    const callAny = () => call(all[below(clients)])
+    await cluster.offer(2 * capacity, 8000, callAny)
+    await cluster.offer(capacity / 2, 4000, callAny)
+    await cluster.pass(2000)
+    const goodput = cluster.goodput(4000, 8000) / capacity
+    const calls = cluster.outcomes.length
+    const unknown = cluster.errors().filter(({ definite }) => !definite).length
+    t.diagnostic(`goodput ${goodput}, ${unknown} of ${calls} unknown`)
+    assert.ok(goodput >= 0.8 && unknown <= unknownMax * calls)
+    assert.deepEqual([calls, cluster.errors(11_000)], [18 * capacity, []])
+    assert.ok(cluster.applied.size <= calls - cluster.errors().length + unknown, 'a change has failed definitely, and was applied')
+  })
+}
+
+simulate('a call that was never sent fails definitely, with the code of a timeout', async (cluster) => {
+  const tally = cluster.connect({ share: false })
+  const definiteErrors = async () => {
+    const { nowMs } = cluster
+    for (const _ of range(600)) void cluster.record(increase(tally))
+    await cluster.pass(3000)
+    return new Set(cluster.errors(nowMs).filter(({ definite }) => definite).map(({ reason, code }) => `${reason} ${code}`))
+  }
+  cluster.capacity = 200
+  assert.deepEqual(await definiteErrors(), new Set(['overloaded 2801']))
+  cluster.tripMs = 60_000
+  assert.deepEqual(await definiteErrors(), new Set(['timeout 2801']))
+})
+
+simulate('a burst succeeds if the cluster can answer it in time, and a hurried call overtakes it', async (cluster) => {
+  cluster.capacity = 300
+  const tally = cluster.connect()
+  for (const _ of range(3000)) void cluster.record(tally.increase('g', 'n'))
+  await cluster.pass(6000)
+  void cluster.record(tally.increase('g', 'n', { timeout: 3000 }))
+  await cluster.pass(9000)
+  assert.deepEqual([cluster.errors(), cluster.applied.size], [[], 3001])
+})
+
+for (const callers of [64, 1200]) {
+  simulate(`${callers} callers at a distance of 50 ms hardly wait in the client`, async (cluster) => {
+    Object.assign(cluster, { capacity: 1e7, tripMs: 50 })
+    const tally = cluster.connect()
+    range(callers).forEach(async () => {
+      for (const _ of range(4)) await cluster.record(increase(tally))
+    })
+    await cluster.pass(1000)
+    const last = cluster.outcomes.slice(2 * callers).map(({ begunMs, endedMs }) => endedMs - begunMs)
+    const meanMs = last.reduce((sum, ms) => sum + ms) / last.length
+    assert.ok(last.length === 2 * callers && meanMs <= 60, `${meanMs} ms`)
+  })
+}
+
+simulate('a network that has become slower does not keep the limit low', async (cluster) => {
+  const tally = cluster.connect()
+  await cluster.offer(100, 500, () => tally.increase('g', 'n'))
+  cluster.tripMs = 800
+  await cluster.offer(100, 30_000, () => tally.increase('g', 'n'))
+  assert.deepEqual(cluster.errors(), [])
+  assert.ok(cluster.goodput(20_000, 30_000) > 80)
+})
+
+simulate('retries and first attempts take turns', async (cluster) => {
+  const backlog = new Backlog()
+  /** @type {boolean[]} */
+  const order = []
+  for (const i of range(REQUESTS_MAX + 200)) {
+    const isRetry = i < REQUESTS_MAX + 100
+    const attempt = { request: { mutates: true }, scope: new Scope([], Infinity), timeoutMs: 5000, isRetry }
+    void backlog.wait(/** @type {any} */ (attempt)).then((turn) => {
+      order.push(isRetry)
+      turn?.end('served')
+    })
+  }
+  await cluster.pass(10)
+  assert.deepEqual(order.slice(REQUESTS_MAX), range(200).map((i) => i % 2 === 1))
+})
+
+/** @type {Record<string, Call>} */
+const impatient = {
+  'a timeout': (tally) => tally.increase('g', 'n', { timeout: 1000 }),
+  'a signal': (tally) => tally.increase('g', 'n', { signal: signalAfter(200) }),
+  'a signal of reads': (tally) => tally.get('g', { signal: signalAfter(1000) }),
+}
+for (const [name, call] of Object.entries(impatient)) {
+  simulate(`a silent node is left though all callers give up by ${name}`, async (cluster) => {
+    const tally = cluster.connect()
+    await cluster.offer(50, 100, () => call(tally))
+    cluster.silent.add(cluster.requests[0].host)
+    await cluster.offer(50, 4000, () => call(tally))
+    assert.deepEqual(cluster.errors(2000), [])
+    assert.equal(new Set(cluster.requests.map(({ host }) => host)).size, 2)
+  })
+}
+
+simulate('a node that serves other calls is not left', async (cluster) => {
+  cluster.tripMs = 1500
+  const tally = cluster.connect()
+  await cluster.offer(20, 2000, () => tally.increase('g', 'n'))
+  await cluster.offer(50, 4000, () => tally.increase('g', 'n', { signal: signalAfter(below(2) ? 1000 : 9000) }))
+  assert.equal(new Set(cluster.requests.map(({ host }) => host)).size, 1)
+})
+
+simulate('pages wait for the Retry-After of an overloaded node, and do not return together', async (cluster, t) => {
+  Object.assign(globalThis, { document: {} })
+  t.after(() => Reflect.deleteProperty(globalThis, 'document'))
+  cluster.waitMaxMs = -Infinity
+  for (const _ of range(50)) void cluster.record(cluster.connect().get('g'))
+  await cluster.pass(1900)
+  const times = cluster.requests.slice(50).map(({ atMs }) => atMs)
+  assert.ok(times.length === 50 && times[0] >= 1000 && times[49] - times[0] > 250, String(times))
+})
+
+simulate('a custom fetch has few requests open, each in the async context of its call', async (cluster, t) => {
+  const context = new AsyncLocalStorage()
+  t.after(() => context.disable())
+  let strangers = 0
+  /** @type {typeof cluster.fetch} */
+  const fetch = (url, init) => {
+    if (!url.includes(`/g${context.getStore()}/`)) strangers++
+    return cluster.fetch(url, init)
+  }
+  const tally = cluster.connect({ fetch, share: undefined })
+  for (const i of range(600)) void context.run(i, () => cluster.record(tally.increase(`g${i}`, 'n')))
+  await cluster.pass(2000)
+  assert.deepEqual([cluster.applied.size, cluster.openMax, strangers], [600, REQUESTS_MAX, 0])
+})
