@@ -28,6 +28,8 @@ import { mintUUIDv7, timeOfUUIDv7 } from './uuidv7.js'
 export const NEW_KEYS_MAX = 2
 // The age at which the cluster forgets a key, unless its table is full earlier.
 export const KEY_AGE_MAX_MS = 600_000
+// If an attempt takes longer, the device has slept, and the time in the response is out of date.
+const ASLEEP_MS = 60_000
 // The longest Retry-After that is followed after a failure, which may be over long before.
 const RETRY_AFTER_MAX_MS = 5000
 // Up to this share is added to Retry-After at random, so that a crowd does not return at once. It is
@@ -112,8 +114,10 @@ export class Caller {
           request = { ...request, ...request.asBatch(), asBatch: undefined }
           continue
         }
-        if (error.serverTimeMs !== undefined && error.reason === 'idempotency_key_expired') this.#clock.correct(error.serverTimeMs)
-        switch (attempts.failed(error, Date.now() - visit.sentMs)) {
+        const tookMs = Date.now() - visit.sentMs
+        const timely = tookMs <= Math.max(this.#attemptMs, ASLEEP_MS)
+        if (timely && error.serverTimeMs !== undefined && error.reason === 'idempotency_key_expired') this.#clock.correct(error.serverTimeMs)
+        switch (attempts.failed(error, tookMs)) {
           case 'settled':
             throw error
           case 'forgotten':
