@@ -82,10 +82,14 @@ func (c *call) run(caller context.Context) error {
 	if ctx.Err() != nil {
 		return c.over(ctx)
 	}
-	if failed := c.attempt(ctx); failed != nil {
+	switch failed := c.attempt(ctx); {
+	case failed == nil:
+		return nil
+	case failed.dropped:
+		return c.shed(ctx)
+	default:
 		return c.retry(ctx, failed)
 	}
-	return nil
 }
 
 // retry continues a call whose attempt has failed.
@@ -220,12 +224,21 @@ func (c *call) shed(ctx context.Context) error {
 	if c.indefinite || c.last != nil {
 		return fmt.Errorf("%w; no time was left to send it: %w", c.over(ctx), context.DeadlineExceeded)
 	}
-	reason := ErrUnreachable
 	if c.client.endpoints.lackLeader() {
-		reason = fmt.Errorf("%w: %w", reason, counter.NoLeader)
+		return fmt.Errorf("%w: %w", shedError{}, counter.NoLeader)
 	}
-	refusal := counter.Errorf(counter.Overloaded, "the call waited behind others, and was not sent; make fewer calls, or allow more time")
-	return fmt.Errorf("client: %w (%w: %w)", refusal, reason, context.DeadlineExceeded)
+	return shedError{}
+}
+
+// shedError formats nothing, because a process in a surge is short of CPU time.
+type shedError struct{}
+
+const shedDetail = "the call waited behind others, and was not sent; make fewer calls, or allow more time"
+
+func (shedError) Error() string { return "client: overloaded: " + shedDetail }
+
+func (shedError) Unwrap() []error {
+	return []error{&counter.Error{Code: counter.Overloaded, Detail: shedDetail}, ErrUnreachable, context.DeadlineExceeded}
 }
 
 // over returns the error of a call that has run out of time.
