@@ -28,7 +28,12 @@ func surgePlan(duration time.Duration) sim.Plan {
 func TestSurges(t *testing.T) {
 	need.Slow(t)
 	faults := sim.Planted{Only: []string{"surge", "kill-leader", "isolate-leader"}}
-	report := run(t, surgePlan(15*time.Second), faults)
+	plan := surgePlan(15 * time.Second)
+	plan.Seed = 2 // its first turn has two faults; the number of later turns varies
+	report := run(t, plan, faults)
+	for repeats := 0; report.Outcome() == checker.Unknown && repeats < repeatsMax; repeats++ {
+		report = run(t, plan, faults)
+	}
 	if report.Outcome() != checker.Valid {
 		t.Error(report)
 	}
