@@ -31,7 +31,7 @@ func surgeCommand() *cobra.Command {
 	f.StringSliceVar(&works, "work", nil, "only these `cases`: "+names(surge.Cases()))
 	f.Float64SliceVar(&config.Factors, "factors", nil, "offer these `multiples` of the capacity, such as 0.5,1,2,3; without it 2, and 0.5 in failover")
 	f.IntVar(&config.Rounds, "rounds", 1, "`number` of surges for each case and factor")
-	f.DurationVar(&config.Time, "time", 0, "length of a surge (default 15s for a crowd, 8s for a service)")
+	f.DurationVar(&config.Time, "time", 0, "length of a surge (default 25s for a crowd, 8s for a service)")
 	f.DurationVar(&config.After, "after", 5*time.Second, "how long to watch the recovery")
 	f.IntVar(&config.Loops, "loops", -1, "`number` of busy loops on the nodes' core; -1 is 2 for a crowd, 4 for a service")
 	f.IntVar(&config.Capacity, "capacity", 0, "assume this `number` of calls per second, instead of measuring it")

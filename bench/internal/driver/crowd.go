@@ -63,7 +63,9 @@ func (c *crowd) newViewers() (viewers []*viewer, _ error) {
 		if err != nil {
 			return nil, err
 		}
-		viewers = append(viewers, &viewer{crowd: c, node: i % len(c.Addrs), protocol: newProtocol(c.Action, token)})
+		viewers = append(viewers, &viewer{
+			crowd: c, node: i % len(c.Addrs), source: sourceOf(i), protocol: newProtocol(c.Action, token),
+		})
 	}
 	return viewers, nil
 }

@@ -10,7 +10,6 @@ import { pathToFileURL } from 'node:url'
 
 const SLOT_MS = 100
 const TIMEOUT_MS = 2000
-const PROMPT_MS = 1000
 const LATE_MAX_MS = 500
 const GROUPS = 200
 const REFUSED = 1
@@ -67,7 +66,7 @@ async function record(dueMs) {
 function addSuccess(dueMs, answeredMs) {
   const first = slotOf(dueMs)
   slots[first].Done++
-  if (answeredMs - dueMs <= PROMPT_MS) slots[first].Prompt++
+  if (answeredMs - dueMs <= TIMEOUT_MS) slots[first].Prompt++
   if (answeredMs < endMs) slots[slotOf(answeredMs)].Answered++
   if (plan.From <= first && first < plan.To) latenciesMs.push(answeredMs - dueMs)
 }

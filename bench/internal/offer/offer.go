@@ -18,8 +18,6 @@ const (
 	SlotTime = 100 * time.Millisecond
 	// Timeout is the time that a service gives each call.
 	Timeout = 2 * time.Second
-	// PromptTime is the longest latency of a system that has recovered.
-	PromptTime = time.Second
 
 	// A driver that is short of CPU skips calls that are later than lateMax. Otherwise it would
 	// prolong the surge.

@@ -21,7 +21,8 @@ func TestRun(t *testing.T) {
 		call Call
 		want Slot
 	}{
-		"slow calls do not slow the load": {open, taking(1500 * time.Millisecond), Slot{Offered: 200, Done: 200, Answered: 50}},
+		"slow calls do not slow the load": {open, taking(1500 * time.Millisecond), Slot{Offered: 200, Done: 200, Prompt: 200, Answered: 50}},
+		"late calls are not prompt":       {open, taking(Timeout + SlotTime), Slot{Offered: 200, Done: 200}},
 		"calls that hang are unknown":     {open, taking(time.Minute), Slot{Offered: 200}},
 		"each outcome": {
 			open, func(number int) (Outcome, error) { return Outcome(number % 4), nil },

@@ -12,7 +12,7 @@ import (
 // Slot counts the calls that became due in one SlotTime, except for Answered.
 type Slot struct {
 	Offered, Done, Refused int
-	Prompt                 int // done within PromptTime
+	Prompt                 int // done within Timeout
 	Answered               int // calls that succeeded in this slot, whenever they became due
 }
 
@@ -87,7 +87,7 @@ func (r *recorder) record(due time.Time, call Call) Outcome {
 func (r *recorder) addSuccess(due, now time.Time) {
 	first, last, latency := r.slotOf(due), r.slotOf(now), now.Sub(due)
 	r.slots[first].Done++
-	if latency <= PromptTime {
+	if latency <= Timeout {
 		r.slots[first].Prompt++
 	}
 	if last < len(r.slots) {

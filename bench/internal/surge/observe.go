@@ -8,30 +8,41 @@ import (
 
 	"tally/bench/internal/offer"
 	"tally/bench/internal/proc"
+	"tally/bench/internal/rig"
 )
 
 // score counts the requests of a bystander during the surge. They are not sent by the driver, where
 // they would wait behind the crowd.
 type score struct{ passed, sent int }
 
-// count returns a task that sends a request in each slot, to the surviving nodes in turn. It also
-// sends before and after the surge, because gifts end long polls.
+// scoredMax is how many requests a bystander spreads over a surge. A short one has one in each slot.
+const scoredMax = 150
+
+// count returns a task that calls the surviving nodes in turn, each time on a new connection. It also
+// calls before and after the surge, because gifts end long polls.
 func (s *score) count(plan offer.Plan, c *cluster, method, path string) task {
 	return func(ctx context.Context, start time.Time) error {
 		var passed atomic.Int64
 		var requests sync.WaitGroup
-		for slot := 0; awaitSlot(ctx, start, slot); slot++ {
+		scored := min(scoredMax, plan.To-plan.From)
+		interval := timeOf(plan.To-plan.From) / time.Duration(scored)
+		first := int(timeOf(plan.From) / interval)
+		for i := 0; ; i++ {
+			due := timeOf(plan.From) + time.Duration(i-first)*interval
+			if rig.Sleep(ctx, due-time.Since(start)) != nil {
+				break
+			}
 			requests.Go(func() {
 				ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), offer.Timeout)
 				defer cancel()
-				_, err := c.Call(ctx, c.survivors[slot%len(c.survivors)], method, path)
-				if err == nil && plan.From <= slot && slot < plan.To {
+				_, err := c.Call(ctx, c.survivors[i%len(c.survivors)], method, path)
+				if err == nil && first <= i && i < first+scored {
 					passed.Add(1)
 				}
 			})
 		}
 		requests.Wait()
-		*s = score{int(passed.Load()), plan.To - plan.From}
+		*s = score{int(passed.Load()), scored}
 		return nil
 	}
 }

@@ -12,7 +12,7 @@ const legend = `factor, offered    the load that was planned and really offered,
                    less is offered if all viewers are waiting, or the callers are short of CPU
 goodput, 2nd half  calls that succeeded during the surge and its second half, in the same unit
 refused, unknown   calls that failed definitely, or otherwise, of those offered during the surge
-recovery           after this time at half the capacity, 97% of the calls succeed within 1 s
+recovery           after this time at half the capacity, 97% of the calls succeed within 2 s
 gifts, probes      changes by a service and probes of /readyz that succeeded within 2 s
 CPU, MiB, files    nodes/callers: percent of a core, and the peaks of the largest process
 `
