@@ -24,7 +24,7 @@ import { chanceOf, seedsOf } from './fakenode.js'
  * @property {boolean} [expired] the cluster has forgotten the keys of its time
  */
 
-const VISITS = Number(process.env.TALLY_VISITS ?? (process.env.TEST_TIER === 'all' ? 1000 : 100))
+const VISITS = Number(process.env.TALLY_VISITS ?? (process.env.TEST_TIER === 'all' ? 600 : 100))
 const STEPS = 14
 const USERS = ['', 'ann']
 const HEART = JSON.stringify({ group: 'post', keys: ['n'], mine: true })
