@@ -86,6 +86,7 @@ func rules() []rule {
 		{"internal/load", "modules"},
 		{"internal/readyz", ""},
 		{"internal/launch", "internal/readyz"},
+		{"internal/testkit/admissiontest", "internal/admission"},
 		{"internal/testkit/await", ""},
 		{"internal/testkit/s3test", ""},
 		{"internal/testkit/need", ""},

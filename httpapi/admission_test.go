@@ -1,0 +1,129 @@
+package httpapi_test
+
+import (
+	"bufio"
+	"errors"
+	"io"
+	"net/http"
+	"strconv"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"tally/counter"
+	"tally/httpapi"
+	"tally/internal/admission"
+	"tally/internal/backend"
+	"tally/internal/testkit/admissiontest"
+	"tally/service"
+)
+
+func admittedBy(t *testing.T, controller *admission.Controller) func(*httpapi.Config) {
+	return func(c *httpapi.Config) {
+		c.Service = service.New(service.Config{
+			Node: backend.Adapt(backend.Released{Backend: c.Backend, Hub: c.Hub}),
+			Hub:  c.Hub, Admission: controller, RequestTimeout: time.Second,
+			Refuse: service.RefuseGroups(nil), Logger: hclog.NewNullLogger(),
+		})
+		if err := controller.Metrics.Register(c.Registerer); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// sendHead opens a connection, and sends a request without its body.
+func (p port) sendHead(line string, headers ...string) *bufio.Reader {
+	conn, err := p.dial()
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	p.t.Cleanup(func() { _ = conn.Close() })
+	lines := append([]string{line + " HTTP/1.1", "Host: h"}, headers...)
+	if _, err := io.WriteString(conn, strings.Join(lines, "\r\n")+"\r\n\r\n"); err != nil {
+		p.t.Fatal(err)
+	}
+	return bufio.NewReader(conn)
+}
+
+func receiveReply(t *testing.T, conn *bufio.Reader) reply {
+	t.Helper()
+	response, err := http.ReadResponse(conn, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return reply{t, response.StatusCode, response.Header, string(body)}
+}
+
+func (r reply) isOverloaded() {
+	r.t.Helper()
+	r.problem(counter.Overloaded)
+	seconds, _ := strconv.Atoi(r.header.Get("Retry-After"))
+	if seconds < 1 || seconds > 10 || !strings.Contains(r.body, `"definite":true`) {
+		r.t.Errorf("got Retry-After %d and %s", seconds, r.body)
+	}
+}
+
+func TestConnectionWithoutMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		controller, fillMemory := admissiontest.WithMemory()
+		a := newAPI(t, admittedBy(t, controller))
+		p := pipePort(t, a.handler, 0)
+		fillMemory(true)
+		for _, probe := range []string{"/livez", "/readyz", "/metrics"} {
+			receiveReply(t, p.sendHead("GET "+probe)).ok()
+		}
+		const increase = "POST /v1/groups/g/counters/n/increase"
+		conn := p.sendHead(increase)
+		receiveReply(t, conn).isOverloaded()
+		refused := time.Now()
+		if _, err := conn.ReadByte(); !errors.Is(err, io.EOF) || time.Since(refused) > time.Second {
+			t.Errorf("got %v after %v, want the end of the connection", err, time.Since(refused))
+		}
+		fillMemory(false)
+		receiveReply(t, p.sendHead(increase)).has(http.StatusOK, 1)
+	})
+}
+
+func TestOverloadChangesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		controller := admission.New(admission.Config{})
+		a := newAPI(t, admittedBy(t, controller))
+		release := admissiontest.TakePlaces(controller)
+		a.do("POST", "/v1/groups/g/counters/n/increase", "").isOverloaded()
+		results := a.do("POST", "/v1/bulk", bulkOf(distinctChanges(3)...)).bulk()
+		if codes := codesOf(results); codes[counter.Overloaded] != 3 {
+			t.Errorf("the changes of a bulk request got %v", codes)
+		}
+		release()
+		synctest.Wait()
+		a.do("POST", "/v1/groups/g/counters/n/increase", "").has(http.StatusOK, 1)
+		wantMetric(a, "tally_admission_places_held", 0)
+	})
+}
+
+func TestWaitingForAClientHoldsNoPlace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := newAPI(t, admittedBy(t, admission.New(admission.Config{})))
+		p := pipePort(t, a.handler, 0)
+		const increase = "/v1/groups/g/counters/n/increase"
+		p.sendHead("POST "+increase, "Content-Type: application/json", "Content-Length: 8")
+		p.sendHead("POST " + increase) // its response is never read
+		synctest.Wait()
+		a.do("POST", increase, "").has(http.StatusOK, 2)
+		revision := strconv.FormatUint(a.backend.state("g", nil).Revision, 10)
+		p.sendHead("GET /v1/groups/g/watch?after=" + revision)
+		p.sendHead("GET /v1/groups/g/watch", "Accept: text/event-stream")
+		synctest.Wait()
+		wantMetric(a, `tally_http_watches_open{form="poll"}`, 1)
+		wantMetric(a, `tally_http_watches_open{form="stream"}`, 1)
+		wantMetric(a, "tally_admission_places_held", 0)
+	})
+}
