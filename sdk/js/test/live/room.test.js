@@ -1,0 +1,180 @@
+// A room that moves from Tencent's SDK, in a real browser, with UserSigs from Tencent's own library.
+
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { readFileSync, writeFileSync } from 'node:fs'
+import http from 'node:http'
+import path from 'node:path'
+import { after, before, describe, test } from 'node:test'
+import { Api } from 'tls-sig-api-v2'
+import { sign } from '../../../../examples/token.js'
+import { TIM } from '../../src/index.js'
+import { launch, missingForBrowser } from './chromium.js'
+import { Cluster, skipFor } from './cluster.js'
+import { codeIn } from './manual.js'
+import { fakeTencentCloud } from './room/cloud.js'
+
+/**
+ * @typedef {import('node:test').TestContext} Test
+ * @typedef {import('playwright-core').Page} Page
+ */
+
+const MANUAL = 'docs/using/original-api.md'
+const TIMEOUT_MS = 60_000
+const SDKAppID = 1400000000
+const KEY = '0123456789abcdef'.repeat(4)
+const SECRET = 'a secret of at least 32 characters'
+const ROOM_HTML = `<button disabled>Like</button><p id="likes"></p><p id="taps"></p><p id="problems"></p>
+<script src="sdk.js"></script><script type="module" src="room.js"></script>`
+
+const read = (/** @type {string} */ name) => readFileSync(new URL(name, import.meta.url), 'utf8')
+const tencentSDK = () => read('../../node_modules/@tencentcloud/chat/index.js')
+const tallySDK = () => read('../../dist/tally.js')
+const sessionOf = (/** @type {string} */ userID) => ({ SDKAppID, userID, userSig: new Api(SDKAppID, KEY).genUserSig(userID, 3600) })
+/** @type {(page: Page, id: string, text: string | RegExp) => Promise<void>} */
+const shows = (page, id, text) => page.locator(`#${id}`, { hasText: text }).waitFor()
+
+/** @param {Record<string, string>} settings of the nodes, besides the application's key and the manual's rules */
+async function prepareCluster(settings) {
+  const cluster = await Cluster.prepare()
+  const file = (/** @type {string} */ name, /** @type {string} */ content) => {
+    writeFileSync(path.join(cluster.directory, name), content, { mode: 0o600 })
+    return path.join(cluster.directory, name)
+  }
+  Object.assign(cluster.environment, settings, {
+    TALLY_IDENTITY: 'jwt',
+    TALLY_USERSIG_KEY_FILE: file('key', KEY),
+    TALLY_SDKAPPID: String(SDKAppID),
+    TALLY_USER_RULES_FILE: file('rules.yaml', codeIn(MANUAL, 'yaml').join('')),
+    TALLY_REVOKED_TOKENS_FILE: file('revoked.yaml', ''),
+    // The script needs an admin to find the leader.
+    TALLY_JWT_SECRET_FILE: file('secret', SECRET),
+    TALLY_TOKEN: sign(SECRET, 'operator', 'admin'),
+  })
+  return cluster
+}
+
+describe("a room written for Tencent's SDK", skipFor(missingForBrowser()), () => {
+  /** @type {Cluster} */
+  let cluster
+  /** @type {import('playwright-core').Browser} */
+  let browser
+  before(async () => {
+    cluster = await prepareCluster({ TALLY_USERSIG_USERS: 'true' })
+    await cluster.run('up')
+    browser = await launch('--no-proxy-server', '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1')
+  })
+  after(async () => {
+    await browser?.close()
+    cluster?.end()
+  })
+
+  /**
+   * Serves a site to one user. If Tencent's SDK got past the fake, the page's policy would stop it.
+   *
+   * @param {Test} t
+   * @param {string} user
+   * @param {Record<string, string>} files by path
+   */
+  async function visit(t, user, files) {
+    const server = http.createServer(({ url = '' }, response) => {
+      response.setHeader('Content-Security-Policy', "default-src 'unsafe-inline' 'unsafe-eval' http://127.0.0.1:* ws://127.0.0.1:*")
+      response.setHeader('Content-Type', `${url === '/' ? 'text/html' : 'text/javascript'}; charset=utf-8`)
+      response.end(url === '/session' ? JSON.stringify(sessionOf(user)) : files[url])
+    })
+    await once(server.listen(0, '127.0.0.1'), 'listening')
+    const page = await browser.newPage()
+    /** @type {string[]} */
+    const faults = []
+    page.on('pageerror', ({ message }) => faults.push(message))
+    page.on('console', (line) => /Content Security Policy/.test(line.text()) && faults.push(line.text()))
+    t.after(async () => {
+      await page.close()
+      server.close()
+      assert.deepEqual(faults, [])
+    })
+    page.setDefaultTimeout(TIMEOUT_MS)
+    await page.addInitScript(fakeTencentCloud)
+    await page.goto(`http://127.0.0.1:${/** @type {import('node:net').AddressInfo} */ (server.address()).port}/`)
+    return page
+  }
+
+  /** @type {(t: Test, user: string, endpoints?: string[]) => Promise<Page>} */
+  function visitMovedRoom(t, user, endpoints = cluster.endpoints) {
+    const room = read('room/room.js').replace('create({ SDKAppID })', `create({ SDKAppID, endpoints: ${JSON.stringify(endpoints)} })`)
+    return visit(t, user, { '/': ROOM_HTML, '/sdk.js': tallySDK(), '/room.js': room })
+  }
+
+  /** @type {(t: Test, user: string) => Promise<import('../../types/index.d.ts').Chat>} */
+  async function logIn(t, user) {
+    const chat = TIM.create({ endpoints: cluster.endpoints, timeout: TIMEOUT_MS })
+    t.after(() => chat.destroy())
+    await chat.login(sessionOf(user))
+    return chat
+  }
+
+  test("runs with Tencent's SDK, whose constants Tally shares", async (t) => {
+    const page = await visit(t, 'ann', { '/': ROOM_HTML, '/sdk.js': tencentSDK(), '/room.js': read('room/room.js') })
+    await page.getByText('Like').click()
+    await shows(page, 'taps', 'ok')
+
+    const [events, types] = await page.evaluate('[TencentCloudChat.EVENT, TencentCloudChat.TYPES]')
+    assert.deepEqual({ ...TIM.EVENT, ...events }, TIM.EVENT)
+    assert.deepEqual({ ...types, ...TIM.TYPES }, types)
+  })
+
+  test("keeps its chat with Tencent, on the manual's page", async (t) => {
+    const html = codeIn(MANUAL, 'html')[0].replace("['https://tally.example.com']", JSON.stringify(cluster.endpoints))
+    const page = await visit(t, 'ann', { '/': html, '/tally.js': tallySDK(), '/tencent-chat.js': tencentSDK() })
+    await page.getByText('Like').click()
+    await shows(page, 'likes', '1')
+    await page.getByText('Say hello').click()
+    await page.waitForFunction("sentToTencent.some(({ command }) => command === 'send_group_msg')")
+    assert.deepEqual(await page.evaluate('sentToTencent.filter(({ command }) => /counter/.test(command))'), [])
+  })
+
+  test('makes even the administrator a user, under the rules and the rate limit', async (t) => {
+    const chat = await logIn(t, 'administrator')
+    const groupID = '@TGS#aOther'
+    await assert.rejects(chat.setGroupCounters({ groupID, counters: { likes: 9 } }), { code: 10007 })
+    await assert.rejects(chat.joinGroup({ groupID: 'private' }), { code: 10007 })
+
+    const headers = { Authorization: `Bearer ${sessionOf('administrator').userSig}`, 'Content-Type': 'application/json' }
+    for (const route of ['groups', 'cluster']) assert.equal((await fetch(`${cluster.nodes.n1}/v1/${route}`, { headers })).status, 403)
+    const changes = Array(21).fill({ operations: [{ op: 'increase', group: groupID, counters: { likes: 1 } }] })
+    const response = await fetch(`${cluster.nodes.n1}/v1/bulk`, { method: 'POST', headers, body: JSON.stringify({ changes }) })
+    assert.match(await response.text(), /rate_limited/)
+  })
+
+  test('is kicked out when its user is revoked', async (t) => {
+    const page = await visitMovedRoom(t, 'eve', [cluster.nodes.n1])
+    await shows(page, 'likes', '0')
+    writeFileSync(path.join(cluster.directory, 'revoked.yaml'), `eve: ${new Date().toISOString()}`)
+    process.kill(Number(readFileSync(path.join(cluster.directory, 'n1', 'pid'), 'utf8')), 'SIGHUP')
+    await shows(page, 'problems', 'userSigExpired')
+  })
+
+  test('names the flag if the nodes lack it', async (t) => {
+    const other = await prepareCluster({})
+    t.after(() => other.end())
+    await other.run('up', '--nodes', '1')
+    await shows(await visitMovedRoom(t, 'ann', [other.nodes.n1]), 'problems', /60004: .*--usersig-users/)
+  })
+
+  test('counts every tap after one changed line, while the leader is killed', async (t) => {
+    const pages = [await visitMovedRoom(t, 'bob'), await visitMovedRoom(t, 'cy')]
+    for (const page of pages) await shows(page, 'likes', '0')
+    const tapThrice = () => Promise.all(pages.map((page) => page.getByText('Like').click({ clickCount: 3, delay: 30 })))
+    await tapThrice()
+    await Promise.all([cluster.killLeader(), tapThrice()])
+    await tapThrice()
+
+    for (const page of pages) {
+      await shows(page, 'taps', 'ok '.repeat(9))
+      await shows(page, 'likes', / 18 $/)
+      assert.equal(await page.textContent('#problems'), '')
+    }
+    const reader = await logIn(t, 'dee')
+    assert.deepEqual(await reader.get('@TGS#aRoom'), { likes: 18 })
+  })
+})
