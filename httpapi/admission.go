@@ -3,6 +3,7 @@ package httpapi
 import (
 	"tally/counter"
 	"tally/identity"
+	"tally/internal/admission"
 	"tally/service"
 )
 
@@ -18,10 +19,14 @@ func (rt *route) isUrgent() bool {
 // admitLoad applies the admission control that precedes a handler. The service admits the calls of
 // the backend.
 func (c *call) admitLoad() *counter.Error {
+	one := connectionOf(c.r)
+	if one != nil {
+		admission.SetKnown(one.Conn.Conn, c.route.isUrgent() || c.caller.IsService())
+	}
 	if c.route.isUrgent() {
 		return nil
 	}
-	if one := connectionOf(c.r); one != nil {
+	if one != nil {
 		if err := service.CheckMemory(c.handler.service, &c.caller, !one.admitted); err != nil {
 			c.w.Header()["Connection"] = []string{"close"}
 			return err

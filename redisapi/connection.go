@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"tally/internal/admission"
 	"tally/internal/connlimit"
 	"tally/service"
 )
@@ -56,6 +57,7 @@ func (c *connection) serve() {
 			service.LogSlow(c.pipeline.server.service, &c.pipeline.caller, "redis", took)
 		}
 		c.publishToken()
+		admission.SetKnown(c.Conn.Conn, c.pipeline.caller.IsService())
 		if !executed {
 			c.Abort()
 			return

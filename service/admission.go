@@ -19,6 +19,9 @@ func (c *Caller) class() admission.Class {
 	return admission.Services
 }
 
+// IsService reports whether the caller uses the share of services.
+func (c *Caller) IsService() bool { return c.class() == admission.Services }
+
 // work describes a call of the backend for admission control.
 type work struct {
 	items int  // operations or results

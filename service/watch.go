@@ -90,7 +90,9 @@ func (s *Service) Watch(ctx context.Context, c *Caller, r *WatchRequest) (*Watch
 	if err := s.CheckWatch(c, r); err != nil {
 		return nil, err
 	}
-	TakeTurn(s, c)
+	if r.After != watch.Now { // otherwise locate waits for a turn
+		TakeTurn(s, c)
+	}
 	// Check the user's limit before locate, which can wait for the leader. Otherwise
 	// watches over the limit would keep connections busy.
 	w := new(s.newWatch(c, r.Authenticate))

@@ -40,29 +40,34 @@ type Config struct {
 
 // Controller admits the work of one node. It is safe for concurrent use.
 type Controller struct {
-	config  Config
-	Metrics metric.Set // for the caller to register
-	metrics metrics
+	config    Config
+	Metrics   metric.Set // for the caller to register
+	metrics   metrics
+	addresses knownAddresses
 
-	mu                             sync.Mutex
-	accept, handshake, read, watch *queue
-	local, requests, refusals      [classes]*queue
-	all                            []*queue
-	places                         places
-	yielding                       bool      // the goroutine of runRounds exists
-	yielded                        sync.Cond // is signalled when it ends
+	mu                        sync.Mutex
+	accept, watch             *queue
+	strangers, known          entrance
+	local, requests, refusals [classes]*queue
+	all                       []*queue
+	places                    places
+	slowdown                  int       // the allowances are divided by it
+	yielding                  bool      // the goroutine of runRounds exists
+	yielded                   sync.Cond // is signalled when it ends
 }
 
 // How much work a queue may begin in one round. The unit is about the cost of a small request.
 const (
-	requestsPerRound   = 8
-	readsPerRound      = 32
-	acceptsPerRound    = 24
-	handshakesPerRound = 2
-	watchesPerRound    = 8
+	requestsPerRound   = 32
+	readsPerRound      = 48
+	acceptsPerRound    = 160
+	handshakesPerRound = 4
+	watchesPerRound    = 32
 	// A refusal costs nearly as much as a success. With an equal share, a crowd that returns at once
 	// would leave no time for successes.
-	refusalsPerRound = 1
+	refusalsPerRound = 2
+	// A larger node gets these amounts for each procsPerAllowance of GOMAXPROCS.
+	procsPerAllowance = 2
 
 	// itemsPerUnit is how many operations or results cost as much as the request that carries them.
 	itemsPerUnit = 8
@@ -75,13 +80,11 @@ func New(config Config) *Controller {
 	if config.Yield == nil {
 		config.Yield = runtime.Gosched
 	}
-	c := &Controller{config: config}
+	c := &Controller{config: config, slowdown: 1}
 	c.yielded.L = &c.mu
 	c.metrics = newMetrics(c)
 	c.accept = c.addQueue("accept", acceptsPerRound)
-	c.handshake = c.addQueue("handshake", handshakesPerRound)
-	c.handshake.alwaysNewest = true
-	c.read = c.addQueue("read", readsPerRound)
+	c.strangers, c.known = c.addEntrance(""), c.addEntrance("_known")
 	c.watch = c.addQueue("watch", watchesPerRound)
 	for class, name := range [classes]string{"services", "users", "visitors"} {
 		c.local[class] = c.addQueue(name+"_local", requestsPerRound)
@@ -93,6 +96,7 @@ func New(config Config) *Controller {
 }
 
 func (c *Controller) addQueue(name string, perRound int) *queue {
+	perRound *= max(1, runtime.GOMAXPROCS(0)/procsPerAllowance)
 	q := &queue{perRound: perRound, allowance: perRound, metrics: c.metrics.ofQueue(name)}
 	c.all = append(c.all, q)
 	return q

@@ -143,6 +143,21 @@ func TestRoundsBoundLocalWork(t *testing.T) {
 	})
 }
 
+func TestSlowRoundsGetLessWork(t *testing.T) {
+	c := New(Config{})
+	for _, step := range []struct {
+		took    time.Duration
+		divisor int
+	}{{2 * slowRound, slowdownMax}, {roundTime, 1}} {
+		for range slowdownMax {
+			c.startRound(step.took)
+		}
+		if want := c.watch.perRound / step.divisor; c.watch.allowance != want {
+			t.Errorf("after rounds of %v, %d watchers get a turn, want %d", step.took, c.watch.allowance, want)
+		}
+	}
+}
+
 func TestPollerEndsRounds(t *testing.T) {
 	poller, err := OpenPoller()
 	if err != nil {
@@ -160,7 +175,7 @@ func TestPollerEndsRounds(t *testing.T) {
 		}
 	}
 	c.Close()
-	if rounds != 20 || err != nil {
-		t.Errorf("%d rounds, want 20; error %v", rounds, err)
+	if rounds < 20 || err != nil {
+		t.Errorf("%d rounds, want at least 20; error %v", rounds, err)
 	}
 }

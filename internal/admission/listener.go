@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"os"
+	"sync/atomic"
 	"time"
 )
 
@@ -16,6 +17,18 @@ const (
 )
 
 var errHandshakeRefused = errors.New("the node has more TLS handshakes than it can answer in time")
+
+// An entrance has the queues for what precedes a request.
+type entrance struct{ handshake, read *queue }
+
+func (c *Controller) addEntrance(suffix string) entrance {
+	e := entrance{
+		handshake: c.addQueue("handshake"+suffix, handshakesPerRound),
+		read:      c.addQueue("read"+suffix, readsPerRound),
+	}
+	e.handshake.alwaysNewest = true
+	return e
+}
 
 // Listener returns a listener whose connections take a turn whenever they have received something.
 // encrypted says that the caller puts TLS on top of it.
@@ -38,7 +51,9 @@ func (l *listener) Accept() (net.Conn, error) {
 		}
 		c.enter(context.Background(), c.accept, 1)
 		if c.config.Memory.usage() < closeNewAt {
-			return &conn{Conn: accepted, controller: c, beforeHandshake: l.encrypted}, nil
+			paced := &conn{Conn: accepted, controller: c, beforeHandshake: l.encrypted}
+			paced.known.Store(c.addresses.has(addressOf(accepted)))
+			return paced, nil
 		}
 		c.metrics.refusedForMemory.Inc()
 		_ = accepted.Close()
@@ -49,6 +64,14 @@ type conn struct {
 	net.Conn
 	controller      *Controller
 	beforeHandshake bool
+	known           atomic.Bool // see SetKnown
+}
+
+func (c *conn) entrance() entrance {
+	if c.known.Load() {
+		return c.controller.known
+	}
+	return c.controller.strangers
 }
 
 // Read takes its turn after the bytes have arrived, so a slow client occupies nothing. The end of a
@@ -63,7 +86,7 @@ func (c *conn) Read(buffer []byte) (int, error) {
 			return 0, errHandshakeRefused
 		}
 	default:
-		c.controller.enter(context.Background(), c.controller.read, 1)
+		c.controller.enter(context.Background(), c.entrance().read, 1)
 	}
 	return n, err
 }
@@ -72,7 +95,7 @@ func (c *conn) Read(buffer []byte) (int, error) {
 func (c *conn) awaitHandshake() bool {
 	ctx, cancel := context.WithTimeout(context.Background(), handshakeWaitMax)
 	defer cancel()
-	q := c.controller.handshake
+	q := c.entrance().handshake
 	waited, admitted := c.controller.enter(ctx, q, 1)
 	if !admitted {
 		q.metrics.refused.Inc()

@@ -1,9 +1,11 @@
 package admission
 
 import (
+	"crypto/tls"
 	"errors"
 	"io"
 	"net"
+	"net/netip"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -45,8 +47,8 @@ func TestConnectionsWaitForTheRound(t *testing.T) {
 			defer c.Close()
 			client, server, _ := connect(c, test.encrypted)
 			defer server.Close()
-			c.enter(t.Context(), c.read, c.read.perRound)
-			c.enter(t.Context(), c.handshake, c.handshake.perRound)
+			c.enter(t.Context(), c.strangers.read, c.strangers.read.perRound)
+			c.enter(t.Context(), c.strangers.handshake, c.strangers.handshake.perRound)
 			go func() {
 				_, _ = client.Write([]byte("hello"))
 				_, _ = io.Copy(io.Discard, client)
@@ -64,6 +66,31 @@ func TestConnectionsWaitForTheRound(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestKnownCallersOvertakeStrangers(t *testing.T) {
+	inRounds(t, func(t *testing.T, c *Controller) {
+		_, earlier, _ := connect(c, true)
+		for _, known := range []bool{true, false} {
+			SetKnown(tls.Server(earlier, nil), known)
+			c.enter(t.Context(), c.strangers.handshake, c.strangers.handshake.perRound)
+			client, server, _ := connect(c, true)
+			go func() { _, _ = client.Write([]byte("hello")) }()
+			started := time.Now()
+			_, _ = server.Read(make([]byte, 5))
+			if waited := time.Since(started); (waited == 0) != known {
+				t.Errorf("known: %v; the next connection from the address waited for %v", known, waited)
+			}
+		}
+		address := netip.MustParseAddr("127.0.0.1")
+		for range knownAddressesMax + 1 {
+			address = address.Next()
+			c.addresses.record(address, true)
+		}
+		if len(c.addresses.set) > knownAddressesMax || !c.addresses.has(address) {
+			t.Errorf("%d addresses are remembered", len(c.addresses.set))
+		}
+	})
 }
 
 func TestMemory(t *testing.T) {

@@ -6,6 +6,12 @@ import (
 	"time"
 )
 
+// Raft can wait for a whole round, so rounds get less work after one has taken longer than slowRound.
+const (
+	slowRound   = 40 * time.Millisecond
+	slowdownMax = 16
+)
+
 // enter waits in a queue until the work may begin, is too late, or ctx ends.
 func (c *Controller) enter(ctx context.Context, q *queue, cost int) (waited time.Duration, admitted bool) {
 	c.mu.Lock()
@@ -52,20 +58,26 @@ func (c *Controller) chargeLocked(q *queue, cost int) {
 // runRounds starts new rounds as long as a queue uses up its allowance.
 func (c *Controller) runRounds() {
 	for again := true; again; {
+		began := time.Now()
 		c.config.Yield()
-		again = c.startRound()
+		again = c.startRound(time.Since(began))
 	}
 }
 
-// startRound renews the allowances, and reports whether one is used up again.
-func (c *Controller) startRound() bool {
+// startRound renews the allowances, and reports whether one is used up again. last is how long the
+// last round took.
+func (c *Controller) startRound(last time.Duration) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	now := time.Now()
-	for _, q := range c.all {
-		q.allowance = q.perRound
+	if last > slowRound {
+		c.slowdown = min(2*c.slowdown, slowdownMax)
+	} else if last < slowRound/2 {
+		c.slowdown = max(c.slowdown-1, 1)
 	}
-	c.serveLocked(c.all, now)
+	for _, q := range c.all {
+		q.allowance = max(1, q.perRound/c.slowdown)
+	}
+	c.serveLocked(c.all, time.Now())
 	for _, q := range c.all {
 		if q.allowance <= 0 {
 			return true

@@ -74,7 +74,7 @@ func rules() []rule {
 		{"internal/tallyjs/bundle", "modules"},
 		{"internal/tallyjs", ""},
 		{"httpapi", "counter identity watch service internal/admission internal/backend docs console internal/tallyjs echo modules internal/opjson internal/query internal/live internal/nonblock internal/hint internal/tlsfiles internal/connlimit internal/metric internal/textfile internal/timetext"},
-		{"redisapi", "counter identity service internal/backend modules internal/arithmetic internal/connlimit internal/draft internal/hint internal/wire"},
+		{"redisapi", "counter identity service internal/admission internal/backend modules internal/arithmetic internal/connlimit internal/draft internal/hint internal/wire"},
 		{"server/servertest", "server client counter"},
 		{"server", parts + " raft modules internal/admission internal/backend internal/archive internal/history internal/metric internal/tlsfiles internal/connlimit"},
 		{"client", "counter modules internal/opjson internal/textfile"},

@@ -59,7 +59,7 @@ func (p *pacer) run(ctx context.Context) {
 		}
 		if runtime.NumGoroutine() > crowdGoroutines {
 			early.startAfter(garbage)
-			garbage += garbage / 2
+			garbage *= earlyGoalFactor
 		}
 		// Each change stops all goroutines briefly, so small ones are skipped.
 		if want := int(100 * garbage / live); max(want-percent, percent-want) > percent/20 {

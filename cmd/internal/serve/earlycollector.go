@@ -7,8 +7,13 @@ import (
 	"sync/atomic"
 )
 
-// crowdGoroutines is the number of goroutines from which collections are started early.
-const crowdGoroutines = 1500
+const (
+	// crowdGoroutines is the number of goroutines from which collections are started early.
+	crowdGoroutines = 1500
+	// earlyGoalFactor moves the heap's goal away meanwhile. The heap does not grow by it, because each
+	// collection starts where the goal was.
+	earlyGoalFactor = 4
+)
 
 // An earlyCollector starts garbage collections well before the heap reaches its goal.
 //
@@ -22,7 +27,9 @@ type earlyCollector struct {
 
 // startAfter starts a collection if so many bytes were allocated since the last one.
 func (c *earlyCollector) startAfter(garbageBytes int64) {
-	if c.collecting.Load() || unmarkedBytes() < garbageBytes {
+	allocated, allowed := sinceCollection()
+	nearGoal := allowed * 2 / 3 // a memory limit can keep the goal close
+	if c.collecting.Load() || allocated < max(heapBytesMin, min(garbageBytes, nearGoal)) {
 		return
 	}
 	c.collecting.Store(true)
@@ -34,9 +41,11 @@ func (c *earlyCollector) startAfter(garbageBytes int64) {
 
 func (c *earlyCollector) wait() { c.running.Wait() }
 
-// unmarkedBytes returns the size of the objects that the last collection did not find in use.
-func unmarkedBytes() int64 {
-	samples := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/gc/heap/live:bytes"}}
+// sinceCollection returns the bytes that the heap has, and may have, beyond those that the last
+// collection found in use.
+func sinceCollection() (allocated, allowed int64) {
+	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/objects:bytes"}, {Name: "/gc/heap/goal:bytes"}}
 	metrics.Read(samples)
-	return int64(samples[0].Value.Uint64()) - int64(samples[1].Value.Uint64())
+	live := int64(samples[0].Value.Uint64())
+	return int64(samples[1].Value.Uint64()) - live, int64(samples[2].Value.Uint64()) - live
 }
