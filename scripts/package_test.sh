@@ -135,6 +135,7 @@ main() {
   quietly on 3 systemctl restart tally
   quietly on 3 tally increase room likes
   printed '^2$'
+  share_archive 3
   quietly on 3 rpm --force-debian --erase tally
   ! on 3 pgrep tally || fail "the node still runs"
   on 3 test -e /var/lib/tally/stable.bolt || fail "the data is lost"
@@ -148,6 +149,16 @@ main() {
   quietly on 1 tally -e 127.0.0.1:8101 increase room likes
   printed '^1$'
   [ "$(stat -c %u "$work/image/var/lib/tally/stable.bolt")" = 65532 ] || fail "the data belongs to another user"
+}
+
+# share_archive lets a single node write to a setgid directory, under the unit's system call filter.
+share_archive() { # $1: number of the machine
+  shell "$1" 'install -d -m 2770 -g tally /srv/archive
+    printf "%s\n" "[Service]" ReadWritePaths=/srv/archive Environment=TALLY_BACKUP_TO=/srv/archive \
+      >/etc/systemd/system/tally.service.d/archive.conf
+    systemctl daemon-reload
+    systemctl restart tally'
+  await "the group can read a base backup" on "$1" sh -c 'find /srv/archive -name "base-*.zst" -perm -040 | grep .'
 }
 
 start_new_cluster() {
