@@ -128,7 +128,7 @@ func TestAuditLines(t *testing.T) {
 	})
 }
 
-func TestFlushIsAuditedWithItsFirstRevision(t *testing.T) {
+func TestFlushIsAuditedWithTheRevisionOfEachStep(t *testing.T) {
 	runAudited(t, 1, func(t *testing.T, c audited) {
 		n := c.WaitLeader()
 		session := [][]string{{"AUTH", c.token("ann", identity.RoleService, time.Now())}, {"CLIENT", "SETNAME", "job"}, {"SELECT", "3"}}
@@ -139,10 +139,17 @@ func TestFlushIsAuditedWithItsFirstRevision(t *testing.T) {
 			}
 			c.redis(append(session, set)...)
 		}
-		want := fmt.Sprintf(`action=flush databases=[3] revision=%d outcome=ok caller=ann role=service`, n.Machine().AppliedIndex()+1)
-		c.redis(append(session, []string{"FLUSHDB"})...)
-		if lines := c.lines("audit"); len(lines) != 1 || !strings.HasPrefix(lines[0], want) || !strings.HasSuffix(lines[0], "request_id=job") {
-			t.Errorf("got %q, want %s", lines, want)
+		before := n.Machine().AppliedIndex()
+		c.redis(append(session, []string{"FLUSHDB"}, []string{"FLUSHDB"})...)
+		lines := c.lines("audit")
+		if len(lines) != 3 {
+			t.Fatalf("got %q, want two steps and a flush of nothing", lines)
+		}
+		for i, revision := range []uint64{before + 1, before + 2, before + 2} {
+			want := fmt.Sprintf(`action=flush databases=[3] revision=%d outcome=ok caller=ann role=service`, revision)
+			if !strings.HasPrefix(lines[i], want) || !strings.HasSuffix(lines[i], "request_id=job") {
+				t.Errorf("got %q, want %s", lines[i], want)
+			}
 		}
 	})
 }

@@ -1,7 +1,6 @@
 package service
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -124,23 +123,22 @@ func (s *Service) Flush(ctx context.Context, c *Caller, chosen func(database int
 			databases = append(databases, database)
 		}
 	}
-	audit := BeginAudit(s, c, "flush", "databases", fmt.Sprint(databases))
-	first, err := s.flush(ctx, c, chosen)
-	audit.End(first, err)
-	return err
-}
-
-// flush returns the revision of its first change, or 0.
-func (s *Service) flush(ctx context.Context, c *Caller, chosen func(database int) bool) (first uint64, _ *counter.Error) {
+	changed := false
 	for after := ""; ; {
+		audit := BeginAudit(s, c, "flush", "databases", fmt.Sprint(databases))
 		page, _, err := s.deleteGroups(ctx, c, "", after, counter.BatchOperationsMax, chosen)
-		if err != nil && first != 0 {
-			return first, counter.Errorf(counter.OutcomeUnknown, "only some keys may have been deleted; repeat the command: %s", err.Code)
+		if err != nil && changed {
+			err = counter.Errorf(counter.OutcomeUnknown, "only some keys may have been deleted; repeat the command: %s", err.Code)
 		}
-		first = cmp.Or(first, page.Revision)
+		// An undo needs the revision of each step that deleted keys. A flush of nothing gets a line too.
+		foundNothing := !page.More && !changed
+		if page.Revision != 0 || err != nil || foundNothing {
+			audit.End(page.Revision, err)
+		}
 		if err != nil || !page.More {
-			return first, err
+			return err
 		}
+		changed = changed || page.Revision != 0
 		after = page.Groups[len(page.Groups)-1].Group
 	}
 }
