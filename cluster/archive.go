@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 
+	"tally/cluster/internal/compaction"
 	"tally/cluster/internal/message"
 	"tally/cluster/internal/status"
 	"tally/counter"
@@ -42,6 +43,18 @@ func (n *Node) describeArchive() *message.Archive {
 		return nil
 	}
 	return &message.Archive{Archive: n.config.Archive.Status(), Run: n.config.Archive.Run()}
+}
+
+// unarchived is compaction.Compactor.Unarchived. A log with a fixed number of entries does not grow
+// for the archive. Nor does one without a size limit, because a broken archive would fill the disk.
+func (n *Node) unarchived() *compaction.Unarchived {
+	if n.config.Archive == nil || !n.config.ScaleWithState || n.config.LogBytesMax == 0 {
+		return nil
+	}
+	return &compaction.Unarchived{
+		Archived: func() uint64 { return n.config.Archive.Status().Revision },
+		BytesMax: n.config.LogBytesMax / 2, // the other half is for the entries after the snapshot
+	}
 }
 
 // refuseBootstrap is members.Config.RefuseBootstrap.

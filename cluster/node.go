@@ -181,7 +181,8 @@ func (n *Node) openRaft() (err error) {
 	if peers := n.membership.Peers; peers != nil {
 		peers.Install = transport.InstallLocally
 	}
-	log := &olddata.AppliedLog{LogStore: n.log, Check: n.data, Deletable: sent.Deletable}
+	deletable := func() uint64 { return min(sent.Deletable(), n.compactor.Unarchived.Deletable()) }
+	log := &olddata.AppliedLog{LogStore: n.log, Check: n.data, Deletable: deletable}
 	r.Raft, err = raft.NewRaft(options, store.Machine(machine), log, n.log.Stable(store.Stable, config.Fatal), n.compactor.Snapshots(), n.log.Transport(transport))
 	if err != nil && strings.Contains(err.Error(), "failed to load any existing snapshots") { // the library has no value for it
 		return fmt.Errorf("cannot start Raft: %w: %w%s", storage.ErrDamaged, err, damagedAdvice)
@@ -266,7 +267,7 @@ func (n *Node) connectParts() *members.Bootstrapper {
 	n.compactor = &compaction.Compactor{
 		LogBytesMax: config.LogBytesMax, TrailingLogs: config.TrailingLogs, SnapshotInterval: config.SnapshotInterval,
 		SnapshotThreshold: config.SnapshotThreshold, ScaleWithState: config.ScaleWithState,
-		Raft: n.raft, Storage: config.Storage, Logger: logger,
+		Raft: n.raft, Storage: config.Storage, Logger: logger, Unarchived: n.unarchived(),
 	}
 	n.proposer = writes.New(writes.Config{
 		ProposalsMax: config.ProposalsMax, StateBytesMax: config.StateBytesMax, Raft: n.raft, Port: n.port,

@@ -177,6 +177,29 @@ func TestLogIsCompactedWhileTheBucketIsAway(t *testing.T) {
 	})
 }
 
+func TestNewLeaderStillHasWhatTheArchiveLacks(t *testing.T) {
+	store := newMemory()
+	scaling := func(c *server.Config) { c.ScaleWithState = true }
+	clustertest.Run(t, options(3, store, shortLog, scaling), func(t *testing.T, c *clustertest.Cluster) {
+		settle(c)
+		time.Sleep(2 * time.Second) // the followers hear of the archive
+		store.inject(away)
+		c.WaitLeader().Crash()
+		leader := c.WaitLeader()
+		name := strings.Repeat("x", 128)
+		operation := `{"op":"increase","group":"` + name + `","counters":{"` + name + `":1}}`
+		batch := `{"operations":[` + strings.Repeat(operation+",", 999) + operation + `]}`
+		for range 24 { // more than the 4 MiB that a snapshot of a small state keeps
+			leader.Do("POST", "/v1/batch", batch)
+		}
+		c.WaitFor("a snapshot", func() bool { return strings.Contains(c.Log(), "the log is long") })
+		time.Sleep(2 * time.Second)
+		store.inject(nil)
+		settle(c)
+		check(t, store)
+	})
+}
+
 // After a restart the node cannot prove that the series is its own, so the gap lies between two.
 func TestGapBeforeANewSeriesIsCounted(t *testing.T) {
 	store := newMemory()

@@ -32,9 +32,10 @@ type Compactor struct {
 	SnapshotThreshold         uint64
 	ScaleWithState            bool
 
-	Raft    *raftnode.Node
-	Storage *storage.Store
-	Logger  hclog.Logger
+	Raft       *raftnode.Node
+	Storage    *storage.Store
+	Logger     hclog.Logger
+	Unarchived *Unarchived
 
 	// snapshotMissing is set when Raft wants to send its snapshot, and the store does not list it.
 	snapshotMissing atomic.Bool
@@ -53,9 +54,11 @@ func (c *Compactor) BoundLogSize(ctx context.Context) {
 	lastIndex, _ := c.Raft.SnapshotEnd()
 	lastBytes := uint64(0)
 	share := backlogShare()
+	c.Unarchived.advance(mark{lastIndex, lastBytes})
 	for raftnode.Sleep(ctx, logSizeInterval) {
 		c.repair(ctx)
 		index, bytes := c.Raft.Machine.AppliedBytes()
+		c.Unarchived.advance(mark{index, bytes})
 		grown := bytes - lastBytes
 		limit, pending := c.outgrown(), c.currentBacklog(index)
 		if limit == 0 && c.fillsShare(pending, share) {
