@@ -15,6 +15,9 @@ import (
 // running cluster refuses its claim. If the log no longer has that entry, the newest claim must be
 // the cluster's own.
 
+// listingLagMax is how long a new leader waits for a listing with its predecessor's last uploads.
+const listingLagMax = 5 * time.Second
+
 // attachment is a series that a leader has claimed.
 type attachment struct {
 	series *series
@@ -35,7 +38,7 @@ func (w *Writer) attach(ctx context.Context) (a attachment, err error) {
 			w.progress.retract()
 			return err
 		}
-		chosen, err := w.choose(ctx)
+		chosen, err := w.awaitListing(ctx, promised)
 		if err != nil {
 			return err
 		}
@@ -44,6 +47,27 @@ func (w *Writer) attach(ctx context.Context) (a attachment, err error) {
 		return err
 	})
 	return a, err
+}
+
+// awaitListing repeats choose while the series lacks the promised revision. A new leader cannot ask
+// for the missing objects, because it does not know their names.
+func (w *Writer) awaitListing(ctx context.Context, promised uint64) (candidate, error) {
+	if promised <= 1 { // after a restart, no upload is known to be recent
+		return w.choose(ctx)
+	}
+	deadline := time.Now().Add(listingLagMax)
+	for {
+		last := !time.Now().Before(deadline) || w.isStopping()
+		c, err := w.choose(ctx)
+		// If the claim has vanished, a download has already shown the loss.
+		if err != nil || last || c.series.end() >= promised || w.vanished != nil {
+			return c, err
+		}
+		w.pause(ctx, time.Second)
+		if !w.node.Leading() {
+			return c, errDeposed
+		}
+	}
 }
 
 // checkDirectory creates the directory of a first archive. Later it must exist, because a node would

@@ -7,7 +7,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -248,5 +250,39 @@ func TestIdleArchiveStaysYoungOnlyWhileItsClusterRuns(t *testing.T) {
 		if age := time.Since(check(t, store).CompleteAt); age < time.Hour {
 			t.Errorf("the archive is %v old", age)
 		}
+	})
+}
+
+// lagging is a Store that lists an object only after three seconds, and misses it at the first download.
+type lagging struct {
+	*memory
+	asked sync.Map
+}
+
+func (s *lagging) List(ctx context.Context, folder string) ([]archive.File, error) {
+	files, err := s.memory.List(ctx, folder)
+	return slices.DeleteFunc(files, func(f archive.File) bool {
+		return folder != "" && time.Since(f.Stored) < 3*time.Second
+	}), err
+}
+
+func (s *lagging) Get(ctx context.Context, name string) (io.ReadCloser, error) {
+	if _, asked := s.asked.LoadOrStore(name, true); !asked && strings.Contains(name, "log-") {
+		return nil, fs.ErrNotExist
+	}
+	return s.memory.Get(ctx, name)
+}
+
+func TestLateListingIsNoLoss(t *testing.T) {
+	store := newMemory()
+	clustertest.Run(t, options(3, &lagging{memory: store}, shortKeep), func(t *testing.T, c *clustertest.Cluster) {
+		likeFor(t, c.WaitLeader(), 6*time.Second)
+		c.WaitLeader().TransferLeadership("")
+		likeFor(t, c.WaitLeader(), 6*time.Second)
+		settle(c)
+		if status := c.WaitLeader().Status().Archive; status.Loss != "" {
+			t.Errorf("got %+v", status)
+		}
+		check(t, store.only(""))
 	})
 }

@@ -6,9 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"slices"
 	"strings"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"tally/fsm"
 )
@@ -18,6 +21,10 @@ const (
 	roundPeriodMax = time.Hour
 	// restMax limits the pause after an object was read back.
 	restMax = time.Second
+	// missingTime is for how long the download of a missing object is repeated.
+	missingTime = 500 * time.Millisecond
+	// lookupsInFlight limits the concurrent requests for objects that a listing lacks.
+	lookupsInFlight = 16
 )
 
 // maintainer compares the series with the inventory, reads objects back, and prunes.
@@ -93,15 +100,19 @@ func (m *maintainer) round(ctx context.Context) error {
 
 // noteMissing reports deleted objects, except those that an earlier leader may have pruned.
 func (m *maintainer) noteMissing(ctx context.Context, missing []object, oldest object) error {
-	var pruned, lost []object
+	var pruned, unlisted []object
 	for _, o := range missing {
 		if oldest.replaces(o) {
 			pruned = append(pruned, o)
 		} else {
-			lost = append(lost, o)
+			unlisted = append(unlisted, o)
 		}
 	}
 	m.inventory.remove(pruned...)
+	lost, err := m.findLost(ctx, unlisted)
+	if err != nil {
+		return err
+	}
 	switch len(lost) {
 	case 0:
 		return nil
@@ -109,6 +120,41 @@ func (m *maintainer) noteMissing(ctx context.Context, missing []object, oldest o
 		return m.discard(ctx, fmt.Sprintf("%s/%s was deleted", m.name, lost[0].name()), lost...)
 	}
 	return m.discard(ctx, fmt.Sprintf("%d objects of the series %s were deleted", len(lost), m.name), lost...)
+}
+
+// findLost returns the objects that cannot be downloaded. A listing proves no loss, because it can lag.
+func (m *maintainer) findLost(ctx context.Context, unlisted []object) ([]object, error) {
+	deadline := time.Now().Add(missingTime)
+	lost := make([]object, len(unlisted))
+	lookups, ctx := errgroup.WithContext(ctx)
+	lookups.SetLimit(lookupsInFlight)
+	for i, o := range unlisted {
+		lookups.Go(func() error {
+			err := retryMissing(ctx, deadline, func() error {
+				_, err := readFile(ctx, m.config.Store, m.name+"/"+o.name(), 0)
+				return err
+			})
+			if errors.Is(err, fs.ErrNotExist) {
+				lost[i] = o
+			}
+			return ignoreMissing(err)
+		})
+	}
+	err := lookups.Wait()
+	return slices.DeleteFunc(lost, func(o object) bool { return o == object{} }), err
+}
+
+// retryMissing repeats a download until it finds its file, or the deadline has passed.
+func retryMissing(ctx context.Context, deadline time.Time, download func() error) error {
+	for pause := retryMin; ; pause *= 2 {
+		err := download()
+		if !errors.Is(err, fs.ErrNotExist) || time.Now().After(deadline) {
+			return err
+		}
+		if !sleep(ctx, pause) {
+			return ctx.Err()
+		}
+	}
 }
 
 // verifyNewest reads back what a restore of the newest state needs.
@@ -131,7 +177,7 @@ func (m *maintainer) verify(ctx context.Context, o object) (intact bool, err err
 		return true, nil
 	}
 	began := time.Now()
-	err = m.readBack(ctx, o)
+	err = retryMissing(ctx, began.Add(missingTime), func() error { return m.readBack(ctx, o) })
 	if isUnusable(err) {
 		return false, m.discard(ctx, err.Error(), o)
 	}
