@@ -113,6 +113,8 @@ func (w *Writer) reportSurprise(c candidate, expected string, promised uint64) {
 			w.metrics.gaps.Inc()
 		}
 		w.reportLoss(fmt.Sprintf("beginning a new series, %s, without the earlier states; the cluster was rolled back or copied, or has run for long without its archive", s.name))
+	case c.isNew && time.Now().Before(w.moveEnd):
+		w.config.Logger.Info("beginning the archive in its new location", "earlier", w.loaded.Location)
 	case strings.HasPrefix(expected, w.config.Machine.ClusterID()) && s.end() < promised:
 		lost := "all earlier states"
 		if s.end() > 0 {

@@ -286,3 +286,20 @@ func TestLateListingIsNoLoss(t *testing.T) {
 		check(t, store.only(""))
 	})
 }
+
+func TestNewLocationIsNoLoss(t *testing.T) {
+	clustertest.Run(t, options(3, newMemory()), func(t *testing.T, c *clustertest.Cluster) {
+		settle(c)
+		moved, leader := newMemory(), c.WaitLeader()
+		for _, n := range append(c.Others(leader), leader) {
+			time.Sleep(3 * time.Second) // the followers hear of the old location
+			n.Configure(options(0, moved, func(c *server.Config) { c.BackupTo = "moved" }).Configure)
+			n.Restart()
+		}
+		settle(c)
+		if status := c.WaitLeader().Status().Archive; status.Loss != "" {
+			t.Errorf("got %+v", status)
+		}
+		wantNewest(t, moved, c.WaitLeader())
+	})
+}

@@ -49,6 +49,7 @@ func (w *Writer) lead(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	w.moveEnd = time.Time{}
 	w.progress.clearFailures()
 	t := &tenure{
 		Writer: w, name: a.series.name, hold: hold{lock: semaphore.NewWeighted(1), claim: a.claim}, inventory: newInventory(a.series, &w.progress),

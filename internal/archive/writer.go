@@ -31,6 +31,8 @@ const (
 	stopAttempts = 3
 	// abandonTimeout is how long Close waits for a cancelled call. A file system may hang for ever.
 	abandonTimeout = 1500 * time.Millisecond
+	// moveTime is how long the restart of all nodes with another location may take.
+	moveTime = time.Hour
 )
 
 // Node is the member of the cluster that runs a Writer.
@@ -78,6 +80,7 @@ type Writer struct {
 	loaded    record                    // from before the start
 	steady    time.Time                 // see earliestNowMs; only the maintainer uses it
 	vanished  []Range                   // what the series had when its claim vanished; only run uses it
+	moveEnd   time.Time                 // until then, a new location may be empty; only run uses it
 	abandoned sync.Map                  // the names of series in which this node has found another history
 	waitEnd   atomic.Pointer[time.Time] // when the wait after the last claim ends
 
@@ -151,6 +154,7 @@ func endsTenure(err error) bool { return errors.Is(err, errTaken) || errors.Is(e
 func (w *Writer) run(ctx context.Context) {
 	// A new location is a first start, even if this node hears of the series in the old one.
 	if w.loaded.Location != "" && w.loaded.Location != w.config.Location {
+		w.moveEnd = time.Now().Add(moveTime)
 		w.report(taskOpen, w.createDirectory())
 	}
 	for ctx.Err() == nil {
