@@ -149,7 +149,9 @@ func (w *Writer) take(ctx context.Context, c candidate) (attachment, error) {
 			w.config.Logger.Info("cannot delete the file that names the earlier owner of the series", "error", err)
 		}
 	}
-	if a.claim == c.newest {
+	// Another retention needs no new claim. A full store would refuse it, and so never be pruned.
+	if c.own == c.newest && c.own.PollMs == a.claim.PollMs {
+		a.claim = c.own
 		return a, nil
 	}
 	a.claim.number = c.newest.number + 1

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 )
 
@@ -93,7 +94,7 @@ func (d *directory) Put(ctx context.Context, name string, content io.Reader) err
 		return err
 	}
 	share(file.Name(), root, 0o640)
-	_, err = io.Copy(&sparingWriter{ctx: ctx, file: file, reserveBytes: d.reserveBytes}, content)
+	_, err = io.Copy(&sparingWriter{ctx: ctx, file: file, reserveBytes: d.reserveFor(name)}, content)
 	if err = errors.Join(err, file.Sync(), file.Close()); err == nil {
 		err = os.Rename(file.Name(), path)
 	}
@@ -101,6 +102,15 @@ func (d *directory) Put(ctx context.Context, name string, content io.Reader) err
 		return errors.Join(err, os.Remove(file.Name()))
 	}
 	return syncFolder(folder)
+}
+
+// reserveFor returns the space that a file must leave free. A claim may use the reserve, because a
+// leader needs one before it can prune.
+func (d *directory) reserveFor(name string) uint64 {
+	if strings.HasPrefix(filepath.Base(name), claimPrefix) {
+		return 0
+	}
+	return d.reserveBytes
 }
 
 // makeFolder creates a folder and its parents durably.

@@ -303,3 +303,26 @@ func TestNewLocationIsNoLoss(t *testing.T) {
 		wantNewest(t, moved, c.WaitLeader())
 	})
 }
+
+func TestFullArchiveIsPrunedWithAShorterRetention(t *testing.T) {
+	store := newMemory()
+	longer := func(c *server.Config) { c.BackupKeep = 35 * time.Second }
+	clustertest.Run(t, options(3, store, longer), func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		likeFor(t, leader, 12*time.Second)
+		oldest := store.names("base-")[0]
+		store.inject(func(_ context.Context, method, _ string) error {
+			if method == "put" && len(store.names(oldest)) > 0 {
+				return errors.New("the bucket is full")
+			}
+			return nil
+		})
+		for _, n := range append(c.Others(leader), leader) {
+			n.Configure(shortKeep)
+			n.Restart()
+			time.Sleep(3 * time.Second)
+		}
+		settle(c)
+		wantNewest(t, store.only(""), c.WaitLeader())
+	})
+}

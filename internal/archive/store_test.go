@@ -121,6 +121,7 @@ func TestDirectoryNeverFillsItsDisk(t *testing.T) {
 	if left, _ := store.List(t.Context(), "one"); err == nil || !strings.Contains(err.Error(), "are reserved") || len(left) > 0 {
 		t.Errorf("got %v, and the files %v", err, left)
 	}
+	must(t, store.Put(t.Context(), "one/claim-000000002", strings.NewReader("{}"))) // pruning needs it
 }
 
 func TestBucket(t *testing.T) {
