@@ -23,8 +23,11 @@ const (
 	// claimsRead is how many of the newest claims a new leader reads.
 	claimsRead = 16
 	// pollPeriodMax is the longest time between two polls, and answerTime what an answer may take.
-	pollPeriodMax = 5 * time.Second
+	// A new run waits for both before its first upload.
+	pollPeriodMax = 2 * time.Minute
 	answerTime    = 3 * time.Second
+	// stopWaitMax shortens that wait for a node that stops, so that it uploads its last changes.
+	stopWaitMax = 8 * time.Second
 
 	// ownerFile has the run with which version 0.12.0 writes a series.
 	ownerFile = "owner"
@@ -95,6 +98,7 @@ func readStanding(ctx context.Context, store Store, s *series, run string) (stan
 		return standing{}, err
 	}
 	found := standing{owner: string(owner)}
+	head := s.head()
 	for _, number := range s.claims[max(0, len(s.claims)-claimsRead):] {
 		c, err := readClaim(ctx, store, s.name, number)
 		if err != nil {
@@ -104,6 +108,9 @@ func readStanding(ctx context.Context, store Store, s *series, run string) (stan
 			found.own = c
 		}
 		found.newest, found.refused = c, found.refused || c.refuses(found.own)
+		if c.PollMs > 0 && c.FromMs <= head.timeMs {
+			found.wait = 0 // this run has already waited for the earlier ones
+		}
 		found.wait = max(found.wait, min(time.Duration(c.PollMs)*time.Millisecond, pollPeriodMax)+answerTime)
 	}
 	return found, nil

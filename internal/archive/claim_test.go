@@ -5,6 +5,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"tally/internal/archive"
@@ -56,6 +57,35 @@ func TestCopyLeavesThePastOfTheOriginal(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestIdleLeaderPollsOncePerInterval(t *testing.T) {
+	for every, polls := range map[time.Duration]int{archive.DefaultInterval: 24, time.Minute: 4, time.Hour: 2} {
+		synctest.Test(t, func(t *testing.T) {
+			store := newMemory()
+			startLone(t, store, 0, func(c *archive.Config) { c.Interval = every })
+			time.Sleep(time.Second)
+			store.count()
+			time.Sleep(4 * time.Minute)
+			if got := store.count()["get"]; got != 2*polls {
+				t.Errorf("interval %v: got %d requests, want %d", every, got, 2*polls)
+			}
+		})
+	}
+}
+
+func TestCopyWaitsForAnOriginalThatPollsRarely(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := newMemory()
+		original := startLone(t, store, 0, func(c *archive.Config) { c.Interval = time.Hour })
+		twin := startLone(t, store, 0)
+		twin.apply(1)
+		time.Sleep(3 * time.Minute)
+		ours, theirs := original.writer.Status(), twin.writer.Status()
+		if ours.Loss != "" || theirs.Series != ours.Series+"-2" {
+			t.Errorf("the original has %+v, and the copy %+v", ours, theirs)
+		}
+	})
 }
 
 func TestStopRightAfterARestartUploadsTheRest(t *testing.T) {

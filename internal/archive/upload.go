@@ -69,7 +69,9 @@ func (w *Writer) lead(ctx context.Context) error {
 			return err
 		}
 		group.Go(func() error { return t.uploadLog(ctx) })
-		group.Go(func() error { return t.maintain(background) })
+		if !t.isStopping() { // a copy that has shortened its wait must not prune
+			group.Go(func() error { return t.maintain(background) })
+		}
 		return t.uploadBases(ctx)
 	})
 	if err = group.Wait(); errors.Is(err, errTaken) {
@@ -84,9 +86,10 @@ func (t *tenure) awaitAnswer(ctx context.Context, a attachment) error {
 	if !a.contested {
 		return nil
 	}
-	end := time.Now().Add(a.wait)
+	end := time.Now().Add(min(a.wait, stopWaitMax))
 	t.waitEnd.Store(&end)
-	sleep(ctx, a.wait)
+	t.pause(ctx, a.wait)
+	sleep(ctx, time.Until(end))
 	return t.retry(ctx, taskOpen, func() error { return t.confirm(ctx, true) })
 }
 
