@@ -42,8 +42,9 @@ can be repeated. Other counters stay as they are. A counter changes by as much a
 so if it already has the number of its likes, the file also needs a row with the total.
 
 --merge adds the file to what the cluster has, while clients keep counting. Plain counts are added. A user's
-contributions are added only if that user has none in the group. For 7 days, merging the same file again
-changes nothing more. It needs cluster level 7, and a token that allows read, increase, contribute and
+contributions are added unless the user has newer ones in the group; --sums and --exclusive narrow that.
+For 7 days, merging the same file again changes nothing more.
+It needs cluster level 7, and a token that allows read, increase, contribute and
 contributors. Add delete if counters have expires, and decrease if plain counts are negative.
 
 --from-redis copies integer keys and hashes with their expiry, under the names that the Redis port uses.
@@ -54,7 +55,7 @@ contribute for contributions, and delete if counters have expires. If these have
 		Example: `  tally import counters.csv
   tally import --dry-run counters.csv
   tally import --names exact likes.csv
-  tally import --merge deleted.csv
+  tally import --merge --sums gifts --exclusive yes,no deleted.csv
   gunzip < counters.jsonl.gz | tally import -
   tally import --from-redis redis://127.0.0.1:6379/0 --match 'room:*'`,
 	}
@@ -68,7 +69,12 @@ contribute for contributions, and delete if counters have expires. If these have
 	totals := c.Flags().Bool("totals", false, "let a row with an empty user set its counter, whatever its contributions add up to")
 	merge := c.Flags().Bool("merge", false, "add the rows to what the cluster has, instead of setting values")
 	mergeID := c.Flags().String("merge-id", "", "with --merge: runs with the same `name` add each row once (default: a hash of the file)")
+	sums := c.Flags().StringSlice("sums", nil, "with --merge: `keys` whose old and new contributions are added, such as gifts,claps")
+	choices := c.Flags().StringArray("exclusive", nil, "with --merge: `keys` that exclude only each other, such as yes,no; repeatable")
 	c.Args = func(c *cobra.Command, args []string) error {
+		if len(*sums)+len(*choices) > 0 && !*merge {
+			return usagef("--sums and --exclusive need --merge")
+		}
 		if c.Flags().Changed("merge-id") && (!*merge || *mergeID == "") {
 			return usagef("--merge-id needs a name, and --merge")
 		}
@@ -95,8 +101,11 @@ contribute for contributions, and delete if counters have expires. If these have
 		} else if c.Flags().Changed("contributions") {
 			options.Users = bulk.IgnoreUsers
 		}
+		keys, err := parseMergeKeys(*sums, *choices)
+		if err != nil {
+			return err
+		}
 		var table *bulk.Table
-		var err error
 		result := importResult{DryRun: *dryRun}
 		if len(args) == 0 {
 			table, result.Skipped, err = p.readRedis(ctx, source, status)
@@ -113,7 +122,7 @@ contribute for contributions, and delete if counters have expires. If these have
 		result.Counters, result.Groups, result.Contributions = size.Counters, size.Groups, size.Contributions
 		return p.with(func(calls *client.Client) error {
 			if *merge {
-				return p.merge(ctx, bulk.Merge{Table: table, Cluster: calls, ID: cmp.Or(*mergeID, table.Hash)}, result, status)
+				return p.merge(ctx, bulk.Merge{Table: table, Cluster: calls, Keys: keys, ID: cmp.Or(*mergeID, table.Hash)}, result, status)
 			}
 			err := checkImport(ctx, table, calls, status)
 			if err == nil && !*dryRun {

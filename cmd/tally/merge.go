@@ -4,10 +4,23 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"tally/cmd/tally/internal/bulk"
 	"tally/counter"
 )
+
+// parseMergeKeys reads --sums and --exclusive.
+func parseMergeKeys(sums, choices []string) (bulk.MergeKeys, error) {
+	keys := bulk.MergeKeys{Sums: sums}
+	for _, set := range choices {
+		keys.Exclusive = append(keys.Exclusive, strings.Split(set, ","))
+	}
+	if err := keys.Check(); err != nil {
+		return keys, usagef("--sums and --exclusive: %v", err)
+	}
+	return keys, nil
+}
 
 // merge is "tally import --merge".
 func (p *program) merge(ctx context.Context, merge bulk.Merge, result importResult, status *progress) error {
@@ -42,7 +55,7 @@ func (p *program) merge(ctx context.Context, merge bulk.Merge, result importResu
 	}
 	if merged.Superseded > 0 {
 		status.println(fmt.Sprintf("note: rows of users who already have a contribution in the group are left out: %d; "+
-			"keep the file if it has gifts, claps or scores, because those are left out too", merged.Superseded))
+			"keep the file if it has gifts, claps or scores that --sums did not name", merged.Superseded))
 	}
 	if merged.Repeated > 0 {
 		status.println(fmt.Sprintf("note: rows that were already merged in the last %v days are left out: %d; "+

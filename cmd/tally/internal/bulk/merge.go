@@ -20,18 +20,25 @@ const MergeMemory = 7 * 24 * time.Hour
 const mergesInFlight = 16
 
 // Merge adds a table to what a cluster has, while clients keep counting. Plain counts are added. A
-// user's contributions are added only if the user has none in that group.
+// user's contributions are added unless newer ones supersede them.
 type Merge struct {
 	Table   *Table
-	Cluster Cluster
+	Cluster MergeCluster
+	Keys    MergeKeys
 	// ID names the merge. Within MergeMemory, merges with one ID add each counter and user once.
 	ID string
+}
+
+// MergeCluster is the part of client.Client that a merge uses.
+type MergeCluster interface {
+	Cluster
+	Contributions(ctx context.Context, group, user string, keys ...string) (counter.Reading, error)
 }
 
 // Merged counts rows by what has become of them.
 type Merged struct {
 	Added      int `json:"added"`
-	Superseded int `json:"superseded"` // of users who have contributions in the cluster
+	Superseded int `json:"superseded"` // by their user's contributions in the cluster
 	Repeated   int `json:"repeated"`   // that an earlier run has handled
 }
 
@@ -96,7 +103,7 @@ func (m Merge) Write(ctx context.Context, progress Progress) (Merged, error) {
 	return all, err
 }
 
-// send applies a batch. Each refusal by once or require settles an addition, and the rest is sent again.
+// send applies a batch. A refusal by once or require corrects one addition, and the batch is sent again.
 func (m Merge) send(ctx context.Context, batch []addition) (done Merged, _ error) {
 	for len(batch) > 0 {
 		operations, owners := operationsOf(batch)
@@ -116,17 +123,19 @@ func (m Merge) send(ctx context.Context, batch []addition) (done Merged, _ error
 			done.Repeated += len(batch[owner].rows)
 			batch = slices.Delete(batch, owner, owner+1)
 		case errors.Is(err, counter.ConditionFailed):
-			batch[owner].superseded = true
+			a := &batch[owner]
+			current, err := m.Cluster.Contributions(ctx, a.rows[0].Group, a.rows[0].User)
+			if err != nil {
+				return done, refusalAt(batch, owner, err)
+			}
+			a.reconciled = m.Keys.reconcile(a.rows, current.Contributions)
 		default:
 			return done, refusalAt(batch, owner, err)
 		}
 	}
 	for _, a := range batch {
-		if a.superseded {
-			done.Superseded += len(a.rows)
-		} else {
-			done.Added += len(a.rows)
-		}
+		done.Added += len(a.added())
+		done.Superseded += len(a.rows) - len(a.added())
 	}
 	return done, nil
 }

@@ -87,7 +87,7 @@ func TestMergeAgainstTheModel(t *testing.T) {
 			file += fmt.Sprintf("%s,%s,%s,1\n", p.group, key, user)
 		}
 		for {
-			_, err := Merge{parse(t, file), p, "a"}.Write(t.Context(), noProgress)
+			_, err := Merge{Table: parse(t, file), Cluster: p, ID: "a"}.Write(t.Context(), noProgress)
 			if err == nil {
 				break
 			}
@@ -102,7 +102,7 @@ func TestMergeAgainstTheModel(t *testing.T) {
 			p.change(counter.Operation{Kind: counter.Withdraw, Contributor: user, Keys: []string{"yes", "no"}})
 			delete(p.votes, user)
 		}
-		merged, err := Merge{parse(t, file+p.group+",maybe,,5\n"), calls, "a"}.Write(t.Context(), noProgress)
+		merged, err := Merge{Table: parse(t, file+p.group+",maybe,,5\n"), Cluster: calls, ID: "a"}.Write(t.Context(), noProgress)
 		if want := (Merged{Added: 1, Repeated: voters + 1}); merged != want || err != nil {
 			t.Errorf("seed %d: got %+v, %v, want %+v", seed, merged, err, want)
 		}
@@ -112,7 +112,7 @@ func TestMergeAgainstTheModel(t *testing.T) {
 
 func TestMergeKeepsDeadlinesAndIsRememberedForAWeek(t *testing.T) {
 	node := servertest.Start(t)
-	merge := Merge{parse(t, usersHeader+"g,views,,5\ng,today,,3,2h\ng,today,ann,1,1h"), node.Client(), "a"}
+	merge := Merge{Table: parse(t, usersHeader+"g,views,,5\ng,today,,3,2h\ng,today,ann,1,1h"), Cluster: node.Client(), ID: "a"}
 	for _, step := range []struct {
 		after        time.Duration
 		views, today int64
@@ -137,11 +137,42 @@ func TestMergeRefusesAPlainCountThatOverflows(t *testing.T) {
 func TestMergeChecksTheLevelAndChangesNothing(t *testing.T) {
 	for level, want := range map[fsm.Level]error{6: counter.UpgradeNeeded, 7: nil} {
 		calls := servertest.Start(t, func(c *server.Config) { c.HighestLevel = level }).Client()
-		if err := (Merge{parse(t, usersHeader+"g,views,,5\nh,likes,ann,1"), calls, "a"}).Check(t.Context()); !errors.Is(err, want) {
+		if err := (Merge{Table: parse(t, usersHeader+"g,views,,5\nh,likes,ann,1"), Cluster: calls, ID: "a"}).Check(t.Context()); !errors.Is(err, want) {
 			t.Errorf("level %d: got %v, want %v", level, err, want)
 		}
 		for group, err := range calls.Groups(t.Context(), "") {
 			t.Errorf("level %d: the check has created %v: %v", level, group, err)
+		}
+	}
+}
+
+func TestMergeBesideNewerContributions(t *testing.T) {
+	calls := servertest.Start(t).Client()
+	named := MergeKeys{Sums: []string{"gifts"}, Exclusive: [][]string{{"yes", "no"}}}
+	for group, test := range map[string]struct {
+		keys              MergeKeys
+		newer             string // a row without its group
+		likes, gifts, yes int64
+	}{
+		"presence":      {MergeKeys{}, "viewers,ann,1,1h", 1, 500, 1},
+		"unnamed-vote":  {MergeKeys{}, "no,ann,1", 0, 0, 0},
+		"only-sums":     {MergeKeys{Sums: named.Sums}, "no,ann,1", 0, 500, 0},
+		"vote":          {named, "no,ann,1", 1, 500, 0},
+		"expiring-vote": {named, "no,ann,1,1h", 1, 500, 0},
+		"gift":          {named, "gifts,ann,7", 1, 507, 1},
+		"like":          {named, "likes,ann,1", 1, 500, 1},
+	} {
+		if err := parse(t, usersHeader+group+","+test.newer).Write(t.Context(), calls, noProgress); err != nil {
+			t.Fatal(err)
+		}
+		table := parse(t, usersHeader+fmt.Sprintf("%s,likes,ann,1\n%[1]s,gifts,ann,500\n%[1]s,yes,ann,1", group))
+		for range 2 {
+			if _, err := (Merge{Table: table, Cluster: calls, Keys: test.keys}).Write(t.Context(), noProgress); err != nil {
+				t.Fatal(err)
+			}
+			wantValue(t, calls, group, "likes", test.likes)
+			wantValue(t, calls, group, "gifts", test.gifts)
+			wantValue(t, calls, group, "yes", test.yes)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"iter"
 	"math/big"
+	"slices"
 	"strings"
 
 	"tally/counter"
@@ -15,9 +16,17 @@ import (
 type addition struct {
 	rows []Row
 	id   string
-	// superseded means that the user has contributions in the cluster. The ID is still recorded, or a
-	// repeated merge would add the rows after the user has withdrawn those.
-	superseded bool
+	// reconciled is set if the user has contributions in the cluster. The ID is recorded even if they
+	// supersede all rows, or a repeated merge would add the rows after the user has withdrawn those.
+	reconciled *reconciled
+}
+
+// added returns the rows that are not superseded.
+func (a *addition) added() []Row {
+	if a.reconciled != nil {
+		return a.reconciled.rows
+	}
+	return a.rows
 }
 
 // additionsOf returns the additions for the rows of one group. Plain counts come first, because they
@@ -114,16 +123,23 @@ func operationsOf(batch []addition) (operations []counter.Operation, owners []in
 func (a *addition) operations(tiebreak int64) []counter.Operation {
 	first := &a.rows[0]
 	operations := []counter.Operation{once(first.Group, a.id)}
-	if a.superseded {
-		return operations
-	}
 	if first.User == "" {
 		return append(operations, first.merged(counter.Increase))
 	}
-	none := counter.Bounds{HasMin: true, HasMax: true}
-	operations = append(operations, counter.Operation{Kind: counter.Require, Group: first.Group, Contributor: first.User, All: true, Bounds: none})
-	for _, row := range a.rows {
+	none := counter.Operation{Kind: counter.Require, Group: first.Group, Contributor: first.User, Bounds: counter.Bounds{HasMin: true, HasMax: true}}
+	if a.reconciled == nil {
+		none.All = true
+	} else {
+		none.Keys = a.reconciled.unused
+	}
+	if none.All || len(none.Keys) > 0 {
+		operations = append(operations, none)
+	}
+	for _, row := range a.added() {
 		o := row.merged(counter.Contribute)
+		if !none.All && !slices.Contains(none.Keys, row.Key) { // a sum
+			o.Kind = counter.IncreaseContribution
+		}
 		o.Tiebreak = tiebreak
 		operations = append(operations, o)
 	}
@@ -133,11 +149,15 @@ func (a *addition) operations(tiebreak int64) []counter.Operation {
 // merged returns the operation that adds the row. A deadline that the cluster already has stays.
 func (r *Row) merged(kind counter.Kind) counter.Operation {
 	o := counter.Operation{Kind: kind, Group: r.Group, Contributor: r.User, Counters: []counter.Counter{{Key: r.Key, Value: r.Value}}}
-	if r.Expiry.Rule == counter.ExpireAt || r.Expiry.Rule == counter.ExpireAfter {
+	if r.expires() {
 		o.Expiry = r.Expiry
 		o.Expiry.IfNone = true
 	}
 	return o
+}
+
+func (r *Row) expires() bool {
+	return r.Expiry.Rule == counter.ExpireAt || r.Expiry.Rule == counter.ExpireAfter
 }
 
 func once(group, id string) counter.Operation {
