@@ -122,7 +122,7 @@ contribute for contributions, and delete if counters have expires. If these have
 		result.Counters, result.Groups, result.Contributions = size.Counters, size.Groups, size.Contributions
 		return p.with(func(calls *client.Client) error {
 			if *merge {
-				return p.merge(ctx, bulk.Merge{Table: table, Cluster: calls, Keys: keys, ID: cmp.Or(*mergeID, table.Hash)}, result, status)
+				return p.merge(ctx, calls, bulk.Merge{Table: table, Cluster: calls, Keys: keys, ID: cmp.Or(*mergeID, table.Hash)}, result, status)
 			}
 			err := checkImport(ctx, table, calls, status)
 			if err == nil && !*dryRun {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"tally/client"
 	"tally/cmd/tally/internal/bulk"
 	"tally/counter"
 )
@@ -23,7 +24,7 @@ func parseMergeKeys(sums, choices []string) (bulk.MergeKeys, error) {
 }
 
 // merge is "tally import --merge".
-func (p *program) merge(ctx context.Context, merge bulk.Merge, result importResult, status *progress) error {
+func (p *program) merge(ctx context.Context, calls *client.Client, merge bulk.Merge, result importResult, status *progress) error {
 	err := merge.Check(ctx)
 	if err == nil {
 		err = merge.Table.Check(ctx, merge.Cluster, status.step("groups checked"))
@@ -34,6 +35,13 @@ func (p *program) merge(ctx context.Context, merge bulk.Merge, result importResu
 	}
 	if err != nil {
 		return p.importFailed(err, merge.Table.Size())
+	}
+	merge, notes, err := merge.Fit(ctx, readMemory(ctx, calls, status))
+	if err != nil {
+		return err
+	}
+	for _, note := range notes {
+		status.println("note: " + note)
 	}
 	result.MergeID = merge.ID
 	if result.DryRun {
@@ -63,4 +71,20 @@ func (p *program) merge(ctx context.Context, merge bulk.Merge, result importResu
 	}
 	result.Merged = &merged
 	return p.print(result.document())
+}
+
+// readMemory returns the memory of the leader, whose limit decides. If it cannot, it prints a note.
+func readMemory(ctx context.Context, calls *client.Client, status *progress) bulk.Memory {
+	var overview counter.Overview
+	cluster, err := calls.Cluster(ctx)
+	if err == nil {
+		overview, err = calls.Overview(ctx)
+	}
+	if err == nil && cluster.Leader != nil {
+		if leader, found := overview.Nodes[cluster.Leader.ID]; found {
+			return bulk.Memory{Bytes: leader.StateBytes, BytesMax: leader.StateBytesMax}
+		}
+	}
+	status.println("note: cannot check whether the rows fit into the memory; that needs a leader, and the role admin")
+	return bulk.Memory{}
 }

@@ -79,6 +79,7 @@ func rules() []rule {
 		{"server", parts + " raft modules internal/admission internal/backend internal/archive internal/history internal/metric internal/tlsfiles internal/connlimit"},
 		{"client", "counter modules internal/opjson internal/textfile"},
 		{"cmd/tally/internal/migrate", "counter fsm storage cluster server internal/wire raft modules"},
+		{"cmd/tally/internal/bulk", "counter fsm client raft modules internal/opjson internal/textfile internal/hint internal/timetext"},
 		{"cmd", "counter fsm client internal/opjson identity server internal/archive internal/certs internal/launch internal/load internal/readyz internal/tlsfiles modules internal/textfile internal/hint internal/timetext"},
 
 		// Not in the node.

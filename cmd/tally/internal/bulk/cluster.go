@@ -79,14 +79,19 @@ func (t *Table) Check(ctx context.Context, cluster Cluster, progress Progress) e
 	return problems.err()
 }
 
-// crowdedGroups returns the groups that would have too many counters if all of their rows were new.
-func (t *Table) crowdedGroups(ctx context.Context, cluster Cluster, progress Progress) (crowded [][]Row, _ error) {
-	rest := t.groups
-	prefix, last := rest[0][0].Group, rest[len(rest)-1][0].Group
+// prefix returns a prefix that lists all groups of the table, which must not be empty.
+func (t *Table) prefix() string {
+	prefix, last := t.rows[0].Group, t.rows[len(t.rows)-1].Group
 	for !strings.HasPrefix(last, prefix) {
 		prefix = prefix[:len(prefix)-1]
 	}
-	for existing, err := range cluster.Groups(ctx, counter.PlainPrefix(prefix[:min(len(prefix), counter.GroupBytesMax)])) {
+	return counter.PlainPrefix(prefix[:min(len(prefix), counter.GroupBytesMax)])
+}
+
+// crowdedGroups returns the groups that would have too many counters if all of their rows were new.
+func (t *Table) crowdedGroups(ctx context.Context, cluster Cluster, progress Progress) (crowded [][]Row, _ error) {
+	rest := t.groups
+	for existing, err := range cluster.Groups(ctx, t.prefix()) {
 		if err != nil {
 			return nil, err
 		}

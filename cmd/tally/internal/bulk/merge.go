@@ -27,6 +27,8 @@ type Merge struct {
 	Keys    MergeKeys
 	// ID names the merge. Within MergeMemory, merges with one ID add each counter and user once.
 	ID string
+
+	byGroup bool // the plain counts of a group share one ID; see Fit
 }
 
 // MergeCluster is the part of client.Client that a merge uses.
@@ -79,7 +81,8 @@ func (m Merge) checkLevel(ctx context.Context) error {
 	return err
 }
 
-// Write adds the rows. After an error other than *Incomplete, nothing was changed.
+// Write adds the rows. Call it on the Merge that Fit returns.
+// After an error other than *Incomplete, nothing was changed.
 func (m Merge) Write(ctx context.Context, progress Progress) (Merged, error) {
 	var (
 		mu      sync.Mutex
@@ -163,7 +166,7 @@ func (m Merge) eachBatch(ctx context.Context, send func([]addition) error) error
 	sends.SetLimit(mergesInFlight)
 	for rows := range m.Table.parts() {
 		sends.Go(func() error {
-			for batch := range batchesOf(m.ID, rows) {
+			for batch := range m.batchesOf(rows) {
 				if err := running.Err(); err != nil {
 					return err
 				}

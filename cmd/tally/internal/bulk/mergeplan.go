@@ -11,8 +11,8 @@ import (
 	"tally/counter"
 )
 
-// addition is the unit of a merge: the plain count of one counter, or all contributions of one user
-// to one group. It is applied whole and at most once.
+// addition is the unit of a merge: the plain counts of one counter or group, or all contributions
+// of one user to one group. It is applied whole and at most once.
 type addition struct {
 	rows []Row
 	id   string
@@ -31,7 +31,7 @@ func (a *addition) added() []Row {
 
 // additionsOf returns the additions for the rows of one group. Plain counts come first, because they
 // create the counters with their deadlines. Users follow in the order of their rows.
-func additionsOf(mergeID string, group []Row) []addition {
+func (m Merge) additionsOf(group []Row) []addition {
 	var counts, users []addition
 	indexOf := map[string]int{}
 	for rows := range runs(group, sameCounter) {
@@ -39,15 +39,22 @@ func additionsOf(mergeID string, group []Row) []addition {
 			switch at, known := indexOf[row.User]; {
 			case row.User == "":
 				row.Value = plainCount(rows).Int64()
-				counts = append(counts, addition{rows: []Row{row}, id: onceID(mergeID, row.Group, "counter", row.Key)})
+				counts = append(counts, addition{rows: []Row{row}, id: onceID(m.ID, row.Group, "counter", row.Key)})
 			case row.Value == 0: // the same as no contribution
 			case known:
 				users[at].rows = append(users[at].rows, row)
 			default:
 				indexOf[row.User] = len(users)
-				users = append(users, addition{rows: []Row{row}, id: onceID(mergeID, row.Group, "user", row.User)})
+				users = append(users, addition{rows: []Row{row}, id: onceID(m.ID, row.Group, "user", row.User)})
 			}
 		}
+	}
+	if m.byGroup && len(counts) > 0 {
+		whole := addition{id: onceID(m.ID, group[0].Group, "group")}
+		for _, a := range counts {
+			whole.rows = append(whole.rows, a.rows...)
+		}
+		counts = []addition{whole}
 	}
 	return append(counts, users...)
 }
@@ -77,12 +84,12 @@ func onceID(names ...string) string {
 const mergeRowsMax = 50
 
 // batchesOf yields the additions for some whole groups, as many at a time as one batch takes.
-func batchesOf(mergeID string, rows []Row) iter.Seq[[]addition] {
+func (m Merge) batchesOf(rows []Row) iter.Seq[[]addition] {
 	return func(yield func([]addition) bool) {
 		var batch []addition
 		size := 0
 		for group := range runs(rows, sameGroup) {
-			for _, a := range additionsOf(mergeID, group) {
+			for _, a := range m.additionsOf(group) {
 				if size >= mergeRowsMax {
 					if !yield(batch) {
 						return
@@ -124,7 +131,10 @@ func (a *addition) operations(tiebreak int64) []counter.Operation {
 	first := &a.rows[0]
 	operations := []counter.Operation{once(first.Group, a.id)}
 	if first.User == "" {
-		return append(operations, first.merged(counter.Increase))
+		for _, row := range a.rows {
+			operations = append(operations, row.merged(counter.Increase))
+		}
+		return operations
 	}
 	none := counter.Operation{Kind: counter.Require, Group: first.Group, Contributor: first.User, Bounds: counter.Bounds{HasMin: true, HasMax: true}}
 	if a.reconciled == nil {
