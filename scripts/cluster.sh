@@ -15,7 +15,8 @@ usage: scripts/cluster.sh COMMAND
   kill [ID|leader]  end a node with SIGKILL (default: the leader)
   pause [ID|leader] stop a node with SIGSTOP (default: the leader)
   resume ID         continue a paused node
-  start ID          start a node that is down
+  start ID          start a node that is down, with the TALLY_... settings that
+                    up gave it, unless you set them anew
   down              stop all nodes cleanly
   clean             down, then delete data and logs
 
@@ -101,7 +102,11 @@ up() {
   trap 'abandon "interrupted"' INT TERM HUP
   for id in $ids; do
     case $(state_of "$id") in
-      down) started="$started $id"; launch "$id" || abandon "$id could not be started" ;;
+      down)
+        started="$started $id"
+        launch "$id" || abandon "$id could not be started"
+        save_settings "$id"
+        ;;
       paused) signal_node CONT "$id" ;;
     esac
   done
@@ -165,6 +170,7 @@ start_node() {
     pid_of "$other" >/dev/null && alive=$((alive + 1))
   done
   [ $((2 * alive)) -gt "$nodes" ] || die "no majority would run with $id; start all nodes: $self up"
+  load_settings "$id"
   started=$id
   trap 'abandon "interrupted"' INT TERM HUP
   launch "$id" || abandon "$id could not be started"
@@ -361,6 +367,31 @@ require_same_identity() {
     has=$(cat "$dir/$id/identity" 2>/dev/null) || has=none
     [ "$has" = "$wanted" ] || die "$id runs with the identity $has, not $wanted. Set TALLY_IDENTITY=$has, or stop all nodes first: $self down"
   done
+}
+
+# save_settings records the variables with which up has started a node. launch remembers the identity.
+save_settings() ( # $1: node ID
+  umask 077
+  for name in $(compgen -e TALLY_); do
+    case ${name#TALLY_} in
+      IDENTITY | TOKEN | TOKEN_FILE | ENDPOINTS | CA_FILE | USER | CLUSTER_DIR | *_PORT) ;;
+      *) printf '%s=%s\0' "$name" "${!name}" ;;
+    esac
+  done >"$dir/$1/settings"
+)
+
+# load_settings exports the saved variables that are not set. They may not fit another identity.
+load_settings() { # $1: node ID
+  local setting name identity
+  identity=$(cat "$dir/$1/identity" 2>/dev/null) || identity=none
+  [ -f "$dir/$1/settings" ] && [ "$identity" = "${TALLY_IDENTITY:-none}" ] || return 0
+  while IFS= read -r -d '' setting; do
+    name=${setting%%=*}
+    if [[ $name =~ ^TALLY_[A-Z0-9_]+$ ]] && [ -z "${!name+set}" ]; then
+      export "$name=${setting#*=}"
+      echo "$1 keeps $name from up." >&2
+    fi
+  done <"$dir/$1/settings"
 }
 
 # --- processes ---------------------------------------------------------------

@@ -98,7 +98,10 @@ main() {
   printed "$leader is down"
 
   step "the killed node starts again and all agree"
+  quietly env TALLY_LOG_LEVEL=info "$cluster" up
+  quietly "$cluster" kill "$leader"
   quietly "$cluster" start "$leader"
+  printed "keeps TALLY_LOG_LEVEL"
   quietly "$cluster" start "$leader"
   await "all three agree" agree
 
