@@ -52,6 +52,7 @@ func (p *program) completeContribution(c *cobra.Command, form string, best *keep
 	limits, life, once := boundsFlags(c), expiryFlags(c, "contributions"), repeatFlags(c)
 	others := c.Flags().StringArray("exclusive", nil, "withdraw the user's contribution to this `counter`, unless it is one of the arguments; repeatable")
 	c.RunE = func(c *cobra.Command, args []string) error {
+		p.noteCommaLists(args[2:])
 		values, err := parseAssignments(args[2:], true)
 		if err != nil {
 			return err

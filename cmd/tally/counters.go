@@ -107,6 +107,7 @@ func (p *program) setCommand() *cobra.Command {
 		if err := exclusive(c, "if-revision", "if-absent"); err != nil {
 			return err
 		}
+		p.noteCommaLists(args[1:])
 		values, err := parseAssignments(args[1:], false)
 		if err != nil {
 			return err
@@ -171,6 +172,7 @@ func (p *program) completeAddition(c *cobra.Command, call func(*client.Client, c
 	c.Flags().Lookup("ttl").Usage += "; with --hold, when the hold is undone instead"
 	once := repeatFlags(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
+		p.noteCommaLists(args[1:])
 		deltas, err := parseAssignments(args[1:], true)
 		if err != nil {
 			return err

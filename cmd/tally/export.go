@@ -170,7 +170,7 @@ func (p *program) describeExport(e *bulk.Export, prefix string) {
 	}
 	fmt.Fprintf(p.Stderr, "exported as of revision %d: counters %d, groups %d%s\n", c.Index, size.Counters, size.Groups, contributions)
 	if prefix != "" && size.Groups == 0 {
-		fmt.Fprintf(p.Stderr, "note: no group begins with %q; --prefix is plain text, not a pattern\n", prefix)
+		p.noteNoGroup(prefix)
 	}
 	if !e.Users && e.Contributions > 0 {
 		fmt.Fprintf(p.Stderr, "note: the export leaves out contributions (%d); --contributions writes them\n", e.Contributions)

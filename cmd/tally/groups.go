@@ -29,6 +29,7 @@ With --counters, each counter has a line: group, counter, value, and the revisio
 			return usagef("--limit must not be negative")
 		}
 		return p.with(func(calls *client.Client) error {
+			p.notePattern(c.Context(), calls, *prefix)
 			type element struct {
 				Group       string           `json:"group"`
 				Size        int              `json:"size"`

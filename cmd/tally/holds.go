@@ -113,6 +113,7 @@ func (p *program) completeEndOfHold(c *cobra.Command, kind counter.Kind) {
 		if at := slices.IndexFunc(args[2:], lacksValue); at >= 0 {
 			return usagef("%q is not KEY=USED; name the counter and the amount that was used, such as tokens=1200", args[2+at])
 		}
+		p.noteCommaLists(args[2:])
 		used, err := parseAssignments(args[2:], false)
 		if err != nil {
 			return err

@@ -36,6 +36,7 @@ Without a terminal, or with --once, it watches for --interval, prints the result
 			if _, err := calls.Cluster(c.Context()); err != nil {
 				return err
 			}
+			p.notePattern(c.Context(), calls, *prefix)
 			m := top.Open(top.Config{Client: calls, Prefix: *prefix})
 			defer m.Close()
 			if *once || p.settings.Output != "" || !isTerminal(p.Stdin) || !isTerminal(p.Stdout) {

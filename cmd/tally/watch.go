@@ -104,6 +104,7 @@ A cursor that ends with +N counts events, so use it only with the same groups, p
 			if err := w.read(ctx, calls, args); err != nil && !errors.Is(err, counter.Forbidden) && ctx.Err() == nil {
 				return err
 			}
+			p.notePattern(ctx, calls, w.prefix)
 			if w.consumes() {
 				return p.showChanges(ctx, calls, &w, feed)
 			}
