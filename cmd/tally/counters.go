@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -16,6 +17,7 @@ import (
 	"tally/client"
 	"tally/counter"
 	"tally/internal/opjson"
+	"tally/internal/timetext"
 )
 
 func (p *program) getCommand() *cobra.Command {
@@ -303,6 +305,9 @@ func (e *expiry) options() (options []client.CallOption, _ error) {
 			return nil, usagef("--hold needs --ttl, after which the change is undone")
 		}
 		return options, nil
+	}
+	if at, err := timetext.ParseTime(text, time.Local); err == nil {
+		text = counter.TimeText(at.UnixMilli())
 	}
 	parsed, refusal := counter.ParseExpiry(text)
 	if refusal != nil {

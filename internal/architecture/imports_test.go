@@ -63,7 +63,7 @@ func rules() []rule {
 		{"cluster/internal/members", clusterBase + " cluster/internal/olddata cluster/internal/status"},
 		{"cluster", "counter fsm storage peer rafttransport ratelimit raft modules internal/query internal/tlsfiles internal/wire internal/metric internal/draft"},
 		{"watch", "counter modules internal/live internal/packed internal/query internal/wire"},
-		{"identity", "counter modules internal/filemode internal/textfile"},
+		{"identity", "counter modules internal/timetext internal/filemode internal/textfile"},
 		{"internal/hint", ""},
 		{"internal/opjson", "counter modules internal/hint"},
 		{"internal/backend", "counter watch modules internal/query internal/draft"},

@@ -12,6 +12,7 @@ import (
 
 	"tally/counter"
 	"tally/internal/hint"
+	"tally/internal/timetext"
 )
 
 // exactDigitsMax is how many digits a spreadsheet keeps of a number.
@@ -72,9 +73,6 @@ func keepDigit(r rune) rune {
 	return -1
 }
 
-// timeLayouts are RFC 3339 and what databases make of it. Parsing also accepts fractions of seconds.
-var timeLayouts = []string{"2006-01-02T15:04:05Z07:00", "2006-01-02T15:04:05Z07", "2006-01-02T15:04:05Z0700", "2006-01-02T15:04Z07:00"}
-
 var withoutZone = regexp.MustCompile(`^\d{4}-\d\d-\d\d([T ][\d:.]+)?$`)
 
 // parseExpiry parses a time with its zone, a duration, or a word for none.
@@ -89,8 +87,9 @@ func parseExpiry(cell string) (counter.Expiry, error) {
 		upper = date + "T" + clock
 	}
 	upper = strings.Replace(strings.ReplaceAll(upper, " ", ""), "UTC", "Z", 1)
-	for _, layout := range timeLayouts {
-		if at, err := time.Parse(layout, upper); err == nil {
+	// The second form has no stray spaces. A file means the same on each machine, so no zone is local.
+	for _, form := range []string{text, upper} {
+		if at, err := timetext.ParseTime(form, time.UTC); err == nil {
 			text = counter.TimeText(at.UnixMilli())
 			break
 		}

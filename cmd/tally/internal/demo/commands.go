@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"tally/internal/timetext"
 )
 
 const commandHelp = "kill, pause, resume, start or lead with a node (n1, n2, n3) or \"leader\"; check; wait 2s; quit"
@@ -82,7 +84,7 @@ func (s *session) target(command, argument string) (string, error) {
 }
 
 func wait(ctx context.Context, argument string) error {
-	pause, err := time.ParseDuration(argument)
+	pause, err := timetext.ParseDuration(argument)
 	if err != nil {
 		return errors.New("wait needs a duration: wait 2s")
 	}
