@@ -28,6 +28,7 @@ var ignoredVariables = []string{"TALLY_TOKEN", "TALLY_TOKEN_FILE", "TALLY_ENDPOI
 // source holds the settings of the environment or of the configuration file.
 type source struct {
 	values map[string]any          // by flag name: a string, a []string, or an error
+	text   []byte                  // of the file
 	where  string                  // prefix of errors
 	name   func(key string) string // spells a flag name as the source does
 }
@@ -68,7 +69,7 @@ func (s *settings) applyFile(flags *pflag.FlagSet, given map[string]bool) error 
 	if err != nil {
 		return err
 	}
-	return file.apply(flags, given)
+	return textfile.ExplainSpaces(file.text, file.apply(flags, given))
 }
 
 func (s *settings) checkLog() error {
@@ -116,6 +117,7 @@ func readFile(path string) (source, error) {
 	}
 	if err == nil {
 		settings, err = parseFile(text)
+		err = textfile.ExplainSpaces(text, err)
 	}
 	if err != nil {
 		return source{}, fmt.Errorf("configuration file %s: %w", path, err)
@@ -123,7 +125,7 @@ func readFile(path string) (source, error) {
 	if _, found := settings["config"]; found {
 		return source{}, fmt.Errorf("configuration file %s: config: a configuration file cannot include another one", path)
 	}
-	s := source{values: make(map[string]any), where: path + ": ", name: func(key string) string { return key }}
+	s := source{values: make(map[string]any), text: text, where: path + ": ", name: func(key string) string { return key }}
 	for key, node := range settings {
 		s.add(key, &node)
 	}
