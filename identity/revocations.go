@@ -8,6 +8,7 @@ import (
 	"tally/counter"
 	"tally/internal/filemode"
 	"tally/internal/textfile"
+	"tally/internal/timetext"
 )
 
 // Revocations has a time for some users. Their tokens that were issued until then are refused.
@@ -24,6 +25,11 @@ func parseRevocations(data []byte) (Revocations, error) {
 	if err != nil {
 		return nil, err
 	}
+	revoked, err := revocationsOfText(data)
+	return revoked, textfile.ExplainSpaces(data, err)
+}
+
+func revocationsOfText(data []byte) (Revocations, error) {
 	documents, err := parseYAML(data)
 	if err != nil {
 		return nil, syntaxError(data, err)
@@ -50,17 +56,14 @@ func (r Revocations) add(user, until *yaml.Node) error {
 	if err := counter.CheckUser(user.Value); err != nil {
 		return errorAt(user, "%s", err.Detail)
 	}
-	for _, layout := range []string{time.RFC3339, "2006-01-02 15:04:05Z07:00", "2006-01-02T15:04Z07:00"} {
-		at, err := time.Parse(layout, until.Value)
-		if err != nil {
-			continue
-		}
-		if earlier, found := r[user.Value]; !found || at.After(earlier) {
-			r[user.Value] = at
-		}
-		return nil
+	at, err := timetext.ParseTime(until.Value, time.UTC) // all nodes must read the same time
+	if err != nil {
+		return errorAt(until, "want a time with its zone, such as 2030-01-01T14:05:00Z")
 	}
-	return errorAt(until, "want a time with its zone, such as 2030-01-01T14:05:00Z")
+	if earlier, found := r[user.Value]; !found || at.After(earlier) {
+		r[user.Value] = at
+	}
+	return nil
 }
 
 // check refuses a revoked token. A token has its time only in whole seconds, so one of the same second

@@ -15,6 +15,7 @@ func TestParseRevocations(t *testing.T) {
 		"\ufeffann: 2030-01-01T14:05:00Z\r\n": {"ann": at},
 		"ann: 2030-01-01 15:05:00+01:00\n'bob': '2030-01-01T14:05Z'": {"ann": at, "bob": at},
 		"ann: 2030-01-01T14:05:00Z\nann: 2020-01-01T00:00:00Z":       {"ann": at},
+		"ann: Tue Jan  1 14:05:00 UTC 2030":                          {"ann": at},
 		"007: 2030-01-01T14:05:00Z\nguest:A: 2030-01-01T14:05:00Z\n": {"007": at, "guest:A": at},
 	} {
 		got, err := parseRevocations([]byte(text))

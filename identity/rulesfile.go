@@ -35,6 +35,11 @@ func ParseRules(data []byte) (*Rules, error) {
 	if err != nil {
 		return nil, err
 	}
+	rules, err := rulesOfText(data)
+	return rules, textfile.ExplainSpaces(data, err)
+}
+
+func rulesOfText(data []byte) (*Rules, error) {
 	documents, err := parseYAML(data)
 	if err != nil {
 		return nil, syntaxError(data, err)
