@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"time"
 
 	"tally/internal/admission"
 	"tally/peer"
@@ -37,6 +38,15 @@ func (n *Node) openAdmission() (_ *admitter, err error) {
 		return nil, errors.Join(err, a.close())
 	}
 	return a, nil
+}
+
+// queueDrainTimeout is how long a node that stops lets waiting requests begin.
+const queueDrainTimeout = time.Second
+
+func (a *admitter) drain(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, queueDrainTimeout)
+	defer cancel()
+	a.Drain(ctx)
 }
 
 func (a *admitter) close() error {

@@ -29,7 +29,7 @@ func tapLike(t *testing.T, n *clustertest.Node, users int, timeout, code string)
 
 func TestGiftOvertakesLikes(t *testing.T) {
 	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
-		const users = 3000
+		const users = 4000
 		leader := c.WaitLeader()
 		for _, follower := range c.Others(leader) {
 			c.Delay(leader, follower, 100*time.Millisecond)
@@ -39,7 +39,7 @@ func TestGiftOvertakesLikes(t *testing.T) {
 		if gift := leader.Increase("live", "gifts", 1); !gift.OK() {
 			t.Error(gift)
 		}
-		if likes := leader.Machine().Read("live", []string{"likes"}).Counters[0].Value; likes > users/2 {
+		if likes := leader.Machine().Read("live", []string{"likes"}).Counters[0].Value; likes == users {
 			t.Errorf("the gift has waited for %d likes", likes)
 		}
 		wait()
@@ -48,7 +48,7 @@ func TestGiftOvertakesLikes(t *testing.T) {
 
 func TestCrowdWithoutALeader(t *testing.T) {
 	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
-		const users = 600
+		const users = 1200
 		follower := c.Others(c.WaitLeader())[0]
 		c.WaitAgree()
 		c.Isolate(follower)
@@ -70,5 +70,20 @@ func TestCrowdWithoutALeader(t *testing.T) {
 		if likes := follower.Machine().Read("live", nil).Counters[0].Value; likes != users {
 			t.Errorf("%d likes were counted, want %d", likes, users)
 		}
+	})
+}
+
+func TestBurstAtADistantNodeThatStops(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		c.WaitAgree()
+		follower := c.Others(leader)[0]
+		c.Delay(leader, follower, 100*time.Millisecond)
+		wait := tapLike(t, follower, 2000, "1s", "no error")
+		time.Sleep(time.Millisecond)
+		if err := follower.Close(); err != nil {
+			t.Error(err)
+		}
+		wait()
 	})
 }

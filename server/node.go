@@ -434,6 +434,7 @@ func (n *Node) Close(ctx context.Context) error {
 	}
 	drained := make(chan error, 1)
 	go func() { drained <- n.server.Shutdown(ctx) }()
+	n.admitter.drain(ctx)
 	err := n.cluster.Close(ctx)
 	err = errors.Join(err, <-drained)
 	n.serving.Wait()

@@ -9,6 +9,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"runtime"
+	"slices"
 	"sync"
 	"time"
 
@@ -71,8 +72,8 @@ const (
 
 	// itemsPerUnit is how many operations or results cost as much as the request that carries them.
 	itemsPerUnit = 8
-	// costMax lets several of the largest requests run at a time.
-	costMax = placesMin / 4
+	// costMax is low, because the size of a read is only its limit, and it may find far less.
+	costMax = 4
 )
 
 // New returns a controller. It has a goroutine only while a round ends.
@@ -80,7 +81,7 @@ func New(config Config) *Controller {
 	if config.Yield == nil {
 		config.Yield = runtime.Gosched
 	}
-	c := &Controller{config: config, slowdown: 1}
+	c := &Controller{config: config, slowdown: 1, places: places{least: placesMin}}
 	c.yielded.L = &c.mu
 	c.metrics = newMetrics(c)
 	c.accept = c.addQueue("accept", acceptsPerRound)
@@ -100,6 +101,20 @@ func (c *Controller) addQueue(name string, perRound int) *queue {
 	q := &queue{perRound: perRound, allowance: perRound, metrics: c.metrics.ofQueue(name)}
 	c.all = append(c.all, q)
 	return q
+}
+
+// Drain waits until no request waits for its turn, or until ctx ends.
+func (c *Controller) Drain(ctx context.Context) {
+	const interval = 5 * time.Millisecond
+	for c.hasRequests() && ctx.Err() == nil {
+		time.Sleep(interval)
+	}
+}
+
+func (c *Controller) hasRequests() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.ContainsFunc(c.requests[:], func(q *queue) bool { return !q.isEmpty() })
 }
 
 // Close waits until the last round has ended.

@@ -43,7 +43,7 @@ func fill(c *Controller, r Request) (held []Place) {
 }
 
 func TestPlaces(t *testing.T) {
-	for items, want := range map[int]int{1: placesMin, 3 * itemsPerUnit: placesMin / 4, 100_000: placesMin / costMax} {
+	for items, want := range map[int]int{1: placesMin, itemsPerUnit: placesMin / 2, 100_000: placesMin / costMax} {
 		inRounds(t, func(t *testing.T, c *Controller) {
 			if got := len(fill(c, Request{Class: Users, Items: items})); got != want {
 				t.Errorf("%d requests of %d items began, want %d", got, items, want)

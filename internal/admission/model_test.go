@@ -78,10 +78,14 @@ func (w *world) offer(duration time.Duration, load [classes]float64) *[classes]t
 	return outcomes
 }
 
+// The model has a quarter of a small cluster's capacity and places, so that it runs quickly.
+const modelPlaces = placesMin / 4
+
 func inWorlds(t *testing.T, test func(*testing.T, *world)) {
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			inRounds(t, func(t *testing.T, c *Controller) {
+				c.places.least = modelPlaces
 				random := rand.New(rand.NewPCG(seed, 0))
 				w := &world{
 					controller: c, random: random, capacity: 1000 + random.IntN(500), patience: time.Minute,
@@ -128,7 +132,7 @@ func TestSurge(t *testing.T) {
 		if unknown := during[Users].unknown + during[Visitors].unknown; unknown > 0 {
 			t.Errorf("%d requests began and did not finish", unknown)
 		}
-		if limit := placesMin + 2*placesReserved + w.capacity/4; w.runningMax > limit {
+		if limit := modelPlaces + 2*placesReserved + w.capacity/4; w.runningMax > limit {
 			t.Errorf("%d requests ran at a time, want at most %d", w.runningMax, limit)
 		}
 	})

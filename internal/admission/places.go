@@ -8,7 +8,7 @@ import (
 
 const (
 	// A node has placesMin places, plus those that were freed in about the last placesWindow.
-	placesMin    = 256
+	placesMin    = 1024
 	placesWindow = 250 * time.Millisecond
 	placesMax    = 8192
 	// placesReserved is how many places a class can take even if other classes hold all.
@@ -23,16 +23,17 @@ const (
 
 // places bounds the requests that wait for the cluster. Controller.mu guards it.
 type places struct {
+	least   int // placesMin, except in tests
 	held    int
 	freed   float64       // decays with placesWindow
 	freedAt time.Time     // up to which freed has decayed
 	latency time.Duration // moving average of how long a place is held
 }
 
-func (p *places) limit() int { return min(placesMin+int(p.freed), placesMax) }
+func (p *places) limit() int { return min(p.least+int(p.freed), placesMax) }
 
 func (p *places) hasRoom(q *queue) bool {
-	if p.held < placesMin || q.held < placesReserved {
+	if p.held < p.least || q.held < placesReserved {
 		return true
 	}
 	p.decay(time.Now())
