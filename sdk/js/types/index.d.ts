@@ -836,7 +836,7 @@ export interface Chat {
   on(name: SilentEventName, handler: (event: any) => void, context?: unknown): void
   on(name: 'sdkStateReady' | 'sdkStateNotReady' | 'sdkDestroy', handler: (event: StateEvent) => void, context?: unknown): void
   /** Without a context, removes the handler with any context. */
-  off(name: EventName | SilentEventName, handler: (event: any) => void, context?: unknown): void
+  off(name: EventName, handler: (event: any) => void, context?: unknown): void
 
   /**
    * Call it when a user has signed in or out. The client forgets its token at once, and asks the token
@@ -890,13 +890,14 @@ export interface TallyError extends Error {
   retryAfterMs?: number
 }
 
-/** The events that a client emits. */
-export type EventName =
+export type EventName = SDK['EVENT'][keyof SDK['EVENT']]
+
+/** The events of Tencent Cloud Chat that a client never emits. */
+export type SilentEventName = Exclude<
+  EventName,
   | 'onGroupCounterUpdated' | 'onGroupCounterDeleted' | 'kickedOut' | 'netStateChange' | 'userChanged'
   | 'sdkStateReady' | 'sdkStateNotReady' | 'sdkDestroy'
-
-/** The other events of Tencent Cloud Chat. Their handlers are never called. */
-export type SilentEventName = Exclude<SDK['EVENT'][keyof SDK['EVENT']], EventName>
+>
 
 /** The name of the client in Tencent Cloud Chat's types. */
 export type ChatSDK = Chat
