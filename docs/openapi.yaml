@@ -1583,6 +1583,7 @@ components:
         `groups`, a list of patterns such as `room:*` or `user:{sub}`, and `may`, some of `read`, `watch`, `increase`,
         `decrease`, `set`, `delete` and `list`. Without a valid token the status is 401, and if the token does not allow the
         request 403. With `--identity none` everybody may do everything.
+        With `--usersig-users`, a UserSig is accepted too, with the role `user`.
 
   parameters:
     File:
