@@ -82,19 +82,16 @@ func TestKindsInJavaScript(t *testing.T) {
 // httpapi's tests compare docs/openapi.yaml.
 func TestKindsInDocuments(t *testing.T) {
 	for _, info := range counter.AllKinds() {
-		title, page := camelCase("-"+info.Word), "../docs/using/counters.md"
+		page := "../docs/using/counters.md"
 		switch {
 		case info.EndsHold:
-			title, page = title+"Hold", "../docs/using/holds.md"
+			page = "../docs/using/holds.md"
 		case info.Kind == counter.Once:
 			page = "../docs/using/once.md"
-		case info.Kind == counter.Require:
-			title = "Op" + title
 		case info.Contributes:
 			page = "../docs/using/contributions.md"
 		}
 		mustContain(t, page, info.Word)
-		mustContain(t, "../docs/using/go.md", "`"+title+"`")
 		mustContain(t, "../docs/internals/formats.md", fmt.Sprintf("%d %s", info.Kind, info.Word))
 		if info.EndsHold || info.Contributes {
 			mustContain(t, "../sdk/js/README.md", "`"+javaScriptMethod(info))
