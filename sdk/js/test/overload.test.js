@@ -19,6 +19,12 @@ function simulate(name, run) {
   void test(`${name} (seed ${seed})`, (t) => run(new BusyCluster(t, seed), t))
 }
 
+/** @type {typeof simulate} for tests with thousands of calls */
+function simulateInTierAll(name, run) {
+  if (process.env.TEST_TIER === 'all') simulate(name, run)
+  else void test(name, { skip: 'needs TEST_TIER=all' }, () => {})
+}
+
 /** @param {number} ms */
 function signalAfter(ms) {
   const control = new AbortController()
@@ -41,7 +47,8 @@ const surges = {
   'calls with signals': { call: (tally) => tally.increase('g', 'n', { signal: signalAfter(2000) }), unknownMax: 0.08 },
 }
 for (const [name, { call = increase, clients = 1, share = true, unknownMax = 0.01, nodes }] of Object.entries(surges)) {
-  simulate(`goodput holds in a surge, and recovers: ${name}`, async (cluster, t) => {
+  const inTier = name === 'changes' ? simulate : simulateInTierAll
+  inTier(`goodput holds in a surge, and recovers: ${name}`, async (cluster, t) => {
     const { capacity } = Object.assign(cluster, { capacity: 200, ...nodes })
     const all = range(clients).map(() => cluster.connect({ share }))
     const callAny = () => call(all[below(clients)])
@@ -72,7 +79,7 @@ simulate('a call that was never sent fails definitely, with the code of a timeou
   assert.deepEqual(await definiteErrors(), new Set(['timeout 2801']))
 })
 
-simulate('a burst succeeds if the cluster can answer it in time, and a hurried call overtakes it', async (cluster) => {
+simulateInTierAll('a burst succeeds if the cluster can answer it in time, and a hurried call overtakes it', async (cluster) => {
   cluster.capacity = 300
   const tally = cluster.connect()
   for (const _ of range(3000)) void cluster.record(tally.increase('g', 'n'))
@@ -83,7 +90,7 @@ simulate('a burst succeeds if the cluster can answer it in time, and a hurried c
 })
 
 for (const callers of [64, 1200]) {
-  simulate(`${callers} callers at a distance of 50 ms hardly wait in the client`, async (cluster) => {
+  simulateInTierAll(`${callers} callers at a distance of 50 ms hardly wait in the client`, async (cluster) => {
     Object.assign(cluster, { capacity: 1e7, tripMs: 50 })
     const tally = cluster.connect()
     range(callers).forEach(async () => {
@@ -96,7 +103,7 @@ for (const callers of [64, 1200]) {
   })
 }
 
-simulate('a network that has become slower does not keep the limit low', async (cluster) => {
+simulateInTierAll('a network that has become slower does not keep the limit low', async (cluster) => {
   const tally = cluster.connect()
   await cluster.offer(100, 500, () => tally.increase('g', 'n'))
   cluster.tripMs = 800
