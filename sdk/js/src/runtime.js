@@ -87,3 +87,9 @@ function newBunFetch() {
 function refusedConnection({ message }) {
   return new TypeError('fetch failed', { cause: { code: 'ECONNREFUSED', message } })
 }
+
+/** Returns an AsyncLocalStorage, or undefined if the runtime has none. */
+export function newAsyncContext() {
+  const hooks = /** @type {any} */ (globalThis).process?.getBuiltinModule?.('node:async_hooks')
+  return hooks && new hooks.AsyncLocalStorage()
+}

@@ -177,3 +177,16 @@ simulate('a custom fetch has few requests open, each in the async context of its
   await cluster.pass(2000)
   assert.deepEqual([cluster.applied.size, cluster.openMax, strangers], [600, REQUESTS_MAX, 0])
 })
+
+simulate('a custom fetch can wait for a call of its own client in a burst', async (cluster, t) => {
+  if (!Reflect.has(process, 'getBuiltinModule')) return t.skip('needs Node.js 20.16')
+  /** @type {typeof cluster.fetch} */
+  const fetch = async (url, init) => {
+    if (init.method === 'POST') await tally.get('quota')
+    return cluster.fetch(url, init)
+  }
+  const tally = cluster.connect({ fetch, share: undefined })
+  for (const _ of range(REQUESTS_MAX)) void cluster.record(increase(tally))
+  await cluster.pass(2000)
+  assert.deepEqual([cluster.applied.size, cluster.errors().length], [REQUESTS_MAX, 0])
+})

@@ -31,7 +31,7 @@ export function batchingFor(session, { guest, share, fetch }) {
     proves,
     separate: needsContext || inWorkers(),
     reads: shares || proves ? new Reads(session.caller) : undefined,
-    dispatcher: inPage() || inWorkers() ? undefined : new Dispatcher(session.endpoints),
+    dispatcher: inPage() || inWorkers() ? undefined : new Dispatcher(session.endpoints, needsContext),
     bulks: shares && !visitor && !inNextServer(),
   }
 }

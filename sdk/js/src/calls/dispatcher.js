@@ -1,4 +1,5 @@
 import { TallyError } from '../errors.js'
+import { newAsyncContext } from '../runtime.js'
 import { sendAlone } from './attempt.js'
 import { Backlog } from './backlog.js'
 import { Sharing } from './sharing.js'
@@ -9,6 +10,13 @@ import { Sharing } from './sharing.js'
  * @typedef {import('./sharing.js').Results} Results
  */
 
+/**
+ * The turn whose request has led to the running code. All clients use one, because each slows promises.
+ *
+ * @type {{run: (turn: Turn, send: () => Promise<any>) => Promise<any>, getStore: () => Turn | undefined} | undefined}
+ */
+let turnContext
+
 /** Sends each attempt of a server when its turn has come, alone or in a bulk. */
 export class Dispatcher {
   #endpoints
@@ -16,9 +24,17 @@ export class Dispatcher {
   #sharing
   /** @type {WeakMap<Turn, Promise<Results>>} */
   #bulks = new WeakMap()
+  /** @type {Set<Turn | undefined>} the turns of single attempts in flight */
+  #singles = new Set()
+  #context
 
-  /** @param {import('../transport/endpoints.js').Endpoints} endpoints */
-  constructor(endpoints) {
+  /**
+   * @param {import('../transport/endpoints.js').Endpoints} endpoints
+   * @param {boolean} mayNest the program's fetch may call this client
+   */
+  constructor(endpoints, mayNest) {
+    if (mayNest) turnContext ??= newAsyncContext()
+    this.#context = mayNest ? turnContext : undefined
     this.#endpoints = endpoints
     this.#sharing = new Sharing(endpoints)
   }
@@ -30,6 +46,8 @@ export class Dispatcher {
    * @returns {Promise<any>} the reply, or undefined if the call has ended and this attempt changed nothing
    */
   async send(attempt) {
+    // A call from inside fetch uses the turn of that request, or each could wait for the other.
+    if (this.#singles.has(this.#context?.getStore())) return sendAlone(attempt, this.#endpoints)
     let turn = await this.#backlog.wait(attempt, this.#sharing.partyOf(attempt))
     if (turn && turn.attempts.length > 1) {
       const reply = await this.#sendShared(attempt, turn)
@@ -44,14 +62,18 @@ export class Dispatcher {
   async #sendAlone(attempt, turn) {
     if (attempt.scope.aborted) return turn.end('other')
     const passed = this.#sharing.trackSingle()
+    const send = () => sendAlone(attempt, this.#endpoints)
+    this.#singles.add(turn)
     try {
-      const reply = await sendAlone(attempt, this.#endpoints)
+      const reply = await (this.#context ? this.#context.run(turn, send) : send())
       if (attempt.request.inBulk) passed()
       turn.end('served')
       return reply
     } catch (error) {
       turn.end(attempt.scope.aborted ? 'unanswered' : outcomeOf(error))
       throw error
+    } finally {
+      this.#singles.delete(turn)
     }
   }
 

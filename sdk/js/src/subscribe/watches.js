@@ -4,7 +4,7 @@
 // could end instead, so programs start it again in `failed`. The new watch then replaces the old
 // one, or the program would get each change twice. A watch that something else starts replaces none.
 
-import { inPage } from '../runtime.js'
+import { inPage, newAsyncContext } from '../runtime.js'
 
 /**
  * @typedef {import('../errors.js').TallyError} TallyError
@@ -35,11 +35,6 @@ import { inPage } from '../runtime.js'
  * @type {{run: (refusal: Refusal, call: () => unknown) => unknown, getStore: () => Refusal | undefined} | undefined}
  */
 let asyncContext
-
-function newAsyncContext() {
-  const hooks = /** @type {any} */ (globalThis).process?.getBuiltinModule?.('node:async_hooks')
-  return hooks && new hooks.AsyncLocalStorage()
-}
 
 export class Watches {
   #session
