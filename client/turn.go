@@ -40,6 +40,10 @@ func (c *call) takeTurn(ctx context.Context, k kind) (failed *failure, again boo
 		return &failure{err: err, definite: true, local: true}, false
 	}
 	k.token, k.left = token, roundTime(left)
+	if c.client.isNested(ctx) {
+		c.previous, failed = c.client.fly(ctx, &flight{kind: k, deadline: c.deadline, allowed: allowed}, *c.request)
+		return failed, false
+	}
 	w := &waiter{ctx: ctx, part: c.request.part, key: c.request.key, deadline: c.deadline, allowed: allowed}
 	f := c.client.queue.join(k, w)
 	select {
@@ -74,12 +78,24 @@ func (c *call) sendAlone(ctx context.Context, f *flight) (failed *failure) {
 	return failed
 }
 
+// inFlight is the context key that marks a request for the program's transport.
+type inFlight struct{ of *Client }
+
+// isNested reports whether a transport makes a call for one of the client's requests. The call uses
+// the turn of that request, or each could wait for the other.
+func (c *Client) isNested(ctx context.Context) bool {
+	return c.config.http != nil && ctx.Value(inFlight{c}) != nil
+}
+
 // fly sends the request of a flight. It picks the endpoint only now, because nodes can fail while
 // a request waits.
 func (c *Client) fly(ctx context.Context, f *flight, r request) (*endpoint, *failure) {
 	to, _ := c.pick(ctx, f.deadline)
 	if ctx.Err() != nil {
 		return to, &failure{err: ctx.Err(), definite: true, local: true}
+	}
+	if c.config.http != nil {
+		ctx = context.WithValue(ctx, inFlight{c}, true)
 	}
 	now := time.Now()
 	r.token = &f.token
