@@ -130,7 +130,7 @@ func (q *queue) join(k kind, w *waiter) *flight {
 	}
 	if isNew && f.stage == waiting {
 		q.afterLocked(f, q.spareLocked(f), func() { q.dropLocked(f) })
-		if !full {
+		if !full && f.linger > 0 {
 			q.afterLocked(f, f.linger, q.advanceLocked)
 		}
 	}
@@ -198,6 +198,7 @@ func (q *queue) spareLocked(f *flight) time.Duration {
 
 // afterLocked calls do with the lock after a time, if the request still waits.
 func (q *queue) afterLocked(f *flight, wait time.Duration, do func()) {
+	wait = max(wait, 1) // a timer that is already due can crash the race detector in virtual time
 	f.timers = append(f.timers, time.AfterFunc(wait, func() {
 		q.mu.Lock()
 		defer q.mu.Unlock()
