@@ -69,7 +69,7 @@ func TestUserSigUsersNeedNoJWTSecret(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer ann.Close()
+	defer func() { _ = ann.Close() }()
 	if _, err := ann.Get(t.Context(), "room"); err != nil {
 		t.Error(err)
 	}

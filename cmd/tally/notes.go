@@ -16,8 +16,8 @@ func (p *program) notePattern(ctx context.Context, calls *client.Client, prefix 
 	if !strings.HasSuffix(prefix, "*") {
 		return
 	}
-	for range calls.Groups(ctx, prefix) {
-		return // a group, or an error that leaves the question open
+	for range calls.Groups(ctx, prefix) { //nolint:errcheck // an error only suppresses the note
+		return
 	}
 	p.noteNoGroup(prefix)
 }
