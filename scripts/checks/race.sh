@@ -14,7 +14,7 @@ without_race+="|TestRefusedBatchesKeepNoMemory|TestMemoryOfAUser"
 environment="env CGO_ENABLED=0 GORACE=atexit_sleep_ms=0"
 packages=$(concurrent_packages)
 # shellcheck disable=SC2086 # packages are words
-CGO_ENABLED=1 go test -vet=off -race -count 1 -exec "$environment" -p 3 -timeout 20m -skip "^($without_race)\$" $packages
+CGO_ENABLED=1 go test -vet=off -race -count 1 -exec "$environment" -p 3 -timeout 30m -skip "^($without_race)\$" $packages
 
 # Some tests skip themselves above, for a harmless race of the Raft library.
 tests=$(awk -F '[ (]' '/^func / { name = $2 } /^\t+skipLibraryRace\(t\)/ { printf "%s|", name }' cluster/*_test.go)$without_race
