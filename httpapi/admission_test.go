@@ -16,7 +16,6 @@ import (
 	"tally/counter"
 	"tally/httpapi"
 	"tally/internal/admission"
-	"tally/internal/backend"
 	"tally/internal/testkit/admissiontest"
 	"tally/service"
 )
@@ -24,7 +23,7 @@ import (
 func admittedBy(t *testing.T, controller *admission.Controller) func(*httpapi.Config) {
 	return func(c *httpapi.Config) {
 		c.Service = service.New(service.Config{
-			Node: backend.Adapt(backend.Released{Backend: c.Backend, Hub: c.Hub}),
+			Node: c.Backend.(*memory),
 			Hub:  c.Hub, Admission: controller, RequestTimeout: time.Second,
 			Refuse: service.RefuseGroups(nil), Logger: hclog.NewNullLogger(),
 		})
@@ -118,7 +117,7 @@ func TestWaitingForAClientHoldsNoPlace(t *testing.T) {
 		p.sendHead("POST " + increase) // its response is never read
 		synctest.Wait()
 		a.do("POST", increase, "").has(http.StatusOK, 2)
-		revision := strconv.FormatUint(a.backend.state("g", nil).Revision, 10)
+		revision := strconv.FormatUint(a.backend.machine.AppliedIndex(), 10)
 		p.sendHead("GET /v1/groups/g/watch?after=" + revision)
 		p.sendHead("GET /v1/groups/g/watch", "Accept: text/event-stream")
 		synctest.Wait()

@@ -60,7 +60,7 @@ func TestMisplacedAmountIsShownTheBody(t *testing.T) {
 		_, example, _ := strings.Cut(detail, "such as ")
 		path, _, _ := strings.Cut(test.target, "?")
 		a.do(test.method, path, example).ok()
-		if got := a.backend.groups["g"].counters["likes"]; got != test.want {
+		if got := a.backend.groups()["g"]["likes"]; got != test.want {
 			t.Errorf("%+v: following %q counted %d", test, detail, got)
 		}
 	}

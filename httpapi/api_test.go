@@ -17,12 +17,15 @@ import (
 	"github.com/getkin/kin-openapi/openapi3"
 	"github.com/getkin/kin-openapi/openapi3filter"
 	"github.com/getkin/kin-openapi/routers"
+	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"tally/counter"
 	"tally/docs"
 	"tally/httpapi"
+	"tally/internal/backend"
 	"tally/internal/textfile"
+	"tally/service"
 	"tally/watch"
 )
 
@@ -37,26 +40,38 @@ type api struct {
 
 func newAPI(t testing.TB, adjust ...func(*httpapi.Config)) *api {
 	t.Helper()
-	backend := newMemory()
+	b := newMemory()
 	registry := prometheus.NewRegistry()
-	hub := watch.Open(watch.Config{State: backend.state, Encode: httpapi.EncodeEvents, Registerer: registry, WatchersMax: watchersMax})
+	hub := watch.Open(watch.Config{State: b.machine.Read, Encode: httpapi.EncodeEvents, Registerer: registry, WatchersMax: watchersMax})
 	t.Cleanup(hub.Close)
-	hub.Restored(backend.revision)
-	backend.publisher = hub
+	hub.Restored(b.machine.AppliedIndex())
+	b.publisher = hub
 	config := httpapi.Config{
-		Backend: backend, Hub: hub, Registerer: registry, Gatherer: registry,
+		Backend: b, Hub: hub, Registerer: registry, Gatherer: registry,
 		NodeID: "n1", Version: "1.0.0", ListenURL: "http://127.0.0.1:8101",
 		AllowedHosts: []string{"example.com", "server", "h"}, // where these tests send requests
 	}
 	for _, change := range adjust {
 		change(&config)
 	}
+	// As in tally serve, only a backend that wraps the node gets the adapter for released interfaces.
+	if node, whole := config.Backend.(backend.Node); whole && config.Service == nil {
+		config.Service = service.New(service.Config{
+			Node: node, Hub: config.Hub, Refuse: service.RefuseGroups(config.RefuseGroups),
+			RequestTimeout:    cmp.Or(config.RequestTimeout, httpapi.DefaultRequestTimeout),
+			UserOperationsMax: config.UserOperationsMax, UserWatchersMax: config.UserWatchersMax,
+			Logger: cmp.Or(config.Logger, hclog.NewNullLogger()),
+		})
+	}
 	handler, err := httpapi.New(config)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &api{t: t, backend: backend, hub: hub, handler: handler}
+	return &api{t: t, backend: b, hub: hub, handler: handler}
 }
+
+// released hides the methods that httpapi.Backend lacks, as the backend of a program would.
+func released(c *httpapi.Config) { c.Backend = struct{ httpapi.Backend }{c.Backend} }
 
 // watchersMax is the limit of the test hub.
 const watchersMax = 1000

@@ -98,7 +98,7 @@ func TestDeleteGroups(t *testing.T) {
 	a.backend.give("room", map[string]int64{"x": 1})
 	remain := func(want int) {
 		t.Helper()
-		if got := len(a.backend.groups); got != want {
+		if got := len(a.backend.groups()); got != want {
 			t.Errorf("%d groups remain, want %d", got, want)
 		}
 	}

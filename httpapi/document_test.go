@@ -11,94 +11,94 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"tally/counter"
-	"tally/httpapi"
 	"tally/internal/testkit/clustertest"
 )
 
 var update = flag.Bool("update", false, "write the replies to the examples into the manual")
 
-type manualPage struct {
-	path string
-	// The revisions of each part start at the next multiple of 100, so a new example changes those
-	// of its own part only. A part is a section, or else the whole page.
-	bySection bool
+// pagesOnANode lists the pages whose examples run on a real node. Each list begins with an empty one.
+var pagesOnANode = [][]string{
+	{"../docs/using/counters.md", "../docs/using/watches.md"},
+	{"../docs/using/contributions.md"},
+	{"../docs/using/holds.md"},
+	{"../docs/using/http.md"},
+	{"../docs/using/once.md"},
+	{"../docs/using/queries.md"},
+	{"../docs/using/rankings.md"},
 }
 
-var pagesWithExamples = []manualPage{
-	{"../docs/using/counters.md", true},
-	{"../docs/using/watches.md", false}, // all sections use the same positions
-	{"../docs/reference/cluster-api.md", true},
-}
+// clusterPage shows addresses, indexes and terms, which differ on every real cluster.
+const clusterPage = "../docs/reference/cluster-api.md"
 
-// TestDocument runs the examples of the manual, page after page on one state, and compares the
-// replies. With -update the test writes the replies.
+// TestDocument runs the examples of the manual, and compares the replies. With -update the test
+// writes the replies.
 func TestDocument(t *testing.T) {
-	a := newAPI(t, func(c *httpapi.Config) { c.ClusterID = func() string { return "documented" } })
-	count := 0
-	for _, page := range pagesWithExamples {
-		page.run(t, a, withoutRandom, func(first bool) {
-			if first && count > 0 {
-				a.backend.advance((a.backend.revision/100 + 1) * 100)
+	(&reader{api: newAPI(t), prepare: func() {}}).run(clusterPage)
+	for _, paths := range pagesOnANode {
+		synctest.Test(t, func(t *testing.T) {
+			time.Sleep(time.Until(time.Date(2030, 1, 1, 9, 15, 0, 0, time.UTC))) // the time in the manual
+			c := clustertest.New(t, clustertest.Options{Nodes: 1})
+			n := c.WaitLeader()
+			c.WaitFor("the node has recorded itself as a member", func() bool { return len(n.Machine().Members()) == 1 })
+			r := &reader{api: apiOf(t, n), prepare: func() { waitRankings(c) }}
+			for _, path := range paths {
+				r.run(path)
 			}
-			count++
 		})
 	}
 }
 
-// pagesOnANode have examples that need a real node. Each begins with an empty one.
-var pagesOnANode = []manualPage{{path: "../docs/using/contributions.md"}, {path: "../docs/using/rankings.md"},
-	{path: "../docs/using/http.md"},
-	{path: "../docs/using/holds.md"}, {path: "../docs/using/once.md"},
-	{path: "../docs/using/queries.md"}}
-
-func TestDocumentOnANode(t *testing.T) {
-	for _, page := range pagesOnANode {
-		clustertest.Run(t, clustertest.Options{Nodes: 1}, func(t *testing.T, c *clustertest.Cluster) {
-			stable := func(text string) string { return ofTheRun.ReplaceAllString(withoutRandom(text), "$1:_") }
-			page.run(t, apiOf(t, c.WaitLeader()), stable, func(bool) { waitRankings(c) })
-		})
-	}
+// A reader types the examples of the manual. Where one has the cursor of an earlier reply, the
+// reader sends the cursor that the node really gave.
+type reader struct {
+	*api
+	prepare          func()   // called before each example
+	toNode, toManual []string // pairs of cursors, for strings.NewReplacer
 }
 
-// run runs the examples of the page, and compares what stable leaves of the replies. It calls
-// prepare before each example, and says whether that is the first of its part.
-func (page manualPage) run(t *testing.T, a *api, stable func(string) string, prepare func(first bool)) {
-	t.Helper()
-	document := readPage(t, page.path)
-	if len(exampleCommands(document)) == 0 {
-		t.Errorf("%s has no examples", page.path)
-	}
-	parts := []string{document}
-	if page.bySection {
-		parts = strings.SplitAfter(document, "\n## ")
-	}
-	updated := ""
-	for _, part := range parts {
-		for i, e := range exampleCommands(part) {
-			prepare(i == 0)
-			reply := a.curl(strings.Replace(e.command, " -i ", " ", 1))
-			output := reply.body
-			if strings.Contains(e.command, " -i ") {
-				output = withHeaders(reply)
-			}
-			if got, want := stable(output), stable(e.output); got == want {
-				output = e.output
-			} else if !*update {
-				t.Errorf("%s: $ %s\ngot  %swant %s", page.path, e.command, got, want)
-			}
-			command := "$ " + e.command + "\n"
-			before, after, _ := strings.Cut(part, command+e.output)
-			updated, part = updated+before+command+output, after
+// cursorText matches the part of a cursor that depends on the cluster's random ID.
+var cursorText = regexp.MustCompile(`"cursor":"(?:[0-9]+-)?([^"]+)"`)
+
+func (r *reader) run(path string) {
+	r.t.Helper()
+	rest, updated := readPage(r.t, path), ""
+	for _, e := range exampleCommands(rest) {
+		output := r.answer(e)
+		if got, want := withoutRandom(output), withoutRandom(e.output); got == want {
+			output = e.output
+		} else if !*update {
+			r.t.Errorf("%s: $ %s\ngot  %swant %s", path, e.command, got, want)
 		}
-		updated += part
+		command := "$ " + e.command + "\n"
+		before, after, _ := strings.Cut(rest, command+e.output)
+		updated, rest = updated+before+command+output, after
 	}
 	if *update {
-		if err := os.WriteFile(page.path, []byte(updated), 0o644); err != nil {
-			t.Fatal(err)
+		if err := os.WriteFile(path, []byte(updated+rest), 0o644); err != nil {
+			r.t.Fatal(err)
 		}
 	}
+}
+
+// answer runs an example, and returns its output with the manual's cursors.
+func (r *reader) answer(e example) string {
+	r.t.Helper()
+	r.prepare()
+	command := strings.NewReplacer(r.toNode...).Replace(e.command)
+	reply := r.curl(strings.Replace(command, " -i ", " ", 1))
+	output := reply.body
+	if strings.Contains(command, " -i ") {
+		output = withHeaders(reply)
+	}
+	if got, want := cursorText.FindStringSubmatch(output), cursorText.FindStringSubmatch(e.output); got != nil && want != nil &&
+		len(got[1]) == len(want[1]) && !slices.Contains(r.toNode, want[1]) {
+		r.toNode, r.toManual = append(r.toNode, want[1], got[1]), append(r.toManual, got[1], want[1])
+	}
+	return strings.NewReplacer(r.toManual...).Replace(output)
 }
 
 // TestAllExamplesRun fails for a page with examples that no test runs.
@@ -111,12 +111,9 @@ func TestAllExamplesRun(t *testing.T) {
 	withExamples := slices.DeleteFunc(paths, func(path string) bool {
 		return path == runByScript || !strings.Contains(readPage(t, path), "```console\n$ curl")
 	})
-	var listed []string
-	for _, page := range slices.Concat(pagesWithExamples, pagesOnANode) {
-		listed = append(listed, page.path)
-	}
+	listed := append(slices.Concat(pagesOnANode...), clusterPage)
 	if slices.Sort(listed); !slices.Equal(withExamples, listed) {
-		t.Errorf("the pages with examples are\n%v, but pagesWithExamples and pagesOnANode have\n%v", withExamples, listed)
+		t.Errorf("the pages with examples are\n%v, but TestDocument runs\n%v", withExamples, listed)
 	}
 }
 
@@ -129,7 +126,7 @@ func TestErrorTable(t *testing.T) {
 	}
 }
 
-func readPage(t *testing.T, path string) string {
+func readPage(t testing.TB, path string) string {
 	t.Helper()
 	content, err := os.ReadFile(path)
 	if err != nil {
@@ -167,10 +164,10 @@ func withHeaders(r reply) string {
 	return text + "\n" + r.body
 }
 
-// withoutRandom replaces what differs from run to run.
-func withoutRandom(text string) string {
-	return regexp.MustCompile(`("requestId":"|X-Request-Id: |retry: |remembers it until )[!#-~]+`).ReplaceAllString(text, "${1}any")
-}
+// random matches what differs from run to run. Of a time, that is only the seconds.
+var random = regexp.MustCompile(`("requestId":"|X-Request-Id: |X-Tally-Cluster: |retry: )[\w-]+|(T\d\d:\d\d:)[\d.]+|("timeMs":\d{8})\d{5}`)
+
+func withoutRandom(text string) string { return random.ReplaceAllString(text, "$1$2${3}any") }
 
 func errorTable() string {
 	table := "| code | status | errorCode | definite | meaning |\n|---|---|---|---|---|\n"

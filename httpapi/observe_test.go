@@ -53,7 +53,7 @@ func TestWelcomeLinesWork(t *testing.T) {
 	for _, line := range strings.Split(strings.TrimSpace(a.get("/").body), "\n")[1:] {
 		a.curl(line).ok()
 	}
-	if got := a.backend.groups["room"].counters; got["likes"] != 10 || got["views"] != 100 {
+	if got := a.backend.groups()["room"]; got["likes"] != 10 || got["views"] != 100 {
 		t.Errorf("counted %v", got)
 	}
 }

@@ -21,11 +21,11 @@ func TestOddButGood(t *testing.T) {
 			a.do("POST", "/v1/groups/g/increase", `{"counters":{`+quoted(name)+`:2}}`).ok()
 			a.get(path).has(200, 7)
 			a.get("/v1/groups/g/counters?key=" + url.QueryEscape(name)).ok()
-			if got := a.backend.groups["g"].counters; len(got) != 1 || got[name] != 7 {
+			if got := a.backend.groups()["g"]; len(got) != 1 || got[name] != 7 {
 				t.Errorf("%q became %v", name, got)
 			}
 			a.do("DELETE", "/v1/groups/g/counters?key="+url.QueryEscape(name), "").ok()
-			if len(a.backend.groups) != 0 {
+			if len(a.backend.groups()) != 0 {
 				t.Errorf("%q was not deleted", name)
 			}
 		})
@@ -38,8 +38,8 @@ func TestOddGroups(t *testing.T) {
 			a := newAPI(t)
 			a.do("POST", "/v1/groups/"+url.PathEscape(name)+"/counters/a/increase", "").has(200, 1)
 			a.do("POST", "/v1/batch", `{"operations":[{"op":"increase","group":`+quoted(name)+`,"counters":{"a":1}}]}`).ok()
-			if g := a.backend.groups[name]; g == nil || g.counters["a"] != 2 || len(a.backend.groups) != 1 {
-				t.Errorf("%q became %v", name, a.backend.groups)
+			if g := a.backend.groups()[name]; g == nil || g["a"] != 2 || len(a.backend.groups()) != 1 {
+				t.Errorf("%q became %v", name, a.backend.groups())
 			}
 		})
 	}
@@ -75,10 +75,10 @@ func TestPathsAreDecodedOnce(t *testing.T) {
 				method, body = "POST", ""
 			}
 			a.do(method, c.path+suffix, body).ok()
-			if g := a.backend.groups[c.group]; g == nil || len(a.backend.groups) != 1 || len(g.counters) != 1 {
+			if g := a.backend.groups()[c.group]; g == nil || len(a.backend.groups()) != 1 || len(g) != 1 {
 				t.Errorf("%s became %v", c.path, a.backend.dump())
-			} else if _, found := g.counters[c.key]; !found {
-				t.Errorf("%s became %v", c.path, g.counters)
+			} else if _, found := g[c.key]; !found {
+				t.Errorf("%s became %v", c.path, g)
 			}
 		}
 	}

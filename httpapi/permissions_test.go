@@ -155,6 +155,7 @@ func TestEveryRouteChecksGroupsAndVerbs(t *testing.T) {
 	tested["bulk"] = true      // by TestEachChangeOfABulkNeedsItsPermissions
 	tested["listNodes"] = true // it names no groups
 	tested["listRankings"] = true
+	a = newAPI(t, withTokens(t)) // with the ranking that was deleted above
 	for pattern, listed := range map[string]bool{"room:*": true, "room:1*": false} {
 		if got := a.get("/v1/rankings", "Authorization", restricted(t, []string{pattern}, nil)); strings.Contains(got.body, "rooms") != listed {
 			t.Errorf("a token for %s got %s", pattern, got.body)

@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"fmt"
 	"io"
-	"maps"
 	"net"
 	"net/http"
 	"runtime"
@@ -161,20 +160,11 @@ func TestStreamsOnSocketsCountAsConnections(t *testing.T) {
 
 func TestSlowClientGetsFewerMessages(t *testing.T) {
 	onSockets(t, 0, func(t *testing.T, a *api, open func() *socketStream) {
-		// This backend takes any number of counters, so one message is larger than the buffers of the kernel.
-		large := map[string]int64{}
-		for i := range 4000 {
-			large[fmt.Sprintf("%0100d", i)] = 1
-		}
 		slow, fast := open(), open()
+		a.backend.enlarge()
 		const changes = 4
 		for i := range changes {
-			large["n"] = int64(i)
-			a.backend.give("g", maps.Clone(large))
-			a.backend.mu.Lock()
-			a.backend.revision++
-			a.hub.Publish(a.backend.revision, []counter.Event{{Kind: counter.Set, Group: "g", Key: "n"}})
-			a.backend.mu.Unlock()
+			a.backend.give("g", map[string]int64{"n": int64(i)})
 			fast.until(fmt.Sprintf(`"n":%d`, i))
 		}
 		if got := slow.until(fmt.Sprintf(`"n":%d`, changes-1)); got > 3 {

@@ -149,7 +149,6 @@ func TestMalformedQueries(t *testing.T) {
 		}
 	}
 	a.do("POST", "/v1/query", reads()).problem(counter.InvalidRequest)
-	a.do("POST", "/v1/query", reads(`{"group":"a"}`, `{"group":"b"}`)).problem(counter.RouteNotFound) // this backend has only single reads
 }
 
 func TestEachPartNeedsItsPermissions(t *testing.T) {

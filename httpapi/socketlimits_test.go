@@ -3,7 +3,6 @@ package httpapi_test
 import (
 	"fmt"
 	"io"
-	"maps"
 	"runtime"
 	"strings"
 	"testing"
@@ -258,18 +257,10 @@ func TestSocketsOverTCP(t *testing.T) {
 		}
 		await.True(t, "the node has noticed the closed connections", func() bool { return metricOf(a, openSubscriptions) == 4 })
 
-		large := map[string]int64{} // more than the buffers of the kernel
-		for i := range 4000 {
-			large[fmt.Sprintf("%0100d", i)] = 1
-		}
+		a.backend.enlarge()
 		const changes = 4
 		for i := range changes {
-			large["n"] = int64(i)
-			a.backend.give("g", maps.Clone(large))
-			a.backend.mu.Lock()
-			a.backend.revision++
-			a.hub.Publish(a.backend.revision, []counter.Event{{Kind: counter.Set, Group: "g", Key: "n"}})
-			a.backend.mu.Unlock()
+			a.backend.give("g", map[string]int64{"n": int64(i)})
 			for !strings.Contains(fast.next().text, fmt.Sprintf(`"n":%d`, i)) {
 			}
 		}
