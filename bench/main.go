@@ -51,7 +51,7 @@ func main() {
 	failover := b.command("failover", "How long do changes stop when the leader is killed?", b.failover)
 	filled := b.command("filled", "How long does a node with many groups take to start, and how much memory?", b.filled)
 	start := b.command("start", "How long does a node with many groups take to start, compared with an older commit?", b.start)
-	pauses := b.command("pauses", "How long do others wait when many holds, contributions or counters end or are ranked, and what does a full state take?", b.pauses)
+	pauses := b.command("pauses", "How long do others wait when many holds, contributions or counters end, are ranked or are measured, and what does a full state take?", b.pauses)
 	ranks := b.command("ranks", "How fast are contributions and rankings, compared with plain counters and a sorted set of Redis?", b.ranks)
 	entries := b.command("entries", "How much memory do contributions and rankings take, compared with a sorted set of Redis?", b.entries)
 	imports := b.command("import", "How long do tally import and tally export take for many likes?", b.imports)

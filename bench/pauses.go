@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strconv"
@@ -43,6 +44,7 @@ func (b *bench) situations() []situation {
 		})},
 		{name: "contributors", measure: b.manyContributors},
 		{name: "ranking", measure: b.largeRanking},
+		{name: "usage", measure: b.usage},
 		{name: "midnight", measure: b.midnight},
 		{name: "memory", measure: b.fullState, flags: []string{"--state-bytes-max", strconv.FormatFloat(float64(b.size)*stateBytesPerItem, 'f', 0, 64)}},
 	}
@@ -126,6 +128,40 @@ func (b *bench) manyContributors(ctx context.Context, n *launch.Node, c *client.
 func (b *bench) largeRanking(ctx context.Context, n *launch.Node, c *client.Client) error {
 	entries := board{b.size, shortID}
 	return b.disturb(ctx, n, c, fmt.Sprintf("a ranking of %d groups is built", b.size), entries.setGroups, entries.rankGroups)
+}
+
+// usage reads the pages of "tally usage" for many groups. Each is a part of its own and has a
+// contribution, which makes the most work.
+func (b *bench) usage(ctx context.Context, n *launch.Node, c *client.Client) error {
+	prepare := func(ctx context.Context, n *launch.Node) error {
+		return fill(ctx, n, b.size, func(i int) counter.Operation {
+			return counter.Operation{Kind: counter.Contribute, Group: group(i), Contributor: "ann", Counters: []counter.Counter{{Key: "likes", Value: 1}}}
+		})
+	}
+	return b.disturb(ctx, n, c, fmt.Sprintf("tally usage measures %d groups", b.size), prepare, func(ctx context.Context, n *launch.Node) error {
+		contributions := 0
+		for cursor := ""; ; {
+			body, err := rig.Get(ctx, n.URL()+"/v1/cluster/usage?prefix=group:"+cursor)
+			if err != nil {
+				return err
+			}
+			var page struct {
+				Total struct{ Contributions int }
+				Next  string
+			}
+			if err := json.Unmarshal(body, &page); err != nil {
+				return err
+			}
+			if contributions += page.Total.Contributions; page.Next == "" {
+				break
+			}
+			cursor = "&cursor=" + page.Next
+		}
+		if contributions != b.size {
+			return fmt.Errorf("the pages have %d contributions", contributions)
+		}
+		return nil
+	})
 }
 
 // disturb prepares a node, and then measures unrelated changes from before event begins until a

@@ -161,6 +161,8 @@ type Config struct {
 	Contact func(current bool)
 	// Report, if not nil, describes this node for Node.Overview. It is called from any goroutine.
 	Report func() counter.NodeReport
+	// Callers, if not nil, returns this node's busiest callers. It is called like Report.
+	Callers func() []counter.ActiveCaller
 	// History, if not nil, answers the AskHistory of other nodes. It is called from any goroutine.
 	History func(request []byte) []byte
 	// CopiesHistory, if not nil, reports whether the node is still fetching the history from others.

@@ -12,7 +12,8 @@ import (
 )
 
 // Overview asks every member for its report, and returns all of an overview except its activity. It
-// leaves out members that do not answer within half a second, or do not know the question.
+// leaves out members that do not answer within half a second, or do not know the question. A
+// caller appears once for each member that reports it.
 func (n *Node) Overview(ctx context.Context) counter.Overview {
 	ctx, cancel := context.WithTimeout(ctx, status.StatusTimeout)
 	defer cancel()
@@ -22,6 +23,7 @@ func (n *Node) Overview(ctx context.Context) counter.Overview {
 		mu.Lock()
 		defer mu.Unlock()
 		overview.Nodes[id] = report.Node
+		overview.Callers = append(overview.Callers, report.Callers...)
 		overview.Elections = status.MergeElections(overview.Elections, report.Elections)
 	}
 	var asked sync.WaitGroup
@@ -50,6 +52,9 @@ func (n *Node) report() message.Report {
 	report := message.Report{Elections: n.elections.List()}
 	if n.config.Report != nil {
 		report.Node = n.config.Report()
+	}
+	if n.config.Callers != nil {
+		report.Callers = n.config.Callers()
 	}
 	return report
 }

@@ -23,7 +23,7 @@ const (
 func (n *Node) DeclareRanking(ctx context.Context, r counter.Ranking) error {
 	isDeclared := func(other counter.RankingStatus) bool { return other.Ranking == r }
 	if limit := n.config.StateBytesMax; r.Key != "" && limit != 0 && n.machine.Bytes() >= limit && !slices.ContainsFunc(n.machine.Rankings(), isDeclared) {
-		return counter.Errorf(counter.StateFull, "the state takes more than %d MiB, and a ranking would add to it; delete counters, or raise --state-bytes-max", limit>>20)
+		return counter.Errorf(counter.StateFull, "the state takes more than %d MiB, and a ranking would add to it; find the largest prefixes with \"tally usage\" and delete counters, or raise --state-bytes-max", limit>>20)
 	}
 	command := &fsm.Command{Type: fsm.TypeRanking, Ranking: r}
 	err := n.leadership.Retry(ctx, false, writes.IsFinal, func() *counter.Error {

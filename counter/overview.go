@@ -8,6 +8,22 @@ type Overview struct {
 	Nodes     map[string]NodeReport `json:"nodes"`
 	Elections []Election            `json:"elections"` // newest first
 	Activity  Activity              `json:"activity"`
+	// Callers has the busiest callers of the last minute, the one with most calls first. Nodes of
+	// 0.13.0 count none, and it is nil if such a node has answered.
+	Callers []ActiveCaller `json:"callers,omitzero"`
+}
+
+// ActiveCaller is what a caller has asked of the nodes. It has a name or an address. Visitors, and
+// callers without a valid token, have no role.
+type ActiveCaller struct {
+	Name    string `json:"name,omitempty"`
+	Role    string `json:"role,omitempty"`
+	Address string `json:"address,omitempty"`
+	// Calls counts requests, subscriptions and Redis commands. A batch, a bulk request or a query
+	// counts once for each of its operations or parts.
+	Calls    uint64          `json:"calls"`
+	Seconds  float64         `json:"seconds"` // how long they took together, without watches
+	Refusals map[Code]uint64 `json:"refusals,omitempty"`
 }
 
 // NodeReport describes the resources and the traffic of a node. Its counts begin when the node starts.

@@ -134,7 +134,7 @@ func metricsOfACluster(t *testing.T) (pages []string) {
 	defer client.CloseIdleConnections()
 	for _, n := range nodes {
 		certificate, key := certs.CertFile(dir, n.ID), certs.KeyFile(dir, n.ID)
-		n.Command = append(n.Command, "--history", "1h", "--http-tls-cert", certificate, "--http-tls-key", key,
+		n.Command = append(n.Command, "--history", "1h", "--redis-addr", "127.0.0.1:0", "--http-tls-cert", certificate, "--http-tls-key", key,
 			"--peer-tls-ca", certs.CAFile(dir), "--peer-tls-cert", certificate, "--peer-tls-key", key)
 		if err := n.Start(); err != nil {
 			t.Fatal(err)

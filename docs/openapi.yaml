@@ -1169,7 +1169,16 @@ paths:
       operationId: readOverview
       x-tally-role: admin
       tags: [cluster]
-      summary: Show resources, traffic, recent elections and the most active groups
+      summary: Show resources, traffic, recent elections, the most active groups and the busiest callers
+      parameters:
+        - name: prefix
+          in: query
+          description: Only active groups whose ID starts with this.
+          schema: {type: string}
+        - name: limit
+          in: query
+          description: How many active groups the response can have.
+          schema: {type: integer, minimum: 1, maximum: 1000, default: 10}
       responses:
         "200":
           description: What the members report now.
@@ -1178,6 +1187,41 @@ paths:
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Overview"}
+        default: {$ref: "#/components/responses/ProblemReply"}
+
+  /v1/cluster/usage:
+    get:
+      operationId: readUsage
+      x-tally-role: admin
+      tags: [cluster]
+      summary: Measure the memory of groups by the next part of their IDs
+      description: One response measures up to 50,000 groups. Add up the parts and totals of all pages.
+      parameters:
+        - name: prefix
+          in: query
+          description: Only groups whose ID starts with this.
+          schema: {type: string}
+        - name: separators
+          in: query
+          description: The printable ASCII characters that end a part.
+          schema: {type: string, minLength: 1, maxLength: 16, default: ":/"}
+        - name: depth
+          in: query
+          description: How many separators after the prefix a part includes.
+          schema: {type: integer, minimum: 1, maximum: 16, default: 1}
+        - name: limit
+          in: query
+          description: How many of the largest parts the response has.
+          schema: {type: integer, minimum: 1, maximum: 1000, default: 20}
+        - $ref: "#/components/parameters/Cursor"
+      responses:
+        "200":
+          description: One page.
+          headers:
+            X-Request-Id: {$ref: "#/components/headers/RequestID"}
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/UsagePage"}
         default: {$ref: "#/components/responses/ProblemReply"}
 
   /v1/cluster/members:
@@ -2784,14 +2828,64 @@ components:
           properties:
             seconds: {type: number, minimum: 0}
             groups:
+              description: At most `limit`.
               type: array
-              maxItems: 10
               items:
                 type: object
                 required: [group, changes]
                 properties:
                   group: {$ref: "#/components/schemas/GroupID"}
                   changes: {type: integer, format: int64, minimum: 1}
+        callers:
+          description: The busiest callers of the last minute on all nodes, the one with most calls first.
+          type: array
+          items:
+            type: object
+            required: [calls, seconds]
+            properties:
+              name: {type: string}
+              role: {description: Absent for visitors and without a valid token., type: string}
+              address: {description: Only for visitors and callers without a name., type: string}
+              calls: {description: "Requests, subscriptions and Redis commands. Each operation of a batch and each part of a query counts.", type: integer, format: int64, minimum: 0}
+              seconds: {description: "How long the calls took together, without watches.", type: number, minimum: 0}
+              refusals: {description: By error code., type: object, additionalProperties: {type: integer, format: int64, minimum: 1}}
+    UsagePage:
+      type: object
+      required: [parts, total, state]
+      properties:
+        parts:
+          description: The largest parts, sorted by prefix. Also the first and the last part, which can continue on other pages.
+          type: array
+          items: {$ref: "#/components/schemas/UsageSize"}
+        total: {$ref: "#/components/schemas/UsageSize"}
+        state:
+          description: All data of the node, whatever the prefix is.
+          type: object
+          required: [bytes, bytesMax, rankingsBytes, deduplicationIds]
+          properties:
+            bytes: {type: integer, format: int64, minimum: 0}
+            bytesMax: {description: 0 is no limit., type: integer, format: int64, minimum: 0}
+            rankingsBytes: {type: integer, format: int64, minimum: 0}
+            deduplicationIds:
+              type: object
+              required: [count, bytes]
+              properties:
+                count: {type: integer, format: int64, minimum: 0}
+                bytes: {type: integer, format: int64, minimum: 0}
+                firstExpires: {type: string, format: date-time}
+                halfExpire: {description: Estimated from a sample., type: string, format: date-time}
+                allExpire: {description: Estimated from a sample., type: string, format: date-time}
+        next: {description: The cursor of the next page. Absent on the last one., type: string}
+    UsageSize:
+      type: object
+      required: [groups, counters, contributions, holds, bytes]
+      properties:
+        prefix: {description: Absent in a total., type: string}
+        groups: {type: integer, format: int64, minimum: 0}
+        counters: {type: integer, format: int64, minimum: 0}
+        contributions: {type: integer, format: int64, minimum: 0}
+        holds: {type: integer, format: int64, minimum: 0}
+        bytes: {description: Estimated memory., type: integer, format: int64, minimum: 0}
     Histogram:
       description: "`counts[i]` durations took at most `seconds[i]`. `counts` has one more number, the total."
       type: object

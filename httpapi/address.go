@@ -75,6 +75,9 @@ func (l *locator) locate(r *http.Request) netip.Addr {
 // returns the zero value if there is none.
 func parseHop(hop string) netip.Addr {
 	hop = strings.TrimSpace(hop)
+	if withPort, err := netip.ParseAddrPort(hop); err == nil { // the usual case allocates no error
+		return withPort.Addr().Unmap().WithZone("")
+	}
 	address, err := netip.ParseAddr(strings.Trim(hop, "[]"))
 	if colon := strings.LastIndexByte(hop, ':'); err != nil && colon >= 0 {
 		address, _ = netip.ParseAddr(strings.Trim(hop[:colon], "[]"))

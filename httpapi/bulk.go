@@ -7,6 +7,7 @@ import (
 	"tally/counter"
 	"tally/httpapi/internal/encode"
 	"tally/internal/opjson"
+	"tally/internal/traffic"
 	"tally/service"
 )
 
@@ -26,6 +27,8 @@ func (c *call) bulk() *counter.Error {
 	c.out = append(c.out, `{"results":[`...)
 	for i := range changes {
 		change := &changes[i]
+		items := max(1, len(change.Mutation.Operations))
+		c.items += items
 		c.out = opjson.Comma(c.out)
 		if change.Err == nil {
 			c.out = encode.AppendBulkResult(c.out, &change.Result, change.Mutation.Operations, c.query.quoted)
@@ -36,6 +39,7 @@ func (c *call) bulk() *counter.Error {
 		c.out = encode.AppendBulkError(c.out, change.Err, c.query.quoted, c.caller.RequestID)
 		quota = lower(quota, change.Err.Quota)
 		c.handler.metrics.countChanges(change.Err.Code.Info().Status, 1)
+		c.countCalls(traffic.Calls{Refused: items, Code: change.Err.Code})
 		if change.Err.Code == counter.RateLimited {
 			limited = change.Err
 		}

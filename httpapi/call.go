@@ -34,6 +34,7 @@ type call struct {
 	query          parameters
 	body           *decode.Body
 	bodyBytes      int64 // bytes taken from Service.Bodies for a large body
+	items          int   // operations or parts in the body; 0 for a simple request
 
 	// The reply.
 	out          []byte
@@ -59,6 +60,7 @@ func (h *Handler) serveCall(ec echo.Context, rt *route, observer routeMetrics) w
 	started := time.Now()
 	c := h.calls.Get().(*call)
 	c.route, c.w, c.r = rt, ec.Response().Writer, ec.Request()
+	var refusal *counter.Error
 	h.metrics.inFlight.Inc()
 	defer func() {
 		h.metrics.inFlight.Dec()
@@ -70,6 +72,7 @@ func (h *Handler) serveCall(ec echo.Context, rt *route, observer routeMetrics) w
 		}
 		took := time.Since(started)
 		observer.observe(c.r.Method, c.status, took)
+		c.count(took, refusal)
 		if took >= service.SlowRequest && !c.takesLongOnPurpose() {
 			c.locate()
 			service.LogSlow(h.service, &c.caller, rt.name, took)
@@ -77,10 +80,10 @@ func (h *Handler) serveCall(ec echo.Context, rt *route, observer routeMetrics) w
 		c.release()
 	}()
 	defer c.releaseBody() // deferred separately, because the function above may panic again
-	if err := c.run(ec); err != nil {
-		service.DelayRefusal(c.r.Context(), err, func() { setBusy(c.r, false) })
+	if refusal = c.run(ec); refusal != nil {
+		service.DelayRefusal(c.r.Context(), refusal, func() { setBusy(c.r, false) })
 		service.TakeTurn(h.service, &c.caller) // a crowd can be refused at once
-		c.replyError(err)
+		c.replyError(refusal)
 	}
 	return c.watchReply
 }

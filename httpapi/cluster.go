@@ -2,12 +2,14 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"slices"
 
 	"tally/counter"
 	"tally/identity"
+	"tally/internal/inspect"
 	"tally/service"
 )
 
@@ -17,6 +19,9 @@ func (c *call) readCluster() *counter.Error { return c.replyCluster(Backend.Clus
 
 func (c *call) readOverview() *counter.Error {
 	overview, err := service.Administer(c.r.Context(), c.handler.service, &c.caller, c.route.action, func(ctx context.Context) (counter.Overview, error) {
+		if node := c.handler.config.Inspector; node != nil {
+			return node.Overview(ctx, *cmp.Or(c.query.prefix, new("")), cmp.Or(c.query.limit, inspect.ActiveGroups)), nil
+		}
 		return c.handler.config.Overview(ctx), nil
 	})
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"tally/counter"
 	"tally/identity"
 	"tally/internal/backend"
+	"tally/internal/inspect"
 	"tally/service"
 	"tally/watch"
 )
@@ -86,6 +87,8 @@ type Config struct {
 	Removed func() bool
 	// Overview returns the reply of GET /v1/cluster/overview. Nil means that it is empty.
 	Overview func(context.Context) counter.Overview
+	// Inspector replaces Overview, and measures groups. It is for the packages of this module.
+	Inspector inspect.Node
 	// NodeID, Version and ListenURL are shown by GET /.
 	NodeID, Version, ListenURL string
 }

@@ -129,6 +129,7 @@ func (c *call) batch() *counter.Error {
 	if err != nil {
 		return err
 	}
+	c.items = len(operations)
 	result, err := c.Propose(&counter.Mutation{Operations: operations, Batch: true})
 	if err != nil {
 		return err

@@ -41,6 +41,9 @@ type Handler struct {
 
 	scripts tallyjs.Scripts
 
+	// quietLocator finds callers that have no limits by address. The warnings of locator would be wrong.
+	quietLocator *locator
+
 	// A generated request ID consists of a random per-process prefix and a sequence number.
 	requestIDPrefix string
 	requestIDs      atomic.Uint64
@@ -65,6 +68,9 @@ func New(config Config) (*Handler, error) {
 		if h.hosts, err = newHosts(config.ListenURL, config.AllowedHosts); err != nil {
 			return nil, err
 		}
+	}
+	if h.quietLocator, err = newLocator(config.TrustedProxies, hclog.NewNullLogger()); err != nil {
+		return nil, err
 	}
 	var set metric.Set
 	h.metrics = newMetrics(&set, h.service.Bodies)

@@ -31,6 +31,9 @@ type parameters struct {
 	counters bool // counters=true
 	all      bool // all=true
 
+	separators string // "" if there are none
+	depth      int    // 0 if there is none
+
 	watch watching.Query
 }
 
@@ -93,6 +96,10 @@ func (q *parameters) set(name, value string) *counter.Error {
 		return q.setSeconds(value)
 	case "limit":
 		return q.setLimit(value)
+	case "separators":
+		return q.setSeparators(value)
+	case "depth":
+		return q.setDepth(value)
 	case "group":
 		return q.watch.AddGroup(value)
 	case "after":

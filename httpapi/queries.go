@@ -18,6 +18,7 @@ func (c *call) runQuery() *counter.Error {
 	if err != nil {
 		return err
 	}
+	c.items = len(parts)
 	if c.wantsLive() {
 		return c.replyLive(watching.WholeQuery, parts...)
 	}

@@ -113,6 +113,7 @@ func attempts() map[string][]string {
 		"GET /v1/backup":                  plain,
 		"GET /v1/cluster":                 plain,
 		"GET /v1/cluster/overview":        plain,
+		"GET /v1/cluster/usage":           plain,
 		"POST /v1/cluster/members":        {`{"id":"n9","peerAddr":"n9:9101"}`},
 		"DELETE /v1/cluster/members/{id}": plain,
 		"POST /v1/cluster/leader":         plain,

@@ -53,7 +53,9 @@ func (c *connection) serve() {
 		}
 		started := time.Now()
 		executed := c.execute()
-		if took := time.Since(started); took >= service.SlowRequest {
+		took := time.Since(started)
+		c.pipeline.observe(took)
+		if took >= service.SlowRequest {
 			service.LogSlow(c.pipeline.server.service, &c.pipeline.caller, "redis", took)
 		}
 		c.publishToken()
@@ -142,6 +144,7 @@ func (c *connection) execute() bool {
 		}
 		if err != nil {
 			p.flush()
+			p.noteCommand(nil)
 			p.fail(err)
 			p.closed, p.farewell = true, nil // the rest cannot be parsed
 			return true

@@ -21,6 +21,8 @@ type pipeline struct {
 	out    []byte // replies that have not been sent
 	reader view   // reused for each read
 
+	arrived []commandCount // since the last call of observe
+
 	// pending are changes that have been received but not proposed yet. They have pendingSize keys,
 	// and their words are in words.
 	pending     batch
@@ -73,6 +75,7 @@ func (p *pipeline) halt(reason error) { p.halted, p.farewell, p.closed = reason,
 // execute executes a command, or keeps it for the next flush.
 func (p *pipeline) execute(words []string) {
 	command, err := p.server.engine.find(words)
+	p.noteCommand(command)
 	if err == nil && (command.parse != nil || command.decide != nil || command.read != nil && p.transaction != nil) {
 		if command.name == "SCRIPT" { // it takes effect on this node at once, so it joins no batch
 			p.flush()
@@ -268,6 +271,7 @@ func (p *pipeline) changed(err *counter.Error) {
 
 // fail appends an error as reply.
 func (p *pipeline) fail(err error) {
+	p.countRefusal(err)
 	word, text := describe(err)
 	if failure, ok := errors.AsType[*counter.Error](err); ok && word == "TRYAGAIN" && p.halted == nil {
 		p.refused(failure)

@@ -75,6 +75,7 @@ type Server struct {
 	config      Config
 	service     *service.Service
 	engine      *Engine
+	times       *commandTimes
 	opened      time.Time
 	scans       scans
 	sentinel    sentinel
@@ -103,7 +104,8 @@ func Open(config Config) *Server {
 	s := &Server{config: config, service: config.Service, engine: config.Engine, opened: time.Now(), closing: make(chan struct{})}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.connections = cmp.Or(config.Budget, connlimit.NewBudget(config.ConnectionsMax)).NewSet("tally_redis_connections_evicted_total")
-	config.Registerer.MustRegister(s.connections.Evictions, prometheus.NewGaugeFunc(
+	s.times = newCommandTimes(s.engine.commands)
+	config.Registerer.MustRegister(s.times, s.connections.Evictions, prometheus.NewGaugeFunc(
 		prometheus.GaugeOpts{Name: "tally_redis_connections_open", Help: "Open connections of Redis clients."},
 		func() float64 { return float64(s.connections.Len()) }))
 	if config.TLS != nil {

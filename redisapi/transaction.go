@@ -151,6 +151,7 @@ func (p *pipeline) commit(idempotencyKey string) error {
 		return err
 	} else if err != nil {
 		p.server.engine.record("EXEC", err)
+		p.countRefusal(err)
 		p.out = appendAbort(p.out, err)
 	}
 	return nil

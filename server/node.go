@@ -26,6 +26,7 @@ import (
 	"tally/internal/connlimit"
 	"tally/internal/history"
 	"tally/internal/tlsfiles"
+	"tally/internal/traffic"
 	"tally/peer"
 	"tally/redisapi"
 	"tally/service"
@@ -53,6 +54,7 @@ type Node struct {
 	machine   *fsm.Machine
 	cluster   *cluster.Node
 	service   *service.Service
+	traffic   *traffic.Table
 	handler   *httpapi.Handler
 	callers   atomic.Pointer[callers]
 	reloads   reloads
@@ -74,7 +76,7 @@ func Open(config Config) (*Node, error) {
 		return nil, err
 	}
 	config = config.withDependencies()
-	n := &Node{config: config, logger: config.Logger}
+	n := &Node{config: config, logger: config.Logger, traffic: traffic.NewTable()}
 	if err := n.open(); err != nil {
 		return nil, err
 	}
@@ -266,6 +268,7 @@ func (n *Node) clusterConfig() cluster.Config {
 		Excluded:           n.hub.Exclude,
 		Contact:            n.hub.SetContact,
 		Report:             n.report,
+		Callers:            n.busiestCallers,
 		ReloadFailed:       n.reloads.failed,
 		Clock:              n.config.Clock,
 		Fatal:              n.config.Fatal,
@@ -296,6 +299,7 @@ func (n *Node) serve(listener, redis net.Listener) error {
 		Node:              node,
 		Admission:         n.admitter.Controller,
 		Hub:               n.hub,
+		Traffic:           n.traffic,
 		Epochs:            n.machine,
 		RequestTimeout:    n.config.RequestTimeout,
 		Refuse:            service.RefuseGroups(n.config.RefuseGroups),
@@ -332,7 +336,7 @@ func (n *Node) serve(listener, redis net.Listener) error {
 		ClusterID:      n.cluster.ID,
 		Origin:         n.cluster.Origin,
 		Removed:        n.cluster.Removed,
-		Overview:       n.Overview,
+		Inspector:      inspector{n},
 		NodeID:         n.config.NodeID,
 		Version:        n.config.Version,
 		ListenURL:      n.httpURL,

@@ -9,21 +9,43 @@ import (
 
 	"tally/counter"
 	"tally/httpapi"
+	"tally/internal/inspect"
+	"tally/internal/traffic"
 )
 
-// An overview has the activeGroupsMax groups that have changed most within activityWindow.
 const (
-	activityWindow  = time.Minute
-	activeGroupsMax = 10
+	// activityWindow is the time in which an overview counts the changes of groups.
+	activityWindow = time.Minute
+	// An overview has activeCallersMax callers. Each node reports more, because a caller that spreads
+	// its calls can be less busy on each node than others.
+	activeCallersMax   = 20
+	reportedCallersMax = 100
 )
 
-// Overview returns the reply of GET /v1/cluster/overview. Every node has all events, so this one
-// knows the active groups.
+// Overview returns the reply of GET /v1/cluster/overview.
 func (n *Node) Overview(ctx context.Context) counter.Overview {
+	return inspector{n}.Overview(ctx, "", inspect.ActiveGroups)
+}
+
+// inspector implements inspect.Node.
+type inspector struct{ node *Node }
+
+// Overview asks the members only for their reports. Every node has all events, so this one knows the
+// active groups.
+func (i inspector) Overview(ctx context.Context, prefix string, limit int) counter.Overview {
+	n := i.node
 	overview := n.cluster.Overview(ctx)
-	overview.Activity = n.hub.Activity(n.cluster.Now(), activityWindow, activeGroupsMax)
+	overview.Activity = n.hub.PrefixActivity(prefix, n.cluster.Now(), activityWindow, limit)
+	overview.Callers = traffic.Merge(overview.Callers, activeCallersMax)
 	return overview
 }
+
+// Usage measures the state of this node.
+func (i inspector) Usage(ctx context.Context, q inspect.UsageQuery) (inspect.UsagePage, error) {
+	return i.node.cluster.Usage(ctx, q)
+}
+
+func (n *Node) busiestCallers() []counter.ActiveCaller { return n.traffic.Busiest(reportedCallersMax) }
 
 // report describes this node. It reads the metrics, so that nothing is counted twice.
 func (n *Node) report() counter.NodeReport {

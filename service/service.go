@@ -21,6 +21,7 @@ import (
 	"tally/identity"
 	"tally/internal/admission"
 	"tally/internal/backend"
+	"tally/internal/traffic"
 	"tally/watch"
 )
 
@@ -40,6 +41,8 @@ type Config struct {
 	Node backend.Node
 	// Admission is for the packages of this module, too. Nil means a new controller.
 	Admission *admission.Controller
+	// Traffic is for the packages of this module, too. Nil means that calls are not counted by caller.
+	Traffic *traffic.Table
 	// Transactor is nil if the backend runs no transactions.
 	Transactor Transactor
 	// Hub provides the events for watches. Nil means that nothing can be watched.
@@ -109,7 +112,8 @@ type Caller struct {
 	// Address is that of the client. Only visitors and the log need it.
 	Address netip.Addr
 
-	keyChanges uint64 // Service.keyChanges, read before the caller was authenticated
+	keyChanges uint64              // Service.keyChanges, read before the caller was authenticated
+	forbidden  *identity.Principal // whom Admit has authenticated, but refused
 	// Only Session.Admit sets these.
 	session *Session
 	grant   *grant
@@ -136,6 +140,7 @@ func (s *Service) Admit(c *Caller, action identity.Action, authenticate func() (
 		return s.Classify(c, err)
 	}
 	if err := principal.Check(action); err != nil {
+		c.forbidden = new(principal)
 		return err
 	}
 	if c.Principal = principal; principal.IsVisitor() {

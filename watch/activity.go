@@ -17,6 +17,11 @@ import (
 // It counts the events of the ring when it is called, so it costs changes nothing. Calls wait for
 // each other, because each needs memory for all groups of the ring.
 func (h *Hub) Activity(now time.Time, window time.Duration, limit int) counter.Activity {
+	return h.PrefixActivity("", now, window, limit)
+}
+
+// PrefixActivity is Activity for the groups whose IDs begin with prefix.
+func (h *Hub) PrefixActivity(prefix string, now time.Time, window time.Duration, limit int) counter.Activity {
 	h.counting.Lock()
 	defer h.counting.Unlock()
 	beginMs, published := now.Add(-window).UnixMilli(), h.published.Load()
@@ -33,7 +38,7 @@ func (h *Hub) Activity(now time.Time, window time.Duration, limit int) counter.A
 			if e.TimeMs < beginMs {
 				break
 			}
-			if e.Kind != counter.Once {
+			if e.Kind != counter.Once && strings.HasPrefix(e.Group, prefix) {
 				counts[e.Group]++
 			}
 		}

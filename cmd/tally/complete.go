@@ -109,6 +109,7 @@ func (p *program) completeFlags(c *cobra.Command) {
 		"tally check --probe":   p.completeGroups,
 		"tally groups --prefix": p.completeGroups,
 		"tally top --prefix":    p.completeGroups,
+		"tally usage --prefix":  p.completeGroups,
 		"tally wait --node":     p.completeNodes,
 		"tally watch --key":     p.completeKeys,
 	}

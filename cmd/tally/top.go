@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,12 +14,17 @@ import (
 func (p *program) topCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "top",
-		Short: "Show live which groups change most",
+		Short: "Show live which groups change most, and who makes the load",
 		Long: `Show live which groups change most, who leads, and how far members are behind. Rates are averages over
-the last --interval. At most 1,000 groups are watched. If nodes require tokens, the role must be admin.
+the last --interval. The 1,000 most active groups are watched. If nodes require tokens, the role must be admin.
 
-Without a terminal, or with --once, it watches for --interval, prints the result once, and exits.`,
+It also shows the busiest callers of the last minute on all nodes, whatever --prefix says: their calls,
+the time that those took, and their commonest refusal. A caller without a name appears by address.
+
+Without a terminal, or with --once, it watches for --interval, prints the result once, and exits. The
+format plain has only the groups. With --callers, it prints only the callers, at once.`,
 		Example: `  tally top
+  tally top --callers
   tally top --prefix room: --interval 500ms
   tally top --once --interval 5s -o json`,
 		Args: arguments(0, 0, "[flags]"),
@@ -26,12 +32,19 @@ Without a terminal, or with --once, it watches for --interval, prints the result
 	prefix := c.Flags().String("prefix", "", "only groups whose IDs begin with `text`")
 	interval := c.Flags().Duration("interval", time.Second, "time between updates")
 	once := c.Flags().Bool("once", false, "print the result once and exit")
-	limit := c.Flags().Int("limit", 20, "maximum number of groups to print")
+	limit := c.Flags().Int("limit", 20, "maximum number of groups, and of callers, to print")
+	callers := c.Flags().Bool("callers", false, "print only the busiest callers of the last minute, and exit")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if *interval < 10*time.Millisecond || *limit < 1 {
 			return usagef("--interval must be at least 10ms, --limit at least 1")
 		}
+		if *callers && *prefix != "" {
+			return usagef("callers are counted for all groups together; leave out --prefix")
+		}
 		return p.with(func(calls *client.Client) error {
+			if *callers {
+				return p.topCallers(c.Context(), calls, *limit)
+			}
 			// Report an unreachable cluster before the screen is drawn.
 			if _, err := calls.Cluster(c.Context()); err != nil {
 				return err
@@ -62,4 +75,16 @@ func (p *program) topOnce(ctx context.Context, m *top.Monitor, interval time.Dur
 		return s.Print(p.Stdout)
 	}
 	return p.print(document{value: s, rows: s.GroupRows()})
+}
+
+func (p *program) topCallers(ctx context.Context, calls *client.Client, limit int) error {
+	overview, err := calls.Overview(ctx)
+	if err != nil {
+		return err
+	}
+	if overview.Callers == nil {
+		return errors.New(top.NoCallers)
+	}
+	callers := overview.Callers[:min(limit, len(overview.Callers))]
+	return p.print(document{value: map[string]any{"callers": callers}, header: top.CallersHeader(), rows: top.CallerRows(callers)})
 }

@@ -101,8 +101,9 @@ type Archive struct {
 
 // Report is a node's part of a counter.Overview. It is only shown, and decides nothing.
 type Report struct {
-	Node      counter.NodeReport `json:"node"`
-	Elections []counter.Election `json:"elections"`
+	Node      counter.NodeReport     `json:"node"`
+	Elections []counter.Election     `json:"elections"`
+	Callers   []counter.ActiveCaller `json:"callers,omitempty"`
 }
 
 // Address is where a node can be reached. Nodes tell each other the addresses that

@@ -304,7 +304,7 @@ func (q *Proposer) checkRoom(p *proposal, at *moment) *counter.Error {
 		return nil
 	}
 	q.Metrics.StateFull.Inc()
-	return counter.Errorf(counter.StateFull, "the counters, holds and IDs of the cluster take more than %.1f MiB, and the change would add some; delete counters, or raise --state-bytes-max", float64(room)/(1<<20))
+	return counter.Errorf(counter.StateFull, "the counters, holds and IDs of the cluster take more than %.1f MiB, and the change would add some; find the largest prefixes with \"tally usage\" and delete counters, or raise --state-bytes-max", float64(room)/(1<<20))
 }
 
 // admit checks the disk, the memory and the call limit, and writes the time into the command. It is

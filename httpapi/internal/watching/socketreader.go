@@ -15,6 +15,7 @@ import (
 	"tally/httpapi/internal/decode"
 	"tally/httpapi/internal/encode"
 	"tally/identity"
+	"tally/internal/traffic"
 	"tally/service"
 )
 
@@ -220,8 +221,10 @@ func (r *socketReader) authenticate(m *clientMessage) *counter.Error {
 	}
 	caller := r.caller
 	if err := server.Service.Admit(&caller, identity.WatchCounters, authenticate); err != nil {
+		service.Count(server.Service, &caller, traffic.Calls{Count: 1, Refused: 1, Code: err.Code})
 		return err
 	}
+	service.Count(server.Service, &caller, traffic.Calls{Count: 1})
 	renewed := r.session != nil && r.session.Renew(&caller, authenticate)
 	r.frames.MaxMessageSize = messageBytesMax
 	r.mu.Lock()
@@ -266,6 +269,7 @@ func (r *socketReader) end(id int64) {
 func (r *socketReader) subscribe(m *clientMessage, body *decode.Body, malformed *counter.Error) *counter.Error {
 	var caller *service.Caller
 	var serve serveFunc
+	r.count(traffic.Calls{Count: 1})
 	err := malformed
 	if err == nil {
 		caller, err = r.session.Admit()

@@ -8,6 +8,7 @@ import (
 	"tally/counter"
 	"tally/httpapi/internal/decode"
 	"tally/internal/query"
+	"tally/internal/traffic"
 	"tally/service"
 	"tally/watch"
 )
@@ -87,11 +88,18 @@ func (u *subscription) refuseLocked(err *counter.Error) {
 
 // sendErrorLocked sends the error of a subscription. If no other could continue, it ends the socket.
 func (s *socket) sendErrorLocked(id int64, err *counter.Error) {
+	s.count(traffic.Calls{Refused: 1, Code: err.Code})
 	if err.Code == counter.ShuttingDown || err.Code == counter.Unauthenticated && s.session.Refusal() != nil {
 		s.failLocked(err)
 	} else {
 		s.sendLocked(s.appendErrorMessage(nil, id, err))
 	}
+}
+
+// count adds to the calls of the socket's caller, who must have a session.
+func (s *socket) count(calls traffic.Calls) {
+	caller := s.session.Caller()
+	service.Count(s.server.Service, &caller, calls)
 }
 
 // serveWatch sends the events of groups until the subscription ends.

@@ -1,7 +1,7 @@
-// Package top shows a live cluster: its members and the groups that change most.
+// Package top shows a live cluster: its members, the groups that change most, and the busiest callers.
 //
 // It watches the groups and counts their events, so the rates are those of committed
-// changes of all clients.
+// changes of all clients. If there are too many groups, the overview says which ones to watch.
 package top
 
 import (
@@ -24,7 +24,7 @@ const listInterval = 2 * time.Second
 // Config says what to monitor.
 type Config struct {
 	Client *client.Client
-	// Prefix selects groups; "" selects all. Only the first 1000 are watched.
+	// Prefix selects groups; "" selects all.
 	Prefix string
 }
 
@@ -107,6 +107,13 @@ func (m *Monitor) list() (listed []string, more bool, err error) {
 		}
 		listed = append(listed, group.Group)
 	}
+	if more {
+		overview, err := m.overview(m.ctx, groupsMax)
+		if err != nil {
+			return nil, false, err
+		}
+		listed = preferActive(listed, overview.Activity.Groups)
+	}
 	slices.Sort(listed)
 	return listed, more, nil
 }
@@ -151,15 +158,22 @@ type Snapshot struct {
 	Groups    []Group         `json:"groups"`    // the busiest first
 	Watched   int             `json:"watched"`
 	More      bool            `json:"more,omitempty"` // there are groups that are not watched
-	Err       error           `json:"-"`              // why the snapshot is incomplete
+	// Callers are those of the last minute, whatever groups they use. Nil means that the node counts none.
+	Callers []counter.ActiveCaller `json:"callers,omitzero"`
+	Err     error                  `json:"-"` // why the snapshot is incomplete
 }
 
-// Snapshot returns the current state, with at most limit groups. Its rates are averages since the
-// last call.
+// Snapshot returns the current state, with at most limit groups and callers. Its rates are averages
+// since the last call.
 func (m *Monitor) Snapshot(ctx context.Context, limit int) Snapshot {
 	cluster, err := m.config.Client.Cluster(ctx)
 	s := Snapshot{Cluster: cluster}
 	s.Groups, s.PerSecond = m.rates.busiest(limit, time.Now())
+	if err == nil {
+		var overview counter.Overview
+		overview, err = m.overview(ctx, 1)
+		s.Callers = overview.Callers[:min(limit, len(overview.Callers))]
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s.Watched, s.More = len(m.listed), m.more

@@ -50,6 +50,8 @@ func (s *Snapshot) screen(height int, keys string) string {
 		head += view.Alarm(strings.TrimPrefix(reason, "client: ")) + "\n"
 	}
 	head += "\n" + s.members() + "\n"
+	// The callers get at most half of the remaining lines.
+	head += s.callers(max(1, (height-strings.Count(head, "\n"))/2-3)) + "\n"
 	groups := strings.SplitAfter(s.groups(), "\n")
 	room := max(1, height-strings.Count(head, "\n")-2)
 	return head + strings.Join(groups[:min(len(groups), room)], "") + "\n" + keys
@@ -57,7 +59,7 @@ func (s *Snapshot) screen(height int, keys string) string {
 
 // Print writes the snapshot as text.
 func (s *Snapshot) Print(out io.Writer) error {
-	_, err := fmt.Fprintf(out, "%s\n\n%s\n%s", s.headline(), s.members(), s.groups())
+	_, err := fmt.Fprintf(out, "%s\n\n%s\n%s\n%s", s.headline(), s.members(), s.callers(len(s.Callers)), s.groups())
 	return err
 }
 
@@ -68,7 +70,7 @@ func (s *Snapshot) headline() string {
 	}
 	text := fmt.Sprintf("Tally  %s  term %d  %.1f changes/s in %d groups", leader, s.Cluster.Term, s.PerSecond, s.Watched)
 	if s.More {
-		text += fmt.Sprintf(" (only the first %d groups are watched)", s.Watched)
+		text += " (less active groups are not watched)"
 	}
 	return text
 }

@@ -2,6 +2,7 @@ package view
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 	"text/tabwriter"
 
@@ -30,4 +31,12 @@ func Table(rows [][]string) string {
 	}
 	_ = writer.Flush() // a strings.Builder never fails
 	return text.String()
+}
+
+// Name returns a user's text for a cell. It quotes text that a terminal would not show as it is.
+func Name(text string) string {
+	if strings.ContainsFunc(text, func(r rune) bool { return !strconv.IsGraphic(r) }) {
+		return strconv.QuoteToGraphic(text)
+	}
+	return text
 }

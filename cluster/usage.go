@@ -1,0 +1,19 @@
+package cluster
+
+import (
+	"context"
+
+	"tally/counter"
+	"tally/internal/inspect"
+)
+
+// Usage returns fsm.Machine.Usage of this node. It is for the packages of this module. The read is
+// linearizable and not rate-limited.
+func (n *Node) Usage(ctx context.Context, q inspect.UsageQuery) (inspect.UsagePage, error) {
+	if _, err := n.admitRead(ctx, counter.Caller{}, false); err != nil {
+		return inspect.UsagePage{}, err
+	}
+	page := n.machine.Usage(q)
+	page.State.BytesMax = int64(min(n.config.StateBytesMax, 1<<63-1))
+	return page, nil
+}

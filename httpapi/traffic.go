@@ -1,0 +1,31 @@
+package httpapi
+
+import (
+	"time"
+
+	"tally/counter"
+	"tally/internal/traffic"
+	"tally/service"
+)
+
+// count adds the request to the calls of its caller. refusal is its error, if any.
+func (c *call) count(took time.Duration, refusal *counter.Error) {
+	if refusal == nil && c.route.isUrgent() { // probes and the operator's own questions
+		return
+	}
+	calls := traffic.Calls{Count: max(1, c.items)}
+	if !c.takesLongOnPurpose() {
+		calls.Took = took
+	}
+	if refusal != nil {
+		calls.Refused, calls.Code = calls.Count, refusal.Code
+	}
+	c.countCalls(calls)
+}
+
+func (c *call) countCalls(calls traffic.Calls) {
+	if c.caller.Principal.User == "" && !c.caller.Address.IsValid() {
+		c.caller.Address = c.handler.quietLocator.locate(c.r)
+	}
+	service.Count(c.handler.service, &c.caller, calls)
+}

@@ -1,0 +1,21 @@
+package service
+
+import "tally/internal/traffic"
+
+// Count adds calls to those of the caller in the overview. It is for the packages of this module.
+// Protocols call it, because only they see every refusal. A visitor or a caller without a name
+// needs c.Address.
+func Count(s *Service, c *Caller, calls traffic.Calls) {
+	p := &c.Principal
+	if c.forbidden != nil {
+		p = c.forbidden
+	}
+	who := traffic.Caller{Name: p.User, Role: string(p.Role)}
+	if p.IsVisitor() { // a guest's name costs nothing to change
+		who = traffic.Caller{}
+	}
+	if who.Name == "" {
+		who.Address = c.Address
+	}
+	s.config.Traffic.Add(who, calls)
+}
