@@ -47,6 +47,7 @@ func (n *Node) exchangePeriodically() {
 			n.leadership.Notify()
 		}
 		n.updateClock()
+		n.observeReadiness()
 		n.hearArchive(view)
 		n.disk.Observe(view)
 		n.membership.Observe(n.raft.Tasks.Ctx, view)

@@ -45,24 +45,25 @@ type Node struct {
 	identity *olddata.Identity
 	data     *olddata.Check
 
-	members     *status.Members
-	clock       *logtime.Clock
-	leadership  *status.Leadership
-	elections   status.Elections
-	limits      *limits.Calls
-	disk        *compaction.DiskSpace
-	compactor   *compaction.Compactor
-	proposer    *writes.Proposer
-	runner      *transactions.Runner
-	exchange    *status.Exchange
-	readIndexes *reads.Indexes
-	membership  *members.Membership
-	joiner      *members.Joiner
-	reading     atomic.Int64  // reads of clients that wait in admitRead
-	caughtUp    atomic.Bool   // the last check of checkReads succeeded
-	hasHistory  atomic.Bool   // readiness no longer waits for the history; see awaitHistory
-	stopping    atomic.Bool   // see AnnounceStop
-	openedTerm  atomic.Uint64 // see Leading
+	members        *status.Members
+	clock          *logtime.Clock
+	leadership     *status.Leadership
+	elections      status.Elections
+	limits         *limits.Calls
+	disk           *compaction.DiskSpace
+	compactor      *compaction.Compactor
+	proposer       *writes.Proposer
+	runner         *transactions.Runner
+	exchange       *status.Exchange
+	readIndexes    *reads.Indexes
+	membership     *members.Membership
+	joiner         *members.Joiner
+	reading        atomic.Int64  // reads of clients that wait in admitRead
+	caughtUp       atomic.Bool   // the last check of checkReads succeeded
+	notReadyRounds atomic.Int64  // see observeReadiness
+	hasHistory     atomic.Bool   // readiness no longer waits for the history; see awaitHistory
+	stopping       atomic.Bool   // see AnnounceStop
+	openedTerm     atomic.Uint64 // see Leading
 }
 
 // Open starts the node. It returns before the node has found its cluster. Ready reports
@@ -131,7 +132,7 @@ func (n *Node) openRaft() (err error) {
 	defer close(r.Opened)
 	options := raft.DefaultConfig()
 	options.LocalID = raft.ServerID(config.NodeID)
-	options.Logger = raftLogger{config.Logger.Named("raft")}
+	options.Logger = newRaftLogger(config.Logger.Named("raft"))
 	options.HeartbeatTimeout = config.HeartbeatTimeout
 	options.ElectionTimeout = config.ElectionTimeout
 	options.LeaderLeaseTimeout = config.LeaderLeaseTimeout
@@ -271,7 +272,7 @@ func (n *Node) connectParts() *members.Bootstrapper {
 	}
 	n.proposer = writes.New(writes.Config{
 		ProposalsMax: config.ProposalsMax, StateBytesMax: config.StateBytesMax, Raft: n.raft, Port: n.port,
-		Clock: n.clock, Limits: n.limits, Disk: n.disk, Transfer: guard, Metrics: n.metrics.Metrics, Fatal: config.Fatal,
+		Clock: n.clock, Limits: n.limits, Disk: n.disk, Transfer: guard, Metrics: n.metrics.Metrics, Logger: logger, Fatal: config.Fatal,
 	})
 	n.runner = transactions.New(transactions.Config{Raft: n.raft, Port: n.port, Proposer: n.proposer, Clock: n.clock, Conflicts: n.metrics.conflicts})
 	n.exchange = &status.Exchange{

@@ -53,6 +53,7 @@ func (n *Node) report() message.Report {
 	if n.config.Report != nil {
 		report.Node = n.config.Report()
 	}
+	n.addSymptoms(&report.Node.Symptoms)
 	if n.config.Callers != nil {
 		report.Callers = n.config.Callers()
 	}

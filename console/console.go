@@ -6,6 +6,7 @@
 //	main.js                  starts the parts, and signs in
 //	nodes.js                 chooses the node that the page calls
 //	cluster.js               resources, members, elections and the most active groups
+//	findings.js              the banner: what is wrong, or that the figures are stale
 //	traffic.js               changes, latency and errors
 //	groups.js, group.js      the list of groups; the counters and holds of one
 //	rankings.js              rankings, and the contributors of a counter

@@ -8,6 +8,8 @@ type Overview struct {
 	Nodes     map[string]NodeReport `json:"nodes"`
 	Elections []Election            `json:"elections"` // newest first
 	Activity  Activity              `json:"activity"`
+	// Findings is empty if the cluster is healthy, and nil from nodes of 0.13.0.
+	Findings []Finding `json:"findings,omitzero"`
 	// Callers has the busiest callers of the last minute, the one with most calls first. Nodes of
 	// 0.13.0 count none, and it is nil if such a node has answered.
 	Callers []ActiveCaller `json:"callers,omitzero"`
@@ -46,6 +48,8 @@ type NodeReport struct {
 	// the node has proposed as the leader.
 	RequestTimes Histogram `json:"requestTimes"`
 	CommitTimes  Histogram `json:"commitTimes"`
+
+	Symptoms Symptoms `json:"symptoms,omitzero"`
 }
 
 // Histogram counts durations. Counts[i] of them took at most Seconds[i]. The last of Counts has no

@@ -71,8 +71,15 @@ type idempotency struct {
 	// later time is not in the table. That spares most first attempts the search.
 	newest [keyBuckets]int64
 
+	// early is the last key without a timestamp that was evicted for lack of room. A retry with
+	// such a key counts again. Only metrics read it, so snapshots and the hash omit it.
+	early eviction
+
 	record []byte // buffer for the next entry
 }
+
+// eviction says at which log time an entry was evicted, and how old it was.
+type eviction struct{ timeMs, ageMs int64 }
 
 // keyBuckets is much greater than the number of requests that usually overtake another.
 const keyBuckets = 4096
@@ -194,8 +201,19 @@ func (t *idempotency) remember(f *fingerprint, timeMs int64, level Level, e entr
 	t.entries.Put(t.record[:entryKeyBytes], t.record[entryKeyBytes:])
 	t.added(&e)
 	for t.isOverfull(level) {
-		t.evictFirst()
+		if madeMs, untimed := t.evictFirst(); untimed && timeMs-madeMs < t.limits.ageMaxMs {
+			t.early = eviction{timeMs: timeMs, ageMs: max(1, timeMs-madeMs)}
+		}
 	}
+}
+
+// earlyAgeMs returns the age of the last key that was evicted early, or 0 if none was within the
+// lifetime of a key before nowMs.
+func (t *idempotency) earlyAgeMs(nowMs int64) int64 {
+	if nowMs-t.early.timeMs >= t.limits.ageMaxMs {
+		return 0
+	}
+	return t.early.ageMs
 }
 
 // isOverfull reports whether the table exceeds its limits. From level 5 on, results can also use the
@@ -229,8 +247,8 @@ func (t *idempotency) evictAged(timeMs int64) {
 	}
 }
 
-// evictFirst evicts the oldest entry.
-func (t *idempotency) evictFirst() {
+// evictFirst evicts the oldest entry. It returns the entry's time, and whether its key has none.
+func (t *idempotency) evictFirst() (timeMs int64, untimed bool) {
 	key, record := t.entries.First()
 	e := parseEntry(key, record)
 	t.resultBytes -= len(e.result)
@@ -239,4 +257,5 @@ func (t *idempotency) evictFirst() {
 	}
 	t.watermark = max(t.watermark, e.timeMs)
 	t.entries.DeleteFirst()
+	return e.timeMs, e.untimed
 }

@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"time"
+
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 )
@@ -48,6 +50,8 @@ func newMetrics(registerer prometheus.Registerer, m *Machine) *metrics {
 	gauge("tally_fsm_idempotency_result_bytes", "Bytes of the results in the idempotency table.", func(s *state) float64 { return float64(s.idempotency.resultBytes) })
 	gauge("tally_fsm_idempotency_mark_seconds", "Eviction watermark: idempotency keys up to this Unix time may have been evicted.",
 		func(s *state) float64 { return float64(s.idempotency.watermarkAt(s.timeMs)) / 1000 })
+	gauge("tally_fsm_idempotency_early_eviction_age_seconds", "Age of the last idempotency key that was no UUIDv7 and was evicted for lack of room. 0 if none was in the last ten minutes.",
+		func(s *state) float64 { return float64(s.idempotency.earlyAgeMs(time.Now().UnixMilli())) / 1000 })
 	gauge("tally_fsm_applied_index", "Index of the last log entry applied.", func(s *state) float64 { return float64(s.appliedIndex) })
 	gauge("tally_fsm_log_time_seconds", "Log time, as Unix time.", func(s *state) float64 { return float64(s.timeMs) / 1000 })
 	return &metrics{

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"tally/internal/admission"
 	"tally/peer"
 )
@@ -34,9 +36,11 @@ func (n *Node) openAdmission() (_ *admitter, err error) {
 		a.measuring.Go(func() { config.Memory.Run(ctx) })
 	}
 	a.Controller = admission.New(config)
-	if err := a.Metrics.Register(n.config.Metrics); err != nil {
+	own := prometheus.NewRegistry() // reading all metrics of the node would touch its disk
+	if err := errors.Join(a.Metrics.Register(n.config.Metrics), a.Metrics.Register(own)); err != nil {
 		return nil, errors.Join(err, a.close())
 	}
+	a.measuring.Go(func() { n.overload.measure(ctx, own) })
 	return a, nil
 }
 

@@ -51,6 +51,7 @@ type Node struct {
 	accepts   connectionLimits
 	clients   *connlimit.Budget
 	admitter  *admitter
+	overload  overload
 	machine   *fsm.Machine
 	cluster   *cluster.Node
 	service   *service.Service

@@ -3,12 +3,14 @@ package server
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	dto "github.com/prometheus/client_model/go"
 
 	"tally/counter"
 	"tally/httpapi"
+	"tally/internal/health"
 	"tally/internal/inspect"
 	"tally/internal/traffic"
 )
@@ -30,11 +32,16 @@ func (n *Node) Overview(ctx context.Context) counter.Overview {
 // inspector implements inspect.Node.
 type inspector struct{ node *Node }
 
-// Overview asks the members only for their reports. Every node has all events, so this one knows the
-// active groups.
+// Overview asks the members for their status and their reports. Every node has all events, so this
+// one knows the active groups.
 func (i inspector) Overview(ctx context.Context, prefix string, limit int) counter.Overview {
 	n := i.node
+	var cluster counter.Cluster
+	var asked sync.WaitGroup
+	asked.Go(func() { cluster, _ = n.cluster.Cluster(ctx) }) // it never fails
 	overview := n.cluster.Overview(ctx)
+	asked.Wait()
+	overview.Findings = health.Judge(health.Facts{Cluster: cluster, Reports: overview.Nodes}, health.DefaultLimits())
 	overview.Activity = n.hub.PrefixActivity(prefix, n.cluster.Now(), activityWindow, limit)
 	overview.Callers = traffic.Merge(overview.Callers, activeCallersMax)
 	return overview
@@ -50,6 +57,7 @@ func (n *Node) busiestCallers() []counter.ActiveCaller { return n.traffic.Busies
 // report describes this node. It reads the metrics, so that nothing is counted twice.
 func (n *Node) report() counter.NodeReport {
 	report := counter.NodeReport{Version: n.config.Version, StateBytesMax: n.config.StateBytesMax, DiskReserveBytes: n.config.DiskReserveBytes}
+	report.Symptoms.OverloadRate = n.overload.rate()
 	routes := httpapi.CounterRoutes()
 	families, _ := n.config.Metrics.Gather() // after an error, it returns the metrics that work
 	for _, family := range families {
@@ -80,6 +88,8 @@ func (n *Node) report() counter.NodeReport {
 				} else if status >= "400" {
 					report.Refused += count
 				}
+			default:
+				addSymptom(&report.Symptoms, family.GetName(), m)
 			}
 		}
 	}

@@ -16,6 +16,7 @@ type metrics struct {
 	errors           *prometheus.CounterVec
 	snapshotBytes    atomic.Uint64 // size of the newest snapshot
 	corruptions      *prometheus.CounterVec
+	lastCorruption   atomic.Int64 // Unix seconds
 
 	// snapshotUnreadable is set when opening or checking a snapshot fails, and cleared when a new
 	// snapshot has been written.
@@ -64,6 +65,7 @@ func (m *metrics) register(registerer prometheus.Registerer, b Backing) error {
 	m.GaugeFunc("tally_storage_snapshot_bytes", "Size of the newest snapshot.", func() float64 { return float64(m.snapshotBytes.Load()) })
 	m.corruptions.WithLabelValues(partLog)
 	m.corruptions.WithLabelValues(partSnapshot)
+	m.GaugeFunc("tally_storage_last_corruption_time_seconds", "Unix time at which the node last found corrupt data, or 0.", func() float64 { return float64(m.lastCorruption.Load()) })
 	m.GaugeFunc("tally_storage_corrupt", "1 while the log or the newest snapshot has corruption that is not repaired yet, or a file is missing.", func() float64 {
 		return metric.OneIf(m.corruptEntry.Load() > 0 || m.snapshotUnreadable.Load() || m.fileMissing.Load())
 	})
@@ -75,6 +77,11 @@ func (m *metrics) register(registerer prometheus.Registerer, b Backing) error {
 func (m *metrics) stored(entries int, took time.Duration) {
 	m.storeLogsSeconds.Observe(took.Seconds())
 	m.storeLogsEntries.Observe(float64(entries))
+}
+
+func (m *metrics) foundCorruption(part string) {
+	m.corruptions.WithLabelValues(part).Inc()
+	m.lastCorruption.Store(time.Now().Unix())
 }
 
 func (m *metrics) failed(op Operation) {

@@ -65,7 +65,7 @@ func (g *guard) foundCorruptSnapshot(err error) {
 }
 
 func (g *guard) reportCorruption(part string, err error) {
-	g.metrics.corruptions.WithLabelValues(part).Inc()
+	g.metrics.foundCorruption(part)
 	g.config.Logger.Warn("found corrupt data; replacing it from the state in memory; check the disk", "part", part, "error", withoutAdvice(err))
 }
 

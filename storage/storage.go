@@ -218,7 +218,7 @@ func assemble(b Backing, config Config) (*Store, error) {
 	g := newGuard(config, m)
 	if b.directory != nil {
 		for _, part := range b.directory.repaired {
-			m.corruptions.WithLabelValues(part).Inc()
+			m.foundCorruption(part)
 		}
 	}
 	if config.salvage {

@@ -189,29 +189,5 @@ func describeArchive(a *counter.Archive) string {
 	if a.LagSeconds > 0 {
 		text += fmt.Sprintf("; the oldest missing change is %v old", time.Duration(a.LagSeconds)*time.Second)
 	}
-	return strings.Join(append([]string{text}, archiveProblems(a)...), "; ")
-}
-
-// archiveProblems returns the failures and the loss that a status reports.
-func archiveProblems(a *counter.Archive) []string {
-	problems := slices.DeleteFunc([]string{a.Error, a.MaintenanceError}, func(text string) bool { return text == "" })
-	if a.Loss != "" {
-		problems = append(problems, fmt.Sprintf("at %s: %s", a.LossTime.Format(time.RFC3339), a.Loss))
-	}
-	return problems
-}
-
-// judgeArchive adds the archive to the result of "tally check". warnLag comes on top of the interval.
-func (r *checkResult) judgeArchive(a *counter.Archive, warnLag time.Duration) {
-	if a == nil {
-		return
-	}
-	limit := a.IntervalSeconds + warnLag.Seconds()
-	if a.LagSeconds > limit && a.IntervalSeconds > 0 { // version 0.12.0 does not report its interval, which may be long
-		r.add(checkWarning, "the archive is %v behind", time.Duration(a.LagSeconds)*time.Second)
-	}
-	for _, problem := range archiveProblems(a) {
-		r.add(checkWarning, "archive: %s", problem)
-	}
-	r.performance = append(r.performance, fmt.Sprintf("archive_lag=%.3fs;%g;;0", a.LagSeconds, limit))
+	return text
 }

@@ -1,15 +1,21 @@
 package main
 
 import (
+	"strings"
 	"testing"
 	"time"
 
 	"tally/counter"
+	"tally/internal/health"
 )
 
 func TestStatusDoesNotCallAnArchiveCompleteAfterALoss(t *testing.T) {
-	got := describeArchive(&counter.Archive{Revision: 9, Loss: "files were deleted", LossTime: time.Unix(0, 0).UTC()})
-	if want := "\nthe archive can restore revision 9; at 1970-01-01T00:00:00Z: files were deleted"; got != want {
+	cluster := counter.Cluster{Archive: &counter.Archive{Revision: 9, Loss: "files were deleted", LossTime: time.Unix(0, 0).UTC()}}
+	if got, want := describeArchive(cluster.Archive), "\nthe archive can restore revision 9"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	got := describeFindings(health.Judge(health.Facts{Cluster: cluster}, health.DefaultLimits()))
+	if want := "WARNING: archive: at 1970-01-01T00:00:00Z: files were deleted\n"; !strings.Contains(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

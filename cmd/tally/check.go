@@ -9,6 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"tally/client"
+	"tally/counter"
+	"tally/internal/health"
 )
 
 // The exit codes of monitoring plugins, as Nagios defined them.
@@ -39,10 +41,9 @@ func (p *program) checkFailed(err error, e explanation) int {
 }
 
 type checkFlags struct {
-	warnLag, criticalLag uint64
-	probe                string
-	warnProbe            time.Duration
-	warnArchiveLag       time.Duration
+	limits    health.Limits
+	probe     string
+	warnProbe time.Duration
 }
 
 func (p *program) checkCommand() *cobra.Command {
@@ -52,11 +53,14 @@ func (p *program) checkCommand() *cobra.Command {
 		Long: `Check the cluster and print one line with performance data, for Nagios, Icinga, Checkmk, Zabbix or
 a shell script.
 
+The line has the findings of "tally status", each with its next step.
+
 Exit codes:
-  0  OK        there is a leader, all members answer, and their data agrees
-  1  WARNING   a member does not answer, is behind or has failed to reload a file, but everything works
-               or the archive is behind, fails, or has lost something in the last 24 hours
-  2  CRITICAL  no node answers, no leader, too few voters, data that differs, two clusters, or a failed probe
+  0  OK        there is no finding
+  1  WARNING   the cluster works, but needs attention: a member does not answer or is behind, memory or a
+               disk is nearly full, requests are refused, keys are forgotten early, or the archive fails
+  2  CRITICAL  no node answers, no leader, too few voters, a full state or disk, corrupt data, data that
+               differs, two clusters, or a failed probe
   3  UNKNOWN   the check was not possible: wrong arguments, or no permission
 
 --probe also makes a change and reads it back: it increases the counter "probe" of the given group.`,
@@ -66,24 +70,21 @@ Exit codes:
 		Args: arguments(0, 0, "[flags]"),
 	}
 	var flags checkFlags
-	c.Flags().Uint64Var(&flags.warnLag, "warn-lag", 10_000, "warn if a member is more `entries` behind")
-	c.Flags().Uint64Var(&flags.criticalLag, "critical-lag", 1_000_000, "critical if a member is more `entries` behind")
+	defaults := health.DefaultLimits()
+	c.Flags().Uint64Var(&flags.limits.WarnLag, "warn-lag", defaults.WarnLag, "warn if a member is more `entries` behind")
+	c.Flags().Uint64Var(&flags.limits.CriticalLag, "critical-lag", defaults.CriticalLag, "critical if a member is more `entries` behind")
 	c.Flags().StringVar(&flags.probe, "probe", "", "also change and read a counter of this `group`")
 	c.Flags().DurationVar(&flags.warnProbe, "warn-probe", time.Second, "warn if the probe takes longer")
-	c.Flags().DurationVar(&flags.warnArchiveLag, "warn-archive-lag", 5*time.Minute, "warn if an upload to the archive is overdue for longer")
+	c.Flags().DurationVar(&flags.limits.ArchiveOverdue, "warn-archive-lag", defaults.ArchiveOverdue, "warn if an upload to the archive is overdue for longer")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if c.Flags().Changed("probe") && flags.probe == "" { // perhaps an unset shell variable
 			return usagef("--probe is empty; name a group, or leave the flag out")
 		}
-		cluster, err := p.askCluster(c.Context())
+		cluster, findings, err := p.examine(c.Context(), flags.limits)
 		if err != nil {
 			return err
 		}
-		result := flags.judge(assess(cluster))
-		result.judgeArchive(cluster.Archive, flags.warnArchiveLag)
-		if err := p.checkOneCluster(c.Context()); err != nil {
-			result.add(checkCritical, "%v", err)
-		}
+		result := newCheckResult(cluster, findings, flags.limits)
 		if flags.probe != "" {
 			flags.runProbe(c, p, &result)
 		}
@@ -116,34 +117,21 @@ func (r *checkResult) line() string {
 	return fmt.Sprintf("TALLY %s - %s | %s", word, text, strings.Join(r.performance, " "))
 }
 
-func (f *checkFlags) judge(h health) checkResult {
-	r := checkResult{summary: h.summary()}
-	if h.leader == "" {
-		r.add(checkCritical, "there is no leader")
+func newCheckResult(cluster counter.Cluster, findings []counter.Finding, limits health.Limits) checkResult {
+	r := checkResult{summary: health.Summary(cluster)}
+	codes := map[counter.Severity]int{counter.SeverityWarning: checkWarning, counter.SeverityCritical: checkCritical}
+	for _, f := range findings {
+		r.add(codes[f.Severity], "%s; next: %s", f.Text, f.Next)
 	}
-	if h.reachable < h.majority() {
-		r.add(checkCritical, "too few voters answer")
-	}
-	if len(h.diverged) > 0 {
-		r.add(checkCritical, "the data of members differs")
-	}
-	if len(h.missing) > 0 {
-		r.add(checkWarning, "no answer from %s", strings.Join(h.missing, ", "))
-	}
-	if len(h.reloadFailed) > 0 {
-		r.add(checkWarning, "a reload has failed on %s, whose log names the file", strings.Join(h.reloadFailed, ", "))
-	}
-	switch {
-	case h.lag > f.criticalLag:
-		r.add(checkCritical, "a member is %d entries behind", h.lag)
-	case h.lag > f.warnLag:
-		r.add(checkWarning, "a member is %d entries behind", h.lag)
-	}
+	figures := health.Count(cluster)
 	r.performance = []string{
-		fmt.Sprintf("voters=%d;;;0;%d", h.reachable, h.voters),
-		fmt.Sprintf("lag=%d;%d;%d;0", h.lag, f.warnLag, f.criticalLag),
-		fmt.Sprintf("term=%d", h.term),
-		fmt.Sprintf("committed=%dc", h.committed),
+		fmt.Sprintf("voters=%d;;;0;%d", figures.Answering, figures.Voters),
+		fmt.Sprintf("lag=%d;%d;%d;0", figures.Lag, limits.WarnLag, limits.CriticalLag),
+		fmt.Sprintf("term=%d", cluster.Term),
+		fmt.Sprintf("committed=%dc", figures.Committed),
+	}
+	if a := cluster.Archive; a != nil {
+		r.performance = append(r.performance, fmt.Sprintf("archive_lag=%.3fs;%g;;0", a.LagSeconds, limits.ArchiveLagSeconds(a)))
 	}
 	return r
 }

@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,6 +13,7 @@ import (
 	"tally/client"
 	"tally/cmd/tally/internal/view"
 	"tally/counter"
+	"tally/internal/health"
 )
 
 func (p *program) membersCommand() *cobra.Command {
@@ -31,16 +32,40 @@ func (p *program) membersCommand() *cobra.Command {
 func (p *program) statusCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
-		Short: "Show the leader, the state of each member, and whether their data agrees",
-		Long: `Show the leader, how far each member is behind, and whether the data of all members agrees:
-members with the same applied index must have the same state hash.`,
+		Short: "Show the leader, the state of each member, and what is wrong",
+		Long: `Show the leader, how far each member is behind, and the findings: what is wrong, and the next step.
+The format plain has only the members, and writes the findings to standard error.
+
+With all nodes in --endpoints, it tells a node that is cut off from one that is down.`,
 		Example: `  tally status
   tally status -o yaml`,
 		Args: arguments(0, 0, ""),
 		RunE: func(c *cobra.Command, _ []string) error {
-			return p.showCluster(c.Context(), statusDocument)
+			return p.showStatus(c.Context())
 		},
 	}
+}
+
+func (p *program) showStatus(ctx context.Context) error {
+	cluster, findings, err := p.examine(ctx, health.DefaultLimits())
+	if err != nil {
+		return err
+	}
+	d := statusDocument(cluster)
+	d.value = struct {
+		counter.Cluster
+		Findings []counter.Finding `json:"findings"`
+	}{cluster, findings}
+	if len(findings) > 0 {
+		d.note += "\n\n" + strings.TrimSuffix(describeFindings(findings), "\n")
+	}
+	if err := p.print(d); err != nil {
+		return err
+	}
+	if p.form() == formPlain {
+		fmt.Fprint(p.Stderr, describeFindings(findings))
+	}
+	return nil
 }
 
 func (p *program) transferCommand() *cobra.Command {
@@ -133,10 +158,7 @@ func membersDocument(cluster counter.Cluster) document {
 }
 
 func statusDocument(cluster counter.Cluster) document {
-	summary := assess(cluster).summary()
-	if !slices.ContainsFunc(cluster.Members, func(m counter.Member) bool { return m.ID == cluster.Node }) {
-		summary = cluster.Node + " has answered, but is not a member; ask a member with --endpoints"
-	}
+	summary := health.Summary(cluster)
 	if cluster.NotReady != "" {
 		summary += "\n" + cluster.Node + " is not ready: " + cluster.NotReady
 	}
@@ -144,15 +166,21 @@ func statusDocument(cluster counter.Cluster) document {
 	return document{value: cluster, header: view.MembersHeader(), rows: view.MemberRows(cluster), note: "\n" + summary}
 }
 
-// askCluster asks all endpoints at once, so that a node that hangs delays nothing.
+// askCluster returns the cluster as the best endpoint sees it.
+func (p *program) askCluster(ctx context.Context) (counter.Cluster, error) {
+	best := p.askBestEndpoint(ctx)
+	return best.cluster, best.err
+}
+
+// askBestEndpoint asks all endpoints at once, so that a node that hangs delays nothing.
 // It returns the first answer with a leader: a node without one may be partitioned. If there is no
 // leader, it returns the answer of the node that reaches the most voters.
-func (p *program) askCluster(ctx context.Context) (counter.Cluster, error) {
+func (p *program) askBestEndpoint(ctx context.Context) endpointAnswer {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	answers, err := p.askEndpoints(ctx)
 	if err != nil {
-		return counter.Cluster{}, err
+		return endpointAnswer{err: err}
 	}
 	best := <-answers
 	for range len(p.settings.Endpoints) - 1 {
@@ -160,44 +188,47 @@ func (p *program) askCluster(ctx context.Context) (counter.Cluster, error) {
 			break
 		}
 		next := <-answers
-		better := next.cluster.Leader != nil || assess(next.cluster).reachable >= assess(best.cluster).reachable
+		better := next.cluster.Leader != nil || health.Count(next.cluster).Answering >= health.Count(best.cluster).Answering
 		// A node that waits for its cluster says more than one that is not running.
 		silent := errors.Is(best.err, client.ErrUnreachable) && !errors.Is(best.err, counter.NoLeader)
 		if next.err == nil && better || silent {
 			best = next
 		}
 	}
-	return best.cluster, best.err
+	return best
 }
 
-// compareTimeout is how long checkOneCluster waits for an endpoint. Nodes answer within half a
+// compareTimeout is how long askViews waits for an endpoint. Nodes answer within half a
 // second, even if other members do not.
 const compareTimeout = 2 * time.Second
 
-// checkOneCluster returns an error if the endpoints that answer belong to different clusters. A
-// node that has lost its disk may have started a cluster of its own.
+// checkOneCluster returns an error if the endpoints that answer belong to different clusters.
 func (p *program) checkOneCluster(ctx context.Context) error {
+	views, err := p.askViews(ctx)
+	if text := health.DifferentClusters(views); text != "" {
+		return fmt.Errorf("%s; %s", text, health.CompareClusters)
+	}
+	return err
+}
+
+// askViews returns the views of the endpoints that answer, if there are several to compare.
+func (p *program) askViews(ctx context.Context) (views []health.View, _ error) {
 	endpoints := p.settings.Endpoints
 	if len(endpoints) == 1 {
-		return nil
+		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, min(compareTimeout, p.settings.Timeout))
 	defer cancel()
 	answers, err := p.askEndpoints(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	var first endpointAnswer
 	for range endpoints {
-		switch next := <-answers; {
-		case next.cluster.ClusterID == "": // no answer, or no cluster yet
-		case first.cluster.ClusterID == "":
-			first = next
-		case next.cluster.ClusterID != first.cluster.ClusterID:
-			return fmt.Errorf("%s and %s belong to different clusters; compare them with: tally status --endpoints ADDRESS", first.endpoint, next.endpoint)
+		if next := <-answers; next.err == nil {
+			views = append(views, health.View{Endpoint: next.endpoint, Cluster: next.cluster})
 		}
 	}
-	return nil
+	return views, nil
 }
 
 // endpointAnswer is the cluster as one endpoint sees it.

@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"tally/counter"
 )
 
 // TestEndpointsAreAskedAtOnce: each node answers only when all have been asked, so a
@@ -128,15 +127,5 @@ func TestWaitForAMemberWithANewURL(t *testing.T) {
 	p := &program{Stdout: &out, Stderr: &out}
 	if code := p.Run(t.Context(), []string{"wait", "--node", "n2", "--timeout", "30s", "-e", node.URL}); code != exitOK {
 		t.Errorf("exit code %d: %s", code, &out)
-	}
-}
-
-// The members refuse a removed node, so it reports them as unreachable.
-func TestStatusOfARemovedNode(t *testing.T) {
-	for node, want := range map[string]bool{"n1": true, "n2": false} {
-		cluster := counter.Cluster{Node: node, Members: []counter.Member{{ID: "n2", Voter: true}}}
-		if note := statusDocument(cluster).note; strings.Contains(note, "not a member") != want {
-			t.Errorf("asked %s: %q", node, note)
-		}
 	}
 }

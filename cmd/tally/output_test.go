@@ -2,12 +2,11 @@ package main
 
 import (
 	"bytes"
-	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"tally/counter"
+	"tally/internal/health"
 )
 
 // TestOutputFormsAgree with values that do not fit a float64, and with keys that JSON,
@@ -79,21 +78,11 @@ func TestCheckJudges(t *testing.T) {
 		"far behind":          {counter.Cluster{Leader: leader, Members: []counter.Member{member("n1", nil), member("n2", func(m *counter.Member) { m.AppliedIndex = 1; m.StateHash = nil })}}, checkCritical},
 		"states differ":       {counter.Cluster{Leader: leader, Members: []counter.Member{member("n1", nil), member("n2", func(m *counter.Member) { m.StateHash.Hash = "b" })}}, checkCritical},
 	} {
-		flags := checkFlags{warnLag: 10, criticalLag: 50}
-		if v := flags.judge(assess(c.cluster)); v.code != c.want {
+		limits := health.Limits{WarnLag: 10, CriticalLag: 50}
+		c.cluster.Node = "n1"
+		if v := newCheckResult(c.cluster, health.Judge(health.Facts{Cluster: c.cluster}, limits), limits); v.code != c.want {
 			t.Errorf("%s: %d, want %d: %s", name, v.code, c.want, v.line())
 		}
-	}
-}
-
-// The summary names all members with a hash at the index, not only those that agree with each other.
-func TestDifferentDataNamesAllSides(t *testing.T) {
-	var cluster counter.Cluster
-	for i, hash := range []counter.StateHash{{Index: 7, Hash: "odd"}, {Index: 7, Hash: "a"}, {Index: 7, Hash: "a"}, {Index: 6, Hash: "b"}} {
-		cluster.Members = append(cluster.Members, counter.Member{ID: fmt.Sprint("n", i+1), Reachable: true, StateHash: &hash})
-	}
-	if got := assess(cluster).summary(); !strings.Contains(got, "[n1 n2 n3]") {
-		t.Error(got)
 	}
 }
 
@@ -138,26 +127,6 @@ func TestYAMLQuotesPossibleNumbers(t *testing.T) {
 		var out bytes.Buffer
 		if err := writeYAML(&out, name); err != nil || out.String() != `"`+name+`"`+"\n" {
 			t.Errorf("got %q, %v", out.String(), err)
-		}
-	}
-}
-
-func TestCheckJudgesTheArchive(t *testing.T) {
-	for name, c := range map[string]struct {
-		archive counter.Archive
-		want    int
-	}{
-		"within its interval": {counter.Archive{IntervalSeconds: 3600, LagSeconds: 3660}, checkOK},
-		"overdue":             {counter.Archive{IntervalSeconds: 3600, LagSeconds: 3661}, checkWarning},
-		"unknown interval":    {counter.Archive{LagSeconds: 3000}, checkOK},
-		"failed upload":       {counter.Archive{Error: "refused"}, checkWarning},
-		"failed pruning":      {counter.Archive{MaintenanceError: "refused"}, checkWarning},
-		"loss":                {counter.Archive{Loss: "deleted"}, checkWarning},
-	} {
-		var result checkResult
-		result.judgeArchive(&c.archive, time.Minute)
-		if result.code != c.want {
-			t.Errorf("%s: got %d, want %d", name, result.code, c.want)
 		}
 	}
 }

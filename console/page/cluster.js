@@ -2,8 +2,6 @@ import { $, element, format, groupLink, showRanks, write } from './dom.js'
 import { TrafficView, formatMs } from './traffic.js'
 
 const EVENTS_MAX = 10
-/** The lag of the archive at which the alert TallyArchiveBehind fires. */
-const ARCHIVE_ALARM_SECONDS = 300
 
 /** Shows the replies of /v1/cluster and /v1/cluster/overview. */
 export class ClusterView {
@@ -35,23 +33,31 @@ export class ClusterView {
     this.#events = new Map([...this.#events].sort(([, a], [, b]) => b.time - a.time).slice(0, EVENTS_MAX))
     $('#events').replaceChildren(...[...this.#events.values()].map(({ time, text }) => element('li', {}, element('time', {}, formatTime(time)), text)))
   }
+
+  /** Stops saying which nodes are up, until the next call of show. */
+  showUnknown() {
+    write($('#health b'), 'unknown')
+    write($('#health small'), 'no answer')
+    $('#health').classList.add('alarm')
+    for (const member of $('#cluster tbody').children) {
+      member.className = ''
+      write(member.querySelector('.badge'), 'unknown')
+    }
+  }
 }
 
 /** Shows the figures of the node that is closest to each limit. */
 function showSummary({ members, leader, level, levelHeld, node, archive }, reports) {
-  const tile = (id, figure, note, alarm = false) => {
+  const tile = (id, figure, note) => {
     write($(`${id} b`), figure)
     write($(`${id} small`), note)
-    $(id).classList.toggle('alarm', alarm)
   }
   const up = members.filter(({ reachable }) => reachable).length
-  tile('#health', `${up} of ${members.length} up`, `${leader ? `${leader.id} leads` : 'no leader'} · level ${level}${levelHeld ? ', held' : ''}`, up < members.length || !leader)
+  tile('#health', `${up} of ${members.length} up`, `${leader ? `${leader.id} leads` : 'no leader'} · level ${level}${levelHeld ? ', held' : ''}`)
   $('#archive').hidden = !archive
   if (archive) {
-    const { lagSeconds, revision, error, maintenanceError, loss } = archive
-    const problems = [error, maintenanceError, loss].filter(Boolean).join('; ')
-    const note = problems || (revision ? `up to revision ${revision}` : 'nothing to restore yet')
-    tile('#archive', lagSeconds ? `${format(Math.ceil(lagSeconds))} s behind` : 'up to date', note, Boolean(problems) || lagSeconds > ARCHIVE_ALARM_SECONDS)
+    const { lagSeconds, revision } = archive
+    tile('#archive', lagSeconds ? `${format(Math.ceil(lagSeconds))} s behind` : 'up to date', revision ? `up to revision ${revision}` : 'nothing to restore yet')
   }
   $('#memory meter').hidden = true
   if (!reports.has(node)) return ['#total', '#viewers', '#memory', '#disk'].forEach((id) => tile(id, '–', `not reported by ${node}`))
@@ -63,9 +69,9 @@ function showSummary({ members, leader, level, levelHeld, node, archive }, repor
   tile('#total', format(reports.get(node).groups), 'with at least one counter')
   const [busiest, { viewers: most = 0 }] = worst(({ viewers = 0 }) => viewers)
   tile('#viewers', format([...reports.values()].reduce((sum, { viewers = 0 }) => sum + viewers, 0)), most ? `${format(most)} on ${busiest}` : 'on all nodes')
-  tile('#memory', formatBytes(memory.stateBytes), memory.stateBytesMax ? `${Math.round(100 * share(memory))}% of ${formatBytes(memory.stateBytesMax)}` : 'no limit', share(memory) >= 0.9)
+  tile('#memory', formatBytes(memory.stateBytes), memory.stateBytesMax ? `${Math.round(100 * share(memory))}% of ${formatBytes(memory.stateBytesMax)}` : 'no limit')
   Object.assign($('#memory meter'), { value: share(memory), hidden: !memory.stateBytesMax })
-  tile('#disk', formatBytes(disk.diskFreeBytes), `on ${fullest} · reserve ${formatBytes(disk.diskReserveBytes)}`, disk.diskFreeBytes < disk.diskReserveBytes)
+  tile('#disk', formatBytes(disk.diskFreeBytes), `on ${fullest} · reserve ${formatBytes(disk.diskReserveBytes)}`)
 }
 
 function row({ id, url = '', role, voter, reachable, highestLevel, appliedIndex }, report, committed, latency) {

@@ -1,7 +1,7 @@
 import { Chart, History } from './chart.js'
-import { $, element, format, repeat, showRows, write } from './dom.js'
+import { $, element, format, plural, repeat, showRows, write } from './dom.js'
 import { REFRESH_MS } from './pages.js'
-import { showContributors } from './rankings.js'
+import { CONTRIBUTIONS_PATH, showContributors } from './rankings.js'
 
 const HOLDS_UNFOLDED = 3
 const HOLDS_MAX = 100
@@ -44,7 +44,9 @@ export class GroupView {
       event.preventDefault()
       const { key, value, ttl } = form.elements
       this.#change(async () => {
-        await tally.set(group, key.value, BigInt(value.value), ttl.value ? { ttl: ttl.value } : {})
+        const [name, number, options] = [key.value, BigInt(value.value), ttl.value ? { ttl: ttl.value } : {}]
+        if (!await this.#confirmSet(name) || signal.aborted) return
+        await tally.set(group, name, number, options)
         form.reset()
       })
     }, { signal })
@@ -55,6 +57,22 @@ export class GroupView {
     }
     repeat(REFRESH_MS, signal, () => this.#showDetails())
     repeat(1000, signal, () => this.#draw())
+  }
+
+  /**
+   * Asks before a counter is set that has contributors.
+   *
+   * @param {string} key
+   * @returns {Promise<boolean>}
+   */
+  async #confirmSet(key) {
+    try {
+      const { count } = await this.#get(CONTRIBUTIONS_PATH, { group: this.#group, key, limit: 1 })
+      return count === 0 || confirm(`The counter ${key} has ${plural(count, 'contributor')}. Their contributions stay, and are subtracted when they are removed. Set it anyway?`)
+    } catch (error) {
+      if (error.reason === 'invalid_request') return true // the change gets the same answer
+      return confirm(`The contributors of ${key} cannot be read. If it has any, their contributions stay. Set it anyway?`)
+    }
   }
 
   #fail(error) {

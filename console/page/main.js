@@ -1,5 +1,6 @@
 import { ClusterView } from './cluster.js'
 import { $, repeat, write } from './dom.js'
+import { showFindings, showOutage } from './findings.js'
 import { GroupView } from './group.js'
 import { listGroups } from './groups.js'
 import { Nodes } from './nodes.js'
@@ -31,23 +32,31 @@ function begin(token) {
   }
   let view // of the cluster
   let allowed = true // to see the cluster
+  let current = new Date() // when the figures last were
+  const markStale = () => {
+    if (!view || signal.aborted) return
+    showOutage(current)
+    view.showUnknown()
+  }
   checked().then(() => {
     repeat(1000, signal, checked)
     repeat(REFRESH_MS, signal, async () => {
-      if (!allowed || state === 'down') return
+      if (state === 'down') return markStale()
       let replies
       try {
         // One after the other, so that a wrong token is refused only once.
-        replies = [await tally.cluster({ timeout: 3000 }), await get('/v1/cluster/overview').catch(() => undefined)]
+        if (allowed) replies = [await tally.cluster({ timeout: 3000 }), await get('/v1/cluster/overview').catch(() => undefined)]
       } catch (error) {
         if (error.reason === 'unauthenticated') return refused()
-        if (error.reason !== 'forbidden') return
+        if (error.reason !== 'forbidden') return markStale()
         allowed = false
       }
       if (signal.aborted) return
       if (!view) start(tally, get, token, signal)
       $('#dashboard').classList.toggle('limited', !allowed)
       view ??= new ClusterView(signal)
+      current = new Date()
+      showFindings(allowed ? replies[1]?.findings : [])
       if (allowed) view.show(...replies)
     })
   })

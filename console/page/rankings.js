@@ -4,6 +4,7 @@ import { Pages, REFRESH_MS } from './pages.js'
 
 // No link to a group begins like this, because "/" in an ID is encoded.
 export const RANKING_HASH = '#/rankings/'
+export const CONTRIBUTIONS_PATH = '/v1/groups/-/counters/-/contributions' // browsers and proxies change names in a path
 const GROUPS_A_PAGE = 10
 const CONTRIBUTORS_A_PAGE = 5
 
@@ -57,11 +58,10 @@ export function showRanking(get, name, signal) {
  * @param {AbortSignal} signal
  */
 export function showContributors(get, group, key, signal) {
-  const path = '/v1/groups/-/counters/-/contributions' // browsers and proxies change names in a path
   new Pages($('#contributors .pages'), {
     className: 'ranks',
     signal,
-    read: (cursor) => get(path, { group, key, int64: 'string', limit: CONTRIBUTORS_A_PAGE, cursor }),
+    read: (cursor) => get(CONTRIBUTIONS_PATH, { group, key, int64: 'string', limit: CONTRIBUTORS_A_PAGE, cursor }),
     show(list, { count, entries }) {
       $('#contributors').hidden = count === 0
       showRanks(list, entries.map((entry) => ({ ...entry, name: entry.user })))

@@ -23,8 +23,8 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is not ready for clients"
           description: >-
-            GET /readyz?verbose on this node names the check that fails and the reason. Most often the
-            node is cut off from the others, or still catches up.
+            Most often the node is cut off from the others, or still catches up. "tally status" with all
+            nodes in --endpoints says which. GET /readyz?verbose on this node names the check that fails.
 
       - alert: TallyNoLeader
         expr: sum by (job) (tally_cluster_leader) != 1
@@ -50,9 +50,10 @@ groups:
             write the log between the nodes. If the stalls cannot be avoided, raise --heartbeat-timeout,
             --election-timeout and --leader-lease-timeout together on all nodes.
 
+      # A node that is cut off reaches nobody, so only nodes that are ready count.
       - alert: TallyMemberUnreachable
         expr: >-
-          min by (job, member) (tally_cluster_member_reachable) == 0
+          min by (job, member) (tally_cluster_member_reachable unless on (job, instance) tally_cluster_ready == 0) == 0
           unless on (job) up == 0
         for: 2m
         labels: { severity: warning }
@@ -135,8 +136,18 @@ groups:
         annotations:
           summary: "The counters of {{ $labels.job }} take {{ $value | humanizePercentage }} of the allowed memory"
           description: >-
-            At the limit, new groups and counters are refused with state_full. Delete counters, let them
-            expire, or raise --state-bytes-max on all nodes if they have the memory.
+            At the limit, new groups and counters are refused with state_full. "tally usage" shows what fills
+            it. Delete counters, let them expire, or raise --state-bytes-max on all nodes if they have the memory.
+
+      - alert: TallyKeysForgotten
+        expr: max by (job) (tally_fsm_idempotency_early_eviction_age_seconds) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }} forgets idempotency keys after {{ $value | humanizeDuration }}"
+          description: >-
+            More than a million keys arrive within ten minutes, and some are no UUIDv7. A later retry with
+            such a key counts twice. Let clients send UUIDv7 keys, or deduplicate with once.
+            "tally top" shows the busiest callers.
 
       - alert: TallyOverloaded
         expr: sum by (job, instance) (rate(tally_admission_refused_total[2m])) > 1
@@ -145,7 +156,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refuses {{ $value | humanize }} requests per second"
           description: >-
-            Clients send more than the node can answer in time. The label "queue" of
+            Clients send more than the node can answer in time. "tally top" shows the busiest. The label "queue" of
             tally_admission_refused_total says whose requests are refused. If it is "memory", add
             memory or nodes. Otherwise add CPUs, or let the clients combine their calls.
 
@@ -194,8 +205,14 @@ groups:
             Run "tally backup" by hand to see why it fails, and check the job that should run it. Delete this
             rule if you need no backups.
 
+      # A node that is cut off does not hear of uploads. Nodes of 0.13.0 report no interval.
       - alert: TallyArchiveBehind
-        expr: max by (job) (tally_archive_lag_seconds) > 300
+        expr: >-
+          max by (job) (
+            tally_archive_lag_seconds > 300
+            unless tally_archive_lag_seconds <= 300 + tally_archive_interval_seconds
+            unless on (job, instance) tally_cluster_ready == 0
+          )
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -214,7 +231,7 @@ groups:
             the cause: a lifecycle rule, a failing disk, a copy of the cluster, or nodes with different directories.
 
       - alert: TallyArchiveMaintenanceFails
-        expr: max by (job) (tally_archive_maintenance_failing) == 1
+        expr: max by (job) (tally_archive_maintenance_failing unless on (job, instance) tally_cluster_ready == 0) == 1
         for: 30m
         labels: { severity: warning }
         annotations:

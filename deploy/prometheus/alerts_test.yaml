@@ -24,11 +24,14 @@ tests:
       - { series: 'tally_cluster_ready{job="tally", instance="n2"}', values: 1x10 0x30 }
       - { series: 'tally_cluster_member_reachable{job="tally", instance="n1", member="n2"}', values: 1x10 0x30 }
       - { series: 'tally_cluster_member_reachable{job="tally", instance="n1", member="n3"}', values: 1x40 }
+      # What the node says about the others, and about the archive, does not count.
+      - { series: 'tally_cluster_member_reachable{job="tally", instance="n2", member="n1"}', values: 1x10 0x30 }
+      - { series: 'tally_archive_lag_seconds{job="tally", instance="n2"}', values: 0x10 0+15x30 }
       # The node also falls behind, but that is not a second problem.
       - { series: 'tally_cluster_member_behind_entries{job="tally", instance="n1", member="n2"}', values: 0x10 0+5000x30 }
     promql_expr_test:
       - { eval_time: 2m, expr: *firing }
-      - eval_time: 9m
+      - eval_time: 10m
         expr: *firing
         exp_samples:
           - { labels: '{alertname="TallyNodeNotReady"}', value: 1 }
@@ -176,6 +179,25 @@ tests:
       - { eval_time: 19m, expr: *firing, exp_samples: [{ labels: '{alertname="TallyArchiveBehind"}', value: 1 }] }
       - { eval_time: 25m, expr: *firing, exp_samples: [{ labels: '{alertname="TallyArchiveGap"}', value: 1 }] }
       - { eval_time: 90m, expr: *firing }
+
+  - name: uploads are an hour apart, and the second one is overdue
+    interval: 1m
+    input_series:
+      - { series: 'tally_archive_interval_seconds{job="tally", instance="n1"}', values: 3600x140 }
+      - { series: 'tally_archive_lag_seconds{job="tally", instance="n1"}', values: 0+60x59 0+60x80 }
+    promql_expr_test:
+      - { eval_time: 59m, expr: *firing }
+      - { eval_time: 125m, expr: *firing }
+      - { eval_time: 128m, expr: *firing, exp_samples: [{ labels: '{alertname="TallyArchiveBehind"}', value: 1 }] }
+
+  - name: keys that are no UUIDv7 are evicted early
+    interval: 1m
+    input_series:
+      - { series: 'tally_fsm_idempotency_early_eviction_age_seconds{job="tally", instance="n1"}', values: 0x5 28x10 0x5 }
+    promql_expr_test:
+      - { eval_time: 5m, expr: *firing }
+      - { eval_time: 7m, expr: *firing, exp_samples: [{ labels: '{alertname="TallyKeysForgotten"}', value: 1 }] }
+      - { eval_time: 20m, expr: *firing }
 
   - name: an object of the archive is lost, and later pruning is refused
     interval: 1m

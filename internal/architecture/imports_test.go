@@ -29,6 +29,7 @@ func rules() []rule {
 		{"internal/timetext", ""},
 		{"counter", "internal/timetext"},
 		{"internal/arithmetic", "counter"},
+		{"internal/health", "counter"},
 		{"internal/query", "counter modules internal/wire"},
 		{"internal/live", "counter modules internal/query"},
 		{"internal/nonblock", ""},
@@ -78,11 +79,11 @@ func rules() []rule {
 		{"httpapi", "counter identity watch service internal/admission internal/backend docs console internal/tallyjs echo modules internal/opjson internal/query internal/live internal/nonblock internal/hint internal/tlsfiles internal/connlimit internal/metric internal/textfile internal/timetext internal/inspect internal/traffic"},
 		{"redisapi", "counter identity service internal/admission internal/backend modules internal/arithmetic internal/connlimit internal/draft internal/hint internal/wire internal/traffic"},
 		{"server/servertest", "server client counter"},
-		{"server", parts + " raft modules internal/admission internal/backend internal/archive internal/history internal/metric internal/tlsfiles internal/connlimit internal/inspect internal/traffic"},
+		{"server", parts + " internal/health raft modules internal/admission internal/backend internal/archive internal/history internal/metric internal/tlsfiles internal/connlimit internal/inspect internal/traffic"},
 		{"client", "counter modules internal/opjson internal/textfile internal/inspect"},
 		{"cmd/tally/internal/migrate", "counter fsm storage cluster server internal/wire raft modules"},
 		{"cmd/tally/internal/bulk", "counter fsm client raft modules internal/opjson internal/textfile internal/hint internal/timetext"},
-		{"cmd", "counter fsm client internal/opjson identity server internal/archive internal/certs internal/launch internal/load internal/readyz internal/tlsfiles modules internal/textfile internal/hint internal/timetext internal/inspect"},
+		{"cmd", "counter fsm client internal/health internal/opjson identity server internal/archive internal/certs internal/launch internal/load internal/readyz internal/tlsfiles modules internal/textfile internal/hint internal/timetext internal/inspect"},
 
 		// Not in the node.
 		{"internal/certs", "counter"},

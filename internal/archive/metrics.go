@@ -28,6 +28,7 @@ func newMetrics(registerer prometheus.Registerer, w *Writer) (*metrics, error) {
 		return w.Status()
 	}
 	set.GaugeFunc("tally_archive_lag_seconds", "Age of the oldest change that is not in the archive.", func() float64 { return status().LagSeconds })
+	set.GaugeFunc("tally_archive_interval_seconds", "The setting --backup-interval, which is the normal lag.", func() float64 { return status().IntervalSeconds })
 	set.GaugeFunc("tally_archive_loss", "1 for a day after objects or states were found to be lost.", func() float64 { return metric.OneIf(status().Loss != "") })
 	set.GaugeFunc("tally_archive_maintenance_failing", "1 while the leader cannot verify or prune the archive.", func() float64 { return metric.OneIf(status().MaintenanceError != "") })
 	m := &metrics{

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"tally/cluster/internal/limits"
@@ -20,6 +21,9 @@ import (
 // proposalBytesMax limits the total size of all pending commands.
 const proposalBytesMax = 32 << 20
 
+// fullLogInterval is the time between two log lines about a full state.
+const fullLogInterval = time.Minute
+
 // Config configures a proposer. cluster.Settings explains the limits.
 type Config struct {
 	ProposalsMax  int
@@ -32,6 +36,7 @@ type Config struct {
 	Disk     interface{ Refuse() *counter.Error } // returns why no mutation fits the disks, or nil
 	Transfer *raftnode.TransferGuard
 	Metrics  Metrics
+	Logger   hclog.Logger
 	Fatal    func(error)
 }
 
@@ -52,11 +57,12 @@ type Metrics struct {
 type Proposer struct {
 	Config
 
-	queue     chan []*proposal   // large enough that submit never blocks
-	batches   chan proposedBatch // in flight, in the order of the log
-	completed chan proposedBatch // sent by Answer, received by Run
-	keys      inFlightKeys       // only Run uses it
-	fence     fence
+	queue      chan []*proposal   // large enough that submit never blocks
+	batches    chan proposedBatch // in flight, in the order of the log
+	completed  chan proposedBatch // sent by Answer, received by Run
+	keys       inFlightKeys       // only Run uses it
+	fence      fence
+	fullLogged time.Time // when checkRoom last logged a refusal; only Run uses it
 	// Unanswered is the number of proposals that were submitted and not answered yet.
 	// unansweredBytes is the size of their commands.
 	Unanswered      atomic.Int64
@@ -304,6 +310,10 @@ func (q *Proposer) checkRoom(p *proposal, at *moment) *counter.Error {
 		return nil
 	}
 	q.Metrics.StateFull.Inc()
+	if at.now.Sub(q.fullLogged) >= fullLogInterval {
+		q.fullLogged = at.now
+		q.Logger.Warn("the state is full, so new counters are refused; tally usage shows what fills it", "bytes", at.stateBytes, "state_bytes_max", q.StateBytesMax, "only_users", at.stateBytes < q.StateBytesMax)
+	}
 	return counter.Errorf(counter.StateFull, "the counters, holds and IDs of the cluster take more than %.1f MiB, and the change would add some; find the largest prefixes with \"tally usage\" and delete counters, or raise --state-bytes-max", float64(room)/(1<<20))
 }
 

@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"tally/counter"
+	"tally/internal/health"
 )
 
 // MembersHeader returns the headings of MemberRows.
@@ -15,12 +16,12 @@ func MembersHeader() []string {
 
 // MemberRows returns a row for each member of the cluster.
 func MemberRows(cluster counter.Cluster) [][]string {
-	committed := Committed(cluster)
+	figures := health.Count(cluster)
 	rows := make([][]string, len(cluster.Members))
 	for i, m := range cluster.Members {
 		applied, behind, hash := "-", "-", "-"
 		if m.Reachable {
-			applied, behind = strconv.FormatUint(m.AppliedIndex, 10), strconv.FormatUint(Behind(m, committed), 10)
+			applied, behind = strconv.FormatUint(m.AppliedIndex, 10), strconv.FormatUint(figures.Behind(m), 10)
 		}
 		if m.StateHash != nil {
 			hash = fmt.Sprintf("%s @ %d", m.StateHash.Hash, m.StateHash.Index)
@@ -36,17 +37,4 @@ func Role(m counter.Member) string {
 		return "unreachable"
 	}
 	return cmp.Or(string(m.Role), "-")
-}
-
-// Committed returns the highest commit index that a member reports.
-func Committed(cluster counter.Cluster) (index uint64) {
-	for _, m := range cluster.Members {
-		index = max(index, m.CommitIndex)
-	}
-	return index
-}
-
-// Behind returns how many committed entries the member has not applied.
-func Behind(m counter.Member, committed uint64) uint64 {
-	return committed - min(committed, m.AppliedIndex)
 }

@@ -199,11 +199,56 @@ describe('the console', skipFor(missingForBrowser()), () => {
       await page.locator('#contributors li', { hasText: '1bob1' }).waitFor()
     })
 
+    test('asks before it sets a counter that has contributors', async (t) => {
+      await tally.contribute('poll:1', 'yes', { user: 'ann' })
+      const page = await open(t, cluster.nodes.n1)
+      await page.goto(`${cluster.nodes.n1}/console/#poll%3A1`)
+      await signIn(page, admin)
+      const set = async (/** @type {string} */ value) => {
+        await page.getByLabel('Counter', { exact: true }).fill('yes')
+        await page.getByLabel('Value').fill(value)
+        const dialog = page.waitForEvent('dialog')
+        page.keyboard.press('Enter').catch(() => {}) // it can wait for the dialog
+        assert.match((await dialog).message(), /yes has 1 contributor\./)
+        return dialog
+      }
+      /** @type {(string | null)[]} */
+      const changes = []
+      page.on('request', (request) => request.method() === 'GET' || changes.push(request.postData()))
+      await (await set('555')).dismiss()
+      await (await set('777')).accept()
+      await page.locator('#counters output', { hasText: '777' }).waitFor()
+      assert.doesNotMatch(changes.join(), /"555"/)
+      assert.match(changes.join(), /"777"/)
+    })
+
+    test('shows whole IDs', async (t) => {
+      const group = 'minutes:live:aurora:2030-01-01T09:10:with-an-ending-that-matters'
+      await tally.set(group, 'likes', 1)
+      const page = await open(t, cluster.nodes.n1)
+      await signIn(page, admin)
+      await page.getByRole('searchbox').fill('minutes:')
+      const id = page.locator('#groups b', { hasText: group })
+      assert.equal(await id.evaluate((b) => b.scrollWidth - b.clientWidth), 0)
+    })
+
+    test('marks its figures as stale while no node answers', async (t) => {
+      const page = await open(t, cluster.nodes.n1)
+      await signIn(page, admin)
+      await page.locator('#health', { hasText: '3 of 3 up' }).waitFor()
+      await page.route('**', (route) => route.abort())
+      await page.locator('.stale #findings .critical', { hasText: 'all figures are stale' }).waitFor()
+      assert.doesNotMatch(await page.locator('#dashboard').innerText(), /of 3 up|leader|leads/)
+      await page.unrouteAll()
+      await page.locator('#dashboard:not(.stale) #health', { hasText: '3 of 3 up' }).waitFor()
+    })
+
     test('works with a node that has no overview', async (t) => {
       const page = await open(t, cluster.nodes.n1)
       await page.route(/\/v1\/(cluster\/overview|rankings)/, (route) => route.fulfill({ status: 404, json: { code: 'route_not_found' } }))
       await signIn(page, admin)
       await page.locator('#memory', { hasText: 'not reported by n1' }).waitFor()
+      await page.locator('#findings', { hasText: 'has sent no findings' }).waitFor()
       await page.getByRole('row', { name: 'leader' }).waitFor()
     })
 
@@ -275,6 +320,7 @@ describe('the console', skipFor(missingForBrowser()), () => {
       const elected = (/** @type {import('playwright-core').Page} */ page) => page.getByText(new RegExp(`^[\\d:]+(?!${leader?.id})n\\d was elected in term`)).first().waitFor()
       await elected(page)
       await page.getByRole('row', { name: `${leader?.id} does not answer` }).waitFor()
+      await page.locator('#findings .warning', { hasText: `no answer from ${leader?.id}Next: ` }).waitFor()
       await page.getByLabel('Counter', { exact: true }).fill('likes')
       await page.getByLabel('Value').fill('7')
       await page.keyboard.press('Enter')

@@ -1,0 +1,27 @@
+package cluster
+
+import "tally/counter"
+
+// notReadyRoundsMin is the number of status rounds, one a second, after which a node reports that it
+// is not ready. An election or a restart takes fewer.
+const notReadyRoundsMin = 10
+
+// observeReadiness counts the status rounds in which this node was not ready.
+func (n *Node) observeReadiness() {
+	if n.IsReady() {
+		n.notReadyRounds.Store(0)
+	} else {
+		n.notReadyRounds.Add(1)
+	}
+}
+
+// addSymptoms adds those that concern the Raft node.
+func (n *Node) addSymptoms(symptoms *counter.Symptoms) {
+	if n.notReadyRounds.Load() >= notReadyRoundsMin {
+		symptoms.NotReady = n.notReady()
+	}
+	if n.raft.Leads() {
+		symptoms.DiskRefusal = n.disk.RefusalText(true)
+	}
+	symptoms.PeersMismatch = n.peersMismatch()
+}

@@ -1,0 +1,64 @@
+package main
+
+import (
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+)
+
+// Nodes of 0.13.0 send neither findings nor symptoms, and older ones have no overview.
+func TestFindingsOfOlderNodes(t *testing.T) {
+	const full = `{"nodes":{"n1":{"stateBytes":1048576,"stateBytesMax":1048576}}}`
+	const problem = "the state is full (100% of 1.0 MiB), so new counters are refused"
+	for _, c := range []struct {
+		line           string
+		status         int // of the overview
+		overview       string
+		code           int
+		stdout, stderr string
+	}{
+		{"check", 200, full, checkCritical, "TALLY CRITICAL - " + problem + `; next: "tally usage"`, ""},
+		{"status -o table", 200, full, exitOK, "\nCRITICAL: " + problem + "\n  next: ", ""},
+		{"status -o plain", 200, full, exitOK, "n1\t", "CRITICAL: " + problem},
+		{"status -o json", 200, full, exitOK, `"code": "state_full"`, ""},
+		{"status -o yaml", 200, `{}`, exitOK, "\nfindings: []\n", ""},
+		{"check", 404, `{"code":"route_not_found","status":404,"definite":true}`, checkOK, "TALLY OK - n1 leads", ""},
+		{"check", 403, `{"code":"forbidden","status":403,"definite":true}`, checkWarning, "are not checked: forbidden", ""},
+	} {
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/v1/cluster" {
+				_, _ = io.WriteString(w, `{"node":"n1","leader":{"id":"n1"},"members":[{"id":"n1","voter":true,"reachable":true}]}`)
+				return
+			}
+			w.WriteHeader(c.status)
+			_, _ = io.WriteString(w, c.overview)
+		}))
+		var stdout, stderr strings.Builder
+		p := &program{Stdout: &stdout, Stderr: &stderr}
+		code := p.Run(t.Context(), strings.Fields(c.line+" --timeout 1m -e "+node.URL))
+		node.Close()
+		if code != c.code || !strings.Contains(stdout.String(), c.stdout) || !strings.HasPrefix(stderr.String(), c.stderr) || c.stderr == "" && stderr.Len() > 0 {
+			t.Errorf("%s with the overview %d: exit code %d\n%s%s", c.line, c.status, code, &stdout, &stderr)
+		}
+	}
+}
+
+func TestStatusFindsANodeThatIsCutOff(t *testing.T) {
+	var endpoints []string
+	for _, view := range []string{
+		`{"clusterId":"c","node":"n3","members":[{"id":"n1","voter":true},{"id":"n2","voter":true},{"id":"n3","voter":true,"reachable":true}]}`,
+		`{"clusterId":"c","node":"n1","leader":{"id":"n1"},"members":[{"id":"n1","voter":true,"reachable":true},{"id":"n2","voter":true,"reachable":true},{"id":"n3","voter":true}]}`,
+	} {
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, view) }))
+		t.Cleanup(node.Close)
+		endpoints = append(endpoints, node.URL)
+	}
+	var out strings.Builder
+	p := &program{Stdout: &out, Stderr: &out}
+	p.Run(t.Context(), []string{"status", "--timeout", "1m", "-e", strings.Join(endpoints, ",")})
+	if !strings.Contains(out.String(), "WARNING: cut off: clients reach n3, but n1 does not\n") {
+		t.Error(&out)
+	}
+}

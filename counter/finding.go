@@ -1,0 +1,42 @@
+package counter
+
+import "time"
+
+// Finding is a problem of a cluster, and what to do about it.
+type Finding struct {
+	Code     string   `json:"code"` // for programs; docs/operating/troubleshooting.md lists the codes
+	Severity Severity `json:"severity"`
+	Text     string   `json:"text"` // what is wrong
+	Next     string   `json:"next"` // the next step
+}
+
+// Severity says how urgent a Finding is.
+type Severity string
+
+// After a warning the cluster still works. After a critical finding it refuses changes, or its data
+// is in danger.
+const (
+	SeverityWarning  Severity = "warning"
+	SeverityCritical Severity = "critical"
+)
+
+// Symptoms are the signs of trouble that a node sees in itself. A healthy node has none, and nodes
+// of 0.13.0 report none.
+type Symptoms struct {
+	// NotReady says why the node has not been ready for longer than an election takes.
+	NotReady string `json:"notReady,omitempty"`
+	// PeersMismatch says how its --peers differs from the members, or from their settings.
+	PeersMismatch string `json:"peersMismatch,omitempty"`
+	// DiskRefusal says why it refuses changes as the leader, for lack of disk space.
+	DiskRefusal string `json:"diskRefusal,omitempty"`
+	// Corrupt means that corruption is not repaired yet, or that a needed file was deleted.
+	Corrupt bool `json:"corrupt,omitempty"`
+	// CorruptionTime is when it last found corruption, if that was within the last hour.
+	CorruptionTime time.Time `json:"corruptionTime,omitzero"`
+	// KeyAgeSeconds is the age of the last idempotency key that was no UUIDv7 and was evicted early,
+	// if that was within the last ten minutes.
+	KeyAgeSeconds float64 `json:"keyAgeSeconds,omitempty"`
+	// OverloadRate is the number of requests per second that admission control has refused
+	// throughout the last half minute.
+	OverloadRate float64 `json:"overloadRate,omitempty"`
+}

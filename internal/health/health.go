@@ -1,0 +1,139 @@
+// Package health judges a cluster. It is the only source of the findings that "tally check",
+// "tally status" and the console show. It does no I/O, and reads no clock.
+//
+//	each node         counter.NodeReport, with its Symptoms
+//	any node          GET /v1/cluster, and the reports in GET /v1/cluster/overview
+//	Judge             Facts -> findings
+//	the console       shows the findings that the node has put into the overview
+//	check and status  call Judge themselves: they have limits of their own, see all
+//	                  --endpoints, and also work with nodes that do not judge
+//
+// The alerts in deploy/prometheus have the same limits. TestIncidents compares them.
+package health
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"tally/counter"
+)
+
+// Facts is what is known about a cluster.
+type Facts struct {
+	Cluster counter.Cluster               // as one node sees it
+	Reports map[string]counter.NodeReport // by node ID; any of them can be missing
+	Views   []View                        // of the endpoints that have answered a client
+	// ReportsError says why all reports are missing, although the node should have them.
+	ReportsError string
+}
+
+// View is the cluster as the node at an endpoint sees it.
+type View struct {
+	Endpoint string
+	Cluster  counter.Cluster
+}
+
+// Limits are the thresholds that "tally check" has flags for.
+type Limits struct {
+	WarnLag, CriticalLag uint64        // log entries that a member is behind
+	ArchiveOverdue       time.Duration // in addition to the interval of the archive
+}
+
+// DefaultLimits returns the limits of "tally status" and of the console.
+func DefaultLimits() Limits {
+	return Limits{WarnLag: 10_000, CriticalLag: 1_000_000, ArchiveOverdue: 5 * time.Minute}
+}
+
+// Judge returns the problems of a cluster, the critical ones first. The result is never nil. A
+// problem that only follows from another one is left out.
+func Judge(facts Facts, limits Limits) []counter.Finding {
+	j := judge{Facts: facts, limits: limits, figures: Count(facts.Cluster), findings: []counter.Finding{}}
+	j.clusters()
+	j.members()
+	j.data()
+	j.state()
+	j.disks()
+	j.load()
+	j.archive()
+	if facts.ReportsError != "" {
+		j.warning("no_overview", "memory, disks and load are not checked: "+facts.ReportsError, "repeat this, and check that GET /v1/cluster/overview reaches the node")
+	}
+	slices.SortStableFunc(j.findings, func(a, b counter.Finding) int { return cmp.Compare(rank(a), rank(b)) })
+	return j.findings
+}
+
+func rank(f counter.Finding) int {
+	if f.Severity == counter.SeverityCritical {
+		return 0
+	}
+	return 1
+}
+
+// judge collects the findings of one call of Judge.
+type judge struct {
+	Facts
+	limits   Limits
+	figures  Figures
+	findings []counter.Finding
+}
+
+func (j *judge) warning(code, text, next string) {
+	j.findings = append(j.findings, counter.Finding{Code: code, Severity: counter.SeverityWarning, Text: text, Next: next})
+}
+
+func (j *judge) critical(code, text, next string) {
+	j.findings = append(j.findings, counter.Finding{Code: code, Severity: counter.SeverityCritical, Text: text, Next: next})
+}
+
+// Figures sum up the members of a cluster.
+type Figures struct {
+	Voters    int
+	Answering int    // voters
+	Committed uint64 // the highest commit index that a member reports
+	Lag       uint64 // entries that the slowest member that answers is behind
+}
+
+// Count returns the figures of a cluster.
+func Count(cluster counter.Cluster) (f Figures) {
+	for _, m := range cluster.Members {
+		f.Committed = max(f.Committed, m.CommitIndex)
+	}
+	for _, m := range cluster.Members {
+		if m.Voter {
+			f.Voters++
+		}
+		if m.Voter && m.Reachable {
+			f.Answering++
+		}
+		if m.Reachable {
+			f.Lag = max(f.Lag, f.Behind(m))
+		}
+	}
+	return f
+}
+
+// Behind returns how many committed entries the member has not applied.
+func (f Figures) Behind(m counter.Member) uint64 {
+	return f.Committed - min(f.Committed, m.AppliedIndex)
+}
+
+func (f Figures) quorum() int { return f.Voters/2 + 1 }
+
+// Summary says in one sentence who leads, and how many voters answer.
+func Summary(cluster counter.Cluster) string {
+	text, f := "no leader", Count(cluster)
+	if cluster.Leader != nil {
+		text = fmt.Sprintf("%s leads in term %d", cluster.Leader.ID, cluster.Term)
+	}
+	text += fmt.Sprintf("; %d of %d voters answer", f.Answering, f.Voters)
+	switch spare := f.Answering - f.quorum(); {
+	case spare < 0:
+		return text + fmt.Sprintf(", but changes need %d", f.quorum())
+	case spare == 0:
+		return text + ", and none can be lost"
+	default:
+		return text + fmt.Sprintf(", and %d can be lost", spare)
+	}
+}

@@ -1,0 +1,156 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"tally/counter"
+)
+
+// DifferentClusters says which two endpoints belong to different clusters, or returns "". A node
+// that has lost its disk may have started a cluster of its own.
+func DifferentClusters(views []View) string {
+	var first View
+	for _, view := range views {
+		switch id := view.Cluster.ClusterID; {
+		case id == "": // no cluster yet
+		case first.Cluster.ClusterID == "":
+			first = view
+		case id != first.Cluster.ClusterID:
+			return fmt.Sprintf("%s and %s belong to different clusters", first.Endpoint, view.Endpoint)
+		}
+	}
+	return ""
+}
+
+// CompareClusters is the next step after DifferentClusters.
+const CompareClusters = "compare them with: tally status --endpoints ADDRESS"
+
+func (j *judge) clusters() {
+	if text := DifferentClusters(j.Views); text != "" {
+		j.critical("different_clusters", text, CompareClusters)
+	}
+}
+
+// members judges the quorum, and then each member.
+func (j *judge) members() {
+	cluster := j.Cluster
+	var silent, cutOff []counter.Member
+	for _, m := range cluster.Members {
+		switch {
+		case m.Reachable:
+		case j.answersClients(m):
+			cutOff = append(cutOff, m)
+		default:
+			silent = append(silent, m)
+		}
+	}
+	hasQuorum := j.figures.Answering >= j.figures.quorum()
+	switch {
+	case !slices.ContainsFunc(cluster.Members, func(m counter.Member) bool { return m.ID == cluster.Node }):
+		// The members refuse a removed node, so its view says nothing about them.
+		j.critical("not_a_member", cluster.Node+" has answered, but is not a member", "ask a member with --endpoints")
+		return
+	case !hasQuorum:
+		j.noQuorum(silent, cutOff)
+	case cluster.Leader == nil:
+		j.critical("no_leader", "there is no leader", "repeat this in a few seconds; if the election does not end, read the logs of the nodes")
+	}
+	if hasQuorum && len(silent) > 0 {
+		j.warning("member_unreachable", "no answer from "+ids(silent), j.downOrCutOff(silent))
+	}
+	if hasQuorum && len(cutOff) > 0 {
+		j.warning("member_cut_off", fmt.Sprintf("cut off: clients reach %s, but %s does not", ids(cutOff), cluster.Node), checkNetwork(cutOff))
+	}
+	for _, m := range cluster.Members {
+		if m.Reachable {
+			j.member(m)
+		}
+	}
+	for id, report := range j.reports {
+		if mismatch := report.Symptoms.PeersMismatch; mismatch != "" {
+			j.warning("peers_differ", id+" disagrees about the peers: "+mismatch, "give all nodes the same --peers and --voters, and start those listed")
+			break // the other nodes report the same difference
+		}
+	}
+}
+
+// answersClients reports whether a client has reached the member.
+func (j *judge) answersClients(m counter.Member) bool {
+	return slices.ContainsFunc(j.Views, func(v View) bool {
+		return v.Cluster.Node == m.ID && v.Cluster.ClusterID == j.Cluster.ClusterID
+	})
+}
+
+// noQuorum blames no member, because the node that has answered may be the one that is cut off.
+func (j *judge) noQuorum(silent, cutOff []counter.Member) {
+	node := j.Cluster.Node
+	text := fmt.Sprintf("too few voters answer: %s reaches %d of %d", node, j.figures.Answering, j.figures.Voters)
+	if len(silent) == 0 {
+		j.critical("no_quorum", text+", although all answer clients", checkNetwork(cutOff))
+		return
+	}
+	j.critical("no_quorum", fmt.Sprintf("%s, so it is cut off, or nodes are down", text), j.downOrCutOff(silent))
+}
+
+// downOrCutOff returns the next step for members that do not answer.
+func (j *judge) downOrCutOff(silent []counter.Member) string {
+	next := "if " + strings.ReplaceAll(ids(silent), ", ", " or ") + " does not run, read its log and start it"
+	var urls []string
+	for _, m := range j.Cluster.Members {
+		if m.URL != "" {
+			urls = append(urls, m.URL)
+		}
+	}
+	return next + "; to find a node that is cut off, ask all: tally status --endpoints " + strings.Join(urls, ",")
+}
+
+func checkNetwork(members []counter.Member) string {
+	var addresses []string
+	for _, m := range members {
+		addresses = append(addresses, m.PeerAddr)
+	}
+	return "check the network, the firewall and the certificates between the nodes, at " + strings.Join(addresses, " and ")
+}
+
+// member judges a member that answers.
+func (j *judge) member(m counter.Member) {
+	behind := j.figures.Behind(m)
+	text, next := fmt.Sprintf("%s is %d entries behind", m.ID, behind), "if it does not catch up, compare its disk, CPU and network with those of the others"
+	switch reason := j.Reports[m.ID].Symptoms.NotReady; {
+	case behind > j.limits.CriticalLag:
+		j.critical("member_behind", text, next)
+	case behind > j.limits.WarnLag:
+		j.warning("member_behind", text, next)
+	case reason != "" && j.Cluster.Leader != nil:
+		j.warning("member_not_ready", m.ID+" is not ready: "+reason, "see its log, and "+m.URL+"/readyz?verbose")
+	}
+	if m.ReloadFailed {
+		j.warning("reload_failed", "a reload has failed on "+m.ID, "correct the file that its log names, and reload the node again")
+	}
+}
+
+// data compares the state hashes.
+func (j *judge) data() {
+	members := j.Cluster.Members
+	diverged := slices.DeleteFunc(slices.Clone(members), func(m counter.Member) bool {
+		return !slices.ContainsFunc(members, func(other counter.Member) bool { return differ(m.StateHash, other.StateHash) })
+	})
+	if len(diverged) > 0 {
+		j.critical("data_differs", "the data of members differs at the same index: "+ids(diverged), "stop the cluster, keep the data directories, and report it")
+	}
+}
+
+// differ reports whether two hashes show different data at the same index.
+func differ(a, b *counter.StateHash) bool {
+	return a != nil && b != nil && a.Index == b.Index && a.Hash != b.Hash
+}
+
+func ids(members []counter.Member) string {
+	var list []string
+	for _, m := range members {
+		list = append(list, m.ID)
+	}
+	return strings.Join(list, ", ")
+}

@@ -1,0 +1,127 @@
+package health
+
+import (
+	"fmt"
+	"time"
+
+	"tally/counter"
+)
+
+// The limits of the alerts TallyStateNearlyFull, TallyDiskNearlyFull and TallyOverloaded.
+const (
+	stateNearlyFull = 0.8 // of --state-bytes-max
+	diskReservesMin = 4   // times --disk-reserve-bytes
+	overloadRateMax = 1   // refusals per second
+)
+
+// stateFullForUsers is the share of --state-bytes-max at which users with a rate limit are refused.
+const stateFullForUsers = 0.9
+
+// reports yields the reports in the order of the members.
+func (j *judge) reports(yield func(string, counter.NodeReport) bool) {
+	for _, m := range j.Cluster.Members {
+		if report, ok := j.Reports[m.ID]; ok && !yield(m.ID, report) {
+			return
+		}
+	}
+}
+
+// ofLeader returns the leader's report, or an empty one.
+func (j *judge) ofLeader() counter.NodeReport {
+	if j.Cluster.Leader == nil {
+		return counter.NodeReport{}
+	}
+	return j.Reports[j.Cluster.Leader.ID]
+}
+
+// state judges the memory for counters. Only the leader's limit refuses changes, but any voter can
+// become the leader.
+func (j *judge) state() {
+	const next = `"tally usage" shows what fills it; delete counters, or raise --state-bytes-max on all nodes`
+	leader := j.ofLeader()
+	fullest := leader
+	for _, report := range j.reports {
+		if stateShare(report) > stateShare(fullest) {
+			fullest = report
+		}
+	}
+	switch {
+	case stateShare(leader) >= 1:
+		j.critical("state_full", "the state is full ("+describeState(leader)+"), so new counters are refused", next)
+	case stateShare(leader) >= stateFullForUsers:
+		j.warning("state_nearly_full", "the state is nearly full ("+describeState(leader)+"), so new counters of users with a rate limit are refused", next)
+	case stateShare(fullest) > stateNearlyFull:
+		j.warning("state_nearly_full", "the state is nearly full ("+describeState(fullest)+")", next)
+	}
+}
+
+func stateShare(r counter.NodeReport) float64 {
+	if r.StateBytesMax == 0 {
+		return 0
+	}
+	return float64(r.StateBytes) / float64(r.StateBytesMax)
+}
+
+func describeState(r counter.NodeReport) string {
+	return fmt.Sprintf("%d%% of %.1f MiB", int(100*stateShare(r)), float64(r.StateBytesMax)/(1<<20))
+}
+
+func (j *judge) disks() {
+	const freeSpace = "free space on the disk, or use a bigger one; delete no files of the data directory"
+	refusal := j.ofLeader().Symptoms.DiskRefusal
+	if refusal != "" {
+		j.critical("disk_full", "changes are refused: "+refusal, freeSpace)
+	}
+	for id, report := range j.reports {
+		if refusal == "" && report.DiskFreeBytes/diskReservesMin < report.DiskReserveBytes {
+			j.warning("disk_nearly_full", fmt.Sprintf("%s has %d MiB of disk left, and keeps a reserve of %d MiB", id, report.DiskFreeBytes>>20, report.DiskReserveBytes>>20), freeSpace)
+		}
+		switch symptoms := report.Symptoms; {
+		case symptoms.Corrupt:
+			j.critical("disk_corrupt", id+" has corrupt or missing data that is not repaired, and may not start again", "read its log, and make a backup before you restart it")
+		case !symptoms.CorruptionTime.IsZero():
+			j.warning("disk_repaired", fmt.Sprintf("%s has found corruption at %s, and has repaired it", id, symptoms.CorruptionTime.Format(time.RFC3339)), "check its disk, and replace the disk if this happens again")
+		}
+	}
+}
+
+// load judges the harm that load does. Load itself is no problem.
+func (j *judge) load() {
+	keyAge := 0.0
+	for id, report := range j.reports {
+		if rate := report.Symptoms.OverloadRate; rate > overloadRateMax {
+			j.warning("overloaded", fmt.Sprintf("%s is overloaded, and refuses %.0f requests per second", id, rate), `"tally top" shows the busiest callers; slow them down, or add CPUs or memory`)
+		}
+		keyAge = max(keyAge, report.Symptoms.KeyAgeSeconds)
+	}
+	if keyAge > 0 {
+		j.warning("keys_forgotten", fmt.Sprintf("idempotency keys are forgotten after %.0f s, so a later retry counts twice unless its key is a UUIDv7", keyAge),
+			`let clients send UUIDv7 keys, or deduplicate with once; "tally top" shows the busiest callers`)
+	}
+}
+
+func (j *judge) archive() {
+	a := j.Cluster.Archive
+	if a == nil {
+		return
+	}
+	const checkStore = "check the bucket or the directory, its keys, and that all nodes run with --backup-to"
+	// Only a leader uploads. Version 0.12.0 does not report its interval, which may be long.
+	if j.Cluster.Leader != nil && a.IntervalSeconds > 0 && a.LagSeconds > j.limits.ArchiveLagSeconds(a) {
+		j.warning("archive_behind", fmt.Sprintf("the archive is %v behind", time.Duration(a.LagSeconds)*time.Second), checkStore)
+	}
+	if a.Error != "" {
+		j.warning("archive_failing", "archive: "+a.Error, checkStore)
+	}
+	if a.MaintenanceError != "" {
+		j.warning("archive_maintenance", "archive: "+a.MaintenanceError, "let the keys list, read and delete; a retention lock must not be longer than --backup-keep")
+	}
+	if a.Loss != "" {
+		j.warning("archive_loss", fmt.Sprintf("archive: at %s: %s", a.LossTime.Format(time.RFC3339), a.Loss), `"tally backup --check" lists what can be restored; look for a lifecycle rule, a failing disk or a copy of the cluster`)
+	}
+}
+
+// ArchiveLagSeconds returns the lag above which an archive is behind.
+func (l Limits) ArchiveLagSeconds(a *counter.Archive) float64 {
+	return a.IntervalSeconds + l.ArchiveOverdue.Seconds()
+}
