@@ -2810,6 +2810,28 @@ components:
               failed: {description: Those with a higher status., type: integer, format: int64, minimum: 0}
               requestTimes: {$ref: "#/components/schemas/Histogram"}
               commitTimes: {$ref: "#/components/schemas/Histogram"}
+              symptoms:
+                description: The signs of trouble that the node sees in itself. A healthy node has none.
+                type: object
+                properties:
+                  notReady: {description: Why it has not been ready for ten seconds., type: string}
+                  peersMismatch: {description: How its `--peers` differs from the members., type: string}
+                  diskRefusal: {description: Why it refuses changes as the leader., type: string}
+                  corrupt: {description: It has corrupt or missing data that is not repaired., type: boolean}
+                  corruptionTime: {description: When it found corruption within the last hour., type: string, format: date-time}
+                  keyAgeSeconds: {description: The age of the last key that was no UUIDv7 and was evicted early., type: number}
+                  overloadRate: {description: Requests refused per second throughout the last 30 seconds., type: number}
+        findings:
+          description: What is wrong with the cluster, critical findings first. Nodes of 0.13.0 leave it out.
+          type: array
+          items:
+            type: object
+            required: [code, severity, text, next]
+            properties:
+              code: {description: For programs. Later versions can add codes., type: string}
+              severity: {type: string, enum: [warning, critical]}
+              text: {description: What is wrong., type: string}
+              next: {description: The next step., type: string}
         elections:
           description: The last ones that running members have seen, newest first.
           type: array
