@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
-
 )
 
 // TestEndpointsAreAskedAtOnce: each node answers only when all have been asked, so a
