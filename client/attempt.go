@@ -47,6 +47,8 @@ type request struct {
 	part []byte
 	// token, unless nil, replaces a call of the token source.
 	token *string
+	// probe means that the request belongs to no call.
+	probe bool
 }
 
 // reply is a successful reply of a node.
@@ -136,7 +138,11 @@ func (c *Client) send(ctx context.Context, to *endpoint, r *request) (_ *http.Re
 	if err != nil {
 		return nil, 0, &failure{err: err, definite: true, local: true}
 	}
-	response, err := c.http.Do(request)
+	do := c.http.Do
+	if r.probe {
+		do = c.prober.do
+	}
+	response, err := do(request)
 	if err != nil {
 		return nil, 0, &failure{err: err, definite: !r.changes || seen.neverSent(), unsent: seen.neverSent()}
 	}

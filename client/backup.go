@@ -29,7 +29,7 @@ func (c *Client) BackupStale(ctx context.Context, to io.Writer) error {
 }
 
 func (c *Client) backup(caller context.Context, path string, to io.Writer) error {
-	ctx := lend(caller)
+	ctx := c.lend(caller)
 	defer ctx.end()
 	deadline := time.Now().Add(c.config.timeout)
 	var refusal error // the latest refusal; more useful to report than a later timeout

@@ -76,7 +76,7 @@ func (c *Client) deadlineOf(ctx context.Context) time.Time {
 
 // run makes the first attempt. Most calls end with it, and need no timer of their own.
 func (c *call) run(caller context.Context) error {
-	ctx := lend(caller)
+	ctx := c.client.lend(caller)
 	defer ctx.end()
 	c.deadline = c.client.deadlineOf(ctx)
 	if ctx.Err() != nil {

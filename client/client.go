@@ -29,6 +29,7 @@ type Client struct {
 	prober    prober
 	clock     clock
 	queue     *queue
+	plain     bool       // see isPlain
 	sharing   bool       // automatic batching is on
 	lacking   sync.Map   // the time until which a *sharedForm is not used
 	jitter    float64    // of all backoffs, so that the calls of one request are retried together
@@ -38,6 +39,7 @@ type Client struct {
 	life       context.Context // ends with Close
 	end        context.CancelFunc
 	background sync.WaitGroup         // has the prober while it runs
+	lastLoan   atomic.Pointer[loan]   // of the newest call, if the transport is the program's
 	lastToken  atomic.Pointer[string] // of the token source
 	sameToken  atomic.Bool            // the token source has last read no value of its context, so it treats all callers alike
 
@@ -76,11 +78,11 @@ func New(list []string, options ...Option) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Client{config: config, http: httpClient, endpoints: endpoints}
+	c := &Client{config: config, http: httpClient, endpoints: endpoints, plain: isPlain(httpClient.Transport)}
 	c.prober.client = c
 	c.life, c.end = context.WithCancel(context.Background())
 	c.queue, c.jitter = newQueue(c.sendShared), rand.Float64()
-	c.sharing = isPlain(httpClient.Transport)
+	c.sharing = c.plain
 	if config.sharing != nil {
 		c.sharing = *config.sharing
 	}

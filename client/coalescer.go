@@ -21,14 +21,20 @@ type coalescer struct {
 	senders sync.WaitGroup // one for each batch in flight
 
 	mu     sync.Mutex
-	ended  bool                   // the client is closed
-	queues map[string]*batchQueue // by token, without idle queues
+	ended  bool                  // the client is closed
+	queues map[party]*batchQueue // without idle queues
 }
 
-// batchQueue has the batches of one token. It is guarded by coalescer.mu.
+// party is what the additions of a batch have in common.
+type party struct {
+	token  string
+	nested bool // see isNested
+}
+
+// batchQueue has the batches of one party. It is guarded by coalescer.mu.
 type batchQueue struct {
 	*coalescer
-	token    string
+	party    party
 	open     *batch   // the batch that additions join, nil if there are none
 	due      bool     // the open batch's window has elapsed
 	closed   []*batch // full or too old to join, waiting to be sent, oldest first
@@ -42,7 +48,7 @@ const joinPart = 8
 // batch is a batch of additions: at most counter.BatchOperationsMax cells, each of which becomes
 // one operation.
 type batch struct {
-	token    string
+	party    party
 	deadline time.Time
 	timer    *time.Timer // fires when the window ends, and again to close a delayed batch
 	closed   bool        // no addition may join
@@ -60,7 +66,7 @@ type name struct {
 }
 
 func newCoalescer(client *Client, window time.Duration) *coalescer {
-	return &coalescer{client: client, window: window, queues: map[string]*batchQueue{}}
+	return &coalescer{client: client, window: window, queues: map[party]*batchQueue{}}
 }
 
 // anyToken stands for the token of additions whose callers make no difference. Real tokens are trimmed.
@@ -72,7 +78,7 @@ func (c *coalescer) tokenOf(ctx context.Context) (string, error) {
 	if c.client.config.tokenSource == nil || c.client.sameToken.Load() {
 		return anyToken, nil
 	}
-	lent := lend(ctx)
+	lent := c.client.lend(ctx)
 	defer lent.end()
 	token, err := c.client.tokenBy(lent, time.Now().Add(c.client.config.attemptTimeout))
 	if c.client.sameToken.Load() {
@@ -82,8 +88,8 @@ func (c *coalescer) tokenOf(ctx context.Context) (string, error) {
 }
 
 // add implements Counter.Add.
-func (c *coalescer) add(ctx context.Context, token string, to *Counter, delta int64) (int64, error) {
-	joined, at, err := c.join(token, to, delta)
+func (c *coalescer) add(ctx context.Context, p party, to *Counter, delta int64) (int64, error) {
+	joined, at, err := c.join(p, to, delta)
 	if err != nil {
 		return 0, err
 	}
@@ -108,15 +114,15 @@ func (c *coalescer) wait(ctx context.Context, joined *cell, at int) error {
 }
 
 // join adds delta to a cell of the open batch and returns the cell and the position in it.
-func (c *coalescer) join(token string, to *Counter, delta int64) (joined *cell, at int, err error) {
+func (c *coalescer) join(p party, to *Counter, delta int64) (joined *cell, at int, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	newest := &to.up
 	if delta < 0 {
 		newest = &to.down
 	}
-	if joined = *newest; joined == nil || joined.batch.closed || joined.batch.token != token || !joined.fits(delta) {
-		if joined, err = c.cellLocked(token, name{to.group, to.key, delta < 0}, delta); err != nil {
+	if joined = *newest; joined == nil || joined.batch.closed || joined.batch.party != p || !joined.fits(delta) {
+		if joined, err = c.cellLocked(p, name{to.group, to.key, delta < 0}, delta); err != nil {
 			return nil, 0, err
 		}
 		*newest = joined
@@ -125,11 +131,11 @@ func (c *coalescer) join(token string, to *Counter, delta int64) (joined *cell, 
 }
 
 // cellLocked returns a cell of the open batch that can take delta without overflowing.
-func (c *coalescer) cellLocked(token string, n name, delta int64) (*cell, error) {
+func (c *coalescer) cellLocked(p party, n name, delta int64) (*cell, error) {
 	if c.ended {
 		return nil, errClosed()
 	}
-	q := c.queues[token]
+	q := c.queues[p]
 	if q != nil && q.open != nil {
 		if one := q.open.newest[n]; one != nil && one.fits(delta) {
 			return one, nil
@@ -140,10 +146,10 @@ func (c *coalescer) cellLocked(token string, n name, delta int64) (*cell, error)
 		return nil, err
 	}
 	if q == nil {
-		q = &batchQueue{coalescer: c, token: token}
+		q = &batchQueue{coalescer: c, party: p}
 	}
 	b := q.openLocked()
-	c.queues[token] = q
+	c.queues[p] = q
 	return b.newCell(n), nil
 }
 
@@ -154,7 +160,7 @@ func (q *batchQueue) openLocked() *batch {
 		q.sendLocked()
 	}
 	if q.open == nil {
-		b := &batch{token: q.token, deadline: time.Now().Add(q.client.config.timeout), newest: make(map[name]*cell)}
+		b := &batch{party: q.party, deadline: time.Now().Add(q.client.config.timeout), newest: make(map[name]*cell)}
 		q.open = b
 		b.timer = time.AfterFunc(q.window, func() { q.expire(b) })
 	}
@@ -202,7 +208,7 @@ func (q *batchQueue) sendLocked() {
 		}
 		if len(q.closed) == 0 {
 			if q.open == nil && q.inFlight == 0 {
-				delete(q.queues, q.token)
+				delete(q.queues, q.party)
 			}
 			return
 		}
@@ -211,24 +217,26 @@ func (q *batchQueue) sendLocked() {
 		b.sealed = true
 		// Skip cells whose additions have all been withdrawn.
 		cells := slices.DeleteFunc(b.cells, func(one *cell) bool { return one.waiting == 0 })
-		ctx := context.Background()
-		if b.token != anyToken {
-			ctx = context.WithValue(ctx, fixedToken{q.client}, b.token)
-		}
 		// Free these, because a Counter retains the batch through its last cell.
 		b.cells, b.newest = nil, nil
 		if len(cells) == 0 {
 			continue
 		}
 		q.inFlight++
-		q.senders.Go(func() { q.send(ctx, cells, b.deadline) })
+		q.senders.Go(func() { q.send(cells, b.deadline) })
 	}
 }
 
 // send sends the cells and then starts the next batch.
-func (q *batchQueue) send(ctx context.Context, cells []*cell, deadline time.Time) {
-	ctx, cancel := context.WithDeadline(ctx, deadline)
+func (q *batchQueue) send(cells []*cell, deadline time.Time) {
+	ctx, cancel := context.WithDeadline(context.Background(), deadline)
 	defer cancel()
+	if q.party.token != anyToken {
+		ctx = context.WithValue(ctx, fixedToken{q.client}, q.party.token)
+	}
+	if q.party.nested {
+		ctx = context.WithValue(ctx, inFlight{q.client}, true)
+	}
 	(&batchSender{client: q.client, ctx: ctx}).send(cells)
 	q.mu.Lock()
 	defer q.mu.Unlock()

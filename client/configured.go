@@ -54,7 +54,7 @@ func (c *Client) pickAny(ctx context.Context) *endpoint {
 // whileUsable returns the context for a stream or a long poll. At a discovered endpoint, it ends
 // when the configured endpoints lead to another cluster, or a gateway answers again.
 func (c *Client) whileUsable(caller context.Context, to *endpoint) (context.Context, context.CancelFunc) {
-	lent := lend(caller)
+	lent := c.lend(caller)
 	ctx, cancel := context.WithCancel(lent)
 	if !to.given {
 		go func() {

@@ -34,7 +34,7 @@ func (c *Counter) Add(ctx context.Context, delta int64) (int64, error) {
 	if coalescer := c.client.coalescer; coalescer != nil {
 		// Without a token, the addition becomes a call of its own, which keeps asking for one.
 		if token, err := coalescer.tokenOf(ctx); err == nil {
-			return coalescer.add(ctx, token, c, delta)
+			return coalescer.add(ctx, party{token, c.client.isNested(ctx)}, c, delta)
 		}
 	}
 	result, err := c.client.Increase(ctx, c.group, map[string]int64{c.key: delta})

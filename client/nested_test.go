@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"context"
 	"net/http"
 	"sync/atomic"
 	"testing"
@@ -10,35 +11,45 @@ import (
 	"tally/client"
 )
 
-// consulting is a transport that reads through its own client before each change.
-type consulting struct {
-	next  http.RoundTripper
-	calls *client.Client
-}
-
-func (c *consulting) RoundTrip(r *http.Request) (*http.Response, error) {
-	if r.Method == http.MethodPost {
-		time.Sleep(time.Millisecond) // lets the other changes take all the room
-		if _, err := c.calls.Get(r.Context(), "g"); err != nil {
-			return nil, err
-		}
-	}
-	return c.next.RoundTrip(r)
-}
-
 func TestTransportCanCallItsClientInABurst(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		transport := &consulting{next: &busyCluster{distance: time.Millisecond}}
-		transport.calls = dialTwo(t, transport, client.WithTimeout(2*time.Second))
-		var failed atomic.Int64
-		begun := time.Now()
-		together(600, func(int) {
-			if _, err := transport.calls.Counter("g", "n").Add(t.Context(), 1); err != nil {
-				failed.Add(1)
-			}
+	for name, consult := range map[string]func(request context.Context, c *client.Client) error{
+		"without the context": func(_ context.Context, c *client.Client) error {
+			_, err := c.Get(context.Background(), "g")
+			return err
+		},
+		"in another goroutine": func(request context.Context, c *client.Client) (err error) {
+			together(1, func(int) { _, err = c.Get(request, "g") })
+			return err
+		},
+		"to add": func(_ context.Context, c *client.Client) error {
+			_, err := c.Counter("g", "n").Add(context.Background(), 1)
+			return err
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				cluster := &busyCluster{distance: time.Millisecond}
+				var c *client.Client
+				c = dialTwo(t, roundTripper(func(r *http.Request) (*http.Response, error) {
+					if r.URL.Query().Has("consistency") {
+						time.Sleep(time.Millisecond) // lets the other calls take all the room
+						if err := consult(r.Context(), c); err != nil {
+							return nil, err
+						}
+					}
+					return cluster.RoundTrip(r)
+				}), client.WithTimeout(2*time.Second), client.WithCoalescing(time.Millisecond))
+				var failed atomic.Int64
+				begun := time.Now()
+				together(600, func(int) {
+					if _, err := c.GetStale(t.Context(), "g"); err != nil {
+						failed.Add(1)
+					}
+				})
+				if took := time.Since(begun); failed.Load() > 0 || took > 100*time.Millisecond || took < 3*time.Millisecond {
+					t.Errorf("%d calls have failed in %v of virtual time", failed.Load(), took)
+				}
+			})
 		})
-		if took := time.Since(begun); failed.Load() > 0 || took > 100*time.Millisecond {
-			t.Errorf("%d calls have failed in %v of virtual time", failed.Load(), took)
-		}
-	})
+	}
 }

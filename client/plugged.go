@@ -1,13 +1,13 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/http"
 	"reflect"
+	"runtime"
+	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -25,60 +25,26 @@ func isPlain(transport http.RoundTripper) bool {
 	return standard.Proxy == nil || reflect.ValueOf(standard.Proxy).Pointer() == reflect.ValueOf(http.ProxyFromEnvironment).Pointer()
 }
 
-// loan is a caller's context for the time of its call. Frameworks such as Gin reuse a context
-// afterwards, when goroutines of net/http and of the client can still hold it.
-type loan struct {
-	done <-chan struct{}
+func (c *config) hasTransport() bool { return c.http != nil && c.http.Transport != nil }
 
-	mu     sync.Mutex
-	caller context.Context
+// inFlight is the context key that marks a request for the program's transport.
+type inFlight struct{ of *Client }
+
+// isNested reports whether a transport makes a call for one of the client's requests. The call uses
+// the turn of that request, or each could wait for the other.
+func (c *Client) isNested(ctx context.Context) bool {
+	return c.config.hasTransport() && (ctx.Value(inFlight{c}) != nil || !c.plain && isCalledByFly())
 }
 
-func lend(caller context.Context) *loan { return &loan{caller: caller, done: caller.Done()} }
+var flyEntry = reflect.ValueOf((*Client).fly).Pointer()
 
-// end makes sure that the caller's context is not used again.
-func (l *loan) end() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.caller = context.Background()
-}
-
-func (l *loan) Done() <-chan struct{} { return l.done }
-
-func (l *loan) Deadline() (time.Time, bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.caller.Deadline()
-}
-
-func (l *loan) Value(key any) any {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.caller.Value(key)
-}
-
-func (l *loan) Err() error {
-	select {
-	case <-l.done:
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		return cmp.Or(l.caller.Err(), context.Canceled)
-	default:
-		return nil
-	}
-}
-
-// borrowed is a context that ends with one context, and has the values of another one.
-type borrowed struct {
-	context.Context
-	values context.Context
-}
-
-func (b borrowed) Value(key any) any {
-	if value := b.Context.Value(key); value != nil {
-		return value
-	}
-	return b.values.Value(key)
+// isCalledByFly finds the calls of a transport that does not pass on its request's context.
+func isCalledByFly() bool {
+	var stack [64]uintptr
+	return slices.ContainsFunc(stack[:runtime.Callers(0, stack[:])], func(pc uintptr) bool {
+		f := runtime.FuncForPC(pc - 1)
+		return f != nil && f.Entry() == flyEntry
+	})
 }
 
 // fixedToken is the context key of a token that replaces the client's token source, for work that

@@ -3,6 +3,7 @@ package client_test
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net"
 	"net/http"
 	"net/http/httptrace"
@@ -15,6 +16,7 @@ import (
 	"time"
 
 	"tally/client"
+	"tally/counter"
 	"tally/internal/testkit/clustertest"
 )
 
@@ -221,6 +223,67 @@ func TestProbesSurviveATransportThatNeedsACaller(t *testing.T) {
 		s, ctx := newSite(), asTenant(t.Context(), "ann")
 		s.inspect = func(r *http.Request) { tenantOf(r.Context()) }
 		c := s.dial(ctx, t, "old-follower")
-		wantOnly(t, s.likeFor(ctx, t, c, time.Minute), "old at ")
+		wantOnly(t, s.likeFor(ctx, t, c, time.Minute), "old at old-leader")
+	})
+}
+
+func TestDiscoveryWithCredentialsFromTheTransport(t *testing.T) {
+	for name, anonymous := range map[string]roundTripper{
+		"the transport refuses": func(*http.Request) (*http.Response, error) { return nil, errors.New("no tenant") },
+		"a gateway refuses":     (&script{steps: steps(proxy(http.StatusForbidden))}).RoundTrip,
+		"the node refuses":      (&script{steps: steps(refuse(counter.Unauthenticated, nil))}).RoundTrip,
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s, ctx := newSite(), asTenant(t.Context(), "ann")
+				transport := roundTripper(func(r *http.Request) (*http.Response, error) {
+					if r.Context().Value(tenantKey{}) == nil {
+						return anonymous(r)
+					}
+					return s.RoundTrip(r)
+				})
+				c, err := client.New([]string{"old-follower:1"}, client.WithHTTPClient(&http.Client{Transport: transport}))
+				must(err)
+				defer func() { must(c.Close()) }()
+				once := &recycled{t: t, caller: ctx}
+				_, err = c.Counter("room", "likes").Add(once, 1)
+				must(err)
+				once.over.Store(true)
+				time.Sleep(time.Second)
+				s.point("old-follower", "")
+				if _, err := c.Counter("room", "likes").Add(ctx, 1); err != nil {
+					t.Errorf("the client has not found the leader: %v", err)
+				}
+			})
+		})
+	}
+}
+
+// net/http dials in a goroutine of its own, where a panic ends the program.
+func TestDialerHasTheValuesThatItNeeds(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Nodes: 3}, func(t *testing.T, c *clustertest.Cluster) {
+		var dials atomic.Int64
+		transport := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
+			dials.Add(1)
+			time.Sleep(100 * time.Millisecond)
+			if ctx.Value(tenantKey{}) != "ann" {
+				t.Errorf("a dial of %s has no tenant", addr)
+			}
+			return c.Network().Host("client").Dial(ctx, addr)
+		}}
+		calls, err := client.New([]string{c.WaitLeader().ID + ":8101"}, client.WithHTTPClient(&http.Client{Transport: transport}))
+		must(err)
+		for _, patience := range []time.Duration{time.Second, time.Millisecond} { // the second dial outlasts its call
+			caller, cancel := impatient(asTenant(t.Context(), "ann"), patience)
+			ctx := &recycled{t: t, caller: caller}
+			_, _ = calls.Get(ctx, "g")
+			ctx.over.Store(true)
+			cancel()
+			time.Sleep(time.Second)
+		}
+		must(calls.Close())
+		if dials.Load() <= 2 {
+			t.Error("no probe has dialled")
+		}
 	})
 }

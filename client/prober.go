@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"net/http/httptrace"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -22,7 +23,7 @@ const (
 )
 
 // prober makes all requests that belong to no call, one task after the other. Only calls and
-// watches start it, so an idle client sends nothing. It never sees their contexts.
+// watches start it, so an idle client sends nothing.
 type prober struct {
 	client  *Client
 	noAdmin atomic.Bool // the token may not see the cluster, only its nodes
@@ -157,7 +158,7 @@ func (p *prober) probeWith(ctx context.Context, at *endpoint, r *request) (answe
 	if err != nil {
 		return answer
 	}
-	response, err := p.client.http.Do(request)
+	response, err := p.do(request)
 	if err != nil {
 		return answer
 	}
@@ -165,6 +166,45 @@ func (p *prober) probeWith(ctx context.Context, at *endpoint, r *request) (answe
 	_, _ = readBounded(response.Body, replyBytesMax) // so that the connection is reused
 	from, id := originOf(response), p.client.endpoints.home.Load()
 	return readiness{origin: from, at: at, status: response.StatusCode, foreign: from.id != "" && id != nil && from.id != *id}
+}
+
+// do sends a request without context values. It adds those of the newest call only where a program
+// depends on them: for a dial, and after the transport or a server has refused the request.
+func (p *prober) do(request *http.Request) (*http.Response, error) {
+	last := p.client.lastLoan.Load()
+	if last == nil {
+		return p.client.http.Do(request)
+	}
+	var shown atomic.Bool
+	ctx := httptrace.WithClientTrace(request.Context(), &httptrace.ClientTrace{
+		GetConn:      func(string) { shown.Store(true) },
+		ConnectStart: func(_, _ string) {}, // hides the call's own hooks for dials
+	})
+	request = request.WithContext(borrowed{Context: ctx, values: last, shown: &shown})
+	response, err := p.doSafely(request.Clone(request.Context()))
+	if err == nil && !lacksCredentials(response) || err != nil && shown.Load() {
+		return response, err
+	}
+	if err == nil {
+		_ = response.Body.Close()
+	}
+	shown.Store(true)
+	return p.doSafely(request)
+}
+
+func (p *prober) doSafely(request *http.Request) (_ *http.Response, err error) {
+	defer func() {
+		if recover() != nil {
+			err = errNeedsCaller
+		}
+	}()
+	return p.client.http.Do(request)
+}
+
+// lacksCredentials reports whether a node or a gateway may miss what the transport adds for a caller.
+func lacksCredentials(response *http.Response) bool {
+	status := response.StatusCode
+	return status == http.StatusUnauthorized || originOf(response).id == "" && (status == http.StatusBadRequest || status == http.StatusForbidden)
 }
 
 // withLastToken returns a context with the token of the last caller, if tokens depend on callers.
@@ -220,7 +260,7 @@ func (p *prober) askAs(ctx context.Context, to *endpoint) (cluster counter.Clust
 			f = &failure{err: errNeedsCaller, local: true}
 		}
 	}()
-	r := &request{method: http.MethodGet, path: "/v1/cluster", decode: func(r *reply) (err error) {
+	r := &request{method: http.MethodGet, path: "/v1/cluster", probe: true, decode: func(r *reply) (err error) {
 		cluster, err = decodeCluster(r.body)
 		return err
 	}}

@@ -75,9 +75,9 @@ func roundTime(left time.Duration) time.Duration {
 
 // sendShared sends one request for the calls of a flight, and sets their answers.
 func (c *Client) sendShared(ctx context.Context, f *flight) pressure {
-	if c.config.sharing == nil && c.config.http != nil {
+	if c.config.sharing == nil && c.config.hasTransport() {
 		// The transport is plain, but its dialer may expect the values of a call.
-		ctx = borrowed{ctx, f.calls[0].ctx}
+		ctx = borrowed{Context: ctx, values: f.calls[0].ctx}
 	}
 	overloaded := false
 	from, failed := c.fly(ctx, f, request{

@@ -78,15 +78,6 @@ func (c *call) sendAlone(ctx context.Context, f *flight) (failed *failure) {
 	return failed
 }
 
-// inFlight is the context key that marks a request for the program's transport.
-type inFlight struct{ of *Client }
-
-// isNested reports whether a transport makes a call for one of the client's requests. The call uses
-// the turn of that request, or each could wait for the other.
-func (c *Client) isNested(ctx context.Context) bool {
-	return c.config.http != nil && ctx.Value(inFlight{c}) != nil
-}
-
 // fly sends the request of a flight. It picks the endpoint only now, because nodes can fail while
 // a request waits.
 func (c *Client) fly(ctx context.Context, f *flight, r request) (*endpoint, *failure) {
@@ -94,7 +85,7 @@ func (c *Client) fly(ctx context.Context, f *flight, r request) (*endpoint, *fai
 	if ctx.Err() != nil {
 		return to, &failure{err: ctx.Err(), definite: true, local: true}
 	}
-	if c.config.http != nil {
+	if c.config.hasTransport() {
 		ctx = context.WithValue(ctx, inFlight{c}, true)
 	}
 	now := time.Now()
