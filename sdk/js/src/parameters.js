@@ -186,19 +186,10 @@ export function checkNoOthers(others, advice = 'bounds, expiry and holds belong 
 const NARROWING = new Set([
   'prefix', 'prefixes', 'group', 'groups', 'key', 'keys', 'counter', 'counters', 'filter', 'match', 'pattern', 'where', 'only',
   'except', 'exclude', 'include', 'keep', 'limit', 'cursor', 'before', 'after', 'since', 'until', 'older', 'newer', 'if', 'once',
+  'dry', 'dryrun', 'preview', 'simulate',
 ])
-// Words that ask to remove nothing.
-const REHEARSING = new Set(['dry', 'dryrun', 'preview', 'simulate'])
-
-/**
- * A narrowing word counts only at the start of a name, because idempotencyKey and apiKey are harmless.
- *
- * @param {string} name of an option, such as isDryRun or DRY_RUN
- */
-function isNarrowing(name) {
-  const words = name.replace(/([a-z])([A-Z])/g, '$1_$2').toLowerCase().split(/[_-]/)
-  return NARROWING.has(words[0]) || words.some((word) => REHEARSING.has(word))
-}
+// Other spellings of a dry run, such as isDryRun and DRY_RUN.
+const DRY_RUN = /dry[_-]?run$|^(is|should)[_-]?(dry|preview|simulate)$/i
 
 /**
  * Checks the options of a call that removes something, and has no options of its own. An ignored
@@ -212,7 +203,9 @@ function isNarrowing(name) {
 export function checkRemoval(options, call, harmless = []) {
   for (const [name, value] of Object.entries(checkOptions(options, '{timeout: 5000}'))) {
     // Even `prefix: undefined` shows that the caller expects a limit.
-    if (!isNarrowing(name) || harmless.includes(name) || Object.is(value, false)) continue
+    const [word] = name.split(/(?=[A-Z_-])/)
+    const narrows = NARROWING.has(word.toLowerCase()) || (value && DRY_RUN.test(name))
+    if (!narrows || harmless.includes(name) || Object.is(value, false)) continue
     throw TallyError.refused('invalid_request', `${call} has no option ${JSON.stringify(name)}, so nothing was removed; its options are signal and timeout`)
   }
 }

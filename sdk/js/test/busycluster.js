@@ -38,16 +38,17 @@ export class BusyCluster {
    * @param {number} seed
    */
   constructor(t, seed) {
-    const [timers, { now }, { random }] = [{ setTimeout, clearTimeout }, Date, Math]
+    const [globals, { now }, { random }] = [{ setTimeout, clearTimeout, fetch }, Date, Math]
     const startMs = now()
     Object.assign(globalThis, {
       setTimeout: this.#setTimeout,
-      clearTimeout: (/** @type {any} */ timer) => (timer?.cancel ? timer.cancel() : timers.clearTimeout(timer)),
+      clearTimeout: (/** @type {any} */ timer) => (timer?.cancel ? timer.cancel() : globals.clearTimeout(timer)),
+      fetch: this.fetch,
     })
     Date.now = () => startMs + this.nowMs
     Math.random = chanceOf(seed)
     t.after(() => {
-      Object.assign(globalThis, timers)
+      Object.assign(globalThis, globals)
       Date.now = now
       Math.random = random
     })
@@ -55,7 +56,7 @@ export class BusyCluster {
 
   /** @returns {import('../types/index.d.ts').Chat} */
   connect(options = {}) {
-    const tally = connect(['http://a.test', 'http://b.test', 'http://c.test'], { fetch: this.fetch, share: true, ...options })
+    const tally = connect(['http://a.test', 'http://b.test', 'http://c.test'], options)
     tally.setLogLevel(4)
     return tally
   }

@@ -107,7 +107,7 @@ test('a call that removes something refuses options that ask it to remove less',
 test('withdrawAll and deleteRanking ignore options that do not change what is removed', async (t) => {
   const node = await FakeNode.start(t, [], json({ user: 'ann', withdrawn: 2, name: 'top' }))
   const tally = /** @type {any} */ (TIM.connect(node.url))
-  const options = { timeout: 20_000, idempotencyKey: 'k', requestId: 'r', user: 'ann', dryRun: false }
+  const options = { timeout: 20_000, idempotencyKey: 'k', requestId: 'r', user: 'ann', dryRun: false, isDryRun: undefined, showPreview: true, GROUP_ID: 'g' }
   assert.equal(await tally.withdrawAll('ann', options), 2)
   await tally.deleteRanking('top', { ...options, prefix: 'post:', key: 'likes' })
   for (const name of ['group', 'groupID', 'keyList', 'limit', 'dry_run', 'isDryRun', 'is_dry_run', 'DRY_RUN', 'shouldSimulate', 'olderThan']) {

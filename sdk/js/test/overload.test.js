@@ -164,6 +164,7 @@ simulate('pages wait for the Retry-After of an overloaded node, and do not retur
 })
 
 simulate('a custom fetch has few requests open, each in the async context of its call', async (cluster, t) => {
+  if (!Reflect.has(process, 'getBuiltinModule')) return t.skip('needs Node.js 20.16')
   const context = new AsyncLocalStorage()
   t.after(() => context.disable())
   let strangers = 0
@@ -172,21 +173,29 @@ simulate('a custom fetch has few requests open, each in the async context of its
     if (!url.includes(`/g${context.getStore()}/`)) strangers++
     return cluster.fetch(url, init)
   }
-  const tally = cluster.connect({ fetch, share: undefined })
+  const tally = cluster.connect({ fetch })
   for (const i of range(600)) void context.run(i, () => cluster.record(tally.increase(`g${i}`, 'n')))
   await cluster.pass(2000)
   assert.deepEqual([cluster.applied.size, cluster.openMax, strangers], [600, REQUESTS_MAX, 0])
 })
 
-simulate('a custom fetch can wait for a call of its own client in a burst', async (cluster, t) => {
-  if (!Reflect.has(process, 'getBuiltinModule')) return t.skip('needs Node.js 20.16')
-  /** @type {typeof cluster.fetch} */
-  const fetch = async (url, init) => {
-    if (init.method === 'POST') await tally.get('quota')
-    return cluster.fetch(url, init)
-  }
-  const tally = cluster.connect({ fetch, share: undefined })
-  for (const _ of range(REQUESTS_MAX)) void cluster.record(increase(tally))
-  await cluster.pass(2000)
-  assert.deepEqual([cluster.applied.size, cluster.errors().length], [REQUESTS_MAX, 0])
-})
+for (const share of [undefined, true]) {
+  simulate(`a custom fetch can wait for a call of its own client in a burst, with share: ${share}`, async (cluster) => {
+    cluster.capacity = 1e5
+    /** @type {typeof cluster.fetch} */
+    const fetch = async (url, init) => {
+      if ('Idempotency-Key' in init.headers || url.includes('/v1/bulk')) {
+        await new Promise((resolve) => setTimeout(resolve, 20))
+        void cluster.record(outside(() => tally.get('other')))
+        await tally.get('quota')
+      }
+      return cluster.fetch(url, init)
+    }
+    const outside = AsyncLocalStorage.snapshot()
+    const tally = cluster.connect({ fetch, share })
+    const count = share ? 1500 : 300
+    for (const _ of range(count)) void cluster.record(increase(tally))
+    await cluster.pass(2000)
+    assert.deepEqual([cluster.applied.size, cluster.errors().length], [count, 0])
+  })
+}

@@ -19,13 +19,18 @@ const FEW_REQUESTS = 64
 
 /** The queue of all attempts of a server. It decides which are sent when, and sends nothing itself. */
 export class Backlog {
-  #limit = new Limit()
+  #limit
   /** @type {Map<string, Lane>} by name, in the order of their next turns */
   #firsts = new Map()
   /** @type {Map<string, Lane>} */
   #retries = new Map()
   /** How many first attempts go before the next retry, so that retries get at most half of the room. */
   #firstsOwed = 0
+
+  /** @param {boolean} [unlimited] attempts wait only to fill a bulk */
+  constructor(unlimited = false) {
+    this.#limit = new Limit(unlimited)
+  }
 
   /**
    * Waits until an attempt may be sent.

@@ -8,7 +8,7 @@ import { Reads } from './reads.js'
  * contains only those that it uses.
  *
  * @typedef {object} Batching
- * @property {Reads} [reads]
+ * @property {Pick<Reads, 'read'>} [reads]
  * @property {Dispatcher} [dispatcher] limits what a server has in flight
  * @property {boolean} [bulks] changes share bulks
  * @property {boolean} [separate] each request must be made by its own call, in that call's async context
@@ -27,11 +27,24 @@ export function batchingFor(session, { guest, share, fetch }) {
   const needsContext = fetch !== undefined && !visitor && share !== true
   const shares = share ?? !needsContext
   const proves = needsContext && share !== false && !inWorkers() ? provesIdentity : undefined
+  const dispatcher = inPage() || inWorkers() ? undefined : new Dispatcher(session.endpoints, fetch !== undefined)
   return {
     proves,
     separate: needsContext || inWorkers(),
-    reads: shares || proves ? new Reads(session.caller) : undefined,
-    dispatcher: inPage() || inWorkers() ? undefined : new Dispatcher(session.endpoints, needsContext),
+    reads: shares || proves ? readsFor(session.caller, dispatcher) : undefined,
+    dispatcher,
     bulks: shares && !visitor && !inNextServer(),
   }
+}
+
+/**
+ * A read from inside fetch must not join a query that waits for the room which that fetch has taken.
+ *
+ * @param {import('./caller.js').Caller} caller
+ * @param {Dispatcher | undefined} dispatcher
+ * @returns {Pick<Reads, 'read'>}
+ */
+function readsFor(caller, dispatcher) {
+  const [outer, nested] = [new Reads(caller), new Reads(caller)]
+  return { read: (read, identity, scope) => (dispatcher?.isNested ? nested : outer).read(read, identity, scope) }
 }

@@ -20,12 +20,12 @@ let turnContext
 /** Sends each attempt of a server when its turn has come, alone or in a bulk. */
 export class Dispatcher {
   #endpoints
-  #backlog = new Backlog()
+  #backlog
   #sharing
   /** @type {WeakMap<Turn, Promise<Results>>} */
   #bulks = new WeakMap()
-  /** @type {Set<Turn | undefined>} the turns of single attempts in flight */
-  #singles = new Set()
+  /** @type {Set<Turn | undefined>} the turns whose requests are in flight */
+  #flying = new Set()
   #context
 
   /**
@@ -35,8 +35,15 @@ export class Dispatcher {
   constructor(endpoints, mayNest) {
     if (mayNest) turnContext ??= newAsyncContext()
     this.#context = mayNest ? turnContext : undefined
+    // Without a context, calls from inside fetch look like others, and a limit could stall them.
+    this.#backlog = new Backlog(mayNest && !turnContext)
     this.#endpoints = endpoints
     this.#sharing = new Sharing(endpoints)
+  }
+
+  /** Whether fetch has led to the running code, for a request that is still in flight. */
+  get isNested() {
+    return this.#flying.has(this.#context?.getStore())
   }
 
   /**
@@ -47,7 +54,7 @@ export class Dispatcher {
    */
   async send(attempt) {
     // A call from inside fetch uses the turn of that request, or each could wait for the other.
-    if (this.#singles.has(this.#context?.getStore())) return sendAlone(attempt, this.#endpoints)
+    if (this.isNested) return sendAlone(attempt, this.#endpoints)
     let turn = await this.#backlog.wait(attempt, this.#sharing.partyOf(attempt))
     if (turn && turn.attempts.length > 1) {
       const reply = await this.#sendShared(attempt, turn)
@@ -62,19 +69,22 @@ export class Dispatcher {
   async #sendAlone(attempt, turn) {
     if (attempt.scope.aborted) return turn.end('other')
     const passed = this.#sharing.trackSingle()
-    const send = () => sendAlone(attempt, this.#endpoints)
-    this.#singles.add(turn)
     try {
-      const reply = await (this.#context ? this.#context.run(turn, send) : send())
+      const reply = await this.#fly(turn, () => sendAlone(attempt, this.#endpoints))
       if (attempt.request.inBulk) passed()
       turn.end('served')
       return reply
     } catch (error) {
       turn.end(attempt.scope.aborted ? 'unanswered' : outcomeOf(error))
       throw error
-    } finally {
-      this.#singles.delete(turn)
     }
+  }
+
+  /** @type {<T>(turn: Turn, send: () => Promise<T>) => Promise<T>} */
+  #fly(turn, send) {
+    if (!this.#context) return send()
+    this.#flying.add(turn)
+    return this.#context.run(turn, async () => send()).finally(() => this.#flying.delete(turn))
   }
 
   /** @type {(attempt: Attempt, turn: Turn) => Promise<any>} returns undefined if the attempt must go alone */
@@ -93,7 +103,7 @@ export class Dispatcher {
 
   /** @param {Turn} turn */
   async #sendBulk(turn) {
-    const results = await this.#sharing.send(turn.attempts.filter(({ scope }) => !scope.aborted))
+    const results = await this.#fly(turn, () => this.#sharing.send(turn.attempts.filter(({ scope }) => !scope.aborted)))
     const outcomes = Array.from(results.values(), ({ reply, error }) => (reply ? 'served' : outcomeOf(error)))
     turn.end(outcomes.includes('served') ? 'served' : outcomes[0] ?? 'other')
     return results

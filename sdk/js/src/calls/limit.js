@@ -37,9 +37,16 @@ export class Limit {
   #requests = 0
   /** The latency without load. It includes the distance, and for changes the disks. */
   #baseMs = { change: Infinity, read: Infinity }
+  #unlimited
+
+  /** @param {boolean} unlimited there is always room */
+  constructor(unlimited) {
+    this.#unlimited = unlimited
+  }
 
   /** How many more calls can be sent now. */
   get room() {
+    if (this.#unlimited) return Infinity
     return this.#requests < REQUESTS_MAX ? Math.floor(this.#callsMax) - this.#calls : 0
   }
 
