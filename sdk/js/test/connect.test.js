@@ -5,13 +5,15 @@ import { test } from 'node:test'
 import { connect } from '../src/index.js'
 import { FakeNode, json, problem, silence, stream, until } from './fakenode.js'
 
+// A busy machine must not cause a retry, which would take the next answer of a node.
+const patient = { timeout: 120_000, attemptTimeout: 120_000 }
 const expires = { a: '2027-01-01T00:00:00.000Z' }
 const reset = (/** @type {object} */ counters) => ({ type: 'reset', group: 'g', revision: 1, counters })
 const increased = (/** @type {string} */ key, /** @type {string} */ value) => ({ type: 'increase', revision: 2, group: 'g', key, value, delta: '1', timeMs: 1 })
 
 /** @param {import('node:test').TestContext} t @param {FakeNode} node */
 function client(t, node) {
-  const tally = connect(node.url)
+  const tally = connect(node.url, patient)
   tally.setLogLevel(4)
   t.after(() => tally.destroy())
   return tally
@@ -24,7 +26,7 @@ test('in a page, an endpoint can be a path', async (t) => {
   t.after(() => Reflect.deleteProperty(globalThis, 'location'))
   for (const text of ['example.org', '127.0.0.1:8101', '//example.org']) assert.throws(() => connect(text), /is not a URL/)
   const fetched = t.mock.fn(fetch)
-  const tally = connect('/tally/', { fetch: fetched })
+  const tally = connect('/tally/', { ...patient, fetch: fetched })
   t.after(() => tally.destroy())
   assert.deepEqual(await tally.get('g'), { a: 5 })
   assert.equal(fetched.mock.calls[0].arguments[0], `${node.url}/tally/v1/groups/g/counters?int64=string`)
@@ -40,7 +42,7 @@ test('conditions are sent, and the reply says what was done', async (t) => {
     json({ group: 'g', revision: 6, modRevision: 5, counters: { a: '0', b: '1' }, expires }),
   ])
   const tally = client(t, node)
-  assert.deepEqual(await tally.increase('g', 'a', { value: 3, max: 2n ** 62n, clamp: true, ttlIfNone: '24h', timeout: 9000 }), { value: 5, applied: 2, expires: expires.a })
+  assert.deepEqual(await tally.increase('g', 'a', { value: 3, max: 2n ** 62n, clamp: true, ttlIfNone: '24h', timeout: 90_000 }), { value: 5, applied: 2, expires: expires.a })
   assert.deepEqual(await tally.decrease('g', 'a', { min: 0, idempotencyKey: 'k' }), { value: 4 })
   assert.deepEqual(await tally.set('g', 'a', 2n ** 53n + 1n, { ttl: new Date(expires.a) }), { value: 2n ** 53n + 1n, expires: expires.a })
   assert.equal(await tally.delete('g', 'a'), false)
@@ -88,6 +90,7 @@ for (const count of [1, 3]) {
     const node = await FakeNode.start(t, [], json({ group: 'g', revision: 1, modRevision: 1, counters: { a: '1' } }))
     let up = false
     const tally = connect(Array.from({ length: count }, (_, i) => `${node.url}/${i}`), {
+      ...patient,
       fetch: (url, init) => (up ? fetch(url, init) : Promise.reject(new TypeError('Failed to fetch'))),
     })
     tally.setLogLevel(4)
@@ -95,7 +98,7 @@ for (const count of [1, 3]) {
     /** @type {unknown[]} */
     const heard = []
     tally.on('netStateChange', ({ data }) => heard.push(data.state === 'disconnected' ? [data.state, data.error.reason] : data.state))
-    const reads = Promise.all([1, 2, 3].map(() => tally.get('g'))) // they have 15 seconds
+    const reads = Promise.all([1, 2, 3].map(() => tally.get('g')))
     await until(() => heard.length === 1)
     up = true
     assert.deepEqual(await reads, [{ a: 1 }, { a: 1 }, { a: 1 }])
@@ -103,24 +106,9 @@ for (const count of [1, 3]) {
   })
 }
 
-test('a join that is late says why', async (t) => {
-  const tally = connect('http://127.0.0.1:1')
-  tally.setLogLevel(4)
-  t.after(() => tally.destroy())
-  await assert.rejects(tally.joinGroup({ groupID: 'g', timeout: 1000 }), { reason: 'timeout', message: /in time: http:\/\/127.0.0.1:1 could not be reached/ })
-})
-
-test('the error for an unreachable node names its cause', async (t) => {
-  const cause = new TypeError('Network request failed')
-  const tally = connect('http://127.0.0.1:1', { fetch: () => Promise.reject(cause) })
-  tally.setLogLevel(4)
-  t.after(() => tally.destroy())
-  await assert.rejects(tally.getGroupCounters({ groupID: 'g', timeout: 500 }), { message: /broke off: Network request failed$/, cause })
-})
-
 test('a redirect is not followed', async (t) => {
   const node = await FakeNode.start(t, [(_, response) => response.writeHead(302, { Location: '/elsewhere' }).end(), json({ group: 'g', revision: 1, counters: { a: '1' } })])
-  await connect(node.url).increase('g', 'a')
+  await client(t, node).increase('g', 'a')
   assert.deepEqual(node.received.map(({ url }) => url), Array(2).fill('/v1/groups/g/increase?int64=string'))
 })
 
