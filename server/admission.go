@@ -27,7 +27,7 @@ func (n *Node) openAdmission() (_ *admitter, err error) {
 		if a.poller, err = admission.OpenPoller(); err != nil {
 			return nil, err
 		}
-		config.Yield = a.poller.Yield
+		config.Scheduler = a.poller
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	a.stop = cancel

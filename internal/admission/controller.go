@@ -1,7 +1,7 @@
 // Package admission decides when the work of clients begins, so that no load keeps Raft from running.
 //
-// Work waits in one of several queues (queue.go). In each round, each queue may begin a small amount
-// of it. A round ends when the network has been served (poller.go). A request that needs the leader
+// Work waits in one of several queues (queue.go), which take turns in short rounds (rounds.go). The
+// next round begins when the network has been served (poller.go). A request that needs the leader
 // also holds places while it runs (places.go). docs/decisions/0022-admission.md has the reasons.
 package admission
 
@@ -30,75 +30,95 @@ const (
 
 // Config is what a Controller needs. All fields are optional.
 type Config struct {
-	// Yield returns when the goroutines that were ready have had the CPU. It ends a round. A node on a
-	// real network needs Poller.Yield.
-	Yield func()
+	// Scheduler is nil in a simulation. A node on a real network needs a Poller.
+	Scheduler Scheduler
 	// HasLeader reports whether the node knows a leader. Without one, load is not why requests wait.
 	HasLeader func() bool
 	// Memory is nil if there is no limit.
 	Memory *Memory
 }
 
+// Scheduler shows when Raft has had the CPU. The controller makes one call at a time.
+type Scheduler interface {
+	// Poll takes as long as a message of another node would wait.
+	Poll()
+	// Settle returns when no goroutine waits for a CPU.
+	Settle()
+}
+
+// gosched is a Scheduler for a node without real sockets.
+type gosched struct{}
+
+func (gosched) Poll()   { runtime.Gosched() }
+func (gosched) Settle() { runtime.Gosched() }
+
 // Controller admits the work of one node. It is safe for concurrent use.
 type Controller struct {
 	config    Config
+	procs     int        // GOMAXPROCS
 	Metrics   metric.Set // for the caller to register
 	metrics   metrics
 	addresses knownAddresses
 
 	mu                        sync.Mutex
-	accept, watch             *queue
+	accept, watch, replies    *queue
 	strangers, known          entrance
 	local, requests, refusals [classes]*queue
 	all                       []*queue
 	places                    places
-	slowdown                  int       // the allowances are divided by it
-	yielding                  bool      // the goroutine of runRounds exists
-	yielded                   sync.Cond // is signalled when it ends
+	round                     round
+	roundBegan                sync.Cond
+	waking                    int     // waiters that have left their queues, and have not run yet
+	progress                  float64 // see queue.advance
 }
 
-// How much work a queue may begin in one round. The unit is about the cost of a small request.
+// The shares of the queues. They matter only among queues that have waiters.
 const (
-	requestsPerRound   = 32
-	readsPerRound      = 48
-	acceptsPerRound    = 160
-	handshakesPerRound = 4
-	watchesPerRound    = 32
+	requestsShare = 32
+	watchesShare  = 32
+	acceptsShare  = 32
+	// Reads are faster than requests, so a backlog forms where the caller is known.
+	readsShare = 48
+	// Work that is nearly done comes first.
+	repliesShare = 256
+	// A handshake costs about as much as six requests, and only adds to the crowd.
+	handshakesShare = 1
 	// A refusal costs nearly as much as a success. With an equal share, a crowd that returns at once
 	// would leave no time for successes.
-	refusalsPerRound = 2
-	// A larger node gets these amounts for each procsPerAllowance of GOMAXPROCS.
-	procsPerAllowance = 2
+	refusalsShare = 2
+)
 
+// The unit of cost is about that of a small request.
+const (
 	// itemsPerUnit is how many operations or results cost as much as the request that carries them.
 	itemsPerUnit = 8
 	// costMax is low, because the size of a read is only its limit, and it may find far less.
 	costMax = 4
 )
 
-// New returns a controller. It has a goroutine only while a round ends.
+// New returns a controller. It has a goroutine only while a round closes.
 func New(config Config) *Controller {
-	if config.Yield == nil {
-		config.Yield = runtime.Gosched
+	if config.Scheduler == nil {
+		config.Scheduler = gosched{}
 	}
-	c := &Controller{config: config, slowdown: 1, places: places{least: placesMin}}
-	c.yielded.L = &c.mu
+	c := &Controller{config: config, procs: runtime.GOMAXPROCS(0), places: places{least: placesMin}}
+	c.roundBegan.L = &c.mu
 	c.metrics = newMetrics(c)
-	c.accept = c.addQueue("accept", acceptsPerRound)
+	c.accept = c.addQueue("accept", acceptsShare)
 	c.strangers, c.known = c.addEntrance(""), c.addEntrance("_known")
-	c.watch = c.addQueue("watch", watchesPerRound)
+	c.replies = c.addQueue("reply", repliesShare)
+	c.watch = c.addQueue("watch", watchesShare)
 	for class, name := range [classes]string{"services", "users", "visitors"} {
-		c.local[class] = c.addQueue(name+"_local", requestsPerRound)
-		c.requests[class] = c.addQueue(name, requestsPerRound)
+		c.local[class] = c.addQueue(name+"_local", requestsShare)
+		c.requests[class] = c.addQueue(name, requestsShare)
 		c.requests[class].needsPlaces = true
-		c.refusals[class] = c.addQueue(name+"_refused", refusalsPerRound)
+		c.refusals[class] = c.addQueue(name+"_refused", refusalsShare)
 	}
 	return c
 }
 
-func (c *Controller) addQueue(name string, perRound int) *queue {
-	perRound *= max(1, runtime.GOMAXPROCS(0)/procsPerAllowance)
-	q := &queue{perRound: perRound, allowance: perRound, metrics: c.metrics.ofQueue(name)}
+func (c *Controller) addQueue(name string, share float64) *queue {
+	q := &queue{share: share, metrics: c.metrics.ofQueue(name)}
 	c.all = append(c.all, q)
 	return q
 }
@@ -117,12 +137,12 @@ func (c *Controller) hasRequests() bool {
 	return slices.ContainsFunc(c.requests[:], func(q *queue) bool { return !q.isEmpty() })
 }
 
-// Close waits until the last round has ended.
+// Close waits until the last round has closed.
 func (c *Controller) Close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for c.yielding {
-		c.yielded.Wait()
+	for c.round.isClosing() {
+		c.roundBegan.Wait()
 	}
 }
 

@@ -3,7 +3,6 @@ package admission
 import (
 	"context"
 	"slices"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -11,13 +10,27 @@ import (
 	"tally/counter"
 )
 
-const roundTime = time.Millisecond
+// delays is a Scheduler in virtual time.
+type delays struct{ poll, settle time.Duration }
 
-// inRounds runs a test with a controller whose rounds take roundTime.
+func (d *delays) Poll()   { time.Sleep(d.poll) }
+func (d *delays) Settle() { time.Sleep(d.settle) }
+
+// stopRound holds back all work for so long.
+func stopRound(c *Controller, d time.Duration) {
+	c.Close()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.config.Scheduler = &delays{poll: d}
+	c.round.polled, c.round.stopped = time.Now(), true
+	go c.closeRound()
+}
+
+// inRounds runs a test with a controller whose polls take a millisecond.
 func inRounds(t *testing.T, test func(*testing.T, *Controller)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		c := New(Config{Yield: func() { time.Sleep(roundTime) }})
+		c := New(Config{Scheduler: &delays{poll: time.Millisecond}})
 		defer c.Close()
 		test(t, c)
 	})
@@ -120,62 +133,5 @@ func TestOrder(t *testing.T) {
 				t.Errorf("the order is %v, want %v", got, want)
 			}
 		})
-	}
-}
-
-func TestRoundsBoundLocalWork(t *testing.T) {
-	inRounds(t, func(t *testing.T, c *Controller) {
-		const rounds = 50
-		started := time.Now()
-		var crowd sync.WaitGroup
-		for range (1 + rounds) * c.watch.perRound {
-			crowd.Go(func() { c.WatchTurn() })
-		}
-		synctest.Wait()
-		c.Turn(Services)
-		if waited := time.Since(started); waited != 0 {
-			t.Errorf("another queue waited for %v", waited)
-		}
-		crowd.Wait()
-		if took := time.Since(started); took != rounds*roundTime {
-			t.Errorf("the crowd took %v, want %v", took, rounds*roundTime)
-		}
-	})
-}
-
-func TestSlowRoundsGetLessWork(t *testing.T) {
-	c := New(Config{})
-	for _, step := range []struct {
-		took    time.Duration
-		divisor int
-	}{{2 * slowRound, slowdownMax}, {roundTime, 1}} {
-		for range slowdownMax {
-			c.startRound(step.took)
-		}
-		if want := c.watch.perRound / step.divisor; c.watch.allowance != want {
-			t.Errorf("after rounds of %v, %d watchers get a turn, want %d", step.took, c.watch.allowance, want)
-		}
-	}
-}
-
-func TestPollerEndsRounds(t *testing.T) {
-	poller, err := OpenPoller()
-	if err != nil {
-		t.Fatal(err)
-	}
-	rounds := 0
-	c := New(Config{Yield: func() {
-		poller.Yield()
-		rounds++
-	}})
-	for i := range 20 * c.watch.perRound {
-		c.WatchTurn()
-		if i == 10*c.watch.perRound { // connections can outlive a node's shutdown
-			err = poller.Close()
-		}
-	}
-	c.Close()
-	if rounds < 20 || err != nil {
-		t.Errorf("%d rounds, want at least 20; error %v", rounds, err)
 	}
 }

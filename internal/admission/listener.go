@@ -14,6 +14,8 @@ const (
 	handshakeWaitMax = 10 * time.Second
 	// handshakeTimeout is how long a handshake may take after it has waited.
 	handshakeTimeout = 5 * time.Second
+	// acceptsPerTurn is high, because a gift cannot overtake a crowd in the kernel's backlog.
+	acceptsPerTurn = 128
 )
 
 var errHandshakeRefused = errors.New("the node has more TLS handshakes than it can answer in time")
@@ -23,8 +25,8 @@ type entrance struct{ handshake, read *queue }
 
 func (c *Controller) addEntrance(suffix string) entrance {
 	e := entrance{
-		handshake: c.addQueue("handshake"+suffix, handshakesPerRound),
-		read:      c.addQueue("read"+suffix, readsPerRound),
+		handshake: c.addQueue("handshake"+suffix, handshakesShare),
+		read:      c.addQueue("read"+suffix, readsShare),
 	}
 	e.handshake.alwaysNewest = true
 	return e
@@ -40,6 +42,7 @@ type listener struct {
 	net.Listener
 	controller *Controller
 	encrypted  bool
+	accepted   atomic.Int64
 }
 
 func (l *listener) Accept() (net.Conn, error) {
@@ -49,10 +52,13 @@ func (l *listener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		c.enter(context.Background(), c.accept, 1)
-		if c.config.Memory.usage() < closeNewAt {
+		if l.accepted.Add(1)%acceptsPerTurn == 0 {
+			c.enter(context.Background(), c.accept, 1)
+		}
+		known := c.addresses.has(addressOf(accepted))
+		if known || c.config.Memory.usage() < closeNewAt {
 			paced := &conn{Conn: accepted, controller: c, beforeHandshake: l.encrypted}
-			paced.known.Store(c.addresses.has(addressOf(accepted)))
+			paced.known.Store(known)
 			return paced, nil
 		}
 		c.metrics.refusedForMemory.Inc()

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -34,21 +35,20 @@ func connect(c *Controller, encrypted bool) (client, server net.Conn, err error)
 
 func TestConnectionsWaitForTheRound(t *testing.T) {
 	for _, test := range []struct {
-		encrypted   bool
-		round, took time.Duration
-		err         error
+		encrypted bool
+		round     time.Duration
+		err       error
 	}{
-		{false, time.Minute, time.Minute, nil},
-		{true, 8 * time.Second, 8 * time.Second, nil},
-		{true, time.Minute, handshakeWaitMax, errHandshakeRefused},
+		{false, time.Minute, nil},
+		{true, handshakeWaitMax - time.Second, nil},
+		{true, handshakeWaitMax + time.Second, errHandshakeRefused},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			c := New(Config{Yield: func() { time.Sleep(test.round) }})
+			c := New(Config{})
 			defer c.Close()
 			client, server, _ := connect(c, test.encrypted)
 			defer server.Close()
-			c.enter(t.Context(), c.strangers.read, c.strangers.read.perRound)
-			c.enter(t.Context(), c.strangers.handshake, c.strangers.handshake.perRound)
+			stopRound(c, test.round)
 			go func() {
 				_, _ = client.Write([]byte("hello"))
 				_, _ = io.Copy(io.Discard, client)
@@ -56,7 +56,7 @@ func TestConnectionsWaitForTheRound(t *testing.T) {
 			started := time.Now()
 			_ = server.SetDeadline(started.Add(handshakeTimeout))
 			_, err := server.Read(make([]byte, 5))
-			if took := time.Since(started); took != test.took || !errors.Is(err, test.err) {
+			if took := time.Since(started); took != test.round || !errors.Is(err, test.err) {
 				t.Errorf("%+v: got %v after %v", test, err, took)
 			}
 			if test.encrypted && err == nil {
@@ -73,12 +73,22 @@ func TestKnownCallersOvertakeStrangers(t *testing.T) {
 		_, earlier, _ := connect(c, true)
 		for _, known := range []bool{true, false} {
 			SetKnown(tls.Server(earlier, nil), known)
-			c.enter(t.Context(), c.strangers.handshake, c.strangers.handshake.perRound)
 			client, server, _ := connect(c, true)
-			go func() { _, _ = client.Write([]byte("hello")) }()
-			started := time.Now()
-			_, _ = server.Read(make([]byte, 5))
-			if waited := time.Since(started); (waited == 0) != known {
+			stopRound(c, time.Second)
+			var crowd sync.WaitGroup
+			crowd.Go(func() { _, _ = client.Write([]byte("hello")) })
+			var waited time.Duration
+			crowd.Go(func() {
+				started := time.Now()
+				_, _ = server.Read(make([]byte, 5))
+				waited = time.Since(started)
+			})
+			synctest.Wait()
+			for range roundCostPerProc * c.procs {
+				crowd.Go(func() { c.enter(t.Context(), c.strangers.handshake, 1) })
+			}
+			crowd.Wait()
+			if (waited == time.Second) != known {
 				t.Errorf("known: %v; the next connection from the address waited for %v", known, waited)
 			}
 		}
@@ -91,6 +101,16 @@ func TestKnownCallersOvertakeStrangers(t *testing.T) {
 			t.Errorf("%d addresses are remembered", len(c.addresses.set))
 		}
 	})
+}
+
+func TestProbesConnectWhileMemoryIsFull(t *testing.T) {
+	c := New(Config{Memory: &Memory{LimitBytes: 1 << 20, Connections: func() int { return 10_000 }}})
+	for _, known := range []bool{false, true} {
+		c.addresses.record(netip.Addr{}, known) // the address of a pipe
+		if _, _, err := connect(c, false); (err == nil) != known {
+			t.Errorf("known: %v; got %v", known, err)
+		}
+	}
 }
 
 func TestMemory(t *testing.T) {

@@ -78,8 +78,8 @@ type Place struct {
 	since      time.Time
 }
 
-// Release lets other requests begin. Call it once, before cancelling the request's context, and before
-// writing to the client.
+// Release lets other requests begin, and waits until the response may be written. Call it once, before
+// cancelling the request's context.
 func (p Place) Release() {
 	c := p.controller
 	if c == nil {
@@ -87,7 +87,9 @@ func (p Place) Release() {
 	}
 	now := time.Now()
 	c.mu.Lock()
-	defer c.mu.Unlock()
 	c.places.free(p, now)
-	c.serveLocked(c.requests[:], now)
+	c.serveLocked(now)
+	c.mu.Unlock()
+	// One commit answers hundreds of requests at once.
+	c.enter(context.Background(), c.replies, 1)
 }

@@ -31,18 +31,17 @@ func OpenPoller() (*Poller, error) {
 }
 
 const (
-	// drainMax ends a round even if goroutines are still waiting, so that nothing can stop all clients.
-	drainMax = 50 * time.Millisecond
-	// drainPause is about as long as a goroutine runs for a request.
-	drainPause = 10 * time.Microsecond
+	// settleMax ends a round even if goroutines are still waiting, so that nothing can stop all clients.
+	settleMax = 100 * time.Millisecond
+	// settlePause is about as long as a goroutine runs for a request.
+	settlePause = 10 * time.Microsecond
 )
 
-// Yield returns when the network has been polled, and no goroutine waits for a CPU. A heartbeat passes
-// several goroutines, and must not wait for a round at each. Only one caller may yield at a time.
-func (p *Poller) Yield() {
-	p.poll()
-	for began := time.Now(); p.othersWait() && time.Since(began) < drainMax; {
-		time.Sleep(drainPause)
+// Settle returns when no goroutine waits for a CPU. A heartbeat passes several goroutines, and must not
+// wait for a round at each.
+func (p *Poller) Settle() {
+	for began := time.Now(); p.othersWait() && time.Since(began) < settleMax; {
+		time.Sleep(settlePause)
 	}
 }
 
@@ -51,9 +50,9 @@ func (p *Poller) othersWait() bool {
 	return p.runnable[0].Value.Uint64() > 0
 }
 
-// poll sends a byte through the pipe, and returns when Go's network poller has reported it. After
+// Poll sends a byte through the pipe, and returns when Go's network poller has reported it. After
 // Close it returns at once.
-func (p *Poller) poll() {
+func (p *Poller) Poll() {
 	var one [1]byte
 	sent := false
 	// An ordinary Read would find the byte without asking the poller.

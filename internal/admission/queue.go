@@ -11,15 +11,15 @@ const newestAfterLoss = 64
 
 // A queue has the waiters for one sort of work. Controller.mu guards it.
 type queue struct {
-	perRound     int
+	share        float64
 	needsPlaces  bool
 	alwaysNewest bool
 	metrics      queueMetrics
 
-	allowance int       // what is left of perRound in this round
-	held      int       // places
-	waiters   list.List // of *waiter, oldest first
-	newest    int       // how many more waiters are taken from the end
+	due     float64   // the queue with the lowest is next; see advance
+	held    int       // places
+	waiters list.List // of *waiter, oldest first
+	newest  int       // how many more waiters are taken from the end
 }
 
 // A waiter is work that has not begun.
@@ -42,7 +42,24 @@ func (w *waiter) hasTimeFor(needed time.Duration, now time.Time) bool {
 	return left > min(needed, timeout/2)
 }
 
+func (w *waiter) isQueued() bool { return w.element != nil }
+
+// advance charges the queue for work, as in start-time fair queueing. It takes and returns the progress
+// of all queues. A queue that was idle has saved up nothing, but its first waiter is next.
+func (q *queue) advance(progress float64, cost int) float64 {
+	progress = max(progress, q.due)
+	q.due = progress + float64(cost)/q.share
+	return progress
+}
+
 func (q *queue) isEmpty() bool { return q.waiters.Len() == 0 }
+
+func (q *queue) longestWait(now time.Time) time.Duration {
+	if q.isEmpty() {
+		return 0
+	}
+	return now.Sub(q.waiters.Front().Value.(*waiter).arrived)
+}
 
 func (q *queue) push(w *waiter) {
 	w.element = q.waiters.PushBack(w)
@@ -61,11 +78,8 @@ func (q *queue) pop() *waiter {
 	return w
 }
 
-// withdraw removes a waiter that has given up, unless pop has returned it meanwhile.
+// withdraw removes a waiter that has given up.
 func (q *queue) withdraw(w *waiter, disconnected bool) {
-	if w.element == nil {
-		return
-	}
 	q.remove(w)
 	if disconnected {
 		q.newest = newestAfterLoss

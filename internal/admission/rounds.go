@@ -3,24 +3,51 @@ package admission
 import (
 	"context"
 	"errors"
+	"math"
+	"slices"
 	"time"
 )
 
-// Raft can wait for a whole round, so rounds get less work after one has taken longer than slowRound.
 const (
-	slowRound   = 40 * time.Millisecond
-	slowdownMax = 16
+	// roundTime is how long work begins before the controller looks after Raft. It is a time and not an
+	// amount, because a garbage collection makes all work many times slower at once.
+	roundTime = 10 * time.Millisecond
+	// roundCostMin saves a node with few clients most of its polls.
+	roundCostMin = 8
+	// lateAfter is the delay that shows a crowd: of a poll, or of work in a queue. A heartbeat has
+	// several such delays on its way.
+	lateAfter = 40 * time.Millisecond
+
+	// In a crowd, a round has at most roundCostPerProc for each of GOMAXPROCS, because work can block at
+	// once, and use the CPU later.
+	roundCostPerProc = 128
+	// In a crowd, wakingPerProc waiters are woken for each of GOMAXPROCS. The next ones are woken when
+	// half of these have got a CPU.
+	wakingPerProc = 2
 )
+
+// A round is a period in which work begins. It closes with a poll. Controller.mu guards it.
+type round struct {
+	began   time.Time
+	crowded bool      // work had waited for lateAfter when it began
+	cost    int       // of the work that has begun
+	polled  time.Time // zero until the goroutine of Controller.closeRound exists
+	stopped bool      // no more work may begin
+}
+
+func (r *round) isClosing() bool { return !r.polled.IsZero() }
 
 // enter waits in a queue until the work may begin, is too late, or ctx ends.
 func (c *Controller) enter(ctx context.Context, q *queue, cost int) (waited time.Duration, admitted bool) {
+	now := time.Now()
 	c.mu.Lock()
-	if q.isEmpty() && c.isOpenLocked(q) {
-		c.chargeLocked(q, cost)
+	othersFirst := !q.isEmpty() || c.round.crowded && c.waking > 0
+	if !othersFirst && !c.round.stopped && c.hasRoomLocked(q) {
+		c.chargeLocked(q, cost, now)
 		c.mu.Unlock()
 		return 0, true
 	}
-	w := &waiter{cost: cost, arrived: time.Now(), decided: make(chan struct{})}
+	w := &waiter{cost: cost, arrived: now, decided: make(chan struct{})}
 	w.deadline, _ = ctx.Deadline()
 	q.push(w)
 	c.mu.Unlock()
@@ -28,82 +55,91 @@ func (c *Controller) enter(ctx context.Context, q *queue, cost int) (waited time
 	select {
 	case <-w.decided:
 	case <-ctx.Done():
-		c.mu.Lock()
-		q.withdraw(w, errors.Is(ctx.Err(), context.Canceled))
-		c.mu.Unlock()
 	}
-	waited = time.Since(w.arrived)
+	now = time.Now()
+	c.mu.Lock()
+	if w.isQueued() {
+		q.withdraw(w, errors.Is(ctx.Err(), context.Canceled))
+	} else {
+		c.waking--
+		c.serveLocked(now)
+	}
+	c.mu.Unlock()
+	waited = now.Sub(w.arrived)
 	q.metrics.waited.Observe(waited.Seconds())
 	return waited, w.admitted
 }
 
-// isOpenLocked reports whether a queue may begin more work now. Its next work may cost more than is
-// left, or large requests would never begin.
-func (c *Controller) isOpenLocked(q *queue) bool {
-	return q.allowance > 0 && (!q.needsPlaces || c.places.hasRoom(q))
-}
+func (c *Controller) hasRoomLocked(q *queue) bool { return !q.needsPlaces || c.places.hasRoom(q) }
 
-// chargeLocked records that work begins.
-func (c *Controller) chargeLocked(q *queue, cost int) {
+// chargeLocked records that work begins, and closes the round if it is full.
+//
+// Stopping all work costs about a tenth of the rate. So without a crowd, work continues during the
+// poll, unless that is late.
+func (c *Controller) chargeLocked(q *queue, cost int, now time.Time) {
 	if q.needsPlaces {
 		c.places.take(q, cost)
 	}
-	q.allowance -= cost
-	if q.allowance <= 0 && !c.yielding {
-		c.yielding = true
-		go c.runRounds()
+	r := &c.round
+	r.cost += cost
+	if r.isClosing() {
+		r.stopped = now.Sub(r.polled) >= lateAfter
+		return
+	}
+	isOver := r.cost >= roundCostMin && now.Sub(r.began) >= roundTime
+	if isOver || r.crowded && r.cost >= roundCostPerProc*c.procs {
+		r.polled, r.stopped = now, r.crowded
+		go c.closeRound()
 	}
 }
 
-// runRounds starts new rounds as long as a queue uses up its allowance.
-func (c *Controller) runRounds() {
-	for again := true; again; {
-		began := time.Now()
-		c.config.Yield()
-		again = c.startRound(time.Since(began))
-	}
-}
-
-// startRound renews the allowances, and reports whether one is used up again. last is how long the
-// last round took.
-func (c *Controller) startRound(last time.Duration) bool {
+// closeRound starts the next round when Raft has had the CPU.
+func (c *Controller) closeRound() {
+	c.config.Scheduler.Poll()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if last > slowRound {
-		c.slowdown = min(2*c.slowdown, slowdownMax)
-	} else if last < slowRound/2 {
-		c.slowdown = max(c.slowdown-1, 1)
+	if c.round.stopped {
+		c.mu.Unlock()
+		c.config.Scheduler.Settle()
+		c.mu.Lock()
 	}
-	for _, q := range c.all {
-		q.allowance = max(1, q.perRound/c.slowdown)
-	}
-	c.serveLocked(c.all, time.Now())
-	for _, q := range c.all {
-		if q.allowance <= 0 {
-			return true
-		}
-	}
-	c.yielding = false
-	c.yielded.Broadcast()
-	return false
+	now := time.Now()
+	crowded := slices.ContainsFunc(c.all, func(q *queue) bool { return q.longestWait(now) >= lateAfter })
+	c.round = round{began: now, crowded: crowded}
+	c.serveLocked(now)
+	c.roundBegan.Broadcast()
 }
 
-// serveLocked admits or refuses the waiters of these queues, until none may begin more work.
-func (c *Controller) serveLocked(queues []*queue, now time.Time) {
-	for q := c.nextLocked(queues); q != nil; q = c.nextLocked(queues) {
+// serveLocked admits or refuses waiters. In a crowd it takes only a few, and each of them calls it again
+// when it has got a CPU. So waiters never fill Go's run queues.
+func (c *Controller) serveLocked(now time.Time) {
+	wakingMax := math.MaxInt
+	if c.round.crowded {
+		wakingMax = wakingPerProc * c.procs
+	}
+	if c.waking > wakingMax/2 {
+		return
+	}
+	for c.waking < wakingMax && !c.round.stopped {
+		q := c.nextLocked()
+		if q == nil {
+			return
+		}
 		w := q.pop()
 		w.admitted = !q.needsPlaces || w.hasTimeFor(c.places.needed(), now)
 		if w.admitted {
-			c.chargeLocked(q, w.cost)
+			c.progress = q.advance(c.progress, w.cost)
+			c.chargeLocked(q, w.cost, now)
 		}
+		c.waking++
 		close(w.decided)
 	}
 }
 
-// nextLocked returns the open queue with waiters that holds the fewest places, or nil.
-func (c *Controller) nextLocked(queues []*queue) (next *queue) {
-	for _, q := range queues {
-		if !q.isEmpty() && c.isOpenLocked(q) && (next == nil || q.held < next.held) {
+// nextLocked returns the queue whose turn it is, or nil if none has work that could begin.
+func (c *Controller) nextLocked() (next *queue) {
+	for _, q := range c.all {
+		if !q.isEmpty() && (next == nil || q.due < next.due) && c.hasRoomLocked(q) {
 			next = q
 		}
 	}

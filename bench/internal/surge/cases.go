@@ -67,7 +67,7 @@ func Cases() []Case {
 
 // defaults returns the length of the surge and the number of busy loops. A service needs slower
 // nodes than a crowd to outrun them, because its calls share requests.
-func (c Case) defaults() (length time.Duration, loops int) {
+func (c Case) defaults() (length time.Duration, loops float64) {
 	if c.kind == crowd {
 		return 25 * time.Second, 2
 	}

@@ -3,6 +3,8 @@ package surge
 import (
 	"context"
 	"errors"
+	"fmt"
+	"math"
 	"os"
 	"os/exec"
 	"strconv"
@@ -26,12 +28,15 @@ func divideCores(ctx context.Context) (forNodes string, err error) {
 // first (autogroups), so the nodes' share does not depend on their threads or on the callers.
 func ownSession(command ...string) []string { return append([]string{"setsid"}, command...) }
 
-// withBusyLoops keeps a core busy while during runs.
-func withBusyLoops(core string, count int, during func() error) error {
-	// The loop ends by itself if this process is killed.
-	script := "while [ -d /proc/" + strconv.Itoa(os.Getpid()) + " ]; do :; done"
-	command := ownSession("taskset", "-c", core, "sh", "-c", script)
-	for range count {
+// withBusyLoops keeps a core busy while during runs. A fraction of a loop is one with a lower priority.
+func withBusyLoops(core string, count float64, during func() error) error {
+	for left := count; left > 0; left-- {
+		// The loop ends by itself if this process is killed.
+		script := fmt.Sprintf("while [ -d /proc/%d ]; do :; done", os.Getpid())
+		if left < 1 {
+			script = fmt.Sprintf("echo %d >/proc/self/autogroup; %s", niceness(left), script)
+		}
+		command := ownSession("taskset", "-c", core, "sh", "-c", script)
 		loop := exec.Command(command[0], command[1:]...)
 		if err := loop.Start(); err != nil {
 			return err
@@ -42,4 +47,9 @@ func withBusyLoops(core string, count int, during func() error) error {
 		}()
 	}
 	return during()
+}
+
+// niceness returns the nice value that gives a fraction of the usual weight. Each step divides it by 1.25.
+func niceness(fraction float64) int {
+	return min(19, int(math.Round(-math.Log(fraction)/math.Log(1.25))))
 }

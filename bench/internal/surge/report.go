@@ -63,7 +63,7 @@ func (r round) recovery() string {
 }
 
 func printHeading(s subject, capacity float64) {
-	fmt.Printf("\n%s: %s; capacity %.0f/s beside %d busy loops; surge of %v\n", s.name, s.what, capacity, s.loops, s.length)
+	fmt.Printf("\n%s: %s; capacity %.0f/s beside %g busy loops; surge of %v\n", s.name, s.what, capacity, s.loops, s.length)
 	fmt.Printf(rowFormat, "factor", "offered", "goodput", "2nd half", "p50 ms", "p99 ms", "refused", "unknown",
 		"elections", "recovery", "gifts", "probes", "CPU", "MiB", "files")
 }

@@ -18,7 +18,7 @@ type subject struct {
 	Case
 	node, driver []string // commands
 	length       time.Duration
-	loops        int
+	loops        float64
 	profiled     bool
 }
 

@@ -20,8 +20,10 @@ import (
 
 const (
 	capacityCallers = 512
-	capacityTime    = 3 * time.Second
-	defaultWarmup   = time.Second // before the capacity is measured, and before a surge
+	capacityTime    = 5 * time.Second
+	// capacityWarmup lets the heaps grow first. Fresh memory is slow in a virtual machine.
+	capacityWarmup = 3 * time.Second
+	defaultWarmup  = time.Second // before a surge
 
 	defaultFactor = 2
 	calmFactor    = 0.5 // before and after a surge
@@ -35,8 +37,8 @@ type Config struct {
 	Rounds   int
 	Time     time.Duration // of the surge; 0 means the case's default
 	After    time.Duration
-	Loops    int // negative means the case's default
-	Capacity int // calls per second; 0 measures it
+	Loops    float64 // negative means the case's default
+	Capacity int     // calls per second; 0 measures it
 
 	Viewers  int
 	Patience time.Duration
@@ -129,6 +131,7 @@ func (r *run) measure(ctx context.Context, s subject) (rounds []round, err error
 // capacity returns how many calls succeed per second in a closed loop.
 func (r *run) capacity(ctx context.Context, s subject) (float64, error) {
 	s.kills, s.profiled, s.callers.Connected = nobody, false, true
+	s.warmup = capacityWarmup
 	plan := s.plan(0, 0, capacityTime, 0)
 	plan.Callers = cmp.Or(s.inFlight, capacityCallers)
 	o, err := r.play(ctx, s, s.name+"-capacity", plan)
