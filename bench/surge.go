@@ -33,7 +33,7 @@ func surgeCommand() *cobra.Command {
 	f.IntVar(&config.Rounds, "rounds", 1, "`number` of surges for each case and factor")
 	f.DurationVar(&config.Time, "time", 0, "length of a surge (default 25s for a crowd, 8s for a service)")
 	f.DurationVar(&config.After, "after", 5*time.Second, "how long to watch the recovery")
-	f.Float64Var(&config.Loops, "loops", -1, "`number` of busy loops on the nodes' core, such as 0.5 or 2; -1 is 2 for a crowd, 4 for a service")
+	f.Float64Var(&config.Loops, "loops", -1, "`number` of busy loops on the nodes' core, such as 0.5 or 2; -1 is 0.5 for a crowd, 4 for a service")
 	f.IntVar(&config.Capacity, "capacity", 0, "assume this `number` of calls per second, instead of measuring it")
 	f.IntVar(&config.Viewers, "viewers", 12_000, "`number` of viewers in a crowd; each needs an open file")
 	f.DurationVar(&config.Patience, "patience", 10*time.Second, "how long a viewer waits for a response")

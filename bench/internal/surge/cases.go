@@ -69,7 +69,7 @@ func Cases() []Case {
 // nodes than a crowd to outrun them, because its calls share requests.
 func (c Case) defaults() (length time.Duration, loops float64) {
 	if c.kind == crowd {
-		return 25 * time.Second, 2
+		return 25 * time.Second, 0.5
 	}
 	return 8 * time.Second, 4
 }

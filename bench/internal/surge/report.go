@@ -23,7 +23,7 @@ const (
 	recoveredShare = 0.97
 	recoveredTime  = time.Second
 
-	rowFormat = "%7s %7s %7s %8s %6s %6s %7s %7s %9s %8s %7s %7s %6s %9s %11s\n"
+	rowFormat = "%9s %7s %7s %7s %8s %6s %6s %7s %7s %9s %8s %7s %7s %6s %9s %11s\n"
 )
 
 // round is one surge.
@@ -62,9 +62,9 @@ func (r round) recovery() string {
 	return fmt.Sprintf("%.1f s", took.Seconds())
 }
 
-func printHeading(s subject, capacity float64) {
-	fmt.Printf("\n%s: %s; capacity %.0f/s beside %g busy loops; surge of %v\n", s.name, s.what, capacity, s.loops, s.length)
-	fmt.Printf(rowFormat, "factor", "offered", "goodput", "2nd half", "p50 ms", "p99 ms", "refused", "unknown",
+func printHeading(s subject) {
+	fmt.Printf("\n%s: %s; %g busy loops; surge of %v\n", s.name, s.what, s.loops, s.length)
+	fmt.Printf(rowFormat, "capacity", "factor", "offered", "goodput", "2nd half", "p50 ms", "p99 ms", "refused", "unknown",
 		"elections", "recovery", "gifts", "probes", "CPU", "MiB", "files")
 }
 
@@ -89,7 +89,7 @@ func (r round) row() string {
 		elections = strconv.Itoa(r.elections)
 	}
 	return fmt.Sprintf(rowFormat,
-		multiple(r.factor), multiple(offered), multiple(goodput), multiple(lasting),
+		fmt.Sprintf("%.0f/s", r.capacity), multiple(r.factor), multiple(offered), multiple(goodput), multiple(lasting),
 		fmt.Sprint(r.P50.Milliseconds()), fmt.Sprint(r.P99.Milliseconds()),
 		percent(sum.Refused), percent(sum.Unknown()), elections, r.recovery(),
 		pair(r.gifts.passed, r.gifts.sent), pair(r.probes.passed, r.probes.sent),

@@ -1,7 +1,7 @@
 // Package surge measures what happens when calls arrive faster than a cluster can answer.
 //
 // The nodes share one core with busy loops, so that the callers on a second core can outrun them.
-// Each case first measures the capacity in a closed loop. A round then offers half of that, the
+// Each round first measures the capacity in a closed loop. It then offers half of that, the
 // surge, and half again. Every round has new nodes and callers, because a collapse outlasts its cause.
 package surge
 
@@ -102,19 +102,17 @@ func Run(ctx context.Context, on *rig.Rig, config Config) error {
 	return nil
 }
 
-func (r *run) measure(ctx context.Context, s subject) (rounds []round, err error) {
-	capacity := float64(r.Capacity)
-	if capacity == 0 {
-		if capacity, err = r.capacity(ctx, s); err != nil {
-			return nil, err
-		}
-	}
-	printHeading(s, capacity)
+func (r *run) measure(ctx context.Context, s subject) (rounds []round, _ error) {
+	printHeading(s)
 	factors := r.Factors
 	if len(factors) == 0 {
 		factors = []float64{cmp.Or(s.factor, defaultFactor)}
 	}
 	for number := range r.Rounds {
+		capacity, err := r.capacity(ctx, s) // in each round, because a machine's speed drifts
+		if err != nil {
+			return nil, err
+		}
 		for _, factor := range factors {
 			one := round{factor: factor, capacity: capacity, plan: s.plan(capacity, factor, s.length, r.After)}
 			name := fmt.Sprintf("%s-%gx-%d", s.name, factor, number+1)
@@ -130,6 +128,9 @@ func (r *run) measure(ctx context.Context, s subject) (rounds []round, err error
 
 // capacity returns how many calls succeed per second in a closed loop.
 func (r *run) capacity(ctx context.Context, s subject) (float64, error) {
+	if r.Capacity > 0 {
+		return float64(r.Capacity), nil
+	}
 	s.kills, s.profiled, s.callers.Connected = nobody, false, true
 	s.warmup = capacityWarmup
 	plan := s.plan(0, 0, capacityTime, 0)
@@ -143,7 +144,7 @@ func (r *run) capacity(ctx context.Context, s subject) (float64, error) {
 		return 0, fmt.Errorf("no call succeeded: %v", o.Examples)
 	}
 	if failed := sum.Offered - sum.Done; failed > 0 || o.elections > 0 {
-		fmt.Printf("\nThe next capacity may be too low: %d failed calls, %d elections. %v\n", failed, o.elections, o.Examples)
+		fmt.Printf("        The next capacity may be too low: %d failed calls, %d elections. %v\n", failed, o.elections, o.Examples)
 	}
 	return float64(sum.Answered) / capacityTime.Seconds(), nil
 }
