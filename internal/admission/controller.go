@@ -67,6 +67,7 @@ type Controller struct {
 	all                       []*queue
 	places                    places
 	round                     round
+	lastLatePoll              time.Time
 	roundBegan                sync.Cond
 	waking                    int     // waiters that have left their queues, and have not run yet
 	progress                  float64 // see queue.advance

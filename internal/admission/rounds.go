@@ -17,6 +17,8 @@ const (
 	// lateAfter is the delay that shows a crowd: of a poll, or of work in a queue. A heartbeat has
 	// several such delays on its way.
 	lateAfter = 40 * time.Millisecond
+	// crowdedAfterLatePoll covers the time in which a crowd waits in the kernel, and not yet in queues.
+	crowdedAfterLatePoll = 500 * time.Millisecond
 
 	// In a crowd, a round has at most roundCostPerProc for each of GOMAXPROCS, because work can block at
 	// once, and use the CPU later.
@@ -29,7 +31,7 @@ const (
 // A round is a period in which work begins. It closes with a poll. Controller.mu guards it.
 type round struct {
 	began   time.Time
-	crowded bool      // work had waited for lateAfter when it began
+	crowded bool      // see isCrowdedLocked
 	cost    int       // of the work that has begun
 	polled  time.Time // zero until the goroutine of Controller.closeRound exists
 	stopped bool      // no more work may begin
@@ -104,10 +106,17 @@ func (c *Controller) closeRound() {
 		c.mu.Lock()
 	}
 	now := time.Now()
-	crowded := slices.ContainsFunc(c.all, func(q *queue) bool { return q.longestWait(now) >= lateAfter })
-	c.round = round{began: now, crowded: crowded}
+	if now.Sub(c.round.polled) >= lateAfter {
+		c.lastLatePoll = now
+	}
+	c.round = round{began: now, crowded: c.isCrowdedLocked(now)}
 	c.serveLocked(now)
 	c.roundBegan.Broadcast()
+}
+
+func (c *Controller) isCrowdedLocked(now time.Time) bool {
+	hasBacklog := func(q *queue) bool { return q.longestWait(now) >= lateAfter }
+	return now.Sub(c.lastLatePoll) < crowdedAfterLatePoll || slices.ContainsFunc(c.all, hasBacklog)
 }
 
 // serveLocked admits or refuses waiters. In a crowd it takes only a few, and each of them calls it again
