@@ -12,10 +12,10 @@ type Case struct {
 	kind       kind
 	callers    offer.Callers // the fields that differ between cases
 	tls        bool
-	kills      victim        // when the surge begins
-	factor     float64       // replaces defaultFactor
-	inFlight   int           // replaces capacityCallers
-	warmup     time.Duration // replaces defaultWarmup
+	kills      victim  // when the surge begins
+	factor     float64 // replaces defaultFactor
+	inFlight   int     // replaces capacityCallers
+	cheap      bool    // for the nodes, which must be slower still, or the callers run out of CPU first
 }
 
 func (c Case) String() string { return c.name }
@@ -51,15 +51,14 @@ func Cases() []Case {
 			callers: offer.Callers{Action: offer.Like, Connected: true}, tls: true, kills: aFollower,
 		},
 		{name: "go", what: "a Go client increases", kind: goService, callers: offer.Callers{Action: offer.Like, Clients: 1}},
-		{name: "reads", what: "a Go client reads", kind: goService, callers: offer.Callers{Action: offer.Read, Clients: 1}},
+		{name: "reads", what: "a Go client reads", kind: goService, callers: offer.Callers{Action: offer.Read, Clients: 1}, cheap: true},
 		{name: "fleet", what: "20 Go clients increase", kind: goService, callers: offer.Callers{Action: offer.Like, Clients: 20}},
 		{name: "traced", what: "a Go client with a tracing transport increases", kind: goService, callers: traced},
 		{
 			name: "failover", what: "as traced, and the leader is killed, which needs one election",
 			kind: goService, callers: traced, kills: theLeader, factor: calmFactor,
 		},
-		// Node.js is slow until it has compiled the client.
-		{name: "node", what: "a client in Node.js increases", kind: nodeService, warmup: 2 * time.Second},
+		{name: "node", what: "a client in Node.js increases", kind: nodeService, cheap: true},
 		{name: "etcd", what: "etcd gets puts from its Go client", kind: rival},
 		{name: "postgresql", what: "PostgreSQL gets upserts from a pool of 64", kind: rival},
 	}
@@ -68,8 +67,11 @@ func Cases() []Case {
 // defaults returns the length of the surge and the number of busy loops. A service needs slower
 // nodes than a crowd to outrun them, because its calls share requests.
 func (c Case) defaults() (length time.Duration, loops float64) {
-	if c.kind == crowd {
+	switch {
+	case c.kind == crowd:
 		return 25 * time.Second, 0.5
+	case c.cheap:
+		return 12 * time.Second, 12
 	}
-	return 8 * time.Second, 4
+	return 12 * time.Second, 4
 }

@@ -21,9 +21,10 @@ import (
 const (
 	capacityCallers = 512
 	capacityTime    = 5 * time.Second
-	// capacityWarmup lets the heaps grow first. Fresh memory is slow in a virtual machine.
-	capacityWarmup = 3 * time.Second
-	defaultWarmup  = time.Second // before a surge
+	// defaultWarmup lets the heaps grow first. Fresh memory is slow in a virtual machine.
+	defaultWarmup = 3 * time.Second
+	// crowdWarmup is short, so that most viewers connect in the surge.
+	crowdWarmup = time.Second
 
 	defaultFactor = 2
 	calmFactor    = 0.5 // before and after a surge
@@ -132,7 +133,6 @@ func (r *run) capacity(ctx context.Context, s subject) (float64, error) {
 		return float64(r.Capacity), nil
 	}
 	s.kills, s.profiled, s.callers.Connected = nobody, false, true
-	s.warmup = capacityWarmup
 	plan := s.plan(0, 0, capacityTime, 0)
 	plan.Callers = cmp.Or(s.inFlight, capacityCallers)
 	o, err := r.play(ctx, s, s.name+"-capacity", plan)
@@ -150,7 +150,10 @@ func (r *run) capacity(ctx context.Context, s subject) (float64, error) {
 }
 
 func (c Case) plan(capacity, factor float64, length, after time.Duration) offer.Plan {
-	warmup := cmp.Or(c.warmup, defaultWarmup)
+	warmup := defaultWarmup
+	if c.kind == crowd && factor > 0 {
+		warmup = crowdWarmup
+	}
 	phase := func(factor float64, d time.Duration) []int {
 		due := math.Round(capacity * factor * offer.SlotTime.Seconds())
 		return slices.Repeat([]int{int(due)}, slotsIn(d))
