@@ -8,6 +8,7 @@
 //	cluster.js               resources, members, elections and the most active groups
 //	findings.js              the banner: what is wrong, or that the figures are stale
 //	traffic.js               changes, latency and errors
+//	callers.js               the busiest callers
 //	groups.js, group.js      the list of groups; the counters and holds of one
 //	rankings.js              rankings, and the contributors of a counter
 //	pages.js                 a list with pages

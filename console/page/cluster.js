@@ -1,3 +1,4 @@
+import { showCallers } from './callers.js'
 import { $, element, format, groupLink, showRanks, write } from './dom.js'
 import { TrafficView, formatMs } from './traffic.js'
 
@@ -17,15 +18,16 @@ export class ClusterView {
 
   /**
    * @param {import('../../sdk/js/types/index.d.ts').Cluster} cluster
-   * @param {{nodes: object, elections: object[], activity?: object}} [overview] an older node has none
+   * @param {{nodes: object, elections: object[], activity?: object, callers?: object[]}} [overview] an older node has none
    */
-  show(cluster, { nodes, elections, activity } = { nodes: {}, elections: [] }) {
+  show(cluster, { nodes, elections, activity, callers } = { nodes: {}, elections: [] }) {
     const reports = new Map(Object.entries(nodes))
     const committed = Math.max(...cluster.members.map(({ commitIndex }) => commitIndex))
     this.#traffic.add(committed, reports)
     showSummary(cluster, reports)
     $('#cluster tbody').replaceChildren(...cluster.members.map((member) => row(member, reports.get(member.id), committed, this.#traffic.latencies.get(member.id))))
     showActivity(activity)
+    showCallers(callers)
 
     for (const { term, leader, time } of elections) this.#events.set(`term ${term}`, { time: new Date(time), text: `${leader} was elected in term ${term}` })
     if (this.#last) for (const text of differences(this.#last, cluster)) this.#events.set(`${Date.now()} ${text}`, { time: new Date(), text })

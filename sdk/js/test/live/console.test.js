@@ -177,6 +177,17 @@ describe('the console', skipFor(missingForBrowser()), () => {
       assert.doesNotMatch((await page.locator('#cluster td:is([data-label=Version], [data-label=Level])').allTextContents()).join(), /–/)
     })
 
+    test('shows the busiest callers', async (t) => {
+      const name = '<img src=x onerror=alert(1)>'
+      const headers = { authorization: `Bearer ${token({ sub: name, role: 'service' }, secret)}`, 'content-type': 'application/json' }
+      const operations = Array.from({ length: 1000 }, () => ({ op: 'increase', group: 'flood', counters: { a: 1 }, max: 0 }))
+      const response = await fetch(`${cluster.nodes.n2}/v1/batch`, { method: 'POST', headers, body: JSON.stringify({ operations }) })
+      assert.equal((await response.json()).code, 'out_of_bounds')
+      const page = await open(t, cluster.nodes.n1)
+      await signIn(page, admin)
+      await page.locator('#callers tr', { hasText: name }).filter({ hasText: /service1,000[\d.]+ m?s1,000out_of_bounds$/ }).waitFor()
+    })
+
     test('shows rankings and contributors', async (t) => {
       const users = ['<i>ann</i>', 'bob', 'cy', 'di', 'ed', 'flo']
       await tally.batchGroupCounters({ operations: users.map((user, i) => ({ op: 'contribute', groupID: 'live:a', user, counters: { gifts: 60 - 10 * i } })) })
