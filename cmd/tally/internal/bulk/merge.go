@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 	"sync"
 	"time"
 
@@ -28,7 +27,7 @@ type Merge struct {
 	// ID names the merge. Within MergeMemory, merges with one ID add each counter and user once.
 	ID string
 
-	byGroup bool // the plain counts of a group share one ID; see Fit
+	fewIDs bool // see Fit
 }
 
 // MergeCluster is the part of client.Client that a merge uses.
@@ -60,8 +59,8 @@ func (m Merge) Check(ctx context.Context) error {
 	if err := m.checkLevel(ctx); err != nil {
 		return err
 	}
-	return m.eachBatch(ctx, func(batch []addition) error {
-		operations, owners := operationsOf(batch)
+	return m.eachBatch(ctx, func(batch mergeBatch) error {
+		operations, owners := batch.operations()
 		err := m.Cluster.CheckBatch(ctx, operations)
 		if owner, named := refusedOwner(err, owners); named {
 			return refusalAt(batch, owner, err)
@@ -89,14 +88,18 @@ func (m Merge) Write(ctx context.Context, progress Progress) (Merged, error) {
 		all     Merged
 		changed bool // or may have
 	)
-	err := m.eachBatch(ctx, func(batch []addition) error {
-		done, err := m.send(ctx, batch)
+	err := m.eachBatch(ctx, func(batch mergeBatch) error {
+		var done Merged
+		repeated, err := m.dropMerged(ctx, &batch)
+		if err == nil {
+			done, err = m.send(ctx, m.toWrite(batch))
+		}
 		mu.Lock()
 		defer mu.Unlock()
 		changed = changed || err == nil || errors.Is(err, counter.OutcomeUnknown)
 		all.Added += done.Added
 		all.Superseded += done.Superseded
-		all.Repeated += done.Repeated
+		all.Repeated += repeated + done.Repeated
 		progress(all.rows(), len(m.Table.rows))
 		return err
 	})
@@ -107,9 +110,9 @@ func (m Merge) Write(ctx context.Context, progress Progress) (Merged, error) {
 }
 
 // send applies a batch. A refusal by once or require corrects one addition, and the batch is sent again.
-func (m Merge) send(ctx context.Context, batch []addition) (done Merged, _ error) {
-	for len(batch) > 0 {
-		operations, owners := operationsOf(batch)
+func (m Merge) send(ctx context.Context, batch mergeBatch) (done Merged, _ error) {
+	for len(batch.additions) > 0 {
+		operations, owners := batch.operations()
 		_, err := m.Cluster.Batch(ctx, operations)
 		if err == nil {
 			break
@@ -118,15 +121,11 @@ func (m Merge) send(ctx context.Context, batch []addition) (done Merged, _ error
 		case !named:
 			return done, err
 		case errors.Is(err, counter.AlreadyApplied) && owner == wholeBatch:
-			for _, a := range batch {
-				done.Repeated += len(a.rows)
-			}
-			return done, nil
+			done.Repeated += batch.drop(0, len(batch.additions))
 		case errors.Is(err, counter.AlreadyApplied):
-			done.Repeated += len(batch[owner].rows)
-			batch = slices.Delete(batch, owner, owner+1)
+			done.Repeated += batch.drop(owner, owner+1)
 		case errors.Is(err, counter.ConditionFailed):
-			a := &batch[owner]
+			a := &batch.additions[owner]
 			current, err := m.Cluster.Contributions(ctx, a.rows[0].Group, a.rows[0].User)
 			if err != nil {
 				return done, refusalAt(batch, owner, err)
@@ -136,7 +135,7 @@ func (m Merge) send(ctx context.Context, batch []addition) (done Merged, _ error
 			return done, refusalAt(batch, owner, err)
 		}
 	}
-	for _, a := range batch {
+	for _, a := range batch.additions {
 		done.Added += len(a.added())
 		done.Superseded += len(a.rows) - len(a.added())
 	}
@@ -144,24 +143,24 @@ func (m Merge) send(ctx context.Context, batch []addition) (done Merged, _ error
 }
 
 // refusedOwner returns the owner of the operation that err names, if it names one.
-func refusedOwner(err error, owners []int) (owner int, named bool) {
+func refusedOwner[Owner any](err error, owners []Owner) (owner Owner, named bool) {
 	if refusal, ok := errors.AsType[*counter.Error](err); ok && refusal.Operation != nil && *refusal.Operation < len(owners) {
 		return owners[*refusal.Operation], true
 	}
-	return 0, false
+	return owner, false
 }
 
 // refusalAt adds the line of the file to err.
-func refusalAt(batch []addition, owner int, err error) error {
+func refusalAt(batch mergeBatch, owner int, err error) error {
 	if owner == wholeBatch {
 		owner = 0
 	}
-	return fmt.Errorf("%s: %w", batch[owner].rows[0].place(), err)
+	return fmt.Errorf("%s: %w", batch.additions[owner].rows[0].place(), err)
 }
 
 // eachBatch calls send for several parts of the table at a time, until one call fails or ctx ends. It
 // waits for the calls in flight, so that their outcomes are known.
-func (m Merge) eachBatch(ctx context.Context, send func([]addition) error) error {
+func (m Merge) eachBatch(ctx context.Context, send func(mergeBatch) error) error {
 	sends, running := errgroup.WithContext(ctx)
 	sends.SetLimit(mergesInFlight)
 	for rows := range m.Table.parts() {

@@ -31,21 +31,20 @@ func (m Memory) describe(more uint64) string {
 // Fit returns the merge to write, and notes for the operator. It fails if the rows cannot fit into
 // the memory. It changes nothing.
 //
-// An ID takes more memory than a counter. If memory is short, the plain counts of a group therefore
-// share one. That is not the default, because a later run then skips counters that the file has gained.
+// An ID takes more memory than a counter or a like. If memory is short, the merge therefore records
+// fewer. That is not the default, because a later run of an edited file is then less exact.
 func (m Merge) Fit(ctx context.Context, memory Memory) (_ Merge, notes []string, err error) {
-	var need uint64
-	if memory.BytesMax > 0 {
-		need = m.measure(m.Table.rows)
+	if memory.BytesMax == 0 {
+		return m, nil, nil
 	}
-	size := m.Table.Size()
-	saves := size.Rows-size.Contributions > size.Groups
-	if m.byGroup, err = m.chooseIDs(ctx, saves && memory.crowdsOutUsers(need)); err != nil {
-		return m, nil, err
-	}
-	if m.byGroup {
-		notes = append(notes, "to save memory, this merge remembers whole groups; a later run with its ID adds no plain counts to them")
-		need = m.measure(m.Table.rows)
+	need := m.measure(m.Table.rows)
+	if memory.crowdsOutUsers(need) {
+		frugal := m
+		frugal.fewIDs = true
+		if less := frugal.measure(m.Table.rows); less < need {
+			m, need = frugal, less
+			notes = append(notes, "to save memory, this merge stores fewer IDs; a later run of an edited file adds no counters to these groups, and can bring back withdrawn likes")
+		}
 	}
 	if !memory.crowdsOutUsers(need) {
 		return m, notes, nil
@@ -62,51 +61,6 @@ func (m Merge) Fit(ctx context.Context, memory Memory) (_ Merge, notes []string,
 	return m, append(notes, warning), nil
 }
 
-// chooseIDs reports whether groups get the IDs. The choice of an earlier run overrides the wish,
-// because its counts would otherwise be added twice.
-func (m Merge) chooseIDs(ctx context.Context, wish bool) (byGroup bool, _ error) {
-	groups, err := m.hasBegun(ctx, true)
-	if err != nil || !groups && !wish {
-		return false, err
-	}
-	counters, err := m.hasBegun(ctx, false)
-	if groups && counters {
-		return false, errors.New("nothing was merged, because this file overlaps two that were merged in different ways with this ID; remove the groups of one of them")
-	}
-	return !counters, err
-}
-
-// hasBegun reports whether the cluster remembers one of the IDs of the plain counts. It sends them
-// with conditions that contradict each other, so that they are looked up but never recorded.
-func (m Merge) hasBegun(ctx context.Context, byGroup bool) (bool, error) {
-	m.byGroup = byGroup
-	err := m.eachBatch(ctx, func(batch []addition) error {
-		var probe []counter.Operation
-		for _, a := range batch {
-			if a.rows[0].User == "" {
-				probe = append(probe, once(a.rows[0].Group, a.id))
-			}
-		}
-		if probe == nil {
-			return nil
-		}
-		first := batch[0].rows[0]
-		for value := range int64(2) {
-			required := []counter.Counter{{Key: first.Key, Value: value}}
-			probe = append(probe, counter.Operation{Kind: counter.Require, Group: first.Group, Counters: required})
-		}
-		_, err := m.Cluster.Batch(ctx, probe)
-		if errors.Is(err, counter.ConditionFailed) || errors.Is(err, counter.StateFull) { // a known ID precedes both
-			return nil
-		}
-		return err
-	})
-	if errors.Is(err, counter.AlreadyApplied) {
-		return true, nil
-	}
-	return false, err
-}
-
 // measure returns the memory that the rows and their IDs take in an empty state, without rankings.
 func (m Merge) measure(rows []Row) uint64 {
 	machine, nowMs := fsm.NewMachine(fsm.Config{}), time.Now().UnixMilli()
@@ -116,7 +70,8 @@ func (m Merge) measure(rows []Row) uint64 {
 	}
 	apply(fsm.Command{Type: fsm.TypeTerm, ClusterID: strings.Repeat("0", 32), Level: fsm.HighestLevel})
 	for batch := range m.batchesOf(rows) {
-		operations, _ := operationsOf(batch)
+		batch = m.toWrite(batch)
+		operations, _ := batch.operations()
 		mutation := counter.Mutation{Batch: true, Operations: operations}
 		apply(fsm.Command{Type: fsm.TypeMutation, Level: fsm.LevelOf(&mutation), Mutation: mutation})
 	}

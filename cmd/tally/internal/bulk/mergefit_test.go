@@ -1,21 +1,55 @@
 package bulk
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
 
+	"tally/client"
+	"tally/counter"
 	"tally/server/servertest"
 )
 
-// posts returns the groups from first to before end, each with three counters.
-func posts(t *testing.T, first, end int) *Table {
+func posts(t *testing.T, first, end, counters, likes int) *Table {
+	return parse(t, usersHeader+postRows(first, end, counters, likes))
+}
+
+// postRows returns the groups from first to before end, each with some counters and likes.
+func postRows(first, end, counters, likes int) string {
 	var file strings.Builder
 	for i := first; i < end; i++ {
-		fmt.Fprintf(&file, "post:%d,views,,9\npost:%[1]d,shares,,2\npost:%[1]d,clicks,,3\n", i)
+		for key := range counters {
+			fmt.Fprintf(&file, "post:%d,k%d,,9\n", i, key)
+		}
+		for user := range likes {
+			fmt.Fprintf(&file, "post:%d,likes,u%d,1\n", i, user)
+		}
 	}
-	return parse(t, usersHeader+file.String())
+	return file.String()
 }
+
+// wantPosts checks that each row of posts has counted once.
+func wantPosts(t *testing.T, calls *client.Client, groups, counters, likes int) {
+	t.Helper()
+	var sum int64
+	for group, err := range calls.Groups(t.Context(), "post:", client.IncludeCounters()) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, c := range group.Counters {
+			if sum += c.Value; c.Key != "likes" && c.Value != 9 {
+				t.Fatalf("%s of %s is %d, want 9", c.Key, group.Group, c.Value)
+			}
+		}
+	}
+	if want := int64(groups * (9*counters + likes)); sum != want {
+		t.Errorf("the sum is %d, want %d", sum, want)
+	}
+}
+
+var likesAreChoices = MergeKeys{Exclusive: [][]string{{"likes"}}}
 
 func fitAndWrite(t *testing.T, m Merge, memory Memory) error {
 	m, _, err := m.Fit(t.Context(), memory)
@@ -26,6 +60,12 @@ func fitAndWrite(t *testing.T, m Merge, memory Memory) error {
 }
 
 func TestMergeRestoresHalfOfTheMemory(t *testing.T) {
+	for _, shape := range [][3]int{{500, 1, 0}, {500, 3, 0}, {100, 19, 0}, {10, 1, 100}} {
+		t.Run(fmt.Sprint(shape), func(t *testing.T) { restoreHalf(t, shape[0], shape[1], shape[2]) })
+	}
+}
+
+func restoreHalf(t *testing.T, groups, counters, likes int) {
 	calls := servertest.Start(t).Client()
 	used := func() (bytes uint64) {
 		overview, err := calls.Overview(t.Context())
@@ -37,7 +77,7 @@ func TestMergeRestoresHalfOfTheMemory(t *testing.T) {
 		}
 		return bytes
 	}
-	merge := Merge{Table: posts(t, 0, 500), Cluster: calls}
+	merge := Merge{Table: posts(t, 0, groups, counters, likes), Cluster: calls, Keys: likesAreChoices}
 	if err := merge.Table.Write(t.Context(), calls, noProgress); err != nil {
 		t.Fatal(err)
 	}
@@ -53,26 +93,95 @@ func TestMergeRestoresHalfOfTheMemory(t *testing.T) {
 		if err := fitAndWrite(t, merge, Memory{used(), 2 * half}); err != nil || used() > 2*half*9/10 {
 			t.Fatalf("got %v, and %d of %d bytes are used", err, used(), 2*half)
 		}
-		wantValue(t, calls, "post:499", "views", 9)
+		wantPosts(t, calls, groups, counters, likes)
 	}
 }
 
-// With ample memory, a merge has the IDs of version 0.13.0.
+var ample, short = Memory{}, Memory{Bytes: 95 << 20, BytesMax: 100 << 20}
+
+// Each file overlaps earlier ones, but has other batches.
 func TestMergeCountsOnceIfTheMemoryChanges(t *testing.T) {
 	calls := servertest.Start(t).Client()
-	ample, short := Memory{}, Memory{Bytes: 95 << 20, BytesMax: 100 << 20}
 	for _, run := range []struct {
 		first, end int
 		memory     Memory
-	}{{10, 20, ample}, {0, 40, short}, {50, 60, short}, {40, 80, ample}} {
-		if err := fitAndWrite(t, Merge{Table: posts(t, run.first, run.end), Cluster: calls}, run.memory); err != nil {
+	}{{10, 20, ample}, {0, 40, short}, {50, 60, short}, {41, 80, ample}, {3, 77, short}, {0, 80, ample}} {
+		if err := fitAndWrite(t, Merge{Table: posts(t, run.first, run.end, 7, 1), Cluster: calls, Keys: likesAreChoices}, run.memory); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := fitAndWrite(t, Merge{Table: posts(t, 0, 80), Cluster: calls}, ample); !strings.Contains(fmt.Sprint(err), "overlaps two") {
-		t.Errorf("with both kinds of IDs: got %v", err)
+	wantPosts(t, calls, 80, 7, 1)
+}
+
+func TestMergeWithLittleMemoryRemembersGiftsAndBatches(t *testing.T) {
+	calls := servertest.Start(t).Client()
+	merge := func(rows string) {
+		keys := MergeKeys{Sums: []string{"gifts"}, Exclusive: likesAreChoices.Exclusive}
+		if err := fitAndWrite(t, Merge{Table: parse(t, usersHeader+rows), Cluster: calls, Keys: keys}, short); err != nil {
+			t.Fatal(err)
+		}
 	}
-	for i := range 80 {
-		wantValue(t, calls, fmt.Sprint("post:", i), "views", 9)
+	const rows = "g,likes,ann,1\ng,gifts,bob,5\n"
+	merge(rows)
+	merge(rows + "g,likes,cy,1\n")
+	if _, err := calls.Batch(t.Context(), []counter.Operation{{Kind: counter.Withdraw, Group: "g", Contributor: "ann", Keys: []string{"likes"}}}); err != nil {
+		t.Fatal(err)
+	}
+	merge(rows)
+	wantValue(t, calls, "g", "likes", 1)
+	wantValue(t, calls, "g", "gifts", 5)
+}
+
+// interrupted is a cluster that fails after some successful batches.
+type interrupted struct {
+	*client.Client
+	left int
+}
+
+func (c *interrupted) Batch(ctx context.Context, operations []counter.Operation, _ ...client.CallOption) (counter.Result, error) {
+	if c.left == 0 {
+		return counter.Result{}, counter.NoLeader
+	}
+	result, err := c.Client.Batch(ctx, operations)
+	if err == nil {
+		c.left--
+	}
+	return result, err
+}
+
+// The first run has too little memory, and stops in the middle of a group.
+func TestAnotherRunCompletesAMerge(t *testing.T) {
+	write := func(t *testing.T, m Merge) error {
+		_, err := m.Write(t.Context(), noProgress)
+		return err
+	}
+	for name, complete := range map[string]func(*testing.T, Merge) error{
+		"a run that began at the same time": write,
+		"a run of a longer file": func(t *testing.T, m Merge) error {
+			m.Table = parse(t, usersHeader+"a,k,,1\n"+postRows(0, 30, 7, 0))
+			return write(t, m)
+		},
+		"version 0.13.0, which looks nothing up": func(t *testing.T, m Merge) error {
+			return m.eachBatch(t.Context(), func(batch mergeBatch) error {
+				_, err := m.send(t.Context(), batch)
+				return err
+			})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			calls := servertest.Start(t).Client()
+			second, _, err := Merge{Table: posts(t, 0, 30, 7, 0), Cluster: calls}.Fit(t.Context(), ample)
+			if err != nil {
+				t.Fatal(err)
+			}
+			first := Merge{Table: second.Table, Cluster: &interrupted{calls, 2}}
+			if _, stopped := errors.AsType[*Incomplete](fitAndWrite(t, first, short)); !stopped {
+				t.Fatal("the first run has not stopped")
+			}
+			if err := complete(t, second); err != nil {
+				t.Fatal(err)
+			}
+			wantPosts(t, calls, 30, 7, 0)
+		})
 	}
 }

@@ -42,6 +42,11 @@ func (k MergeKeys) setOf(key string) []string {
 	return nil
 }
 
+// areChoices reports whether the keys of all rows are in exclusive sets.
+func (k MergeKeys) areChoices(rows []Row) bool {
+	return !slices.ContainsFunc(rows, func(row Row) bool { return k.setOf(row.Key) == nil })
+}
+
 // rivals returns the keys on which a contribution of the user supersedes the row. current has the
 // user's contribution to each counter of the group, including those of 0.
 func (k MergeKeys) rivals(row *Row, current []counter.Contribution) []string {

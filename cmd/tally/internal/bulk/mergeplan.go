@@ -15,11 +15,16 @@ import (
 // of one user to one group. It is applied whole and at most once.
 type addition struct {
 	rows []Row
-	id   string
+	id   string // "" if only the batch is remembered
+	// through has an ID for this plain count, and one for each later one of the group. Each says that
+	// the group's plain counts are merged up to there.
+	through []string
 	// reconciled is set if the user has contributions in the cluster. The ID is recorded even if they
 	// supersede all rows, or a repeated merge would add the rows after the user has withdrawn those.
 	reconciled *reconciled
 }
+
+func (a *addition) isPlain() bool { return a.rows[0].User == "" }
 
 // added returns the rows that are not superseded.
 func (a *addition) added() []Row {
@@ -49,12 +54,12 @@ func (m Merge) additionsOf(group []Row) []addition {
 			}
 		}
 	}
-	if m.byGroup && len(counts) > 0 {
-		whole := addition{id: onceID(m.ID, group[0].Group, "group")}
-		for _, a := range counts {
-			whole.rows = append(whole.rows, a.rows...)
-		}
-		counts = []addition{whole}
+	through := make([]string, len(counts))
+	for i := range counts {
+		through[i], counts[i].through = onceID(counts[i].id, "through"), through[i:]
+	}
+	if len(counts) > 0 { // a file with other counters must find this one, too
+		through[len(counts)-1] = onceID(m.ID, group[0].Group, "group")
 	}
 	return append(counts, users...)
 }
@@ -83,42 +88,76 @@ func onceID(names ...string) string {
 // names only one operation, and the rest of the batch is then sent again.
 const mergeRowsMax = 50
 
+// mergeBatch is the additions of one request.
+//
+// Its ID lets another run of the same file skip it, whichever IDs the additions have recorded. So
+// batches and their IDs must be the same in every version, and must not depend on the memory.
+type mergeBatch struct {
+	group, id string // of its operation Once
+	additions []addition
+}
+
+func newMergeBatch(additions []addition) mergeBatch {
+	var ids []string
+	for _, a := range additions {
+		ids = append(ids, a.id)
+	}
+	return mergeBatch{group: additions[0].rows[0].Group, id: onceID(ids...), additions: additions}
+}
+
 // batchesOf yields the additions for some whole groups, as many at a time as one batch takes.
-func (m Merge) batchesOf(rows []Row) iter.Seq[[]addition] {
-	return func(yield func([]addition) bool) {
-		var batch []addition
+func (m Merge) batchesOf(rows []Row) iter.Seq[mergeBatch] {
+	return func(yield func(mergeBatch) bool) {
+		var additions []addition
 		size := 0
 		for group := range runs(rows, sameGroup) {
 			for _, a := range m.additionsOf(group) {
 				if size >= mergeRowsMax {
-					if !yield(batch) {
+					if !yield(newMergeBatch(additions)) {
 						return
 					}
-					batch, size = nil, 0
+					additions, size = nil, 0
 				}
-				batch = append(batch, a)
+				additions = append(additions, a)
 				size += len(a.rows)
 			}
 		}
-		if len(batch) > 0 {
-			yield(batch)
+		if len(additions) > 0 {
+			yield(newMergeBatch(additions))
 		}
 	}
+}
+
+// toWrite returns the batch, with fewer IDs if memory is short. The plain counts of a group then become
+// one addition. Choices get no ID, because their condition already keeps them from counting twice.
+func (m Merge) toWrite(batch mergeBatch) mergeBatch {
+	if !m.fewIDs {
+		return batch
+	}
+	var result []addition
+	for _, a := range batch.additions {
+		last := len(result) - 1
+		switch {
+		case a.isPlain() && last >= 0 && result[last].rows[0].Group == a.rows[0].Group:
+			result[last] = addition{rows: slices.Concat(result[last].rows, a.rows), id: a.through[0]}
+			continue
+		case !a.isPlain() && m.Keys.areChoices(a.rows):
+			a.id = ""
+		}
+		result = append(result, a)
+	}
+	batch.additions = result
+	return batch
 }
 
 // wholeBatch is the owner of an operation that belongs to no single addition.
 const wholeBatch = -1
 
-// operationsOf returns the operations of a batch, and for each the index of its addition. The first
-// records an ID for all additions together, so that a repeated merge skips them with one request.
-func operationsOf(batch []addition) (operations []counter.Operation, owners []int) {
-	var ids []string
-	for _, a := range batch {
-		ids = append(ids, a.id)
-	}
-	operations = append(operations, once(batch[0].rows[0].Group, onceID(ids...)))
+// operations returns the operations of a batch, and for each the index of its addition.
+func (b *mergeBatch) operations() (operations []counter.Operation, owners []int) {
+	operations = append(operations, once(b.group, b.id))
 	owners = append(owners, wholeBatch)
-	for i, a := range batch {
+	for i, a := range b.additions {
 		for _, o := range a.operations(int64(i)) {
 			operations = append(operations, o)
 			owners = append(owners, i)
@@ -127,10 +166,21 @@ func operationsOf(batch []addition) (operations []counter.Operation, owners []in
 	return operations, owners
 }
 
-func (a *addition) operations(tiebreak int64) []counter.Operation {
+// drop removes additions, and returns the number of their rows.
+func (b *mergeBatch) drop(from, to int) (rows int) {
+	for _, a := range b.additions[from:to] {
+		rows += len(a.rows)
+	}
+	b.additions = slices.Delete(b.additions, from, to)
+	return rows
+}
+
+func (a *addition) operations(tiebreak int64) (operations []counter.Operation) {
 	first := &a.rows[0]
-	operations := []counter.Operation{once(first.Group, a.id)}
-	if first.User == "" {
+	if a.id != "" {
+		operations = append(operations, once(first.Group, a.id))
+	}
+	if a.isPlain() {
 		for _, row := range a.rows {
 			operations = append(operations, row.merged(counter.Increase))
 		}

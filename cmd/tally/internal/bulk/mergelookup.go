@@ -1,0 +1,62 @@
+package bulk
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"tally/counter"
+)
+
+// dropMerged removes the additions that a run of another file has merged, and returns the number of
+// removed rows. The batch itself would miss those that were recorded under other IDs than its own.
+func (m Merge) dropMerged(ctx context.Context, batch *mergeBatch) (rows int, _ error) {
+	for slices.ContainsFunc(batch.additions, func(a addition) bool { return m.fewIDs || a.isPlain() }) {
+		operations, owners := m.lookups(batch)
+		_, err := m.Cluster.Batch(ctx, operations)
+		switch owner, named := refusedOwner(err, owners); {
+		case errors.Is(err, counter.ConditionFailed), errors.Is(err, counter.StateFull): // a known ID precedes both
+			return rows, nil
+		case !named || !errors.Is(err, counter.AlreadyApplied):
+			return rows, err
+		default:
+			rows += batch.drop(owner.from, owner.to)
+		}
+	}
+	return rows, nil
+}
+
+// span is a range of the additions of a batch.
+type span struct{ from, to int }
+
+// lookups returns a request with the IDs that dropMerged asks for, and the additions that each ID
+// stands for. Its conditions contradict each other, so that the IDs are never recorded.
+func (m Merge) lookups(batch *mergeBatch) (operations []counter.Operation, owners []span) {
+	ask := func(group, id string, from, to int) {
+		operations, owners = append(operations, once(group, id)), append(owners, span{from, to})
+	}
+	ask(batch.group, batch.id, 0, len(batch.additions))
+	from := 0 // the first addition of the current group
+	for i, a := range batch.additions {
+		group := a.rows[0].Group
+		if group != batch.additions[from].rows[0].Group {
+			from = i
+		}
+		if m.fewIDs {
+			ask(group, a.id, i, i+1)
+		}
+		through := a.through
+		if next := i + 1; next < len(batch.additions) && batch.additions[next].rows[0].Group == group {
+			through = through[:len(through)-len(batch.additions[next].through)] // the next one asks for the rest
+		}
+		for _, id := range through {
+			ask(group, id, from, i+1)
+		}
+	}
+	first := batch.additions[0].rows[0]
+	for value := range int64(2) {
+		required := []counter.Counter{{Key: first.Key, Value: value}}
+		operations = append(operations, counter.Operation{Kind: counter.Require, Group: first.Group, Counters: required})
+	}
+	return operations, owners
+}
