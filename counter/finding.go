@@ -13,9 +13,10 @@ type Finding struct {
 // Severity says how urgent a Finding is.
 type Severity string
 
-// After a warning the cluster still works. After a critical finding it refuses changes, or its data
-// is in danger.
+// A notice comes before anything fails. After a warning a part has failed, but the cluster still
+// works. After a critical finding it refuses changes, or its data is in danger.
 const (
+	SeverityNotice   Severity = "notice"
 	SeverityWarning  Severity = "warning"
 	SeverityCritical Severity = "critical"
 )

@@ -2829,7 +2829,7 @@ components:
             required: [code, severity, text, next]
             properties:
               code: {description: For programs. Later versions can add codes., type: string}
-              severity: {type: string, enum: [warning, critical]}
+              severity: {type: string, enum: [notice, warning, critical]}
               text: {description: What is wrong., type: string}
               next: {description: The next step., type: string}
         elections:

@@ -42,6 +42,7 @@ func (p *program) checkFailed(err error, e explanation) int {
 
 type checkFlags struct {
 	limits    health.Limits
+	strict    bool
 	probe     string
 	warnProbe time.Duration
 }
@@ -56,16 +57,16 @@ a shell script.
 The line has the findings of "tally status", each with its next step.
 
 Exit codes:
-  0  OK        there is no finding
-  1  WARNING   the cluster works, but needs attention: a member does not answer or is behind, memory or a
-               disk is nearly full, requests are refused, keys are forgotten early, or the archive fails
+  0  OK        nothing fails; the line may have a notice, such as that memory or a disk is nearly full
+  1  WARNING   the cluster works, but a member does not answer or is behind, requests are refused, keys
+               are forgotten early, or the archive fails; with --strict also for a notice
   2  CRITICAL  no node answers, no leader, too few voters, a full state or disk, corrupt data, data that
                differs, two clusters, or a failed probe
   3  UNKNOWN   the check was not possible: wrong arguments, or no permission
 
 --probe also makes a change and reads it back: it increases the counter "probe" of the given group.`,
 		Example: `  tally check
-  tally check --probe monitoring --warn-probe 500ms
+  tally check --strict --probe monitoring --warn-probe 500ms
   tally check --endpoints 10.0.0.1:8101 --warn-lag 1000 --critical-lag 100000`,
 		Args: arguments(0, 0, "[flags]"),
 	}
@@ -73,6 +74,7 @@ Exit codes:
 	defaults := health.DefaultLimits()
 	c.Flags().Uint64Var(&flags.limits.WarnLag, "warn-lag", defaults.WarnLag, "warn if a member is more `entries` behind")
 	c.Flags().Uint64Var(&flags.limits.CriticalLag, "critical-lag", defaults.CriticalLag, "critical if a member is more `entries` behind")
+	c.Flags().BoolVar(&flags.strict, "strict", false, "also warn of notices, before anything fails")
 	c.Flags().StringVar(&flags.probe, "probe", "", "also change and read a counter of this `group`")
 	c.Flags().DurationVar(&flags.warnProbe, "warn-probe", time.Second, "warn if the probe takes longer")
 	c.Flags().DurationVar(&flags.limits.ArchiveOverdue, "warn-archive-lag", defaults.ArchiveOverdue, "warn if an upload to the archive is overdue for longer")
@@ -84,7 +86,7 @@ Exit codes:
 		if err != nil {
 			return err
 		}
-		result := newCheckResult(cluster, findings, flags.limits)
+		result := flags.result(cluster, findings)
 		if flags.probe != "" {
 			flags.runProbe(c, p, &result)
 		}
@@ -117,11 +119,14 @@ func (r *checkResult) line() string {
 	return fmt.Sprintf("TALLY %s - %s | %s", word, text, strings.Join(r.performance, " "))
 }
 
-func newCheckResult(cluster counter.Cluster, findings []counter.Finding, limits health.Limits) checkResult {
-	r := checkResult{summary: health.Summary(cluster)}
+func (f *checkFlags) result(cluster counter.Cluster, findings []counter.Finding) checkResult {
+	r, limits := checkResult{summary: health.Summary(cluster)}, f.limits
 	codes := map[counter.Severity]int{counter.SeverityWarning: checkWarning, counter.SeverityCritical: checkCritical}
-	for _, f := range findings {
-		r.add(codes[f.Severity], "%s; next: %s", f.Text, f.Next)
+	if f.strict { // not the default, because scripts wait for OK before they continue
+		codes[counter.SeverityNotice] = checkWarning
+	}
+	for _, finding := range findings {
+		r.add(codes[finding.Severity], "%s; next: %s", finding.Text, finding.Next)
 	}
 	figures := health.Count(cluster)
 	r.performance = []string{

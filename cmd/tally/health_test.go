@@ -11,6 +11,7 @@ import (
 // Nodes of 0.13.0 send neither findings nor symptoms, and older ones have no overview.
 func TestFindingsOfOlderNodes(t *testing.T) {
 	const full = `{"nodes":{"n1":{"stateBytes":1048576,"stateBytesMax":1048576}}}`
+	const nearlyFull = `{"nodes":{"n1":{"stateBytes":891290,"stateBytesMax":1048576}}}`
 	const problem = "the state is full (100% of 1.0 MiB), so new counters are refused"
 	for _, c := range []struct {
 		line           string
@@ -25,7 +26,10 @@ func TestFindingsOfOlderNodes(t *testing.T) {
 		{"status -o json", 200, full, exitOK, `"code": "state_full"`, ""},
 		{"status -o yaml", 200, `{}`, exitOK, "\nfindings: []\n", ""},
 		{"check", 404, `{"code":"route_not_found","status":404,"definite":true}`, checkOK, "TALLY OK - n1 leads", ""},
-		{"check", 403, `{"code":"forbidden","status":403,"definite":true}`, checkWarning, "are not checked: forbidden", ""},
+		{"check", 403, `{"code":"forbidden","status":403,"definite":true}`, checkOK, "are not checked: forbidden", ""},
+		{"check", 200, nearlyFull, checkOK, "TALLY OK - the state is nearly full (85% ", ""},
+		{"check --strict", 200, nearlyFull, checkWarning, "TALLY WARNING - the state is nearly full (85% ", ""},
+		{"status -o table", 200, nearlyFull, exitOK, "\nNOTICE: the state is nearly full (85% ", ""},
 	} {
 		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path == "/v1/cluster" {

@@ -78,9 +78,9 @@ func TestCheckJudges(t *testing.T) {
 		"far behind":          {counter.Cluster{Leader: leader, Members: []counter.Member{member("n1", nil), member("n2", func(m *counter.Member) { m.AppliedIndex = 1; m.StateHash = nil })}}, checkCritical},
 		"states differ":       {counter.Cluster{Leader: leader, Members: []counter.Member{member("n1", nil), member("n2", func(m *counter.Member) { m.StateHash.Hash = "b" })}}, checkCritical},
 	} {
-		limits := health.Limits{WarnLag: 10, CriticalLag: 50}
+		flags := checkFlags{limits: health.Limits{WarnLag: 10, CriticalLag: 50}}
 		c.cluster.Node = "n1"
-		if v := newCheckResult(c.cluster, health.Judge(health.Facts{Cluster: c.cluster}, limits), limits); v.code != c.want {
+		if v := flags.result(c.cluster, health.Judge(health.Facts{Cluster: c.cluster}, flags.limits)); v.code != c.want {
 			t.Errorf("%s: %d, want %d: %s", name, v.code, c.want, v.line())
 		}
 	}

@@ -1,6 +1,6 @@
 import { $, element, showRows, write } from './dom.js'
 
-/** @typedef {{code: string, severity: 'warning' | 'critical', text: string, next: string}} Finding */
+/** @typedef {{code: string, severity: 'notice' | 'warning' | 'critical', text: string, next: string}} Finding */
 
 /** The tile of the summary that findings are about, by the first word of their code. */
 const TILES = { '#health': ['member', 'no', 'not'], '#memory': ['state'], '#disk': ['disk'], '#archive': ['archive'] }
@@ -10,7 +10,7 @@ const TILES = { '#health': ['member', 'no', 'not'], '#memory': ['state'], '#disk
  *
  * @param {Finding[]} [findings] an older node has none, nor has an overview that did not arrive
  */
-export function showFindings(findings = [{ code: 'unjudged', severity: 'warning', text: 'this node has sent no findings', next: 'run: tally status' }]) {
+export function showFindings(findings = [{ code: 'unjudged', severity: 'notice', text: 'this node has sent no findings', next: 'run: tally status' }]) {
   $('#dashboard').classList.remove('stale')
   showBanner(findings)
   for (const [tile, topics] of Object.entries(TILES)) {
@@ -35,7 +35,7 @@ function showBanner(findings) {
   const create = () => element('li', {}, element('b'), element('span'), element('small'))
   showRows($('#findings ul'), findings.map((finding, i) => ({ ...finding, id: `${i} ${finding.code}` })), ({ id }) => id, create, (row, { severity, text, next }) => {
     row.className = severity
-    write(row.children[0], severity === 'critical' ? 'Critical' : 'Warning')
+    write(row.children[0], severity[0].toUpperCase() + severity.slice(1))
     write(row.children[1], text)
     write(row.children[2], `Next: ${next}`)
   })

@@ -46,7 +46,7 @@ func DefaultLimits() Limits {
 	return Limits{WarnLag: 10_000, CriticalLag: 1_000_000, ArchiveOverdue: 5 * time.Minute}
 }
 
-// Judge returns the problems of a cluster, the critical ones first. The result is never nil. A
+// Judge returns the problems of a cluster, the most severe first. The result is never nil. A
 // problem that only follows from another one is left out.
 func Judge(facts Facts, limits Limits) []counter.Finding {
 	j := judge{Facts: facts, limits: limits, figures: Count(facts.Cluster), findings: []counter.Finding{}}
@@ -58,17 +58,14 @@ func Judge(facts Facts, limits Limits) []counter.Finding {
 	j.load()
 	j.archive()
 	if facts.ReportsError != "" {
-		j.warning("no_overview", "memory, disks and load are not checked: "+facts.ReportsError, "repeat this, and check that GET /v1/cluster/overview reaches the node")
+		j.notice("no_overview", "memory, disks and load are not checked: "+facts.ReportsError, "repeat this, and check that GET /v1/cluster/overview reaches the node")
 	}
 	slices.SortStableFunc(j.findings, func(a, b counter.Finding) int { return cmp.Compare(rank(a), rank(b)) })
 	return j.findings
 }
 
 func rank(f counter.Finding) int {
-	if f.Severity == counter.SeverityCritical {
-		return 0
-	}
-	return 1
+	return slices.Index([]counter.Severity{counter.SeverityCritical, counter.SeverityWarning, counter.SeverityNotice}, f.Severity)
 }
 
 // judge collects the findings of one call of Judge.
@@ -77,6 +74,10 @@ type judge struct {
 	limits   Limits
 	figures  Figures
 	findings []counter.Finding
+}
+
+func (j *judge) notice(code, text, next string) {
+	j.findings = append(j.findings, counter.Finding{Code: code, Severity: counter.SeverityNotice, Text: text, Next: next})
 }
 
 func (j *judge) warning(code, text, next string) {

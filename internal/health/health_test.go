@@ -67,7 +67,7 @@ func TestJudge(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// A critical finding has "!" after its code.
+	// A critical finding has "!" after its code, and a notice "?".
 	for name, c := range map[string]struct {
 		changes []change
 		want    string
@@ -75,7 +75,7 @@ func TestJudge(t *testing.T) {
 		"at every limit":        {[]change{behind(10_000), symptoms("n1", counter.Symptoms{OverloadRate: 1})}, ""},
 		"without reports":       {[]change{func(f *health.Facts) { f.Reports = nil }}, ""},
 		"without limits":        {[]change{report("n1", func(r *counter.NodeReport) { *r = counter.NodeReport{StateBytes: 1} })}, ""},
-		"reports fail":          {[]change{func(f *health.Facts) { f.ReportsError = "timeout" }}, "no_overview"},
+		"reports fail":          {[]change{func(f *health.Facts) { f.ReportsError = "timeout" }}, "no_overview?"},
 		"an election":           {[]change{noLeader, symptoms("n2", counter.Symptoms{NotReady: "an election"})}, "no_leader!"},
 		"a member is down":      {[]change{silent(2), behind(2e6)}, "member_unreachable"},
 		"a member is cut off":   {[]change{silent(2), answers("n3", "c")}, "member_cut_off"},
@@ -86,18 +86,19 @@ func TestJudge(t *testing.T) {
 		"behind":                {[]change{behind(10_001), symptoms("n3", counter.Symptoms{NotReady: "catching up"})}, "member_behind"},
 		"far behind":            {[]change{behind(1_000_001)}, "member_behind!"},
 		"not ready":             {[]change{symptoms("n3", counter.Symptoms{NotReady: "copying"})}, "member_not_ready"},
-		"peers differ":          {[]change{symptoms("n2", counter.Symptoms{PeersMismatch: "x"}), symptoms("n3", counter.Symptoms{PeersMismatch: "y"})}, "peers_differ"},
+		"peers differ":          {[]change{symptoms("n2", counter.Symptoms{PeersMismatch: "x"}), symptoms("n3", counter.Symptoms{PeersMismatch: "y"})}, "peers_differ?"},
 		"critical comes first": {[]change{func(f *health.Facts) {
 			f.Cluster.Members[0].ReloadFailed, f.Cluster.Members[2].StateHash.Hash = true, "other"
 		}}, "data_differs! reload_failed"},
-		"state nearly full":          {[]change{state("n1", 801)}, "state_nearly_full"},
+		"a notice comes last":        {[]change{state("n1", 899), archive(counter.Archive{Error: "a"})}, "archive_failing state_nearly_full?"},
+		"state nearly full":          {[]change{state("n1", 801)}, "state_nearly_full?"},
 		"state full for users":       {[]change{state("n1", 999)}, "state_nearly_full"},
 		"state full":                 {[]change{state("n1", 1000)}, "state_full!"},
-		"only a follower's state":    {[]change{state("n2", 1000)}, "state_nearly_full"},
-		"disk nearly full":           {[]change{report("n2", func(r *counter.NodeReport) { r.DiskFreeBytes-- })}, "disk_nearly_full"},
+		"only a follower's state":    {[]change{state("n2", 1000)}, "state_nearly_full?"},
+		"disk nearly full":           {[]change{report("n2", func(r *counter.NodeReport) { r.DiskFreeBytes-- })}, "disk_nearly_full?"},
 		"disk full":                  {[]change{report("n1", func(r *counter.NodeReport) { r.DiskFreeBytes, r.Symptoms.DiskRefusal = 0, "full" })}, "disk_full!"},
 		"corrupt":                    {[]change{symptoms("n2", counter.Symptoms{Corrupt: true, CorruptionTime: time.Unix(1, 0)})}, "disk_corrupt!"},
-		"repaired":                   {[]change{symptoms("n2", counter.Symptoms{CorruptionTime: time.Unix(1, 0)})}, "disk_repaired"},
+		"repaired":                   {[]change{symptoms("n2", counter.Symptoms{CorruptionTime: time.Unix(1, 0)})}, "disk_repaired?"},
 		"load":                       {[]change{symptoms("n2", counter.Symptoms{OverloadRate: 1.1, KeyAgeSeconds: 28})}, "overloaded keys_forgotten"},
 		"archive within interval":    {[]change{archive(counter.Archive{IntervalSeconds: 3600, LagSeconds: 3900})}, ""},
 		"archive overdue":            {[]change{overdue}, "archive_behind"},
@@ -110,7 +111,7 @@ func TestJudge(t *testing.T) {
 		}
 		var got []string
 		for _, f := range health.Judge(facts, health.DefaultLimits()) {
-			got = append(got, f.Code+map[counter.Severity]string{counter.SeverityCritical: "!"}[f.Severity])
+			got = append(got, f.Code+map[counter.Severity]string{counter.SeverityCritical: "!", counter.SeverityNotice: "?"}[f.Severity])
 			if f.Text == "" || f.Next == "" || !strings.Contains(string(manual), "`"+f.Code+"`") {
 				t.Errorf("%s: %+v lacks a text, a next step, or its place in the manual", name, f)
 			}

@@ -70,7 +70,7 @@ func (j *judge) members() {
 	}
 	for id, report := range j.reports {
 		if mismatch := report.Symptoms.PeersMismatch; mismatch != "" {
-			j.warning("peers_differ", id+" disagrees about the peers: "+mismatch, "give all nodes the same --peers and --voters, and start those listed")
+			j.notice("peers_differ", id+" disagrees about the peers: "+mismatch, "give all nodes the same --peers and --voters, and start those listed")
 			break // the other nodes report the same difference
 		}
 	}

@@ -37,7 +37,7 @@ func (j *judge) ofLeader() counter.NodeReport {
 // state judges the memory for counters. Only the leader's limit refuses changes, but any voter can
 // become the leader.
 func (j *judge) state() {
-	const next = `"tally usage" shows what fills it; delete counters, or raise --state-bytes-max on all nodes`
+	const next = `"tally usage" shows what fills it, with --depth 2 if IDs begin alike; delete counters, or raise --state-bytes-max on all nodes`
 	leader := j.ofLeader()
 	fullest := leader
 	for _, report := range j.reports {
@@ -51,7 +51,7 @@ func (j *judge) state() {
 	case stateShare(leader) >= stateFullForUsers:
 		j.warning("state_nearly_full", "the state is nearly full ("+describeState(leader)+"), so new counters of users with a rate limit are refused", next)
 	case stateShare(fullest) > stateNearlyFull:
-		j.warning("state_nearly_full", "the state is nearly full ("+describeState(fullest)+")", next)
+		j.notice("state_nearly_full", "the state is nearly full ("+describeState(fullest)+")", next)
 	}
 }
 
@@ -74,13 +74,13 @@ func (j *judge) disks() {
 	}
 	for id, report := range j.reports {
 		if refusal == "" && report.DiskFreeBytes/diskReservesMin < report.DiskReserveBytes {
-			j.warning("disk_nearly_full", fmt.Sprintf("%s has %d MiB of disk left, and keeps a reserve of %d MiB", id, report.DiskFreeBytes>>20, report.DiskReserveBytes>>20), freeSpace)
+			j.notice("disk_nearly_full", fmt.Sprintf("%s has %d MiB of disk left, and keeps a reserve of %d MiB", id, report.DiskFreeBytes>>20, report.DiskReserveBytes>>20), freeSpace)
 		}
 		switch symptoms := report.Symptoms; {
 		case symptoms.Corrupt:
 			j.critical("disk_corrupt", id+" has corrupt or missing data that is not repaired, and may not start again", "read its log, and make a backup before you restart it")
 		case !symptoms.CorruptionTime.IsZero():
-			j.warning("disk_repaired", fmt.Sprintf("%s has found corruption at %s, and has repaired it", id, symptoms.CorruptionTime.Format(time.RFC3339)), "check its disk, and replace the disk if this happens again")
+			j.notice("disk_repaired", fmt.Sprintf("%s has found corruption at %s, and has repaired it", id, symptoms.CorruptionTime.Format(time.RFC3339)), "check its disk, and replace the disk if this happens again")
 		}
 	}
 }
@@ -90,13 +90,13 @@ func (j *judge) load() {
 	keyAge := 0.0
 	for id, report := range j.reports {
 		if rate := report.Symptoms.OverloadRate; rate > overloadRateMax {
-			j.warning("overloaded", fmt.Sprintf("%s is overloaded, and refuses %.0f requests per second", id, rate), `"tally top" shows the busiest callers; slow them down, or add CPUs or memory`)
+			j.warning("overloaded", fmt.Sprintf("%s is overloaded, and refuses %.0f requests per second", id, rate), `"tally top --callers" shows the busiest callers; slow them down, or add CPUs or memory`)
 		}
 		keyAge = max(keyAge, report.Symptoms.KeyAgeSeconds)
 	}
 	if keyAge > 0 {
 		j.warning("keys_forgotten", fmt.Sprintf("idempotency keys are forgotten after %.0f s, so a later retry counts twice unless its key is a UUIDv7", keyAge),
-			`let clients send UUIDv7 keys, or deduplicate with once; "tally top" shows the busiest callers`)
+			`let clients send UUIDv7 keys, or deduplicate with once; "tally top --callers" shows the busiest callers`)
 	}
 }
 
