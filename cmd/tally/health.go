@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,24 +22,30 @@ func (p *program) examine(ctx context.Context, limits health.Limits) (counter.Cl
 	facts := health.Facts{Cluster: best.cluster}
 	var viewsErr, reportsErr error
 	var asked sync.WaitGroup
-	calls, err := p.clientOf([]string{best.endpoint}, client.WithoutDiscovery())
-	if err != nil {
-		return counter.Cluster{}, nil, err
-	}
 	asked.Go(func() {
 		var overview counter.Overview
-		overview, reportsErr = calls.Overview(ctx)
+		overview, reportsErr = p.overviewAt(ctx, best.endpoint)
 		facts.Reports = overview.Nodes
 	})
 	facts.Views, viewsErr = p.askViews(ctx)
 	asked.Wait()
-	if err := errors.Join(viewsErr, calls.Close()); err != nil {
-		return counter.Cluster{}, nil, err
+	if viewsErr != nil {
+		return counter.Cluster{}, nil, viewsErr
 	}
 	if reportsErr != nil && !errors.Is(reportsErr, counter.RouteNotFound) { // older nodes have no overview
 		facts.ReportsError, _, _ = strings.Cut(explain(reportsErr, false).text, "\n")
 	}
 	return best.cluster, health.Judge(facts, limits), nil
+}
+
+// overviewAt returns the overview of one node. A node that is cut off would report only itself.
+func (p *program) overviewAt(ctx context.Context, endpoint string) (counter.Overview, error) {
+	calls, err := p.clientOf([]string{endpoint}, client.WithoutDiscovery())
+	if err != nil {
+		return counter.Overview{}, err
+	}
+	overview, err := calls.Overview(ctx)
+	return overview, cmp.Or(err, calls.Close())
 }
 
 // describeFindings returns two lines for each finding: the problem, and the next step.

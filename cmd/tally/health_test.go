@@ -49,20 +49,28 @@ func TestFindingsOfOlderNodes(t *testing.T) {
 	}
 }
 
-func TestStatusFindsANodeThatIsCutOff(t *testing.T) {
+func TestCommandsSeePastANodeThatIsCutOff(t *testing.T) {
 	var endpoints []string
-	for _, view := range []string{
-		`{"clusterId":"c","node":"n3","members":[{"id":"n1","voter":true},{"id":"n2","voter":true},{"id":"n3","voter":true,"reachable":true}]}`,
-		`{"clusterId":"c","node":"n1","leader":{"id":"n1"},"members":[{"id":"n1","voter":true,"reachable":true},{"id":"n2","voter":true,"reachable":true},{"id":"n3","voter":true}]}`,
-	} {
-		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, view) }))
+	for _, answers := range []map[string]string{{
+		"/v1/cluster":          `{"clusterId":"c","node":"n3","members":[{"id":"n1","voter":true},{"id":"n2","voter":true},{"id":"n3","voter":true,"reachable":true}]}`,
+		"/v1/cluster/overview": `{"nodes":{"n3":{}},"callers":[]}`,
+	}, {
+		"/v1/cluster":          `{"clusterId":"c","node":"n1","leader":{"id":"n1"},"members":[{"id":"n1","voter":true,"reachable":true},{"id":"n2","voter":true,"reachable":true},{"id":"n3","voter":true}]}`,
+		"/v1/cluster/overview": `{"nodes":{"n1":{},"n2":{}},"callers":[{"name":"billing","calls":7}]}`,
+	}} {
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, answers[r.URL.Path]) }))
 		t.Cleanup(node.Close)
 		endpoints = append(endpoints, node.URL)
 	}
-	var out strings.Builder
-	p := &program{Stdout: &out, Stderr: &out}
-	p.Run(t.Context(), []string{"status", "--timeout", "1m", "-e", strings.Join(endpoints, ",")})
-	if !strings.Contains(out.String(), "WARNING: cut off: clients reach n3, but n1 does not\n") {
-		t.Error(&out)
+	for line, want := range map[string]string{
+		"status":        "WARNING: cut off: clients reach n3, but n1 does not\n",
+		"top --callers": "note: the calls to n3 are missing, because it does not answer n1\nbilling\t-\t7\t",
+	} {
+		var out strings.Builder
+		p := &program{Stdout: &out, Stderr: &out}
+		p.Run(t.Context(), strings.Fields(line+" --timeout 1m -e "+strings.Join(endpoints, ",")))
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("%s: %s", line, &out)
+		}
 	}
 }

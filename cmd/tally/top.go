@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -41,10 +42,10 @@ format plain has only the groups. With --callers, it prints only the callers, at
 		if *callers && *prefix != "" {
 			return usagef("callers are counted for all groups together; leave out --prefix")
 		}
+		if *callers {
+			return p.topCallers(c.Context(), *limit)
+		}
 		return p.with(func(calls *client.Client) error {
-			if *callers {
-				return p.topCallers(c.Context(), calls, *limit)
-			}
 			// Report an unreachable cluster before the screen is drawn.
 			if _, err := calls.Cluster(c.Context()); err != nil {
 				return err
@@ -77,13 +78,22 @@ func (p *program) topOnce(ctx context.Context, m *top.Monitor, interval time.Dur
 	return p.print(document{value: s, rows: s.GroupRows()})
 }
 
-func (p *program) topCallers(ctx context.Context, calls *client.Client, limit int) error {
-	overview, err := calls.Overview(ctx)
+func (p *program) topCallers(ctx context.Context, limit int) error {
+	best := p.askBestEndpoint(ctx)
+	if best.err != nil {
+		return best.err
+	}
+	overview, err := p.overviewAt(ctx, best.endpoint)
 	if err != nil {
 		return err
 	}
 	if overview.Callers == nil {
 		return errors.New(top.NoCallers)
+	}
+	for _, m := range best.cluster.Members {
+		if _, reported := overview.Nodes[m.ID]; !reported {
+			fmt.Fprintf(p.Stderr, "note: the calls to %s are missing, because it does not answer %s\n", m.ID, best.cluster.Node)
+		}
 	}
 	callers := overview.Callers[:min(limit, len(overview.Callers))]
 	return p.print(document{value: map[string]any{"callers": callers}, header: top.CallersHeader(), rows: top.CallerRows(callers)})
