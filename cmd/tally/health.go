@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync"
 
 	"tally/client"
 	"tally/counter"
@@ -19,19 +18,12 @@ func (p *program) examine(ctx context.Context, limits health.Limits) (counter.Cl
 	if best.err != nil {
 		return counter.Cluster{}, nil, best.err
 	}
-	facts := health.Facts{Cluster: best.cluster}
-	var viewsErr, reportsErr error
-	var asked sync.WaitGroup
-	asked.Go(func() {
-		var overview counter.Overview
-		overview, reportsErr = p.overviewAt(ctx, best.endpoint)
-		facts.Reports = overview.Nodes
-	})
-	facts.Views, viewsErr = p.askViews(ctx)
-	asked.Wait()
-	if viewsErr != nil {
-		return counter.Cluster{}, nil, viewsErr
+	views, err := p.askViews(ctx)
+	if err != nil {
+		return counter.Cluster{}, nil, err
 	}
+	overview, reportsErr := p.overviewAt(ctx, best.endpoint)
+	facts := health.Facts{Cluster: best.cluster, Reports: overview.Nodes, Views: views, Asked: len(p.settings.Endpoints)}
 	if reportsErr != nil && !errors.Is(reportsErr, counter.RouteNotFound) { // older nodes have no overview
 		facts.ReportsError, _, _ = strings.Cut(explain(reportsErr, false).text, "\n")
 	}

@@ -25,6 +25,7 @@ type Facts struct {
 	Cluster counter.Cluster               // as one node sees it
 	Reports map[string]counter.NodeReport // by node ID; any of them can be missing
 	Views   []View                        // of the endpoints that have answered a client
+	Asked   int                           // the number of endpoints that the client has asked
 	// ReportsError says why all reports are missing, although the node should have them.
 	ReportsError string
 }

@@ -131,3 +131,16 @@ func TestDifferentDataNamesAllSides(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 }
+
+func TestTextsFitTheFacts(t *testing.T) {
+	facts := healthy()
+	facts.Cluster.Members[2].Reachable = false
+	facts.Reports["n2"] = counter.NodeReport{StateBytes: 1030, StateBytesMax: 1000}
+	for asked, next := range map[int]string{1: "tally status --endpoints http://n1,http://n2,http://n3", 3: "whether it hangs"} {
+		facts.Asked = asked
+		got := health.Judge(facts, health.DefaultLimits())
+		if len(got) != 2 || !strings.Contains(got[0].Next, next) || strings.Contains(got[1].Text, "nearly") {
+			t.Errorf("with %d endpoints: %+v", asked, got)
+		}
+	}
+}

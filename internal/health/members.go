@@ -97,6 +97,9 @@ func (j *judge) noQuorum(silent, cutOff []counter.Member) {
 // downOrCutOff returns the next step for members that do not answer.
 func (j *judge) downOrCutOff(silent []counter.Member) string {
 	next := "if " + strings.ReplaceAll(ids(silent), ", ", " or ") + " does not run, read its log and start it"
+	if j.Asked >= len(j.Cluster.Members) {
+		return next + "; otherwise check whether it hangs, and its network"
+	}
 	var urls []string
 	for _, m := range j.Cluster.Members {
 		if m.URL != "" {

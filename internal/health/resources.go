@@ -50,6 +50,8 @@ func (j *judge) state() {
 		j.critical("state_full", "the state is full ("+describeState(leader)+"), so new counters are refused", next)
 	case stateShare(leader) >= stateFullForUsers:
 		j.warning("state_nearly_full", "the state is nearly full ("+describeState(leader)+"), so new counters of users with a rate limit are refused", next)
+	case stateShare(fullest) >= 1:
+		j.notice("state_nearly_full", "the state is full for a node that does not lead ("+describeState(fullest)+")", next)
 	case stateShare(fullest) > stateNearlyFull:
 		j.notice("state_nearly_full", "the state is nearly full ("+describeState(fullest)+")", next)
 	}
