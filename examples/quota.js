@@ -61,10 +61,10 @@ export async function bill(service, call, used, monthsLater = 0) {
       { op: 'increase', group: quota, key: 'billed', value: 0, ttlIfNone: '2400h' },
       { op: 'contribute', group: quota, key: 'billed', user: id, ttl: '168h' },
       { op: 'require', group: usage, key: 'closed', value: 0 },
-      // Creates the counter, so that closing needs no room in the group or in memory.
+      // Creates the counter, so that closing needs no memory.
       { op: 'set', group: usage, key: 'closed', value: 0, keep: 'highest' },
-      { op: 'increase', group: usage, key: `${model}:tokens`, value: used },
-      { op: 'increase', group: usage, key: `${model}:micros`, value: used * price },
+      { op: 'increaseContribution', group: usage, key: 'tokens', user: model, value: used },
+      { op: 'increaseContribution', group: usage, key: 'micros', user: model, value: used * price },
     ], { once: { id, group: groupOf('usage', call) } })
   } catch (/** @type {any} */ error) {
     if (error.reason === 'condition_failed') return bill(service, call, used, monthsLater + 1)

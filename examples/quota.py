@@ -31,6 +31,7 @@ import urllib.error
 import urllib.parse
 import urllib.request
 import uuid
+from collections import Counter
 from collections.abc import Iterator
 from typing import Any
 
@@ -65,11 +66,13 @@ class Tally:
         """Applies operations that are safe to repeat. already_applied is a success."""
         self._send("/v1/batch", {"operations": operations})
 
-    def read(self, group: str) -> dict[str, int]:
-        (result,) = self._send("/v1/query", {"reads": [{"group": group}]})["results"]
-        if "error" in result:
-            raise Refused(result["error"]["code"], result["error"]["detail"])
-        return dict(result["counters"])
+    def query(self, *reads: JSON) -> list[JSON]:
+        """Makes several reads at one revision."""
+        results: list[JSON] = self._send("/v1/query", {"reads": reads})["results"]
+        for result in results:
+            if "error" in result:
+                raise Refused(result["error"]["code"], result["error"]["detail"])
+        return results
 
     def _send(self, path: str, content: JSON, seconds: float = 60) -> JSON:
         body = json.dumps(content).encode()
@@ -149,7 +152,7 @@ def bill(tally: Tally, customer: str, month: str, call_id: str, tokens: int, mod
     if tokens < 0 or model not in PRICES:
         raise ValueError(f"a bill needs at least 0 tokens, and one of the models {list(PRICES)}")
     quota = group_of("tokens", customer, month)
-    line = {f"{model}:tokens": tokens, f"{model}:micros": tokens * PRICES[model]}
+    line = {"tokens": tokens, "micros": tokens * PRICES[model]}
     settle: list[JSON] = [
         {"op": "once", "group": group_of("usage", customer, month), "id": call_id, "ttl": "168h"},
         {"op": "release", "group": quota, "hold": call_id},
@@ -164,9 +167,9 @@ def bill(tally: Tally, customer: str, month: str, call_id: str, tokens: int, mod
             tally.batch(
                 *settle,
                 {"op": "require", "group": usage, "counters": {"closed": 0}},
-                # Creates the counter, so that closing needs no room in the group or in memory.
+                # Creates the counter, so that closing needs no memory.
                 {"op": "set", "group": usage, "counters": {"closed": 0}, "keep": "highest"},
-                {"op": "increase", "group": usage, "counters": line},
+                {"op": "increase-contribution", "group": usage, "user": model, "counters": line},
             )
             return
         except Refused as error:
@@ -183,10 +186,16 @@ def close(tally: Tally, customer: str, month: str) -> JSON:
 
 
 def invoice(tally: Tally, customer: str, month: str) -> JSON:
-    lines = tally.read(group_of("usage", customer, month))
-    closed = lines.pop("closed", 0) == 1
-    total = sum(value for key, value in lines.items() if key.endswith(":micros"))
-    return {"closed": closed, "micros": total, "lines": lines}
+    usage = group_of("usage", customer, month)
+    reads = [{"group": usage, "contributors": key, "limit": 1000} for key in ("micros", "tokens")]
+    group, *units = tally.query({"group": usage}, *reads)
+    counters = group["counters"]
+    # The recipe of Tally 0.13.0 had counters for each model, such as large:micros.
+    lines = Counter({key: value for key, value in counters.items() if ":" in key})
+    total = counters.get("micros", 0) + sum(lines[key] for key in lines if key.endswith(":micros"))
+    for unit in units:
+        lines.update({f"{e['user']}:{unit['key']}": e["value"] for e in unit["entries"]})
+    return {"closed": counters.get("closed") == 1, "micros": total, "lines": lines}
 
 
 def group_of(kind: str, customer: str, month: str) -> str:

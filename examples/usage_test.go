@@ -77,6 +77,29 @@ func TestUsageClosesWithoutRoom(t *testing.T) {
 	}
 }
 
+// TestUsageOfManyModels bills more models than a group has counters, in a month that 0.13.0 has begun.
+func TestUsageOfManyModels(t *testing.T) {
+	need.Program(t, "python3")
+	node := servertest.Start(t)
+	want := map[string]int64{"m0:tokens": 5, "m0:micros": 10}
+	if _, err := node.Client().Increase(t.Context(), "usage:acme:2030-01", want); err != nil {
+		t.Fatal(err)
+	}
+	const program = `import quota; quota.PRICES = {f"m{i}": 2 for i in range(25)}; quota.main()`
+	python := recipetest.Start(t.Context(), t, "python3", "-B", "-c", program, node.URL())
+	for i := range 25 {
+		if got := python(fmt.Sprintf("bill acme 2030-01 call-%d 5 m%d", i, i)); got != "billed" {
+			t.Fatalf("model %d: got %s", i, got)
+		}
+		want[fmt.Sprintf("m%d:tokens", i)] += 5
+		want[fmt.Sprintf("m%d:micros", i)] += 10
+	}
+	invoice, _ := json.Marshal(map[string]any{"closed": true, "micros": 260, "lines": want})
+	if got := python("close acme 2030-01"); !sameAnswer(got, string(invoice)) {
+		t.Errorf("got %s, want %s", got, invoice)
+	}
+}
+
 // fillUntil creates counters in batches until the node refuses one with the code.
 func fillUntil(t *testing.T, node *servertest.Node, code counter.Code, batchSize int, groupOf func(n int) string) {
 	for first := 0; ; first += batchSize {
@@ -230,7 +253,7 @@ func (m *usageModel) answer(c usageCommand) string {
 func (m *usageModel) invoice(month string) string {
 	lines, total := map[string]int64{}, int64(0)
 	for _, call := range m.calls {
-		if call.invoice == month {
+		if call.invoice == month && call.tokens > 0 {
 			cost := call.tokens * map[string]int64{"small": 2, "large": 15}[call.model]
 			lines[call.model+":tokens"] += call.tokens
 			lines[call.model+":micros"] += cost
