@@ -1,5 +1,5 @@
+import { EVENT, TYPES } from './constants.js'
 import { TallyError } from './errors.js'
-import { EVENT, TYPES } from './names.js'
 import { Chat } from './tencent.js'
 
 /**
