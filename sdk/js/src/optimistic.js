@@ -1,8 +1,9 @@
 // What the hooks and the elements display. Those that show the same part share one store, and the
 // client combines the live queries of all stores.
 
-import { QUEUED, SETTLED } from './calls/queued.js'
+import { QUEUED, SETTLED, amountOf } from './calls/queued.js'
 import { CLICK } from './names.js'
+import { Unseen } from './unseen.js'
 
 /**
  * @typedef {import('../types/index.d.ts').Chat} Chat
@@ -14,6 +15,8 @@ import { CLICK } from './names.js'
  * @property {any} [result] the newest result of the part
  * @property {TallyError} [error] why the part has no newer result
  * @property {Int64} [wanted] the user's contribution, until `result` is known to have it
+ * @property {bigint} [added] the user's increases of the counter that `result` lacks
+ * @property {bigint} [ownAdded] those of them that raise the user's contribution
  * @property {TallyError} [refusal] why the last change has failed
  */
 
@@ -53,10 +56,12 @@ export class Stores {
   /**
    * @param {string} name
    * @param {() => void} listener
+   * @param {boolean} [withIncreases] the state needs `added`, which can cost reads
    */
-  subscribe(name, listener) {
+  subscribe(name, listener, withIncreases) {
     const { store, release } = this.#hold(name)
     store.listeners.add(listener)
+    if (withIncreases) store.showIncreases()
     return () => {
       store.listeners.delete(listener)
       release()
@@ -116,6 +121,8 @@ class Store {
   #queued
   /** @type {(() => void) | undefined} */
   #leaveQueue
+  /** @type {{plain: Unseen, own: Unseen, stop: () => void} | undefined} own is for the user's contribution */
+  #increases
 
   /**
    * @param {Chat} tally
@@ -136,6 +143,32 @@ class Store {
     this.#tally.off('userChanged', this.#userChanged)
     this.#stop()
     this.#leaveQueue?.()
+    this.#increases?.stop()
+  }
+
+  /** Follows the queue's increases from now on. */
+  showIncreases() {
+    if (this.#increases) return
+    const { group, keys: [key], mine } = /** @type {{group: string, keys: string[], mine?: boolean}} */ (this.#part)
+    const track = (/** @type {string[]} */ kinds) => new Unseen((change) => amountOf(change, kinds, group, key), () => this.#catchUp(), () => this.#update({}))
+    const plain = track(mine ? ['increase', 'decrease'] : ['increase', 'decrease', 'increase-contribution'])
+    const own = track(mine ? ['increase-contribution'] : [])
+    const leave = this.#queue?.subscribe((changes) => {
+      plain.takeQueue(changes)
+      own.takeQueue(changes)
+    })
+    const stop = () => {
+      leave?.()
+      plain.close()
+      own.close()
+    }
+    this.#increases = { plain, own, stop }
+    this.#update({ result: this.state.result })
+  }
+
+  /** @returns {import('./calls/queued.js').Queued | undefined} missing in a client of an earlier version */
+  get #queue() {
+    return Reflect.get(this.#tally, QUEUED)
   }
 
   /**
@@ -176,11 +209,9 @@ class Store {
 
   #followQueue() {
     const { group, keys, mine } = /** @type {{group: string, keys: string[], mine?: boolean}} */ (this.#part)
-    /** @type {import('./calls/queued.js').Queued | undefined} missing in a client of an earlier version */
-    const queued = Reflect.get(this.#tally, QUEUED)
     this.#leaveQueue?.()
     this.#queued = undefined
-    if (mine) this.#leaveQueue = queued?.follow(group, keys[0], (value) => this.#showQueued(value))
+    if (mine) this.#leaveQueue = this.#queue?.follow(group, keys[0], (value) => this.#showQueued(value))
   }
 
   /** @param {Int64 | undefined} value stays until a read has its outcome, as that of a click does */
@@ -260,14 +291,31 @@ class Store {
     this.#calling = false
     this.#doubted = undefined
     this.#floor = 0
+    const increases = this.#increases
+    increases?.stop()
+    this.#increases = undefined
     this.#update({ result: undefined, error: undefined, wanted: undefined, refusal: undefined })
     this.#connect()
     this.#followQueue()
+    if (increases) this.showIncreases()
   }
 
   /** @param {State} change */
   #update(change) {
-    this.state = { ...this.state, ...change }
+    if (change.result) this.#creditIncreases(change.result)
+    const next = { ...this.state, ...change }
+    // A contribution that is being set may replace the increases of it.
+    const ownAdded = next.wanted === undefined ? this.#increases?.own.sum ?? 0n : 0n
+    this.state = { ...next, ownAdded, added: ownAdded + (this.#increases?.plain.sum ?? 0n) }
     for (const listener of this.listeners) listener()
+  }
+
+  /** @param {any} result */
+  #creditIncreases({ counters, contributions }) {
+    if (!this.#increases) return
+    const { keys: [key] } = /** @type {{group: string, keys: string[]}} */ (this.#part)
+    const own = BigInt(contributions?.[key]?.value ?? 0)
+    this.#increases.own.takeValue(own)
+    this.#increases.plain.takeValue(BigInt(Object.hasOwn(counters, key) ? counters[key] : 0) - own)
   }
 }

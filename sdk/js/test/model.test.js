@@ -18,6 +18,7 @@ import { chanceOf, seedsOf } from './fakenode.js'
  * @property {string} user
  * @property {Tab} tab
  * @property {number} atMs
+ * @property {number} [sentMs] when its first request began
  * @property {number} [endMs]
  * @property {'running' | 'succeeded' | 'failed' | 'unknown'} outcome
  * @property {boolean} [aborted]
@@ -28,7 +29,10 @@ const VISITS = Number(process.env.TALLY_VISITS ?? (process.env.TEST_TIER === 'al
 const STEPS = 14
 const USERS = ['', 'ann']
 const HEART = JSON.stringify({ group: 'post', keys: ['n'], mine: true })
+const VIEWS = JSON.stringify({ group: 'views', keys: ['n'] })
 const FRESH_MS = 1000
+// For how long a display may keep an increase that has left the queue.
+const LINGER_MS = 1100
 // Errors that a click can only have got from another one in its batch.
 const REFUSALS = ['forbidden', 'out_of_bounds', 'idempotency_key_reused']
 
@@ -57,6 +61,8 @@ class Visit {
   #aborts = []
   /** @type {Map<Tab, Stores>} */
   #hearts = new Map()
+  /** @type {Map<Tab, Counter>} */
+  #counters = new Map()
 
   /** @param {Browser} browser @param {() => number} chance */
   constructor(browser, chance) {
@@ -88,6 +94,7 @@ class Visit {
       await this.#actions[action](tab)
       await browser.pass(pauseMs)
       if (pauseMs > 0) await this.#checkHearts()
+      if (pauseMs > 0) await this.#checkCounters()
     }
 
     // The network heals, and each user returns. Cached pages come back last, with their old calls.
@@ -99,6 +106,7 @@ class Visit {
     while (this.#away.length > 0) await this.#show()
     await browser.pass(30_000)
     await this.#checkHearts()
+    await this.#checkCounters(true)
     this.#checkLog()
     await this.#visitForTheLastTime()
   }
@@ -202,12 +210,15 @@ class Visit {
 
   async #show() {
     const [tab] = this.#away
-    if (tab) await this.#browser.show(tab)
+    if (!tab) return
+    await this.#browser.show(tab)
+    const counter = this.#counters.get(tab)
+    if (counter) counter.first = undefined // it has missed changes, and its stream begins again
   }
 
   /** @type {(tab: Tab, kind: string, group: string) => Promise<void>} */
   #tap(tab, kind, group) {
-    return this.#browser.within(tab, () => this.#click(tab, kind, group, 15_000))
+    return this.#browser.within(tab, () => this.#click(tab, kind, group, 15_000, false))
   }
 
   /** @param {Tab} tab */
@@ -216,18 +227,20 @@ class Visit {
     kind = this.#choose(['like', ...Object.keys(KINDS)]),
     group = this.#choose(KINDS[kind].groups),
     timeout = this.#choose([1000, 3000, 15_000]),
+    abortable = this.#chance() < 0.5,
   ) {
     /** @type {Click} */
     const click = { id: this.clicks.length + 1, kind, group, user: tab.user, tab, atMs: this.#browser.nowMs, outcome: 'running' }
     const control = new AbortController()
     this.clicks.push(click)
     this.story.push(`  ${click.id}: ${kind} ${click.group} as "${click.user}", for ${timeout} ms`)
-    this.#aborts.push(() => {
+    const abort = () => {
       if (click.outcome !== 'running' || tab.state !== 'shown') return undefined
       click.aborted = true
       return this.#browser.within(tab, () => control.abort())
-    })
-    KINDS[kind].call(tab.tally, click.group, click.id, { timeout, signal: control.signal }).then(() => (click.outcome = 'succeeded'), (error) => {
+    }
+    if (abortable) this.#aborts.push(abort)
+    KINDS[kind].call(tab.tally, click.group, click.id, { timeout, signal: abortable ? control.signal : undefined }).then(() => (click.outcome = 'succeeded'), (error) => {
       this.#expect(error.reason !== undefined, `errors: ${error.stack}`)
       const cancelled = kind === 'set' && error.status === 422 && this.clicks.slice(click.id).some((later) => later.group === group)
       this.#expect(kind === 'refused' || cancelled || !REFUSALS.includes(error.reason), `rule 5: click ${click.id} was refused`)
@@ -245,9 +258,12 @@ class Visit {
   #checkRequest = (init) => {
     const { body = '{}', headers } = init
     const request = JSON.parse(body)
+    // A probe begins an attempt, but does not tell for which clicks.
+    if (init.method === 'GET') for (const click of this.clicks) click.sentMs ??= this.#browser.nowMs
     for (const { counters, max } of request.operations ?? [request]) {
       const click = this.clicks[counters?.n - 1]
       if (!click || max !== undefined || headers['If-Match']) continue // the cluster applies no such request
+      click.sentMs ??= this.#browser.nowMs
       const rejected = click.outcome === 'failed' || (click.kind === 'gift' && click.outcome === 'unknown')
       this.#expect(!rejected || this.#browser.cluster.hasCancelled(init), `rule 4: click ${click.id} was sent after its call had failed`)
     }
@@ -278,6 +294,36 @@ class Visit {
       if (last && (last.outcome === 'running' || recent || last.aborted || last.expired)) continue
       const shown = this.#hearts.get(tab)?.state(HEART).wanted ?? this.#log.filter(onPost).at(-1)?.id ?? 0
       this.#expect(shown === (last?.kind === 'like' ? last.id : 0), `rule 7: a tab shows ${shown} after click ${last?.id}`)
+    }
+  }
+
+  /**
+   * Each tab shows the increases that its user's queue will still send, and none of them twice.
+   *
+   * @param {boolean} [idle] all changes are settled
+   */
+  async #checkCounters(idle) {
+    const browser = this.#browser
+    const counted = () => this.#log.filter(({ group }) => group === 'views')
+    const sum = (/** @type {{id: number}[]} */ list) => list.reduce((total, { id }) => total + id, 0)
+    const read = () => ({ revision: counted().length, counters: { n: sum(counted()) } })
+    for (const tab of this.#tabs('shown')) {
+      if (!this.#counters.has(tab)) await browser.within(tab, () => this.#counters.set(tab, new Counter(tab, read)))
+      const counter = /** @type {Counter} */ (this.#counters.get(tab))
+      // The stream is sometimes ahead of the responses, and sometimes behind.
+      if (idle || !counter.first || this.#chance() < 0.5) await browser.within(tab, () => counter.push(browser.nowMs))
+      const { first, value, shown } = counter
+      if (!first) throw new Error('the counter has no value')
+
+      const own = this.clicks.filter((click) => isAmount(click) && click.group === 'views' && click.user === tab.user)
+      const hasCounted = (/** @type {Click} */ click) => counted().some(({ id }) => id === click.id)
+      const promised = own.filter((click) => click.kind === 'increase' && click.outcome !== 'failed' && !click.aborted && !click.expired && browser.skewMs === 0)
+      const unsent = promised.filter(({ sentMs }) => sentMs === undefined)
+      const later = promised.filter(({ sentMs = Infinity }) => sentMs > first.atMs)
+      const least = Math.max(value + sum(unsent), first.value + sum(later))
+      const isOver = (/** @type {Click} */ { outcome, endMs = 0 }) => outcome === 'failed' && browser.nowMs - endMs > LINGER_MS
+      const most = read().counters.n + (idle ? 0 : sum(own.filter((click) => !hasCounted(click) && !isOver(click))))
+      this.#expect(shown >= least && shown <= most, `rule 7: tab ${browser.tabs.indexOf(tab)} counts ${shown}, and not ${least} to ${most}`)
     }
   }
 
@@ -312,19 +358,60 @@ class Visit {
   }
 }
 
-/** @param {Tab} tab gets the store of a like button, without its reads: the log has the cluster's value */
-function showHeart({ tally }) {
-  const stores = Stores.of(/** @type {any} */ ({
+/** @type {(tab: Tab, reads: object) => Stores} returns stores with the tab's queue, and the test's reads */
+function storesOf({ tally }, reads) {
+  return Stores.of(/** @type {any} */ ({
     get user() {
       return tally.user
     },
     on: tally.on.bind(tally),
-    live: () => () => {},
-    query: async () => ({ results: [{ revision: 1 }] }),
     [QUEUED]: tally[QUEUED],
+    ...reads,
   }))
+}
+
+/** @param {Tab} tab gets the store of a like button, without its reads: the log has the cluster's value */
+function showHeart(tab) {
+  const stores = storesOf(tab, { live: () => () => {}, query: async () => ({ results: [{ revision: 1 }] }) })
   stores.subscribe(HEART, () => {})
   return stores
+}
+
+/** The store of a <tally-count>, whose stream brings a result when the test says so. */
+class Counter {
+  /** @type {{value: number, atMs: number} | undefined} the first result of the current stream */
+  first
+  #read
+  #stores
+  /** @type {(results: object[]) => void} */
+  #stream = () => {}
+
+  /** @param {Tab} tab @param {() => {counters: {n: number}}} read */
+  constructor(tab, read) {
+    this.#read = read
+    const live = (/** @type {unknown} */ _parts, /** @type {(results: object[]) => void} */ stream) => {
+      this.first = undefined
+      this.#stream = stream
+      return () => {}
+    }
+    this.#stores = storesOf(tab, { live, query: async () => ({ results: [read()] }) })
+    this.#stores.subscribe(VIEWS, () => {}, true)
+  }
+
+  /** @param {number} atMs */
+  push(atMs) {
+    const result = this.#read()
+    this.first ??= { value: result.counters.n, atMs }
+    this.#stream([result])
+  }
+
+  get value() {
+    return this.#stores.state(VIEWS).result.counters.n
+  }
+
+  get shown() {
+    return this.value + Number(this.#stores.state(VIEWS).added ?? 0)
+  }
 }
 
 /** Returns what went wrong, or ''. */

@@ -142,19 +142,46 @@ inBrowser('the changes that 0.12.0 has stored are sent once, without the set in 
 /** @type {(count: number, call: () => Promise<unknown>) => Promise<unknown>[]} */
 const times = (count, call) => Array.from({ length: count }, () => call().catch((error) => error))
 
-for (const [name, limited, timeout, tookMs] of /** @type {const} */ ([
-  ['are spread out after half of the rate limit', true, 15_000, 400 + 2 * 625],
-  ['without a rate limit do not wait', false, 15_000, 480],
-  ['with little time do not wait', true, 3000, 480],
+for (const [name, limited, options, tookMs] of /** @type {const} */ ([
+  ['are spread out after half of the rate limit', true, {}, 500 + 2 * 625],
+  ['without a rate limit do not wait', false, {}, 600],
+  ['with little time do not wait', true, { timeout: 3000 }, 600],
+  ['with a signal do not wait, because it may be a time limit', true, { signal: new AbortController().signal }, 600],
 ])) {
-  inBrowser(`calls in a row ${name}`, async (browser) => {
+  inBrowser(`clicks in a row ${name}`, async (browser) => {
     browser.cluster.limited = limited
     const { tally } = await browser.open('ann')
     const startMs = browser.nowMs
-    for (let i = 0; i < 12; i++) await outcomes(browser, tally.increase('a', 'n', { timeout }))
+    for (let i = 0; i < 12; i++) {
+      await browser.pass(10)
+      await outcomes(browser, tally.increase('a', 'n', options))
+    }
     assert.deepEqual([browser.cluster.log.length, browser.nowMs - startMs], [12, tookMs])
   })
 }
+
+inBrowser('a loop that awaits each call does not wait, because no call could join', async (browser) => {
+  const { tally } = await browser.open('ann')
+  const startMs = browser.nowMs
+  const loop = async () => {
+    for (let i = 0; i < 20; i++) await tally.increase('a', 'n')
+  }
+  await outcomes(browser, loop())
+  assert.deepEqual([browser.cluster.log.length, browser.nowMs - startMs], [20, 20 * 40])
+})
+
+inBrowser("a program's own batch is not split if the rules refuse its retry", async (browser) => {
+  const { tally } = await browser.open('ann')
+  browser.online = false
+  const batch = tally.batch(['a', 'secret'].map((group) => ({ op: 'increase', group, key: 'n' })))
+  const other = tally.increase('b', 'n')
+  await outcomes(browser)
+  await browser.pass(1000)
+  browser.online = true
+  const [{ reason }] = await outcomes(browser, batch, other)
+  await browser.pass(20_000)
+  assert.deepEqual([reason, applied(browser.cluster), browser.stored], ['outcome_unknown', ['increase b'], 0])
+})
 
 inBrowser('a click waits for 750 ms at most, however low the limit is', async () => {
   const pace = new Pace()

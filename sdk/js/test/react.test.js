@@ -56,7 +56,12 @@ class Client extends Emitter {
   /** @param {...string} values the contributions that have outlasted their calls */
   queue(...values) {
     const operations = values.map((likes) => ({ op: 'contribute', group: 'post:1', counters: { likes } }))
-    return act(async () => this[QUEUED].publish([{ operations: /** @type {any} */ (operations), isLeftover: true }]))
+    return act(async () => this[QUEUED].publish([{ item: { operations: /** @type {any} */ (operations) }, isLeftover: true }]))
+  }
+
+  /** @param {...any} changes */
+  publish(...changes) {
+    return act(async () => this[QUEUED].publish(changes))
   }
 
   /** @param {string | undefined} user */
@@ -216,6 +221,72 @@ for (const [name, result, last] of /** @type {const} */ ([['has counted', likes(
     assert.deepEqual(seen, ['♡7', '♥8', '♥8 unknown', last])
   })
 }
+
+/** @type {(op: string, value: number, more?: object) => {item: {operations: object[], unsent: boolean}}} */
+const amount = (op, value, more) => ({ item: { operations: [{ op, group: 'post:1', counters: { likes: String(value) }, ...more }], unsent: true } })
+
+/**
+ * Shows a counter of 7 with the queue's increases, and without them.
+ *
+ * @param {import('node:test').TestContext} t
+ */
+async function counters(t) {
+  const tally = new Client()
+  const Count = (/** @type {{includeQueued?: boolean}} */ options) => `${useCounter(/** @type {any} */ (tally), 'post:1', 'likes', options).value};`
+  const { container } = await show(t, h('p', null, h(Count, { includeQueued: true }), h(Count)))
+  await tally.send(likes(1, 7))
+  t.mock.timers.enable({ apis: ['setTimeout'] })
+  return { tally, container, pass: (/** @type {number} */ ms) => act(async () => t.mock.timers.tick(ms)) }
+}
+
+for (const first of ['stream', 'response']) {
+  test(`an increase shows at once, and needs no read if the ${first} comes first`, async (t) => {
+    const { tally, container, pass } = await counters(t)
+    const clap = amount('increase', 2)
+    await tally.publish(clap, amount('increase', 50, { max: '10' }), amount('increase', 50, { group: 'post:2' }))
+    assert.equal(container.textContent, '9;7;')
+    await tally.send(likes(2, 8)) // somebody else's
+    assert.equal(container.textContent, '10;8;')
+    clap.item.unsent = false
+    if (first === 'response') await tally.publish()
+    assert.equal(container.textContent, '10;8;')
+    await tally.send(likes(3, 10))
+    assert.equal(container.textContent, '10;10;')
+    await tally.publish()
+    await pass(1000)
+    assert.deepEqual([container.textContent, tally.calls], ['10;10;', []])
+  })
+}
+
+test('a decrease that the stream does not bring ends with a read, and an unsent one at once', async (t) => {
+  const { tally, container, pass } = await counters(t)
+  const sent = amount('decrease', 1)
+  await tally.publish(sent, amount('decrease', 2))
+  assert.equal(container.textContent, '4;7;')
+  sent.item.unsent = false
+  await tally.publish()
+  await pass(1000)
+  assert.equal(container.textContent, '6;7;')
+  await tally.answer('query', likes(1, 7))
+  assert.equal(container.textContent, '7;7;')
+})
+
+test('the gifts of others do not hide an increase of the own contribution', async (t) => {
+  const tally = new Client()
+  const Gifts = () => {
+    const { value, counter } = useContribution(/** @type {any} */ (tally), 'post:1', 'likes', { includeQueued: true })
+    return `${value} of ${counter}`
+  }
+  const { container } = await show(t, h(Gifts))
+  await tally.send(likes(1, 7, 1))
+  const gift = amount('increase-contribution', 5)
+  gift.item.unsent = false
+  await tally.publish(gift)
+  await tally.send(likes(2, 17, 1))
+  assert.equal(container.textContent, '6 of 22')
+  await tally.send(likes(3, 22, 6))
+  assert.equal(container.textContent, '6 of 22')
+})
 
 test('a click that another tab has completed shows no error', async (t) => {
   const { tally, click, seen } = await button(t)

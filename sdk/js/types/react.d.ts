@@ -5,6 +5,8 @@ import type { Chat, ContributorsPage, Int64, RankOptions, RankingPage, TallyErro
 export interface CounterOptions {
   /** The counter until the first result arrives, and on a server. A server component can read it. */
   initial?: Int64
+  /** Adds the user's increases and decreases at once, before the cluster has them. */
+  includeQueued?: boolean
 }
 
 export interface CounterState {

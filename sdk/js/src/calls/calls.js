@@ -22,6 +22,7 @@ import { encodeCall } from './short.js'
  * @property {(operations: Operation[]) => Request} requestOf
  * @property {import('../scope.js').Scope} scope
  * @property {boolean} patient it waits if the user is over the rate limit
+ * @property {boolean} hasSignal
  * @property {string} [idempotencyKey]
  */
 
@@ -181,7 +182,7 @@ export class Calls {
     const operations = JSON.parse(JSON.stringify(given))
     const queued = inPage() || click || (this.#guest && patient && !this.#separate)
     const reply = await session.within({ signal, timeout }, (scope) => {
-      const change = { operations, requestOf, scope, patient, idempotencyKey }
+      const change = { operations, requestOf, scope, patient, hasSignal: signal !== undefined, idempotencyKey }
       return queued ? this.#sendQueued(change) : session.credentials.use({ needsUser: true, scope, idempotencyKey }, (identity) => this.#sendAtOnce(change, identity))
     })
     return (reply.results ?? [reply]).map(decodeResult)
@@ -241,10 +242,10 @@ export class Calls {
    * @param {Identity} [caller] if the call has its token already
    */
   async #sendQueued(change, caller) {
-    const { requestOf, scope, idempotencyKey } = change
+    const { requestOf, scope, hasSignal, idempotencyKey } = change
     const { credentials } = this.session
     const key = idempotencyKey === undefined ? undefined : this.#repeats.requestKey(idempotencyKey)
-    const pending = this.#queue.add(change.operations, requestOf !== batchRequest, { scope, key, patient: change.patient && key === undefined })
+    const pending = this.#queue.add(change.operations, requestOf !== batchRequest, { scope, key, hurried: hasSignal, patient: change.patient && key === undefined })
     const send = async (/** @type {Identity} */ identity) => {
       pending.bind(identity, credentials.isGuest)
       const operations = await this.#prepare(change, identity)

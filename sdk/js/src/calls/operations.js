@@ -3,7 +3,7 @@
 import { pathWith } from '../parameters.js'
 import { batchRequest } from './change.js'
 
-/** @typedef {import('./change.js').Operation & {ttl?: unknown, keep?: string, exclusive?: string[]}} Operation */
+/** @typedef {import('./change.js').Operation & {ttl?: unknown, min?: string, max?: string, keep?: string, exclusive?: string[]}} Operation */
 
 const INT64_MIN = '-9223372036854775808'
 const INT64_MAX = '9223372036854775807'

@@ -31,6 +31,7 @@ import { SETTLED } from './queued.js'
  * @typedef {object} Call
  * @property {import('../scope.js').Scope} scope
  * @property {boolean} patient it waits for the rate limit and joins batches; false with Tencent's names
+ * @property {boolean} hurried it does not wait for other calls to join it
  * @property {number} clockOffsetMs when it began
  * @property {string} [key] of the request that the program repeats with this call
  * @property {boolean} [signedOut] its user has signed out, and would not see a failure
@@ -119,6 +120,16 @@ export class Pending {
   /** True if it outlasts its page. */
   get durable() {
     return this.#saved && !this.item.orderOnly
+  }
+
+  /** True if it is sent although its call is over. */
+  get isLeftover() {
+    return !this.call && this.shared
+  }
+
+  /** True if the queue will still send it, and a page can tell what it does. */
+  get isShown() {
+    return !this.item.orderOnly && !this.gone && this.state !== 'done'
   }
 
   /** True if it may have been applied, so that it must keep its key and its batch. */

@@ -6,10 +6,10 @@
 //  4. A call that has failed definitely is never sent later, nor is any rejected call with Tencent's names.
 //  5. A change that would succeed alone is not lost or refused because it was combined with others.
 //  6. On a healthy network, a fresh click is sent within a second, or when the page is left.
-//  7. The page shows the cluster's value together with the likes and votes that the queue will still send.
+//  7. The page shows the cluster's value together with what the queue will still send.
 //
 // For the first and the third, a change waits until each earlier one that conflicts with it has been
-// answered or cancelled. sender.js keeps the fifth, pace.js the sixth, and queued.js the seventh.
+// answered or cancelled. sender.js keeps the fifth, pace.js the sixth, and ../optimistic.js the seventh.
 // test/model.test.js checks the rules.
 
 import { TallyError, givenUp } from '../errors.js'
@@ -29,7 +29,8 @@ const CHANGES_MAX = 200
 const RETRY_MS = 5000
 // How often the changes of other clients are checked. Those that crash or share this page send no event.
 const POLL_MS = 500
-// A call with less time than this does not wait for others to join it.
+// A call with less time than this does not wait for others to join it. Nor does one with a signal,
+// which may be a time limit, or one whose program has awaited the last call.
 const HURRY_MS = 3000
 
 export class ChangeQueue {
@@ -38,6 +39,8 @@ export class ChangeQueue {
   /** @type {Pending[]} oldest first */
   #changes = []
   #scheduled = false
+  /** True while a program that has awaited a call continues. */
+  #continuing = false
   // Calls have one request at a time. Leftovers, the changes whose calls are over, have another,
   // so that they delay no unrelated click.
   #sendingCalls = false
@@ -84,7 +87,7 @@ export class ChangeQueue {
       owner: credentials.isKnown ? caller : '',
       madeMs: Math.max(Date.now(), (this.#changes.at(-1)?.item.madeMs ?? 0) + 1),
       ownedMs: suspended ? 0 : Date.now() + call.scope.remainingMs + GRACE_MS,
-    }, { ...call, clockOffsetMs: clock.offsetMs })
+    }, { ...call, hurried: call.hurried || this.#continuing, clockOffsetMs: clock.offsetMs })
 
     // An outbox that is full of views still takes likes, or an older like in it would win.
     const room = change.isDesiredState ? 2 * CHANGES_MAX : CHANGES_MAX
@@ -92,6 +95,7 @@ export class ChangeQueue {
     else if (guest || (credentials.isKnown && isVisitor(credentials.current))) change.save()
     this.#changes.push(change)
     call.scope.signal.addEventListener('abort', this.#schedule)
+    this.#publish() // the call may wait for a token first
     return change
   }
 
@@ -109,6 +113,10 @@ export class ChangeQueue {
   /** @param {Pending} change whose call has succeeded */
   end(change) {
     change.finish()
+    if (inPage() && !this.#continuing) {
+      this.#continuing = true
+      setTimeout(() => (this.#continuing = false), 0)
+    }
     this.#schedule()
   }
 
@@ -198,9 +206,8 @@ export class ChangeQueue {
   }
 
   #publish() {
-    const kept = this.#changes.filter((change) => change.durable && !change.gone && change.state !== 'done')
-    const mine = this.#session.credentials.isKnown ? this.#ofUser(kept) : []
-    this.#session.queued.publish(mine.map(({ item, call, shared }) => ({ operations: item.operations, isLeftover: !call && shared })))
+    const { credentials, queued } = this.#session
+    queued.publish(credentials.isKnown ? this.#ofUser(this.#changes.filter(({ isShown }) => isShown)) : [])
   }
 
   /** @param {Pending} change is rejected if its call is over, or starts if it joins no batch */
@@ -259,7 +266,7 @@ export class ChangeQueue {
     const isOpen = changes.every(({ canJoin }) => canJoin) && changes.length < this.#sender.batchSize
     const fresh = this.#in('waiting').filter(({ isOld }) => !isOld)
     const isLast = fresh.every((change) => changes.includes(change) || isHeldUp(this.#changes, change, changes))
-    const hasTime = !isHidden() && fresh.every(({ call }) => call && call.scope.remainingMs > HURRY_MS)
+    const hasTime = !isHidden() && fresh.every(({ call }) => call && !call.hurried && call.scope.remainingMs > HURRY_MS)
     return isOpen && isLast && hasTime ? pace.freshWaitMs(changes[0].ageMs) : 0
   }
 

@@ -1,11 +1,11 @@
-// The likes and votes that the queue will still send, for the hooks and elements to show.
+// The changes that the queue will still send, for the hooks and elements to show.
 
 import { decodeInt64 } from '../int64.js'
 
 /**
  * @typedef {import('../../types/index.d.ts').Int64} Int64
- * @typedef {{group: string, key: string, value?: Int64, changed: (value: Int64 | undefined) => void}} Listener
- * @typedef {{operations: import('./change.js').Operation[], isLeftover: boolean}} Change
+ * @typedef {import('./operations.js').Operation} Operation
+ * @typedef {{item: {operations: Operation[], unsent?: boolean}, isLeftover: boolean}} Change stays current, even after it has left the queue
  */
 
 // The hooks are another bundle, so these symbols are global.
@@ -17,13 +17,25 @@ export const SETTLED = Symbol.for('tally.settled')
 export class Queued {
   /** @type {Change[]} */
   #changes = []
-  /** @type {Set<Listener>} */
+  /** @type {Set<(changes: Change[]) => void>} */
   #listeners = new Set()
 
   /** @param {Change[]} changes of the current user, oldest first */
   publish(changes) {
     this.#changes = changes
-    for (const listener of this.#listeners) this.#tell(listener)
+    for (const listener of this.#listeners) listener(this.#changes)
+  }
+
+  /**
+   * Reports the user's changes now, and whenever they may differ.
+   *
+   * @param {(changes: Change[]) => void} listener
+   * @returns {() => void} ends the reports
+   */
+  subscribe(listener) {
+    this.#listeners.add(listener)
+    listener(this.#changes)
+    return () => this.#listeners.delete(listener)
   }
 
   /**
@@ -33,43 +45,54 @@ export class Queued {
    *
    * @param {string} group
    * @param {string} key
-   * @param {Listener['changed']} changed
+   * @param {(value: Int64 | undefined) => void} changed
    * @returns {() => void} ends the reports
    */
   follow(group, key, changed) {
-    const listener = { group, key, changed }
-    this.#listeners.add(listener)
-    this.#tell(listener)
-    return () => this.#listeners.delete(listener)
-  }
-
-  /** @param {Listener} listener */
-  #tell(listener) {
-    let begun = listener.value !== undefined
-    let last
-    for (const { operations, isLeftover } of this.#changes) {
-      for (const operation of operations) {
-        const value = contributionOf(operation, listener)
-        if (value === undefined) continue
-        begun ||= isLeftover
-        last = value
+    /** @type {Int64 | undefined} */
+    let reported
+    return this.subscribe((changes) => {
+      let begun = reported !== undefined
+      let last
+      for (const { item, isLeftover } of changes) {
+        for (const operation of item.operations) {
+          const value = contributionOf(operation, group, key)
+          if (value === undefined) continue
+          begun ||= isLeftover
+          last = value
+        }
       }
-    }
-    if (!begun || last === listener.value) return
-    listener.value = last
-    listener.changed(last)
+      if (!begun || last === reported) return
+      reported = last
+      changed(last)
+    })
   }
 }
 
 /**
  * Returns the contribution that an operation leaves in a counter, if it decides that alone.
  *
- * @param {import('./operations.js').Operation} operation
- * @param {Listener} counter
+ * @type {(operation: Operation, group: string, key: string) => Int64 | undefined}
  */
-function contributionOf({ op, group, keys, counters = {}, keep, exclusive }, counter) {
-  if (group !== counter.group || keep !== undefined) return undefined
-  if (op === 'contribute' && Object.hasOwn(counters, counter.key)) return decodeInt64(Reflect.get(counters, counter.key))
+function contributionOf({ op, group, keys, counters = {}, keep, exclusive }, ofGroup, key) {
+  if (group !== ofGroup || keep !== undefined) return undefined
+  if (op === 'contribute' && Object.hasOwn(counters, key)) return decodeInt64(Reflect.get(counters, key))
   const withdrawn = op === 'withdraw' ? keys : exclusive
-  return withdrawn?.includes(counter.key) ? 0 : undefined
+  return withdrawn?.includes(key) ? 0 : undefined
+}
+
+/**
+ * Returns what the operations of some kinds add to a counter. With a bound, only the cluster knows.
+ *
+ * @type {(change: Change, kinds: string[], group: string, key: string) => bigint}
+ */
+export function amountOf({ item }, kinds, ofGroup, key) {
+  let sum = 0n
+  for (const { op, group, counters = {}, min, max } of item.operations) {
+    if (min !== undefined || max !== undefined) return 0n
+    if (group !== ofGroup || !kinds.includes(op) || !Object.hasOwn(counters, key)) continue
+    const amount = BigInt(Reflect.get(counters, key))
+    sum += op === 'decrease' ? -amount : amount
+  }
+  return sum
 }

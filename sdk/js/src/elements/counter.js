@@ -87,7 +87,7 @@ export class CounterElement extends HTMLElement {
     if (name !== this.storeName) {
       this.#stop()
       this.storeName = name
-      this.#stop = name === undefined ? () => {} : this.stores.subscribe(name, () => this.#update())
+      this.#stop = name === undefined ? () => {} : this.stores.subscribe(name, () => this.#update(), true)
     }
     this.#update()
     if (this.isConnected && !named) this.report('it needs the attributes group and counter')
@@ -101,7 +101,7 @@ export class CounterElement extends HTMLElement {
     const error = state.refusal ?? state.error
     if (error) this.report(error.message)
     else if (counters && value === undefined) this.report(`the counter does not exist; create it: tally increase ${shellWord(this.names.group)} ${shellWord(`${key}=0`)}`)
-    this.show(value, state)
+    this.show(value === undefined ? value : BigInt(value) + (state.added ?? 0n), state)
   }
 
   /**

@@ -11,14 +11,14 @@ import { LOADING, Stores } from '../optimistic.js'
  */
 
 /** @type {typeof import('../../types/react.d.ts').useCounter} */
-export function useCounter(tally, group, key, { initial } = {}) {
-  const [{ result, error }] = useStore(tally, { group, keys: [key] })
-  return { value: result ? own(result.counters, key) ?? 0 : initial, error }
+export function useCounter(tally, group, key, { initial, includeQueued } = {}) {
+  const [{ result, error, added }] = useStore(tally, { group, keys: [key] }, includeQueued)
+  return { value: result ? sum(own(result.counters, key), added) : initial, error }
 }
 
 /** @type {typeof import('../../types/react.d.ts').useContribution} */
-export function useContribution(tally, group, key, { initial } = {}) {
-  const [{ result, error, wanted, refusal }, name] = useStore(tally, { group, keys: [key], mine: true })
+export function useContribution(tally, group, key, { initial, includeQueued } = {}) {
+  const [{ result, error, wanted, refusal, added, ownAdded }, name] = useStore(tally, { group, keys: [key], mine: true }, includeQueued)
   const actions = useMemo(() => {
     const set = (/** @type {Int64} */ value) => Stores.of(tally).contribute(name, value)
     const toggle = () => {
@@ -31,8 +31,8 @@ export function useContribution(tally, group, key, { initial } = {}) {
   // The counter and the contribution are of one revision. So the sum has the wanted value exactly
   // once, whether or not the result has the change yet. `initial` does not say what it includes.
   const stored = contributionIn(result, key)
-  const counter = result ? replace(own(result.counters, key) ?? 0, stored, wanted ?? stored) : initial
-  return { counter, value: wanted ?? stored, pending: wanted !== undefined, error: refusal ?? error, ...actions }
+  const counter = result ? sum(own(result.counters, key), -stored, wanted ?? stored, added) : initial
+  return { counter, value: wanted ?? sum(stored, ownAdded), pending: wanted !== undefined, error: refusal ?? error, ...actions }
 }
 
 /** @type {typeof import('../../types/react.d.ts').useRanking} */
@@ -61,13 +61,15 @@ function usePage(tally, part, initial) {
  *
  * @param {Chat} tally
  * @param {Part} part
+ * @param {boolean} [includeQueued] without it the state has no increases, even if another hook shares the store
  * @returns {[import('../optimistic.js').State, string]}
  */
-function useStore(tally, part) {
+function useStore(tally, part, includeQueued) {
   if (typeof tally?.live !== 'function') throw new TypeError('the first argument of a hook is the client that connect() returns')
   const name = JSON.stringify(part)
-  const subscribe = useCallback((/** @type {() => void} */ listener) => Stores.of(tally).subscribe(name, listener), [tally, name])
-  return [useSyncExternalStore(subscribe, () => Stores.of(tally).state(name), () => LOADING), name]
+  const subscribe = useCallback((/** @type {() => void} */ listener) => Stores.of(tally).subscribe(name, listener, includeQueued), [tally, name, includeQueued])
+  const state = useSyncExternalStore(subscribe, () => Stores.of(tally).state(name), () => LOADING)
+  return [includeQueued ? state : { ...state, added: 0n, ownAdded: 0n }, name]
 }
 
 /** @type {<T>(map: Record<string, T> | undefined, key: string) => T | undefined} */
@@ -76,8 +78,8 @@ const own = (map, key) => (map && Object.hasOwn(map, key) ? map[key] : undefined
 /** @type {(result: import('../../types/index.d.ts').GroupResult | undefined, key: string) => Int64} */
 const contributionIn = (result, key) => own(result?.contributions, key)?.value ?? 0
 
-/** @type {(sum: Int64, stored: Int64, wanted: Int64) => Int64} replaces one term of a sum */
-function replace(sum, stored, wanted) {
-  const exact = BigInt(sum) - BigInt(stored) + BigInt(wanted)
+/** @type {(...terms: (Int64 | undefined)[]) => Int64} */
+function sum(...terms) {
+  const exact = terms.map((term = 0) => BigInt(term)).reduce((a, b) => a + b)
   return Number.isSafeInteger(Number(exact)) ? Number(exact) : exact
 }

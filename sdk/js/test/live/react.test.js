@@ -112,6 +112,7 @@ test('the blog of the manual', skipFor(missingForBrowser()), async (t) => {
     for (let i = 0; i < 30; i++) button.click()
   })
   await post.getByText('Claps: 30').waitFor()
+  await page.waitForFunction("!Object.keys(localStorage).some((name) => name.startsWith('tally-change'))")
 
   // A page sends its changes in order, so a second view would have arrived before the claps.
   const service = connect(node.url, { token: node.token })

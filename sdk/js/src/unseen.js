@@ -1,0 +1,89 @@
+// The part of the queue's increases that a shown value does not have yet.
+//
+// A value does not say which increases it has, and can arrive before their responses. So each rise
+// is credited to the increases that were sent. If it was somebody else's, the sum is too low until
+// the user's own rise arrives. That is better than showing a click twice.
+
+/** @typedef {import('./calls/queued.js').Change} Change */
+
+// How long the stream gets to bring an increase that has left the queue. Then a read decides.
+const STREAM_MS = 1000
+
+export class Unseen {
+  /** @type {Map<Change, bigint>} what the value lacks of each change */
+  #rests = new Map()
+  /** @type {Change[]} */
+  #queued = []
+  /** @type {bigint | undefined} */
+  #value
+  #amountOf
+  #read
+  #changed
+
+  /**
+   * @param {(change: Change) => bigint} amountOf
+   * @param {() => Promise<void>} read passes a current value to takeValue, if it can
+   * @param {() => void} changed called when the sum has changed, except by takeValue
+   */
+  constructor(amountOf, read, changed) {
+    this.#amountOf = amountOf
+    this.#read = read
+    this.#changed = changed
+  }
+
+  get sum() {
+    return [...this.#rests.values()].reduce((sum, rest) => sum + rest, 0n)
+  }
+
+  /** @param {Change[]} changes all that the queue has now */
+  takeQueue(changes) {
+    const { sum } = this
+    const left = this.#queued.filter((change) => !changes.includes(change))
+    this.#queued = changes.filter(this.#amountOf)
+    for (const change of this.#queued) {
+      if (change.item.unsent || !this.#rests.has(change)) this.#rests.set(change, this.#amountOf(change))
+    }
+    this.#drop(left.filter((change) => change.item.unsent || !this.#lacks(change)))
+    if (left.some(this.#lacks)) setTimeout(() => this.#settle(left), STREAM_MS)
+    if (this.sum !== sum) this.#changed()
+  }
+
+  /** @param {bigint} value if it is the first, it is taken to have all increases that were sent */
+  takeValue(value) {
+    const isFirst = this.#value === undefined
+    let rise = value - (this.#value ?? value)
+    this.#value = value
+    for (const [change, rest] of this.#rests) {
+      if (change.item.unsent) continue
+      const credit = isFirst ? rest : overlap(rest, rise)
+      this.#rests.set(change, rest - credit)
+      rise -= credit
+    }
+  }
+
+  /** Makes no more reads. */
+  close() {
+    this.#rests.clear()
+  }
+
+  #lacks = (/** @type {Change} */ change) => this.#value !== undefined && Boolean(this.#rests.get(change))
+
+  /** @param {Change[]} changes may have been refused, or be hidden by the changes of others */
+  async #settle(changes) {
+    if (changes.some(this.#lacks)) await this.#read()
+    const lacked = changes.some(this.#lacks)
+    this.#drop(changes)
+    if (lacked) this.#changed()
+  }
+
+  /** @param {Change[]} changes */
+  #drop(changes) {
+    for (const change of changes) this.#rests.delete(change)
+  }
+}
+
+/** @type {(a: bigint, b: bigint) => bigint} returns the one that is nearer to 0, or 0 if their signs differ */
+function overlap(a, b) {
+  if (a * b <= 0) return 0n
+  return a * a < b * b ? a : b
+}
