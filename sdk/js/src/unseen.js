@@ -38,7 +38,8 @@ export class Unseen {
   /** @param {Change[]} changes all that the queue has now */
   takeQueue(changes) {
     const { sum } = this
-    const left = this.#queued.filter((change) => !changes.includes(change))
+    const current = new Set(changes)
+    const left = this.#queued.filter((change) => !current.has(change))
     this.#queued = changes.filter(this.#amountOf)
     for (const change of this.#queued) {
       if (change.item.unsent || !this.#rests.has(change)) this.#rests.set(change, this.#amountOf(change))

@@ -137,6 +137,7 @@ describe('the elements', skipFor(missingForBrowser()), () => {
     const posts = Array.from({ length: 50 }, (_, i) => viewsOf(`list-${i}`)).join('')
     await page.evaluate(`document.querySelector('main').innerHTML = '${posts}'`)
     await page.waitForFunction("[...document.querySelectorAll('tally-count')].every(({ shadowRoot }) => shadowRoot.textContent === '1')")
+    await page.waitForFunction("!Object.keys(localStorage).some((name) => name.startsWith('tally-change'))")
     assert.deepEqual(limited, [])
   })
 
