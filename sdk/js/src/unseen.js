@@ -16,6 +16,8 @@ export class Unseen {
   #queued = []
   /** @type {bigint | undefined} */
   #value
+  /** When the value arrived, by Date.now. */
+  #valueMs = -Infinity
   #amountOf
   #read
   #changed
@@ -42,7 +44,11 @@ export class Unseen {
     const left = this.#queued.filter((change) => !current.has(change))
     this.#queued = changes.filter(this.#amountOf)
     for (const change of this.#queued) {
-      if (change.item.unsent || !this.#rests.has(change)) this.#rests.set(change, this.#amountOf(change))
+      const { unsent, madeMs } = change.item
+      if (!unsent && this.#rests.has(change)) continue
+      // The value can arrive before the page knows its user, and have what an earlier page has sent.
+      const mayBeIncluded = !unsent && madeMs < this.#valueMs
+      this.#rests.set(change, mayBeIncluded ? 0n : this.#amountOf(change))
     }
     this.#drop(left.filter((change) => change.item.unsent || !this.#lacks(change)))
     if (left.some(this.#lacks)) setTimeout(() => this.#settle(left), STREAM_MS)
@@ -54,6 +60,7 @@ export class Unseen {
     const isFirst = this.#value === undefined
     let rise = value - (this.#value ?? value)
     this.#value = value
+    this.#valueMs = Date.now()
     for (const [change, rest] of this.#rests) {
       if (change.item.unsent) continue
       const credit = isFirst ? rest : overlap(rest, rise)

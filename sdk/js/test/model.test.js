@@ -18,7 +18,7 @@ import { chanceOf, seedsOf } from './fakenode.js'
  * @property {string} user
  * @property {Tab} tab
  * @property {number} atMs
- * @property {number} [sentMs] when its first request began
+ * @property {number} [sentMs] when its first attempt may have begun
  * @property {number} [endMs]
  * @property {'running' | 'succeeded' | 'failed' | 'unknown'} outcome
  * @property {boolean} [aborted]
@@ -63,6 +63,8 @@ class Visit {
   #hearts = new Map()
   /** @type {Map<Tab, Counter>} */
   #counters = new Map()
+  /** When the last probe ends. An attempt can begin by waiting for it, without a request. */
+  #probedMs = 0
 
   /** @param {Browser} browser @param {() => number} chance */
   constructor(browser, chance) {
@@ -153,7 +155,14 @@ class Visit {
     const answer = problem('no_leader', 503)
     const faults = [{ lost: true }, { answer }, { answer, lost: true }, { delayMs: 1500 }, { delayMs: 8000 }, { delayMs: 30_000 }]
     // The limit for new guests refuses a click for good.
-    return this.#choose(path === '/v1/guests' ? faults : [...faults, { answer: problem('rate_limited', 429) }])
+    const fault = this.#choose(path === '/v1/guests' ? faults : [...faults, { answer: problem('rate_limited', 429) }])
+    if (!path.startsWith('/v1/')) this.#probeTakes(fault.delayMs ?? 0)
+    return fault
+  }
+
+  /** @param {number} delayMs on the way to the node */
+  #probeTakes(delayMs) {
+    this.#probedMs = Math.max(this.#probedMs, this.#browser.nowMs + delayMs + 20)
   }
 
   /** @type {Record<string, (tab: Tab) => unknown>} */
@@ -185,6 +194,7 @@ class Visit {
     signIn: (tab) => {
       tab.user = this.#choose(USERS)
       tab.answered = undefined
+      this.#startCounterAgain(tab)
       return this.#browser.within(tab, () => tab.tally.userChanged())
     },
   }
@@ -212,8 +222,13 @@ class Visit {
     const [tab] = this.#away
     if (!tab) return
     await this.#browser.show(tab)
+    this.#startCounterAgain(tab)
+  }
+
+  /** @param {Tab} tab could not follow its user's changes, so its next value may have all that were sent */
+  #startCounterAgain(tab) {
     const counter = this.#counters.get(tab)
-    if (counter) counter.first = undefined // it has missed changes, and its stream begins again
+    if (counter) counter.first = undefined
   }
 
   /** @type {(tab: Tab, kind: string, group: string) => Promise<void>} */
@@ -231,6 +246,7 @@ class Visit {
   ) {
     /** @type {Click} */
     const click = { id: this.clicks.length + 1, kind, group, user: tab.user, tab, atMs: this.#browser.nowMs, outcome: 'running' }
+    if (click.atMs <= this.#probedMs) click.sentMs = click.atMs
     const control = new AbortController()
     this.clicks.push(click)
     this.story.push(`  ${click.id}: ${kind} ${click.group} as "${click.user}", for ${timeout} ms`)
@@ -259,7 +275,10 @@ class Visit {
     const { body = '{}', headers } = init
     const request = JSON.parse(body)
     // A probe begins an attempt, but does not tell for which clicks.
-    if (init.method === 'GET') for (const click of this.clicks) click.sentMs ??= this.#browser.nowMs
+    if (init.method === 'GET') {
+      for (const click of this.clicks) click.sentMs ??= this.#browser.nowMs
+      this.#probeTakes(this.#browser.online ? 20 : 400)
+    }
     for (const { counters, max } of request.operations ?? [request]) {
       const click = this.clicks[counters?.n - 1]
       if (!click || max !== undefined || headers['If-Match']) continue // the cluster applies no such request

@@ -56,7 +56,7 @@ class Client extends Emitter {
   /** @param {...string} values the contributions that have outlasted their calls */
   queue(...values) {
     const operations = values.map((likes) => ({ op: 'contribute', group: 'post:1', counters: { likes } }))
-    return act(async () => this[QUEUED].publish([{ item: { operations: /** @type {any} */ (operations) }, isLeftover: true }]))
+    return act(async () => this[QUEUED].publish([{ item: { operations: /** @type {any} */ (operations), madeMs: 0 }, isLeftover: true }]))
   }
 
   /** @param {...any} changes */
@@ -257,6 +257,13 @@ for (const first of ['stream', 'response']) {
     assert.deepEqual([container.textContent, tally.calls], ['10;10;', []])
   })
 }
+
+test('an increase that an earlier page has sent is not added to a value that may have it', async (t) => {
+  const { tally, container } = await counters(t)
+  const sent = (/** @type {number} */ value, /** @type {number} */ madeMs) => ({ item: { ...amount('increase', value).item, unsent: false, madeMs } })
+  await tally.publish(sent(5, Date.now() - 60_000), sent(1, Date.now()))
+  assert.equal(container.textContent, '8;7;')
+})
 
 test('a decrease that the stream does not bring ends with a read, and an unsent one at once', async (t) => {
   const { tally, container, pass } = await counters(t)
