@@ -233,7 +233,7 @@ func (c *call) shed(ctx context.Context) error {
 // shedError formats nothing, because a process in a surge is short of CPU time.
 type shedError struct{}
 
-const shedDetail = "the call waited behind others, and was not sent; make fewer calls, or allow more time"
+const shedDetail = "the call waited behind others, and was not sent; the cluster is slow or calls are too many; allow more time, or make fewer calls"
 
 func (shedError) Error() string { return "client: overloaded: " + shedDetail }
 

@@ -9,7 +9,8 @@ import (
 const (
 	requestLoad  = 3
 	limitInitial = 1024
-	limitMin     = 8
+	// limitMin keeps a small service going while others make the cluster slow.
+	limitMin = 16
 	// limitStep is added in each round trip that is on time. It matters most to small limits, so the
 	// clients of one cluster approach equal shares.
 	limitStep = 2

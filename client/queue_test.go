@@ -301,3 +301,31 @@ func TestOnlyASilentNodeIsLeft(t *testing.T) {
 		}
 	}
 }
+
+// Others keep the cluster busy, so sending less does not shorten the latency.
+func TestSmallServiceBesideACrowd(t *testing.T) {
+	const calls, gap, meanLatency = 500, 20 * time.Millisecond, 300 * time.Millisecond
+	synctest.Test(t, func(t *testing.T) {
+		var mu sync.Mutex
+		random, began := rand.New(rand.NewPCG(1, 2)), time.Now()
+		c := dialTwo(t, roundTripper(func(r *http.Request) (*http.Response, error) {
+			cluster := new(busyCluster)
+			if time.Since(began) > time.Second {
+				mu.Lock()
+				cluster.distance = time.Duration(random.ExpFloat64() * float64(meanLatency))
+				mu.Unlock()
+			}
+			return cluster.RoundTrip(r)
+		}), client.WithSharing(), client.WithTimeout(2*time.Second))
+		var shed atomic.Int64
+		together(calls, func(i int) {
+			time.Sleep(time.Duration(i) * gap)
+			if _, err := plusOne(t.Context(), c, "g"); errors.Is(err, counter.Overloaded) {
+				shed.Add(1)
+			}
+		})
+		if shed.Load() > calls/100 {
+			t.Errorf("%d of %d calls were not sent", shed.Load(), calls)
+		}
+	})
+}
