@@ -40,4 +40,6 @@ type Symptoms struct {
 	// OverloadRate is the number of requests per second that admission control has refused
 	// throughout the last half minute.
 	OverloadRate float64 `json:"overloadRate,omitempty"`
+	// MemoryFull means that it has just refused connections for lack of memory.
+	MemoryFull bool `json:"memoryFull,omitempty"`
 }

@@ -176,8 +176,8 @@ memory-bytes-max: 0
 # Memory for all counters in bytes; 0 is no limit. When it is full, changes that add
 # groups or counters are refused with 409 state_full. Other changes and deletes continue.
 # Users with a rate limit are refused at 90%. The value of the leader applies.
-# The default is 1 GiB, or less if the memory of the node is limited: a quarter of
-# what remains of that limit after 64 MiB.
+# The default is 1 GiB, or less if the memory of the node is limited: at most a quarter
+# of that limit. docs/operating/tuning.md has the formula.
 # state-bytes-max: 1GiB
 
 # Maximum number of changes that wait for the log. More are refused with 503

@@ -40,7 +40,7 @@ func (n *Node) openAdmission() (_ *admitter, err error) {
 	if err := errors.Join(a.Metrics.Register(n.config.Metrics), a.Metrics.Register(own)); err != nil {
 		return nil, errors.Join(err, a.close())
 	}
-	a.measuring.Go(func() { n.overload.measure(ctx, own) })
+	a.measuring.Go(func() { n.overload.measure(ctx, own, n.config.Logger) })
 	return a, nil
 }
 

@@ -58,6 +58,7 @@ func (n *Node) busiestCallers() []counter.ActiveCaller { return n.traffic.Busies
 func (n *Node) report() counter.NodeReport {
 	report := counter.NodeReport{Version: n.config.Version, StateBytesMax: n.config.StateBytesMax, DiskReserveBytes: n.config.DiskReserveBytes}
 	report.Symptoms.OverloadRate = n.overload.rate()
+	report.Symptoms.MemoryFull = n.overload.memoryFull.Load()
 	routes := httpapi.CounterRoutes()
 	families, _ := n.config.Metrics.Gather() // after an error, it returns the metrics that work
 	for _, family := range families {

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
 
@@ -36,7 +37,8 @@ func addSymptom(symptoms *counter.Symptoms, name string, m *dto.Metric) {
 
 // overload measures whether admission control keeps refusing requests.
 type overload struct {
-	refused atomic.Uint64 // in the last overloadPeriods, or 0 if one of them had no refusal
+	refused    atomic.Uint64 // in the last overloadPeriods, or 0 if one of them had no refusal
+	memoryFull atomic.Bool   // in the last period
 }
 
 // rate returns counter.Symptoms.OverloadRate.
@@ -45,17 +47,24 @@ func (o *overload) rate() float64 {
 }
 
 // measure reads the metrics of admission control until ctx ends.
-func (o *overload) measure(ctx context.Context, admission prometheus.Gatherer) {
+func (o *overload) measure(ctx context.Context, admission prometheus.Gatherer, logger hclog.Logger) {
 	ticker := time.NewTicker(overloadPeriod)
 	defer ticker.Stop()
 	totals := []uint64{0} // at the end of each period, oldest first, since the last one without a refusal
+	var earlierForMemory uint64
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-ticker.C:
 		}
-		total := refusals(admission)
+		total, forMemory := refusals(admission)
+		isFull := forMemory > earlierForMemory
+		earlierForMemory = forMemory
+		wasFull := o.memoryFull.Swap(isFull)
+		if isFull && !wasFull {
+			logger.Warn("refusing connections for lack of memory; raise the memory limit, or add nodes")
+		}
 		if total == totals[len(totals)-1] {
 			totals = nil
 		}
@@ -69,14 +78,18 @@ func (o *overload) measure(ctx context.Context, admission prometheus.Gatherer) {
 	}
 }
 
-func refusals(admission prometheus.Gatherer) (total uint64) {
+func refusals(admission prometheus.Gatherer) (total, forMemory uint64) {
 	families, _ := admission.Gather() // after an error, it returns the metrics that work
 	for _, family := range families {
 		if family.GetName() == "tally_admission_refused_total" {
 			for _, m := range family.GetMetric() {
-				total += uint64(m.GetCounter().GetValue())
+				count := uint64(m.GetCounter().GetValue())
+				total += count
+				if m.GetLabel()[0].GetValue() == "memory" {
+					forMemory = count
+				}
 			}
 		}
 	}
-	return total
+	return total, forMemory
 }

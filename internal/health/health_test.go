@@ -144,3 +144,11 @@ func TestTextsFitTheFacts(t *testing.T) {
 		}
 	}
 }
+
+func TestOverloadNamesALackOfMemory(t *testing.T) {
+	facts := healthy()
+	facts.Reports["n1"] = counter.NodeReport{Symptoms: counter.Symptoms{OverloadRate: 500, MemoryFull: true}}
+	if got := health.Judge(facts, health.DefaultLimits()); len(got) != 1 || !strings.Contains(got[0].Text, "no memory") {
+		t.Errorf("%+v", got)
+	}
+}

@@ -92,7 +92,11 @@ func (j *judge) load() {
 	keyAge := 0.0
 	for id, report := range j.reports {
 		if rate := report.Symptoms.OverloadRate; rate > overloadRateMax {
-			j.warning("overloaded", fmt.Sprintf("%s is overloaded, and refuses %.0f requests per second", id, rate), `"tally top --callers" shows the busiest callers; slow them down, or add CPUs or memory`)
+			cause, next := "is overloaded", `"tally top --callers" shows the busiest callers; slow them down, or add CPUs`
+			if report.Symptoms.MemoryFull {
+				cause, next = "has no memory for more connections", "raise its memory limit, or add nodes"
+			}
+			j.warning("overloaded", fmt.Sprintf("%s %s, and refuses %.0f requests per second", id, cause, rate), next)
 		}
 		keyAge = max(keyAge, report.Symptoms.KeyAgeSeconds)
 	}
