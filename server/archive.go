@@ -11,6 +11,7 @@ import (
 
 	"tally/fsm"
 	"tally/internal/archive"
+	"tally/internal/objstore"
 )
 
 // The smallest allowed BackupInterval and BackupKeep.
@@ -23,7 +24,7 @@ const (
 type BucketKeys = archive.Keys
 
 func (c *Config) validateArchive() error {
-	if archive.IsURL(c.RestoreFrom) {
+	if objstore.IsURL(c.RestoreFrom) {
 		if _, err := c.openStore(c.RestoreFrom); err != nil {
 			return fmt.Errorf("restore-from: %w", err)
 		}
@@ -44,15 +45,15 @@ func (c *Config) validateArchive() error {
 }
 
 func (c *Config) openStore(location string) (archive.Store, error) {
-	store, err := archive.Open(location, archive.Access{
-		Endpoint: c.BackupEndpoint, Region: c.BackupRegion, URLStyle: c.BackupURLStyle, Keys: c.BucketKeys, InstanceRole: c.BackupInstanceRole,
+	store, err := objstore.Open(location, objstore.Access{
+		Endpoint: c.BackupEndpoint, Region: c.BackupRegion, URLStyle: c.BackupURLStyle, Keys: objstore.Keys(c.BucketKeys), InstanceRole: c.BackupInstanceRole,
 		// An archive on the node's own disk must stop growing before the node refuses changes.
 		ReserveBytes: 2 * min(cmp.Or(c.DiskReserveBytes, Default().DiskReserveBytes), 1<<60),
 	})
 	if err != nil {
 		return nil, err
 	}
-	return between(c.Between.Archive, store), nil
+	return between(c.Between.Archive, archive.Store(store)), nil
 }
 
 // openArchive sets n.archive, if the node has one.
@@ -64,7 +65,7 @@ func (n *Node) openArchive() error {
 	if err != nil {
 		return err
 	}
-	if c := &n.config; c.BackupEndpoint != "" && !archive.IsURL(c.BackupTo) && !archive.IsURL(c.RestoreFrom) {
+	if c := &n.config; c.BackupEndpoint != "" && !objstore.IsURL(c.BackupTo) && !objstore.IsURL(c.RestoreFrom) {
 		c.Logger.Warn("--backup-to is a local directory, so --backup-endpoint has no effect; for a bucket, write s3://BUCKET/PREFIX", "archive", c.BackupTo)
 	}
 	n.archive, err = archive.NewWriter(archive.Config{

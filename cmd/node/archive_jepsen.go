@@ -17,6 +17,7 @@ import (
 
 	"tally/fsm"
 	"tally/internal/archive"
+	"tally/internal/objstore"
 	"tally/jepsen-lite/history"
 )
 
@@ -47,7 +48,7 @@ func init() {
 }
 
 func openState(dir string, until archive.Until) (io.ReadCloser, error) {
-	store, err := archive.Open(dir, archive.Access{})
+	store, err := objstore.Open(dir, objstore.Access{})
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +78,7 @@ func tryRevision(dir, text string) error {
 
 func writeSamples(dir, seedText string) error {
 	seed, seedErr := strconv.ParseUint(seedText, 10, 64)
-	store, err := archive.Open(dir, archive.Access{})
+	store, err := objstore.Open(dir, objstore.Access{})
 	if err = errors.Join(seedErr, err); err != nil {
 		return err
 	}

@@ -16,6 +16,7 @@ import (
 	"tally/cmd/internal/serve"
 	"tally/counter"
 	"tally/internal/archive"
+	"tally/internal/objstore"
 	"tally/server"
 )
 
@@ -67,9 +68,9 @@ func (s *source) store(location string) (store archive.Store, err error) {
 	if err != nil {
 		return nil, err
 	}
-	store, err = archive.Open(location, archive.Access{
+	store, err = objstore.Open(location, objstore.Access{
 		Endpoint: s.config.BackupEndpoint, Region: s.config.BackupRegion, InstanceRole: s.config.BackupInstanceRole,
-		URLStyle: s.config.BackupURLStyle, Keys: serve.BucketKeys(s.program.Environ),
+		URLStyle: s.config.BackupURLStyle, Keys: objstore.Keys(serve.BucketKeys(s.program.Environ)),
 	})
 	if err != nil {
 		return nil, usageError{err}

@@ -17,6 +17,7 @@ import (
 	"tally/counter"
 	"tally/fsm"
 	"tally/internal/archive"
+	"tally/internal/objstore"
 )
 
 func (p *program) backupCommand() *cobra.Command {
@@ -64,7 +65,7 @@ have stopped. The age of a backup file is that of its last change.`,
 			return from.check(c.Context(), args[0], *maxAge)
 		case *check:
 			return p.checkBackup(c.Context(), args[0], *maxAge)
-		case archive.IsURL(args[0]):
+		case objstore.IsURL(args[0]):
 			return usagef("this command writes a file; to keep an archive in a bucket, start the nodes with --backup-to")
 		}
 		if err := p.checkOneCluster(c.Context()); err != nil {

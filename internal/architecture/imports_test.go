@@ -47,7 +47,8 @@ func rules() []rule {
 		{"storage", "raft modules internal/logentry internal/filemode internal/metric"},
 		{"internal/packed", "counter internal/wire"},
 		{"internal/history", "counter storage modules internal/metric internal/packed internal/wire"},
-		{"internal/archive", "counter fsm raft modules internal/logentry internal/metric internal/timetext"},
+		{"internal/objstore", "modules"},
+		{"internal/archive", "counter fsm raft modules internal/objstore internal/logentry internal/metric internal/timetext"},
 		{"internal/tlsfiles", "modules internal/filemode internal/metric internal/textfile"},
 		{"peer", "modules internal/tlsfiles internal/connlimit internal/wire internal/metric"},
 		{"rafttransport", "peer raft modules internal/logentry internal/wire"},
@@ -79,11 +80,11 @@ func rules() []rule {
 		{"httpapi", "counter identity watch service internal/admission internal/backend docs console internal/tallyjs echo modules internal/opjson internal/query internal/live internal/nonblock internal/hint internal/tlsfiles internal/connlimit internal/metric internal/textfile internal/timetext internal/inspect internal/traffic"},
 		{"redisapi", "counter identity service internal/admission internal/backend modules internal/arithmetic internal/connlimit internal/draft internal/hint internal/wire internal/traffic"},
 		{"server/servertest", "server client counter"},
-		{"server", parts + " internal/health raft modules internal/admission internal/backend internal/archive internal/history internal/metric internal/tlsfiles internal/connlimit internal/inspect internal/traffic"},
+		{"server", parts + " internal/health raft modules internal/admission internal/backend internal/archive internal/objstore internal/history internal/metric internal/tlsfiles internal/connlimit internal/inspect internal/traffic"},
 		{"client", "counter modules internal/opjson internal/textfile internal/inspect"},
 		{"cmd/tally/internal/migrate", "counter fsm storage cluster server internal/wire raft modules"},
 		{"cmd/tally/internal/bulk", "counter fsm client raft modules internal/opjson internal/textfile internal/hint internal/timetext"},
-		{"cmd", "counter fsm client internal/health internal/opjson identity server internal/archive internal/certs internal/launch internal/load internal/readyz internal/tlsfiles modules internal/textfile internal/hint internal/timetext internal/inspect"},
+		{"cmd", "counter fsm client internal/health internal/opjson identity server internal/archive internal/objstore internal/certs internal/launch internal/load internal/readyz internal/tlsfiles modules internal/textfile internal/hint internal/timetext internal/inspect"},
 
 		// Not in the node.
 		{"internal/certs", "counter"},

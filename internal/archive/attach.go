@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"tally/internal/objstore"
 )
 
 // A copy of a cluster's volumes has the same cluster ID, and so has a cluster whose volumes were
@@ -73,7 +75,7 @@ func (w *Writer) awaitListing(ctx context.Context, promised uint64) (candidate, 
 // checkDirectory creates the directory of a first archive. Later it must exist, because a node would
 // otherwise write to its own disk while a share is not mounted.
 func (w *Writer) checkDirectory(known record) error {
-	d, ok := w.config.Store.(*directory)
+	d, ok := w.config.Store.(*objstore.Directory)
 	if !ok {
 		return nil
 	}
@@ -82,7 +84,7 @@ func (w *Writer) checkDirectory(known record) error {
 			return err
 		}
 	}
-	mounted, err := d.check(known.Mounted)
+	mounted, err := d.Check(known.Mounted)
 	if err == nil {
 		w.progress.setMounted(mounted)
 	}
@@ -90,13 +92,13 @@ func (w *Writer) checkDirectory(known record) error {
 }
 
 func (w *Writer) createDirectory() error {
-	d, ok := w.config.Store.(*directory)
+	d, ok := w.config.Store.(*objstore.Directory)
 	if !ok {
 		return nil
 	}
-	created, err := d.create()
-	if created && onOneFileSystem(d.root, w.config.DataDir) {
-		w.config.Logger.Warn("created the archive on the file system of the data directory, so one failure can destroy both; is a share not mounted?", "archive", d.root)
+	created, err := d.Create()
+	if created && d.SharesFileSystem(w.config.DataDir) {
+		w.config.Logger.Warn("created the archive on the file system of the data directory, so one failure can destroy both; is a share not mounted?", "archive", w.config.Location)
 	}
 	return err
 }

@@ -15,6 +15,7 @@ import (
 
 	"tally/fsm"
 	"tally/internal/archive"
+	"tally/internal/objstore"
 	"tally/internal/testkit/need"
 	"tally/internal/testkit/s3test"
 )
@@ -118,7 +119,13 @@ func TestBacklogIsBounded(t *testing.T) {
 func TestStalledRequestsEnd(t *testing.T) {
 	need.Slow(t)
 	t.Parallel()
-	bucket, store := testBucket(t)
+	bucket := s3test.New(t.TempDir())
+	endpoint, err := bucket.Listen()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = bucket.Close() })
+	store := open(t, s3test.Location, objstore.Access{Endpoint: endpoint, Keys: objstore.Keys{ID: "test", Secret: "test"}})
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	if _, err := store.List(ctx, ""); err != nil { // the client learns the region

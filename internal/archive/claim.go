@@ -9,6 +9,8 @@ import (
 	"io/fs"
 	"path"
 	"time"
+
+	"tally/internal/objstore"
 )
 
 // A copy of a cluster's volumes looks like a restart, except that the original still runs. So a run
@@ -18,7 +20,6 @@ import (
 // A run is a cluster from its start until all of its nodes have stopped. The nodes tell each other
 // its random ID and never store it, so a copy has another one.
 const (
-	claimPrefix   = "claim-"
 	claimBytesMax = 1024
 	// claimsRead is how many of the newest claims a new leader reads.
 	claimsRead = 16
@@ -46,7 +47,7 @@ type claim struct {
 	KeepMs int64  `json:"keepMs"`
 }
 
-func claimName(number int) string { return fmt.Sprintf("%s%09d", claimPrefix, number) }
+func claimName(number int) string { return fmt.Sprintf("%s%09d", objstore.ClaimPrefix, number) }
 
 // refuses reports whether c answers the other claim for a run that came earlier.
 func (c claim) refuses(other claim) bool {

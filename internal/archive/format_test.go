@@ -14,6 +14,7 @@ import (
 
 	"tally/counter"
 	"tally/fsm"
+	"tally/internal/objstore"
 )
 
 // golden is a series of version 1 at cluster level 5. Never change its files: users have such
@@ -79,7 +80,7 @@ func storeOf(t testing.TB, files map[string][]byte) Store {
 			t.Fatal(err)
 		}
 	}
-	return &directory{root: dir}
+	return openDirectory(t, dir)
 }
 
 func contentOf(t *testing.T, data []byte) []byte {
@@ -96,7 +97,7 @@ func contentOf(t *testing.T, data []byte) []byte {
 
 func TestGoldenSeriesIsRestored(t *testing.T) {
 	for revision := uint64(3); revision <= 6; revision++ {
-		state, err := Read(t.Context(), &directory{root: golden}, Until{Revision: revision}, nil)
+		state, err := Read(t.Context(), openDirectory(t, golden), Until{Revision: revision}, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -159,7 +160,7 @@ func FuzzObject(f *testing.F) {
 		if c := decodeClaim(7, data); c.number != 7 {
 			t.Errorf("got the claim %+v", c)
 		}
-		s := newSeries("", []File{{Name: name}})
+		s := newSeries("", []objstore.File{{Name: name}})
 		for _, o := range slices.Concat(s.bases, s.logs) {
 			for _, encoded := range [][]byte{data, encoder.EncodeAll(data, appendHeader(nil))} {
 				content, err := decodeLog(o, encoded)
@@ -169,4 +170,13 @@ func FuzzObject(f *testing.F) {
 			}
 		}
 	})
+}
+
+func openDirectory(t testing.TB, dir string) Store {
+	t.Helper()
+	store, err := objstore.Open(dir, objstore.Access{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return store
 }

@@ -15,6 +15,7 @@ import (
 
 	"tally/fsm"
 	"tally/internal/archive"
+	"tally/internal/objstore"
 	"tally/internal/testkit/clustertest"
 	"tally/server"
 )
@@ -106,13 +107,13 @@ func (m *memory) Get(ctx context.Context, name string) (io.ReadCloser, error) {
 	return io.NopCloser(bytes.NewReader(data)), nil
 }
 
-func (m *memory) List(ctx context.Context, folder string) (files []archive.File, err error) {
-	found := map[string]archive.File{}
+func (m *memory) List(ctx context.Context, folder string) (files []objstore.File, err error) {
+	found := map[string]objstore.File{}
 	err = m.call(ctx, "list", folder, func() {
 		for name, data := range m.files {
 			if rest, ok := strings.CutPrefix(name, strings.TrimPrefix(folder+"/", "/")); ok {
 				rest, _, _ = strings.Cut(rest, "/")
-				found[rest] = archive.File{Name: rest, Bytes: int64(len(data)), Stored: m.stored[name]}
+				found[rest] = objstore.File{Name: rest, Bytes: int64(len(data)), Stored: m.stored[name]}
 			}
 		}
 	})
@@ -199,6 +200,15 @@ func settle(c *clustertest.Cluster) (series string) {
 		return status.Revision == leader.Machine().AppliedIndex()
 	})
 	return series
+}
+
+func open(t *testing.T, location string, access objstore.Access) archive.Store {
+	t.Helper()
+	store, err := objstore.Open(location, access)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return store
 }
 
 func restore(t *testing.T, store archive.Store, until archive.Until) *fsm.Machine {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"tally/internal/archive"
+	"tally/internal/objstore"
 	"tally/internal/testkit/clustertest"
 	"tally/server"
 )
@@ -178,8 +179,8 @@ func TestUnmountedDirectoryIsNotCreatedAgain(t *testing.T) {
 		}
 		must(t, os.Rename(mount+".away", mount))
 		settle(c)
-		check(t, open(t, dir, archive.Access{}))
-		wantNewest(t, open(t, dir, archive.Access{}), n)
+		check(t, open(t, dir, objstore.Access{}))
+		wantNewest(t, open(t, dir, objstore.Access{}), n)
 		if status := n.Status().Archive; status.Error+status.Loss != "" {
 			t.Errorf("got %+v", status)
 		}
@@ -259,9 +260,9 @@ type lagging struct {
 	asked sync.Map
 }
 
-func (s *lagging) List(ctx context.Context, folder string) ([]archive.File, error) {
+func (s *lagging) List(ctx context.Context, folder string) ([]objstore.File, error) {
 	files, err := s.memory.List(ctx, folder)
-	return slices.DeleteFunc(files, func(f archive.File) bool {
+	return slices.DeleteFunc(files, func(f objstore.File) bool {
 		return folder != "" && time.Since(f.Stored) < 3*time.Second
 	}), err
 }

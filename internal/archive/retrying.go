@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/minio/minio-go/v7"
+	"tally/internal/objstore"
 )
 
 const (
@@ -27,10 +27,8 @@ type retrying struct {
 }
 
 func (s *retrying) isTransient(err error) bool {
-	var refusal minio.ErrorResponse
-	switch {
-	case errors.As(err, &refusal):
-		status := refusal.StatusCode
+	switch status, refused := objstore.Refusal(err); {
+	case refused:
 		return status >= http.StatusInternalServerError || status == http.StatusTooManyRequests || status == http.StatusRequestTimeout
 	case errors.Is(err, fs.ErrNotExist) || errors.As(err, new(*fs.PathError)):
 		return errors.Is(err, syscall.EIO) || errors.Is(err, syscall.ESTALE)
@@ -56,7 +54,7 @@ func (s *retrying) retry(ctx context.Context, try func() error) error {
 }
 
 // List implements Store.
-func (s *retrying) List(ctx context.Context, folder string) (files []File, err error) {
+func (s *retrying) List(ctx context.Context, folder string) (files []objstore.File, err error) {
 	err = s.retry(ctx, func() (err error) {
 		files, err = s.Store.List(ctx, folder)
 		return err
@@ -87,31 +85,11 @@ func (f *resumingFile) open() error {
 	if f.body != nil {
 		return nil
 	}
-	body, err := getFrom(f.ctx, f.store.Store, f.name, f.offset)
+	body, err := objstore.GetFrom(f.ctx, f.store.Store, f.name, f.offset)
 	if err == nil {
 		f.body = body
 	}
 	return err
-}
-
-// getFrom opens a file after its first bytes.
-func getFrom(ctx context.Context, store Store, name string, offset int64) (io.ReadCloser, error) {
-	if b, ok := store.(*bucket); ok {
-		return b.getFrom(ctx, name, offset)
-	}
-	body, err := store.Get(ctx, name)
-	if err != nil {
-		return nil, err
-	}
-	return skip(body, offset)
-}
-
-// skip returns body after its first bytes. It closes body if it fails.
-func skip(body io.ReadCloser, bytes int64) (io.ReadCloser, error) {
-	if _, err := io.CopyN(io.Discard, body, bytes); err != nil {
-		return nil, errors.Join(err, body.Close())
-	}
-	return body, nil
 }
 
 // Read implements io.Reader.

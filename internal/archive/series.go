@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"tally/internal/objstore"
 )
 
 // Point is a state of a cluster.
@@ -50,7 +52,7 @@ func numberOfSeries(name string) int {
 }
 
 // seriesNames returns the series in an archive.
-func seriesNames(files []File) (names []string) {
+func seriesNames(files []objstore.File) (names []string) {
 	for _, file := range files {
 		if seriesName.MatchString(file.Name) {
 			names = append(names, file.Name)
@@ -75,7 +77,7 @@ func listSeries(ctx context.Context, store Store, name string) (*series, error) 
 	return newSeries(name, files), err
 }
 
-func newSeries(name string, files []File) *series {
+func newSeries(name string, files []objstore.File) *series {
 	s := &series{name: name}
 	for _, file := range files {
 		o, ok := parseName(file.Name)
@@ -84,12 +86,12 @@ func newSeries(name string, files []File) *series {
 			o.storedMs = file.Stored.UnixMilli()
 			s.storedMs = max(s.storedMs, o.storedMs)
 		}
-		number, _ := strconv.Atoi(strings.TrimPrefix(file.Name, claimPrefix)) // 0 for other files
+		number, _ := strconv.Atoi(strings.TrimPrefix(file.Name, objstore.ClaimPrefix)) // 0 for other files
 		switch {
 		case number > 0 && file.Name == claimName(number):
 			s.claims = append(s.claims, number)
 		case !ok:
-		case strings.HasSuffix(file.Name, temporarySuffix):
+		case strings.HasSuffix(file.Name, objstore.TemporarySuffix):
 			s.temporary = append(s.temporary, file.Name)
 		case file.Name != o.name():
 		case o.kind == kindBase:

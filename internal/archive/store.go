@@ -3,78 +3,25 @@ package archive
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
+	"io/fs"
 	"os"
-	"strings"
-	"time"
+
+	"tally/internal/objstore"
 )
 
-// Store is a directory or a bucket. Names have slashes. Its methods may be called concurrently.
-type Store interface {
-	// Put creates a file, which appears only when it is complete and durable. It may refuse a name
-	// that exists.
-	Put(ctx context.Context, name string, content io.Reader) error
-	// Get opens a file. The error wraps fs.ErrNotExist if there is none.
-	Get(ctx context.Context, name string) (io.ReadCloser, error)
-	// List returns the files and folders directly in a folder, which may be "" or missing.
-	List(ctx context.Context, folder string) ([]File, error)
-	// Delete deletes a file. A missing file is no error.
-	Delete(ctx context.Context, name string) error
-}
-
-// File is an entry of a folder.
-type File struct {
-	Name  string // without the folder
-	Bytes int64
-	// Stored is a time by which the store had the file, by its own clock. It may be zero.
-	Stored time.Time
-}
-
-// Access says how to reach a store.
-type Access struct {
-	// Endpoint is the URL of the S3 service. There is no default, so that data never goes to a
-	// service that nobody has named.
-	Endpoint string
-	// Region is that of the bucket. If it is empty, the service is asked.
-	Region string
-	// URLStyle says where a URL has the name of the bucket: "path", "host", or "auto" like "".
-	URLStyle string
-	Keys     Keys
-	// InstanceRole allows asking the cloud's metadata service for credentials, if Keys is empty.
-	InstanceRole bool
-	// ReserveBytes is the free space that is left on the disk of a directory.
-	ReserveBytes uint64
-}
-
-// Keys are the credentials for a bucket.
-type Keys struct{ ID, Secret, SessionToken string }
-
-const bucketScheme = "s3://"
-
-// IsURL reports whether a location is meant as a URL and not as a path.
-func IsURL(location string) bool {
-	return strings.Contains(location, "://") || strings.HasPrefix(strings.ToLower(location), "s3:")
-}
+// The released API of package server names these types, so they must stay in this package.
+type (
+	// Store is a directory or a bucket.
+	Store objstore.Store
+	// Keys are the credentials for a bucket.
+	Keys objstore.Keys
+)
 
 // IsArchive reports whether a location is a URL or a directory, and so no backup file.
 func IsArchive(location string) bool {
 	info, err := os.Stat(location)
-	return IsURL(location) || err == nil && info.IsDir()
-}
-
-// Open returns the store at s3://BUCKET/PREFIX or in a directory. It checks the settings, but sends
-// no request and creates nothing.
-func Open(location string, access Access) (Store, error) {
-	switch {
-	case location == "":
-		return nil, errors.New("the location of the archive is empty")
-	case strings.HasPrefix(location, bucketScheme):
-		return openBucket(location, access, nil)
-	case IsURL(location):
-		return nil, fmt.Errorf("an archive is a directory or %sBUCKET/PREFIX; put the URL of an S3 service into backup-endpoint", bucketScheme)
-	}
-	return &directory{root: location, reserveBytes: access.ReserveBytes}, nil
+	return objstore.IsURL(location) || err == nil && info.IsDir()
 }
 
 // readFile returns the content of a file. It stops one byte after bytesMax.
@@ -85,4 +32,11 @@ func readFile(ctx context.Context, store Store, name string, bytesMax int64) ([]
 	}
 	content, err := io.ReadAll(io.LimitReader(file, bytesMax+1))
 	return content, errors.Join(err, file.Close())
+}
+
+func ignoreMissing(err error) error {
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
 }

@@ -1,4 +1,4 @@
-package archive
+package objstore
 
 import (
 	"bytes"
@@ -206,6 +206,12 @@ func (b *bucket) getFrom(ctx context.Context, name string, offset int64) (io.Rea
 		offset = 0
 	}
 	return skip(&watchedBody{body: body, dog: dog}, offset)
+}
+
+// Refusal returns the HTTP status with which a bucket has refused a request.
+func Refusal(err error) (status int, refused bool) {
+	response, refused := errors.AsType[minio.ErrorResponse](err)
+	return response.StatusCode, refused
 }
 
 // isMissing reports whether a download has failed because the file does not exist. Some services, such

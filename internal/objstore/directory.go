@@ -1,4 +1,4 @@
-package archive
+package objstore
 
 import (
 	"context"
@@ -12,18 +12,22 @@ import (
 	"syscall"
 )
 
-// temporarySuffix ends the name of a file that is being written, or was when its writer crashed.
-const temporarySuffix = ".tmp"
+const (
+	// TemporarySuffix ends the name of a file that is being written, or was when its writer crashed.
+	TemporarySuffix = ".tmp"
+	// ClaimPrefix begins the name of an archive's claim.
+	ClaimPrefix = "claim-"
+)
 
-// directory is a Store in a file system. Only its owner can read what it creates, unless the root
+// Directory is a Store in a file system. Only its owner can read what it creates, unless the root
 // is shared through a group.
-type directory struct {
+type Directory struct {
 	root         string
 	reserveBytes uint64
 }
 
-// create creates the root if it is missing.
-func (d *directory) create() (created bool, err error) {
+// Create creates the root if it is missing.
+func (d *Directory) Create() (created bool, err error) {
 	if _, err := os.Stat(d.root); !errors.Is(err, fs.ErrNotExist) {
 		return false, err
 	}
@@ -31,7 +35,7 @@ func (d *directory) create() (created bool, err error) {
 	return err == nil, err
 }
 
-func (d *directory) statRoot() (fs.FileInfo, error) {
+func (d *Directory) statRoot() (fs.FileInfo, error) {
 	root, err := os.Stat(d.root)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("the directory %s is missing; mount it on every node, or create it if the archive is lost", d.root)
@@ -39,9 +43,9 @@ func (d *directory) statRoot() (fs.FileInfo, error) {
 	return root, err
 }
 
-// check reports whether the root is a mount point. It fails if the root is missing, or if it was a
+// Check reports whether the root is a mount point. It fails if the root is missing, or if it was a
 // mount point and is now the empty directory below it.
-func (d *directory) check(wasMounted bool) (mounted bool, err error) {
+func (d *Directory) Check(wasMounted bool) (mounted bool, err error) {
 	if _, err := d.statRoot(); err != nil {
 		return false, err
 	}
@@ -49,16 +53,17 @@ func (d *directory) check(wasMounted bool) (mounted bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	mounted = !onOneFileSystem(d.root, d.root+"/..") // filepath.Dir would not follow a link
+	mounted = !d.SharesFileSystem(d.root + "/..") // filepath.Dir would not follow a link
 	if wasMounted && !mounted && len(entries) == 0 {
 		return false, fmt.Errorf("nothing is mounted at %s any more; mount it, or put any file into it to use it as it is", d.root)
 	}
 	return mounted, nil
 }
 
-func onOneFileSystem(a, b string) bool {
+// SharesFileSystem reports whether the root is on the file system of another path.
+func (d *Directory) SharesFileSystem(path string) bool {
 	var first, second syscall.Stat_t
-	return syscall.Stat(a, &first) == nil && syscall.Stat(b, &second) == nil && first.Dev == second.Dev
+	return syscall.Stat(d.root, &first) == nil && syscall.Stat(path, &second) == nil && first.Dev == second.Dev
 }
 
 // share opens a new file or folder to the group of its parent, if that has the setgid bit and lets
@@ -76,7 +81,7 @@ func share(path string, parent fs.FileInfo, mode fs.FileMode) {
 }
 
 // Put implements Store. It never creates the root, and never replaces a file.
-func (d *directory) Put(ctx context.Context, name string, content io.Reader) error {
+func (d *Directory) Put(ctx context.Context, name string, content io.Reader) error {
 	path := filepath.Join(d.root, name)
 	folder := filepath.Dir(path)
 	root, err := d.statRoot()
@@ -89,7 +94,7 @@ func (d *directory) Put(ctx context.Context, name string, content io.Reader) err
 	if err := makeChild(folder); err != nil {
 		return err
 	}
-	file, err := os.CreateTemp(folder, filepath.Base(path)+".*"+temporarySuffix)
+	file, err := os.CreateTemp(folder, filepath.Base(path)+".*"+TemporarySuffix)
 	if err != nil {
 		return err
 	}
@@ -106,8 +111,8 @@ func (d *directory) Put(ctx context.Context, name string, content io.Reader) err
 
 // reserveFor returns the space that a file must leave free. A claim may use the reserve, because a
 // leader needs one before it can prune.
-func (d *directory) reserveFor(name string) uint64 {
-	if strings.HasPrefix(filepath.Base(name), claimPrefix) {
+func (d *Directory) reserveFor(name string) uint64 {
+	if strings.HasPrefix(filepath.Base(name), ClaimPrefix) {
 		return 0
 	}
 	return d.reserveBytes
@@ -168,7 +173,7 @@ func (w *sparingWriter) Write(p []byte) (int, error) {
 }
 
 // Get implements Store.
-func (d *directory) Get(ctx context.Context, name string) (io.ReadCloser, error) {
+func (d *Directory) Get(ctx context.Context, name string) (io.ReadCloser, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -181,7 +186,7 @@ func (d *directory) Get(ctx context.Context, name string) (io.ReadCloser, error)
 }
 
 // List implements Store.
-func (d *directory) List(_ context.Context, folder string) ([]File, error) {
+func (d *Directory) List(_ context.Context, folder string) ([]File, error) {
 	entries, err := os.ReadDir(filepath.Join(d.root, folder))
 	if err != nil {
 		return nil, ignoreMissing(err)
@@ -200,7 +205,7 @@ func (d *directory) List(_ context.Context, folder string) ([]File, error) {
 }
 
 // Delete implements Store.
-func (d *directory) Delete(ctx context.Context, name string) error {
+func (d *Directory) Delete(ctx context.Context, name string) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}

@@ -1,4 +1,4 @@
-package archive_test
+package objstore_test
 
 import (
 	"bytes"
@@ -15,32 +15,39 @@ import (
 	"testing"
 	"testing/iotest"
 
-	"tally/internal/archive"
+	"tally/internal/objstore"
 	"tally/internal/testkit/need"
 	"tally/internal/testkit/s3test"
 )
 
-func open(t *testing.T, location string, access archive.Access) archive.Store {
+func open(t *testing.T, location string, access objstore.Access) objstore.Store {
 	t.Helper()
-	store, err := archive.Open(location, access)
+	store, err := objstore.Open(location, access)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return store
 }
 
-func testBucket(t *testing.T) (*s3test.Bucket, archive.Store) {
+func testBucket(t *testing.T) (*s3test.Bucket, objstore.Store) {
 	bucket := s3test.New(t.TempDir())
 	endpoint, err := bucket.Listen()
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = bucket.Close() })
-	return bucket, open(t, s3test.Location+"/a prefix/", archive.Access{Endpoint: endpoint, Keys: archive.Keys{ID: "test", Secret: "test"}})
+	return bucket, open(t, s3test.Location+"/a prefix/", objstore.Access{Endpoint: endpoint, Keys: objstore.Keys{ID: "test", Secret: "test"}})
+}
+
+func must(t *testing.T, errs ...error) {
+	t.Helper()
+	if err := errors.Join(errs...); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // testStore checks the contract of a Store. large is the size of its largest file.
-func testStore(t *testing.T, store archive.Store, large int) {
+func testStore(t *testing.T, store objstore.Store, large int) {
 	ctx := t.Context()
 	wantList := func(folder string, want ...string) {
 		t.Helper()
@@ -78,7 +85,8 @@ func testStore(t *testing.T, store archive.Store, large int) {
 			t.Errorf("%s has %d bytes, %v; want %d", f.name, len(got), err, len(f.content))
 		}
 	}
-	if err := store.Put(ctx, "one/broken", io.MultiReader(bytes.NewReader(random), iotest.ErrReader(errAway))); !errors.Is(err, errAway) {
+	broken := errors.New("the source broke")
+	if err := store.Put(ctx, "one/broken", io.MultiReader(bytes.NewReader(random), iotest.ErrReader(broken))); !errors.Is(err, broken) {
 		t.Errorf("content that ends in an error: %v", err)
 	}
 	wantList("", "one", "one-2")
@@ -94,7 +102,7 @@ const severalParts = 16<<20 + 1
 
 func TestDirectory(t *testing.T) {
 	dir := t.TempDir()
-	testStore(t, open(t, dir, archive.Access{}), 100_000)
+	testStore(t, open(t, dir, objstore.Access{}), 100_000)
 	for _, name := range []string{"one", "one/small"} {
 		if info, err := os.Stat(filepath.Join(dir, name)); err != nil || info.Mode().Perm()&0o077 != 0 {
 			t.Errorf("other users can read %q: %v", name, err)
@@ -107,7 +115,7 @@ func TestDirectoryIsSharedThroughItsGroup(t *testing.T) {
 	if err := errors.Join(os.Chown(dir, -1, os.Getegid()), os.Chmod(dir, fs.ModeSetgid|0o770)); err != nil {
 		t.Fatal(err)
 	}
-	testStore(t, open(t, dir, archive.Access{}), 100)
+	testStore(t, open(t, dir, objstore.Access{}), 100)
 	for name, want := range map[string]fs.FileMode{"one": 0o770, "one/small": 0o640} {
 		if info, err := os.Stat(filepath.Join(dir, name)); err != nil || info.Mode().Perm() != want {
 			t.Errorf("%s: got %v, %v; want %v", name, info, err, want)
@@ -116,7 +124,7 @@ func TestDirectoryIsSharedThroughItsGroup(t *testing.T) {
 }
 
 func TestDirectoryNeverFillsItsDisk(t *testing.T) {
-	store := open(t, t.TempDir(), archive.Access{ReserveBytes: 1 << 60})
+	store := open(t, t.TempDir(), objstore.Access{ReserveBytes: 1 << 60})
 	err := store.Put(t.Context(), "one/file", strings.NewReader("content"))
 	if left, _ := store.List(t.Context(), "one"); err == nil || !strings.Contains(err.Error(), "are reserved") || len(left) > 0 {
 		t.Errorf("got %v, and the files %v", err, left)
@@ -163,28 +171,28 @@ func TestInterruptedListIsAnError(t *testing.T) {
 // Open sends no request, so none of these reaches a service.
 func TestWrongSettings(t *testing.T) {
 	const endpoint = "http://127.0.0.1:1"
-	keys := archive.Keys{ID: "id", Secret: "secret"}
+	keys := objstore.Keys{ID: "id", Secret: "secret"}
 	for _, test := range []struct {
 		location string
-		access   archive.Access
+		access   objstore.Access
 		want     string
 	}{
-		{"", archive.Access{}, "is empty"},
-		{"gs://bucket", archive.Access{}, "a directory or s3://"},
-		{"s3:/bucket", archive.Access{}, "a directory or s3://"},
-		{"s3:///prefix", archive.Access{Endpoint: endpoint, Keys: keys}, "want s3://BUCKET/PREFIX"},
-		{"s3://id:secret@bucket/prefix", archive.Access{Endpoint: endpoint, Keys: keys}, "without keys"},
-		{"s3://id:secret/rest@bucket/prefix", archive.Access{Endpoint: endpoint, Keys: keys}, "without keys"},
-		{"s3://bucket", archive.Access{Endpoint: endpoint, Keys: keys, URLStyle: "dns"}, "use auto, path or host"},
-		{"s3://bucket", archive.Access{Endpoint: endpoint, Keys: keys, URLStyle: "host"}, "not an IP address"},
-		{"s3://bucket", archive.Access{Keys: keys}, "needs backup-endpoint"},
-		{"s3://bucket", archive.Access{Endpoint: "127.0.0.1:1", Keys: keys}, "want https://host"},
-		{"s3://bucket", archive.Access{Endpoint: endpoint + "/bucket", Keys: keys}, "without a bucket"},
-		{"s3://bucket", archive.Access{Endpoint: "http://id:secret@127.0.0.1:1", Keys: keys}, "or a password"},
-		{"s3://bucket", archive.Access{Endpoint: endpoint}, "AWS_ACCESS_KEY_ID"}, // and no metadata service
-		{"s3://bucket", archive.Access{Endpoint: endpoint, Keys: archive.Keys{ID: "id"}}, "AWS_SECRET_ACCESS_KEY"},
+		{"", objstore.Access{}, "is empty"},
+		{"gs://bucket", objstore.Access{}, "a directory or s3://"},
+		{"s3:/bucket", objstore.Access{}, "a directory or s3://"},
+		{"s3:///prefix", objstore.Access{Endpoint: endpoint, Keys: keys}, "want s3://BUCKET/PREFIX"},
+		{"s3://id:secret@bucket/prefix", objstore.Access{Endpoint: endpoint, Keys: keys}, "without keys"},
+		{"s3://id:secret/rest@bucket/prefix", objstore.Access{Endpoint: endpoint, Keys: keys}, "without keys"},
+		{"s3://bucket", objstore.Access{Endpoint: endpoint, Keys: keys, URLStyle: "dns"}, "use auto, path or host"},
+		{"s3://bucket", objstore.Access{Endpoint: endpoint, Keys: keys, URLStyle: "host"}, "not an IP address"},
+		{"s3://bucket", objstore.Access{Keys: keys}, "needs backup-endpoint"},
+		{"s3://bucket", objstore.Access{Endpoint: "127.0.0.1:1", Keys: keys}, "want https://host"},
+		{"s3://bucket", objstore.Access{Endpoint: endpoint + "/bucket", Keys: keys}, "without a bucket"},
+		{"s3://bucket", objstore.Access{Endpoint: "http://id:secret@127.0.0.1:1", Keys: keys}, "or a password"},
+		{"s3://bucket", objstore.Access{Endpoint: endpoint}, "AWS_ACCESS_KEY_ID"}, // and no metadata service
+		{"s3://bucket", objstore.Access{Endpoint: endpoint, Keys: objstore.Keys{ID: "id"}}, "AWS_SECRET_ACCESS_KEY"},
 	} {
-		if _, err := archive.Open(test.location, test.access); err == nil || !strings.Contains(err.Error(), test.want) || strings.Contains(err.Error(), "secret") {
+		if _, err := objstore.Open(test.location, test.access); err == nil || !strings.Contains(err.Error(), test.want) || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%q: got %v, want %q", test.location, err, test.want)
 		}
 	}

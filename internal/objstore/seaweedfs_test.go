@@ -1,4 +1,4 @@
-package archive_test
+package objstore_test
 
 import (
 	"context"
@@ -18,14 +18,16 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"tally/client"
+	"tally/fsm"
 	"tally/internal/archive"
 	"tally/internal/launch"
+	"tally/internal/objstore"
 	"tally/internal/testkit/need"
 	"tally/server"
 )
 
 // startSeaweedFS returns how to reach a real S3 server with the bucket "backups".
-func startSeaweedFS(t *testing.T) archive.Access {
+func startSeaweedFS(t *testing.T) objstore.Access {
 	dir := t.TempDir()
 	ports, err := launch.Nodes(dir, 3, 0)
 	if err != nil {
@@ -36,7 +38,7 @@ func startSeaweedFS(t *testing.T) archive.Access {
 	for _, n := range ports {
 		addresses = append(addresses, n.HTTPAddr, n.PeerAddr, n.RedisAddr)
 	}
-	keys := archive.Keys{ID: "tally", Secret: "a secret for this test"}
+	keys := objstore.Keys{ID: "tally", Secret: "a secret for this test"}
 	identities := fmt.Sprintf(`{"identities":[{"name":"tally","credentials":[{"accessKey":%q,"secretKey":%q}],"actions":["Admin","Read","Write","List"]}]}`, keys.ID, keys.Secret)
 	if err := os.WriteFile(filepath.Join(dir, "s3.json"), []byte(identities), 0o600); err != nil {
 		t.Fatal(err)
@@ -67,7 +69,7 @@ func startSeaweedFS(t *testing.T) archive.Access {
 	if err != nil {
 		t.Fatal(err)
 	}
-	access := archive.Access{Endpoint: "http://" + addresses[0], Keys: keys}
+	access := objstore.Access{Endpoint: "http://" + addresses[0], Keys: keys}
 	store := open(t, "s3://backups", access)
 	for deadline := time.Now().Add(2 * time.Minute); ; time.Sleep(100 * time.Millisecond) {
 		_ = admin.MakeBucket(t.Context(), "backups", minio.MakeBucketOptions{}) // the uploads show whether it exists
@@ -108,7 +110,7 @@ func TestSeaweedFS(t *testing.T) {
 	t.Run("a wrong key or bucket is no empty archive", func(t *testing.T) {
 		wrong := access
 		wrong.Keys.Secret = "another"
-		for _, store := range []archive.Store{open(t, "s3://backups/store", wrong), open(t, "s3://missing/store", access)} {
+		for _, store := range []objstore.Store{open(t, "s3://backups/store", wrong), open(t, "s3://missing/store", access)} {
 			if files, err := store.List(t.Context(), ""); err == nil {
 				t.Errorf("got %v", files)
 			}
@@ -118,7 +120,7 @@ func TestSeaweedFS(t *testing.T) {
 	t.Run("a node", func(t *testing.T) {
 		config := server.Default()
 		config.DataDir, config.HTTPAddr, config.PeerAddr = filepath.Join(t.TempDir(), "data"), "127.0.0.1:0", "127.0.0.1:0"
-		config.BackupTo, config.BackupEndpoint, config.BucketKeys = "s3://backups/tally", access.Endpoint, access.Keys
+		config.BackupTo, config.BackupEndpoint, config.BucketKeys = "s3://backups/tally", access.Endpoint, server.BucketKeys(access.Keys)
 		config.BackupInterval, config.StorageTimeout, config.Fatal = 100*time.Millisecond, time.Minute, func(err error) { panic(err) }
 		node, err := server.Open(config)
 		if err != nil {
@@ -147,10 +149,16 @@ func TestSeaweedFS(t *testing.T) {
 			}
 		}
 		store := open(t, config.BackupTo, access)
-		check(t, store)
+		if reports, err := archive.Check(t.Context(), store, nil); err != nil || len(reports) != 1 || len(reports[0].Problems) > 0 {
+			t.Errorf("got %+v, %v; want one series without problems", reports, err)
+		}
 		for i, revision := range revisions {
-			if got := likesOf(restore(t, store, archive.Until{Revision: revision})); got != int64(i+1) {
-				t.Errorf("revision %d has %d likes, want %d", revision, got, i+1)
+			state, err := archive.Read(t.Context(), store, archive.Until{Revision: revision}, nil)
+			must(t, err)
+			machine, backup := fsm.NewMachine(fsm.Config{}), state.Backup()
+			must(t, machine.Restore(backup), backup.Close())
+			if got := machine.Read("post", nil).Counters; len(got) != 1 || got[0].Value != int64(i+1) {
+				t.Errorf("revision %d has %v, want %d likes", revision, got, i+1)
 			}
 		}
 	})
