@@ -4,14 +4,15 @@ import (
 	"context"
 
 	"tally/counter"
+	"tally/internal/backend"
 	"tally/service"
 )
 
 // listNodes tells a service where the nodes are, and nothing else about the cluster.
 func (c *call) listNodes() *counter.Error {
-	backend := c.handler.config.Backend
-	ask := backend.Cluster
-	if quick, ok := backend.(interface{ Addresses() counter.Cluster }); ok {
+	node := c.handler.config.Backend
+	ask := node.Cluster
+	if quick, ok := node.(backend.Addresses); ok {
 		// Every process of every service asks, so this must not call the other nodes.
 		ask = func(context.Context) (counter.Cluster, error) { return quick.Addresses(), nil }
 	}

@@ -8,6 +8,11 @@ import (
 	"tally/internal/backend"
 )
 
+var (
+	_ backend.Addresses = (*cluster.Node)(nil)
+	_ backend.Restores  = (*fsm.Machine)(nil)
+)
+
 // Between holds test hooks that wrap the interfaces between a node's components. Nil hooks are
 // ignored.
 type Between struct {

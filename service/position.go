@@ -8,6 +8,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"tally/counter"
+	"tally/internal/backend"
 	"tally/watch"
 )
 
@@ -99,8 +100,7 @@ func (s *Service) startAgain() string {
 // skipRestore moves a position from the last revision of a restored state to the start of this log.
 // whyLost advises that position, but neither the hub nor the history of a restored cluster has it.
 func (s *Service) skipRestore(position uint64) uint64 {
-	// Epochs is released, so it cannot get this method.
-	if epochs, ok := s.config.Epochs.(interface{ SkipRestore(position uint64) uint64 }); ok {
+	if epochs, ok := s.config.Epochs.(backend.Restores); ok {
 		return epochs.SkipRestore(position)
 	}
 	return position

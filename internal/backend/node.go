@@ -60,6 +60,15 @@ type (
 	}
 )
 
+// The released interfaces cannot get these methods, so their callers ask for them at run time.
+// Package server makes sure that its node has them.
+type (
+	// Addresses complements httpapi.Backend. cluster.Node describes the method.
+	Addresses interface{ Addresses() counter.Cluster }
+	// Restores complements service.Epochs. fsm.Machine describes the method.
+	Restores interface{ SkipRestore(position uint64) uint64 }
+)
+
 // Classify returns the *counter.Error in err, or nil if err is nil. It logs any other error as a bug.
 func Classify(logger hclog.Logger, requestID string, err error) *counter.Error {
 	if known, ok := errors.AsType[*counter.Error](err); err == nil || ok && known != nil {
