@@ -56,6 +56,28 @@ func TestConditions(t *testing.T) {
 	}
 }
 
+func TestBatchDeletesAndEndsHolds(t *testing.T) {
+	c, ctx := servertest.Start(t).Client(), t.Context()
+	_, err := c.Batch(ctx, []counter.Operation{
+		client.OpSet("g", amounts{"gone": 1, "kept": 2}),
+		client.OpIncrease("g", amounts{"whole": 5}, client.Hold("a"), client.TTL(time.Hour)),
+		client.OpIncrease("g", amounts{"part": 5}, client.Hold("b"), client.TTL(time.Hour)),
+	})
+	must(err)
+	result, err := c.Batch(ctx, []counter.Operation{
+		client.OpDelete("g", "gone", "missing"),
+		client.OpConfirmHold("g", "a"),
+		client.OpSettleHold("g", "b", amounts{"part": 3}),
+		client.OpReleaseHold("g", "a"), // both have ended, so these undo nothing
+		client.OpReleaseHold("g", "b"),
+		client.OpRequire("g", amounts{"gone": 0, "kept": 2, "whole": 5, "part": 3}),
+	})
+	must(err)
+	if got := result.Outcomes; !slices.Equal(got[0].Deleted, []string{"gone"}) || got[1].EndedHolds != 1 || got[2].EndedHolds != 1 {
+		t.Errorf("got %+v", got)
+	}
+}
+
 func TestConditionalSetWithOnce(t *testing.T) {
 	c := servertest.Start(t).Client()
 	set := func(id string) (counter.Result, error) {

@@ -85,7 +85,7 @@ func (o *outcome) of(operation *counter.Operation) (counter.Outcome, error) {
 		return decoded, fmt.Errorf("it is for group %q, not %q", o.Group, operation.Group)
 	}
 	switch {
-	case operation.Kind == counter.Once, operation.Kind == counter.Require:
+	case operation.Kind.Info().Guards:
 		return decoded, nil
 	case operation.Kind.Info().Contributes:
 		var err error

@@ -33,8 +33,8 @@ type KindInfo struct {
 	// Level is the lowest cluster level that supports the kind; see fsm.Level. A new kind needs a
 	// new level, because older nodes stop at a kind that they do not know.
 	Level uint8
-	// TakesKeys means that the operation names keys without values. Other operations, except for Once
-	// and Require, name counters, each with a value.
+	// TakesKeys means that the operation names keys without values. Other operations, except for
+	// guards, name counters, each with a value.
 	TakesKeys bool
 	// HasDelta means that the operand is added to or subtracted from the counter. Events report the
 	// operand in Event.Delta.
@@ -44,6 +44,9 @@ type KindInfo struct {
 	// Contributes means that the operation changes the contributions of Operation.Contributor. No
 	// event has such a kind: events say whether the counter was increased or decreased.
 	Contributes bool
+	// Guards means that the operation changes no counter, and decides whether the other operations of
+	// its batch are applied. Its outcome has only its group.
+	Guards bool
 	// Missing is the value that the operation assumes for a counter that does not exist yet.
 	Missing int64
 }
@@ -60,9 +63,9 @@ var kinds = [...]KindInfo{
 	IncreaseContribution: {Kind: IncreaseContribution, Word: "increase-contribution", Level: 4, Contributes: true},
 	Withdraw:             {Kind: Withdraw, Word: "withdraw", Level: 4, Contributes: true, TakesKeys: true},
 
-	Once: {Kind: Once, Word: "once", Level: 6},
+	Once: {Kind: Once, Word: "once", Level: 6, Guards: true},
 
-	Require: {Kind: Require, Word: "require", Level: 7},
+	Require: {Kind: Require, Word: "require", Level: 7, Guards: true},
 }
 
 // AllKinds returns all kinds of operation, in numeric order.

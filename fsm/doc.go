@@ -17,6 +17,7 @@
 //	query.go        reads of several groups and rankings at one revision
 //	state.go        the state and the effects of each command
 //	mutation.go     the effects of a mutation, all or nothing
+//	families.go     which of the following files has the code for each kind of operation
 //	op_counters.go  set, increase, decrease, delete: applied, stored for retries, and refused
 //	op_holds.go     the same for holds; op_contributions.go for contributions
 //	op_once.go      the same for once; ids.go stores its IDs

@@ -112,8 +112,7 @@ func (s *state) rollBack() {
 	s.contributions.rollBack()
 }
 
-// A step applies the operations of one mutation. The methods for each family of operations are in
-// op_*.go. They change the counters in the scratch memory, and report whether the group has changed.
+// A step applies the operations of one mutation. The methods for each family are in op_*.go.
 type step struct {
 	*state
 	user   string
@@ -133,24 +132,7 @@ func (s step) apply(o *counter.Operation, outcome *counter.Outcome) (refused *re
 	if o.Bounds.Clamp {
 		outcome.Applied = make(map[string]int64, len(o.Counters))
 	}
-	var changed bool
-	switch {
-	case o.Kind == counter.Once:
-		refused = s.checkOnce(o)
-	case o.Kind == counter.Require:
-		outcome.Counters = nil
-		refused = s.require(o)
-	case o.Kind.Info().EndsHold:
-		changed, refused = s.endHold(o, outcome)
-	case o.Kind.Info().Contributes:
-		changed, refused = s.contribute(o, outcome)
-	case isHeld(o):
-		changed, refused = s.applyHold(o, outcome)
-	case o.Kind == counter.Delete:
-		changed = s.deleteCounters(o, outcome)
-	default:
-		changed, refused = s.changeCounters(o, outcome)
-	}
+	changed, refused := families[o.Kind].apply(s, o, outcome)
 	if outcome.Changed = changed && o.Keep != 0; changed {
 		s.store(name, old)
 	}

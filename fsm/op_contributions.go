@@ -100,7 +100,7 @@ func (s *state) contribution(group string, c counter.Counter, user string) count
 
 // appendContributionResult appends what a retry needs. For each of Operation.ContributionKeys, that
 // is: contribution varint, its deadline uvarint, value of the counter varint, contributors uvarint.
-func appendContributionResult(dst []byte, outcome *counter.Outcome) []byte {
+func appendContributionResult(dst []byte, _ *counter.Operation, outcome *counter.Outcome) []byte {
 	for _, c := range outcome.Contributions {
 		dst = binary.AppendUvarint(binary.AppendVarint(dst, c.Value), uint64(c.ExpiresMs))
 		dst = binary.AppendUvarint(binary.AppendVarint(dst, c.Counter), uint64(c.Contributors))

@@ -13,6 +13,14 @@ import (
 
 // Set, Increase, Decrease and Delete: how they are applied, stored for retries, and refused.
 
+// applyChange applies Set, Increase or Decrease, with or without a hold.
+func (s step) applyChange(o *counter.Operation, outcome *counter.Outcome) (changed bool, _ *refusal) {
+	if isHeld(o) {
+		return s.applyHold(o, outcome)
+	}
+	return s.changeCounters(o, outcome)
+}
+
 // changeCounters applies Set, Increase or Decrease. A counter that is changed to the same value has
 // an event, too, unless o has Keep.
 func (s step) changeCounters(o *counter.Operation, outcome *counter.Outcome) (changed bool, _ *refusal) {
@@ -161,7 +169,7 @@ func distance(kind counter.Kind, from, to int64) int64 {
 
 // deleteCounters applies Delete. The keys that existed have events: in the caller's order, or sorted
 // if the operation deletes all.
-func (s step) deleteCounters(o *counter.Operation, outcome *counter.Outcome) (changed bool) {
+func (s step) deleteCounters(o *counter.Operation, outcome *counter.Outcome) (changed bool, _ *refusal) {
 	c := &s.scratch.cells
 	deleted := []string{}
 	if o.All {
@@ -182,7 +190,7 @@ func (s step) deleteCounters(o *counter.Operation, outcome *counter.Outcome) (ch
 		s.emit(s.events, counter.Event{Kind: o.Kind, Group: o.Group, Key: key, User: s.user})
 	}
 	s.dropShares(o.Group, deleted)
-	return len(deleted) > 0
+	return len(deleted) > 0, nil
 }
 
 // appendCounterResult appends what a retry of o cannot take from the request:

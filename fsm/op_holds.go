@@ -106,11 +106,13 @@ func (s step) endHold(o *counter.Operation, outcome *counter.Outcome) (changed b
 
 // appendHoldResult appends what a retry of a confirm or a release needs: the number of holds that
 // have ended, uvarint. An increase or decrease with a hold has the result of one without.
-func appendHoldResult(dst []byte, outcome *counter.Outcome) []byte {
+func appendHoldResult(dst []byte, _ *counter.Operation, outcome *counter.Outcome) []byte {
 	return binary.AppendUvarint(dst, uint64(outcome.EndedHolds))
 }
 
-func (r *reader) holdResult(outcome *counter.Outcome) { outcome.EndedHolds = r.counterCount() }
+func (r *reader) holdResult(_ *counter.Operation, outcome *counter.Outcome) {
+	outcome.EndedHolds = r.counterCount()
+}
 
 // explainConfirm explains why a confirm was refused. A release never is.
 func (r *refusal) explainConfirm(o *counter.Operation) *counter.Error {

@@ -29,11 +29,11 @@ func (s *state) repeated(m *counter.Mutation) *refusal {
 
 // checkOnce refuses a time that has passed. The ID would be forgotten at once, so each delivery
 // would be applied.
-func (s step) checkOnce(o *counter.Operation) *refusal {
+func (s step) checkOnce(o *counter.Operation, _ *counter.Outcome) (changed bool, _ *refusal) {
 	if deadlineMs := arithmetic.ExpiryTime(&o.Expiry, s.timeMs); deadlineMs <= s.timeMs {
-		return &refusal{code: counter.InvalidRequest, found: deadlineMs}
+		return false, &refusal{code: counter.InvalidRequest, found: deadlineMs}
 	}
-	return nil
+	return false, nil
 }
 
 // onceEventLevel is the lowest level at which IDs have events. Older nodes could not read them in

@@ -12,26 +12,27 @@ import (
 // any operation can have. As for the premises of a decision, what has expired is removed first.
 
 // require tests the counters in the scratch memory, or a user's contributions to them.
-func (s step) require(o *counter.Operation) *refusal {
+func (s step) require(o *counter.Operation, outcome *counter.Outcome) (changed bool, _ *refusal) {
+	outcome.Counters = nil
 	for _, c := range o.Counters {
 		if refused := s.requireWithin(o, c.Key, counter.Bounds{Min: c.Value, Max: c.Value, HasMin: true, HasMax: true}); refused != nil {
-			return refused
+			return false, refused
 		}
 	}
 	for _, key := range o.Keys {
 		if refused := s.requireWithin(o, key, o.Bounds); refused != nil {
-			return refused
+			return false, refused
 		}
 	}
 	if !o.All {
-		return nil
+		return false, nil
 	}
 	for _, cell := range s.scratch.cells.List() {
 		if refused := s.requireWithin(o, cell.Key, o.Bounds); refused != nil {
-			return refused
+			return false, refused
 		}
 	}
-	return nil
+	return false, nil
 }
 
 func (s step) requireWithin(o *counter.Operation, key string, b counter.Bounds) *refusal {

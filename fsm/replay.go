@@ -58,22 +58,15 @@ func (r *refusal) explain(m *counter.Mutation) *counter.Error {
 
 func (r *refusal) explainOperation(o *counter.Operation) *counter.Error {
 	switch asked := o.Condition.ModRevision; {
-	case o.Kind == counter.Require:
-		return r.explainRequire(o)
-	case r.code == counter.RevisionMismatch && r.found == 0:
+	case r.code != counter.RevisionMismatch, o.Kind == counter.Require: // it reports a mismatch as its own failure
+		return families[o.Kind].explain(r, o)
+	case r.found == 0:
 		return counter.Errorf(r.code, "the group has no counters, and modRevision %d was asked for; read the group again, and retry if the change still applies", asked)
-	case r.code == counter.RevisionMismatch && asked == 0:
+	case asked == 0:
 		return counter.Errorf(r.code, "the group exists already, with modRevision %d; read it, and send its modRevision to change it", r.found)
-	case r.code == counter.RevisionMismatch:
+	default:
 		return counter.Errorf(r.code, "the group's modRevision is %d, and %d was asked for; read the group again, and retry if the change still applies", r.found, asked)
-	case o.Kind == counter.Once:
-		return r.explainOnce(o)
-	case o.Kind.Info().EndsHold:
-		return r.explainConfirm(o)
-	case o.Kind.Info().Contributes:
-		return r.explainContribution(o)
 	}
-	return r.explainCounter(o)
 }
 
 // outOfBounds returns the error OutOfBounds, with the refused counter of o and the value that was found.
@@ -116,14 +109,8 @@ func appendOutcomes(dst []byte, m *counter.Mutation, outcomes []counter.Outcome)
 		if o.Keep != 0 {
 			dst = append(dst, flag(outcome.Changed, 1))
 		}
-		switch info := o.Kind.Info(); {
-		case o.Kind == counter.Once, o.Kind == counter.Require:
-		case info.Contributes:
-			dst = appendContributionResult(dst, outcome)
-		case info.EndsHold:
-			dst = appendHoldResult(dst, outcome)
-		default:
-			dst = appendCounterResult(dst, o, outcome)
+		if appendResult := families[o.Kind].appendResult; appendResult != nil {
+			dst = appendResult(dst, o, outcome)
 		}
 	}
 	return dst
@@ -159,11 +146,11 @@ func (r *reader) expiries(outcomes []counter.Outcome) {
 func (e *entry) replay(m *counter.Mutation) *Applied {
 	r := newReader(string(e.result))
 	var (
-		refusal  refusal
+		refusal  *refusal
 		outcomes []counter.Outcome
 	)
 	if e.refused {
-		refusal = r.refusal(m)
+		refusal = new(r.refusal(m))
 	} else {
 		outcomes = r.outcomes(m)
 	}
@@ -210,8 +197,7 @@ func (r *reader) refusal(m *counter.Mutation) refusal {
 		r.Failf("operation %d ends no hold, but was refused for a missing one", operation)
 		return refusal{}
 	}
-	kind := m.Operations[operation].Kind
-	if found.code == counter.RevisionMismatch || found.code == counter.HoldNotFound || kind == counter.Once || kind == counter.Require {
+	if found.code == counter.RevisionMismatch || found.code == counter.HoldNotFound || m.Operations[operation].Kind.Info().Guards {
 		return found
 	}
 	if counters := len(m.Operations[operation].Counters); at >= uint64(counters) {
@@ -228,14 +214,8 @@ func (r *reader) outcomes(m *counter.Mutation) []counter.Outcome {
 	for i := range outcomes {
 		o, outcome := &m.Operations[i], &outcomes[i]
 		outcome.Group, outcome.Changed = o.Group, o.Keep != 0 && r.flags(1) != 0
-		switch info := o.Kind.Info(); {
-		case o.Kind == counter.Once, o.Kind == counter.Require:
-		case info.Contributes:
-			r.contributionResult(o, outcome)
-		case info.EndsHold:
-			r.holdResult(outcome)
-		default:
-			r.counterResult(o, outcome)
+		if readResult := families[o.Kind].readResult; readResult != nil {
+			readResult(r, o, outcome)
 		}
 	}
 	return outcomes

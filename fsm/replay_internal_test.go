@@ -75,3 +75,15 @@ func TestUnreadableResult(t *testing.T) {
 		}
 	}
 }
+
+func TestEveryKindHasAFamily(t *testing.T) {
+	for _, info := range counter.AllKinds() {
+		if int(info.Kind) >= len(families) {
+			t.Fatalf("%s has no row in families", info.Word)
+		}
+		f := families[info.Kind]
+		if f.apply == nil || f.explain == nil || (f.appendResult == nil) != info.Guards || (f.readResult == nil) != info.Guards {
+			t.Errorf("%s: the row in families is %+v; only guards store no result", info.Word, f)
+		}
+	}
+}

@@ -28,10 +28,10 @@ func TestKindsHaveRoutes(t *testing.T) {
 		if info.Contributes {
 			bodies, operation = map[string]string{strings.Replace(info.Word, "-c", "C", 1): single}, operation+`,"user":"u"`
 		}
-		if info.Kind == counter.Once { // alone it would guard nothing
-			bodies, operation = map[string]string{}, `"id":"i","ttl":"1h"`
+		if info.Kind == counter.Once {
+			operation = `"id":"i","ttl":"1h"`
 		}
-		if info.Kind == counter.Require {
+		if info.Guards { // alone it would guard nothing
 			clear(bodies)
 		}
 		bodies["batch"] = fmt.Sprintf(`{"operations":[{"op":%q,"group":"g",%s}]}`, info.Word, operation)

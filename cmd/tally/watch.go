@@ -277,7 +277,7 @@ const resetWord = "reset"
 func eventTypes() []string {
 	words := []string{resetWord}
 	for _, kind := range counter.AllKinds() {
-		if !kind.EndsHold && !kind.Contributes && kind.Kind != counter.Once && kind.Kind != counter.Require {
+		if !kind.EndsHold && !kind.Contributes && !kind.Guards {
 			words = append(words, kind.Word)
 		}
 	}
