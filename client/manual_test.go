@@ -9,20 +9,16 @@ import (
 	"testing"
 
 	"tally/client"
+	"tally/internal/testkit/manual"
 	"tally/internal/testkit/need"
 )
 
 // TestProgramInManual builds the program in docs/using/go.md and runs it against a node.
 func TestProgramInManual(t *testing.T) {
 	need.Slow(t)
-	page, err := os.ReadFile("../docs/using/go.md")
-	if err != nil {
-		t.Fatal(err)
-	}
 	url, stop := startNode()
 	defer stop()
-	_, program, _ := strings.Cut(string(page), "```go\n")
-	program, _, _ = strings.Cut(program, "```")
+	program := manual.Blocks(t, "../docs/using/go.md", "A first program", "go")[0]
 	program = strings.Replace(program, `"127.0.0.1:8101"`, `"`+url+`"`, 1)
 	source := filepath.Join(t.TempDir(), "main.go")
 	if err := os.WriteFile(source, []byte(program), 0o600); err != nil {

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"tally/internal/testkit/manual"
 	"tally/internal/testkit/need"
-	"tally/internal/testkit/recipetest"
 )
 
 // TestFixturesInTheManual runs the tests that the manual shows for pytest and Node.js.
@@ -18,7 +18,7 @@ func TestFixturesInTheManual(t *testing.T) {
 			need.Program(t, command[0])
 			t.Parallel()
 			dir := t.TempDir()
-			code := strings.Join(recipetest.Blocks(t, "../docs/using/local-cluster.md", language), "")
+			code := strings.Join(manual.Blocks(t, "../docs/using/local-cluster.md", "", language), "")
 			if err := os.WriteFile(filepath.Join(dir, command[len(command)-1]), []byte(code), 0o600); err != nil {
 				t.Fatal(err)
 			}

@@ -16,6 +16,7 @@ import (
 
 	"tally/counter"
 	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/manual"
 )
 
 var update = flag.Bool("update", false, "write the replies to the examples into the manual")
@@ -66,7 +67,7 @@ var cursorText = regexp.MustCompile(`"cursor":"(?:[0-9]+-)?([^"]+)"`)
 func (r *reader) run(path string) {
 	r.t.Helper()
 	rest, updated := readPage(r.t, path), ""
-	for _, e := range exampleCommands(rest) {
+	for _, e := range exampleCommands(r.t, path) {
 		output := r.answer(e)
 		if got, want := withoutRandom(output), withoutRandom(e.output); got == want {
 			output = e.output
@@ -138,17 +139,11 @@ func readPage(t testing.TB, path string) string {
 // example is one command of a console block with its output.
 type example struct{ command, output string }
 
-func exampleCommands(document string) []example {
-	var list []example
-	inside := false
-	for line := range strings.Lines(document) {
-		command, isCommand := strings.CutPrefix(line, "$ ")
-		switch {
-		case strings.HasPrefix(line, "```"):
-			inside = strings.TrimSpace(line) == "```console"
-		case inside && isCommand:
+func exampleCommands(t testing.TB, path string) (list []example) {
+	for line := range strings.Lines(strings.Join(manual.Blocks(t, path, "", "console"), "")) {
+		if command, isCommand := strings.CutPrefix(line, "$ "); isCommand {
 			list = append(list, example{command: strings.TrimSpace(command)})
-		case inside:
+		} else {
 			list[len(list)-1].output += line
 		}
 	}

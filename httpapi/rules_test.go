@@ -17,6 +17,7 @@ import (
 	"tally/httpapi"
 	"tally/identity"
 	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/manual"
 	"tally/server"
 )
 
@@ -335,12 +336,7 @@ func (s *stage) tryRedis(c *clustertest.Cluster, token string) {
 // TestUserChangesOnlyItsOwn plays a signed-in user who tries every route against the rules in the
 // manual. Her token has every claim that could widen them.
 func TestUserChangesOnlyItsOwn(t *testing.T) {
-	page, err := os.ReadFile("../docs/using/rules.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, rules, _ := strings.Cut(string(page), "```yaml\n")
-	rules, _, _ = strings.Cut(rules, "```")
+	rules := manual.Blocks(t, "../docs/using/rules.md", "Rules for users", "yaml")[0]
 	// Contributions may also create counters here, which gives the user more to try.
 	rules = regexp.MustCompile(`(contribute\].*), existing: true`).ReplaceAllString(rules, "$1")
 	dir := t.TempDir()

@@ -16,6 +16,7 @@ import (
 	"tally/httpapi"
 	"tally/identity"
 	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/manual"
 	"tally/server"
 )
 
@@ -57,8 +58,7 @@ func wantMetric(a *api, name string, want int) {
 }
 
 func TestSocketAsInTheManual(t *testing.T) {
-	_, conversation, _ := strings.Cut(readPage(t, "../docs/using/socket.md"), "```socket\n")
-	conversation, _, _ = strings.Cut(conversation, "\n```")
+	conversation := strings.TrimSpace(manual.Blocks(t, "../docs/using/socket.md", "A conversation", "socket")[0])
 	varying := regexp.MustCompile(`("revision"|"modRevision"|"cursor"|"cluster"):("[^"]+"|[1-9][0-9]*)`)
 	onOneNode(t, nil, func(t *testing.T, _ *clustertest.Cluster, n *clustertest.Node, a *api) {
 		c := pipePort(t, a.handler, 0).connect()

@@ -20,6 +20,7 @@ import (
 	"tally/httpapi"
 	"tally/identity"
 	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/manual"
 	"tally/server"
 )
 
@@ -36,8 +37,7 @@ type site struct {
 
 func onSite(t *testing.T, nodes int, configure func(*server.Config), scenario func(t *testing.T, s site)) {
 	t.Helper()
-	_, rules, _ := strings.Cut(readPage(t, "../docs/using/visitors.md"), "```yaml\n")
-	rules, _, _ = strings.Cut(rules, "```")
+	rules := manual.Blocks(t, "../docs/using/visitors.md", "Set it up", "yaml")[0]
 	file, secret := filepath.Join(t.TempDir(), "rules.yaml"), secretFile(t)
 	if err := os.WriteFile(file, []byte(strings.ReplaceAll(rules, "post:", "live:")), 0o600); err != nil {
 		t.Fatal(err)

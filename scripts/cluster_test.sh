@@ -7,6 +7,8 @@ set -u
 
 unset CDPATH
 scripts=$(cd "$(dirname "$0")" && pwd -P) || exit 1
+# shellcheck source=scripts/lib/manual.sh
+. "$scripts/lib/manual.sh"
 cluster=$scripts/cluster.sh
 work=$(mktemp -d "${TMPDIR:-/tmp}/tally cluster test.XXXXXX") || exit 1 # paths with spaces must work
 unset "${!TALLY_@}" # otherwise the nodes would use the settings of a developer
@@ -265,7 +267,7 @@ readme() {
         esac ;;
       *) await "the manual promises: $line" has_printed "$line" ;;
     esac
-  done < <({ sed -n '/^## Run/,/^## Test/p' README.md; cat docs/using/local-cluster.md; } | awk '/^```/ { console = /console/; next } console')
+  done < <(code_in README.md Run console && code_in docs/using/local-cluster.md "" console)
   [ -s "$work/out" ] || fail "the manual has no commands"
 }
 

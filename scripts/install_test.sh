@@ -9,6 +9,8 @@
 set -eu
 unset CDPATH "${!TALLY_@}"
 checkout=$(cd "$(dirname "$0")/.." && pwd)
+# shellcheck source=scripts/lib/manual.sh
+. "$checkout/scripts/lib/manual.sh"
 version=0.9.0-test.1
 repository=git.example.org/team/tally.git # as in the manual
 
@@ -38,7 +40,7 @@ step_go_from_git() {
   export GOPROXY GOMODCACHE=$work/modules GONOSUMDB='*' GOPRIVATE=${repository%%/*} GOBIN=$PWD/bin
   export GIT_ALLOW_PROTOCOL=file:https GIT_CONFIG_COUNT=1 GIT_CONFIG_KEY_0=url.file://$work/.insteadOf GIT_CONFIG_VALUE_0=https://${repository%/*}/
 
-  TMPDIR=$PWD documented docs/operating/install.md "go install"
+  TMPDIR=$PWD documented docs/operating/install.md "From a git URL"
   bin/tally version | grep -q "^tally v0.0.0-[0-9]*-$commit$" || fail "$(bin/tally version)"
   counts bin/tally -e "$url" increase room likes
 
@@ -65,7 +67,7 @@ func main() {
 	fmt.Println(value)
 }
 END
-  documented docs/using/go.md "go mod edit"
+  documented docs/using/go.md Install
   counts go run .
 }
 
@@ -85,12 +87,10 @@ step_generated_typescript() {
   counts node count.js "$url"
 }
 
-# documented runs the block of commands in a document that contains a text.
-documented() { # $1: document, $2: text
+# documented runs the first block of commands below a heading.
+documented() { # $1: document, $2: heading
   local commands
-  commands=$(awk -v text="$2" '/^```/ { if (inside && index(block, text)) printf "%s", block; inside = !inside; block = ""; next }
-    { block = block $0 "\n" }' "$checkout/$1")
-  [ -n "$commands" ] || fail "$1 has no $2"
+  commands=$(code_in "$checkout/$1" "$2" any 1) || fail "$1 has no block below $2"
   bash -euc "$commands" >out 2>&1 || fail "$commands: $(cat out)"
 }
 

@@ -12,6 +12,7 @@
 set -eu
 unset CDPATH "${!TALLY_@}"
 cd "$(dirname "$0")/.."
+. scripts/lib/manual.sh
 
 main() {
   local processor container n
@@ -239,11 +240,7 @@ shell() { # $1: number of the machine, $2: commands
 
 # block prints a block of code from a document.
 block() { # $1: document, $2: heading, $3: number of the block
-  awk -v heading="$2" -v number="$3" '
-    /^#/ { here = ($0 ~ "^#+ " heading "$") }
-    here && /^ *```/ { inside = !inside; blocks += inside; next }
-    here && inside && blocks == number { sub(/^   /, ""); print }' "docs/operating/$1" | grep . ||
-    fail "$1 has no block $3 below $2"
+  code_in "docs/operating/$1" "$2" any "$3" | grep . || fail "$1 has no block $3 below $2"
 }
 
 # documented runs a block of commands from a document on a machine.

@@ -55,10 +55,10 @@ tier_long() {
   finish computing
 }
 
-# Nodes that tests start would read TALLY_... as their settings. Only these two are for tests.
+# Nodes that tests start would read TALLY_... as their settings. Only this one is for tests.
 for variable in "${!TALLY_@}"; do
   case $variable in
-    TALLY_POLL | TALLY_SAMPLES) ;;
+    TALLY_POLL) ;;
     *) unset "$variable" ;;
   esac
 done

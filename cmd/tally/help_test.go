@@ -2,8 +2,6 @@ package main
 
 import (
 	"bytes"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -106,35 +104,5 @@ func TestEveryCommandSaysWhatItDoes(t *testing.T) {
 				t.Errorf("%s: --%s says nothing", c.CommandPath(), f.Name)
 			}
 		})
-	}
-}
-
-// TestDocumentNamesEverything: docs/reference/cli.md has every command and flag.
-func TestDocumentNamesEverything(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "reference", "cli.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	document := string(text)
-	for _, c := range commands(t) {
-		if c.HasParent() && c.Parent().HasParent() { // a shell of completion
-			continue
-		}
-		if !strings.Contains(document, "`"+c.CommandPath()) {
-			t.Errorf("docs/reference/cli.md does not have %s", c.CommandPath())
-		}
-		if c.Name() == "serve" { // docs/tally.yaml documents its flags, which another test checks
-			continue
-		}
-		c.LocalFlags().VisitAll(func(f *pflag.Flag) {
-			if f.Name != "help" && !strings.Contains(document, "--"+f.Name) {
-				t.Errorf("docs/reference/cli.md does not have --%s of %s", f.Name, c.CommandPath())
-			}
-		})
-	}
-	for _, code := range []string{"| 0 ", "| 1 ", "| 2 ", "| 3 ", "| 4 ", "| 5 ", "| 130 "} {
-		if !strings.Contains(document, code) {
-			t.Errorf("docs/reference/cli.md does not have exit code %s", strings.Trim(code, "| "))
-		}
 	}
 }

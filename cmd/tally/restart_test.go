@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -16,6 +15,7 @@ import (
 
 	"tally/client"
 	"tally/internal/launch"
+	"tally/internal/testkit/manual"
 	"tally/internal/testkit/need"
 )
 
@@ -52,14 +52,7 @@ while kill -0 "$pid" 2>/dev/null; do sleep 0.02; done
 // the Go client may fail meanwhile.
 func TestDocumentedRestart(t *testing.T) {
 	need.Slow(t)
-	text, err := os.ReadFile("../../docs/operating/upgrading.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	loop := regexp.MustCompile("(?s)\n### Restart all nodes\n.*?\n```\n(.*?)```\n").FindSubmatch(text)
-	if loop == nil {
-		t.Fatal("the document has no such loop")
-	}
+	loop := manual.Blocks(t, "../../docs/operating/upgrading.md", "Restart all nodes", "")[0]
 	dir := t.TempDir()
 	nodes, err := launch.Nodes(dir, 3, 0, os.Args[0], "serve")
 	if err != nil {
@@ -122,7 +115,7 @@ func TestDocumentedRestart(t *testing.T) {
 			}
 		})
 	}
-	run(string(loop[1]))
+	run(loop)
 	over.Store(true)
 	load.Wait()
 	for i, pid := range strings.Fields(pids()) {

@@ -20,6 +20,7 @@ import (
 
 	"tally/cmd/tally/internal/demo"
 	"tally/internal/launch"
+	"tally/internal/testkit/manual"
 	"tally/internal/testkit/need"
 	"tally/server"
 )
@@ -41,6 +42,7 @@ func TestMain(m *testing.M) {
 //	jwtnode SECRETFILE   start one node that wants tokens, and point TALLY_ENDPOINTS at it
 //	code N COMMAND...    run a command that must end with this exit code
 //	eventually COMMAND   run a command again and again until it succeeds
+//	manual PAGE LANGUAGE [HEADING...]   print code blocks of a page in docs/
 //	[hangup]             whether SIGHUP ends a process; it does not under nohup
 //	[missing:PROGRAM]    fails the script if a program is missing
 //
@@ -66,6 +68,7 @@ func TestScripts(t *testing.T) {
 		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"cluster": openCluster, "do": do, "jwtnode": openJWTNode, "code": code, "eventually": eventually,
+			"manual": printManual,
 		},
 		Condition: func(name string) (bool, error) {
 			if name == "hangup" {
@@ -161,5 +164,18 @@ func eventually(ts *testscript.TestScript, _ bool, args []string) {
 			ts.Fatalf("not within 20 s: %v", args)
 		}
 		time.Sleep(50 * time.Millisecond)
+	}
+}
+
+func printManual(ts *testscript.TestScript, _ bool, args []string) {
+	if len(args) < 2 {
+		ts.Fatalf("usage: manual PAGE LANGUAGE [HEADING...]")
+	}
+	page, language, headings := filepath.Join(ts.Getenv("DOCS"), args[0]), args[1], args[2:]
+	if len(headings) == 0 {
+		headings = []string{""}
+	}
+	for _, heading := range headings {
+		fmt.Fprint(ts.Stdout(), strings.Join(manual.Blocks(ts, page, heading, language), ""))
 	}
 }

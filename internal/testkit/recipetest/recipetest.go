@@ -9,11 +9,12 @@ import (
 	"math/rand/v2"
 	"os"
 	"os/exec"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"tally/internal/testkit/manual"
 )
 
 // Wait is the step of a schedule in which WaitTime passes.
@@ -73,20 +74,9 @@ func Start(ctx context.Context, t *testing.T, name string, args ...string) func(
 	}
 }
 
-// Blocks returns the code blocks of a page in one language. There must be one.
-func Blocks(t *testing.T, page, language string) (blocks []string) {
-	for _, match := range regexp.MustCompile("(?ms)^```"+language+"\n(.*?)^```").FindAllStringSubmatch(read(t, page), -1) {
-		blocks = append(blocks, match[1])
-	}
-	if blocks == nil {
-		t.Fatalf("%s has no block of %s", page, language)
-	}
-	return blocks
-}
-
 // CheckQuotes checks that each block of a language is a part of one of the files.
 func CheckQuotes(t *testing.T, page, language string, files ...string) {
-	for _, block := range Blocks(t, page, language) {
+	for _, block := range manual.Blocks(t, page, "", language) {
 		if !slices.ContainsFunc(files, func(file string) bool { return strings.Contains(read(t, file), block) }) {
 			t.Errorf("%s quotes code that is not in %s:\n%s", page, files, block)
 		}
@@ -95,7 +85,7 @@ func CheckQuotes(t *testing.T, page, language string, files ...string) {
 
 // CheckDialogue sends the commands in the text blocks of a page, and compares the answers.
 func CheckDialogue(t *testing.T, page string, ask func(string) string) {
-	for _, exchange := range strings.Split(strings.Join(Blocks(t, page, "text"), ""), "> ")[1:] {
+	for _, exchange := range strings.Split(strings.Join(manual.Blocks(t, page, "", "text"), ""), "> ")[1:] {
 		command, want, _ := strings.Cut(strings.TrimSpace(exchange), "\n")
 		if got := ask(command); got != want {
 			t.Errorf("%s: the answer to %q is %s, not %s", page, command, got, want)

@@ -2,12 +2,12 @@
 
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
-import { readFileSync } from 'node:fs'
 import { isDeepStrictEqual, promisify } from 'node:util'
 import { after, before, describe, test } from 'node:test'
 import { TIM } from '../../src/index.js'
 import { until } from '../fakenode.js'
 import { Cluster, missingForCluster, skipFor } from './cluster.js'
+import { codeIn } from './manual.js'
 
 describe('a live cluster', skipFor(missingForCluster()), () => {
   /** @type {Cluster} */
@@ -164,8 +164,7 @@ describe('a live cluster', skipFor(missingForCluster()), () => {
   })
 
   test('the examples of the README', async () => {
-    const readme = ['../../../../docs/using/original-api.md', '../../README.md'].map((page) => readFileSync(new URL(page, import.meta.url), 'utf8')).join('')
-    const examples = [...readme.matchAll(/```js\n(.*?)```/gs)].map(([, code]) => code)
+    const examples = ['docs/using/original-api.md', 'sdk/js/README.md'].flatMap((page) => codeIn(page, 'js'))
     const outputs = await Promise.all(examples.map(async (example) => {
       let code = example
       cluster.endpoints.forEach((url, i) => (code = code.replace(`http://127.0.0.1:${8101 + i}`, url)))

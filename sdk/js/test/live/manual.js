@@ -9,11 +9,36 @@ import { promisify } from 'node:util'
 import { Cluster, root } from './cluster.js'
 
 /**
+ * Returns the code blocks of a page. Each has the headings above it, indexed by their levels.
+ *
+ * @param {string} page its path in the repository
+ */
+export function blocksIn(page) {
+  /** @type {string[]} */
+  let headings = []
+  const blocks = []
+  for (const [, level, heading, language, code] of readFileSync(path.join(root, page), 'utf8').matchAll(/^(#+) ([^\n]*)|^```(\w*)\n(.*?)^```/gms)) {
+    if (level) {
+      headings = headings.slice(0, level.length)
+      headings[level.length] = heading
+    } else {
+      blocks.push({ headings, language, code })
+    }
+  }
+  return blocks
+}
+
+/**
+ * Returns the code in a language, below a heading or on the whole page. There must be some.
+ *
  * @param {string} page its path in the repository
  * @param {string} language
+ * @param {string} [heading]
  */
-export function codeIn(page, language) {
-  return [...readFileSync(path.join(root, page), 'utf8').matchAll(/^```(\w*)\n(.*?)^```/gms)].filter((block) => block[1] === language).map((block) => block[2])
+export function codeIn(page, language, heading) {
+  const blocks = blocksIn(page).filter((block) => block.language === language && (!heading || block.headings.includes(heading)))
+  if (blocks.length === 0) throw new Error(`${page} has no ${language} below ${heading ?? 'any heading'}`)
+  return blocks.map((block) => block.code)
 }
 
 /**

@@ -1,13 +1,12 @@
 // The option once, and the manual's recipes for seats and usage while everything arrives twice.
 
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
-import path from 'node:path'
 import { after, before, describe, test } from 'node:test'
 import * as quota from '../../../../examples/quota.js'
 import * as seats from '../../../../examples/seats.js'
 import { TallyError, connect } from '../../src/index.js'
-import { Cluster, missingForCluster, root, skipFor } from './cluster.js'
+import { Cluster, missingForCluster, skipFor } from './cluster.js'
+import { codeIn } from './manual.js'
 
 const WORKERS = 8
 const TIMEOUT_MS = 120_000
@@ -21,8 +20,7 @@ const TIMEOUT_MS = 120_000
  * @returns {Record<string, (...parameters: any[]) => Promise<any>>}
  */
 function recipe(page, names, service) {
-  const text = readFileSync(path.join(root, 'docs', 'using', page), 'utf8')
-  const blocks = [...text.matchAll(/^```js\n(.*?)^```/gms)].map(([, code]) => code).filter((code) => !code.includes('console.log'))
+  const blocks = codeIn(`docs/using/${page}`, 'js').filter((code) => !code.includes('console.log'))
   return Function('service', `${blocks.join('')}\nreturn { ${names} }`)(service)
 }
 

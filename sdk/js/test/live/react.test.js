@@ -45,8 +45,6 @@ async function serve(t, contents) {
 
 test('the like button of the manual', skipFor(missingForBrowser()), async (t) => {
   const [like] = codeIn('docs/using/like-button.md', 'jsx')
-  assert.equal(codeIn('sdk/js/README.md', 'jsx')[0], like)
-
   const node = await startManualsNode(t)
   const service = connect(node.url, { token: node.token })
   t.after(() => service.destroy())

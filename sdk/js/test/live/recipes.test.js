@@ -1,16 +1,17 @@
 // Runs the recipes of the manual with its rules. The comment after a console.log is its output.
 
 import assert from 'node:assert/strict'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
 import { format } from 'node:util'
 import { sign } from '../../../../examples/token.js'
 import { connect } from '../../src/index.js'
-import { Cluster, missingForCluster, root, skipFor } from './cluster.js'
+import { Cluster, missingForCluster, skipFor } from './cluster.js'
+import { blocksIn } from './manual.js'
 
-const pages = ['recipes.md', 'recipes-usage.md'].map((name) => readFileSync(path.join(root, 'docs', 'using', name), 'utf8'))
-const blocks = (/** @type {string} */ text, /** @type {string} */ language) => [...text.matchAll(new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\``, 'gms'))].map(([, code]) => code).join('')
+const blocks = ['docs/using/recipes.md', 'docs/using/recipes-usage.md'].flatMap(blocksIn)
+const codeOf = (/** @type {typeof blocks} */ list) => list.map((block) => block.code).join('')
 
 test('the recipes', skipFor(missingForCluster()), async (t) => {
   const cluster = await Cluster.prepare()
@@ -24,18 +25,19 @@ test('the recipes', skipFor(missingForCluster()), async (t) => {
     TALLY_IDENTITY: 'jwt',
     TALLY_JWT_SECRET_FILE: file('secret', secret),
     TALLY_GUEST_SECRET_FILE: file('guest-secret', `${secret}, for guests`),
-    TALLY_USER_RULES_FILE: file('rules.yaml', blocks(pages.join(''), 'yaml')),
+    TALLY_USER_RULES_FILE: file('rules.yaml', codeOf(blocks.filter((block) => block.language === 'yaml'))),
     TALLY_TOKEN: sign(secret, 'operator', 'admin'),
   })
   await cluster.run('up', '--nodes', '1')
 
-  const recipes = pages.flatMap((page) => page.split('\n## ').slice(1)).filter((section) => section.includes('```js\n'))
-  assert.notEqual(recipes.length, 0)
+  const scripts = blocks.filter((block) => block.language === 'js')
+  const recipes = new Set(scripts.map((block) => block.headings[2]))
+  assert.notEqual(recipes.size, 0)
   for (const recipe of recipes) {
-    await t.test(recipe.split('\n')[0], async (t) => {
+    await t.test(recipe, async (t) => {
       const clients = [sign(secret, 'ann'), sign(secret, 'bob'), sign(secret, 'backend', 'service')].map((token) => connect(cluster.nodes.n1, { token }))
       t.after(() => Promise.all(clients.map((client) => client.destroy())))
-      const code = blocks(recipe, 'js')
+      const code = codeOf(scripts.filter((block) => block.headings[2] === recipe))
       /** @type {string[]} */
       const printed = []
       const console = { log: (/** @type {unknown[]} */ ...parts) => printed.push(format(...parts)) }

@@ -9,6 +9,7 @@ import { Agent, fetch } from 'undici'
 import { connect } from '../../src/index.js'
 import { until } from '../fakenode.js'
 import { Cluster, missingForCluster, skipFor } from './cluster.js'
+import { codeIn } from './manual.js'
 
 /**
  * Repeats a failing call with more time, until the time does not end during an attempt.
@@ -44,8 +45,7 @@ test('the client trusts the authority in NODE_EXTRA_CA_CERTS, and no unknown one
   await t.test('or in the fetch that it is given, as the README shows', async () => {
     const url = cluster.nodes.n1.replace('http:', 'https:')
     const ca = `${cluster.directory}/tls/ca.crt`
-    const readme = readFileSync(new URL('../../README.md', import.meta.url), 'utf8')
-    const [, example] = /```mjs\n(.*?)```/s.exec(readme) ?? []
+    const [example] = codeIn('sdk/js/README.md', 'mjs', 'Certificates of your own CA')
     const code = example.replace("'ca.crt'", JSON.stringify(ca)).replace('https://127.0.0.1:8101', url)
     const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '--eval', code], { cwd: new URL('../..', import.meta.url) })
     assert.equal(stdout.trim(), '{ value: 1 }')

@@ -12,6 +12,7 @@ import { connect } from '../../src/index.js'
 import { until } from '../fakenode.js'
 import { launch, missingForBrowser } from './chromium.js'
 import { Cluster, missingForCluster, skipFor } from './cluster.js'
+import { codeIn } from './manual.js'
 
 /** @typedef {import('../../types/index.d.ts').Chat} Chat */
 
@@ -31,8 +32,7 @@ const range = (/** @type {number} */ length) => [...Array(length).keys()]
  * @param {string} heading
  */
 function example(page, heading) {
-  const text = readFileSync(new URL(`../../../../docs/using/${page}`, import.meta.url), 'utf8')
-  return /```mjs\n(.*?)```/s.exec(text.slice(text.indexOf(`## ${heading}\n`)))?.[1] ?? assert.fail(`${page} has no example below "${heading}"`)
+  return codeIn(`docs/using/${page}`, 'mjs', heading)[0]
 }
 
 /** Runs code with variables. @param {string} code @param {object} variables */
