@@ -9,15 +9,16 @@ type family struct {
 	// explain turns a refusal of apply into an error.
 	explain func(*refusal, *counter.Operation) *counter.Error
 	// appendResult stores an outcome for retries, and readResult is its inverse. Guards have neither.
+	// The reader is passed and returned by value, because a pointer to it would cost an allocation.
 	appendResult func([]byte, *counter.Operation, *counter.Outcome) []byte
-	readResult   func(*reader, *counter.Operation, *counter.Outcome)
+	readResult   func(reader, *counter.Operation, *counter.Outcome) reader
 }
 
 var (
-	counterFamily      = family{step.applyChange, (*refusal).explainCounter, appendCounterResult, (*reader).counterResult}
-	deleteFamily       = family{step.deleteCounters, (*refusal).explainCounter, appendCounterResult, (*reader).counterResult}
-	holdFamily         = family{step.endHold, (*refusal).explainConfirm, appendHoldResult, (*reader).holdResult}
-	contributionFamily = family{step.contribute, (*refusal).explainContribution, appendContributionResult, (*reader).contributionResult}
+	counterFamily      = family{step.applyChange, (*refusal).explainCounter, appendCounterResult, readCounterResult}
+	deleteFamily       = family{step.deleteCounters, (*refusal).explainCounter, appendCounterResult, readCounterResult}
+	holdFamily         = family{step.endHold, (*refusal).explainConfirm, appendHoldResult, readHoldResult}
+	contributionFamily = family{step.contribute, (*refusal).explainContribution, appendContributionResult, readContributionResult}
 )
 
 // families has the family of each kind. DecodeCommand refuses all other kinds.

@@ -108,11 +108,12 @@ func appendContributionResult(dst []byte, _ *counter.Operation, outcome *counter
 	return dst
 }
 
-func (r *reader) contributionResult(o *counter.Operation, outcome *counter.Outcome) {
+func readContributionResult(r reader, o *counter.Operation, outcome *counter.Outcome) reader {
 	for _, key := range o.ContributionKeys() {
 		outcome.Contributions = append(outcome.Contributions,
 			counter.Contribution{Key: key, Value: r.Varint(), ExpiresMs: int64(r.Uvarint()), Counter: r.Varint(), Contributors: int(r.Uvarint())})
 	}
+	return r
 }
 
 // contributionOutOfBounds tells a contribution beyond Operation.ContributionMax from a counter beyond

@@ -219,8 +219,8 @@ func appendCounterResult(dst []byte, o *counter.Operation, outcome *counter.Outc
 	return dst
 }
 
-// counterResult is the inverse of appendCounterResult.
-func (r *reader) counterResult(o *counter.Operation, outcome *counter.Outcome) {
+// readCounterResult is the inverse of appendCounterResult.
+func readCounterResult(r reader, o *counter.Operation, outcome *counter.Outcome) reader {
 	switch {
 	case o.All:
 		outcome.DeletedCount = r.counterCount()
@@ -238,6 +238,7 @@ func (r *reader) counterResult(o *counter.Operation, outcome *counter.Outcome) {
 			}
 		}
 	}
+	return r
 }
 
 // appendDeleted appends one bit for each key: 1 if it was deleted. deleted must have the same

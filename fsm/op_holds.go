@@ -110,8 +110,9 @@ func appendHoldResult(dst []byte, _ *counter.Operation, outcome *counter.Outcome
 	return binary.AppendUvarint(dst, uint64(outcome.EndedHolds))
 }
 
-func (r *reader) holdResult(_ *counter.Operation, outcome *counter.Outcome) {
+func readHoldResult(r reader, _ *counter.Operation, outcome *counter.Outcome) reader {
 	outcome.EndedHolds = r.counterCount()
+	return r
 }
 
 // explainConfirm explains why a confirm was refused. A release never is.

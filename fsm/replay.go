@@ -215,7 +215,7 @@ func (r *reader) outcomes(m *counter.Mutation) []counter.Outcome {
 		o, outcome := &m.Operations[i], &outcomes[i]
 		outcome.Group, outcome.Changed = o.Group, o.Keep != 0 && r.flags(1) != 0
 		if readResult := families[o.Kind].readResult; readResult != nil {
-			readResult(r, o, outcome)
+			*r = readResult(*r, o, outcome)
 		}
 	}
 	return outcomes
