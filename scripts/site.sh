@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Renders the manual as a static site with search, in docs/site/.vitepress/dist. It needs Node.js and npm.
+# Renders the manual as a static site with search, in docs/site/.vitepress/dist. It needs Go, Node.js and npm.
 #
 #   scripts/site.sh          builds the site
 #   scripts/site.sh serve    also serves it on this machine, and prints the address
@@ -16,6 +16,8 @@ esac
 command -v npm >/dev/null || { echo "npm is missing: install Node.js 20.19 or newer" >&2; exit 1; }
 
 npm_packages docs/site
-node docs/site/build.js
+tally=${TEST_TALLY:-bin/tally} # the site has its help pages
+[ -n "${TEST_TALLY:-}" ] || scripts/build.sh
+node docs/site/build.js "$tally"
 echo "The site is in docs/site/.vitepress/dist."
 [ $# -eq 0 ] || exec node docs/site/serve.js

@@ -2,19 +2,18 @@
 
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
-import { parse } from 'yaml'
-import { reference } from './reference.js'
 
 const CODE_OR_LINK = /^ *```.*?^ *```|`[^`]*`|\]\(([^)\s]+)\)/gms
-const IMAGE = /\.png$/
+const IMAGE = /\.(png|svg)$/
 
 /**
  * Writes README.md and all that can be reached from it as pages. It throws if a link leads to no file.
  *
  * @param {string} root the repository
  * @param {string} output a folder, whose content is replaced
+ * @param {Map<string, string>} generated Markdown by path, in place of the repository's files or beside them
  */
-export function writePages(root, output) {
+export function writePages(root, output, generated = new Map()) {
   rmSync(output, { recursive: true, force: true })
   const files = new Set(['README.md']) // grows while the loop runs
   for (const file of files) {
@@ -22,10 +21,10 @@ export function writePages(root, output) {
     mkdirSync(path.dirname(page), { recursive: true })
     if (IMAGE.test(file)) {
       cpSync(path.join(root, file), page)
-    } else if (isSource(root, file)) {
+    } else if (!generated.has(file) && isSource(root, file)) {
       writeFileSync(page, sourcePage(root, file))
     } else {
-      const { text, targets } = resolveLinks(root, file)
+      const { text, targets } = resolveLinks(root, file, generated)
       writeFileSync(page, text)
       for (const target of targets) files.add(target)
     }
@@ -45,7 +44,7 @@ export function pageOf(file) {
 
 /** @param {string} root @param {string} file */
 function isSource(root, file) {
-  return !file.endsWith('.md') && file !== 'docs/openapi.yaml' && statSync(path.join(root, file)).isFile()
+  return !file.endsWith('.md') && statSync(path.join(root, file)).isFile()
 }
 
 /** Shows a file as code. Of these pages, the search covers only the settings. @param {string} root @param {string} file */
@@ -56,16 +55,20 @@ function sourcePage(root, file) {
   return `---\nsearch: ${file === 'docs/tally.yaml'}\n---\n# ${file}\n\n${fence}${language}\n${content}\n${fence}\n`
 }
 
-/** Returns a file's Markdown with links to pages, and the files behind those links. @param {string} root @param {string} file */
-function resolveLinks(root, file) {
+/**
+ * Returns a file's Markdown with links to pages, and the files behind those links.
+ *
+ * @param {string} root @param {string} file @param {Map<string, string>} generated
+ */
+function resolveLinks(root, file, generated) {
   const folder = path.dirname(file)
   /** @type {string[]} */
   const targets = []
-  const text = markdownOf(root, file).replace(CODE_OR_LINK, (whole, link) => {
+  const text = (generated.get(file) ?? markdownOf(root, file)).replace(CODE_OR_LINK, (whole, link) => {
     if (!link || link.startsWith('#') || link.includes('://')) return whole
     const [name, anchor] = link.split('#')
     const target = path.join(folder, name).replace(/\/$/, '')
-    if (target.startsWith('..') || !existsSync(path.join(root, target))) {
+    if (target.startsWith('..') || !(generated.has(target) || existsSync(path.join(root, target)))) {
       throw new Error(`${file} links to ${target}, which is not in the repository`)
     }
     targets.push(target)
@@ -74,11 +77,10 @@ function resolveLinks(root, file) {
   return { text, targets }
 }
 
-/** @param {string} root @param {string} file a document, the OpenAPI description, or a folder */
+/** @param {string} root @param {string} file a document or a folder */
 function markdownOf(root, file) {
   const full = path.join(root, file)
   if (file.endsWith('.md')) return readFileSync(full, 'utf8')
-  if (file.endsWith('.yaml')) return reference(parse(readFileSync(full, 'utf8'), { intAsBigInt: true, merge: true }))
 
   const items = readdirSync(full).sort().map((name) => {
     const document = name.endsWith('.md') ? name : `${name}/README.md`

@@ -6,22 +6,60 @@ const METHODS = ['get', 'put', 'post', 'patch', 'delete']
 const CONSTRAINTS = ['const', 'enum', 'default', 'format', 'minimum', 'maximum', 'minLength', 'maxLength', 'minItems', 'maxItems',
   'minProperties', 'maxProperties', 'pattern']
 
-/** @param {Node} api */
+const TITLES = { cluster: 'The cluster', original: 'Tencent Cloud Chat', process: 'The process' }
+
+/** Returns the anchor of a heading as GitHub forms it, for which links are written. @param {string} title */
+export const slugify = (title) => title.toLowerCase().replace(/[^\p{L}\p{N} _-]/gu, '').replaceAll(' ', '-')
+
+/** Lists the pages of the reference: one for each tag, and the schemas. @param {Node} api */
+export function topics(api) {
+  return [...api.tags, { name: 'schemas' }].map(({ name, description }) =>
+    ({ name, description, title: TITLES[name] ?? name[0].toUpperCase() + name.slice(1), file: `http/${name}.md` }))
+}
+
+/**
+ * Returns the index of the reference, and its pages by their paths below docs/. The index has the
+ * anchor of every operation and schema, so that links without a topic lead to its entry.
+ *
+ * @param {Node} api
+ */
 export function reference(api) {
-  const blocks = ['# HTTP reference', 'Every node serves the source of this page at `/openapi.yaml`.', api.info.description]
-  for (const tag of api.tags) {
-    blocks.push(`## ${tag.name}`, tag.description)
-    for (const [route, item] of Object.entries(api.paths)) {
-      for (const method of METHODS.filter((name) => item[name]?.tags.includes(tag.name))) {
-        blocks.push(...operationBlocks(api, route, method))
-      }
-    }
+  const index = ['# HTTP reference', 'Every node serves the source of these pages at `/openapi.yaml`.', api.info.description]
+  /** @type {Map<string, string>} */
+  const pages = new Map()
+  const used = new Set()
+  // Two topics can have an operation with the same title.
+  const anchor = (/** @type {string} */ id) => {
+    const unique = used.has(id) ? `${id}-1` : id
+    used.add(unique)
+    return unique
   }
-  blocks.push('## Schemas')
-  for (const [name, schema] of Object.entries(api.components.schemas)) {
-    blocks.push(`### ${name} {#schema-${name.toLowerCase()}}`, list([schemaItem('Type', schema)]))
+  for (const { name, description, title, file } of topics(api)) {
+    const entries = name === 'schemas' ? schemaEntries(api) : operationEntries(api, name)
+    const blocks = entries.flatMap((entry) => [`## ${entry.title} {#${entry.id}}`, ...entry.blocks])
+    pages.set(file, markdown([`# HTTP reference: ${title}`, description, ...blocks], '..'))
+    index.push(`## ${title} {#${name}}`, list(entries.map((entry) => `[${entry.title}](${file}#${entry.id}){#${anchor(entry.id)}} ${entry.route}`)))
   }
-  return blocks.filter(Boolean).join('\n\n').replace(/\bdocs\/([\w/-]+\.md)(#[\w-]+)?/g, '[$1]($1$2)')
+  return { index: markdown(index, '.'), pages }
+}
+
+/** Joins blocks, and links the pages that they name. @param {string[]} blocks @param {string} docs the path to docs/ */
+function markdown(blocks, docs) {
+  return blocks.filter(Boolean).join('\n\n').replace(/\bdocs\/([\w/-]+\.md)(#[\w-]+)?/g, `[$1](${docs}/$1$2)`)
+}
+
+/** @param {Node} api @param {string} tag */
+function operationEntries(api, tag) {
+  return Object.entries(api.paths).flatMap(([route, item]) => METHODS.filter((method) => item[method]?.tags.includes(tag)).map((method) => {
+    const title = item[method].summary
+    return { title, id: slugify(title), route: `\`${method.toUpperCase()} ${route}\``, blocks: operationBlocks(api, route, method) }
+  }))
+}
+
+/** @param {Node} api */
+function schemaEntries(api) {
+  return Object.entries(api.components.schemas)
+    .map(([name, schema]) => ({ title: name, id: `schema-${name.toLowerCase()}`, route: '', blocks: [list([schemaItem('Type', schema)])] }))
 }
 
 /** @param {Node} api @param {string} route @param {string} method @returns {string[]} */
@@ -42,7 +80,6 @@ function operationBlocks(api, route, method) {
     return nested(`${status}: ${oneLine(description)}`, [...contentItems(content), ...names ? [`Headers: ${names}`] : []])
   })
   return [
-    `### ${operation.summary}`,
     `\`${method.toUpperCase()} ${route}\`${role ? ` (role: ${role})` : ''}`,
     operation.description,
     ...parameters.length ? ['**Parameters**', list(parameters)] : [],
@@ -61,7 +98,7 @@ function contentItems(content = {}) {
 function schemaItem(label, schema = {}, description = schema.description) {
   const name = schema.$ref?.split('/').at(-1)
   const facts = [
-    name ? `[${name}](#schema-${name.toLowerCase()})` : [schema.type ?? []].flat().join(' or '),
+    name ? `[${name}](schemas.md#schema-${name.toLowerCase()})` : [schema.type ?? []].flat().join(' or '),
     ...CONSTRAINTS.filter((key) => key in schema).map((key) => `${key} ${[schema[key]].flat().map((value) => `\`${value}\``).join(' ')}`),
   ].filter(Boolean).join(', ')
 

@@ -2,6 +2,7 @@
 
 import path from 'node:path'
 import { pageOf } from './pages.js'
+import { topics } from './reference.js'
 
 /** @typedef {{ text: string, link?: string, collapsed?: boolean, items?: Item[] }} Item */
 
@@ -9,10 +10,14 @@ import { pageOf } from './pages.js'
  * Headings become groups, and the first link of each table row becomes an entry.
  *
  * @param {string} index the text of docs/README.md
+ * @param {Record<string, any>} api the OpenAPI description, whose topics go below its entry
  * @returns {Item[]}
  */
-export function sidebar(index) {
-  return groups(index, '##').map((group) => ({ ...group, collapsed: true }))
+export function sidebar(index, api) {
+  const all = groups(index, '##')
+  const reference = all.flatMap((group) => group.items).find((item) => item.link === `/${pageOf('docs/openapi.yaml')}`)
+  reference.items = topics(api).map(({ title, file }) => ({ text: title, link: `/docs/${file}` }))
+  return all.map((group) => ({ ...group, collapsed: true }))
 }
 
 /** @param {string} text @param {string} level @returns {Item[]} */

@@ -8,6 +8,7 @@ import { test } from 'node:test'
 import { parse } from 'yaml'
 import { launch } from '../../sdk/js/test/live/chromium.js'
 import { writePages } from './pages.js'
+import { slugify } from './reference.js'
 import { dist, serve } from './serve.js'
 
 const built = (/** @type {string} */ file) => readFileSync(path.join(dist, file), 'utf8')
@@ -36,12 +37,19 @@ test('every link leads to a page and a heading', () => {
 
 test('the HTTP reference has every operation', () => {
   const { paths } = parse(readFileSync(new URL('../openapi.yaml', import.meta.url), 'utf8'))
-  const page = built('docs/openapi-yaml.html')
+  const index = built('docs/openapi-yaml.html')
   for (const [route, item] of Object.entries(paths)) {
     for (const method of Object.keys(item).filter((key) => item[key].responses)) {
-      assert.ok(page.includes(`>${method.toUpperCase()} ${route}<`), `${method} ${route}`)
+      const { tags: [topic], summary } = item[method]
+      assert.ok(built(`docs/http/${topic}.html`).includes(`>${method.toUpperCase()} ${route}<`), `${method} ${route}`)
+      assert.ok(index.includes(`id="${slugify(summary)}"`), `the index has no anchor for "${summary}"`)
     }
   }
+})
+
+test('the page of the command line has the help', () => {
+  const page = built('docs/reference/cli.html')
+  for (const text of ['id="tally-rankings-declare"', '>-e, --endpoints nodes<', '>--cursor-file file<']) assert.ok(page.includes(text), text)
 })
 
 test('on a phone, without other hosts', async (t) => {
@@ -75,11 +83,29 @@ test('on a phone, without other hosts', async (t) => {
     await page.locator('.results li:first-child a[href*="/operating/members.html"]').waitFor()
   })
 
+  await t.test('the search knows the usual words', async () => {
+    const pages = { increment: 'counters', userSig: 'original-api', cart: 'holds', wallet: 'recipes', GDPR: 'contributions' }
+    for (const [word, file] of Object.entries(pages)) {
+      await page.locator('#localsearch-input').fill(word)
+      await page.locator(`.results li:first-child a[href*="/using/${file}.html"]`).waitFor()
+    }
+  })
+
   await t.test('the menu is the index', async () => {
     await open('docs/using/counters.html')
     await page.getByRole('button', { name: 'Menu' }).click()
     await page.locator('aside').getByRole('link', { name: 'Holds' }).click()
     await page.getByRole('heading', { level: 1, name: 'Holds' }).waitFor()
+  })
+
+  await t.test('a block wraps, and its button copies only the commands', { timeout: 120_000 }, async () => {
+    await page.context().grantPermissions(['clipboard-read', 'clipboard-write'])
+    const block = page.locator('.language-console').last() // of the page Holds
+    assert.equal(await block.locator('pre').evaluate((pre) => pre.scrollWidth - pre.clientWidth), 0)
+    await block.locator('button.copy').click()
+    let copied = ''
+    while (!copied) copied = await page.evaluate('navigator.clipboard.readText()')
+    assert.match(copied, /^curl -X POST \S+ \\\n[^$]*"ttl":"10m"}]}'\ncurl \S+ \\\n {2}-H 'Accept: text\/plain'$/)
   })
 
   await t.test('code and tables do not widen a page', async () => {

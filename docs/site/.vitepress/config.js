@@ -1,7 +1,12 @@
 import { readFileSync } from 'node:fs'
 import path from 'node:path'
 import { defineConfig } from 'vitepress'
+import { parse } from 'yaml'
+import { slugify } from '../reference.js'
+import { markSessions } from '../sessions.js'
 import { sidebar } from '../sidebar.js'
+
+const read = (/** @type {string} */ file) => readFileSync(path.join(import.meta.dirname, '../..', file), 'utf8')
 
 // VitePress sends these functions to the browser as text, so they can use nothing outside themselves.
 const searchOptions = {
@@ -19,19 +24,19 @@ export default defineConfig({
   metaChunk: true,
   vite: { build: { chunkSizeWarningLimit: 2000 } }, // the search index is one file
   markdown: {
-    // Links are written for the anchors that GitHub forms.
-    anchor: { slugify: (title) => title.toLowerCase().replace(/[^\p{L}\p{N} _-]/gu, '').replaceAll(' ', '-') },
+    anchor: { slugify },
     attrs: { allowedAttributes: ['id'] },
     languages: ['js'],
     languageAlias: { mjs: 'js', socket: 'js' },
     config(markdown) {
       // Vue would evaluate {{ }} in inline code.
       markdown.renderer.rules.code_inline = (tokens, i) => `<code v-pre>${markdown.utils.escapeHtml(tokens[i].content)}</code>`
+      markSessions(markdown)
     },
   },
   themeConfig: {
     nav: [{ text: 'Manual', link: '/docs/' }, { text: 'HTTP reference', link: '/docs/openapi-yaml' }],
-    sidebar: sidebar(readFileSync(path.join(import.meta.dirname, '../../README.md'), 'utf8')),
+    sidebar: sidebar(read('README.md'), parse(read('openapi.yaml'))),
     outline: [2, 3],
     search: { provider: 'local', options: { detailedView: true, miniSearch: { searchOptions } } },
   },
