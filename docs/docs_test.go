@@ -12,9 +12,10 @@ import (
 
 // Documents are read in terminals and editors.
 const (
-	lineCharactersMax = 100
-	tableColumnsMax   = 5
-	pageLinesMax      = 350
+	lineCharactersMax    = 100
+	commandCharactersMax = 96
+	tableColumnsMax      = 5
+	pageLinesMax         = 350
 )
 
 // TestPagesAreShort checks the length of every document, with its blocks of code.
@@ -39,6 +40,29 @@ func TestDocumentsAreReadable(t *testing.T) {
 			}
 		}
 	}
+}
+
+var (
+	shellBlock    = regexp.MustCompile("(?ms)^ *```(sh|bash|console)\n(.*?)^ *```")
+	promptCommand = regexp.MustCompile(`(?m)^\$ (?:'[^']*'|\\\n|[^\n])*`)
+)
+
+// TestCommandsFit checks that commands are broken into lines that a code host shows whole. A single
+// word, such as a URL, cannot be broken.
+func TestCommandsFit(t *testing.T) {
+	walk(t, ".md", func(file, content string) {
+		for _, block := range shellBlock.FindAllStringSubmatch(content, -1) {
+			commands := block[2]
+			if block[1] == "console" {
+				commands = strings.Join(promptCommand.FindAllString(commands, -1), "\n")
+			}
+			for line := range strings.SplitSeq(commands, "\n") {
+				if utf8.RuneCountInString(line) > commandCharactersMax && len(strings.Fields(line)) > 1 {
+					t.Errorf("%s: break this line, best after 80 characters:\n%s", file, line)
+				}
+			}
+		}
+	})
 }
 
 var (

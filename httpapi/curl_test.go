@@ -80,7 +80,7 @@ func shellWords(line string) []string {
 		if i%2 == 1 {
 			words = append(words, part)
 		} else {
-			words = append(words, strings.Fields(part)...)
+			words = append(words, strings.Fields(strings.ReplaceAll(part, "\\\n", ""))...)
 		}
 	}
 	return words

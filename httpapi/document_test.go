@@ -139,13 +139,14 @@ func readPage(t testing.TB, path string) string {
 // example is one command of a console block with its output.
 type example struct{ command, output string }
 
+// prompted matches a command, which continues after a backslash and inside single quotes.
+var prompted = regexp.MustCompile(`(?m)^\$ ((?:'[^']*'|\\\n|[^\n])*)\n`)
+
 func exampleCommands(t testing.TB, path string) (list []example) {
-	for line := range strings.Lines(strings.Join(manual.Blocks(t, path, "", "console"), "")) {
-		if command, isCommand := strings.CutPrefix(line, "$ "); isCommand {
-			list = append(list, example{command: strings.TrimSpace(command)})
-		} else {
-			list[len(list)-1].output += line
-		}
+	text := strings.Join(manual.Blocks(t, path, "", "console"), "")
+	outputs := prompted.Split(text, -1)[1:]
+	for i, match := range prompted.FindAllStringSubmatch(text, -1) {
+		list = append(list, example{command: match[1], output: outputs[i]})
 	}
 	return list
 }

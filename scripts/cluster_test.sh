@@ -249,7 +249,7 @@ finish() { # $1: exit code
 # readme runs the commands of the section Run in README.md, and of the page that continues it, and
 # compares what they print.
 readme() {
-  local line port="s/:810([0-9])/:${http}\\1/g" # the ports of this test
+  local line more port="s/:810([0-9])/:${http}\\1/g" # the ports of this test
   cd "$scripts/.." || fail "cannot enter the checkout"
   # The README sleeps until its long poll has begun. A busy machine can need longer.
   # shellcheck disable=SC2317 # the README calls it
@@ -258,6 +258,7 @@ readme() {
     case $line in
       "") ;;
       "$ "*)
+        while [[ $line == *\\ ]] && IFS= read -r more; do line=${line%?}$more; done
         step "${line#??}"
         : >"$work/out"
         eval "$(sed -E "$port" <<<"${line#??}")" </dev/null >>"$work/out" 2>&1 # a long poll appends later
