@@ -13,6 +13,10 @@ func (c *call) count(took time.Duration, refusal *counter.Error) {
 	if refusal == nil && c.route.isUrgent() { // probes and the operator's own questions
 		return
 	}
+	// The Go client asks this to find the nodes, and asks elsewhere if it may not.
+	if refusal != nil && refusal.Code == counter.Forbidden && c.route.path == "/v1/cluster" {
+		return
+	}
 	calls := traffic.Calls{Count: max(1, c.items)}
 	if !c.takesLongOnPurpose() {
 		calls.Took = took

@@ -50,6 +50,7 @@ func TestCallersOfAllNodesAreAddedUp(t *testing.T) {
 			n.DoWith(billing, http.MethodPost, "/v1/bulk", `{"changes":[{"operations":[`+change+`]},{"operations":[`+tooHigh+`]}]}`)
 			n.DoWith(map[string]string{"Authorization": "Bearer wrong", "X-Forwarded-For": "198.51.100.7"}, http.MethodGet, "/v1/groups/g/counters", "")
 			n.DoWith(map[string]string{"Authorization": ""}, http.MethodGet, "/readyz", "") // is not counted
+			n.DoWith(billing, http.MethodGet, "/v1/cluster", "")                            // nor is discovery
 		}
 		for _, path := range []string{"/v1/cluster/overview", "/v1/cluster/usage"} {
 			if reply := c.Node("n2").DoWith(ann, http.MethodGet, path, ""); reply.Code != counter.Forbidden {

@@ -130,7 +130,7 @@ func exportDeleted(ctx context.Context, from *source, location, prefix, revision
 	}
 	export, err := deleted.Export()
 	if err == nil && len(export.Rows) == 0 {
-		err = fmt.Errorf("no group that begins with %q was deleted at %s; take the revisions from the audit log", prefix, revisions)
+		err = fmt.Errorf("no group that begins with %q was deleted at %s; take the revisions from the audit log or the change feed; for a single counter, use --until", prefix, revisions)
 	}
 	return export, err
 }

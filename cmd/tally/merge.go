@@ -25,7 +25,14 @@ func parseMergeKeys(sums, choices []string) (bulk.MergeKeys, error) {
 
 // merge is "tally import --merge".
 func (p *program) merge(ctx context.Context, calls *client.Client, merge bulk.Merge, result importResult, status *progress) error {
-	err := merge.Check(ctx)
+	unnamed, err := merge.Keys.Unnamed(merge.Table)
+	if err != nil {
+		return usagef("--sums: %v; correct it, or name these keys in --sums or --exclusive", err)
+	}
+	if unnamed != "" {
+		status.println("note: a newer contribution of its user replaces one to " + unnamed + "; name gifts, claps and scores in --sums")
+	}
+	err = merge.Check(ctx)
 	if err == nil {
 		err = merge.Table.Check(ctx, merge.Cluster, status.step("groups checked"))
 	}
@@ -63,11 +70,11 @@ func (p *program) merge(ctx context.Context, calls *client.Client, merge bulk.Me
 	}
 	if merged.Superseded > 0 {
 		status.println(fmt.Sprintf("note: rows of users who already have a contribution in the group are left out: %d; "+
-			"keep the file if it has gifts, claps or scores that --sums did not name", merged.Superseded))
+			"if they are gifts, claps or scores that --sums did not name, contribute them yourself from the file", merged.Superseded))
 	}
 	if merged.Repeated > 0 {
 		status.println(fmt.Sprintf("note: rows that were already merged in the last %v days are left out: %d; "+
-			"to add them a second time, pass a new --merge-id", days, merged.Repeated))
+			"with a new --merge-id, they would count a second time", days, merged.Repeated))
 	}
 	result.Merged = &merged
 	return p.print(result.document())

@@ -2,7 +2,10 @@ package bulk
 
 import (
 	"fmt"
+	"maps"
 	"slices"
+	"strconv"
+	"strings"
 
 	"tally/counter"
 )
@@ -28,6 +31,36 @@ func (k MergeKeys) Check() error {
 		}
 	}
 	return nil
+}
+
+// keysShownMax limits the keys in a message.
+const keysShownMax = 5
+
+// Unnamed lists, for a message, the keys of the table's contributions that k does not name. It fails if
+// there are some while a sum is not in the table, because a mistyped sum loses gifts for good.
+func (k MergeKeys) Unnamed(t *Table) (string, error) {
+	present := map[string]bool{}
+	for _, row := range t.rows {
+		if row.User != "" {
+			present[row.Key] = true
+		}
+	}
+	var unnamed []string
+	for _, key := range slices.Sorted(maps.Keys(present)) {
+		if !k.isSum(key) && k.setOf(key) == nil {
+			unnamed = append(unnamed, strconv.Quote(key))
+		}
+	}
+	if len(unnamed) > keysShownMax {
+		unnamed = append(unnamed[:keysShownMax], "and others")
+	}
+	list := strings.Join(unnamed, ", ")
+	for _, key := range k.Sums {
+		if !present[key] && list != "" {
+			return "", fmt.Errorf("the file has no contribution to %q, but has some to %s", key, list)
+		}
+	}
+	return list, nil
 }
 
 func (k MergeKeys) isSum(key string) bool { return slices.Contains(k.Sums, key) }
