@@ -51,7 +51,10 @@ func Cases() []Case {
 			callers: offer.Callers{Action: offer.Like, Connected: true}, tls: true, kills: aFollower,
 		},
 		{name: "go", what: "a Go client increases", kind: goService, callers: offer.Callers{Action: offer.Like, Clients: 1}},
-		{name: "reads", what: "a Go client reads", kind: goService, callers: offer.Callers{Action: offer.Read, Clients: 1}, cheap: true},
+		{
+			name: "reads", what: "a Go client reads", kind: goService, callers: offer.Callers{Action: offer.Read, Clients: 1},
+			cheap: true, inFlight: 4096, // fewer reads do not keep the nodes busy
+		},
 		{name: "fleet", what: "20 Go clients increase", kind: goService, callers: offer.Callers{Action: offer.Like, Clients: 20}},
 		{name: "traced", what: "a Go client with a tracing transport increases", kind: goService, callers: traced},
 		{
