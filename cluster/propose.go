@@ -54,7 +54,7 @@ func (n *Node) ProposeAll(ctx context.Context, mutations []*counter.Mutation) ([
 		case err == nil:
 			results[i] = *c.Result
 		case c.attempts.Repeatable && err.Code == counter.OutcomeUnknown:
-			errs[i] = counter.Errorf(counter.OutcomeUnknown, "the change may have been applied, or may still be; repeat the request promptly with the same idempotency key to get its result: it is applied at most once while the cluster remembers the key")
+			errs[i] = counter.Errorf(counter.OutcomeUnknown, "the change may have been applied, or may still be; soon repeat the request with the same idempotency key to get its result: it is applied at most once while the cluster remembers the key")
 		default:
 			errs[i] = err
 		}
