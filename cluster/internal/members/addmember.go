@@ -27,10 +27,8 @@ func (m *Membership) add(ctx context.Context, request Request) *counter.Error {
 	}
 	server, isMember := m.Raft.Server(request.ID)
 	if isMember && string(server.Address) == request.PeerAddr && (server.Suffrage == raft.Voter || !request.Voter) {
-		// The node is already a member, but that configuration may be uncommitted. Committing a later
-		// entry commits it too. So propose the leader's own record again, which changes nothing.
-		self, _ := m.Raft.Machine.Member(m.Raft.ID)
-		return m.Proposer.ProposeCommand(ctx, &fsm.Command{Type: fsm.TypeMember, Member: self}, false)
+		// The node is already a member, but that configuration may be uncommitted.
+		return m.commitEarlierEntries(ctx)
 	}
 	if request.ID == m.Raft.ID {
 		return counter.Errorf(counter.InvalidRequest, "%s leads this cluster and cannot be added to it", request.ID).WithParam("id")
@@ -84,7 +82,7 @@ func (m *Membership) promote(ctx context.Context, id string) *counter.Error {
 		if _, err := m.Exchange.AskMember(ctx, id); err != nil {
 			return counter.Errorf(counter.OutcomeUnknown, "it does not answer")
 		}
-		return m.changeServer(ctx, id, func(s *raft.Server) { s.Suffrage = raft.Voter })
+		return m.makeVoter(ctx, id)
 	})
 	if err != nil {
 		return partlyAdded(id, err)

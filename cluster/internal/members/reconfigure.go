@@ -2,12 +2,14 @@ package members
 
 import (
 	"context"
+	"time"
 
 	"github.com/hashicorp/raft"
 
 	"tally/cluster/internal/message"
 	"tally/cluster/internal/raftnode"
 	"tally/counter"
+	"tally/fsm"
 )
 
 // Only this file and withdraw change the Raft configuration. Each change names the index of the
@@ -35,6 +37,28 @@ func (m *Membership) changeServer(ctx context.Context, id string, change func(*r
 		add = m.Raft.AddVoter
 	}
 	return raftnode.Outcome(m.Raft.Wait(ctx, add(server.ID, server.Address, prevIndex, m.RequestTimeout)))
+}
+
+// promotionStall is how long a promotion may take before another entry follows it.
+const promotionStall = 500 * time.Millisecond
+
+// makeVoter gives a member a vote. The library replicates the entry before it counts the new voter,
+// and drops an acknowledgement that arrives in between. Only a later entry brings another one.
+func (m *Membership) makeVoter(ctx context.Context, id string) *counter.Error {
+	pending, done := context.WithCancel(m.Raft.Tasks.Ctx)
+	defer done()
+	m.Raft.Tasks.Start(func() {
+		if raftnode.Sleep(pending, promotionStall) {
+			_ = m.commitEarlierEntries(pending) // the promotion reports a failure
+		}
+	})
+	return m.changeServer(ctx, id, func(s *raft.Server) { s.Suffrage = raft.Voter })
+}
+
+// commitEarlierEntries proposes the leader's own record again, which changes nothing.
+func (m *Membership) commitEarlierEntries(ctx context.Context) *counter.Error {
+	self, _ := m.Raft.Machine.Member(m.Raft.ID)
+	return m.Proposer.ProposeCommand(ctx, &fsm.Command{Type: fsm.TypeMember, Member: self}, false)
 }
 
 // recordAddresses writes new addresses of members into the Raft configuration, so that
