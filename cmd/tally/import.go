@@ -71,9 +71,13 @@ contribute for contributions, and delete if counters have expires. If these have
 	mergeID := c.Flags().String("merge-id", "", "with --merge: runs with the same `name` add each row once (default: a hash of the file)")
 	sums := c.Flags().StringSlice("sums", nil, "with --merge: `keys` whose old and new contributions are added, such as gifts,claps")
 	choices := c.Flags().StringArray("exclusive", nil, "with --merge: `keys` that exclude only each other, such as yes,no; repeatable")
+	lowMemory := c.Flags().Bool("low-memory", false, "with --merge: store no ID for each row; the same file still counts once, but an edited one can count twice")
 	c.Args = func(c *cobra.Command, args []string) error {
 		if len(*sums)+len(*choices) > 0 && !*merge {
 			return usagef("--sums and --exclusive need --merge")
+		}
+		if *lowMemory && !*merge {
+			return usagef("--low-memory needs --merge")
 		}
 		if c.Flags().Changed("merge-id") && (!*merge || *mergeID == "") {
 			return usagef("--merge-id needs a name, and --merge")
@@ -122,7 +126,11 @@ contribute for contributions, and delete if counters have expires. If these have
 		result.Counters, result.Groups, result.Contributions = size.Counters, size.Groups, size.Contributions
 		return p.with(func(calls *client.Client) error {
 			if *merge {
-				return p.merge(ctx, calls, bulk.Merge{Table: table, Cluster: calls, Keys: keys, ID: cmp.Or(*mergeID, table.Hash)}, result, status)
+				plan := bulk.Merge{Table: table, Cluster: calls, Keys: keys, ID: cmp.Or(*mergeID, table.Hash)}
+				if *lowMemory {
+					plan.IDs = bulk.BatchIDs
+				}
+				return p.merge(ctx, calls, plan, result, status)
 			}
 			err := checkImport(ctx, table, calls, status)
 			if err == nil && !*dryRun {

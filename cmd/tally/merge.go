@@ -60,9 +60,13 @@ func (p *program) merge(ctx context.Context, calls *client.Client, merge bulk.Me
 	status.clear()
 	days := bulk.MergeMemory.Hours() / 24
 	if incomplete, ok := errors.AsType[*bulk.Incomplete](err); ok {
+		editing := fmt.Sprintf("If you edit the file, add --merge-id %q.", merge.ID)
+		if merge.IDs == bulk.BatchIDs {
+			editing = "Do not edit the file, because of --low-memory."
+		}
 		fmt.Fprintf(p.Stderr, "tally: the merge has stopped after %d of %d rows: %s\n"+
-			"Remove the cause and repeat the command within %v days; nothing counts twice. If you edit the file, add --merge-id %q.\n",
-			incomplete.Written, merge.Table.Size().Rows, explain(incomplete.Cause, true).text, days, merge.ID)
+			"Remove the cause and repeat the command within %v days; nothing counts twice. %s\n",
+			incomplete.Written, merge.Table.Size().Rows, explain(incomplete.Cause, true).text, days, editing)
 		return exitError(exitUnknown)
 	}
 	if err != nil {

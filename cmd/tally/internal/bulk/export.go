@@ -39,6 +39,15 @@ func (e *Export) Size() Size { return sizeOf(e.Rows) }
 // ReadBackup returns the counters of the groups that begin with prefix, and their contributions if
 // users is set. It takes them from a backup, because the pages of a list have different revisions.
 func ReadBackup(ctx context.Context, backup func(context.Context, io.Writer) error, prefix string, users bool) (*Export, error) {
+	machine, err := restoreBackup(ctx, backup)
+	if err != nil {
+		return nil, err
+	}
+	return exportOf(ctx, machine, machine.Contents(), prefix, users)
+}
+
+// restoreBackup loads a backup while it is downloaded.
+func restoreBackup(ctx context.Context, backup func(context.Context, io.Writer) error) (*fsm.Machine, error) {
 	machine := fsm.NewMachine(fsm.Config{})
 	reader, writer := io.Pipe()
 	restored := make(chan error)
@@ -52,10 +61,7 @@ func ReadBackup(ctx context.Context, backup func(context.Context, io.Writer) err
 	if restoreErr := <-restored; err == nil {
 		err = restoreErr
 	}
-	if err != nil {
-		return nil, err
-	}
-	return exportOf(ctx, machine, machine.Contents(), prefix, users)
+	return machine, err
 }
 
 // ReadBackupAt is like ReadBackup for a backup that is already there. It leaves out what had expired

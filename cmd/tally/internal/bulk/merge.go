@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"sync"
 	"time"
@@ -25,15 +26,28 @@ type Merge struct {
 	Cluster MergeCluster
 	Keys    MergeKeys
 	// ID names the merge. Within MergeMemory, merges with one ID add each counter and user once.
-	ID string
-
-	fewIDs bool // see Fit
+	ID  string
+	IDs MergeIDs
 }
+
+// MergeIDs says which deduplication IDs a merge stores. Each batch always has one, so the same file
+// counts once. The others are for a later run of an edited file.
+type MergeIDs int
+
+const (
+	// AllIDs stores one for each counter and user.
+	AllIDs MergeIDs = iota
+	// fewIDs stores one for the plain counts of a group, and none for choices. See Fit.
+	fewIDs
+	// BatchIDs stores no others, so an edited file can count twice.
+	BatchIDs
+)
 
 // MergeCluster is the part of client.Client that a merge uses.
 type MergeCluster interface {
 	Cluster
 	Contributions(ctx context.Context, group, user string, keys ...string) (counter.Reading, error)
+	Backup(ctx context.Context, to io.Writer) error
 }
 
 // Merged counts rows by what has become of them.

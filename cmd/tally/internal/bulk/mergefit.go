@@ -4,14 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
-	"time"
-
-	"github.com/hashicorp/raft"
 
 	"tally/counter"
-	"tally/fsm"
 )
 
 // Memory is the size of a cluster's state. BytesMax is 0 if there is no limit, or if it is unknown.
@@ -37,61 +31,46 @@ func (m Merge) Fit(ctx context.Context, memory Memory) (_ Merge, notes []string,
 	if memory.BytesMax == 0 {
 		return m, nil, nil
 	}
-	need := m.measure(m.Table.rows)
-	if memory.crowdsOutUsers(need) {
+	need := newEmptyRehearsal().measure(ctx, m)
+	if memory.crowdsOutUsers(need) && m.IDs == AllIDs {
 		frugal := m
-		frugal.fewIDs = true
-		if less := frugal.measure(m.Table.rows); less < need {
+		frugal.IDs = fewIDs
+		if less := newEmptyRehearsal().measure(ctx, frugal); less < need {
 			m, need = frugal, less
 			notes = append(notes, "to save memory, this merge stores fewer IDs; a later run of an edited file adds no counters to these groups, and can bring back withdrawn likes")
 		}
 	}
-	if !memory.crowdsOutUsers(need) {
-		return m, notes, nil
-	}
-	// Groups that exist may need nothing more, for example if an earlier run has merged them.
-	missing, err := m.rowsOfMissingGroups(ctx)
-	if err != nil && !errors.Is(err, counter.Forbidden) { // a token that may not list gets the warning
-		return m, nil, err
-	}
-	if least := m.measure(missing); least > 0 && memory.Bytes+least > memory.BytesMax {
-		return m, nil, fmt.Errorf("nothing was merged, because the rows need at least %s; raise --state-bytes-max", memory.describe(least))
-	}
-	warning := "the rows need up to " + memory.describe(need) + "; users can add nothing from 90% on, and the merge stops at 100%"
-	return m, append(notes, warning), nil
-}
-
-// measure returns the memory that the rows and their IDs take in an empty state, without rankings.
-func (m Merge) measure(rows []Row) uint64 {
-	machine, nowMs := fsm.NewMachine(fsm.Config{}), time.Now().UnixMilli()
-	apply := func(c fsm.Command) {
-		c.TimeMs = nowMs
-		machine.Apply(&raft.Log{Index: machine.AppliedIndex() + 1, Term: 1, Data: c.Append(nil)})
-	}
-	apply(fsm.Command{Type: fsm.TypeTerm, ClusterID: strings.Repeat("0", 32), Level: fsm.HighestLevel})
-	for batch := range m.batchesOf(rows) {
-		batch = m.toWrite(batch)
-		operations, _ := batch.operations()
-		mutation := counter.Mutation{Batch: true, Operations: operations}
-		apply(fsm.Command{Type: fsm.TypeMutation, Level: fsm.LevelOf(&mutation), Mutation: mutation})
-	}
-	return machine.Bytes()
-}
-
-// rowsOfMissingGroups returns the rows of the groups that the cluster does not have.
-func (m Merge) rowsOfMissingGroups(ctx context.Context) ([]Row, error) {
-	if len(m.Table.rows) == 0 {
-		return nil, nil
-	}
-	missing := slices.Clone(m.Table.groups)
-	compare := func(rows []Row, group string) int { return strings.Compare(rows[0].Group, group) }
-	for existing, err := range m.Cluster.Groups(ctx, m.Table.prefix()) {
-		if err != nil {
-			return nil, err
-		}
-		if at, found := slices.BinarySearchFunc(m.Table.groups, existing.Group, compare); found {
-			missing[at] = nil
+	if memory.crowdsOutUsers(need) {
+		if need, err = m.measureOnBackup(ctx, memory, need); err != nil {
+			return m, nil, fmt.Errorf("nothing was merged, because %w", err)
 		}
 	}
-	return slices.Concat(missing...), nil
+	if need > 0 && memory.crowdsOutUsers(need) {
+		notes = append(notes, "the rows need up to "+memory.describe(need)+"; users can add nothing from 90% on, and the merge stops at 100%; "+m.remedy())
+	}
+	return m, notes, ctx.Err()
+}
+
+// measureOnBackup corrects an estimate of the memory that the merge needs, and fails if that is too
+// much. The cluster may already have the groups, their users, or the rows of an earlier run.
+func (m Merge) measureOnBackup(ctx context.Context, memory Memory, estimate uint64) (uint64, error) {
+	machine, err := restoreBackup(ctx, m.Cluster.Backup)
+	if errors.Is(err, counter.Forbidden) {
+		return estimate, nil
+	}
+	if err != nil {
+		return 0, fmt.Errorf("memory is short, and the backup for measuring it has failed: %w", err)
+	}
+	need := (&rehearsal{machine: machine}).measure(ctx, m)
+	if need > 0 && memory.Bytes+need > memory.BytesMax {
+		return 0, fmt.Errorf("the rows need at least %s; %s", memory.describe(need), m.remedy())
+	}
+	return need, nil
+}
+
+func (m Merge) remedy() string {
+	if m.IDs == BatchIDs {
+		return "raise --state-bytes-max"
+	}
+	return "raise --state-bytes-max, or pass --low-memory"
 }

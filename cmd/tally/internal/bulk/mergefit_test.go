@@ -65,26 +65,34 @@ func TestMergeRestoresHalfOfTheMemory(t *testing.T) {
 	}
 }
 
-func restoreHalf(t *testing.T, groups, counters, likes int) {
-	calls := servertest.Start(t).Client()
-	used := func() (bytes uint64) {
-		overview, err := calls.Overview(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, node := range overview.Nodes {
-			bytes = node.StateBytes
-		}
-		return bytes
-	}
-	merge := Merge{Table: posts(t, 0, groups, counters, likes), Cluster: calls, Keys: likesAreChoices}
-	if err := merge.Table.Write(t.Context(), calls, noProgress); err != nil {
+func stateBytes(t *testing.T, calls *client.Client) (bytes uint64) {
+	overview, err := calls.Overview(t.Context())
+	if err != nil {
 		t.Fatal(err)
 	}
-	half := used()
+	for _, node := range overview.Nodes {
+		bytes = node.StateBytes
+	}
+	return bytes
+}
+
+// importAndDelete returns the memory that the posts have taken.
+func importAndDelete(t *testing.T, calls *client.Client, table *Table) uint64 {
+	if err := table.Write(t.Context(), calls, noProgress); err != nil {
+		t.Fatal(err)
+	}
+	bytes := stateBytes(t, calls)
 	if _, err := calls.DeleteGroups(t.Context(), "post:"); err != nil {
 		t.Fatal(err)
 	}
+	return bytes
+}
+
+func restoreHalf(t *testing.T, groups, counters, likes int) {
+	calls := servertest.Start(t).Client()
+	used := func() uint64 { return stateBytes(t, calls) }
+	merge := Merge{Table: posts(t, 0, groups, counters, likes), Cluster: calls, Keys: likesAreChoices}
+	half := importAndDelete(t, calls, merge.Table)
 	err := fitAndWrite(t, merge, Memory{BytesMax: half})
 	if !strings.Contains(fmt.Sprint(err), "need at least") || used() != 0 {
 		t.Fatalf("without room: got %v, and %d bytes are used", err, used())
@@ -94,6 +102,31 @@ func restoreHalf(t *testing.T, groups, counters, likes int) {
 			t.Fatalf("got %v, and %d of %d bytes are used", err, used(), 2*half)
 		}
 		wantPosts(t, calls, groups, counters, likes)
+	}
+}
+
+// As in an undo under traffic, the groups exist again, and some users have given anew.
+func TestMergeOfGiftsIntoLiveGroups(t *testing.T) {
+	calls := servertest.Start(t).Client()
+	merge := Merge{Table: posts(t, 0, 5, 0, 1000), Cluster: calls, Keys: MergeKeys{Sums: []string{"likes"}}}
+	half := importAndDelete(t, calls, merge.Table)
+	if err := posts(t, 0, 5, 0, 3).Write(t.Context(), calls, noProgress); err != nil {
+		t.Fatal(err)
+	}
+	err := fitAndWrite(t, merge, Memory{stateBytes(t, calls), half * 3 / 2})
+	if !strings.Contains(fmt.Sprint(err), "--low-memory") {
+		t.Fatalf("without room for the IDs: got %v", err)
+	}
+	wantPosts(t, calls, 5, 0, 3)
+
+	for _, merge.IDs = range []MergeIDs{BatchIDs, BatchIDs, AllIDs} {
+		if err := fitAndWrite(t, merge, Memory{stateBytes(t, calls), half * 3 / 2}); err != nil {
+			t.Fatal(err)
+		}
+		wantPosts(t, calls, 5, 0, 1003)
+	}
+	if used := stateBytes(t, calls); used > half*4/3 {
+		t.Errorf("%d bytes are used for rows that took %d", used, half)
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 // dropMerged removes the additions that a run of another file has merged, and returns the number of
 // removed rows. The batch itself would miss those that were recorded under other IDs than its own.
 func (m Merge) dropMerged(ctx context.Context, batch *mergeBatch) (rows int, _ error) {
-	for slices.ContainsFunc(batch.additions, func(a addition) bool { return m.fewIDs || a.isPlain() }) {
+	for slices.ContainsFunc(batch.additions, func(a addition) bool { return m.IDs != AllIDs || a.isPlain() }) {
 		operations, owners := m.lookups(batch)
 		_, err := m.Cluster.Batch(ctx, operations)
 		switch owner, named := refusedOwner(err, owners); {
@@ -42,7 +42,7 @@ func (m Merge) lookups(batch *mergeBatch) (operations []counter.Operation, owner
 		if group != batch.additions[from].rows[0].Group {
 			from = i
 		}
-		if m.fewIDs {
+		if m.IDs != AllIDs {
 			ask(group, a.id, i, i+1)
 		}
 		through := a.through

@@ -131,13 +131,15 @@ func (m Merge) batchesOf(rows []Row) iter.Seq[mergeBatch] {
 // toWrite returns the batch, with fewer IDs if memory is short. The plain counts of a group then become
 // one addition. Choices get no ID, because their condition already keeps them from counting twice.
 func (m Merge) toWrite(batch mergeBatch) mergeBatch {
-	if !m.fewIDs {
+	if m.IDs == AllIDs {
 		return batch
 	}
 	var result []addition
 	for _, a := range batch.additions {
 		last := len(result) - 1
 		switch {
+		case m.IDs == BatchIDs:
+			a.id = ""
 		case a.isPlain() && last >= 0 && result[last].rows[0].Group == a.rows[0].Group:
 			result[last] = addition{rows: slices.Concat(result[last].rows, a.rows), id: a.through[0]}
 			continue
