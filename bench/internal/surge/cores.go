@@ -11,6 +11,7 @@ import (
 
 	"tally/bench/internal/proc"
 	"tally/bench/internal/rig"
+	"tally/internal/launch"
 )
 
 // divideCores confines this process and its later children to one core, and returns another.
@@ -19,9 +20,23 @@ func divideCores(ctx context.Context) (forNodes string, err error) {
 	if len(cores) < 2 {
 		return "", errors.New("a surge needs Linux and two cores")
 	}
-	own := strconv.Itoa(cores[len(cores)-1])
-	_, err = rig.Execute(ctx, "taskset", "-a", "-c", "-p", own, strconv.Itoa(os.Getpid()))
-	return strconv.Itoa(cores[0]), err
+	return strconv.Itoa(cores[0]), moveToCore(ctx, os.Getpid(), cores[len(cores)-1])
+}
+
+func moveToCore(ctx context.Context, pid, core int) error {
+	_, err := rig.Execute(ctx, "taskset", "-a", "-c", "-p", strconv.Itoa(core), strconv.Itoa(pid))
+	return err
+}
+
+// killElsewhere kills nodes on the callers' core. The kernel needs long to free their sockets and
+// memory, and real survivors do not pay for that.
+func killElsewhere(ctx context.Context, nodes []*launch.Node) error {
+	for _, n := range nodes {
+		if err := moveToCore(ctx, n.Process.PID, proc.Cores()[0]); err != nil {
+			return err
+		}
+	}
+	return rig.Kill(nodes)
 }
 
 // ownSession returns a command that runs in a new session. Linux divides a core between sessions

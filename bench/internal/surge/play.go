@@ -101,7 +101,7 @@ func (p *trial) tasks(c *cluster) []task {
 		if !awaitSlot(ctx, start, p.plan.From) {
 			return nil
 		}
-		return rig.Kill(c.victims)
+		return killElsewhere(ctx, c.victims)
 	}
 	if p.subject.kind != crowd {
 		return []task{kill}

@@ -1,7 +1,7 @@
 // Package surge measures what happens when calls arrive faster than a cluster can answer.
 //
 // The nodes share one core with busy loops, so that the callers on a second core can outrun them.
-// Each round first measures the capacity in a closed loop. It then offers half of that, the
+// The capacity is measured in a closed loop, before and after each round. A round offers half of it, the
 // surge, and half again. Every round has new nodes and callers, because a collapse outlasts its cause.
 package surge
 
@@ -109,17 +109,23 @@ func (r *run) measure(ctx context.Context, s subject) (rounds []round, _ error) 
 	if len(factors) == 0 {
 		factors = []float64{cmp.Or(s.factor, defaultFactor)}
 	}
+	before, err := r.capacity(ctx, s)
+	if err != nil {
+		return nil, err
+	}
 	for number := range r.Rounds {
-		capacity, err := r.capacity(ctx, s) // in each round, because a machine's speed drifts
-		if err != nil {
-			return nil, err
-		}
 		for _, factor := range factors {
-			one := round{factor: factor, capacity: capacity, plan: s.plan(capacity, factor, s.length, r.After)}
+			one := round{factor: factor, plan: s.plan(before, factor, s.length, r.After)}
 			name := fmt.Sprintf("%s-%gx-%d", s.name, factor, number+1)
 			if one.observation, err = r.play(ctx, s, name, one.plan); err != nil {
 				return nil, err
 			}
+			after, err := r.capacity(ctx, s)
+			if err != nil {
+				return nil, err
+			}
+			one.capacity = (before + after) / 2 // a machine's speed drifts
+			before = after
 			one.print()
 			rounds = append(rounds, one)
 		}
