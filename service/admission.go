@@ -38,7 +38,7 @@ func admitted[T any](ctx context.Context, s *Service, c *Caller, w work, call fu
 		return result, refusal
 	}
 	defer place.Release()
-	result, err := call(ctx)
+	result, err := call(place.Context(ctx))
 	return result, s.Classify(c, err)
 }
 

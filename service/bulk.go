@@ -78,7 +78,7 @@ func (s *Service) change(ctx context.Context, c *Caller, changes []BulkChange) {
 		return
 	}
 	defer place.Release()
-	results, errs := s.node.ProposeAll(ctx, mutations)
+	results, errs := s.node.ProposeAll(place.Context(ctx), mutations)
 	next := 0
 	for i := range changes {
 		if change := &changes[i]; change.Err == nil {

@@ -1,8 +1,10 @@
 // Package admission decides when the work of clients begins, so that no load keeps Raft from running.
 //
-// Work waits in one of several queues (queue.go), which take turns in short rounds (rounds.go). The
-// next round begins when the network has been served (poller.go). A request that needs the leader
-// also holds places while it runs (places.go). docs/decisions/0022-admission.md has the reasons.
+// Work waits in one of several queues (queue.go), which get their shares (shares.go) in short rounds
+// (rounds.go). The next round begins when the network has been served (poller.go). A request that needs
+// the leader also holds places while it runs (places.go).
+//
+// docs/decisions/0022-admission.md has the reasons.
 package admission
 
 import (
@@ -60,11 +62,14 @@ type Controller struct {
 	metrics   metrics
 	addresses knownAddresses
 
+	spareWaiters sync.Pool
+
 	mu                        sync.Mutex
 	accept, watch, replies    *queue
 	strangers, known          entrance
 	local, requests, refusals [classes]*queue
 	all                       []*queue
+	lastServed                *queue
 	places                    places
 	round                     round
 	lastLatePoll              time.Time
@@ -72,22 +77,6 @@ type Controller struct {
 	waking                    int     // waiters that have left their queues, and have not run yet
 	progress                  float64 // see queue.advance
 }
-
-// The shares of the queues. They matter only among queues that have waiters.
-const (
-	requestsShare = 32
-	watchesShare  = 32
-	acceptsShare  = 32
-	// Reads are faster than requests, so a backlog forms where the caller is known.
-	readsShare = 48
-	// Work that is nearly done comes first.
-	repliesShare = 256
-	// A handshake costs about as much as six requests, and only adds to the crowd.
-	handshakesShare = 1
-	// A refusal costs nearly as much as a success. With an equal share, a crowd that returns at once
-	// would leave no time for successes.
-	refusalsShare = 2
-)
 
 // The unit of cost is about that of a small request.
 const (
@@ -103,10 +92,11 @@ func New(config Config) *Controller {
 		config.Scheduler = gosched{}
 	}
 	c := &Controller{config: config, procs: runtime.GOMAXPROCS(0), places: places{least: placesMin}}
+	c.spareWaiters.New = func() any { return newWaiter() }
 	c.roundBegan.L = &c.mu
 	c.metrics = newMetrics(c)
 	c.accept = c.addQueue("accept", acceptsShare)
-	c.strangers, c.known = c.addEntrance(""), c.addEntrance("_known")
+	c.known, c.strangers = c.addEntrance("_known"), c.addEntrance("")
 	c.replies = c.addQueue("reply", repliesShare)
 	c.watch = c.addQueue("watch", watchesShare)
 	for class, name := range [classes]string{"services", "users", "visitors"} {
@@ -173,7 +163,7 @@ func (c *Controller) Begin(ctx context.Context, r Request) (Place, *counter.Erro
 	case r.Local:
 		return Place{}, nil
 	}
-	return Place{controller: c, ctx: ctx, queue: q, cost: cost, since: time.Now()}, nil
+	return Place{ctx: &placeContext{Context: ctx, controller: c}, queue: q, cost: cost, since: time.Now()}, nil
 }
 
 // Turn waits until a little local work for a caller may begin, such as a refusal. It cannot fail.

@@ -40,7 +40,9 @@ func begin(c *Controller, r Request, timeout time.Duration) (Place, *counter.Err
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	place, err := c.Begin(ctx, r)
-	place.ctx = context.Background() // the caller is still there when the test releases the place
+	if place.ctx != nil {
+		place.ctx.Context = context.Background() // the caller is still there when the test releases the place
+	}
 	return place, err
 }
 

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"net"
 	"os"
+	"runtime"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -16,6 +18,9 @@ const (
 	handshakeTimeout = 5 * time.Second
 	// acceptsPerTurn is high, because a gift cannot overtake a crowd in the kernel's backlog.
 	acceptsPerTurn = 128
+	// acceptsPerYield keeps the goroutines of new connections from piling up in front of Raft's. Each
+	// allocates buffers before its first turn, which is slow during a garbage collection.
+	acceptsPerYield = 8
 )
 
 var errHandshakeRefused = errors.New("the node has more TLS handshakes than it can answer in time")
@@ -52,12 +57,15 @@ func (l *listener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		if l.accepted.Add(1)%acceptsPerTurn == 0 {
+		switch count := l.accepted.Add(1); {
+		case count%acceptsPerTurn == 0:
 			c.enter(context.Background(), c.accept, 1)
+		case count%acceptsPerYield == 0:
+			runtime.Gosched()
 		}
 		known := c.addresses.has(addressOf(accepted))
 		if known || c.config.Memory.usage() < closeNewAt {
-			paced := &conn{Conn: accepted, controller: c, beforeHandshake: l.encrypted}
+			paced := &conn{Conn: accepted, controller: c, beforeHandshake: l.encrypted, waiter: newWaiter()}
 			paced.known.Store(known)
 			return paced, nil
 		}
@@ -71,6 +79,10 @@ type conn struct {
 	controller      *Controller
 	beforeHandshake bool
 	known           atomic.Bool // see SetKnown
+
+	// When idle clients all send at once, the controller has no spare waiters.
+	waiting sync.Mutex // guards waiter
+	waiter  *waiter
 }
 
 func (c *conn) entrance() entrance {
@@ -92,7 +104,9 @@ func (c *conn) Read(buffer []byte) (int, error) {
 			return 0, errHandshakeRefused
 		}
 	default:
-		c.controller.enter(context.Background(), c.entrance().read, 1)
+		c.waiting.Lock()
+		c.controller.enterAs(context.Background(), c.waiter, c.entrance().read, 1)
+		c.waiting.Unlock()
 	}
 	return n, err
 }

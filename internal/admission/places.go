@@ -71,25 +71,32 @@ func (p *places) decay(now time.Time) {
 
 // Place is what a request holds while it waits for the cluster. The zero value holds nothing.
 type Place struct {
-	controller *Controller
-	ctx        context.Context // of the request
-	queue      *queue
-	cost       int
-	since      time.Time
+	ctx   *placeContext
+	queue *queue
+	cost  int
+	since time.Time
+}
+
+// Context returns the context for the call of the cluster, given the one that was passed to Begin.
+func (p Place) Context(request context.Context) context.Context {
+	if p.ctx == nil {
+		return request
+	}
+	return p.ctx
 }
 
 // Release lets other requests begin, and waits until the response may be written. Call it once, before
 // cancelling the request's context.
 func (p Place) Release() {
-	c := p.controller
-	if c == nil {
+	if p.ctx == nil {
 		return
 	}
-	now := time.Now()
+	c, now := p.ctx.controller, time.Now()
 	c.mu.Lock()
 	c.places.free(p, now)
 	c.serveLocked(now)
 	c.mu.Unlock()
-	// One commit answers hundreds of requests at once.
-	c.enter(context.Background(), c.replies, 1)
+	if !p.ctx.resumed.Load() {
+		Resume(p.ctx)
+	}
 }

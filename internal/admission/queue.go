@@ -1,7 +1,7 @@
 package admission
 
 import (
-	"container/list"
+	"math"
 	"time"
 )
 
@@ -16,64 +16,44 @@ type queue struct {
 	alwaysNewest bool
 	metrics      queueMetrics
 
-	due     float64   // the queue with the lowest is next; see advance
-	held    int       // places
-	waiters list.List // of *waiter, oldest first
-	newest  int       // how many more waiters are taken from the end
+	due     float64 // in cycles; see advance
+	held    int     // places
+	waiters waiterList
+	newest  int // how many more waiters are taken from the end
 }
-
-// A waiter is work that has not begun.
-type waiter struct {
-	cost              int
-	arrived, deadline time.Time     // deadline is zero if there is none
-	element           *list.Element // nil once it has left the queue
-
-	decided  chan struct{} // closed when admitted is set
-	admitted bool
-}
-
-// hasTimeFor reports whether work that needs so long could still finish. That is only an estimate, so a
-// waiter with half of its time left always gets its chance.
-func (w *waiter) hasTimeFor(needed time.Duration, now time.Time) bool {
-	if w.deadline.IsZero() {
-		return true
-	}
-	timeout, left := w.deadline.Sub(w.arrived), w.deadline.Sub(now)
-	return left > min(needed, timeout/2)
-}
-
-func (w *waiter) isQueued() bool { return w.element != nil }
 
 // advance charges the queue for work, as in start-time fair queueing. It takes and returns the progress
 // of all queues. A queue that was idle has saved up nothing, but its first waiter is next.
-func (q *queue) advance(progress float64, cost int) float64 {
-	progress = max(progress, q.due)
-	q.due = progress + float64(cost)/q.share
+func (q *queue) advance(progress float64, cycles float64) float64 {
+	progress = max(progress, q.cycle())
+	q.due = max(progress, q.due) + cycles
 	return progress
 }
 
-func (q *queue) isEmpty() bool { return q.waiters.Len() == 0 }
+// cycle returns the cycle in which the next waiter is due.
+func (q *queue) cycle() float64 { return math.Floor(q.due) }
+
+func (q *queue) isEmpty() bool { return q.waiters.oldest == nil }
 
 func (q *queue) longestWait(now time.Time) time.Duration {
 	if q.isEmpty() {
 		return 0
 	}
-	return now.Sub(q.waiters.Front().Value.(*waiter).arrived)
+	return now.Sub(q.waiters.oldest.arrived)
 }
 
 func (q *queue) push(w *waiter) {
-	w.element = q.waiters.PushBack(w)
+	q.waiters.push(w)
 	q.metrics.waiting.Inc()
 }
 
 // pop removes and returns the next waiter.
 func (q *queue) pop() *waiter {
-	next := q.waiters.Front()
+	w := q.waiters.oldest
 	if q.alwaysNewest || q.newest > 0 {
-		next = q.waiters.Back()
+		w = q.waiters.newest
 	}
 	q.newest = max(0, q.newest-1)
-	w := next.Value.(*waiter)
 	q.remove(w)
 	return w
 }
@@ -87,7 +67,15 @@ func (q *queue) withdraw(w *waiter, disconnected bool) {
 }
 
 func (q *queue) remove(w *waiter) {
-	q.waiters.Remove(w.element)
-	w.element = nil
+	q.waiters.remove(w)
 	q.metrics.waiting.Dec()
+}
+
+// isNearDeadline reports whether the oldest waiter has used three quarters of its time.
+func (q *queue) isNearDeadline(now time.Time) bool {
+	if q.isEmpty() {
+		return false
+	}
+	w := q.waiters.oldest
+	return !w.deadline.IsZero() && w.deadline.Sub(now) < w.deadline.Sub(w.arrived)/4
 }

@@ -25,7 +25,7 @@ const (
 	roundCostPerProc = 128
 	// In a crowd, wakingPerProc waiters are woken for each of GOMAXPROCS. The next ones are woken when
 	// half of these have got a CPU.
-	wakingPerProc = 2
+	wakingPerProc = 4
 )
 
 // A round is a period in which work begins. It closes with a poll. Controller.mu guards it.
@@ -41,6 +41,13 @@ func (r *round) isClosing() bool { return !r.polled.IsZero() }
 
 // enter waits in a queue until the work may begin, is too late, or ctx ends.
 func (c *Controller) enter(ctx context.Context, q *queue, cost int) (waited time.Duration, admitted bool) {
+	w := c.spareWaiters.Get().(*waiter)
+	defer c.spareWaiters.Put(w)
+	return c.enterAs(ctx, w, q, cost)
+}
+
+// enterAs is like enter for a caller that has its own waiter.
+func (c *Controller) enterAs(ctx context.Context, w *waiter, q *queue, cost int) (waited time.Duration, admitted bool) {
 	now := time.Now()
 	c.mu.Lock()
 	othersFirst := !q.isEmpty() || c.round.crowded && c.waking > 0
@@ -49,27 +56,25 @@ func (c *Controller) enter(ctx context.Context, q *queue, cost int) (waited time
 		c.mu.Unlock()
 		return 0, true
 	}
-	w := &waiter{cost: cost, arrived: now, decided: make(chan struct{})}
+	w.cost, w.arrived = cost, now
 	w.deadline, _ = ctx.Deadline()
 	q.push(w)
 	c.mu.Unlock()
 
-	select {
-	case <-w.decided:
-	case <-ctx.Done():
-	}
+	w.wait(ctx)
 	now = time.Now()
 	c.mu.Lock()
-	if w.isQueued() {
+	if w.queued {
 		q.withdraw(w, errors.Is(ctx.Err(), context.Canceled))
 	} else {
 		c.waking--
 		c.serveLocked(now)
 	}
 	c.mu.Unlock()
-	waited = now.Sub(w.arrived)
+	waited, admitted = now.Sub(w.arrived), w.admitted
+	w.reset()
 	q.metrics.waited.Observe(waited.Seconds())
-	return waited, w.admitted
+	return waited, admitted
 }
 
 func (c *Controller) hasRoomLocked(q *queue) bool { return !q.needsPlaces || c.places.hasRoom(q) }
@@ -134,23 +139,26 @@ func (c *Controller) serveLocked(now time.Time) {
 		if q == nil {
 			return
 		}
+		c.lastServed = q
 		w := q.pop()
-		w.admitted = !q.needsPlaces || w.hasTimeFor(c.places.needed(), now)
+		w.admitted = c.isInTimeLocked(q, w, now)
 		if w.admitted {
-			c.progress = q.advance(c.progress, w.cost)
+			c.progress = q.advance(c.progress, float64(w.cost)/c.shareLocked(q, now))
 			c.chargeLocked(q, w.cost, now)
 		}
 		c.waking++
-		close(w.decided)
+		w.decided <- struct{}{}
 	}
 }
 
-// nextLocked returns the queue whose turn it is, or nil if none has work that could begin.
-func (c *Controller) nextLocked() (next *queue) {
-	for _, q := range c.all {
-		if !q.isEmpty() && (next == nil || q.due < next.due) && c.hasRoomLocked(q) {
-			next = q
-		}
+// isInTimeLocked reports whether beginning the work is still of use.
+func (c *Controller) isInTimeLocked(q *queue, w *waiter, now time.Time) bool {
+	switch {
+	case q.needsPlaces:
+		return w.hasTimeFor(c.places.needed(), now)
+	case q == c.strangers.handshake: // its client then has to wait for the first request
+		backlog := max(c.requests[Users].longestWait(now), c.requests[Visitors].longestWait(now))
+		return w.hasTimeFor(2*backlog, now)
 	}
-	return next
+	return true
 }

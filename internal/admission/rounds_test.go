@@ -2,6 +2,7 @@ package admission
 
 import (
 	"cmp"
+	"context"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -50,33 +51,6 @@ func TestCrowdBeginsInRounds(t *testing.T) {
 	})
 }
 
-func TestQueuesGetTheirShares(t *testing.T) {
-	inRounds(t, func(t *testing.T, c *Controller) {
-		const poll = time.Second
-		perRound := roundCostPerProc * c.procs
-		queues := []*queue{c.local[Users], c.local[Visitors], c.refusals[Users], c.strangers.read}
-		stopRound(c, poll)
-		var crowd sync.WaitGroup
-		defer crowd.Wait()
-		shares := 0.0
-		for _, q := range queues {
-			shares += q.share
-			for range perRound {
-				crowd.Go(func() { c.enter(t.Context(), q, 1) })
-			}
-		}
-		time.Sleep(poll + poll/2)
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		for _, q := range queues {
-			began, want := float64(perRound-q.waiters.Len()), float64(perRound)*q.share/shares
-			if began < want-2 || began > want+2 {
-				t.Errorf("a share of %g got %g turns, want %.0f", q.share, began, want)
-			}
-		}
-	})
-}
-
 func TestRepliesWaitWithoutAPlace(t *testing.T) {
 	inRounds(t, func(t *testing.T, c *Controller) {
 		place, _ := begin(c, Request{}, time.Minute)
@@ -91,6 +65,52 @@ func TestRepliesWaitWithoutAPlace(t *testing.T) {
 		reply.Wait()
 		if waited := time.Since(started); held != 0 || waited != time.Second {
 			t.Errorf("the reply waited for %v, with %d places", waited, held)
+		}
+	})
+}
+
+func TestResumeTakesTheTurnOfTheReply(t *testing.T) {
+	inRounds(t, func(t *testing.T, c *Controller) {
+		place, _ := c.Begin(t.Context(), Request{})
+		derived, cancel := context.WithCancel(place.Context(t.Context()))
+		defer cancel()
+		waitOf := func(work func()) time.Duration {
+			stopRound(c, time.Second)
+			started := time.Now()
+			work()
+			return time.Since(started)
+		}
+		other := waitOf(func() { Resume(t.Context()) })
+		resume := waitOf(func() { Resume(derived) })
+		if release := waitOf(place.Release); other != 0 || resume != time.Second || release != 0 {
+			t.Errorf("work without a place waited for %v, Resume for %v, and Release for %v", other, resume, release)
+		}
+	})
+}
+
+func TestWaitingAllocatesNothing(t *testing.T) {
+	inRounds(t, func(t *testing.T, c *Controller) {
+		place, _ := c.Begin(t.Context(), Request{})
+		requests := make(chan context.Context)
+		defer close(requests)
+		go func() {
+			for ctx := range requests {
+				Resume(ctx)
+			}
+		}()
+		// The average is rounded down, which hides that the race detector drops some of a pool's items.
+		allocations := testing.AllocsPerRun(1000, func() {
+			c.round = round{stopped: true}
+			requests <- place.ctx
+			synctest.Wait()
+			c.mu.Lock()
+			c.round.stopped = false
+			c.serveLocked(time.Now())
+			c.mu.Unlock()
+			synctest.Wait()
+		})
+		if allocations != 0 {
+			t.Errorf("waiting allocates %g times", allocations)
 		}
 	})
 }

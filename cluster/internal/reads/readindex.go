@@ -11,6 +11,7 @@ import (
 	"tally/cluster/internal/message"
 	"tally/cluster/internal/raftnode"
 	"tally/counter"
+	"tally/internal/admission"
 	"tally/peer"
 )
 
@@ -55,9 +56,13 @@ func (r *Indexes) WaitLinearizable(ctx context.Context, caller counter.Caller) (
 	if refusal != nil {
 		return nil, refusal
 	}
+	if r.raft.Machine.AppliedIndex() >= index {
+		return quota, nil
+	}
 	if err := r.raft.Machine.WaitApplied(ctx, index); err != nil {
 		return nil, counter.Errorf(counter.Overloaded, "%s has applied the log up to %d of %d by the deadline; ask another node or accept consistency=stale", r.raft.ID, r.raft.Machine.AppliedIndex(), index)
 	}
+	admission.Resume(ctx)
 	return quota, nil
 }
 
@@ -78,6 +83,7 @@ func (r *Indexes) get(ctx context.Context, caller counter.Caller) (uint64, *coun
 		default:
 			index, verdict, err = r.questions.join(ctx, caller)
 		}
+		admission.Resume(ctx)
 		switch {
 		case err == nil && verdict == nil:
 			return index, nil, nil

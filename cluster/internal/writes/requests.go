@@ -7,6 +7,7 @@ import (
 	"tally/cluster/internal/message"
 	"tally/counter"
 	"tally/fsm"
+	"tally/internal/admission"
 	"tally/peer"
 )
 
@@ -32,6 +33,7 @@ func (q *Proposer) Propose(ctx context.Context, leader string, changes []*Change
 		proposals[i].command, proposals[i].mutation = c.Command, c.Mutation
 	}
 	q.await(ctx, q.start(ctx, proposals))
+	admission.Resume(ctx)
 	for i, c := range changes {
 		c.Result, c.Err = proposals[i].collect()
 	}
@@ -110,6 +112,7 @@ func (q *Proposer) forward(ctx context.Context, leader string, changes []*Change
 		commands[i], c.Result = c.Command, &results[i]
 	}
 	replies, errs := q.Port.CallAll(ctx, leader, message.MethodPropose, commands)
+	admission.Resume(ctx)
 	for i, c := range changes {
 		*c.Result, c.Err = message.LeaderResult(leader, replies[i], errs[i])
 	}

@@ -1,0 +1,58 @@
+package admission
+
+import (
+	"slices"
+	"time"
+)
+
+// A share is how much work a queue may begin in one cycle through all queues that have waiters.
+const (
+	requestsShare = 32
+	watchesShare  = 32
+	acceptsShare  = 32
+	// Reads are faster than requests, so a backlog forms where the caller is known.
+	readsShare = 64
+	// Work that is nearly done comes first.
+	repliesShare = 256
+
+	// A handshake costs about as much as six requests.
+	handshakesShare = 8
+	// While requests are about to be refused, a new connection only adds to the crowd.
+	throttledHandshakesShare = 0.5
+
+	// A refusal costs nearly as much as a success. With an equal share, a crowd that returns at once
+	// would leave no time for successes.
+	refusalsShare = 2
+	// A caller that gets no answer cannot know the outcome, and reconnects, which costs even more.
+	overdueRefusalsShare = 16
+	refusalOverdueAfter  = 2 * time.Second
+)
+
+// nextLocked returns the queue whose turn it is, or nil if none has work that could begin.
+//
+// A queue keeps the turn for its whole share of a cycle, because work of one sort runs faster while its
+// code is in the CPU's caches.
+func (c *Controller) nextLocked() (next *queue) {
+	isReady := func(q *queue) bool { return q != nil && !q.isEmpty() && c.hasRoomLocked(q) }
+	for _, q := range c.all {
+		if (next == nil || q.due < next.due) && isReady(q) {
+			next = q
+		}
+	}
+	if next != nil && isReady(c.lastServed) && c.lastServed.cycle() == next.cycle() {
+		return c.lastServed
+	}
+	return next
+}
+
+// shareLocked returns the current share of a queue.
+func (c *Controller) shareLocked(q *queue, now time.Time) float64 {
+	isNearDeadline := func(requests *queue) bool { return requests.isNearDeadline(now) }
+	switch {
+	case q == c.strangers.handshake && slices.ContainsFunc(c.requests[:], isNearDeadline):
+		return throttledHandshakesShare
+	case slices.Contains(c.refusals[:], q) && q.longestWait(now) >= refusalOverdueAfter:
+		return overdueRefusalsShare
+	}
+	return q.share
+}

@@ -1,0 +1,81 @@
+package admission
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+)
+
+// firstRound fills the queues, stops all work for a time, and returns how many waiters leave each queue
+// in the next round. That round has 128 turns.
+func firstRound(c *Controller, stop, timeout time.Duration, queues ...*queue) (left []int) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	c.procs = 1
+	stopRound(c, stop)
+	var crowd sync.WaitGroup
+	defer crowd.Wait()
+	for _, q := range queues {
+		for range roundCostPerProc {
+			crowd.Go(func() { c.enter(ctx, q, 1) })
+		}
+	}
+	time.Sleep(stop + time.Millisecond)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, q := range queues {
+		count := roundCostPerProc
+		for w := q.waiters.oldest; w != nil; w = w.newer {
+			count--
+		}
+		left = append(left, count)
+	}
+	return left
+}
+
+func wantTurns(t *testing.T, got []int, want ...int) {
+	t.Helper()
+	if !slices.Equal(got, want) {
+		t.Errorf("the queues got %v turns, want %v", got, want)
+	}
+}
+
+func TestQueuesGetTheirShares(t *testing.T) {
+	inRounds(t, func(t *testing.T, c *Controller) {
+		wantTurns(t, firstRound(c, time.Second, time.Minute, c.strangers.read, c.local[Users], c.local[Visitors]), 64, 32, 32)
+	})
+}
+
+func TestRefusalsYieldUntilTheyAreOverdue(t *testing.T) {
+	for waited, want := range map[time.Duration][]int{time.Second: {120, 8}, refusalOverdueAfter: {96, 32}} {
+		inRounds(t, func(t *testing.T, c *Controller) {
+			wantTurns(t, firstRound(c, waited, time.Minute, c.requests[Users], c.refusals[Users]), want...)
+		})
+	}
+}
+
+func TestHandshakesYieldToRequestsNearTheirDeadline(t *testing.T) {
+	for waited, want := range map[time.Duration][]int{time.Second: {24, 104}, 4 * time.Second: {2, 126}} {
+		inRounds(t, func(t *testing.T, c *Controller) {
+			wantTurns(t, firstRound(c, waited, 5*time.Second, c.strangers.handshake, c.requests[Services]), want...)
+		})
+	}
+}
+
+func TestHandshakeIsRefusedIfItsRequestWouldBeLate(t *testing.T) {
+	for waited, want := range map[time.Duration]bool{4 * time.Second: true, 6 * time.Second: false} {
+		inRounds(t, func(t *testing.T, c *Controller) {
+			stopRound(c, waited)
+			var like sync.WaitGroup
+			defer like.Wait()
+			like.Go(func() { c.enter(t.Context(), c.requests[Users], 1) })
+			ctx, cancel := context.WithTimeout(t.Context(), handshakeWaitMax)
+			defer cancel()
+			if _, admitted := c.enter(ctx, c.strangers.handshake, 1); admitted != want {
+				t.Errorf("after %v: admitted is %v", waited, admitted)
+			}
+		})
+	}
+}
