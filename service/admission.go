@@ -39,7 +39,7 @@ func admitted[T any](ctx context.Context, s *Service, c *Caller, w work, call fu
 	}
 	defer place.Release()
 	result, err := call(place.Context(ctx))
-	return result, s.Classify(c, err)
+	return result, place.Explain(s.Classify(c, err))
 }
 
 func (s *Service) begin(ctx context.Context, c *Caller, w work) (admission.Place, *counter.Error) {

@@ -82,7 +82,7 @@ func (s *Service) change(ctx context.Context, c *Caller, changes []BulkChange) {
 	next := 0
 	for i := range changes {
 		if change := &changes[i]; change.Err == nil {
-			if change.Err = errs[next]; change.Err == nil {
+			if change.Err = place.Explain(errs[next]); change.Err == nil {
 				change.Result, change.Err = s.checkOutcomes(c, &change.Mutation, &results[next])
 			}
 			next++

@@ -163,7 +163,7 @@ func (c *Controller) Begin(ctx context.Context, r Request) (Place, *counter.Erro
 	case r.Local:
 		return Place{}, nil
 	}
-	return Place{ctx: &placeContext{Context: ctx, controller: c}, queue: q, cost: cost, since: time.Now()}, nil
+	return Place{ctx: &placeContext{Context: ctx, controller: c}, queue: q, cost: cost, since: time.Now(), waited: waited}, nil
 }
 
 // Turn waits until a little local work for a caller may begin, such as a refusal. It cannot fail.

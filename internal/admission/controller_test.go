@@ -109,6 +109,31 @@ func TestRefusals(t *testing.T) {
 	})
 }
 
+func TestLateRequestDoesNotBlameTheLeader(t *testing.T) {
+	leader := &counter.Leader{ID: "n1"}
+	for _, test := range []struct {
+		queued time.Duration // of 5 s
+		err    counter.Error
+		want   counter.Code
+	}{
+		{4 * time.Second, counter.Error{Code: counter.NoLeader, Leader: leader}, counter.Overloaded},
+		{time.Second, counter.Error{Code: counter.NoLeader, Leader: leader}, counter.NoLeader},
+		{4 * time.Second, counter.Error{Code: counter.NoLeader}, counter.NoLeader},
+		{4 * time.Second, counter.Error{Code: counter.OutcomeUnknown, Leader: leader}, counter.OutcomeUnknown},
+	} {
+		inRounds(t, func(t *testing.T, c *Controller) {
+			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+			defer cancel()
+			stopRound(c, test.queued)
+			place, _ := c.Begin(ctx, Request{})
+			<-ctx.Done()
+			if got := place.Explain(&test.err).Code; got != test.want {
+				t.Errorf("%+v: got %s", test, got)
+			}
+		})
+	}
+}
+
 func TestOrder(t *testing.T) {
 	for disconnects, want := range map[bool][]int{false: {0, 1, 2}, true: {2, 1, 0}} {
 		inRounds(t, func(t *testing.T, c *Controller) {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"math"
 	"time"
+
+	"tally/counter"
 )
 
 const (
@@ -71,10 +73,11 @@ func (p *places) decay(now time.Time) {
 
 // Place is what a request holds while it waits for the cluster. The zero value holds nothing.
 type Place struct {
-	ctx   *placeContext
-	queue *queue
-	cost  int
-	since time.Time
+	ctx    *placeContext
+	queue  *queue
+	cost   int
+	since  time.Time
+	waited time.Duration // in the queue
 }
 
 // Context returns the context for the call of the cluster, given the one that was passed to Begin.
@@ -83,6 +86,16 @@ func (p Place) Context(request context.Context) context.Context {
 		return request
 	}
 	return p.ctx
+}
+
+// Explain returns the error to report for one of the cluster. A request that has spent most of its time
+// in the queue can run out of time on its way to a healthy leader. Both errors are definite.
+func (p Place) Explain(err *counter.Error) *counter.Error {
+	isLate := p.waited > 0 && p.ctx.Err() != nil && p.waited > time.Since(p.since)
+	if isLate && err != nil && err.Code == counter.NoLeader && err.Leader != nil {
+		return p.ctx.controller.refusal(p.queue, p.waited)
+	}
+	return err
 }
 
 // Release lets other requests begin, and waits until the response may be written. Call it once, before
