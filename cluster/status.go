@@ -19,6 +19,9 @@ import (
 // Leader returns the leader that this node knows, or nil.
 func (n *Node) Leader() *counter.Leader { return n.leadership.Leader() }
 
+// HasLeader reports whether this node knows a leader. Unlike Leader, it allocates nothing.
+func (n *Node) HasLeader() bool { return n.raft.LeaderID() != "" }
+
 // ReloadTLS makes the node reload the certificates that it uses with other nodes.
 func (n *Node) ReloadTLS() { n.port.ReloadTLS() }
 

@@ -157,9 +157,7 @@ func (c *Controller) Begin(ctx context.Context, r Request) (Place, *counter.Erro
 	waited, admitted := c.enter(ctx, q, cost)
 	switch {
 	case !admitted:
-		refusal := c.refusal(q, waited)
-		c.enter(context.Background(), c.refusals[r.Class], 1)
-		return Place{}, refusal
+		return Place{}, c.refuse(q, r.Class, waited)
 	case r.Local:
 		return Place{}, nil
 	}
@@ -175,12 +173,19 @@ func (c *Controller) WatchTurn() time.Duration {
 	return waited
 }
 
-func (c *Controller) refusal(q *queue, waited time.Duration) *counter.Error {
-	if q.needsPlaces && c.config.HasLeader != nil && !c.config.HasLeader() {
+// refuse waits for the turn of a refusal, and only then allocates it, because a crowd times out at once.
+func (c *Controller) refuse(q *queue, class Class, waited time.Duration) *counter.Error {
+	lacksLeader := q.needsPlaces && c.config.HasLeader != nil && !c.config.HasLeader()
+	c.enter(context.Background(), c.refusals[class], 1)
+	if lacksLeader {
 		err := counter.Errorf(counter.NoLeader, "no leader is known; try again, and if this lasts, check that a majority of the nodes is running")
 		err.RetryAfter = retryAfter(0)
 		return err
 	}
+	return refuseForLoad(q, waited)
+}
+
+func refuseForLoad(q *queue, waited time.Duration) *counter.Error {
 	q.metrics.refused.Inc()
 	err := counter.Errorf(counter.Overloaded, "the node has more requests than it can answer in time; nothing was changed; try again later")
 	err.RetryAfter = retryAfter(waited)

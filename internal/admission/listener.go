@@ -104,23 +104,30 @@ func (c *conn) Read(buffer []byte) (int, error) {
 			return 0, errHandshakeRefused
 		}
 	default:
-		c.waiting.Lock()
-		c.controller.enterAs(context.Background(), c.waiter, c.entrance().read, 1)
-		c.waiting.Unlock()
+		c.awaitRead()
 	}
 	return n, err
 }
 
+func (c *conn) awaitRead() {
+	c.waiting.Lock()
+	defer c.waiting.Unlock()
+	c.controller.enterAs(context.Background(), c.waiter, c.entrance().read, 1)
+}
+
 // awaitHandshake reports whether the handshake may begin.
 func (c *conn) awaitHandshake() bool {
-	ctx, cancel := context.WithTimeout(context.Background(), handshakeWaitMax)
+	arrived := time.Now()
+	c.awaitRead() // because a timer allocates
+	ctx, cancel := context.WithDeadline(context.Background(), arrived.Add(handshakeWaitMax))
 	defer cancel()
 	q := c.entrance().handshake
-	waited, admitted := c.controller.enter(ctx, q, 1)
+	_, admitted := c.controller.enter(ctx, q, 1)
+	admitted = admitted && ctx.Err() == nil
 	if !admitted {
 		q.metrics.refused.Inc()
 		c.controller.Turn(Visitors) // for closing the connection
-	} else if waited > time.Second {
+	} else if time.Since(arrived) > time.Second {
 		// The server's deadline is for slow clients, and must not count the wait.
 		_ = c.SetDeadline(time.Now().Add(handshakeTimeout))
 	}

@@ -76,19 +76,16 @@ func TestKnownCallersOvertakeStrangers(t *testing.T) {
 			client, server, _ := connect(c, true)
 			stopRound(c, time.Second)
 			var crowd sync.WaitGroup
-			crowd.Go(func() { _, _ = client.Write([]byte("hello")) })
-			var waited time.Duration
-			crowd.Go(func() {
-				started := time.Now()
-				_, _ = server.Read(make([]byte, 5))
-				waited = time.Since(started)
-			})
-			synctest.Wait()
-			for range roundCostPerProc * c.procs {
-				crowd.Go(func() { c.enter(t.Context(), c.strangers.handshake, 1) })
+			for range 2 * roundCostPerProc * c.procs {
+				crowd.Go(func() { c.enter(t.Context(), c.strangers.read, 1) })
 			}
+			synctest.Wait()
+			crowd.Go(func() { _, _ = client.Write([]byte("hello")) })
+			started := time.Now()
+			_, _ = server.Read(make([]byte, 5))
+			waited := time.Since(started)
 			crowd.Wait()
-			if (waited == time.Second) != known {
+			if (waited <= 2*time.Second) != known { // each of its two turns can take a round
 				t.Errorf("known: %v; the next connection from the address waited for %v", known, waited)
 			}
 		}

@@ -93,7 +93,7 @@ func (p Place) Context(request context.Context) context.Context {
 func (p Place) Explain(err *counter.Error) *counter.Error {
 	isLate := p.waited > 0 && p.ctx.Err() != nil && p.waited > time.Since(p.since)
 	if isLate && err != nil && err.Code == counter.NoLeader && err.Leader != nil {
-		return p.ctx.controller.refusal(p.queue, p.waited)
+		return refuseForLoad(p.queue, p.waited)
 	}
 	return err
 }
