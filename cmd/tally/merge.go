@@ -64,17 +64,24 @@ func (p *program) merge(ctx context.Context, calls *client.Client, merge bulk.Me
 		if merge.IDs == bulk.BatchIDs {
 			editing = "Do not edit the file, because of --low-memory."
 		}
+		cause := explain(incomplete.Cause, true).text
+		if ctx.Err() != nil {
+			cause = "it was interrupted"
+		}
 		fmt.Fprintf(p.Stderr, "tally: the merge has stopped after %d of %d rows: %s\n"+
 			"Remove the cause and repeat the command within %v days; nothing counts twice. %s\n",
-			incomplete.Written, merge.Table.Size().Rows, explain(incomplete.Cause, true).text, days, editing)
+			incomplete.Written, merge.Table.Size().Rows, cause, days, editing)
 		return exitError(exitUnknown)
 	}
 	if err != nil {
 		return err
 	}
 	if merged.Superseded > 0 {
-		status.println(fmt.Sprintf("note: rows of users who already have a contribution in the group are left out: %d; "+
-			"if they are gifts, claps or scores that --sums did not name, contribute them yourself from the file", merged.Superseded))
+		note := fmt.Sprintf("note: rows of users who already have a contribution in the group are left out: %d", merged.Superseded)
+		if unnamed != "" {
+			note += "; if they are gifts, claps or scores that --sums did not name, contribute them yourself from the file"
+		}
+		status.println(note)
 	}
 	if merged.Repeated > 0 {
 		status.println(fmt.Sprintf("note: rows that were already merged in the last %v days are left out: %d; "+

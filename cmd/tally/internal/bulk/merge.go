@@ -28,6 +28,9 @@ type Merge struct {
 	// ID names the merge. Within MergeMemory, merges with one ID add each counter and user once.
 	ID  string
 	IDs MergeIDs
+
+	// batchesShift means that a row will expire, so a later run of the same file has other batches.
+	batchesShift bool
 }
 
 // MergeIDs says which deduplication IDs a merge stores. Each batch always has one, so the same file

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"tally/counter"
 )
@@ -16,8 +17,14 @@ func (m Memory) crowdsOutUsers(more uint64) bool {
 	return m.BytesMax > 0 && m.Bytes+more >= m.BytesMax-m.BytesMax/10
 }
 
+const mib = 1 << 20
+
+// adviseLimit names a limit that more bytes would fill to 80%.
+func (m Memory) adviseLimit(more uint64) string {
+	return fmt.Sprintf("raise --state-bytes-max to %dMiB", (m.Bytes+more)*5/4/mib+1)
+}
+
 func (m Memory) describe(more uint64) string {
-	const mib = 1 << 20
 	return fmt.Sprintf("%.1f MiB, and the cluster already uses %.1f of %.1f MiB",
 		float64(more)/mib, float64(m.Bytes)/mib, float64(m.BytesMax)/mib)
 }
@@ -28,6 +35,12 @@ func (m Memory) describe(more uint64) string {
 // An ID takes more memory than a counter or a like. If memory is short, the merge therefore records
 // fewer. That is not the default, because a later run of an edited file is then less exact.
 func (m Merge) Fit(ctx context.Context, memory Memory) (_ Merge, notes []string, err error) {
+	expiring := m.Table.firstExpiringWithin(MergeMemory)
+	if m.IDs == BatchIDs && expiring != nil {
+		return m, nil, fmt.Errorf("nothing was merged, because %s expires soon, and a later run would then count other rows twice; "+
+			"move the counters that have such rows into another file, and merge that without --low-memory", expiring.place())
+	}
+	m.batchesShift = expiring != nil
 	if memory.BytesMax == 0 {
 		return m, nil, nil
 	}
@@ -40,15 +53,25 @@ func (m Merge) Fit(ctx context.Context, memory Memory) (_ Merge, notes []string,
 			notes = append(notes, "to save memory, this merge stores fewer IDs; a later run of an edited file adds no counters to these groups, and can bring back withdrawn likes")
 		}
 	}
-	if memory.crowdsOutUsers(need) {
+	if memory.Bytes+need > memory.BytesMax {
 		if need, err = m.measureOnBackup(ctx, memory, need); err != nil {
 			return m, nil, fmt.Errorf("nothing was merged, because %w", err)
 		}
 	}
 	if need > 0 && memory.crowdsOutUsers(need) {
-		notes = append(notes, "the rows need up to "+memory.describe(need)+"; users can add nothing from 90% on, and the merge stops at 100%; "+m.remedy())
+		notes = append(notes, "the rows need up to "+memory.describe(need)+"; users can add nothing from 90% on, and the merge stops only at 100%; "+memory.adviseLimit(need))
 	}
 	return m, notes, ctx.Err()
+}
+
+// firstExpiringWithin returns a row that a later run within this time would leave out, or nil.
+func (t *Table) firstExpiringWithin(d time.Duration) *Row {
+	for i := range t.rows {
+		if e := t.rows[i].Expiry; e.Rule == counter.ExpireAt && e.Ms <= t.nowMs+d.Milliseconds() {
+			return &t.rows[i]
+		}
+	}
+	return nil
 }
 
 // measureOnBackup corrects an estimate of the memory that the merge needs, and fails if that is too
@@ -63,14 +86,17 @@ func (m Merge) measureOnBackup(ctx context.Context, memory Memory, estimate uint
 	}
 	need := (&rehearsal{machine: machine}).measure(ctx, m)
 	if need > 0 && memory.Bytes+need > memory.BytesMax {
-		return 0, fmt.Errorf("the rows need at least %s; %s", memory.describe(need), m.remedy())
+		return 0, fmt.Errorf("the rows need at least %s; %s", memory.describe(need), m.remedy(ctx, memory, need))
 	}
 	return need, nil
 }
 
-func (m Merge) remedy() string {
-	if m.IDs == BatchIDs {
-		return "raise --state-bytes-max"
+// remedy says how a merge that needs too much memory would fit.
+func (m Merge) remedy(ctx context.Context, memory Memory, need uint64) string {
+	lean := m
+	lean.IDs = BatchIDs
+	if m.IDs == BatchIDs || memory.Bytes+newEmptyRehearsal().measure(ctx, lean) > memory.BytesMax {
+		return memory.adviseLimit(need)
 	}
-	return "raise --state-bytes-max, or pass --low-memory"
+	return memory.adviseLimit(need) + ", or pass --low-memory if you will not merge another version of this file"
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"tally/client"
 	"tally/counter"
@@ -163,6 +164,28 @@ func TestMergeWithLittleMemoryRemembersGiftsAndBatches(t *testing.T) {
 	merge(rows)
 	wantValue(t, calls, "g", "likes", 1)
 	wantValue(t, calls, "g", "gifts", 5)
+}
+
+func TestMergeCountsOnceAfterARowHasExpired(t *testing.T) {
+	calls := servertest.Start(t).Client()
+	deadline := time.Now().Add(time.Hour)
+	file := usersHeader + "a,k,,1," + deadline.UTC().Format(time.RFC3339) + "\ng,likes,ann,1\ng,likes,bob,1\n"
+	merge := func(at time.Time, ids MergeIDs) error {
+		table, err := Parse([]byte(file), at, Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return fitAndWrite(t, Merge{Table: table, Cluster: calls, Keys: likesAreChoices, IDs: ids}, short)
+	}
+	if err := merge(time.Now(), BatchIDs); !strings.Contains(fmt.Sprint(err), "line 2 expires") || stateBytes(t, calls) != 0 {
+		t.Fatalf("with only the IDs of batches: got %v", err)
+	}
+	first := merge(time.Now(), AllIDs)
+	_, withdrawal := calls.Batch(t.Context(), []counter.Operation{{Kind: counter.Withdraw, Group: "g", Contributor: "ann", Keys: []string{"likes"}}})
+	if err := errors.Join(first, withdrawal, merge(deadline.Add(time.Hour), AllIDs)); err != nil {
+		t.Fatal(err)
+	}
+	wantValue(t, calls, "g", "likes", 1)
 }
 
 // interrupted is a cluster that fails after some successful batches.

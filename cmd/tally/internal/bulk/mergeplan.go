@@ -143,7 +143,7 @@ func (m Merge) toWrite(batch mergeBatch) mergeBatch {
 		case a.isPlain() && last >= 0 && result[last].rows[0].Group == a.rows[0].Group:
 			result[last] = addition{rows: slices.Concat(result[last].rows, a.rows), id: a.through[0]}
 			continue
-		case !a.isPlain() && m.Keys.areChoices(a.rows):
+		case !a.isPlain() && m.Keys.areChoices(a.rows) && !m.batchesShift:
 			a.id = ""
 		}
 		result = append(result, a)
