@@ -17,10 +17,10 @@ const (
 	// handshakeTimeout is how long a handshake may take after it has waited.
 	handshakeTimeout = 5 * time.Second
 	// acceptsPerTurn is high, because a gift cannot overtake a crowd in the kernel's backlog.
-	acceptsPerTurn = 128
+	acceptsPerTurn = 512
 	// acceptsPerYield keeps the goroutines of new connections from piling up in front of Raft's. Each
 	// allocates buffers before its first turn, which is slow during a garbage collection.
-	acceptsPerYield = 8
+	acceptsPerYield = 16
 )
 
 var errHandshakeRefused = errors.New("the node has more TLS handshakes than it can answer in time")

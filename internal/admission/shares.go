@@ -11,12 +11,13 @@ const (
 	watchesShare  = 32
 	acceptsShare  = 32
 	// Reads are faster than requests, so a backlog forms where the caller is known.
-	readsShare = 64
+	readsShare = 48
 	// Work that is nearly done comes first.
 	repliesShare = 256
 
-	// A handshake costs about as much as six requests.
-	handshakesShare = 8
+	// A handshake costs about as much as six requests. With a larger share, the callers that are
+	// connected would time out, and reconnect too.
+	handshakesShare = 2
 	// While requests are about to be refused, a new connection only adds to the crowd.
 	throttledHandshakesShare = 0.5
 

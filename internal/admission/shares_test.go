@@ -44,7 +44,8 @@ func wantTurns(t *testing.T, got []int, want ...int) {
 
 func TestQueuesGetTheirShares(t *testing.T) {
 	inRounds(t, func(t *testing.T, c *Controller) {
-		wantTurns(t, firstRound(c, time.Second, time.Minute, c.strangers.read, c.local[Users], c.local[Visitors]), 64, 32, 32)
+		// The last queue of the first cycle begins the second.
+		wantTurns(t, firstRound(c, time.Second, time.Minute, c.strangers.read, c.local[Users], c.local[Visitors]), 48, 32, 32+16)
 	})
 }
 
@@ -57,7 +58,7 @@ func TestRefusalsYieldUntilTheyAreOverdue(t *testing.T) {
 }
 
 func TestHandshakesYieldToRequestsNearTheirDeadline(t *testing.T) {
-	for waited, want := range map[time.Duration][]int{time.Second: {24, 104}, 4 * time.Second: {2, 126}} {
+	for waited, want := range map[time.Duration][]int{time.Second: {6, 122}, 4 * time.Second: {2, 126}} {
 		inRounds(t, func(t *testing.T, c *Controller) {
 			wantTurns(t, firstRound(c, waited, 5*time.Second, c.strangers.handshake, c.requests[Services]), want...)
 		})
