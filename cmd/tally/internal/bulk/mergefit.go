@@ -32,7 +32,7 @@ func (m Memory) describe(more uint64) string {
 // Fit returns the merge to write, and notes for the operator. It fails if the rows cannot fit into
 // the memory. It changes nothing.
 //
-// An ID takes more memory than a counter or a like. If memory is short, the merge therefore records
+// An ID takes more memory than a counter or a like. A merge that cannot fit otherwise records
 // fewer. That is not the default, because a later run of an edited file is then less exact.
 func (m Merge) Fit(ctx context.Context, memory Memory) (_ Merge, notes []string, err error) {
 	expiring := m.Table.firstExpiringWithin(MergeMemory)
@@ -44,19 +44,17 @@ func (m Merge) Fit(ctx context.Context, memory Memory) (_ Merge, notes []string,
 	if memory.BytesMax == 0 {
 		return m, nil, nil
 	}
-	need := newEmptyRehearsal().measure(ctx, m)
-	if memory.crowdsOutUsers(need) && m.IDs == AllIDs {
-		frugal := m
-		frugal.IDs = fewIDs
-		if less := newEmptyRehearsal().measure(ctx, frugal); less < need {
-			m, need = frugal, less
-			notes = append(notes, "to save memory, this merge stores fewer IDs; a later run of an edited file adds no counters to these groups, and can bring back withdrawn likes")
-		}
+	need, fits, err := m.measure(ctx, memory)
+	if err == nil && !fits && m.IDs == AllIDs {
+		m.IDs = fewIDs
+		notes = append(notes, "to save memory, this merge stores fewer IDs; a later run of an edited file adds no counters to these groups, and can bring back withdrawn likes")
+		need, fits, err = m.measure(ctx, memory)
 	}
-	if memory.Bytes+need > memory.BytesMax {
-		if need, err = m.measureOnBackup(ctx, memory, need); err != nil {
-			return m, nil, fmt.Errorf("nothing was merged, because %w", err)
-		}
+	if err != nil {
+		return m, nil, fmt.Errorf("nothing was merged, because memory is short, and the backup for measuring it has failed: %w", err)
+	}
+	if !fits {
+		return m, nil, fmt.Errorf("nothing was merged, because the rows need at least %s; %s", memory.describe(need), m.remedy(ctx, memory, need))
 	}
 	if need > 0 && memory.crowdsOutUsers(need) {
 		notes = append(notes, "the rows need up to "+memory.describe(need)+"; users can add nothing from 90% on, and the merge stops only at 100%; "+memory.adviseLimit(need))
@@ -74,28 +72,29 @@ func (t *Table) firstExpiringWithin(d time.Duration) *Row {
 	return nil
 }
 
-// measureOnBackup corrects an estimate of the memory that the merge needs, and fails if that is too
-// much. The cluster may already have the groups, their users, or the rows of an earlier run.
-func (m Merge) measureOnBackup(ctx context.Context, memory Memory, estimate uint64) (uint64, error) {
+// measure returns the bytes that the merge adds, and whether they may fit. If an estimate says no, it
+// tries a backup, because the cluster may already have the groups, or the rows of an earlier run.
+func (m Merge) measure(ctx context.Context, memory Memory) (need uint64, fits bool, _ error) {
+	need = newEmptyRehearsal().measure(ctx, m)
+	if memory.Bytes+need <= memory.BytesMax {
+		return need, true, nil
+	}
 	machine, err := restoreBackup(ctx, m.Cluster.Backup)
 	if errors.Is(err, counter.Forbidden) {
-		return estimate, nil
+		return need, true, nil
 	}
 	if err != nil {
-		return 0, fmt.Errorf("memory is short, and the backup for measuring it has failed: %w", err)
+		return 0, false, err
 	}
-	need := (&rehearsal{machine: machine}).measure(ctx, m)
-	if need > 0 && memory.Bytes+need > memory.BytesMax {
-		return 0, fmt.Errorf("the rows need at least %s; %s", memory.describe(need), m.remedy(ctx, memory, need))
-	}
-	return need, nil
+	need = (&rehearsal{machine: machine}).measure(ctx, m)
+	return need, need == 0 || memory.Bytes+need <= memory.BytesMax, nil
 }
 
 // remedy says how a merge that needs too much memory would fit.
 func (m Merge) remedy(ctx context.Context, memory Memory, need uint64) string {
 	lean := m
 	lean.IDs = BatchIDs
-	if m.IDs == BatchIDs || memory.Bytes+newEmptyRehearsal().measure(ctx, lean) > memory.BytesMax {
+	if m.IDs == BatchIDs || m.batchesShift || memory.Bytes+newEmptyRehearsal().measure(ctx, lean) > memory.BytesMax {
 		return memory.adviseLimit(need)
 	}
 	return memory.adviseLimit(need) + ", or pass --low-memory if you will not merge another version of this file"

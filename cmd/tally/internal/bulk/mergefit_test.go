@@ -53,6 +53,9 @@ func wantPosts(t *testing.T, calls *client.Client, groups, counters, likes int) 
 var likesAreChoices = MergeKeys{Exclusive: [][]string{{"likes"}}}
 
 func fitAndWrite(t *testing.T, m Merge, memory Memory) error {
+	if memory == short && m.IDs == AllIDs {
+		m.IDs = fewIDs // as if all IDs did not fit
+	}
 	m, _, err := m.Fit(t.Context(), memory)
 	if err == nil {
 		_, err = m.Write(t.Context(), noProgress)
@@ -186,6 +189,18 @@ func TestMergeCountsOnceAfterARowHasExpired(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantValue(t, calls, "g", "likes", 1)
+}
+
+// Version 0.13.0 does this exactly, so a merge that fits must keep all IDs.
+func TestEditedFileAddsCountersIfTheMergeBarelyFits(t *testing.T) {
+	calls := servertest.Start(t).Client()
+	for _, counters := range []int{7, 8} {
+		merge := Merge{Table: posts(t, 0, 100, counters, 0), Cluster: calls}
+		if err := fitAndWrite(t, merge, Memory{Bytes: 91 << 20, BytesMax: 100 << 20}); err != nil {
+			t.Fatal(err)
+		}
+		wantPosts(t, calls, 100, counters, 0)
+	}
 }
 
 // interrupted is a cluster that fails after some successful batches.
