@@ -88,8 +88,8 @@ func (p Place) Context(request context.Context) context.Context {
 	return p.ctx
 }
 
-// Explain returns the error to report for one of the cluster. A request that has spent most of its time
-// in the queue can run out of time on its way to a healthy leader. Both errors are definite.
+// Explain replaces no_leader with overloaded if the request has spent most of its time in the queue,
+// and ran out of time on its way to a known leader. Both are definite. Any other err, or nil, stays.
 func (p Place) Explain(err *counter.Error) *counter.Error {
 	isLate := p.waited > 0 && p.ctx.Err() != nil && p.waited > time.Since(p.since)
 	if isLate && err != nil && err.Code == counter.NoLeader && err.Leader != nil {
