@@ -18,8 +18,9 @@ const (
 	// cutMin and cutMax.
 	growthMax      = 4
 	cutMin, cutMax = 0.5, 0.8
-	// delayMax is how much latency the load may add.
-	delayMax = 250 * time.Millisecond
+	// The load may add an eighth of an attempt's spare time to the latency, within these bounds. The
+	// rest is for a cluster that suddenly slows down.
+	delayMin, delayMax = 20 * time.Millisecond, 250 * time.Millisecond
 )
 
 // limiter estimates the load that a cluster can answer in time. By Little's law, the latency of a
@@ -47,14 +48,10 @@ func (l *limiter) adapt(s sample, p pressure) {
 	// reads cannot hide slow changes.
 	weight := float64(s.size) / float64(load) * min(1, float64(s.latency+1)/float64(l.typical+1))
 	if p == served {
-		l.typical = cmp.Or(l.typical, s.latency)
-		l.typical += time.Duration(weight * float64(s.latency-l.typical))
-		if l.base == 0 || l.typical < l.base || load <= 2*limitMin {
-			l.base = l.typical
-		}
+		l.measure(s, load, weight)
 	}
-	base := min(l.base, s.allowed/2)
-	delay := min(delayMax, (s.allowed-base)/4)
+	base := min(l.base, s.allowed*3/4)
+	delay := min(max((s.allowed-base)/8, delayMin), delayMax)
 	factor := float64(base+delay) / float64(s.latency+1)
 	if p == congested {
 		factor = cutMin
@@ -70,4 +67,19 @@ func (l *limiter) adapt(s sample, p pressure) {
 		fits := min(float64(s.load)*max(factor, cutMin), l.limit*cutMax)
 		l.limit = max(l.limit-weight*(l.limit-fits), limitMin)
 	}
+}
+
+// measure updates the latencies. If a small load is slow, the way may have become longer. But other
+// clients can be the cause, so the base rises only a little until the limit is at its minimum.
+func (l *limiter) measure(s sample, load int, weight float64) {
+	l.typical, l.base = cmp.Or(l.typical, s.latency), cmp.Or(l.base, s.latency)
+	l.typical += time.Duration(weight * float64(s.latency-l.typical))
+	switch {
+	case load > 2*limitMin:
+	case l.limit > limitMin:
+		l.base = max(l.base, s.allowed/4)
+	default:
+		l.base = max(l.base, s.allowed/2)
+	}
+	l.base = min(l.base, l.typical)
 }

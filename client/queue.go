@@ -12,7 +12,8 @@ import (
 const (
 	// requestsMax limits the requests in flight, because each can need a connection.
 	requestsMax = 512
-	// For each eagerRequests of its kind in flight, a request waits lingerTime for more calls.
+	// For each eagerRequests of its kind in flight, a request waits lingerTime for more calls. If the
+	// cluster is slow it waits longer, so that requests grow in size and not in number.
 	eagerRequests = 8
 	lingerTime    = 10 * time.Millisecond
 	// sharedBytesMax limits the parts of one request.
@@ -116,7 +117,8 @@ func (q *queue) join(k kind, w *waiter) *flight {
 		if k.retry {
 			f.line = &q.retries
 		}
-		f.linger = min(lingerTime*time.Duration(q.byKind[k]/eagerRequests), w.allowed/4)
+		linger := max(lingerTime, q.limiter.typical/eagerRequests)
+		f.linger = min(linger*time.Duration(q.byKind[k]/eagerRequests), w.allowed/4)
 		f.place = f.line.waiting.PushBack(f)
 		q.open[k] = f
 	}

@@ -70,6 +70,13 @@ func (b *busyCluster) begin(calls int) (wait time.Duration, status int) {
 	return time.Until(b.freeAt), http.StatusOK
 }
 
+// pause delays the requests that arrive next, as a garbage collection does.
+func (b *busyCluster) pause(length time.Duration) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.freeAt = b.freeAt.Add(length)
+}
+
 func (b *busyCluster) end() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -98,9 +105,11 @@ func TestSurge(t *testing.T) {
 		clients               int
 		alone, cancels, reads bool
 		distance, backlogMax  time.Duration
+		hiccup                time.Duration // of the cluster, twice in the surge
 	}{
 		"one client":          {clients: 1},
 		"20 clients":          {clients: 20},
+		"with hiccups":        {clients: 8, hiccup: 550 * time.Millisecond},
 		"20 without batching": {clients: 20, alone: true},
 		"beside quick reads":  {clients: 1, alone: true, reads: true},
 		"at a distance":       {clients: 1, distance: 50 * time.Millisecond},
@@ -121,6 +130,9 @@ func TestSurge(t *testing.T) {
 				var clients []*client.Client
 				for range test.clients {
 					clients = append(clients, dialTwo(t, cluster, sharing))
+				}
+				for _, after := range []time.Duration{3 * time.Second, 6 * time.Second} {
+					time.AfterFunc(after, func() { cluster.pause(test.hiccup) })
 				}
 				var good, unknown, late atomic.Int64
 				began := time.Now()
@@ -211,6 +223,23 @@ func TestLimitRecoversWhenTheClusterStaysFarAway(t *testing.T) {
 		}
 		if took > 25*cluster.distance {
 			t.Errorf("20 round trips took %v", took)
+		}
+	})
+}
+
+func TestDistantClientWithShortDeadlines(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := &busyCluster{distance: 75 * time.Millisecond}
+		c := dialTwo(t, cluster, client.WithSharing(), client.WithTimeout(200*time.Millisecond))
+		var failed atomic.Int64
+		together(3000, func(i int) {
+			time.Sleep(time.Duration(i) * time.Millisecond)
+			if _, err := plusOne(t.Context(), c, "g"); err != nil {
+				failed.Add(1)
+			}
+		})
+		if failed.Load() > 0 {
+			t.Errorf("%d calls failed, although the cluster is idle", failed.Load())
 		}
 	})
 }
