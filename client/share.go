@@ -51,6 +51,7 @@ type answer struct {
 	from   *endpoint
 	text   []byte   // the call's result
 	resent bool     // see reply
+	busy   bool     // the node has refused the call because of its load
 	failed *failure // the request failed as a whole
 }
 
@@ -91,7 +92,9 @@ func (c *Client) sendShared(ctx context.Context, f *flight) pressure {
 			return err
 		},
 	})
-	if failed != nil && lacksForm(failed) {
+	if failed == nil {
+		c.hasShared.Store(true)
+	} else if lacksForm(failed) {
 		c.lacking.Store(f.form, time.Now().Add(unsharedTime))
 	}
 	for _, w := range f.calls {
@@ -184,7 +187,8 @@ func (a *answer) judge(r *request) (_ *failure, alone bool) {
 	}
 	definite = definite && !a.resent || !r.changes
 	// A bulk refuses a change that would have to wait for its group. Alone, it can wait.
-	return &failure{err: refusal, refusal: refusal, definite: definite}, definite && refusal.Code == counter.Overloaded
+	alone = definite && refusal.Code == counter.Overloaded && !a.busy
+	return &failure{err: refusal, refusal: refusal, definite: definite}, alone
 }
 
 // decode passes a successful result to r, or returns the refusal in it.
@@ -196,6 +200,7 @@ func (a *answer) decode(r *request) (_ *counter.Error, definite bool, _ error) {
 		Error      jsontext.Value `json:"error"`
 		Replayed   bool           `json:"replayed"`
 		RetryAfter uint32         `json:"retryAfter"`
+		Busy       bool           `json:"busy"`
 	}
 	if err := json.Unmarshal(a.text, &head); err != nil {
 		return nil, false, err
@@ -203,6 +208,7 @@ func (a *answer) decode(r *request) (_ *counter.Error, definite bool, _ error) {
 	if head.Error == nil {
 		return nil, false, r.decode(&reply{body: a.text, replayed: head.Replayed})
 	}
+	a.busy = head.Busy
 	refusal, definite, err := decodeProblem(nil, head.Error)
 	if err == nil {
 		refusal.Replayed, refusal.RetryAfter = head.Replayed, min(time.Duration(head.RetryAfter)*time.Second, retryAfterMax)

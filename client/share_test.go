@@ -390,6 +390,38 @@ func TestFailedBulkIsRepeatedAlone(t *testing.T) {
 	}
 }
 
+// A request for each call would add to the load that has made the bulk fail.
+func TestBusyNodeGetsNoMoreRequests(t *testing.T) {
+	const busy = `{"error":{"code":"overloaded","definite":true},"retryAfter":1,"busy":true},`
+	for name, reply := range map[string]func(*http.Request, string) http.HandlerFunc{
+		"it refuses": func(_ *http.Request, body string) http.HandlerFunc {
+			return ok(`{"results":[` + strings.TrimSuffix(strings.Repeat(busy, strings.Count(body, "idempotencyKey")), ",") + `]}`)
+		},
+		"it answers too late": func(r *http.Request, _ string) http.HandlerFunc {
+			<-r.Context().Done()
+			return ok("")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			tapped(t, func(t *testing.T, calls *client.Client, p *tap) {
+				addTogether(t, calls, "before")
+				busyUntil := time.Now().Add(1500 * time.Millisecond)
+				p.instead = func(r *http.Request, body string) http.HandlerFunc {
+					if r.URL.Path == "/v1/bulk" && time.Now().Before(busyUntil) {
+						return reply(r, body)
+					}
+					return nil
+				}
+				before := len(p.requests("/v1/batch"))
+				addTogether(t, calls, "g")
+				if alone := len(p.requests("/v1/batch")) - before; alone > crowd/2 {
+					t.Errorf("%d requests for a single change", alone)
+				}
+			}, client.WithAttemptTimeout(time.Second))
+		})
+	}
+}
+
 func TestOnlyCallsWithOneTokenShare(t *testing.T) {
 	type user struct{}
 	source := client.WithTokenSource(func(ctx context.Context) (string, error) { return ctx.Value(user{}).(string), nil })

@@ -22,7 +22,10 @@ func (c *call) attempt(ctx context.Context) *failure {
 	for again {
 		failed, again = c.takeTurn(ctx, kind{retry: true})
 	}
-	if failed != nil && failed.refusal == nil && !failed.local && !failed.unsent {
+	if failed == nil || failed.isLate() && c.client.hasShared.Load() { // a slow node must not get more requests
+		return failed
+	}
+	if failed.refusal == nil && !failed.local && !failed.unsent {
 		c.lost++
 	}
 	return failed
@@ -62,6 +65,7 @@ func (c *call) takeTurn(ctx context.Context, k kind) (failed *failure, again boo
 		c.previous = w.answer.from
 		failed, again = w.answer.judge(c.request)
 		if failed != nil && w.answer.failed == nil && !again {
+			failed.waited = time.Since(f.sent)
 			c.client.note(ctx, c.previous, failed)
 		}
 		return failed, again

@@ -382,6 +382,9 @@ paths:
                           description: As the header `Retry-After`, in seconds.
                           type: integer
                           minimum: 1
+                        busy:
+                          description: The node has too much work, so a request for this change alone would not help.
+                          type: boolean
                         replayed:
                           description: As the header `Idempotent-Replayed`.
                           type: boolean

@@ -98,8 +98,8 @@ func TestOverloadChangesNothing(t *testing.T) {
 		release := admissiontest.TakePlaces(controller)
 		a.do("POST", "/v1/groups/g/counters/n/increase", "").isOverloaded()
 		results := a.do("POST", "/v1/bulk", bulkOf(distinctChanges(3)...)).bulk()
-		if codes := codesOf(results); codes[counter.Overloaded] != 3 {
-			t.Errorf("the changes of a bulk request got %v", codes)
+		if codes := codesOf(results); codes[counter.Overloaded] != 3 || !results[0].Busy {
+			t.Errorf("the changes of a bulk request got %+v", results)
 		}
 		release()
 		synctest.Wait()

@@ -23,6 +23,7 @@ type bulkResult struct {
 	Error      *problem
 	Replayed   bool
 	RetryAfter int
+	Busy       bool
 }
 
 func bulkOf(changes ...string) string { return `{"changes":[` + strings.Join(changes, ",") + `]}` }

@@ -92,7 +92,9 @@ func New(config Config) *Proposer {
 }
 
 func errNotProposed() *counter.Error {
-	return counter.Errorf(counter.Overloaded, "the change waited for the log until its deadline; try again later")
+	err := counter.Errorf(counter.Overloaded, "the change waited for the log until its deadline; try again later")
+	err.RetryAfter = time.Second
+	return err
 }
 
 // submit queues the proposals together, so that they join one batch. It completes those that it

@@ -24,6 +24,9 @@ func AppendBulkError(out []byte, e *counter.Error, quoted bool, requestID string
 	if info.Status == http.StatusServiceUnavailable || info.Status == http.StatusTooManyRequests {
 		out = opjson.AppendNumberField(out, "retryAfter", RetryAfterSeconds(e.RetryAfter))
 	}
+	if e.Code == counter.Overloaded && e.RetryAfter > 0 { // a group's backlog names no time
+		out = append(out, `,"busy":true`...)
+	}
 	return endBulkResult(out, e.Replayed)
 }
 

@@ -139,6 +139,19 @@ test('a change that leaves a bulk tells the node how much time is left', async (
   assert.equal(node.requests.at(-1)?.headers['X-Tally-Timeout'], `${Math.floor(0.9 * (1000 - 600 - 2 * TRIP_MS))}ms`)
 })
 
+test('changes that a busy node has refused wait for its Retry-After', async (t) => {
+  const { node, all, add, values } = start(t)
+  const busy = { error: problemOf('overloaded', 503), retryAfter: 1, busy: true }
+  const busyUntilMs = Date.now() + 1000
+  node.answer = (path, body, answer) => {
+    const isRefused = path === '/v1/bulk' && Date.now() < busyUntilMs
+    return isRefused ? Response.json({ results: body.changes.map(() => busy) }) : answer()
+  }
+  await all(add(200), 5000)
+  assert.equal(values.g, 200)
+  assert.equal(node.requests.filter(({ atMs }) => atMs < busyUntilMs).length, ALONE + 1)
+})
+
 test('only changes with similar time limits share a bulk', async (t) => {
   const { node, all, add } = start(t)
   await all([...add(20), ...add(20, 'hurried', { timeout: 200 })])

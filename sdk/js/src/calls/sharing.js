@@ -149,6 +149,7 @@ function bulkRequest(attempts) {
 function resultOf(attempt, reply) {
   const error = decodeProblem(reply.error, reply.retryAfter && reply.retryAfter * 1000)
   if (!error) return { reply }
+  if (reply.busy) return { error } // a request for each change would add to the load
   // An earlier attempt may have gone alone. To the nodes, that is another request.
   if (error.reason === 'idempotency_key_reused' && attempt.request.asBatch) return { error, alone: true }
   // A bulk refuses a change that would have to wait for its group. Alone, it can wait, if there is time.
