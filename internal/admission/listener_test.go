@@ -100,6 +100,28 @@ func TestKnownCallersOvertakeStrangers(t *testing.T) {
 	})
 }
 
+// Handshakes are served newest first, so the crowd arrives after the known caller.
+func TestKnownHandshakeDoesNotWaitForLaterOnes(t *testing.T) {
+	for _, known := range []bool{true, false} {
+		inRounds(t, func(t *testing.T, c *Controller) {
+			_, server, _ := connect(c, true)
+			SetKnown(server, known)
+			stopRound(c, time.Second)
+			var all sync.WaitGroup
+			var waited time.Duration
+			all.Go(func() { waited, _ = c.enter(t.Context(), server.(*conn).entrance().handshake, 1) })
+			synctest.Wait()
+			for range 2 * roundCostPerProc * c.procs {
+				all.Go(func() { c.enter(t.Context(), c.strangers.handshake, 1) })
+			}
+			all.Wait()
+			if (waited == time.Second) != known {
+				t.Errorf("known: %v; the handshake waited for %v", known, waited)
+			}
+		})
+	}
+}
+
 func TestProbesConnectWhileMemoryIsFull(t *testing.T) {
 	c := New(Config{Memory: &Memory{LimitBytes: 1 << 20, Connections: func() int { return 10_000 }}})
 	for _, known := range []bool{false, true} {
