@@ -275,7 +275,7 @@ paths:
       operationId: batch
       x-tally-role: user
       tags: [counters]
-      summary: Change several groups, all or none
+      summary: Batch changes of several groups, all or none
       description: Operations are applied in order. An error has the index of its operation.
       parameters:
         - $ref: "#/components/parameters/Int64"
@@ -319,7 +319,7 @@ paths:
       operationId: bulk
       x-tally-role: user
       tags: [counters]
-      summary: Make many independent changes
+      summary: Send a bulk of independent changes
       description: >-
         Each change is a batch of its own, with its own idempotency key, permissions and result. No
         order is promised. The status is 200 even if changes fail. A user can send 100 changes, and
@@ -526,7 +526,7 @@ paths:
       operationId: releaseHold
       x-tally-role: user
       tags: [counters]
-      summary: End a hold and undo its change
+      summary: Release a hold, and undo its change
       parameters:
         - $ref: "#/components/parameters/IdempotencyKey"
       responses:
@@ -541,7 +541,7 @@ paths:
       operationId: confirmHold
       x-tally-role: user
       tags: [counters]
-      summary: End a hold and keep its change
+      summary: Confirm a hold, and keep its change
       description: If its time was up, the change is undone, and the error is `hold_not_found`.
       parameters:
         - $ref: "#/components/parameters/IdempotencyKey"
