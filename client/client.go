@@ -29,13 +29,12 @@ type Client struct {
 	prober    prober
 	clock     clock
 	queue     *queue
-	plain     bool        // see isPlain
-	sharing   bool        // automatic batching is on
-	lacking   sync.Map    // the time until which a *sharedForm is not used
-	hasShared atomic.Bool // a shared request has been answered
-	jitter    float64     // of all backoffs, so that the calls of one request are retried together
-	coalescer *coalescer  // nil unless coalescing is on
-	warned    sync.Map    // has the warnings that were logged as keys
+	plain     bool       // see isPlain
+	sharing   bool       // automatic batching is on
+	lacking   sync.Map   // the time until which a *sharedForm is not used
+	jitter    float64    // of all backoffs, so that the calls of one request are retried together
+	coalescer *coalescer // nil unless coalescing is on
+	warned    sync.Map   // has the warnings that were logged as keys
 
 	life       context.Context // ends with Close
 	end        context.CancelFunc

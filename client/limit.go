@@ -79,7 +79,7 @@ func (l *limiter) measure(s sample, load int, weight float64) {
 	case l.limit > limitMin:
 		l.base = max(l.base, s.allowed/4)
 	default:
-		l.base = max(l.base, s.allowed/2)
+		l.base = l.typical
 	}
 	l.base = min(l.base, l.typical)
 }

@@ -42,7 +42,7 @@ const (
 	// unsharedTime is how long calls are sent alone after an endpoint has not known their form.
 	unsharedTime = time.Minute
 	// sharedLossesMax is how many responses a call loses before it is sent alone. The cause can be
-	// a proxy that fails on shared requests.
+	// a proxy that fails on shared requests. A timeout counts half, because a busy node must not get more requests.
 	sharedLossesMax = 2
 )
 
@@ -92,9 +92,7 @@ func (c *Client) sendShared(ctx context.Context, f *flight) pressure {
 			return err
 		},
 	})
-	if failed == nil {
-		c.hasShared.Store(true)
-	} else if lacksForm(failed) {
+	if failed != nil && lacksForm(failed) {
 		c.lacking.Store(f.form, time.Now().Add(unsharedTime))
 	}
 	for _, w := range f.calls {

@@ -404,7 +404,6 @@ func TestBusyNodeGetsNoMoreRequests(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			tapped(t, func(t *testing.T, calls *client.Client, p *tap) {
-				addTogether(t, calls, "before")
 				busyUntil := time.Now().Add(1500 * time.Millisecond)
 				p.instead = func(r *http.Request, body string) http.HandlerFunc {
 					if r.URL.Path == "/v1/bulk" && time.Now().Before(busyUntil) {
@@ -412,14 +411,27 @@ func TestBusyNodeGetsNoMoreRequests(t *testing.T) {
 					}
 					return nil
 				}
-				before := len(p.requests("/v1/batch"))
 				addTogether(t, calls, "g")
-				if alone := len(p.requests("/v1/batch")) - before; alone > crowd/2 {
+				if alone := len(p.requests("/v1/batch")); alone > crowd/2 {
 					t.Errorf("%d requests for a single change", alone)
 				}
 			}, client.WithAttemptTimeout(time.Second))
 		})
 	}
+}
+
+func TestCallsPassAProxyThatHangsOnBulks(t *testing.T) {
+	tapped(t, func(t *testing.T, calls *client.Client, p *tap) {
+		addTogether(t, calls, "before")
+		p.instead = func(r *http.Request, _ string) http.HandlerFunc {
+			if r.URL.Path != "/v1/bulk" {
+				return nil
+			}
+			<-r.Context().Done()
+			return ok("")
+		}
+		addTogether(t, calls, "g")
+	}, client.WithAttemptTimeout(time.Second))
 }
 
 func TestOnlyCallsWithOneTokenShare(t *testing.T) {

@@ -22,10 +22,11 @@ func (c *call) attempt(ctx context.Context) *failure {
 	for again {
 		failed, again = c.takeTurn(ctx, kind{retry: true})
 	}
-	if failed == nil || failed.isLate() && c.client.hasShared.Load() { // a slow node must not get more requests
-		return failed
-	}
-	if failed.refusal == nil && !failed.local && !failed.unsent {
+	switch {
+	case failed == nil, failed.refusal != nil, failed.local, failed.unsent:
+	case failed.isLate():
+		c.lost += 0.5
+	default:
 		c.lost++
 	}
 	return failed

@@ -92,7 +92,12 @@ func New(config Config) *Proposer {
 }
 
 func errNotProposed() *counter.Error {
-	err := counter.Errorf(counter.Overloaded, "the change waited for the log until its deadline; try again later")
+	return errBusy("the change waited for the log until its deadline; try again later")
+}
+
+// errBusy returns a refusal for load. Its RetryAfter tells clients that an immediate retry is useless.
+func errBusy(format string, args ...any) *counter.Error {
+	err := counter.Errorf(counter.Overloaded, format, args...)
 	err.RetryAfter = time.Second
 	return err
 }
@@ -124,11 +129,11 @@ func (q *Proposer) accept(p *proposal) *counter.Error {
 	}
 	if q.unansweredBytes.Add(int64(len(p.command))) > proposalBytesMax {
 		q.unansweredBytes.Add(-int64(len(p.command)))
-		return counter.Errorf(counter.Overloaded, "more than %d MiB of changes wait for the log; try again later", proposalBytesMax>>20)
+		return errBusy("more than %d MiB of changes wait for the log; try again later", proposalBytesMax>>20)
 	}
 	if q.Unanswered.Add(1) > int64(q.ProposalsMax) {
 		q.forget(p)
-		return counter.Errorf(counter.Overloaded, "%d changes wait for the log; try again later", q.ProposalsMax)
+		return errBusy("%d changes wait for the log; try again later", q.ProposalsMax)
 	}
 	// Check Closing only after p is counted. Otherwise drain could miss an accepted proposal.
 	if q.Closing.Load() && !p.opensTerm { // a leader must open its term before it can resign
