@@ -29,7 +29,7 @@ type call struct {
 	keys       int  // number of keys created
 	last       *failure
 	previous   *endpoint // of the last attempt
-	lost       float64   // attempts that may have arrived, and got no answer of a node; see sharedLossesMax
+	lost       int       // number of attempts that may have arrived, and got no answer of a node
 	failures   int       // number of failed attempts
 	retryAt    time.Time // earliest time to use an endpoint that has failed
 	notBefore  time.Time // earliest time to use any endpoint, after a refusal that other nodes would repeat

@@ -42,7 +42,7 @@ const (
 	// unsharedTime is how long calls are sent alone after an endpoint has not known their form.
 	unsharedTime = time.Minute
 	// sharedLossesMax is how many responses a call loses before it is sent alone. The cause can be
-	// a proxy that fails on shared requests. A timeout counts half, because a busy node must not get more requests.
+	// a proxy that fails on shared requests.
 	sharedLossesMax = 2
 )
 

@@ -393,31 +393,20 @@ func TestFailedBulkIsRepeatedAlone(t *testing.T) {
 // A request for each call would add to the load that has made the bulk fail.
 func TestBusyNodeGetsNoMoreRequests(t *testing.T) {
 	const busy = `{"error":{"code":"overloaded","definite":true},"retryAfter":1,"busy":true},`
-	for name, reply := range map[string]func(*http.Request, string) http.HandlerFunc{
-		"it refuses": func(_ *http.Request, body string) http.HandlerFunc {
-			return ok(`{"results":[` + strings.TrimSuffix(strings.Repeat(busy, strings.Count(body, "idempotencyKey")), ",") + `]}`)
-		},
-		"it answers too late": func(r *http.Request, _ string) http.HandlerFunc {
-			<-r.Context().Done()
-			return ok("")
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			tapped(t, func(t *testing.T, calls *client.Client, p *tap) {
-				busyUntil := time.Now().Add(1500 * time.Millisecond)
-				p.instead = func(r *http.Request, body string) http.HandlerFunc {
-					if r.URL.Path == "/v1/bulk" && time.Now().Before(busyUntil) {
-						return reply(r, body)
-					}
-					return nil
-				}
-				addTogether(t, calls, "g")
-				if alone := len(p.requests("/v1/batch")); alone > crowd/2 {
-					t.Errorf("%d requests for a single change", alone)
-				}
-			}, client.WithAttemptTimeout(time.Second))
-		})
-	}
+	tapped(t, func(t *testing.T, calls *client.Client, p *tap) {
+		busyUntil := time.Now().Add(1500 * time.Millisecond)
+		p.instead = func(r *http.Request, body string) http.HandlerFunc {
+			if r.URL.Path != "/v1/bulk" || time.Now().After(busyUntil) {
+				return nil
+			}
+			results := strings.Repeat(busy, strings.Count(body, "idempotencyKey"))
+			return ok(`{"results":[` + strings.TrimSuffix(results, ",") + `]}`)
+		}
+		addTogether(t, calls, "g")
+		if alone := len(p.requests("/v1/batch")); alone > crowd/2 {
+			t.Errorf("%d requests for a single change", alone)
+		}
+	})
 }
 
 func TestCallsPassAProxyThatHangsOnBulks(t *testing.T) {

@@ -22,11 +22,7 @@ func (c *call) attempt(ctx context.Context) *failure {
 	for again {
 		failed, again = c.takeTurn(ctx, kind{retry: true})
 	}
-	switch {
-	case failed == nil, failed.refusal != nil, failed.local, failed.unsent:
-	case failed.isLate():
-		c.lost += 0.5
-	default:
+	if failed != nil && failed.refusal == nil && !failed.local && !failed.unsent {
 		c.lost++
 	}
 	return failed
