@@ -65,6 +65,14 @@ for (const [name, { call = increase, clients = 1, share = true, unknownMax = 0.0
   })
 }
 
+simulate('a busy cluster gets few and large requests', async (cluster) => {
+  const tally = cluster.connect()
+  await cluster.offer(2 * cluster.capacity, 2000, () => increase(tally))
+  await cluster.pass(2000)
+  const changesPerRequest = cluster.applied.size / cluster.requests.length
+  assert.ok(changesPerRequest >= 25, `${changesPerRequest} changes in a request`)
+})
+
 simulate('a call that was never sent fails definitely, with the code of a timeout', async (cluster) => {
   const tally = cluster.connect({ share: false })
   const definiteErrors = async () => {

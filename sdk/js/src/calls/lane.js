@@ -14,6 +14,8 @@ import { CHANGES_MAX, CHARACTERS_MAX } from './sharing.js'
 const REQUESTS_AT_ONCE = 4
 // They are collected this long for each request in progress, so a slower node gets fewer and larger ones.
 const COLLECT_MS = 1
+// If the nodes are busy, it is this share of the time that changes queue there.
+const COLLECT_SHARE = 1 / 32
 // An attempt is sent only if it has so many times the expected latency, or half of its time limit.
 const LATENCIES_MIN = 4
 // How long the newest attempts go first after one has waited too long.
@@ -65,7 +67,7 @@ export class Lane {
   take(limit) {
     if (this.#collecting && Math.min(limit.room, this.#waiting.size) < CHANGES_MAX) return []
     const taken = this.#fill(this.#shared ? Math.min(limit.room, CHANGES_MAX) : 1, limit)
-    if (taken.length > 0) this.#began()
+    if (taken.length > 0) this.#began(limit)
     return taken
   }
 
@@ -115,14 +117,15 @@ export class Lane {
     this.#late.delete(waiter)
   }
 
-  #began() {
+  /** @param {Limit} limit */
+  #began({ queueingMs }) {
     this.#requests++
     this.#stopCollecting()
     if (!this.#shared || this.#requests < REQUESTS_AT_ONCE) return
     this.#collecting = setTimeout(() => {
       this.#stopCollecting()
       this.#collected()
-    }, this.#requests * COLLECT_MS)
+    }, this.#requests * Math.max(COLLECT_MS, COLLECT_SHARE * queueingMs))
   }
 
   #stopCollecting() {

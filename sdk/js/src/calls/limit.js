@@ -50,6 +50,11 @@ export class Limit {
     return this.#requests < REQUESTS_MAX ? Math.floor(this.#callsMax) - this.#calls : 0
   }
 
+  /** How much of a change's latency is caused by load. One very late response must not count in full. */
+  get queueingMs() {
+    return Math.min(Math.max(0, this.latencyMs - this.#baseMs.change), DELAY_MAX_MS)
+  }
+
   /** How many requests are in progress. */
   get requests() {
     return this.#requests
