@@ -18,8 +18,8 @@ const (
 	// cutMin and cutMax.
 	growthMax      = 4
 	cutMin, cutMax = 0.5, 0.8
-	// The load may add an eighth of an attempt's spare time to the latency, within these bounds. The
-	// rest is for a cluster that suddenly slows down.
+	// The load may raise the latency to a quarter of an attempt's time, or by an eighth of its spare time,
+	// within these bounds. Less makes Raft's batches small. The rest is for a cluster that suddenly slows down.
 	delayMin, delayMax = 20 * time.Millisecond, 250 * time.Millisecond
 )
 
@@ -51,7 +51,7 @@ func (l *limiter) adapt(s sample, p pressure) {
 		l.measure(s, load, weight)
 	}
 	base := min(l.base, s.allowed*3/4)
-	delay := min(max((s.allowed-base)/8, delayMin), delayMax)
+	delay := min(max((s.allowed-base)/8, s.allowed/4-base, delayMin), delayMax)
 	factor := float64(base+delay) / float64(s.latency+1)
 	if p == congested {
 		factor = cutMin
