@@ -58,7 +58,7 @@ func (p *pacer) run(ctx context.Context) {
 			garbage = garbageBytes(live, state, other)
 		}
 		if runtime.NumGoroutine() > crowdGoroutines {
-			early.startAfter(garbage)
+			early.startWithin(garbage)
 			garbage *= earlyGoalFactor
 		}
 		// Each change stops all goroutines briefly, so small ones are skipped.

@@ -11,7 +11,7 @@ const (
 	// crowdGoroutines is the number of goroutines from which collections are started early.
 	crowdGoroutines = 1500
 	// earlyGoalFactor moves the heap's goal away meanwhile. The heap does not grow by it, because each
-	// collection starts where the goal was.
+	// collection starts before the place where the goal was.
 	earlyGoalFactor = 4
 )
 
@@ -25,11 +25,12 @@ type earlyCollector struct {
 	running    sync.WaitGroup
 }
 
-// startAfter starts a collection if so many bytes were allocated since the last one.
-func (c *earlyCollector) startAfter(garbageBytes int64) {
+// startWithin starts a collection if two thirds of garbageBytes were allocated since the last one. The
+// rest is for the allocations during the collection.
+func (c *earlyCollector) startWithin(garbageBytes int64) {
 	allocated, allowed := sinceCollection()
-	nearGoal := allowed * 2 / 3 // a memory limit can keep the goal close
-	if c.collecting.Load() || allocated < max(heapBytesMin, min(garbageBytes, nearGoal)) {
+	room := min(garbageBytes, allowed) // a memory limit can keep the goal close
+	if c.collecting.Load() || allocated < max(heapBytesMin, room*2/3) {
 		return
 	}
 	c.collecting.Store(true)

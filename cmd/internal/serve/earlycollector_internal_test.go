@@ -20,13 +20,13 @@ func TestEarlyCollectorWaitsForGarbage(t *testing.T) {
 	var early earlyCollector
 	collects := func() bool {
 		before := forcedCollections()
-		early.startAfter(garbageBytes)
+		early.startWithin(garbageBytes)
 		early.wait()
 		return forcedCollections() > before
 	}
 	runtime.GC()
 	for range 2 {
-		allocated := make([]byte, 2*garbageBytes)
+		allocated := make([]byte, garbageBytes*7/8) // a collection must begin before the room is used up
 		if !collects() {
 			t.Error("no collection followed a large allocation")
 		}
