@@ -63,7 +63,9 @@ test('the like button of the README', skipFor(missingForBrowser()), async (t) =>
 
 test('from an empty server to likes, and back from its backup', skipFor(missingForBrowser()), async (t) => {
   const server = await OneServer.prepare(t)
-  const [, start, backUp, build, restore] = codeIn('docs/using/one-server.md', 'sh')
+  const [start, backUp, build, restore] = [
+    '2. Start the node and HTTPS', '3. Back up every night', "5. Create the counters in the site's build", 'If the server is lost',
+  ].map((heading) => codeIn('docs/using/one-server.md', 'sh', heading)[0])
   const [tags] = codeIn('docs/using/one-server.md', 'html').map((code) => server.local(code))
   const posts = Array.from({ length: 50 }, (_, i) => `<p><tally-like group=post:müll-${i}></tally-like> likes`).join('')
   const pages = { '/': `<p>${tags}<p>The end`, '/all': tags + posts, '/new': tags.replaceAll('hello', 'new') }

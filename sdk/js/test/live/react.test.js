@@ -44,7 +44,7 @@ async function serve(t, contents) {
 }
 
 test('the like button of the manual', skipFor(missingForBrowser()), async (t) => {
-  const [like] = codeIn('docs/using/like-button.md', 'jsx')
+  const [like] = codeIn('docs/using/like-button.md', 'jsx', '3. Create the page')
   const node = await startManualsNode(t)
   const service = connect(node.url, { token: node.token })
   t.after(() => service.destroy())
@@ -89,7 +89,7 @@ test('the like button of the manual', skipFor(missingForBrowser()), async (t) =>
 })
 
 test('the blog of the manual', skipFor(missingForBrowser()), async (t) => {
-  const code = (/** @type {string} */ language) => codeIn('docs/using/like-button.md', language).at(-1) ?? assert.fail(`no ${language}`)
+  const code = (/** @type {string} */ language) => codeIn('docs/using/like-button.md', language, 'Add views, claps and a ranking')[0]
   const node = await startManualsNode(t, code('yaml'))
   await node.run(code('sh').replace('127.0.0.1:8001', node.url))
   const address = await serve(t, `${code('jsx').replace('http://127.0.0.1:8001', node.url)}
