@@ -15,7 +15,7 @@ func forcedCollections() uint32 {
 
 func TestEarlyCollectorWaitsForGarbage(t *testing.T) {
 	const garbageBytes = 16 << 20
-	defer debug.SetGCPercent(debug.SetGCPercent(-1))
+	defer debug.SetGCPercent(debug.SetGCPercent(10_000)) // so that the goal is far away
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(math.MaxInt64))
 	var early earlyCollector
 	collects := func() bool {
