@@ -73,6 +73,18 @@ simulate('a busy cluster gets few and large requests', async (cluster) => {
   assert.ok(changesPerRequest >= 25, `${changesPerRequest} changes in a request`)
 })
 
+simulate('collecting a bulk leaves time for a network that has become slow', async (cluster) => {
+  const tally = cluster.connect()
+  await cluster.offer(100, 100, () => increase(tally))
+  cluster.tripMs = 930
+  for (const _ of range(50)) {
+    void cluster.record(tally.increase('g', 'n', { timeout: 1000 }))
+    await cluster.pass(70)
+  }
+  await cluster.pass(1000)
+  assert.deepEqual(cluster.errors(), [])
+})
+
 simulate('a call that was never sent fails definitely, with the code of a timeout', async (cluster) => {
   const tally = cluster.connect({ share: false })
   const definiteErrors = async () => {

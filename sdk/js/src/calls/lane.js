@@ -16,6 +16,8 @@ const REQUESTS_AT_ONCE = 4
 const COLLECT_MS = 1
 // If the nodes are busy, it is this share of the time that changes queue there.
 const COLLECT_SHARE = 1 / 32
+// That takes at most this share of the time that an attempt can spare.
+const SPARE_SHARE = 1 / 4
 // An attempt is sent only if it has so many times the expected latency, or half of its time limit.
 const LATENCIES_MIN = 4
 // How long the newest attempts go first after one has waited too long.
@@ -67,7 +69,7 @@ export class Lane {
   take(limit) {
     if (this.#collecting && Math.min(limit.room, this.#waiting.size) < CHANGES_MAX) return []
     const taken = this.#fill(this.#shared ? Math.min(limit.room, CHANGES_MAX) : 1, limit)
-    if (taken.length > 0) this.#began(limit)
+    if (taken.length > 0) this.#began(limit, taken[0].budgetMs)
     return taken
   }
 
@@ -117,15 +119,16 @@ export class Lane {
     this.#late.delete(waiter)
   }
 
-  /** @param {Limit} limit */
-  #began({ queueingMs }) {
+  /** @type {(limit: Limit, budgetMs: number) => void} */
+  #began({ queueingMs, latencyMs }, budgetMs) {
     this.#requests++
     this.#stopCollecting()
     if (!this.#shared || this.#requests < REQUESTS_AT_ONCE) return
+    const busyMs = Math.min(this.#requests * COLLECT_SHARE * queueingMs, SPARE_SHARE * (budgetMs - latencyMs))
     this.#collecting = setTimeout(() => {
       this.#stopCollecting()
       this.#collected()
-    }, this.#requests * Math.max(COLLECT_MS, COLLECT_SHARE * queueingMs))
+    }, Math.max(this.#requests * COLLECT_MS, busyMs))
   }
 
   #stopCollecting() {
