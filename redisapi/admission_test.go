@@ -1,7 +1,13 @@
 package redisapi_test
 
 import (
+	"bufio"
+	"crypto/tls"
+	"net"
+	"net/http"
+	"net/http/httptest"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"tally/internal/admission"
@@ -43,4 +49,43 @@ func TestOverloadChangesNothing(t *testing.T) {
 	}
 	release()
 	dial(t, addr).expect("INCR n", "1")
+}
+
+// slowPolls is the admission.Scheduler of a node that is far behind.
+type slowPolls struct{}
+
+func (slowPolls) Poll()   { time.Sleep(2 * time.Second) }
+func (slowPolls) Settle() {}
+
+// A pool connects in advance, and sends its first command much later.
+func TestConnectionCanIdleAfterALateHandshake(t *testing.T) {
+	lender := httptest.NewTLSServer(nil) // of a certificate
+	lender.Close()
+	trust := &tls.Config{RootCAs: lender.Client().Transport.(*http.Transport).TLSClientConfig.RootCAs, ServerName: "127.0.0.1"}
+	synctest.Test(t, func(t *testing.T) {
+		controller := admission.New(admission.Config{Scheduler: slowPolls{}})
+		t.Cleanup(controller.Close)
+		listener := make(pipes)
+		start(t, newMemory(), func(c *redisapi.Config) {
+			_ = c.Listener.Close()
+			c.Listener = controller.Listener(listener, true)
+			c.TLS = &tls.Config{Certificates: lender.TLS.Certificates}
+		})
+		go func() { // works until a late poll stops the round
+			for controller.WatchTurn() == 0 {
+				time.Sleep(time.Millisecond)
+			}
+		}()
+		time.Sleep(100 * time.Millisecond)
+		near, far := net.Pipe()
+		defer near.Close()
+		listener <- far
+		encrypted := tls.Client(near, trust)
+		if err := encrypted.Handshake(); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		c := &client{t, encrypted, bufio.NewReader(encrypted)}
+		c.expect("INCR n", "1")
+	})
 }

@@ -1,6 +1,7 @@
 package redisapi
 
 import (
+	"crypto/tls"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -31,11 +32,12 @@ type connection struct {
 	// The rank is the time of the last activity in Unix nanoseconds, or busy. For a stranger it is
 	// the connection's ID, so strangers are evicted first; see isStranger.
 	*connlimit.Conn
-	pipeline pipeline
-	buffer   []byte
-	filled   int // bytes of an unfinished command at the beginning of buffer
-	received int // by the last read
-	replied  time.Time
+	pipeline   pipeline
+	buffer     []byte
+	filled     int // bytes of an unfinished command at the beginning of buffer
+	received   int // by the last read
+	replied    time.Time
+	handshaken bool
 
 	publishedToken string      // in Server.tokens
 	tokenRefused   atomic.Bool // set by Server.KeysChanged
@@ -108,6 +110,11 @@ func (c *connection) receive() bool {
 	}
 	if c.tokenRefused.Load() { // also after the deadline is set
 		return false
+	}
+	if encrypted, ok := c.Conn.Conn.(*tls.Conn); ok && !c.handshaken {
+		c.handshaken = true
+		// Admission control can replace the deadline during a handshake, so set it again afterwards.
+		return encrypted.Handshake() == nil && c.receive()
 	}
 	n, err := c.readOrWake(c.buffer[c.filled:], deadline)
 	c.filled, c.received = c.filled+n, n
