@@ -48,7 +48,7 @@ func (s *Service) ChangeAll(ctx context.Context, c *Caller, changes []BulkChange
 // change checks and proposes the changes that have no error yet, and sets their results.
 func (s *Service) change(ctx context.Context, c *Caller, changes []BulkChange) {
 	mutations := make([]*counter.Mutation, 0, len(changes))
-	var w work
+	w := work{change: true}
 	for i := range changes {
 		change, m := &changes[i], &changes[i].Mutation
 		if i > 0 && c.Principal.IsVisitor() { // Admit has counted the first

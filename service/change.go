@@ -155,14 +155,14 @@ func mayDeleteGroups(c *Caller, prefix string) *counter.Error {
 func (s *Service) deleteGroups(ctx context.Context, c *Caller, prefix, after string, limit int, chosen func(database int) bool) (counter.GroupPage, *counter.Quota, *counter.Error) {
 	ctx, cancel := s.limitTime(ctx, c) // listing and deleting share one timeout
 	defer cancel()
-	place, refusal := s.begin(ctx, c, work{items: limit})
+	place, refusal := s.begin(ctx, c, work{items: limit, change: true})
 	if refusal != nil {
 		return counter.GroupPage{}, nil, refusal
 	}
 	defer place.Release()
 	page, failure := s.node.List(ctx, prefix, after, min(limit, s.OperationsMax(c)), false)
 	if failure != nil || len(page.Groups) == 0 {
-		return page, nil, s.Classify(c, failure)
+		return page, nil, place.Explain(s.Classify(c, failure))
 	}
 	m := counter.Mutation{Batch: true, Caller: c.counted(), RequestID: c.RequestID}
 	count := 0
@@ -179,5 +179,5 @@ func (s *Service) deleteGroups(ctx context.Context, c *Caller, prefix, after str
 	}
 	result, err := s.node.Propose(ctx, &m)
 	page.Revision = result.Revision
-	return page, result.Quota, s.Classify(c, err)
+	return page, result.Quota, place.Explain(s.Classify(c, err))
 }

@@ -123,7 +123,7 @@ func (s *Service) WithdrawAll(ctx context.Context, c *Caller, user, after string
 	}
 	audit := BeginAudit(s, c, "withdraw-all", "user", user)
 	var result counter.Result
-	page, err := withContributions(ctx, s, c, work{items: s.OperationsMax(c)}, func(ctx context.Context, b ContributionBackend) (counter.NamePage, error) {
+	page, err := withContributions(ctx, s, c, work{items: s.OperationsMax(c), change: true}, func(ctx context.Context, b ContributionBackend) (counter.NamePage, error) {
 		page, err := b.FindContributions(ctx, user, after, s.OperationsMax(c))
 		if err != nil || len(page.Names) == 0 {
 			return page, err

@@ -33,7 +33,7 @@ func (s *Service) changeRanking(ctx context.Context, c *Caller, action string, r
 		return err
 	}
 	audit := BeginAudit(s, c, action, "name", r.Name)
-	_, err := withContributions(ctx, s, c, work{}, func(ctx context.Context, b ContributionBackend) (struct{}, error) {
+	_, err := withContributions(ctx, s, c, work{change: true}, func(ctx context.Context, b ContributionBackend) (struct{}, error) {
 		return struct{}{}, b.DeclareRanking(ctx, r)
 	})
 	audit.End(0, err)

@@ -63,7 +63,7 @@ func (s *Service) Transact(ctx context.Context, c *Caller, t *draft.Transaction)
 		return nil, err
 	}
 	t.Caller, t.RequestID = c.counted(), c.RequestID
-	return admitted(ctx, s, c, work{items: len(t.Program) / programBytesPerItem}, func(ctx context.Context) ([]byte, error) {
+	return admitted(ctx, s, c, work{items: len(t.Program) / programBytesPerItem, change: true}, func(ctx context.Context) ([]byte, error) {
 		return s.node.Transact(ctx, t)
 	})
 }

@@ -64,18 +64,20 @@ type Controller struct {
 
 	spareWaiters sync.Pool
 
-	mu                        sync.Mutex
-	accept, watch, replies    *queue
-	strangers, known          entrance
-	local, requests, refusals [classes]*queue
-	all                       []*queue
-	lastServed                *queue
-	places                    places
-	round                     round
-	lastLatePoll              time.Time
-	roundBegan                sync.Cond
-	waking                    int     // waiters that have left their queues, and have not run yet
-	progress                  float64 // see queue.advance
+	mu                     sync.Mutex
+	accept, watch, replies *queue
+	strangers, known       entrance
+	changes, reads         [classes]*queue // apart, so that reads continue while a disk stalls
+	requests               []*queue        // all changes and reads
+	local, refusals        [classes]*queue
+	all                    []*queue
+	lastServed             *queue
+	places                 places
+	round                  round
+	lastLatePoll           time.Time
+	roundBegan             sync.Cond
+	waking                 int     // waiters that have left their queues, and have not run yet
+	progress               float64 // see queue.advance
 }
 
 // The unit of cost is about that of a small request.
@@ -91,7 +93,7 @@ func New(config Config) *Controller {
 	if config.Scheduler == nil {
 		config.Scheduler = gosched{}
 	}
-	c := &Controller{config: config, procs: runtime.GOMAXPROCS(0), places: places{least: placesMin}}
+	c := &Controller{config: config, procs: runtime.GOMAXPROCS(0), places: places{least: placesMin, burst: burstTime}}
 	c.spareWaiters.New = func() any { return newWaiter() }
 	c.roundBegan.L = &c.mu
 	c.metrics = newMetrics(c)
@@ -101,16 +103,23 @@ func New(config Config) *Controller {
 	c.watch = c.addQueue("watch", watchesShare)
 	for class, name := range [classes]string{"services", "users", "visitors"} {
 		c.local[class] = c.addQueue(name+"_local", requestsShare)
-		c.requests[class] = c.addQueue(name, requestsShare)
-		c.requests[class].needsPlaces = true
+		c.changes[class], c.reads[class] = c.addRequestQueue(name), c.addRequestQueue(name)
 		c.refusals[class] = c.addQueue(name+"_refused", refusalsShare)
 	}
+	c.changes[Services].mayBurst, c.reads[Services].mayBurst = true, true
 	return c
 }
 
 func (c *Controller) addQueue(name string, share float64) *queue {
 	q := &queue{share: share, metrics: c.metrics.ofQueue(name)}
 	c.all = append(c.all, q)
+	return q
+}
+
+func (c *Controller) addRequestQueue(name string) *queue {
+	q := c.addQueue(name, requestsShare)
+	q.needsPlaces = true
+	c.requests = append(c.requests, q)
 	return q
 }
 
@@ -125,7 +134,7 @@ func (c *Controller) Drain(ctx context.Context) {
 func (c *Controller) hasRequests() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.ContainsFunc(c.requests[:], func(q *queue) bool { return !q.isEmpty() })
+	return slices.ContainsFunc(c.requests, func(q *queue) bool { return !q.isEmpty() })
 }
 
 // Close waits until the last round has closed.
@@ -144,14 +153,19 @@ type Request struct {
 	Items int
 	// Local means that it needs only this node's CPU, and so no place.
 	Local bool
+	// Change means that it may wait for the log.
+	Change bool
 }
 
 // Begin waits until the request may begin, and the caller must then release the place. It refuses a
 // request that could not finish before the deadline of ctx. The error is definite.
 func (c *Controller) Begin(ctx context.Context, r Request) (Place, *counter.Error) {
-	q := c.requests[r.Class]
-	if r.Local {
+	q := c.reads[r.Class]
+	switch {
+	case r.Local:
 		q = c.local[r.Class]
+	case r.Change:
+		q = c.changes[r.Class]
 	}
 	cost := min(1+r.Items/itemsPerUnit, costMax)
 	waited, admitted := c.enter(ctx, q, cost)

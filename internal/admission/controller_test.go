@@ -46,8 +46,16 @@ func begin(c *Controller, r Request, timeout time.Duration) (Place, *counter.Err
 	return place, err
 }
 
-// fill takes places until a request is refused.
-func fill(c *Controller, r Request) (held []Place) {
+// fill takes places, except for those of a burst, until a request is refused.
+func fill(c *Controller, r Request) []Place {
+	c.mu.Lock()
+	c.places.burst = 0
+	c.mu.Unlock()
+	return burst(c, r)
+}
+
+// burst takes places until a request is refused, which takes a second.
+func burst(c *Controller, r Request) (held []Place) {
 	for {
 		place, err := begin(c, r, time.Second)
 		if err != nil {
@@ -74,6 +82,21 @@ func TestPlaces(t *testing.T) {
 	if got := (&places{freed: 1e6}).limit(); got != placesMax {
 		t.Errorf("the limit can reach %d", got)
 	}
+}
+
+func TestOnlyAQuietNodeBeginsAWholeBurst(t *testing.T) {
+	inRounds(t, func(t *testing.T, c *Controller) {
+		held := burst(c, Request{})
+		if len(held) != placesMax {
+			t.Fatalf("%d requests began, want %d", len(held), placesMax)
+		}
+		for _, place := range held[placesMin/2:] {
+			place.Release()
+		}
+		if got := len(burst(c, Request{})); got != placesMin/2 {
+			t.Errorf("%d more requests began on the busy node, want %d", got, placesMin/2)
+		}
+	})
 }
 
 // Requests that have waited for a leader in the cluster must not make room for a larger crowd.

@@ -46,8 +46,8 @@ func addressOf(c net.Conn) netip.Addr {
 func SetKnown(connection net.Conn, known bool) {
 	switch c := connection.(type) {
 	case *conn:
-		if c.known.Load() != known {
-			c.known.Store(known)
+		wasKnown := c.known.Swap(known)
+		if known || wasKnown { // a user on another connection may have removed the address
 			c.controller.addresses.record(addressOf(c), known)
 		}
 	case interface{ NetConn() net.Conn }:

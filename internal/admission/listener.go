@@ -64,7 +64,7 @@ func (l *listener) Accept() (net.Conn, error) {
 			runtime.Gosched()
 		}
 		known := c.addresses.has(addressOf(accepted))
-		if known || c.config.Memory.usage() < closeNewAt {
+		if known || c.hasMemoryForStranger() {
 			paced := &conn{Conn: accepted, controller: c, beforeHandshake: l.encrypted, waiter: newWaiter()}
 			paced.known.Store(known)
 			return paced, nil

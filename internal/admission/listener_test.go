@@ -132,6 +132,46 @@ func TestProbesConnectWhileMemoryIsFull(t *testing.T) {
 	}
 }
 
+func TestProbeRestoresItsAddress(t *testing.T) {
+	c := New(Config{})
+	_, probe, _ := connect(c, false)
+	SetKnown(probe, true)
+	_, user, _ := connect(c, false)
+	SetKnown(user, false)
+	if c.addresses.has(addressOf(probe)) {
+		t.Error("a user's address is known")
+	}
+	SetKnown(probe, true)
+	if !c.addresses.has(addressOf(probe)) {
+		t.Error("the probe's address is unknown")
+	}
+}
+
+func TestCrowdGetsOnlyConnectionsThatWillBeServed(t *testing.T) {
+	inRounds(t, func(t *testing.T, c *Controller) {
+		const fitting = 1000
+		open := 0
+		c.config.Memory = &Memory{LimitBytes: fitting * connectionBytes, Connections: func() int { return open }}
+		stopRound(c, time.Second)
+		var backlog sync.WaitGroup
+		backlog.Go(func() { c.Turn(Users) })
+		time.Sleep(lateAfter)
+		for range fitting {
+			if _, _, err := connect(c, false); err == nil {
+				open++
+			}
+		}
+		if err := c.CheckMemory(Users, true); err != nil || open != fitting*closeNewInCrowdAt {
+			t.Errorf("%d connections are open, and their requests get %v", open, err)
+		}
+		backlog.Wait()
+		time.Sleep(crowdedAfterLatePoll)
+		if _, _, err := connect(c, false); err != nil {
+			t.Errorf("after the crowd: %v", err)
+		}
+	})
+}
+
 func TestMemory(t *testing.T) {
 	const limit = 1 << 30
 	type served struct{ newUser, user, newService, service, probe bool }
@@ -142,7 +182,7 @@ func TestMemory(t *testing.T) {
 		want          served
 	}{
 		{0.6, 10_000, 10_000, all},
-		{0.7, 10_000, 10_000, served{user: true, newService: true, service: true, probe: true}},
+		{0.72, 10_000, 10_000, served{user: true, newService: true, service: true, probe: true}},
 		{0.8, 10_000, 10_000, served{service: true, probe: true}},
 		{0.9, 10_000, 10_000, served{service: true}},
 		{0.6, 10_000, 20_000, served{service: true}},

@@ -12,9 +12,10 @@ import (
 // The shares of the memory limit from which connections are refused. The rest is for garbage, the
 // program's code and the kernel's buffers.
 const (
-	refuseNewUsersAt = 0.65 // new connections of users and visitors
-	refuseMoreAt     = 0.75 // their older connections too, and new ones of services
-	closeNewAt       = 0.82 // all new connections, without reading from them
+	closeNewInCrowdAt = 0.65 // see hasMemoryForStranger
+	refuseNewUsersAt  = 0.70 // new connections of users and visitors
+	refuseMoreAt      = 0.75 // their older connections too, and new ones of services
+	closeNewAt        = 0.82 // all new connections, without reading from them
 )
 
 const (
@@ -80,6 +81,20 @@ func (m *Memory) usage() float64 {
 		return 0
 	}
 	return float64(m.otherBytes.Load()+int64(connections)*connectionBytes) / float64(m.LimitBytes)
+}
+
+// hasMemoryForStranger reports whether a new connection from an unknown address may stay open.
+//
+// In a crowd, a connection waits long for its refusal, and its successor arrives at once. Such
+// connections alone would keep the memory full, and nobody would be served.
+func (c *Controller) hasMemoryForStranger() bool {
+	usage := c.config.Memory.usage()
+	if usage < closeNewInCrowdAt {
+		return true
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return usage < closeNewAt && !c.isCrowdedLocked(time.Now())
 }
 
 // CheckMemory refuses a request if the node has no memory for its connection. The protocol must then

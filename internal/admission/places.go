@@ -13,7 +13,10 @@ const (
 	placesMin    = 1024
 	placesWindow = 250 * time.Millisecond
 	placesMax    = 8192
-	// placesReserved is how many places a class can take even if other classes hold all.
+	// A node that was quiet has freed few places, whatever the cluster can do. So services get placesMax
+	// for the first burstTime of a burst. A crowd does not, because a gift would wait behind it in the log.
+	burstTime = 250 * time.Millisecond
+	// placesReserved is how many places a queue can take even if other queues hold all.
 	placesReserved = 32
 
 	// A request that took stalledAfter has waited for something like an election. It says nothing about
@@ -25,7 +28,9 @@ const (
 
 // places bounds the requests that wait for the cluster. Controller.mu guards it.
 type places struct {
-	least   int // placesMin, except in tests
+	least   int           // placesMin, except in tests
+	burst   time.Duration // burstTime, except in tests
+	quietAt time.Time     // when a request last began at once, with few others
 	held    int
 	freed   float64       // decays with placesWindow
 	freedAt time.Time     // up to which freed has decayed
@@ -38,8 +43,19 @@ func (p *places) hasRoom(q *queue) bool {
 	if p.held < p.least || q.held < placesReserved {
 		return true
 	}
-	p.decay(time.Now())
+	now := time.Now()
+	if q.mayBurst && now.Sub(p.quietAt) < p.burst {
+		return p.held < placesMax
+	}
+	p.decay(now)
 	return p.held < p.limit()
+}
+
+// beganAtOnce records that a request has begun without waiting, and without a crowd.
+func (p *places) beganAtOnce(now time.Time) {
+	if p.held < p.least/2 {
+		p.quietAt = now
+	}
 }
 
 // needed returns how much time a request should have left when it begins.

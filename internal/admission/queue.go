@@ -13,6 +13,7 @@ const newestAfterLoss = 64
 type queue struct {
 	share        float64
 	needsPlaces  bool
+	mayBurst     bool // see burstTime
 	alwaysNewest bool
 	metrics      queueMetrics
 

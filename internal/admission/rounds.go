@@ -52,6 +52,9 @@ func (c *Controller) enterAs(ctx context.Context, w *waiter, q *queue, cost int)
 	c.mu.Lock()
 	othersFirst := !q.isEmpty() || c.round.crowded && c.waking > 0
 	if !othersFirst && !c.round.stopped && c.hasRoomLocked(q) {
+		if q.needsPlaces && !c.round.crowded {
+			c.places.beganAtOnce(now)
+		}
 		c.chargeLocked(q, cost, now)
 		c.mu.Unlock()
 		return 0, true
@@ -157,7 +160,10 @@ func (c *Controller) isInTimeLocked(q *queue, w *waiter, now time.Time) bool {
 	case q.needsPlaces:
 		return w.hasTimeFor(c.places.needed(), now)
 	case q == c.strangers.handshake: // its client then has to wait for the first request
-		backlog := max(c.requests[Users].longestWait(now), c.requests[Visitors].longestWait(now))
+		var backlog time.Duration
+		for _, class := range []Class{Users, Visitors} {
+			backlog = max(backlog, c.changes[class].longestWait(now), c.reads[class].longestWait(now))
+		}
 		return w.hasTimeFor(2*backlog, now)
 	}
 	return true

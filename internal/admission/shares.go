@@ -50,7 +50,7 @@ func (c *Controller) nextLocked() (next *queue) {
 func (c *Controller) shareLocked(q *queue, now time.Time) float64 {
 	isNearDeadline := func(requests *queue) bool { return requests.isNearDeadline(now) }
 	switch {
-	case q == c.strangers.handshake && slices.ContainsFunc(c.requests[:], isNearDeadline):
+	case q == c.strangers.handshake && slices.ContainsFunc(c.requests, isNearDeadline):
 		return throttledHandshakesShare
 	case slices.Contains(c.refusals[:], q) && q.longestWait(now) >= refusalOverdueAfter:
 		return overdueRefusalsShare

@@ -52,7 +52,7 @@ func TestQueuesGetTheirShares(t *testing.T) {
 func TestRefusalsYieldUntilTheyAreOverdue(t *testing.T) {
 	for waited, want := range map[time.Duration][]int{time.Second: {120, 8}, refusalOverdueAfter: {96, 32}} {
 		inRounds(t, func(t *testing.T, c *Controller) {
-			wantTurns(t, firstRound(c, waited, time.Minute, c.requests[Users], c.refusals[Users]), want...)
+			wantTurns(t, firstRound(c, waited, time.Minute, c.changes[Users], c.refusals[Users]), want...)
 		})
 	}
 }
@@ -60,7 +60,7 @@ func TestRefusalsYieldUntilTheyAreOverdue(t *testing.T) {
 func TestHandshakesYieldToRequestsNearTheirDeadline(t *testing.T) {
 	for waited, want := range map[time.Duration][]int{time.Second: {6, 122}, 4 * time.Second: {2, 126}} {
 		inRounds(t, func(t *testing.T, c *Controller) {
-			wantTurns(t, firstRound(c, waited, 5*time.Second, c.strangers.handshake, c.requests[Services]), want...)
+			wantTurns(t, firstRound(c, waited, 5*time.Second, c.strangers.handshake, c.changes[Services]), want...)
 		})
 	}
 }
@@ -71,7 +71,7 @@ func TestHandshakeIsRefusedIfItsRequestWouldBeLate(t *testing.T) {
 			stopRound(c, waited)
 			var like sync.WaitGroup
 			defer like.Wait()
-			like.Go(func() { c.enter(t.Context(), c.requests[Users], 1) })
+			like.Go(func() { c.enter(t.Context(), c.changes[Users], 1) })
 			ctx, cancel := context.WithTimeout(t.Context(), handshakeWaitMax)
 			defer cancel()
 			if _, admitted := c.enter(ctx, c.strangers.handshake, 1); admitted != want {

@@ -25,13 +25,15 @@ func TakePlaces(c *admission.Controller) (release func()) {
 	impatient, cancel := context.WithCancel(context.Background())
 	cancel()
 	var places []admission.Place
-	for {
-		place, refusal := c.Begin(impatient, admission.Request{Class: admission.Services})
-		c.Close() // waits for the round, so that only a lack of places causes a refusal
-		if refusal != nil {
-			break
+	for _, change := range []bool{true, false} {
+		for {
+			place, refusal := c.Begin(impatient, admission.Request{Class: admission.Services, Change: change})
+			c.Close() // waits for the round, so that only a lack of places causes a refusal
+			if refusal != nil {
+				break
+			}
+			places = append(places, place)
 		}
-		places = append(places, place)
 	}
 	return func() {
 		for _, place := range places {

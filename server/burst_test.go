@@ -1,0 +1,66 @@
+package server_test
+
+import (
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/memdisk"
+	"tally/storage"
+)
+
+// sendBatches sends large batches at once. wait fails the test unless all succeed.
+func sendBatches(t *testing.T, n *clustertest.Node, count int, timeout string) (wait func()) {
+	operations := slices.Repeat([]string{`{"op":"increase","group":"g","counters":{"a":1}}`}, 24)
+	body := `{"operations":[` + strings.Join(operations, ",") + `]}`
+	var calls sync.WaitGroup
+	var failed atomic.Int64
+	for range count {
+		calls.Go(func() {
+			if !n.DoWith(map[string]string{"X-Tally-Timeout": timeout}, "POST", "/v1/batch", body).OK() {
+				failed.Add(1)
+			}
+		})
+	}
+	return func() {
+		calls.Wait()
+		if failed.Load() > 0 {
+			t.Errorf("%d of %d batches failed", failed.Load(), count)
+		}
+	}
+}
+
+func TestDistantNodesAnswerABurst(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		const oneWay = 50 * time.Millisecond
+		leader := c.WaitLeader()
+		c.WaitAgree()
+		followers := c.Others(leader)
+		for _, follower := range followers {
+			c.Delay(leader, follower, oneWay)
+			c.Delay(follower, leader, oneWay)
+		}
+		wait := sendBatches(t, followers[0], 1600, "1s")
+		wait()
+	})
+}
+
+func TestReadPassesChangesThatWaitForTheDisk(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		leader.Increase("other", "n", 1)
+		c.WaitAgree()
+		leader.Disk().Inject(storage.OpStoreLogs, memdisk.Fault{Hang: true})
+		wait := sendBatches(t, leader, 300, "5s")
+		time.Sleep(300 * time.Millisecond) // virtual; a burst has more places at first
+		if r := leader.DoWith(map[string]string{"X-Tally-Timeout": "100ms"}, "GET", "/v1/groups/other/counters", ""); !r.OK() {
+			t.Errorf("the read got %v", r)
+		}
+		leader.Disk().Heal()
+		wait()
+	})
+}
