@@ -1,9 +1,6 @@
 package client
 
-import (
-	"cmp"
-	"time"
-)
+import "time"
 
 // The load of a client is the number of its calls in flight, plus requestLoad for each request.
 const (
@@ -18,18 +15,17 @@ const (
 	// cutMin and cutMax.
 	growthMax      = 4
 	cutMin, cutMax = 0.5, 0.8
-	// The load may raise the latency to a quarter of an attempt's time, or by an eighth of its spare time,
-	// within these bounds. Less makes Raft's batches small. The rest is for a cluster that suddenly slows down.
-	delayMin, delayMax = 20 * time.Millisecond, 250 * time.Millisecond
+	// limitedRounds is for how many round trips a client counts as limited after it has reached its limit.
+	limitedRounds = 2
 )
 
 // limiter estimates the load that a cluster can answer in time. By Little's law, the latency of a
 // busy cluster is proportional to its load. If each client scales its load by target/latency,
 // their sum fits, however many they are.
 type limiter struct {
-	limit   float64
-	typical time.Duration // smoothed latency
-	base    time.Duration // the latency that less load would not remove
+	limit      float64
+	limitedFor float64 // see limitedRounds
+	base       baseline
 }
 
 // sample describes a request that has ended.
@@ -46,13 +42,18 @@ func (l *limiter) adapt(s sample, p pressure) {
 	load := max(s.load, s.loadAfter)
 	// The weights of one round trip add up to 1. A quick request counts less, so that many stale
 	// reads cannot hide slow changes.
-	weight := float64(s.size) / float64(load) * min(1, float64(s.latency+1)/float64(l.typical+1))
-	if p == served {
-		l.measure(s, load, weight)
+	weight := float64(s.size) / float64(load) * min(1, float64(s.latency+1)/float64(l.base.typical+1))
+	l.limitedFor -= weight
+	if float64(s.loadAfter) >= l.limit {
+		l.limitedFor = limitedRounds
 	}
-	base := min(l.base, s.allowed*3/4)
-	delay := min(max((s.allowed-base)/8, s.allowed/4-base, delayMin), delayMax)
-	factor := float64(base+delay) / float64(s.latency+1)
+	if isLimited := l.limitedFor > 0; p == served {
+		harmless := l.base.measure(s, weight, isLimited)
+		l.limit = max(l.limit, float64(harmless))
+	} else if isLimited {
+		l.base.reset()
+	}
+	factor := float64(l.base.latency+l.base.delay(s.allowed)) / float64(s.latency+1)
 	if p == congested {
 		factor = cutMin
 	}
@@ -61,25 +62,10 @@ func (l *limiter) adapt(s sample, p pressure) {
 		fits := float64(s.load)*min(factor, growthMax) + limitStep
 		l.limit += weight * max(fits-l.limit, 0)
 	case load > limitMin: // a lone slow call says nothing about the load
-		if l.typical > base+delay/2 { // this is no outlier, so the load must stop growing at once
+		if l.base.isExceeded(s.allowed) { // this is no outlier, so the load must stop growing at once
 			l.limit = min(l.limit, float64(max(s.load, load/2)))
 		}
 		fits := min(float64(s.load)*max(factor, cutMin), l.limit*cutMax)
 		l.limit = max(l.limit-weight*(l.limit-fits), limitMin)
 	}
-}
-
-// measure updates the latencies. If a small load is slow, the way may have become longer. But other
-// clients can be the cause, so the base rises only a little until the limit is at its minimum.
-func (l *limiter) measure(s sample, load int, weight float64) {
-	l.typical, l.base = cmp.Or(l.typical, s.latency), cmp.Or(l.base, s.latency)
-	l.typical += time.Duration(weight * float64(s.latency-l.typical))
-	switch {
-	case load > 2*limitMin:
-	case l.limit > limitMin:
-		l.base = max(l.base, s.allowed/4)
-	default:
-		l.base = l.typical
-	}
-	l.base = min(l.base, l.typical)
 }

@@ -117,8 +117,9 @@ func (q *queue) join(k kind, w *waiter) *flight {
 		if k.retry {
 			f.line = &q.retries
 		}
-		linger := max(lingerTime, q.limiter.typical/eagerRequests)
-		f.linger = min(linger*time.Duration(q.byKind[k]/eagerRequests), w.allowed/4)
+		linger := max(lingerTime, q.limiter.base.typical/eagerRequests)
+		spare := max(k.left-max(q.limiter.base.typical, q.limiter.base.latency), k.left/8)
+		f.linger = min(linger*time.Duration(q.byKind[k]/eagerRequests), w.allowed/4, spare/4)
 		f.place = f.line.waiting.PushBack(f)
 		q.open[k] = f
 	}
@@ -194,8 +195,10 @@ func (q *queue) loadLocked() int { return q.first.load + q.retries.load }
 
 // spareLocked returns how much longer a request can wait, and still be answered in time.
 func (q *queue) spareLocked(f *flight) time.Duration {
-	needed := max(3*q.limiter.typical, attemptTimeMin)
-	return time.Until(f.deadline) - min(needed, f.left/2)
+	typical := q.limiter.base.typical
+	wanted := min(max(3*typical, attemptTimeMin), f.left/2)
+	needed := min(typical+typical/8, f.left-f.left/16) // a new call always gets its chance
+	return time.Until(f.deadline) - max(wanted, needed)
 }
 
 // afterLocked calls do with the lock after a time, if the request still waits.

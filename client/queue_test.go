@@ -227,6 +227,56 @@ func TestLimitRecoversWhenTheClusterStaysFarAway(t *testing.T) {
 	})
 }
 
+// The cluster is idle, and can answer every call in time.
+func TestSlowNetworkIsNoOverload(t *testing.T) {
+	const ms, timeout = time.Millisecond, time.Second
+	for name, test := range map[string]struct {
+		latency, jitter, rise time.Duration
+		settled               time.Duration // no later call may fail
+	}{
+		"half of the timeout": {latency: 500 * ms},
+		"three quarters":      {latency: 750 * ms},
+		"nine tenths":         {latency: 900 * ms},
+		"with jitter":         {latency: 450 * ms, jitter: 300 * ms},
+		"a slow drift":        {latency: 500 * ms, rise: 30 * time.Second},
+		"rising like a surge": {latency: 750 * ms, rise: 2 * time.Second, settled: 20 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				began := time.Now()
+				network := roundTripper(func(r *http.Request) (*http.Response, error) {
+					cluster := &busyCluster{distance: ms}
+					if since := time.Since(began) - time.Second; since > 0 {
+						risen := min(1, float64(since)/float64(test.rise+1))
+						random := rand.New(rand.NewPCG(1, uint64(since)))
+						cluster.distance += time.Duration(risen*float64(test.latency) + random.Float64()*float64(test.jitter))
+					}
+					return cluster.RoundTrip(r)
+				})
+				c, err := client.New([]string{"a:1"}, client.WithoutDiscovery(), client.WithSharing(), client.WithTimeout(timeout),
+					client.WithHTTPClient(&http.Client{Transport: network}))
+				must(err)
+				defer func() { must(c.Close()) }()
+				var failed atomic.Int64
+				var calls sync.WaitGroup
+				for random := rand.New(rand.NewPCG(1, 2)); time.Since(began) < test.rise+test.settled+8*time.Second; {
+					counts := time.Since(began) >= test.settled
+					calls.Go(func() {
+						if _, err := plusOne(t.Context(), c, "g"); err != nil && counts {
+							failed.Add(1)
+						}
+					})
+					time.Sleep(time.Duration(random.ExpFloat64() * float64(5*ms)))
+				}
+				calls.Wait()
+				if failed.Load() > 0 {
+					t.Errorf("%d calls failed", failed.Load())
+				}
+			})
+		})
+	}
+}
+
 func TestDistantClientWithShortDeadlines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := &busyCluster{distance: 75 * time.Millisecond}

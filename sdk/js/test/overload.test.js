@@ -123,14 +123,29 @@ for (const callers of [64, 1200]) {
   })
 }
 
-simulateInTierAll('a network that has become slower does not keep the limit low', async (cluster) => {
-  const tally = cluster.connect()
-  await cluster.offer(100, 500, () => tally.increase('g', 'n'))
-  cluster.tripMs = 800
-  await cluster.offer(100, 30_000, () => tally.increase('g', 'n'))
-  assert.deepEqual(cluster.errors(), [])
-  assert.ok(cluster.goodput(20_000, 30_000) > 80)
-})
+/** @type {Record<string, {latencyMs: number, jitterMs?: number, riseMs?: number, settledMs?: number}>} */
+const slowNetworks = {
+  'half of the timeout': { latencyMs: 500 },
+  'three quarters': { latencyMs: 750 },
+  'nine tenths': { latencyMs: 900 },
+  'with jitter': { latencyMs: 450, jitterMs: 300 },
+  'a slow drift': { latencyMs: 500, riseMs: 30_000 },
+  'rising like a surge': { latencyMs: 750, riseMs: 2000, settledMs: 20_000 },
+}
+for (const [name, { latencyMs, jitterMs = 0, riseMs = 1, settledMs = 0 }] of Object.entries(slowNetworks)) {
+  const inTier = name === 'three quarters' ? simulate : simulateInTierAll
+  inTier(`a slow network is no overload: ${name}`, async (cluster) => {
+    cluster.capacity = 1e6
+    const tally = cluster.connect()
+    await cluster.offer(100, riseMs + settledMs + 8000, () => {
+      const sinceMs = cluster.nowMs - 1000
+      if (sinceMs > 0) cluster.tripMs = Math.min(1, sinceMs / riseMs) * latencyMs + below(jitterMs)
+      return tally.increase('g', 'n', { timeout: 1000 })
+    })
+    await cluster.pass(1000)
+    assert.equal(cluster.errors(settledMs).length, 0)
+  })
+}
 
 simulate('retries and first attempts take turns', async (cluster) => {
   const backlog = new Backlog()

@@ -19,7 +19,10 @@ const COLLECT_SHARE = 1 / 32
 // That takes at most this share of the time that an attempt can spare.
 const SPARE_SHARE = 1 / 4
 // An attempt is sent only if it has so many times the expected latency, or half of its time limit.
-const LATENCIES_MIN = 4
+const LATENCIES_WANTED = 4
+// If responses take longer than that half, it needs so many times the latency, or nearly all of its time.
+const LATENCIES_NEEDED = 9 / 8
+const FRESH_SHARE = 15 / 16
 // How long the newest attempts go first after one has waited too long.
 const NEWEST_FIRST_MS = 100
 
@@ -143,5 +146,7 @@ export class Lane {
  * @type {(waiter: Waiter, latencyMs: number) => boolean}
  */
 function hasTime({ attempt, budgetMs }, latencyMs) {
-  return attempt.inDoubt || attempt.scope.remainingMs >= Math.min(LATENCIES_MIN * latencyMs, budgetMs / 2)
+  const wantedMs = Math.min(LATENCIES_WANTED * latencyMs, budgetMs / 2)
+  const neededMs = Math.min(LATENCIES_NEEDED * latencyMs, FRESH_SHARE * budgetMs)
+  return attempt.inDoubt || attempt.scope.remainingMs >= Math.max(wantedMs, neededMs)
 }

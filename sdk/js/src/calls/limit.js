@@ -1,6 +1,8 @@
 // How many calls a client may have in flight. Calls beyond that wait in the client, where they cost
 // the cluster nothing and can fail definitely.
 
+import { Baseline, DELAY_MAX_MS } from './baseline.js'
+
 /**
  * @typedef {object} Flight a request in progress
  * @property {number} calls
@@ -16,14 +18,8 @@ const CALLS_MIN = 16
 const CALLS_AT_START = 1024
 // Each request needs a connection. Three nodes with so many stay below 1,024 open files.
 export const REQUESTS_MAX = 256
-// How long a call should queue in the nodes: a share of its time limit, within these bounds.
-const DELAY_SHARE = 1 / 8
-const DELAY_MIN_MS = 20
-const DELAY_MAX_MS = 400
-// The latency without load counts up to this share of the time limit. A rise of it counts less, because
-// other clients may have caused it.
-const BASE_SHARE = 3 / 4
-const RAISED_BASE_SHARE = 1 / 4
+// For so many round trips, a client counts as limited after it has reached its limit.
+const LIMITED_ROUNDS = 2
 // Each client takes so many calls more than its share. That evens out the shares over time.
 const EXTRA_CALLS = 2
 // The weight of a faster response in latencyMs.
@@ -35,8 +31,10 @@ export class Limit {
   #callsMax = CALLS_AT_START
   #calls = 0
   #requests = 0
-  /** The latency without load. It includes the distance, and for changes the disks. */
-  #baseMs = { change: Infinity, read: Infinity }
+  /** Only changes wait for disks. */
+  #baselines = { change: new Baseline(), read: new Baseline() }
+  /** See LIMITED_ROUNDS. */
+  #limitedFor = 0
   #unlimited
 
   /** @param {boolean} unlimited there is always room */
@@ -52,7 +50,7 @@ export class Limit {
 
   /** How much of a change's latency is caused by load. One very late response must not count in full. */
   get queueingMs() {
-    return Math.min(Math.max(0, this.latencyMs - this.#baseMs.change), DELAY_MAX_MS)
+    return Math.min(Math.max(0, this.latencyMs - this.#baselines.change.latencyMs), DELAY_MAX_MS)
   }
 
   /** How many requests are in progress. */
@@ -78,31 +76,29 @@ export class Limit {
    */
   end(flight, outcome) {
     const tookMs = Math.max(1, Date.now() - flight.sentMs)
-    if (outcome === 'served') this.#measure(flight, tookMs)
+    const baseline = this.#baselines[flight.mutates ? 'change' : 'read']
+    if (this.#calls >= Math.floor(this.#callsMax)) this.#limitedFor = LIMITED_ROUNDS
+    if (outcome === 'served') this.#measure(baseline, flight, tookMs)
+    else if (outcome !== 'other' && this.#limitedFor > 0) baseline.reset()
     // Under load, latency is proportional to the calls in flight (Little's law).
-    const ratio = this.#targetMs(flight) / tookMs
+    const ratio = baseline.targetMs(flight.budgetMs) / tookMs
     const fitting = flight.inFlight * ratio + EXTRA_CALLS
-    if (outcome === 'overloaded') this.#shrink(flight, 0)
+    const isOutlier = !baseline.isExceeded(flight.budgetMs)
+    if (outcome === 'overloaded') this.#shrink(flight, 0, false)
     else if (outcome === 'served' && fitting > this.#callsMax) this.#grow(flight, fitting)
-    else if (outcome !== 'other' && ratio < 1) this.#shrink(flight, fitting)
+    else if (outcome !== 'other' && ratio < 1) this.#shrink(flight, fitting, isOutlier)
     this.#calls -= flight.calls
     this.#requests--
   }
 
-  /** @type {(flight: Flight, tookMs: number) => void} */
-  #measure({ mutates, inFlight, budgetMs }, tookMs) {
-    const kind = mutates ? 'change' : 'read'
-    // If so few calls are slow, sending fewer does not help: the network or a disk has become slower.
-    const isUnloaded = inFlight <= CALLS_MIN && this.#callsMax === CALLS_MIN
-    const raisedMs = isUnloaded ? RAISED_BASE_SHARE * budgetMs : 0
-    this.#baseMs[kind] = Math.min(tookMs, Math.max(this.#baseMs[kind], raisedMs))
+  /** @type {(baseline: Baseline, flight: Flight, tookMs: number) => void} */
+  #measure(baseline, { calls, inFlight, budgetMs }, tookMs) {
+    const used = Math.max(inFlight, this.#calls)
+    const weight = calls / used
+    const harmless = baseline.measure({ tookMs, budgetMs, inFlight, used, weight }, this.#limitedFor > 0)
+    this.#callsMax = Math.max(this.#callsMax, harmless)
+    this.#limitedFor -= weight
     this.latencyMs = Math.max(tookMs, this.latencyMs + SMOOTHING * (tookMs - this.latencyMs))
-  }
-
-  /** @param {Flight} flight */
-  #targetMs({ mutates, budgetMs }) {
-    const baseMs = Math.min(this.#baseMs[mutates ? 'change' : 'read'], BASE_SHARE * budgetMs)
-    return baseMs + Math.max(DELAY_MIN_MS, Math.min(DELAY_SHARE * budgetMs, DELAY_MAX_MS))
   }
 
   /** @type {(flight: Flight, fitting: number) => void} at most doubles the limit in a round trip */
@@ -112,11 +108,11 @@ export class Limit {
     this.#callsMax = Math.min(this.#callsMax + calls, fitting, tested)
   }
 
-  /** @type {(flight: Flight, fitting: number) => void} at most halves the limit in a round trip */
-  #shrink({ calls, inFlight }, fitting) {
-    // Room that is not in use goes at once, unless the calls are too few to have caused the delay.
+  /** @type {(flight: Flight, fitting: number, isOutlier: boolean) => void} at most halves the limit in a round trip */
+  #shrink({ calls, inFlight }, fitting, isOutlier) {
+    // Room that is not in use goes at once, unless the delay is rare, or the calls are too few to cause it.
     const used = Math.max(inFlight, this.#calls)
-    const from = used > CALLS_MIN ? Math.min(this.#callsMax, used) : this.#callsMax
+    const from = used > CALLS_MIN && !isOutlier ? Math.min(this.#callsMax, used) : this.#callsMax
     const to = Math.max(from * (1 - calls / Math.max(used, CALLS_MIN) / 2), fitting, CALLS_MIN)
     this.#callsMax = Math.min(this.#callsMax, to)
   }
