@@ -1,7 +1,7 @@
 package client
 
 import (
-	"cmp"
+	"math"
 	"time"
 )
 
@@ -9,6 +9,11 @@ const (
 	// The load may raise the latency to a quarter of an attempt's time, or by an eighth of it, within these
 	// bounds. Less makes Raft's batches small. The rest is for a cluster that suddenly slows down.
 	delayMin, delayMax = 20 * time.Millisecond, 250 * time.Millisecond
+	// jitter is how much slower than a response the baseline can be. Faster ones follow a mere hiccup.
+	jitter = 1.5
+	// Calls surge if they arrive surgeFactor times as fast as they were served in about the last rateWindow.
+	surgeFactor = 1.5
+	rateWindow  = 4 * time.Second
 	// driftRounds is how many round trips the baseline lags behind a rising latency. A surge is faster.
 	driftRounds = 8
 	// A trial shows that load is not the cause, if trialRounds of cuts leave trialShare of the latency.
@@ -19,11 +24,12 @@ const (
 
 // baseline tells a slow network or disk from overload.
 type baseline struct {
-	latency time.Duration // less load would not remove it
-	typical time.Duration // the smoothed latency of responses
-	least   time.Duration // the lowest value of typical
-	last    sample
-	trial   trial
+	latency        time.Duration // less load would not remove it
+	typical        time.Duration // the smoothed latency of responses
+	least          time.Duration // of the fastest response
+	last           sample
+	calls, seconds float64 // their quotient is the rate of served calls
+	trial          trial
 }
 
 // A trial is a period of late responses, in which the limit falls.
@@ -45,32 +51,47 @@ func (b *baseline) isExceeded(allowed time.Duration) bool {
 
 // measure records a response. It returns the load that a trial has shown to be harmless, or 0.
 func (b *baseline) measure(s sample, weight float64, isLimited bool) (harmless int) {
-	b.typical = towards(cmp.Or(b.typical, s.latency), s.latency, weight)
-	b.least = min(cmp.Or(b.least, b.typical), b.typical)
-	if s.latency < b.latency/2 { // too fast for jitter
-		b.latency = towards(b.latency, s.latency, weight)
+	if b.last.ended.IsZero() {
+		b.latency, b.typical, b.least, b.last = s.latency, s.latency, s.latency, s
+		b.seconds = s.latency.Seconds()
 	}
-	b.latency = max(b.latency, b.least)
-	if isLimited {
+	switch {
+	case isLimited:
 		harmless = b.continueTrial(s, weight)
-	} else {
-		b.follow(s, weight)
+	case b.isJump(s) && !b.isSurge(s):
+		b.latency, b.trial = max(b.latency, s.latency), trial{}
+	default:
+		b.latency, b.trial = towards(b.latency, s.latency, weight/driftRounds), trial{}
 	}
-	b.last = s
+	if s.latency >= b.typical/4 { // a quick read says nothing about a slow disk
+		b.latency = min(b.latency, max(time.Duration(jitter*float64(s.latency)), b.typical))
+	}
+	b.record(s, weight)
 	return harmless
 }
 
-// follow accepts the changes of latency that a surge cannot have caused. A queue grows gradually,
+func (b *baseline) record(s sample, weight float64) {
+	b.least = min(b.least, s.latency)
+	b.typical = towards(b.typical, s.latency, weight)
+	passed := s.ended.Sub(b.last.ended).Seconds()
+	decay := math.Exp(-passed / rateWindow.Seconds())
+	b.calls = decay*b.calls + float64(s.size-requestLoad)
+	b.seconds = decay*b.seconds + passed
+	b.last = s
+}
+
+// isSurge reports whether more calls are in flight than the latency alone explains.
+func (b *baseline) isSurge(s sample) bool {
+	usual := b.calls / b.seconds * s.latency.Seconds()
+	return float64(s.callsAfter) > surgeFactor*usual+limitMin
+}
+
+// isJump reports whether a response is slower than a queue can explain, which grows gradually,
 // and in proportion to the load.
-func (b *baseline) follow(s sample, weight float64) {
-	b.trial = trial{}
+func (b *baseline) isJump(s sample) bool {
 	growth := max(1, float64(s.load)/float64(max(1, b.last.load, b.last.loadAfter)))
 	explained := time.Duration(growth * float64(b.last.latency))
-	if s.latency > explained+b.delay(s.allowed) {
-		b.latency = max(b.latency, s.latency)
-	} else {
-		b.latency = towards(b.latency, s.latency, weight/driftRounds)
-	}
+	return s.latency > max(explained+b.delay(s.allowed), 2*b.typical)
 }
 
 // continueTrial blames the load for a rise of the latency, until less load has proved useless.

@@ -30,11 +30,13 @@ type limiter struct {
 
 // sample describes a request that has ended.
 type sample struct {
-	size      int // its own load
-	load      int // of the client, when the request was sent
-	loadAfter int // and when it ended
-	latency   time.Duration
-	allowed   time.Duration // the time limit of an attempt
+	size       int // its own load
+	load       int // of the client, when the request was sent
+	loadAfter  int // and when it ended
+	callsAfter int // the calls in loadAfter
+	ended      time.Time
+	latency    time.Duration
+	allowed    time.Duration // the time limit of an attempt
 }
 
 // adapt moves the limit towards the load that a sample suggests.

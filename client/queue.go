@@ -181,7 +181,8 @@ func (q *queue) leave(f *flight, w *waiter) (sent bool) {
 func (q *queue) finish(f *flight, p pressure) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	s := sample{size: f.size(), load: f.load, loadAfter: q.loadLocked(), latency: time.Since(f.sent), allowed: f.allowed}
+	s := sample{size: f.size(), load: f.load, loadAfter: q.loadLocked(), ended: time.Now(), allowed: f.allowed}
+	s.callsAfter, s.latency = s.loadAfter-requestLoad*q.requests, s.ended.Sub(f.sent)
 	if p == congested {
 		q.overdueLocked(f)
 	}

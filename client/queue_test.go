@@ -24,6 +24,7 @@ type busyCluster struct {
 	perCall    time.Duration
 	distance   time.Duration // of a round trip
 	backlogMax time.Duration // beyond it, requests are refused; 0 for no limit
+	tick       time.Duration // changes are answered only at multiples of it, as by a starved node
 
 	mu             sync.Mutex
 	freeAt         time.Time
@@ -67,7 +68,7 @@ func (b *busyCluster) begin(calls int) (wait time.Duration, status int) {
 	}
 	b.applied += calls
 	b.freeAt = time.Now().Add(backlog + time.Duration(calls)*b.perCall)
-	return time.Until(b.freeAt), http.StatusOK
+	return time.Until(b.freeAt.Truncate(b.tick).Add(b.tick)), http.StatusOK
 }
 
 // pause delays the requests that arrive next, as a garbage collection does.
@@ -106,10 +107,12 @@ func TestSurge(t *testing.T) {
 		alone, cancels, reads bool
 		distance, backlogMax  time.Duration
 		hiccup                time.Duration // of the cluster, twice in the surge
+		tick                  time.Duration
 	}{
 		"one client":          {clients: 1},
 		"20 clients":          {clients: 20},
 		"with hiccups":        {clients: 8, hiccup: 550 * time.Millisecond},
+		"answers in waves":    {clients: 20, tick: 250 * time.Millisecond},
 		"20 without batching": {clients: 20, alone: true},
 		"beside quick reads":  {clients: 1, alone: true, reads: true},
 		"at a distance":       {clients: 1, distance: 50 * time.Millisecond},
@@ -119,6 +122,7 @@ func TestSurge(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				cluster := &busyCluster{perCall: time.Second / capacity, distance: test.distance + time.Millisecond, backlogMax: test.backlogMax}
+				cluster.tick = test.tick
 				sharing, limited, unknownMax := client.WithSharing(), context.WithTimeout, int64(0.01*2*capacity*surge)
 				if test.alone {
 					sharing = client.WithoutSharing()
@@ -233,11 +237,13 @@ func TestSlowNetworkIsNoOverload(t *testing.T) {
 	for name, test := range map[string]struct {
 		latency, jitter, rise time.Duration
 		settled               time.Duration // no later call may fail
+		quickReads            bool
 	}{
 		"half of the timeout": {latency: 500 * ms},
 		"three quarters":      {latency: 750 * ms},
 		"nine tenths":         {latency: 900 * ms},
 		"with jitter":         {latency: 450 * ms, jitter: 300 * ms},
+		"a slow disk":         {latency: 750 * ms, quickReads: true},
 		"a slow drift":        {latency: 500 * ms, rise: 30 * time.Second},
 		"rising like a surge": {latency: 750 * ms, rise: 2 * time.Second, settled: 20 * time.Second},
 	} {
@@ -246,7 +252,7 @@ func TestSlowNetworkIsNoOverload(t *testing.T) {
 				began := time.Now()
 				network := roundTripper(func(r *http.Request) (*http.Response, error) {
 					cluster := &busyCluster{distance: ms}
-					if since := time.Since(began) - time.Second; since > 0 {
+					if since := time.Since(began) - time.Second; since > 0 && r.Method == http.MethodPost && r.URL.RawQuery == "" {
 						risen := min(1, float64(since)/float64(test.rise+1))
 						random := rand.New(rand.NewPCG(1, uint64(since)))
 						cluster.distance += time.Duration(risen*float64(test.latency) + random.Float64()*float64(test.jitter))
@@ -266,6 +272,9 @@ func TestSlowNetworkIsNoOverload(t *testing.T) {
 							failed.Add(1)
 						}
 					})
+					if test.quickReads {
+						calls.Go(func() { _, _ = c.GetStale(t.Context(), "g") })
+					}
 					time.Sleep(time.Duration(random.ExpFloat64() * float64(5*ms)))
 				}
 				calls.Wait()

@@ -7,12 +7,15 @@
  * @property {number} inFlight how many calls were in flight when it was sent
  * @property {number} used the same, or how many are in flight now if that is more
  * @property {number} weight the weights of one round trip add up to 1
+ * @property {boolean} isSurge more calls are in flight than the latency alone explains
  */
 
 // How long a call should queue in the nodes: a share of its time limit, within these bounds.
 const DELAY_SHARE = 1 / 8
 const DELAY_MIN_MS = 20
 export const DELAY_MAX_MS = 400
+// How much slower than a response the baseline can be. Faster ones follow a mere hiccup.
+const JITTER = 1.5
 // How many round trips the baseline lags behind a rising latency. A surge is faster.
 const DRIFT_ROUNDS = 8
 // A trial shows that load is not the cause, if so many round trips of cuts leave this share of the latency.
@@ -52,16 +55,15 @@ export class Baseline {
    */
   measure(sample, isLimited) {
     const { tookMs, weight } = sample
-    const last = this.#last ?? sample
-    this.latencyMs ||= tookMs
+    if (!this.#last) [this.latencyMs, this.#typicalMs, this.#leastMs] = [tookMs, tookMs, tookMs]
+    let harmless = 0
+    if (isLimited) harmless = this.#continueTrial(sample)
+    else this.#follow(sample, this.#last ?? sample)
+    this.latencyMs = Math.min(this.latencyMs, Math.max(JITTER * tookMs, this.#typicalMs))
+    this.#leastMs = Math.min(this.#leastMs, tookMs)
+    this.#typicalMs = towards(this.#typicalMs, tookMs, weight)
     this.#last = sample
-    this.#typicalMs = towards(this.#typicalMs || tookMs, tookMs, weight)
-    this.#leastMs = Math.min(this.#leastMs || tookMs, tookMs)
-    const isBeyondJitter = tookMs < this.latencyMs / 2
-    if (isBeyondJitter) this.latencyMs = towards(this.latencyMs, tookMs, weight)
-    if (isLimited) return this.#continueTrial(sample)
-    this.#follow(sample, last)
-    return 0
+    return harmless
   }
 
   /** Forgets every rise. */
@@ -76,10 +78,11 @@ export class Baseline {
    *
    * @type {(sample: Sample, last: Sample) => void}
    */
-  #follow({ tookMs, budgetMs, inFlight, weight }, last) {
+  #follow({ tookMs, budgetMs, inFlight, weight, isSurge }, last) {
     this.#trial = undefined
     const explainedMs = last.tookMs * Math.max(1, inFlight / last.inFlight)
-    if (tookMs > explainedMs + delayMs(budgetMs)) this.latencyMs = Math.max(this.latencyMs, tookMs)
+    const isJump = tookMs > Math.max(explainedMs + delayMs(budgetMs), 2 * this.#typicalMs)
+    if (isJump && !isSurge) this.latencyMs = Math.max(this.latencyMs, tookMs)
     else this.latencyMs = towards(this.latencyMs, tookMs, weight / DRIFT_ROUNDS)
   }
 

@@ -20,6 +20,9 @@ const CALLS_AT_START = 1024
 export const REQUESTS_MAX = 256
 // For so many round trips, a client counts as limited after it has reached its limit.
 const LIMITED_ROUNDS = 2
+// Calls surge if they arrive so many times as fast as they were served in about this time.
+const SURGE_FACTOR = 1.5
+const RATE_WINDOW_MS = 4000
 // Each client takes so many calls more than its share. That evens out the shares over time.
 const EXTRA_CALLS = 2
 // The weight of a faster response in latencyMs.
@@ -35,6 +38,7 @@ export class Limit {
   #baselines = { change: new Baseline(), read: new Baseline() }
   /** See LIMITED_ROUNDS. */
   #limitedFor = 0
+  #served = new Rate()
   #unlimited
 
   /** @param {boolean} unlimited there is always room */
@@ -95,7 +99,9 @@ export class Limit {
   #measure(baseline, { calls, inFlight, budgetMs }, tookMs) {
     const used = Math.max(inFlight, this.#calls)
     const weight = calls / used
-    const harmless = baseline.measure({ tookMs, budgetMs, inFlight, used, weight }, this.#limitedFor > 0)
+    const isSurge = this.#calls > SURGE_FACTOR * this.#served.perMs * tookMs + CALLS_MIN
+    this.#served.add(calls)
+    const harmless = baseline.measure({ tookMs, budgetMs, inFlight, used, weight, isSurge }, this.#limitedFor > 0)
     this.#callsMax = Math.max(this.#callsMax, harmless)
     this.#limitedFor -= weight
     this.latencyMs = Math.max(tookMs, this.latencyMs + SMOOTHING * (tookMs - this.latencyMs))
@@ -115,5 +121,26 @@ export class Limit {
     const from = used > CALLS_MIN && !isOutlier ? Math.min(this.#callsMax, used) : this.#callsMax
     const to = Math.max(from * (1 - calls / Math.max(used, CALLS_MIN) / 2), fitting, CALLS_MIN)
     this.#callsMax = Math.min(this.#callsMax, to)
+  }
+}
+
+/** A moving average of calls per millisecond. */
+class Rate {
+  #calls = 0
+  #ms = 1
+  #addedMs = Infinity
+
+  get perMs() {
+    return this.#calls / this.#ms
+  }
+
+  /** @param {number} calls */
+  add(calls) {
+    const nowMs = Date.now()
+    const passedMs = Math.max(0, nowMs - this.#addedMs)
+    const decay = Math.exp(-passedMs / RATE_WINDOW_MS)
+    this.#calls = decay * this.#calls + calls
+    this.#ms = decay * this.#ms + passedMs
+    this.#addedMs = nowMs
   }
 }
