@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"tally/httpapi/internal/watching"
@@ -23,7 +24,8 @@ type connection struct {
 	*connlimit.Conn                // its rank is connlimit.Busy while it is busy, and otherwise 0
 	pacer           watching.Pacer // shared by the connection's long polls
 	set             *connlimit.Set
-	admitted        bool // the node had memory for one of its requests
+	admitted        bool                          // the node had memory for one of its requests
+	remote          atomic.Pointer[parsedAddress] // see remoteAddress
 }
 
 // remove forgets a connection that a stream has taken from net/http, and has closed.
