@@ -26,9 +26,10 @@ const TRIAL_SHARE = 0.9
 export class Baseline {
   /** The latency that less load would not remove. */
   latencyMs = 0
+  /** The latency of the fastest response. */
+  leastMs = 0
   /** The smoothed latency of responses. */
   #typicalMs = 0
-  #leastMs = 0
   /** @type {Sample | undefined} */
   #last
   /**
@@ -55,12 +56,12 @@ export class Baseline {
    */
   measure(sample, isLimited) {
     const { tookMs, weight } = sample
-    if (!this.#last) [this.latencyMs, this.#typicalMs, this.#leastMs] = [tookMs, tookMs, tookMs]
+    if (!this.#last) [this.latencyMs, this.#typicalMs, this.leastMs] = [tookMs, tookMs, tookMs]
     let harmless = 0
     if (isLimited) harmless = this.#continueTrial(sample)
     else this.#follow(sample, this.#last ?? sample)
     this.latencyMs = Math.min(this.latencyMs, Math.max(JITTER * tookMs, this.#typicalMs))
-    this.#leastMs = Math.min(this.#leastMs, tookMs)
+    this.leastMs = Math.min(this.leastMs, tookMs)
     this.#typicalMs = towards(this.#typicalMs, tookMs, weight)
     this.#last = sample
     return harmless
@@ -68,7 +69,7 @@ export class Baseline {
 
   /** Forgets every rise. */
   reset() {
-    this.latencyMs = this.#leastMs
+    this.latencyMs = this.leastMs
     this.#trial = undefined
   }
 
@@ -94,7 +95,7 @@ export class Baseline {
     if (!this.isExceeded(budgetMs)) {
       this.#trial = undefined
     } else if (!trial || typicalMs <= Math.max(targetMs, TRIAL_SHARE * trial.latencyMs)) {
-      this.latencyMs = this.#leastMs
+      this.latencyMs = this.leastMs
       this.#trial = { calls: used, latencyMs: typicalMs, rounds: 0 }
     } else if (trial.rounds < TRIAL_ROUNDS || tookMs < TRIAL_SHARE * trial.latencyMs) {
       trial.rounds += weight

@@ -52,9 +52,9 @@ export class Limit {
     return this.#requests < REQUESTS_MAX ? Math.floor(this.#callsMax) - this.#calls : 0
   }
 
-  /** How much of a change's latency is caused by load. One very late response must not count in full. */
+  /** How much of a change's latency may be caused by load. One very late response must not count in full. */
   get queueingMs() {
-    return Math.min(Math.max(0, this.latencyMs - this.#baselines.change.latencyMs), DELAY_MAX_MS)
+    return Math.min(Math.max(0, this.latencyMs - this.#baselines.change.leastMs), DELAY_MAX_MS)
   }
 
   /** How many requests are in progress. */
