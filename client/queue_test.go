@@ -16,6 +16,7 @@ import (
 
 	"tally/client"
 	"tally/counter"
+	"tally/internal/testkit/need"
 )
 
 // busyCluster makes changes one after the other in virtual time, even for callers who have left.
@@ -120,6 +121,9 @@ func TestSurge(t *testing.T) {
 		"nodes refuse":        {clients: 20, backlogMax: 100 * time.Millisecond},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if name != "one client" {
+				need.Slow(t)
+			}
 			synctest.Test(t, func(t *testing.T) {
 				cluster := &busyCluster{perCall: time.Second / capacity, distance: test.distance + time.Millisecond, backlogMax: test.backlogMax}
 				cluster.tick = test.tick

@@ -16,6 +16,7 @@ import (
 
 	"tally/counter"
 	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/need"
 	"tally/server"
 )
 
@@ -276,6 +277,7 @@ func TestOldPositionsDoNotReplaceReads(t *testing.T) {
 // changes, takes all watches, and sends bodies that do not end, all at once. Meanwhile the leader
 // crashes. Everybody else is served, their retries count once, and the memory stays bounded.
 func TestOneUserDoesEverything(t *testing.T) {
+	need.Slow(t)
 	const (
 		duration = 15 * time.Second
 		users    = 5

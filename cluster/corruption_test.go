@@ -15,6 +15,7 @@ import (
 
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/metrictest"
+	"tally/internal/testkit/need"
 	"tally/server"
 	"tally/storage"
 )
@@ -186,6 +187,7 @@ func TestOnlyAnIntactSnapshotCovers(t *testing.T) {
 
 // A running node finds corruption that nothing reads, and repairs it. It then starts again.
 func TestRunningNodeRepairsItself(t *testing.T) {
+	need.Slow(t)
 	inLog := func(text string) func(*testing.T, disks, *clustertest.Node) {
 		return func(t *testing.T, d disks, n *clustertest.Node) { damageText(t, d.path(n), text) }
 	}

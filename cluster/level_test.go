@@ -9,6 +9,7 @@ import (
 	"tally/counter"
 	"tally/fsm"
 	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/need"
 	"tally/server"
 	"tally/storage"
 )
@@ -72,6 +73,7 @@ func TestNewClusterStartsAtTheHighestCommonLevel(t *testing.T) {
 // One node after the other is upgraded. The level rises ten minutes after the last upgrade. Until
 // then, a node can return to its older build and lead.
 func TestLevelRisesAfterAnUpgrade(t *testing.T) {
+	need.Slow(t)
 	clustertest.Run(t, stoppedAndQuiet, func(t *testing.T, c *clustertest.Cluster) {
 		newClusterOf(c, 1, 1, 1)
 		n1, n2, n3 := c.Node("n1"), c.Node("n2"), c.Node("n3")

@@ -10,6 +10,7 @@ import (
 
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/memdisk"
+	"tally/internal/testkit/need"
 	"tally/server"
 	"tally/storage"
 )
@@ -87,6 +88,7 @@ func TestLogIsShorterThanTheSnapshot(t *testing.T) {
 // A node takes a snapshot in each pause between large changes. The limit must hold for these
 // snapshots too, even if they are larger than it.
 func TestLogIsBoundedAfterPauses(t *testing.T) {
+	need.Slow(t)
 	const limit = 5 << 20
 	bound := func(config *server.Config) { config.LogBytesMax = limit }
 	clustertest.Run(t, clustertest.Options{Nodes: 1, Configure: bound}, func(t *testing.T, c *clustertest.Cluster) {

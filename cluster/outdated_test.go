@@ -9,6 +9,7 @@ import (
 
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/memdisk"
+	"tally/internal/testkit/need"
 	"tally/peer"
 	"tally/storage"
 )
@@ -127,6 +128,7 @@ func TestOldDataOfTheFounder(t *testing.T) {
 
 // Restarts, crashes and snapshots on sound disks must not look like an old copy.
 func TestRestartsAreNotTakenForOldData(t *testing.T) {
+	need.Slow(t)
 	for name, end := range map[string]func(*clustertest.Node){
 		"killed":     (*clustertest.Node).Kill,
 		"power loss": (*clustertest.Node).Crash,

@@ -8,6 +8,7 @@ import (
 
 	"tally/counter"
 	"tally/fsm"
+	"tally/internal/testkit/need"
 	"tally/jepsen-lite/checker"
 	"tally/jepsen-lite/history"
 	"tally/jepsen-lite/journal"
@@ -16,6 +17,7 @@ import (
 // TestFalsified changes one thing in a valid run. The named checks must report it, and other checks
 // may report it too.
 func TestFalsified(t *testing.T) {
+	need.Slow(t)
 	for _, test := range []struct {
 		name    string
 		falsify func(t *testing.T, f *files)

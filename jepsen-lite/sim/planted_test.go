@@ -11,6 +11,7 @@ import (
 	"tally/counter"
 	"tally/fsm"
 	"tally/httpapi"
+	"tally/internal/testkit/need"
 	"tally/jepsen-lite/checker"
 	"tally/jepsen-lite/journal"
 	"tally/jepsen-lite/sim"
@@ -19,6 +20,7 @@ import (
 
 // TestPlantedBugsAreFound plants bugs. Each must make a run invalid.
 func TestPlantedBugsAreFound(t *testing.T) {
+	need.Slow(t)
 	for _, tt := range []struct {
 		name      string
 		planted   sim.Planted

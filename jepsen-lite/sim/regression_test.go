@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"tally/internal/testkit/need"
 	"tally/jepsen-lite/checker"
 	"tally/jepsen-lite/sim"
 	"tally/server"
@@ -15,6 +16,7 @@ import (
 // TestSeedsThatFoundBugs repeats runs that found bugs. Each makes only the faults that matter,
 // because a new kind of fault changes the order of the others. nil means all faults.
 func TestSeedsThatFoundBugs(t *testing.T) {
+	need.Slow(t)
 	for _, tt := range []struct {
 		seed  uint64
 		only  []string
