@@ -9,7 +9,7 @@ const (
 	// The load may raise the latency to a quarter of an attempt's time, or by an eighth of it, within these
 	// bounds. Less makes Raft's batches small. The rest is for a cluster that suddenly slows down.
 	delayMin, delayMax = 20 * time.Millisecond, 250 * time.Millisecond
-	// jitter is how much slower than a response the baseline can be. Faster ones follow a mere hiccup.
+	// A response that is jitter times faster than the baseline lowers it, because the rise was a hiccup.
 	jitter = 1.5
 	// Calls surge if they arrive surgeFactor times as fast as they were served in about the last rateWindow.
 	surgeFactor = 1.5

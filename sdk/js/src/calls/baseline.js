@@ -14,7 +14,7 @@
 const DELAY_SHARE = 1 / 8
 const DELAY_MIN_MS = 20
 export const DELAY_MAX_MS = 400
-// How much slower than a response the baseline can be. Faster ones follow a mere hiccup.
+// A response that is so many times faster than the baseline lowers it, because the rise was a hiccup.
 const JITTER = 1.5
 // How many round trips the baseline lags behind a rising latency. A surge is faster.
 const DRIFT_ROUNDS = 8
