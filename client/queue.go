@@ -43,10 +43,11 @@ type line struct {
 
 // kind has everything that calls must have in common to share a request.
 type kind struct {
-	form  *sharedForm // nil for a call that is sent alone
-	token string
-	left  time.Duration // until the deadline; see roundTime
-	retry bool
+	form    *sharedForm // nil for a call that is sent alone
+	token   string
+	left    time.Duration // until the deadline; see roundTime
+	retry   bool
+	changes bool
 }
 
 // waiter is a call in a flight.
@@ -76,8 +77,9 @@ type flight struct {
 	linger time.Duration // how long it waits for more calls
 
 	sent      time.Time
-	load      int // of the client at that time
-	abandoned int // calls that have left since
+	load      int     // of the client at that time
+	rate      float64 // of arriving calls at that time
+	abandoned int     // calls that have left since
 	cancel    context.CancelFunc
 }
 
@@ -110,15 +112,17 @@ func (f *flight) size() int { return requestLoad + len(f.calls) }
 func (q *queue) join(k kind, w *waiter) *flight {
 	q.mu.Lock()
 	defer q.mu.Unlock()
+	now := time.Now()
+	q.limiter.arrive(q.loadLocked(), now)
 	f := q.open[k]
 	isNew := f == nil || w.deadline.Sub(f.deadline) > k.left/4
 	if isNew {
-		f = &flight{kind: k, done: make(chan struct{}), deadline: w.deadline, allowed: w.allowed, line: &q.first, queued: time.Now()}
+		f = &flight{kind: k, done: make(chan struct{}), deadline: w.deadline, allowed: w.allowed, line: &q.first, queued: now}
 		if k.retry {
 			f.line = &q.retries
 		}
 		linger := max(lingerTime, q.limiter.base.typical/eagerRequests)
-		spare := max(k.left-max(q.limiter.base.typical, q.limiter.base.latency), k.left/8)
+		spare := max(k.left-q.limiter.base.high, k.left/8)
 		f.linger = min(linger*time.Duration(q.byKind[k]/eagerRequests), w.allowed/4, spare/4)
 		f.place = f.line.waiting.PushBack(f)
 		q.open[k] = f
@@ -181,8 +185,11 @@ func (q *queue) leave(f *flight, w *waiter) (sent bool) {
 func (q *queue) finish(f *flight, p pressure) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	s := sample{size: f.size(), load: f.load, loadAfter: q.loadLocked(), ended: time.Now(), allowed: f.allowed}
-	s.callsAfter, s.latency = s.loadAfter-requestLoad*q.requests, s.ended.Sub(f.sent)
+	now := time.Now()
+	s := sample{
+		calls: len(f.calls), changes: f.changes, load: f.load, loadAfter: q.loadLocked(), rate: f.rate,
+		sent: f.sent, ended: now, latency: now.Sub(f.sent), allowed: f.allowed,
+	}
 	if p == congested {
 		q.overdueLocked(f)
 	}
@@ -292,7 +299,7 @@ func (q *queue) startLocked(f *flight) {
 // sealLocked fixes the calls of a request, and decides who sends it.
 func (q *queue) sealLocked(f *flight) {
 	q.closeLocked(f)
-	f.sent, f.load = time.Now(), q.loadLocked()
+	f.sent, f.load, f.rate = time.Now(), q.loadLocked(), q.limiter.demand.arrived.calls
 	switch len(f.calls) {
 	case 0:
 		q.releaseLocked(f)

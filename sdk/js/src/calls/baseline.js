@@ -4,14 +4,11 @@
  * @typedef {object} Sample a request that was served
  * @property {number} tookMs
  * @property {number} budgetMs
- * @property {number} inFlight how many calls were in flight when it was sent
- * @property {number} used the same, or how many are in flight now if that is more
+ * @property {number} used how many calls were in flight when it was sent, or are now if that is more
  * @property {number} weight the weights of one round trip add up to 1
- * @property {boolean} isSurge more calls are in flight than the latency alone explains
  */
 
-// How long a call should queue in the nodes: a share of its time limit, within these bounds.
-const DELAY_SHARE = 1 / 8
+// The load may raise the latency to a quarter of an attempt's time, or by an eighth of it, within these bounds.
 const DELAY_MIN_MS = 20
 export const DELAY_MAX_MS = 400
 // A response that is so many times faster than the baseline lowers it, because the rise was a hiccup.
@@ -29,9 +26,9 @@ export class Baseline {
   /** The latency of the fastest response. */
   leastMs = 0
   /** The smoothed latency of responses. */
-  #typicalMs = 0
-  /** @type {Sample | undefined} */
-  #last
+  typicalMs = 0
+  /** The served request that was sent last. */
+  #last = { number: 0, tookMs: 0, previousMs: 0 }
   /**
    * A period of late responses, in which the limit falls. It has the calls at its start, and the highest latency.
    *
@@ -41,12 +38,17 @@ export class Baseline {
 
   /** @param {number} budgetMs returns the latency that attempts with this time limit may have */
   targetMs(budgetMs) {
-    return this.latencyMs + delayMs(budgetMs)
+    return this.latencyMs + this.#delayMs(budgetMs)
   }
 
   /** @param {number} budgetMs reports whether most responses are delayed, and not just a few */
   isExceeded(budgetMs) {
-    return this.#typicalMs > this.latencyMs + delayMs(budgetMs) / 2
+    return this.typicalMs > this.latencyMs + this.#delayMs(budgetMs) / 2
+  }
+
+  /** @param {Sample} sample reports whether neither this response nor the recent ones show a queue */
+  isPrompt({ tookMs }) {
+    return Math.max(tookMs, this.typicalMs) <= this.latencyMs + DELAY_MIN_MS
   }
 
   /**
@@ -56,15 +58,26 @@ export class Baseline {
    */
   measure(sample, isLimited) {
     const { tookMs, weight } = sample
-    if (!this.#last) [this.latencyMs, this.#typicalMs, this.leastMs] = [tookMs, tookMs, tookMs]
+    if (this.typicalMs === 0) [this.latencyMs, this.typicalMs, this.leastMs] = [tookMs, tookMs, tookMs]
     let harmless = 0
     if (isLimited) harmless = this.#continueTrial(sample)
-    else this.#follow(sample, this.#last ?? sample)
-    this.latencyMs = Math.min(this.latencyMs, Math.max(JITTER * tookMs, this.#typicalMs))
+    else this.#drift(sample)
+    this.latencyMs = Math.min(this.latencyMs, Math.max(JITTER * tookMs, this.typicalMs))
     this.leastMs = Math.min(this.leastMs, tookMs)
-    this.#typicalMs = towards(this.#typicalMs, tookMs, weight)
-    this.#last = sample
+    this.typicalMs = towards(this.typicalMs, tookMs, weight)
     return harmless
+  }
+
+  /**
+   * Records a served request, and returns the latencies of the last two that were not overtaken, newest
+   * first. A queue delays all requests, and jitter only some.
+   *
+   * @param {number} number counts the requests in the order in which they were sent
+   * @param {number} tookMs
+   */
+  withoutJitter(number, tookMs) {
+    if (number > this.#last.number) this.#last = { number, tookMs, previousMs: this.#last.tookMs }
+    return [this.#last.tookMs, this.#last.previousMs]
   }
 
   /** Forgets every rise. */
@@ -73,24 +86,21 @@ export class Baseline {
     this.#trial = undefined
   }
 
-  /**
-   * Accepts the changes of latency that a surge cannot have caused. A queue grows gradually, and in
-   * proportion to the load.
-   *
-   * @type {(sample: Sample, last: Sample) => void}
-   */
-  #follow({ tookMs, budgetMs, inFlight, weight, isSurge }, last) {
+  /** @param {number} budgetMs */
+  #delayMs(budgetMs) {
+    return Math.min(Math.max(budgetMs / 8, budgetMs / 4 - this.latencyMs, DELAY_MIN_MS), DELAY_MAX_MS)
+  }
+
+  /** @param {Sample} sample */
+  #drift({ tookMs, weight }) {
     this.#trial = undefined
-    const explainedMs = last.tookMs * Math.max(1, inFlight / last.inFlight)
-    const isJump = tookMs > Math.max(explainedMs + delayMs(budgetMs), 2 * this.#typicalMs)
-    if (isJump && !isSurge) this.latencyMs = Math.max(this.latencyMs, tookMs)
-    else this.latencyMs = towards(this.latencyMs, tookMs, weight / DRIFT_ROUNDS)
+    this.latencyMs = towards(this.latencyMs, tookMs, weight / DRIFT_ROUNDS)
   }
 
   /** @param {Sample} sample blames the load for a rise of the latency, until less load has proved useless */
   #continueTrial({ tookMs, budgetMs, used, weight }) {
     const trial = this.#trial
-    const typicalMs = this.#typicalMs
+    const typicalMs = this.typicalMs
     const targetMs = this.targetMs(budgetMs)
     if (!this.isExceeded(budgetMs)) {
       this.#trial = undefined
@@ -107,11 +117,6 @@ export class Baseline {
     }
     return 0
   }
-}
-
-/** @param {number} budgetMs */
-function delayMs(budgetMs) {
-  return Math.max(DELAY_MIN_MS, Math.min(DELAY_SHARE * budgetMs, DELAY_MAX_MS))
 }
 
 /** @type {(average: number, value: number, weight: number) => number} returns the next value of a moving average */

@@ -2,14 +2,17 @@
 // the cluster nothing and can fail definitely.
 
 import { Baseline, DELAY_MAX_MS } from './baseline.js'
+import { Demand } from './demand.js'
 
 /**
  * @typedef {object} Flight a request in progress
+ * @property {number} number from 1
  * @property {number} calls
  * @property {boolean} mutates
  * @property {number} budgetMs the time limit of its attempts
  * @property {number} sentMs by Date.now
  * @property {number} inFlight how many calls were in flight when it was sent, with its own
+ * @property {number} rate of arriving calls at that time
  *
  * @typedef {'served' | 'overloaded' | 'unanswered' | 'other'} Outcome 'other' says nothing about the load
  */
@@ -20,9 +23,8 @@ const CALLS_AT_START = 1024
 export const REQUESTS_MAX = 256
 // For so many round trips, a client counts as limited after it has reached its limit.
 const LIMITED_ROUNDS = 2
-// Calls surge if they arrive so many times as fast as they were served in about this time.
-const SURGE_FACTOR = 1.5
-const RATE_WINDOW_MS = 4000
+// At a proven rate, the limit is so many times its use. That leaves room for the calls that wait for a bulk.
+const HEADROOM = 2
 // Each client takes so many calls more than its share. That evens out the shares over time.
 const EXTRA_CALLS = 2
 // The weight of a faster response in latencyMs.
@@ -34,11 +36,12 @@ export class Limit {
   #callsMax = CALLS_AT_START
   #calls = 0
   #requests = 0
+  #begun = 0
   /** Only changes wait for disks. */
   #baselines = { change: new Baseline(), read: new Baseline() }
   /** See LIMITED_ROUNDS. */
   #limitedFor = 0
-  #served = new Rate()
+  #demand = new Demand()
   #unlimited
 
   /** @param {boolean} unlimited there is always room */
@@ -62,6 +65,22 @@ export class Limit {
     return this.#requests
   }
 
+  get #isLimited() {
+    return this.#limitedFor > 0
+  }
+
+  /** Whether a late response lowers the limit. */
+  get #blamesLoad() {
+    return this.#isLimited || this.#demand.isTooHigh
+  }
+
+  /** @param {number} calls of a new attempt. At a proven rate, the limit stays ahead of its use. */
+  arrive(calls) {
+    this.#demand.arrived.add(calls)
+    if (this.#blamesLoad || this.#demand.isSurge || this.room <= 0) return
+    this.#callsMax = Math.max(this.#callsMax, HEADROOM * this.#calls)
+  }
+
   /**
    * @param {number} calls
    * @param {boolean} mutates
@@ -71,7 +90,9 @@ export class Limit {
   begin(calls, mutates, budgetMs) {
     this.#calls += calls
     this.#requests++
-    return { calls, mutates, budgetMs, sentMs: Date.now(), inFlight: this.#calls }
+    this.#begun++
+    const rate = this.#demand.arrived.calls
+    return { number: this.#begun, calls, mutates, budgetMs, sentMs: Date.now(), inFlight: this.#calls, rate }
   }
 
   /**
@@ -82,26 +103,45 @@ export class Limit {
     const tookMs = Math.max(1, Date.now() - flight.sentMs)
     const baseline = this.#baselines[flight.mutates ? 'change' : 'read']
     if (this.#calls >= Math.floor(this.#callsMax)) this.#limitedFor = LIMITED_ROUNDS
-    if (outcome === 'served') this.#measure(baseline, flight, tookMs)
-    else if (outcome !== 'other' && this.#limitedFor > 0) baseline.reset()
-    // Under load, latency is proportional to the calls in flight (Little's law).
-    const ratio = baseline.targetMs(flight.budgetMs) / tookMs
-    const fitting = flight.inFlight * ratio + EXTRA_CALLS
-    const isOutlier = !baseline.isExceeded(flight.budgetMs)
-    if (outcome === 'overloaded') this.#shrink(flight, 0, false)
-    else if (outcome === 'served' && fitting > this.#callsMax) this.#grow(flight, fitting)
-    else if (outcome !== 'other' && ratio < 1) this.#shrink(flight, fitting, isOutlier)
+    if (outcome === 'served') this.#adaptToResponse(baseline, flight, tookMs)
+    else if (outcome !== 'other') this.#adaptToFailure(baseline, flight, tookMs, outcome)
+    if (this.#isLimited && this.#demand.isTooHigh) this.#demand.proven = 0
     this.#calls -= flight.calls
     this.#requests--
   }
 
   /** @type {(baseline: Baseline, flight: Flight, tookMs: number) => void} */
-  #measure(baseline, { calls, inFlight, budgetMs }, tookMs) {
+  #adaptToResponse(baseline, flight, tookMs) {
+    const [queueingMs, previousMs] = baseline.withoutJitter(flight.number, tookMs)
+    const isLate = Math.min(queueingMs, previousMs) > baseline.targetMs(flight.budgetMs)
+    this.#demand.recordServed(flight, { queueingMs, isLate }, baseline.typicalMs)
+    this.#measure(baseline, flight, tookMs)
+    const ratio = baseline.targetMs(flight.budgetMs) / queueingMs
+    const fitting = fittingCalls(flight, ratio)
+    if (fitting > this.#callsMax) this.#grow(flight, fitting)
+    else if (ratio < 1 && this.#blamesLoad) this.#shrink(flight, fitting, !baseline.isExceeded(flight.budgetMs))
+  }
+
+  /** @type {(baseline: Baseline, flight: Flight, tookMs: number, outcome: Outcome) => void} */
+  #adaptToFailure(baseline, flight, tookMs, outcome) {
+    this.#demand.recordFailed(flight)
+    if (this.#isLimited) baseline.reset()
+    if (outcome === 'overloaded') return this.#shrink(flight, 0, false)
+    const ratio = baseline.targetMs(flight.budgetMs) / tookMs
+    if (ratio >= 1 || !this.#blamesLoad) return
+    const isOutlier = !baseline.isExceeded(flight.budgetMs)
+    this.#shrink(flight, fittingCalls(flight, ratio), isOutlier)
+    // The cluster may still be working on these calls, so others must not take their room.
+    if (!isOutlier) this.#callsMax = Math.max(this.#callsMax - flight.calls, CALLS_MIN)
+  }
+
+  /** @type {(baseline: Baseline, flight: Flight, tookMs: number) => void} */
+  #measure(baseline, { calls, inFlight, budgetMs, rate }, tookMs) {
     const used = Math.max(inFlight, this.#calls)
     const weight = calls / used
-    const isSurge = this.#calls > SURGE_FACTOR * this.#served.perMs * tookMs + CALLS_MIN
-    this.#served.add(calls)
-    const harmless = baseline.measure({ tookMs, budgetMs, inFlight, used, weight, isSurge }, this.#limitedFor > 0)
+    const sample = { tookMs, budgetMs, used, weight }
+    const harmless = baseline.measure(sample, this.#isLimited)
+    if (!this.#isLimited && baseline.isPrompt(sample)) this.#demand.proven = Math.max(this.#demand.proven, rate)
     this.#callsMax = Math.max(this.#callsMax, harmless)
     this.#limitedFor -= weight
     this.latencyMs = Math.max(tookMs, this.latencyMs + SMOOTHING * (tookMs - this.latencyMs))
@@ -124,23 +164,7 @@ export class Limit {
   }
 }
 
-/** A moving average of calls per millisecond. */
-class Rate {
-  #calls = 0
-  #ms = 1
-  #addedMs = Infinity
-
-  get perMs() {
-    return this.#calls / this.#ms
-  }
-
-  /** @param {number} calls */
-  add(calls) {
-    const nowMs = Date.now()
-    const passedMs = Math.max(0, nowMs - this.#addedMs)
-    const decay = Math.exp(-passedMs / RATE_WINDOW_MS)
-    this.#calls = decay * this.#calls + calls
-    this.#ms = decay * this.#ms + passedMs
-    this.#addedMs = nowMs
-  }
+/** @type {(flight: Flight, ratio: number) => number} under load, latency is proportional to the calls in flight (Little's law) */
+function fittingCalls({ inFlight }, ratio) {
+  return inFlight * ratio + EXTRA_CALLS
 }
