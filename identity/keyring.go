@@ -2,6 +2,7 @@ package identity
 
 import (
 	"errors"
+	"iter"
 	"slices"
 	"strings"
 
@@ -40,13 +41,23 @@ func newKeyring(keys []Key) *keyring {
 // parse verifies the signature of a token and decodes its claims. The error does not include that
 // of the library, which may quote the token.
 func (k *keyring) parse(token string, claims jwt.Claims) *counter.Error {
-	switch _, err := k.parser.ParseWithClaims(token, claims, k.candidates); {
+	var err error
+	onOwnStack(func() { _, err = k.parser.ParseWithClaims(token, claims, k.candidates) })
+	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, jwt.ErrTokenMalformed):
 		return errMalformed()
 	}
 	return refuse("the token is not signed with an accepted key (%s); get a new one from the right issuer", k.algorithms)
+}
+
+// onOwnStack calls f in a coroutine, which passes a panic on. Parsing a token would otherwise double the
+// stack of its connection, from 8 to 16 KiB.
+func onOwnStack(f func()) {
+	run, stop := iter.Pull(func(func(struct{}) bool) { f() })
+	defer stop()
+	run()
 }
 
 // candidates returns the keys that may have signed the token. The algorithms must match, and so
