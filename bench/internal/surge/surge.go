@@ -20,7 +20,8 @@ import (
 
 const (
 	capacityCallers = 512
-	capacityTime    = 5 * time.Second
+	// capacityTimeMax is long enough to include garbage collections, as a surge does.
+	capacityTimeMax = 15 * time.Second
 	// defaultWarmup lets the heaps grow first. Fresh memory is slow in a virtual machine.
 	defaultWarmup = 3 * time.Second
 	// crowdWarmup is short, so that most viewers connect in the surge.
@@ -139,7 +140,8 @@ func (r *run) capacity(ctx context.Context, s subject) (float64, error) {
 		return float64(r.Capacity), nil
 	}
 	s.kills, s.profiled, s.callers.Connected = nobody, false, true
-	plan := s.plan(0, 0, capacityTime, 0)
+	length := min(s.length, capacityTimeMax)
+	plan := s.plan(0, 0, length, 0)
 	plan.Callers = cmp.Or(s.inFlight, capacityCallers)
 	o, err := r.play(ctx, s, s.name+"-capacity", plan)
 	if err != nil {
@@ -152,7 +154,7 @@ func (r *run) capacity(ctx context.Context, s subject) (float64, error) {
 	if failed := sum.Offered - sum.Done; failed > 0 || o.elections > 0 {
 		fmt.Printf("        The next capacity may be too low: %d failed calls, %d elections. %v\n", failed, o.elections, o.Examples)
 	}
-	return float64(sum.Answered) / capacityTime.Seconds(), nil
+	return float64(sum.Answered) / timeOf(plan.To-plan.From).Seconds(), nil
 }
 
 func (c Case) plan(capacity, factor float64, length, after time.Duration) offer.Plan {
