@@ -50,13 +50,16 @@ func (b *baseline) isPrompt(s sample) bool {
 }
 
 // measure records a response. It returns the load that a trial has shown to be harmless, or 0.
-func (b *baseline) measure(s sample, weight float64, isLimited bool) (harmless int) {
+func (b *baseline) measure(s sample, weight float64, isLimited, isSteady bool) (harmless int) {
 	if b.typical == 0 {
 		b.latency, b.typical, b.least = s.latency, s.latency, s.latency
 	}
-	if isLimited {
+	switch {
+	case isLimited:
 		harmless = b.continueTrial(s, weight)
-	} else {
+	case isSteady && b.isExceeded(s.allowed): // the cluster keeps up, so it has no growing queue
+		b.latency, b.trial = towards(b.latency, s.latency, weight), trial{}
+	default:
 		b.latency, b.trial = towards(b.latency, s.latency, weight/driftRounds), trial{}
 	}
 	if s.latency >= b.typical/4 { // a quick read says nothing about a slow disk

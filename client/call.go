@@ -154,7 +154,8 @@ func (c *call) delay(f *failure) {
 func (c *call) record(ctx context.Context, f *failure) {
 	unanswered := f.refusal == nil && f.definite
 	outage := c.last != nil && (errors.Is(c.last.err, counter.NoLeader) || errors.Is(c.last.err, counter.DiskFull) || errors.Is(c.last.err, counter.WrongCluster))
-	if c.last != nil && ctx.Err() != nil || outage && unanswered {
+	isOver := ctx.Err() != nil || f.refusal == nil && time.Until(c.deadline) <= 0 // the timer of ctx can be late
+	if c.last != nil && isOver || outage && unanswered {
 		return
 	}
 	c.last = f
@@ -244,6 +245,9 @@ func (shedError) Unwrap() []error {
 // over returns the error of a call that has run out of time.
 func (c *call) over(ctx context.Context) error {
 	switch {
+	case c.indefinite && ctx.Err() == nil && c.last != nil && errors.Is(c.last.err, context.DeadlineExceeded):
+		// A shared request ends at the first deadline of its calls, so shortly before this one.
+		return fmt.Errorf("%w (%w)", c.unknown(ctx), context.DeadlineExceeded)
 	case c.indefinite:
 		return c.unknown(ctx)
 	case c.last == nil:

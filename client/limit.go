@@ -25,43 +25,54 @@ const (
 // busy cluster is proportional to its load. If each client scales its load by target/latency,
 // their sum fits, however many they are.
 type limiter struct {
-	limit      float64
-	limitedFor float64 // see limitedRounds
-	base       baseline
-	demand     demand
-
-	lastChange, lastRead sample // the served requests that were sent last
+	limit          float64
+	limitedFor     float64 // see limitedRounds
+	base           baseline
+	reads, changes demand // apart, because a cluster can serve far more reads
 }
 
 // sample describes a request that has ended.
 type sample struct {
-	calls       int
-	changes     bool
-	load        int     // of the client, when the request was sent
-	loadAfter   int     // and when it ended
-	rate        float64 // of arriving calls, when it was sent
-	sent, ended time.Time
-	latency     time.Duration
-	queueing    time.Duration // the most of latency that a queue can explain
-	isLate      bool          // see withoutJitter
-	allowed     time.Duration // the time limit of an attempt
+	calls     int
+	changes   bool
+	load      int     // of the client, when the request was sent
+	loadAfter int     // and when it ended
+	rate      float64 // of arriving calls, when it was sent
+	sent      time.Time
+	latency   time.Duration
+	allowed   time.Duration // the time limit of an attempt
+}
+
+func (s sample) ended() time.Time { return s.sent.Add(s.latency) }
+
+func (l *limiter) demandOf(changes bool) *demand {
+	if changes {
+		return &l.changes
+	}
+	return &l.reads
 }
 
 func (l *limiter) isLimited() bool { return l.limitedFor > 0 }
 
 // blamesLoad reports whether a late response lowers the limit.
-func (l *limiter) blamesLoad() bool { return l.isLimited() || l.demand.isTooHigh }
+func (l *limiter) blamesLoad(d *demand) bool { return l.isLimited() || d.isTooHigh }
 
 // arrive records a new attempt. At a proven rate, the limit stays ahead of the load.
-func (l *limiter) arrive(load int, now time.Time) {
-	l.demand.arrived.add(1, now)
-	if !l.blamesLoad() && !l.demand.isSurge() && float64(load) < l.limit {
+func (l *limiter) arrive(changes bool, load int, now time.Time) {
+	d := l.demandOf(changes)
+	d.arrived.add(1, now)
+	if !l.blamesLoad(d) && !d.isSurge() && float64(load) < l.limit {
 		l.limit = max(l.limit, headroom*float64(load))
 	}
 }
 
 // adapt moves the limit towards the load that a sample suggests.
 func (l *limiter) adapt(s sample, p pressure) {
+	d := l.demandOf(s.changes)
+	if p == congested && d.isHasty(s) { // hasty callers must not lower the limit for all
+		d.served.add(s.calls, s.ended()) // the cluster has probably served them
+		return
+	}
 	size, load := float64(requestLoad+s.calls), max(s.load, s.loadAfter)
 	// The weights of one round trip add up to 1. A quick request counts less, so that many stale
 	// reads cannot hide slow changes.
@@ -70,12 +81,8 @@ func (l *limiter) adapt(s sample, p pressure) {
 	if float64(s.loadAfter) >= l.limit {
 		l.limitedFor = limitedRounds
 	}
-	s.queueing = s.latency
-	if p == served {
-		s.queueing, s.isLate = l.withoutJitter(s)
-	}
-	l.learn(s, p, weight)
-	factor := float64(l.base.target(s.allowed)) / float64(s.queueing+1)
+	l.learn(d, s, p, weight)
+	factor := float64(l.base.target(s.allowed)) / float64(d.last.latency+1)
 	if p == congested {
 		factor = cutMin
 	}
@@ -83,10 +90,10 @@ func (l *limiter) adapt(s sample, p pressure) {
 	case factor >= 1:
 		fits := float64(s.load)*min(factor, growthMax) + limitStep
 		l.limit += weight * max(fits-l.limit, 0)
-	case l.blamesLoad() && load > limitMin: // a lone slow call says nothing about the load
+	case l.blamesLoad(d) && load > limitMin: // a lone slow call says nothing about the load
 		if l.base.isExceeded(s.allowed) { // this is no outlier, so the load must stop growing at once
 			l.limit = min(l.limit, float64(max(s.load, load/2)))
-			if p == congested { // the cluster may still be working on the request
+			if p == congested && d.isOverrun(s.allowed) { // the cluster may still be working on the request
 				l.limit -= size
 			}
 		}
@@ -95,36 +102,23 @@ func (l *limiter) adapt(s sample, p pressure) {
 	}
 }
 
-// withoutJitter returns the latency of the last request that was not overtaken, and whether both it
-// and the previous one were late. A queue delays all requests, and jitter only some.
-func (l *limiter) withoutJitter(s sample) (_ time.Duration, isLate bool) {
-	last := &l.lastRead
-	if s.changes {
-		last = &l.lastChange
-	}
-	if !s.sent.Before(last.sent) {
-		s.isLate = min(s.latency, last.latency) > l.base.target(s.allowed)
-		*last = s
-	}
-	return last.latency, last.isLate
-}
-
 // learn updates the demand and the baseline.
-func (l *limiter) learn(s sample, p pressure, weight float64) {
+func (l *limiter) learn(d *demand, s sample, p pressure, weight float64) {
 	if p == served {
-		l.demand.recordServed(s, l.base.typical)
-		harmless := l.base.measure(s, weight, l.isLimited())
+		d.recordServed(s, &l.base)
+		isSteady := !d.isBehind && !d.isSurge()
+		harmless := l.base.measure(s, weight, l.isLimited(), isSteady)
 		l.limit = max(l.limit, float64(harmless))
 	} else {
-		l.demand.recordFailed(s)
-		if l.isLimited() {
+		d.recordFailed(s)
+		if l.isLimited() || d.isOverrun(s.allowed) {
 			l.base.reset()
 		}
 	}
 	switch {
-	case l.isLimited() && l.demand.isTooHigh:
-		l.demand.proven = 0
+	case l.isLimited() && d.isTooHigh:
+		d.proven = 0
 	case !l.isLimited() && p == served && l.base.isPrompt(s):
-		l.demand.proven = max(l.demand.proven, s.rate)
+		d.proven = max(d.proven, s.rate)
 	}
 }

@@ -113,7 +113,7 @@ func (q *queue) join(k kind, w *waiter) *flight {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	now := time.Now()
-	q.limiter.arrive(q.loadLocked(), now)
+	q.limiter.arrive(k.changes, q.loadLocked(), now)
 	f := q.open[k]
 	isNew := f == nil || w.deadline.Sub(f.deadline) > k.left/4
 	if isNew {
@@ -185,10 +185,9 @@ func (q *queue) leave(f *flight, w *waiter) (sent bool) {
 func (q *queue) finish(f *flight, p pressure) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	now := time.Now()
 	s := sample{
 		calls: len(f.calls), changes: f.changes, load: f.load, loadAfter: q.loadLocked(), rate: f.rate,
-		sent: f.sent, ended: now, latency: now.Sub(f.sent), allowed: f.allowed,
+		sent: f.sent, latency: time.Since(f.sent), allowed: f.allowed,
 	}
 	if p == congested {
 		q.overdueLocked(f)
@@ -299,7 +298,7 @@ func (q *queue) startLocked(f *flight) {
 // sealLocked fixes the calls of a request, and decides who sends it.
 func (q *queue) sealLocked(f *flight) {
 	q.closeLocked(f)
-	f.sent, f.load, f.rate = time.Now(), q.loadLocked(), q.limiter.demand.arrived.calls
+	f.sent, f.load, f.rate = time.Now(), q.loadLocked(), q.limiter.demandOf(f.changes).arrived.calls
 	switch len(f.calls) {
 	case 0:
 		q.releaseLocked(f)

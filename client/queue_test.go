@@ -180,7 +180,7 @@ func TestSurge(t *testing.T) {
 	}
 }
 
-// At a proven rate, a client assumes that the network is slow, until attempts are about to time out.
+// At a proven rate, a client assumes that the network is slow, until attempts time out.
 func TestClusterLosesHalfOfItsCapacity(t *testing.T) {
 	need.Slow(t)
 	const perSecond, capacity, slowFrom, settled, seconds = 800, 500, 2, 8, 16
@@ -301,10 +301,7 @@ func TestSlowNetworkIsNoOverload(t *testing.T) {
 					}
 					return cluster.RoundTrip(r)
 				})
-				c, err := client.New([]string{"a:1"}, client.WithoutDiscovery(), client.WithSharing(), client.WithTimeout(timeout),
-					client.WithHTTPClient(&http.Client{Transport: network}))
-				must(err)
-				defer func() { must(c.Close()) }()
+				c := dialOne(t, network, timeout)
 				var failed atomic.Int64
 				var calls sync.WaitGroup
 				for random := rand.New(rand.NewPCG(1, 2)); time.Since(slowFrom) < test.rise+7*time.Second; {

@@ -68,7 +68,7 @@ for (const [name, { call = increase, clients = 1, share = true, unknownMax = 0.0
 /** @type {Record<string, {before: number, during: number, capacity: number, unknownMax: number}>} in calls per second */
 const changes = {
   'a small surge': { before: 500, during: 1300, capacity: 1000, unknownMax: 130 },
-  // At a proven rate, the client assumes that the network is slow, until attempts are about to time out.
+  // At a proven rate, the client assumes that the network is slow, until attempts time out.
   'the loss of half the capacity': { before: 800, during: 800, capacity: 500, unknownMax: 2000 },
 }
 for (const [name, { before, during, capacity, unknownMax }] of Object.entries(changes)) {
@@ -168,6 +168,17 @@ for (const [name, { latencyMs, jitterMs = 0, riseMs = 1, fromMs = 2000, perSecon
     assert.equal(cluster.errors().length, 0)
   })
 }
+
+simulateInTierAll('an election on a slow network is no overload', async (cluster) => {
+  cluster.capacity = 1e6
+  const tally = cluster.connect()
+  for (const [tripMs, ms] of [[2, 2000], [600, 6000], [60_000, 1000], [600, 5000]]) {
+    cluster.tripMs = tripMs
+    await cluster.offer(300, ms, () => tally.increase('g', 'n', { timeout: 1000 }))
+  }
+  await cluster.pass(1000)
+  assert.equal(cluster.errors(10_000).length, 0)
+})
 
 simulate('retries and first attempts take turns', async (cluster) => {
   const backlog = new Backlog()

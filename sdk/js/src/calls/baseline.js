@@ -6,6 +6,7 @@
  * @property {number} budgetMs
  * @property {number} used how many calls were in flight when it was sent, or are now if that is more
  * @property {number} weight the weights of one round trip add up to 1
+ * @property {boolean} isSteady the cluster keeps up at a proven rate, so it has no growing queue
  */
 
 // The load may raise the latency to a quarter of an attempt's time, or by an eighth of it, within these bounds.
@@ -27,8 +28,6 @@ export class Baseline {
   leastMs = 0
   /** The smoothed latency of responses. */
   typicalMs = 0
-  /** The served request that was sent last. */
-  #last = { number: 0, tookMs: 0, previousMs: 0 }
   /**
    * A period of late responses, in which the limit falls. It has the calls at its start, and the highest latency.
    *
@@ -68,18 +67,6 @@ export class Baseline {
     return harmless
   }
 
-  /**
-   * Records a served request, and returns the latencies of the last two that were not overtaken, newest
-   * first. A queue delays all requests, and jitter only some.
-   *
-   * @param {number} number counts the requests in the order in which they were sent
-   * @param {number} tookMs
-   */
-  withoutJitter(number, tookMs) {
-    if (number > this.#last.number) this.#last = { number, tookMs, previousMs: this.#last.tookMs }
-    return [this.#last.tookMs, this.#last.previousMs]
-  }
-
   /** Forgets every rise. */
   reset() {
     this.latencyMs = this.leastMs
@@ -92,9 +79,10 @@ export class Baseline {
   }
 
   /** @param {Sample} sample */
-  #drift({ tookMs, weight }) {
+  #drift({ tookMs, budgetMs, weight, isSteady }) {
+    const rounds = isSteady && this.isExceeded(budgetMs) ? 1 : DRIFT_ROUNDS
     this.#trial = undefined
-    this.latencyMs = towards(this.latencyMs, tookMs, weight / DRIFT_ROUNDS)
+    this.latencyMs = towards(this.latencyMs, tookMs, weight / rounds)
   }
 
   /** @param {Sample} sample blames the load for a rise of the latency, until less load has proved useless */

@@ -37,11 +37,11 @@ export class Limit {
   #calls = 0
   #requests = 0
   #begun = 0
-  /** Only changes wait for disks. */
-  #baselines = { change: new Baseline(), read: new Baseline() }
+  // Only changes wait for disks, and a cluster can serve far more reads.
+  #changes = { baseline: new Baseline(), demand: new Demand() }
+  #reads = { baseline: new Baseline(), demand: new Demand() }
   /** See LIMITED_ROUNDS. */
   #limitedFor = 0
-  #demand = new Demand()
   #unlimited
 
   /** @param {boolean} unlimited there is always room */
@@ -57,7 +57,7 @@ export class Limit {
 
   /** How much of a change's latency may be caused by load. One very late response must not count in full. */
   get queueingMs() {
-    return Math.min(Math.max(0, this.latencyMs - this.#baselines.change.leastMs), DELAY_MAX_MS)
+    return Math.min(Math.max(0, this.latencyMs - this.#changes.baseline.leastMs), DELAY_MAX_MS)
   }
 
   /** How many requests are in progress. */
@@ -69,15 +69,21 @@ export class Limit {
     return this.#limitedFor > 0
   }
 
-  /** Whether a late response lowers the limit. */
-  get #blamesLoad() {
-    return this.#isLimited || this.#demand.isTooHigh
+  /** @param {boolean} mutates */
+  #estimatesOf(mutates) {
+    return mutates ? this.#changes : this.#reads
   }
 
-  /** @param {number} calls of a new attempt. At a proven rate, the limit stays ahead of its use. */
-  arrive(calls) {
-    this.#demand.arrived.add(calls)
-    if (this.#blamesLoad || this.#demand.isSurge || this.room <= 0) return
+  /** @param {Demand} demand reports whether a late response lowers the limit */
+  #blamesLoad(demand) {
+    return this.#isLimited || demand.isTooHigh
+  }
+
+  /** @type {(calls: number, mutates: boolean) => void} at a proven rate, the limit stays ahead of its use */
+  arrive(calls, mutates) {
+    const { demand } = this.#estimatesOf(mutates)
+    demand.arrived.add(calls)
+    if (this.#blamesLoad(demand) || demand.isSurge || this.room <= 0) return
     this.#callsMax = Math.max(this.#callsMax, HEADROOM * this.#calls)
   }
 
@@ -91,7 +97,7 @@ export class Limit {
     this.#calls += calls
     this.#requests++
     this.#begun++
-    const rate = this.#demand.arrived.calls
+    const rate = this.#estimatesOf(mutates).demand.arrived.calls
     return { number: this.#begun, calls, mutates, budgetMs, sentMs: Date.now(), inFlight: this.#calls, rate }
   }
 
@@ -101,47 +107,49 @@ export class Limit {
    */
   end(flight, outcome) {
     const tookMs = Math.max(1, Date.now() - flight.sentMs)
-    const baseline = this.#baselines[flight.mutates ? 'change' : 'read']
+    const { demand } = this.#estimatesOf(flight.mutates)
     if (this.#calls >= Math.floor(this.#callsMax)) this.#limitedFor = LIMITED_ROUNDS
-    if (outcome === 'served') this.#adaptToResponse(baseline, flight, tookMs)
-    else if (outcome !== 'other') this.#adaptToFailure(baseline, flight, tookMs, outcome)
-    if (this.#isLimited && this.#demand.isTooHigh) this.#demand.proven = 0
+    if (outcome === 'served') this.#adaptToResponse(flight, tookMs)
+    else if (outcome !== 'other') this.#adaptToFailure(flight, tookMs, outcome)
+    if (this.#isLimited && demand.isTooHigh) demand.proven = 0
     this.#calls -= flight.calls
     this.#requests--
   }
 
-  /** @type {(baseline: Baseline, flight: Flight, tookMs: number) => void} */
-  #adaptToResponse(baseline, flight, tookMs) {
-    const [queueingMs, previousMs] = baseline.withoutJitter(flight.number, tookMs)
-    const isLate = Math.min(queueingMs, previousMs) > baseline.targetMs(flight.budgetMs)
-    this.#demand.recordServed(flight, { queueingMs, isLate }, baseline.typicalMs)
-    this.#measure(baseline, flight, tookMs)
-    const ratio = baseline.targetMs(flight.budgetMs) / queueingMs
+  /** @type {(flight: Flight, tookMs: number) => void} */
+  #adaptToResponse(flight, tookMs) {
+    const { baseline, demand } = this.#estimatesOf(flight.mutates)
+    demand.recordServed(flight, tookMs, baseline)
+    this.#measure(flight, tookMs)
+    const ratio = baseline.targetMs(flight.budgetMs) / demand.last.tookMs
     const fitting = fittingCalls(flight, ratio)
     if (fitting > this.#callsMax) this.#grow(flight, fitting)
-    else if (ratio < 1 && this.#blamesLoad) this.#shrink(flight, fitting, !baseline.isExceeded(flight.budgetMs))
+    else if (ratio < 1 && this.#blamesLoad(demand)) this.#shrink(flight, fitting, !baseline.isExceeded(flight.budgetMs))
   }
 
-  /** @type {(baseline: Baseline, flight: Flight, tookMs: number, outcome: Outcome) => void} */
-  #adaptToFailure(baseline, flight, tookMs, outcome) {
-    this.#demand.recordFailed(flight)
-    if (this.#isLimited) baseline.reset()
+  /** @type {(flight: Flight, tookMs: number, outcome: Outcome) => void} */
+  #adaptToFailure(flight, tookMs, outcome) {
+    const { baseline, demand } = this.#estimatesOf(flight.mutates)
+    if (demand.isHasty(flight)) return // hasty callers must not lower the limit for all
+    demand.recordFailed(flight)
+    if (this.#isLimited || demand.isOverrun(flight)) baseline.reset()
     if (outcome === 'overloaded') return this.#shrink(flight, 0, false)
     const ratio = baseline.targetMs(flight.budgetMs) / tookMs
-    if (ratio >= 1 || !this.#blamesLoad) return
+    if (ratio >= 1 || !this.#blamesLoad(demand)) return
     const isOutlier = !baseline.isExceeded(flight.budgetMs)
     this.#shrink(flight, fittingCalls(flight, ratio), isOutlier)
     // The cluster may still be working on these calls, so others must not take their room.
-    if (!isOutlier) this.#callsMax = Math.max(this.#callsMax - flight.calls, CALLS_MIN)
+    if (!isOutlier && demand.isOverrun(flight)) this.#callsMax = Math.max(this.#callsMax - flight.calls, CALLS_MIN)
   }
 
-  /** @type {(baseline: Baseline, flight: Flight, tookMs: number) => void} */
-  #measure(baseline, { calls, inFlight, budgetMs, rate }, tookMs) {
+  /** @type {(flight: Flight, tookMs: number) => void} */
+  #measure({ calls, mutates, inFlight, budgetMs, rate }, tookMs) {
+    const { baseline, demand } = this.#estimatesOf(mutates)
     const used = Math.max(inFlight, this.#calls)
     const weight = calls / used
-    const sample = { tookMs, budgetMs, used, weight }
+    const sample = { tookMs, budgetMs, used, weight, isSteady: !demand.isBehind && !demand.isSurge }
     const harmless = baseline.measure(sample, this.#isLimited)
-    if (!this.#isLimited && baseline.isPrompt(sample)) this.#demand.proven = Math.max(this.#demand.proven, rate)
+    if (!this.#isLimited && baseline.isPrompt(sample)) demand.proven = Math.max(demand.proven, rate)
     this.#callsMax = Math.max(this.#callsMax, harmless)
     this.#limitedFor -= weight
     this.latencyMs = Math.max(tookMs, this.latencyMs + SMOOTHING * (tookMs - this.latencyMs))
