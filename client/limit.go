@@ -82,7 +82,11 @@ func (l *limiter) adapt(s sample, p pressure) {
 		l.limitedFor = limitedRounds
 	}
 	l.learn(d, s, p, weight)
-	factor := float64(l.base.target(s.allowed)) / float64(d.last.latency+1)
+	latency := d.last.latency
+	if l.isLimited() && s.latency > s.allowed/4 { // a busy node reorders requests, so this may be no jitter
+		latency = s.latency
+	}
+	factor := float64(l.base.target(s.allowed)) / float64(latency+1)
 	if p == congested {
 		factor = cutMin
 	}
