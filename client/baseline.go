@@ -1,6 +1,9 @@
 package client
 
-import "time"
+import (
+	"math"
+	"time"
+)
 
 const (
 	// The load may raise the latency to a quarter of an attempt's time, or by an eighth of it, within these
@@ -8,6 +11,9 @@ const (
 	delayMin, delayMax = 20 * time.Millisecond, 250 * time.Millisecond
 	// A response that is jitter times faster than the baseline lowers it, because the rise was a hiccup.
 	jitter = 1.5
+	// Calls surge if they arrive surgeFactor times as fast as they were served in about the last rateWindow.
+	surgeFactor = 1.5
+	rateWindow  = 4 * time.Second
 	// driftRounds is how many round trips the baseline lags behind a rising latency. A surge is faster.
 	driftRounds = 8
 	// A trial shows that load is not the cause, if trialRounds of cuts leave trialShare of the latency.
@@ -18,11 +24,12 @@ const (
 
 // baseline tells a slow network or disk from overload.
 type baseline struct {
-	latency time.Duration // less load would not remove it
-	typical time.Duration // the smoothed latency of responses
-	high    time.Duration // like typical, but it rises at once
-	least   time.Duration // of the fastest response
-	trial   trial
+	latency        time.Duration // less load would not remove it
+	typical        time.Duration // the smoothed latency of responses
+	least          time.Duration // of the fastest response
+	last           sample
+	calls, seconds float64 // their quotient is the rate of served calls
+	trial          trial
 }
 
 // A trial is a period of late responses, in which the limit falls.
@@ -37,47 +44,64 @@ func (b *baseline) delay(allowed time.Duration) time.Duration {
 	return min(max(allowed/8, allowed/4-b.latency, delayMin), delayMax)
 }
 
-func (b *baseline) target(allowed time.Duration) time.Duration { return b.latency + b.delay(allowed) }
-
 // isExceeded reports whether most responses are delayed, and not just a few.
 func (b *baseline) isExceeded(allowed time.Duration) bool {
 	return b.typical > b.latency+b.delay(allowed)/2
 }
 
-// isPrompt reports whether neither this response nor the recent ones show a queue.
-func (b *baseline) isPrompt(s sample) bool {
-	return max(s.latency, b.typical) <= b.latency+delayMin
-}
-
 // measure records a response. It returns the load that a trial has shown to be harmless, or 0.
-func (b *baseline) measure(s sample, weight float64, isLimited, isSteady bool) (harmless int) {
-	if b.typical == 0 {
-		b.latency, b.typical, b.least = s.latency, s.latency, s.latency
+func (b *baseline) measure(s sample, weight float64, isLimited bool) (harmless int) {
+	if b.last.ended.IsZero() {
+		b.latency, b.typical, b.least, b.last = s.latency, s.latency, s.latency, s
+		b.seconds = s.latency.Seconds()
 	}
 	switch {
 	case isLimited:
 		harmless = b.continueTrial(s, weight)
-	case isSteady && b.isExceeded(s.allowed): // the cluster keeps up, so it has no growing queue
-		b.latency, b.trial = towards(b.latency, s.latency, weight), trial{}
+	case b.isJump(s) && !b.isSurge(s):
+		b.latency, b.trial = max(b.latency, s.latency), trial{}
 	default:
 		b.latency, b.trial = towards(b.latency, s.latency, weight/driftRounds), trial{}
 	}
 	if s.latency >= b.typical/4 { // a quick read says nothing about a slow disk
 		b.latency = min(b.latency, max(time.Duration(jitter*float64(s.latency)), b.typical))
 	}
-	b.least = min(b.least, s.latency)
-	b.high = max(s.latency, towards(b.high, s.latency, weight))
-	b.typical = towards(b.typical, s.latency, weight)
+	b.record(s, weight)
 	return harmless
+}
+
+func (b *baseline) record(s sample, weight float64) {
+	b.least = min(b.least, s.latency)
+	b.typical = towards(b.typical, s.latency, weight)
+	passed := s.ended.Sub(b.last.ended).Seconds()
+	decay := math.Exp(-passed / rateWindow.Seconds())
+	b.calls = decay*b.calls + float64(s.size-requestLoad)
+	b.seconds = decay*b.seconds + passed
+	b.last = s
+}
+
+// isSurge reports whether more calls are in flight than the latency alone explains.
+func (b *baseline) isSurge(s sample) bool {
+	usual := b.calls / b.seconds * s.latency.Seconds()
+	return float64(s.callsAfter) > surgeFactor*usual+limitMin
+}
+
+// isJump reports whether a response is slower than a queue can explain, which grows gradually,
+// and in proportion to the load.
+func (b *baseline) isJump(s sample) bool {
+	growth := max(1, float64(s.load)/float64(max(1, b.last.load, b.last.loadAfter)))
+	explained := time.Duration(growth * float64(b.last.latency))
+	return s.latency > max(explained+b.delay(s.allowed), 2*b.typical)
 }
 
 // continueTrial blames the load for a rise of the latency, until less load has proved useless.
 func (b *baseline) continueTrial(s sample, weight float64) (harmless int) {
+	target := b.latency + b.delay(s.allowed)
 	improved := time.Duration(trialShare * float64(b.trial.latency))
 	switch {
 	case !b.isExceeded(s.allowed):
 		b.trial = trial{}
-	case b.trial.load == 0 || b.typical <= max(b.target(s.allowed), improved):
+	case b.trial.load == 0 || b.typical <= max(target, improved):
 		b.latency = b.least
 		b.trial = trial{load: max(s.load, s.loadAfter), latency: b.typical}
 	case b.trial.rounds < trialRounds || s.latency < improved:

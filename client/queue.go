@@ -43,11 +43,10 @@ type line struct {
 
 // kind has everything that calls must have in common to share a request.
 type kind struct {
-	form    *sharedForm // nil for a call that is sent alone
-	token   string
-	left    time.Duration // until the deadline; see roundTime
-	retry   bool
-	changes bool
+	form  *sharedForm // nil for a call that is sent alone
+	token string
+	left  time.Duration // until the deadline; see roundTime
+	retry bool
 }
 
 // waiter is a call in a flight.
@@ -77,9 +76,8 @@ type flight struct {
 	linger time.Duration // how long it waits for more calls
 
 	sent      time.Time
-	load      int     // of the client at that time
-	rate      float64 // of arriving calls at that time
-	abandoned int     // calls that have left since
+	load      int // of the client at that time
+	abandoned int // calls that have left since
 	cancel    context.CancelFunc
 }
 
@@ -112,17 +110,15 @@ func (f *flight) size() int { return requestLoad + len(f.calls) }
 func (q *queue) join(k kind, w *waiter) *flight {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	now := time.Now()
-	q.limiter.arrive(k.changes, q.loadLocked(), now)
 	f := q.open[k]
 	isNew := f == nil || w.deadline.Sub(f.deadline) > k.left/4
 	if isNew {
-		f = &flight{kind: k, done: make(chan struct{}), deadline: w.deadline, allowed: w.allowed, line: &q.first, queued: now}
+		f = &flight{kind: k, done: make(chan struct{}), deadline: w.deadline, allowed: w.allowed, line: &q.first, queued: time.Now()}
 		if k.retry {
 			f.line = &q.retries
 		}
 		linger := max(lingerTime, q.limiter.base.typical/eagerRequests)
-		spare := max(k.left-q.limiter.base.high, k.left/8)
+		spare := max(k.left-max(q.limiter.base.typical, q.limiter.base.latency), k.left/8)
 		f.linger = min(linger*time.Duration(q.byKind[k]/eagerRequests), w.allowed/4, spare/4)
 		f.place = f.line.waiting.PushBack(f)
 		q.open[k] = f
@@ -185,10 +181,8 @@ func (q *queue) leave(f *flight, w *waiter) (sent bool) {
 func (q *queue) finish(f *flight, p pressure) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	s := sample{
-		calls: len(f.calls), changes: f.changes, load: f.load, loadAfter: q.loadLocked(), rate: f.rate,
-		sent: f.sent, latency: time.Since(f.sent), allowed: f.allowed,
-	}
+	s := sample{size: f.size(), load: f.load, loadAfter: q.loadLocked(), ended: time.Now(), allowed: f.allowed}
+	s.callsAfter, s.latency = s.loadAfter-requestLoad*q.requests, s.ended.Sub(f.sent)
 	if p == congested {
 		q.overdueLocked(f)
 	}
@@ -298,7 +292,7 @@ func (q *queue) startLocked(f *flight) {
 // sealLocked fixes the calls of a request, and decides who sends it.
 func (q *queue) sealLocked(f *flight) {
 	q.closeLocked(f)
-	f.sent, f.load, f.rate = time.Now(), q.loadLocked(), q.limiter.demandOf(f.changes).arrived.calls
+	f.sent, f.load = time.Now(), q.loadLocked()
 	switch len(f.calls) {
 	case 0:
 		q.releaseLocked(f)

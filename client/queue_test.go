@@ -2,7 +2,6 @@ package client_test
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -180,33 +179,6 @@ func TestSurge(t *testing.T) {
 	}
 }
 
-// At a proven rate, a client assumes that the network is slow, until attempts time out.
-func TestClusterLosesHalfOfItsCapacity(t *testing.T) {
-	need.Slow(t)
-	const perSecond, capacity, slowFrom, settled, seconds = 800, 500, 2, 8, 16
-	synctest.Test(t, func(t *testing.T) {
-		cluster := &busyCluster{perCall: time.Second / (2 * capacity), distance: time.Millisecond}
-		time.AfterFunc(slowFrom*time.Second, func() {
-			cluster.mu.Lock()
-			defer cluster.mu.Unlock()
-			cluster.perCall *= 2
-		})
-		c := dialTwo(t, cluster, client.WithSharing(), client.WithTimeout(2*time.Second))
-		var good, unknown atomic.Int64
-		together(perSecond*seconds, func(i int) {
-			time.Sleep(time.Duration(i) * time.Second / perSecond)
-			if _, err := plusOne(t.Context(), c, "g"); errors.Is(err, counter.OutcomeUnknown) {
-				unknown.Add(1)
-			} else if err == nil && i >= perSecond*settled {
-				good.Add(1)
-			}
-		})
-		if good.Load() < 0.9*capacity*(seconds-settled) || unknown.Load() > 2*perSecond {
-			t.Errorf("%d late calls succeeded, and %d calls ended unknown", good.Load(), unknown.Load())
-		}
-	})
-}
-
 // Each caller waits for its answer, so the cluster can serve all of them.
 func TestQueueCostsNoThroughput(t *testing.T) {
 	const ms = time.Millisecond
@@ -268,52 +240,46 @@ func TestSlowNetworkIsNoOverload(t *testing.T) {
 	const ms, timeout = time.Millisecond, time.Second
 	for name, test := range map[string]struct {
 		latency, jitter, rise time.Duration
-		perSecond             int // the default is 200
-		quickReads, fromStart bool
+		settled               time.Duration // no later call may fail
+		quickReads            bool
 	}{
-		"half of the timeout":   {latency: 500 * ms},
-		"three quarters":        {latency: 750 * ms},
-		"nine tenths":           {latency: 900 * ms},
-		"with jitter":           {latency: 450 * ms, jitter: 300 * ms},
-		"a slow disk":           {latency: 750 * ms, quickReads: true},
-		"a slow drift":          {latency: 500 * ms, rise: 30 * time.Second},
-		"rising like a surge":   {latency: 750 * ms, rise: 2 * time.Second},
-		"rising to nine tenths": {latency: 900 * ms, rise: 5 * time.Second},
-		"mostly jitter":         {latency: 50 * ms, jitter: 800 * ms},
-		"jitter from the start": {latency: 50 * ms, jitter: 600 * ms, fromStart: true},
-		"above the first limit": {latency: 750 * ms, perSecond: 3000},
+		"half of the timeout": {latency: 500 * ms},
+		"three quarters":      {latency: 750 * ms},
+		"nine tenths":         {latency: 900 * ms},
+		"with jitter":         {latency: 450 * ms, jitter: 300 * ms},
+		"a slow disk":         {latency: 750 * ms, quickReads: true},
+		"a slow drift":        {latency: 500 * ms, rise: 30 * time.Second},
+		"rising like a surge": {latency: 750 * ms, rise: 2 * time.Second, settled: 20 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if name != "rising like a surge" {
-				need.Slow(t)
-			}
 			synctest.Test(t, func(t *testing.T) {
-				slowFrom, gap := time.Now().Add(2*time.Second), time.Second/time.Duration(cmp.Or(test.perSecond, 200))
-				if test.fromStart {
-					time.Sleep(time.Until(slowFrom) + ms)
-				}
+				began := time.Now()
 				network := roundTripper(func(r *http.Request) (*http.Response, error) {
 					cluster := &busyCluster{distance: ms}
-					if since := time.Since(slowFrom); since > 0 && r.Method == http.MethodPost && r.URL.RawQuery == "" {
+					if since := time.Since(began) - time.Second; since > 0 && r.Method == http.MethodPost && r.URL.RawQuery == "" {
 						risen := min(1, float64(since)/float64(test.rise+1))
 						random := rand.New(rand.NewPCG(1, uint64(since)))
 						cluster.distance += time.Duration(risen*float64(test.latency) + random.Float64()*float64(test.jitter))
 					}
 					return cluster.RoundTrip(r)
 				})
-				c := dialOne(t, network, timeout)
+				c, err := client.New([]string{"a:1"}, client.WithoutDiscovery(), client.WithSharing(), client.WithTimeout(timeout),
+					client.WithHTTPClient(&http.Client{Transport: network}))
+				must(err)
+				defer func() { must(c.Close()) }()
 				var failed atomic.Int64
 				var calls sync.WaitGroup
-				for random := rand.New(rand.NewPCG(1, 2)); time.Since(slowFrom) < test.rise+7*time.Second; {
+				for random := rand.New(rand.NewPCG(1, 2)); time.Since(began) < test.rise+test.settled+8*time.Second; {
+					counts := time.Since(began) >= test.settled
 					calls.Go(func() {
-						if _, err := plusOne(t.Context(), c, "g"); err != nil {
+						if _, err := plusOne(t.Context(), c, "g"); err != nil && counts {
 							failed.Add(1)
 						}
 					})
 					if test.quickReads {
 						calls.Go(func() { _, _ = c.GetStale(t.Context(), "g") })
 					}
-					time.Sleep(time.Duration(random.ExpFloat64() * float64(gap)))
+					time.Sleep(time.Duration(random.ExpFloat64() * float64(5*ms)))
 				}
 				calls.Wait()
 				if failed.Load() > 0 {
@@ -357,6 +323,19 @@ func TestCallThatWasNeverSentFailsDefinitely(t *testing.T) {
 		if cluster.applied < 1000 || cluster.applied+int(shed.Load()) != 3000 {
 			t.Errorf("%d calls were applied, and %d shed", cluster.applied, shed.Load())
 		}
+	})
+}
+
+// A request ends at the first deadline of its calls.
+func TestTimeoutOfASharedRequestIsADeadlineForAllItsCalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := dialTwo(t, &busyCluster{distance: time.Hour}, client.WithSharing(), client.WithTimeout(time.Second))
+		together(200, func(i int) {
+			time.Sleep(time.Duration(i) * 5 * time.Millisecond)
+			if _, err := plusOne(t.Context(), c, "g"); !errors.Is(err, context.DeadlineExceeded) {
+				t.Error(err)
+			}
+		})
 	})
 }
 

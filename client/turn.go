@@ -39,7 +39,7 @@ func (c *call) takeTurn(ctx context.Context, k kind) (failed *failure, again boo
 	if err != nil {
 		return &failure{err: err, definite: true, local: true}, false
 	}
-	k.token, k.left, k.changes = token, roundTime(left), c.request.changes
+	k.token, k.left = token, roundTime(left)
 	if c.client.isNested(ctx) {
 		c.previous, failed = c.client.fly(ctx, &flight{kind: k, deadline: c.deadline, allowed: allowed}, *c.request)
 		return failed, false

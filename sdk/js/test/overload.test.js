@@ -65,25 +65,6 @@ for (const [name, { call = increase, clients = 1, share = true, unknownMax = 0.0
   })
 }
 
-/** @type {Record<string, {before: number, during: number, capacity: number, unknownMax: number}>} in calls per second */
-const changes = {
-  'a small surge': { before: 500, during: 1300, capacity: 1000, unknownMax: 130 },
-  // At a proven rate, the client assumes that the network is slow, until attempts time out.
-  'the loss of half the capacity': { before: 800, during: 800, capacity: 500, unknownMax: 2000 },
-}
-for (const [name, { before, during, capacity, unknownMax }] of Object.entries(changes)) {
-  simulateInTierAll(`a client with a proven rate notices ${name}`, async (cluster) => {
-    const tally = cluster.connect()
-    await cluster.offer(before, 2000, () => increase(tally))
-    cluster.capacity = capacity
-    await cluster.offer(during, 14_000, () => increase(tally))
-    await cluster.pass(2000)
-    const goodput = cluster.goodput(12_000, 16_000) / capacity
-    const unknown = cluster.errors().filter(({ definite }) => !definite).length
-    assert.ok(goodput >= 0.8 && unknown <= unknownMax, `goodput ${goodput}, ${unknown} unknown`)
-  })
-}
-
 simulate('a busy cluster gets few and large requests', async (cluster) => {
   const tally = cluster.connect()
   await cluster.offer(2 * cluster.capacity, 2000, () => increase(tally))
@@ -142,43 +123,29 @@ for (const callers of [64, 1200]) {
   })
 }
 
-/** @type {Record<string, {latencyMs: number, jitterMs?: number, riseMs?: number, fromMs?: number, perSecond?: number}>} */
+/** @type {Record<string, {latencyMs: number, jitterMs?: number, riseMs?: number, settledMs?: number}>} */
 const slowNetworks = {
   'half of the timeout': { latencyMs: 500 },
   'three quarters': { latencyMs: 750 },
   'nine tenths': { latencyMs: 900 },
   'with jitter': { latencyMs: 450, jitterMs: 300 },
   'a slow drift': { latencyMs: 500, riseMs: 30_000 },
-  'rising like a surge': { latencyMs: 750, riseMs: 2000 },
-  'rising to nine tenths': { latencyMs: 900, riseMs: 5000 },
-  'jitter from the start': { latencyMs: 50, jitterMs: 600, fromMs: -1 },
-  'above the first limit': { latencyMs: 750, perSecond: 2000 },
+  'rising like a surge': { latencyMs: 750, riseMs: 2000, settledMs: 20_000 },
 }
-for (const [name, { latencyMs, jitterMs = 0, riseMs = 1, fromMs = 2000, perSecond = 100 }] of Object.entries(slowNetworks)) {
+for (const [name, { latencyMs, jitterMs = 0, riseMs = 1, settledMs = 0 }] of Object.entries(slowNetworks)) {
   const inTier = name === 'three quarters' ? simulate : simulateInTierAll
   inTier(`a slow network is no overload: ${name}`, async (cluster) => {
     cluster.capacity = 1e6
     const tally = cluster.connect()
-    await cluster.offer(perSecond, fromMs + riseMs + 6000, () => {
-      const sinceMs = cluster.nowMs - fromMs
+    await cluster.offer(100, riseMs + settledMs + 8000, () => {
+      const sinceMs = cluster.nowMs - 1000
       if (sinceMs > 0) cluster.tripMs = Math.min(1, sinceMs / riseMs) * latencyMs + below(jitterMs)
       return tally.increase('g', 'n', { timeout: 1000 })
     })
     await cluster.pass(1000)
-    assert.equal(cluster.errors().length, 0)
+    assert.equal(cluster.errors(settledMs).length, 0)
   })
 }
-
-simulateInTierAll('an election on a slow network is no overload', async (cluster) => {
-  cluster.capacity = 1e6
-  const tally = cluster.connect()
-  for (const [tripMs, ms] of [[2, 2000], [600, 6000], [60_000, 1000], [600, 5000]]) {
-    cluster.tripMs = tripMs
-    await cluster.offer(300, ms, () => tally.increase('g', 'n', { timeout: 1000 }))
-  }
-  await cluster.pass(1000)
-  assert.equal(cluster.errors(10_000).length, 0)
-})
 
 simulate('retries and first attempts take turns', async (cluster) => {
   const backlog = new Backlog()

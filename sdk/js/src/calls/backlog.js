@@ -41,7 +41,6 @@ export class Backlog {
    */
   wait(attempt, party) {
     if (attempt.scope.aborted) return Promise.resolve(undefined)
-    this.#limit.arrive(attempt.request.calls ?? 1, attempt.request.mutates)
     const budgetMs = timeLeftMs(attempt)
     const lanes = attempt.isRetry ? this.#retries : this.#firsts
     const name = `${Math.floor(LANES_PER_DOUBLING * Math.log2(budgetMs))} ${party ?? ''}`

@@ -4,12 +4,14 @@
  * @typedef {object} Sample a request that was served
  * @property {number} tookMs
  * @property {number} budgetMs
- * @property {number} used how many calls were in flight when it was sent, or are now if that is more
+ * @property {number} inFlight how many calls were in flight when it was sent
+ * @property {number} used the same, or how many are in flight now if that is more
  * @property {number} weight the weights of one round trip add up to 1
- * @property {boolean} isSteady the cluster keeps up at a proven rate, so it has no growing queue
+ * @property {boolean} isSurge more calls are in flight than the latency alone explains
  */
 
-// The load may raise the latency to a quarter of an attempt's time, or by an eighth of it, within these bounds.
+// How long a call should queue in the nodes: a share of its time limit, within these bounds.
+const DELAY_SHARE = 1 / 8
 const DELAY_MIN_MS = 20
 export const DELAY_MAX_MS = 400
 // A response that is so many times faster than the baseline lowers it, because the rise was a hiccup.
@@ -27,7 +29,9 @@ export class Baseline {
   /** The latency of the fastest response. */
   leastMs = 0
   /** The smoothed latency of responses. */
-  typicalMs = 0
+  #typicalMs = 0
+  /** @type {Sample | undefined} */
+  #last
   /**
    * A period of late responses, in which the limit falls. It has the calls at its start, and the highest latency.
    *
@@ -37,17 +41,12 @@ export class Baseline {
 
   /** @param {number} budgetMs returns the latency that attempts with this time limit may have */
   targetMs(budgetMs) {
-    return this.latencyMs + this.#delayMs(budgetMs)
+    return this.latencyMs + delayMs(budgetMs)
   }
 
   /** @param {number} budgetMs reports whether most responses are delayed, and not just a few */
   isExceeded(budgetMs) {
-    return this.typicalMs > this.latencyMs + this.#delayMs(budgetMs) / 2
-  }
-
-  /** @param {Sample} sample reports whether neither this response nor the recent ones show a queue */
-  isPrompt({ tookMs }) {
-    return Math.max(tookMs, this.typicalMs) <= this.latencyMs + DELAY_MIN_MS
+    return this.#typicalMs > this.latencyMs + delayMs(budgetMs) / 2
   }
 
   /**
@@ -57,13 +56,14 @@ export class Baseline {
    */
   measure(sample, isLimited) {
     const { tookMs, weight } = sample
-    if (this.typicalMs === 0) [this.latencyMs, this.typicalMs, this.leastMs] = [tookMs, tookMs, tookMs]
+    if (!this.#last) [this.latencyMs, this.#typicalMs, this.leastMs] = [tookMs, tookMs, tookMs]
     let harmless = 0
     if (isLimited) harmless = this.#continueTrial(sample)
-    else this.#drift(sample)
-    this.latencyMs = Math.min(this.latencyMs, Math.max(JITTER * tookMs, this.typicalMs))
+    else this.#follow(sample, this.#last ?? sample)
+    this.latencyMs = Math.min(this.latencyMs, Math.max(JITTER * tookMs, this.#typicalMs))
     this.leastMs = Math.min(this.leastMs, tookMs)
-    this.typicalMs = towards(this.typicalMs, tookMs, weight)
+    this.#typicalMs = towards(this.#typicalMs, tookMs, weight)
+    this.#last = sample
     return harmless
   }
 
@@ -73,22 +73,24 @@ export class Baseline {
     this.#trial = undefined
   }
 
-  /** @param {number} budgetMs */
-  #delayMs(budgetMs) {
-    return Math.min(Math.max(budgetMs / 8, budgetMs / 4 - this.latencyMs, DELAY_MIN_MS), DELAY_MAX_MS)
-  }
-
-  /** @param {Sample} sample */
-  #drift({ tookMs, budgetMs, weight, isSteady }) {
-    const rounds = isSteady && this.isExceeded(budgetMs) ? 1 : DRIFT_ROUNDS
+  /**
+   * Accepts the changes of latency that a surge cannot have caused. A queue grows gradually, and in
+   * proportion to the load.
+   *
+   * @type {(sample: Sample, last: Sample) => void}
+   */
+  #follow({ tookMs, budgetMs, inFlight, weight, isSurge }, last) {
     this.#trial = undefined
-    this.latencyMs = towards(this.latencyMs, tookMs, weight / rounds)
+    const explainedMs = last.tookMs * Math.max(1, inFlight / last.inFlight)
+    const isJump = tookMs > Math.max(explainedMs + delayMs(budgetMs), 2 * this.#typicalMs)
+    if (isJump && !isSurge) this.latencyMs = Math.max(this.latencyMs, tookMs)
+    else this.latencyMs = towards(this.latencyMs, tookMs, weight / DRIFT_ROUNDS)
   }
 
   /** @param {Sample} sample blames the load for a rise of the latency, until less load has proved useless */
   #continueTrial({ tookMs, budgetMs, used, weight }) {
     const trial = this.#trial
-    const typicalMs = this.typicalMs
+    const typicalMs = this.#typicalMs
     const targetMs = this.targetMs(budgetMs)
     if (!this.isExceeded(budgetMs)) {
       this.#trial = undefined
@@ -105,6 +107,11 @@ export class Baseline {
     }
     return 0
   }
+}
+
+/** @param {number} budgetMs */
+function delayMs(budgetMs) {
+  return Math.max(DELAY_MIN_MS, Math.min(DELAY_SHARE * budgetMs, DELAY_MAX_MS))
 }
 
 /** @type {(average: number, value: number, weight: number) => number} returns the next value of a moving average */
