@@ -107,6 +107,9 @@ func (c *call) retry(ctx context.Context, failed *failure) error {
 			return c.over(ctx)
 		}
 		failed = c.attempt(ctx)
+		if time.Until(c.deadline) <= 0 {
+			<-ctx.Done() // its timer can fire after the attempt's, and the error must not depend on that
+		}
 	}
 	return nil
 }
@@ -154,8 +157,7 @@ func (c *call) delay(f *failure) {
 func (c *call) record(ctx context.Context, f *failure) {
 	unanswered := f.refusal == nil && f.definite
 	outage := c.last != nil && (errors.Is(c.last.err, counter.NoLeader) || errors.Is(c.last.err, counter.DiskFull) || errors.Is(c.last.err, counter.WrongCluster))
-	isOver := ctx.Err() != nil || f.refusal == nil && time.Until(c.deadline) <= 0 // the timer of ctx can be late
-	if c.last != nil && isOver || outage && unanswered {
+	if c.last != nil && ctx.Err() != nil || outage && unanswered {
 		return
 	}
 	c.last = f
