@@ -47,6 +47,8 @@ type request struct {
 	part []byte
 	// token, unless nil, replaces a call of the token source.
 	token *string
+	// delay, unless nil, receives the time that a busy node has needed. It stays 0 if the node is not busy.
+	delay *time.Duration
 	// probe means that the request belongs to no call.
 	probe bool
 }
@@ -95,6 +97,9 @@ func (c *Client) attemptBy(ctx context.Context, deadline time.Time, to *endpoint
 		return failed
 	}
 	defer func() { _ = response.Body.Close() }()
+	if delay := response.Header.Get("X-Tally-Delay"); delay != "" && r.delay != nil {
+		*r.delay, _ = time.ParseDuration(delay)
+	}
 	body, err := readBounded(response.Body, replyBytesMax)
 	if err != nil {
 		return &failure{err: fmt.Errorf("%s: reading the reply: %w", to.url, err), definite: !r.changes}

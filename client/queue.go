@@ -33,6 +33,7 @@ type queue struct {
 	byKind         map[kind]int     // requests in flight
 	open           map[kind]*flight // the requests that calls can join
 	newestUntil    time.Time        // see overdueLocked
+	sharedAt       time.Time        // when a shared request was last served
 }
 
 // line has either the first attempts or the retries.
@@ -76,8 +77,9 @@ type flight struct {
 	linger time.Duration // how long it waits for more calls
 
 	sent      time.Time
-	load      int // of the client at that time
-	abandoned int // calls that have left since
+	load      float64       // of the client at that time
+	abandoned int           // calls that have left since
+	delay     time.Duration // see request
 	cancel    context.CancelFunc
 }
 
@@ -97,11 +99,12 @@ type pressure int
 const (
 	unmeasured pressure = iota
 	served
-	congested
+	overloaded
+	timedOut
 )
 
 func newQueue(send func(context.Context, *flight) pressure) *queue {
-	return &queue{send: send, limiter: limiter{limit: limitInitial}, byKind: map[kind]int{}, open: map[kind]*flight{}}
+	return &queue{send: send, byKind: map[kind]int{}, open: map[kind]*flight{}}
 }
 
 func (f *flight) size() int { return requestLoad + len(f.calls) }
@@ -117,14 +120,13 @@ func (q *queue) join(k kind, w *waiter) *flight {
 		if k.retry {
 			f.line = &q.retries
 		}
-		linger := max(lingerTime, q.limiter.base.typical/eagerRequests)
-		spare := max(k.left-max(q.limiter.base.typical, q.limiter.base.latency), k.left/8)
-		f.linger = min(linger*time.Duration(q.byKind[k]/eagerRequests), w.allowed/4, spare/4)
+		linger := max(lingerTime, q.limiter.latency/eagerRequests)
+		f.linger = min(linger*time.Duration(q.byKind[k]/eagerRequests), w.allowed/4, q.spareLocked(f)/4)
 		f.place = f.line.waiting.PushBack(f)
 		q.open[k] = f
 	}
 	f.add(w)
-	full := k.form == nil || len(f.calls) >= min(k.form.partsMax, int(q.limiter.limit/2)) || f.bytes >= sharedBytesMax
+	full := k.form == nil || len(f.calls) >= min(k.form.partsMax, int(q.limiter.limit()/2)) || f.bytes >= sharedBytesMax
 	if full {
 		q.closeLocked(f)
 	}
@@ -133,6 +135,7 @@ func (q *queue) join(k kind, w *waiter) *flight {
 	}
 	if isNew && f.stage == waiting {
 		q.afterLocked(f, q.spareLocked(f), func() { q.dropLocked(f) })
+		q.afterLocked(f, min(k.left/16, q.spareLocked(f)/2), q.yieldLocked)
 		if !full && f.linger > 0 {
 			q.afterLocked(f, f.linger, q.advanceLocked)
 		}
@@ -181,24 +184,30 @@ func (q *queue) leave(f *flight, w *waiter) (sent bool) {
 func (q *queue) finish(f *flight, p pressure) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	s := sample{size: f.size(), load: f.load, loadAfter: q.loadLocked(), ended: time.Now(), allowed: f.allowed}
-	s.callsAfter, s.latency = s.loadAfter-requestLoad*q.requests, s.ended.Sub(f.sent)
-	if p == congested {
+	if p == overloaded || p == timedOut {
 		q.overdueLocked(f)
 	}
-	if p != unmeasured {
-		q.limiter.adapt(s, p)
+	if p == served && f.stage == shared {
+		q.sharedAt = time.Now()
 	}
+	q.limiter.adapt(f, p, q.loadLocked())
 	q.releaseLocked(f)
 }
 
-func (q *queue) loadLocked() int { return q.first.load + q.retries.load }
+// outlook returns the latency to expect, and whether shared requests have recently got through.
+func (q *queue) outlook() (latency time.Duration, shares bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.limiter.latency, time.Since(q.sharedAt) < firmTime
+}
+
+func (q *queue) loadLocked() float64 { return float64(q.first.load + q.retries.load) }
 
 // spareLocked returns how much longer a request can wait, and still be answered in time.
 func (q *queue) spareLocked(f *flight) time.Duration {
-	typical := q.limiter.base.typical
-	wanted := min(max(3*typical, attemptTimeMin), f.left/2)
-	needed := min(typical+typical/8, f.left-f.left/16) // a new call always gets its chance
+	latency := q.limiter.latency
+	wanted := min(max(3*latency, attemptTimeMin), f.left/2)
+	needed := min(latency+latency/8, f.left-f.left/16) // a new call always gets its chance
 	return time.Until(f.deadline) - max(wanted, needed)
 }
 
@@ -214,9 +223,14 @@ func (q *queue) afterLocked(f *flight, wait time.Duration, do func()) {
 	}))
 }
 
+func (q *queue) yieldLocked() {
+	q.limiter.yield()
+	q.advanceLocked()
+}
+
 // advanceLocked starts requests while there is room.
 func (q *queue) advanceLocked() {
-	for q.requests < requestsMax && float64(q.loadLocked()) < q.limiter.limit {
+	for q.requests < requestsMax && q.loadLocked() < q.limiter.limit() {
 		// Retries can settle unknown outcomes, so they go first until they are half of the load.
 		f, retry := q.nextLocked(&q.first), q.nextLocked(&q.retries)
 		if f == nil || retry != nil && q.retries.load <= q.first.load {

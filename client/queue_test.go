@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"math/rand/v2"
 	"net/http"
@@ -26,6 +27,7 @@ type busyCluster struct {
 	distance   time.Duration // of a round trip
 	backlogMax time.Duration // beyond it, requests are refused; 0 for no limit
 	tick       time.Duration // changes are answered only at multiples of it, as by a starved node
+	isOld      bool          // it sends no X-Tally-Delay, like 0.13.0
 
 	mu             sync.Mutex
 	freeAt         time.Time
@@ -47,9 +49,13 @@ func (b *busyCluster) RoundTrip(r *http.Request) (*http.Response, error) {
 	if status != http.StatusOK {
 		reply = `{"code":"overloaded","definite":true}`
 	}
+	header := http.Header{"Retry-After": {"1"}}
+	if wait >= time.Millisecond && !b.isOld {
+		header.Set("X-Tally-Delay", fmt.Sprint(wait.Milliseconds(), "ms"))
+	}
 	select {
 	case <-time.After(wait + b.distance):
-		return &http.Response{StatusCode: status, Header: http.Header{"Retry-After": {"1"}}, Body: io.NopCloser(strings.NewReader(reply))}, nil
+		return &http.Response{StatusCode: status, Header: header, Body: io.NopCloser(strings.NewReader(reply))}, nil
 	case <-r.Context().Done():
 		return nil, r.Context().Err()
 	}
@@ -235,61 +241,6 @@ func TestLimitRecoversWhenTheClusterStaysFarAway(t *testing.T) {
 	})
 }
 
-// The cluster is idle, and can answer every call in time.
-func TestSlowNetworkIsNoOverload(t *testing.T) {
-	const ms, timeout = time.Millisecond, time.Second
-	for name, test := range map[string]struct {
-		latency, jitter, rise time.Duration
-		settled               time.Duration // no later call may fail
-		quickReads            bool
-	}{
-		"half of the timeout": {latency: 500 * ms},
-		"three quarters":      {latency: 750 * ms},
-		"nine tenths":         {latency: 900 * ms},
-		"with jitter":         {latency: 450 * ms, jitter: 300 * ms},
-		"a slow disk":         {latency: 750 * ms, quickReads: true},
-		"a slow drift":        {latency: 500 * ms, rise: 30 * time.Second},
-		"rising like a surge": {latency: 750 * ms, rise: 2 * time.Second, settled: 20 * time.Second},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				began := time.Now()
-				network := roundTripper(func(r *http.Request) (*http.Response, error) {
-					cluster := &busyCluster{distance: ms}
-					if since := time.Since(began) - time.Second; since > 0 && r.Method == http.MethodPost && r.URL.RawQuery == "" {
-						risen := min(1, float64(since)/float64(test.rise+1))
-						random := rand.New(rand.NewPCG(1, uint64(since)))
-						cluster.distance += time.Duration(risen*float64(test.latency) + random.Float64()*float64(test.jitter))
-					}
-					return cluster.RoundTrip(r)
-				})
-				c, err := client.New([]string{"a:1"}, client.WithoutDiscovery(), client.WithSharing(), client.WithTimeout(timeout),
-					client.WithHTTPClient(&http.Client{Transport: network}))
-				must(err)
-				defer func() { must(c.Close()) }()
-				var failed atomic.Int64
-				var calls sync.WaitGroup
-				for random := rand.New(rand.NewPCG(1, 2)); time.Since(began) < test.rise+test.settled+8*time.Second; {
-					counts := time.Since(began) >= test.settled
-					calls.Go(func() {
-						if _, err := plusOne(t.Context(), c, "g"); err != nil && counts {
-							failed.Add(1)
-						}
-					})
-					if test.quickReads {
-						calls.Go(func() { _, _ = c.GetStale(t.Context(), "g") })
-					}
-					time.Sleep(time.Duration(random.ExpFloat64() * float64(5*ms)))
-				}
-				calls.Wait()
-				if failed.Load() > 0 {
-					t.Errorf("%d calls failed", failed.Load())
-				}
-			})
-		})
-	}
-}
-
 func TestDistantClientWithShortDeadlines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := &busyCluster{distance: 75 * time.Millisecond}
@@ -405,32 +356,4 @@ func TestOnlyASilentNodeIsLeft(t *testing.T) {
 			})
 		}
 	}
-}
-
-// Others keep the cluster busy, so sending less does not shorten the latency.
-func TestSmallServiceBesideACrowd(t *testing.T) {
-	const calls, gap, meanLatency = 500, 20 * time.Millisecond, 300 * time.Millisecond
-	synctest.Test(t, func(t *testing.T) {
-		var mu sync.Mutex
-		random, began := rand.New(rand.NewPCG(1, 2)), time.Now()
-		c := dialTwo(t, roundTripper(func(r *http.Request) (*http.Response, error) {
-			cluster := new(busyCluster)
-			if time.Since(began) > time.Second {
-				mu.Lock()
-				cluster.distance = time.Duration(random.ExpFloat64() * float64(meanLatency))
-				mu.Unlock()
-			}
-			return cluster.RoundTrip(r)
-		}), client.WithSharing(), client.WithTimeout(2*time.Second))
-		var shed atomic.Int64
-		together(calls, func(i int) {
-			time.Sleep(time.Duration(i) * gap)
-			if _, err := plusOne(t.Context(), c, "g"); errors.Is(err, counter.Overloaded) {
-				shed.Add(1)
-			}
-		})
-		if shed.Load() > calls/100 {
-			t.Errorf("%d of %d calls were not sent", shed.Load(), calls)
-		}
-	})
 }

@@ -80,11 +80,11 @@ func (c *Client) sendShared(ctx context.Context, f *flight) pressure {
 		// The transport is plain, but its dialer may expect the values of a call.
 		ctx = borrowed{Context: ctx, values: f.calls[0].ctx}
 	}
-	overloaded := false
+	refused := false
 	from, failed := c.fly(ctx, f, request{
 		method: http.MethodPost, path: f.form.path, body: f.form.body(f.calls), changes: f.form.changes,
 		decode: func(r *reply) error {
-			overloaded = bytes.Contains(r.body, []byte(`"code":"overloaded"`))
+			refused = bytes.Contains(r.body, []byte(`"code":"overloaded"`))
 			results, err := splitResults(r.body, len(f.calls))
 			for i, text := range results {
 				f.calls[i].answer = answer{text: text, resent: r.resent}
@@ -98,8 +98,8 @@ func (c *Client) sendShared(ctx context.Context, f *flight) pressure {
 	for _, w := range f.calls {
 		w.answer.from, w.answer.failed = from, failed
 	}
-	if overloaded {
-		return congested
+	if refused {
+		return overloaded
 	}
 	return pressureOf(failed)
 }

@@ -23,7 +23,10 @@ func (c *call) attempt(ctx context.Context) *failure {
 		failed, again = c.takeTurn(ctx, kind{retry: true})
 	}
 	if failed != nil && failed.refusal == nil && !failed.local && !failed.unsent {
-		c.lost++
+		// A slow cluster is no reason to send a request for each call.
+		if _, shares := c.client.queue.outlook(); !shares || !failed.isLate() {
+			c.lost++
+		}
 	}
 	return failed
 }
@@ -34,6 +37,10 @@ func (c *call) takeTurn(ctx context.Context, k kind) (failed *failure, again boo
 	now := time.Now()
 	left := c.deadline.Sub(now)
 	allowed := min(left, c.client.attemptTime(left, c.request))
+	if k.retry { // one attempt that can be answered is better than two that cannot
+		latency, _ := c.client.queue.outlook()
+		allowed = max(allowed, min(2*latency, left, c.client.config.attemptTimeout))
+	}
 	// The token source runs outside the queue, because it may be slow or call the client.
 	token, err := c.client.tokenBy(ctx, now.Add(allowed))
 	if err != nil {
@@ -90,7 +97,7 @@ func (c *Client) fly(ctx context.Context, f *flight, r request) (*endpoint, *fai
 		ctx = context.WithValue(ctx, inFlight{c}, true)
 	}
 	now := time.Now()
-	r.token = &f.token
+	r.token, r.delay = &f.token, &f.delay
 	failed := c.attemptBy(ctx, now.Add(min(f.allowed, f.deadline.Sub(now))), to, &r)
 	if failed != nil {
 		failed.waited = time.Since(now)
@@ -104,9 +111,10 @@ func pressureOf(f *failure) pressure {
 	switch {
 	case f == nil, f.refusal != nil && f.refusal.Revision != 0:
 		return served
-	case f.isLate() && f.waited >= attemptTimeMin/2, // hasty callers must not lower the limit for all
-		errors.Is(f.err, counter.Overloaded):
-		return congested
+	case errors.Is(f.err, counter.Overloaded):
+		return overloaded
+	case f.isLate():
+		return timedOut
 	}
 	return unmeasured
 }

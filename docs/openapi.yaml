@@ -14,7 +14,8 @@ info:
     A name in a path can be `-`, with the name itself in the query, where proxies do not change it:
     `/v1/groups/-/counters/-?group=a%2Fb&key=..`.
 
-    The header `X-Tally-Timeout`, such as `500ms`, shortens how long the node waits for the cluster.
+    The header `X-Tally-Timeout`, such as `500ms`, shortens how long the node waits for the cluster. A node that services keep
+    busy answers them with `X-Tally-Delay`, such as `310ms`: how long it has had the request. See docs/using/other-clients.md.
 
     Responses name the node's cluster in `X-Tally-Cluster`. A request that names another cluster in this header gets `wrong_cluster`.
 

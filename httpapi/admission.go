@@ -1,6 +1,9 @@
 package httpapi
 
 import (
+	"strconv"
+	"time"
+
 	"tally/counter"
 	"tally/identity"
 	"tally/internal/admission"
@@ -37,4 +40,15 @@ func (c *call) admitLoad() *counter.Error {
 		service.TakeTurn(c.handler.service, &c.caller)
 	}
 	return nil
+}
+
+// reportDelay tells a service how long a busy node has had its request. A client alone cannot tell
+// that from a slow network. Other callers have a rate limit instead.
+func (c *call) reportDelay() {
+	if c.received.IsZero() || !c.caller.IsService() || c.route.isUrgent() || c.takesLongOnPurpose() {
+		return
+	}
+	if service.IsBusy(c.handler.service, &c.caller) {
+		c.w.Header()["X-Tally-Delay"] = []string{strconv.FormatInt(time.Since(c.received).Milliseconds(), 10) + "ms"}
+	}
 }

@@ -126,3 +126,24 @@ func TestWaitingForAClientHoldsNoPlace(t *testing.T) {
 		wantMetric(a, "tally_admission_places_held", 0)
 	})
 }
+
+func TestBusyNodeReportsItsDelayToServices(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		controller := admission.New(admission.Config{})
+		a := newAPI(t, admittedBy(t, controller))
+		const increase = "/v1/groups/g/counters/n/increase"
+		wantDelay := func(got reply, want string) {
+			t.Helper()
+			if delay := got.header.Get("X-Tally-Delay"); delay != want {
+				t.Errorf("got the delay %q, want %q", delay, want)
+			}
+		}
+		wantDelay(a.do("POST", increase, ""), "")
+		release := admissiontest.TakePlaces(controller)
+		wantDelay(a.do("POST", increase, "", "X-Tally-User", "viewer"), "")
+		wantDelay(a.do("GET", "/readyz", ""), "")
+		wantDelay(a.do("POST", increase, "", "X-Tally-Timeout", "300ms"), "300ms")
+		release()
+		wantDelay(a.do("POST", increase, ""), "")
+	})
+}

@@ -36,6 +36,8 @@ type call struct {
 	bodyBytes      int64 // bytes taken from Service.Bodies for a large body
 	items          int   // operations or parts in the body; 0 for a simple request
 
+	received time.Time // when the whole request had been read; zero until then
+
 	// The reply.
 	out          []byte
 	cacheControl []string // nil for a reply that no cache may store
@@ -136,6 +138,7 @@ func (c *call) run(ec echo.Context) *counter.Error {
 	if err := c.readBody(); err != nil {
 		return err
 	}
+	c.received = time.Now()
 	setBusy(c.r, c.route.action != anyone)
 	return c.route.handle(c)
 }

@@ -55,6 +55,7 @@ func (c *call) replyWith(status int, contentType []string, body []byte) *counter
 	if c.caller.UnderLimit() {
 		setBusy(c.r, false) // the client can block the write by not reading
 	}
+	c.reportDelay()
 	c.status = status
 	c.boundWrite()
 	c.w.WriteHeader(status)

@@ -56,3 +56,6 @@ func TakeTurn(s *Service, c *Caller) { s.config.Admission.Turn(c.class()) }
 func CheckMemory(s *Service, c *Caller, isNew bool) *counter.Error {
 	return s.config.Admission.CheckMemory(c.class(), isNew)
 }
+
+// IsBusy reports whether the caller's requests would be faster if its class sent fewer.
+func IsBusy(s *Service, c *Caller) bool { return s.config.Admission.IsBusy(c.class()) }

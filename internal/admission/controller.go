@@ -2,7 +2,8 @@
 //
 // Work waits in one of several queues (queue.go), which get their shares (shares.go) in short rounds
 // (rounds.go). The next round begins when the network has been served (poller.go). A request that needs
-// the leader also holds places while it runs (places.go).
+// the leader also holds places while it runs (places.go). Clients are told when sending less would help
+// (busy.go).
 //
 // docs/decisions/0022-admission.md has the reasons.
 package admission
@@ -61,6 +62,7 @@ type Controller struct {
 	Metrics   metric.Set // for the caller to register
 	metrics   metrics
 	addresses knownAddresses
+	load      load
 
 	spareWaiters sync.Pool
 
@@ -98,7 +100,7 @@ func New(config Config) *Controller {
 	c.roundBegan.L = &c.mu
 	c.metrics = newMetrics(c)
 	c.accept = c.addQueue("accept", acceptsShare)
-	c.known, c.strangers = c.addEntrance("_known"), c.addEntrance("")
+	c.known, c.strangers = c.addEntrance("_known", knownHandshakesShare), c.addEntrance("", handshakesShare)
 	c.replies = c.addQueue("reply", repliesShare)
 	c.watch = c.addQueue("watch", watchesShare)
 	for class, name := range [classes]string{"services", "users", "visitors"} {
@@ -168,14 +170,18 @@ func (c *Controller) Begin(ctx context.Context, r Request) (Place, *counter.Erro
 		q = c.changes[r.Class]
 	}
 	cost := min(1+r.Items/itemsPerUnit, costMax)
+	c.load.add(r)
 	waited, admitted := c.enter(ctx, q, cost)
 	switch {
 	case !admitted:
+		c.load.remove(r)
 		return Place{}, c.refuse(q, r.Class, waited)
 	case r.Local:
+		c.load.remove(r)
 		return Place{}, nil
 	}
-	return Place{ctx: &placeContext{Context: ctx, controller: c}, queue: q, cost: cost, since: time.Now(), waited: waited}, nil
+	held := &placeContext{Context: ctx, controller: c}
+	return Place{ctx: held, request: r, queue: q, cost: cost, since: time.Now(), waited: waited}, nil
 }
 
 // Turn waits until a little local work for a caller may begin, such as a refusal. It cannot fail.

@@ -89,11 +89,12 @@ func (p *places) decay(now time.Time) {
 
 // Place is what a request holds while it waits for the cluster. The zero value holds nothing.
 type Place struct {
-	ctx    *placeContext
-	queue  *queue
-	cost   int
-	since  time.Time
-	waited time.Duration // in the queue
+	ctx     *placeContext
+	request Request
+	queue   *queue
+	cost    int
+	since   time.Time
+	waited  time.Duration // in the queue
 }
 
 // Context returns the context for the call of the cluster, given the one that was passed to Begin.
@@ -121,6 +122,7 @@ func (p Place) Release() {
 		return
 	}
 	c, now := p.ctx.controller, time.Now()
+	c.load.remove(p.request)
 	c.mu.Lock()
 	c.places.free(p, now)
 	c.serveLocked(now)

@@ -71,12 +71,3 @@ func (q *queue) remove(w *waiter) {
 	q.waiters.remove(w)
 	q.metrics.waiting.Dec()
 }
-
-// isNearDeadline reports whether the oldest waiter has used three quarters of its time.
-func (q *queue) isNearDeadline(now time.Time) bool {
-	if q.isEmpty() {
-		return false
-	}
-	w := q.waiters.oldest
-	return !w.deadline.IsZero() && w.deadline.Sub(now) < w.deadline.Sub(w.arrived)/4
-}

@@ -15,11 +15,10 @@ const (
 	// Work that is nearly done comes first.
 	repliesShare = 256
 
-	// A handshake costs about as much as six requests. With a larger share, the callers that are
-	// connected would time out, and reconnect too.
-	handshakesShare = 2
-	// While requests are about to be refused, a new connection only adds to the crowd.
-	throttledHandshakesShare = 0.5
+	// A handshake costs about as much as six requests, so strangers get a tenth of a busy node. While
+	// requests wait, a new connection only adds to the crowd.
+	handshakesShare      = 0.5
+	knownHandshakesShare = 2
 
 	// A refusal costs nearly as much as a success. With an equal share, a crowd that returns at once
 	// would leave no time for successes.
@@ -48,11 +47,7 @@ func (c *Controller) nextLocked() (next *queue) {
 
 // shareLocked returns the current share of a queue.
 func (c *Controller) shareLocked(q *queue, now time.Time) float64 {
-	isNearDeadline := func(requests *queue) bool { return requests.isNearDeadline(now) }
-	switch {
-	case q == c.strangers.handshake && slices.ContainsFunc(c.requests, isNearDeadline):
-		return throttledHandshakesShare
-	case slices.Contains(c.refusals[:], q) && q.longestWait(now) >= refusalOverdueAfter:
+	if slices.Contains(c.refusals[:], q) && q.longestWait(now) >= refusalOverdueAfter {
 		return overdueRefusalsShare
 	}
 	return q.share

@@ -57,12 +57,13 @@ func TestRefusalsYieldUntilTheyAreOverdue(t *testing.T) {
 	}
 }
 
-func TestHandshakesYieldToRequestsNearTheirDeadline(t *testing.T) {
-	for waited, want := range map[time.Duration][]int{time.Second: {6, 122}, 4 * time.Second: {2, 126}} {
-		inRounds(t, func(t *testing.T, c *Controller) {
-			wantTurns(t, firstRound(c, waited, 5*time.Second, c.strangers.handshake, c.changes[Services]), want...)
-		})
-	}
+func TestHandshakesYieldToRequests(t *testing.T) {
+	inRounds(t, func(t *testing.T, c *Controller) {
+		wantTurns(t, firstRound(c, time.Second, time.Minute, c.strangers.handshake, c.changes[Users]), 2, 126)
+	})
+	inRounds(t, func(t *testing.T, c *Controller) {
+		wantTurns(t, firstRound(c, time.Second, time.Minute, c.strangers.handshake), 128)
+	})
 }
 
 func TestHandshakeIsRefusedIfItsRequestWouldBeLate(t *testing.T) {

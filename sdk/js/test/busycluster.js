@@ -17,6 +17,8 @@ export class BusyCluster {
   tripMs = 2
   /** A request that would wait longer is refused. */
   waitMaxMs = Infinity
+  /** Nodes of 0.13.0 do not send X-Tally-Delay. */
+  reportsDelay = true
   /** @type {Set<string>} hosts */
   silent = new Set()
   /** @type {{host: string, atMs: number}[]} */
@@ -113,6 +115,7 @@ export class BusyCluster {
     // As in Node.js, the connection is free only after the response.
     process.nextTick(() => this.#open--)
     const headers = new Map(refused ? [['Retry-After', '1']] : [])
+    if (this.reportsDelay && waitMs >= 1) headers.set('X-Tally-Delay', `${Math.floor(waitMs)}ms`)
     return { ok: !refused, status: refused ? 503 : 200, headers, text: async () => JSON.stringify(reply) }
   }
 

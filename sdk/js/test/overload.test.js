@@ -44,7 +44,7 @@ const surges = {
   'a distant client': { nodes: { tripMs: 50 } },
   'nodes that refuse': { nodes: { waitMaxMs: 150 } },
   // The client cannot know the time of a signal, so it sends some calls too late.
-  'calls with signals': { call: (tally) => tally.increase('g', 'n', { signal: signalAfter(2000) }), unknownMax: 0.08 },
+  'calls with signals': { call: (tally) => tally.increase('g', 'n', { signal: signalAfter(2000) }), unknownMax: 0.08, nodes: { capacity: 1000 } },
 }
 for (const [name, { call = increase, clients = 1, share = true, unknownMax = 0.01, nodes }] of Object.entries(surges)) {
   const inTier = name === 'changes' ? simulate : simulateInTierAll
@@ -64,6 +64,17 @@ for (const [name, { call = increase, clients = 1, share = true, unknownMax = 0.0
     assert.ok(cluster.applied.size <= calls - cluster.errors().length + unknown, 'a change has failed definitely, and was applied')
   })
 }
+
+simulateInTierAll('with nodes that report no delay, timeouts end a collapse', async (cluster) => {
+  Object.assign(cluster, { capacity: 200, reportsDelay: false })
+  const tally = cluster.connect()
+  await cluster.offer(400, 20_000, () => increase(tally))
+  await cluster.offer(100, 5000, () => increase(tally))
+  await cluster.pass(2000)
+  const goodput = cluster.goodput(10_000, 20_000) / cluster.capacity
+  assert.ok(goodput >= 0.6, String(goodput))
+  assert.deepEqual(cluster.errors(23_000), [])
+})
 
 simulate('a busy cluster gets few and large requests', async (cluster) => {
   const tally = cluster.connect()
@@ -123,29 +134,57 @@ for (const callers of [64, 1200]) {
   })
 }
 
-/** @type {Record<string, {latencyMs: number, jitterMs?: number, riseMs?: number, settledMs?: number}>} */
+/** @type {Record<string, {latencyMs: number, jitterMs?: number, riseMs?: number, perSecond?: number}>} */
 const slowNetworks = {
   'half of the timeout': { latencyMs: 500 },
   'three quarters': { latencyMs: 750 },
   'nine tenths': { latencyMs: 900 },
   'with jitter': { latencyMs: 450, jitterMs: 300 },
+  'mostly jitter': { latencyMs: 50, jitterMs: 800 },
   'a slow drift': { latencyMs: 500, riseMs: 30_000 },
-  'rising like a surge': { latencyMs: 750, riseMs: 2000, settledMs: 20_000 },
+  'rising like a surge': { latencyMs: 750, riseMs: 2000 },
+  'rising to nine tenths': { latencyMs: 900, riseMs: 5000 },
+  'many calls': { latencyMs: 750, perSecond: 2000 },
 }
-for (const [name, { latencyMs, jitterMs = 0, riseMs = 1, settledMs = 0 }] of Object.entries(slowNetworks)) {
-  const inTier = name === 'three quarters' ? simulate : simulateInTierAll
+for (const [name, { latencyMs, jitterMs = 0, riseMs = 1, perSecond = 100 }] of Object.entries(slowNetworks)) {
+  const inTier = name === 'rising like a surge' ? simulate : simulateInTierAll
   inTier(`a slow network is no overload: ${name}`, async (cluster) => {
     cluster.capacity = 1e6
     const tally = cluster.connect()
-    await cluster.offer(100, riseMs + settledMs + 8000, () => {
+    await cluster.offer(perSecond, riseMs + 5000, () => {
       const sinceMs = cluster.nowMs - 1000
       if (sinceMs > 0) cluster.tripMs = Math.min(1, sinceMs / riseMs) * latencyMs + below(jitterMs)
       return tally.increase('g', 'n', { timeout: 1000 })
     })
     await cluster.pass(1000)
-    assert.equal(cluster.errors(settledMs).length, 0)
+    assert.equal(cluster.errors().length, 0)
   })
 }
+
+simulateInTierAll('calls that are too hasty for the network do not starve others', async (cluster) => {
+  cluster.capacity = 1e6
+  const tally = cluster.connect()
+  await cluster.offer(200, 8000, () => {
+    if (cluster.nowMs > 1000) cluster.tripMs = 400
+    tally.increase('g', 'n', { timeout: 200 }).catch(() => {})
+    return increase(tally)
+  })
+  await cluster.pass(2000)
+  assert.equal(cluster.errors().length, 0)
+})
+
+simulateInTierAll('an outage of a slow network leaves no limit behind', async (cluster) => {
+  Object.assign(cluster, { capacity: 1e6, tripMs: 600 })
+  const tally = cluster.connect()
+  const call = () => tally.increase('g', 'n', { timeout: 1000 })
+  await cluster.offer(300, 2000, call)
+  cluster.tripMs = 60_000
+  await cluster.offer(300, 1000, call)
+  cluster.tripMs = 600
+  await cluster.offer(300, 4000, call)
+  await cluster.pass(1000)
+  assert.equal(cluster.errors(4000).length, 0)
+})
 
 simulate('retries and first attempts take turns', async (cluster) => {
   const backlog = new Backlog()

@@ -37,9 +37,10 @@ export function timeoutHeader(leftMs) {
  *
  * @param {Attempt} attempt
  * @param {import('../transport/endpoints.js').Endpoints} endpoints
+ * @param {import('../transport/request.js').Request} [request] replaces the attempt's
  */
-export function sendAlone(attempt, endpoints) {
-  const { request, headers, scope, timeoutMs } = attempt
+export function sendAlone(attempt, endpoints, request = attempt.request) {
+  const { headers, scope, timeoutMs } = attempt
   attempt.visit = endpoints.visit(request.mutates)
   // Reads do not send the time limit, because browsers would need a preflight request for it.
   const all = request.mutates ? { ...headers, ...timeoutHeader(timeLeftMs(attempt)) } : headers

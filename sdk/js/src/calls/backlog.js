@@ -8,6 +8,7 @@ import { Limit } from './limit.js'
  *
  * @typedef {object} Turn the permission for one request
  * @property {Attempt[]} attempts
+ * @property {import('../transport/request.js').Request['answered']} answered reads the headers of the response
  * @property {(outcome: import('./limit.js').Outcome) => void} end must be called once
  */
 
@@ -16,6 +17,8 @@ const LANES_PER_DOUBLING = 4
 // Node.js frees a connection a moment after its response, so an immediate request opens another one.
 // With more requests than this, their places are freed as late, or the open files would double.
 const FEW_REQUESTS = 64
+// The share of its time limit for which a tentative limit may hold an attempt back.
+const YIELD_SHARE = 1 / 16
 
 /** The queue of all attempts of a server. It decides which are sent when, and sends nothing itself. */
 export class Backlog {
@@ -26,6 +29,8 @@ export class Backlog {
   #retries = new Map()
   /** How many first attempts go before the next retry, so that retries get at most half of the room. */
   #firstsOwed = 0
+  /** @type {{atMs: number, timer: ReturnType<typeof setTimeout>} | undefined} when a tentative limit yields */
+  #yielding
 
   /** @param {boolean} [unlimited] attempts wait only to fill a bulk */
   constructor(unlimited = false) {
@@ -58,6 +63,7 @@ export class Backlog {
       const waiter = { attempt, budgetMs, start }
       lane.add(waiter)
       this.#advance()
+      this.#yieldWithin(YIELD_SHARE * budgetMs)
     })
   }
 
@@ -66,6 +72,24 @@ export class Backlog {
       const order = this.#firstsOwed > 0 ? [this.#firsts, this.#retries] : [this.#retries, this.#firsts]
       if (!order.some((lanes) => this.#startNext(lanes))) return
     }
+  }
+
+  /** @param {number} ms */
+  #yieldWithin(ms) {
+    const atMs = Date.now() + ms
+    if (this.#limit.isFirm || this.#limit.room > 0 || atMs >= (this.#yielding?.atMs ?? Infinity)) return
+    this.#stopYielding()
+    const timer = setTimeout(() => {
+      this.#stopYielding()
+      this.#limit.yield()
+      this.#advance()
+    }, ms)
+    this.#yielding = { atMs, timer }
+  }
+
+  #stopYielding() {
+    clearTimeout(this.#yielding?.timer)
+    this.#yielding = undefined
   }
 
   /**
@@ -92,16 +116,20 @@ export class Backlog {
     const [{ request, isRetry }] = attempts
     const calls = request.calls ?? attempts.length
     this.#firstsOwed = isRetry ? calls : this.#firstsOwed - calls
-    const flight = this.#limit.begin(calls, request.mutates, waiters[0].budgetMs)
+    const flight = this.#limit.begin(calls, waiters[0].budgetMs)
     /** @type {Turn} */
     const turn = {
       attempts,
+      answered: (headers) => {
+        flight.delayMs = Number.parseInt(headers.get('X-Tally-Delay') ?? '', 10) || 0
+      },
       end: (outcome) => {
         const abandoned = attempts.some(({ scope }) => scope.aborted)
         const free = () => {
           this.#limit.end(flight, outcome)
           lane.ended(abandoned)
           this.#advance()
+          if (this.#limit.requests === 0) this.#stopYielding() // its timer would keep the process alive
         }
         if (this.#limit.requests > FEW_REQUESTS) setTimeout(free, 0)
         else free()

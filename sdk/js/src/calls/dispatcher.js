@@ -70,12 +70,13 @@ export class Dispatcher {
     if (attempt.scope.aborted) return turn.end('other')
     const passed = this.#sharing.trackSingle()
     try {
-      const reply = await this.#fly(turn, () => sendAlone(attempt, this.#endpoints))
+      const request = { ...attempt.request, answered: turn.answered }
+      const reply = await this.#fly(turn, () => sendAlone(attempt, this.#endpoints, request))
       if (attempt.request.inBulk) passed()
       turn.end('served')
       return reply
     } catch (error) {
-      turn.end(attempt.scope.aborted ? 'unanswered' : outcomeOf(error))
+      turn.end(attempt.scope.aborted ? 'timeout' : outcomeOf(error))
       throw error
     }
   }
@@ -103,9 +104,11 @@ export class Dispatcher {
 
   /** @param {Turn} turn */
   async #sendBulk(turn) {
-    const results = await this.#fly(turn, () => this.#sharing.send(turn.attempts.filter(({ scope }) => !scope.aborted)))
+    const waiting = turn.attempts.filter(({ scope }) => !scope.aborted)
+    const results = await this.#fly(turn, () => this.#sharing.send(waiting, turn.answered))
     const outcomes = Array.from(results.values(), ({ reply, error }) => (reply ? 'served' : outcomeOf(error)))
-    turn.end(outcomes.includes('served') ? 'served' : outcomes[0] ?? 'other')
+    if (outcomes.includes('served')) turn.end('served')
+    else turn.end(waiting.some(({ scope }) => scope.aborted) ? 'timeout' : outcomes[0] ?? 'other')
     return results
   }
 }
@@ -118,5 +121,5 @@ function outcomeOf(error) {
   if (!(error instanceof TallyError)) return 'other'
   if (error.revision !== undefined) return 'served'
   if (error.reason === 'overloaded') return 'overloaded'
-  return error.status === undefined || error.reason === 'outcome_unknown' ? 'unanswered' : 'other'
+  return error.reason === 'timeout' || error.reason === 'outcome_unknown' ? 'timeout' : 'other'
 }

@@ -1,44 +1,64 @@
 // How many calls a client may have in flight. Calls beyond that wait in the client, where they cost
 // the cluster nothing and can fail definitely.
-
-import { Baseline, DELAY_MAX_MS } from './baseline.js'
+//
+// The limit is tentative until a node reports a delay, refuses a request, or does not answer. Until then
+// it only spreads a burst, and yields before a call would fail, because a high latency can come from
+// the network.
 
 /**
  * @typedef {object} Flight a request in progress
  * @property {number} calls
- * @property {boolean} mutates
  * @property {number} budgetMs the time limit of its attempts
  * @property {number} sentMs by Date.now
  * @property {number} inFlight how many calls were in flight when it was sent, with its own
+ * @property {number} delayMs the time that a busy node has needed for it; 0 if the node is not busy
  *
- * @typedef {'served' | 'overloaded' | 'unanswered' | 'other'} Outcome 'other' says nothing about the load
+ * @typedef {'served' | 'overloaded' | 'timeout' | 'other'} Outcome 'other' says nothing about the load
  */
 
-const CALLS_MIN = 16
-const CALLS_AT_START = 1024
 // Each request needs a connection. Three nodes with so many stay below 1,024 open files.
 export const REQUESTS_MAX = 256
-// For so many round trips, a client counts as limited after it has reached its limit.
-const LIMITED_ROUNDS = 2
-// Calls surge if they arrive so many times as fast as they were served in about this time.
-const SURGE_FACTOR = 1.5
-const RATE_WINDOW_MS = 4000
+// More than REQUESTS_MAX requests can carry.
+const UNLIMITED = 2 ** 20
+// A tentative limit is so many times the calls in flight, and at least TENTATIVE_MIN.
+const TENTATIVE_GROWTH = 4
+const TENTATIVE_MIN = 1024
+// A limit becomes tentative again when nothing has shown for so long that it is needed.
+const FIRM_MS = 5000
+// Keeps a small service going while others make the cluster slow.
+const FIRM_MIN = 16
 // Each client takes so many calls more than its share. That evens out the shares over time.
 const EXTRA_CALLS = 2
-// The weight of a faster response in latencyMs.
-const SMOOTHING = 0.2
+// The share of its time limit that a call may spend in a busy node. It may wait for half of that limit
+// in the client, and a cluster can suddenly slow down.
+const DELAY_SHARE = 1 / 6
+const DELAY_MIN_MS = 100
+// More than MANY_CALLS may delay a node only by MANY_DELAY_MS, which leaves room for clients in a hurry.
+const MANY_CALLS = 512
+const MANY_DELAY_MS = 300
+// A timeout within HASTY_MS does not make a limit firm. One within this share of the latency never counts.
+const HASTY_MS = 400
+const HASTY_SHARE = 3 / 4
+// Callers who abort have less time than they say. After a timeout, a call counts as having so much.
+const SHORT_MS = 2000
+// The fastest latency is forgotten at this speed, because a network can stay slow.
+const LEAST_DRIFT = 1 / 20
+const QUEUEING_MAX_MS = 400
 
 export class Limit {
   /** The latency to expect. It rises at once, and falls gradually. */
   latencyMs = 0
-  #callsMax = CALLS_AT_START
+  /** How much of the last latency was caused by load. One very late response must not count in full. */
+  queueingMs = 0
+  #callsMax = 0
+  #firmUntilMs = 0
+  /** Whether an attempt has timed out since the limit became firm. */
+  #missed = false
+  /** The latency of the fastest recent response. */
+  #leastMs = 0
+  #servedMs = 0
   #calls = 0
   #requests = 0
-  /** Only changes wait for disks. */
-  #baselines = { change: new Baseline(), read: new Baseline() }
-  /** See LIMITED_ROUNDS. */
-  #limitedFor = 0
-  #served = new Rate()
   #unlimited
 
   /** @param {boolean} unlimited there is always room */
@@ -49,12 +69,8 @@ export class Limit {
   /** How many more calls can be sent now. */
   get room() {
     if (this.#unlimited) return Infinity
-    return this.#requests < REQUESTS_MAX ? Math.floor(this.#callsMax) - this.#calls : 0
-  }
-
-  /** How much of a change's latency may be caused by load. One very late response must not count in full. */
-  get queueingMs() {
-    return Math.min(Math.max(0, this.latencyMs - this.#baselines.change.leastMs), DELAY_MAX_MS)
+    const callsMax = this.isFirm ? this.#callsMax : Math.max(this.#callsMax, TENTATIVE_MIN)
+    return this.#requests < REQUESTS_MAX ? Math.floor(callsMax) - this.#calls : 0
   }
 
   /** How many requests are in progress. */
@@ -62,16 +78,24 @@ export class Limit {
     return this.#requests
   }
 
+  get isFirm() {
+    return Date.now() < this.#firmUntilMs
+  }
+
+  /** Lifts a tentative limit until the next response. */
+  yield() {
+    if (!this.isFirm) this.#callsMax = UNLIMITED
+  }
+
   /**
    * @param {number} calls
-   * @param {boolean} mutates
    * @param {number} budgetMs
    * @returns {Flight}
    */
-  begin(calls, mutates, budgetMs) {
+  begin(calls, budgetMs) {
     this.#calls += calls
     this.#requests++
-    return { calls, mutates, budgetMs, sentMs: Date.now(), inFlight: this.#calls }
+    return { calls, budgetMs, sentMs: Date.now(), inFlight: this.#calls, delayMs: 0 }
   }
 
   /**
@@ -80,67 +104,58 @@ export class Limit {
    */
   end(flight, outcome) {
     const tookMs = Math.max(1, Date.now() - flight.sentMs)
-    const baseline = this.#baselines[flight.mutates ? 'change' : 'read']
-    if (this.#calls >= Math.floor(this.#callsMax)) this.#limitedFor = LIMITED_ROUNDS
-    if (outcome === 'served') this.#measure(baseline, flight, tookMs)
-    else if (outcome !== 'other' && this.#limitedFor > 0) baseline.reset()
-    // Under load, latency is proportional to the calls in flight (Little's law).
-    const ratio = baseline.targetMs(flight.budgetMs) / tookMs
-    const fitting = flight.inFlight * ratio + EXTRA_CALLS
-    const isOutlier = !baseline.isExceeded(flight.budgetMs)
-    if (outcome === 'overloaded') this.#shrink(flight, 0, false)
-    else if (outcome === 'served' && fitting > this.#callsMax) this.#grow(flight, fitting)
-    else if (outcome !== 'other' && ratio < 1) this.#shrink(flight, fitting, isOutlier)
+    const hadNoChance = tookMs < HASTY_SHARE * this.latencyMs || (tookMs < HASTY_MS && !this.isFirm)
+    const saysNothing = outcome === 'other' || (outcome === 'timeout' && flight.delayMs === 0 && hadNoChance)
+    if (!saysNothing) this.#adapt(flight, outcome, tookMs)
     this.#calls -= flight.calls
     this.#requests--
   }
 
-  /** @type {(baseline: Baseline, flight: Flight, tookMs: number) => void} */
-  #measure(baseline, { calls, inFlight, budgetMs }, tookMs) {
-    const used = Math.max(inFlight, this.#calls)
-    const weight = calls / used
-    const isSurge = this.#calls > SURGE_FACTOR * this.#served.perMs * tookMs + CALLS_MIN
-    this.#served.add(calls)
-    const harmless = baseline.measure({ tookMs, budgetMs, inFlight, used, weight, isSurge }, this.#limitedFor > 0)
-    this.#callsMax = Math.max(this.#callsMax, harmless)
-    this.#limitedFor -= weight
-    this.latencyMs = Math.max(tookMs, this.latencyMs + SMOOTHING * (tookMs - this.latencyMs))
+  /** @type {(flight: Flight, outcome: Outcome, tookMs: number) => void} */
+  #adapt(flight, outcome, tookMs) {
+    const used = Math.max(flight.inFlight, this.#calls)
+    // The weights of one round trip add up to 1. A quick request counts less, so that many stale reads
+    // cannot hide slow changes.
+    const weight = (flight.calls / used) * Math.min(1, tookMs / this.latencyMs)
+    if (outcome === 'served') this.#measure(flight, tookMs, weight)
+    const showsOverload = outcome !== 'served' || flight.delayMs > 0
+    if (!this.isFirm) {
+      this.#callsMax = showsOverload ? UNLIMITED : TENTATIVE_GROWTH * used
+      this.#missed = false
+      if (!showsOverload) return
+    }
+    if (showsOverload || this.#calls >= Math.floor(this.#callsMax)) this.#firmUntilMs = Date.now() + FIRM_MS
+    this.#missed ||= outcome === 'timeout'
+    const fitting = outcome === 'served' ? this.#fittingCalls(flight, tookMs) : flight.inFlight / 4
+    // Room that neither fits nor is in use goes at once.
+    const from = Math.min(this.#callsMax, Math.max(fitting, this.#calls))
+    this.#callsMax = Math.max(from + weight * (Math.min(fitting, 2 * from) - from), FIRM_MIN)
   }
 
-  /** @type {(flight: Flight, fitting: number) => void} at most doubles the limit in a round trip */
-  #grow({ calls, inFlight }, fitting) {
-    // A limit far above its use is untested, and would let the next surge through.
-    const tested = Math.max(2 * inFlight, 2 * this.#calls, CALLS_AT_START, this.#callsMax)
-    this.#callsMax = Math.min(this.#callsMax + calls, fitting, tested)
+  /** @type {(flight: Flight, tookMs: number, weight: number) => void} */
+  #measure({ delayMs }, tookMs, weight) {
+    const isAlone = this.#requests === 1
+    this.latencyMs = isAlone ? tookMs : Math.max(tookMs, this.latencyMs + weight * (tookMs - this.latencyMs))
+    this.queueingMs = Math.min(delayMs, QUEUEING_MAX_MS)
+    this.#leastMs = Math.min(tookMs, this.#leastMs + LEAST_DRIFT * Math.abs(Date.now() - this.#servedMs))
+    this.#servedMs = Date.now()
   }
 
-  /** @type {(flight: Flight, fitting: number, isOutlier: boolean) => void} at most halves the limit in a round trip */
-  #shrink({ calls, inFlight }, fitting, isOutlier) {
-    // Room that is not in use goes at once, unless the delay is rare, or the calls are too few to cause it.
-    const used = Math.max(inFlight, this.#calls)
-    const from = used > CALLS_MIN && !isOutlier ? Math.min(this.#callsMax, used) : this.#callsMax
-    const to = Math.max(from * (1 - calls / Math.max(used, CALLS_MIN) / 2), fitting, CALLS_MIN)
-    this.#callsMax = Math.min(this.#callsMax, to)
-  }
-}
-
-/** A moving average of calls per millisecond. */
-class Rate {
-  #calls = 0
-  #ms = 1
-  #addedMs = Infinity
-
-  get perMs() {
-    return this.#calls / this.#ms
-  }
-
-  /** @param {number} calls */
-  add(calls) {
-    const nowMs = Date.now()
-    const passedMs = Math.max(0, nowMs - this.#addedMs)
-    const decay = Math.exp(-passedMs / RATE_WINDOW_MS)
-    this.#calls = decay * this.#calls + calls
-    this.#ms = decay * this.#ms + passedMs
-    this.#addedMs = nowMs
+  /**
+   * Returns how many calls in flight a served request suggests. By Little's law, the delay in a queue is
+   * proportional to them. If each client scales its calls by target / delay, their sum fits.
+   *
+   * @type {(flight: Flight, tookMs: number) => number}
+   */
+  #fittingCalls({ inFlight, budgetMs, delayMs }, tookMs) {
+    /** @type {(targetMs: number, queuedMs: number) => number} */
+    const scaled = (targetMs, queuedMs) => (inFlight * targetMs) / queuedMs + EXTRA_CALLS
+    const allowedMs = this.#missed ? Math.min(budgetMs, SHORT_MS) : budgetMs
+    if (delayMs > 0) {
+      const targetMs = Math.max(DELAY_SHARE * allowedMs, DELAY_MIN_MS)
+      return Math.min(scaled(targetMs, delayMs), Math.max(scaled(MANY_DELAY_MS, delayMs), MANY_CALLS))
+    }
+    // After a timeout, the queue may be in a proxy, or in a node of an older version.
+    return this.#missed ? scaled((budgetMs - this.#leastMs) / 2, tookMs - this.#leastMs + 1) : UNLIMITED
   }
 }

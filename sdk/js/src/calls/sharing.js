@@ -70,16 +70,18 @@ export class Sharing {
    * Sends one request, which lasts while one of its calls waits. It never rejects.
    *
    * @param {Attempt[]} attempts of one party
+   * @param {Request['answered']} answered
    * @returns {Promise<Results>}
    */
-  async send(attempts) {
+  async send(attempts, answered) {
     if (attempts.length === 0) return new Map()
     const support = this.#support
     const visit = this.#endpoints.visit(true)
     for (const attempt of attempts) attempt.visit = visit
     const { signal, end } = whileAnyWaits(attempts)
     try {
-      const { results } = await send(visit.endpoint, bulkRequest(attempts), bulkHeaders(attempts), signal, attempts[0].timeoutMs)
+      const request = { ...bulkRequest(attempts), answered }
+      const { results } = await send(visit.endpoint, request, bulkHeaders(attempts), signal, attempts[0].timeoutMs)
       support.broken = 0
       return new Map(attempts.map((attempt, i) => [attempt, resultOf(attempt, results[i])]))
     } catch (error) {

@@ -1,0 +1,264 @@
+package client_test
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math/rand/v2"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"tally/client"
+	"tally/counter"
+	"tally/internal/testkit/need"
+)
+
+// dialOne returns a batching client whose attempts get all of a call's time.
+func dialOne(t *testing.T, transport http.RoundTripper, timeout time.Duration) *client.Client {
+	c, err := client.New([]string{"a:1"}, client.WithoutDiscovery(), client.WithSharing(), client.WithTimeout(timeout),
+		client.WithHTTPClient(&http.Client{Transport: transport}))
+	must(err)
+	t.Cleanup(func() { must(c.Close()) })
+	return c
+}
+
+// offerCalls makes calls at random times, and returns how many have failed. call gets the time since
+// the start.
+func offerCalls(perSecond int, length time.Duration, call func(since time.Duration) error) (failed int) {
+	var count atomic.Int64
+	var calls sync.WaitGroup
+	random, began := rand.New(rand.NewPCG(1, 2)), time.Now()
+	for time.Since(began) < length {
+		calls.Go(func() {
+			if call(time.Since(began)) != nil {
+				count.Add(1)
+			}
+		})
+		time.Sleep(time.Duration(random.ExpFloat64() * float64(time.Second) / float64(perSecond)))
+	}
+	calls.Wait()
+	return int(count.Load())
+}
+
+// idleCluster answers changes after a latency that depends on the time since the start. Stale reads
+// are quick.
+func idleCluster(latency func(since time.Duration, random *rand.Rand) time.Duration) http.RoundTripper {
+	began := time.Now()
+	return roundTripper(func(r *http.Request) (*http.Response, error) {
+		cluster := &busyCluster{distance: time.Millisecond}
+		if since := time.Since(began); r.Method == http.MethodPost && r.URL.RawQuery == "" {
+			cluster.distance += latency(since, rand.New(rand.NewPCG(1, uint64(since))))
+		}
+		return cluster.RoundTrip(r)
+	})
+}
+
+// The cluster is idle, and can answer every call in time.
+func TestSlowNetworkIsNoOverload(t *testing.T) {
+	const ms = time.Millisecond
+	for name, test := range map[string]struct {
+		latency, jitter, rise time.Duration
+		perSecond             int // the default is 200
+		quickReads, fromStart bool
+	}{
+		"half of the timeout":   {latency: 500 * ms},
+		"three quarters":        {latency: 750 * ms},
+		"nine tenths":           {latency: 900 * ms},
+		"with jitter":           {latency: 450 * ms, jitter: 300 * ms},
+		"mostly jitter":         {latency: 50 * ms, jitter: 800 * ms},
+		"jitter from the start": {latency: 50 * ms, jitter: 800 * ms, fromStart: true},
+		"a slow disk":           {latency: 750 * ms, quickReads: true},
+		"a slow drift":          {latency: 500 * ms, rise: 30 * time.Second},
+		"rising like a surge":   {latency: 750 * ms, rise: 2 * time.Second},
+		"rising to nine tenths": {latency: 900 * ms, rise: 5 * time.Second},
+		"many calls":            {latency: 900 * ms, perSecond: 3000},
+		"many from the start":   {latency: 900 * ms, perSecond: 3000, fromStart: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if name != "rising like a surge" {
+				need.Slow(t)
+			}
+			synctest.Test(t, func(t *testing.T) {
+				c := dialOne(t, idleCluster(func(since time.Duration, random *rand.Rand) time.Duration {
+					if since < time.Second && !test.fromStart {
+						return 0
+					}
+					risen := min(1, float64(max(since-time.Second, 1))/float64(test.rise))
+					return time.Duration(risen*float64(test.latency) + random.Float64()*float64(test.jitter))
+				}), time.Second)
+				failed := offerCalls(cmp.Or(test.perSecond, 200), test.rise+5*time.Second, func(time.Duration) error {
+					if test.quickReads {
+						_, _ = c.GetStale(t.Context(), "g")
+					}
+					_, err := plusOne(t.Context(), c, "g")
+					return err
+				})
+				if failed > 0 {
+					t.Errorf("%d calls failed", failed)
+				}
+			})
+		})
+	}
+}
+
+func TestOutageOfASlowNetworkLeavesNoLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const from, to = 2 * time.Second, 3 * time.Second
+		c := dialOne(t, idleCluster(func(since time.Duration, _ *rand.Rand) time.Duration {
+			if from <= since && since < to {
+				return time.Hour
+			}
+			return 600 * time.Millisecond
+		}), time.Second)
+		failed := offerCalls(300, 7*time.Second, func(since time.Duration) error {
+			if _, err := plusOne(t.Context(), c, "g"); since >= to+time.Second {
+				return err
+			}
+			return nil
+		})
+		if failed > 0 {
+			t.Errorf("%d calls failed after the outage", failed)
+		}
+	})
+}
+
+func TestHastyCallsDoNotStarveOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := dialOne(t, idleCluster(func(since time.Duration, _ *rand.Rand) time.Duration {
+			if since < time.Second {
+				return 0
+			}
+			return 400 * time.Millisecond
+		}), 2*time.Second)
+		failed := offerCalls(250, 6*time.Second, func(time.Duration) error {
+			ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+			defer cancel()
+			_, _ = plusOne(ctx, c, "g")
+			_, err := plusOne(t.Context(), c, "g")
+			return err
+		})
+		if failed > 0 {
+			t.Errorf("%d calls with enough time failed", failed)
+		}
+	})
+}
+
+// The crowd makes the cluster slow, and some attempts time out. The node blames no service for it.
+func TestSmallServiceBesideACrowd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := dialTwo(t, idleCluster(func(_ time.Duration, random *rand.Rand) time.Duration {
+			return time.Duration(random.ExpFloat64() * float64(300*time.Millisecond))
+		}), client.WithSharing(), client.WithTimeout(2*time.Second))
+		shed := offerCalls(50, 10*time.Second, func(time.Duration) error {
+			if _, err := plusOne(t.Context(), c, "g"); errors.Is(err, counter.Overloaded) {
+				return err
+			}
+			return nil
+		})
+		if shed > 0 {
+			t.Errorf("%d calls were not sent", shed)
+		}
+	})
+}
+
+// An import with long timeouts keeps the cluster at its capacity.
+func TestLargeClientLeavesRoomForAHurriedOne(t *testing.T) {
+	need.Slow(t)
+	synctest.Test(t, func(t *testing.T) {
+		cluster := &busyCluster{perCall: time.Second / 4000, distance: time.Millisecond}
+		large := dialTwo(t, cluster, client.WithSharing())
+		hurried := dialTwo(t, cluster, client.WithSharing(), client.WithTimeout(2*time.Second))
+		var importing sync.WaitGroup
+		importing.Go(func() {
+			together(6000, func(int) {
+				for range 8 {
+					if _, err := plusOne(t.Context(), large, "g"); err != nil {
+						t.Error(err)
+					}
+				}
+			})
+		})
+		time.Sleep(6 * time.Second)
+		failed := offerCalls(200, 5*time.Second, func(time.Duration) error {
+			_, err := plusOne(t.Context(), hurried, "g")
+			return err
+		})
+		importing.Wait()
+		if failed > 0 {
+			t.Errorf("%d calls failed", failed)
+		}
+	})
+}
+
+func TestClusterLosesHalfOfItsCapacity(t *testing.T) {
+	need.Slow(t)
+	const perSecond, capacity, seconds = 800, 500, 12
+	synctest.Test(t, func(t *testing.T) {
+		cluster := &busyCluster{perCall: time.Second / (2 * capacity), distance: time.Millisecond}
+		time.AfterFunc(2*time.Second, func() {
+			cluster.mu.Lock()
+			defer cluster.mu.Unlock()
+			cluster.perCall *= 2
+		})
+		c := dialTwo(t, cluster, client.WithSharing(), client.WithTimeout(2*time.Second))
+		var unknown atomic.Int64
+		failed := offerCalls(perSecond, seconds*time.Second, func(time.Duration) error {
+			_, err := plusOne(t.Context(), c, "g")
+			if errors.Is(err, counter.OutcomeUnknown) {
+				unknown.Add(1)
+			}
+			return err
+		})
+		if failed > (perSecond-capacity)*seconds || unknown.Load() > perSecond*seconds/100 {
+			t.Errorf("%d calls failed, and %d of them ended unknown", failed, unknown.Load())
+		}
+	})
+}
+
+// The client learns of the surge only from timeouts.
+func TestSurgeAtOldNodes(t *testing.T) {
+	need.Slow(t)
+	const capacity, settled, length = 1000, 6 * time.Second, 14 * time.Second
+	synctest.Test(t, func(t *testing.T) {
+		c := dialTwo(t, &busyCluster{perCall: time.Second / capacity, isOld: true}, client.WithSharing(), client.WithTimeout(2*time.Second))
+		var good atomic.Int64
+		offerCalls(2*capacity, length, func(since time.Duration) error {
+			_, err := plusOne(t.Context(), c, "g")
+			if err == nil && since >= settled {
+				good.Add(1)
+			}
+			return err
+		})
+		failedLater := offerCalls(capacity/2, 3*time.Second, func(since time.Duration) error {
+			if _, err := plusOne(t.Context(), c, "g"); since >= time.Second {
+				return err
+			}
+			return nil
+		})
+		if goodput := float64(good.Load()) / (length - settled).Seconds() / capacity; goodput < 0.6 || failedLater > 0 {
+			t.Errorf("the goodput was %.2f, and %d calls failed after the surge", goodput, failedLater)
+		}
+	})
+}
+
+func TestCallsKeepSharingWhenTheClusterStalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := &busyCluster{perCall: time.Millisecond}
+		c := dialTwo(t, cluster, client.WithSharing(), client.WithAttemptTimeout(time.Second))
+		increase := func(int) {
+			if _, err := plusOne(t.Context(), c, "g"); err != nil {
+				t.Error(err)
+			}
+		}
+		together(200, increase)
+		cluster.pause(3 * time.Second)
+		together(200, increase)
+		if cluster.mostOpen > 50 {
+			t.Errorf("%d requests were open", cluster.mostOpen)
+		}
+	})
+}
