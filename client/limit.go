@@ -10,7 +10,7 @@ const (
 	// A tentative limit is tentativeGrowth times the load, and at least tentativeMin.
 	tentativeMin    = 1024
 	tentativeGrowth = 4
-	// A limit becomes tentative again when nothing has shown for firmTime that it is needed.
+	// A limit stays firm for firmTime after a sign of overload, or after it was reached.
 	firmTime = 5 * time.Second
 	// firmMin keeps a small service going while others make the cluster slow.
 	firmMin = 16
@@ -19,24 +19,22 @@ const (
 	// A load above largeLoad may delay a node only by largeDelay, which leaves room for clients in a hurry.
 	largeLoad  = 512
 	largeDelay = 300 * time.Millisecond
-	// A timeout within hastyTime does not make a limit firm.
-	hastyTime = 400 * time.Millisecond
+	// Timeouts make a limit firm only if nothing is served for stallTime. An election is shorter.
+	stallTime = 1500 * time.Millisecond
 	// Callers who cancel have less time than they say. After a timeout, a call counts as having shortTime.
 	shortTime = 2 * time.Second
-	// The fastest latency is forgotten at one part in leastDrift of the time, because a network can stay slow.
-	leastDrift = 20
 )
 
 // limiter estimates the load that a cluster can answer in time. The limit is tentative until a node
-// reports a delay, refuses a request, or does not answer. Until then it only spreads a burst, and
+// reports a delay, refuses a request, or stays silent. Until then it only spreads a burst, and
 // yields before a call would fail, because a high latency can come from the network.
 type limiter struct {
 	loadMax   float64
 	firmUntil time.Time
 	missed    bool          // an attempt has timed out since the limit became firm
 	latency   time.Duration // to expect; it rises at once, and falls gradually
-	least     time.Duration // the latency of the fastest recent response
-	servedAt  time.Time
+	servedAt  time.Time     // when the newest of the served requests was sent
+	stalledAt time.Time     // of the first timeout since a request was served; zero without one
 }
 
 func (l *limiter) isFirm() bool { return time.Now().Before(l.firmUntil) }
@@ -58,20 +56,21 @@ func (l *limiter) yield() {
 // adapt learns from a request that has ended. load is the client's, and still includes the request.
 func (l *limiter) adapt(f *flight, p pressure, load float64) {
 	latency, wasFirm := time.Since(f.sent)+1, l.isFirm()
-	hadNoChance := latency < l.latency*3/4 || latency < hastyTime && !wasFirm
-	if p == unmeasured || p == timedOut && f.delay == 0 && hadNoChance {
+	if p == timedOut && l.stalledAt.IsZero() {
+		l.stalledAt = time.Now()
+	}
+	if p == unmeasured || p == timedOut && f.delay == 0 && !l.suggestsQueue(f, latency) {
 		return
 	}
 	// The weights of one round trip add up to 1. A quick request counts less, so that many stale
 	// reads cannot hide slow changes.
 	weight := float64(f.size()) / max(f.load, load) * min(1, float64(latency)/float64(l.latency+1))
 	if p == served {
-		l.latency = max(latency, l.latency-time.Duration(weight*float64(l.latency-latency)))
-		l.least, l.servedAt = min(latency, l.least+time.Since(l.servedAt)/leastDrift), time.Now()
+		l.recordServed(f, latency, weight)
 	}
 	showsOverload := p != served || f.delay > 0
 	if !showsOverload && !wasFirm {
-		l.loadMax = tentativeGrowth * max(f.load, load)
+		l.loadMax = tentativeGrowth * f.load
 		return
 	}
 	if !wasFirm {
@@ -81,29 +80,49 @@ func (l *limiter) adapt(f *flight, p pressure, load float64) {
 		l.firmUntil = time.Now().Add(firmTime)
 	}
 	l.missed = l.missed || p == timedOut
-	fits := l.fittingLoad(f, p, latency)
+	if l.isStalled() { // the cluster may still be working on all that has timed out
+		l.loadMax = firmMin
+		return
+	}
+	fits := f.load / 4
+	if p == served {
+		fits = l.fittingLoad(f, min(f.delay, latency))
+	}
 	limit := min(l.loadMax, max(fits, load)) // room that neither fits nor is in use goes at once
 	l.loadMax = max(limit+weight*(min(fits, 2*limit)-limit), firmMin)
 }
 
-// fittingLoad returns the load that a request suggests. By Little's law, the delay in a queue is
-// proportional to the load. If each client scales its load by target/delay, their sum fits, however
-// many they are.
-func (l *limiter) fittingLoad(f *flight, p pressure, latency time.Duration) float64 {
-	scaled := func(target, delay time.Duration) float64 { return f.load*float64(target)/float64(delay) + limitStep }
+func (l *limiter) recordServed(f *flight, latency time.Duration, weight float64) {
+	l.latency = max(latency, l.latency-time.Duration(weight*float64(l.latency-latency)))
+	l.stalledAt = time.Time{}
+	if f.sent.After(l.servedAt) {
+		l.servedAt = f.sent
+	}
+}
+
+// suggestsQueue reports whether load is the likely cause of a timeout.
+func (l *limiter) suggestsQueue(f *flight, waited time.Duration) bool {
+	isOvertaken, isHasty := l.servedAt.After(f.sent), waited < l.latency*3/4
+	return !isOvertaken && !isHasty && (l.isFirm() || l.isStalled())
+}
+
+func (l *limiter) isStalled() bool {
+	return !l.stalledAt.IsZero() && time.Since(l.stalledAt) >= stallTime
+}
+
+// fittingLoad returns the load that a served request suggests. By Little's law, the delay in a busy
+// node is proportional to its load. If each client scales its load by target/delay, their sum fits,
+// however many they are.
+func (l *limiter) fittingLoad(f *flight, delay time.Duration) float64 {
+	if delay <= 0 {
+		return unlimited
+	}
+	scaled := func(target time.Duration) float64 { return f.load*float64(target)/float64(delay) + limitStep }
 	left := f.left
 	if l.missed {
 		left = min(left, shortTime)
 	}
-	switch {
-	case p != served:
-		return f.load / 4
-	case f.delay > 0:
-		// A call may wait for half of its time in the client, and a cluster can suddenly slow down.
-		target := max(min(left/6, f.allowed/2), attemptTimeMin)
-		return min(scaled(target, f.delay), max(scaled(largeDelay, f.delay), largeLoad))
-	case l.missed: // the queue may be in a proxy, or in a node of an older version
-		return scaled((f.allowed-l.least)/2, latency-l.least+1)
-	}
-	return unlimited
+	// A call may wait for half of its time in the client, and a cluster can suddenly slow down.
+	target := max(min(left/6, f.allowed/2), attemptTimeMin)
+	return min(scaled(target), max(scaled(largeDelay), largeLoad))
 }

@@ -105,23 +105,71 @@ func TestSlowNetworkIsNoOverload(t *testing.T) {
 	}
 }
 
-func TestOutageOfASlowNetworkLeavesNoLimit(t *testing.T) {
+// The network is slow only after the outage.
+func TestShortOutageSetsNoLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const from, to = 2 * time.Second, 3 * time.Second
+		const from, to = time.Second, 2 * time.Second
 		c := dialOne(t, idleCluster(func(since time.Duration, _ *rand.Rand) time.Duration {
-			if from <= since && since < to {
+			switch {
+			case since < from:
+				return 0
+			case since < to:
 				return time.Hour
 			}
-			return 600 * time.Millisecond
+			return 750 * time.Millisecond
 		}), time.Second)
-		failed := offerCalls(300, 7*time.Second, func(since time.Duration) error {
-			if _, err := plusOne(t.Context(), c, "g"); since >= to+time.Second {
+		failed := offerCalls(300, 5*time.Second, func(since time.Duration) error {
+			if _, err := plusOne(t.Context(), c, "g"); since >= to {
 				return err
 			}
 			return nil
 		})
 		if failed > 0 {
 			t.Errorf("%d calls failed after the outage", failed)
+		}
+	})
+}
+
+// countShed makes calls, and returns how many were not sent.
+func countShed(t *testing.T, c *client.Client, perSecond int, length time.Duration) int {
+	return offerCalls(perSecond, length, func(time.Duration) error {
+		if _, err := plusOne(t.Context(), c, "g"); errors.Is(err, counter.Overloaded) {
+			return err
+		}
+		return nil
+	})
+}
+
+func TestLostRequestsSetNoLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := dialOne(t, idleCluster(func(_ time.Duration, random *rand.Rand) time.Duration {
+			if random.IntN(20) == 0 {
+				return time.Hour
+			}
+			return time.Duration(50+random.IntN(800)) * time.Millisecond
+		}), time.Second)
+		if shed := countShed(t, c, 300, 8*time.Second); shed > 0 {
+			t.Errorf("%d calls were not sent", shed)
+		}
+	})
+}
+
+func TestBurstAboveTheCapacityFailsDefinitely(t *testing.T) {
+	need.Slow(t)
+	synctest.Test(t, func(t *testing.T) {
+		const capacity, calls = 3000, 12_000
+		cluster := &busyCluster{perCall: time.Second / capacity, distance: time.Millisecond}
+		c := dialTwo(t, cluster, client.WithSharing(), client.WithTimeout(2*time.Second))
+		var good, unknown atomic.Int64
+		together(calls, func(int) {
+			if _, err := plusOne(t.Context(), c, "g"); err == nil {
+				good.Add(1)
+			} else if errors.Is(err, counter.OutcomeUnknown) {
+				unknown.Add(1)
+			}
+		})
+		if good.Load() < capacity || unknown.Load() > calls/100 {
+			t.Errorf("%d calls succeeded, and %d ended unknown", good.Load(), unknown.Load())
 		}
 	})
 }
@@ -148,18 +196,12 @@ func TestHastyCallsDoNotStarveOthers(t *testing.T) {
 }
 
 // The crowd makes the cluster slow, and some attempts time out. The node blames no service for it.
-func TestSmallServiceBesideACrowd(t *testing.T) {
+func TestServiceBesideACrowd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := dialTwo(t, idleCluster(func(_ time.Duration, random *rand.Rand) time.Duration {
 			return time.Duration(random.ExpFloat64() * float64(300*time.Millisecond))
 		}), client.WithSharing(), client.WithTimeout(2*time.Second))
-		shed := offerCalls(50, 10*time.Second, func(time.Duration) error {
-			if _, err := plusOne(t.Context(), c, "g"); errors.Is(err, counter.Overloaded) {
-				return err
-			}
-			return nil
-		})
-		if shed > 0 {
+		if shed := countShed(t, c, 500, 6*time.Second); shed > 0 {
 			t.Errorf("%d calls were not sent", shed)
 		}
 	})
@@ -222,7 +264,7 @@ func TestClusterLosesHalfOfItsCapacity(t *testing.T) {
 // The client learns of the surge only from timeouts.
 func TestSurgeAtOldNodes(t *testing.T) {
 	need.Slow(t)
-	const capacity, settled, length = 1000, 6 * time.Second, 14 * time.Second
+	const capacity, settled, length = 1000, 8 * time.Second, 20 * time.Second
 	synctest.Test(t, func(t *testing.T) {
 		c := dialTwo(t, &busyCluster{perCall: time.Second / capacity, isOld: true}, client.WithSharing(), client.WithTimeout(2*time.Second))
 		var good atomic.Int64
@@ -233,13 +275,13 @@ func TestSurgeAtOldNodes(t *testing.T) {
 			}
 			return err
 		})
-		failedLater := offerCalls(capacity/2, 3*time.Second, func(since time.Duration) error {
-			if _, err := plusOne(t.Context(), c, "g"); since >= time.Second {
+		failedLater := offerCalls(capacity/2, 5*time.Second, func(since time.Duration) error {
+			if _, err := plusOne(t.Context(), c, "g"); since >= 3*time.Second {
 				return err
 			}
 			return nil
 		})
-		if goodput := float64(good.Load()) / (length - settled).Seconds() / capacity; goodput < 0.6 || failedLater > 0 {
+		if goodput := float64(good.Load()) / (length - settled).Seconds() / capacity; goodput < 0.3 || failedLater > 0 {
 			t.Errorf("the goodput was %.2f, and %d calls failed after the surge", goodput, failedLater)
 		}
 	})

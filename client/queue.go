@@ -135,7 +135,7 @@ func (q *queue) join(k kind, w *waiter) *flight {
 	}
 	if isNew && f.stage == waiting {
 		q.afterLocked(f, q.spareLocked(f), func() { q.dropLocked(f) })
-		q.afterLocked(f, min(k.left/16, q.spareLocked(f)/2), q.yieldLocked)
+		q.planYieldLocked(f)
 		if !full && f.linger > 0 {
 			q.afterLocked(f, f.linger, q.advanceLocked)
 		}
@@ -198,7 +198,7 @@ func (q *queue) finish(f *flight, p pressure) {
 func (q *queue) outlook() (latency time.Duration, shares bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.limiter.latency, time.Since(q.sharedAt) < firmTime
+	return q.limiter.latency, time.Since(q.sharedAt) < sharedProofTime
 }
 
 func (q *queue) loadLocked() float64 { return float64(q.first.load + q.retries.load) }
@@ -223,9 +223,23 @@ func (q *queue) afterLocked(f *flight, wait time.Duration, do func()) {
 	}))
 }
 
-func (q *queue) yieldLocked() {
-	q.limiter.yield()
-	q.advanceLocked()
+// planYieldLocked makes sure that a tentative limit does not fail a request. The network may just have
+// become slow, so the limit yields soon, unless a request of about the same age has been served.
+func (q *queue) planYieldLocked(f *flight) {
+	if q.limiter.isFirm() {
+		return
+	}
+	yield := func() {
+		q.limiter.yield()
+		q.advanceLocked()
+	}
+	soon := f.left / 16
+	q.afterLocked(f, q.spareLocked(f)*3/4, yield)
+	q.afterLocked(f, soon, func() {
+		if f.queued.Sub(q.limiter.servedAt) > soon {
+			yield()
+		}
+	})
 }
 
 // advanceLocked starts requests while there is room.

@@ -44,6 +44,8 @@ const (
 	// sharedLossesMax is how many responses a call loses before it is sent alone. The cause can be
 	// a proxy that fails on shared requests.
 	sharedLossesMax = 2
+	// For sharedProofTime after a shared request was served, a timeout is not blamed on sharing.
+	sharedProofTime = 5 * time.Second
 )
 
 // answer is what a shared request has for one call.

@@ -18,7 +18,7 @@ const (
 	busyParts = 4
 )
 
-// load shows whether requests are slow because they are many, and not because of a disk or a network.
+// load shows whether requests are slow because they are many.
 type load struct {
 	items      [classes]atomic.Int64 // of the requests that wait or hold a place
 	poll       time.Duration         // moving average; Controller.mu guards it

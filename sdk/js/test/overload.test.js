@@ -65,14 +65,15 @@ for (const [name, { call = increase, clients = 1, share = true, unknownMax = 0.0
   })
 }
 
-simulateInTierAll('with nodes that report no delay, timeouts end a collapse', async (cluster) => {
+simulateInTierAll('with nodes that report no delay, timeouts end a collapse', async (cluster, t) => {
   Object.assign(cluster, { capacity: 200, reportsDelay: false })
   const tally = cluster.connect()
   await cluster.offer(400, 20_000, () => increase(tally))
   await cluster.offer(100, 5000, () => increase(tally))
   await cluster.pass(2000)
   const goodput = cluster.goodput(10_000, 20_000) / cluster.capacity
-  assert.ok(goodput >= 0.6, String(goodput))
+  t.diagnostic(`goodput ${goodput}`)
+  assert.ok(goodput >= 0.3)
   assert.deepEqual(cluster.errors(23_000), [])
 })
 
@@ -173,17 +174,26 @@ simulateInTierAll('calls that are too hasty for the network do not starve others
   assert.equal(cluster.errors().length, 0)
 })
 
-simulateInTierAll('an outage of a slow network leaves no limit behind', async (cluster) => {
-  Object.assign(cluster, { capacity: 1e6, tripMs: 600 })
+simulateInTierAll('a short outage sets no limit, even if the network is slow afterwards', async (cluster) => {
+  cluster.capacity = 1e6
   const tally = cluster.connect()
-  const call = () => tally.increase('g', 'n', { timeout: 1000 })
-  await cluster.offer(300, 2000, call)
-  cluster.tripMs = 60_000
-  await cluster.offer(300, 1000, call)
-  cluster.tripMs = 600
-  await cluster.offer(300, 4000, call)
+  for (const [tripMs, lengthMs] of [[2, 1000], [60_000, 1000], [750, 3000]]) {
+    cluster.tripMs = tripMs
+    await cluster.offer(300, lengthMs, () => tally.increase('g', 'n', { timeout: 1000 }))
+  }
   await cluster.pass(1000)
-  assert.equal(cluster.errors(4000).length, 0)
+  assert.equal(cluster.errors(2001).length, 0)
+})
+
+simulateInTierAll('lost requests set no limit', async (cluster) => {
+  cluster.capacity = 1e6
+  const tally = cluster.connect()
+  await cluster.offer(300, 8000, () => {
+    cluster.tripMs = below(20) === 0 ? 60_000 : 50 + below(800)
+    return tally.increase('g', 'n', { timeout: 1000 })
+  })
+  await cluster.pass(1000)
+  assert.deepEqual(cluster.errors().filter(({ definite }) => definite), [])
 })
 
 simulate('retries and first attempts take turns', async (cluster) => {

@@ -1,3 +1,4 @@
+import { Alarm } from './alarm.js'
 import { timeLeftMs } from './attempt.js'
 import { Lane } from './lane.js'
 import { Limit } from './limit.js'
@@ -17,8 +18,10 @@ const LANES_PER_DOUBLING = 4
 // Node.js frees a connection a moment after its response, so an immediate request opens another one.
 // With more requests than this, their places are freed as late, or the open files would double.
 const FEW_REQUESTS = 64
-// The share of its time limit for which a tentative limit may hold an attempt back.
-const YIELD_SHARE = 1 / 16
+// The shares of its time limit for which a tentative limit holds an attempt back. The network may just
+// have become slow, so the short one applies, unless a request of about the same age has been served.
+const YIELD_SOON = 1 / 16
+const YIELD_LATE = 1 / 2
 
 /** The queue of all attempts of a server. It decides which are sent when, and sends nothing itself. */
 export class Backlog {
@@ -29,8 +32,8 @@ export class Backlog {
   #retries = new Map()
   /** How many first attempts go before the next retry, so that retries get at most half of the room. */
   #firstsOwed = 0
-  /** @type {{atMs: number, timer: ReturnType<typeof setTimeout>} | undefined} when a tentative limit yields */
-  #yielding
+  #soon = new Alarm()
+  #late = new Alarm()
 
   /** @param {boolean} [unlimited] attempts wait only to fill a bulk */
   constructor(unlimited = false) {
@@ -63,7 +66,7 @@ export class Backlog {
       const waiter = { attempt, budgetMs, start }
       lane.add(waiter)
       this.#advance()
-      this.#yieldWithin(YIELD_SHARE * budgetMs)
+      this.#planYield(budgetMs)
     })
   }
 
@@ -74,22 +77,16 @@ export class Backlog {
     }
   }
 
-  /** @param {number} ms */
-  #yieldWithin(ms) {
-    const atMs = Date.now() + ms
-    if (this.#limit.isFirm || this.#limit.room > 0 || atMs >= (this.#yielding?.atMs ?? Infinity)) return
-    this.#stopYielding()
-    const timer = setTimeout(() => {
-      this.#stopYielding()
+  /** @param {number} budgetMs of an attempt that has just begun to wait; a tentative limit must not fail it */
+  #planYield(budgetMs) {
+    if (this.#limit.isFirm || this.#limit.room > 0) return
+    const [queuedMs, soonMs] = [Date.now(), YIELD_SOON * budgetMs]
+    const lift = () => {
       this.#limit.yield()
       this.#advance()
-    }, ms)
-    this.#yielding = { atMs, timer }
-  }
-
-  #stopYielding() {
-    clearTimeout(this.#yielding?.timer)
-    this.#yielding = undefined
+    }
+    this.#late.runWithin(YIELD_LATE * budgetMs, lift)
+    this.#soon.runWithin(soonMs, () => queuedMs - this.#limit.servedMs > soonMs && lift())
   }
 
   /**
@@ -121,7 +118,7 @@ export class Backlog {
     const turn = {
       attempts,
       answered: (headers) => {
-        flight.delayMs = Number.parseInt(headers.get('X-Tally-Delay') ?? '', 10) || 0
+        flight.delayMs = Number(/^(\d+)ms$/.exec(headers.get('X-Tally-Delay') ?? '')?.[1] ?? 0)
       },
       end: (outcome) => {
         const abandoned = attempts.some(({ scope }) => scope.aborted)
@@ -129,7 +126,9 @@ export class Backlog {
           this.#limit.end(flight, outcome)
           lane.ended(abandoned)
           this.#advance()
-          if (this.#limit.requests === 0) this.#stopYielding() // its timer would keep the process alive
+          if (this.#limit.requests > 0) return
+          this.#soon.stop() // a timer would keep the process alive
+          this.#late.stop()
         }
         if (this.#limit.requests > FEW_REQUESTS) setTimeout(free, 0)
         else free()

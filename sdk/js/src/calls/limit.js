@@ -1,7 +1,7 @@
 // How many calls a client may have in flight. Calls beyond that wait in the client, where they cost
 // the cluster nothing and can fail definitely.
 //
-// The limit is tentative until a node reports a delay, refuses a request, or does not answer. Until then
+// The limit is tentative until a node reports a delay, refuses a request, or stays silent. Until then
 // it only spreads a burst, and yields before a call would fail, because a high latency can come from
 // the network.
 
@@ -20,14 +20,14 @@
 export const REQUESTS_MAX = 256
 // More than REQUESTS_MAX requests can carry.
 const UNLIMITED = 2 ** 20
-// A tentative limit is so many times the calls in flight, and at least TENTATIVE_MIN.
+// A tentative limit is this many times the calls in flight, and at least TENTATIVE_MIN.
 const TENTATIVE_GROWTH = 4
 const TENTATIVE_MIN = 1024
-// A limit becomes tentative again when nothing has shown for so long that it is needed.
+// A limit stays firm for this long after a sign of overload, or after it was reached.
 const FIRM_MS = 5000
 // Keeps a small service going while others make the cluster slow.
 const FIRM_MIN = 16
-// Each client takes so many calls more than its share. That evens out the shares over time.
+// Each client takes this many calls more than its share. That evens out the shares over time.
 const EXTRA_CALLS = 2
 // The share of its time limit that a call may spend in a busy node. It may wait for half of that limit
 // in the client, and a cluster can suddenly slow down.
@@ -36,27 +36,28 @@ const DELAY_MIN_MS = 100
 // More than MANY_CALLS may delay a node only by MANY_DELAY_MS, which leaves room for clients in a hurry.
 const MANY_CALLS = 512
 const MANY_DELAY_MS = 300
-// A timeout within HASTY_MS does not make a limit firm. One within this share of the latency never counts.
-const HASTY_MS = 400
+// Timeouts make a limit firm only if nothing is served for this long. An election is shorter.
+const STALL_MS = 1500
+// A caller that waits for less than this share of the latency is too hasty for the network.
 const HASTY_SHARE = 3 / 4
-// Callers who abort have less time than they say. After a timeout, a call counts as having so much.
+// Callers who abort have less time than they say. After a timeout, a call counts as having this much.
 const SHORT_MS = 2000
-// The fastest latency is forgotten at this speed, because a network can stay slow.
-const LEAST_DRIFT = 1 / 20
+// One very late response must not make bulks wait long.
 const QUEUEING_MAX_MS = 400
 
 export class Limit {
   /** The latency to expect. It rises at once, and falls gradually. */
   latencyMs = 0
-  /** How much of the last latency was caused by load. One very late response must not count in full. */
+  /** How much of the last latency was caused by load. */
   queueingMs = 0
+  /** When the newest of the served requests was sent. */
+  servedMs = 0
   #callsMax = 0
   #firmUntilMs = 0
   /** Whether an attempt has timed out since the limit became firm. */
   #missed = false
-  /** The latency of the fastest recent response. */
-  #leastMs = 0
-  #servedMs = 0
+  /** The time of the first timeout since a request was served. */
+  #stalledMs = Infinity
   #calls = 0
   #requests = 0
   #unlimited
@@ -82,6 +83,10 @@ export class Limit {
     return Date.now() < this.#firmUntilMs
   }
 
+  get #isStalled() {
+    return Date.now() - this.#stalledMs >= STALL_MS
+  }
+
   /** Lifts a tentative limit until the next response. */
   yield() {
     if (!this.isFirm) this.#callsMax = UNLIMITED
@@ -104,28 +109,38 @@ export class Limit {
    */
   end(flight, outcome) {
     const tookMs = Math.max(1, Date.now() - flight.sentMs)
-    const hadNoChance = tookMs < HASTY_SHARE * this.latencyMs || (tookMs < HASTY_MS && !this.isFirm)
-    const saysNothing = outcome === 'other' || (outcome === 'timeout' && flight.delayMs === 0 && hadNoChance)
+    if (outcome === 'timeout') this.#stalledMs = Math.min(this.#stalledMs, Date.now())
+    const saysNothing = outcome === 'other' || (outcome === 'timeout' && flight.delayMs === 0 && !this.#suggestsQueue(flight, tookMs))
     if (!saysNothing) this.#adapt(flight, outcome, tookMs)
     this.#calls -= flight.calls
     this.#requests--
   }
 
+  /** @type {(flight: Flight, waitedMs: number) => boolean} reports whether load is the likely cause of a timeout */
+  #suggestsQueue({ sentMs }, waitedMs) {
+    const isOvertaken = this.servedMs > sentMs
+    const isHasty = waitedMs < HASTY_SHARE * this.latencyMs
+    return !isOvertaken && !isHasty && (this.isFirm || this.#isStalled)
+  }
+
   /** @type {(flight: Flight, outcome: Outcome, tookMs: number) => void} */
   #adapt(flight, outcome, tookMs) {
-    const used = Math.max(flight.inFlight, this.#calls)
     // The weights of one round trip add up to 1. A quick request counts less, so that many stale reads
     // cannot hide slow changes.
-    const weight = (flight.calls / used) * Math.min(1, tookMs / this.latencyMs)
+    const weight = (flight.calls / Math.max(flight.inFlight, this.#calls)) * Math.min(1, tookMs / this.latencyMs)
     if (outcome === 'served') this.#measure(flight, tookMs, weight)
     const showsOverload = outcome !== 'served' || flight.delayMs > 0
     if (!this.isFirm) {
-      this.#callsMax = showsOverload ? UNLIMITED : TENTATIVE_GROWTH * used
+      this.#callsMax = showsOverload ? UNLIMITED : TENTATIVE_GROWTH * flight.inFlight
       this.#missed = false
       if (!showsOverload) return
     }
     if (showsOverload || this.#calls >= Math.floor(this.#callsMax)) this.#firmUntilMs = Date.now() + FIRM_MS
     this.#missed ||= outcome === 'timeout'
+    if (this.#isStalled) { // the cluster may still be working on all that has timed out
+      this.#callsMax = FIRM_MIN
+      return
+    }
     const fitting = outcome === 'served' ? this.#fittingCalls(flight, tookMs) : flight.inFlight / 4
     // Room that neither fits nor is in use goes at once.
     const from = Math.min(this.#callsMax, Math.max(fitting, this.#calls))
@@ -133,29 +148,25 @@ export class Limit {
   }
 
   /** @type {(flight: Flight, tookMs: number, weight: number) => void} */
-  #measure({ delayMs }, tookMs, weight) {
+  #measure({ sentMs, delayMs }, tookMs, weight) {
     const isAlone = this.#requests === 1
     this.latencyMs = isAlone ? tookMs : Math.max(tookMs, this.latencyMs + weight * (tookMs - this.latencyMs))
     this.queueingMs = Math.min(delayMs, QUEUEING_MAX_MS)
-    this.#leastMs = Math.min(tookMs, this.#leastMs + LEAST_DRIFT * Math.abs(Date.now() - this.#servedMs))
-    this.#servedMs = Date.now()
+    this.servedMs = Math.min(Math.max(this.servedMs, sentMs), Date.now()) // the clock can be set back
+    this.#stalledMs = Infinity
   }
 
   /**
-   * Returns how many calls in flight a served request suggests. By Little's law, the delay in a queue is
+   * Returns how many calls in flight a served request suggests. By Little's law, the delay in a busy node is
    * proportional to them. If each client scales its calls by target / delay, their sum fits.
    *
    * @type {(flight: Flight, tookMs: number) => number}
    */
   #fittingCalls({ inFlight, budgetMs, delayMs }, tookMs) {
-    /** @type {(targetMs: number, queuedMs: number) => number} */
-    const scaled = (targetMs, queuedMs) => (inFlight * targetMs) / queuedMs + EXTRA_CALLS
+    if (delayMs === 0) return UNLIMITED
+    const scaled = (/** @type {number} */ targetMs) => (inFlight * targetMs) / Math.min(delayMs, tookMs) + EXTRA_CALLS
     const allowedMs = this.#missed ? Math.min(budgetMs, SHORT_MS) : budgetMs
-    if (delayMs > 0) {
-      const targetMs = Math.max(DELAY_SHARE * allowedMs, DELAY_MIN_MS)
-      return Math.min(scaled(targetMs, delayMs), Math.max(scaled(MANY_DELAY_MS, delayMs), MANY_CALLS))
-    }
-    // After a timeout, the queue may be in a proxy, or in a node of an older version.
-    return this.#missed ? scaled((budgetMs - this.#leastMs) / 2, tookMs - this.#leastMs + 1) : UNLIMITED
+    const targetMs = Math.max(DELAY_SHARE * allowedMs, DELAY_MIN_MS)
+    return Math.min(scaled(targetMs), Math.max(scaled(MANY_DELAY_MS), MANY_CALLS))
   }
 }
