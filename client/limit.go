@@ -26,7 +26,7 @@ const (
 )
 
 // limiter estimates the load that a cluster can answer in time. The limit is tentative until a node
-// reports a delay, refuses a request, or stays silent. Until then it only spreads a burst, and
+// reports a long delay, refuses a request, or stays silent. Until then it only spreads a burst, and
 // yields before a call would fail, because a high latency can come from the network.
 type limiter struct {
 	loadMax   float64
@@ -65,28 +65,26 @@ func (l *limiter) adapt(f *flight, p pressure, load float64) {
 	// The weights of one round trip add up to 1. A quick request counts less, so that many stale
 	// reads cannot hide slow changes.
 	weight := float64(f.size()) / max(f.load, load) * min(1, float64(latency)/float64(l.latency+1))
+	l.missed = p == timedOut || l.missed && wasFirm
+	fits := f.load / 4
 	if p == served {
 		l.recordServed(f, latency, weight)
+		fits = l.fittingLoad(f, min(f.delay, latency))
 	}
-	showsOverload := p != served || f.delay > 0
+	showsOverload := fits < 2*f.load
 	if !showsOverload && !wasFirm {
-		l.loadMax = tentativeGrowth * f.load
+		l.loadMax = min(tentativeGrowth*f.load, fits)
 		return
 	}
 	if !wasFirm {
-		l.loadMax, l.missed = unlimited, false
+		l.loadMax = unlimited
 	}
 	if showsOverload || load >= l.loadMax {
 		l.firmUntil = time.Now().Add(firmTime)
 	}
-	l.missed = l.missed || p == timedOut
 	if l.isStalled() { // the cluster may still be working on all that has timed out
 		l.loadMax = firmMin
 		return
-	}
-	fits := f.load / 4
-	if p == served {
-		fits = l.fittingLoad(f, min(f.delay, latency))
 	}
 	limit := min(l.loadMax, max(fits, load)) // room that neither fits nor is in use goes at once
 	l.loadMax = max(limit+weight*(min(fits, 2*limit)-limit), firmMin)

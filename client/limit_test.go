@@ -64,6 +64,7 @@ func TestSlowNetworkIsNoOverload(t *testing.T) {
 		latency, jitter, rise time.Duration
 		perSecond             int // the default is 200
 		quickReads, fromStart bool
+		inNode                time.Duration // the node is short of CPU, and reports this delay
 	}{
 		"half of the timeout":   {latency: 500 * ms},
 		"three quarters":        {latency: 750 * ms},
@@ -75,6 +76,7 @@ func TestSlowNetworkIsNoOverload(t *testing.T) {
 		"a slow drift":          {latency: 500 * ms, rise: 30 * time.Second},
 		"rising like a surge":   {latency: 750 * ms, rise: 2 * time.Second},
 		"rising to nine tenths": {latency: 900 * ms, rise: 5 * time.Second},
+		"a slightly busy node":  {latency: 850 * ms, inNode: 50 * ms},
 		"many calls":            {latency: 900 * ms, perSecond: 3000},
 		"many from the start":   {latency: 900 * ms, perSecond: 3000, fromStart: true},
 	} {
@@ -83,12 +85,20 @@ func TestSlowNetworkIsNoOverload(t *testing.T) {
 				need.Slow(t)
 			}
 			synctest.Test(t, func(t *testing.T) {
-				c := dialOne(t, idleCluster(func(since time.Duration, random *rand.Rand) time.Duration {
+				cluster := idleCluster(func(since time.Duration, random *rand.Rand) time.Duration {
 					if since < time.Second && !test.fromStart {
 						return 0
 					}
 					risen := min(1, float64(max(since-time.Second, 1))/float64(test.rise))
 					return time.Duration(risen*float64(test.latency) + random.Float64()*float64(test.jitter))
+				})
+				c := dialOne(t, roundTripper(func(r *http.Request) (*http.Response, error) {
+					time.Sleep(test.inNode)
+					response, err := cluster.RoundTrip(r)
+					if err == nil && test.inNode > 0 {
+						response.Header.Set("X-Tally-Delay", test.inNode.String())
+					}
+					return response, err
 				}), time.Second)
 				failed := offerCalls(cmp.Or(test.perSecond, 200), test.rise+5*time.Second, func(time.Duration) error {
 					if test.quickReads {

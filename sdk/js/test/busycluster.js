@@ -17,6 +17,8 @@ export class BusyCluster {
   tripMs = 2
   /** A request that would wait longer is refused. */
   waitMaxMs = Infinity
+  /** Each request spends at least this time in the node. */
+  waitMinMs = 0
   /** Nodes of 0.13.0 do not send X-Tally-Delay. */
   reportsDelay = true
   /** @type {Set<string>} hosts */
@@ -110,7 +112,7 @@ export class BusyCluster {
     this.openMax = Math.max(this.openMax, this.#open)
     const refused = this.#busyUntilMs - this.nowMs > this.waitMaxMs
     const reply = refused ? OVERLOADED : this.#serve(pathname, init)
-    const waitMs = refused ? Math.max(0, this.waitMaxMs) : this.#busyUntilMs - this.nowMs
+    const waitMs = refused ? Math.max(0, this.waitMaxMs) : Math.max(this.waitMinMs, this.#busyUntilMs - this.nowMs)
     await new Promise((resolve) => setTimeout(resolve, waitMs + this.tripMs))
     // As in Node.js, the connection is free only after the response.
     process.nextTick(() => this.#open--)

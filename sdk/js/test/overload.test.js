@@ -135,7 +135,7 @@ for (const callers of [64, 1200]) {
   })
 }
 
-/** @type {Record<string, {latencyMs: number, jitterMs?: number, riseMs?: number, perSecond?: number}>} */
+/** @type {Record<string, {latencyMs: number, jitterMs?: number, riseMs?: number, perSecond?: number, reportedMs?: number}>} */
 const slowNetworks = {
   'half of the timeout': { latencyMs: 500 },
   'three quarters': { latencyMs: 750 },
@@ -145,12 +145,13 @@ const slowNetworks = {
   'a slow drift': { latencyMs: 500, riseMs: 30_000 },
   'rising like a surge': { latencyMs: 750, riseMs: 2000 },
   'rising to nine tenths': { latencyMs: 900, riseMs: 5000 },
+  'a slightly busy node': { latencyMs: 850, reportedMs: 50 },
   'many calls': { latencyMs: 750, perSecond: 2000 },
 }
-for (const [name, { latencyMs, jitterMs = 0, riseMs = 1, perSecond = 100 }] of Object.entries(slowNetworks)) {
+for (const [name, { latencyMs, jitterMs = 0, riseMs = 1, perSecond = 100, reportedMs = 0 }] of Object.entries(slowNetworks)) {
   const inTier = name === 'rising like a surge' ? simulate : simulateInTierAll
   inTier(`a slow network is no overload: ${name}`, async (cluster) => {
-    cluster.capacity = 1e6
+    Object.assign(cluster, { capacity: 1e6, waitMinMs: reportedMs })
     const tally = cluster.connect()
     await cluster.offer(perSecond, riseMs + 5000, () => {
       const sinceMs = cluster.nowMs - 1000

@@ -1,8 +1,8 @@
 // How many calls a client may have in flight. Calls beyond that wait in the client, where they cost
 // the cluster nothing and can fail definitely.
 //
-// The limit is tentative until a node reports a delay, refuses a request, or stays silent. Until then
-// it only spreads a burst, and yields before a call would fail, because a high latency can come from
+// The limit is tentative until a node reports a long delay, refuses a request, or stays silent. Until
+// then it only spreads a burst, and yields before a call would fail, because a high latency can come from
 // the network.
 
 /**
@@ -129,19 +129,18 @@ export class Limit {
     // cannot hide slow changes.
     const weight = (flight.calls / Math.max(flight.inFlight, this.#calls)) * Math.min(1, tookMs / this.latencyMs)
     if (outcome === 'served') this.#measure(flight, tookMs, weight)
-    const showsOverload = outcome !== 'served' || flight.delayMs > 0
+    this.#missed = outcome === 'timeout' || (this.#missed && this.isFirm)
+    const fitting = outcome === 'served' ? this.#fittingCalls(flight, tookMs) : flight.inFlight / 4
+    const showsOverload = fitting < 2 * flight.inFlight
     if (!this.isFirm) {
-      this.#callsMax = showsOverload ? UNLIMITED : TENTATIVE_GROWTH * flight.inFlight
-      this.#missed = false
+      this.#callsMax = showsOverload ? UNLIMITED : Math.min(TENTATIVE_GROWTH * flight.inFlight, fitting)
       if (!showsOverload) return
     }
     if (showsOverload || this.#calls >= Math.floor(this.#callsMax)) this.#firmUntilMs = Date.now() + FIRM_MS
-    this.#missed ||= outcome === 'timeout'
     if (this.#isStalled) { // the cluster may still be working on all that has timed out
       this.#callsMax = FIRM_MIN
       return
     }
-    const fitting = outcome === 'served' ? this.#fittingCalls(flight, tookMs) : flight.inFlight / 4
     // Room that neither fits nor is in use goes at once.
     const from = Math.min(this.#callsMax, Math.max(fitting, this.#calls))
     this.#callsMax = Math.max(from + weight * (Math.min(fitting, 2 * from) - from), FIRM_MIN)
