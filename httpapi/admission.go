@@ -45,7 +45,7 @@ func (c *call) admitLoad() *counter.Error {
 // reportDelay tells a service how long a busy node has had its request. A client alone cannot tell
 // that from a slow network. Other callers have a rate limit instead.
 func (c *call) reportDelay() {
-	if c.received.IsZero() || !c.caller.IsService() || c.route.isUrgent() || c.takesLongOnPurpose() {
+	if c.received.IsZero() || c.route.isUrgent() || c.takesLongOnPurpose() {
 		return
 	}
 	if service.IsBusy(c.handler.service, &c.caller) {

@@ -140,10 +140,11 @@ func TestBusyNodeReportsItsDelayToServices(t *testing.T) {
 		}
 		wantDelay(a.do("POST", increase, ""), "")
 		release := admissiontest.TakePlaces(controller)
+		wantDelay(a.do("POST", increase, "", "X-Tally-Timeout", "300ms"), "300ms")
 		wantDelay(a.do("POST", increase, "", "X-Tally-User", "viewer"), "")
 		wantDelay(a.do("GET", "/readyz", ""), "")
-		wantDelay(a.do("POST", increase, "", "X-Tally-Timeout", "300ms"), "300ms")
 		release()
+		time.Sleep(time.Second)
 		wantDelay(a.do("POST", increase, ""), "")
 	})
 }

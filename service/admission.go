@@ -57,5 +57,5 @@ func CheckMemory(s *Service, c *Caller, isNew bool) *counter.Error {
 	return s.config.Admission.CheckMemory(c.class(), isNew)
 }
 
-// IsBusy reports whether the caller's requests would be faster if its class sent fewer.
-func IsBusy(s *Service, c *Caller) bool { return s.config.Admission.IsBusy(c.class()) }
+// IsBusy reports whether the caller is a service, and its requests would be faster if services sent fewer.
+func IsBusy(s *Service, c *Caller) bool { return c.IsService() && s.config.Admission.IsBusy() }

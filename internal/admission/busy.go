@@ -5,46 +5,78 @@ import (
 	"time"
 )
 
+// The load of a class is the number of its items that wait or hold a place, plus requestLoad for each request.
 const (
-	// A node is short of CPU if its polls take slowPoll, on average over about pollSamples. With a free
-	// core, they take a tenth of that.
+	requestLoad = 3
+	// Below loadMin, a smaller load makes Raft's batches small, and hardly shortens a request.
+	loadMin = 256
+	// loadMax is four of Raft's largest batches. So many wait only if the cluster is at its capacity.
+	loadMax = 4096
+	// A class with less than one in loadParts of the load is not the cause of a shortage of CPU.
+	loadParts = 4
+
+	// A node is short of CPU if its polls take slowPoll, on average over about pollSamples.
 	slowPoll    = time.Millisecond
 	pollSamples = 8
-	// shortageLasts bridges the pauses in which a busy node waits for the others.
-	shortageLasts = time.Second
-	// busyItems are four of Raft's largest batches. So many wait only if the cluster is at its capacity.
-	busyItems = 4096
-	// A class with less than one in busyParts of the items is not the cause of a shortage.
-	busyParts = 4
+	// signLasts bridges the moments between two batches, in which a busy node seems idle.
+	signLasts = time.Second
 )
 
-// load shows whether requests are slow because they are many.
-type load struct {
-	items      [classes]atomic.Int64 // of the requests that wait or hold a place
-	poll       time.Duration         // moving average; Controller.mu guards it
-	shortUntil atomic.Pointer[time.Time]
+// A sign is a condition that holds for a while after it was seen.
+type sign struct{ seen atomic.Pointer[time.Time] }
+
+func (s *sign) see(now time.Time) {
+	if seen := s.seen.Load(); seen == nil || now.Sub(*seen) >= roundTime { // most calls allocate nothing
+		s.seen.Store(new(now))
+	}
 }
 
-func (l *load) add(r Request)    { l.items[r.Class].Add(int64(max(1, r.Items))) }
-func (l *load) remove(r Request) { l.items[r.Class].Add(-int64(max(1, r.Items))) }
+func (s *sign) holds(now time.Time) bool {
+	seen := s.seen.Load()
+	return seen != nil && now.Sub(*seen) < signLasts
+}
 
-func (l *load) recordPoll(took time.Duration, now time.Time) {
+// loads shows whether requests are slow because they are many.
+type loads struct {
+	of         [classes]atomic.Int64
+	services   struct{ large, full sign }
+	poll       time.Duration // moving average; Controller.mu guards it
+	shortOfCPU sign
+}
+
+func (r Request) load() int64 {
+	items := r.Items
+	if !r.Change {
+		items /= itemsPerUnit // a read is much cheaper than a change
+	}
+	return int64(requestLoad + max(1, items))
+}
+
+func (l *loads) add(r Request) {
+	own := l.of[r.Class].Add(r.load())
+	if r.Class != Services || own < loadMin {
+		return
+	}
+	now, all := time.Now(), own+l.of[Users].Load()+l.of[Visitors].Load()
+	if own*loadParts >= all {
+		l.services.large.see(now)
+	}
+	if own >= loadMax {
+		l.services.full.see(now)
+	}
+}
+
+func (l *loads) remove(r Request) { l.of[r.Class].Add(-r.load()) }
+
+func (l *loads) recordPoll(took time.Duration, now time.Time) {
 	l.poll += (took - l.poll) / pollSamples
 	if l.poll >= slowPoll {
-		l.shortUntil.Store(new(now.Add(shortageLasts)))
+		l.shortOfCPU.see(now)
 	}
 }
 
-func (l *load) isShortOfCPU() bool {
-	until := l.shortUntil.Load()
-	return until != nil && time.Now().Before(*until)
-}
-
-// IsBusy reports whether the requests of a class would be faster if the class sent fewer.
-func (c *Controller) IsBusy(class Class) bool {
-	own, all := c.load.items[class].Load(), int64(0)
-	for i := range c.load.items {
-		all += c.load.items[i].Load()
-	}
-	return own >= busyItems || own*busyParts >= all && c.load.isShortOfCPU()
+// IsBusy reports whether the requests of services would be faster if services sent fewer.
+func (c *Controller) IsBusy() bool {
+	l, now := &c.loads, time.Now()
+	return l.services.full.holds(now) || l.services.large.holds(now) && l.shortOfCPU.holds(now)
 }

@@ -62,7 +62,7 @@ type Controller struct {
 	Metrics   metric.Set // for the caller to register
 	metrics   metrics
 	addresses knownAddresses
-	load      load
+	loads     loads
 
 	spareWaiters sync.Pool
 
@@ -170,14 +170,14 @@ func (c *Controller) Begin(ctx context.Context, r Request) (Place, *counter.Erro
 		q = c.changes[r.Class]
 	}
 	cost := min(1+r.Items/itemsPerUnit, costMax)
-	c.load.add(r)
+	c.loads.add(r)
 	waited, admitted := c.enter(ctx, q, cost)
 	switch {
 	case !admitted:
-		c.load.remove(r)
+		c.loads.remove(r)
 		return Place{}, c.refuse(q, r.Class, waited)
 	case r.Local:
-		c.load.remove(r)
+		c.loads.remove(r)
 		return Place{}, nil
 	}
 	held := &placeContext{Context: ctx, controller: c}

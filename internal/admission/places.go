@@ -122,7 +122,7 @@ func (p Place) Release() {
 		return
 	}
 	c, now := p.ctx.controller, time.Now()
-	c.load.remove(p.request)
+	c.loads.remove(p.request)
 	c.mu.Lock()
 	c.places.free(p, now)
 	c.serveLocked(now)

@@ -114,7 +114,7 @@ func (c *Controller) closeRound() {
 		c.mu.Lock()
 	}
 	now := time.Now()
-	c.load.recordPoll(now.Sub(c.round.polled), now)
+	c.loads.recordPoll(now.Sub(c.round.polled), now)
 	if now.Sub(c.round.polled) >= lateAfter {
 		c.lastLatePoll = now
 	}

@@ -48,8 +48,6 @@ const QUEUEING_MAX_MS = 400
 export class Limit {
   /** The latency to expect. It rises at once, and falls gradually. */
   latencyMs = 0
-  /** How much of the last latency was caused by load. */
-  queueingMs = 0
   /** When the newest of the served requests was sent. */
   servedMs = 0
   #callsMax = 0
@@ -58,6 +56,8 @@ export class Limit {
   #missed = false
   /** The time of the first timeout since a request was served. */
   #stalledMs = Infinity
+  /** The latency of the fastest response. */
+  #leastMs = Infinity
   #calls = 0
   #requests = 0
   #unlimited
@@ -72,6 +72,11 @@ export class Limit {
     if (this.#unlimited) return Infinity
     const callsMax = this.isFirm ? this.#callsMax : Math.max(this.#callsMax, TENTATIVE_MIN)
     return this.#requests < REQUESTS_MAX ? Math.floor(callsMax) - this.#calls : 0
+  }
+
+  /** How much of the latency may be caused by load. It only sizes bulks. */
+  get queueingMs() {
+    return Math.min(Math.max(0, this.latencyMs - this.#leastMs), QUEUEING_MAX_MS)
   }
 
   /** How many requests are in progress. */
@@ -147,10 +152,10 @@ export class Limit {
   }
 
   /** @type {(flight: Flight, tookMs: number, weight: number) => void} */
-  #measure({ sentMs, delayMs }, tookMs, weight) {
+  #measure({ sentMs }, tookMs, weight) {
     const isAlone = this.#requests === 1
     this.latencyMs = isAlone ? tookMs : Math.max(tookMs, this.latencyMs + weight * (tookMs - this.latencyMs))
-    this.queueingMs = Math.min(delayMs, QUEUEING_MAX_MS)
+    this.#leastMs = Math.min(this.#leastMs, tookMs)
     this.servedMs = Math.min(Math.max(this.servedMs, sentMs), Date.now()) // the clock can be set back
     this.#stalledMs = Infinity
   }
