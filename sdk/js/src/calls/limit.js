@@ -31,7 +31,7 @@ const FIRM_MIN = 16
 const EXTRA_CALLS = 2
 // The share of its time limit that a call may spend in a busy node. It may wait for half of that limit
 // in the client, and a cluster can suddenly slow down.
-const DELAY_SHARE = 1 / 6
+const DELAY_SHARE = 1 / 4
 const DELAY_MIN_MS = 100
 // More than MANY_CALLS may delay a node only by MANY_DELAY_MS, which leaves room for clients in a hurry.
 const MANY_CALLS = 512
