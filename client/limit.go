@@ -21,6 +21,8 @@ const (
 	largeDelay = 300 * time.Millisecond
 	// Timeouts make a limit firm only if nothing is served for stallTime. An election is shorter.
 	stallTime = 1500 * time.Millisecond
+	// A caller that waits for less than hastyTime shows no stall.
+	hastyTime = 400 * time.Millisecond
 	// Callers who cancel have less time than they say. After a timeout, a call counts as having shortTime.
 	shortTime = 2 * time.Second
 )
@@ -56,7 +58,7 @@ func (l *limiter) yield() {
 // adapt learns from a request that has ended. load is the client's, and still includes the request.
 func (l *limiter) adapt(f *flight, p pressure, load float64) {
 	latency, wasFirm := time.Since(f.sent)+1, l.isFirm()
-	if p == timedOut && l.stalledAt.IsZero() {
+	if p == timedOut && latency >= hastyTime && l.stalledAt.IsZero() {
 		l.stalledAt = time.Now()
 	}
 	if p == unmeasured || p == timedOut && f.delay == 0 && !l.suggestsQueue(f, latency) {
@@ -101,7 +103,7 @@ func (l *limiter) recordServed(f *flight, latency time.Duration, weight float64)
 // suggestsQueue reports whether load is the likely cause of a timeout.
 func (l *limiter) suggestsQueue(f *flight, waited time.Duration) bool {
 	isOvertaken, isHasty := l.servedAt.After(f.sent), waited < l.latency*3/4
-	return !isOvertaken && !isHasty && (l.isFirm() || l.isStalled())
+	return !isOvertaken && !isHasty && (l.isFirm() || waited >= hastyTime && l.isStalled())
 }
 
 func (l *limiter) isStalled() bool {

@@ -175,6 +175,16 @@ simulateInTierAll('calls that are too hasty for the network do not starve others
   assert.equal(cluster.errors().length, 0)
 })
 
+simulateInTierAll('if all calls were too hasty, a burst is still sent at once', async (cluster) => {
+  Object.assign(cluster, { capacity: 1e6, tripMs: 400 })
+  const tally = cluster.connect()
+  await cluster.offer(100, 3000, () => tally.increase('g', 'n', { timeout: 100 }))
+  await cluster.pass(200)
+  for (const _ of range(500)) void cluster.record(tally.increase('g', 'n', { timeout: 600 }))
+  await cluster.pass(1000)
+  assert.equal(cluster.errors(3100).length, 0)
+})
+
 simulateInTierAll('a short outage sets no limit, even if the network is slow afterwards', async (cluster) => {
   cluster.capacity = 1e6
   const tally = cluster.connect()

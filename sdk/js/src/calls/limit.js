@@ -38,6 +38,8 @@ const MANY_CALLS = 512
 const MANY_DELAY_MS = 300
 // Timeouts make a limit firm only if nothing is served for this long. An election is shorter.
 const STALL_MS = 1500
+// A caller that waits for less than this shows no stall.
+const HASTY_MS = 400
 // A caller that waits for less than this share of the latency is too hasty for the network.
 const HASTY_SHARE = 3 / 4
 // Callers who abort have less time than they say. After a timeout, a call counts as having this much.
@@ -114,7 +116,7 @@ export class Limit {
    */
   end(flight, outcome) {
     const tookMs = Math.max(1, Date.now() - flight.sentMs)
-    if (outcome === 'timeout') this.#stalledMs = Math.min(this.#stalledMs, Date.now())
+    if (outcome === 'timeout' && tookMs >= HASTY_MS) this.#stalledMs = Math.min(this.#stalledMs, Date.now())
     const saysNothing = outcome === 'other' || (outcome === 'timeout' && flight.delayMs === 0 && !this.#suggestsQueue(flight, tookMs))
     if (!saysNothing) this.#adapt(flight, outcome, tookMs)
     this.#calls -= flight.calls
@@ -125,7 +127,7 @@ export class Limit {
   #suggestsQueue({ sentMs }, waitedMs) {
     const isOvertaken = this.servedMs > sentMs
     const isHasty = waitedMs < HASTY_SHARE * this.latencyMs
-    return !isOvertaken && !isHasty && (this.isFirm || this.#isStalled)
+    return !isOvertaken && !isHasty && (this.isFirm || (waitedMs >= HASTY_MS && this.#isStalled))
   }
 
   /** @type {(flight: Flight, outcome: Outcome, tookMs: number) => void} */
