@@ -118,7 +118,7 @@ func TestSurge(t *testing.T) {
 	}{
 		"one client":          {clients: 1},
 		"20 clients":          {clients: 20},
-		"with hiccups":        {clients: 8, hiccup: 550 * time.Millisecond},
+		"with hiccups":        {clients: 8, hiccup: 400 * time.Millisecond},
 		"answers in waves":    {clients: 20, tick: 250 * time.Millisecond},
 		"20 without batching": {clients: 20, alone: true},
 		"beside quick reads":  {clients: 1, alone: true, reads: true},

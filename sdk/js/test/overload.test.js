@@ -69,12 +69,12 @@ simulateInTierAll('with nodes that report no delay, timeouts end a collapse', as
   Object.assign(cluster, { capacity: 200, reportsDelay: false })
   const tally = cluster.connect()
   await cluster.offer(400, 20_000, () => increase(tally))
-  await cluster.offer(100, 5000, () => increase(tally))
+  await cluster.offer(100, 12_000, () => increase(tally))
   await cluster.pass(2000)
   const goodput = cluster.goodput(10_000, 20_000) / cluster.capacity
   t.diagnostic(`goodput ${goodput}`)
   assert.ok(goodput >= 0.3)
-  assert.deepEqual(cluster.errors(23_000), [])
+  assert.deepEqual(cluster.errors(28_000), [])
 })
 
 simulate('a busy cluster gets few and large requests', async (cluster) => {

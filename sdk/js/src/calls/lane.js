@@ -18,6 +18,8 @@ const COLLECT_MS = 1
 const COLLECT_SHARE = 1 / 32
 // That takes at most this share of the time that an attempt can spare.
 const SPARE_SHARE = 1 / 4
+// The latency can rise meanwhile, so it also takes at most this share of the time limit.
+const BUDGET_SHARE = 1 / 20
 // An attempt is sent only if it has so many times the expected latency, or half of its time limit.
 const LATENCIES_WANTED = 4
 // If responses take longer than that half, it needs so many times the latency, or nearly all of its time.
@@ -127,7 +129,7 @@ export class Lane {
     this.#requests++
     this.#stopCollecting()
     if (!this.#shared || this.#requests < REQUESTS_AT_ONCE) return
-    const busyMs = Math.min(this.#requests * COLLECT_SHARE * queueingMs, SPARE_SHARE * (budgetMs - latencyMs))
+    const busyMs = Math.min(this.#requests * COLLECT_SHARE * queueingMs, SPARE_SHARE * (budgetMs - latencyMs), BUDGET_SHARE * budgetMs)
     this.#collecting = setTimeout(() => {
       this.#stopCollecting()
       this.#collected()
