@@ -39,12 +39,17 @@ type site struct {
 	tls          *tls.Config
 }
 
+// shippedProxies returns the functions that start the proxies, by the names of their programs.
+func shippedProxies() map[string]func(*site) {
+	return map[string]func(*site){"nginx": (*site).startNginx, "haproxy": (*site).startHAProxy, "caddy": (*site).startCaddy}
+}
+
 // TestShippedProxies checks what visitors need of each proxy. jepsen-lite tests nginx and HAProxy
 // under faults.
 func TestShippedProxies(t *testing.T) {
 	need.Slow(t)
 	program := need.Tally(t)
-	for name, start := range map[string]func(*site){"nginx": (*site).startNginx, "haproxy": (*site).startHAProxy, "caddy": (*site).startCaddy} {
+	for name, start := range shippedProxies() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			need.Program(t, name)
