@@ -44,6 +44,9 @@ func (s *Service) Continues(clusterID string) bool {
 	return known
 }
 
+// noCounter has a key that no group has. Reading all counters would double the stack of each long poll.
+var noCounter = []string{""}
+
 // catchUp waits until watches can see every revision that any node has reported to a client.
 func (w *Watch) catchUp(ctx context.Context, caller counter.Caller) (counter.Reading, *counter.Error) {
 	s := w.service
@@ -51,7 +54,7 @@ func (w *Watch) catchUp(ctx context.Context, caller counter.Caller) (counter.Rea
 		return counter.Reading{}, s.Classify(&w.Caller, err)
 	}
 	return admitted(ctx, s, &w.Caller, work{}, func(ctx context.Context) (counter.Reading, error) {
-		reading, err := s.node.Read(ctx, caller, w.group, nil, false)
+		reading, err := s.node.Read(ctx, caller, w.group, noCounter, false)
 		if err != nil {
 			return reading, err
 		}

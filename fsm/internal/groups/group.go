@@ -177,6 +177,11 @@ func (g Group) Counters(wanted []string) (list []counter.Counter, expires map[st
 	if !g.Exists() {
 		return nil, nil
 	}
+	return g.unpackCounters(wanted)
+}
+
+// unpackCounters is apart from Counters, because it needs over 1 KiB of stack.
+func (g Group) unpackCounters(wanted []string) (list []counter.Counter, expires map[string]int64) {
 	list = make([]counter.Counter, 0, g.shape.count)
 	var cells Cells
 	cells.Unpack(g)
