@@ -10,8 +10,9 @@ const (
 	requestsShare = 32
 	watchesShare  = 32
 	acceptsShare  = 32
-	// Reads are faster than requests, so a backlog forms where the caller is known.
-	readsShare = 48
+	// Reads are much faster than requests, so a crowd's backlog soon moves to where the caller is known.
+	// Until then, a gift or probe from the crowd's address waits in it.
+	readsShare = 96
 	// Work that is nearly done comes first.
 	repliesShare = 256
 

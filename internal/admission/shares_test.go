@@ -44,8 +44,11 @@ func wantTurns(t *testing.T, got []int, want ...int) {
 
 func TestQueuesGetTheirShares(t *testing.T) {
 	inRounds(t, func(t *testing.T, c *Controller) {
+		wantTurns(t, firstRound(c, time.Second, time.Minute, c.strangers.read, c.local[Users]), 96, 32)
+	})
+	inRounds(t, func(t *testing.T, c *Controller) {
 		// The last queue of the first cycle begins the second.
-		wantTurns(t, firstRound(c, time.Second, time.Minute, c.strangers.read, c.local[Users], c.local[Visitors]), 48, 32, 32+16)
+		wantTurns(t, firstRound(c, time.Second, time.Minute, c.local[Services], c.local[Users], c.local[Visitors]), 32, 32, 32+32)
 	})
 }
 
