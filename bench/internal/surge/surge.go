@@ -20,11 +20,9 @@ import (
 
 const (
 	capacityCallers = 512
-	// capacityTimeMax is long enough to include garbage collections, as a surge does.
-	capacityTimeMax = 15 * time.Second
 	// defaultWarmup lets the heaps grow first. Fresh memory is slow in a virtual machine.
 	defaultWarmup = 3 * time.Second
-	// crowdWarmup is short, so that most viewers connect in the surge.
+	// crowdWarmup is short, so that most viewers connect during the measurement.
 	crowdWarmup = time.Second
 
 	defaultFactor = 2
@@ -134,14 +132,14 @@ func (r *run) measure(ctx context.Context, s subject) (rounds []round, _ error) 
 	return rounds, nil
 }
 
-// capacity returns how many calls succeed per second in a closed loop.
+// capacity returns how many calls succeed per second in a closed loop. The nodes do the same work as in
+// a surge, including new connections and tokens, so the difference is the cost of overload.
 func (r *run) capacity(ctx context.Context, s subject) (float64, error) {
 	if r.Capacity > 0 {
 		return float64(r.Capacity), nil
 	}
-	s.kills, s.profiled, s.callers.Connected = nobody, false, true
-	length := min(s.length, capacityTimeMax)
-	plan := s.plan(0, 0, length, 0)
+	s.kills, s.profiled = nobody, false
+	plan := s.plan(0, 0, s.length, 0)
 	plan.Callers = cmp.Or(s.inFlight, capacityCallers)
 	o, err := r.play(ctx, s, s.name+"-capacity", plan)
 	if err != nil {
@@ -159,7 +157,7 @@ func (r *run) capacity(ctx context.Context, s subject) (float64, error) {
 
 func (c Case) plan(capacity, factor float64, length, after time.Duration) offer.Plan {
 	warmup := defaultWarmup
-	if c.kind == crowd && factor > 0 {
+	if c.kind == crowd {
 		warmup = crowdWarmup
 	}
 	phase := func(factor float64, d time.Duration) []int {
