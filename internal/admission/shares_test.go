@@ -44,7 +44,8 @@ func wantTurns(t *testing.T, got []int, want ...int) {
 
 func TestQueuesGetTheirShares(t *testing.T) {
 	inRounds(t, func(t *testing.T, c *Controller) {
-		wantTurns(t, firstRound(c, time.Second, time.Minute, c.strangers.read, c.local[Users]), 96, 32)
+		// 96 parts of a cycle add up to slightly less than 1.
+		wantTurns(t, firstRound(c, time.Second, time.Minute, c.strangers.read, c.local[Users]), 96+1, 31)
 	})
 	inRounds(t, func(t *testing.T, c *Controller) {
 		// The last queue of the first cycle begins the second.
