@@ -100,7 +100,7 @@ func New(config Config) *Controller {
 	c.roundBegan.L = &c.mu
 	c.metrics = newMetrics(c)
 	c.accept = c.addQueue("accept", acceptsShare)
-	c.known, c.strangers = c.addEntrance("_known", knownHandshakesShare), c.addEntrance("", handshakesShare)
+	c.known, c.strangers = c.addEntrance("_known"), c.addEntrance("")
 	c.replies = c.addQueue("reply", repliesShare)
 	c.watch = c.addQueue("watch", watchesShare)
 	for class, name := range [classes]string{"services", "users", "visitors"} {

@@ -28,9 +28,9 @@ var errHandshakeRefused = errors.New("the node has more TLS handshakes than it c
 // An entrance has the queues for what precedes a request.
 type entrance struct{ handshake, read *queue }
 
-func (c *Controller) addEntrance(suffix string, handshakes float64) entrance {
+func (c *Controller) addEntrance(suffix string) entrance {
 	e := entrance{
-		handshake: c.addQueue("handshake"+suffix, handshakes),
+		handshake: c.addQueue("handshake"+suffix, handshakesShare),
 		read:      c.addQueue("read"+suffix, readsShare),
 	}
 	e.handshake.alwaysNewest = true

@@ -161,11 +161,7 @@ func (c *Controller) isInTimeLocked(q *queue, w *waiter, now time.Time) bool {
 	case q.needsPlaces:
 		return w.hasTimeFor(c.places.needed(), now)
 	case q == c.strangers.handshake: // its client then has to wait for the first request
-		var backlog time.Duration
-		for _, class := range []Class{Users, Visitors} {
-			backlog = max(backlog, c.changes[class].longestWait(now), c.reads[class].longestWait(now))
-		}
-		return w.hasTimeFor(2*backlog, now)
+		return w.hasTimeFor(2*c.crowdBacklogLocked(now), now)
 	}
 	return true
 }

@@ -16,10 +16,12 @@ const (
 	// Work that is nearly done comes first.
 	repliesShare = 256
 
-	// A handshake costs about as much as six requests, so strangers get a tenth of a busy node. While
-	// requests wait, a new connection only adds to the crowd.
-	handshakesShare      = 0.5
-	knownHandshakesShare = 2
+	// A handshake costs about as much as six requests, so handshakes get a third of a busy node. With
+	// less, the viewers of a failed node time out and connect again and again.
+	handshakesShare = 3
+	// If the connected viewers are close to their timeout, a stranger's connection only adds to the crowd.
+	yieldingHandshakesShare = 0.5
+	handshakesYieldAfter    = 3 * time.Second
 
 	// A refusal costs nearly as much as a success. With an equal share, a crowd that returns at once
 	// would leave no time for successes.
@@ -48,8 +50,19 @@ func (c *Controller) nextLocked() (next *queue) {
 
 // shareLocked returns the current share of a queue.
 func (c *Controller) shareLocked(q *queue, now time.Time) float64 {
-	if slices.Contains(c.refusals[:], q) && q.longestWait(now) >= refusalOverdueAfter {
+	switch {
+	case slices.Contains(c.refusals[:], q) && q.longestWait(now) >= refusalOverdueAfter:
 		return overdueRefusalsShare
+	case q == c.strangers.handshake && c.crowdBacklogLocked(now) >= handshakesYieldAfter:
+		return yieldingHandshakesShare
 	}
 	return q.share
+}
+
+// crowdBacklogLocked returns how long the oldest request of a user or visitor has waited.
+func (c *Controller) crowdBacklogLocked(now time.Time) (backlog time.Duration) {
+	for _, class := range []Class{Users, Visitors} {
+		backlog = max(backlog, c.changes[class].longestWait(now), c.reads[class].longestWait(now))
+	}
+	return backlog
 }
