@@ -138,7 +138,10 @@ func (r *run) capacity(ctx context.Context, s subject) (float64, error) {
 	if r.Capacity > 0 {
 		return float64(r.Capacity), nil
 	}
-	s.kills, s.profiled = nobody, false
+	s.profiled = false
+	if s.kills == theLeader { // the time without a leader would lower the capacity
+		s.kills = nobody
+	}
 	plan := s.plan(0, 0, s.length, 0)
 	plan.Callers = cmp.Or(s.inFlight, capacityCallers)
 	o, err := r.play(ctx, s, s.name+"-capacity", plan)
@@ -149,7 +152,7 @@ func (r *run) capacity(ctx context.Context, s subject) (float64, error) {
 	if sum.Answered == 0 {
 		return 0, fmt.Errorf("no call succeeded: %v", o.Examples)
 	}
-	if failed := sum.Offered - sum.Done; failed > 0 || o.elections > 0 {
+	if failed := sum.Offered - sum.Done; failed > 0 && s.kills == nobody || o.elections > 0 {
 		fmt.Printf("        The next capacity may be too low: %d failed calls, %d elections. %v\n", failed, o.elections, o.Examples)
 	}
 	return float64(sum.Answered) / timeOf(plan.To-plan.From).Seconds(), nil
