@@ -68,7 +68,7 @@ func TestHandshakesOfStrangersYieldToLateRequests(t *testing.T) {
 		})
 	}
 	inRounds(t, func(t *testing.T, c *Controller) {
-		wantTurns(t, firstRound(c, handshakesYieldAfter, time.Minute, c.known.handshake, c.changes[Users]), 12, 116)
+		wantTurns(t, firstRound(c, handshakesYieldAfter, time.Minute, c.known.handshake, c.changes[Users]), 9, 119)
 	})
 	inRounds(t, func(t *testing.T, c *Controller) {
 		wantTurns(t, firstRound(c, handshakesYieldAfter, time.Minute, c.strangers.handshake), 128)
