@@ -179,6 +179,7 @@ func (w *Watcher) merge(published uint64) (changes []Change, upTo uint64, more b
 			count += change.count
 		}
 		if next := w.after(h); next != nil && next.revision <= published {
+			changes = makeRoom(changes, next, published)
 			heads[0].run = next
 			heap.Fix(&heads, 0)
 		} else {
@@ -186,6 +187,22 @@ func (w *Watcher) merge(published uint64) (changes []Change, upTo uint64, more b
 		}
 	}
 	return changes, published, false
+}
+
+// runsAheadMax limits the room that makeRoom adds, because a filter may pass none of those runs.
+const runsAheadMax = 32
+
+// makeRoom grows a full list for the runs from next on. In a crowd each watcher has missed several, and
+// doubling the list would allocate three times as much.
+func makeRoom(changes []Change, next *run, published uint64) []Change {
+	if len(changes) == 0 || len(changes) < cap(changes) {
+		return changes
+	}
+	ahead := 0
+	for r := next; r != nil && r.revision <= published && ahead < runsAheadMax; r = r.newer.Load() {
+		ahead++
+	}
+	return slices.Grow(changes, ahead)
 }
 
 // after returns the run after h in the same subscription, nil if there is none. It also
