@@ -22,7 +22,7 @@ func (rt *route) isUrgent() bool {
 // admitLoad applies the admission control that precedes a handler. The service admits the calls of
 // the backend.
 func (c *call) admitLoad() *counter.Error {
-	one := connectionOf(c.r)
+	one := c.conn
 	if one != nil {
 		admission.SetKnown(one.Conn.Conn, c.route.isUrgent() || c.caller.IsService())
 	}

@@ -23,6 +23,7 @@ type call struct {
 	route   *route
 	w       http.ResponseWriter
 	r       *http.Request
+	conn    *connection // nil without a Server
 
 	// The parts of the request, in decoding order.
 	caller         service.Caller // without a principal if the route needs no credentials
@@ -52,7 +53,7 @@ type call struct {
 func (h *Handler) serve(ec echo.Context, rt *route, observer routeMetrics) {
 	if w := h.serveCall(ec, rt, observer); w != nil {
 		if hijacked := w.Serve(); !hijacked {
-			setBusy(ec.Request(), false) // the client could delay net/http's last write by not reading
+			connectionOf(ec.Request()).setBusy(false) // the client could delay net/http's last write by not reading
 		}
 	}
 }
@@ -62,6 +63,7 @@ func (h *Handler) serveCall(ec echo.Context, rt *route, observer routeMetrics) w
 	started := time.Now()
 	c := h.calls.Get().(*call)
 	c.route, c.w, c.r = rt, ec.Response().Writer, ec.Request()
+	c.conn = connectionOf(c.r)
 	var refusal *counter.Error
 	h.metrics.inFlight.Inc()
 	defer func() {
@@ -83,7 +85,7 @@ func (h *Handler) serveCall(ec echo.Context, rt *route, observer routeMetrics) w
 	}()
 	defer c.releaseBody() // deferred separately, because the function above may panic again
 	if refusal = c.run(ec); refusal != nil {
-		service.DelayRefusal(c.r.Context(), refusal, func() { setBusy(c.r, false) })
+		service.DelayRefusal(c.r.Context(), refusal, func() { c.conn.setBusy(false) })
 		service.TakeTurn(h.service, &c.caller) // a crowd can be refused at once
 		c.replyError(refusal)
 	}
@@ -139,7 +141,7 @@ func (c *call) run(ec echo.Context) *counter.Error {
 		return err
 	}
 	c.received = time.Now()
-	setBusy(c.r, c.route.action != anyone)
+	c.conn.setBusy(c.route.action != anyone)
 	return c.route.handle(c)
 }
 

@@ -39,14 +39,11 @@ func connectionOf(r *http.Request) *connection {
 	return one
 }
 
-// setBusy sets whether the connection of a request is protected from eviction.
-func setBusy(r *http.Request, busy bool) {
-	if one := connectionOf(r); one != nil {
-		one.setBusy(busy)
-	}
-}
-
+// setBusy sets whether the connection is protected from eviction. c may be nil.
 func (c *connection) setBusy(busy bool) {
+	if c == nil {
+		return
+	}
 	if busy {
 		c.Rank.Store(connlimit.Busy)
 	} else {

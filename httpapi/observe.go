@@ -63,7 +63,7 @@ func (c *call) metrics() *counter.Error {
 	// Wait for the eviction, not for the request's context. A client can keep the context from
 	// ending by sending one more byte.
 	var evicted <-chan struct{}
-	if one := connectionOf(c.r); one != nil {
+	if one := c.conn; one != nil {
 		evicted = one.Evicted
 	}
 	select {

@@ -53,7 +53,7 @@ func (c *call) replyWith(status int, contentType []string, body []byte) *counter
 		header["Content-Length"] = []string{strconv.Itoa(len(body))}
 	}
 	if c.caller.UnderLimit() {
-		setBusy(c.r, false) // the client can block the write by not reading
+		c.conn.setBusy(false) // the client can block the write by not reading
 	}
 	c.reportDelay()
 	c.status = status

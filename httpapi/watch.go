@@ -44,7 +44,7 @@ func (c *call) watchCall() watching.Call {
 		Server: c.handler.watching, W: c.w, R: c.r, Caller: &c.caller, Body: c.body,
 		Query: q.watch, Group: c.group, Keys: q.keys, Prefix: q.prefix, Cursor: q.cursor, Quoted: q.quoted,
 	}
-	if one := connectionOf(c.r); one != nil {
+	if one := c.conn; one != nil {
 		request.Pacer, request.Socket, request.Hijacked = &one.pacer, nonblock.Under(one.Conn.Conn), one.remove
 		request.SetBusy = one.setBusy
 	}

@@ -31,9 +31,9 @@ func (s *sign) see(now time.Time) {
 	}
 }
 
-func (s *sign) holds(now time.Time) bool {
+func (s *sign) holds() bool {
 	seen := s.seen.Load()
-	return seen != nil && now.Sub(*seen) < signLasts
+	return seen != nil && time.Since(*seen) < signLasts
 }
 
 // loads shows whether requests are slow because they are many.
@@ -52,12 +52,12 @@ func (r Request) load() int64 {
 	return int64(requestLoad + max(1, items))
 }
 
-func (l *loads) add(r Request) {
+func (l *loads) add(r Request, now time.Time) {
 	own := l.of[r.Class].Add(r.load())
 	if r.Class != Services || own < loadMin {
 		return
 	}
-	now, all := time.Now(), own+l.of[Users].Load()+l.of[Visitors].Load()
+	all := own + l.of[Users].Load() + l.of[Visitors].Load()
 	if own*loadParts >= all {
 		l.services.large.see(now)
 	}
@@ -77,6 +77,6 @@ func (l *loads) recordPoll(took time.Duration, now time.Time) {
 
 // IsBusy reports whether the requests of services would be faster if services sent fewer.
 func (c *Controller) IsBusy() bool {
-	l, now := &c.loads, time.Now()
-	return l.services.full.holds(now) || l.services.large.holds(now) && l.shortOfCPU.holds(now)
+	l := &c.loads
+	return l.services.full.holds() || l.services.large.holds() && l.shortOfCPU.holds()
 }

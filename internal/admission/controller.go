@@ -170,8 +170,9 @@ func (c *Controller) Begin(ctx context.Context, r Request) (Place, *counter.Erro
 		q = c.changes[r.Class]
 	}
 	cost := min(1+r.Items/itemsPerUnit, costMax)
-	c.loads.add(r)
-	waited, admitted := c.enter(ctx, q, cost)
+	now := time.Now()
+	c.loads.add(r, now)
+	waited, admitted := c.enterAt(ctx, now, q, cost)
 	switch {
 	case !admitted:
 		c.loads.remove(r)
@@ -181,7 +182,7 @@ func (c *Controller) Begin(ctx context.Context, r Request) (Place, *counter.Erro
 		return Place{}, nil
 	}
 	held := &placeContext{Context: ctx, controller: c}
-	return Place{ctx: held, request: r, queue: q, cost: cost, since: time.Now(), waited: waited}, nil
+	return Place{ctx: held, request: r, queue: q, cost: cost, since: now.Add(waited), waited: waited}, nil
 }
 
 // Turn waits until a little local work for a caller may begin, such as a refusal. It cannot fail.

@@ -4,6 +4,7 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
 )
 
 // knownAddressesMax bounds the remembered addresses. At the limit, all are forgotten.
@@ -13,6 +14,8 @@ const knownAddressesMax = 4096
 type knownAddresses struct {
 	mu  sync.Mutex
 	set map[netip.Addr]bool
+	// removals counts when addresses were forgotten. While it stays the same, recording one again is needless.
+	removals atomic.Uint64
 }
 
 func (k *knownAddresses) has(address netip.Addr) bool {
@@ -26,10 +29,12 @@ func (k *knownAddresses) record(address netip.Addr, known bool) {
 	defer k.mu.Unlock()
 	if !known {
 		delete(k.set, address)
+		k.removals.Add(1)
 		return
 	}
 	if k.set == nil || len(k.set) == knownAddressesMax {
 		k.set = map[netip.Addr]bool{}
+		k.removals.Add(1)
 	}
 	k.set[address] = true
 }
@@ -46,11 +51,18 @@ func addressOf(c net.Conn) netip.Addr {
 func SetKnown(connection net.Conn, known bool) {
 	switch c := connection.(type) {
 	case *conn:
-		wasKnown := c.known.Swap(known)
-		if known || wasKnown { // a user on another connection may have removed the address
-			c.controller.addresses.record(addressOf(c), known)
-		}
+		c.setKnown(known)
 	case interface{ NetConn() net.Conn }:
 		SetKnown(c.NetConn(), known)
+	}
+}
+
+func (c *conn) setKnown(known bool) {
+	addresses := &c.controller.addresses
+	removals := addresses.removals.Load()
+	wasKnown, seen := c.known.Swap(known), c.removalsSeen.Swap(removals)
+	// A user on another connection may have removed the address.
+	if known != wasKnown || known && removals != seen {
+		addresses.record(addressOf(c), known)
 	}
 }

@@ -78,7 +78,8 @@ type conn struct {
 	net.Conn
 	controller      *Controller
 	beforeHandshake bool
-	known           atomic.Bool // see SetKnown
+	known           atomic.Bool   // see SetKnown
+	removalsSeen    atomic.Uint64 // see knownAddresses
 
 	// When idle clients all send at once, the controller has no spare waiters.
 	waiting sync.Mutex // guards waiter
@@ -112,7 +113,7 @@ func (c *conn) Read(buffer []byte) (int, error) {
 func (c *conn) awaitRead() {
 	c.waiting.Lock()
 	defer c.waiting.Unlock()
-	c.controller.enterAs(context.Background(), c.waiter, c.entrance().read, 1)
+	c.controller.enterAs(context.Background(), time.Now(), c.waiter, c.entrance().read, 1)
 }
 
 // awaitHandshake reports whether the handshake may begin.

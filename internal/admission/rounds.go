@@ -41,14 +41,18 @@ func (r *round) isClosing() bool { return !r.polled.IsZero() }
 
 // enter waits in a queue until the work may begin, is too late, or ctx ends.
 func (c *Controller) enter(ctx context.Context, q *queue, cost int) (waited time.Duration, admitted bool) {
-	w := c.spareWaiters.Get().(*waiter)
-	defer c.spareWaiters.Put(w)
-	return c.enterAs(ctx, w, q, cost)
+	return c.enterAt(ctx, time.Now(), q, cost)
 }
 
-// enterAs is like enter for a caller that has its own waiter.
-func (c *Controller) enterAs(ctx context.Context, w *waiter, q *queue, cost int) (waited time.Duration, admitted bool) {
-	now := time.Now()
+// enterAt is like enter for a caller that has just read the clock.
+func (c *Controller) enterAt(ctx context.Context, now time.Time, q *queue, cost int) (waited time.Duration, admitted bool) {
+	w := c.spareWaiters.Get().(*waiter)
+	defer c.spareWaiters.Put(w)
+	return c.enterAs(ctx, now, w, q, cost)
+}
+
+// enterAs is like enterAt for a caller that has its own waiter.
+func (c *Controller) enterAs(ctx context.Context, now time.Time, w *waiter, q *queue, cost int) (waited time.Duration, admitted bool) {
 	c.mu.Lock()
 	othersFirst := !q.isEmpty() || c.round.crowded && c.waking > 0
 	if !othersFirst && !c.round.stopped && c.hasRoomLocked(q) {
