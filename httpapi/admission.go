@@ -22,19 +22,18 @@ func (rt *route) isUrgent() bool {
 // admitLoad applies the admission control that precedes a handler. The service admits the calls of
 // the backend.
 func (c *call) admitLoad() *counter.Error {
-	one := c.conn
-	if one != nil {
-		admission.SetKnown(one.Conn.Conn, c.route.isUrgent() || c.caller.IsService())
+	if c.conn != nil {
+		admission.SetKnown(c.conn.Conn.Conn, c.route.isUrgent() || c.caller.IsService())
 	}
 	if c.route.isUrgent() {
 		return nil
 	}
-	if one != nil {
-		if err := service.CheckMemory(c.handler.service, &c.caller, !one.admitted); err != nil {
+	if c.conn != nil {
+		if err := service.CheckMemory(c.handler.service, &c.caller, !c.conn.admitted); err != nil {
 			c.w.Header()["Connection"] = []string{"close"}
 			return err
 		}
-		one.admitted = true
+		c.conn.admitted = true
 	}
 	if c.route.action == anyone {
 		service.TakeTurn(c.handler.service, &c.caller)

@@ -63,8 +63,8 @@ func (c *call) metrics() *counter.Error {
 	// Wait for the eviction, not for the request's context. A client can keep the context from
 	// ending by sending one more byte.
 	var evicted <-chan struct{}
-	if one := c.conn; one != nil {
-		evicted = one.Evicted
+	if c.conn != nil {
+		evicted = c.conn.Evicted
 	}
 	select {
 	case c.handler.scraping <- struct{}{}:

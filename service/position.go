@@ -44,8 +44,9 @@ func (s *Service) Continues(clusterID string) bool {
 	return known
 }
 
-// noCounter has a key that no group has. Reading all counters would double the stack of each long poll.
-var noCounter = []string{""}
+// anyKey is for a read that needs only the revision. Reading all counters would double the stack of each
+// long poll. The key is valid, because a program's own backend may check it.
+var anyKey = []string{"a"}
 
 // catchUp waits until watches can see every revision that any node has reported to a client.
 func (w *Watch) catchUp(ctx context.Context, caller counter.Caller) (counter.Reading, *counter.Error) {
@@ -54,7 +55,7 @@ func (w *Watch) catchUp(ctx context.Context, caller counter.Caller) (counter.Rea
 		return counter.Reading{}, s.Classify(&w.Caller, err)
 	}
 	return admitted(ctx, s, &w.Caller, work{}, func(ctx context.Context) (counter.Reading, error) {
-		reading, err := s.node.Read(ctx, caller, w.group, noCounter, false)
+		reading, err := s.node.Read(ctx, caller, w.group, anyKey, false)
 		if err != nil {
 			return reading, err
 		}
