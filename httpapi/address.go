@@ -50,8 +50,8 @@ func (l *locator) trusts(address netip.Addr) bool {
 
 // locate returns the last address on the request's way that is not a trusted proxy. The visitor has
 // written all earlier ones. Clients without an IP address share the zero value.
-func (l *locator) locate(r *http.Request) netip.Addr {
-	address := remoteAddress(r)
+func (l *locator) locate(r *http.Request, conn *connection) netip.Addr {
+	address := conn.remoteAddress(r)
 	forwarded := r.Header["X-Forwarded-For"]
 	if len(forwarded) == 0 {
 		return address
@@ -72,16 +72,15 @@ func (l *locator) locate(r *http.Request) netip.Addr {
 }
 
 // remoteAddress returns the address in r.RemoteAddr. It is parsed once for each connection, unless
-// a program's middleware changes it.
-func remoteAddress(r *http.Request) netip.Addr {
-	one := connectionOf(r)
-	if one == nil {
+// a program's middleware changes it. c may be nil.
+func (c *connection) remoteAddress(r *http.Request) netip.Addr {
+	if c == nil {
 		return parseHop(r.RemoteAddr)
 	}
-	last := one.remote.Load()
+	last := c.remote.Load()
 	if last == nil || last.text != r.RemoteAddr {
 		last = &parsedAddress{text: r.RemoteAddr, address: parseHop(r.RemoteAddr)}
-		one.remote.Store(last)
+		c.remote.Store(last)
 	}
 	return last.address
 }
@@ -108,7 +107,7 @@ func parseHop(hop string) netip.Addr {
 // warnUntrusted warns of a proxy that is missing in the settings. Any visitor can send the header,
 // so only a connection from a local network counts.
 func (l *locator) warnUntrusted(address netip.Addr, r *http.Request) {
-	if (address.IsPrivate() || address.IsLoopback()) && address == remoteAddress(r) && l.untrusted.allows() {
+	if (address.IsPrivate() || address.IsLoopback()) && address == connectionOf(r).remoteAddress(r) && l.untrusted.allows() {
 		l.logger.Warn("X-Forwarded-For is ignored, so all visitors behind this proxy share the limits of one address; add it to --trusted-proxy",
 			"proxy", address.String())
 	}

@@ -49,7 +49,7 @@ func TestAddressOfAVisitor(t *testing.T) {
 		{"10.0.0.9", "", "10.0.0.9", malformed},
 	} {
 		l, log := testLocator(t)
-		got := l.locate(forwardedBy(test.peer, strings.Split(test.header, "\n")...))
+		got := l.locate(forwardedBy(test.peer, strings.Split(test.header, "\n")...), nil)
 		if got.String() != test.want || !strings.Contains(log.String(), test.warning) || test.warning == "" && log.Len() > 0 {
 			t.Errorf("%q from %s: got %v and the log %q, want %s and %q", test.header, test.peer, got, log, test.want, test.warning)
 		}
@@ -60,8 +60,8 @@ func TestWarningsAboutProxiesAreRare(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, log := testLocator(t)
 		for range 20 {
-			l.locate(forwardedBy("10.0.0.8", "203.0.113.1"))
-			l.locate(forwardedBy("10.0.0.9", "unknown"))
+			l.locate(forwardedBy("10.0.0.8", "203.0.113.1"), nil)
+			l.locate(forwardedBy("10.0.0.9", "unknown"), nil)
 			time.Sleep(warningInterval / 10) // virtual
 		}
 		if got := strings.Count(log.String(), "[WARN]"); got != 4 {
@@ -79,11 +79,11 @@ func FuzzForwardedFor(f *testing.F) {
 		l, _ := testLocator(t)
 		visitor := netip.MustParseAddr("203.0.113.1")
 		for _, r := range []*http.Request{forwardedBy("203.0.113.1", header), forwardedBy("10.0.0.9", header+", 203.0.113.1:80")} {
-			if got := l.locate(r); got != visitor {
+			if got := l.locate(r, nil); got != visitor {
 				t.Errorf("%q: got %v", r.Header, got)
 			}
 		}
-		if got := l.locate(forwardedBy("10.0.0.9", header)); !got.IsValid() {
+		if got := l.locate(forwardedBy("10.0.0.9", header), nil); !got.IsValid() {
 			t.Errorf("%q gives no address", header)
 		}
 	})

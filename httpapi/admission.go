@@ -41,13 +41,22 @@ func (c *call) admitLoad() *counter.Error {
 	return nil
 }
 
+// A delay is short if it is below shortDelayMax, and below one in shortDelayParts of the request's
+// timeout. No client sends less for it, so the header would only cost CPU time.
+const (
+	shortDelayMax   = 100 * time.Millisecond
+	shortDelayParts = 12
+)
+
 // reportDelay tells a service how long a busy node has had its request. A client alone cannot tell
 // that from a slow network. Other callers have a rate limit instead.
 func (c *call) reportDelay() {
 	if c.received.IsZero() || c.route.isUrgent() || c.takesLongOnPurpose() {
 		return
 	}
-	if service.IsBusy(c.handler.service, &c.caller) {
-		c.w.Header()["X-Tally-Delay"] = []string{strconv.FormatInt(time.Since(c.received).Milliseconds(), 10) + "ms"}
+	delay := time.Since(c.received)
+	isShort := delay < shortDelayMax && (c.caller.Timeout == 0 || delay < c.caller.Timeout/shortDelayParts)
+	if !isShort && service.IsBusy(c.handler.service, &c.caller) {
+		c.w.Header()["X-Tally-Delay"] = []string{strconv.FormatInt(delay.Milliseconds(), 10) + "ms"}
 	}
 }

@@ -141,6 +141,8 @@ func TestBusyNodeReportsItsDelayToServices(t *testing.T) {
 		wantDelay(a.do("POST", increase, ""), "")
 		release := admissiontest.TakePlaces(controller)
 		wantDelay(a.do("POST", increase, "", "X-Tally-Timeout", "300ms"), "300ms")
+		wantDelay(a.do("POST", increase, "", "X-Tally-Timeout", "30ms"), "30ms")
+		wantDelay(a.do("GET", "/v1/groups/g/counters?consistency=stale", ""), "") // too short
 		wantDelay(a.do("POST", increase, "", "X-Tally-User", "viewer"), "")
 		wantDelay(a.do("GET", "/readyz", ""), "")
 		release()

@@ -50,6 +50,8 @@ func (c *call) replyWith(status int, contentType []string, body []byte) *counter
 	}
 	if contentType != nil {
 		header["Content-Type"] = contentType
+	}
+	if contentType != nil && !c.serverAddsLength(body) {
 		header["Content-Length"] = []string{strconv.Itoa(len(body))}
 	}
 	if c.caller.UnderLimit() {
@@ -63,6 +65,12 @@ func (c *call) replyWith(status int, contentType []string, body []byte) *counter
 		_ = encode.WritePieces(c.w, body, c.boundWrite)
 	}
 	return nil
+}
+
+// serverAddsLength reports whether net/http adds the Content-Length of a body, which is faster.
+func (c *call) serverAddsLength(body []byte) bool {
+	const smallBytes = 1024 // net/http promises it for "a few KB"
+	return c.conn != nil && len(body) <= smallBytes && c.r.Method != http.MethodHead
 }
 
 // boundWrite sets the write deadline. The error is ignored, because only the

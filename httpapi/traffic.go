@@ -29,7 +29,7 @@ func (c *call) count(took time.Duration, refusal *counter.Error) {
 
 func (c *call) countCalls(calls traffic.Calls) {
 	if c.caller.Principal.User == "" && !c.caller.Address.IsValid() {
-		c.caller.Address = c.handler.quietLocator.locate(c.r)
+		c.caller.Address = c.handler.quietLocator.locate(c.r, c.conn)
 	}
 	service.Count(c.handler.service, &c.caller, calls)
 }

@@ -17,7 +17,7 @@ import (
 // What visitors without accounts need: their address, guests, and replies that caches may share.
 
 // locate sets the address of the caller.
-func (c *call) locate() { c.caller.Address = c.handler.locator.locate(c.r) }
+func (c *call) locate() { c.caller.Address = c.handler.locator.locate(c.r, c.conn) }
 
 func (c *call) createGuest() *counter.Error {
 	var authenticate func() (identity.Principal, error)

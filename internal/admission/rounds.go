@@ -46,20 +46,37 @@ func (c *Controller) enter(ctx context.Context, q *queue, cost int) (waited time
 
 // enterAt is like enter for a caller that has just read the clock.
 func (c *Controller) enterAt(ctx context.Context, now time.Time, q *queue, cost int) (waited time.Duration, admitted bool) {
+	if c.tryEnter(now, q, cost) {
+		return 0, true
+	}
 	w := c.spareWaiters.Get().(*waiter)
 	defer c.spareWaiters.Put(w)
 	return c.enterAs(ctx, now, w, q, cost)
 }
 
+// tryEnter begins the work if it need not wait.
+func (c *Controller) tryEnter(now time.Time, q *queue, cost int) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.tryEnterLocked(now, q, cost)
+}
+
+func (c *Controller) tryEnterLocked(now time.Time, q *queue, cost int) bool {
+	othersFirst := !q.isEmpty() || c.round.crowded && c.waking > 0
+	if othersFirst || c.round.stopped || !c.hasRoomLocked(q) {
+		return false
+	}
+	if q.needsPlaces && !c.round.crowded {
+		c.places.beganAtOnce(now)
+	}
+	c.chargeLocked(q, cost, now)
+	return true
+}
+
 // enterAs is like enterAt for a caller that has its own waiter.
 func (c *Controller) enterAs(ctx context.Context, now time.Time, w *waiter, q *queue, cost int) (waited time.Duration, admitted bool) {
 	c.mu.Lock()
-	othersFirst := !q.isEmpty() || c.round.crowded && c.waking > 0
-	if !othersFirst && !c.round.stopped && c.hasRoomLocked(q) {
-		if q.needsPlaces && !c.round.crowded {
-			c.places.beganAtOnce(now)
-		}
-		c.chargeLocked(q, cost, now)
+	if c.tryEnterLocked(now, q, cost) {
 		c.mu.Unlock()
 		return 0, true
 	}

@@ -21,9 +21,12 @@ const (
 // Conn is an ordinary TCP connection until Take is called. Then Write never waits, and keeps what
 // the kernel does not accept. TLS cannot continue a write that was cut short, so Conn is below it.
 type Conn struct {
-	*net.TCPConn
-	raw   syscall.RawConn // nil until Take
-	write func(fd uintptr) bool
+	net.Conn
+	// TCP is the connection below. Write to it only after Take.
+	TCP      *net.TCPConn
+	deadline writeDeadline
+	raw      syscall.RawConn // nil until Take
+	write    func(fd uintptr) bool
 
 	mu     sync.Mutex
 	unsent []byte
@@ -38,7 +41,7 @@ type listener struct{ net.Listener }
 func (l listener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
 	if tcp, ok := conn.(*net.TCPConn); ok {
-		return &Conn{TCPConn: tcp}, err
+		return &Conn{Conn: tcp, TCP: tcp}, err
 	}
 	return conn, err
 }
@@ -54,7 +57,10 @@ func Under(conn net.Conn) *Conn {
 
 // Take turns the connection into one that only sends, without waiting. Nobody may be using it.
 func (c *Conn) Take() (err error) {
-	if c.raw, err = c.SyscallConn(); err != nil {
+	if err := c.deadline.makeExact(c.Conn); err != nil {
+		return err
+	}
+	if c.raw, err = c.TCP.SyscallConn(); err != nil {
 		return err
 	}
 	c.write = func(fd uintptr) bool {
@@ -66,7 +72,7 @@ func (c *Conn) Take() (err error) {
 		return true
 	}
 	// Both options only improve what happens to bad connections.
-	_ = c.SetWriteBuffer(sendBufferBytes)
+	_ = c.TCP.SetWriteBuffer(sendBufferBytes)
 	return c.raw.Control(func(fd uintptr) {
 		if runtime.GOOS == "linux" {
 			_ = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, tcpUserTimeout, int(unacknowledgedMax.Milliseconds()))
@@ -77,7 +83,7 @@ func (c *Conn) Take() (err error) {
 // Write implements io.Writer.
 func (c *Conn) Write(data []byte) (int, error) {
 	if c.raw == nil {
-		return c.TCPConn.Write(data)
+		return c.writeAll(data)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -96,8 +102,11 @@ func (c *Conn) Write(data []byte) (int, error) {
 	return len(data), nil
 }
 
+// CloseWrite ends the sending side.
+func (c *Conn) CloseWrite() error { return c.TCP.CloseWrite() }
+
 // Unsent returns and forgets what Write has kept, nil if nothing. The caller must write it to
-// TCPConn before it calls Write again.
+// TCP before it calls Write again.
 func (c *Conn) Unsent() (unsent []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

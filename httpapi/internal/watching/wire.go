@@ -89,7 +89,7 @@ func (w *wire) below() net.Conn {
 	if w.tcp == nil {
 		return w.conn
 	}
-	return w.tcp.TCPConn
+	return w.tcp.TCP
 }
 
 // disconnectLocked closes the connection. Unless abrupt is set, TLS says goodbye if that needs no wait.
