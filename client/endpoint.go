@@ -21,7 +21,9 @@ type endpoint struct {
 	url   string // scheme, host and path, without a slash at the end
 	given bool   // configured by the caller, so it is never removed
 
-	health // guarded by endpoints.mu
+	// Guarded by endpoints.mu:
+	health
+	pool pool
 }
 
 // health is what the last attempts have shown about an endpoint.

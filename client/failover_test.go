@@ -1,9 +1,12 @@
 package client_test
 
 import (
+	"errors"
 	"net/http"
+	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"tally/client"
@@ -52,6 +55,53 @@ func TestOutageCausesNoRetryStorm(t *testing.T) {
 					t.Errorf("%d requests began while %d were in progress", excess.Load(), test.requestsMax)
 				}
 			})
+		})
+	}
+}
+
+// electing replies like a node whose cluster has no leader until electedAt. Then it makes the changes
+// that have waited, one after the other.
+func electing(electedAt time.Time, perCall time.Duration) http.HandlerFunc {
+	var mu sync.Mutex
+	freeAt := electedAt
+	return func(w http.ResponseWriter, r *http.Request) {
+		timeout, _ := time.ParseDuration(r.Header.Get("X-Tally-Timeout"))
+		if timeout < time.Until(electedAt) {
+			time.Sleep(timeout)
+			refuse(counter.NoLeader, nil)(w, r)
+			return
+		}
+		mu.Lock()
+		wait := max(0, time.Until(freeAt)) + perCall
+		freeAt = time.Now().Add(wait)
+		mu.Unlock()
+		time.Sleep(min(wait, timeout))
+		if wait > timeout {
+			refuse(counter.OutcomeUnknown, nil)(w, r)
+			return
+		}
+		increased(7, 1)(w, r)
+	}
+}
+
+// Calls arrive at half of the capacity. The backlog of the election is slow to clear.
+func TestElectionLeavesFewOutcomesUnknown(t *testing.T) {
+	const ms, calls = time.Millisecond, 1500
+	for _, outage := range []time.Duration{1000 * ms, 1300 * ms, 1600 * ms} {
+		synctest.Test(t, func(t *testing.T) {
+			c := dialTwo(t, &script{steps: steps(electing(time.Now().Add(outage), ms))}, client.WithTimeout(2*time.Second))
+			var unknown atomic.Int64
+			together(calls, func(i int) {
+				time.Sleep(time.Duration(i) * 2 * ms)
+				if _, err := like(c); errors.Is(err, counter.OutcomeUnknown) {
+					unknown.Add(1)
+				}
+			})
+			time.Sleep(2 * time.Second) // for the node's handlers
+			t.Logf("after an outage of %v, %d outcomes are unknown", outage, unknown.Load())
+			if unknown.Load() > calls/100 {
+				t.Fail()
+			}
 		})
 	}
 }

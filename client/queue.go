@@ -25,6 +25,8 @@ const (
 type queue struct {
 	// send sends a request for several calls, and sets their answers.
 	send func(context.Context, *flight) pressure
+	// room returns how many requests the open files allow.
+	room func() int
 
 	mu             sync.Mutex
 	limiter        limiter
@@ -48,6 +50,8 @@ type kind struct {
 	token string
 	left  time.Duration // until the deadline; see roundTime
 	retry bool
+	// unknown means that an earlier attempt may have been applied.
+	unknown bool
 }
 
 // waiter is a call in a flight.
@@ -103,8 +107,8 @@ const (
 	timedOut
 )
 
-func newQueue(send func(context.Context, *flight) pressure) *queue {
-	return &queue{send: send, byKind: map[kind]int{}, open: map[kind]*flight{}}
+func newQueue(send func(context.Context, *flight) pressure, room func() int) *queue {
+	return &queue{send: send, room: room, byKind: map[kind]int{}, open: map[kind]*flight{}}
 }
 
 func (f *flight) size() int { return requestLoad + len(f.calls) }
@@ -205,6 +209,9 @@ func (q *queue) loadLocked() float64 { return float64(q.first.load + q.retries.l
 
 // spareLocked returns how much longer a request can wait, and still be answered in time.
 func (q *queue) spareLocked(f *flight) time.Duration {
+	if f.unknown { // it has nothing to lose, and after an election the latency is soon far lower
+		return time.Until(f.deadline) - f.left/4
+	}
 	latency := q.limiter.latency
 	wanted := min(max(3*latency, attemptTimeMin), f.left/2)
 	needed := min(latency+latency/8, f.left-f.left/16) // a new call always gets its chance
@@ -244,7 +251,7 @@ func (q *queue) planYieldLocked(f *flight) {
 
 // advanceLocked starts requests while there is room.
 func (q *queue) advanceLocked() {
-	for q.requests < requestsMax && q.loadLocked() < q.limiter.limit() {
+	for q.hasRoomLocked() {
 		// Retries can settle unknown outcomes, so they go first until they are half of the load.
 		f, retry := q.nextLocked(&q.first), q.nextLocked(&q.retries)
 		if f == nil || retry != nil && q.retries.load <= q.first.load {
@@ -259,6 +266,11 @@ func (q *queue) advanceLocked() {
 			q.startLocked(f)
 		}
 	}
+}
+
+func (q *queue) hasRoomLocked() bool {
+	hasFiles := q.requests < connectionsReserved || q.requests < min(requestsMax, q.room())
+	return hasFiles && q.loadLocked() < q.limiter.limit()
 }
 
 // nextLocked returns the request of a line whose turn it is, or nil.

@@ -38,15 +38,14 @@ func (c *call) takeTurn(ctx context.Context, k kind) (failed *failure, again boo
 	left := c.deadline.Sub(now)
 	allowed := min(left, c.client.attemptTime(left, c.request))
 	if k.retry { // one attempt that can be answered is better than two that cannot
-		latency, _ := c.client.queue.outlook()
-		allowed = max(allowed, min(2*latency, left, c.client.config.attemptTimeout))
+		allowed = max(allowed, min(c.retryTime(), left, c.client.config.attemptTimeout))
 	}
 	// The token source runs outside the queue, because it may be slow or call the client.
 	token, err := c.client.tokenBy(ctx, now.Add(allowed))
 	if err != nil {
 		return &failure{err: err, definite: true, local: true}, false
 	}
-	k.token, k.left = token, roundTime(left)
+	k.token, k.left, k.unknown = token, roundTime(left), k.retry && c.indefinite
 	if c.client.isNested(ctx) {
 		c.previous, failed = c.client.fly(ctx, &flight{kind: k, deadline: c.deadline, allowed: allowed}, *c.request)
 		return failed, false
@@ -78,6 +77,16 @@ func (c *call) takeTurn(ctx context.Context, k kind) (failed *failure, again boo
 	}
 }
 
+// retryTime returns how long a retry may need. A node that was slow to refuse has waited for the
+// cluster, so the next node will also be slow.
+func (c *call) retryTime() time.Duration {
+	latency, _ := c.client.queue.outlook()
+	if c.last != nil && c.last.refusal != nil {
+		latency = max(latency, c.last.waited)
+	}
+	return 2 * latency
+}
+
 func (c *call) sendAlone(ctx context.Context, f *flight) (failed *failure) {
 	p := unmeasured
 	defer func() { c.client.queue.finish(f, p) }() // even if the transport panics
@@ -88,17 +97,19 @@ func (c *call) sendAlone(ctx context.Context, f *flight) (failed *failure) {
 
 // fly sends the request of a flight. It picks the endpoint only now, because nodes can fail while
 // a request waits.
-func (c *Client) fly(ctx context.Context, f *flight, r request) (*endpoint, *failure) {
-	to, _ := c.pick(ctx, f.deadline)
+func (c *Client) fly(ctx context.Context, f *flight, r request) (to *endpoint, failed *failure) {
+	to, _ = c.pick(ctx, f.deadline)
 	if ctx.Err() != nil {
 		return to, &failure{err: ctx.Err(), definite: true, local: true}
 	}
-	if c.config.hasTransport() {
-		ctx = context.WithValue(ctx, inFlight{c}, true)
-	}
 	now := time.Now()
+	if c.config.hasTransport() { // the client's own transport limits its idle connections
+		ctx = context.WithValue(ctx, inFlight{c}, true)
+		c.endpoints.occupy(to, now)
+		defer func() { c.endpoints.release(to, failed) }()
+	}
 	r.token, r.delay = &f.token, &f.delay
-	failed := c.attemptBy(ctx, now.Add(min(f.allowed, f.deadline.Sub(now))), to, &r)
+	failed = c.attemptBy(ctx, now.Add(min(f.allowed, f.deadline.Sub(now))), to, &r)
 	if failed != nil {
 		failed.waited = time.Since(now)
 	}

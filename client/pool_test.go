@@ -1,0 +1,112 @@
+package client_test
+
+import (
+	"errors"
+	"net/http"
+	"net/http/httptrace"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"tally/client"
+	"tally/counter"
+)
+
+// pooling is a transport that keeps every connection. Only the leader serves requests.
+type pooling struct {
+	mu             sync.Mutex
+	leader, dead   string
+	inFlight, kept map[string]int // by host
+	mostKept       int            // for all hosts
+}
+
+func (p *pooling) RoundTrip(r *http.Request) (*http.Response, error) {
+	reply := p.begin(r.URL.Host)
+	if reply == nil {
+		httptrace.ContextClientTrace(r.Context()).GetConn("")
+		return nil, errors.New("connection refused")
+	}
+	defer p.locked(func() { p.inFlight[r.URL.Host]-- })
+	time.Sleep(50 * time.Millisecond)
+	return (&script{steps: steps(reply)}).RoundTrip(r)
+}
+
+func (p *pooling) begin(host string) http.HandlerFunc {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if host == p.dead {
+		p.kept[host] = 0
+		return nil
+	}
+	p.inFlight[host]++
+	p.kept[host] = max(p.kept[host], p.inFlight[host])
+	all := 0
+	for _, kept := range p.kept {
+		all += kept
+	}
+	p.mostKept = max(p.mostKept, all)
+	if host != p.leader {
+		return refuse(counter.NotLeader, map[string]any{"retryAfter": 1})
+	}
+	return increased(7, 1)
+}
+
+func (p *pooling) locked(do func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	do()
+}
+
+// lead makes a burst of calls while a host is the leader.
+func (p *pooling) lead(t *testing.T, c *client.Client, host string) {
+	p.locked(func() { p.leader = host })
+	time.Sleep(5 * time.Second) // ends all backoffs
+	for _, calls := range []int{1, 1000} {
+		together(calls, func(int) {
+			if _, err := like(c); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
+func dialPooling(t *testing.T, hosts ...string) (*client.Client, *pooling) {
+	p := &pooling{inFlight: map[string]int{}, kept: map[string]int{}}
+	c, err := client.New(hosts, client.WithoutDiscovery(), client.WithHTTPClient(&http.Client{Transport: p}))
+	must(err)
+	t.Cleanup(func() { must(c.Close()) })
+	return c, p
+}
+
+func TestConnectionsToAllNodesStayBelowTheFileLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		hosts := []string{"a:1", "b:1", "c:1", "d:1", "e:1"}
+		c, p := dialPooling(t, hosts...)
+		for _, host := range hosts {
+			p.lead(t, c, host)
+		}
+		if p.mostKept > 1000 {
+			t.Errorf("the transport kept %d connections: %v", p.mostKept, p.kept)
+		}
+	})
+}
+
+func TestClosedConnectionsLeaveRoom(t *testing.T) {
+	for name, closeThem := range map[string]func(*pooling){
+		"the node has died": func(p *pooling) { p.locked(func() { p.dead = "a:1" }) },
+		"they were idle":    func(*pooling) { time.Sleep(2 * time.Minute) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c, p := dialPooling(t, "a:1", "b:1")
+				p.lead(t, c, "a:1")
+				closeThem(p)
+				p.lead(t, c, "b:1")
+				if p.kept["b:1"] != client.RequestsMax {
+					t.Errorf("up to %d requests were in flight", p.kept["b:1"])
+				}
+			})
+		})
+	}
+}
