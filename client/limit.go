@@ -14,6 +14,11 @@ const (
 	firmTime = 5 * time.Second
 	// firmMin keeps a small service going while others make the cluster slow.
 	firmMin = 16
+	// A firm limit doubles in a round trip. For waryTime after a request was too slow it grows less,
+	// because an overloaded node answers the newest requests quickly while the others wait.
+	firmGrowth = 2
+	waryGrowth = 1.25
+	waryTime   = time.Second
 	// limitStep matters most to small limits, so the clients of one cluster approach equal shares.
 	limitStep = 2
 	// A load above largeLoad may delay a node only by largeDelay, which leaves room for clients in a hurry.
@@ -33,6 +38,7 @@ const (
 type limiter struct {
 	loadMax   float64
 	firmUntil time.Time
+	waryUntil time.Time
 	missed    bool          // an attempt has timed out since the limit became firm
 	latency   time.Duration // to expect; it rises at once, and falls gradually
 	servedAt  time.Time     // when the newest of the served requests was sent
@@ -88,8 +94,21 @@ func (l *limiter) adapt(f *flight, p pressure, load float64) {
 		l.loadMax = firmMin
 		return
 	}
-	limit := min(l.loadMax, max(fits, load)) // room that neither fits nor is in use goes at once
-	l.loadMax = max(limit+weight*(min(fits, 2*limit)-limit), firmMin)
+	if fits < f.load {
+		l.waryUntil = time.Now().Add(waryTime)
+	}
+	fits = min(fits, max(tentativeGrowth*load, tentativeMin)) // a small load proves no large limit
+	limit := min(l.loadMax, max(fits, load))                  // room that neither fits nor is in use goes at once
+	l.loadMax = max(limit+weight*(min(fits, l.growth()*limit)-limit), firmMin)
+}
+
+func (l *limiter) isWary() bool { return time.Now().Before(l.waryUntil) }
+
+func (l *limiter) growth() float64 {
+	if l.isWary() {
+		return waryGrowth
+	}
+	return firmGrowth
 }
 
 func (l *limiter) recordServed(f *flight, latency time.Duration, weight float64) {
@@ -102,7 +121,7 @@ func (l *limiter) recordServed(f *flight, latency time.Duration, weight float64)
 
 // suggestsQueue reports whether load is the likely cause of a timeout.
 func (l *limiter) suggestsQueue(f *flight, waited time.Duration) bool {
-	isOvertaken, isHasty := l.servedAt.After(f.sent), waited < l.latency*3/4
+	isOvertaken, isHasty := l.servedAt.After(f.sent) && !l.isWary(), waited < l.latency*3/4
 	return !isOvertaken && !isHasty && (l.isFirm() || waited >= hastyTime && l.isStalled())
 }
 

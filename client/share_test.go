@@ -374,6 +374,7 @@ func TestFailedBulkIsRepeatedAlone(t *testing.T) {
 				if took := time.Since(began); test.atOnce && took > 24*time.Millisecond {
 					t.Errorf("it took %v", took)
 				}
+				time.Sleep(10 * time.Second) // a refusal lowers the limit for a while
 				addTogether(t, calls, "h")
 				shared := 0
 				for _, r := range p.requests("/v1/bulk") {

@@ -41,6 +41,14 @@ func (c *call) admitLoad() *counter.Error {
 	return nil
 }
 
+// takeReadWait returns how long the request has waited to be read. c may be nil.
+func (c *connection) takeReadWait() time.Duration {
+	if c == nil {
+		return 0
+	}
+	return admission.TakeReadWait(c.Conn.Conn)
+}
+
 // A delay is short if it is below shortDelayMax, and below one in shortDelayParts of the request's
 // timeout. No client sends less for it, so the header would only cost CPU time.
 const (

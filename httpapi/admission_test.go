@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -148,5 +149,31 @@ func TestBusyNodeReportsItsDelayToServices(t *testing.T) {
 		release()
 		time.Sleep(time.Second)
 		wantDelay(a.do("POST", increase, ""), "")
+	})
+}
+
+// slowPolls is a scheduler whose polls take a given time.
+type slowPolls struct{ took atomic.Int64 }
+
+func (s *slowPolls) Poll()   { time.Sleep(time.Duration(s.took.Load())) }
+func (s *slowPolls) Settle() {}
+
+func TestDelayIncludesTheWaitToBeRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var polls slowPolls
+		controller := admission.New(admission.Config{Scheduler: &polls})
+		a := newAPI(t, admittedBy(t, controller))
+		p := pipePortOf(t, httpapi.ServerConfig{Handler: a.handler, Admission: controller})
+		admissiontest.TakePlaces(controller)() // the node counts as busy for a second
+		polls.took.Store(int64(400 * time.Millisecond))
+		for range 2 { // the first turn starts a poll, and the second finds it late
+			time.Sleep(100 * time.Millisecond)
+			controller.Turn(admission.Services)
+		}
+		got := receiveReply(t, p.sendHead("POST /v1/groups/g/counters/n/increase"))
+		if delay := got.header.Get("X-Tally-Delay"); delay != "300ms" {
+			t.Errorf("got the delay %q, want 300ms", delay)
+		}
+		controller.Close()
 	})
 }

@@ -37,7 +37,7 @@ type call struct {
 	bodyBytes      int64 // bytes taken from Service.Bodies for a large body
 	items          int   // operations or parts in the body; 0 for a simple request
 
-	received time.Time // when the whole request had been read; zero until then
+	received time.Time // when the whole request had arrived; zero until it is read
 
 	// The reply.
 	out          []byte
@@ -140,7 +140,7 @@ func (c *call) run(ec echo.Context) *counter.Error {
 	if err := c.readBody(); err != nil {
 		return err
 	}
-	c.received = time.Now()
+	c.received = time.Now().Add(-c.conn.takeReadWait())
 	c.conn.setBusy(c.route.action != anyone)
 	return c.route.handle(c)
 }

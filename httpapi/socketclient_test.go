@@ -51,8 +51,13 @@ type port struct {
 
 // pipePort serves a handler in memory.
 func pipePort(t testing.TB, handler http.Handler, connectionsMax int) port {
+	return pipePortOf(t, httpapi.ServerConfig{Handler: handler, ConnectionsMax: connectionsMax})
+}
+
+func pipePortOf(t testing.TB, config httpapi.ServerConfig) port {
 	listener := &pipes{accepted: make(chan net.Conn), closed: make(chan struct{})}
-	server := httpapi.Open(httpapi.ServerConfig{Handler: handler, Listener: listener, ConnectionsMax: connectionsMax})
+	config.Listener = listener
+	server := httpapi.Open(config)
 	t.Cleanup(func() { _ = server.Close() })
 	return port{t, "ws://localhost/v1/socket", func() (net.Conn, error) {
 		client, node := net.Pipe()

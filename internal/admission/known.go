@@ -49,11 +49,8 @@ func addressOf(c net.Conn) netip.Addr {
 // next bytes and new connections from its address do not wait among those of a crowd. This affects only
 // the order of work. SetKnown ignores connections that are not from Controller.Listener.
 func SetKnown(connection net.Conn, known bool) {
-	switch c := connection.(type) {
-	case *conn:
+	if c := connUnder(connection); c != nil {
 		c.setKnown(known)
-	case interface{ NetConn() net.Conn }:
-		SetKnown(c.NetConn(), known)
 	}
 }
 

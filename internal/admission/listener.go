@@ -80,6 +80,7 @@ type conn struct {
 	beforeHandshake bool
 	known           atomic.Bool   // see SetKnown
 	removalsSeen    atomic.Uint64 // see knownAddresses
+	waited          atomic.Int64  // in nanoseconds; see TakeReadWait
 
 	// When idle clients all send at once, the controller has no spare waiters.
 	waiting sync.Mutex // guards waiter
@@ -113,7 +114,29 @@ func (c *conn) Read(buffer []byte) (int, error) {
 func (c *conn) awaitRead() {
 	c.waiting.Lock()
 	defer c.waiting.Unlock()
-	c.controller.enterAs(context.Background(), time.Now(), c.waiter, c.entrance().read, 1)
+	if waited, _ := c.controller.enterAs(context.Background(), time.Now(), c.waiter, c.entrance().read, 1); waited > 0 {
+		c.waited.Add(int64(waited))
+	}
+}
+
+// TakeReadWait returns how long the bytes of a connection have waited for their turns since the last
+// call. It returns 0 for a connection that is not from Controller.Listener.
+func TakeReadWait(connection net.Conn) time.Duration {
+	if c := connUnder(connection); c != nil {
+		return time.Duration(c.waited.Swap(0))
+	}
+	return 0
+}
+
+// connUnder returns the conn that a connection is or reads from, or nil.
+func connUnder(connection net.Conn) *conn {
+	switch c := connection.(type) {
+	case *conn:
+		return c
+	case interface{ NetConn() net.Conn }:
+		return connUnder(c.NetConn())
+	}
+	return nil
 }
 
 // awaitHandshake reports whether the handshake may begin.

@@ -27,6 +27,11 @@ const TENTATIVE_MIN = 1024
 const FIRM_MS = 5000
 // Keeps a small service going while others make the cluster slow.
 const FIRM_MIN = 16
+// A firm limit doubles in a round trip. For WARY_MS after a request was too slow it grows less, because
+// an overloaded node answers the newest requests quickly while the others wait.
+const FIRM_GROWTH = 2
+const WARY_GROWTH = 1.25
+const WARY_MS = 1000
 // Each client takes this many calls more than its share. That evens out the shares over time.
 const EXTRA_CALLS = 2
 // The share of its time limit that a call may spend in a busy node. It may wait for half of that limit
@@ -54,6 +59,7 @@ export class Limit {
   servedMs = 0
   #callsMax = 0
   #firmUntilMs = 0
+  #waryUntilMs = 0
   /** Whether an attempt has timed out since the limit became firm. */
   #missed = false
   /** The time of the first timeout since a request was served. */
@@ -88,6 +94,10 @@ export class Limit {
 
   get isFirm() {
     return Date.now() < this.#firmUntilMs
+  }
+
+  get #isWary() {
+    return Date.now() < this.#waryUntilMs
   }
 
   get #isStalled() {
@@ -125,7 +135,7 @@ export class Limit {
 
   /** @type {(flight: Flight, waitedMs: number) => boolean} reports whether load is the likely cause of a timeout */
   #suggestsQueue({ sentMs }, waitedMs) {
-    const isOvertaken = this.servedMs > sentMs
+    const isOvertaken = this.servedMs > sentMs && !this.#isWary
     const isHasty = waitedMs < HASTY_SHARE * this.latencyMs
     return !isOvertaken && !isHasty && (this.isFirm || (waitedMs >= HASTY_MS && this.#isStalled))
   }
@@ -148,9 +158,17 @@ export class Limit {
       this.#callsMax = FIRM_MIN
       return
     }
-    // Room that neither fits nor is in use goes at once.
-    const from = Math.min(this.#callsMax, Math.max(fitting, this.#calls))
-    this.#callsMax = Math.max(from + weight * (Math.min(fitting, 2 * from) - from), FIRM_MIN)
+    if (fitting < flight.inFlight) this.#waryUntilMs = Date.now() + WARY_MS
+    this.#moveTowards(fitting, weight)
+  }
+
+  /** @type {(fitting: number, weight: number) => void} */
+  #moveTowards(fitting, weight) {
+    // Few calls prove no large limit, and room that neither fits nor is in use goes at once.
+    const proven = Math.min(fitting, Math.max(TENTATIVE_GROWTH * this.#calls, TENTATIVE_MIN))
+    const from = Math.min(this.#callsMax, Math.max(proven, this.#calls))
+    const growth = this.#isWary ? WARY_GROWTH : FIRM_GROWTH
+    this.#callsMax = Math.max(from + weight * (Math.min(proven, growth * from) - from), FIRM_MIN)
   }
 
   /** @type {(flight: Flight, tookMs: number, weight: number) => void} */
