@@ -41,17 +41,23 @@ func (r *run) startCluster(ctx context.Context, s subject) (*cluster, error) {
 	return &cluster{Tally: tally}, err
 }
 
-// introduce returns callers with what they must know about the cluster.
-func (c *cluster) introduce(callers offer.Callers) offer.Callers {
+// introduce returns the callers with what they must know about the cluster.
+func (c *cluster) introduce(ctx context.Context, s subject) (offer.Callers, error) {
+	leader, err := c.Leader(ctx)
+	callers := s.callers
 	callers.SecretFile, callers.CAFile = c.SecretFile, c.CAFile
-	for _, n := range c.Nodes {
+	for i, n := range c.Nodes {
+		// The JavaScript client stays with a random node, and a round must be like its capacity runs.
+		if s.kind == nodeService && i == leader {
+			continue
+		}
 		addr := n.HTTPAddr
 		if callers.Action == offer.Redis {
 			addr = n.RedisAddr
 		}
 		callers.Addrs = append(callers.Addrs, addr)
 	}
-	return callers
+	return callers, err
 }
 
 func (c *cluster) chooseVictim(ctx context.Context, v victim) error {

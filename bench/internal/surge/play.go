@@ -58,11 +58,15 @@ func (p *trial) withTally(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, p.closeCluster(c, p.name)) }()
-	callers, err := json.Marshal(c.introduce(p.subject.callers))
+	callers, err := c.introduce(ctx, p.subject)
 	if err != nil {
 		return err
 	}
-	return p.withDriver(ctx, string(callers), func(driver *rig.Child) error {
+	argument, err := json.Marshal(callers)
+	if err != nil {
+		return err
+	}
+	return p.withDriver(ctx, string(argument), func(driver *rig.Child) error {
 		if err := c.chooseVictim(ctx, p.subject.kills); err != nil {
 			return err
 		}
