@@ -81,7 +81,7 @@ func New(list []string, options ...Option) (*Client, error) {
 	c := &Client{config: config, http: httpClient, endpoints: endpoints, plain: isPlain(httpClient.Transport)}
 	c.prober.client = c
 	c.life, c.end = context.WithCancel(context.Background())
-	c.queue, c.jitter = newQueue(c.sendShared, endpoints.room), rand.Float64()
+	c.queue, c.jitter = newQueue(c.sendShared, c.room), rand.Float64()
 	c.sharing = c.plain
 	if config.sharing != nil {
 		c.sharing = *config.sharing

@@ -46,7 +46,8 @@ type endpoints struct {
 	direct bool // see WithDirectLeader
 	// home is the ID of the one cluster that the client uses, even if its endpoints lead to several.
 	// It is the first cluster that answers, until another one has replaced it.
-	home atomic.Pointer[string]
+	home  atomic.Pointer[string]
+	dials atomic.Int64 // in progress in the program's transport
 
 	mu sync.Mutex
 	view
@@ -178,6 +179,19 @@ func (e *endpoints) excuses(one *endpoint, f *failure, cancelled bool) bool {
 		return f.waited > 0 && one.url == e.leader && time.Since(one.answeredAt) < silenceMax
 	}
 	return f.isLate() && time.Since(one.answeredAt) < f.waited/2
+}
+
+// haveChoice reports whether several endpoints work.
+func (e *endpoints) haveChoice() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	working, now := 0, time.Now()
+	for _, one := range e.list {
+		if one.works(now) {
+			working++
+		}
+	}
+	return working > 1
 }
 
 // lackLeader reports whether a node has just said that it has no leader.

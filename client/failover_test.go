@@ -105,3 +105,15 @@ func TestElectionLeavesFewOutcomesUnknown(t *testing.T) {
 		})
 	}
 }
+
+func TestSlowRefusalLeavesTimeForAThirdNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := &script{steps: steps(electing(time.Now().Add(time.Hour), 0), hang, increased(7, 1))}
+		c, err := client.New([]string{"a:1", "b:1", "c:1"}, client.WithoutDiscovery(), client.WithTimeout(2*time.Second), client.WithHTTPClient(&http.Client{Transport: nodes}))
+		must(err)
+		defer func() { must(c.Close()) }()
+		if _, err := like(c); err != nil {
+			t.Error(err)
+		}
+	})
+}

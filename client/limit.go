@@ -94,7 +94,7 @@ func (l *limiter) adapt(f *flight, p pressure, load float64) {
 		l.loadMax = firmMin
 		return
 	}
-	if fits < f.load {
+	if fits < f.load && (p != timedOut || f.delay > 0) { // lost requests must not keep the limit wary
 		l.waryUntil = time.Now().Add(waryTime)
 	}
 	fits = min(fits, max(tentativeGrowth*load, tentativeMin)) // a small load proves no large limit

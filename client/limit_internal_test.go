@@ -54,3 +54,19 @@ func TestUnusedLimitDoesNotGrow(t *testing.T) {
 		}
 	})
 }
+
+func TestLostRequestsDoNotKeepTheLimitWary(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const latency = 400 * time.Millisecond
+		var l limiter
+		l.roundTrip(200, overloaded, latency, 0)
+		for range 20 {
+			l.servedAt = time.Now().Add(latency / 2)
+			l.roundTrip(200, timedOut, latency, 0)
+			l.recordServed(&flight{sent: time.Now()}, latency, 0)
+		}
+		if l.isWary() || l.isFirm() {
+			t.Errorf("wary: %v, firm: %v", l.isWary(), l.isFirm())
+		}
+	})
+}

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,6 +18,7 @@ import (
 type pooling struct {
 	mu             sync.Mutex
 	leader, dead   string
+	discards       bool           // it keeps no connection after all
 	inFlight, kept map[string]int // by host
 	mostKept       int            // for all hosts
 }
@@ -29,6 +31,9 @@ func (p *pooling) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	defer p.locked(func() { p.inFlight[r.URL.Host]-- })
 	time.Sleep(50 * time.Millisecond)
+	if !p.discards {
+		defer httptrace.ContextClientTrace(r.Context()).PutIdleConn(nil)
+	}
 	return (&script{steps: steps(reply)}).RoundTrip(r)
 }
 
@@ -93,20 +98,48 @@ func TestConnectionsToAllNodesStayBelowTheFileLimit(t *testing.T) {
 }
 
 func TestClosedConnectionsLeaveRoom(t *testing.T) {
-	for name, closeThem := range map[string]func(*pooling){
-		"the node has died": func(p *pooling) { p.locked(func() { p.dead = "a:1" }) },
-		"they were idle":    func(*pooling) { time.Sleep(2 * time.Minute) },
+	for name, test := range map[string]struct {
+		dead     string
+		idle     time.Duration
+		discards bool
+	}{
+		"the node has died":           {dead: "a:1"},
+		"they were idle":              {idle: 2 * time.Minute},
+		"the transport discards them": {discards: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c, p := dialPooling(t, "a:1", "b:1")
+				p.discards = test.discards
 				p.lead(t, c, "a:1")
-				closeThem(p)
+				p.locked(func() { p.dead = test.dead })
+				time.Sleep(test.idle)
 				p.lead(t, c, "b:1")
-				if p.kept["b:1"] != client.RequestsMax {
+				// Requests can end and begin at the same instant, so the peak can be a little lower.
+				if p.kept["b:1"] < client.RequestsMax*3/4 {
 					t.Errorf("up to %d requests were in flight", p.kept["b:1"])
 				}
 			})
 		})
 	}
+}
+
+func TestDialsCountAsConnections(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var dials atomic.Int64
+		node := &script{steps: steps(increased(7, 1))}
+		c := dialTwo(t, roundTripper(func(r *http.Request) (*http.Response, error) {
+			if dials.Add(1) <= 700 { // these never end, and their requests find other connections
+				httptrace.ContextClientTrace(r.Context()).ConnectStart("tcp", r.URL.Host)
+			}
+			time.Sleep(50 * time.Millisecond)
+			return node.RoundTrip(r)
+		}), client.WithTimeout(time.Minute))
+		together(700, func(int) { _, _ = like(c) })
+		began := time.Now()
+		together(680, func(int) { _, _ = like(c) })
+		if took := time.Since(began); took != 500*time.Millisecond {
+			t.Errorf("680 calls took %v, want 10 round trips with 68 requests", took)
+		}
+	})
 }

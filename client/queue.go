@@ -209,13 +209,14 @@ func (q *queue) loadLocked() float64 { return float64(q.first.load + q.retries.l
 
 // spareLocked returns how much longer a request can wait, and still be answered in time.
 func (q *queue) spareLocked(f *flight) time.Duration {
-	if f.unknown { // it has nothing to lose, and after an election the latency is soon far lower
-		return time.Until(f.deadline) - f.left/4
-	}
 	latency := q.limiter.latency
 	wanted := min(max(3*latency, attemptTimeMin), f.left/2)
 	needed := min(latency+latency/8, f.left-f.left/16) // a new call always gets its chance
-	return time.Until(f.deadline) - max(wanted, needed)
+	margin := max(wanted, needed)
+	if f.unknown { // it has nothing to lose, and after an election the latency is soon far lower
+		margin = min(margin, f.left/4)
+	}
+	return time.Until(f.deadline) - margin
 }
 
 // afterLocked calls do with the lock after a time, if the request still waits.
@@ -269,7 +270,7 @@ func (q *queue) advanceLocked() {
 }
 
 func (q *queue) hasRoomLocked() bool {
-	hasFiles := q.requests < connectionsReserved || q.requests < min(requestsMax, q.room())
+	hasFiles := q.requests < requestsMin || q.requests < min(requestsMax, q.room())
 	return hasFiles && q.loadLocked() < q.limiter.limit()
 }
 

@@ -78,10 +78,10 @@ func (c *call) takeTurn(ctx context.Context, k kind) (failed *failure, again boo
 }
 
 // retryTime returns how long a retry may need. A node that was slow to refuse has waited for the
-// cluster, so the next node will also be slow.
+// cluster, so the next node will also be slow. If it is silent instead, time must be left for a third.
 func (c *call) retryTime() time.Duration {
 	latency, _ := c.client.queue.outlook()
-	if c.last != nil && c.last.refusal != nil {
+	if c.last != nil && c.last.refusal != nil && !c.client.endpoints.haveChoice() {
 		latency = max(latency, c.last.waited)
 	}
 	return 2 * latency
@@ -104,9 +104,9 @@ func (c *Client) fly(ctx context.Context, f *flight, r request) (to *endpoint, f
 	}
 	now := time.Now()
 	if c.config.hasTransport() { // the client's own transport limits its idle connections
-		ctx = context.WithValue(ctx, inFlight{c}, true)
-		c.endpoints.occupy(to, now)
-		defer func() { c.endpoints.release(to, failed) }()
+		var release func(*failure)
+		ctx, release = c.endpoints.occupy(context.WithValue(ctx, inFlight{c}, true), to)
+		defer func() { release(failed) }()
 	}
 	r.token, r.delay = &f.token, &f.delay
 	failed = c.attemptBy(ctx, now.Add(min(f.allowed, f.deadline.Sub(now))), to, &r)

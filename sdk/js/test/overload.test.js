@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { test } from 'node:test'
 import { Backlog } from '../src/calls/backlog.js'
-import { REQUESTS_MAX } from '../src/calls/limit.js'
+import { Limit, REQUESTS_MAX } from '../src/calls/limit.js'
 import { Scope } from '../src/scope.js'
 import { BusyCluster } from './busycluster.js'
 
@@ -205,6 +205,18 @@ simulateInTierAll('lost requests set no limit', async (cluster) => {
   })
   await cluster.pass(1000)
   assert.deepEqual(cluster.errors().filter(({ definite }) => definite), [])
+})
+
+simulate('lost requests do not keep a limit firm after one refusal', async (cluster) => {
+  const limit = new Limit(false)
+  limit.end(limit.begin(1, 1000), 'overloaded')
+  for (const _ of range(20)) {
+    const lost = limit.begin(1, 1000)
+    await cluster.pass(400)
+    limit.end(limit.begin(1, 1000), 'served')
+    limit.end(lost, 'timeout')
+  }
+  assert.equal(limit.isFirm, false)
 })
 
 simulate('retries and first attempts take turns', async (cluster) => {

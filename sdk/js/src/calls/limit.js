@@ -158,7 +158,8 @@ export class Limit {
       this.#callsMax = FIRM_MIN
       return
     }
-    if (fitting < flight.inFlight) this.#waryUntilMs = Date.now() + WARY_MS
+    const mayBeLost = outcome === 'timeout' && flight.delayMs === 0 // such requests must not keep the limit wary
+    if (fitting < flight.inFlight && !mayBeLost) this.#waryUntilMs = Date.now() + WARY_MS
     this.#moveTowards(fitting, weight)
   }
 
