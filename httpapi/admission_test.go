@@ -170,10 +170,18 @@ func TestDelayIncludesTheWaitToBeRead(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 			controller.Turn(admission.Services)
 		}
-		got := receiveReply(t, p.sendHead("POST /v1/groups/g/counters/n/increase"))
-		if delay := got.header.Get("X-Tally-Delay"); delay != "300ms" {
-			t.Errorf("got the delay %q, want 300ms", delay)
+		wantDelay := func(conn *bufio.Reader, want string) {
+			t.Helper()
+			if delay := receiveReply(t, conn).header.Get("X-Tally-Delay"); delay != want {
+				t.Errorf("got the delay %q, want %q", delay, want)
+			}
 		}
+		first := p.sendHead("POST /v1/groups/g/counters/n/increase")
+		second := p.sendHead("GET /nothing HTTP/1.1\r\nHost: h\r\n\r\nPOST /v1/groups/g/counters/n/increase")
+		polls.took.Store(0)
+		wantDelay(first, "300ms")
+		wantDelay(second, "")
+		wantDelay(second, "") // the wait has counted for the refused request
 		controller.Close()
 	})
 }

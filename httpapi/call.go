@@ -74,6 +74,9 @@ func (h *Handler) serveCall(ec echo.Context, rt *route, observer routeMetrics) w
 		if c.watchReply != nil {
 			observer.seconds = nil // the start of a watch can wait for its pace
 		}
+		if c.received.IsZero() {
+			c.conn.takeReadWait() // or it would count for the next request
+		}
 		took := time.Since(started)
 		observer.observe(c.r.Method, c.status, took)
 		c.count(took, refusal)

@@ -7,6 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"tally/counter"
 )
 
@@ -155,6 +157,29 @@ func TestLateRequestDoesNotBlameTheLeader(t *testing.T) {
 			}
 		})
 	}
+}
+
+// increments is a metric that a test can read.
+type increments struct {
+	prometheus.Counter
+	count int
+}
+
+func (i *increments) Inc() { i.count++ }
+
+func TestRefusalsOfTheClusterAreCounted(t *testing.T) {
+	inRounds(t, func(t *testing.T, c *Controller) {
+		refused := new(increments)
+		c.changes[Services].metrics.refused = refused
+		place, _ := c.Begin(t.Context(), Request{Change: true})
+		defer place.Release()
+		for _, code := range []counter.Code{counter.Overloaded, counter.NoLeader} {
+			_ = place.Explain(&counter.Error{Code: code})
+		}
+		if refused.count != 1 {
+			t.Errorf("%d refusals were counted, want 1", refused.count)
+		}
+	})
 }
 
 func TestOrder(t *testing.T) {

@@ -27,7 +27,7 @@ func newMetrics(c *Controller) metrics {
 	m := metrics{
 		waiting: set.Gauges("tally_admission_waiting", "Work that waits for its turn.", "queue"),
 		waited:  set.Histograms("tally_admission_wait_seconds", "How long work waited, if it could not begin at once.", buckets, "queue"),
-		refused: set.Counters("tally_admission_refused_total", "Work that was not begun, by its queue, or for lack of memory.", "queue"),
+		refused: set.Counters("tally_admission_refused_total", "Work that was refused as overloaded, by its queue, or for lack of memory.", "queue"),
 	}
 	m.refusedForMemory = m.refused.WithLabelValues("memory")
 	return m

@@ -107,7 +107,11 @@ func (p Place) Context(request context.Context) context.Context {
 
 // Explain replaces no_leader with overloaded if the request has spent most of its time in the queue,
 // and ran out of time on its way to a known leader. Both are definite. Any other err, or nil, stays.
+// If the cluster is overloaded, that counts as a refusal of the request's queue.
 func (p Place) Explain(err *counter.Error) *counter.Error {
+	if err != nil && err.Code == counter.Overloaded && p.queue != nil {
+		p.queue.metrics.refused.Inc()
+	}
 	isLate := p.waited > 0 && p.ctx.Err() != nil && p.waited > time.Since(p.since)
 	if isLate && err != nil && err.Code == counter.NoLeader && err.Leader != nil {
 		return refuseForLoad(p.queue, p.waited)
