@@ -17,6 +17,9 @@ const (
 	// lateAfter is the delay that shows a crowd: of a poll, or of work in a queue. A heartbeat has
 	// several such delays on its way.
 	lateAfter = 40 * time.Millisecond
+	// A late poll is the start of a crowd only if it took veryLateAfter, or if crowdWaiters are waiting.
+	veryLateAfter = 2 * lateAfter
+	crowdWaiters  = 1024
 	// crowdedAfterLatePoll covers the time in which a crowd waits in the kernel, and not yet in queues.
 	crowdedAfterLatePoll = 500 * time.Millisecond
 
@@ -136,12 +139,25 @@ func (c *Controller) closeRound() {
 	}
 	now := time.Now()
 	c.loads.recordPoll(now.Sub(c.round.polled), now)
-	if now.Sub(c.round.polled) >= lateAfter {
+	if c.showsCrowdLocked(now.Sub(c.round.polled)) {
 		c.lastLatePoll = now
 	}
 	c.round = round{began: now, crowded: c.isCrowdedLocked(now)}
 	c.serveLocked(now)
 	c.roundBegan.Broadcast()
+}
+
+// showsCrowdLocked reports whether a poll was late because of a crowd. On a slow machine, a few hundred
+// callers also make some polls late, and stopping that one round is enough.
+func (c *Controller) showsCrowdLocked(poll time.Duration) bool {
+	if poll < lateAfter {
+		return false
+	}
+	waiters := 0
+	for _, q := range c.all {
+		waiters += q.length
+	}
+	return c.round.crowded || poll >= veryLateAfter || waiters >= crowdWaiters
 }
 
 func (c *Controller) isCrowdedLocked(now time.Time) bool {

@@ -30,6 +30,30 @@ func TestOnlyALatePollStopsWork(t *testing.T) {
 	}
 }
 
+func TestOneLatePollOfFewCallersIsNoCrowd(t *testing.T) {
+	for _, test := range []struct {
+		poll            time.Duration
+		waiters         int
+		before, isCrowd bool
+	}{
+		{lateAfter, crowdWaiters - 1, false, false},
+		{lateAfter, crowdWaiters, false, true},
+		{lateAfter, 0, true, true},
+		{veryLateAfter, 0, false, true},
+		{lateAfter - 1, crowdWaiters, true, false},
+	} {
+		c := New(Config{})
+		c.round.crowded = test.before
+		for range test.waiters + 1 {
+			c.watch.push(newWaiter())
+		}
+		c.watch.pop()
+		if got := c.showsCrowdLocked(test.poll); got != test.isCrowd {
+			t.Errorf("%+v: got %v", test, got)
+		}
+	}
+}
+
 func TestCrowdBeginsInRounds(t *testing.T) {
 	inRounds(t, func(t *testing.T, c *Controller) {
 		const rounds, poll = 5, time.Second
