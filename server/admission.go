@@ -22,7 +22,7 @@ type admitter struct {
 
 func (n *Node) openAdmission() (_ *admitter, err error) {
 	a := new(admitter)
-	config := admission.Config{HasLeader: func() bool { return n.cluster.HasLeader() }}
+	config := admission.Config{HasLeader: func() bool { return n.cluster.HasLeader() }, Connections: n.clients.Used}
 	if _, isTCP := n.config.Network.(peer.TCP); isTCP {
 		if a.poller, err = admission.OpenPoller(); err != nil {
 			return nil, err

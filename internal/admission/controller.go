@@ -37,6 +37,8 @@ type Config struct {
 	Scheduler Scheduler
 	// HasLeader reports whether the node knows a leader. Without one, load is not why requests wait.
 	HasLeader func() bool
+	// Connections returns the number of open client connections.
+	Connections func() int
 	// Memory is nil if there is no limit.
 	Memory *Memory
 }

@@ -20,7 +20,6 @@ type queue struct {
 	due     float64 // in cycles; see advance
 	held    int     // places
 	waiters waiterList
-	length  int // of waiters
 	newest  int // how many more waiters are taken from the end
 }
 
@@ -46,7 +45,6 @@ func (q *queue) longestWait(now time.Time) time.Duration {
 
 func (q *queue) push(w *waiter) {
 	q.waiters.push(w)
-	q.length++
 	q.metrics.waiting.Inc()
 }
 
@@ -71,6 +69,5 @@ func (q *queue) withdraw(w *waiter, disconnected bool) {
 
 func (q *queue) remove(w *waiter) {
 	q.waiters.remove(w)
-	q.length--
 	q.metrics.waiting.Dec()
 }

@@ -17,9 +17,9 @@ const (
 	// lateAfter is the delay that shows a crowd: of a poll, or of work in a queue. A heartbeat has
 	// several such delays on its way.
 	lateAfter = 40 * time.Millisecond
-	// A late poll is the start of a crowd only if it took veryLateAfter, or if crowdWaiters are waiting.
-	veryLateAfter = 2 * lateAfter
-	crowdWaiters  = 1024
+	// With fewer than crowdConnections, a poll is the start of a crowd only if it took veryLateAfter.
+	crowdConnections = 1024
+	veryLateAfter    = 2 * lateAfter
 	// crowdedAfterLatePoll covers the time in which a crowd waits in the kernel, and not yet in queues.
 	crowdedAfterLatePoll = 500 * time.Millisecond
 
@@ -153,11 +153,8 @@ func (c *Controller) showsCrowdLocked(poll time.Duration) bool {
 	if poll < lateAfter {
 		return false
 	}
-	waiters := 0
-	for _, q := range c.all {
-		waiters += q.length
-	}
-	return c.round.crowded || poll >= veryLateAfter || waiters >= crowdWaiters
+	hasFewClients := c.config.Connections != nil && c.config.Connections() < crowdConnections
+	return !hasFewClients || c.round.crowded || poll >= veryLateAfter
 }
 
 func (c *Controller) isCrowdedLocked(now time.Time) bool {

@@ -33,21 +33,17 @@ func TestOnlyALatePollStopsWork(t *testing.T) {
 func TestOneLatePollOfFewCallersIsNoCrowd(t *testing.T) {
 	for _, test := range []struct {
 		poll            time.Duration
-		waiters         int
+		connections     int
 		before, isCrowd bool
 	}{
-		{lateAfter, crowdWaiters - 1, false, false},
-		{lateAfter, crowdWaiters, false, true},
+		{lateAfter, crowdConnections - 1, false, false},
+		{lateAfter, crowdConnections, false, true},
 		{lateAfter, 0, true, true},
 		{veryLateAfter, 0, false, true},
-		{lateAfter - 1, crowdWaiters, true, false},
+		{lateAfter - 1, crowdConnections, true, false},
 	} {
-		c := New(Config{})
+		c := New(Config{Connections: func() int { return test.connections }})
 		c.round.crowded = test.before
-		for range test.waiters + 1 {
-			c.watch.push(newWaiter())
-		}
-		c.watch.pop()
 		if got := c.showsCrowdLocked(test.poll); got != test.isCrowd {
 			t.Errorf("%+v: got %v", test, got)
 		}
