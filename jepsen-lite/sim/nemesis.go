@@ -74,6 +74,9 @@ func (n *nemesis) run() error {
 			}
 			random := rand.New(rand.NewPCG(n.world.plan.Seed, n.random.Uint64()))
 			making.Go(func() { n.make(k, with, random) })
+			// Virtual time passes only when the fault has chosen its targets. The next fault then
+			// avoids them: a node that is being replaced sends nothing that a cut could stop.
+			time.Sleep(time.Nanosecond)
 		}
 		making.Wait()
 		if err := n.world.settle(); err != nil {
