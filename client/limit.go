@@ -7,9 +7,10 @@ const (
 	requestLoad = 3
 	// unlimited is more than requestsMax requests can carry.
 	unlimited = 1 << 20
-	// A tentative limit is tentativeGrowth times the load, and at least tentativeMin.
-	tentativeMin    = 1024
-	tentativeGrowth = 4
+	// A tentative limit is between the two growths times the load, and at least tentativeMin.
+	tentativeMin       = 1024
+	tentativeGrowth    = 4
+	tentativeGrowthMin = 1.5
 	// A limit stays firm for firmTime after a sign of overload, or after it was reached.
 	firmTime = 5 * time.Second
 	// firmMin keeps a small service going while others make the cluster slow.
@@ -21,6 +22,9 @@ const (
 	waryTime   = time.Second
 	// limitStep matters most to small limits, so the clients of one cluster approach equal shares.
 	limitStep = 2
+	// A call should spend one in delayParts of its time in a node. It may wait for half of its time in
+	// the client, and a cluster can suddenly slow down.
+	delayParts = 6
 	// A load above largeLoad may delay a node only by largeDelay, which leaves room for clients in a hurry.
 	largeLoad  = 512
 	largeDelay = 300 * time.Millisecond
@@ -54,13 +58,6 @@ func (l *limiter) limit() float64 {
 	return max(l.loadMax, tentativeMin)
 }
 
-// yield lifts a tentative limit until the next response.
-func (l *limiter) yield() {
-	if !l.isFirm() {
-		l.loadMax = unlimited
-	}
-}
-
 // adapt learns from a request that has ended. load is the client's, and still includes the request.
 func (l *limiter) adapt(f *flight, p pressure, load float64) {
 	latency, wasFirm := time.Since(f.sent)+1, l.isFirm()
@@ -81,7 +78,9 @@ func (l *limiter) adapt(f *flight, p pressure, load float64) {
 	}
 	showsOverload := fits < 2*f.load
 	if !showsOverload && !wasFirm {
-		l.loadMax = min(tentativeGrowth*f.load, fits)
+		// A node reports a new queue late, so the latency may be its first sign.
+		growth := min(max(float64(f.left/delayParts)/float64(latency), tentativeGrowthMin), tentativeGrowth)
+		l.loadMax = min(growth*f.load, fits)
 		return
 	}
 	if !wasFirm {
@@ -141,7 +140,6 @@ func (l *limiter) fittingLoad(f *flight, delay time.Duration) float64 {
 	if l.missed {
 		left = min(left, shortTime)
 	}
-	// A call may wait for half of its time in the client, and a cluster can suddenly slow down.
-	target := max(min(left/6, f.allowed/2), attemptTimeMin)
+	target := max(min(left/delayParts, f.allowed/2), attemptTimeMin)
 	return min(scaled(target), max(scaled(largeDelay), largeLoad))
 }

@@ -70,3 +70,14 @@ func TestLostRequestsDoNotKeepTheLimitWary(t *testing.T) {
 		}
 	})
 }
+
+func TestTentativeLimitGrowsLessAtAHighLatency(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var l limiter
+		quick := l.roundTrip(4000, served, 50*time.Millisecond, 0)
+		slow := l.roundTrip(4000, served, 300*time.Millisecond, 0)
+		if l.isFirm() || quick != 16_000 || slow != 6000 {
+			t.Errorf("the limits are %.0f and %.0f, firm: %v", quick, slow, l.isFirm())
+		}
+	})
+}

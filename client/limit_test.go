@@ -115,6 +115,25 @@ func TestSlowNetworkIsNoOverload(t *testing.T) {
 	}
 }
 
+func TestBurstSucceedsWhenTheNetworkHasJustBecomeSlow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := dialTwo(t, idleCluster(func(time.Duration, *rand.Rand) time.Duration {
+			return 400 * time.Millisecond
+		}), client.WithSharing(), client.WithTimeout(time.Second))
+		_, err := c.GetStale(t.Context(), "g") // it is quick
+		must(err)
+		var failed atomic.Int64
+		together(8000, func(int) {
+			if _, err := plusOne(t.Context(), c, "g"); err != nil {
+				failed.Add(1)
+			}
+		})
+		if failed.Load() > 0 {
+			t.Errorf("%d calls failed", failed.Load())
+		}
+	})
+}
+
 // The network is slow only after the outage.
 func TestShortOutageSetsNoLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -293,6 +312,29 @@ func TestSurgeAtOldNodes(t *testing.T) {
 		})
 		if goodput := float64(good.Load()) / (length - settled).Seconds() / capacity; goodput < 0.3 || failedLater > 0 {
 			t.Errorf("the goodput was %.2f, and %d calls failed after the surge", goodput, failedLater)
+		}
+	})
+}
+
+// At first, the stall looks like a network that has become slow.
+func TestSurgeThatBeginsWithAStall(t *testing.T) {
+	const capacity, seconds = 3000, 2
+	synctest.Test(t, func(t *testing.T) {
+		cluster := &busyCluster{perCall: time.Second / capacity, distance: time.Millisecond}
+		c := dialTwo(t, cluster, client.WithSharing(), client.WithTimeout(2*time.Second))
+		var unknown atomic.Int64
+		call := func(time.Duration) error {
+			_, err := plusOne(t.Context(), c, "g")
+			if errors.Is(err, counter.OutcomeUnknown) {
+				unknown.Add(1)
+			}
+			return err
+		}
+		offerCalls(capacity/8, time.Second, call)
+		cluster.pause(500 * time.Millisecond)
+		offerCalls(3*capacity, seconds*time.Second, call)
+		if unknown.Load() > 0 {
+			t.Errorf("%d calls ended unknown", unknown.Load())
 		}
 	})
 }

@@ -113,6 +113,9 @@ func newQueue(send func(context.Context, *flight) pressure, room func() int) *qu
 
 func (f *flight) size() int { return requestLoad + len(f.calls) }
 
+// needsAllTime reports whether an attempt may take nearly all the time of its call, as with one endpoint.
+func (f *flight) needsAllTime() bool { return f.allowed > f.left*3/4 }
+
 // join adds a call to a request. The call must wait for the flight's done, or leave.
 func (q *queue) join(k kind, w *waiter) *flight {
 	q.mu.Lock()
@@ -232,46 +235,61 @@ func (q *queue) afterLocked(f *flight, wait time.Duration, do func()) {
 }
 
 // planYieldLocked makes sure that a tentative limit does not fail a request. The network may just have
-// become slow, so the limit yields soon, unless a request of about the same age has been served.
+// become slow, so the request leaves while its attempt can still take all the time that it is allowed.
+// If that means at once, it still waits briefly, and longer if a request of about its age has been served.
 func (q *queue) planYieldLocked(f *flight) {
 	if q.limiter.isFirm() {
 		return
 	}
-	yield := func() {
-		q.limiter.yield()
-		q.advanceLocked()
+	q.afterLocked(f, min(q.spareLocked(f), f.left/2)*3/4, func() { q.yieldLocked(f) })
+	if soon := f.left / 16; f.needsAllTime() {
+		q.afterLocked(f, soon, func() {
+			if f.queued.Sub(q.limiter.servedAt) > soon {
+				q.yieldLocked(f)
+			}
+		})
 	}
-	soon := f.left / 16
-	q.afterLocked(f, q.spareLocked(f)*3/4, yield)
-	q.afterLocked(f, soon, func() {
-		if f.queued.Sub(q.limiter.servedAt) > soon {
-			yield()
-		}
-	})
+}
+
+// yieldLocked starts a request beyond a tentative limit. A retry takes a first attempt with it, because
+// the load might otherwise never fall below the limit.
+func (q *queue) yieldLocked(f *flight) {
+	if q.limiter.isFirm() {
+		return
+	}
+	if first := q.nextLocked(&q.first); f.retry && first != nil && q.hasFilesLocked() {
+		q.startOrDropLocked(first)
+	}
+	if q.hasFilesLocked() {
+		q.startOrDropLocked(f)
+	}
 }
 
 // advanceLocked starts requests while there is room.
 func (q *queue) advanceLocked() {
-	for q.hasRoomLocked() {
+	for q.hasFilesLocked() && q.loadLocked() < q.limiter.limit() {
 		// Retries can settle unknown outcomes, so they go first until they are half of the load.
 		f, retry := q.nextLocked(&q.first), q.nextLocked(&q.retries)
 		if f == nil || retry != nil && q.retries.load <= q.first.load {
 			f = retry
 		}
-		switch {
-		case f == nil:
+		if f == nil {
 			return
-		case f.timers != nil && q.spareLocked(f) < 0:
-			q.dropLocked(f)
-		default:
-			q.startLocked(f)
 		}
+		q.startOrDropLocked(f)
 	}
 }
 
-func (q *queue) hasRoomLocked() bool {
-	hasFiles := q.requests < requestsMin || q.requests < min(requestsMax, q.room())
-	return hasFiles && q.loadLocked() < q.limiter.limit()
+func (q *queue) startOrDropLocked(f *flight) {
+	if f.timers != nil && q.spareLocked(f) < 0 {
+		q.dropLocked(f)
+	} else {
+		q.startLocked(f)
+	}
+}
+
+func (q *queue) hasFilesLocked() bool {
+	return q.requests < requestsMin || q.requests < min(requestsMax, q.room())
 }
 
 // nextLocked returns the request of a line whose turn it is, or nil.
