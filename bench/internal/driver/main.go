@@ -22,6 +22,9 @@ func main() {
 		prepare = newCrowd
 		debug.SetGCPercent(400) // real viewers do not share a CPU
 	}
+	if callers.Action == offer.Read {
+		debug.SetGCPercent(400) // on one core, collections with 30,000 waiting calls would starve the nodes
+	}
 	call, err := prepare(callers)
 	if err == nil {
 		err = offer.Serve(context.Background(), os.Stdin, os.Stdout, call)

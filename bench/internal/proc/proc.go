@@ -61,6 +61,14 @@ func OpenFiles(pids ...int) (most int) {
 	return most
 }
 
+// Reads returns how many times the processes have called read, together.
+func Reads(pids ...int) (sum int) {
+	for _, pid := range pids {
+		sum += number(statusField(read(pid, "io"), "syscr"))
+	}
+	return sum
+}
+
 // Children returns the child processes of the parents.
 func Children(parents ...int) (children []int) {
 	entries, _ := os.ReadDir("/proc")

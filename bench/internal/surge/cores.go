@@ -43,11 +43,18 @@ func killElsewhere(ctx context.Context, nodes []*launch.Node) error {
 // first (autogroups), so the nodes' share does not depend on their threads or on the callers.
 func ownSession(command ...string) []string { return append([]string{"setsid"}, command...) }
 
+// busyLoop ends by itself if the given process is killed. Each iteration calls read once, so that the
+// kernel counts them. The rest is computing, because system calls slow down less on a busy host.
+const busyLoop = `while [ -d /proc/%d ]; do
+	i=0; while [ $i -lt 200 ]; do i=$((i + 1)); done
+	read -r _ </dev/null
+done`
+
 // withBusyLoops keeps a core busy while during runs. A fraction of a loop is one with a lower priority.
-func withBusyLoops(core string, count float64, during func() error) error {
+func withBusyLoops(core string, count float64, during func(loops []int) error) error {
+	var loops []int
 	for left := count; left > 0; left-- {
-		// The loop ends by itself if this process is killed.
-		script := fmt.Sprintf("while [ -d /proc/%d ]; do :; done", os.Getpid())
+		script := fmt.Sprintf(busyLoop, os.Getpid())
 		if left < 1 {
 			script = fmt.Sprintf("echo %d >/proc/self/autogroup; %s", niceness(left), script)
 		}
@@ -56,12 +63,13 @@ func withBusyLoops(core string, count float64, during func() error) error {
 		if err := loop.Start(); err != nil {
 			return err
 		}
+		loops = append(loops, loop.Process.Pid)
 		defer func() {
 			_ = loop.Process.Kill()
 			_ = loop.Wait() // it reports the signal
 		}()
 	}
-	return during()
+	return during(loops)
 }
 
 // niceness returns the nice value that gives a fraction of the usual weight. Each step divides it by 1.25.

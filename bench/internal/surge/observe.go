@@ -47,6 +47,23 @@ func (s *score) count(plan offer.Plan, c *cluster, method, path string) task {
 	}
 }
 
+// speed is how many iterations the busy loops made in a second of CPU time during the surge, or 0
+// without loops. On a shared machine, it can halve between two runs.
+type speed float64
+
+// measure returns a task that observes the busy loops.
+func (s *speed) measure(plan offer.Plan, loops []int) task {
+	return func(ctx context.Context, start time.Time) error {
+		awaitSlot(ctx, start, plan.From)
+		reads, cpu := proc.Reads(loops...), proc.CPUTime(loops...)
+		awaitSlot(ctx, start, plan.To)
+		if used := proc.CPUTime(loops...) - cpu; used > 0 {
+			*s = speed(float64(proc.Reads(loops...)-reads) / used.Seconds())
+		}
+		return nil
+	}
+}
+
 // usage is what some processes have used.
 type usage struct {
 	cpu    time.Duration // of all together, during the surge

@@ -19,6 +19,7 @@ type observation struct {
 	offer.Result
 	nodes, callers usage
 	gifts, probes  score // only beside a crowd
+	speed          speed
 	elections      int
 	countsLeaders  bool // false for other systems
 }
@@ -122,7 +123,8 @@ func (p *trial) offer(ctx context.Context, driver *rig.Child, nodes []int, tasks
 	tasks = append(tasks,
 		p.seen.nodes.sample(p.plan, func() []int { return proc.WithChildren(nodes...) }),
 		p.seen.callers.sample(p.plan, func() []int { return []int{driver.Process.Pid} }))
-	return withBusyLoops(p.rig.Core, p.subject.loops, func() error {
+	return withBusyLoops(p.rig.Core, p.subject.loops, func(loops []int) error {
+		tasks = append(tasks, p.seen.speed.measure(p.plan, loops))
 		beside, stop := context.WithCancel(ctx)
 		start := time.Now()
 		var all errgroup.Group

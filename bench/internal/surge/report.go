@@ -8,7 +8,9 @@ import (
 	"tally/bench/internal/offer"
 )
 
-const legend = `factor, offered    the load that was planned and really offered, as multiples of the capacity;
+const legend = `drift              the speed of the nodes' core, as a multiple of that in the runs for the capacity,
+                   which is corrected by it; measured only with busy loops
+factor, offered    the load that was planned and really offered, as multiples of the capacity;
                    less is offered if all viewers are waiting, or the callers are short of CPU
 goodput, 2nd half  calls that succeeded during the surge and its second half, in the same unit
 refused, unknown   calls that failed definitely, or otherwise, of those offered during the surge
@@ -23,14 +25,24 @@ const (
 	recoveredShare = 0.97
 	recoveredTime  = time.Second
 
-	rowFormat = "%9s %7s %7s %7s %8s %6s %6s %7s %7s %9s %8s %7s %7s %6s %9s %11s\n"
+	rowFormat = "%9s %5s %7s %7s %7s %8s %6s %6s %7s %7s %9s %8s %7s %7s %6s %9s %11s\n"
 )
 
 // round is one surge.
 type round struct {
 	observation
 	factor, capacity float64
+	drift            float64 // 0 if it is unknown
 	plan             offer.Plan
+}
+
+// setCapacity estimates the capacity during the round from the runs before and after it.
+func (r *round) setCapacity(before, after capacity) {
+	r.capacity = (before.rate + after.rate) / 2
+	if r.speed > 0 && before.speed > 0 && after.speed > 0 {
+		r.drift = float64(2 * r.speed / (before.speed + after.speed))
+		r.capacity *= r.drift
+	}
 }
 
 // rates returns the offered load and the goodput from a slot to the end of the surge, as multiples
@@ -64,7 +76,7 @@ func (r round) recovery() string {
 
 func printHeading(s subject) {
 	fmt.Printf("\n%s: %s; %g busy loops; surge of %v\n", s.name, s.what, s.loops, s.length)
-	fmt.Printf(rowFormat, "capacity", "factor", "offered", "goodput", "2nd half", "p50 ms", "p99 ms", "refused", "unknown",
+	fmt.Printf(rowFormat, "capacity", "drift", "factor", "offered", "goodput", "2nd half", "p50 ms", "p99 ms", "refused", "unknown",
 		"elections", "recovery", "gifts", "probes", "CPU", "MiB", "files")
 }
 
@@ -84,12 +96,15 @@ func (r round) row() string {
 	_, lasting := r.rates(r.middle())
 	multiple := func(value float64) string { return fmt.Sprintf("%.2f", value) }
 	percent := func(calls int) string { return fmt.Sprintf("%.1f%%", 100*float64(calls)/float64(max(1, sum.Offered))) }
-	elections := "-"
+	drift, elections := "-", "-"
+	if r.drift > 0 {
+		drift = multiple(r.drift)
+	}
 	if r.countsLeaders {
 		elections = strconv.Itoa(r.elections)
 	}
 	return fmt.Sprintf(rowFormat,
-		fmt.Sprintf("%.0f/s", r.capacity), multiple(r.factor), multiple(offered), multiple(goodput), multiple(lasting),
+		fmt.Sprintf("%.0f/s", r.capacity), drift, multiple(r.factor), multiple(offered), multiple(goodput), multiple(lasting),
 		fmt.Sprint(r.P50.Milliseconds()), fmt.Sprint(r.P99.Milliseconds()),
 		percent(sum.Refused), percent(sum.Unknown()), elections, r.recovery(),
 		pair(r.gifts.passed, r.gifts.sent), pair(r.probes.passed, r.probes.sent),

@@ -28,8 +28,19 @@ func TestRow(t *testing.T) {
 	for outlasts, recovery := range map[time.Duration]string{0: "0.0", 2500 * time.Millisecond: "2.5", 4500 * time.Millisecond: ">4.0"} {
 		r := collapse(outlasts)
 		r.gifts = score{0, 40}
-		want := "1000/s 2.00 1.50 0.50 0.00 0 0 33.3% 33.3% - " + recovery + " s 0/40 - - - -"
+		want := "1000/s - 2.00 1.50 0.50 0.00 0 0 33.3% 33.3% - " + recovery + " s 0/40 - - - -"
 		if got := strings.Join(strings.Fields(r.row()), " "); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestCapacityIsCorrectedForDrift(t *testing.T) {
+	for during, want := range map[speed]string{0: "1000/s - 2.00 1.50 0.50", 20: "500/s 0.50 2.00 3.00 1.00"} {
+		r := collapse(0)
+		r.speed = during
+		r.setCapacity(capacity{750, 30}, capacity{1250, 50})
+		if got := strings.Join(strings.Fields(r.row())[:5], " "); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

@@ -114,7 +114,7 @@ func (r *run) measure(ctx context.Context, s subject) (rounds []round, _ error) 
 	}
 	for number := range r.Rounds {
 		for _, factor := range factors {
-			one := round{factor: factor, plan: s.plan(before, factor, s.length, r.After)}
+			one := round{factor: factor, plan: s.plan(before.rate, factor, s.length, r.After)}
 			name := fmt.Sprintf("%s-%gx-%d", s.name, factor, number+1)
 			if one.observation, err = r.play(ctx, s, name, one.plan); err != nil {
 				return nil, err
@@ -123,7 +123,7 @@ func (r *run) measure(ctx context.Context, s subject) (rounds []round, _ error) 
 			if err != nil {
 				return nil, err
 			}
-			one.capacity = (before + after) / 2 // a machine's speed drifts
+			one.setCapacity(before, after)
 			before = after
 			one.print()
 			rounds = append(rounds, one)
@@ -132,11 +132,17 @@ func (r *run) measure(ctx context.Context, s subject) (rounds []round, _ error) 
 	return rounds, nil
 }
 
+// capacity is the result of a closed loop.
+type capacity struct {
+	rate  float64 // calls that succeeded per second
+	speed speed
+}
+
 // capacity returns how many calls succeed per second in a closed loop. The nodes do the same work as in
 // a surge, including new connections and tokens, so the difference is the cost of overload.
-func (r *run) capacity(ctx context.Context, s subject) (float64, error) {
+func (r *run) capacity(ctx context.Context, s subject) (capacity, error) {
 	if r.Capacity > 0 {
-		return float64(r.Capacity), nil
+		return capacity{rate: float64(r.Capacity)}, nil
 	}
 	s.profiled = false
 	if s.kills == theLeader { // the time without a leader would lower the capacity
@@ -146,16 +152,16 @@ func (r *run) capacity(ctx context.Context, s subject) (float64, error) {
 	plan.Callers = cmp.Or(s.inFlight, capacityCallers)
 	o, err := r.play(ctx, s, s.name+"-capacity", plan)
 	if err != nil {
-		return 0, err
+		return capacity{}, err
 	}
 	sum := offer.Sum(o.Slots[plan.From:])
 	if sum.Answered == 0 {
-		return 0, fmt.Errorf("no call succeeded: %v", o.Examples)
+		return capacity{}, fmt.Errorf("no call succeeded: %v", o.Examples)
 	}
 	if failed := sum.Offered - sum.Done; failed > 0 && s.kills == nobody || o.elections > 0 {
 		fmt.Printf("        The next capacity may be too low: %d failed calls, %d elections. %v\n", failed, o.elections, o.Examples)
 	}
-	return float64(sum.Answered) / timeOf(plan.To-plan.From).Seconds(), nil
+	return capacity{float64(sum.Answered) / timeOf(plan.To-plan.From).Seconds(), o.speed}, nil
 }
 
 func (c Case) plan(capacity, factor float64, length, after time.Duration) offer.Plan {
