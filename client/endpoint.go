@@ -47,7 +47,7 @@ type endpoints struct {
 	// home is the ID of the one cluster that the client uses, even if its endpoints lead to several.
 	// It is the first cluster that answers, until another one has replaced it.
 	home  atomic.Pointer[string]
-	dials atomic.Int64 // in progress in the program's transport
+	dials atomic.Int64 // and TLS handshakes, in progress
 
 	mu sync.Mutex
 	view

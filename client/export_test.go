@@ -1,7 +1,17 @@
 package client
 
+import "net/http"
+
 // Limits of the queue.
 const (
 	EagerRequests = eagerRequests
 	RequestsMax   = requestsMax
+
+	ConnectionsMax = connectionsMax
 )
+
+// Room returns how many requests the open files allow.
+func (c *Client) Room() int { return c.room() }
+
+// Transport returns the transport, which must be a standard one.
+func (c *Client) Transport() *http.Transport { return c.http.Transport.(*http.Transport) }

@@ -1,8 +1,12 @@
 package client_test
 
 import (
+	"context"
 	"errors"
+	"io"
+	"net"
 	"net/http"
+	"net/http/httptest"
 	"net/http/httptrace"
 	"sync"
 	"sync/atomic"
@@ -12,6 +16,7 @@ import (
 
 	"tally/client"
 	"tally/counter"
+	"tally/internal/testkit/await"
 )
 
 // pooling is a transport that keeps every connection. Only the leader serves requests.
@@ -142,4 +147,82 @@ func TestDialsCountAsConnections(t *testing.T) {
 			t.Errorf("680 calls took %v, want 10 round trips with 68 requests", took)
 		}
 	})
+}
+
+// net/http continues a handshake after its request has ended.
+func TestStalledHandshakesStayBelowTheFileLimit(t *testing.T) {
+	for _, name := range []string{"own transport", "custom transport"} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				options := []client.Option{client.WithoutDiscovery(), client.WithoutSharing(), client.WithTimeout(400 * time.Millisecond)}
+				if name == "custom transport" {
+					options = append(options, client.WithHTTPClient(&http.Client{Transport: &http.Transport{TLSHandshakeTimeout: 2 * time.Second}}))
+				}
+				c, err := client.New([]string{"https://a:1", "https://b:1"}, options...)
+				must(err)
+				defer func() { must(c.Close()) }()
+				var dials atomic.Int64
+				c.Transport().DialContext = func(context.Context, string, string) (net.Conn, error) {
+					dials.Add(1)
+					near, far := net.Pipe()
+					go func() { _, _ = io.Copy(io.Discard, far) }()
+					return near, nil
+				}
+				offerCalls(1000, 1500*time.Millisecond, func(time.Duration) error {
+					_, err := like(c)
+					return err
+				})
+				if dials.Load() > 1000 {
+					t.Errorf("%d handshakes are in progress", dials.Load())
+				}
+				time.Sleep(2 * time.Second) // ends them
+			})
+		})
+	}
+}
+
+// A node that restarts after the client has left it gets no request that could fail.
+func TestConnectionsThatALeftNodeClosesLeaveRoom(t *testing.T) {
+	for name, start := range map[string]func(http.Handler) *httptest.Server{"plain": httptest.NewServer, "TLS": httptest.NewTLSServer} {
+		t.Run(name, func(t *testing.T) {
+			node := &script{steps: steps(refuse(counter.ShuttingDown, nil), increased(7, 1))}
+			a, b := start(node), start(node)
+			defer a.Close()
+			defer b.Close()
+			c, err := client.New([]string{a.URL, b.URL}, client.WithoutDiscovery(), client.WithHTTPClient(a.Client()))
+			must(err)
+			defer func() { must(c.Close()) }()
+			_, err = like(c)
+			must(err)
+			if room := c.Room(); room >= client.ConnectionsMax {
+				t.Fatalf("the room is %d beside an idle connection", room)
+			}
+			a.CloseClientConnections()
+			b.CloseClientConnections()
+			closed := time.Now()
+			await.True(t, "the room is free", func() bool { return c.Room() == client.ConnectionsMax })
+			if time.Since(closed) > time.Minute {
+				t.Error("the connection counted until the node's idle timeout")
+			}
+		})
+	}
+}
+
+func TestClientThatMayNotFindTheLeaderHasAllRoom(t *testing.T) {
+	for name, refusal := range map[string]http.HandlerFunc{"a user": refuse(counter.Forbidden, nil), "a gateway": http.NotFound} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				node := &script{steps: steps(increased(7, 1), refusal)}
+				c, err := client.New([]string{"a:1", "b:1"}, client.WithHTTPClient(&http.Client{Transport: node}))
+				must(err)
+				defer func() { must(c.Close()) }()
+				_, err = like(c)
+				must(err)
+				synctest.Wait()
+				if room := c.Room(); room < client.RequestsMax {
+					t.Errorf("only %d requests may be in flight", room)
+				}
+			})
+		})
+	}
 }

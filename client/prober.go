@@ -27,6 +27,7 @@ const (
 type prober struct {
 	client  *Client
 	noAdmin atomic.Bool // the token may not see the cluster, only its nodes
+	refused atomic.Bool // the client may not list the members
 
 	mu        sync.Mutex
 	wanted    tasks
@@ -220,7 +221,9 @@ func (p *prober) withLastToken() context.Context {
 func (p *prober) listMembers() {
 	e := p.client.endpoints
 	to, _ := e.pick()
-	if cluster, f := p.ask(to); f == nil {
+	cluster, f := p.ask(to)
+	p.refused.Store(f != nil && (f.local || 400 <= f.status && f.status < 500))
+	if f == nil {
 		e.learn(cluster, to.given)
 	} else if f.refusal == nil && !f.local && p.client.life.Err() == nil {
 		e.failed(to, f)

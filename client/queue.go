@@ -289,7 +289,7 @@ func (q *queue) startOrDropLocked(f *flight) {
 }
 
 func (q *queue) hasFilesLocked() bool {
-	return q.requests < requestsMin || q.requests < min(requestsMax, q.room())
+	return q.requests == 0 || q.requests < requestsMax && q.requests < q.room()
 }
 
 // nextLocked returns the request of a line whose turn it is, or nil.

@@ -103,6 +103,7 @@ func (c *Client) fly(ctx context.Context, f *flight, r request) (to *endpoint, f
 		return to, &failure{err: ctx.Err(), definite: true, local: true}
 	}
 	now := time.Now()
+	ctx = c.endpoints.countDials(ctx)
 	if c.config.hasTransport() { // the client's own transport limits its idle connections
 		var release func(*failure)
 		ctx, release = c.endpoints.occupy(context.WithValue(ctx, inFlight{c}, true), to)
