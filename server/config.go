@@ -32,6 +32,9 @@ const ProposalsMaxMax = 1 << 20
 // LogBytesMaxMin is the smallest allowed LogBytesMax, which is the size of one batch.
 const LogBytesMaxMin = 1 << 20
 
+// memoryBytesMaxMin is less than any node needs. A lower MemoryBytesMax has the wrong unit.
+const memoryBytesMaxMin = 8 << 20
+
 // Config configures a node. Default returns the defaults. Fields without a default are
 // optional unless their comment says otherwise. docs/tally.yaml explains the fields that
 // users can set.
@@ -421,6 +424,9 @@ func (c *Config) validateTimeouts() error {
 	}
 	if c.ProposalsMax > ProposalsMaxMax {
 		return fmt.Errorf("proposals max %d is more than %d", c.ProposalsMax, ProposalsMaxMax)
+	}
+	if c.MemoryBytesMax != 0 && c.MemoryBytesMax < memoryBytesMaxMin {
+		return fmt.Errorf("memory bytes max %d is too small; it counts bytes, so use %d for 512 MiB", c.MemoryBytesMax, 512<<20)
 	}
 	if c.LogBytesMax != 0 && c.LogBytesMax < LogBytesMaxMin {
 		return fmt.Errorf("log bytes max %d is too small; use at least %d, or 0 for no limit", c.LogBytesMax, LogBytesMaxMin)

@@ -63,6 +63,7 @@ func TestUsageErrors(t *testing.T) {
 		{"unknown identity", "--identity=jtw", "", "jtw"},
 		{"lease as long as the heartbeat", "--leader-lease-timeout=350ms", "", "must be less than heartbeat timeout"},
 		{"every address without an advertised one", "--peer-addr=0.0.0.0:9101", "", "advertise-peer-addr"},
+		{"memory in MiB", "--memory-bytes-max=512", "", "memory bytes max 512 is too small; it counts bytes"},
 		{"a tiny log", "--log-bytes-max=1000", "", "log bytes max 1000 is too small; use at least 1048576"},
 		{"a URL with a query", "--advertise-http-url=http://example.org/?a=b", "", "want http://host:port"},
 		{"an origin without a scheme", "--cors-origin=example.org", "", "is not an origin"},
