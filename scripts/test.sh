@@ -21,17 +21,17 @@ command -v go >/dev/null || { echo "Go is missing: see https://go.dev/dl"; exit 
 
 # Each tier is a schedule. Checks that mostly wait run beside those that compute.
 
-tier_quick() { # $1: the check with the Go tests, then further checks of JavaScript
+tier_quick() { # further checks of JavaScript
   run format vet
   start processes 0 readme jepsen
-  start javascript 0 js_unit "${@:2}"
-  run "$1"
+  start javascript 0 js_unit "$@"
+  run unit
   finish javascript
   finish processes
 }
 
 tier_all() {
-  tier_quick newest_go newest_node # race and slow run the same tests with the installed Go
+  tier_quick newest_node # race and slow run the Go tests again, with the newest Go
   start idle 19 modules shell workflow lint_js lint_python lint darwin # they get the CPU that is left
   run builds
   start simulating 0 simulation # it uses one core, and so does fuzz
@@ -68,7 +68,7 @@ GOFLAGS="-ldflags=-w $GOFLAGS"
 [ -z "${CI:-}" ] || export RAPID_SEED=1
 
 case $* in
-  "") optional="js_unit jepsen" schedule tier_quick unit ;; # without Node.js, or on macOS
+  "") optional="js_unit jepsen" schedule tier_quick ;; # without Node.js, or on macOS
   all | long) schedule "tier_$1" ;;
   *) schedule run "$@" ;;
 esac

@@ -1,5 +1,4 @@
-# The same as unit, with the newest release of Go, which the go command downloads.
+# The same as unit, with the newest release of Go.
 
-export GOTOOLCHAIN=go1.27.3
-go version
+use_newest_go
 . scripts/checks/unit.sh

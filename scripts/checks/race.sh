@@ -3,6 +3,9 @@
 
 export TEST_TIER=all
 build_tally
+# With Go 1.26, the race detector itself crashes when timers in virtual time fire on two threads at
+# once: https://go.dev/issue/78156
+use_newest_go
 
 # These tests compute for seconds on one goroutine. The race detector would
 # slow them down, and find nothing that other tests do not show it.
