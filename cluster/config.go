@@ -171,6 +171,9 @@ type Config struct {
 	Archive Archive
 	// ReloadFailed, if not nil, reports whether the node cannot use one of its changed files.
 	ReloadFailed func() bool
+	// IsCrowded, if not nil, reports whether the node has more work than it can begin. The leader then
+	// proposes larger batches.
+	IsCrowded func() bool
 
 	// Clock is this node's wall clock. Commands are stamped with the median of the
 	// voters' clocks.

@@ -164,6 +164,10 @@ func (n *Node) open() (err error) {
 	if err := n.openArchive(); err != nil {
 		return err
 	}
+	if n.admitter, err = n.openAdmission(); err != nil {
+		return err
+	}
+	undo = append(undo, n.admitter.close)
 	if n.cluster, err = cluster.Open(n.clusterConfig()); err != nil {
 		return err
 	}
@@ -178,10 +182,6 @@ func (n *Node) open() (err error) {
 		undo = append(undo, func() error { n.archive.Close(context.Background()); return nil })
 	}
 
-	if n.admitter, err = n.openAdmission(); err != nil {
-		return err
-	}
-	undo = append(undo, n.admitter.close)
 	return n.serve(listener, redis)
 }
 
@@ -271,6 +271,7 @@ func (n *Node) clusterConfig() cluster.Config {
 		Report:             n.report,
 		Callers:            n.busiestCallers,
 		ReloadFailed:       n.reloads.failed,
+		IsCrowded:          n.admitter.IsCrowded,
 		Clock:              n.config.Clock,
 		Fatal:              n.config.Fatal,
 		Logger:             n.config.Logger,

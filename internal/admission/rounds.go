@@ -157,6 +157,13 @@ func (c *Controller) showsCrowdLocked(poll time.Duration) bool {
 	return !hasFewClients || c.round.crowded || poll >= veryLateAfter
 }
 
+// IsCrowded reports whether the node has more work than it can begin.
+func (c *Controller) IsCrowded() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.isCrowdedLocked(time.Now())
+}
+
 func (c *Controller) isCrowdedLocked(now time.Time) bool {
 	hasBacklog := func(q *queue) bool { return q.longestWait(now) >= lateAfter }
 	return now.Sub(c.lastLatePoll) < crowdedAfterLatePoll || slices.ContainsFunc(c.all, hasBacklog)

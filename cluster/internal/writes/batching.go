@@ -3,7 +3,7 @@ package writes
 import "time"
 
 // The proposer proposes the next batch when two conditions are met. The batch is large
-// enough compared with the batches in flight, and its batchDelay has ended. See
+// enough compared with the batches in flight, or may overlap them. And its batchDelay has ended. See
 // docs/decisions/0007-batches.md.
 
 const (
@@ -21,17 +21,39 @@ const (
 	delayedSizeMax = 64
 	// delayMax is the longest delay of a batch.
 	delayMax = 20 * time.Millisecond
+
+	// A batch of overlapSizeMin may follow the last one after overlapAfter, so that a write to the
+	// log stays a small part of its cost.
+	overlapSizeMin = 64
+	overlapAfter   = 10 * time.Millisecond
+	// overlapBatchesMax ends that if the cluster stalls. Only a change that Raft has not received can
+	// still be refused definitely.
+	overlapBatchesMax = 8
 )
 
 // largeEnough reports whether a batch of the given size may be proposed while inFlight proposals
 // are in flight. size must be at least inFlight, or twice inFlight once their sum reaches
-// delayedSizeMin. So several batches are in flight only if the network or a disk is slow, and each
-// is larger than the one before.
+// delayedSizeMin. So several batches are in flight only if the network or a disk is slow.
 func largeEnough(size, inFlight int) bool {
 	if size+inFlight >= delayedSizeMin {
 		inFlight *= 2
 	}
 	return size > 0 && size >= min(inFlight, BatchSizeMax)
+}
+
+// batchOverlap lets the next batch follow larger ones that are still in flight. Waiting for them would
+// cost up to two round trips between distant nodes.
+type batchOverlap struct {
+	lastProposed time.Time
+	due          <-chan time.Time // receives one value, when the next batch has waited long enough
+	allowed      bool
+}
+
+// await starts the timer once the next batch is worth a write of its own.
+func (o *batchOverlap) await(size, batchesInFlight int) {
+	if o.due == nil && size >= overlapSizeMin && batchesInFlight < overlapBatchesMax {
+		o.due = time.After(overlapAfter - time.Since(o.lastProposed))
+	}
 }
 
 // batchDelay holds the next batch back briefly, so that clients whose requests were

@@ -38,6 +38,8 @@ type Config struct {
 	Metrics  Metrics
 	Logger   hclog.Logger
 	Fatal    func(error)
+	// IsCrowded, if not nil, reports whether the node has more work than it can begin.
+	IsCrowded func() bool
 }
 
 // Metrics count what became of proposals.
@@ -157,6 +159,7 @@ func (q *Proposer) Run(ctx context.Context) {
 	defer close(q.batches)
 	var next []*proposal // the next batch
 	var delay batchDelay
+	var overlap batchOverlap
 	proposals, batches := 0, 0 // in flight
 	for {
 		queue := q.queue
@@ -179,17 +182,22 @@ func (q *Proposer) Run(ctx context.Context) {
 			}
 		case <-delay.expired:
 			delay.end()
+		case <-overlap.due: // under a crowd, the CPU is the limit, and large batches need less of it
+			overlap.allowed = q.IsCrowded == nil || !q.IsCrowded()
 		}
+		isReady := overlap.allowed || largeEnough(len(next), proposals)
 		// Both channels have room for batchesInFlightMax batches, so neither q.batches
 		// nor q.completed blocks.
-		if batches < batchesInFlightMax && largeEnough(len(next), proposals) && delay.endsWith(len(next)) {
+		if batches < batchesInFlightMax && isReady && delay.endsWith(len(next)) {
 			delay.end()
+			overlap = batchOverlap{lastProposed: time.Now()}
 			if proposed := q.proposeBatch(next); proposed > 0 {
 				proposals += proposed
 				batches++
 			}
 			next = nil
 		}
+		overlap.await(len(next), batches)
 	}
 }
 
