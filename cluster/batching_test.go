@@ -1,10 +1,14 @@
 package cluster_test
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
+	"sync"
 	"testing"
 	"time"
 
+	"tally/counter"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/memdisk"
 	"tally/storage"
@@ -44,6 +48,38 @@ func TestBatchesShareWrites(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Changes can miss one message to the followers. They must not also wait for an earlier, larger batch.
+func TestBatchesOverlapBetweenDistantNodes(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		c.WaitAgree()
+		for _, follower := range c.Others(leader) {
+			c.Delay(leader, follower, 100*time.Millisecond)
+		}
+		writes := slowLog(leader, 0)
+		var callers sync.WaitGroup
+		defer callers.Wait()
+		propose := func(changes int) {
+			mutations := slices.Repeat([]*counter.Mutation{increaseOf(group)}, changes)
+			_, errs := leader.Process().Cluster().ProposeAll(t.Context(), mutations)
+			if err := cmp.Or(errs...); err != nil {
+				t.Error(err)
+			}
+		}
+		for _, step := range []struct {
+			changes   int
+			isWritten bool
+		}{{200, true}, {63, false}, {1, true}} {
+			before := writes()
+			callers.Go(func() { propose(step.changes) })
+			time.Sleep(20 * time.Millisecond)
+			if got := writes() > before; got != step.isWritten {
+				t.Errorf("after %d more changes, the log was written: %v", step.changes, got)
+			}
+		}
+	})
 }
 
 // After many clients have stopped, a change of a single client is delayed only once, and

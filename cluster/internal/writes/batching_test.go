@@ -64,3 +64,20 @@ func TestBatchesInFlightGrow(t *testing.T) {
 		}
 	}
 }
+
+func TestOverlapIsDueForLargeBatchesUntilTheClusterStalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		overlap := batchOverlap{lastProposed: time.Now()}
+		overlap.await(overlapSizeMin-1, 1)
+		overlap.await(overlapSizeMin, overlapBatchesMax)
+		if overlap.due != nil {
+			t.Fatal("a small batch, or one too many, may overlap")
+		}
+		time.Sleep(overlapAfter / 2)
+		overlap.await(overlapSizeMin, overlapBatchesMax-1)
+		<-overlap.due
+		if got := time.Since(overlap.lastProposed); got != overlapAfter {
+			t.Errorf("due after %v, want %v", got, overlapAfter)
+		}
+	})
+}
