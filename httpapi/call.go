@@ -13,6 +13,7 @@ import (
 	"tally/httpapi/internal/original"
 	"tally/httpapi/internal/watching"
 	"tally/identity"
+	"tally/internal/admission"
 	"tally/service"
 )
 
@@ -38,6 +39,8 @@ type call struct {
 	items          int   // operations or parts in the body; 0 for a simple request
 
 	received time.Time // when the whole request had arrived; zero until it is read
+	deferral admission.Deferral
+	timeout  time.Duration // as in X-Tally-Timeout, or 0; caller.Timeout is what the deferral has left of it
 
 	// The reply.
 	out          []byte
@@ -64,6 +67,7 @@ func (h *Handler) serveCall(ec echo.Context, rt *route, observer routeMetrics) w
 	c := h.calls.Get().(*call)
 	c.route, c.w, c.r = rt, ec.Response().Writer, ec.Request()
 	c.conn = connectionOf(c.r)
+	c.deferral = c.conn.takeDeferral()
 	var refusal *counter.Error
 	h.metrics.inFlight.Inc()
 	defer func() {
@@ -80,6 +84,7 @@ func (h *Handler) serveCall(ec echo.Context, rt *route, observer routeMetrics) w
 		took := time.Since(started)
 		observer.observe(c.r.Method, c.status, took)
 		c.count(took, refusal)
+		c.deferNextRequest()
 		if took >= service.SlowRequest && !c.takesLongOnPurpose() {
 			c.locate()
 			service.LogSlow(h.service, &c.caller, rt.name, took)

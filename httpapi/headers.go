@@ -118,8 +118,9 @@ func (c *call) decodeTimeout() *counter.Error {
 	if err != nil || timeout <= 0 || len(lines) > 1 {
 		return counter.Errorf(counter.InvalidRequest, "X-Tally-Timeout takes one positive duration, such as 500ms or 2s").WithParam("X-Tally-Timeout")
 	}
-	c.caller.Timeout = timeout
-	return nil
+	left, refusal := c.deferral.DeductFrom(timeout)
+	c.timeout, c.caller.Timeout = timeout, left
+	return refusal
 }
 
 // decodeIdempotencyKey reads and validates the Idempotency-Key header.

@@ -47,6 +47,12 @@ func (n *Node) openAdmission() (_ *admitter, err error) {
 // queueDrainTimeout is how long a node that stops lets waiting requests begin.
 const queueDrainTimeout = time.Second
 
+func (a *admitter) endDeferral(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, queueDrainTimeout)
+	defer cancel()
+	a.EndDeferral(ctx)
+}
+
 func (a *admitter) drain(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, queueDrainTimeout)
 	defer cancel()

@@ -3,7 +3,7 @@
 // Work waits in one of several queues (queue.go), which get their shares (shares.go) in short rounds
 // (rounds.go). The next round begins when the network has been served (poller.go). A request that needs
 // the leader also holds places while it runs (places.go). Clients are told when sending less would help
-// (busy.go).
+// (busy.go). The requests of single users first wait unparsed (deferral.go).
 //
 // docs/decisions/0022-admission.md has the reasons.
 package admission
@@ -14,6 +14,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"tally/counter"
@@ -59,17 +60,19 @@ func (gosched) Settle() { runtime.Gosched() }
 
 // Controller admits the work of one node. It is safe for concurrent use.
 type Controller struct {
-	config    Config
-	procs     int        // GOMAXPROCS
-	Metrics   metric.Set // for the caller to register
-	metrics   metrics
-	addresses knownAddresses
-	loads     loads
+	config        Config
+	procs         int        // GOMAXPROCS
+	Metrics       metric.Set // for the caller to register
+	metrics       metrics
+	addresses     knownAddresses
+	loads         loads
+	deferralEnded atomic.Bool
 
 	spareWaiters sync.Pool
 
 	mu                     sync.Mutex
 	accept, watch, replies *queue
+	deferred               *queue // see DeferNextRequest
 	strangers, known       entrance
 	changes, reads         [classes]*queue // apart, so that reads continue while a disk stalls
 	requests               []*queue        // all changes and reads
@@ -103,6 +106,7 @@ func New(config Config) *Controller {
 	c.metrics = newMetrics(c)
 	c.accept = c.addQueue("accept", acceptsShare)
 	c.known, c.strangers = c.addEntrance("_known"), c.addEntrance("")
+	c.deferred = c.addQueue("read_deferred", deferredShare)
 	c.replies = c.addQueue("reply", repliesShare)
 	c.watch = c.addQueue("watch", watchesShare)
 	for class, name := range [classes]string{"services", "users", "visitors"} {
@@ -128,17 +132,19 @@ func (c *Controller) addRequestQueue(name string) *queue {
 }
 
 // Drain waits until no request waits for its turn, or until ctx ends.
-func (c *Controller) Drain(ctx context.Context) {
+func (c *Controller) Drain(ctx context.Context) { c.awaitEmpty(ctx, c.requests...) }
+
+func (c *Controller) awaitEmpty(ctx context.Context, queues ...*queue) {
 	const interval = 5 * time.Millisecond
-	for c.hasRequests() && ctx.Err() == nil {
+	for c.hasWaiters(queues) && ctx.Err() == nil {
 		time.Sleep(interval)
 	}
 }
 
-func (c *Controller) hasRequests() bool {
+func (c *Controller) hasWaiters(queues []*queue) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.ContainsFunc(c.requests, func(q *queue) bool { return !q.isEmpty() })
+	return slices.ContainsFunc(queues, func(q *queue) bool { return !q.isEmpty() })
 }
 
 // Close waits until the last round has closed.

@@ -13,12 +13,14 @@ const (
 	// Reads are much faster than requests, so a crowd's backlog soon moves to where the caller is known.
 	// Until then, a gift or probe from the crowd's address waits in it.
 	readsShare = 96
+	// This is less than requestsShare, so a backlog stays unparsed until it is deferralTime old.
+	deferredShare = 24
 	// Work that is nearly done comes first.
 	repliesShare = 256
 
-	// A handshake costs about as much as six requests, so handshakes get a third of a busy node. With
+	// A handshake costs about as much as five requests, so handshakes get a third of a busy node. With
 	// less, the viewers of a failed node time out and connect again and again.
-	handshakesShare = 3
+	handshakesShare = 4
 	// If the connected viewers are close to their timeout, a stranger's connection only adds to the crowd.
 	yieldingHandshakesShare = 0.5
 	handshakesYieldAfter    = 3 * time.Second
@@ -53,6 +55,8 @@ func (c *Controller) shareLocked(q *queue, now time.Time) float64 {
 	switch {
 	case slices.Contains(c.refusals[:], q) && q.longestWait(now) >= refusalOverdueAfter:
 		return overdueRefusalsShare
+	case q == c.deferred && (q.longestWait(now) >= deferralTime || c.deferralEnded.Load()):
+		return readsShare
 	case q == c.strangers.handshake && c.crowdBacklogLocked(now) >= handshakesYieldAfter:
 		return yieldingHandshakesShare
 	}

@@ -62,13 +62,13 @@ func TestRefusalsYieldUntilTheyAreOverdue(t *testing.T) {
 }
 
 func TestHandshakesOfStrangersYieldToLateRequests(t *testing.T) {
-	for waited, want := range map[time.Duration][]int{time.Second: {9, 119}, handshakesYieldAfter: {2, 126}} {
+	for waited, want := range map[time.Duration][]int{time.Second: {12, 116}, handshakesYieldAfter: {2, 126}} {
 		inRounds(t, func(t *testing.T, c *Controller) {
 			wantTurns(t, firstRound(c, waited, time.Minute, c.strangers.handshake, c.changes[Users]), want...)
 		})
 	}
 	inRounds(t, func(t *testing.T, c *Controller) {
-		wantTurns(t, firstRound(c, handshakesYieldAfter, time.Minute, c.known.handshake, c.changes[Users]), 9, 119)
+		wantTurns(t, firstRound(c, handshakesYieldAfter, time.Minute, c.known.handshake, c.changes[Users]), 12, 116)
 	})
 	inRounds(t, func(t *testing.T, c *Controller) {
 		wantTurns(t, firstRound(c, handshakesYieldAfter, time.Minute, c.strangers.handshake), 128)

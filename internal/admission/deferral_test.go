@@ -1,0 +1,71 @@
+package admission
+
+import (
+	"testing"
+	"time"
+
+	"tally/counter"
+)
+
+func TestBacklogStaysUnparsedUntilItIsOld(t *testing.T) {
+	for _, test := range []struct {
+		waited        time.Duration
+		stops, isKept bool
+	}{
+		{deferralTime - time.Millisecond, false, true},
+		{deferralTime, false, false},
+		{time.Second, true, false},
+	} {
+		inRounds(t, func(t *testing.T, c *Controller) {
+			if test.stops {
+				c.EndDeferral(t.Context())
+			}
+			turns := firstRound(c, test.waited, time.Minute, c.deferred, c.changes[Users])
+			if parsed, begun := turns[0], turns[1]; (parsed <= begun) != test.isKept {
+				t.Errorf("%+v: %d requests were parsed, and %d began", test, parsed, begun)
+			}
+		})
+	}
+}
+
+func TestOnlyTheFirstPartOfARequestIsDeferred(t *testing.T) {
+	inRounds(t, func(t *testing.T, c *Controller) {
+		_, server, _ := connect(c, false)
+		DeferNextRequest(server, 0)
+		for _, want := range []time.Duration{time.Second, 0} {
+			stopRound(c, time.Second)
+			connUnder(server).awaitRead()
+			if got := TakeDeferral(server).waited; got != want {
+				t.Errorf("deferred for %v, want %v", got, want)
+			}
+		}
+	})
+}
+
+func TestEndDeferralWaitsForDeferredRequests(t *testing.T) {
+	inRounds(t, func(t *testing.T, c *Controller) {
+		_, server, _ := connect(c, false)
+		DeferNextRequest(server, 0)
+		started := time.Now()
+		stopRound(c, time.Second)
+		go connUnder(server).awaitRead()
+		time.Sleep(time.Millisecond)
+		c.EndDeferral(t.Context())
+		if took := time.Since(started); took < time.Second {
+			t.Errorf("it returned after %v, before the request was read", took)
+		}
+	})
+}
+
+func TestDeferralIsDeductedFromTheTimeout(t *testing.T) {
+	deferral := Deferral{waited: 3 * time.Second, queue: New(Config{}).deferred}
+	if left, err := deferral.DeductFrom(5 * time.Second); left != 2*time.Second || err != nil {
+		t.Errorf("got %v and %v, want 2s", left, err)
+	}
+	if _, err := deferral.DeductFrom(4 * time.Second); err == nil || err.Code != counter.Overloaded {
+		t.Errorf("with a quarter left, got %v", err)
+	}
+	if left, err := (Deferral{}).DeductFrom(time.Nanosecond); left != time.Nanosecond || err != nil {
+		t.Errorf("without a deferral, got %v and %v", left, err)
+	}
+}
