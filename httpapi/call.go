@@ -40,7 +40,6 @@ type call struct {
 
 	received time.Time // when the whole request had arrived; zero until it is read
 	deferral admission.Deferral
-	timeout  time.Duration // as in X-Tally-Timeout, or 0; caller.Timeout is what the deferral has left of it
 
 	// The reply.
 	out          []byte
@@ -137,6 +136,9 @@ func (c *call) run(ec echo.Context) *counter.Error {
 		return c.route.handle(c)
 	}
 	if err := c.decodeHeaders(); err != nil {
+		return err
+	}
+	if err := c.deductDeferral(); err != nil {
 		return err
 	}
 	// A CORS preflight request carries the query of the actual request, so its query is ignored.

@@ -26,7 +26,7 @@ type connection struct {
 	set             *connlimit.Set
 	admitted        bool                          // the node had memory for one of its requests
 	remote          atomic.Pointer[parsedAddress] // see remoteAddress
-	owner           owner
+	history         requestHistory
 }
 
 // remove forgets a connection that a stream has taken from net/http, and has closed.

@@ -1,36 +1,62 @@
 package httpapi
 
 import (
+	"cmp"
+	"net/http"
+
+	"tally/counter"
 	"tally/identity"
 	"tally/internal/admission"
 )
 
-// owner records whether a connection has carried the requests of only one user.
-type owner struct {
-	user   string
-	shared bool // with other users, a service or a probe, or by a proxy
+// requestHistory is what the requests of a connection have shown about its client.
+type requestHistory struct {
+	user      string
+	shared    bool // with other users, a service or a probe, or by a proxy
+	impatient bool // a timeout was too short for a deferral
 }
 
 // deferNextRequest lets the next request wait unparsed in a crowd, if the connection belongs to one
 // user. On a shared connection, that request could be a gift.
 func (c *call) deferNextRequest() {
-	if c.conn == nil || c.conn.owner.shared {
+	if c.conn == nil || c.conn.history.shared {
 		return
 	}
-	o, p := &c.conn.owner, &c.caller.Principal
+	h, p := &c.conn.history, &c.caller.Principal
 	switch {
-	case c.route.isUrgent() || len(c.r.Header["X-Forwarded-For"]) > 0:
-		o.shared = true
+	case c.route.isUrgent() || isForwarded(c.r.Header):
+		h.shared = true
 	case p.Role == "" || p.IsVisitor(): // a user's browser also sends requests without the token
-	case p.Role != identity.RoleUser || o.user != "" && o.user != p.User:
-		o.shared = true
+	case p.Role != identity.RoleUser || h.user != "" && h.user != p.User:
+		h.shared = true
 	default:
-		o.user = p.User
-		// Otherwise the next bytes can be the rest of a body, or the end of a watch.
-		if !c.received.IsZero() && c.watchReply == nil {
-			admission.DeferNextRequest(c.conn.Conn.Conn, c.timeout)
+		h.user = p.User
+		isComplete := !c.received.IsZero() && c.watchReply == nil // so the next bytes are a new request
+		if isComplete && !h.impatient {
+			admission.DeferNextRequest(c.conn.Conn.Conn)
 		}
 	}
+}
+
+func isForwarded(h http.Header) bool {
+	return h["X-Forwarded-For"] != nil || h["Forwarded"] != nil || h["X-Real-Ip"] != nil || h["Via"] != nil
+}
+
+// deductDeferral shortens a user's timeout. A gift or probe that was deferred keeps all of its time,
+// because it does not wait again.
+func (c *call) deductDeferral() (refusal *counter.Error) {
+	if c.conn == nil || c.caller.Principal.Role != identity.RoleUser {
+		return nil
+	}
+	longest := c.handler.config.RequestTimeout
+	timeout := min(cmp.Or(c.caller.Timeout, longest), longest)
+	if timeout < admission.DeferredTimeoutMin {
+		c.conn.history.impatient = true
+	}
+	if c.deferral.Waited > 0 {
+		c.caller.Timeout, refusal = c.deferral.DeductFrom(timeout)
+	}
+	return refusal
 }
 
 // takeDeferral returns the deferral of the current request. c may be nil.

@@ -118,9 +118,8 @@ func (c *call) decodeTimeout() *counter.Error {
 	if err != nil || timeout <= 0 || len(lines) > 1 {
 		return counter.Errorf(counter.InvalidRequest, "X-Tally-Timeout takes one positive duration, such as 500ms or 2s").WithParam("X-Tally-Timeout")
 	}
-	left, refusal := c.deferral.DeductFrom(timeout)
-	c.timeout, c.caller.Timeout = timeout, left
-	return refusal
+	c.caller.Timeout = timeout
+	return nil
 }
 
 // decodeIdempotencyKey reads and validates the Idempotency-Key header.

@@ -44,11 +44,15 @@ func (n *Node) openAdmission() (_ *admitter, err error) {
 	return a, nil
 }
 
-// queueDrainTimeout is how long a node that stops lets waiting requests begin.
-const queueDrainTimeout = time.Second
+const (
+	// readDrainTimeout is how long a node that stops reads the requests that it has received.
+	readDrainTimeout = 3 * time.Second
+	// queueDrainTimeout is how long it then lets waiting requests begin.
+	queueDrainTimeout = time.Second
+)
 
 func (a *admitter) endDeferral(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, queueDrainTimeout)
+	ctx, cancel := context.WithTimeout(ctx, readDrainTimeout)
 	defer cancel()
 	a.EndDeferral(ctx)
 }

@@ -11,24 +11,24 @@ import (
 const (
 	// deferralTime is how long a backlog is left unparsed. The rest of a timeout is enough to refuse it.
 	deferralTime = 1500 * time.Millisecond
-	// deferredTimeoutMin is the shortest timeout of a client whose requests are deferred.
-	deferredTimeoutMin = 2 * deferralTime
+	// DeferredTimeoutMin is the shortest timeout of a client whose requests are deferred.
+	DeferredTimeoutMin = 2 * deferralTime
 	// A deferred request is refused if less than one in timeoutParts of its timeout is left.
 	timeoutParts = 4
 )
 
 // DeferNextRequest lets the next request of a connection spend the first part of its wait unparsed,
 // which takes far less memory. It cannot overtake others meanwhile, so the connection must belong to
-// one user. timeout is that of the last request, or 0. Without a backlog, nothing waits.
-func DeferNextRequest(connection net.Conn, timeout time.Duration) {
+// one user. Without a backlog, nothing waits.
+func DeferNextRequest(connection net.Conn) {
 	if c := connUnder(connection); c != nil {
-		c.defersNext.Store(timeout == 0 || timeout >= deferredTimeoutMin)
+		c.defersNext.Store(true)
 	}
 }
 
 // A Deferral is the time for which a request has waited unparsed.
 type Deferral struct {
-	waited time.Duration
+	Waited time.Duration
 	queue  *queue
 }
 
@@ -38,22 +38,22 @@ func TakeDeferral(connection net.Conn) Deferral {
 	if c == nil {
 		return Deferral{}
 	}
-	return Deferral{waited: time.Duration(c.deferredFor.Swap(0)), queue: c.controller.deferred}
+	return Deferral{Waited: time.Duration(c.deferredFor.Swap(0)), queue: c.controller.deferred}
 }
 
 // DeductFrom returns what is left of a client's timeout, so that the client still gets its response. If
 // too little is left, it refuses the request. The error is definite.
 func (d Deferral) DeductFrom(timeout time.Duration) (time.Duration, *counter.Error) {
-	left := timeout - d.waited
+	left := timeout - d.Waited
 	if left <= timeout/timeoutParts {
-		return 0, refuseForLoad(d.queue, d.waited)
+		return 0, refuseForLoad(d.queue, d.Waited)
 	}
 	return left, nil
 }
 
-// EndDeferral waits until the deferred requests are read, or until ctx ends. Call it before a server
+// EndDeferral waits until the crowd's requests are read, or until ctx ends. Call it before a server
 // stops, because their connections look idle, and would be closed without a response.
 func (c *Controller) EndDeferral(ctx context.Context) {
 	c.deferralEnded.Store(true)
-	c.awaitEmpty(ctx, c.deferred)
+	c.awaitEmpty(ctx, c.deferred, c.strangers.read)
 }

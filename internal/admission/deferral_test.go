@@ -31,11 +31,11 @@ func TestBacklogStaysUnparsedUntilItIsOld(t *testing.T) {
 func TestOnlyTheFirstPartOfARequestIsDeferred(t *testing.T) {
 	inRounds(t, func(t *testing.T, c *Controller) {
 		_, server, _ := connect(c, false)
-		DeferNextRequest(server, 0)
+		DeferNextRequest(server)
 		for _, want := range []time.Duration{time.Second, 0} {
 			stopRound(c, time.Second)
 			connUnder(server).awaitRead()
-			if got := TakeDeferral(server).waited; got != want {
+			if got := TakeDeferral(server).Waited; got != want {
 				t.Errorf("deferred for %v, want %v", got, want)
 			}
 		}
@@ -45,7 +45,7 @@ func TestOnlyTheFirstPartOfARequestIsDeferred(t *testing.T) {
 func TestEndDeferralWaitsForDeferredRequests(t *testing.T) {
 	inRounds(t, func(t *testing.T, c *Controller) {
 		_, server, _ := connect(c, false)
-		DeferNextRequest(server, 0)
+		DeferNextRequest(server)
 		started := time.Now()
 		stopRound(c, time.Second)
 		go connUnder(server).awaitRead()
@@ -58,14 +58,23 @@ func TestEndDeferralWaitsForDeferredRequests(t *testing.T) {
 }
 
 func TestDeferralIsDeductedFromTheTimeout(t *testing.T) {
-	deferral := Deferral{waited: 3 * time.Second, queue: New(Config{}).deferred}
+	deferral := Deferral{Waited: 3 * time.Second, queue: New(Config{}).deferred}
 	if left, err := deferral.DeductFrom(5 * time.Second); left != 2*time.Second || err != nil {
 		t.Errorf("got %v and %v, want 2s", left, err)
 	}
 	if _, err := deferral.DeductFrom(4 * time.Second); err == nil || err.Code != counter.Overloaded {
 		t.Errorf("with a quarter left, got %v", err)
 	}
-	if left, err := (Deferral{}).DeductFrom(time.Nanosecond); left != time.Nanosecond || err != nil {
-		t.Errorf("without a deferral, got %v and %v", left, err)
+}
+
+func TestHandshakesYieldToTheWholeWait(t *testing.T) {
+	c, now := New(Config{}), time.Now()
+	c.changes[Users].push(&waiter{arrived: now.Add(deferralTime - handshakesYieldAfter)})
+	if share := c.shareLocked(c.strangers.handshake, now); share != handshakesShare {
+		t.Errorf("without deferred requests, the share is %v", share)
+	}
+	c.deferred.push(&waiter{arrived: now.Add(-deferralTime)})
+	if share := c.shareLocked(c.strangers.handshake, now); share != yieldingHandshakesShare {
+		t.Errorf("with deferred requests, the share is %v", share)
 	}
 }

@@ -23,7 +23,7 @@ const (
 	handshakesShare = 4
 	// If the connected viewers are close to their timeout, a stranger's connection only adds to the crowd.
 	yieldingHandshakesShare = 0.5
-	handshakesYieldAfter    = 3 * time.Second
+	handshakesYieldAfter    = 4 * time.Second
 
 	// A refusal costs nearly as much as a success. With an equal share, a crowd that returns at once
 	// would leave no time for successes.
@@ -57,13 +57,13 @@ func (c *Controller) shareLocked(q *queue, now time.Time) float64 {
 		return overdueRefusalsShare
 	case q == c.deferred && (q.longestWait(now) >= deferralTime || c.deferralEnded.Load()):
 		return readsShare
-	case q == c.strangers.handshake && c.crowdBacklogLocked(now) >= handshakesYieldAfter:
+	case q == c.strangers.handshake && c.deferred.longestWait(now)+c.crowdBacklogLocked(now) >= handshakesYieldAfter:
 		return yieldingHandshakesShare
 	}
 	return q.share
 }
 
-// crowdBacklogLocked returns how long the oldest request of a user or visitor has waited.
+// crowdBacklogLocked returns how long the oldest parsed request of a user or visitor has waited.
 func (c *Controller) crowdBacklogLocked(now time.Time) (backlog time.Duration) {
 	for _, class := range []Class{Users, Visitors} {
 		backlog = max(backlog, c.changes[class].longestWait(now), c.reads[class].longestWait(now))

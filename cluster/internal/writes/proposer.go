@@ -182,7 +182,8 @@ func (q *Proposer) Run(ctx context.Context) {
 			}
 		case <-delay.expired:
 			delay.end()
-		case <-overlap.due: // under a crowd, the CPU is the limit, and large batches need less of it
+		case <-overlap.due:
+			// Under a crowd, the CPU is the limit. The batch then waits until it is large enough.
 			overlap.allowed = q.IsCrowded == nil || !q.IsCrowded()
 		}
 		isReady := overlap.allowed || largeEnough(len(next), proposals)
