@@ -51,10 +51,10 @@ const (
 	queueDrainTimeout = time.Second
 )
 
-func (a *admitter) endDeferral(ctx context.Context) {
+func (a *admitter) beginStop(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, readDrainTimeout)
 	defer cancel()
-	a.EndDeferral(ctx)
+	a.BeginStop(ctx)
 }
 
 func (a *admitter) drain(ctx context.Context) {

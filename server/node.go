@@ -434,7 +434,7 @@ func (n *Node) Close(ctx context.Context) error {
 	// End all watches first, so that their clients can resume on other nodes.
 	n.hub.Close()
 	n.stopProvider()
-	n.admitter.endDeferral(ctx)
+	n.admitter.beginStop(ctx)
 	// Requests in flight need Raft, so the servers drain while Raft is still running.
 	if n.redis != nil {
 		n.serving.Go(func() { n.redis.Shutdown(ctx) })

@@ -60,13 +60,13 @@ func (gosched) Settle() { runtime.Gosched() }
 
 // Controller admits the work of one node. It is safe for concurrent use.
 type Controller struct {
-	config        Config
-	procs         int        // GOMAXPROCS
-	Metrics       metric.Set // for the caller to register
-	metrics       metrics
-	addresses     knownAddresses
-	loads         loads
-	deferralEnded atomic.Bool
+	config    Config
+	procs     int        // GOMAXPROCS
+	Metrics   metric.Set // for the caller to register
+	metrics   metrics
+	addresses knownAddresses
+	loads     loads
+	stopping  atomic.Bool
 
 	spareWaiters sync.Pool
 
@@ -206,6 +206,9 @@ func (c *Controller) WatchTurn() time.Duration {
 func (c *Controller) refuse(q *queue, class Class, waited time.Duration) *counter.Error {
 	lacksLeader := q.needsPlaces && c.config.HasLeader != nil && !c.config.HasLeader()
 	c.enter(context.Background(), c.refusals[class], 1)
+	if lacksLeader && c.stopping.Load() {
+		return counter.Errorf(counter.ShuttingDown, "the node is shutting down; ask another node")
+	}
 	if lacksLeader {
 		err := counter.Errorf(counter.NoLeader, "no leader is known; try again, and if this lasts, check that a majority of the nodes is running")
 		err.RetryAfter = retryAfter(0)

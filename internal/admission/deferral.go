@@ -51,9 +51,9 @@ func (d Deferral) DeductFrom(timeout time.Duration) (time.Duration, *counter.Err
 	return left, nil
 }
 
-// EndDeferral waits until the crowd's requests are read, or until ctx ends. Call it before a server
-// stops, because their connections look idle, and would be closed without a response.
-func (c *Controller) EndDeferral(ctx context.Context) {
-	c.deferralEnded.Store(true)
+// BeginStop ends all deferral, and waits until the crowd's requests are read, or until ctx ends. Call it
+// before a server stops, because their connections look idle, and would be closed without a response.
+func (c *Controller) BeginStop(ctx context.Context) {
+	c.stopping.Store(true)
 	c.awaitEmpty(ctx, c.deferred, c.strangers.read)
 }

@@ -18,7 +18,7 @@ func TestBacklogStaysUnparsedUntilItIsOld(t *testing.T) {
 	} {
 		inRounds(t, func(t *testing.T, c *Controller) {
 			if test.stops {
-				c.EndDeferral(t.Context())
+				c.BeginStop(t.Context())
 			}
 			turns := firstRound(c, test.waited, time.Minute, c.deferred, c.changes[Users])
 			if parsed, begun := turns[0], turns[1]; (parsed <= begun) != test.isKept {
@@ -42,7 +42,7 @@ func TestOnlyTheFirstPartOfARequestIsDeferred(t *testing.T) {
 	})
 }
 
-func TestEndDeferralWaitsForDeferredRequests(t *testing.T) {
+func TestBeginStopWaitsForDeferredRequests(t *testing.T) {
 	inRounds(t, func(t *testing.T, c *Controller) {
 		_, server, _ := connect(c, false)
 		DeferNextRequest(server)
@@ -50,7 +50,7 @@ func TestEndDeferralWaitsForDeferredRequests(t *testing.T) {
 		stopRound(c, time.Second)
 		go connUnder(server).awaitRead()
 		time.Sleep(time.Millisecond)
-		c.EndDeferral(t.Context())
+		c.BeginStop(t.Context())
 		if took := time.Since(started); took < time.Second {
 			t.Errorf("it returned after %v, before the request was read", took)
 		}
@@ -77,4 +77,15 @@ func TestHandshakesYieldToTheWholeWait(t *testing.T) {
 	if share := c.shareLocked(c.strangers.handshake, now); share != yieldingHandshakesShare {
 		t.Errorf("with deferred requests, the share is %v", share)
 	}
+}
+
+func TestNodeThatStopsDoesNotBlameTheLeader(t *testing.T) {
+	inRounds(t, func(t *testing.T, c *Controller) {
+		c.config.HasLeader = func() bool { return false }
+		c.BeginStop(t.Context())
+		stopRound(c, 2*time.Second)
+		if _, err := begin(c, Request{Class: Users}, time.Second); err == nil || err.Code != counter.ShuttingDown {
+			t.Errorf("got %v", err)
+		}
+	})
 }

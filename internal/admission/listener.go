@@ -78,6 +78,7 @@ type conn struct {
 	net.Conn
 	controller      *Controller
 	beforeHandshake bool
+	closed          atomic.Bool
 	known           atomic.Bool   // see SetKnown
 	removalsSeen    atomic.Uint64 // see knownAddresses
 	waited          atomic.Int64  // in nanoseconds; see TakeReadWait
@@ -110,7 +111,15 @@ func (c *conn) Read(buffer []byte) (int, error) {
 	default:
 		c.awaitRead()
 	}
+	if n > 0 && c.closed.Load() { // a request that cannot be answered must not begin
+		return 0, net.ErrClosed
+	}
 	return n, err
+}
+
+func (c *conn) Close() error {
+	c.closed.Store(true)
+	return c.Conn.Close()
 }
 
 func (c *conn) awaitRead() {
@@ -118,7 +127,7 @@ func (c *conn) awaitRead() {
 	defer c.waiting.Unlock()
 	q := c.entrance().read
 	isDeferred := c.defersNext.Swap(false) // a large request must not wait there for each of its parts
-	if isDeferred && !c.controller.deferralEnded.Load() {
+	if isDeferred && !c.controller.stopping.Load() {
 		q = c.controller.deferred
 	}
 	waited, _ := c.controller.enterAs(context.Background(), time.Now(), c.waiter, q, 1)

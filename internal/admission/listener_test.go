@@ -68,6 +68,20 @@ func TestConnectionsWaitForTheRound(t *testing.T) {
 	}
 }
 
+func TestRequestOfAClosedConnectionIsNotRead(t *testing.T) {
+	inRounds(t, func(t *testing.T, c *Controller) {
+		client, server, _ := connect(c, false)
+		stopRound(c, time.Second)
+		go func() {
+			_, _ = client.Write([]byte("hello"))
+			_ = server.Close()
+		}()
+		if n, err := server.Read(make([]byte, 5)); n != 0 || !errors.Is(err, net.ErrClosed) {
+			t.Errorf("got %d bytes and %v", n, err)
+		}
+	})
+}
+
 func TestKnownCallersOvertakeStrangers(t *testing.T) {
 	inRounds(t, func(t *testing.T, c *Controller) {
 		_, earlier, _ := connect(c, true)

@@ -55,7 +55,7 @@ func (c *Controller) shareLocked(q *queue, now time.Time) float64 {
 	switch {
 	case slices.Contains(c.refusals[:], q) && q.longestWait(now) >= refusalOverdueAfter:
 		return overdueRefusalsShare
-	case q == c.deferred && (q.longestWait(now) >= deferralTime || c.deferralEnded.Load()):
+	case q == c.deferred && (q.longestWait(now) >= deferralTime || c.stopping.Load()):
 		return readsShare
 	case q == c.strangers.handshake && c.deferred.longestWait(now)+c.crowdBacklogLocked(now) >= handshakesYieldAfter:
 		return yieldingHandshakesShare
