@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -77,15 +78,16 @@ func (c *connection) remoteAddress(r *http.Request) netip.Addr {
 	if c == nil {
 		return parseHop(r.RemoteAddr)
 	}
-	last := c.remote.Load()
-	if last == nil || last.text != r.RemoteAddr {
-		last = &parsedAddress{text: r.RemoteAddr, address: parseHop(r.RemoteAddr)}
-		c.remote.Store(last)
+	first := &c.remote
+	first.once.Do(func() { first.text, first.address = r.RemoteAddr, parseHop(r.RemoteAddr) })
+	if first.text != r.RemoteAddr {
+		return parseHop(r.RemoteAddr)
 	}
-	return last.address
+	return first.address
 }
 
 type parsedAddress struct {
+	once    sync.Once
 	text    string
 	address netip.Addr
 }

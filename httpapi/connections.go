@@ -4,7 +4,6 @@ import (
 	"context"
 	"net"
 	"net/http"
-	"sync/atomic"
 	"time"
 
 	"tally/httpapi/internal/watching"
@@ -24,8 +23,8 @@ type connection struct {
 	*connlimit.Conn                // its rank is connlimit.Busy while it is busy, and otherwise 0
 	pacer           watching.Pacer // shared by the connection's long polls
 	set             *connlimit.Set
-	admitted        bool                          // the node had memory for one of its requests
-	remote          atomic.Pointer[parsedAddress] // see remoteAddress
+	admitted        bool          // the node had memory for one of its requests
+	remote          parsedAddress // see remoteAddress
 	history         requestHistory
 }
 

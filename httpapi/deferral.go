@@ -3,6 +3,7 @@ package httpapi
 import (
 	"cmp"
 	"net/http"
+	"sync"
 
 	"tally/counter"
 	"tally/identity"
@@ -11,19 +12,29 @@ import (
 
 // requestHistory is what the requests of a connection have shown about its client.
 type requestHistory struct {
+	mu        sync.Mutex // with a program's middleware, a call can outlast its response
 	user      string
 	shared    bool // with other users, a service or a probe, or by a proxy
 	impatient bool // a timeout was too short for a deferral
 }
 
+func (h *requestHistory) recordShortTimeout() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.impatient = true
+}
+
 // deferNextRequest lets the next request wait unparsed in a crowd, if the connection belongs to one
 // user. On a shared connection, that request could be a gift.
 func (c *call) deferNextRequest() {
-	if c.conn == nil || c.conn.history.shared {
+	if c.conn == nil {
 		return
 	}
 	h, p := &c.conn.history, &c.caller.Principal
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	switch {
+	case h.shared:
 	case c.route.isUrgent() || isForwarded(c.r.Header):
 		h.shared = true
 	case p.Role == "" || p.IsVisitor(): // a user's browser also sends requests without the token
@@ -51,7 +62,7 @@ func (c *call) deductDeferral() (refusal *counter.Error) {
 	longest := c.handler.config.RequestTimeout
 	timeout := min(cmp.Or(c.caller.Timeout, longest), longest)
 	if timeout < admission.DeferredTimeoutMin {
-		c.conn.history.impatient = true
+		c.conn.history.recordShortTimeout()
 	}
 	if c.deferral.Waited > 0 {
 		c.caller.Timeout, refusal = c.deferral.DeductFrom(timeout)

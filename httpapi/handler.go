@@ -49,6 +49,7 @@ type Handler struct {
 	requestIDs      atomic.Uint64
 
 	origin atomic.Pointer[origin] // see knownOrigin
+	dates  dateCache
 
 	calls sync.Pool // of *call
 }

@@ -1,0 +1,25 @@
+package httpapi
+
+import (
+	"net/http"
+	"sync/atomic"
+	"time"
+)
+
+// dateCache formats the header Date once a second. net/http would do that for each response.
+type dateCache struct{ last atomic.Pointer[formattedDate] }
+
+type formattedDate struct {
+	second int64
+	header []string
+}
+
+// headerAt returns a value that responses share, so it must not be changed.
+func (d *dateCache) headerAt(now time.Time) []string {
+	date := d.last.Load()
+	if date == nil || date.second != now.Unix() {
+		date = &formattedDate{second: now.Unix(), header: []string{now.UTC().Format(http.TimeFormat)}}
+		d.last.Store(date)
+	}
+	return date.header
+}
