@@ -84,11 +84,8 @@ func (s *streams) open(t *testing.T, target string, headers ...string) *stream {
 	}
 	lines := bufio.NewScanner(response.Body)
 	lines.Buffer(nil, 16<<20)
-	hangUp := func() {
-		cancel() // since Go 1.27, Close alone reads on to reuse the connection
-		_ = response.Body.Close()
-	}
-	return &stream{t: t, header: response.Header, lines: lines, close: hangUp}
+	// Since Go 1.27, Body.Close can read on for 50 ms to reuse the connection, even after cancel.
+	return &stream{t: t, header: response.Header, lines: lines, close: cancel}
 }
 
 // next returns the next message. ok is false at the end of the stream.
