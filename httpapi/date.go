@@ -14,6 +14,16 @@ type formattedDate struct {
 	header []string
 }
 
+// smallMapEntries is how many entries a map has before Go moves them to a table.
+const smallMapEntries = 8
+
+// addTo leaves a large header to net/http. Growing the map would cost far more than formatting a date.
+func (d *dateCache) addTo(header http.Header) {
+	if len(header) < smallMapEntries {
+		header["Date"] = d.headerAt(time.Now())
+	}
+}
+
 // headerAt returns a value that responses share, so it must not be changed.
 func (d *dateCache) headerAt(now time.Time) []string {
 	date := d.last.Load()

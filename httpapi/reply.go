@@ -57,10 +57,10 @@ func (c *call) replyWith(status int, contentType []string, body []byte) *counter
 	if c.caller.UnderLimit() {
 		c.conn.setBusy(false) // the client can block the write by not reading
 	}
-	if c.conn != nil {
-		header["Date"] = c.handler.dates.headerAt(time.Now())
-	}
 	c.reportDelay()
+	if c.conn != nil {
+		c.handler.dates.addTo(header)
+	}
 	c.status = status
 	c.boundWrite()
 	c.w.WriteHeader(status)
