@@ -50,6 +50,14 @@ func TestBatchesShareWrites(t *testing.T) {
 	}
 }
 
+func proposeTogether(t *testing.T, leader *clustertest.Node, changes int) {
+	mutations := slices.Repeat([]*counter.Mutation{increaseOf(group)}, changes)
+	_, errs := leader.Process().Cluster().ProposeAll(t.Context(), mutations)
+	if err := cmp.Or(errs...); err != nil {
+		t.Error(err)
+	}
+}
+
 // Changes can miss one message to the followers. They must not also wait for an earlier, larger batch.
 func TestBatchesOverlapBetweenDistantNodes(t *testing.T) {
 	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
@@ -61,23 +69,42 @@ func TestBatchesOverlapBetweenDistantNodes(t *testing.T) {
 		writes := slowLog(leader, 0)
 		var callers sync.WaitGroup
 		defer callers.Wait()
-		propose := func(changes int) {
-			mutations := slices.Repeat([]*counter.Mutation{increaseOf(group)}, changes)
-			_, errs := leader.Process().Cluster().ProposeAll(t.Context(), mutations)
-			if err := cmp.Or(errs...); err != nil {
-				t.Error(err)
-			}
-		}
 		for _, step := range []struct {
 			changes   int
 			isWritten bool
 		}{{200, true}, {63, false}, {1, true}} {
 			before := writes()
-			callers.Go(func() { propose(step.changes) })
+			callers.Go(func() { proposeTogether(t, leader, step.changes) })
 			time.Sleep(20 * time.Millisecond)
 			if got := writes() > before; got != step.isWritten {
 				t.Errorf("after %d more changes, the log was written: %v", step.changes, got)
 			}
+		}
+	})
+}
+
+func TestBatchesDoNotOverlapInACrowd(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		c.WaitAgree()
+		for _, follower := range c.Others(leader) {
+			c.Delay(leader, follower, 100*time.Millisecond)
+		}
+		writes := slowLog(leader, 0)
+		var callers sync.WaitGroup
+		defer callers.Wait()
+		for i := range 1200 { // more than the node has places for
+			header := map[string]string{"X-Tally-User": fmt.Sprint("u", i)}
+			callers.Go(func() { leader.DoWith(header, "GET", "/v1/groups/g/counters", "") })
+		}
+		callers.Go(func() { proposeTogether(t, leader, 200) })
+		time.Sleep(50 * time.Millisecond)
+
+		before := writes()
+		callers.Go(func() { proposeTogether(t, leader, 64) })
+		time.Sleep(20 * time.Millisecond)
+		if writes() > before {
+			t.Error("a small batch was written while a larger one was in flight")
 		}
 	})
 }

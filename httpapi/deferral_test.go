@@ -3,6 +3,7 @@ package httpapi_test
 import (
 	"bufio"
 	"net/http"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -95,6 +96,27 @@ func TestOnlyTheConnectionOfOneUserIsDeferred(t *testing.T) {
 					t.Errorf("got %d: %s", last.status, last.body)
 				}
 			})
+		})
+	}
+}
+
+func TestDeferredChangeCountsOnlyIfItSucceeds(t *testing.T) {
+	const likeOfAnn = "POST /v1/groups/g/counters/likes/increase" + httpHead + "User: ann\r\n"
+	for _, test := range []struct {
+		timeout string
+		status  int
+		want    string
+	}{
+		{"1200ms", http.StatusServiceUnavailable, `"likes":1}`},
+		{"5s", http.StatusOK, `"likes":2}`},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			exchange := heldConnection(t, []string{likeOfAnn}, nil)
+			like := exchange(likeOfAnn + "X-Tally-Timeout: " + test.timeout + "\r\n")
+			read := exchange(readOfService)
+			if like.status != test.status || !strings.Contains(read.body, test.want) {
+				t.Errorf("%+v: got %s, and then %s", test, like.body, read.body)
+			}
 		})
 	}
 }

@@ -2,6 +2,7 @@ package server_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -12,15 +13,16 @@ import (
 )
 
 // tapLike lets each user of a crowd like once. The returned function waits for the responses. Those
-// that fail must have the error code.
-func tapLike(t *testing.T, n *clustertest.Node, users int, timeout, code string) (wait func()) {
+// that fail must have one of the error codes.
+func tapLike(t *testing.T, n *clustertest.Node, users int, timeout string, codes ...string) (wait func()) {
 	var crowd sync.WaitGroup
 	for i := range users {
 		crowd.Go(func() {
 			header := map[string]string{identity.UserHeader: fmt.Sprint("u", i), "X-Tally-Timeout": timeout}
 			reply := n.DoWith(header, "POST", "/v1/groups/live/counters/likes/increase", "")
-			if !reply.OK() && !strings.Contains(reply.String(), code) {
-				t.Errorf("got %v, want %s", reply, code)
+			code, _, _ := strings.Cut(reply.String(), ":")
+			if !reply.OK() && !slices.Contains(codes, code) {
+				t.Errorf("got %v, want success or one of %q", reply, codes)
 			}
 		})
 	}
@@ -34,7 +36,7 @@ func TestGiftOvertakesLikes(t *testing.T) {
 		for _, follower := range c.Others(leader) {
 			c.Delay(leader, follower, 100*time.Millisecond)
 		}
-		wait := tapLike(t, leader, users, "5s", "no error")
+		wait := tapLike(t, leader, users, "5s")
 		time.Sleep(time.Millisecond)
 		if gift := leader.Increase("live", "gifts", 1); !gift.OK() {
 			t.Error(gift)
@@ -63,7 +65,7 @@ func TestCrowdWithoutALeader(t *testing.T) {
 		}
 		wait()
 
-		wait = tapLike(t, follower, users, "5s", "no error")
+		wait = tapLike(t, follower, users, "5s")
 		c.Heal()
 		wait()
 		c.WaitAgree()
@@ -79,11 +81,30 @@ func TestBurstAtADistantNodeThatStops(t *testing.T) {
 		c.WaitAgree()
 		follower := c.Others(leader)[0]
 		c.Delay(leader, follower, 100*time.Millisecond)
-		wait := tapLike(t, follower, 2000, "1s", "no error")
+		wait := tapLike(t, follower, 2000, "1s")
 		time.Sleep(time.Millisecond)
 		if err := follower.Close(); err != nil {
 			t.Error(err)
 		}
 		wait()
+	})
+}
+
+func TestNodeThatStopsSendsItsQueueElsewhere(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		follower := c.Others(c.WaitLeader())[0]
+		c.WaitAgree()
+		c.Isolate(follower)
+		c.WaitFor("the loss of the leader", func() bool { return follower.LeaderID() == "" })
+
+		waitForCrowd := tapLike(t, follower, 1100, "800ms", "no_leader", "shutting_down") // takes all places
+		time.Sleep(time.Millisecond)
+		waitForQueued := tapLike(t, follower, 1, "300ms", "shutting_down")
+		time.Sleep(time.Millisecond)
+		if err := follower.Close(); err != nil {
+			t.Error(err)
+		}
+		waitForQueued()
+		waitForCrowd()
 	})
 }
