@@ -79,11 +79,25 @@ func (c connections) drain(writeTimeout time.Duration) {
 	}
 }
 
-// endUnlessBusy closes all connections that are not busy, such as those with an unfinished body.
-func (c connections) endUnlessBusy() {
-	for conn := range c.All {
-		if conn.Rank.Load() == 0 {
-			conn.Abort()
+// endStalled closes connections that are not busy, such as those with an unfinished body or an unread
+// response. It looks twice within the timeout, because a user's connection is also not busy while its
+// response is written. It returns when ctx ends.
+func (c connections) endStalled(ctx context.Context, timeout time.Duration) {
+	ticker := time.NewTicker(timeout / 2)
+	defer ticker.Stop()
+	wasUnused := map[*connlimit.Conn]bool{}
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+		}
+		for conn := range c.All {
+			isUnused := conn.Rank.Load() == 0
+			if isUnused && wasUnused[conn] {
+				conn.Abort()
+			}
+			wasUnused[conn] = isUnused
 		}
 	}
 }

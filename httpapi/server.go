@@ -154,8 +154,10 @@ func (s *Server) Shutdown(ctx context.Context) error {
 		<-s.done // no more connections are accepted
 		s.connections.drain(drainTimeout)
 	})
-	defer time.AfterFunc(drainTimeout, s.connections.endUnlessBusy).Stop()
+	draining, cancel := context.WithCancel(ctx)
+	drained.Go(func() { s.connections.endStalled(draining, drainTimeout) })
 	err := s.http.Shutdown(ctx)
+	cancel()
 	err = errors.Join(err, s.Close())
 	drained.Wait()
 	return err

@@ -19,6 +19,7 @@ import (
 
 	"tally/counter"
 	"tally/httpapi"
+	"tally/identity"
 	"tally/internal/testkit/pipenet"
 )
 
@@ -177,6 +178,52 @@ func TestShutdownDoesNotWaitForUnfinishedRequests(t *testing.T) {
 			t.Errorf("the request in progress got %d", response.StatusCode)
 		}
 	})
+}
+
+// In a crowd, some response is being written at any moment of a shutdown.
+func TestShutdownLetsAUserReadALateResponse(t *testing.T) {
+	for _, ready := range []time.Duration{499 * time.Millisecond, 999 * time.Millisecond, 1499 * time.Millisecond} {
+		synctest.Test(t, func(t *testing.T) {
+			conn, stopped := shutdownDuringAReadOfAUser(t, ready)
+			time.Sleep(ready + 400*time.Millisecond)
+			receiveReply(t, bufio.NewReader(conn)).ok()
+			if err := <-stopped; err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
+func TestShutdownDoesNotWaitForAUserWhoIgnoresALateResponse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		_, stopped := shutdownDuringAReadOfAUser(t, 1200*time.Millisecond)
+		if err := <-stopped; err != nil || time.Since(began) > 3*time.Second {
+			t.Errorf("shutdown took %v: %v", time.Since(began), err)
+		}
+	})
+}
+
+// shutdownDuringAReadOfAUser returns a connection without buffers, whose response is ready after a time.
+func shutdownDuringAReadOfAUser(t *testing.T, ready time.Duration) (net.Conn, <-chan error) {
+	a := newAPI(t, func(c *httpapi.Config) {
+		c.Authenticate = func(http.Header) (identity.Principal, error) {
+			return identity.Principal{User: "ann", Role: identity.RoleUser, Limited: true}, nil
+		}
+	})
+	a.backend.fail = func(context.Context) error {
+		time.Sleep(ready)
+		return nil
+	}
+	listener := &pipes{accepted: make(chan net.Conn), closed: make(chan struct{})}
+	server := httpapi.Open(httpapi.ServerConfig{Handler: a.handler, Listener: listener})
+	client, node := net.Pipe()
+	listener.accepted <- node
+	send(t, client, "GET /v1/groups/g/counters HTTP/1.1\r\nHost: h\r\n\r\n")
+	synctest.Wait()
+	stopped := make(chan error, 1)
+	go func() { stopped <- server.Shutdown(t.Context()) }()
+	return client, stopped
 }
 
 // TestNewClientsAreAnsweredWhereIdleOnesFillTheServer: idle connections are closed for
