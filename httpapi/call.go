@@ -138,9 +138,6 @@ func (c *call) run(ec echo.Context) *counter.Error {
 	if err := c.decodeHeaders(); err != nil {
 		return err
 	}
-	if err := c.deductDeferral(); err != nil {
-		return err
-	}
 	// A CORS preflight request carries the query of the actual request, so its query is ignored.
 	if c.route.method != http.MethodOptions {
 		if err := c.query.decode(rawQuery, c.route.query); err != nil {
@@ -152,6 +149,9 @@ func (c *call) run(ec echo.Context) *counter.Error {
 	}
 	c.received = time.Now().Add(-c.conn.takeReadWait())
 	c.conn.setBusy(c.route.action != anyone)
+	if err := c.deductDeferral(); err != nil {
+		return err
+	}
 	return c.route.handle(c)
 }
 

@@ -28,8 +28,8 @@ func DeferNextRequest(connection net.Conn) {
 
 // A Deferral is the time for which a request has waited unparsed.
 type Deferral struct {
-	Waited time.Duration
-	queue  *queue
+	Waited     time.Duration
+	controller *Controller
 }
 
 // TakeDeferral returns the deferral of the request that a connection has just received.
@@ -38,15 +38,15 @@ func TakeDeferral(connection net.Conn) Deferral {
 	if c == nil {
 		return Deferral{}
 	}
-	return Deferral{Waited: time.Duration(c.deferredFor.Swap(0)), queue: c.controller.deferred}
+	return Deferral{Waited: time.Duration(c.deferredFor.Swap(0)), controller: c.controller}
 }
 
-// DeductFrom returns what is left of a client's timeout, so that the client still gets its response. If
-// too little is left, it refuses the request. The error is definite.
+// DeductFrom returns what is left of a user's timeout, so that the client still gets its response. If
+// too little is left, it waits for the turn of a refusal. The error is definite.
 func (d Deferral) DeductFrom(timeout time.Duration) (time.Duration, *counter.Error) {
 	left := timeout - d.Waited
 	if left <= timeout/timeoutParts {
-		return 0, refuseForLoad(d.queue, d.Waited)
+		return 0, d.controller.refuse(d.controller.deferred, Users, d.Waited)
 	}
 	return left, nil
 }

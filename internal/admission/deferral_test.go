@@ -58,13 +58,27 @@ func TestBeginStopWaitsForDeferredRequests(t *testing.T) {
 }
 
 func TestDeferralIsDeductedFromTheTimeout(t *testing.T) {
-	deferral := Deferral{Waited: 3 * time.Second, queue: New(Config{}).deferred}
+	deferral := Deferral{Waited: 3 * time.Second, controller: New(Config{})}
 	if left, err := deferral.DeductFrom(5 * time.Second); left != 2*time.Second || err != nil {
 		t.Errorf("got %v and %v, want 2s", left, err)
 	}
 	if _, err := deferral.DeductFrom(4 * time.Second); err == nil || err.Code != counter.Overloaded {
 		t.Errorf("with a quarter left, got %v", err)
 	}
+}
+
+func TestDeferredRefusalWaitsWithOtherRefusals(t *testing.T) {
+	inRounds(t, func(t *testing.T, c *Controller) {
+		_, server, _ := connect(c, false)
+		deferral := TakeDeferral(server)
+		deferral.Waited = time.Second
+		stopRound(c, time.Second)
+		go func() { _, _ = deferral.DeductFrom(time.Second) }()
+		time.Sleep(time.Millisecond)
+		if !c.hasWaiters([]*queue{c.refusals[Users]}) {
+			t.Error("the refusal does not yield to successes")
+		}
+	})
 }
 
 func TestHandshakesYieldToTheWholeWait(t *testing.T) {
