@@ -10,6 +10,13 @@ import (
 	"tally/service"
 )
 
+// probeStarts are the first bytes of the requests with which a node is monitored.
+var probeStarts = [][]byte{
+	[]byte("GET /readyz"), []byte("HEAD /readyz"),
+	[]byte("GET /livez"), []byte("HEAD /livez"),
+	[]byte("GET /metrics"),
+}
+
 // isUrgent reports whether operators need the route during an overload.
 func (rt *route) isUrgent() bool {
 	switch rt.action {

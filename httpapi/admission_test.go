@@ -13,11 +13,13 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/prometheus/client_golang/prometheus"
 
 	"tally/counter"
 	"tally/httpapi"
 	"tally/internal/admission"
 	"tally/internal/testkit/admissiontest"
+	"tally/internal/testkit/metrictest"
 	"tally/service"
 )
 
@@ -68,6 +70,35 @@ func (r reply) isOverloaded() {
 	seconds, _ := strconv.Atoi(r.header.Get("Retry-After"))
 	if seconds < 1 || seconds > 10 || !strings.Contains(r.body, `"definite":true`) {
 		r.t.Errorf("got Retry-After %d and %s", seconds, r.body)
+	}
+}
+
+// A proxy checks a node on a new connection, from the address of its crowd.
+func TestProbeOnANewConnectionHasItsOwnQueue(t *testing.T) {
+	for _, test := range []struct {
+		earlier []string
+		request string
+		turns   float64
+	}{
+		{nil, "GET /readyz", 1},
+		{nil, "GET /readyz/writes", 1},
+		{nil, "GET /livez", 1},
+		{nil, "GET /metrics", 1},
+		{nil, "GET /v1/groups/readyz/counters", 0},
+		{[]string{readOfAnn}, "GET /readyz", 0}, // later bytes could be part of a body
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			registry := prometheus.NewRegistry()
+			exchange := heldConnection(t, test.earlier, func(c *admission.Controller) {
+				if err := c.Metrics.Register(registry); err != nil {
+					t.Fatal(err)
+				}
+			})
+			exchange(test.request + httpHead).ok()
+			if got := metrictest.Value(t, registry, "tally_admission_wait_seconds", "read_probe"); got != test.turns {
+				t.Errorf("%+v: got %v turns", test, got)
+			}
+		})
 	}
 }
 

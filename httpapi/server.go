@@ -66,7 +66,7 @@ func Open(config ServerConfig) *Server {
 	open := cmp.Or(config.Budget, connlimit.NewBudget(config.ConnectionsMax)).NewSet("tally_http_connections_evicted_total")
 	s := &Server{listener: nonblock.Listener(config.Listener), connections: connections{open}, tls: config.TLS, done: make(chan struct{})}
 	if config.Admission != nil {
-		s.listener = config.Admission.Listener(s.listener, s.tls != nil)
+		s.listener = config.Admission.Listener(s.listener, s.tls != nil, probeStarts...)
 	}
 	if config.Registerer != nil {
 		config.Registerer.MustRegister(s.connections.Evictions)

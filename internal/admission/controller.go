@@ -73,6 +73,7 @@ type Controller struct {
 	mu                     sync.Mutex
 	accept, watch, replies *queue
 	deferred               *queue // see DeferNextRequest
+	probes                 *queue // see Listener
 	strangers, known       entrance
 	changes, reads         [classes]*queue // apart, so that reads continue while a disk stalls
 	requests               []*queue        // all changes and reads
@@ -107,6 +108,7 @@ func New(config Config) *Controller {
 	c.accept = c.addQueue("accept", acceptsShare)
 	c.known, c.strangers = c.addEntrance("_known"), c.addEntrance("")
 	c.deferred = c.addQueue("read_deferred", deferredShare)
+	c.probes = c.addQueue("read_probe", requestsShare)
 	c.replies = c.addQueue("reply", repliesShare)
 	c.watch = c.addQueue("watch", watchesShare)
 	for class, name := range [classes]string{"services", "users", "visitors"} {

@@ -1,11 +1,13 @@
 package admission
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"net"
 	"os"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -39,14 +41,18 @@ func (c *Controller) addEntrance(suffix string) entrance {
 
 // Listener returns a listener whose connections take a turn whenever they have received something.
 // encrypted says that the caller puts TLS on top of it.
-func (c *Controller) Listener(l net.Listener, encrypted bool) net.Listener {
-	return &listener{Listener: l, controller: c, encrypted: encrypted}
+//
+// A connection whose first bytes are one of the probes has its own queue for them. A proxy's health
+// checks come from the same address as its crowd, and if they time out, it takes all nodes for dead.
+func (c *Controller) Listener(l net.Listener, encrypted bool, probes ...[]byte) net.Listener {
+	return &listener{Listener: l, controller: c, encrypted: encrypted, probes: probes}
 }
 
 type listener struct {
 	net.Listener
 	controller *Controller
 	encrypted  bool
+	probes     [][]byte
 	accepted   atomic.Int64
 }
 
@@ -65,7 +71,7 @@ func (l *listener) Accept() (net.Conn, error) {
 		}
 		known := c.addresses.has(addressOf(accepted))
 		if known || c.hasMemoryForStranger() {
-			paced := &conn{Conn: accepted, controller: c, beforeHandshake: l.encrypted, waiter: newWaiter()}
+			paced := &conn{Conn: accepted, controller: c, beforeHandshake: l.encrypted, probes: l.probes, waiter: newWaiter()}
 			paced.known.Store(known)
 			return paced, nil
 		}
@@ -78,6 +84,7 @@ type conn struct {
 	net.Conn
 	controller      *Controller
 	beforeHandshake bool
+	probes          [][]byte // nil after the first bytes
 	closed          atomic.Bool
 	known           atomic.Bool   // see SetKnown
 	removalsSeen    atomic.Uint64 // see knownAddresses
@@ -108,13 +115,22 @@ func (c *conn) Read(buffer []byte) (int, error) {
 		if !c.awaitHandshake() {
 			return 0, errHandshakeRefused
 		}
+	case c.startsProbe(buffer[:n]):
+		c.controller.enter(context.Background(), c.controller.probes, 1)
 	default:
 		c.awaitRead()
+	}
+	if n > 0 && c.probes != nil {
+		c.probes = nil
 	}
 	if n > 0 && c.closed.Load() { // a request that cannot be answered must not begin
 		return 0, net.ErrClosed
 	}
 	return n, err
+}
+
+func (c *conn) startsProbe(received []byte) bool {
+	return slices.ContainsFunc(c.probes, func(probe []byte) bool { return bytes.HasPrefix(received, probe) })
 }
 
 func (c *conn) Close() error {
