@@ -12,6 +12,7 @@ releases=(
   0.11.0-11e2d74144dc90c962c5b7235395738532ce46bf
   0.12.0-41b81a88daa39457b22b90778fcd9228782d816d
   0.13.0-4a324ed746fa89229893870f55f530220513f081
+  0.14.0-accc23773a4825f0b06c37f6f36517f2d8148ff4
 )
 
 # The directories stay, because Go's build cache finds a package only under the same path.
