@@ -1,7 +1,7 @@
 // What the hooks and the elements display. Those that show the same part share one store, and the
 // client combines the live queries of all stores.
 
-import { QUEUED, SETTLED, amountOf } from './calls/queued.js'
+import { QUEUED, SETTLED, amountOf } from './pagequeue/queued.js'
 import { CLICK } from './names.js'
 import { Unseen } from './unseen.js'
 
@@ -166,7 +166,7 @@ class Store {
     this.#update({ result: this.state.result })
   }
 
-  /** @returns {import('./calls/queued.js').Queued | undefined} missing in a client of an earlier version */
+  /** @returns {import('./pagequeue/queued.js').Queued | undefined} missing in a client of an earlier version */
   get #queue() {
     return Reflect.get(this.#tally, QUEUED)
   }

@@ -1,6 +1,6 @@
 import { Caller } from './calls/caller.js'
 import { Clock } from './calls/clock.js'
-import { Queued } from './calls/queued.js'
+import { Queued } from './pagequeue/queued.js'
 import { Emitter } from './emitter.js'
 import { TallyError, notReady } from './errors.js'
 import { Credentials, isSameUser } from './identity/credentials.js'

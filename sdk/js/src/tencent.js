@@ -1,7 +1,7 @@
 // The names, results and codes of Tencent Cloud Chat's Web SDK: docs/using/original-api.md.
 
-import { batchRequest, decodeResult, singleRequest, withoutOperation } from './calls/change.js'
-import { onceOf } from './calls/once.js'
+import { batchRequest, decodeResult, singleRequest, withoutOperation } from './requests/change.js'
+import { onceOf } from './requests/once.js'
 import { Client, assemble } from './client.js'
 import { TallyError, givenUp } from './errors.js'
 import { TYPES } from './names.js'

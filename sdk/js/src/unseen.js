@@ -4,7 +4,7 @@
 // is credited to the increases that were sent. If it was somebody else's, the sum is too low until
 // the user's own rise arrives. That is better than showing a click twice.
 
-/** @typedef {import('./calls/queued.js').Change} Change */
+/** @typedef {import('./pagequeue/queued.js').Change} Change */
 
 // How long the stream gets to bring an increase that has left the queue. Then a read decides.
 const STREAM_MS = 1000

@@ -1,9 +1,9 @@
-// Random visits, checked against the seven rules at the top of src/calls/queue.js.
+// Random visits, checked against the seven rules at the top of src/pagequeue/queue.js.
 // TALLY_SEED repeats a visit, and TALLY_VISITS sets their number.
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { QUEUED } from '../src/calls/queued.js'
+import { QUEUED } from '../src/pagequeue/queued.js'
 import { Stores } from '../src/optimistic.js'
 import { Browser, problem } from './browser.js'
 import { chanceOf, seedsOf } from './fakenode.js'

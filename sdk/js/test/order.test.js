@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { conflict } from '../src/calls/operations.js'
-import { Pace } from '../src/calls/pace.js'
-import { QUEUED } from '../src/calls/queued.js'
+import { conflict } from '../src/pagequeue/operations.js'
+import { Pace } from '../src/pagequeue/pace.js'
+import { QUEUED } from '../src/pagequeue/queued.js'
 import { mintUUIDv7 } from '../src/calls/uuidv7.js'
 import { connect } from '../src/index.js'
 import { Stores } from '../src/optimistic.js'

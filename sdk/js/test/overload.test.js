@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { test } from 'node:test'
-import { Backlog } from '../src/calls/backlog.js'
-import { Limit, REQUESTS_MAX } from '../src/calls/limit.js'
+import { Backlog } from '../src/batching/backlog.js'
+import { Limit, REQUESTS_MAX } from '../src/batching/limit.js'
 import { Scope } from '../src/scope.js'
 import { BusyCluster } from './busycluster.js'
 

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { parseDuration } from '../src/calls/contributions.js'
+import { parseDuration } from '../src/requests/contributions.js'
 import { connect } from '../src/index.js'
 import { FakeNode, json, problem, reset, silence, until } from './fakenode.js'
 

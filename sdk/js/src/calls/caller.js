@@ -48,7 +48,7 @@ export class Caller {
   #clock
   #attemptMs
   #unauthenticated
-  /** @type {import('./dispatcher.js').Dispatcher | undefined} */
+  /** @type {import('../batching/dispatcher.js').Dispatcher | undefined} */
   #dispatcher
   /** @type {Set<Scope>} Node.js would warn if the pauses of many calls listened to one signal */
   #pauses = new Set()
@@ -66,7 +66,7 @@ export class Caller {
     this.#unauthenticated = unauthenticated
   }
 
-  /** @param {import('./dispatcher.js').Dispatcher} dispatcher sends all attempts from now on */
+  /** @param {import('../batching/dispatcher.js').Dispatcher} dispatcher sends all attempts from now on */
   limitBy(dispatcher) {
     this.#dispatcher = dispatcher
   }

@@ -3,19 +3,19 @@ import { CLICK } from '../names.js'
 import { checkIdempotencyKey, checkOptions } from '../parameters.js'
 import { inPage } from '../runtime.js'
 import { Scope } from '../scope.js'
-import { batchRequest, byCaller, decodeResult } from './change.js'
-import { changeOnce, onceOf } from './once.js'
-import { ChangeQueue } from './queue.js'
-import { Repeats } from './repeats.js'
-import { Sender } from './sender.js'
-import { encodeCall } from './short.js'
+import { batchRequest, byCaller, decodeResult } from '../requests/change.js'
+import { changeOnce, onceOf } from '../requests/once.js'
+import { ChangeQueue } from '../pagequeue/queue.js'
+import { Repeats } from '../pagequeue/repeats.js'
+import { Sender } from '../pagequeue/sender.js'
+import { encodeCall } from '../requests/short.js'
 
 /**
  * @typedef {import('../../types/index.d.ts').CallOptions} CallOptions
  * @typedef {import('../../types/index.d.ts').ChangeOptions} ChangeOptions
  * @typedef {import('../identity/credentials.js').Identity} Identity
  * @typedef {import('../transport/request.js').Request} Request
- * @typedef {import('./change.js').Operation} Operation
+ * @typedef {import('../requests/change.js').Operation} Operation
  *
  * @typedef {object} Change
  * @property {Operation[]} operations
@@ -44,7 +44,7 @@ export class Calls {
    * @param {import('../session.js').Session} session
    * @param {import('../subscribe/following.js').Following} following
    * @param {boolean} guest the client has the option guest
-   * @param {import('./batching.js').Batching} batching
+   * @param {import('../batching/batching.js').Batching} batching
    */
   constructor(session, following, guest, { reads, dispatcher, bulks, proves, separate = false }) {
     if (dispatcher) session.caller.limitBy(dispatcher)
@@ -99,14 +99,14 @@ export class Calls {
    * Makes a read that can share a query with others.
    *
    * @param {CallOptions | undefined} options
-   * @param {(identity: Identity) => import('./reads.js').Read} read
+   * @param {(identity: Identity) => import('../batching/reads.js').Read} read
    */
   async combine(options, read) {
     return this.#run(options, (identity, scope) => this.#readCombined(read(identity), identity, scope))
   }
 
   /**
-   * @param {import('./reads.js').Read} read
+   * @param {import('../batching/reads.js').Read} read
    * @param {Identity} identity
    * @param {import('../scope.js').Scope} scope
    */
@@ -169,7 +169,7 @@ export class Calls {
    *
    * @param {Operation[]} given
    * @param {(operations: Operation[]) => Request} requestOf
-   * @param {Omit<ChangeOptions, 'once'> & {once?: import('./once.js').Once, patient?: boolean, click?: boolean}} options patient waits if the user is over the rate limit
+   * @param {Omit<ChangeOptions, 'once'> & {once?: import('../requests/once.js').Once, patient?: boolean, click?: boolean}} options patient waits if the user is over the rate limit
    * @returns {Promise<any[]>} the result of each operation
    */
   async change(given, requestOf, { once, ...options }) {

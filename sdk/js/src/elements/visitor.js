@@ -1,7 +1,7 @@
 import { Calls } from '../calls/calls.js'
-import { query } from '../calls/queries.js'
-import { QUEUED } from '../calls/queued.js'
-import { Reads } from '../calls/reads.js'
+import { query } from '../requests/queries.js'
+import { QUEUED } from '../pagequeue/queued.js'
+import { Reads } from '../batching/reads.js'
 import { Session } from '../session.js'
 import { LiveQueries } from '../subscribe/live.js'
 
@@ -50,12 +50,12 @@ export class Visitor {
     return this.#calls.changeShort({ op: 'increase', group, key })
   }
 
-  /** @type {import('../calls/contributions.js').Contributions['contribute']} */
+  /** @type {import('../requests/contributions.js').Contributions['contribute']} */
   contribute(group, key, options) {
     return this.#calls.changeShort({ ...options, op: 'contribute', group, key })
   }
 
-  /** @type {import('../calls/contributions.js').Contributions['withdraw']} */
+  /** @type {import('../requests/contributions.js').Contributions['withdraw']} */
   withdraw(group, key, options) {
     return this.#calls.changeShort({ ...options, op: 'withdraw', group, key })
   }

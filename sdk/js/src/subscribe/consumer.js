@@ -28,7 +28,7 @@ const CURSOR = /^([0-9]+(?:-[0-9a-f]+)?)(?:\+([0-9]+))?$/
 
 /**
  * @param {import('../session.js').Session} session
- * @param {import('../calls/counters.js').Counters} counters
+ * @param {import('../requests/counters.js').Counters} counters
  * @param {string} prefix
  * @param {import('../../types/index.d.ts').ChangesOptions & {once?: boolean}} [options]
  */

@@ -1,12 +1,12 @@
-import { PartList, checkQuery, withDefaultUser, withMine } from '../calls/queries.js'
-import { GATHER_MS } from '../calls/reads.js'
+import { PartList, checkQuery, withDefaultUser, withMine } from '../requests/queries.js'
+import { GATHER_MS } from '../batching/reads.js'
 import { checkCallback, checkOptions } from '../parameters.js'
 import { pause } from '../scope.js'
 import { watchQuery } from './query.js'
 
 /**
  * @typedef {import('../errors.js').TallyError} TallyError
- * @typedef {import('../calls/queries.js').Part} Part
+ * @typedef {import('../requests/queries.js').Part} Part
  *
  * @typedef {object} Listener
  * @property {Part[]} parts

@@ -1,8 +1,8 @@
 // Live queries that poll public URLs, so that a cache can answer for the nodes.
 
-import { decodePart } from '../calls/queries.js'
-import { contributorsPath, isPage, rankQuery, rankingPath } from '../calls/rankings.js'
-import { areCounters } from '../calls/replies.js'
+import { decodePart } from '../requests/queries.js'
+import { contributorsPath, isPage, rankQuery, rankingPath } from '../requests/rankings.js'
+import { areCounters } from '../requests/replies.js'
 import { TallyError } from '../errors.js'
 import { TIMEOUT_MAX_MS, groupPath, withQuery } from '../parameters.js'
 import { Scope, pause } from '../scope.js'
@@ -10,7 +10,7 @@ import { Floor } from './floor.js'
 import { Subscription } from './subscription.js'
 
 /**
- * @typedef {import('../calls/queries.js').Part} Part
+ * @typedef {import('../requests/queries.js').Part} Part
  * @typedef {import('../transport/request.js').Request} Request
  */
 
@@ -123,7 +123,7 @@ export class Polling {
   /**
    * Returns the function that starts a live query, or undefined if it needs a stream.
    *
-   * @param {import('../calls/queries.js').Part[]} parts
+   * @param {import('../requests/queries.js').Part[]} parts
    * @param {string} [consistency]
    * @param {number} [pollInterval] of this live query
    * @returns {((listener: import('./live.js').Listener) => () => void) | undefined}

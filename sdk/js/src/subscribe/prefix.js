@@ -24,7 +24,7 @@ const CATCH_UP_MS = 50
 
 /**
  * @param {import('../session.js').Session} session
- * @param {import('../calls/counters.js').Counters} counters
+ * @param {import('../requests/counters.js').Counters} counters
  * @param {string} prefix
  * @param {PrefixConfig['updated']} callback
  * @param {PrefixConfig['failed']} [failed]

@@ -1,11 +1,11 @@
-import { decodePart, queryRequest, withCaller } from '../calls/queries.js'
+import { decodePart, queryRequest, withCaller } from '../requests/queries.js'
 import { Subscription } from './subscription.js'
 
 /**
  * @typedef {import('../errors.js').TallyError} TallyError
  *
  * @typedef {object} QueryConfig
- * @property {import('../calls/queries.js').Part[]} parts
+ * @property {import('../requests/queries.js').Part[]} parts
  * @property {'linearizable' | 'stale'} [consistency]
  * @property {(results: any[], contents: string[]) => void} updated called for each reply; contents say what each result says, without its revision
  * @property {(error: TallyError) => void} expired called when the nodes refuse the token

@@ -1,4 +1,4 @@
-import { decodePage, isPage, rankQuery } from '../calls/rankings.js'
+import { decodePage, isPage, rankQuery } from '../requests/rankings.js'
 import { TallyError } from '../errors.js'
 import { checkCallback, checkOptions, withQuery } from '../parameters.js'
 import { Floor } from './floor.js'

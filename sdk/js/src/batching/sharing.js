@@ -3,10 +3,10 @@
 
 import { TallyError } from '../errors.js'
 import { decodeProblem, isRefused, send } from '../transport/request.js'
-import { timeLeftMs, timeoutHeader } from './attempt.js'
+import { timeLeftMs, timeoutHeader } from '../calls/attempt.js'
 
 /**
- * @typedef {import('./attempt.js').Attempt} Attempt
+ * @typedef {import('../calls/attempt.js').Attempt} Attempt
  * @typedef {import('../transport/request.js').Request} Request
  * @typedef {{reply?: any, error?: unknown, alone?: boolean}} Result alone: nothing was changed, and its own request may succeed
  * @typedef {Map<Attempt, Result>} Results

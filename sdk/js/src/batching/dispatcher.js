@@ -1,11 +1,11 @@
 import { TallyError } from '../errors.js'
 import { newAsyncContext } from '../runtime.js'
-import { sendAlone } from './attempt.js'
+import { sendAlone } from '../calls/attempt.js'
 import { Backlog } from './backlog.js'
 import { Sharing } from './sharing.js'
 
 /**
- * @typedef {import('./attempt.js').Attempt} Attempt
+ * @typedef {import('../calls/attempt.js').Attempt} Attempt
  * @typedef {import('./backlog.js').Turn} Turn
  * @typedef {import('./sharing.js').Results} Results
  */

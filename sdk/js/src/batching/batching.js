@@ -40,7 +40,7 @@ export function batchingFor(session, { guest, share, fetch }) {
 /**
  * A read from inside fetch must not join a query that waits for the room which that fetch has taken.
  *
- * @param {import('./caller.js').Caller} caller
+ * @param {import('../calls/caller.js').Caller} caller
  * @param {Dispatcher | undefined} dispatcher
  * @returns {Pick<Reads, 'read'>}
  */

@@ -18,7 +18,7 @@ const ENTRIES_MAX = 2000
 const ENTRIES_DEFAULT = 10
 
 /**
- * @param {import('./calls.js').Calls} calls
+ * @param {import('../calls/calls.js').Calls} calls
  * @param {readonly Part[]} parts
  * @param {import('../../types/index.d.ts').QueryOptions & import('../../types/index.d.ts').CallOptions} [options]
  */

@@ -5,14 +5,14 @@ import { TIMEOUT_MAX_MS } from '../parameters.js'
 import { inPage } from '../runtime.js'
 import { Scope } from '../scope.js'
 import { isRefused } from '../transport/request.js'
-import { KEY_AGE_MAX_MS, NEW_KEYS_MAX } from './caller.js'
-import { batchRequest, byCaller, singleRequest } from './change.js'
+import { KEY_AGE_MAX_MS, NEW_KEYS_MAX } from '../calls/caller.js'
+import { batchRequest, byCaller, singleRequest } from '../requests/change.js'
 import { cancelRequests } from './operations.js'
 import { Pace } from './pace.js'
-import { mintUUIDv7 } from './uuidv7.js'
+import { mintUUIDv7 } from '../calls/uuidv7.js'
 
 /**
- * @typedef {import('./change.js').Operation} Operation
+ * @typedef {import('../requests/change.js').Operation} Operation
  * @typedef {import('../identity/credentials.js').Identity} Identity
  * @typedef {import('./pending.js').Pending} Pending
  */
@@ -150,7 +150,7 @@ export class Sender {
     return false
   }
 
-  /** @type {import('./caller.js').Caller['call']} */
+  /** @type {import('../calls/caller.js').Caller['call']} */
   #call(request, identity, scope, key) {
     this.pace.sending()
     return this.#session.caller.call({ ...request, answered: inPage() ? this.pace.answered : undefined }, identity, scope, key)
@@ -219,7 +219,7 @@ export class Sender {
    * @param {Pending[]} changes
    * @param {string[]} keys the last key of each change; it is kept current
    * @param {Operation[] | undefined} operations of their batch
-   * @returns {import('./caller.js').Journal}
+   * @returns {import('../calls/caller.js').Journal}
    */
   #journal(changes, keys, operations) {
     const stored = changes.filter(({ durable }) => durable) // without a call, the others are cancelled

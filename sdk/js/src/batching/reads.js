@@ -1,6 +1,6 @@
 import { TallyError, givenUp } from '../errors.js'
 import { TIMEOUT_MAX_MS } from '../parameters.js'
-import { PartList, queryRequest } from './queries.js'
+import { PartList, queryRequest } from '../requests/queries.js'
 import { decodeProblem, isRefused } from '../transport/request.js'
 import { inNextServer, inPage, inWorkers, isNextInterruption } from '../runtime.js'
 import { Scope } from '../scope.js'
@@ -10,7 +10,7 @@ import { Scope } from '../scope.js'
  *
  * @typedef {object} Read
  * @property {import('../transport/request.js').Request} request reads it alone
- * @property {import('./queries.js').Part[]} parts read the same in a query
+ * @property {import('../requests/queries.js').Part[]} parts read the same in a query
  * @property {boolean} [isQuery] its reply is that of a query, and not the result of its one part
  * @property {string} [consistency]
  *
@@ -43,7 +43,7 @@ export class Reads {
   /** The end of the time without queries, by Date.now. */
   #noQueriesMs = 0
 
-  /** @param {import('./caller.js').Caller} caller */
+  /** @param {import('../calls/caller.js').Caller} caller */
   constructor(caller) {
     this.#caller = caller
   }
@@ -132,7 +132,7 @@ export class Reads {
   /**
    * Sends a query for as long as one of its reads waits, unless no node seems to be there.
    *
-   * @param {import('./queries.js').Part[]} parts
+   * @param {import('../requests/queries.js').Part[]} parts
    * @param {Waiting[]} members
    * @returns {Promise<any>} the reply, or undefined if the time is over
    */

@@ -17,7 +17,7 @@ import { areContributions, areCounters, decodeContributions, noContributions } f
 export class Contributions {
   #calls
 
-  /** @param {import('./calls.js').Calls} calls */
+  /** @param {import('../calls/calls.js').Calls} calls */
   constructor(calls) {
     this.#calls = calls
   }

@@ -2,7 +2,7 @@
 // never overwrite each other's.
 
 /**
- * @typedef {import('./change.js').Operation} Operation
+ * @typedef {import('../requests/change.js').Operation} Operation
  *
  * @typedef {object} Item
  * @property {string} id

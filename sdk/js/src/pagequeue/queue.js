@@ -16,12 +16,12 @@ import { TallyError, givenUp } from '../errors.js'
 import { TIMEOUT_MAX_MS } from '../parameters.js'
 import { inPage, isHidden } from '../runtime.js'
 import { pause } from '../scope.js'
-import { KEY_AGE_MAX_MS } from './caller.js'
+import { KEY_AGE_MAX_MS } from '../calls/caller.js'
 import { canWait } from './operations.js'
 import * as outbox from './outbox.js'
 import { isHeldUp, lastRequests, nextRequest, sentWith } from './packing.js'
 import { GRACE_MS, Pending, byAge, isVisitor, ownerOf } from './pending.js'
-import { mintUUIDv7, timeOfUUIDv7 } from './uuidv7.js'
+import { mintUUIDv7, timeOfUUIDv7 } from '../calls/uuidv7.js'
 
 // How many changes the outbox keeps for sending, and how many more only for their order.
 const CHANGES_MAX = 200
@@ -71,7 +71,7 @@ export class ChangeQueue {
   /**
    * Gives the change of a call its place, and saves it. Call `turn` next, and then `end` or `fail`.
    *
-   * @param {import('./change.js').Operation[]} operations
+   * @param {import('../requests/change.js').Operation[]} operations
    * @param {boolean} single
    * @param {Omit<import('./pending.js').Call, 'clockOffsetMs'>} call
    */

@@ -1,10 +1,10 @@
 import { Alarm } from './alarm.js'
-import { timeLeftMs } from './attempt.js'
+import { timeLeftMs } from '../calls/attempt.js'
 import { Lane } from './lane.js'
 import { Limit } from './limit.js'
 
 /**
- * @typedef {import('./attempt.js').Attempt} Attempt
+ * @typedef {import('../calls/attempt.js').Attempt} Attempt
  * @typedef {import('./lane.js').Waiter} Waiter
  *
  * @typedef {object} Turn the permission for one request

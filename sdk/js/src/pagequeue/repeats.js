@@ -2,7 +2,7 @@
 // change into a batch, or given it another key since.
 
 import { TallyError } from '../errors.js'
-import { batchRequest, byCaller } from './change.js'
+import { batchRequest, byCaller } from '../requests/change.js'
 import { ownerOf } from './pending.js'
 import { culpritOf } from './sender.js'
 
@@ -15,7 +15,7 @@ export class Repeats {
   /** @type {Map<string, import('./pending.js').Pending>} by the key in their error */
   #changes = new Map()
 
-  /** @param {import('./caller.js').Caller} caller */
+  /** @param {import('../calls/caller.js').Caller} caller */
   constructor(caller) {
     this.#caller = caller
   }
@@ -34,7 +34,7 @@ export class Repeats {
 
   /**
    * @param {string} idempotencyKey
-   * @param {import('./change.js').Operation[]} operations
+   * @param {import('../requests/change.js').Operation[]} operations
    * @param {import('../transport/request.js').Request} request makes the change alone
    * @param {import('../identity/credentials.js').Identity} identity
    * @param {import('../scope.js').Scope} scope

@@ -1,9 +1,9 @@
 // What the queue must know about operations.
 
 import { pathWith } from '../parameters.js'
-import { batchRequest } from './change.js'
+import { batchRequest } from '../requests/change.js'
 
-/** @typedef {import('./change.js').Operation & {ttl?: unknown, min?: string, max?: string, keep?: string, exclusive?: string[]}} Operation */
+/** @typedef {import('../requests/change.js').Operation & {ttl?: unknown, min?: string, max?: string, keep?: string, exclusive?: string[]}} Operation */
 
 const INT64_MIN = '-9223372036854775808'
 const INT64_MAX = '9223372036854775807'

@@ -19,7 +19,7 @@ import { encodeCall } from './short.js'
 export class Counters {
   #calls
 
-  /** @param {import('./calls.js').Calls} calls */
+  /** @param {import('../calls/calls.js').Calls} calls */
   constructor(calls) {
     this.#calls = calls
   }

@@ -10,7 +10,7 @@ import { checkGroup, checkKey, checkName, checkOptions, checkPrefix, checkRemova
 export class Rankings {
   #calls
 
-  /** @param {import('./calls.js').Calls} calls */
+  /** @param {import('../calls/calls.js').Calls} calls */
   constructor(calls) {
     this.#calls = calls
   }

@@ -5,7 +5,7 @@ import { CHANGES_MAX, CHARACTERS_MAX } from './sharing.js'
  * @typedef {import('./limit.js').Limit} Limit
  *
  * @typedef {object} Waiter
- * @property {import('./attempt.js').Attempt} attempt
+ * @property {import('../calls/attempt.js').Attempt} attempt
  * @property {number} budgetMs the time limit of the attempt when it began to wait
  * @property {(turn: import('./backlog.js').Turn) => void} start
  */
