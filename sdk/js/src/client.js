@@ -36,6 +36,8 @@ export function assemble(options) {
 
 /** One user's client. It only delegates; types/index.d.ts describes its calls. */
 export class Client {
+  /** Keeps Vue from wrapping the client in a proxy, through which private fields cannot be read. */
+  __v_skip = true
   #session
   #following
   #calls

@@ -38,8 +38,8 @@ const NUMBERS = new Map([
 
 /**
  * `code` is a number of the original SDK. `reason` is an error code of docs/reference/errors.md, or one of
- * not_ready, unreachable, timeout, aborted, invalid_user. `definite` means that the whole call
- * changed nothing.
+ * not_ready, unreachable, timeout, aborted, invalid_user, needs_bigint. `definite` means that the whole
+ * call changed nothing.
  */
 export class TallyError extends Error {
   /**
@@ -50,6 +50,8 @@ export class TallyError extends Error {
   constructor(reason, message, details = {}) {
     const { cause, code, definite = true, status, revision, key, value, serverTimeMs, param, operation, requestId, idempotencyKey, retryAfterMs } = details
     super(message, cause === undefined ? undefined : { cause })
+    // Engines before ES2022 ignore the option.
+    if (cause !== undefined) this.cause = cause
     this.name = 'TallyError'
     this.reason = reason
     this.code = code ?? NUMBERS.get(reason) ?? ((status ?? 0) >= 500 ? SERVER_ERROR : INVALID_PARAMETER)
@@ -134,4 +136,14 @@ export function givenUp(cause) {
 /** @param {string} [idempotencyKey] of an earlier call, whose outcome stays unknown */
 export function notReady(idempotencyKey) {
   return new TallyError('not_ready', 'the client was destroyed or is logged out; log in first', { definite: idempotencyKey === undefined, idempotencyKey })
+}
+
+/**
+ * Reports whether Next.js has thrown this to stop prerendering a page. Next.js must get it back
+ * unchanged.
+ *
+ * @param {any} error
+ */
+export function isNextInterruption(error) {
+  return typeof error?.digest === 'string' || error?.code === 'NEXT_STATIC_GEN_BAILOUT' || error?.$$typeof === Symbol.for('react.postpone')
 }

@@ -1,4 +1,4 @@
-import { inPage } from './runtime.js'
+import { inPage, onPageEvent } from './platform.js'
 
 /**
  * Tells a client about the life of its page. Elsewhere it does nothing.
@@ -7,11 +7,13 @@ import { inPage } from './runtime.js'
  * @returns {() => void} removes the handlers
  */
 export function followPage({ hide, show, visibility, online, storage }) {
-  if (!inPage() || !globalThis.addEventListener) return () => {}
-  const pageshow = (/** @type {any} */ event) => event.persisted && show()
-  const listeners = Object.entries({ pagehide: hide, pageshow, visibilitychange: visibility, online, storage })
-  for (const [name, listener] of listeners) globalThis.addEventListener(name, listener)
-  return () => {
-    for (const [name, listener] of listeners) globalThis.removeEventListener?.(name, listener)
-  }
+  if (!inPage()) return () => {}
+  const removals = [
+    onPageEvent('pagehide', hide),
+    onPageEvent('pageshow', (event) => event.persisted && show()),
+    onPageEvent('visibilitychange', visibility),
+    onPageEvent('online', online),
+    onPageEvent('storage', storage),
+  ]
+  return () => removals.forEach((remove) => remove())
 }

@@ -23,15 +23,7 @@ export function inNextServer() {
   return Symbol.for('next-patch') in globalThis || '__nextPatched' in (globalThis.fetch ?? {})
 }
 
-/**
- * Reports whether Next.js has thrown this to stop prerendering a page. Next.js must get it back
- * unchanged.
- *
- * @param {any} error
- */
-export function isNextInterruption(error) {
-  return typeof error?.digest === 'string' || error?.code === 'NEXT_STATIC_GEN_BAILOUT' || error?.$$typeof === Symbol.for('react.postpone')
-}
+export { isNextInterruption } from './errors.js'
 
 /** @typedef {import('./transport/endpoints.js').Fetch} Fetch */
 

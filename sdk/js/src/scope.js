@@ -1,5 +1,7 @@
 // Time limits and aborts.
 
+import { newAbortController } from './platform.js'
+
 /** The abort reason of a scope whose time is over. */
 export class TimeOver extends Error {}
 
@@ -40,7 +42,7 @@ export class Scope {
 
   get signal() {
     if (!this.#controller) {
-      this.#controller = new AbortController()
+      this.#controller = newAbortController()
       if (this.aborted) this.#controller.abort(this.#reason)
     }
     return this.#controller.signal

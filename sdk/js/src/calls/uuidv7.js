@@ -11,13 +11,14 @@
 //   |                             random                            |
 //   +---------------------------------------------------------------+
 
+import { uniqueBytes } from '../platform.js'
+
 /**
  * @param {number} timeMs Unix milliseconds
  * @returns {string}
  */
 export function mintUUIDv7(timeMs) {
-  // getRandomValues, because randomUUID is missing on pages without TLS.
-  const bytes = crypto.getRandomValues(new Uint8Array(16))
+  const bytes = uniqueBytes()
   const view = new DataView(bytes.buffer)
   view.setUint16(0, Math.floor(timeMs / 2 ** 32))
   view.setUint32(2, timeMs % 2 ** 32)

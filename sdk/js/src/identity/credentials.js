@@ -1,6 +1,6 @@
-import { TallyError, givenUp } from '../errors.js'
+import { TallyError, givenUp, isNextInterruption } from '../errors.js'
 import { TIMEOUT_MAX_MS, checkHeader } from '../parameters.js'
-import { isNextInterruption } from '../runtime.js'
+import { newAbortController } from '../platform.js'
 import { Scope } from '../scope.js'
 import { remainingMs, subjectOf } from './token.js'
 
@@ -41,8 +41,8 @@ export class Credentials {
   /** False until the token function has said whether a user is signed in. */
   #answered = false
   /** Is aborted and replaced when the user changes, which ends the calls that wait for a token. */
-  #term = new AbortController()
-  #end = new AbortController()
+  #term = newAbortController()
+  #end = newAbortController()
 
   /** @param {CredentialsConfig} config */
   constructor(config) {
@@ -86,7 +86,7 @@ export class Credentials {
       throw new TypeError('the client has a fixed token; call login, or connect with a token function')
     }
     this.#term.abort(new TallyError('aborted', 'the user has changed, so nothing was sent'))
-    this.#term = new AbortController()
+    this.#term = newAbortController()
     this.#token = this.#asking = undefined
     this.#dueMs = 0
     this.#answered = false

@@ -1,5 +1,5 @@
 import { TallyError } from '../errors.js'
-import { isHidden } from '../runtime.js'
+import { isHidden, onPageEvent, storage, tabLocks } from '../platform.js'
 import { Scope } from '../scope.js'
 import { remainingMs } from './token.js'
 
@@ -81,9 +81,8 @@ export class Guest {
   listen(changed, signal) {
     this.#changed = changed
     this.#signal = signal
-    const load = () => this.load()
-    globalThis.addEventListener?.('storage', load)
-    signal.addEventListener('abort', () => globalThis.removeEventListener?.('storage', load))
+    const stopListening = onPageEvent('storage', () => this.load())
+    signal.addEventListener('abort', stopListening)
   }
 
   /**
@@ -119,13 +118,12 @@ export class Guest {
     const { token } = this
     const scope = new Scope([this.#signal], this.#timeoutMs)
     const unlock = await new Promise((locked) => {
-      const locks = globalThis.navigator?.locks
+      const locks = tabLocks()
       if (!locks) return locked(undefined)
       locks.request(NAME, { signal: scope.signal }, () => new Promise(locked)).catch(() => locked(undefined))
     })
     // A hidden tab may be suspended, and would hold up the first click in the visible one.
-    const release = () => isHidden() && unlock?.()
-    globalThis.addEventListener?.('visibilitychange', release)
+    const stopListening = onPageEvent('visibilitychange', () => isHidden() && unlock?.())
     try {
       this.load()
       if (this.token !== token) return
@@ -134,7 +132,7 @@ export class Guest {
       if (this.token === token) this.#store(next, formers)
     } finally {
       scope.end()
-      globalThis.removeEventListener?.('visibilitychange', release)
+      stopListening()
       unlock?.()
     }
   }
@@ -153,7 +151,7 @@ export class Guest {
       const next = await this.#renewAnywhere(guest.token, scope)
       if (next) return { next, formers: all.filter((other) => other !== guest) }
     }
-    this.#retryMs = Date.now() + Math.max((Date.now() - (all.at(-1)?.refusedMs ?? Date.now())) / 4, FORMER_RETRY_MS)
+    this.#retryMs = Date.now() + Math.max((Date.now() - (all.slice(-1)[0]?.refusedMs ?? Date.now())) / 4, FORMER_RETRY_MS)
     return { next: create ? await this.#request(undefined, scope) : undefined, formers: all }
   }
 
@@ -199,7 +197,7 @@ export class Guest {
   load() {
     let stored
     try {
-      const text = this.#keys.map((key) => localStorage.getItem(key)).find(Boolean) ?? undefined
+      const text = this.#keys.map((key) => storage().getItem(key)).find(Boolean) ?? undefined
       if (text === this.#text) return
       this.#text = text
       stored = JSON.parse(text ?? 'null')
@@ -222,8 +220,8 @@ export class Guest {
     try {
       const text = formers.length > 0 ? JSON.stringify({ ...stored, formers }) : stored && JSON.stringify(stored)
       for (const key of this.#keys) {
-        if (text) localStorage.setItem(key, text)
-        else localStorage.removeItem(key)
+        if (text) storage().setItem(key, text)
+        else storage().removeItem(key)
         this.#text = text
       }
     } catch {

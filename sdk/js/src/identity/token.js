@@ -1,13 +1,14 @@
 // What the client reads from tokens. Only nodes verify them.
 
+import { decodeBase64URL } from '../portable.js'
+
 /**
  * @param {string | undefined} token
  * @returns {Record<string, unknown>} empty unless it is a JSON Web Token
  */
 function claimsOf(token) {
   try {
-    const bytes = atob(token?.split('.')[1].replaceAll('-', '+').replaceAll('_', '/') ?? '')
-    return { ...JSON.parse(new TextDecoder().decode(Uint8Array.from(bytes, (byte) => byte.charCodeAt(0)))) }
+    return { ...JSON.parse(decodeBase64URL(token?.split('.')[1] ?? '')) }
   } catch {
     return {}
   }

@@ -1,4 +1,4 @@
-import { inWorkers } from '../runtime.js'
+import { fetchCanStream, inWorkers, textDecoderClass, webSocketClass } from '../platform.js'
 import { SocketFirst } from './fallback.js'
 import { LongPolls } from './poll.js'
 import { fitsSocket } from './socket.js'
@@ -43,9 +43,11 @@ export class Carriers {
     const form = config.form === 'socket' ? undefined : config.form
     // A custom fetch may add credentials, or choose a proxy or a CA. A socket would bypass it.
     const sockets = config.form === undefined ? !config.customFetch && !inWorkers() : config.form === 'socket'
+    const streams = form ? form !== 'poll' : config.customFetch || fetchCanStream()
+    const Decoder = textDecoderClass()
     this.#polls = new LongPolls(config)
-    this.#streams = form === 'poll' || (!form && !config.customFetch && cannotStream()) ? undefined : new Streams(config)
-    this.#sockets = sockets && typeof WebSocket === 'function' ? new SocketFirst(config, this.#overHTTP) : undefined
+    this.#streams = streams && Decoder ? new Streams(config, Decoder) : undefined
+    this.#sockets = sockets && webSocketClass() ? new SocketFirst(config, this.#overHTTP) : undefined
   }
 
   /** @type {Carrier['receive']} */
@@ -72,9 +74,4 @@ export class Carriers {
   disconnect() {
     this.#sockets?.disconnect()
   }
-}
-
-/** Reports whether the global fetch returns only complete replies, as that of React Native does. */
-function cannotStream() {
-  return typeof Response === 'function' && !('body' in Response.prototype)
 }

@@ -1,4 +1,4 @@
-import { globalFetch } from '../runtime.js'
+import { globalFetch, resolveURL } from '../platform.js'
 import { Home } from './home.js'
 
 /**
@@ -143,17 +143,20 @@ function isUnanswered({ reason }) {
   return reason === 'unreachable' || reason === 'timeout'
 }
 
+// A scheme, a host without a user, and a path. A query and a fragment must be empty.
+const ENDPOINT = /^(https?:\/\/[^\s/?#@]+(\/[^\s?#]*)?)\??#?$/
+
 /** @param {string} text */
 function checkEndpoint(text) {
   let url
   try {
-    // Only a path is relative, so that a host without a scheme stays an error.
-    url = new URL(text, /^\/(?![/\\])/.test(text) ? globalThis.location?.href : undefined)
+    url = resolveURL(text)
   } catch {
     throw new TypeError(`${JSON.stringify(text)} is not a URL; an endpoint is one such as http://127.0.0.1:8101, or in a browser a path such as /tally`)
   }
-  if (!/^https?:$/.test(url.protocol) || url.search || url.hash || url.username || url.password) {
+  const endpoint = ENDPOINT.exec(url)?.[1]
+  if (!endpoint) {
     throw new TypeError(`${JSON.stringify(text)} is no endpoint; give http:// or https://, host, port and at most a path`)
   }
-  return url.origin + url.pathname.replace(/\/+$/, '')
+  return endpoint.replace(/\/+$/, '')
 }

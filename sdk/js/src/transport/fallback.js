@@ -3,6 +3,7 @@
 //
 //   sockets ──one fails, and HTTP replies──▶ HTTP ──a socket in the background answers──▶ sockets
 
+import { monotonicMs } from '../platform.js'
 import { Scope, pause } from '../scope.js'
 import { Socket } from './socket.js'
 
@@ -32,7 +33,7 @@ export class SocketFirst {
   #worked = false
   /** How many sockets in a row have failed without an answer. */
   #failures = 0
-  /** @type {number | undefined} when to try a socket in the background, by performance.now; missing while sockets are used */
+  /** @type {number | undefined} when to try a socket in the background, by monotonicMs; missing while sockets are used */
   #probeAtMs
   #probes = 0
   /** @type {Set<Scope>} the connections over HTTP, which end when a socket answers */
@@ -118,16 +119,16 @@ export class SocketFirst {
    */
   async #probe(signal) {
     while (!signal.aborted) {
-      if (this.#identity && performance.now() >= (this.#probeAtMs ?? Infinity)) {
+      if (this.#identity && monotonicMs() >= (this.#probeAtMs ?? Infinity)) {
         this.#planProbe()
         if (this.#socket(this.#identity).answered) this.#answered()
       }
-      await pause(this.#probeAtMs === undefined ? PROBES_MS[0] : this.#probeAtMs - performance.now(), signal)
+      await pause(this.#probeAtMs === undefined ? PROBES_MS[0] : this.#probeAtMs - monotonicMs(), signal)
     }
   }
 
   #planProbe() {
-    this.#probeAtMs = performance.now() + PROBES_MS[Math.min(this.#probes++, PROBES_MS.length - 1)]
+    this.#probeAtMs = monotonicMs() + PROBES_MS[Math.min(this.#probes++, PROBES_MS.length - 1)]
   }
 
   /**

@@ -2,6 +2,7 @@
 // same rules.
 
 import { TallyError } from '../errors.js'
+import { monotonicMs, newAbortController } from '../platform.js'
 import { Scope, pause } from '../scope.js'
 
 /**
@@ -31,7 +32,7 @@ export class Home {
   #surveying = false
   /** @type {Origin | undefined} the last cluster that has said that it was restored from home */
   #successor
-  #end = new AbortController()
+  #end = newAbortController()
 
   /**
    * @param {readonly Endpoint[]} list with a single endpoint there is no choice, so nothing is checked
@@ -127,7 +128,7 @@ export class Home {
    */
   async #isReplaced(at, other) {
     const { signal } = this.#end
-    for (const endMs = performance.now() + SURVEY_MS; performance.now() < endMs;) {
+    for (const endMs = monotonicMs() + SURVEY_MS; monotonicMs() < endMs;) {
       const answers = await Promise.all(this.#list.map((endpoint) => askReady(endpoint, signal)))
       if (this.#served || signal.aborted || answers.some(({ id, ready }) => id === this.#id && ready)) return false
       if (answers.every(({ id }, i) => id !== this.#id && (id !== '' || this.#list[i] === at))) return true

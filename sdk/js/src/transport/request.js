@@ -1,8 +1,8 @@
 // One HTTP request to one node, and what its failure means.
 
-import { TallyError } from '../errors.js'
-import { decodeInt64 } from '../int64.js'
-import { inNextServer, inPage, inWorkers, isNextInterruption } from '../runtime.js'
+import { TallyError, isNextInterruption } from '../errors.js'
+import { HAS_BIGINT, decodeInt64 } from '../int64.js'
+import { inNextServer, inPage, inWorkers } from '../platform.js'
 import { Scope } from '../scope.js'
 import { corsAdvice } from './cors.js'
 
@@ -297,9 +297,11 @@ export function parseProblem(text, retryAfterMs) {
 export function decodeProblem(problem, retryAfterMs) {
   const { type, code, detail, title, status, errorCode, definite, revision, key, value, serverTimeMs, param, operation, requestId } = problem ?? {}
   if (typeof code !== 'string' || type !== `urn:tally:error:${code}` || typeof status !== 'number') return undefined
+  // A refusal stays definite, even if the engine cannot represent its value.
+  const hasValue = value !== undefined && (HAS_BIGINT || Number.isSafeInteger(Number(value)))
   const error = new TallyError(code, detail ?? title ?? code, {
     code: errorCode, status, definite: definite === true, revision, key, serverTimeMs, param, operation, requestId, retryAfterMs,
-    value: value === undefined ? undefined : decodeInt64(value),
+    value: hasValue ? decodeInt64(value) : undefined,
   })
   // It is not enumerable, so that it stays out of logs.
   if (problem.credentialsHash) Object.defineProperty(error, 'credentialsHash', { value: problem.credentialsHash })

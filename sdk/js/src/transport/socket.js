@@ -1,7 +1,7 @@
 // One WebSocket to one node. docs/using/socket.md describes its messages.
 
 import { TallyError } from '../errors.js'
-import { inPage } from '../runtime.js'
+import { inPage, webSocketClass } from '../platform.js'
 import { Scope, pause } from '../scope.js'
 import { decodeProblem, isEndpointFailure } from './request.js'
 import { SILENCE_MS } from './stream.js'
@@ -9,6 +9,7 @@ import { SILENCE_MS } from './stream.js'
 /**
  * @typedef {import('./carriers.js').Channel} Channel
  * @typedef {import('./carriers.js').Identity} Identity
+ * @typedef {import('../platform.js').Connection} Connection
  *
  * @typedef {object} Subscriber
  * @property {string} request the message that starts it
@@ -49,7 +50,7 @@ export class Socket {
   #identity
   /** @type {Identity | undefined} the one that the node has */
   #sentIdentity
-  /** @type {WebSocket | undefined} */
+  /** @type {Connection | undefined} */
   #connection
   #open = false
   #closed = false
@@ -182,6 +183,7 @@ export class Socket {
   }
 
   async #connect() {
+    const WebSocket = /** @type {new (url: string) => Connection} */ (webSocketClass())
     const connection = (this.#connection = new WebSocket(`${String(this.#endpoint).replace(/^http/, 'ws')}/v1/socket?int64=string`))
     connection.onopen = () => {
       this.#open = true

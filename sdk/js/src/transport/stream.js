@@ -1,4 +1,5 @@
 import { TallyError } from '../errors.js'
+import { monotonicMs } from '../platform.js'
 import { Scope, pause } from '../scope.js'
 import { isEndpointFailure, open, parseProblem } from './request.js'
 import { MessageReader } from './sse.js'
@@ -19,18 +20,23 @@ const POLLING_MS = 250_000
 /** The carrier that reads server-sent events. It notices if streams do not get through. */
 export class Streams {
   #config
+  #Decoder
   #stalls = 0
-  /** The end of the time with long polls instead of streams, by performance.now. */
+  /** The end of the time with long polls instead of streams, by monotonicMs. */
   #pollingEnd = 0
   #retryMs = 1000
 
-  /** @param {import('./carriers.js').CarrierConfig} config */
-  constructor(config) {
+  /**
+   * @param {import('./carriers.js').CarrierConfig} config
+   * @param {typeof TextDecoder} Decoder
+   */
+  constructor(config, Decoder) {
     this.#config = config
+    this.#Decoder = Decoder
   }
 
   get usable() {
-    return performance.now() >= this.#pollingEnd
+    return monotonicMs() >= this.#pollingEnd
   }
 
   /** @type {import('./carriers.js').Carrier['receive']} */
@@ -44,7 +50,7 @@ export class Streams {
     try {
       const response = await open(endpoint, channel.request, { ...identity.headers, Accept: 'text/event-stream' }, scope)
       if (!response.body || !response.headers.get('Content-Type')?.startsWith('text/event-stream')) {
-        this.#pollingEnd = performance.now() + POLLING_MS
+        this.#pollingEnd = monotonicMs() + POLLING_MS
         return
       }
       endpoint.answered()
@@ -69,7 +75,7 @@ export class Streams {
   }
 
   #stalled() {
-    this.#pollingEnd = performance.now() + (POLLING_FIRST_MS[this.#stalls++] ?? POLLING_MS)
+    this.#pollingEnd = monotonicMs() + (POLLING_FIRST_MS[this.#stalls++] ?? POLLING_MS)
   }
 
   /**
@@ -80,7 +86,7 @@ export class Streams {
    * @param {Scope} scope
    */
   async #read(chunks, { request, take }, scope) {
-    const decoder = new TextDecoder()
+    const decoder = new this.#Decoder()
     const reader = new MessageReader()
     for (;;) {
       let chunk

@@ -1,0 +1,51 @@
+// Replacements for standard functions that old phones, React Native or mini programs lack.
+
+const BASE64 = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_'
+const LONE_SURROGATES = /[\ud800-\udfff]/gu
+
+/**
+ * Replaces Object.hasOwn.
+ *
+ * @param {object} object
+ * @param {PropertyKey} key
+ */
+export function hasOwn(object, key) {
+  return Object.prototype.hasOwnProperty.call(object, key)
+}
+
+/**
+ * Replaces URLSearchParams.
+ *
+ * @param {object} parameters
+ * @returns {string} without the question mark
+ */
+export function encodeQuery(parameters) {
+  return Object.entries(parameters)
+    .map((pair) => pair.map((part) => encodeURIComponent(String(part).replace(LONE_SURROGATES, '\ufffd'))).join('='))
+    .join('&')
+}
+
+/**
+ * Replaces atob and TextDecoder. It skips padding and other characters that are no digits.
+ *
+ * @param {string} encoded UTF-8 in base64url
+ */
+export function decodeBase64URL(encoded) {
+  let bytes = ''
+  let bits = 0
+  let count = 0
+  for (const digit of encoded.match(/[\w-]/g) ?? []) {
+    bits = (bits << 6) | BASE64.indexOf(digit)
+    count += 6
+    if (count < 8) continue
+    count -= 8
+    bytes += String.fromCharCode((bits >> count) & 0xff)
+  }
+  return bytes.replace(/[\x80-\xff]+/g, (run) => {
+    try {
+      return decodeURIComponent(escape(run))
+    } catch {
+      return '\ufffd' // it is not UTF-8
+    }
+  })
+}
