@@ -19,8 +19,6 @@ export class BusyCluster {
   waitMaxMs = Infinity
   /** Each request spends at least this time in the node. */
   waitMinMs = 0
-  /** Nodes of 0.13.0 do not send X-Tally-Delay. */
-  reportsDelay = true
   /** @type {Set<string>} hosts */
   silent = new Set()
   /** @type {{host: string, atMs: number}[]} */
@@ -113,11 +111,13 @@ export class BusyCluster {
     const refused = this.#busyUntilMs - this.nowMs > this.waitMaxMs
     const reply = refused ? OVERLOADED : this.#serve(pathname, init)
     const waitMs = refused ? Math.max(0, this.waitMaxMs) : Math.max(this.waitMinMs, this.#busyUntilMs - this.nowMs)
-    await new Promise((resolve) => setTimeout(resolve, waitMs + this.tripMs))
+    await new Promise((resolve) => this.#setTimeout(() => resolve(undefined), waitMs + this.tripMs))
     // As in Node.js, the connection is free only after the response.
     process.nextTick(() => this.#open--)
     const headers = new Map(refused ? [['Retry-After', '1']] : [])
-    if (this.reportsDelay && waitMs >= 1) headers.set('X-Tally-Delay', `${Math.floor(waitMs)}ms`)
+    // Like a node, it leaves out a short delay.
+    const shortMs = Math.min(100, parseInt(init.headers['X-Tally-Timeout'] ?? '5000ms') / 12)
+    if (waitMs >= shortMs) headers.set('X-Tally-Delay', `${Math.floor(waitMs)}ms`)
     return { ok: !refused, status: refused ? 503 : 200, headers, text: async () => JSON.stringify(reply) }
   }
 

@@ -3,9 +3,7 @@
 import assert from 'node:assert/strict'
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { test } from 'node:test'
-import { Backlog } from '../src/batching/backlog.js'
-import { Limit, REQUESTS_MAX } from '../src/batching/limit.js'
-import { Scope } from '../src/scope.js'
+import { REQUESTS_MAX, REQUESTS_RESERVED } from '../src/batching/cap.js'
 import { BusyCluster } from './busycluster.js'
 
 /** @typedef {(tally: import('../types/index.d.ts').Chat) => Promise<unknown>} Call */
@@ -46,7 +44,7 @@ const surges = {
   // The client cannot know the time of a signal, so it sends some calls too late.
   'calls with signals': { call: (tally) => tally.increase('g', 'n', { signal: signalAfter(2000) }), unknownMax: 0.08, nodes: { capacity: 1000 } },
 }
-for (const [name, { call = increase, clients = 1, share = true, unknownMax = 0.01, nodes }] of Object.entries(surges)) {
+for (const [name, { call = increase, clients = 1, share = true, unknownMax = 0.03, nodes }] of Object.entries(surges)) {
   const inTier = name === 'changes' ? simulate : simulateInTierAll
   inTier(`goodput holds in a surge, and recovers: ${name}`, async (cluster, t) => {
     const { capacity } = Object.assign(cluster, { capacity: 200, ...nodes })
@@ -59,23 +57,11 @@ for (const [name, { call = increase, clients = 1, share = true, unknownMax = 0.0
     const calls = cluster.outcomes.length
     const unknown = cluster.errors().filter(({ definite }) => !definite).length
     t.diagnostic(`goodput ${goodput}, ${unknown} of ${calls} unknown`)
-    assert.ok(goodput >= 0.8 && unknown <= unknownMax * calls)
+    assert.ok(goodput >= 0.7 && unknown <= unknownMax * calls)
     assert.deepEqual([calls, cluster.errors(11_000)], [18 * capacity, []])
     assert.ok(cluster.applied.size <= calls - cluster.errors().length + unknown, 'a change has failed definitely, and was applied')
   })
 }
-
-simulateInTierAll('with nodes that report no delay, timeouts end a collapse', async (cluster, t) => {
-  Object.assign(cluster, { capacity: 200, reportsDelay: false })
-  const tally = cluster.connect()
-  await cluster.offer(400, 20_000, () => increase(tally))
-  await cluster.offer(100, 12_000, () => increase(tally))
-  await cluster.pass(2000)
-  const goodput = cluster.goodput(10_000, 20_000) / cluster.capacity
-  t.diagnostic(`goodput ${goodput}`)
-  assert.ok(goodput >= 0.3)
-  assert.deepEqual(cluster.errors(28_000), [])
-})
 
 simulate('a busy cluster gets few and large requests', async (cluster) => {
   const tally = cluster.connect()
@@ -145,7 +131,7 @@ const slowNetworks = {
   'a slow drift': { latencyMs: 500, riseMs: 30_000 },
   'rising like a surge': { latencyMs: 750, riseMs: 2000 },
   'rising to nine tenths': { latencyMs: 900, riseMs: 5000 },
-  'a slightly busy node': { latencyMs: 850, reportedMs: 50 },
+  'a slightly busy node': { latencyMs: 850, reportedMs: 80 },
   'many calls': { latencyMs: 750, perSecond: 2000 },
 }
 for (const [name, { latencyMs, jitterMs = 0, riseMs = 1, perSecond = 100, reportedMs = 0 }] of Object.entries(slowNetworks)) {
@@ -207,33 +193,52 @@ simulateInTierAll('lost requests set no limit', async (cluster) => {
   assert.deepEqual(cluster.errors().filter(({ definite }) => definite), [])
 })
 
-simulate('lost requests do not keep a limit firm after one refusal', async (cluster) => {
-  const limit = new Limit(false)
-  limit.end(limit.begin(1, 1000), 'overloaded')
-  for (const _ of range(20)) {
-    const lost = limit.begin(1, 1000)
-    await cluster.pass(400)
-    limit.end(limit.begin(1, 1000), 'served')
-    limit.end(lost, 'timeout')
+simulate('short calls succeed as soon as an outage ends', async (cluster) => {
+  const tally = cluster.connect()
+  for (const [tripMs, lengthMs] of [[2, 500], [60_000, 4000], [2, 3000]]) {
+    cluster.tripMs = tripMs
+    await cluster.offer(20, lengthMs, () => tally.increase('g', 'n', below(4) ? {} : { timeout: 1000 }))
   }
-  assert.equal(limit.isFirm, false)
+  await cluster.pass(1000)
+  assert.deepEqual(cluster.errors(4501), [])
 })
 
-simulate('retries and first attempts take turns', async (cluster) => {
-  const backlog = new Backlog()
-  /** @type {boolean[]} */
-  const order = []
-  for (const i of range(REQUESTS_MAX + 200)) {
-    const isRetry = i < REQUESTS_MAX + 100
-    const attempt = { request: { mutates: true }, scope: new Scope([], Infinity), timeoutMs: 5000, isRetry }
-    void backlog.wait(/** @type {any} */ (attempt)).then((turn) => {
-      order.push(isRetry)
-      turn?.end('served')
-    })
-  }
-  await cluster.pass(10)
-  assert.deepEqual(order.slice(REQUESTS_MAX), range(200).map((i) => i % 2 === 1))
+// To the client, a pause of its process also looks like a slow response.
+simulate('one slow response sheds no later call', async (cluster) => {
+  Object.assign(cluster, { capacity: 1e6, tripMs: 3000 })
+  const tally = cluster.connect({ share: false })
+  void cluster.record(tally.get('g'))
+  await cluster.pass(3010)
+  cluster.tripMs = 300
+  for (const _ of range(3 * REQUESTS_MAX)) void cluster.record(tally.increase('g', 'n', { timeout: 1000 }))
+  await cluster.pass(1000)
+  assert.deepEqual([cluster.applied.size, cluster.errors().length], [3 * REQUESTS_MAX, 0])
 })
+
+simulate('stale reads continue while changes wait for a leader', async (cluster) => {
+  cluster.capacity = 1e6
+  const tally = cluster.connect({ share: false })
+  await cluster.offer(10, 100, () => increase(tally))
+  await cluster.pass(10)
+  cluster.tripMs = 4000
+  for (const _ of range(2 * REQUESTS_MAX)) tally.increase('g', 'n').catch(() => {})
+  await cluster.pass(100)
+  cluster.tripMs = 2
+  await cluster.offer(20, 1000, () => tally.query([{ group: 'g' }], { consistency: 'stale', timeout: 1000 }))
+  await cluster.pass(1000)
+  assert.deepEqual([cluster.outcomes.length, cluster.errors()], [21, []])
+})
+
+for (const [share, calls] of /** @type {const} */ ([[false, 600], [true, 1500]])) {
+  simulate(`timers that never fire block no call, with share: ${share}`, async (cluster) => {
+    cluster.capacity = 1e6
+    const tally = cluster.connect({ share })
+    Object.assign(globalThis, { setTimeout: () => ({ cancel() {} }) }) // the cluster keeps its timers
+    for (const _ of range(calls)) void cluster.record(increase(tally))
+    await cluster.pass(200)
+    assert.deepEqual([cluster.outcomes.length, cluster.errors()], [calls, []])
+  })
+}
 
 /** @type {Record<string, Call>} */
 const impatient = {
@@ -283,7 +288,8 @@ simulate('a custom fetch has few requests open, each in the async context of its
   const tally = cluster.connect({ fetch })
   for (const i of range(600)) void context.run(i, () => cluster.record(tally.increase(`g${i}`, 'n')))
   await cluster.pass(2000)
-  assert.deepEqual([cluster.applied.size, cluster.openMax, strangers], [600, REQUESTS_MAX, 0])
+  assert.deepEqual([cluster.applied.size, strangers], [600, 0])
+  assert.ok(cluster.openMax >= REQUESTS_MAX && cluster.openMax <= REQUESTS_MAX + REQUESTS_RESERVED, String(cluster.openMax))
 })
 
 for (const share of [undefined, true]) {

@@ -1,4 +1,15 @@
-import { Alarm } from './alarm.js'
+// A server's queue decides when attempts are sent, and which of them share a request. Its load is the
+// number of its calls in flight. A request is sent when all of this holds:
+//
+// - The requests in flight are below the cap (cap.js).
+// - The load is below the limit (limit.js), or the limit is soft and has held the request long enough.
+// - It is full, has lingered for more calls, or its lane has few requests in flight (lane.js).
+//
+// Lanes take turns. In each, the oldest attempt goes first, and the newest while calls are timing out.
+// An attempt is dropped if it has too little time left for the delay that a busy node reports.
+//
+// docs/decisions/0019-shared-requests.md says what fails without each rule.
+
 import { timeLeftMs } from '../calls/attempt.js'
 import { Lane } from './lane.js'
 import { Limit } from './limit.js'
@@ -15,29 +26,18 @@ import { Limit } from './limit.js'
 
 // Time limits in one lane differ by less than a fifth, because a bulk ends with the first of them.
 const LANES_PER_DOUBLING = 4
-// Node.js frees a connection a moment after its response, so an immediate request opens another one.
-// With more requests than this, their places are freed as late, or the open files would double.
-const FEW_REQUESTS = 64
-// The shares of its time limit for which a tentative limit holds an attempt back. The network may just
-// have become slow, so the short one applies, unless a request of about the same age has been served.
-const YIELD_SOON = 1 / 16
-const YIELD_LATE = 1 / 2
 
-/** The queue of all attempts of a server. It decides which are sent when, and sends nothing itself. */
 export class Backlog {
-  #limit
+  #cap
+  #limit = new Limit()
   /** @type {Map<string, Lane>} by name, in the order of their next turns */
-  #firsts = new Map()
-  /** @type {Map<string, Lane>} */
-  #retries = new Map()
-  /** How many first attempts go before the next retry, so that retries get at most half of the room. */
-  #firstsOwed = 0
-  #soon = new Alarm()
-  #late = new Alarm()
+  #lanes = new Map()
+  #load = 0
+  #requests = 0
 
-  /** @param {boolean} [unlimited] attempts wait only to fill a bulk */
-  constructor(unlimited = false) {
-    this.#limit = new Limit(unlimited)
+  /** @param {import('./cap.js').Cap} [cap] without one there is no limit either, and attempts only linger */
+  constructor(cap) {
+    this.#cap = cap
   }
 
   /**
@@ -49,11 +49,10 @@ export class Backlog {
    */
   wait(attempt, party) {
     if (attempt.scope.aborted) return Promise.resolve(undefined)
-    const budgetMs = timeLeftMs(attempt)
-    const lanes = attempt.isRetry ? this.#retries : this.#firsts
-    const name = `${Math.floor(LANES_PER_DOUBLING * Math.log2(budgetMs))} ${party ?? ''}`
-    const lane = lanes.get(name) ?? new Lane(party !== undefined, () => this.#advance())
-    lanes.set(name, lane)
+    const timeoutMs = Math.max(1, attempt.scope.remainingMs)
+    const name = `${Math.floor(LANES_PER_DOUBLING * Math.log2(timeoutMs))} ${party ?? ''}`
+    const lane = this.#lanes.get(name) ?? new Lane(party !== undefined, () => this.#advance())
+    this.#lanes.set(name, lane)
     return new Promise((resolve) => {
       const stopListening = attempt.scope.listen(() => {
         lane.drop(waiter)
@@ -63,77 +62,54 @@ export class Backlog {
         stopListening()
         resolve(turn)
       }
-      const waiter = { attempt, budgetMs, start }
+      const waiter = { attempt, queuedMs: Date.now(), timeoutMs, attemptMs: timeLeftMs(attempt), start }
       lane.add(waiter)
       this.#advance()
-      this.#planYield(budgetMs)
     })
   }
 
+  /** Starts requests while there is room. A lane that has had its turn moves to the end, and is visited again. */
   #advance() {
-    while (this.#limit.room > 0) {
-      const order = this.#firstsOwed > 0 ? [this.#firsts, this.#retries] : [this.#retries, this.#firsts]
-      if (!order.some((lanes) => this.#startNext(lanes))) return
-    }
-  }
-
-  /** @param {number} budgetMs of an attempt that has just begun to wait; a tentative limit must not fail it */
-  #planYield(budgetMs) {
-    if (this.#limit.isFirm || this.#limit.room > 0) return
-    const [queuedMs, soonMs] = [Date.now(), YIELD_SOON * budgetMs]
-    const lift = () => {
-      this.#limit.yield()
-      this.#advance()
-    }
-    this.#late.runWithin(YIELD_LATE * budgetMs, lift)
-    this.#soon.runWithin(soonMs, () => queuedMs - this.#limit.servedMs > soonMs && lift())
-  }
-
-  /**
-   * Gives a turn to the first lane that has a request, and reports whether one had.
-   *
-   * @param {Map<string, Lane>} lanes
-   */
-  #startNext(lanes) {
-    for (const [name, lane] of lanes) {
-      if (lane.isIdle) lanes.delete(name)
-      const waiters = lane.take(this.#limit)
+    for (const [name, lane] of this.#lanes) {
+      if (this.#cap && !this.#cap.allows(this.#requests)) return
+      if (lane.isIdle) this.#lanes.delete(name)
+      const waiters = lane.take(this.#limit, this.#cap ? this.#load : 0)
       if (waiters.length === 0) continue
-      lanes.delete(name)
-      lanes.set(name, lane)
+      this.#lanes.delete(name)
+      this.#lanes.set(name, lane)
       this.#start(lane, waiters)
-      return true
     }
-    return false
   }
 
   /** @type {(lane: Lane, waiters: Waiter[]) => void} */
   #start(lane, waiters) {
     const attempts = waiters.map(({ attempt }) => attempt)
-    const [{ request, isRetry }] = attempts
-    const calls = request.calls ?? attempts.length
-    this.#firstsOwed = isRetry ? calls : this.#firstsOwed - calls
-    const flight = this.#limit.begin(calls, waiters[0].budgetMs)
+    const calls = attempts[0].request.calls ?? attempts.length
+    this.#load += calls
+    this.#requests++
+    this.#cap?.begin()
+    const sample = { calls, load: this.#load, attemptMs: waiters[0].attemptMs, delayMs: 0 }
     /** @type {Turn} */
     const turn = {
       attempts,
       answered: (headers) => {
-        flight.delayMs = Number(/^(\d+)ms$/.exec(headers.get('X-Tally-Delay') ?? '')?.[1] ?? 0)
+        sample.delayMs = Number(/^(\d+)ms$/.exec(headers.get('X-Tally-Delay') ?? '')?.[1] ?? 0)
       },
       end: (outcome) => {
-        const abandoned = attempts.some(({ scope }) => scope.aborted)
-        const free = () => {
-          this.#limit.end(flight, outcome)
-          lane.ended(abandoned)
-          this.#advance()
-          if (this.#limit.requests > 0) return
-          this.#soon.stop() // a timer would keep the process alive
-          this.#late.stop()
-        }
-        if (this.#limit.requests > FEW_REQUESTS) setTimeout(free, 0)
-        else free()
+        if (outcome === 'timedOut' || attempts.some(({ scope }) => scope.aborted)) lane.preferNewest(waiters[0])
+        if (this.#cap) this.#limit.record({ ...sample, outcome }, this.#load)
+        this.#release(lane, calls)
       },
     }
     for (const { start } of waiters) start(turn)
+  }
+
+  /** @type {(lane: Lane, calls: number) => void} */
+  #release(lane, calls) {
+    this.#load -= calls
+    this.#requests--
+    this.#cap?.end(() => this.#advance())
+    lane.ended()
+    this.#advance()
   }
 }

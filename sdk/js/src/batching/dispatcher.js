@@ -2,6 +2,7 @@ import { TallyError } from '../errors.js'
 import { newAsyncContext } from '../runtime.js'
 import { sendAlone } from '../calls/attempt.js'
 import { Backlog } from './backlog.js'
+import { Cap } from './cap.js'
 import { Sharing } from './sharing.js'
 
 /**
@@ -17,10 +18,14 @@ import { Sharing } from './sharing.js'
  */
 let turnContext
 
+const STALE = /[?&]consistency=stale(&|$)/
+
 /** Sends each attempt of a server when its turn has come, alone or in a bulk. */
 export class Dispatcher {
   #endpoints
   #backlog
+  /** Stale reads have their own queue, because they need no leader. */
+  #staleBacklog
   #sharing
   /** @type {WeakMap<Turn, Promise<Results>>} */
   #bulks = new WeakMap()
@@ -36,7 +41,9 @@ export class Dispatcher {
     if (mayNest) turnContext ??= newAsyncContext()
     this.#context = mayNest ? turnContext : undefined
     // Without a context, calls from inside fetch look like others, and a limit could stall them.
-    this.#backlog = new Backlog(mayNest && !turnContext)
+    const cap = mayNest && !turnContext ? undefined : new Cap()
+    this.#backlog = new Backlog(cap)
+    this.#staleBacklog = new Backlog(cap)
     this.#endpoints = endpoints
     this.#sharing = new Sharing(endpoints)
   }
@@ -55,19 +62,20 @@ export class Dispatcher {
   async send(attempt) {
     // A call from inside fetch uses the turn of that request, or each could wait for the other.
     if (this.isNested) return sendAlone(attempt, this.#endpoints)
-    let turn = await this.#backlog.wait(attempt, this.#sharing.partyOf(attempt))
+    const backlog = STALE.test(attempt.request.path) ? this.#staleBacklog : this.#backlog
+    let turn = await backlog.wait(attempt, this.#sharing.partyOf(attempt))
     if (turn && turn.attempts.length > 1) {
       const reply = await this.#sendShared(attempt, turn)
       if (reply) return reply
       attempt.isRetry = true
-      turn = await this.#backlog.wait(attempt)
+      turn = await backlog.wait(attempt)
     }
     return turn && this.#sendAlone(attempt, turn)
   }
 
   /** @type {(attempt: Attempt, turn: Turn) => Promise<any>} */
   async #sendAlone(attempt, turn) {
-    if (attempt.scope.aborted) return turn.end('other')
+    if (attempt.scope.aborted) return turn.end('failed')
     const passed = this.#sharing.trackSingle()
     try {
       const request = { ...attempt.request, answered: turn.answered }
@@ -76,7 +84,7 @@ export class Dispatcher {
       turn.end('served')
       return reply
     } catch (error) {
-      turn.end(attempt.scope.aborted ? 'timeout' : outcomeOf(error))
+      turn.end(attempt.scope.aborted ? 'timedOut' : outcomeOf(error))
       throw error
     }
   }
@@ -106,9 +114,10 @@ export class Dispatcher {
   async #sendBulk(turn) {
     const waiting = turn.attempts.filter(({ scope }) => !scope.aborted)
     const results = await this.#fly(turn, () => this.#sharing.send(waiting, turn.answered))
-    const outcomes = Array.from(results.values(), ({ reply, error }) => (reply ? 'served' : outcomeOf(error)))
-    if (outcomes.includes('served')) turn.end('served')
-    else turn.end(waiting.some(({ scope }) => scope.aborted) ? 'timeout' : outcomes[0] ?? 'other')
+    const outcomes = Array.from(results.values(), ({ reply, error, alone }) => (reply ? 'served' : alone ? 'failed' : outcomeOf(error)))
+    if (outcomes.includes('refused')) turn.end('refused')
+    else if (outcomes.includes('served')) turn.end('served')
+    else turn.end(waiting.some(({ scope }) => scope.aborted) ? 'timedOut' : outcomes[0] ?? 'failed')
     return results
   }
 }
@@ -118,8 +127,8 @@ export class Dispatcher {
  * @returns {import('./limit.js').Outcome}
  */
 function outcomeOf(error) {
-  if (!(error instanceof TallyError)) return 'other'
+  if (!(error instanceof TallyError)) return 'failed'
   if (error.revision !== undefined) return 'served'
-  if (error.reason === 'overloaded') return 'overloaded'
-  return error.reason === 'timeout' || error.reason === 'outcome_unknown' ? 'timeout' : 'other'
+  if (error.reason === 'overloaded') return 'refused'
+  return error.reason === 'timeout' || error.reason === 'outcome_unknown' ? 'timedOut' : 'failed'
 }

@@ -1,197 +1,117 @@
-// How many calls a client may have in flight. Calls beyond that wait in the client, where they cost
-// the cluster nothing and can fail definitely.
-//
-// The limit is tentative until a node reports a long delay, refuses a request, or stays silent. Until
-// then it only spreads a burst, and yields before a call would fail, because a high latency can come from
-// the network.
+// client/internal/flow/limit.go has the same rules and constants. Both replay its testdata/limit.json.
 
 /**
- * @typedef {object} Flight a request in progress
- * @property {number} calls
- * @property {number} budgetMs the time limit of its attempts
- * @property {number} sentMs by Date.now
- * @property {number} inFlight how many calls were in flight when it was sent, with its own
- * @property {number} delayMs the time that a busy node has needed for it; 0 if the node is not busy
+ * @typedef {'served' | 'refused' | 'timedOut' | 'failed'} Outcome 'refused' means that a node has answered overloaded
  *
- * @typedef {'served' | 'overloaded' | 'timeout' | 'other'} Outcome 'other' says nothing about the load
+ * @typedef {object} Sample a request that has ended
+ * @property {Outcome} outcome
+ * @property {number} delayMs the value of X-Tally-Delay, or 0
+ * @property {number} calls
+ * @property {number} load when it was sent, with its own calls
+ * @property {number} attemptMs how long its attempts wait for a response
  */
 
-// Each request needs a connection. Three nodes with so many stay below 1,024 open files.
-export const REQUESTS_MAX = 256
-// More than REQUESTS_MAX requests can carry.
-const UNLIMITED = 2 ** 20
-// A tentative limit is this many times the calls in flight, and at least TENTATIVE_MIN.
-const TENTATIVE_GROWTH = 4
-const TENTATIVE_MIN = 1024
-// A limit stays firm for this long after a sign of overload, or after it was reached.
-const FIRM_MS = 5000
-// Keeps a small service going while others make the cluster slow.
-const FIRM_MIN = 16
-// A firm limit doubles in a round trip. For WARY_MS after a request was too slow it grows less, because
-// an overloaded node answers the newest requests quickly while the others wait.
-const FIRM_GROWTH = 2
-const WARY_GROWTH = 1.25
-const WARY_MS = 1000
-// Each client takes this many calls more than its share. That evens out the shares over time.
-const EXTRA_CALLS = 2
-// The share of its time limit that a call may spend in a busy node. It may wait for half of that limit
-// in the client, and a cluster can suddenly slow down.
-const DELAY_SHARE = 1 / 4
-const DELAY_MIN_MS = 100
-// More than MANY_CALLS may delay a node only by MANY_DELAY_MS, which leaves room for clients in a hurry.
-const MANY_CALLS = 512
-const MANY_DELAY_MS = 300
-// Timeouts make a limit firm only if nothing is served for this long. An election is shorter.
-const STALL_MS = 1500
-// A caller that waits for less than this shows no stall.
-const HASTY_MS = 400
-// A caller that waits for less than this share of the latency is too hasty for the network.
-const HASTY_SHARE = 3 / 4
-// Callers who abort have less time than they say. After a timeout, a call counts as having this much.
-const SHORT_MS = 2000
-// One very late response must not make bulks wait long.
-const QUEUEING_MAX_MS = 400
+// A soft limit is SOFT_GROWTH times the load that was last served, and at least SOFT_MIN.
+const SOFT_MIN = 1024
+const SOFT_GROWTH = 4
+// A soft limit holds a call for HOLD_SHARE of the time that its attempt does not need, and for at
+// least HOLD_SHARE_MIN of its timeout.
+const HOLD_SHARE = 3 / 4
+const HOLD_SHARE_MIN = 1 / 16
 
+// How long the limit is hard after a node has said that it is busy.
+const BUSY_MS = 2000
+// An attempt should have time for so many times the delay, which varies.
+const DELAYS_PER_ATTEMPT = 3
+// The bounds of the target delay. Even an idle cluster may need the lower one.
+const TARGET_MIN_MS = 100
+const TARGET_MAX_MS = 300
+// This share of the load fits after a refusal.
+const REFUSED_SHARE = 1 / 4
+// These matter most to a small limit, so the clients of a cluster approach equal shares.
+const EXTRA_CALLS = 8
+// The most that a hard limit grows in a round trip.
+const HARD_GROWTH = 1.25
+
+/**
+ * Bounds the load, which is the number of calls in flight. It is hard while nodes say that they are busy.
+ * Otherwise it is soft: it only spreads a burst, so that a node can say so before it has all of the calls.
+ */
 export class Limit {
-  /** The latency to expect. It rises at once, and falls gradually. */
-  latencyMs = 0
-  /** When the newest of the served requests was sent. */
-  servedMs = 0
-  #callsMax = 0
-  #firmUntilMs = 0
-  #waryUntilMs = 0
-  /** Whether an attempt has timed out since the limit became firm. */
-  #missed = false
-  /** The time of the first timeout since a request was served. */
-  #stalledMs = Infinity
-  /** The latency of the fastest response. */
-  #leastMs = Infinity
-  #calls = 0
-  #requests = 0
-  #unlimited
+  #value = 0
+  /** When a node last said that it is busy, by Date.now. */
+  #busyAtMs = -Infinity
+  /** The delay that the node reported then. */
+  #delayMs = 0
 
-  /** @param {boolean} unlimited there is always room */
-  constructor(unlimited) {
-    this.#unlimited = unlimited
+  get #quietMs() {
+    return Math.abs(Date.now() - this.#busyAtMs) // the clock can be set back
   }
 
-  /** How many more calls can be sent now. */
-  get room() {
-    if (this.#unlimited) return Infinity
-    const callsMax = this.isFirm ? this.#callsMax : Math.max(this.#callsMax, TENTATIVE_MIN)
-    return this.#requests < REQUESTS_MAX ? Math.floor(callsMax) - this.#calls : 0
+  get isHard() {
+    return this.#quietMs < BUSY_MS
   }
 
-  /** How much of the latency may be caused by load. It only sizes bulks. */
-  get queueingMs() {
-    return Math.min(Math.max(0, this.latencyMs - this.#leastMs), QUEUEING_MAX_MS)
+  get calls() {
+    return this.isHard ? this.#value : Math.max(this.#value, SOFT_MIN)
   }
 
-  /** How many requests are in progress. */
-  get requests() {
-    return this.#requests
-  }
-
-  get isFirm() {
-    return Date.now() < this.#firmUntilMs
-  }
-
-  get #isWary() {
-    return Date.now() < this.#waryUntilMs
-  }
-
-  get #isStalled() {
-    return Date.now() - this.#stalledMs >= STALL_MS
-  }
-
-  /** Lifts a tentative limit until the next response. */
-  yield() {
-    if (!this.isFirm) this.#callsMax = UNLIMITED
+  /** @type {(timeoutMs: number) => number} the time that a call must have left to be sent; a new call always has it */
+  neededMs(timeoutMs) {
+    return this.isHard ? Math.min(DELAYS_PER_ATTEMPT * this.#delayMs, timeoutMs / 2) : 0
   }
 
   /**
-   * @param {number} calls
-   * @param {number} budgetMs
-   * @returns {Flight}
+   * @param {Sample} sample
+   * @param {number} load the current one, which still includes the request
    */
-  begin(calls, budgetMs) {
-    this.#calls += calls
-    this.#requests++
-    return { calls, budgetMs, sentMs: Date.now(), inFlight: this.#calls, delayMs: 0 }
+  record(sample, load) {
+    const { outcome, delayMs, attemptMs } = sample
+    const saysBusy = outcome === 'refused' || (outcome !== 'failed' && delayMs > targetMs(attemptMs) / 2)
+    if (!saysBusy && outcome !== 'served') return // silence says nothing
+    if (saysBusy) {
+      this.#value = this.calls
+      this.#busyAtMs = Date.now()
+      this.#delayMs = delayMs
+      this.#approach(sample, load)
+    } else if (!this.isHard) {
+      this.#value = fittingLoad(sample)
+    } else if (this.#quietMs >= Math.min(this.#delayMs, TARGET_MAX_MS)) { // or quick reads would hide slow changes
+      this.#approach(sample, load)
+    }
   }
 
   /**
-   * @param {Flight} flight
-   * @param {Outcome} outcome
-   */
-  end(flight, outcome) {
-    const tookMs = Math.max(1, Date.now() - flight.sentMs)
-    if (outcome === 'timeout' && tookMs >= HASTY_MS) this.#stalledMs = Math.min(this.#stalledMs, Date.now())
-    const saysNothing = outcome === 'other' || (outcome === 'timeout' && flight.delayMs === 0 && !this.#suggestsQueue(flight, tookMs))
-    if (!saysNothing) this.#adapt(flight, outcome, tookMs)
-    this.#calls -= flight.calls
-    this.#requests--
-  }
-
-  /** @type {(flight: Flight, waitedMs: number) => boolean} reports whether load is the likely cause of a timeout */
-  #suggestsQueue({ sentMs }, waitedMs) {
-    const isOvertaken = this.servedMs > sentMs && !this.#isWary
-    const isHasty = waitedMs < HASTY_SHARE * this.latencyMs
-    return !isOvertaken && !isHasty && (this.isFirm || (waitedMs >= HASTY_MS && this.#isStalled))
-  }
-
-  /** @type {(flight: Flight, outcome: Outcome, tookMs: number) => void} */
-  #adapt(flight, outcome, tookMs) {
-    // The weights of one round trip add up to 1. A quick request counts less, so that many stale reads
-    // cannot hide slow changes.
-    const weight = (flight.calls / Math.max(flight.inFlight, this.#calls)) * Math.min(1, tookMs / this.latencyMs)
-    if (outcome === 'served') this.#measure(flight, tookMs, weight)
-    this.#missed = outcome === 'timeout' || (this.#missed && this.isFirm)
-    const fitting = outcome === 'served' ? this.#fittingCalls(flight, tookMs) : flight.inFlight / 4
-    const showsOverload = fitting < 2 * flight.inFlight
-    if (!this.isFirm) {
-      this.#callsMax = showsOverload ? UNLIMITED : Math.min(TENTATIVE_GROWTH * flight.inFlight, fitting)
-      if (!showsOverload) return
-    }
-    if (showsOverload || this.#calls >= Math.floor(this.#callsMax)) this.#firmUntilMs = Date.now() + FIRM_MS
-    if (this.#isStalled) { // the cluster may still be working on all that has timed out
-      this.#callsMax = FIRM_MIN
-      return
-    }
-    const mayBeLost = outcome === 'timeout' && flight.delayMs === 0 // such requests must not keep the limit wary
-    if (fitting < flight.inFlight && !mayBeLost) this.#waryUntilMs = Date.now() + WARY_MS
-    this.#moveTowards(fitting, weight)
-  }
-
-  /** @type {(fitting: number, weight: number) => void} */
-  #moveTowards(fitting, weight) {
-    // Few calls prove no large limit, and room that neither fits nor is in use goes at once.
-    const proven = Math.min(fitting, Math.max(TENTATIVE_GROWTH * this.#calls, TENTATIVE_MIN))
-    const from = Math.min(this.#callsMax, Math.max(proven, this.#calls))
-    const growth = this.#isWary ? WARY_GROWTH : FIRM_GROWTH
-    this.#callsMax = Math.max(from + weight * (Math.min(proven, growth * from) - from), FIRM_MIN)
-  }
-
-  /** @type {(flight: Flight, tookMs: number, weight: number) => void} */
-  #measure({ sentMs }, tookMs, weight) {
-    const isAlone = this.#requests === 1
-    this.latencyMs = isAlone ? tookMs : Math.max(tookMs, this.latencyMs + weight * (tookMs - this.latencyMs))
-    this.#leastMs = Math.min(this.#leastMs, tookMs)
-    this.servedMs = Math.min(Math.max(this.servedMs, sentMs), Date.now()) // the clock can be set back
-    this.#stalledMs = Infinity
-  }
-
-  /**
-   * Returns how many calls in flight a served request suggests. By Little's law, the delay in a busy node is
-   * proportional to them. If each client scales its calls by target / delay, their sum fits.
+   * Moves the limit towards the load that fits. The weights of a round trip add up to 1.
    *
-   * @type {(flight: Flight, tookMs: number) => number}
+   * @type {(sample: Sample, load: number) => void}
    */
-  #fittingCalls({ inFlight, budgetMs, delayMs }, tookMs) {
-    if (delayMs === 0) return UNLIMITED
-    const scaled = (/** @type {number} */ targetMs) => (inFlight * targetMs) / Math.min(delayMs, tookMs) + EXTRA_CALLS
-    const allowedMs = this.#missed ? Math.min(budgetMs, SHORT_MS) : budgetMs
-    const targetMs = Math.max(DELAY_SHARE * allowedMs, DELAY_MIN_MS)
-    return Math.min(scaled(targetMs), Math.max(scaled(MANY_DELAY_MS), MANY_CALLS))
+  #approach(sample, load) {
+    const fits = fittingLoad(sample)
+    const from = Math.min(this.#value, Math.max(fits, load)) // room that neither fits nor is in use goes at once
+    const weight = sample.calls / Math.max(sample.load, load)
+    this.#value = from + weight * (Math.min(fits, HARD_GROWTH * from) - from)
   }
+}
+
+/** @type {(timeoutMs: number, attemptMs: number) => number} how long a soft limit may delay a call */
+export function holdMs(timeoutMs, attemptMs) {
+  return Math.max(HOLD_SHARE * (timeoutMs - attemptMs), HOLD_SHARE_MIN * timeoutMs)
+}
+
+/** @type {(attemptMs: number) => number} the delay that the limit aims for */
+function targetMs(attemptMs) {
+  return Math.min(Math.max(attemptMs / DELAYS_PER_ATTEMPT, TARGET_MIN_MS), TARGET_MAX_MS)
+}
+
+/**
+ * Returns the load that a response suggests. By Little's law, the delay in a busy node is proportional to
+ * its load. If each client scales its load by target / delay, their sum fits.
+ *
+ * @param {Sample} sample
+ */
+function fittingLoad({ outcome, delayMs, load, attemptMs }) {
+  if (outcome === 'refused') return load * REFUSED_SHARE + EXTRA_CALLS
+  if (delayMs === 0) return Math.max(load * SOFT_GROWTH, SOFT_MIN)
+  return (load * targetMs(attemptMs)) / delayMs + EXTRA_CALLS
 }

@@ -9,7 +9,6 @@ import { send } from '../transport/request.js'
  * @property {import('../scope.js').Scope} scope of the call
  * @property {number} timeoutMs how long to wait for the response
  * @property {boolean} isRetry
- * @property {boolean} inDoubt an earlier attempt may have been applied
  * @property {Visit} [visit] set once it is sent
  */
 

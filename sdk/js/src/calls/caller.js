@@ -90,7 +90,7 @@ export class Caller {
     while (!scope.aborted) {
       const headers = attempts.begin(request.mutates ? { ...identity.headers, ...request.headers } : identity.headers)
       /** @type {Attempt} */
-      const attempt = { request, headers, scope, timeoutMs: this.#attemptMs, isRetry: attempts.isRetry, inDoubt: attempts.inDoubt }
+      const attempt = { request, headers, scope, timeoutMs: this.#attemptMs, isRetry: attempts.isRetry }
       try {
         if (!this.#dispatcher) return await sendAlone(attempt, this.#endpoints)
         const reply = await this.#dispatcher.send(attempt)
