@@ -53,6 +53,12 @@ type request struct {
 	probe bool
 }
 
+// isStale reports whether the request is a stale read. In the query, an "=" of a name is escaped.
+func (r *request) isStale() bool {
+	_, query, _ := strings.Cut(r.path, "?")
+	return strings.Contains(query, "consistency=stale")
+}
+
 // reply is a successful reply of a node.
 type reply struct {
 	replayed bool // the answer to an earlier attempt with the same key

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"tally/client/internal/flow"
 	"tally/counter"
 	"tally/internal/textfile"
 )
@@ -23,18 +24,20 @@ var ErrClosed = errors.New("the client is closed")
 // Client calls a cluster. It is safe for concurrent use. Use one client for the whole process: it
 // shares connections, requests, and what it knows about the cluster.
 type Client struct {
-	config    config
-	http      *http.Client
-	endpoints *endpoints
-	prober    prober
-	clock     clock
-	queue     *queue
-	plain     bool       // see isPlain
-	sharing   bool       // automatic batching is on
-	lacking   sync.Map   // the time until which a *sharedForm is not used
-	jitter    float64    // of all backoffs, so that the calls of one request are retried together
-	coalescer *coalescer // nil unless coalescing is on
-	warned    sync.Map   // has the warnings that were logged as keys
+	config     config
+	http       *http.Client
+	endpoints  *endpoints
+	prober     prober
+	clock      clock
+	queue      *queue
+	staleQueue *queue
+	served     lastServed
+	plain      bool       // see isPlain
+	sharing    bool       // automatic batching is on
+	lacking    sync.Map   // the time until which a *sharedForm is not used
+	jitter     float64    // of all backoffs, so that the calls of one request are retried together
+	coalescer  *coalescer // nil unless coalescing is on
+	warned     sync.Map   // has the warnings that were logged as keys
 
 	life       context.Context // ends with Close
 	end        context.CancelFunc
@@ -81,7 +84,9 @@ func New(list []string, options ...Option) (*Client, error) {
 	c := &Client{config: config, http: httpClient, endpoints: endpoints, plain: isPlain(httpClient.Transport)}
 	c.prober.client = c
 	c.life, c.end = context.WithCancel(context.Background())
-	c.queue, c.jitter = newQueue(c.sendShared, c.room), rand.Float64()
+	requests := &flow.Cap{Room: c.room}
+	c.queue, c.staleQueue = flow.NewQueue(requests, c.sendShared), flow.NewQueue(requests, c.sendShared)
+	c.jitter = rand.Float64()
 	c.sharing = c.plain
 	if config.sharing != nil {
 		c.sharing = *config.sharing
@@ -112,7 +117,7 @@ func newHTTPClient(given *http.Client, caFile string) (*http.Client, error) {
 			TLSClientConfig:        &tls.Config{RootCAs: authorities},
 			TLSHandshakeTimeout:    2 * time.Second,
 			MaxIdleConnsPerHost:    256, // many goroutines share one client
-			MaxIdleConns:           384, // with requestsMax, fewer than 1,024 open files
+			MaxIdleConns:           384, // with flow.RequestsMax, fewer than 1,024 open files
 			IdleConnTimeout:        time.Minute,
 			MaxResponseHeaderBytes: 64 << 10,
 			DisableCompression:     true,

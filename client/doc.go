@@ -20,7 +20,7 @@
 // as their context.
 //
 // Where to look: attempt.go sends one request to one node. call.go decides about retries and
-// when a call ends. turn.go takes each attempt through queue.go, whose limit is in limit.go, and
+// when a call ends. turn.go takes each attempt through a queue of internal/flow, and
 // share.go sends the requests that calls share. choose.go chooses the cluster and the node from what
 // calls and prober.go have found. coalescer.go collects additions into batches.
 //

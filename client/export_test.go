@@ -1,11 +1,15 @@
 package client
 
-import "net/http"
+import (
+	"net/http"
+
+	"tally/client/internal/flow"
+)
 
 // Limits of the queue.
 const (
-	EagerRequests = eagerRequests
-	RequestsMax   = requestsMax
+	EagerRequests = flow.EagerRequests
+	RequestsMax   = flow.RequestsMax
 
 	ConnectionsMax = connectionsMax
 )

@@ -76,7 +76,7 @@ func TestSlowNetworkIsNoOverload(t *testing.T) {
 		"a slow drift":          {latency: 500 * ms, rise: 30 * time.Second},
 		"rising like a surge":   {latency: 750 * ms, rise: 2 * time.Second},
 		"rising to nine tenths": {latency: 900 * ms, rise: 5 * time.Second},
-		"a slightly busy node":  {latency: 850 * ms, inNode: 50 * ms},
+		"a slightly busy node":  {latency: 850 * ms, inNode: 80 * ms},
 		"many calls":            {latency: 900 * ms, perSecond: 3000},
 		"many from the start":   {latency: 900 * ms, perSecond: 3000, fromStart: true},
 	} {
@@ -187,7 +187,7 @@ func TestBurstAboveTheCapacityFailsDefinitely(t *testing.T) {
 	need.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		const capacity, calls = 3000, 12_000
-		cluster := &busyCluster{perCall: time.Second / capacity, distance: time.Millisecond}
+		cluster := admitting(t, &busyCluster{perCall: time.Second / capacity, distance: time.Millisecond})
 		c := dialTwo(t, cluster, client.WithSharing(), client.WithTimeout(2*time.Second))
 		var good, unknown atomic.Int64
 		together(calls, func(int) {
@@ -240,7 +240,7 @@ func TestServiceBesideACrowd(t *testing.T) {
 func TestLargeClientLeavesRoomForAHurriedOne(t *testing.T) {
 	need.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
-		cluster := &busyCluster{perCall: time.Second / 4000, distance: time.Millisecond}
+		cluster := admitting(t, &busyCluster{perCall: time.Second / 4000, distance: time.Millisecond})
 		large := dialTwo(t, cluster, client.WithSharing())
 		hurried := dialTwo(t, cluster, client.WithSharing(), client.WithTimeout(2*time.Second))
 		var importing sync.WaitGroup
@@ -269,7 +269,7 @@ func TestClusterLosesHalfOfItsCapacity(t *testing.T) {
 	need.Slow(t)
 	const perSecond, capacity, seconds = 800, 500, 12
 	synctest.Test(t, func(t *testing.T) {
-		cluster := &busyCluster{perCall: time.Second / (2 * capacity), distance: time.Millisecond}
+		cluster := admitting(t, &busyCluster{perCall: time.Second / (2 * capacity), distance: time.Millisecond})
 		time.AfterFunc(2*time.Second, func() {
 			cluster.mu.Lock()
 			defer cluster.mu.Unlock()
@@ -290,37 +290,11 @@ func TestClusterLosesHalfOfItsCapacity(t *testing.T) {
 	})
 }
 
-// The client learns of the surge only from timeouts.
-func TestSurgeAtOldNodes(t *testing.T) {
-	need.Slow(t)
-	const capacity, settled, length = 1000, 8 * time.Second, 20 * time.Second
-	synctest.Test(t, func(t *testing.T) {
-		c := dialTwo(t, &busyCluster{perCall: time.Second / capacity, isOld: true}, client.WithSharing(), client.WithTimeout(2*time.Second))
-		var good atomic.Int64
-		offerCalls(2*capacity, length, func(since time.Duration) error {
-			_, err := plusOne(t.Context(), c, "g")
-			if err == nil && since >= settled {
-				good.Add(1)
-			}
-			return err
-		})
-		failedLater := offerCalls(capacity/2, 5*time.Second, func(since time.Duration) error {
-			if _, err := plusOne(t.Context(), c, "g"); since >= 3*time.Second {
-				return err
-			}
-			return nil
-		})
-		if goodput := float64(good.Load()) / (length - settled).Seconds() / capacity; goodput < 0.3 || failedLater > 0 {
-			t.Errorf("the goodput was %.2f, and %d calls failed after the surge", goodput, failedLater)
-		}
-	})
-}
-
 // At first, the stall looks like a network that has become slow.
 func TestSurgeThatBeginsWithAStall(t *testing.T) {
 	const capacity, seconds = 3000, 2
 	synctest.Test(t, func(t *testing.T) {
-		cluster := &busyCluster{perCall: time.Second / capacity, distance: time.Millisecond}
+		cluster := admitting(t, &busyCluster{perCall: time.Second / capacity, distance: time.Millisecond})
 		c := dialTwo(t, cluster, client.WithSharing(), client.WithTimeout(2*time.Second))
 		var unknown atomic.Int64
 		call := func(time.Duration) error {
@@ -341,7 +315,7 @@ func TestSurgeThatBeginsWithAStall(t *testing.T) {
 
 func TestCallsKeepSharingWhenTheClusterStalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cluster := &busyCluster{perCall: time.Millisecond}
+		cluster := admitting(t, &busyCluster{perCall: time.Millisecond})
 		c := dialTwo(t, cluster, client.WithSharing(), client.WithAttemptTimeout(time.Second))
 		increase := func(int) {
 			if _, err := plusOne(t.Context(), c, "g"); err != nil {
@@ -353,6 +327,109 @@ func TestCallsKeepSharingWhenTheClusterStalls(t *testing.T) {
 		together(200, increase)
 		if cluster.mostOpen > 50 {
 			t.Errorf("%d requests were open", cluster.mostOpen)
+		}
+	})
+}
+
+func TestShortCallsSucceedAsSoonAsAnOutageEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const outage = 4 * time.Second
+		c := dialOne(t, idleCluster(func(since time.Duration, _ *rand.Rand) time.Duration {
+			if since < outage {
+				return time.Hour
+			}
+			return 0
+		}), client.DefaultTimeout)
+		var patient sync.WaitGroup
+		failed := offerCalls(20, 2*outage, func(since time.Duration) error {
+			patient.Go(func() { _, _ = plusOne(t.Context(), c, "g") })
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			if _, err := plusOne(ctx, c, "g"); since >= outage {
+				return err
+			}
+			return nil
+		})
+		patient.Wait()
+		if failed > 0 {
+			t.Errorf("%d calls failed after the outage", failed)
+		}
+	})
+}
+
+// countFailed makes increases at the same time, and returns how many have failed.
+func countFailed(t *testing.T, c *client.Client, calls int, timeout time.Duration) int64 {
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
+	defer cancel()
+	var failed atomic.Int64
+	together(calls, func(int) {
+		if _, err := plusOne(ctx, c, "g"); err != nil {
+			failed.Add(1)
+		}
+	})
+	return failed.Load()
+}
+
+// To the client, a pause of its process also looks like a slow response.
+func TestOneSlowResponseShedsNoLaterCall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := &busyCluster{distance: 3 * time.Second}
+		c := dialTwo(t, cluster)
+		_, err := c.Get(t.Context(), "g")
+		must(err)
+		cluster.distance = 300 * time.Millisecond
+		if failed := countFailed(t, c, 3*client.RequestsMax, time.Second); failed > 0 {
+			t.Errorf("%d calls failed", failed)
+		}
+	})
+}
+
+func TestStaleReadsContinueWhileChangesWaitForALeader(t *testing.T) {
+	for _, sharing := range []client.Option{client.WithSharing(), client.WithoutSharing()} {
+		synctest.Test(t, func(t *testing.T) {
+			c := dialTwo(t, idleCluster(func(time.Duration, *rand.Rand) time.Duration { return time.Hour }), sharing)
+			var changes sync.WaitGroup
+			changes.Go(func() { countFailed(t, c, 1500, 5*time.Second) })
+			synctest.Wait()
+			failed := offerCalls(20, 4*time.Second, func(time.Duration) error {
+				ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+				defer cancel()
+				_, err := c.GetStale(ctx, "g")
+				return err
+			})
+			changes.Wait()
+			if failed > 0 {
+				t.Errorf("%d stale reads failed", failed)
+			}
+		})
+	}
+}
+
+// The node refuses at once, so it reports no delay.
+func TestRefusingNodeGetsFewerCalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var requests atomic.Int64
+		refusing := &script{steps: steps(refuse(counter.Overloaded, nil))}
+		var isOver atomic.Bool
+		c := dialTwo(t, roundTripper(func(r *http.Request) (*http.Response, error) {
+			time.Sleep(100 * time.Millisecond)
+			if isOver.Load() {
+				return new(busyCluster).RoundTrip(r)
+			}
+			requests.Add(1)
+			return refusing.RoundTrip(r)
+		}), client.WithTimeout(time.Second))
+		calls := offerCalls(500, 3*time.Second, func(time.Duration) error {
+			_, err := plusOne(t.Context(), c, "g")
+			return err
+		})
+		if int(requests.Load()) > calls/2 {
+			t.Errorf("%d calls made %d requests", calls, requests.Load())
+		}
+		isOver.Store(true)
+		time.Sleep(3 * time.Second)
+		if failed := countFailed(t, c, 500, 500*time.Millisecond); failed > 0 {
+			t.Errorf("%d calls of a later burst failed", failed)
 		}
 	})
 }

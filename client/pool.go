@@ -8,6 +8,8 @@ import (
 	"net/http/httptrace"
 	"sync/atomic"
 	"time"
+
+	"tally/client/internal/flow"
 )
 
 const (
@@ -128,7 +130,7 @@ func (c *Client) room() int {
 	}
 	seeksLeader := c.config.discovery && e.leader == "" && !c.prober.refused.Load()
 	if c.config.hasTransport() && seeksLeader && len(e.list) > 1 {
-		room = min(room, requestsMax/2)
+		room = min(room, flow.RequestsMax/2)
 	}
 	return max(room, requestsMin)
 }

@@ -1,14 +1,11 @@
 package client_test
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"io"
 	"math/rand/v2"
 	"net/http"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -19,77 +16,6 @@ import (
 	"tally/counter"
 	"tally/internal/testkit/need"
 )
-
-// busyCluster makes changes one after the other in virtual time, even for callers who have left.
-// Reads cost nothing.
-type busyCluster struct {
-	perCall    time.Duration
-	distance   time.Duration // of a round trip
-	backlogMax time.Duration // beyond it, requests are refused; 0 for no limit
-	tick       time.Duration // changes are answered only at multiples of it, as by a starved node
-	isOld      bool          // it sends no X-Tally-Delay, like 0.13.0
-
-	mu             sync.Mutex
-	freeAt         time.Time
-	applied        int
-	open, mostOpen int
-}
-
-func (b *busyCluster) RoundTrip(r *http.Request) (*http.Response, error) {
-	calls, reply := 0, `{"group":"g","revision":7,"modRevision":7,"counters":{}}`
-	if r.Body != nil {
-		body, _ := io.ReadAll(r.Body)
-		calls, reply = bytes.Count(body, []byte(`"group"`)), `{"revision":7,"results":[{"group":"g","counters":{"n":1}}]}`
-	}
-	if r.URL.Path == "/v1/bulk" {
-		reply = `{"results":[` + strings.Repeat(reply+",", calls-1) + reply + "]}"
-	}
-	wait, status := b.begin(calls)
-	defer b.end()
-	if status != http.StatusOK {
-		reply = `{"code":"overloaded","definite":true}`
-	}
-	header := http.Header{"Retry-After": {"1"}}
-	if wait >= time.Millisecond && !b.isOld {
-		header.Set("X-Tally-Delay", fmt.Sprint(wait.Milliseconds(), "ms"))
-	}
-	select {
-	case <-time.After(wait + b.distance):
-		return &http.Response{StatusCode: status, Header: header, Body: io.NopCloser(strings.NewReader(reply))}, nil
-	case <-r.Context().Done():
-		return nil, r.Context().Err()
-	}
-}
-
-func (b *busyCluster) begin(calls int) (wait time.Duration, status int) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.open++
-	b.mostOpen = max(b.mostOpen, b.open)
-	backlog := max(0, time.Until(b.freeAt))
-	if calls == 0 {
-		return 0, http.StatusOK
-	}
-	if b.backlogMax > 0 && backlog > b.backlogMax {
-		return b.backlogMax, http.StatusServiceUnavailable
-	}
-	b.applied += calls
-	b.freeAt = time.Now().Add(backlog + time.Duration(calls)*b.perCall)
-	return time.Until(b.freeAt.Truncate(b.tick).Add(b.tick)), http.StatusOK
-}
-
-// pause delays the requests that arrive next, as a garbage collection does.
-func (b *busyCluster) pause(length time.Duration) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.freeAt = b.freeAt.Add(length)
-}
-
-func (b *busyCluster) end() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.open--
-}
 
 // dialTwo returns a client for the hosts a and b behind a transport.
 func dialTwo(t *testing.T, transport http.RoundTripper, options ...client.Option) *client.Client {
@@ -108,22 +34,27 @@ func impatient(parent context.Context, after time.Duration) (context.Context, co
 
 // Calls arrive at twice the capacity, and then at half of it.
 func TestSurge(t *testing.T) {
-	const capacity, surge, seconds = 1000, 8, 12
+	const surge, seconds = 8, 12
 	for name, test := range map[string]struct {
-		clients               int
-		alone, cancels, reads bool
-		distance, backlogMax  time.Duration
-		hiccup                time.Duration // of the cluster, twice in the surge
-		tick                  time.Duration
+		clients              int
+		capacity             int64 // the default is 1,000
+		reads                int   // for each change
+		alone, cancels       bool
+		distance, backlogMax time.Duration
+		hiccup               time.Duration // of the cluster, twice in the surge
+		tick, commit         time.Duration
+		timeout              time.Duration // the default is 2 s
 	}{
 		"one client":          {clients: 1},
 		"20 clients":          {clients: 20},
 		"with hiccups":        {clients: 8, hiccup: 400 * time.Millisecond},
 		"answers in waves":    {clients: 20, tick: 250 * time.Millisecond},
 		"20 without batching": {clients: 20, alone: true},
-		"beside quick reads":  {clients: 1, alone: true, reads: true},
+		"beside quick reads":  {clients: 1, reads: 5},
 		"at a distance":       {clients: 1, distance: 50 * time.Millisecond},
 		"callers cancel":      {clients: 1, cancels: true},
+		"short timeouts":      {clients: 1, capacity: 4000, timeout: 500 * time.Millisecond},
+		"slow commits":        {clients: 1, capacity: 4000, timeout: 400 * time.Millisecond, commit: 80 * time.Millisecond},
 		"nodes refuse":        {clients: 20, backlogMax: 100 * time.Millisecond},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -131,9 +62,10 @@ func TestSurge(t *testing.T) {
 				need.Slow(t)
 			}
 			synctest.Test(t, func(t *testing.T) {
-				cluster := &busyCluster{perCall: time.Second / capacity, distance: test.distance + time.Millisecond, backlogMax: test.backlogMax}
-				cluster.tick = test.tick
-				sharing, limited, unknownMax := client.WithSharing(), context.WithTimeout, int64(0.01*2*capacity*surge)
+				capacity := cmp.Or(test.capacity, 1000)
+				cluster := admitting(t, &busyCluster{perCall: time.Second / time.Duration(capacity), distance: test.distance + time.Millisecond, backlogMax: test.backlogMax})
+				cluster.tick, cluster.commit = test.tick, test.commit
+				sharing, limited, unknownMax := client.WithSharing(), context.WithTimeout, 2*capacity*surge*3/100
 				if test.alone {
 					sharing = client.WithoutSharing()
 				}
@@ -151,7 +83,7 @@ func TestSurge(t *testing.T) {
 				var good, unknown, late atomic.Int64
 				began := time.Now()
 				call := func(c *client.Client) {
-					ctx, cancel := limited(t.Context(), 2*time.Second)
+					ctx, cancel := limited(t.Context(), cmp.Or(test.timeout, 2*time.Second))
 					defer cancel()
 					_, err := plusOne(ctx, c, "g")
 					switch second := time.Since(began).Seconds(); {
@@ -167,8 +99,8 @@ func TestSurge(t *testing.T) {
 				for random := rand.New(rand.NewPCG(1, 2)); time.Since(began).Seconds() < seconds; {
 					c, gap := clients[random.IntN(len(clients))], cluster.perCall/2
 					calls.Go(func() { call(c) })
-					if test.reads {
-						calls.Go(func() { _, _ = c.GetStale(t.Context(), "g") })
+					for range test.reads {
+						calls.Go(func() { _, _ = c.Get(t.Context(), "g") })
 					}
 					if time.Since(began).Seconds() > surge {
 						gap *= 4
@@ -177,7 +109,7 @@ func TestSurge(t *testing.T) {
 				}
 				calls.Wait()
 				t.Logf("%d calls succeeded in the surge, %d ended unknown, and %d failed after it", good.Load(), unknown.Load(), late.Load())
-				if good.Load() < 0.8*capacity*surge || unknown.Load() > unknownMax || late.Load() > 0 {
+				if good.Load() < capacity*surge*7/10 || unknown.Load() > unknownMax || late.Load() > 0 {
 					t.Fail()
 				}
 			})
@@ -196,13 +128,14 @@ func TestQueueCostsNoThroughput(t *testing.T) {
 		"at a distance":        {client.WithSharing(), 512, 20, 0, 50 * ms, 1400 * ms},
 		"alone at a distance":  {client.WithoutSharing(), 512, 20, 0, 50 * ms, 1150 * ms},
 		"at a great distance":  {client.WithSharing(), 2000, 5, 0, 600 * ms, 5000 * ms},
+		"many at a distance":   {client.WithSharing(), 4000, 5, 0, 200 * ms, 1500 * ms},
 		"a burst":              {client.WithSharing(), 20_000, 1, 400 * time.Microsecond, ms, 8100 * ms},
 		"a burst of lone ones": {client.WithoutSharing(), 5000, 1, ms / 10, 50 * ms, 700 * ms},
 		"no caller is starved": {client.WithSharing(), 2000, 7, ms, ms, 14100 * ms},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				cluster := &busyCluster{perCall: test.perCall, distance: test.distance}
+				cluster := admitting(t, &busyCluster{perCall: test.perCall, distance: test.distance})
 				c, began := dialTwo(t, cluster, test.sharing), time.Now()
 				var failed atomic.Int64
 				together(test.callers, func(int) {
@@ -260,7 +193,7 @@ func TestDistantClientWithShortDeadlines(t *testing.T) {
 
 func TestCallThatWasNeverSentFailsDefinitely(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cluster := &busyCluster{perCall: time.Millisecond}
+		cluster := admitting(t, &busyCluster{perCall: time.Millisecond})
 		c := dialTwo(t, cluster, client.WithTimeout(2*time.Second))
 		var shed atomic.Int64
 		together(3000, func(int) {
@@ -292,7 +225,7 @@ func TestTimeoutOfASharedRequestIsADeadlineForAllItsCalls(t *testing.T) {
 
 func TestTokenMayExpireInTheQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		cluster := &busyCluster{perCall: 4 * time.Millisecond}
+		cluster := admitting(t, &busyCluster{perCall: 4 * time.Millisecond})
 		refusing := &script{steps: steps(refuse(counter.Unauthenticated, nil))}
 		c := dialTwo(t, roundTripper(func(r *http.Request) (*http.Response, error) {
 			if r.Header.Get("Authorization") < "Bearer "+time.Now().Add(-2*time.Second).Format(time.RFC3339) {

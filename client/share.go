@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/bits"
 	"net/http"
 	"net/http/httptrace"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 
+	"tally/client/internal/flow"
 	"tally/counter"
 	"tally/internal/opjson"
 )
@@ -69,41 +69,37 @@ func (c *Client) mayShare(ctx context.Context, r *request) bool {
 	return c.config.sharing != nil || httptrace.ContextClientTrace(ctx) == nil
 }
 
-// roundTime rounds the time that a call has left down, by less than a fifth. A shared request ends
-// with the first deadline of its calls, so only calls with similar times share one.
-func roundTime(left time.Duration) time.Duration {
-	zeros := max(bits.Len64(uint64(left))-3, 0)
-	return left >> zeros << zeros
-}
-
 // sendShared sends one request for the calls of a flight, and sets their answers.
-func (c *Client) sendShared(ctx context.Context, f *flight) pressure {
+func (c *Client) sendShared(ctx context.Context, f *flight) flow.Result {
 	if c.config.sharing == nil && c.config.hasTransport() {
 		// The transport is plain, but its dialer may expect the values of a call.
-		ctx = borrowed{Context: ctx, values: f.calls[0].ctx}
+		ctx = borrowed{Context: ctx, values: f.Calls[0].Value.ctx}
 	}
-	refused := false
-	from, failed := c.fly(ctx, f, request{
-		method: http.MethodPost, path: f.form.path, body: f.form.body(f.calls), changes: f.form.changes,
+	form, refused := f.Calls[0].Party.form, false
+	from, result, failed := c.fly(ctx, f, request{
+		method: http.MethodPost, path: form.path, body: form.body(f.Calls), changes: form.changes,
 		decode: func(r *reply) error {
-			refused = bytes.Contains(r.body, []byte(`"code":"overloaded"`))
-			results, err := splitResults(r.body, len(f.calls))
+			refused = bytes.Contains(r.body, []byte(`"busy":true`))
+			results, err := splitResults(r.body, len(f.Calls))
 			for i, text := range results {
-				f.calls[i].answer = answer{text: text, resent: r.resent}
+				f.Calls[i].Value.answer = answer{text: text, resent: r.resent}
 			}
 			return err
 		},
 	})
 	if failed != nil && lacksForm(failed) {
-		c.lacking.Store(f.form, time.Now().Add(unsharedTime))
+		c.lacking.Store(form, time.Now().Add(unsharedTime))
 	}
-	for _, w := range f.calls {
-		w.answer.from, w.answer.failed = from, failed
+	for _, w := range f.Calls {
+		w.Value.answer.from, w.Value.answer.failed = from, failed
 	}
 	if refused {
-		return overloaded
+		result.Outcome = flow.Refused
 	}
-	return pressureOf(failed)
+	if result.Outcome == flow.Served {
+		c.served.sharedAt.Store(new(time.Now()))
+	}
+	return result
 }
 
 // lacksForm reports whether the request came to an older node, or to a proxy that does not pass it.
@@ -115,15 +111,15 @@ func lacksForm(f *failure) bool {
 }
 
 // body returns the body of a request for the calls.
-func (f *sharedForm) body(calls []*waiter) []byte {
+func (f *sharedForm) body(calls []*queuedCall) []byte {
 	size := len(`{"":[]}`) + len(f.field)
 	for _, w := range calls {
-		size += len(`"idempotencyKey":"",,`) + len(w.key) + len(w.part)
+		size += len(`"idempotencyKey":"",,`) + len(w.Value.key) + len(w.Value.part)
 	}
 	out := append(opjson.AppendString(append(make([]byte, 0, size), '{'), f.field), ":["...)
 	for _, w := range calls {
-		out = opjson.AppendStringField(append(opjson.Comma(out), '{'), "idempotencyKey", w.key)
-		out = append(opjson.Comma(out), w.part[1:]...)
+		out = opjson.AppendStringField(append(opjson.Comma(out), '{'), "idempotencyKey", w.Value.key)
+		out = append(opjson.Comma(out), w.Value.part[1:]...)
 	}
 	return append(out, "]}"...)
 }
