@@ -185,6 +185,7 @@ export class Calls {
       const change = { operations, requestOf, scope, patient, hasSignal: signal !== undefined, idempotencyKey }
       return queued ? this.#sendQueued(change) : session.credentials.use({ needsUser: true, scope, idempotencyKey }, (identity) => this.#sendAtOnce(change, identity))
     })
+    session.changes.emit('changed', reply)
     return (reply.results ?? [reply]).map(decodeResult)
   }
 
