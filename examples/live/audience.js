@@ -30,20 +30,20 @@ function act(groupID, size, seconds, ago) {
   const guest = () => `guest-${guests++}`
   return [
     ...about(ago < STAY_SECONDS ? (size * seconds) / STAY_SECONDS : 0, () => [
-      { op: 'contribute', groupID, user: guest(), counters: { viewers: 1 }, ttl: `${STAY_SECONDS - ago}s` },
+      { op: 'contribute', groupID, existing: true, user: guest(), counters: { viewers: 1 }, ttl: `${STAY_SECONDS - ago}s` },
     ]),
     ...about((size * seconds * mood) / 2000, () => /** @type {Operation[]} */ ([
-      { op: 'contribute', groupID, user: guest(), counters: { likes: 1 } },
+      { op: 'contribute', groupID, existing: true, user: guest(), counters: { likes: 1 } },
       // The backend counts only the likes that come while it runs.
       { op: 'increase', groupID: minuteOf(groupID, time), counters: { likes: 1 }, ttlIfNone: `${3600 - ago}s` },
     ]).slice(0, ago > 0 ? 2 : 1)),
-    ...about((size * seconds) / 6000, () => [{ op: 'contribute', groupID, user: guest(), counters: { [pick([...ANSWERS.keys()])]: 1 } }]),
-    ...about((size * seconds) / 80_000, () => [{ op: 'increase-contribution', groupID, user: pick(GIVERS), counters: { gifts: pick([...GIFTS.values()]) } }]),
+    ...about((size * seconds) / 6000, () => [{ op: 'contribute', groupID, existing: true, user: guest(), counters: { [pick([...ANSWERS.keys()])]: 1 } }]),
+    ...about((size * seconds) / 80_000, () => [{ op: 'increase-contribution', groupID, existing: true, user: pick(GIVERS), counters: { gifts: pick([...GIFTS.values()]) } }]),
   ]
 }
 
 /**
- * Makes up the last hour, and then continues until the process ends.
+ * Makes up the last hour, and then continues until the streams end.
  *
  * @param {import('../../sdk/js/types/index.d.ts').Chat} tally with the token of a service
  */
@@ -54,7 +54,12 @@ export async function simulate(tally) {
   void (async () => {
     for (;;) {
       await sleep(500)
-      await tally.batchGroupCounters({ operations: all(0.5, 0) }).catch((error) => console.warn(`the audience: ${error.message}`))
+      try {
+        await tally.batchGroupCounters({ operations: all(0.5, 0) })
+      } catch (/** @type {any} */ error) {
+        if (error.reason === 'counter_not_found') return
+        console.warn(`the audience: ${error.message}`)
+      }
     }
   })()
 }

@@ -1,11 +1,24 @@
-// The whole backend: it signs users in, books gifts, and keeps the chart. For everything else the
-// page calls Tally.
+// The whole backend: it opens streams, signs users in, books gifts, and keeps the chart. For
+// everything else the page calls Tally.
 
 import { timingSafeEqual } from 'node:crypto'
 import { sign, signature } from '../token.js'
-import { GIFTS, STREAMS, minuteOf, walletOf } from './page/catalog.js'
+import { ANSWERS, GIFTS, STREAMS, minuteOf, walletOf } from './page/catalog.js'
 
 const WELCOME_COINS = 300
+
+/**
+ * Creates all counters of a stream. They expire together, with everyone's likes, votes and gifts.
+ * Later changes have `existing`, so none of them brings a counter back.
+ *
+ * @param {import('../../sdk/js/types/index.d.ts').Chat} tally with the token of a service
+ * @param {string} stream
+ * @param {string} ttl
+ */
+export function openStream(tally, stream, ttl) {
+  const keys = ['viewers', 'likes', 'gifts', ...ANSWERS.keys(), ...GIFTS.keys()]
+  return tally.batch(keys.map((key) => ({ op: 'increase', group: stream, key, value: 0, ttl })))
+}
 
 /**
  * Adds the likes that each stream gains or loses to the group of the minute, which lasts an hour.
@@ -19,7 +32,7 @@ export function keepChart(tally) {
   const known = []
   return new Promise((resolve, failed) => tally.live(streams.map((group) => ({ group, keys: ['likes'] })), (results, changed) => {
     for (const i of changed) {
-      const likes = Number(results[i].counters?.likes ?? 0)
+      const likes = Number(results[i].counters?.likes ?? known[i] ?? 0)
       const value = likes - (known[i] ?? likes)
       known[i] = likes
       if (value !== 0) tally.increase(minuteOf(streams[i], Date.now()), 'likes', { value, ttlIfNone: '1h' }).catch((error) => console.warn(`the chart: ${error.message}`))
@@ -71,11 +84,12 @@ async function payGift(tally, { id, user, stream, gift }) {
   try {
     await tally.batch([
       { op: 'decrease', group: walletOf(user), key: 'coins', value, min: 0 },
-      { op: 'increase', group: stream, key: gift },
+      { op: 'increase', group: stream, key: gift, existing: true },
       { op: 'increaseContribution', group: stream, key: 'gifts', user, value },
     ], { once: { id: `gift:${id}`, ttl: '24h' } })
   } catch (/** @type {any} */ error) {
     if (error.reason === 'out_of_bounds') throw new RangeError('You have too few coins.', { cause: error })
+    if (error.reason === 'counter_not_found') throw new RangeError('This stream has ended.', { cause: error })
     ignoreRepeat(error)
   }
 }

@@ -7,22 +7,20 @@ import { startNodes } from '../nodes.js'
 import { site } from '../site.js'
 import { sign } from '../token.js'
 import { simulate } from './audience.js'
-import { backend, keepChart } from './backend.js'
-import { ANSWERS, STREAMS } from './page/catalog.js'
+import { backend, keepChart, openStream } from './backend.js'
+import { STREAMS } from './page/catalog.js'
 
-const { values: options } = parseArgs({ options: { port: { type: 'string', default: '8100' }, alone: { type: 'boolean' }, help: { type: 'boolean' } } })
+const { values: options } = parseArgs({ options: { port: { type: 'string', default: '8100' }, ttl: { type: 'string', default: '24h' }, alone: { type: 'boolean' }, help: { type: 'boolean' } } })
 if (options.help) {
-  console.log('usage: node examples/live/start.js [--port 8100] [--alone]\n--alone leaves out the simulated viewers.')
+  console.log('usage: node examples/live/start.js [--port 8100] [--ttl 24h] [--alone]\n--ttl says when the streams end. --alone leaves out the simulated viewers.')
   process.exit()
 }
 
 const nodes = await startNodes({ rules: new URL('rules.yaml', import.meta.url) })
 const { endpoints, secret } = nodes
 
-// The counters. The rules let users change only those that exist.
 const tally = connect(endpoints, { token: sign(secret, 'backend', 'service') })
-const counters = Object.fromEntries(['viewers', 'likes', 'gifts', ...ANSWERS.keys()].map((key) => [key, 0]))
-await Promise.all([...STREAMS.keys()].map((groupID) => tally.setGroupCounters({ groupID, counters })))
+await Promise.all([...STREAMS.keys()].map((stream) => openStream(tally, stream, options.ttl)))
 await tally.declareRanking('busiest', { prefix: 'live:', key: 'viewers' })
 if (!options.alone) await simulate(tally)
 await keepChart(tally)

@@ -38,6 +38,7 @@ function follow() {
   ], (results, changed) => {
     const [all, mine, givers, myRank, wallet, busiest, , ...minutes] = results
     numbersArrived()
+    if (all.counters && !('likes' in all.counters)) return view.showEnd()
     for (const { error } of changed.map((i) => results[i])) if (error) view.showError(error, 'Some numbers are not available right now.')
     if (!all.error) view.showCounters(all.counters)
     if (mine.contributions) view.showVote(mine.contributions)

@@ -103,6 +103,10 @@ export function showError(error, text) {
   showProblem(explain(error, text))
 }
 
+export function showEnd() {
+  showProblem('This stream has ended.')
+}
+
 /**
  * Returns what a visitor reads about an error, and logs the error itself.
  *

@@ -142,6 +142,8 @@ test('the live stream counts each of three users once, while the leader is kille
   t.after(() => tally.destroy())
   await assert.rejects(tally.increase('live:sunset', 'likes'), { reason: 'forbidden' })
   await assert.rejects(tally.contribute('live:sunset', 'gifts'), { reason: 'forbidden' })
+  const { data: room } = await tally.getGroupCounters({ groupID: 'live:sunset' })
+  assert.deepEqual(Object.keys(room.expires ?? {}).sort(), Object.keys(room.counters).sort())
   const minutes = await tally.query(Array.from({ length: 60 }, (_, ago) => ({ group: minuteOf('live:sunset', Date.now() - ago * 60_000) })))
   const counted = minutes.results.filter((/** @type {any} */ { counters }) => 'likes' in counters)
   assert.ok(counted.length > 0 && counted.every((/** @type {any} */ { expires }) => expires.likes))
