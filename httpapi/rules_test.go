@@ -36,7 +36,7 @@ func attempts() map[string][]string {
 		}
 		return texts
 	}
-	operands := []string{"1", "0", "-1", "2", "10", "11", "9223372036854775807", "-9223372036854775808"}
+	operands := []string{"1", "0", "-1", "2", "100", "101", "9223372036854775807", "-9223372036854775808"}
 	expiries := []string{`"ttl":"1s"`, `"ttl":"none"`, `"ttl":"24h"`, `"ttlIfNone":"24h"`, `"ttl":"1999-01-01T00:00:00Z"`, `"existing":false`}
 	bounds := []string{`"max":0,"clamp":true`, `"min":1000000,"clamp":true`}
 	holds := []string{`"hold":"seat-of-bob","ttl":"1s"`, `"hold":"mine","ttl":"1s"`}
@@ -213,7 +213,7 @@ func (s *stage) look(request string) string {
 					continue // the rules let her create this counter
 				}
 			case "live claps":
-				if more := c.Counter - s.claps; g.Group != "live:1" || more < 0 || more > 10 {
+				if more := c.Counter - s.claps; g.Group != "live:1" || more < 0 || more > 100 {
 					s.t.Fatalf("after %s, %s has changed by %d", request, name, more)
 				}
 				s.own[name] = s.own[name] || c.Counter > s.claps
@@ -305,11 +305,11 @@ func (s *stage) tryRedis(c *clustertest.Cluster, token string) {
 	}
 	send("AUTH " + token)
 	before := s.claps
-	for line := range strings.Lines(`HINCRBY {group} {key} 10
-		HINCRBY {group} {key} 11
+	for line := range strings.Lines(`HINCRBY {group} {key} 100
+		HINCRBY {group} {key} 101
 		HINCRBY {group} {key} -1
-		MULTI; HINCRBY {group} {key} 6; HINCRBY {group} {key} 6; EXEC
-		TALLY.ONCE {group}-{key} HINCRBY {group} {key} 11
+		MULTI; HINCRBY {group} {key} 60; HINCRBY {group} {key} 60; EXEC
+		TALLY.ONCE {group}-{key} HINCRBY {group} {key} 101
 		HSET {group} {key} 1
 		HDEL {group} {key}
 		HGET {group} {key}
@@ -321,7 +321,7 @@ func (s *stage) tryRedis(c *clustertest.Cluster, token string) {
 		MULTI; HGETALL {group}; HSETNX {group} {key} 1; EXEC
 		EVAL return(redis.call('HGETALL',KEYS[1])) 1 {group}
 		EVAL return(redis.pcall('HGET','{group}','{key}')) 1 live:1
-		EVAL redis.pcall('HINCRBY',KEYS[1],'{key}',6)redis.pcall('HINCRBY',KEYS[1],'{key}',6) 1 {group}
+		EVAL redis.pcall('HINCRBY',KEYS[1],'{key}',60)redis.pcall('HINCRBY',KEYS[1],'{key}',60) 1 {group}
 		RENAME {group} live:new; COPY {group} live:new; UNLINK {group}
 		SCAN 0; KEYS *; RANDOMKEY; FLUSHALL`) {
 		for _, request := range variants(line) {
