@@ -42,6 +42,7 @@ export class Unseen {
     const { sum } = this
     const current = new Set(changes)
     const left = this.#queued.filter((change) => !current.has(change))
+    this.#revokeCredits()
     this.#queued = changes.filter(this.#amountOf)
     for (const change of this.#queued) {
       const { unsent, madeMs } = change.item
@@ -57,15 +58,29 @@ export class Unseen {
 
   /** @param {bigint} value if it is the first, it is taken to have all increases that were sent */
   takeValue(value) {
-    const isFirst = this.#value === undefined
-    let rise = value - (this.#value ?? value)
+    if (this.#value !== undefined) this.#credit(value - this.#value)
+    else for (const change of this.#rests.keys()) if (!change.item.unsent) this.#rests.set(change, 0n)
     this.#value = value
     this.#valueMs = Date.now()
+  }
+
+  /** @param {bigint} rise */
+  #credit(rise) {
     for (const [change, rest] of this.#rests) {
       if (change.item.unsent) continue
-      const credit = isFirst ? rest : overlap(rest, rise)
+      const credit = overlap(rest, rise)
       this.#rests.set(change, rest - credit)
       rise -= credit
+    }
+  }
+
+  /** A change whose request was refused has not caused its rise. Another one that was sent may have. */
+  #revokeCredits() {
+    for (const [change, rest] of this.#rests) {
+      if (!change.item.unsent) continue
+      const amount = this.#amountOf(change)
+      this.#rests.set(change, amount)
+      if (rest !== amount) this.#credit(amount - rest)
     }
   }
 
