@@ -27,6 +27,8 @@ import { chanceOf, seedsOf } from './fakenode.js'
 
 const VISITS = Number(process.env.TALLY_VISITS ?? (process.env.TEST_TIER === 'all' ? 600 : 100))
 const STEPS = 14
+// The share of visits that end with long tapping, which is slow to simulate.
+const TAPPERS = 0.1
 const USERS = ['', 'ann']
 const HEART = JSON.stringify({ group: 'post', keys: ['n'], mine: true })
 const VIEWS = JSON.stringify({ group: 'views', keys: ['n'] })
@@ -111,6 +113,38 @@ class Visit {
     await this.#checkCounters(true)
     this.#checkLog()
     await this.#visitForTheLastTime()
+    if (this.#chance() < TAPPERS) await this.#tapThroughTrouble()
+  }
+
+  /** A viewer never stops tapping. The trouble outlasts the first calls, and the network stays slow. */
+  async #tapThroughTrouble() {
+    const browser = this.#browser
+    const tab = await browser.open('ann')
+    const pauseMs = this.#choose([300, 500, 700])
+    const tapFor = async (/** @type {number} */ ms) => {
+      const first = this.clicks.length
+      for (let atMs = 0; atMs < ms; atMs += pauseMs) {
+        await this.#tap(tab, 'increase', 'taps')
+        await browser.pass(pauseMs)
+      }
+      return this.clicks.slice(first)
+    }
+    await tapFor(FRESH_MS)
+    const answer = { ...problem('overloaded', 503), headers: { 'Retry-After': this.#choose(['1', '4']) } }
+    const trouble = this.#choose([{ answer }, { answer, delayMs: 800 }, { lost: true }, { delayMs: 8000 }])
+    this.story.push(`a tap every ${pauseMs} ms, through ${JSON.stringify(trouble)}`)
+    browser.fate = () => trouble
+    const early = await tapFor(20_000)
+    browser.fate = () => ({ delayMs: 800 })
+    const late = await tapFor(16_000)
+    await browser.pass(3000)
+    for (const { id, outcome } of late) this.#expect(outcome === 'succeeded', `recovery: click ${id} is ${outcome}`)
+    await browser.pass(30_000)
+    const log = this.#log
+    for (const { id, outcome } of [...early, ...late]) {
+      const count = log.filter((entry) => entry.id === id).length
+      this.#expect(count === (outcome === 'failed' ? 0 : 1), `rule 2: click ${id} is ${outcome}, and has counted ${count} times`)
+    }
   }
 
   /** @param {Tab} tab */

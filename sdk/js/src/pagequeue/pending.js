@@ -262,7 +262,7 @@ export class Pending {
   /** @param {any} reply to its request */
   succeed(reply) {
     const { batch } = this.item
-    this.call?.resolve?.(batch ? { results: [reply.results[batch.place]] } : reply)
+    this.call?.resolve?.(batch ? { revision: reply.revision, results: [reply.results[batch.place]] } : reply)
     this.finish()
   }
 

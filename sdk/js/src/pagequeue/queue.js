@@ -246,7 +246,7 @@ export class ChangeQueue {
   #startLeftover() {
     const change = !this.#sendingLeftovers && this.#nextLeftover()
     if (!change) return Infinity
-    const waitMs = this.#waitMs([change], this.#urgent())
+    const waitMs = Math.max(this.#sender.restMs, this.#waitMs([change], this.#urgent()))
     if (waitMs > 0) return waitMs
     void this.#sendLeftover()
     return Infinity

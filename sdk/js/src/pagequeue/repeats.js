@@ -61,8 +61,8 @@ export class Repeats {
     change.markSent()
     if (!batch) return call(request, key)
     try {
-      const { results } = await call(batchRequest(batch.operations), batch.key)
-      return { results: [results[batch.place]] }
+      const { revision, results } = await call(batchRequest(batch.operations), batch.key)
+      return { revision, results: [results[batch.place]] }
     } catch (error) {
       if (!(error instanceof TallyError) || !error.definite) throw error
       if (culpritOf(batch.operations, error) === batch.place) throw error.at(0)

@@ -1,12 +1,11 @@
 // Makes the requests that the queue has chosen, and gives each change its outcome.
 
 import { TallyError } from '../errors.js'
-import { TIMEOUT_MAX_MS } from '../parameters.js'
 import { inPage } from '../runtime.js'
-import { Scope } from '../scope.js'
 import { isRefused } from '../transport/request.js'
 import { KEY_AGE_MAX_MS, NEW_KEYS_MAX } from '../calls/caller.js'
 import { batchRequest, byCaller, singleRequest } from '../requests/change.js'
+import { Flight } from './flight.js'
 import { cancelRequests } from './operations.js'
 import { Pace } from './pace.js'
 import { mintUUIDv7 } from '../calls/uuidv7.js'
@@ -15,6 +14,7 @@ import { mintUUIDv7 } from '../calls/uuidv7.js'
  * @typedef {import('../requests/change.js').Operation} Operation
  * @typedef {import('../identity/credentials.js').Identity} Identity
  * @typedef {import('./pending.js').Pending} Pending
+ * @typedef {import('../scope.js').Scope} Scope
  */
 
 // The default of --user-operations-max.
@@ -22,8 +22,6 @@ const OPERATIONS_MAX = 20
 // How long to wait if a refusal has no Retry-After, and at least.
 const RETRY_MS = 1000
 const RETRY_MIN_MS = 20
-// A batch must not time out before its first change does.
-const TIMER_SLACK_MS = 50
 
 /** Ends the attempts of a request that a node refuses, although an earlier one may have been applied. */
 class Doubted extends Error {
@@ -67,7 +65,7 @@ export class Sender {
     this.#session = session
   }
 
-  /** How long the user is still over the rate limit. */
+  /** How long the nodes have asked the queue to wait, as for the rate limit. */
   get restMs() {
     return this.#resumeMs - performance.now()
   }
@@ -91,19 +89,14 @@ export class Sender {
   }
 
   /**
-   * Sends changes of which at least one has a call. Each call that ends interrupts the request, to
-   * learn whether its change may have been applied.
+   * Sends changes of which at least one has a call.
    *
    * @param {Pending[]} changes
    */
   async sendCalls(changes) {
-    const calls = changes.flatMap(({ call }) => call ?? [])
-    const leftMs = Math.max(0, Math.min(...calls.map(({ scope }) => scope.remainingMs)))
-    const signals = calls.map(({ scope }) => scope.signal)
-    const scope = calls.length === 1 ? calls[0].scope : new Scope(signals, Math.min(leftMs + TIMER_SLACK_MS, TIMEOUT_MAX_MS))
+    const [{ identity, patient }] = changes.flatMap(({ call }) => call ?? [])
     this.batchSize = this.#sizeMax
-    await this.#send(changes, /** @type {Identity} */ (calls[0].identity), scope, calls[0].patient ? AS_CALL : {})
-    if (calls.length > 1) scope.end()
+    await this.#send(changes, /** @type {Identity} */ (identity), new Flight(changes), patient ? AS_CALL : {})
   }
 
   /**
@@ -126,7 +119,7 @@ export class Sender {
       for (const change of rest) if (!change.durable && (change.item.told || !item.batch)) change.finish()
       rest = stillIn(rest, requestKey)
     }
-    const error = rest.length > 0 && await this.#send(rest, identity, scope, AS_LEFTOVER)
+    const error = rest.length > 0 && await this.#send(rest, identity, new Flight(rest, scope), AS_LEFTOVER)
     if (isUnsettled(error) && !scope.timedOut) throw error
   }
 
@@ -159,11 +152,12 @@ export class Sender {
   /**
    * @param {Pending[]} changes
    * @param {Identity} identity
-   * @param {Scope} scope
+   * @param {Flight} flight
    * @param {Partial<import('../transport/request.js').Request>} options
    * @returns {Promise<unknown>} the error of the request
    */
-  async #send(changes, identity, scope, options) {
+  async #send(changes, identity, flight, options) {
+    const { scope } = flight
     const [{ item, inDoubt, requestKey }] = changes
     const combined = changes.length > 1 || item.batch !== undefined
     const keys = changes.map((change) => change.requestKey)
@@ -171,19 +165,32 @@ export class Sender {
     try {
       const operations = item.batch?.operations ?? byCaller(changes.flatMap((change) => change.item.operations), identity.user)
       const request = item.single && !combined ? singleRequest(operations) : batchRequest(operations)
-      const journal = this.#journal(changes, keys, combined ? operations : undefined)
-      const reply = await this.#call({ ...request, ...options, journal }, identity, scope, inDoubt ? requestKey : undefined)
+      const journal = this.#journal(changes, keys, combined ? operations : undefined, flight)
+      const retrying = (/** @type {TallyError} */ error) => {
+        flight.attemptFailed(error)
+        options.retrying?.(error)
+      }
+      const reply = await this.#call({ ...request, ...options, journal, retrying }, identity, scope, inDoubt ? requestKey : undefined)
       this.obstacle = undefined
       for (const change of stillIn(changes, keys[0])) change.succeed(reply)
       return undefined
     } catch (error) {
       if (error instanceof Doubted) return await this.#doubted(stillIn(changes, keys[0]), error.refusal, identity, scope)
-      if (error instanceof TallyError) this.#failed(stillIn(changes, keys[0]), error, scope)
+      if (error instanceof TallyError) this.#failed(stillIn(changes, keys[0]), error, flight)
       else if (!(error instanceof Outdated)) for (const change of changes) change.finish(error)
       return error
     } finally {
+      flight.end()
+      this.#keepPause(flight)
       for (const change of changes) change.endRequest()
     }
+  }
+
+  /** @param {Flight} flight may have ended during a Retry-After, whose rest the next request waits for */
+  #keepPause({ failure }) {
+    if (failure?.error.reason !== 'overloaded' && failure?.error.reason !== 'no_leader') return
+    this.obstacle = failure.error
+    this.#resumeMs = Math.max(this.#resumeMs, failure.atMs + (failure.error.retryAfterMs ?? 0))
   }
 
   /**
@@ -219,17 +226,19 @@ export class Sender {
    * @param {Pending[]} changes
    * @param {string[]} keys the last key of each change; it is kept current
    * @param {Operation[] | undefined} operations of their batch
+   * @param {Flight} flight
    * @returns {import('../calls/caller.js').Journal}
    */
-  #journal(changes, keys, operations) {
+  #journal(changes, keys, operations, flight) {
     const stored = changes.filter(({ durable }) => durable) // without a call, the others are cancelled
     const isOutdated = (/** @type {Pending} */ change, /** @type {string} */ key) => {
       if (change.call) return this.overtaken(change) || (change.gone && key !== change.requestKey)
       return changes.every(({ call }) => !call) && (change.gone || (!change.durable && stored.includes(change)))
     }
     return {
-      isShared: () => othersMaySend(changes),
+      isShared: () => flight.isShared,
       sending(key) {
+        flight.attemptBegins()
         for (const change of changes) change.reload()
         if (changes.some((change, i) => change.requestKey !== keys[i] || isOutdated(change, key))) throw new Outdated()
         keys.fill(key)
@@ -241,15 +250,15 @@ export class Sender {
   /**
    * @param {Pending[]} changes
    * @param {TallyError} error of their request
-   * @param {Scope} scope
+   * @param {Flight} flight
    */
-  #failed(changes, error, scope) {
+  #failed(changes, error, { scope, isShared }) {
     const calls = changes.flatMap(({ call }) => call ?? [])
     // Only the state machine knows about the attempts of other pages.
-    const proven = error.definite && (error.revision !== undefined || !othersMaySend(changes))
+    const proven = error.definite && (error.revision !== undefined || !isShared)
     if (error.reason === 'idempotency_key_expired' && !error.definite) {
       for (const change of changes) this.#expired(change, error)
-    } else if (!proven && (calls.length > 0 || isUnsettled(error))) {
+    } else if (!proven && (calls.length > 0 || scope.aborted || isUnsettled(error))) {
       const last = /** @type {TallyError} */ (error.reason === 'outcome_unknown' ? error.cause : error)
       if (last.reason !== 'aborted') for (const change of changes) change.markUnanswered(last)
       this.obstacle = undefined
@@ -319,9 +328,6 @@ function stillIn(changes, key) {
   for (const change of changes) change.reload()
   return changes.filter(({ state, requestKey }) => state !== 'done' && requestKey === key)
 }
-
-/** @type {(changes: Pending[]) => boolean} */
-const othersMaySend = (changes) => changes.some(({ durable, shared }) => durable && shared)
 
 /** @type {(error: TallyError) => boolean} */
 const isRefusedByNode = (error) => isRefused(error) && error.reason !== 'unreachable'

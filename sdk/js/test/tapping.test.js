@@ -1,0 +1,81 @@
+// A viewer who keeps tapping while the cluster or the network is in trouble.
+
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Unseen } from '../src/unseen.js'
+import { Browser, problem } from './browser.js'
+import { chanceOf } from './fakenode.js'
+
+const TAP_MS = 500
+
+/** @type {(name: string, visit: (browser: Browser) => Promise<void>) => unknown} */
+const inBrowser = (name, visit) => test(name, () => Browser.run(chanceOf(1), visit))
+
+/** @type {(call: Promise<unknown>, ends: string[]) => Promise<unknown>} */
+const record = (call, ends) => call.then(() => ends.push('ok'), ({ reason }) => ends.push(reason))
+
+/** @type {(browser: Browser, ms: number) => Promise<string[]>} returns the list to which each call adds its end */
+async function tapFor(browser, ms) {
+  const [tab] = browser.tabs
+  /** @type {string[]} */
+  const ends = []
+  for (let atMs = 0; atMs < ms; atMs += TAP_MS) {
+    await browser.within(tab, () => record(tab.tally.increase('room', 'n'), ends))
+    await browser.pass(TAP_MS)
+  }
+  return ends
+}
+
+for (const [reason, seconds] of /** @type {const} */ ([['overloaded', 8], ['no_leader', 2]])) {
+  inBrowser(`taps that expire do not shorten the Retry-After of ${reason}`, async (browser) => {
+    await browser.open('ann')
+    /** @type {number[]} */
+    const times = []
+    browser.sending = () => times.push(browser.nowMs)
+    browser.fate = () => ({ delayMs: 1, answer: { ...problem(reason, 503), headers: { 'Retry-After': String(seconds) } } })
+    const ends = await tapFor(browser, 28_000)
+    const gaps = times.slice(1).map((atMs, i) => atMs - times[i])
+    assert.ok(gaps.length > 1 && Math.min(...gaps) >= 1000 * seconds, String(gaps))
+    assert.deepEqual(new Set(ends), new Set([reason]))
+
+    browser.fate = () => ({})
+    await browser.pass(30_000)
+    assert.equal(browser.cluster.log.length, ends.filter((end) => end === 'ok').length)
+  })
+}
+
+inBrowser('a page recovers although a response takes longer than the pause between taps', async (browser) => {
+  await browser.open('ann')
+  browser.online = false
+  const early = await tapFor(browser, 20_000)
+  browser.online = true
+  browser.fate = () => ({ delayMs: 2 * TAP_MS })
+  const late = await tapFor(browser, 20_000)
+  await browser.pass(3000)
+  assert.deepEqual(late, Array(40).fill('ok'))
+  assert.deepEqual([early.length, browser.cluster.log.length, browser.stored], [40, 80, 0])
+})
+
+inBrowser('a batch keeps its key once an expired call has told it to the program', async (browser) => {
+  const tab = await browser.open('ann')
+  /** @type {string[]} */
+  const ends = []
+  const keys = new Set()
+  browser.sending = ({ headers }) => keys.add(headers['Idempotency-Key'])
+  browser.fate = () => ({ delayMs: 200, answer: { ...problem('no_leader', 503), headers: { 'Retry-After': '1' } } })
+  await browser.within(tab, () => [100, 500, 5000].map((timeout) => record(tab.tally.set(`g${timeout}`, 'n', 1, { timeout }), ends)))
+  browser.fate = () => ({})
+  await browser.pass(5000)
+  assert.deepEqual([ends, keys.size, browser.cluster.log.length], [['outcome_unknown', 'outcome_unknown', 'ok'], 1, 3])
+})
+
+test('a rise that was credited to a refused increase passes to the one that has caused it', () => {
+  const [refused, applied] = [0, 1].map(() => ({ item: { operations: [], madeMs: Infinity, unsent: false }, isLeftover: false }))
+  const unseen = new Unseen((change) => (change === refused ? 8n : 9n), async () => {}, () => {})
+  unseen.takeValue(2n)
+  unseen.takeQueue([refused, applied])
+  unseen.takeValue(11n)
+  refused.item.unsent = true
+  unseen.takeQueue([refused, applied])
+  assert.equal(unseen.sum, 8n)
+})
