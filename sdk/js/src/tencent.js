@@ -21,7 +21,10 @@ export class Chat extends Client {
 
   /** @param {import('../types/index.d.ts').CreateOptions} options */
   constructor(options) {
+    const conflate = options?.conflate ?? false
+    if (typeof conflate !== 'boolean') throw new TypeError('conflate is true or false')
     const parts = assemble(options ?? {})
+    if (conflate) parts.following.conflate(parts.live)
     super(parts)
     this.#session = parts.session
     this.#following = parts.following
@@ -52,6 +55,7 @@ export class Chat extends Client {
     checkGroup(groupID)
     if (keyList !== undefined) checkArray('keyList', keyList)
     const reply = await this.#calls.call(this.#counters.groupRequest(groupID), options)
+    this.#session.changes.emit('read', reply)
     // Reads the whole group, which is small. So no list of keys is too long for a URL.
     const wanted = (/** @type {object} */ map) => Object.fromEntries(Object.entries(map).filter(([key]) => !keyList?.length || keyList.includes(key)))
     return respond(decodeResult({ ...reply, counters: wanted(reply.counters), expires: reply.expires && wanted(reply.expires) }))

@@ -23,7 +23,10 @@ export interface ConnectOptions {
    * through `localStorage`. The nodes need `--guest-secret-file`.
    */
   guest?: boolean
-  /** Time limit of a call with all its attempts, in milliseconds. The default is 15,000. */
+  /**
+   * Time limit of a call with all its attempts, in milliseconds. The default is 15,000. In a page, only
+   * the default restarts whenever a stored change that the call waits for is settled.
+   */
   timeout?: number
   /** How long to wait for the reply of one node, in milliseconds. The default is 5,000. */
   attemptTimeout?: number
@@ -40,6 +43,11 @@ export interface ConnectOptions {
    * proxy buffers streams, or if `fetch` cannot stream. `'poll'` always uses long polls.
    */
   watch?: 'socket' | 'stream' | 'poll'
+  /**
+   * `GROUP_COUNTER_UPDATED` and `GROUP_COUNTER_DELETED` skip intermediate values, as a large room needs.
+   * They then have no `contributor`, `hold` or `expired`. `watch` still gets each change, but fires no events.
+   */
+  conflate?: boolean
   /** The `pollInterval` of all live queries whose parts can be polled. The others use a stream. */
   pollInterval?: number
   /**
@@ -108,8 +116,8 @@ export interface ChangeOptions extends CallOptions {
 
 export interface Expiry {
   /**
-   * When the counters expire: a duration from `'1s'` to 10 years, such as `'24h'`; a time, such as
-   * `'2027-01-01T00:00:00Z'` or a `Date`; or `'none'`. Without it, the expiry stays as it is.
+   * When the counters expire: a duration from `'1s'` to 10 years, such as `'24h'`; a time, as a `Date`
+   * or in RFC 3339; or `'none'`. A time in the past deletes them. Without `ttl`, the expiry stays as it is.
    */
   ttl?: string | Date
   /** The same, but only for those of the counters that have no expiry yet. */

@@ -59,7 +59,9 @@ export class Counters {
   async get(group, options) {
     checkOptions(options)
     const request = { ...this.groupRequest(group), patient: true }
-    return decodeCounters((await this.#calls.combine(options, () => ({ request, parts: [{ group }] }))).counters)
+    const reply = await this.#calls.combine(options, () => ({ request, parts: [{ group }] }))
+    this.#calls.session.changes.emit('read', reply)
+    return decodeCounters(reply.counters)
   }
 
   /**

@@ -2,8 +2,8 @@ import { decodeCounters, decodeInt64 } from '../int64.js'
 
 /**
  * @typedef {{type: 'reset', group: string, revision: number, counters: Record<string, string>}} ResetEvent
- * @typedef {{type: 'set' | 'increase' | 'decrease', group: string, key: string, value: string, revision: number, hold?: string, contributor?: string}} UpdateEvent
- * @typedef {{type: 'delete', group: string, key: string, revision: number, expired?: true}} DeleteEvent
+ * @typedef {{type: 'set' | 'increase' | 'decrease', group: string, key: string, value: string, revision: number, timeMs: number, hold?: string, contributor?: string}} UpdateEvent
+ * @typedef {{type: 'delete', group: string, key: string, revision: number, timeMs: number, expired?: true}} DeleteEvent
  * @typedef {ResetEvent | UpdateEvent | DeleteEvent} WatchEvent as docs/using/watches.md describes it, with int64=string
  * @typedef {{cursor: string, events: WatchEvent[]}} WatchReply
  *

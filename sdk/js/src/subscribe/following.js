@@ -3,6 +3,7 @@ import { TallyError } from '../errors.js'
 import { EVENT } from '../names.js'
 import { checkCallback, checkGroup } from '../parameters.js'
 import { Scope } from '../scope.js'
+import { ConflatedGroups } from './conflated.js'
 import { GroupWatch, WATCHED_GROUPS_MAX } from './groups.js'
 import { isUnauthenticated } from './subscription.js'
 
@@ -24,6 +25,9 @@ const WATCH_FIRST_MS = 5_000
 export class Following {
   #session
   #watch
+  /** @type {GroupWatch | ConflatedGroups} the source of events */
+  #feed
+  #warnedOfBusy = false
   /** The callbacks of watch, by group. */
   #watchers
   /** @type {Set<(error: TallyError) => void>} each tells a caller of watch that the nodes refuse the token */
@@ -43,18 +47,41 @@ export class Following {
     this.#session = session
     this.#watchers = new Emitter((error) => session.error(error))
     this.#watch = new GroupWatch(session, {
-      notify: (groupID, change) => this.#notify(groupID, change),
+      notify: (groupID, change) => {
+        if (!this.#conflates) this.#notify(groupID, change)
+      },
+      busy: (groupID) => this.#warnOfBusy(groupID),
       updated: (groupID, changes) => this.#watchers.emit(groupID, { changes }),
-      refused: (groupID, error) => this.#groupRefused(groupID, error),
+      refused: (groupID, error) => {
+        if (!this.#conflates) this.#groupRefused(groupID, error)
+        this.#watchers.emit(groupID, { error })
+      },
       expired: (error) => [...this.#expiries].forEach((expired) => expired(error)),
     })
+    this.#feed = this.#watch
     session.changes.on('user', () => this.#retry())
     session.changes.on('end', () => this.#quitAll())
   }
 
+  /**
+   * Takes events from live queries, while `watch` still gets every change. Call it before any other method.
+   *
+   * @param {import('./live.js').LiveQueries} live
+   */
+  conflate(live) {
+    this.#feed = new ConflatedGroups(this.#session, live, {
+      notify: (groupID, change) => this.#notify(groupID, change),
+      refused: (groupID, error) => this.#groupRefused(groupID, error),
+    })
+  }
+
+  get #conflates() {
+    return this.#feed !== this.#watch
+  }
+
   /** @returns {unknown} why the last request has failed; undefined if it succeeded */
   get failure() {
-    return this.#watch.failure
+    return this.#feed.failure
   }
 
   /**
@@ -74,7 +101,7 @@ export class Following {
    */
   #open(group, listener) {
     this.#watch.retryToken()
-    const join = this.join(group, { endsWithQuit: false })
+    const join = this.#conflates ? this.#watchWithoutEvents(group) : this.join(group, { endsWithQuit: false })
     let told = false
     /** @type {TallyError | undefined} */
     let reported
@@ -104,6 +131,15 @@ export class Following {
     }
   }
 
+  /** @param {string} group */
+  #watchWithoutEvents(group) {
+    this.#watch.add(group)
+    const undo = () => {
+      if (!this.#watchers.has(group)) this.#watch.remove(group)
+    }
+    return { watched: this.#watch.covered(group), undo }
+  }
+
   /**
    * Joins a group. `watched` resolves when no later change can be missed. `undo` undoes only this
    * join.
@@ -118,15 +154,15 @@ export class Following {
     }
     this.#joined.set(groupID, (already ?? new Set()).add(join))
     this.#makeRoom()
-    this.#watch.add(groupID)
-    return { already: already !== undefined, watched: this.#watch.covered(groupID), undo: () => this.#undo(groupID, (each) => each === join) }
+    this.#feed.add(groupID)
+    return { already: already !== undefined, watched: this.#feed.covered(groupID), undo: () => this.#undo(groupID, (each) => each === join) }
   }
 
   /** @param {string} groupID */
   quit(groupID) {
     this.#forget(groupID)
     this.#undo(groupID, ({ endsWithQuit }) => endsWithQuit)
-    if (!this.#joined.has(groupID)) this.#watch.remove(groupID)
+    if (!this.#joined.has(groupID)) this.#feed.remove(groupID)
   }
 
   #quitAll() {
@@ -146,8 +182,7 @@ export class Following {
   #groupRefused(groupID, error) {
     this.#joined.delete(groupID)
     if (this.#called.has(groupID)) this.#refused.add(groupID)
-    if (this.#watchers.has(groupID)) this.#watchers.emit(groupID, { error })
-    else this.#session.warn(`there are no events of ${groupID}: ${error.message}`)
+    if (!this.#watchers.has(groupID)) this.#session.warn(`there are no events of ${groupID}: ${error.message}`)
   }
 
   /**
@@ -157,6 +192,13 @@ export class Following {
   #notify(groupID, { value, ...change }) {
     if (value === undefined) this.#session.events.emit(EVENT.GROUP_COUNTER_DELETED, { groupID, ...change })
     else this.#session.events.emit(EVENT.GROUP_COUNTER_UPDATED, { groupID, ...change, value })
+  }
+
+  /** @param {string} groupID */
+  #warnOfBusy(groupID) {
+    if (this.#warnedOfBusy || this.#conflates || !this.#listening) return
+    this.#warnedOfBusy = true
+    this.#session.warn(`${groupID} changes so often that its events can fall behind; to get only the newest values, create the client with {conflate: true}`)
   }
 
   /** Tries refused groups again, for another user. */
@@ -176,7 +218,7 @@ export class Following {
       this.#called.add(groupID)
     }
     this.#makeRoom()
-    for (const groupID of this.#watchedOf(groupIDs)) this.#watch.add(groupID)
+    for (const groupID of this.#watchedOf(groupIDs)) this.#feed.add(groupID)
   }
 
   /**
@@ -193,7 +235,7 @@ export class Following {
     if (this.#late || watched.length === 0) return
     const first = new Scope([scope.signal], Math.min(WATCH_FIRST_MS, scope.remainingMs / 2))
     // If a group cannot be watched, the call itself fails with the reason.
-    await first.wait(Promise.allSettled(watched.map((groupID) => this.#watch.covered(groupID)))).catch(() => (this.#late = first.timedOut))
+    await first.wait(Promise.allSettled(watched.map((groupID) => this.#feed.covered(groupID)))).catch(() => (this.#late = first.timedOut))
     first.end()
   }
 
@@ -209,7 +251,7 @@ export class Following {
     if (listening === this.#listening) return
     this.#listening = listening
     if (listening) this.called([...this.#called])
-    else for (const groupID of this.#called) if (!this.#joined.has(groupID)) this.#watch.remove(groupID)
+    else for (const groupID of this.#called) if (!this.#joined.has(groupID)) this.#feed.remove(groupID)
   }
 
   /**
@@ -224,7 +266,7 @@ export class Following {
     for (const join of undone) joins.delete(join)
     if (undone.length === 0 || joins.size > 0) return
     this.#joined.delete(groupID)
-    if (!this.#listening || !this.#called.has(groupID)) this.#watch.remove(groupID)
+    if (!this.#listening || !this.#called.has(groupID)) this.#feed.remove(groupID)
   }
 
   /** @param {string} groupID */
@@ -238,7 +280,7 @@ export class Following {
     for (const groupID of this.#called) {
       if (this.#joined.size + this.#called.size <= WATCHED_GROUPS_MAX) return
       this.#forget(groupID)
-      if (!this.#joined.has(groupID)) this.#watch.remove(groupID)
+      if (!this.#joined.has(groupID)) this.#feed.remove(groupID)
     }
   }
 }

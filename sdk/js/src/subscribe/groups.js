@@ -1,5 +1,6 @@
 import { TallyError } from '../errors.js'
 import { isRefused } from '../transport/request.js'
+import { BusyMeter } from './busy.js'
 import { applyEvent, isWatchReply } from './events.js'
 import { Subscription, mayPass } from './subscription.js'
 
@@ -10,6 +11,7 @@ import { Subscription, mayPass } from './subscription.js'
  * @property {(groupID: string, change: Change) => void} notify called for every change, in order
  * @property {(groupID: string, changes: Change[]) => void} updated called once for all changes of a group that arrive together
  * @property {(groupID: string, error: TallyError) => void} refused called when the nodes refuse a group, which is then no longer watched
+ * @property {(groupID: string) => void} busy called now and then while a group changes very often
  * @property {(error: TallyError) => void} expired called when the nodes refuse the token
  */
 
@@ -20,6 +22,7 @@ export const WATCHED_GROUPS_MAX = 1000
 class Member {
   /** @type {import('./events.js').Counters | undefined} after the last event; undefined before the first */
   counters
+  meter = new BusyMeter()
   wanted = true
   /** True if the cursor includes the group, so that no later change can be missed. */
   covered = false
@@ -231,6 +234,7 @@ export class GroupWatch {
       const { counters, changes } = applyEvent(member.counters, event)
       member.counters = counters
       if (!member.wanted) continue
+      if (event.type !== 'reset' && member.meter.count(event.timeMs)) this.#listeners.busy(event.group)
       for (const change of changes) this.#listeners.notify(event.group, change)
       const earlier = updates.get(event.group)
       if (earlier) earlier.push(...changes)

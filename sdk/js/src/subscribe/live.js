@@ -138,15 +138,20 @@ export class LiveQueries {
     checkCallback(callback)
     return session.watches.start({ method: 'live', name: 'live', details: own, callback, failed }, (callbacks) => {
       const listener = { ...callbacks, parts: own, consistency: rest.consistency }
-      return poll ? poll(listener) : this.#add(listener)
+      return poll ? poll(listener) : this.add(listener)
     })
+  }
+
+  /** @returns {unknown} why the last request of a stream has failed, if one has */
+  get failure() {
+    return [...this.#streams].find(({ watch }) => watch?.failure)?.watch?.failure
   }
 
   /**
    * @param {Listener} listener
    * @returns {() => void} ends the live query
    */
-  #add(listener) {
+  add(listener) {
     const viewer = new Viewer(listener)
     const end = new AbortController()
     if (this.#session.credentials.mayBeNobody && listener.parts.some((part) => 'present' in part)) void this.#placeAsGuest(viewer, end.signal)

@@ -99,9 +99,9 @@ describe("a room written for Tencent's SDK", skipFor(missingForBrowser()), () =>
     return page
   }
 
-  /** @type {(t: Test, user: string, endpoints?: string[]) => Promise<Page>} */
-  function visitMovedRoom(t, user, endpoints = cluster.endpoints) {
-    const room = read('room/room.js').replace('create({ SDKAppID })', `create({ SDKAppID, endpoints: ${JSON.stringify(endpoints)} })`)
+  /** @type {(t: Test, user: string, endpoints?: string[], conflate?: boolean) => Promise<Page>} */
+  function visitMovedRoom(t, user, endpoints = cluster.endpoints, conflate = true) {
+    const room = read('room/room.js').replace('create({ SDKAppID })', `create({ SDKAppID, conflate: ${conflate}, endpoints: ${JSON.stringify(endpoints)} })`)
     return visit(t, user, { '/': ROOM_HTML, '/sdk.js': tallySDK(), '/room.js': room })
   }
 
@@ -146,6 +146,20 @@ describe("a room written for Tencent's SDK", skipFor(missingForBrowser()), () =>
     assert.match(await response.text(), /rate_limited/)
   })
 
+  test("takes a full batch of taps under the manual's rule, and has its conflated event at once", async (t) => {
+    const chat = TIM.create({ endpoints: cluster.endpoints, timeout: TIMEOUT_MS, conflate: true })
+    t.after(() => chat.destroy())
+    await chat.login(sessionOf('dan'))
+    await assert.rejects(chat.joinGroup({ groupID: 'private' }), { code: 10007 })
+    const group = '@TGS#aBusy'
+    await chat.increase(group, 'likes')
+    let shown
+    chat.on(TIM.EVENT.GROUP_COUNTER_UPDATED, ({ data }) => (shown = data.value))
+    await chat.joinGroup({ groupID: group })
+    await chat.batch(Array(20).fill({ op: 'increase', group, key: 'likes' }))
+    assert.equal(shown, 21)
+  })
+
   test('is kicked out when its user is revoked', async (t) => {
     const page = await visitMovedRoom(t, 'eve', [cluster.nodes.n1])
     await shows(page, 'likes', '0')
@@ -162,7 +176,7 @@ describe("a room written for Tencent's SDK", skipFor(missingForBrowser()), () =>
   })
 
   test('counts every tap after one changed line, while the leader is killed', async (t) => {
-    const pages = [await visitMovedRoom(t, 'bob'), await visitMovedRoom(t, 'cy')]
+    const pages = [await visitMovedRoom(t, 'bob'), await visitMovedRoom(t, 'cy', cluster.endpoints, false)]
     for (const page of pages) await shows(page, 'likes', '0')
     const tapThrice = () => Promise.all(pages.map((page) => page.getByText('Like').click({ clickCount: 3, delay: 30 })))
     await tapThrice()

@@ -1,0 +1,126 @@
+import { TallyError } from '../errors.js'
+import { decodeCounters, decodeInt64 } from '../int64.js'
+import { Newest } from './newest.js'
+import { isUnauthenticated } from './subscription.js'
+
+/** @typedef {import('./events.js').Change} Change */
+
+/** A group and its live query. */
+class Member {
+  newest = new Newest()
+  /** True once the live query has answered. */
+  covered = false
+  /** @type {{resolve: () => void, reject: (error: unknown) => void}[]} promises that wait until covered is true */
+  waiting = []
+  stop = () => {}
+
+  /** @param {TallyError} error */
+  giveUp(error) {
+    for (const { reject } of this.waiting.splice(0)) reject(error)
+  }
+}
+
+/** Replaces GroupWatch as the source of events. It uses live queries, which skip intermediate values. */
+export class ConflatedGroups {
+  #session
+  #live
+  #listeners
+  /** @type {Map<string, Member>} */
+  #members = new Map()
+
+  /**
+   * @param {import('../session.js').Session} session
+   * @param {import('./live.js').LiveQueries} live
+   * @param {Pick<import('./groups.js').Listeners, 'notify' | 'refused'>} listeners
+   */
+  constructor(session, live, listeners) {
+    this.#session = session
+    this.#live = live
+    this.#listeners = listeners
+    session.changes.on('read', ({ data }) => this.#takeRead(data))
+    session.changes.on('changed', ({ data }) => this.#takeChanged(data))
+  }
+
+  /** @returns {unknown} why the last request has failed; undefined if it succeeded */
+  get failure() {
+    return this.#live.failure
+  }
+
+  /** @param {string} group */
+  add(group) {
+    if (!this.#session.ready || this.#members.has(group)) return
+    const member = new Member()
+    this.#members.set(group, member)
+    member.stop = this.#live.add({
+      parts: [{ group }],
+      updated: ([{ error, revision, counters }]) => {
+        if (error) return this.#refused(group, error)
+        member.covered = true
+        for (const { resolve } of member.waiting.splice(0)) resolve()
+        this.#update(group, (newest) => newest.takeLive(revision, counters))
+      },
+      expired: (error) => member.giveUp(error),
+      failed: (error) => this.#refused(group, error),
+    })
+  }
+
+  /**
+   * @param {string} group one that was added
+   * @returns {Promise<void>} resolved when its live query runs; rejects if the group is refused or removed
+   */
+  covered(group) {
+    const member = this.#members.get(group)
+    if (!member) return Promise.reject(new TallyError('aborted', 'the client was closed'))
+    if (member.covered) return Promise.resolve()
+    if (isUnauthenticated(this.failure)) return Promise.reject(this.failure)
+    return new Promise((resolve, reject) => member.waiting.push({ resolve, reject }))
+  }
+
+  /** @param {string} group */
+  remove(group) {
+    const member = this.#members.get(group)
+    this.#members.delete(group)
+    member?.stop()
+    member?.giveUp(new TallyError('aborted', `${group} is not to be watched any more`))
+  }
+
+  /** @type {(group: string, error: TallyError) => void} */
+  #refused(group, error) {
+    this.#members.get(group)?.giveUp(error)
+    this.remove(group)
+    this.#listeners.refused(group, error)
+  }
+
+  /** @param {any} reply to the read of a whole group */
+  #takeRead({ group, revision, counters }) {
+    this.#update(group, (newest) => newest.takeAll(revision, decodeCounters(counters)))
+  }
+
+  /** @param {any} reply to a change or a batch */
+  #takeChanged(reply) {
+    const { revision, results = [reply] } = reply
+    for (const result of results) this.#update(result.group, (newest) => newest.takeChanges(revision, changesOf(result, newest.keys)))
+  }
+
+  /** @type {(group: string, take: (newest: Newest) => Change[]) => void} */
+  #update(group, take) {
+    const member = this.#members.get(group)
+    if (!member) return
+    for (const change of take(member.newest)) this.#listeners.notify(group, change)
+  }
+}
+
+/**
+ * @param {any} result of one operation
+ * @param {string[]} keys of its group
+ * @returns {Change[]}
+ */
+function changesOf({ counters = {}, contributions = {}, deleted, deletedCount }, keys) {
+  /** @type {string[]} */
+  const removed = deleted ?? (deletedCount ? keys : [])
+  return [
+    ...removed.map((key) => ({ key, value: undefined })),
+    ...Object.entries(counters).map(([key, value]) => ({ key, value: decodeInt64(value) })),
+    ...Object.entries(contributions).map(([key, { counter }]) => ({ key, value: decodeInt64(counter) })),
+  ]
+}
