@@ -50,6 +50,7 @@ func testData(t *testing.T, release, store string, end func(*cluster, *launch.No
 	changes := c.write(c.client, "snapshot")
 	c.writeRedis(n1, "snapshot")
 	c.merge(release, "snapshot")
+	c.mergeLowMemory(release, "snapshot")
 	c.addAndRemove(release, "removed-snapshot")
 	c.tally(release, "cluster", "level", "hold")
 	c.awaitSameState()
@@ -66,6 +67,7 @@ func testData(t *testing.T, release, store string, end func(*cluster, *launch.No
 	changes = append(changes, c.write(c.client, "log")...)
 	c.writeRedis(n1, "log")
 	c.merge(release, "log")
+	c.mergeLowMemory(release, "log")
 	c.addAndRemove(release, "removed-log")
 	c.awaitSameState()
 	data, members := c.read(), c.members()
@@ -82,6 +84,7 @@ func testData(t *testing.T, release, store string, end func(*cluster, *launch.No
 	c.serve(*checkout, nodes)
 	c.wantData(data, changes)
 	c.wantMerged(release, "snapshot", "log")
+	c.wantMergedLowMemory(release, "snapshot", "log")
 	c.awaitSameState()
 	if got := c.members(); !reflect.DeepEqual(got, members) {
 		t.Errorf("the cluster is\n%+v, want\n%+v", got, members)
@@ -105,6 +108,7 @@ func testData(t *testing.T, release, store string, end func(*cluster, *launch.No
 	}
 	c.wantData(data, changes)
 	c.wantMerged(release, "snapshot", "log")
+	c.wantMergedLowMemory(release, "snapshot", "log")
 }
 
 // serve starts nodes, and waits until they are ready.
