@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"sync"
 	"text/tabwriter"
 	"time"
 
@@ -43,6 +44,36 @@ type figures struct {
 	cpu, proxyCPU, memory float64 // cores, and resident bytes
 	current               time.Duration
 	failed                uint64
+}
+
+// sentLikes knows when each like of a show was sent, and so how old a number is.
+type sentLikes struct {
+	ages *load.Latencies
+
+	mu    sync.RWMutex
+	times []time.Time // times[n] is when the like after the first n was sent
+}
+
+// add records that a like is about to be sent, and returns how many have been.
+func (s *sentLikes) add() int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.times = append(s.times, time.Now())
+	return int64(len(s.times))
+}
+
+func (s *sentLikes) count() int64 {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return int64(len(s.times))
+}
+
+// recordAge records the time since the first like that a number lacks was sent.
+func (s *sentLikes) recordAge(number int64) {
+	s.mu.RLock()
+	sent := s.times[number]
+	s.mu.RUnlock()
+	s.ages.Record(time.Since(sent))
 }
 
 func (b *bench) shows() []show {
@@ -105,14 +136,15 @@ func (b *bench) perform(ctx context.Context, s show) (f figures, err error) {
 	if err != nil {
 		return f, err
 	}
-	c, err := gather(ctx, s.viewers, venue.open)
+	sent := &sentLikes{ages: load.NewLatencies()}
+	c, err := gather(ctx, s.viewers, venue.open, sent.recordAge)
 	if err != nil {
 		return f, err
 	}
 	defer c.close()
 	current := make(chan time.Duration, 1)
 	if s.kill {
-		time.AfterFunc(b.duration/2, func() { current <- killUnder(ctx, c, venue.measured) })
+		time.AfterFunc(b.duration/2, func() { current <- killUnder(ctx, c, sent, venue.measured) })
 	}
 	cpu := func(n *launch.Node) float64 {
 		if n == nil {
@@ -124,7 +156,7 @@ func (b *bench) perform(ctx context.Context, s show) (f figures, err error) {
 	began, messages, bytes := time.Now(), c.messages.Load(), c.bytes.Load()
 	f.cpu, f.proxyCPU = cpu(venue.measured), cpu(venue.proxy)
 	run := func() (err error) {
-		likes, err = load.Run(ctx, load.Config{Rate: s.rate, Even: true, Workers: writers, Duration: b.duration, Drain: drain, Call: venue.like(c.like)})
+		likes, err = load.Run(ctx, load.Config{Rate: s.rate, Even: true, Workers: writers, Duration: b.duration, Drain: drain, Call: venue.like(sent.add)})
 		return err
 	}
 	if b.Profiles != "" && s.viewers > 0 && !s.kill && s.name != "nchan" {
@@ -136,7 +168,7 @@ func (b *bench) perform(ctx context.Context, s show) (f figures, err error) {
 		return f, err
 	}
 	seconds := time.Since(began).Seconds()
-	f.age, f.change, f.failed = c.ages.Summary(), likes.Latency, likes.Failed+likes.NotSent
+	f.age, f.change, f.failed = sent.ages.Summary(), likes.Latency, likes.Failed+likes.NotSent
 	if s.kill {
 		return figures{age: f.age, change: f.change, failed: f.failed, current: <-current}, nil
 	}
@@ -149,13 +181,10 @@ func (b *bench) perform(ctx context.Context, s show) (f figures, err error) {
 }
 
 // killUnder kills a node, and returns how long it takes until all viewers show a later like.
-func killUnder(ctx context.Context, c *crowd, n *launch.Node) time.Duration {
+func killUnder(ctx context.Context, c *crowd, sent *sentLikes, n *launch.Node) time.Duration {
 	killed := time.Now()
-	_ = n.Kill() // if it ended by itself, the show fails
-	c.mu.RLock()
-	sent := len(c.sent)
-	c.mu.RUnlock()
-	_ = c.await(ctx, int64(sent)+1) // the show waits for the viewers, too, and reports the error
+	_ = n.Kill()                     // if it ended by itself, the show fails
+	_ = c.await(ctx, sent.count()+1) // the show waits for the viewers, too, and reports the error
 	return time.Since(killed)
 }
 

@@ -19,19 +19,17 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"tally/bench/internal/rig"
-	"tally/internal/load"
 )
 
 // A crowd are viewers of the counter "likes", which begins at 0 and only increases by 1.
 type crowd struct {
-	ages            *load.Latencies
-	messages, bytes atomic.Int64 // after the first message of each stream
+	replaced        func(old int64) // called when a viewer gets a newer number
+	messages, bytes atomic.Int64    // after the first message of each stream
+	resets          atomic.Int64    // among these messages
+	reconnects      atomic.Int64    // attempts
 	shown           []atomic.Int64
 	leave           context.CancelFunc
 	reading         sync.WaitGroup
-
-	mu   sync.RWMutex
-	sent []time.Time // sent[n] is when the like after the first n was sent
 }
 
 // A door opens the stream of a viewer, in its first or a later attempt. The stream ends with ctx.
@@ -42,8 +40,8 @@ type door func(ctx context.Context, viewer, attempt int) (io.ReadCloser, error)
 const arrivingMax = 512
 
 // gather returns when all viewers have their streams.
-func gather(ctx context.Context, viewers int, open door) (*crowd, error) {
-	c := &crowd{ages: load.NewLatencies(), shown: make([]atomic.Int64, viewers)}
+func gather(ctx context.Context, viewers int, open door, replaced func(old int64)) (*crowd, error) {
+	c := &crowd{replaced: replaced, shown: make([]atomic.Int64, viewers)}
 	ctx, c.leave = context.WithCancel(ctx)
 	var opening errgroup.Group
 	opening.SetLimit(arrivingMax)
@@ -80,12 +78,12 @@ func (c *crowd) view(ctx context.Context, viewer int, stream io.ReadCloser, open
 		if rig.Sleep(ctx, time.Second+rand.N(2*time.Second)) != nil {
 			return
 		}
+		c.reconnects.Add(1)
 		stream, _ = open(ctx, viewer, attempt) // nil after an error
 	}
 }
 
-// read records how old the number on the screen is when a newer one replaces it: the time since the
-// first like that it lacks was sent.
+// read shows the likes of each message, until the stream ends.
 func (c *crowd) read(viewer int, stream io.ReadCloser) {
 	defer stream.Close()
 	lines := bufio.NewScanner(stream)
@@ -95,38 +93,45 @@ func (c *crowd) read(viewer int, stream io.ReadCloser) {
 		if !first {
 			c.bytes.Add(int64(len(line) + 1))
 		}
-		if !bytes.HasPrefix(line, []byte(`data: {"`)) && !bytes.HasPrefix(line, []byte(socketData)) {
+		if !hasValues(line) {
 			continue
 		}
 		if !first {
 			c.messages.Add(1)
 		}
+		likes, isReset := likesIn(line)
+		if isReset && !first {
+			c.resets.Add(1)
+		}
 		first = false
-		if likes, old := likesIn(line), c.shown[viewer].Load(); likes > old {
-			c.mu.RLock()
-			sent := c.sent[old]
-			c.mu.RUnlock()
-			c.ages.Record(time.Since(sent))
+		if old := c.shown[viewer].Load(); likes > old {
+			c.replaced(old)
 			c.shown[viewer].Store(likes)
 		}
 	}
 }
 
-// likesIn returns the value of the counter "likes" in a message, 0 if it has none.
-func likesIn(message []byte) (likes int64) {
-	_, digits, _ := bytes.Cut(message, []byte(`"counters":{"likes":`))
+// hasValues reports whether a line is a message of a stream, a socket or a long poll.
+func hasValues(line []byte) bool {
+	return bytes.HasPrefix(line, []byte(`data: {"`)) || bytes.HasPrefix(line, []byte(socketData)) || bytes.HasPrefix(line, []byte(pollData))
+}
+
+// likesIn returns the newest value of the counter "likes" in a message, 0 if it has none. It decodes
+// no JSON, because the viewers would then need more CPU than the nodes.
+func likesIn(message []byte) (likes int64, isReset bool) {
+	const beforeValue = `"key":"likes","value":`
+	_, events, _ := bytes.Cut(message, []byte(`"events":[`))
+	isReset = bytes.HasPrefix(events, []byte(`{"type":"reset"`))
+	var digits []byte
+	if last := bytes.LastIndex(events, []byte(beforeValue)); last >= 0 {
+		digits = events[last+len(beforeValue):]
+	} else {
+		_, digits, _ = bytes.Cut(message, []byte(`"likes":`))
+	}
 	for i := 0; i < len(digits) && '0' <= digits[i] && digits[i] <= '9'; i++ {
 		likes = likes*10 + int64(digits[i]-'0')
 	}
-	return likes
-}
-
-// like records that a like is about to be sent, and returns how many have been.
-func (c *crowd) like() int64 {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.sent = append(c.sent, time.Now())
-	return int64(len(c.sent))
+	return likes, isReset
 }
 
 // await waits until every viewer shows at least this many likes.
@@ -144,11 +149,10 @@ func (c *crowd) await(ctx context.Context, likes int64) error {
 	return nil
 }
 
-// overHTTP1 returns a door that costs less CPU than net/http. The first attempt goes to the first
-// address, and later ones to the others.
-func overHTTP1(addrs []string, encrypted bool, request func(viewer int) []byte) door {
+// overHTTP1 returns a door that costs less CPU than net/http.
+func overHTTP1(dial dialer, request func(viewer int) []byte) door {
 	return func(ctx context.Context, viewer, attempt int) (io.ReadCloser, error) {
-		conn, socket, err := dialViewer(ctx, addrs, encrypted, viewer, attempt)
+		conn, socket, err := dial(ctx, viewer, attempt)
 		if err != nil {
 			return nil, err
 		}
@@ -168,13 +172,22 @@ func overHTTP1(addrs []string, encrypted bool, request func(viewer int) []byte) 
 	}
 }
 
-// dialViewer returns the connection of a viewer, and the socket under it, which is closed when ctx ends.
-func dialViewer(ctx context.Context, addrs []string, encrypted bool, viewer, attempt int) (net.Conn, *net.TCPConn, error) {
-	addr := addrs[0]
-	if attempt > 0 && len(addrs) > 1 {
-		addr = addrs[1+(viewer+attempt)%(len(addrs)-1)]
+// A dialer returns the connection of a viewer, and the socket under it, which is closed when ctx ends.
+type dialer func(ctx context.Context, viewer, attempt int) (net.Conn, *net.TCPConn, error)
+
+// toFirst returns a dialer whose first attempt goes to the first address, and later ones to the others.
+func toFirst(addrs []string, encrypted bool) dialer {
+	return func(ctx context.Context, viewer, attempt int) (net.Conn, *net.TCPConn, error) {
+		addr := addrs[0]
+		if attempt > 0 && len(addrs) > 1 {
+			addr = addrs[1+(viewer+attempt)%(len(addrs)-1)]
+		}
+		return dialViewer(ctx, nil, addr, encrypted)
 	}
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+}
+
+func dialViewer(ctx context.Context, source net.Addr, addr string, encrypted bool) (net.Conn, *net.TCPConn, error) {
+	conn, err := (&net.Dialer{LocalAddr: source}).DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return nil, nil, err
 	}

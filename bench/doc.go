@@ -15,7 +15,7 @@
 //
 // The module bench/clients shares the packages in bench/internal: rig builds and starts systems and
 // slows them down, turns compares them, and proc reads what they use. Packages surge, offer and
-// driver are the command "surge".
+// driver are the command "surge". The command "room" adds the viewers of crowd.go to them.
 //
 // A new load is a line in works (peers.go) with its request for each system, or a line in
 // redisWorks (redisclients.go), scriptWorks (scripts.go) or rankWorks (ranks.go). It then has all

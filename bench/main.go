@@ -92,7 +92,8 @@ func main() {
 		c.Flags().IntVar(&b.counters, "counters", 3, "`number` of counters in each group")
 		c.Flags().StringVar(&b.keep, "keep", "", "`directory` that keeps the filled data, so that later runs are faster")
 	}
-	root.AddCommand(peers, redis, scripts, failover, filled, start, pauses, ranks, entries, imports, audience, history, archive, surgeCommand(),
+	root.AddCommand(peers, redis, scripts, failover, filled, start, pauses, ranks, entries, imports, audience, history, archive, surgeCommand(), roomCommand(),
+		b.command("presence", "How many bytes does presence add to the archive?", b.presence),
 		b.command("watch", "How soon do changes reach 10,000 clients, and what do these clients cost?", b.watch),
 		b.command("abuse", "How much do one user and 10,000 broken connections slow down the others?", b.abuse),
 		elsewhere("clients", "How many calls does the Go client make, compared with those of etcd, NATS, PostgreSQL and Redis?"),

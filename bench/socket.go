@@ -25,11 +25,11 @@ const (
 	tokenRenewal = tokenLife * 3 / 4
 )
 
-// overSocket returns a door that subscribes to a query on a WebSocket. It chooses addresses as
-// overHTTP1 does. token is nil if the nodes need none.
-func overSocket(addrs []string, encrypted bool, query func(viewer int) string, token func(viewer int, life time.Duration) string) door {
+// overSocket returns a door that subscribes on a WebSocket. kind is "query" or "watch".
+// token is nil if the nodes need none.
+func overSocket(dial dialer, kind string, body func(viewer int) string, token func(viewer int, life time.Duration) string) door {
 	return func(ctx context.Context, viewer, attempt int) (io.ReadCloser, error) {
-		conn, socket, err := dialViewer(ctx, addrs, encrypted, viewer, attempt)
+		conn, socket, err := dial(ctx, viewer, attempt)
 		if err != nil {
 			return nil, err
 		}
@@ -52,7 +52,7 @@ func overSocket(addrs []string, encrypted bool, query func(viewer int) string, t
 		}
 		lines := &socketLines{frames: bufio.NewReaderSize(conn, 1024), socket: socket}
 		if err == nil {
-			err = send(`{"type":"query","id":1,"body":%s}`, query(viewer))
+			err = send(`{"type":%q,"id":1,"body":%s}`, kind, body(viewer))
 		}
 		if err == nil {
 			err = lines.awaitData()

@@ -32,18 +32,24 @@ func surgeCommand() *cobra.Command {
 	f.Float64SliceVar(&config.Factors, "factors", nil, "offer these `multiples` of the capacity, such as 0.5,1,2,3; without it 2, and 0.5 in failover")
 	f.IntVar(&config.Rounds, "rounds", 1, "`number` of surges for each case and factor")
 	f.DurationVar(&config.Time, "time", 0, "length of a surge (default 25s for a crowd, 12s for a service)")
-	f.DurationVar(&config.After, "after", 5*time.Second, "how long to watch the recovery")
+	f.DurationVar(&config.After, "after", 6*time.Second, "how long to watch the recovery; the last second only confirms it")
 	f.Float64Var(&config.Loops, "loops", -1, "`number` of busy loops on the nodes' core, such as 0.5 or 2; -1 is 0.5 for a crowd, 4 or 12 for a service")
 	f.IntVar(&config.Capacity, "capacity", 0, "assume this `number` of calls per second, instead of measuring it")
 	f.IntVar(&config.Viewers, "viewers", 12_000, "`number` of viewers in a crowd; each needs an open file")
 	f.DurationVar(&config.Patience, "patience", 10*time.Second, "how long a viewer waits for a response")
 	f.BoolVar(&config.Polite, "retry-after", false, "viewers obey Retry-After")
 	f.StringVar(&config.Old, "old", "", "also measure the nodes and clients of an older `commit`")
+	f.StringVar(&config.Chart, "chart", "", "draw goodput against offered load into this SVG `file`")
+	addNodeFlags(command, &on, &config)
+	return command
+}
+
+// addNodeFlags adds the flags that surge and room share.
+func addNodeFlags(command *cobra.Command, on *rig.Rig, config *surge.Config) {
+	f := command.Flags()
 	f.StringVar(&config.Program, "program", "", "`path` of a tally that serves the nodes, instead of this tree")
 	f.StringArrayVar(&config.NodeFlags, "node-flag", nil, "give Tally's nodes this `flag`, as in --node-flag=--log-level=debug")
 	f.StringVar(&config.Logs, "logs", "", "keep each round's timeline, and Tally's logs and metrics, in this `directory`")
 	f.StringVar(&on.Profiles, "profile", "", "write CPU profiles of the nodes in each round into this `directory`")
-	f.StringVar(&config.Chart, "chart", "", "draw goodput against offered load into this SVG `file`")
 	f.BoolVar(&config.BuildOnly, "build-only", false, "only compile the programs, so that the next run starts at once")
-	return command
 }

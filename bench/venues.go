@@ -37,7 +37,7 @@ const plainQuery = `{"reads":[{"group":"live"}]}`
 func (b *bench) socketVenue(ctx context.Context) (*venue, error) {
 	s, err := b.plainVenue(ctx)
 	if err == nil {
-		s.open = overSocket([]string{s.nodes[0].HTTPAddr, s.nodes[1].HTTPAddr, s.nodes[2].HTTPAddr}, false, func(int) string { return plainQuery }, nil)
+		s.open = overSocket(toFirst([]string{s.nodes[0].HTTPAddr, s.nodes[1].HTTPAddr, s.nodes[2].HTTPAddr}, false), "query", func(int) string { return plainQuery }, nil)
 	}
 	return s, err
 }
@@ -56,7 +56,7 @@ func (b *bench) plainVenue(ctx context.Context) (*venue, error) {
 	request := streamRequest("POST", "/v1/query", plainQuery)
 	return &venue{
 		nodes: nodes, measured: nodes[0],
-		open: overHTTP1([]string{nodes[0].HTTPAddr, nodes[1].HTTPAddr, nodes[2].HTTPAddr}, false, func(int) []byte { return request }),
+		open: overHTTP1(toFirst([]string{nodes[0].HTTPAddr, nodes[1].HTTPAddr, nodes[2].HTTPAddr}, false), func(int) []byte { return request }),
 		like: func(total func() int64) sender {
 			return over([]string{nodes[2].HTTPAddr}, writers, func(int) []byte {
 				total()
@@ -107,9 +107,9 @@ func (b *bench) pageVenue(ctx context.Context, by carrier) (*venue, error) {
 	request := func(viewer int) []byte {
 		return streamRequest("POST", "/v1/query", query(viewer), "Authorization: Bearer "+token(viewer, time.Hour))
 	}
-	s.open = overHTTP1([]string{node.HTTPAddr}, true, request)
+	s.open = overHTTP1(toFirst([]string{node.HTTPAddr}, true), request)
 	if by == bySocket {
-		s.open = overSocket([]string{node.HTTPAddr}, true, query, token)
+		s.open = overSocket(toFirst([]string{node.HTTPAddr}, true), "query", query, token)
 	}
 	if by == byHTTP2 {
 		s.proxy, err = b.nginx(ctx, "", fmt.Sprintf(` ssl http2; ssl_certificate %s; ssl_certificate_key %s;
@@ -159,7 +159,7 @@ func (b *bench) nchanVenue(ctx context.Context) (*venue, error) {
 	request := streamRequest("GET", "/live", "")
 	return &venue{
 		nodes: []*launch.Node{n}, measured: n,
-		open: overHTTP1([]string{n.HTTPAddr}, false, func(int) []byte { return request }),
+		open: overHTTP1(toFirst([]string{n.HTTPAddr}, false), func(int) []byte { return request }),
 		like: func(total func() int64) sender {
 			return over([]string{n.HTTPAddr}, 1, func(int) []byte {
 				return httpRequest("POST", "/like", fmt.Sprintf(`{"changed":{"0":{"group":"live","revision":1234,"counters":{"likes":%d}}}}`, total()))

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
-	"fmt"
 	"os"
 	"sync"
 	"time"
@@ -58,13 +57,13 @@ func (c *crowd) newViewers() (viewers []*viewer, _ error) {
 	}
 	claims := identity.Claims{Role: identity.RoleUser, Issued: time.Now(), Expires: time.Now().Add(24 * time.Hour)}
 	for i := range c.Viewers {
-		claims.User = fmt.Sprint("viewer", i)
+		claims.User = offer.UserOf(i)
 		token, err := identity.Mint(key, claims)
 		if err != nil {
 			return nil, err
 		}
 		viewers = append(viewers, &viewer{
-			crowd: c, node: i % len(c.Addrs), source: sourceOf(i), protocol: newProtocol(c.Action, token),
+			crowd: c, node: i % len(c.Addrs), source: offer.SourceOf(i), protocol: newProtocol(c.Action, token),
 		})
 	}
 	return viewers, nil
@@ -89,7 +88,11 @@ func (c *crowd) tap(int) (offer.Outcome, error) {
 	select {
 	case v := <-c.idle:
 		began := time.Now()
-		r := v.send(v.request)
+		request := v.request
+		if c.Keyed {
+			request = withKey(request)
+		}
+		r := v.send(request)
 		rest := tapInterval - time.Since(began)
 		if c.Polite {
 			rest = max(rest, r.retryAfter)

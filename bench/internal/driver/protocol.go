@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"bytes"
+	"crypto/rand"
 	"fmt"
 	"io"
 	"net/http"
@@ -52,6 +53,11 @@ func newProtocol(action offer.Action, token string) protocol {
 		}
 	}
 	return overHTTP(http.MethodPost, "counters/likes/increase")
+}
+
+// withKey returns an HTTP request with a new idempotency key.
+func withKey(request []byte) []byte {
+	return bytes.Replace(request, []byte("\r\n"), []byte("\r\nIdempotency-Key: "+rand.Text()+"\r\n"), 1)
 }
 
 func readHTTP(from *bufio.Reader) response {

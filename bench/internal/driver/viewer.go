@@ -28,12 +28,6 @@ type viewer struct {
 	responses *bufio.Reader
 }
 
-// sourceOf returns a loopback address for each viewer, from 127.1.0.0 on. Nodes tell callers apart
-// by their addresses, and real viewers do not share one with services and probes.
-func sourceOf(number int) *net.TCPAddr {
-	return &net.TCPAddr{IP: net.IPv4(127, byte(1+number>>16), byte(number>>8), byte(number))}
-}
-
 // send connects if necessary, and makes one attempt.
 func (v *viewer) send(request []byte) response {
 	deadline := time.Now().Add(v.crowd.Patience)
@@ -61,7 +55,7 @@ func (v *viewer) exchange(request []byte) response {
 func (v *viewer) connect(deadline time.Time) error {
 	addrs, dialer := v.crowd.Addrs, net.Dialer{LocalAddr: v.source, Deadline: deadline, KeepAlive: -1}
 	conn, err := dialer.Dial("tcp", addrs[v.node])
-	if errors.Is(err, syscall.ECONNREFUSED) { // a load balancer would choose any other node
+	if errors.Is(err, syscall.ECONNREFUSED) && len(addrs) > 1 { // a load balancer would choose any other node
 		v.node = (v.node + 1 + rand.IntN(len(addrs)-1)) % len(addrs)
 		conn, err = dialer.Dial("tcp", addrs[v.node])
 	}

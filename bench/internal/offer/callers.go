@@ -1,6 +1,10 @@
 package offer
 
-import "time"
+import (
+	"fmt"
+	"net"
+	"time"
+)
 
 // Room is the group that a crowd calls.
 const Room = "live:1"
@@ -29,5 +33,15 @@ type Callers struct {
 	Patience           time.Duration // after which a viewer closes its connection
 	Polite             bool          // a viewer obeys Retry-After
 	Connected          bool          // all viewers connect before the driver is ready
+	Keyed              bool          // each request has an idempotency key, like those of a page
 	SecretFile, CAFile string
 }
+
+// SourceOf returns a loopback address for each viewer, from 127.1.0.0 on. Nodes tell callers apart
+// by their addresses, and real viewers do not share one with services and probes.
+func SourceOf(number int) *net.TCPAddr {
+	return &net.TCPAddr{IP: net.IPv4(127, byte(1+number>>16), byte(number>>8), byte(number))}
+}
+
+// UserOf returns the user ID of a viewer.
+func UserOf(number int) string { return fmt.Sprint("viewer", number) }

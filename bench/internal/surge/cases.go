@@ -12,6 +12,7 @@ type Case struct {
 	kind       kind
 	callers    offer.Callers // the fields that differ between cases
 	tls        bool
+	proxied    bool    // the crowd calls HAProxy, which also terminates TLS
 	kills      victim  // when the surge begins
 	factor     float64 // replaces defaultFactor
 	inFlight   int     // replaces capacityCallers
@@ -42,6 +43,7 @@ func Cases() []Case {
 	traced := offer.Callers{Action: offer.Like, Clients: 1, Traced: true}
 	return []Case{
 		{name: "like", what: "viewers like", callers: offer.Callers{Action: offer.Like}},
+		{name: "haproxy", what: "viewers like through HAProxy", callers: offer.Callers{Action: offer.Like}, proxied: true},
 		{name: "read", what: "viewers read", callers: offer.Callers{Action: offer.Read}},
 		// Fewer polls would measure how often gifts arrive.
 		{name: "poll", what: "viewers long-poll for the next gift", callers: offer.Callers{Action: offer.Poll}, inFlight: 1536},

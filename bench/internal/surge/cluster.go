@@ -19,6 +19,10 @@ const viewerRules = `
   may: [increase]
   max: 1
 - groups: ["` + offer.Room + `"]
+  keys: [viewers]
+  may: [contribute]
+  max: 1
+- groups: ["` + offer.Room + `"]
   may: [read, watch]
 `
 
@@ -26,16 +30,20 @@ const viewerRules = `
 type cluster struct {
 	*rig.Tally
 	victims, survivors []*launch.Node
+	proxies            proxies
 }
 
 func (r *run) startCluster(ctx context.Context, s subject) (*cluster, error) {
-	config := rig.TallyConfig{Command: s.node, Redis: s.callers.Action == offer.Redis, Tokens: s.kind == crowd, TLS: s.tls}
+	config := rig.TallyConfig{Command: s.node, Redis: s.callers.Action == offer.Redis, Tokens: s.kind == crowd, TLS: s.tls && !s.proxied}
 	if config.Tokens {
 		rules := filepath.Join(r.rig.Dir, "rules.yaml")
 		if err := os.WriteFile(rules, []byte(viewerRules), 0o600); err != nil {
 			return nil, err
 		}
 		config.Command = slices.Concat(s.node, []string{"--user-rules-file", rules})
+	}
+	if s.proxied {
+		config.Command = append(config.Command, "--trusted-proxy", proxySources)
 	}
 	tally, err := r.rig.StartTally(ctx, config)
 	return &cluster{Tally: tally}, err
@@ -46,6 +54,10 @@ func (c *cluster) introduce(ctx context.Context, s subject) (offer.Callers, erro
 	leader, err := c.Leader(ctx)
 	callers := s.callers
 	callers.SecretFile, callers.CAFile = c.SecretFile, c.CAFile
+	if s.proxied {
+		callers.Addrs, callers.CAFile = c.proxies.addrs, c.proxies.caFile
+		return callers, err
+	}
 	for i, n := range c.Nodes {
 		// The JavaScript client stays with a random node, and a round must be like its capacity runs.
 		if s.kind == nodeService && i == leader {
@@ -96,8 +108,9 @@ func (c *cluster) leaderships(ctx context.Context) (sum int, _ error) {
 	return sum, nil
 }
 
-// closeCluster kills the nodes, keeps their logs and metrics, and removes their data.
+// closeCluster kills the processes, keeps the nodes' logs and metrics, and removes their data.
 func (r *run) closeCluster(c *cluster, name string) error {
+	c.proxies.kill()
 	err := rig.Kill(c.Nodes)
 	for _, n := range c.Nodes {
 		for _, file := range []string{n.Log, n.DataDir + ".metrics"} {

@@ -18,7 +18,7 @@ import (
 func divideCores(ctx context.Context) (forNodes string, err error) {
 	cores := proc.Cores()
 	if len(cores) < 2 {
-		return "", errors.New("a surge needs Linux and two cores")
+		return "", errors.New("this benchmark needs Linux and two cores")
 	}
 	return strconv.Itoa(cores[0]), moveToCore(ctx, os.Getpid(), cores[len(cores)-1])
 }

@@ -13,7 +13,10 @@ import (
 
 // score counts the requests of a bystander during the surge. They are not sent by the driver, where
 // they would wait behind the crowd.
-type score struct{ passed, sent int }
+type score struct {
+	passed, sent int
+	all          offer.Slot // also before and after the surge
+}
 
 // scoredMax is how many requests a bystander spreads over a surge. A short one has one in each slot.
 const scoredMax = 150
@@ -22,7 +25,7 @@ const scoredMax = 150
 // calls before and after the surge, because gifts end long polls.
 func (s *score) count(plan offer.Plan, c *cluster, method, path string) task {
 	return func(ctx context.Context, start time.Time) error {
-		var passed atomic.Int64
+		var passed, offered, done atomic.Int64
 		var requests sync.WaitGroup
 		scored := min(scoredMax, plan.To-plan.From)
 		interval := timeOf(plan.To-plan.From) / time.Duration(scored)
@@ -36,13 +39,18 @@ func (s *score) count(plan offer.Plan, c *cluster, method, path string) task {
 				ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), offer.Timeout)
 				defer cancel()
 				_, err := c.Call(ctx, c.survivors[i%len(c.survivors)], method, path)
-				if err == nil && first <= i && i < first+scored {
+				offered.Add(1)
+				if err != nil {
+					return
+				}
+				done.Add(1)
+				if first <= i && i < first+scored {
 					passed.Add(1)
 				}
 			})
 		}
 		requests.Wait()
-		*s = score{int(passed.Load()), scored}
+		*s = score{int(passed.Load()), scored, offer.Slot{Offered: int(offered.Load()), Done: int(done.Load())}}
 		return nil
 	}
 }

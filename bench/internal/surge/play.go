@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -18,6 +19,7 @@ import (
 type observation struct {
 	offer.Result
 	nodes, callers usage
+	proxies        usage
 	gifts, probes  score // only beside a crowd
 	speed          speed
 	elections      int
@@ -53,16 +55,31 @@ func (p *trial) withRival(ctx context.Context) error {
 	})
 }
 
-func (p *trial) withTally(ctx context.Context) (err error) {
+func (p *trial) withTally(ctx context.Context) error {
+	return p.withCluster(ctx, func(c *cluster, callers offer.Callers) error { return p.drive(ctx, c, callers) })
+}
+
+// withCluster starts the nodes and their proxies, and ends them after use.
+func (p *trial) withCluster(ctx context.Context, use func(*cluster, offer.Callers) error) (err error) {
 	c, err := p.startCluster(ctx, p.subject)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, p.closeCluster(c, p.name)) }()
+	if p.subject.proxied {
+		if err := c.proxies.start(ctx, p.rig, c.Tally, p.subject); err != nil {
+			return err
+		}
+	}
 	callers, err := c.introduce(ctx, p.subject)
 	if err != nil {
 		return err
 	}
+	return use(c, callers)
+}
+
+// drive has the callers follow the plan, and counts the elections.
+func (p *trial) drive(ctx context.Context, c *cluster, callers offer.Callers, further ...task) error {
 	argument, err := json.Marshal(callers)
 	if err != nil {
 		return err
@@ -79,7 +96,7 @@ func (p *trial) withTally(ctx context.Context) (err error) {
 		if !p.subject.profiled {
 			profiled = nil
 		}
-		load := func() error { return p.offer(ctx, driver, rig.PIDs(c.survivors), p.tasks(c)) }
+		load := func() error { return p.offer(ctx, driver, rig.PIDs(c.survivors), append(p.tasks(c), further...)) }
 		if err := p.rig.ProfileAll(ctx, p.name, profiled, load); err != nil {
 			return err
 		}
@@ -91,7 +108,7 @@ func (p *trial) withTally(ctx context.Context) (err error) {
 
 // withDriver starts the subject's driver, and calls use when it is ready.
 func (p *trial) withDriver(ctx context.Context, argument string, use func(*rig.Child) error) error {
-	driver, err := rig.StartChild(ctx, append(ownSession(p.subject.driver...), argument)...)
+	driver, err := rig.StartChild(ctx, slices.Concat(p.subject.apart(p.subject.driver...), []string{argument})...)
 	if err != nil {
 		return err
 	}
@@ -113,6 +130,7 @@ func (p *trial) tasks(c *cluster) []task {
 	}
 	return []task{
 		kill,
+		p.seen.proxies.sample(p.plan, c.proxies.pids),
 		p.seen.gifts.count(p.plan, c, http.MethodPost, "/v1/groups/"+offer.Room+"/counters/gifts/increase"),
 		p.seen.probes.count(p.plan, c, http.MethodGet, "/readyz"),
 	}

@@ -16,7 +16,8 @@ goodput, 2nd half  calls that succeeded during the surge and its second half, in
 refused, unknown   calls that failed definitely, or otherwise, of those offered during the surge
 recovery           after this time at half the capacity, 97% of the calls succeed within 2 s
 gifts, probes      changes by a service and probes of /readyz that succeeded within 2 s
-CPU, MiB, files    nodes/callers: percent of a core, and the peaks of the largest process
+CPU, MiB, files    nodes/callers: percent of a core, and the peaks of the largest process;
+                   the callers' CPU includes HAProxy's
 `
 
 const (
@@ -82,10 +83,14 @@ func printHeading(s subject) {
 
 func (r round) print() {
 	fmt.Print(r.row())
-	if example := r.Examples[offer.Refused]; example != "" {
+	r.printFailures()
+}
+
+func (o observation) printFailures() {
+	if example := o.Examples[offer.Refused]; example != "" {
 		fmt.Printf("        first refused: %.160s\n", example)
 	}
-	if example := r.Examples[offer.Unknown]; example != "" {
+	if example := o.Examples[offer.Unknown]; example != "" {
 		fmt.Printf("        first unknown: %.160s\n", example)
 	}
 }
@@ -108,7 +113,7 @@ func (r round) row() string {
 		fmt.Sprint(r.P50.Milliseconds()), fmt.Sprint(r.P99.Milliseconds()),
 		percent(sum.Refused), percent(sum.Unknown()), elections, r.recovery(),
 		pair(r.gifts.passed, r.gifts.sent), pair(r.probes.passed, r.probes.sent),
-		pair(100*r.nodes.cpu/length, 100*r.callers.cpu/length),
+		pair(100*r.nodes.cpu/length, 100*(r.callers.cpu+r.proxies.cpu)/length),
 		pair(r.nodes.memory>>20, r.callers.memory>>20), pair(r.nodes.files, r.callers.files))
 }
 

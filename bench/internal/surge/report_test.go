@@ -27,7 +27,7 @@ func collapse(outlasts time.Duration) round {
 func TestRow(t *testing.T) {
 	for outlasts, recovery := range map[time.Duration]string{0: "0.0", 2500 * time.Millisecond: "2.5", 4500 * time.Millisecond: ">4.0"} {
 		r := collapse(outlasts)
-		r.gifts = score{0, 40}
+		r.gifts = score{sent: 40}
 		want := "1000/s - 2.00 1.50 0.50 0.00 0 0 33.3% 33.3% - " + recovery + " s 0/40 - - - -"
 		if got := strings.Join(strings.Fields(r.row()), " "); got != want {
 			t.Errorf("got %q, want %q", got, want)

@@ -20,6 +20,7 @@ type subject struct {
 	length       time.Duration
 	loops        float64
 	profiled     bool
+	connections  int // of a crowd
 }
 
 // label names the subject in a chart.
@@ -28,6 +29,15 @@ func (s subject) label() string {
 		return strings.Fields(s.what)[0]
 	}
 	return "Tally, " + s.name
+}
+
+// apart returns a command for the callers' core. Beside busy loops it needs its own session, or it
+// would use up the nodes' share.
+func (s subject) apart(command ...string) []string {
+	if s.loops == 0 {
+		return command
+	}
+	return ownSession(command...)
 }
 
 // buildAll compiles everything first, while this process still has all cores.
@@ -39,10 +49,13 @@ func (r *run) buildAll(ctx context.Context) (subjects []subject, _ error) {
 		}
 		for _, commit := range commits {
 			s := r.newSubject(c, commit)
-			var nodeErr, driverErr error
+			var nodeErr, driverErr, proxyErr error
 			s.node, nodeErr = r.buildNode(ctx, commit)
 			s.driver, driverErr = r.buildDriver(ctx, c, commit)
-			if err := errors.Join(nodeErr, driverErr); err != nil {
+			if c.proxied {
+				_, proxyErr = exec.LookPath("haproxy")
+			}
+			if err := errors.Join(nodeErr, driverErr, proxyErr); err != nil {
 				return nil, fmt.Errorf("%s: %w; --work selects other cases", c, err)
 			}
 			subjects = append(subjects, s)
@@ -63,7 +76,10 @@ func (r *run) newSubject(c Case, commit string) subject {
 	if commit != "" {
 		c.name += "@" + filepath.Base(commit)
 	}
-	return subject{Case: c, length: cmp.Or(r.Time, length), loops: loops, profiled: r.rig.Profiles != "" && commit == ""}
+	return subject{
+		Case: c, length: cmp.Or(r.Time, length), loops: loops, connections: c.callers.Viewers,
+		profiled: r.rig.Profiles != "" && commit == "",
+	}
 }
 
 func (r *run) buildNode(ctx context.Context, commit string) ([]string, error) {

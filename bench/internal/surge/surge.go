@@ -3,6 +3,8 @@
 // The nodes share one core with busy loops, so that the callers on a second core can outrun them.
 // The capacity is measured in a closed loop, before and after each round. A round offers half of it, the
 // surge, and half again. Every round has new nodes and callers, because a collapse outlasts its cause.
+//
+// A room has the same nodes and crowd, at a fixed rate and without busy loops. Its viewers also subscribe.
 package surge
 
 import (
@@ -73,18 +75,9 @@ type run struct {
 
 // Run measures the cases, and prints each round when it ends.
 func Run(ctx context.Context, on *rig.Rig, config Config) error {
-	if err := config.check(); err != nil {
-		return err
-	}
-	if config.Program != "" && on.Profiles != "" {
-		return errors.New("--profile needs the nodes of this tree; leave out --program")
-	}
 	r := &run{config, on}
-	subjects, err := r.buildAll(ctx)
+	subjects, err := r.prepare(ctx)
 	if err != nil || r.BuildOnly {
-		return err
-	}
-	if on.Core, err = divideCores(ctx); err != nil {
 		return err
 	}
 	fmt.Print(legend)
@@ -100,6 +93,22 @@ func Run(ctx context.Context, on *rig.Rig, config Config) error {
 		}
 	}
 	return nil
+}
+
+// prepare checks the settings, builds the programs, and divides the cores.
+func (r *run) prepare(ctx context.Context) ([]subject, error) {
+	if err := r.check(); err != nil {
+		return nil, err
+	}
+	if r.Program != "" && r.rig.Profiles != "" {
+		return nil, errors.New("--profile needs the nodes of this tree; leave out --program")
+	}
+	subjects, err := r.buildAll(ctx)
+	if err != nil || r.BuildOnly {
+		return nil, err
+	}
+	r.rig.Core, err = divideCores(ctx)
+	return subjects, err
 }
 
 func (r *run) measure(ctx context.Context, s subject) (rounds []round, _ error) {
