@@ -83,32 +83,6 @@ func TestBatchesOverlapBetweenDistantNodes(t *testing.T) {
 	})
 }
 
-func TestBatchesDoNotOverlapInACrowd(t *testing.T) {
-	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
-		leader := c.WaitLeader()
-		c.WaitAgree()
-		for _, follower := range c.Others(leader) {
-			c.Delay(leader, follower, 100*time.Millisecond)
-		}
-		writes := slowLog(leader, 0)
-		var callers sync.WaitGroup
-		defer callers.Wait()
-		for i := range 1200 { // more than the node has places for
-			header := map[string]string{"X-Tally-User": fmt.Sprint("u", i)}
-			callers.Go(func() { leader.DoWith(header, "GET", "/v1/groups/g/counters", "") })
-		}
-		callers.Go(func() { proposeTogether(t, leader, 200) })
-		time.Sleep(50 * time.Millisecond)
-
-		before := writes()
-		callers.Go(func() { proposeTogether(t, leader, 64) })
-		time.Sleep(20 * time.Millisecond)
-		if writes() > before {
-			t.Error("a small batch was written while a larger one was in flight")
-		}
-	})
-}
-
 // After many clients have stopped, a change of a single client is delayed only once, and
 // only briefly.
 func TestBatchDelayIsShortWhenClientsAreGone(t *testing.T) {

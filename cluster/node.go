@@ -273,7 +273,6 @@ func (n *Node) connectParts() *members.Bootstrapper {
 	n.proposer = writes.New(writes.Config{
 		ProposalsMax: config.ProposalsMax, StateBytesMax: config.StateBytesMax, Raft: n.raft, Port: n.port,
 		Clock: n.clock, Limits: n.limits, Disk: n.disk, Transfer: guard, Metrics: n.metrics.Metrics, Logger: logger, Fatal: config.Fatal,
-		IsCrowded: config.IsCrowded,
 	})
 	n.runner = transactions.New(transactions.Config{Raft: n.raft, Port: n.port, Proposer: n.proposer, Clock: n.clock, Conflicts: n.metrics.conflicts})
 	n.exchange = &status.Exchange{

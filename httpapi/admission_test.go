@@ -17,6 +17,7 @@ import (
 
 	"tally/counter"
 	"tally/httpapi"
+	"tally/identity"
 	"tally/internal/admission"
 	"tally/internal/testkit/admissiontest"
 	"tally/internal/testkit/metrictest"
@@ -215,4 +216,57 @@ func TestDelayIncludesTheWaitToBeRead(t *testing.T) {
 		wantDelay(second, "") // the wait has counted for the refused request
 		controller.Close()
 	})
+}
+
+// usersByHeader makes the header User stand for a user's token. Other callers are services.
+func usersByHeader(c *httpapi.Config) {
+	c.Authenticate = func(header http.Header) (identity.Principal, error) {
+		if user := header.Get("User"); user != "" {
+			return identity.Principal{User: user, Role: identity.RoleUser}, nil
+		}
+		return identity.Principal{Role: identity.RoleService}, nil
+	}
+}
+
+// holdReads makes all that arrives in the next second wait until its end.
+func holdReads(controller *admission.Controller, polls *slowPolls) {
+	const step = 100 * time.Millisecond
+	time.Sleep(step)
+	polls.took.Store(int64(step + time.Second))
+	for range 10 { // enough to start a poll
+		controller.Turn(admission.Services)
+	}
+	time.Sleep(step)
+	controller.Turn(admission.Services) // finds it late
+	polls.took.Store(0)
+}
+
+const (
+	httpHead      = " HTTP/1.1\r\nHost: h\r\n"
+	readOfService = "GET /v1/groups/g/counters" + httpHead
+	readOfAnn     = readOfService + "User: ann\r\n"
+)
+
+// heldConnection sends earlier requests on one connection. Its next request will be read a second late.
+func heldConnection(t *testing.T, earlier []string, before func(*admission.Controller)) (exchange func(string) reply) {
+	var polls slowPolls
+	controller := admission.New(admission.Config{Scheduler: &polls})
+	t.Cleanup(controller.Close)
+	a := newAPI(t, admittedBy(t, controller), usersByHeader)
+	conn, err := pipePortOf(t, httpapi.ServerConfig{Handler: a.handler, Admission: controller}).dial()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = conn.Close() })
+	replies := bufio.NewReader(conn)
+	exchange = func(request string) reply {
+		send(t, conn, request+"\r\n")
+		return receiveReply(t, replies)
+	}
+	for _, request := range earlier {
+		exchange(request)
+	}
+	before(controller)
+	holdReads(controller, &polls)
+	return exchange
 }

@@ -13,7 +13,6 @@ import (
 	"tally/httpapi/internal/original"
 	"tally/httpapi/internal/watching"
 	"tally/identity"
-	"tally/internal/admission"
 	"tally/service"
 )
 
@@ -39,7 +38,6 @@ type call struct {
 	items          int   // operations or parts in the body; 0 for a simple request
 
 	received time.Time // when the whole request had arrived; zero until it is read
-	deferral admission.Deferral
 
 	// The reply.
 	out          []byte
@@ -66,7 +64,6 @@ func (h *Handler) serveCall(ec echo.Context, rt *route, observer routeMetrics) w
 	c := h.calls.Get().(*call)
 	c.route, c.w, c.r = rt, ec.Response().Writer, ec.Request()
 	c.conn = connectionOf(c.r)
-	c.deferral = c.conn.takeDeferral()
 	var refusal *counter.Error
 	h.metrics.inFlight.Inc()
 	defer func() {
@@ -83,7 +80,6 @@ func (h *Handler) serveCall(ec echo.Context, rt *route, observer routeMetrics) w
 		took := time.Since(started)
 		observer.observe(c.r.Method, c.status, took)
 		c.count(took, refusal)
-		c.deferNextRequest()
 		if took >= service.SlowRequest && !c.takesLongOnPurpose() {
 			c.locate()
 			service.LogSlow(h.service, &c.caller, rt.name, took)
@@ -149,9 +145,6 @@ func (c *call) run(ec echo.Context) *counter.Error {
 	}
 	c.received = time.Now().Add(-c.conn.takeReadWait())
 	c.conn.setBusy(c.route.action != anyone)
-	if err := c.deductDeferral(); err != nil {
-		return err
-	}
 	return c.route.handle(c)
 }
 

@@ -25,7 +25,6 @@ type connection struct {
 	set             *connlimit.Set
 	admitted        bool          // the node had memory for one of its requests
 	remote          parsedAddress // see remoteAddress
-	history         requestHistory
 }
 
 // remove forgets a connection that a stream has taken from net/http, and has closed.

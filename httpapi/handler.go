@@ -49,7 +49,6 @@ type Handler struct {
 	requestIDs      atomic.Uint64
 
 	origin atomic.Pointer[origin] // see knownOrigin
-	dates  dateCache
 
 	calls sync.Pool // of *call
 }

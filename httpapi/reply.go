@@ -58,9 +58,6 @@ func (c *call) replyWith(status int, contentType []string, body []byte) *counter
 		c.conn.setBusy(false) // the client can block the write by not reading
 	}
 	c.reportDelay()
-	if c.conn != nil {
-		c.handler.dates.addTo(header)
-	}
 	c.status = status
 	c.boundWrite()
 	c.w.WriteHeader(status)

@@ -271,7 +271,6 @@ func (n *Node) clusterConfig() cluster.Config {
 		Report:             n.report,
 		Callers:            n.busiestCallers,
 		ReloadFailed:       n.reloads.failed,
-		IsCrowded:          n.admitter.IsCrowded,
 		Clock:              n.config.Clock,
 		Fatal:              n.config.Fatal,
 		Logger:             n.config.Logger,

@@ -3,7 +3,7 @@
 // Work waits in one of several queues (queue.go), which get their shares (shares.go) in short rounds
 // (rounds.go). The next round begins when the network has been served (poller.go). A request that needs
 // the leader also holds places while it runs (places.go). Clients are told when sending less would help
-// (busy.go). The requests of single users first wait unparsed (deferral.go).
+// (busy.go). Near the memory limit, fewer connections stay (memory.go).
 //
 // docs/decisions/0022-admission.md has the reasons.
 package admission
@@ -38,7 +38,7 @@ type Config struct {
 	Scheduler Scheduler
 	// HasLeader reports whether the node knows a leader. Without one, load is not why requests wait.
 	HasLeader func() bool
-	// Connections returns the number of open client connections.
+	// Connections returns the number of open client connections. Nil means enough for a crowd.
 	Connections func() int
 	// Memory is nil if there is no limit.
 	Memory *Memory
@@ -72,14 +72,12 @@ type Controller struct {
 
 	mu                     sync.Mutex
 	accept, watch, replies *queue
-	deferred               *queue // see DeferNextRequest
 	probes                 *queue // see Listener
 	strangers, known       entrance
 	changes, reads         [classes]*queue // apart, so that reads continue while a disk stalls
 	requests               []*queue        // all changes and reads
 	local, refusals        [classes]*queue
 	all                    []*queue
-	lastServed             *queue
 	places                 places
 	round                  round
 	lastLatePoll           time.Time
@@ -107,7 +105,6 @@ func New(config Config) *Controller {
 	c.metrics = newMetrics(c)
 	c.accept = c.addQueue("accept", acceptsShare)
 	c.known, c.strangers = c.addEntrance("_known"), c.addEntrance("")
-	c.deferred = c.addQueue("read_deferred", deferredShare)
 	c.probes = c.addQueue("read_probe", requestsShare)
 	c.replies = c.addQueue("reply", repliesShare)
 	c.watch = c.addQueue("watch", watchesShare)
@@ -131,6 +128,13 @@ func (c *Controller) addRequestQueue(name string) *queue {
 	q.needsPlaces = true
 	c.requests = append(c.requests, q)
 	return q
+}
+
+// BeginStop waits until the crowd's requests are read, or until ctx ends. Call it before a server stops,
+// because their connections look idle, and would be closed without a response.
+func (c *Controller) BeginStop(ctx context.Context) {
+	c.stopping.Store(true)
+	c.awaitEmpty(ctx, c.strangers.read)
 }
 
 // Drain waits until no request waits for its turn, or until ctx ends.

@@ -210,3 +210,14 @@ func TestOrder(t *testing.T) {
 		})
 	}
 }
+
+func TestNodeThatStopsDoesNotBlameTheLeader(t *testing.T) {
+	inRounds(t, func(t *testing.T, c *Controller) {
+		c.config.HasLeader = func() bool { return false }
+		c.BeginStop(t.Context())
+		stopRound(c, 2*time.Second)
+		if _, err := begin(c, Request{Class: Users}, time.Second); err == nil || err.Code != counter.ShuttingDown {
+			t.Errorf("got %v", err)
+		}
+	})
+}

@@ -89,8 +89,6 @@ type conn struct {
 	known           atomic.Bool   // see SetKnown
 	removalsSeen    atomic.Uint64 // see knownAddresses
 	waited          atomic.Int64  // in nanoseconds; see TakeReadWait
-	defersNext      atomic.Bool   // see DeferNextRequest
-	deferredFor     atomic.Int64  // in nanoseconds; see TakeDeferral
 
 	// When idle clients all send at once, the controller has no spare waiters.
 	waiting sync.Mutex // guards waiter
@@ -141,16 +139,8 @@ func (c *conn) Close() error {
 func (c *conn) awaitRead() {
 	c.waiting.Lock()
 	defer c.waiting.Unlock()
-	q := c.entrance().read
-	isDeferred := c.defersNext.Swap(false) // a large request must not wait there for each of its parts
-	if isDeferred && !c.controller.stopping.Load() {
-		q = c.controller.deferred
-	}
-	waited, _ := c.controller.enterAs(context.Background(), time.Now(), c.waiter, q, 1)
+	waited, _ := c.controller.enterAs(context.Background(), time.Now(), c.waiter, c.entrance().read, 1)
 	c.waited.Add(int64(waited))
-	if isDeferred {
-		c.deferredFor.Store(int64(waited))
-	}
 }
 
 // TakeReadWait returns how long the bytes of a connection have waited for their turns since the last

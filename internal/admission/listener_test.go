@@ -219,3 +219,17 @@ func TestMemory(t *testing.T) {
 		}
 	}
 }
+
+func TestBeginStopWaitsForUnreadRequests(t *testing.T) {
+	inRounds(t, func(t *testing.T, c *Controller) {
+		_, server, _ := connect(c, false)
+		started := time.Now()
+		stopRound(c, time.Second)
+		go connUnder(server).awaitRead()
+		time.Sleep(time.Millisecond)
+		c.BeginStop(t.Context())
+		if took := time.Since(started); took < time.Second {
+			t.Errorf("it returned after %v, before the request was read", took)
+		}
+	})
+}

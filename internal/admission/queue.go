@@ -1,9 +1,6 @@
 package admission
 
-import (
-	"math"
-	"time"
-)
+import "time"
 
 // newestAfterLoss is how many waiters are served newest first after a caller has disconnected, or a
 // request has begun too late. The work of the other old waiters would probably be wasted, too.
@@ -25,14 +22,11 @@ type queue struct {
 
 // advance charges the queue for work, as in start-time fair queueing. It takes and returns the progress
 // of all queues. A queue that was idle has saved up nothing, but its first waiter is next.
-func (q *queue) advance(progress float64, cycles float64) float64 {
-	progress = max(progress, q.cycle())
-	q.due = max(progress, q.due) + cycles
+func (q *queue) advance(progress float64, cost int) float64 {
+	progress = max(progress, q.due)
+	q.due = progress + float64(cost)/q.share
 	return progress
 }
-
-// cycle returns the cycle in which the next waiter is due.
-func (q *queue) cycle() float64 { return math.Floor(q.due) }
 
 func (q *queue) isEmpty() bool { return q.waiters.oldest == nil }
 

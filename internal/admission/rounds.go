@@ -17,9 +17,9 @@ const (
 	// lateAfter is the delay that shows a crowd: of a poll, or of work in a queue. A heartbeat has
 	// several such delays on its way.
 	lateAfter = 40 * time.Millisecond
-	// With fewer than crowdConnections, a poll is the start of a crowd only if it took veryLateAfter.
+	// crowdConnections is the smallest crowd. With fewer connections, a late poll has another cause, such
+	// as a backup or the program that embeds the node. Holding back clients would not end that.
 	crowdConnections = 1024
-	veryLateAfter    = 2 * lateAfter
 	// crowdedAfterLatePoll covers the time in which a crowd waits in the kernel, and not yet in queues.
 	crowdedAfterLatePoll = 500 * time.Millisecond
 
@@ -132,14 +132,15 @@ func (c *Controller) closeRound() {
 	c.config.Scheduler.Poll()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.round.stopped {
+	if c.round.stopped && c.hasManyConnections() {
 		c.mu.Unlock()
 		c.config.Scheduler.Settle()
 		c.mu.Lock()
 	}
 	now := time.Now()
-	c.loads.recordPoll(now.Sub(c.round.polled), now)
-	if c.showsCrowdLocked(now.Sub(c.round.polled)) {
+	took := now.Sub(c.round.polled)
+	c.loads.recordPoll(took, now)
+	if took >= lateAfter {
 		c.lastLatePoll = now
 	}
 	c.round = round{began: now, crowded: c.isCrowdedLocked(now)}
@@ -147,24 +148,15 @@ func (c *Controller) closeRound() {
 	c.roundBegan.Broadcast()
 }
 
-// showsCrowdLocked reports whether a poll was late because of a crowd. On a slow machine, a few hundred
-// callers also make some polls late, and stopping that one round is enough.
-func (c *Controller) showsCrowdLocked(poll time.Duration) bool {
-	if poll < lateAfter {
+func (c *Controller) hasManyConnections() bool {
+	return c.config.Connections == nil || c.config.Connections() >= crowdConnections
+}
+
+// isCrowdedLocked reports whether many connections bring more work than the node can begin.
+func (c *Controller) isCrowdedLocked(now time.Time) bool {
+	if !c.hasManyConnections() {
 		return false
 	}
-	hasFewClients := c.config.Connections != nil && c.config.Connections() < crowdConnections
-	return !hasFewClients || c.round.crowded || poll >= veryLateAfter
-}
-
-// IsCrowded reports whether the node has more work than it can begin.
-func (c *Controller) IsCrowded() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.isCrowdedLocked(time.Now())
-}
-
-func (c *Controller) isCrowdedLocked(now time.Time) bool {
 	hasBacklog := func(q *queue) bool { return q.longestWait(now) >= lateAfter }
 	return now.Sub(c.lastLatePoll) < crowdedAfterLatePoll || slices.ContainsFunc(c.all, hasBacklog)
 }
@@ -184,25 +176,13 @@ func (c *Controller) serveLocked(now time.Time) {
 		if q == nil {
 			return
 		}
-		c.lastServed = q
 		w := q.pop()
-		w.admitted = c.isInTimeLocked(q, w, now)
+		w.admitted = !q.needsPlaces || w.hasTimeFor(c.places.needed(), now)
 		if w.admitted {
-			c.progress = q.advance(c.progress, float64(w.cost)/c.shareLocked(q, now))
+			c.progress = q.advance(c.progress, w.cost)
 			c.chargeLocked(q, w.cost, now)
 		}
 		c.waking++
 		w.decided <- struct{}{}
 	}
-}
-
-// isInTimeLocked reports whether beginning the work is still of use.
-func (c *Controller) isInTimeLocked(q *queue, w *waiter, now time.Time) bool {
-	switch {
-	case q.needsPlaces:
-		return w.hasTimeFor(c.places.needed(), now)
-	case q == c.strangers.handshake: // its client then has to wait for the first request
-		return w.hasTimeFor(2*c.crowdBacklogLocked(now), now)
-	}
-	return true
 }

@@ -30,23 +30,23 @@ func TestOnlyALatePollStopsWork(t *testing.T) {
 	}
 }
 
-func TestOneLatePollOfFewCallersIsNoCrowd(t *testing.T) {
-	for _, test := range []struct {
-		poll            time.Duration
-		connections     int
-		before, isCrowd bool
-	}{
-		{lateAfter, crowdConnections - 1, false, false},
-		{lateAfter, crowdConnections, false, true},
-		{lateAfter, 0, true, true},
-		{veryLateAfter, 0, false, true},
-		{lateAfter - 1, crowdConnections, true, false},
-	} {
-		c := New(Config{Connections: func() int { return test.connections }})
-		c.round.crowded = test.before
-		if got := c.showsCrowdLocked(test.poll); got != test.isCrowd {
-			t.Errorf("%+v: got %v", test, got)
-		}
+// Beside goroutines that compute, polls are late, and the run queues are never empty.
+func TestBackgroundWorkIsNoCrowd(t *testing.T) {
+	const poll, settle = 100 * time.Millisecond, time.Second
+	for connections, isCrowd := range map[int]bool{crowdConnections - 1: false, crowdConnections: true} {
+		synctest.Test(t, func(t *testing.T) {
+			c := New(Config{Scheduler: &delays{poll, settle}, Connections: func() int { return connections }})
+			defer c.Close()
+			var longest time.Duration
+			for range 500 {
+				waited, _ := c.enter(t.Context(), c.local[Users], 1)
+				longest = max(longest, waited)
+				time.Sleep(time.Millisecond)
+			}
+			if (longest >= poll) != isCrowd {
+				t.Errorf("with %d connections, work waited for %v", connections, longest)
+			}
+		})
 	}
 }
 

@@ -10,16 +10,15 @@ import (
 
 // firstRound fills the queues, stops all work for a time, and returns how many waiters leave each queue
 // in the next round. That round has 128 turns.
-func firstRound(c *Controller, stop, timeout time.Duration, queues ...*queue) (left []int) {
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
-	defer cancel()
+func firstRound(c *Controller, queues ...*queue) (left []int) {
+	const stop = time.Second
 	c.procs = 1
 	stopRound(c, stop)
 	var crowd sync.WaitGroup
 	defer crowd.Wait()
 	for _, q := range queues {
 		for range roundCostPerProc {
-			crowd.Go(func() { c.enter(ctx, q, 1) })
+			crowd.Go(func() { c.enter(context.Background(), q, 1) })
 		}
 	}
 	time.Sleep(stop + time.Millisecond)
@@ -42,51 +41,23 @@ func wantTurns(t *testing.T, got []int, want ...int) {
 	}
 }
 
-func TestQueuesGetTheirShares(t *testing.T) {
+func TestClassesGetEqualShares(t *testing.T) {
 	inRounds(t, func(t *testing.T, c *Controller) {
-		// 96 parts of a cycle add up to slightly less than 1.
-		wantTurns(t, firstRound(c, time.Second, time.Minute, c.strangers.read, c.local[Users]), 96+1, 31)
-	})
-	inRounds(t, func(t *testing.T, c *Controller) {
-		// The last queue of the first cycle begins the second.
-		wantTurns(t, firstRound(c, time.Second, time.Minute, c.local[Services], c.local[Users], c.local[Visitors]), 32, 32, 32+32)
+		wantTurns(t, firstRound(c, c.local[Services], c.local[Users], c.local[Visitors]), 43, 43, 42)
 	})
 }
 
-func TestRefusalsYieldUntilTheyAreOverdue(t *testing.T) {
-	for waited, want := range map[time.Duration][]int{time.Second: {120, 8}, refusalOverdueAfter: {96, 32}} {
-		inRounds(t, func(t *testing.T, c *Controller) {
-			wantTurns(t, firstRound(c, waited, time.Minute, c.changes[Users], c.refusals[Users]), want...)
-		})
-	}
-}
-
-func TestHandshakesOfStrangersYieldToLateRequests(t *testing.T) {
-	for waited, want := range map[time.Duration][]int{time.Second: {12, 116}, handshakesYieldAfter: {2, 126}} {
-		inRounds(t, func(t *testing.T, c *Controller) {
-			wantTurns(t, firstRound(c, waited, time.Minute, c.strangers.handshake, c.changes[Users]), want...)
-		})
-	}
+func TestRequestsGoBeforeRefusalsAndHandshakes(t *testing.T) {
 	inRounds(t, func(t *testing.T, c *Controller) {
-		wantTurns(t, firstRound(c, handshakesYieldAfter, time.Minute, c.known.handshake, c.changes[Users]), 12, 116)
-	})
-	inRounds(t, func(t *testing.T, c *Controller) {
-		wantTurns(t, firstRound(c, handshakesYieldAfter, time.Minute, c.strangers.handshake), 128)
+		turns := firstRound(c, c.changes[Users], c.refusals[Users], c.strangers.handshake)
+		if turns[0] <= turns[1]+turns[2] || slices.Contains(turns, 0) {
+			t.Errorf("requests, refusals and handshakes got %v turns", turns)
+		}
 	})
 }
 
-func TestHandshakeIsRefusedIfItsRequestWouldBeLate(t *testing.T) {
-	for waited, want := range map[time.Duration]bool{4 * time.Second: true, 6 * time.Second: false} {
-		inRounds(t, func(t *testing.T, c *Controller) {
-			stopRound(c, waited)
-			var like sync.WaitGroup
-			defer like.Wait()
-			like.Go(func() { c.enter(t.Context(), c.changes[Users], 1) })
-			ctx, cancel := context.WithTimeout(t.Context(), handshakeWaitMax)
-			defer cancel()
-			if _, admitted := c.enter(ctx, c.strangers.handshake, 1); admitted != want {
-				t.Errorf("after %v: admitted is %v", waited, admitted)
-			}
-		})
-	}
+func TestIdleSharesAreNotWasted(t *testing.T) {
+	inRounds(t, func(t *testing.T, c *Controller) {
+		wantTurns(t, firstRound(c, c.strangers.handshake), 128)
+	})
 }

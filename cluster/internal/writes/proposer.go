@@ -38,8 +38,6 @@ type Config struct {
 	Metrics  Metrics
 	Logger   hclog.Logger
 	Fatal    func(error)
-	// IsCrowded, if not nil, reports whether the node has more work than it can begin.
-	IsCrowded func() bool
 }
 
 // Metrics count what became of proposals.
@@ -183,8 +181,7 @@ func (q *Proposer) Run(ctx context.Context) {
 		case <-delay.expired:
 			delay.end()
 		case <-overlap.due:
-			// Under a crowd, the CPU is the limit. The batch then waits until it is large enough.
-			overlap.allowed = q.IsCrowded == nil || !q.IsCrowded()
+			overlap.allowed = true
 		}
 		isReady := overlap.allowed || largeEnough(len(next), proposals)
 		// Both channels have room for batchesInFlightMax batches, so neither q.batches

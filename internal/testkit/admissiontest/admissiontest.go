@@ -22,17 +22,12 @@ func WithMemory() (_ *admission.Controller, fill func(bool)) {
 
 // TakePlaces takes all places that services can get from an idle controller.
 func TakePlaces(c *admission.Controller) (release func()) {
-	return TakePlacesOf(c, admission.Services)
-}
-
-// TakePlacesOf is like TakePlaces for any class.
-func TakePlacesOf(c *admission.Controller, class admission.Class) (release func()) {
 	impatient, cancel := context.WithCancel(context.Background())
 	cancel()
 	var places []admission.Place
 	for _, change := range []bool{true, false} {
 		for {
-			place, refusal := c.Begin(impatient, admission.Request{Class: class, Change: change})
+			place, refusal := c.Begin(impatient, admission.Request{Class: admission.Services, Change: change})
 			c.Close() // waits for the round, so that only a lack of places causes a refusal
 			if refusal != nil {
 				break
