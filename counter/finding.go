@@ -40,6 +40,9 @@ type Symptoms struct {
 	// OverloadRate is the number of requests per second that admission control has refused
 	// throughout the last half minute.
 	OverloadRate float64 `json:"overloadRate,omitempty"`
+	// WatchersSkipped means that watchers have got resets in place of events within the last half
+	// minute, because it could not keep up.
+	WatchersSkipped bool `json:"watchersSkipped,omitempty"`
 	// MemoryFull means that it has just refused connections for lack of memory.
 	MemoryFull bool `json:"memoryFull,omitempty"`
 }

@@ -2825,6 +2825,7 @@ components:
                   corruptionTime: {description: When it found corruption within the last hour., type: string, format: date-time}
                   keyAgeSeconds: {description: The age of the last key that was no UUIDv7 and was evicted early., type: number}
                   overloadRate: {description: Requests refused per second throughout the last 30 seconds., type: number}
+                  watchersSkipped: {description: Watchers have just skipped events for lack of CPU., type: boolean}
                   memoryFull: {description: Connections were just refused for lack of memory., type: boolean}
         findings:
           description: What is wrong with the cluster, critical findings first. Nodes of 0.13.0 leave it out.

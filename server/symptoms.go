@@ -15,6 +15,8 @@ import (
 const (
 	// corruptionShown is how long a node reports corruption that it has repaired.
 	corruptionShown = time.Hour
+	// skipShown is how long a node reports that a watcher has skipped events.
+	skipShown = 30 * time.Second
 	// A node is overloaded if it has refused requests in each of the last overloadPeriods. A
 	// shorter surge needs no action.
 	overloadPeriod  = 10 * time.Second
@@ -24,6 +26,8 @@ const (
 // addSymptom records what a metric says about the health of this node.
 func addSymptom(symptoms *counter.Symptoms, name string, m *dto.Metric) {
 	switch value := m.GetGauge().GetValue(); name {
+	case "tally_http_watch_last_skip_time_seconds":
+		symptoms.WatchersSkipped = time.Since(time.Unix(int64(value), 0)) < skipShown
 	case "tally_storage_corrupt":
 		symptoms.Corrupt = value == 1
 	case "tally_storage_last_corruption_time_seconds":

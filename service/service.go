@@ -21,6 +21,7 @@ import (
 	"tally/identity"
 	"tally/internal/admission"
 	"tally/internal/backend"
+	"tally/internal/cpushare"
 	"tally/internal/traffic"
 	"tally/watch"
 )
@@ -41,6 +42,9 @@ type Config struct {
 	Node backend.Node
 	// Admission is for the packages of this module, too. Nil means a new controller.
 	Admission *admission.Controller
+	// AudienceShare is for the packages of this module, too. It limits the group watches of users and
+	// visitors. Nil means the default.
+	AudienceShare *cpushare.Share
 	// Traffic is for the packages of this module, too. Nil means that calls are not counted by caller.
 	Traffic *traffic.Table
 	// Transactor is nil if the backend runs no transactions.
@@ -77,6 +81,7 @@ type Service struct {
 
 	requests, guests addressLimit
 	subscriptions    subscriptionPace
+	servicesShare    *cpushare.Share // for their watches of groups
 
 	watchers   *Budget     // watched groups
 	streams    *Budget     // replaces watchers for visitors
@@ -94,7 +99,10 @@ func New(config Config) *Service {
 	if config.Admission == nil {
 		config.Admission = admission.New(admission.Config{})
 	}
-	s := &Service{config: config, node: config.Node}
+	if config.AudienceShare == nil {
+		config.AudienceShare = cpushare.New(watchBudget, watchPeriod)
+	}
+	s := &Service{config: config, node: config.Node, servicesShare: cpushare.New(watchBudget, watchPeriod)}
 	if s.node == nil {
 		s.node = backend.Adapt(backend.Released{Backend: config.Backend, Transactor: config.Transactor, Hub: config.Hub, Logger: config.Logger})
 	}

@@ -43,6 +43,8 @@ type Watch struct {
 	grant   *grant // of the session, from which Caller has its principal
 	group   string // is read to count the watch
 	counted bool
+	prefix  bool
+	turns   turns
 	budget  *Budget
 	taken   int64 // from budget
 
@@ -96,7 +98,7 @@ func (s *Service) Watch(ctx context.Context, c *Caller, r *WatchRequest) (*Watch
 	// Check the user's limit before locate, which can wait for the leader. Otherwise
 	// watches over the limit would keep connections busy.
 	w := new(s.newWatch(c, r.Authenticate))
-	w.group = r.Selections[0].Group
+	w.group, w.prefix = r.Selections[0].Group, r.Selections[0].Prefix
 	w.budget, w.taken = s.watchBudget(c, watcherShare(r.Selections))
 	if err := w.budget.Take(c, w.taken); err != nil {
 		return nil, err
@@ -174,13 +176,17 @@ func (w *Watch) seek(ctx context.Context, since time.Time) (uint64, *counter.Err
 	return position, w.service.Classify(&w.Caller, err)
 }
 
-// First returns the events that are already available. A reset or a backlog counts as a stale read.
+// First returns the events that are already available. A reset or a backlog counts as a stale read,
+// unless the wait for a turn has caused it.
 func (w *Watch) First(ctx context.Context) (watch.Batch, *counter.Error) {
 	batch, err := w.Poll()
 	if err != nil {
 		return batch, w.service.Classify(&w.Caller, err)
 	}
-	return batch, w.countIf(ctx, batch.More || HasReset(batch.Changes))
+	if w.prefix { // Service.Watch has already counted the backlog of groups
+		return batch, w.countIf(ctx, batch.More)
+	}
+	return batch, w.countIf(ctx, HasReset(batch.Changes) && !w.turns.skipped)
 }
 
 // Poll returns the next events, without the users that the caller may not see. It fails if new
@@ -190,6 +196,9 @@ func (w *Watch) Poll() (watch.Batch, error) {
 		return watch.Batch{}, w.revoked
 	}
 	batch, err := w.Watcher.Poll()
+	if !batch.More {
+		w.turns.waited = 0
+	}
 	for i := 0; i < len(batch.Changes) && w.selections != nil && w.Caller.Principal.UnderRules(); i++ {
 		if keys, all := w.Caller.Principal.NamedInEvents(batch.Changes[i].Group); !all {
 			batch.Changes[i].HideUsers(keys)
@@ -197,10 +206,6 @@ func (w *Watch) Poll() (watch.Batch, error) {
 	}
 	return batch, err
 }
-
-// TakeTurn waits until the watcher may be sent its events, and returns how long that took. One change
-// can wake thousands of watchers.
-func (w *Watch) TakeTurn() time.Duration { return w.service.config.Admission.WatchTurn() }
 
 // HasReset reports whether one of the changes is a reset.
 func HasReset(changes []watch.Change) bool {
@@ -224,6 +229,7 @@ func (w *Watch) countIf(ctx context.Context, immediate bool) *counter.Error {
 
 // Close ends the watch.
 func (w *Watch) Close() {
+	w.EndTurn()
 	w.Watcher.Close()
 	w.budget.Release(&w.Caller, w.taken)
 }

@@ -146,14 +146,19 @@ func (h head) appendChanges(changes []Change, hub *Hub) []Change {
 	return h.appendRun(changes, h.run, hub)
 }
 
-// appendRun appends the Change for r, if any of its events is watched.
-func (f filter) appendRun(changes []Change, r *run, hub *Hub) []Change {
-	count := 0
+// countIn returns how many events of r are watched.
+func (f filter) countIn(r *run) (count int) {
 	for i := range r.events {
 		if f.passes(&r.events[i]) {
 			count++
 		}
 	}
+	return count
+}
+
+// appendRun appends the Change for r, if any of its events is watched.
+func (f filter) appendRun(changes []Change, r *run, hub *Hub) []Change {
+	count := f.countIn(r)
 	if count == 0 {
 		return changes
 	}
@@ -168,7 +173,7 @@ func (w *Watcher) merge(published uint64) (changes []Change, upTo uint64, more b
 	for len(heads) > 0 {
 		h := heads[0]
 		if h.run != nil {
-			if count >= w.hub.config.BatchEventsMax && h.run.revision > upTo {
+			if count >= w.hub.config.BatchEventsMax && h.run.revision > upTo && !w.skipping {
 				return changes, upTo, true
 			}
 			upTo = h.run.revision

@@ -36,6 +36,7 @@ type Watcher struct {
 	ready         chan struct{}
 	position      uint64
 	subscriptions []subscription
+	skipping      bool // see Skip
 }
 
 // subscription is a watcher's state for one Selection.
@@ -296,6 +297,7 @@ func (w *Watcher) first(s *subscription) *run {
 // advance moves the position past the changes and returns them as a batch.
 func (w *Watcher) advance(changes []Change, upTo uint64, more bool) Batch {
 	w.position = max(w.position, upTo)
+	w.skipping = false
 	for i := range w.subscriptions {
 		if s := &w.subscriptions[i]; s.needsReset {
 			s.needsReset, s.reset = false, nil

@@ -70,20 +70,20 @@ type Controller struct {
 
 	spareWaiters sync.Pool
 
-	mu                     sync.Mutex
-	accept, watch, replies *queue
-	probes                 *queue // see Listener
-	strangers, known       entrance
-	changes, reads         [classes]*queue // apart, so that reads continue while a disk stalls
-	requests               []*queue        // all changes and reads
-	local, refusals        [classes]*queue
-	all                    []*queue
-	places                 places
-	round                  round
-	lastLatePoll           time.Time
-	roundBegan             sync.Cond
-	waking                 int     // waiters that have left their queues, and have not run yet
-	progress               float64 // see queue.advance
+	mu               sync.Mutex
+	accept, replies  *queue
+	probes           *queue // see Listener
+	strangers, known entrance
+	changes, reads   [classes]*queue // apart, so that reads continue while a disk stalls
+	requests         []*queue        // all changes and reads
+	local, refusals  [classes]*queue
+	all              []*queue
+	places           places
+	round            round
+	lastLatePoll     time.Time
+	roundBegan       sync.Cond
+	waking           int     // waiters that have left their queues, and have not run yet
+	progress         float64 // see queue.advance
 }
 
 // The unit of cost is about that of a small request.
@@ -107,7 +107,6 @@ func New(config Config) *Controller {
 	c.known, c.strangers = c.addEntrance("_known"), c.addEntrance("")
 	c.probes = c.addQueue("read_probe", requestsShare)
 	c.replies = c.addQueue("reply", repliesShare)
-	c.watch = c.addQueue("watch", watchesShare)
 	for class, name := range [classes]string{"services", "users", "visitors"} {
 		c.local[class] = c.addQueue(name+"_local", requestsShare)
 		c.changes[class], c.reads[class] = c.addRequestQueue(name), c.addRequestQueue(name)
@@ -201,12 +200,6 @@ func (c *Controller) Begin(ctx context.Context, r Request) (Place, *counter.Erro
 
 // Turn waits until a little local work for a caller may begin, such as a refusal. It cannot fail.
 func (c *Controller) Turn(class Class) { c.enter(context.Background(), c.local[class], 1) }
-
-// WatchTurn waits until a watcher may be sent its events, and returns how long that took.
-func (c *Controller) WatchTurn() time.Duration {
-	waited, _ := c.enter(context.Background(), c.watch, 1)
-	return waited
-}
 
 // refuse waits for the turn of a refusal, and only then allocates it, because a crowd times out at once.
 func (c *Controller) refuse(q *queue, class Class, waited time.Duration) *counter.Error {

@@ -20,7 +20,8 @@ func TestOnlyALatePollStopsWork(t *testing.T) {
 			defer c.Close()
 			var first time.Duration
 			for range 200 {
-				first = cmp.Or(first, c.WatchTurn())
+				waited, _ := c.enter(t.Context(), c.local[Users], 1)
+				first = cmp.Or(first, waited)
 				time.Sleep(step)
 			}
 			if first != want {
@@ -57,7 +58,7 @@ func TestCrowdBeginsInRounds(t *testing.T) {
 		started := time.Now()
 		var crowd sync.WaitGroup
 		for range rounds * roundCostPerProc * c.procs {
-			crowd.Go(func() { c.WatchTurn() })
+			crowd.Go(func() { c.Turn(Users) })
 		}
 		synctest.Wait()
 		c.Turn(Services)
@@ -144,7 +145,7 @@ func TestPollerClosesRounds(t *testing.T) {
 	closeRound := func() {
 		began := time.Now()
 		c.round = round{crowded: true}
-		c.enter(t.Context(), c.watch, roundCostMin)
+		c.enter(t.Context(), c.local[Users], roundCostMin)
 		c.Close()
 		if c.round.began.Before(began) {
 			t.Error("no new round began")

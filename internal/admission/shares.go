@@ -3,7 +3,6 @@ package admission
 // A share is how much work a queue may begin in one cycle through all queues that have waiters.
 const (
 	requestsShare = 32
-	watchesShare  = 32
 	acceptsShare  = 32
 	// Reads are much faster than requests, so a crowd's backlog soon moves to where the caller is known.
 	// Until then, a gift or probe from the crowd's address waits in it.

@@ -98,6 +98,10 @@ func (j *judge) load() {
 			}
 			j.warning("overloaded", fmt.Sprintf("%s %s, and refuses %.0f requests per second", id, cause, rate), next)
 		}
+		if report.Symptoms.WatchersSkipped {
+			j.notice("watchers_skipped", id+" cannot send every event to its watchers, so users get resets instead",
+				"show numbers with live queries, or with conflate: true for Tencent's event; or add nodes")
+		}
 		keyAge = max(keyAge, report.Symptoms.KeyAgeSeconds)
 	}
 	if keyAge > 0 {

@@ -32,7 +32,7 @@ func (s *Server) newEvents(ctx context.Context, watcher *service.Watch, format w
 
 // fetchFirst fetches the events that are already available when the watch starts.
 func (w *events) fetchFirst(ctx context.Context) (err *counter.Error) {
-	if !w.keepPace() {
+	if !w.beginTurn() {
 		return disconnected()
 	}
 	if w.batch, err = w.watcher.First(ctx); w.clusterBecameKnown() {
@@ -52,17 +52,34 @@ func (w *events) caller() *service.Caller { return &w.watcher.Caller }
 func (w *events) refusal() *counter.Error { return w.watcher.Refusal() }
 
 func (w *events) wait(until time.Time) bool {
+	w.watcher.EndTurn()
 	woken, connected := w.sleep(w.watcher.Ready(), until)
 	if !woken {
 		w.late = false
 		return connected
 	}
+	return w.beginTurn()
+}
+
+// beginTurn waits until the watch may fetch and send. The turn lasts until the next wait, or until close.
+// It returns false if the client disconnects.
+func (w *events) beginTurn() bool {
 	if !w.keepPace() {
 		return false
 	}
-	waited := w.watcher.TakeTurn()
-	w.late = waited > behindAfter
-	return true
+	arrived := time.Now()
+	skipped := w.watcher.BeginTurn(w.gone)
+	w.late = time.Since(arrived) > behindAfter
+	if skipped {
+		w.server.skips.Inc()
+		w.server.lastSkip.SetToCurrentTime()
+	}
+	select {
+	case <-w.gone:
+		return false
+	default:
+		return true
+	}
 }
 
 // behindAfter is the wait for a turn from which a watch counts as behind.

@@ -32,4 +32,6 @@ func (w *reply) servePoll() {
 	w.boundWrite()
 	w.w.WriteHeader(http.StatusOK)
 	_ = w.server.deliver(from.caller(), *buffer, w.writeBody) // the client may have disconnected
+	// net/http would write only after the turn of the source, and that is most of the work.
+	_ = http.NewResponseController(w.w).Flush()
 }
