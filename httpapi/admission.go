@@ -32,21 +32,62 @@ func (c *call) admitLoad() *counter.Error {
 	if c.conn != nil {
 		admission.SetKnown(c.conn.Conn.Conn, c.route.isUrgent() || c.caller.IsService())
 	}
-	if c.route.isUrgent() {
-		return nil
+	if err := c.admitConnection(); err != nil {
+		return err
 	}
-	if c.conn != nil {
-		if err := service.CheckMemory(c.handler.service, &c.caller, !c.conn.admitted); err != nil {
-			c.w.Header()["Connection"] = []string{"close"}
-			return err
-		}
-		c.conn.admitted = true
-	}
-	if c.route.action == anyone {
+	if c.route.action == anyone && !c.route.isUrgent() {
 		service.TakeTurn(c.handler.service, &c.caller)
 	}
 	return nil
 }
+
+// admitConnection decides whether the connection stays open after the response.
+func (c *call) admitConnection() *counter.Error {
+	if c.conn == nil || c.route.name == "openSocket" { // a socket names its caller in its first message
+		return nil
+	}
+	if c.route.isUrgent() || c.mayStay() {
+		admission.Stay(c.conn.Conn.Conn)
+		return nil
+	}
+	c.w.Header()["Connection"] = []string{"close"}
+	return service.CheckMemory(c.handler.service, &c.caller, c.conn.isSurplus())
+}
+
+// mayStay reports whether the node has memory to keep the connection open.
+func (c *call) mayStay() bool {
+	return c.conn == nil || c.conn.watches || service.MayStay(c.handler.service, &c.caller)
+}
+
+// admitWatch refuses a watch or live query if the node has no memory for another one. The next long poll
+// on a connection only replaces the last one.
+func (c *call) admitWatch() *counter.Error {
+	if c.conn == nil {
+		return nil
+	}
+	if err := service.CheckMemory(c.handler.service, &c.caller, !c.conn.watches); err != nil {
+		return err
+	}
+	c.conn.watches = true
+	admission.Stay(c.conn.Conn.Conn)
+	return nil
+}
+
+// awaitRefusal waits until an error may be sent, because a crowd can be refused at once. A surplus
+// connection does not wait, because the node has no memory for it.
+func (c *call) awaitRefusal(refusal *counter.Error) {
+	if !c.mayStay() {
+		c.w.Header()["Connection"] = []string{"close"}
+	}
+	if c.conn.isSurplus() {
+		return
+	}
+	service.DelayRefusal(c.r.Context(), refusal, func() { c.conn.setBusy(false) })
+	service.TakeTurn(c.handler.service, &c.caller)
+}
+
+// isSurplus is admission.IsSurplus. c may be nil.
+func (c *connection) isSurplus() bool { return c != nil && admission.IsSurplus(c.Conn.Conn) }
 
 // takeReadWait returns how long the request has waited to be read. c may be nil.
 func (c *connection) takeReadWait() time.Duration {

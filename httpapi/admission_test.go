@@ -2,7 +2,6 @@ package httpapi_test
 
 import (
 	"bufio"
-	"errors"
 	"io"
 	"net/http"
 	"strconv"
@@ -101,27 +100,6 @@ func TestProbeOnANewConnectionHasItsOwnQueue(t *testing.T) {
 			}
 		})
 	}
-}
-
-func TestConnectionWithoutMemory(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		controller, fillMemory := admissiontest.WithMemory()
-		a := newAPI(t, admittedBy(t, controller))
-		p := pipePort(t, a.handler, 0)
-		fillMemory(true)
-		for _, probe := range []string{"/livez", "/readyz", "/metrics"} {
-			receiveReply(t, p.sendHead("GET "+probe)).ok()
-		}
-		const increase = "POST /v1/groups/g/counters/n/increase"
-		conn := p.sendHead(increase)
-		receiveReply(t, conn).isOverloaded()
-		refused := time.Now()
-		if _, err := conn.ReadByte(); !errors.Is(err, io.EOF) || time.Since(refused) > time.Second {
-			t.Errorf("got %v after %v, want the end of the connection", err, time.Since(refused))
-		}
-		fillMemory(false)
-		receiveReply(t, p.sendHead(increase)).has(http.StatusOK, 1)
-	})
 }
 
 func TestOverloadChangesNothing(t *testing.T) {

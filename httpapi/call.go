@@ -88,8 +88,7 @@ func (h *Handler) serveCall(ec echo.Context, rt *route, observer routeMetrics) w
 	}()
 	defer c.releaseBody() // deferred separately, because the function above may panic again
 	if refusal = c.run(ec); refusal != nil {
-		service.DelayRefusal(c.r.Context(), refusal, func() { c.conn.setBusy(false) })
-		service.TakeTurn(h.service, &c.caller) // a crowd can be refused at once
+		c.awaitRefusal(refusal)
 		c.replyError(refusal)
 	}
 	return c.watchReply

@@ -23,7 +23,7 @@ type connection struct {
 	*connlimit.Conn                // its rank is connlimit.Busy while it is busy, and otherwise 0
 	pacer           watching.Pacer // shared by the connection's long polls
 	set             *connlimit.Set
-	admitted        bool          // the node had memory for one of its requests
+	watches         bool          // it has passed admitWatch
 	remote          parsedAddress // see remoteAddress
 }
 

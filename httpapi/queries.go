@@ -49,6 +49,9 @@ func (c *call) replyLive(form watching.Form, parts ...query.Part) (err *counter.
 	if err := checkWatchFields(c.r.Header); err != nil {
 		return err
 	}
+	if err := c.admitWatch(); err != nil {
+		return err
+	}
 	request := c.watchCall()
 	if c.watchReply, err = request.Live(form, parts, c.query.stale); err == nil {
 		c.status = http.StatusOK

@@ -12,6 +12,9 @@ import (
 // watchRoute adapts a kind of watch to the route table.
 func watchRoute(start func(*watching.Call) (watching.Replier, *counter.Error)) func(*call) *counter.Error {
 	return func(c *call) (err *counter.Error) {
+		if err := c.admitWatch(); err != nil {
+			return err
+		}
 		request := c.watchCall()
 		if c.watchReply, err = start(&request); err != nil {
 			return err

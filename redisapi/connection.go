@@ -62,6 +62,9 @@ func (c *connection) serve() {
 		}
 		c.publishToken()
 		admission.SetKnown(c.Conn.Conn, c.pipeline.caller.IsService())
+		if c.pipeline.hasMemory {
+			admission.Stay(c.Conn.Conn)
+		}
 		if !executed {
 			c.Abort()
 			return

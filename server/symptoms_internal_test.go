@@ -28,7 +28,7 @@ func TestFullMemoryIsReportedOnce(t *testing.T) {
 		go o.measure(ctx, registry, hclog.New(&hclog.LoggerOptions{Output: &log}))
 		for period, full := range []bool{false, true, true, false} {
 			fill(full)
-			_ = controller.CheckMemory(admission.Users, true)
+			_ = controller.CheckMemory(admission.Users)
 			time.Sleep(overloadPeriod)
 			synctest.Wait()
 			if got := o.memoryFull.Load(); got != full {

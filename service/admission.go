@@ -51,10 +51,16 @@ func (s *Service) begin(ctx context.Context, c *Caller, w work) (admission.Place
 // sending an error.
 func TakeTurn(s *Service, c *Caller) { s.config.Admission.Turn(c.class()) }
 
-// CheckMemory refuses a request if the node has no memory for its connection, which the protocol must
-// then close. isNew means that no earlier request of the connection has passed this check.
+// MayStay reports whether the node has memory for the caller to keep one more connection open.
+func MayStay(s *Service, c *Caller) bool { return s.config.Admission.MayStay(c.class()) }
+
+// CheckMemory refuses a connection that would stay open if the node has no memory for it. The protocol
+// must then close it. isNew means that the connection has not passed this check before.
 func CheckMemory(s *Service, c *Caller, isNew bool) *counter.Error {
-	return s.config.Admission.CheckMemory(c.class(), isNew)
+	if !isNew {
+		return nil
+	}
+	return s.config.Admission.CheckMemory(c.class())
 }
 
 // IsBusy reports whether the caller is a service, and its requests would be faster if services sent fewer.

@@ -233,8 +233,10 @@ func (w *Live) Poll(changed []int) ([]int, *counter.Error) {
 	if err := w.Refusal(); err != nil {
 		return changed, err
 	}
+	var scratch [query.UserPartsMax]*live.Value
+	newest := w.viewer.AppendValues(scratch[:0])
 	for at, i := range w.reads {
-		v, old := w.viewer.Value(at), w.Values[i]
+		v, old := newest[at], w.Values[i]
 		switch {
 		case v == nil || v == old || v.Revision < w.Revision || old != nil && v.Revision < old.Revision:
 			continue

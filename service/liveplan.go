@@ -86,12 +86,13 @@ func (s *Service) permitPresence(c *Caller, p *query.Part) (*counter.Operation, 
 func (w *Live) checkAgain() *counter.Error {
 	plan := w.admitted.service.planLive(w.Caller(), w.asked)
 	same, refusal := plan.hash() == w.plan, plan.refusals[0]
+	newest := w.viewer.AppendValues(nil)
 	for at, i := range w.reads {
 		if w.asked[i].Kind != query.Ranking || w.Values[i] == nil {
 			continue
 		}
 		// A ranking that was refused has not kept its declaration, and may be allowed now.
-		v := w.visible(cmp.Or(w.viewer.Value(at), w.Values[i]))
+		v := w.visible(cmp.Or(newest[at], w.Values[i]))
 		if old := w.visible(w.Values[i]); old != w.Values[i] || old.Err != nil && (old.Err.Code == counter.Forbidden || old.Err.Code == counter.Unauthenticated) {
 			same, refusal = false, v.Err
 		}

@@ -297,7 +297,6 @@ func (w *Watcher) first(s *subscription) *run {
 // advance moves the position past the changes and returns them as a batch.
 func (w *Watcher) advance(changes []Change, upTo uint64, more bool) Batch {
 	w.position = max(w.position, upTo)
-	w.skipping = false
 	for i := range w.subscriptions {
 		if s := &w.subscriptions[i]; s.needsReset {
 			s.needsReset, s.reset = false, nil
@@ -309,6 +308,7 @@ func (w *Watcher) advance(changes []Change, upTo uint64, more bool) Batch {
 	} else {
 		w.forgetLast()
 	}
+	w.skipping = false
 	if w.hub.cutOff.Load() { // the next Poll reports it
 		w.signal()
 	}

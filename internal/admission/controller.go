@@ -66,6 +66,7 @@ type Controller struct {
 	metrics   metrics
 	addresses knownAddresses
 	loads     loads
+	reserve   chan struct{} // has a value for each connection in the reserve; see findMemory
 	stopping  atomic.Bool
 
 	spareWaiters sync.Pool
@@ -100,6 +101,7 @@ func New(config Config) *Controller {
 		config.Scheduler = gosched{}
 	}
 	c := &Controller{config: config, procs: runtime.GOMAXPROCS(0), places: places{least: placesMin, burst: burstTime}}
+	c.reserve = make(chan struct{}, reserveConnections)
 	c.spareWaiters.New = func() any { return newWaiter() }
 	c.roundBegan.L = &c.mu
 	c.metrics = newMetrics(c)

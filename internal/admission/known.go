@@ -4,39 +4,33 @@ import (
 	"net"
 	"net/netip"
 	"sync"
-	"sync/atomic"
 )
 
 // knownAddressesMax bounds the remembered addresses. At the limit, all are forgotten.
 const knownAddressesMax = 4096
 
-// knownAddresses are those from which services or probes have last connected.
+// knownAddresses are those from which services or probes have connected.
 type knownAddresses struct {
 	mu  sync.Mutex
-	set map[netip.Addr]bool
-	// removals counts when addresses were forgotten. While it stays the same, recording one again is needless.
-	removals atomic.Uint64
+	set map[netip.Addr]bool // false if another caller has used the address since
 }
 
-func (k *knownAddresses) has(address netip.Addr) bool {
+// find reports whether the last caller from an address was a service or a probe, and whether any was.
+func (k *knownAddresses) find(address netip.Addr) (isKnown, wasKnown bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.set[address]
+	isKnown, wasKnown = k.set[address]
+	return isKnown, wasKnown
 }
 
 func (k *knownAddresses) record(address netip.Addr, known bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if !known {
-		delete(k.set, address)
-		k.removals.Add(1)
-		return
-	}
-	if k.set == nil || len(k.set) == knownAddressesMax {
+	_, found := k.set[address]
+	if k.set == nil || !found && len(k.set) == knownAddressesMax {
 		k.set = map[netip.Addr]bool{}
-		k.removals.Add(1)
 	}
-	k.set[address] = true
+	k.set[address] = known
 }
 
 // addressOf returns the IP address of a client, or the zero value if it has none.
@@ -46,20 +40,15 @@ func addressOf(c net.Conn) netip.Addr {
 }
 
 // SetKnown says whether the last request of a connection came from a service or a probe. If so, its
-// next bytes and new connections from its address do not wait among those of a crowd. This affects only
-// the order of work. SetKnown ignores connections that are not from Controller.Listener.
+// next bytes and new connections from its address do not wait among those of a crowd. SetKnown ignores
+// connections that are not from Controller.Listener.
 func SetKnown(connection net.Conn, known bool) {
-	if c := connUnder(connection); c != nil {
-		c.setKnown(known)
+	c := connUnder(connection)
+	if c == nil {
+		return
 	}
-}
-
-func (c *conn) setKnown(known bool) {
-	addresses := &c.controller.addresses
-	removals := addresses.removals.Load()
-	wasKnown, seen := c.known.Swap(known), c.removalsSeen.Swap(removals)
-	// A user on another connection may have removed the address.
-	if known != wasKnown || known && removals != seen {
-		addresses.record(addressOf(c), known)
+	wasKnown := c.known.Swap(known)
+	if known || wasKnown {
+		c.controller.addresses.record(addressOf(c), known)
 	}
 }

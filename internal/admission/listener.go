@@ -69,10 +69,14 @@ func (l *listener) Accept() (net.Conn, error) {
 		case count%acceptsPerYield == 0:
 			runtime.Gosched()
 		}
-		known := c.addresses.has(addressOf(accepted))
-		if known || c.hasMemoryForStranger() {
-			paced := &conn{Conn: accepted, controller: c, beforeHandshake: l.encrypted, probes: l.probes, waiter: newWaiter()}
-			paced.known.Store(known)
+		isKnown, wasKnown := c.addresses.find(addressOf(accepted))
+		paced := &conn{Conn: accepted, controller: c, beforeHandshake: l.encrypted, probes: l.probes, waiter: newWaiter()}
+		paced.known.Store(isKnown)
+		if paced.findMemory() {
+			return paced, nil
+		}
+		if wasKnown { // a proxy's crowd, gifts and probes all have one address
+			paced.surplus.Store(true)
 			return paced, nil
 		}
 		c.metrics.refusedForMemory.Inc()
@@ -86,9 +90,10 @@ type conn struct {
 	beforeHandshake bool
 	probes          [][]byte // nil after the first bytes
 	closed          atomic.Bool
-	known           atomic.Bool   // see SetKnown
-	removalsSeen    atomic.Uint64 // see knownAddresses
-	waited          atomic.Int64  // in nanoseconds; see TakeReadWait
+	known           atomic.Bool  // see SetKnown
+	inReserve       atomic.Bool  // see findMemory
+	surplus         atomic.Bool  // see IsSurplus
+	waited          atomic.Int64 // in nanoseconds; see TakeReadWait
 
 	// When idle clients all send at once, the controller has no spare waiters.
 	waiting sync.Mutex // guards waiter
@@ -133,6 +138,7 @@ func (c *conn) startsProbe(received []byte) bool {
 
 func (c *conn) Close() error {
 	c.closed.Store(true)
+	c.leaveReserve()
 	return c.Conn.Close()
 }
 

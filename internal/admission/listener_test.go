@@ -108,7 +108,7 @@ func TestKnownCallersOvertakeStrangers(t *testing.T) {
 			address = address.Next()
 			c.addresses.record(address, true)
 		}
-		if len(c.addresses.set) > knownAddressesMax || !c.addresses.has(address) {
+		if len(c.addresses.set) > knownAddressesMax || !c.addresses.set[address] {
 			t.Errorf("%d addresses are remembered", len(c.addresses.set))
 		}
 	})
@@ -136,87 +136,18 @@ func TestKnownHandshakeDoesNotWaitForLaterOnes(t *testing.T) {
 	}
 }
 
-func TestProbesConnectWhileMemoryIsFull(t *testing.T) {
-	c := New(Config{Memory: &Memory{LimitBytes: 1 << 20, Connections: func() int { return 10_000 }}})
-	for _, known := range []bool{false, true} {
-		c.addresses.record(netip.Addr{}, known) // the address of a pipe
-		if _, _, err := connect(c, false); (err == nil) != known {
-			t.Errorf("known: %v; got %v", known, err)
-		}
-	}
-}
-
 func TestProbeRestoresItsAddress(t *testing.T) {
 	c := New(Config{})
 	_, probe, _ := connect(c, false)
 	SetKnown(probe, true)
 	_, user, _ := connect(c, false)
 	SetKnown(user, false)
-	if c.addresses.has(addressOf(probe)) {
+	if c.addresses.set[addressOf(probe)] {
 		t.Error("a user's address is known")
 	}
 	SetKnown(probe, true)
-	if !c.addresses.has(addressOf(probe)) {
+	if !c.addresses.set[addressOf(probe)] {
 		t.Error("the probe's address is unknown")
-	}
-}
-
-func TestCrowdGetsOnlyConnectionsThatWillBeServed(t *testing.T) {
-	inRounds(t, func(t *testing.T, c *Controller) {
-		const fitting = 1000
-		open := 0
-		c.config.Memory = &Memory{LimitBytes: fitting * connectionBytes, Connections: func() int { return open }}
-		stopRound(c, time.Second)
-		var backlog sync.WaitGroup
-		backlog.Go(func() { c.Turn(Users) })
-		time.Sleep(lateAfter)
-		for range fitting {
-			if _, _, err := connect(c, false); err == nil {
-				open++
-			}
-		}
-		if err := c.CheckMemory(Users, true); err != nil || open != fitting*closeNewInCrowdAt {
-			t.Errorf("%d connections are open, and their requests get %v", open, err)
-		}
-		backlog.Wait()
-		time.Sleep(crowdedAfterLatePoll)
-		if _, _, err := connect(c, false); err != nil {
-			t.Errorf("after the crowd: %v", err)
-		}
-	})
-}
-
-func TestMemory(t *testing.T) {
-	const limit = 1 << 30
-	type served struct{ newUser, user, newService, service, probe bool }
-	all := served{true, true, true, true, true}
-	for _, test := range []struct {
-		share         float64 // in use at the last collection
-		measured, now int     // connections
-		want          served
-	}{
-		{0.6, 10_000, 10_000, all},
-		{0.72, 10_000, 10_000, served{user: true, newService: true, service: true, probe: true}},
-		{0.8, 10_000, 10_000, served{service: true, probe: true}},
-		{0.9, 10_000, 10_000, served{service: true}},
-		{0.6, 10_000, 20_000, served{service: true}},
-		{0.8, 10_000, 1000, all},
-		{0.9, connectionsAlways, connectionsAlways, all},
-	} {
-		connections := test.measured
-		memory := &Memory{LimitBytes: limit, Connections: func() int { return connections }}
-		memory.record(int64(test.share * limit))
-		connections = test.now
-		c := New(Config{Memory: memory})
-		_, _, err := connect(c, false)
-		got := served{
-			newUser: c.CheckMemory(Users, true) == nil, user: c.CheckMemory(Users, false) == nil,
-			newService: c.CheckMemory(Services, true) == nil, service: c.CheckMemory(Services, false) == nil,
-			probe: err == nil,
-		}
-		if got != test.want {
-			t.Errorf("%+v: got %+v", test, got)
-		}
 	}
 }
 

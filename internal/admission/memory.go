@@ -2,6 +2,7 @@ package admission
 
 import (
 	"context"
+	"net"
 	runtimemetrics "runtime/metrics"
 	"sync/atomic"
 	"time"
@@ -12,15 +13,16 @@ import (
 // The shares of the memory limit from which connections are refused. The rest is for garbage, the
 // program's code and the kernel's buffers.
 const (
-	closeNewInCrowdAt = 0.65 // see hasMemoryForStranger
-	refuseNewUsersAt  = 0.70 // new connections of users and visitors
-	refuseMoreAt      = 0.75 // their older connections too, and new ones of services
-	closeNewAt        = 0.82 // all new connections, without reading from them
+	nearlyFullAt = 0.70 // users and visitors can keep no more connections open
+	fullAt       = 0.82 // new connections need a place in the reserve
 )
 
 const (
 	// connectionsAlways are accepted whatever the memory is, because refusing them would free little.
 	connectionsAlways = 256
+	// reserveConnections is how many new connections a full node serves at a time. Without them, an idle
+	// node could refuse every request.
+	reserveConnections = 256
 	// connectionBytes is assumed for a connection that no garbage collection has measured yet.
 	connectionBytes = 32 << 10
 	memoryInterval  = 50 * time.Millisecond
@@ -83,31 +85,50 @@ func (m *Memory) usage() float64 {
 	return float64(m.otherBytes.Load()+int64(connections)*connectionBytes) / float64(m.LimitBytes)
 }
 
-// hasMemoryForStranger reports whether a new connection from an unknown address may stay open.
-//
-// In a crowd, a connection waits long for its refusal, and its successor arrives at once. Such
-// connections alone would keep the memory full, and nobody would be served.
-func (c *Controller) hasMemoryForStranger() bool {
-	usage := c.config.Memory.usage()
-	if usage < closeNewInCrowdAt {
+// findMemory reports whether the node has memory for a connection that it has just accepted.
+func (c *conn) findMemory() bool {
+	if c.controller.config.Memory.usage() < fullAt {
 		return true
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return usage < closeNewAt && !c.isCrowdedLocked(time.Now())
+	select {
+	case c.controller.reserve <- struct{}{}:
+		c.inReserve.Store(true)
+		return true
+	default:
+		return false
+	}
 }
 
-// CheckMemory refuses a request if the node has no memory for its connection. The protocol must then
-// close the connection. isNew means that no earlier request of the connection has passed this check.
-func (c *Controller) CheckMemory(class Class, isNew bool) *counter.Error {
-	if class == Services && !isNew {
-		return nil
+func (c *conn) leaveReserve() {
+	if c.inReserve.CompareAndSwap(true, false) {
+		<-c.controller.reserve
 	}
-	limit := refuseMoreAt
-	if class != Services && isNew {
-		limit = refuseNewUsersAt
+}
+
+// MayStay reports whether a caller may keep one more connection open, for a watch or for later requests.
+// If not, the protocol closes the connection after its response. If so, it calls Stay.
+func (c *Controller) MayStay(class Class) bool {
+	return class == Services || c.config.Memory.usage() < nearlyFullAt
+}
+
+// Stay records that a connection stays open, so it no longer counts as new.
+func Stay(connection net.Conn) {
+	if c := connUnder(connection); c != nil {
+		c.surplus.Store(false)
+		c.leaveReserve()
 	}
-	if c.config.Memory.usage() < limit {
+}
+
+// IsSurplus reports whether a connection was accepted without memory, in case it has a service or a
+// probe. The protocol must refuse other callers at once.
+func IsSurplus(connection net.Conn) bool {
+	c := connUnder(connection)
+	return c != nil && c.surplus.Load()
+}
+
+// CheckMemory returns a definite refusal unless MayStay holds.
+func (c *Controller) CheckMemory(class Class) *counter.Error {
+	if c.MayStay(class) {
 		return nil
 	}
 	c.metrics.refusedForMemory.Inc()

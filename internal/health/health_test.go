@@ -145,6 +145,15 @@ func TestTextsFitTheFacts(t *testing.T) {
 	}
 }
 
+func TestSkippedWatchersAreOnlyANotice(t *testing.T) {
+	facts := healthy()
+	facts.Reports["n1"] = counter.NodeReport{Symptoms: counter.Symptoms{WatchersSkipped: true}}
+	got := health.Judge(facts, health.DefaultLimits())
+	if len(got) != 1 || got[0].Severity != counter.SeverityNotice || !strings.Contains(got[0].Next, "live queries") {
+		t.Errorf("%+v", got)
+	}
+}
+
 func TestOverloadNamesALackOfMemory(t *testing.T) {
 	facts := healthy()
 	facts.Reports["n1"] = counter.NodeReport{Symptoms: counter.Symptoms{OverloadRate: 500, MemoryFull: true}}

@@ -26,7 +26,7 @@ import (
 )
 
 const (
-	// Interval is the shortest time between two reads of a part.
+	// Interval is the time between two reads of a busy part.
 	Interval = 100 * time.Millisecond
 	// personalInterval is the same for a personal part, if the changes are those of other users.
 	personalInterval = time.Second
@@ -72,6 +72,8 @@ type Engine struct {
 
 	delays prometheus.Histogram
 	reads  prometheus.Counter
+
+	values sync.RWMutex // guards part.value, so that viewers get the values of a round together
 
 	mu      sync.Mutex // is taken before topics.mu; also guards part.viewers and topic.parts
 	backend Backend    // of the newest viewer

@@ -44,10 +44,11 @@ type topic struct {
 	subject
 	parts map[*part]struct{} // guarded by Engine.mu
 
-	// Guarded by topics.mu.
-	dirty bool      // it has changed since its parts were read
-	busy  bool      // it changed too soon after a read, and waits for a beat
-	read  time.Time // when its parts were read
+	dirty bool // it has changed since its parts were read; guarded by topics.mu
+
+	// Only rounds use these.
+	waiting bool      // it has changed, and waits for a beat
+	read    time.Time // when its parts were read
 }
 
 // topics finds the topics that have changed. Publish waits for its lock, so nobody holds that for a
@@ -59,9 +60,9 @@ type topics struct {
 	all      map[subject]*topic
 	groups   map[string]int // how many topics each group has
 	rankings map[string]int // the same for rankings
-	stamps   query.Stamps   // as markRankings saw them
+	stamps   query.Stamps   // as markRankingsLocked saw them
 	dirty    []*topic
-	beat     time.Time // of the last round that read busy topics
+	beat     time.Time // of the last round that read the waiting topics
 }
 
 func (s *topics) init() {
@@ -167,17 +168,12 @@ func (s *topics) isDirty(t *topic) bool {
 	return t.dirty
 }
 
-// markRankings marks the rankings whose stamps have changed.
-func (s *topics) markRankings(backend Backend) {
-	s.mu.Lock()
-	none := len(s.rankings) == 0
-	s.mu.Unlock()
-	if none {
+// markRankingsLocked marks the rankings whose stamps have changed.
+func (s *topics) markRankingsLocked(backend Backend) {
+	if len(s.rankings) == 0 {
 		return
 	}
 	stamps := backend.RankingStamps()
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	if s.stamps == nil || s.stamps[""] != stamps[""] {
 		for name := range s.rankings {
 			s.markBothLocked(subject{ranking: name})
@@ -191,11 +187,15 @@ func (s *topics) markRankings(backend Backend) {
 	s.stamps = stamps
 }
 
-// takeDue returns the topics whose parts must be read now. A topic that was quiet is due at once.
+// takeDue returns the topics whose parts can be read now. A topic that was quiet is due at once.
 // Busy ones are due on a common beat, so that a page with 50 of them gets one message.
-func (s *topics) takeDue(now time.Time) (due []*topic) {
+//
+// It sees rankings and groups at one moment. So if it finds a change, the topics of all earlier changes
+// are due, are waiting, or were read. sharedWait says whether a topic of shared parts is waiting.
+func (s *topics) takeDue(backend Backend, now time.Time) (due []*topic, sharedWait bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.markRankingsLocked(backend)
 	beat := len(s.dirty) > 0 && now.Sub(s.beat) >= Interval
 	if beat {
 		s.beat = now
@@ -205,14 +205,16 @@ func (s *topics) takeDue(now time.Time) (due []*topic) {
 		if t.personal {
 			pace = personalInterval
 		}
-		if t.busy = now.Sub(t.read) < pace || t.busy && !beat; t.busy {
+		t.waiting = now.Sub(t.read) < pace || t.waiting && !beat
+		if t.waiting {
+			sharedWait = sharedWait || !t.personal
 			return false
 		}
 		t.dirty, t.read = t.isPolled() && s.all[t.subject] == t, now
 		due = append(due, t)
 		return !t.dirty
 	})
-	return due
+	return due, sharedWait
 }
 
 // nextBeat returns when takeDue must be called, if a topic waits for that.

@@ -1,7 +1,6 @@
 package live
 
 import (
-	"sync/atomic"
 	"time"
 
 	"tally/counter"
@@ -49,9 +48,8 @@ type part struct {
 	read    [1]query.Part
 	format  Format
 	topics  []*topic
-	viewers map[*Viewer]struct{}  // guarded by Engine.mu
-	value   atomic.Pointer[Value] // nil until a round has read it
-	round   uint64                // the last one that has chosen it
+	viewers map[*Viewer]struct{} // guarded by Engine.mu
+	value   *Value               // nil until a round has read it
 }
 
 // Sink sends the values of a viewer to its client. Its methods must not block. They can be called
@@ -137,9 +135,16 @@ func (v *Viewer) Again() {
 	signal(e.work)
 }
 
-// Value returns the newest value of a part, nil if the engine has not read it. It can be older than
-// one that the caller has read itself.
-func (v *Viewer) Value(index int) *Value { return v.parts[index].value.Load() }
+// AppendValues appends the newest value of each part, nil if the engine has not read it. A value can be
+// older than one that the caller has read itself.
+func (v *Viewer) AppendValues(values []*Value) []*Value {
+	v.engine.values.RLock()
+	defer v.engine.values.RUnlock()
+	for _, p := range v.parts {
+		values = append(values, p.value)
+	}
+	return values
+}
 
 // Refusal returns why the viewer must continue on another node, or nil. A stale viewer can stay on a
 // node that has lost contact with its cluster.

@@ -15,6 +15,7 @@ import (
 	"tally/httpapi/internal/decode"
 	"tally/httpapi/internal/encode"
 	"tally/identity"
+	"tally/internal/admission"
 	"tally/internal/traffic"
 	"tally/service"
 )
@@ -220,7 +221,7 @@ func (r *socketReader) authenticate(m *clientMessage) *counter.Error {
 		r.mu.Unlock()
 	}
 	caller := r.caller
-	if err := server.Service.Admit(&caller, identity.WatchCounters, authenticate); err != nil {
+	if err := r.admit(&caller, authenticate); err != nil {
 		service.Count(server.Service, &caller, traffic.Calls{Count: 1, Refused: 1, Code: err.Code})
 		return err
 	}
@@ -241,6 +242,18 @@ func (r *socketReader) authenticate(m *clientMessage) *counter.Error {
 	}
 	r.sendLocked(appendReadyMessage(nil, r.cluster))
 	r.setTimerLocked()
+	return nil
+}
+
+// admit identifies the caller, and checks that the node has memory for a new socket.
+func (r *socketReader) admit(caller *service.Caller, authenticate func() (identity.Principal, error)) *counter.Error {
+	if err := r.server.Service.Admit(caller, identity.WatchCounters, authenticate); err != nil {
+		return err
+	}
+	if err := service.CheckMemory(r.server.Service, caller, r.session == nil); err != nil {
+		return err
+	}
+	admission.Stay(r.wire.conn)
 	return nil
 }
 
