@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"tally/counter"
+	"tally/identity"
 	"tally/internal/admission"
 	"tally/internal/backend"
 	"tally/internal/testkit/admissiontest"
@@ -17,27 +19,38 @@ import (
 	"tally/service"
 )
 
-func startAdmitted(t *testing.T, controller *admission.Controller, timeout time.Duration) (addr string) {
+func startAdmitted(t *testing.T, controller *admission.Controller, timeout time.Duration, adjust ...func(*redisapi.Config)) (addr string) {
 	addr, _ = start(t, newMemory(), func(c *redisapi.Config) {
 		c.Service = service.New(service.Config{
 			Node:      backend.Adapt(backend.Released{Backend: c.Backend, Logger: c.Logger}),
 			Admission: controller, RequestTimeout: timeout,
 			Refuse: service.RefuseGroups(nil), Logger: c.Logger,
 		})
+		for _, change := range adjust {
+			change(c)
+		}
 	})
 	return addr
 }
 
 func TestConnectionWithoutMemory(t *testing.T) {
 	controller, fillMemory := admissiontest.WithMemory()
-	addr := startAdmitted(t, controller, time.Minute)
+	addr := startAdmitted(t, controller, time.Minute, func(c *redisapi.Config) {
+		c.Authenticate = func(token string) (identity.Principal, error) {
+			if token == "" {
+				return identity.Principal{}, counter.Errorf(counter.Unauthenticated, "no token")
+			}
+			return identity.Principal{User: "ann", Role: identity.Role(token)}, nil
+		}
+	})
 	older := dial(t, addr)
-	older.expect("INCR n", "1")
+	older.expect("AUTH user\nINCR n", "OK | 1")
 	fillMemory(true)
 	newer := dial(t, addr)
-	newer.expect("INCR n\nINCR n", "...TRYAGAIN...no memory... | ...TRYAGAIN...")
+	newer.expect("AUTH user\nINCR n", "... | ...TRYAGAIN...no memory...")
 	newer.check(newer.reply(), "closed")
 	older.expect("INCR n", "2")
+	dial(t, addr).expect("AUTH service\nINCR n", "OK | 3")
 }
 
 func TestOverloadChangesNothing(t *testing.T) {
@@ -72,7 +85,8 @@ func TestConnectionCanIdleAfterALateHandshake(t *testing.T) {
 			c.TLS = &tls.Config{Certificates: lender.TLS.Certificates}
 		})
 		go func() { // works until a late poll stops the round
-			for controller.WatchTurn() == 0 {
+			for began := time.Now(); time.Since(began) < 100*time.Millisecond; {
+				controller.Turn(admission.Visitors)
 				time.Sleep(time.Millisecond)
 			}
 		}()

@@ -1,0 +1,118 @@
+package httpapi_test
+
+import (
+	"bufio"
+	"net/http"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/coder/websocket"
+
+	"tally/counter"
+	"tally/httpapi"
+	"tally/internal/testkit/admissiontest"
+)
+
+const (
+	likeRequest = "POST /v1/groups/g/counters/n/increase"
+	pollRequest = "GET /v1/groups/g/watch"
+	asViewer    = "X-Tally-User: viewer"
+	asStream    = "Accept: text/event-stream"
+)
+
+// withMemoryLimit runs a scenario in which fill sets whether the node's memory is full.
+func withMemoryLimit(t *testing.T, scenario func(t *testing.T, p port, fill func(bool))) {
+	synctest.Test(t, func(t *testing.T) {
+		controller, fill := admissiontest.WithMemory()
+		a := newAPI(t, admittedBy(t, controller))
+		scenario(t, pipePortOf(t, httpapi.ServerConfig{Handler: a.handler, Admission: controller}), fill)
+	})
+}
+
+// staysOpen waits for the end of a connection, and reports whether that was only for being idle.
+func staysOpen(conn *bufio.Reader) bool {
+	began := time.Now()
+	_, _ = conn.ReadByte()
+	return time.Since(began) > time.Minute
+}
+
+func TestFullNodeRefusesOnlyWhatStays(t *testing.T) {
+	withMemoryLimit(t, func(t *testing.T, p port, fill func(bool)) {
+		fill(true)
+		for _, test := range []struct {
+			request []string
+			status  int
+			stays   bool
+		}{
+			{[]string{likeRequest, asViewer}, http.StatusOK, false},
+			{[]string{"GET /v1/groups/g/counters", asViewer}, http.StatusOK, false},
+			{[]string{pollRequest, asViewer}, http.StatusServiceUnavailable, false},
+			{[]string{pollRequest, asViewer, asStream}, http.StatusServiceUnavailable, false},
+			{[]string{"GET /v1/groups/g/counters", asViewer, asStream}, http.StatusServiceUnavailable, false},
+			{[]string{likeRequest}, http.StatusOK, true},
+			{[]string{pollRequest}, http.StatusOK, true},
+			{[]string{"GET /readyz"}, http.StatusOK, true},
+			{[]string{"GET /metrics"}, http.StatusOK, true},
+		} {
+			conn := p.sendHead(test.request[0], test.request[1:]...)
+			got := receiveReply(t, conn)
+			if stays := staysOpen(conn); got.status != test.status || stays != test.stays {
+				t.Errorf("%+v: got %d; stays: %v", test, got.status, stays)
+			}
+		}
+	})
+}
+
+func TestFullNodeKeepsItsLongPolls(t *testing.T) {
+	withMemoryLimit(t, func(t *testing.T, p port, fill func(bool)) {
+		conn, err := p.dial()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		replies := bufio.NewReader(conn)
+		for _, request := range []string{pollRequest, pollRequest, likeRequest, pollRequest} {
+			send(t, conn, request+httpHead+asViewer+"\r\n\r\n")
+			receiveReply(t, replies).ok()
+			fill(true)
+		}
+	})
+}
+
+func TestFullNodeRefusesNewSocketsOfUsers(t *testing.T) {
+	withMemoryLimit(t, func(_ *testing.T, p port, fill func(bool)) {
+		const signIn = `{"type":"auth","user":"viewer"}`
+		early := p.connect()
+		early.send(signIn)
+		early.want(`"ready"`)
+		fill(true)
+
+		late := p.connect()
+		late.send(signIn)
+		late.wantError(0, counter.Overloaded)
+		late.wantClose(websocket.StatusGoingAway)
+
+		early.send(signIn) // as with a renewed token
+		early.want(`"ready"`)
+		ofService := p.open("")
+		for _, c := range []*socketClient{early, ofService} {
+			c.send(queryMessage(1, groupG))
+			c.want(`"results"`)
+		}
+	})
+}
+
+func TestGiftsAndProbesPassTheCrowdOfTheirProxy(t *testing.T) {
+	withMemoryLimit(t, func(t *testing.T, p port, fill func(bool)) {
+		receiveReply(t, p.sendHead("GET /readyz")).ok()
+		fill(true)
+		for range 256 { // they use up the reserve, because their bodies do not arrive
+			p.sendHead(likeRequest, asViewer, "Content-Type: application/json", "Content-Length: 8")
+		}
+		synctest.Wait()
+		receiveReply(t, p.sendHead(likeRequest, asViewer)).isOverloaded()
+		receiveReply(t, p.sendHead("GET /readyz")).ok()
+		receiveReply(t, p.sendHead(likeRequest)).has(http.StatusOK, 1)
+	})
+}
