@@ -2,6 +2,7 @@ package httpapi_test
 
 import (
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,9 +16,19 @@ import (
 )
 
 // withBusyAudience makes the group watches of users wait for so long for each turn.
-func withBusyAudience(wait time.Duration) func(*httpapi.Config) {
-	share := cpushare.New(0, wait)
-	share.Wait(nil)
+func withBusyAudience(t *testing.T, wait time.Duration) func(*httpapi.Config) {
+	const pause = 150 * time.Millisecond // after a long turn
+	share := cpushare.New(1)
+	var others sync.WaitGroup
+	t.Cleanup(others.Wait)
+	others.Go(func() {
+		for t.Context().Err() == nil {
+			turn := share.Begin(nil)
+			time.Sleep(wait - pause)
+			turn.End()
+		}
+	})
+	synctest.Wait()
 	return func(c *httpapi.Config) {
 		c.Service = service.New(service.Config{
 			Node: c.Backend.(*memory), Hub: c.Hub, AudienceShare: share,
@@ -46,7 +57,7 @@ func TestSkippingNeedsAUserAWaitAndABacklog(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				a := newAPI(t, withBusyAudience(test.wait))
+				a := newAPI(t, withBusyAudience(t, test.wait))
 				a.backend.mustIncrease(t, "room", "gifts")
 				for range test.likes {
 					a.backend.mustIncrease(t, "room", "likes")
@@ -65,7 +76,7 @@ func TestSkippingNeedsAUserAWaitAndABacklog(t *testing.T) {
 
 func TestSkipIsFreeOfTheRateLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := newAPI(t, withBusyAudience(time.Second))
+		a := newAPI(t, withBusyAudience(t, time.Second))
 		for range 100 {
 			a.backend.mustIncrease(t, "room", "likes")
 		}
@@ -81,7 +92,7 @@ func TestSkipIsFreeOfTheRateLimit(t *testing.T) {
 
 func TestStreamSkipsLikesAndKeepsGifts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := serveStreams(t, withBusyAudience(time.Second))
+		s := serveStreams(t, withBusyAudience(t, time.Second))
 		events := s.open(t, "/v1/watch?group=gifts&group=room", identity.UserHeader, "ann")
 		_, _ = events.next() // the first resets
 		s.backend.mustIncrease(t, "gifts", "rose")
@@ -99,7 +110,7 @@ func TestStreamSkipsLikesAndKeepsGifts(t *testing.T) {
 // Each turn sends one batch, so a watch can fall behind for good although no single wait is long.
 func TestWaitsAddUpWhileABacklogLasts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := serveStreams(t, withBusyAudience(300*time.Millisecond))
+		s := serveStreams(t, withBusyAudience(t, 300*time.Millisecond))
 		events := s.open(t, "/v1/groups/room/watch", identity.UserHeader, "ann")
 		_, _ = events.next() // the first reset
 		for range 2000 {

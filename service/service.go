@@ -100,9 +100,9 @@ func New(config Config) *Service {
 		config.Admission = admission.New(admission.Config{})
 	}
 	if config.AudienceShare == nil {
-		config.AudienceShare = cpushare.New(watchBudget, watchPeriod)
+		config.AudienceShare = newWatchShare()
 	}
-	s := &Service{config: config, node: config.Node, servicesShare: cpushare.New(watchBudget, watchPeriod)}
+	s := &Service{config: config, node: config.Node, servicesShare: newWatchShare()}
 	if s.node == nil {
 		s.node = backend.Adapt(backend.Released{Backend: config.Backend, Transactor: config.Transactor, Hub: config.Hub, Logger: config.Logger})
 	}

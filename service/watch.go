@@ -192,6 +192,7 @@ func (w *Watch) First(ctx context.Context) (watch.Batch, *counter.Error) {
 // Poll returns the next events, without the users that the caller may not see. It fails if new
 // rules have ended the watch. The client then resumes, and learns what is still allowed.
 func (w *Watch) Poll() (watch.Batch, error) {
+	defer w.turns.current.Release() // sending can wait for the client
 	if w.revoked != nil {
 		return watch.Batch{}, w.revoked
 	}

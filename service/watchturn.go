@@ -1,6 +1,7 @@
 package service
 
 import (
+	"runtime"
 	"time"
 
 	"tally/internal/admission"
@@ -8,20 +9,19 @@ import (
 )
 
 const (
-	// The group watches of an audience may work for watchBudget in each watchPeriod. Those of services
-	// get the same again.
-	watchBudget = 5 * time.Millisecond
-	watchPeriod = 20 * time.Millisecond
-
 	// A watch of an audience that has waited for skipAfter skips each group with more than backlogMax
 	// unread revisions. The wait alone shows only a large audience, and the backlog alone only a burst.
 	skipAfter  = 500 * time.Millisecond
 	backlogMax = 64
 )
 
+// newWatchShare returns a share for watches of groups. The program "tally" sets GOMAXPROCS to the CPUs
+// plus two.
+func newWatchShare() *cpushare.Share { return cpushare.New(max(1, runtime.GOMAXPROCS(0)-2)) }
+
 // turns is what a watch remembers of its turns. In a turn, it polls once and sends the result.
 type turns struct {
-	began   time.Time     // zero between turns
+	current cpushare.Turn
 	waited  time.Duration // for all turns since the watch last had no backlog
 	skipped bool          // in the last turn
 }
@@ -36,17 +36,19 @@ func (w *Watch) share() *cpushare.Share {
 
 // BeginTurn waits until the watcher may be sent its events, or until cancel is closed. One change can
 // wake thousands of watchers. skipped means that the next Poll has a reset in place of a backlog.
+//
+// Other watches wait until the caller has called Poll, EndTurn or Close.
 func (w *Watch) BeginTurn(cancel <-chan struct{}) (skipped bool) {
 	if w.prefix { // a change feed must keep up with all changes, so its share has no bound
 		w.service.config.Admission.Turn(admission.Services)
 		return false
 	}
 	t, arrived := &w.turns, time.Now()
-	if !w.share().Wait(cancel) {
-		return false
+	t.current = w.share().Begin(cancel)
+	t.waited += time.Since(arrived)
+	if w.session.MustAuthenticate() { // Refusal can then wait for an identity provider
+		t.current.Release()
 	}
-	t.began = time.Now()
-	t.waited += t.began.Sub(arrived)
 	t.skipped = false
 	if t.waited >= skipAfter && !w.Caller.IsService() {
 		t.skipped = w.Skip(backlogMax)
@@ -55,12 +57,7 @@ func (w *Watch) BeginTurn(cancel <-chan struct{}) (skipped bool) {
 }
 
 // EndTurn charges the time since BeginTurn to the share. Between turns it does nothing.
-func (w *Watch) EndTurn() {
-	if !w.turns.began.IsZero() {
-		w.share().Spend(time.Since(w.turns.began))
-		w.turns.began = time.Time{}
-	}
-}
+func (w *Watch) EndTurn() { w.turns.current.End() }
 
 // TakeTurn waits until the watcher may be sent its events, and returns how long that took. Unlike
 // BeginTurn, it never skips, and the share of the work has no bound.

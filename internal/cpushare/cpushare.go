@@ -1,70 +1,93 @@
 // Package cpushare limits the share of the time in which a set of goroutines works.
 //
-// It resembles the CPU limit of a container. Work has a budget in each period. When the budget is spent,
-// no more work begins until the next period.
+// The goroutines take turns, in the order of their arrival. Each turn is followed by a pause in
+// proportion to its length, so the share needs no model of the machine or of the work.
 package cpushare
 
 import (
-	"runtime"
 	"sync"
 	"time"
 )
 
-// Share lets goroutines begin their work in the order of their arrival. It is safe for concurrent use.
-//
-// A goroutine holds nothing while it works. If it blocks, for example on a client that does not read,
-// the others lose at most the rest of one period.
+const (
+	// parts makes the share a quarter: a turn and its pause take four times as long as the turn.
+	parts = 4
+	// pauseMin is the shortest pause. Shorter ones are added up, so occasional work never waits.
+	pauseMin = 10 * time.Millisecond
+	// workMax is the most that a turn counts for. The process may have been suspended.
+	workMax = 50 * time.Millisecond
+	// blockedAfter is the time from which the rest of a released turn counts as waiting, not as work.
+	blockedAfter = 10 * time.Millisecond
+)
+
+// Share gives out turns. It is safe for concurrent use.
 type Share struct {
-	budget, period time.Duration
-	// front has room for the first few goroutines of the queue. Each makes room only when it has got a
-	// CPU, so a long queue never fills Go's run queues.
-	front chan struct{}
+	slots chan struct{} // has a value for each turn that is not released
 
-	mu    sync.Mutex
-	began time.Time     // of the current period
-	spent time.Duration // in the current period
+	mu     sync.Mutex
+	paidAt time.Time // when the pauses for all work so far are over
 }
 
-// New returns a share that lets work begin for budget in each period.
-func New(budget, period time.Duration) *Share {
-	return &Share{budget: budget, period: period, front: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))}
+// New returns a share of so many CPUs.
+func New(cpus int) *Share { return &Share{slots: make(chan struct{}, cpus)} }
+
+// A Turn is the work of one goroutine. The zero value is a turn that has ended.
+type Turn struct {
+	share    *Share
+	since    time.Time // up to which it was charged
+	released bool
 }
 
-// Wait returns true when the caller may work, or false if cancel is closed while it is in the queue.
-func (s *Share) Wait(cancel <-chan struct{}) bool {
+// Begin waits for a turn, which the caller must end. If cancel is closed first, the turn has ended.
+func (s *Share) Begin(cancel <-chan struct{}) Turn {
 	select {
-	case s.front <- struct{}{}:
+	case s.slots <- struct{}{}:
 	case <-cancel:
-		return false
+		return Turn{}
 	}
-	for pause := s.pause(); pause > 0; pause = s.pause() {
+	if pause := s.owedPause(); pause >= pauseMin {
 		time.Sleep(pause)
 	}
-	<-s.front
-	return true
+	return Turn{share: s, since: time.Now()}
 }
 
-// pause returns the time until work may begin, and starts a new period if the last one is over.
-func (s *Share) pause() time.Duration {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	now := time.Now()
-	age := now.Sub(s.began)
-	switch {
-	case age >= s.period:
-		s.began, s.spent = now, 0
-		return 0
-	case age < s.budget: // all CPUs may be used for that long
-		return 0
-	case s.spent < s.budget:
-		return 0
+// Release lets the next turn begin. Call it before work that can block, such as a write to a client.
+// It may be called twice.
+func (t *Turn) Release() {
+	if t.share == nil || t.released {
+		return
 	}
-	return s.period - age
+	now := time.Now()
+	t.share.charge(min(now.Sub(t.since), workMax), now)
+	t.since, t.released = now, true
+	<-t.share.slots
 }
 
-// Spend records how long a piece of work took.
-func (s *Share) Spend(took time.Duration) {
+// End releases the turn, and charges the rest of its work. It may be called twice.
+func (t *Turn) End() {
+	if t.share == nil {
+		return
+	}
+	t.Release()
+	now := time.Now()
+	if rest := now.Sub(t.since); rest < blockedAfter {
+		t.share.charge(rest, now)
+	}
+	*t = Turn{}
+}
+
+func (s *Share) owedPause() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.spent += took
+	return time.Until(s.paidAt)
+}
+
+// charge records work that has just ended.
+func (s *Share) charge(work time.Duration, now time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if began := now.Add(-work); s.paidAt.Before(began) { // idle time is not saved up
+		s.paidAt = began
+	}
+	s.paidAt = s.paidAt.Add(work * parts / time.Duration(cap(s.slots)))
 }

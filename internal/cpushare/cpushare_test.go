@@ -1,8 +1,8 @@
 package cpushare_test
 
 import (
-	"runtime"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,60 +10,90 @@ import (
 	"tally/internal/cpushare"
 )
 
-const budget, period = 5 * time.Millisecond, 20 * time.Millisecond
-
-// turnsInASecond works for a millisecond in each turn, and then is idle for a time.
-func turnsInASecond(s *cpushare.Share, idle time.Duration) (turns int) {
-	for began := time.Now(); s.Wait(nil) && time.Since(began) < time.Second; turns++ {
-		time.Sleep(time.Millisecond)
-		s.Spend(time.Millisecond)
-		time.Sleep(idle)
-	}
-	return turns
+// work takes a turn, and returns how long it has waited for that.
+func work(s *cpushare.Share, held, released time.Duration) time.Duration {
+	arrived := time.Now()
+	turn := s.Begin(nil)
+	defer turn.End()
+	waited := time.Since(arrived)
+	time.Sleep(held)
+	turn.Release()
+	time.Sleep(released)
+	return waited
 }
 
-func TestOnlyWorkBeyondTheShareWaits(t *testing.T) {
-	for idle, want := range map[time.Duration]int{0: 250, 4 * time.Millisecond: 200} {
+func TestWorkGetsAQuarterOfEachCPU(t *testing.T) {
+	for _, cpus := range []int{1, 4} {
 		synctest.Test(t, func(t *testing.T) {
-			if got := turnsInASecond(cpushare.New(budget, period), idle); got != want {
-				t.Errorf("with %v between turns, got %d turns, want %d", idle, got, want)
+			s, began := cpushare.New(cpus), time.Now()
+			var workedMs atomic.Int64
+			var all sync.WaitGroup
+			for range 100 {
+				all.Go(func() {
+					for range 10 {
+						work(s, time.Millisecond, time.Millisecond)
+						workedMs.Add(2)
+					}
+				})
+			}
+			all.Wait()
+			share := float64(workedMs.Load()) / float64(time.Since(began).Milliseconds()) / float64(cpus)
+			if share < 0.24 || share > 0.26 {
+				t.Errorf("the work got %.3f of %d CPUs", share, cpus)
 			}
 		})
 	}
 }
 
-func TestBlockedWorkLeavesOthersTheirShare(t *testing.T) {
+func TestWorkWithinTheShareNeverWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := cpushare.New(budget, period)
-		var blocked sync.WaitGroup
-		defer blocked.Wait()
-		for i := range time.Duration(1000) {
-			blocked.Go(func() {
-				s.Wait(nil)
-				time.Sleep(i * time.Millisecond)
-				s.Spend(i * time.Millisecond)
-			})
-		}
-		if got := turnsInASecond(s, 0); got != 250 {
-			t.Errorf("got %d turns, want 250", got)
+		s := cpushare.New(1)
+		for range 100 {
+			if waited := work(s, time.Millisecond, 0) + work(s, time.Millisecond, 0); waited > 0 {
+				t.Fatalf("waited for %v", waited)
+			}
+			time.Sleep(6 * time.Millisecond)
 		}
 	})
 }
 
-func TestCancelLeavesTheQueue(t *testing.T) {
+func TestBlockedWorkDelaysNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := cpushare.New(0, period)
-		s.Wait(nil)
-		var earlier sync.WaitGroup
-		defer earlier.Wait()
-		for range runtime.GOMAXPROCS(0) {
-			earlier.Go(func() { s.Wait(nil) })
+		s := cpushare.New(1)
+		var blocked sync.WaitGroup
+		for range 1000 {
+			blocked.Go(func() { work(s, 0, time.Second) })
 		}
+		synctest.Wait()
+		during := work(s, 0, 0)
+		blocked.Wait()
+		if after := work(s, 0, 0); during+after > 0 {
+			t.Errorf("waited for %v, and afterwards for %v", during, after)
+		}
+	})
+}
+
+func TestSuspendedProcessOwesOnlyAShortPause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := cpushare.New(1)
+		work(s, time.Minute, 0)
+		if waited := work(s, 0, 0); waited > 200*time.Millisecond {
+			t.Errorf("waited for %v", waited)
+		}
+	})
+}
+
+func TestCancelledTurnReleasesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := cpushare.New(1)
+		go work(s, time.Second, 0)
 		synctest.Wait()
 		cancel := make(chan struct{})
 		close(cancel)
-		if s.Wait(cancel) {
-			t.Error("cancelled work may begin")
+		cancelled := s.Begin(cancel)
+		cancelled.End()
+		if waited := work(s, 0, 0); waited < time.Second {
+			t.Errorf("the next turn began after %v", waited)
 		}
 	})
 }

@@ -98,6 +98,7 @@ func (w *events) setBehind(behind bool) {
 // fetch leaves the position unchanged if it fails.
 func (w *events) fetch(progress bool) *counter.Error {
 	if err := w.refusal(); err != nil {
+		w.watcher.EndTurn()
 		return err
 	}
 	batch, err := w.watcher.Poll()
