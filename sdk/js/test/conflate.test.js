@@ -4,7 +4,6 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { TIM } from '../src/index.js'
 import { Newest } from '../src/subscribe/newest.js'
-import { FakeNode, json, problem, stream, until } from './fakenode.js'
 import { Simulation, virtualTime } from './simulation.js'
 
 /** @typedef {import('node:test').TestContext} Test */
@@ -20,37 +19,56 @@ function eventsOf(tim) {
   return heard
 }
 
-/** @param {Test} t @param {FakeNode} node */
-function clientOf(t, node, options = {}) {
-  const tim = TIM.create({ baseURL: node.url, userID: 'ann', watch: 'stream', ...options })
-  t.after(() => tim.destroy())
-  return tim
+/** A client in virtual time. The test writes its stream, and the replies to its other requests. */
+class Room {
+  /** @type {object[]} */
+  replies = []
+  /** @type {ReadableStreamDefaultController[]} */
+  streams = []
+  #cluster
+
+  /** @param {Test} t */
+  constructor(t, options = {}) {
+    this.#cluster = new Simulation(t)
+    this.#cluster.hosts = ['a.test']
+    this.#cluster.fail(this.#cluster.hosts, ({ headers }) => {
+      if (headers.Accept !== 'text/event-stream') return Response.json(this.replies.shift())
+      const body = new ReadableStream({ start: (stream) => void this.streams.push(stream) })
+      return new Response(body, { headers: { 'Content-Type': 'text/event-stream' } })
+    })
+    this.tim = this.#cluster.connect(options)
+    this.heard = eventsOf(this.tim)
+  }
+
+  settle() {
+    return this.#cluster.pass(200)
+  }
+
+  /** @param {object} message */
+  async send(message) {
+    await this.settle()
+    this.streams[0].enqueue(new TextEncoder().encode(`data: ${JSON.stringify(message)}\n\n`))
+    await this.settle()
+  }
+
+  /** @type {(revision: number, counters: object) => Promise<void>} */
+  sendResult(revision, counters) {
+    return this.send({ revision, results: [{ group: groupID, revision, modRevision: revision, counters }] })
+  }
 }
 
-/** @param {Test} t gets a client that has joined a group with n=1, and the function that feeds its live query */
+/** @param {Test} t gets a conflated room with n=1 */
 async function joined(t) {
-  /** @type {import('node:http').ServerResponse} */
-  let live
-  const push = (/** @type {number} */ revision, /** @type {object} */ counters) => {
-    live.write(`data: ${JSON.stringify({ revision, results: [{ group: groupID, revision, modRevision: revision, counters }] })}\n\n`)
-  }
-  const node = await FakeNode.start(t, [(request, response) => {
-    stream()(request, response)
-    live = response
-    push(1, { n: '1' })
-  }])
-  const tim = clientOf(t, node, { conflate: true })
-  const heard = eventsOf(tim)
-  await tim.joinGroup({ groupID })
-  return { node, tim, heard, push }
+  const room = new Room(t, { conflate: true })
+  await Promise.all([room.tim.joinGroup({ groupID }), room.sendResult(1, { n: '1' })])
+  return room
 }
 
 test('conflated events have the keys that differ', async (t) => {
-  const { heard, push } = await joined(t)
-  push(2, { n: '1', m: '9007199254740993' })
-  push(90, { n: '80' })
-  await until(() => heard.length === 3)
-  assert.deepEqual(heard, ['m=9007199254740993', 'n=80', 'm deleted'])
+  const room = await joined(t)
+  await room.sendResult(2, { n: '1', m: '9007199254740993' })
+  await room.sendResult(90, { n: '80' })
+  assert.deepEqual(room.heard, ['m=9007199254740993', 'n=80', 'm deleted'])
 })
 
 const counted = { group: groupID, revision: 5, counters: { n: '5' } }
@@ -64,13 +82,12 @@ const OWN_CALLS = [
 ]
 for (const [method, options, reply, event] of OWN_CALLS) {
   test(`no event is older than the result of ${method} ${JSON.stringify(options)}`, async (t) => {
-    const { node, tim, heard, push } = await joined(t)
-    node.script.push(json(reply))
-    await Reflect.get(tim, method).call(tim, { groupID, ...options })
-    push(4, { n: '4' })
-    push(6, { n: '1' })
-    await until(() => heard.includes('n=1'))
-    assert.deepEqual(heard, [event, 'n=1'])
+    const room = await joined(t)
+    room.replies.push(reply)
+    await Promise.all([Reflect.get(room.tim, method).call(room.tim, { groupID, ...options }), room.settle()])
+    await room.sendResult(4, { n: '4' })
+    await room.sendResult(6, { n: '1' })
+    assert.deepEqual(room.heard, [event, 'n=1'])
   })
 }
 
@@ -115,38 +132,37 @@ test('after a login, watch gets each missed change and the event only the last',
 })
 
 test('joinGroup reports a refused token, and conflate is a boolean', async (t) => {
-  const node = await FakeNode.start(t, [], problem('unauthenticated', { status: 401 }))
-  const tim = clientOf(t, node, { conflate: true })
-  tim.setLogLevel(4)
-  await assert.rejects(tim.joinGroup({ groupID }), { reason: 'unauthenticated' })
-  assert.throws(() => clientOf(t, node, { conflate: 'false' }), /conflate is true or false/)
+  const cluster = new Simulation(t)
+  cluster.expire('old')
+  const tim = cluster.connect({ conflate: true, token: 'old' })
+  await Promise.all([assert.rejects(tim.joinGroup({ groupID }), { reason: 'unauthenticated' }), cluster.pass(1000)])
+  assert.throws(() => cluster.connect({ conflate: 'false' }), /conflate is true or false/)
 })
 
 const reset = (/** @type {object} */ counters) => ({ type: 'reset', group: groupID, revision: 1, counters })
 const like = (/** @type {number} */ value, timeMs = 0) => ({ type: 'increase', group: groupID, revision: 1, key: 'n', value: String(value), timeMs })
 
 test('the event and watch have the right values after a node has skipped a backlog', async (t) => {
-  const messages = [[like(2)], [reset({ n: '900', same: '1', added: '3' })], [like(901)]].map((events) => ({ cursor: 'c', events }))
-  const node = await FakeNode.start(t, [json({ cursor: 'c', events: [reset({ n: '1', same: '1', gone: '1' })] }), stream(...messages)])
-  const tim = clientOf(t, node)
-  const heard = eventsOf(tim)
+  const room = new Room(t)
+  room.replies.push({ cursor: 'c', events: [reset({ n: '1', same: '1', gone: '1' })] })
   /** @type {unknown[]} */
   const watched = []
-  tim.watch(groupID, (counters, changes) => watched.push([counters, changes.map(({ key }) => key)]))
-  await until(() => heard.includes('n=901'))
-  assert.deepEqual(heard, ['n=2', 'n=900', 'added=3', 'gone deleted', 'n=901'])
+  room.tim.watch(groupID, (counters, changes) => watched.push([counters, changes.map(({ key }) => key)]))
+  for (const event of [like(2), reset({ n: '900', same: '1', added: '3' }), like(901)]) await room.send({ cursor: 'c', events: [event] })
+  assert.deepEqual(room.heard, ['n=2', 'n=900', 'added=3', 'gone deleted', 'n=901'])
   assert.deepEqual(watched.slice(-2), [[{ n: 900, same: 1, added: 3 }, ['n', 'added', 'gone']], [{ n: 901, same: 1, added: 3 }, ['n']]])
-  assert.equal(node.received.length, 2)
+  assert.equal(room.streams.length, 1)
 })
 
 for (const [gapMs, warnings] of [[9, 1], [10, 0]]) {
   test(`a like every ${gapMs} ms causes ${warnings} warnings`, async (t) => {
     const warn = t.mock.method(console, 'warn', () => {})
     const events = Array.from({ length: 1000 }, (_, i) => like(i, i * gapMs))
-    const tim = clientOf(t, await FakeNode.start(t, [json({ cursor: 'c', events: [reset({})] }), stream({ cursor: 'd', events })]))
-    const heard = eventsOf(tim)
-    await tim.joinGroup({ groupID })
-    await until(() => heard.length === events.length)
+    const room = new Room(t)
+    room.tim.setLogLevel(2)
+    room.replies.push({ cursor: 'c', events: [reset({})] })
+    await Promise.all([room.tim.joinGroup({ groupID }), room.send({ cursor: 'd', events })])
+    assert.equal(room.heard.length, events.length)
     assert.equal(warn.mock.calls.filter((call) => /conflate: true/.test(String(call.arguments))).length, warnings)
   })
 }
