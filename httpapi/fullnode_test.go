@@ -107,7 +107,7 @@ func TestGiftsAndProbesPassTheCrowdOfTheirProxy(t *testing.T) {
 	withMemoryLimit(t, func(t *testing.T, p port, fill func(bool)) {
 		receiveReply(t, p.sendHead("GET /readyz")).ok()
 		fill(true)
-		for range 256 { // they use up the reserve, because their bodies do not arrive
+		for range 128 { // they use up the reserve, because their bodies do not arrive
 			p.sendHead(likeRequest, asViewer, "Content-Type: application/json", "Content-Length: 8")
 		}
 		synctest.Wait()

@@ -48,7 +48,10 @@ func (c *connection) serve() {
 	defer c.pipeline.server.tokens.Delete(c)
 	c.buffer = make([]byte, bufferBytes)
 	c.pipeline.markIdle = c.markIdle
-	c.pipeline.authenticate() // succeeds without a token if the node requires none
+	c.pipeline.authenticate()          // succeeds without a token if the node requires none
+	if c.pipeline.caller.IsService() { // its first command can come much later
+		admission.Stay(c.Conn.Conn)
+	}
 	for c.receive() {
 		if c.pipeline.authenticated {
 			c.Rank.Store(busy)

@@ -60,14 +60,14 @@ func (gosched) Settle() { runtime.Gosched() }
 
 // Controller admits the work of one node. It is safe for concurrent use.
 type Controller struct {
-	config    Config
-	procs     int        // GOMAXPROCS
-	Metrics   metric.Set // for the caller to register
-	metrics   metrics
-	addresses knownAddresses
-	loads     loads
-	reserve   chan struct{} // has a value for each connection in the reserve; see findMemory
-	stopping  atomic.Bool
+	config           Config
+	procs            int        // GOMAXPROCS
+	Metrics          metric.Set // for the caller to register
+	metrics          metrics
+	addresses        knownAddresses
+	loads            loads
+	reserve, surplus pool // see findMemory
+	stopping         atomic.Bool
 
 	spareWaiters sync.Pool
 
@@ -101,7 +101,7 @@ func New(config Config) *Controller {
 		config.Scheduler = gosched{}
 	}
 	c := &Controller{config: config, procs: runtime.GOMAXPROCS(0), places: places{least: placesMin, burst: burstTime}}
-	c.reserve = make(chan struct{}, reserveConnections)
+	c.reserve, c.surplus = make(pool, reserveConnections), make(pool, reserveConnections)
 	c.spareWaiters.New = func() any { return newWaiter() }
 	c.roundBegan.L = &c.mu
 	c.metrics = newMetrics(c)

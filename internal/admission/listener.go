@@ -72,11 +72,7 @@ func (l *listener) Accept() (net.Conn, error) {
 		isKnown, wasKnown := c.addresses.find(addressOf(accepted))
 		paced := &conn{Conn: accepted, controller: c, beforeHandshake: l.encrypted, probes: l.probes, waiter: newWaiter()}
 		paced.known.Store(isKnown)
-		if paced.findMemory() {
-			return paced, nil
-		}
-		if wasKnown { // a proxy's crowd, gifts and probes all have one address
-			paced.surplus.Store(true)
+		if paced.findMemory(wasKnown) {
 			return paced, nil
 		}
 		c.metrics.refusedForMemory.Inc()
@@ -90,10 +86,9 @@ type conn struct {
 	beforeHandshake bool
 	probes          [][]byte // nil after the first bytes
 	closed          atomic.Bool
-	known           atomic.Bool  // see SetKnown
-	inReserve       atomic.Bool  // see findMemory
-	surplus         atomic.Bool  // see IsSurplus
-	waited          atomic.Int64 // in nanoseconds; see TakeReadWait
+	known           atomic.Bool          // see SetKnown
+	pool            atomic.Pointer[pool] // nil unless it was accepted with full memory
+	waited          atomic.Int64         // in nanoseconds; see TakeReadWait
 
 	// When idle clients all send at once, the controller has no spare waiters.
 	waiting sync.Mutex // guards waiter
@@ -138,7 +133,7 @@ func (c *conn) startsProbe(received []byte) bool {
 
 func (c *conn) Close() error {
 	c.closed.Store(true)
-	c.leaveReserve()
+	c.leavePool()
 	return c.Conn.Close()
 }
 

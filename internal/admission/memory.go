@@ -2,7 +2,6 @@ package admission
 
 import (
 	"context"
-	"net"
 	runtimemetrics "runtime/metrics"
 	"sync/atomic"
 	"time"
@@ -14,15 +13,12 @@ import (
 // program's code and the kernel's buffers.
 const (
 	nearlyFullAt = 0.70 // users and visitors can keep no more connections open
-	fullAt       = 0.82 // new connections need a place in the reserve
+	fullAt       = 0.75 // only a few new connections are open at a time; see reserve.go
 )
 
 const (
 	// connectionsAlways are accepted whatever the memory is, because refusing them would free little.
 	connectionsAlways = 256
-	// reserveConnections is how many new connections a full node serves at a time. Without them, an idle
-	// node could refuse every request.
-	reserveConnections = 256
 	// connectionBytes is assumed for a connection that no garbage collection has measured yet.
 	connectionBytes = 32 << 10
 	memoryInterval  = 50 * time.Millisecond
@@ -85,45 +81,10 @@ func (m *Memory) usage() float64 {
 	return float64(m.otherBytes.Load()+int64(connections)*connectionBytes) / float64(m.LimitBytes)
 }
 
-// findMemory reports whether the node has memory for a connection that it has just accepted.
-func (c *conn) findMemory() bool {
-	if c.controller.config.Memory.usage() < fullAt {
-		return true
-	}
-	select {
-	case c.controller.reserve <- struct{}{}:
-		c.inReserve.Store(true)
-		return true
-	default:
-		return false
-	}
-}
-
-func (c *conn) leaveReserve() {
-	if c.inReserve.CompareAndSwap(true, false) {
-		<-c.controller.reserve
-	}
-}
-
 // MayStay reports whether a caller may keep one more connection open, for a watch or for later requests.
 // If not, the protocol closes the connection after its response. If so, it calls Stay.
 func (c *Controller) MayStay(class Class) bool {
 	return class == Services || c.config.Memory.usage() < nearlyFullAt
-}
-
-// Stay records that a connection stays open, so it no longer counts as new.
-func Stay(connection net.Conn) {
-	if c := connUnder(connection); c != nil {
-		c.surplus.Store(false)
-		c.leaveReserve()
-	}
-}
-
-// IsSurplus reports whether a connection was accepted without memory, in case it has a service or a
-// probe. The protocol must refuse other callers at once.
-func IsSurplus(connection net.Conn) bool {
-	c := connUnder(connection)
-	return c != nil && c.surplus.Load()
 }
 
 // CheckMemory returns a definite refusal unless MayStay holds.

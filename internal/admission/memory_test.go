@@ -3,6 +3,8 @@ package admission
 import (
 	"net"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 func TestMemory(t *testing.T) {
@@ -62,12 +64,18 @@ func TestFullNodeServesAFewConnectionsAtATime(t *testing.T) {
 	}
 }
 
-func TestFullNodeReadsTheConnectionsOfAProxy(t *testing.T) {
-	c, open := fullNode()
-	SetKnown(open[0], true)  // a health check
-	SetKnown(open[0], false) // a viewer from the same address
-	_, server, err := connect(c, false)
-	if err != nil || !IsSurplus(server) || IsSurplus(open[1]) {
-		t.Errorf("got %v; surplus: %v", err, IsSurplus(server))
-	}
+func TestFullNodeReadsAProxysConnectionsAFewAtATime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, open := fullNode()
+		SetKnown(open[0], true)  // a health check
+		SetKnown(open[0], false) // a viewer from the same address
+		surplus := connectCrowd(c)
+		if len(surplus) != reserveConnections || !IsSurplus(surplus[0]) || IsSurplus(open[1]) {
+			t.Fatalf("%d more connections were accepted, want %d surplus ones", len(surplus), reserveConnections)
+		}
+		time.AfterFunc(surplusWaitMax/2, func() { _ = surplus[0].Close() })
+		if _, _, err := connect(c, false); err != nil {
+			t.Errorf("the next connection did not wait for the end of another: %v", err)
+		}
+	})
 }
