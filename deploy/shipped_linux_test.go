@@ -154,7 +154,7 @@ func (s *site) startNginxWith(replacements ...string) {
 
 func (s *site) startHAProxy() {
 	text := s.localSettings("haproxy/haproxy.cfg", "bind :80", "bind "+s.address,
-		"\ndefaults", "\ndefaults\n    timeout check 1m") // a busy machine is slow to answer
+		"timeout check 3s", "timeout check 1m") // a busy machine is slow to answer
 	text, _, _ = strings.Cut(text, "# For Redis")
 	s.start(nil, "haproxy", "-db", "-n", "100", "-f", s.write("haproxy.cfg", text))
 }
