@@ -186,14 +186,34 @@ func TestNewLeaderStillHasWhatTheArchiveLacks(t *testing.T) {
 		store.inject(away)
 		c.WaitLeader().Crash()
 		leader := c.WaitLeader()
-		name := strings.Repeat("x", 128)
-		operation := `{"op":"increase","group":"` + name + `","counters":{"` + name + `":1}}`
-		batch := `{"operations":[` + strings.Repeat(operation+",", 999) + operation + `]}`
-		for range 24 { // more than the 4 MiB that a snapshot of a small state keeps
-			leader.Do("POST", "/v1/batch", batch)
-		}
-		c.WaitFor("a snapshot", func() bool { return strings.Contains(c.Log(), "the log is long") })
-		time.Sleep(2 * time.Second)
+		outgrowSnapshot(c, leader)
+		store.inject(nil)
+		settle(c)
+		check(t, store)
+	})
+}
+
+// outgrowSnapshot writes more than the 4 MiB that a snapshot of a small state keeps.
+func outgrowSnapshot(c *clustertest.Cluster, leader *clustertest.Node) {
+	name := strings.Repeat("x", 128)
+	operation := `{"op":"increase","group":"` + name + `","counters":{"` + name + `":1}}`
+	batch := `{"operations":[` + strings.Repeat(operation+",", 999) + operation + `]}`
+	for range 24 {
+		leader.Do("POST", "/v1/batch", batch)
+	}
+	c.WaitFor("a snapshot", func() bool { return strings.Contains(c.Log(), "the log is long") })
+	time.Sleep(2 * time.Second)
+}
+
+func TestRestartKeepsWhatTheArchiveLacks(t *testing.T) {
+	store := newMemory()
+	scaling := func(c *server.Config) { c.ScaleWithState = true }
+	clustertest.Run(t, options(1, store, shortLog, scaling), func(t *testing.T, c *clustertest.Cluster) {
+		settle(c)
+		store.inject(away)
+		outgrowSnapshot(c, c.WaitLeader())
+		c.WaitLeader().Restart()
+		outgrowSnapshot(c, c.WaitLeader())
 		store.inject(nil)
 		settle(c)
 		check(t, store)

@@ -54,7 +54,7 @@ func (c *Compactor) BoundLogSize(ctx context.Context) {
 	lastIndex, _ := c.Raft.SnapshotEnd()
 	lastBytes := uint64(0)
 	share := backlogShare()
-	c.Unarchived.advance(mark{lastIndex, lastBytes})
+	c.Unarchived.resume(ctx, c.Storage.Log, mark{lastIndex, lastBytes})
 	for raftnode.Sleep(ctx, logSizeInterval) {
 		c.repair(ctx)
 		index, bytes := c.Raft.Machine.AppliedBytes()
