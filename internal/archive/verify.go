@@ -34,6 +34,7 @@ type maintainer struct {
 	cleared time.Time         // when intact was emptied
 	seen    *series           // the inventory at the last round that read all new objects
 	failing bool              // the last round has failed
+	unread  objectID          // the object whose download has ended the last round, if any
 }
 
 func (t *tenure) roundPeriod() time.Duration { return min(t.basePeriod(), roundPeriodMax) }
@@ -178,11 +179,19 @@ func (m *maintainer) verify(ctx context.Context, o object) (intact bool, err err
 	}
 	began := time.Now()
 	err = retryMissing(ctx, began.Add(missingTime), func() error { return m.readBack(ctx, o) })
+	if err != nil { // one broken download proves neither a loss nor an outage
+		err = m.readBack(ctx, o)
+	}
 	if isUnusable(err) {
 		return false, m.discard(ctx, err.Error(), o)
 	}
 	if err != nil {
+		m.unread = o.id()
 		return false, err
+	}
+	if m.unread == o.id() { // end the warning now, because the rest of the round can take hours
+		m.unread, m.failing = objectID{}, false
+		m.report(taskMaintain, nil)
 	}
 	m.intact[o.id()] = true
 	sleep(ctx, min(time.Since(began), restMax)) // leave the CPU and the network to the changes
