@@ -12,8 +12,8 @@ import (
 
 // probeStarts are the first bytes of the requests with which a node is monitored.
 var probeStarts = [][]byte{
-	[]byte("GET /readyz"), []byte("HEAD /readyz"),
-	[]byte("GET /livez"), []byte("HEAD /livez"),
+	[]byte("GET /readyz"), []byte("HEAD /readyz"), []byte("OPTIONS /readyz"),
+	[]byte("GET /livez"), []byte("HEAD /livez"), []byte("OPTIONS /livez"),
 	[]byte("GET /metrics"),
 }
 

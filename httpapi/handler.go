@@ -128,7 +128,11 @@ func (h *Handler) register(table []route) error {
 	for path := range methods {
 		methods[path] = append(methods[path], http.MethodOptions)
 		allow := strings.Join(methods[path], ", ")
-		table = append(table, route{name: "options", method: http.MethodOptions, path: path, action: anyone, handle: (*call).options, allow: allow})
+		options := route{name: "options", method: http.MethodOptions, path: path, action: anyone, handle: (*call).options, allow: allow}
+		if slices.ContainsFunc(h.table, func(rt route) bool { return rt.path == path && rt.probe }) {
+			options.probe, options.handle = true, (*call).probeOptions
+		}
+		table = append(table, options)
 	}
 	for _, rt := range table {
 		if rt.action == "" {

@@ -22,6 +22,21 @@ func (c *call) readyForReads() *counter.Error { return c.readyz(false) }
 
 func (c *call) readyForWrites() *counter.Error { return c.readyz(true) }
 
+// probeOptions answers OPTIONS on the path of a probe. It fails if GET would, because HAProxy checks
+// with this method by default. A browser's preflight request must succeed even then.
+func (c *call) probeOptions() *counter.Error {
+	if c.route.path == "/livez" || c.r.Header.Get("Access-Control-Request-Method") != "" {
+		return c.options()
+	}
+	writes := c.route.path == "/readyz/writes"
+	for _, check := range c.handler.config.Backend.Ready(writes) {
+		if !check.OK {
+			return c.readyz(writes)
+		}
+	}
+	return c.options()
+}
+
 // readyz replies "ok" or "not ready", after one line for each failed check. With
 // ?verbose there is a line for each check.
 func (c *call) readyz(writes bool) *counter.Error {
