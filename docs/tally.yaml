@@ -101,6 +101,9 @@ insecure: false
 #   (umask 077; openssl rand -base64 48 >secret)
 jwt-secret-file: ""
 
+# A second secret, accepted during a rotation (docs/operating/rotate.md).
+jwt-second-secret-file: ""
+
 # Public keys of tokens (RSA, EC or Ed25519), as PEM, certificates or JWKS.
 jwt-key-file: []
 
@@ -145,6 +148,9 @@ metrics-for: anyone
 usersig-key-file: ""
 sdkappid: 0
 usersig-admins: [administrator]
+
+# A second key, accepted during a rotation (docs/operating/rotate.md).
+usersig-second-key-file: ""
 # With identity jwt: accept every valid UserSig as a token with the role user.
 usersig-users: false
 
@@ -189,6 +195,9 @@ proposals-max: 16384
 
 # The secret of guests' tokens, the same on all nodes. Without it there are no guests.
 guest-secret-file: ""
+
+# A second secret, accepted during a rotation (docs/operating/rotate.md).
+guest-second-secret-file: ""
 
 # Limits for the visitors of one address (IPv6: one /64) on this node; 0 is no limit.
 # Requests in 5 seconds. Watches and live queries, of which each counts once for every

@@ -26,11 +26,14 @@ func IsGuestName(user string) bool { return guestName.MatchString(user) }
 // newGuestKeyring derives the key of guests' tokens from a secret. So even if the secret also
 // verifies other tokens, neither sort of token passes as the other.
 func newGuestKeyring(secret Key) *keyring {
-	material, _ := secret.material()
-	mac := hmac.New(sha256.New, material.([]byte))
-	mac.Write([]byte("tally guests")) // never fails
-	derived := mac.Sum(nil)
-	return newKeyring([]Key{newKey("", jwt.SigningMethodHS256, derived, derived)})
+	var keys []Key // the first one signs
+	for _, material := range secret.verifiers() {
+		mac := hmac.New(sha256.New, material.([]byte))
+		mac.Write([]byte("tally guests")) // never fails
+		derived := mac.Sum(nil)
+		keys = append(keys, newKey("", jwt.SigningMethodHS256, derived, derived))
+	}
+	return newKeyring(keys)
 }
 
 // SignGuest returns a new token for a guest. If name is "", the guest is new, and has a random name.

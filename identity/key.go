@@ -45,8 +45,8 @@ type Key struct {
 	// verify. A closure hides the key from fmt, which bypasses String when a Key is in an
 	// unexported field.
 	material func() (verify, sign any)
-	// marked is the secret together with the byte order mark of its file, or nil. It only verifies.
-	marked *Key
+	// others only verify: a second secret, or the secret with the byte order mark of its file.
+	others []Key
 }
 
 func newKey(id string, method jwt.SigningMethod, verify, sign any) Key {
@@ -83,17 +83,27 @@ func NewSecret(data []byte) (Key, error) {
 	}
 	key, err := newSecret(text)
 	if err == nil {
-		key.marked = &asSaved
+		key.others = []Key{asSaved}
 	}
 	return key, err
+}
+
+// WithSecondSecret returns a secret that signs like k, and also verifies the signatures of second.
+// It lets nodes accept the old and the new secret during a rotation.
+func (k Key) WithSecondSecret(second Key) (Key, error) {
+	if k.method != jwt.SigningMethodHS256 || second.method != jwt.SigningMethodHS256 {
+		return Key{}, errors.New("identity: both keys must be secrets")
+	}
+	k.others = append(slices.Clone(k.others), second)
+	return k, nil
 }
 
 // verifiers returns what verifies signatures of k, in the types of the JWT library.
 func (k Key) verifiers() []jwt.VerificationKey {
 	verify, _ := k.material()
 	all := []jwt.VerificationKey{verify}
-	if k.marked != nil {
-		all = append(all, k.marked.verifiers()...)
+	for _, other := range k.others {
+		all = append(all, other.verifiers()...)
 	}
 	return all
 }

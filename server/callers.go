@@ -157,7 +157,7 @@ func (c *Config) verifier(provider *identity.Provider) (*identity.Verifier, erro
 			return nil, err
 		}
 		if c.GuestSecretFile != "" {
-			secret, err := readSecret("guest secret", c.GuestSecretFile)
+			secret, err := readSecrets("guest secret", c.GuestSecretFile, c.GuestSecondSecretFile)
 			if err != nil {
 				return nil, err
 			}
@@ -179,7 +179,7 @@ func (c *Config) readKeys() ([]identity.Key, error) {
 	}
 	var keys []identity.Key
 	if c.JWTSecretFile != "" {
-		key, err := readSecret("JWT secret", c.JWTSecretFile)
+		key, err := readSecrets("JWT secret", c.JWTSecretFile, c.JWTSecondSecretFile)
 		if err != nil {
 			return nil, err
 		}
@@ -204,6 +204,32 @@ func (c *Config) readRevocations() (identity.Revocations, error) {
 		return nil, fmt.Errorf("revoked-tokens-file: %w", err)
 	}
 	return revoked, nil
+}
+
+func (c *Config) validateSecondSecrets() error {
+	const advice = "%s is only for a rotation; also set %s"
+	switch {
+	case c.JWTSecondSecretFile != "" && c.JWTSecretFile == "":
+		return fmt.Errorf(advice, "jwt-second-secret-file", "jwt-secret-file")
+	case c.GuestSecondSecretFile != "" && c.GuestSecretFile == "":
+		return fmt.Errorf(advice, "guest-second-secret-file", "guest-secret-file")
+	case c.UserSigSecondKeyFile != "" && c.UserSigKeyFile == "":
+		return fmt.Errorf(advice, "usersig-second-key-file", "usersig-key-file")
+	}
+	return nil
+}
+
+// readSecrets returns the secret at path. Unless secondPath is "", it also accepts the secret there.
+func readSecrets(what, path, secondPath string) (identity.Key, error) {
+	first, err := readSecret(what, path)
+	if err != nil || secondPath == "" {
+		return first, err
+	}
+	second, err := readSecret("second "+what, secondPath)
+	if err != nil {
+		return identity.Key{}, err
+	}
+	return first.WithSecondSecret(second)
 }
 
 func readSecret(what, path string) (identity.Key, error) {

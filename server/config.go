@@ -205,6 +205,9 @@ type Config struct {
 	// UserSigUsers accepts every valid UserSig as a bearer token with the role user. It needs
 	// IdentityJWT and UserSigKeyFile.
 	UserSigUsers bool
+	// A second secret is accepted like the one in JWTSecretFile, GuestSecretFile or UserSigKeyFile,
+	// during a rotation. The node never signs with it. Node.Reload reads these files again.
+	JWTSecondSecretFile, GuestSecondSecretFile, UserSigSecondKeyFile string
 	// AllowedHosts are host names under which clients may call a node with IdentityNone, in
 	// addition to localhost, IP addresses, and the host of AdvertiseHTTPURL.
 	AllowedHosts []string
@@ -308,7 +311,7 @@ func ParseInitialCluster(text string) ([]Member, error) {
 
 // Validate returns the first error in the configuration and what to do about it.
 func (c *Config) Validate() error {
-	for _, check := range []func() error{c.validateNames, c.validateRedis, c.validatePeers, c.validateMembers, c.validateTimeouts, c.validateLimits, c.validateHistory, c.validateArchive, c.validatePeerTLS, c.validateHTTPTLS, c.validateCallers, c.validateUserSig, c.validateVisitors} {
+	for _, check := range []func() error{c.validateNames, c.validateRedis, c.validatePeers, c.validateMembers, c.validateTimeouts, c.validateLimits, c.validateHistory, c.validateArchive, c.validatePeerTLS, c.validateHTTPTLS, c.validateSecondSecrets, c.validateCallers, c.validateUserSig, c.validateVisitors} {
 		if err := check(); err != nil {
 			return err
 		}

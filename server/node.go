@@ -295,6 +295,9 @@ func (n *Node) serve(listener, redis net.Listener) error {
 		return err
 	}
 	n.callers.Store(callers)
+	if n.config.UserSigUsers && n.config.UserRulesFile == "" {
+		n.logger.Warn("with --usersig-users and no rules, every user can change every counter; set --user-rules-file")
+	}
 	backend, node := n.backends()
 	n.service = service.New(service.Config{
 		Node:              node,

@@ -27,7 +27,7 @@ func (c *Config) userSigVerifier() (*identity.UserSigVerifier, error) {
 	if c.UserSigKeyFile == "" {
 		return nil, nil
 	}
-	key, err := readSecret("UserSig key", c.UserSigKeyFile)
+	key, err := readSecrets("UserSig key", c.UserSigKeyFile, c.UserSigSecondKeyFile)
 	if err != nil {
 		return nil, err
 	}

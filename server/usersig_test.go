@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"tally/client"
+	"tally/internal/testkit/clustertest"
 	"tally/server"
 )
 
@@ -72,6 +73,25 @@ func TestUserSigUsersNeedNoJWTSecret(t *testing.T) {
 	defer func() { _ = ann.Close() }()
 	if _, err := ann.Get(t.Context(), "room"); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestUserSigUsersWithoutRulesGetAWarning(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "key-and-rules")
+	if err := os.WriteFile(path, []byte("# "+strings.Repeat("k", 32)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for rules, warns := range map[string]bool{"": true, path: false} {
+		configure := func(c *server.Config) {
+			c.Identity, c.UserSigUsers, c.UserRulesFile = server.IdentityJWT, true, rules
+			c.UserSigKeyFile, c.SDKAppID = path, 1400000000
+		}
+		clustertest.Run(t, clustertest.Options{Nodes: 1, Stopped: true, Configure: configure}, func(t *testing.T, c *clustertest.Cluster) {
+			c.Node("n1").Start()
+			if strings.Contains(c.Log(), "set --user-rules-file") != warns {
+				t.Errorf("with the rules %q, want a warning: %t", rules, warns)
+			}
+		})
 	}
 }
 

@@ -101,6 +101,7 @@ func (s *settings) flagGroups() []flagGroup {
 		group("Clients", func(f *pflag.FlagSet) {
 			f.StringVar(&c.Identity, "identity", c.Identity, "how clients authenticate: none (every client is an admin) or jwt (bearer tokens)")
 			f.StringVar(&c.JWTSecretFile, "jwt-secret-file", c.JWTSecretFile, "`file` with the secret of HS256 tokens: at least 32 bytes, not readable by other users")
+			f.StringVar(&c.JWTSecondSecretFile, "jwt-second-secret-file", c.JWTSecondSecretFile, "`file` with a second secret of HS256 tokens, which is also accepted during a rotation")
 			f.StringSliceVar(&c.JWTKeyFiles, "jwt-key-file", c.JWTKeyFiles, "`file` with public keys of tokens (RSA, EC or Ed25519), as PEM, certificates or JWKS; repeatable")
 			f.StringVar(&c.JWTIssuer, "jwt-issuer", c.JWTIssuer, "required issuer (iss) of tokens (default: any)")
 			f.StringVar(&c.JWTAudience, "jwt-audience", c.JWTAudience, "required audience (aud) of tokens (default: tokens with an audience are refused)")
@@ -109,6 +110,7 @@ func (s *settings) flagGroups() []flagGroup {
 			f.StringVar(&c.MetricsFor, "metrics-for", c.MetricsFor, "who may read /metrics: anyone, admin or nobody")
 			f.BoolVar(&c.Insecure, "insecure", c.Insecure, "allow clients without tokens or TLS, and nodes without TLS, on addresses other than loopback")
 			f.StringVar(&c.UserSigKeyFile, "usersig-key-file", c.UserSigKeyFile, "`file` with the key of UserSigs, for the API compatible with Tencent Cloud Chat; needs --sdkappid")
+			f.StringVar(&c.UserSigSecondKeyFile, "usersig-second-key-file", c.UserSigSecondKeyFile, "`file` with a second key of UserSigs, which is also accepted during a rotation")
 			f.Uint64Var(&c.SDKAppID, "sdkappid", c.SDKAppID, "application ID in those UserSigs")
 			f.StringSliceVar(&c.UserSigAdmins, "usersig-admins", c.UserSigAdmins, "`user` who may call that API; repeatable")
 			f.BoolVar(&c.UserSigUsers, "usersig-users", c.UserSigUsers, "with --identity jwt: accept every valid UserSig as a token with the role user")
@@ -136,6 +138,7 @@ func (s *settings) flagGroups() []flagGroup {
 		}),
 		group("Visitors without accounts (with --identity jwt and --user-rules-file)", func(f *pflag.FlagSet) {
 			f.StringVar(&c.GuestSecretFile, "guest-secret-file", c.GuestSecretFile, "`file` with the secret of guests' tokens, the same on all nodes (default: no guests)")
+			f.StringVar(&c.GuestSecondSecretFile, "guest-second-secret-file", c.GuestSecondSecretFile, "`file` with a second secret of guests' tokens, which is also accepted during a rotation")
 			f.IntVar(&c.AddressRequestsMax, "address-requests-max", c.AddressRequestsMax, "maximum number of requests in 5 seconds from the visitors of one address, on this node (0: no limit)")
 			f.IntVar(&c.AddressStreamsMax, "address-streams-max", c.AddressStreamsMax, "maximum number of their watches and live queries; each counts once for every 10 groups (0: no limit)")
 			f.IntVar(&c.AddressGuestsMax, "address-guests-max", c.AddressGuestsMax, "maximum number of new guests in an hour for one address, on this node (0: no limit)")
