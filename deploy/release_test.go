@@ -50,3 +50,16 @@ func TestReleaseForLinuxOnAMac(t *testing.T) {
 		})
 	}
 }
+
+func TestReleaseSaysThatItNeedsAClone(t *testing.T) {
+	tools := t.TempDir()
+	if err := os.WriteFile(filepath.Join(tools, "npm"), nil, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	release := exec.CommandContext(t.Context(), "../scripts/release.sh", "0.0.1", t.TempDir())
+	release.Env = append(os.Environ(), "PATH="+tools+":"+os.Getenv("PATH"), "GIT_DIR="+t.TempDir(), "SOURCE_DATE_EPOCH=")
+	output, err := release.CombinedOutput()
+	if err == nil || !strings.HasPrefix(string(output), "a release is made from a commit, so it needs git and a clone") {
+		t.Errorf("got %v\n%s", err, output)
+	}
+}

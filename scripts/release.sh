@@ -4,8 +4,8 @@
 #   scripts/release.sh 0.15.0 [DIRECTORY [PLATFORM...]]
 #
 # They go to dist/, or to DIRECTORY: archives for Linux and macOS, .deb, .rpm, an OCI image, the Helm
-# chart, the JavaScript client, and their SHA-256 sums. It needs Go and npm. The same commit and the same
-# versions of these make the same bytes. No network is needed if their caches have the libraries.
+# chart, the JavaScript client, and their SHA-256 sums. It needs a git clone, Go and npm. The same commit and
+# the same versions of these make the same bytes. No network is needed if their caches have the libraries.
 # Platforms such as linux-amd64 limit what is built.
 #
 # A pre-release, such as 0.12.0-rc.1, may contain uncommitted changes.
@@ -26,6 +26,8 @@ command -v npm >/dev/null || fail "npm is missing, which packs the JavaScript cl
 mkdir -p "$result"
 result=$(cd "$result" && pwd -P)
 cd "$(dirname "$0")/.."
+[ -n "${SOURCE_DATE_EPOCH:-}" ] || git rev-parse HEAD >/dev/null 2>&1 ||
+  fail "a release is made from a commit, so it needs git and a clone of the repository, not an archive of the sources"
 [[ $version = *-* ]] || [ -z "$(git status --porcelain)" ] || fail "commit your changes first; a release is made from a commit"
 
 # Homebrew, Fedora and Debian keep Go's license outside GOROOT.
