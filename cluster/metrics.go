@@ -56,6 +56,7 @@ func (m *metrics) register(n *Node, registerer prometheus.Registerer) error {
 	m.GaugeFunc("tally_cluster_last_index", "The last index of the log.", func() float64 { return float64(n.raft.LastIndex()) })
 	m.GaugeFunc("tally_cluster_commit_index", "The last index known to be committed.", func() float64 { return float64(n.raft.CommitIndex()) })
 	m.GaugeFunc("tally_cluster_members", "Members of the Raft configuration.", func() float64 { return float64(len(n.raft.Servers())) })
+	m.GaugeFunc("tally_cluster_voters", "Members that have a vote.", func() float64 { return float64(len(n.raft.Voters())) })
 	m.GaugeFunc("tally_cluster_peers_mismatch", "1 while this node's --peers or --voters differ from the members, or from their settings.", func() float64 { return metric.OneIf(n.peersMismatch() != "") })
 	m.GaugeFunc("tally_cluster_proposals_waiting", "Commands that wait for the log.", func() float64 { return float64(n.proposer.Unanswered.Load()) })
 	m.GaugeFunc("tally_cluster_expiry_backlog_seconds", "How long ago the oldest counter, hold, contribution or ID expired that is not removed yet.", func() float64 { return n.expiryBacklog().Seconds() })

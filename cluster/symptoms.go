@@ -6,6 +6,10 @@ import "tally/counter"
 // is not ready. An election or a restart takes fewer.
 const notReadyRoundsMin = 10
 
+// usualRestartsMax is the most recent restarts that a node does not report. An upgrade and its
+// rollback take two. The alert TallyNodeRestarts has the same limit.
+const usualRestartsMax = 2
+
 // observeReadiness counts the status rounds in which this node was not ready.
 func (n *Node) observeReadiness() {
 	if n.IsReady() {
@@ -24,4 +28,7 @@ func (n *Node) addSymptoms(symptoms *counter.Symptoms) {
 		symptoms.DiskRefusal = n.disk.RefusalText(true)
 	}
 	symptoms.PeersMismatch = n.peersMismatch()
+	if restarts := len(n.exchange.Restarts.Times()[n.config.NodeID]); restarts > usualRestartsMax {
+		symptoms.Restarts = restarts
+	}
 }

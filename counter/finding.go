@@ -45,4 +45,11 @@ type Symptoms struct {
 	WatchersSkipped bool `json:"watchersSkipped,omitempty"`
 	// MemoryFull means that it has just refused connections for lack of memory.
 	MemoryFull bool `json:"memoryFull,omitempty"`
+	// Certificate names the certificate that expires first, if its renewal is due: "peer", "CA" or
+	// "HTTP". CertificateSeconds is the time that it has left, and is negative after its expiry.
+	Certificate        string  `json:"certificate,omitempty"`
+	CertificateSeconds float64 `json:"certificateSeconds,omitempty"`
+	// Restarts is how often it has restarted within the last 30 minutes, if more than twice. It
+	// counts up to 10.
+	Restarts int `json:"restarts,omitempty"`
 }

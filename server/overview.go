@@ -61,6 +61,7 @@ func (n *Node) report() counter.NodeReport {
 	report.Symptoms.MemoryFull = n.overload.memoryFull.Load()
 	routes := httpapi.CounterRoutes()
 	families, _ := n.config.Metrics.Gather() // after an error, it returns the metrics that work
+	addCertificate(&report.Symptoms, families)
 	for _, family := range families {
 		for _, m := range family.GetMetric() {
 			if route := labelOf(m, "route"); route != "" && !slices.Contains(routes, route) {

@@ -67,7 +67,7 @@ func (o *overload) measure(ctx context.Context, admission prometheus.Gatherer, l
 		earlierForMemory = forMemory
 		wasFull := o.memoryFull.Swap(isFull)
 		if isFull && !wasFull {
-			logger.Warn("refusing connections for lack of memory; raise the memory limit, or add nodes")
+			logger.Warn("refusing connections for lack of memory; raise the memory limit and restart the node, or add nodes")
 		}
 		if total == totals[len(totals)-1] {
 			totals = nil

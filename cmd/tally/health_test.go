@@ -1,11 +1,16 @@
 package main
 
 import (
+	"fmt"
 	"io"
+	"log"
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
+
+	"tally/internal/testkit/await"
 )
 
 // Nodes of 0.13.0 send neither findings nor symptoms, and older ones have no overview.
@@ -72,5 +77,54 @@ func TestCommandsSeePastANodeThatIsCutOff(t *testing.T) {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%s: %s", line, &out)
 		}
+	}
+}
+
+func TestOneSlowAnswerIsNoLostVoter(t *testing.T) {
+	for misses, want := range map[int64]int{silenceRetries: checkOK, silenceRetries + 1: checkWarning} {
+		var asked atomic.Int64
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			fmt.Fprintf(w, `{"node":"n1","leader":{"id":"n1"},"members":[{"id":"n1","voter":true,"reachable":true},
+				{"id":"n2","voter":true,"reachable":true},{"id":"n3","voter":true,"reachable":%t}]}`, asked.Add(1) > misses)
+		}))
+		var out strings.Builder
+		p := &program{Stdout: &out, Stderr: &out}
+		code := p.Run(t.Context(), strings.Fields("check --timeout 1m -e "+node.URL))
+		node.Close()
+		if code != want {
+			t.Errorf("after %d slow answers: %s", misses, &out)
+		}
+	}
+}
+
+func TestCheckSeesRefusedCredentials(t *testing.T) {
+	answer := func(status int, body string) *httptest.Server {
+		node := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(status)
+			_, _ = io.WriteString(w, body)
+		}))
+		node.Config.ErrorLog = log.New(io.Discard, "", 0)
+		t.Cleanup(node.Close)
+		return node
+	}
+	healthy := answer(200, `{"node":"n1","leader":{"id":"n1"},"members":[{"id":"n1","voter":true,"reachable":true}]}`)
+	wrongSecret := answer(401, `{"code":"unauthenticated","status":401,"definite":true,"detail":"another key; get a new one"}`)
+	wrongCA, outdated := answer(200, "{}"), answer(404, "another service")
+	healthy.Start()
+	wrongSecret.Start()
+	wrongCA.StartTLS()
+	outdated.Start()
+	for endpoint, want := range map[string]string{
+		wrongSecret.URL: "TALLY WARNING - this client cannot use " + wrongSecret.URL + ": another key; next: ",
+		wrongCA.URL:     "TALLY WARNING - this client cannot use " + wrongCA.URL + ": x509: ",
+		outdated.URL:    "TALLY OK",
+	} {
+		// On a busy machine, an answer can take longer than compareTimeout.
+		await.True(t, want, func() bool {
+			var out strings.Builder
+			p := &program{Stdout: &out, Stderr: &out}
+			p.Run(t.Context(), strings.Fields("check --timeout 1m -e "+endpoint+","+healthy.URL))
+			return strings.HasPrefix(out.String(), want)
+		})
 	}
 }

@@ -3,8 +3,10 @@ package main
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -204,31 +206,48 @@ const compareTimeout = 2 * time.Second
 
 // checkOneCluster returns an error if the endpoints that answer belong to different clusters.
 func (p *program) checkOneCluster(ctx context.Context) error {
-	views, err := p.askViews(ctx)
+	views, _, err := p.askViews(ctx)
 	if text := health.DifferentClusters(views); text != "" {
 		return fmt.Errorf("%s; %s", text, health.CompareClusters)
 	}
 	return err
 }
 
-// askViews returns the views of the endpoints that answer, if there are several to compare.
-func (p *program) askViews(ctx context.Context) (views []health.View, _ error) {
+// askViews returns the views of the endpoints that answer, if there are several to compare. It
+// also returns the refusals of credentials. Other failures may only mean that the list is outdated.
+func (p *program) askViews(ctx context.Context) (views []health.View, refusals []health.Refusal, _ error) {
 	endpoints := p.settings.Endpoints
 	if len(endpoints) == 1 {
-		return nil, nil
+		return nil, nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, min(compareTimeout, p.settings.Timeout))
 	defer cancel()
 	answers, err := p.askEndpoints(ctx)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	for range endpoints {
-		if next := <-answers; next.err == nil {
+		next := <-answers
+		if next.err == nil {
 			views = append(views, health.View{Endpoint: next.endpoint, Cluster: next.cluster})
+		} else if reason := credentialsProblem(next.err); reason != "" {
+			refusals = append(refusals, health.Refusal{Endpoint: next.endpoint, Reason: reason})
 		}
 	}
-	return views, nil
+	slices.SortFunc(refusals, func(a, b health.Refusal) int { return cmp.Compare(a.Endpoint, b.Endpoint) })
+	return views, refusals, nil
+}
+
+// credentialsProblem says why a token or a certificate was refused, or returns "".
+func credentialsProblem(err error) string {
+	if refusal, ok := errors.AsType[*counter.Error](err); ok && refusal.Code == counter.Unauthenticated {
+		problem, _, _ := strings.Cut(refusal.Detail, "; ") // its advice does not fit a token that other nodes accept
+		return problem
+	}
+	if refusal, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
+		return refusal.Err.Error()
+	}
+	return ""
 }
 
 // endpointAnswer is the cluster as one endpoint sees it.

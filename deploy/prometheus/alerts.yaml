@@ -16,6 +16,16 @@ groups:
             disk failed or hung, or that the cluster has lost changes. In the second case, keep its data.
             If the process runs, check the network between it and Prometheus.
 
+      # An upgrade and its rollback take two restarts.
+      - alert: TallyNodeRestarts
+        expr: changes(process_start_time_seconds{job=~"tally.*"}[30m]) > 2
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has restarted {{ $value }} times in 30 minutes"
+          description: >-
+            Its clients lose their connections each time. Unless you have restarted it, read its log, and ask
+            its supervisor whether it ran out of memory.
+
       - alert: TallyNodeNotReady
         expr: tally_cluster_ready == 0
         for: 1m
@@ -75,6 +85,17 @@ groups:
           description: >-
             Its reads wait, and the cluster depends more on the other nodes. Compare its disk, processor and
             network with those of the others.
+
+      # A removed node that still runs is not ready.
+      - alert: TallyTwoVoters
+        expr: max by (job) (tally_cluster_voters and tally_cluster_ready == 1) == 2
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }} has only two voters, and stops if either fails"
+          description: >-
+            A replacement may be unfinished. Add a third voter with "tally serve --join", or promote a
+            non-voter with "tally join".
 
       - alert: TallyPeersDiffer
         expr: max by (job) (tally_cluster_peers_mismatch) == 1
@@ -158,7 +179,7 @@ groups:
           description: >-
             Clients send more than the node can answer in time. "tally top" shows the busiest. The label "queue" of
             tally_admission_refused_total says whose requests are refused. If it is "memory", add
-            memory or nodes. Otherwise add CPUs, or let the clients combine their calls.
+            nodes, or add memory and restart the node. Otherwise add CPUs, or let the clients combine their calls.
 
       - alert: TallyWatchesRefused
         expr: increase(tally_watch_refused_total[5m]) > 0

@@ -37,6 +37,25 @@ tests:
           - { labels: '{alertname="TallyNodeNotReady"}', value: 1 }
           - { labels: '{alertname="TallyMemberUnreachable"}', value: 1 }
 
+  - name: a node restarts twice, and then a third time
+    interval: 1m
+    input_series:
+      - { series: 'process_start_time_seconds{job="tally", instance="n1"}', values: 0x4 300x4 600x4 900x40 }
+      - { series: 'process_start_time_seconds{job="other", instance="x"}', values: 0+60x55 }
+    promql_expr_test:
+      - { eval_time: 14m, expr: *firing }
+      - { eval_time: 16m, expr: *firing, exp_samples: [{ labels: '{alertname="TallyNodeRestarts"}', value: 1 }] }
+      - { eval_time: 40m, expr: *firing }
+
+  - name: one replacement is finished, and the next one is not
+    interval: 1m
+    input_series:
+      - { series: 'tally_cluster_voters{job="tally", instance="n1"}', values: 2x20 3x5 2x40 }
+      - { series: 'tally_cluster_ready{job="tally", instance="n1"}', values: 1x70 }
+    promql_expr_test:
+      - { eval_time: 20m, expr: *firing }
+      - { eval_time: 60m, expr: *firing, exp_samples: [{ labels: '{alertname="TallyTwoVoters"}', value: 1 }] }
+
   - name: a member is slow
     interval: 15s
     input_series:

@@ -22,10 +22,11 @@ import (
 
 // Facts is what is known about a cluster.
 type Facts struct {
-	Cluster counter.Cluster               // as one node sees it
-	Reports map[string]counter.NodeReport // by node ID; any of them can be missing
-	Views   []View                        // of the endpoints that have answered a client
-	Asked   int                           // the number of endpoints that the client has asked
+	Cluster  counter.Cluster               // as one node sees it
+	Reports  map[string]counter.NodeReport // by node ID; any of them can be missing
+	Views    []View                        // of the endpoints that have answered a client
+	Asked    int                           // the number of endpoints that the client has asked
+	Refusals []Refusal                     // by some of these endpoints
 	// ReportsError says why all reports are missing, although the node should have them.
 	ReportsError string
 }
@@ -53,6 +54,7 @@ func Judge(facts Facts, limits Limits) []counter.Finding {
 	j := judge{Facts: facts, limits: limits, figures: Count(facts.Cluster), findings: []counter.Finding{}}
 	j.clusters()
 	j.members()
+	j.credentials()
 	j.data()
 	j.state()
 	j.disks()

@@ -87,6 +87,11 @@ func TestJudge(t *testing.T) {
 		"far behind":            {[]change{behind(1_000_001)}, "member_behind!"},
 		"not ready":             {[]change{symptoms("n3", counter.Symptoms{NotReady: "copying"})}, "member_not_ready"},
 		"peers differ":          {[]change{symptoms("n2", counter.Symptoms{PeersMismatch: "x"}), symptoms("n3", counter.Symptoms{PeersMismatch: "y"})}, "peers_differ?"},
+		"two voters":            {[]change{func(f *health.Facts) { f.Cluster.Members[2].Voter = false }}, "two_voters?"},
+		"restarts":              {[]change{symptoms("n2", counter.Symptoms{Restarts: 3})}, "member_restarts?"},
+		"a refusal":             {[]change{func(f *health.Facts) { f.Refusals = []health.Refusal{{Endpoint: "n2", Reason: "a"}} }}, "endpoint_refuses"},
+		"a renewal is due":      {[]change{symptoms("n2", counter.Symptoms{Certificate: "CA", CertificateSeconds: 1})}, "certificate_expires?"},
+		"a renewal is too late": {[]change{symptoms("n2", counter.Symptoms{Certificate: "peer", CertificateSeconds: -1})}, "certificate_expired"},
 		"critical comes first": {[]change{func(f *health.Facts) {
 			f.Cluster.Members[0].ReloadFailed, f.Cluster.Members[2].StateHash.Hash = true, "other"
 		}}, "data_differs! reload_failed"},

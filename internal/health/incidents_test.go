@@ -24,14 +24,15 @@ import (
 // incident is something that happens to real nodes, in virtual time. They have an archive, get a
 // change every minute, and n1 leads at first.
 type incident struct {
-	name      string
-	section   string // of docs/operating/troubleshooting.md
-	nodes     int    // 0 means 3
-	onFiles   bool   // instead of simulated disks
-	configure func(*server.Config)
-	begin     func(s *scene)
-	minute    func(s *scene) // runs for a minute; nil sleeps
-	minutes   int            // 0 means 7, after which most alerts fire
+	name         string
+	section      string // of docs/operating/troubleshooting.md
+	nodes        int    // 0 means 3
+	onFiles      bool   // instead of simulated disks
+	configure    func(*server.Config)
+	certificates validity // of the peer certificates; the zero value turns TLS off
+	begin        func(s *scene)
+	minute       func(s *scene) // runs for a minute; nil sleeps
+	minutes      int            // 0 means 7, after which most alerts fire
 
 	// findings are the codes that the console shows at the end. No others may appear meanwhile.
 	findings []string
@@ -47,6 +48,8 @@ func incidents() []incident {
 		return i
 	}
 	const mebibyte = 1 << 20
+	const day = 24 * time.Hour
+	var downloads atomic.Int64
 	var archiveAway atomic.Bool
 	return []incident{
 		{name: "a busy cluster", minute: func(s *scene) { s.surges(2, 500, "5s") }},
@@ -73,6 +76,48 @@ func incidents() []incident {
 			},
 			begin:    func(*scene) { archiveAway.Store(true) },
 			findings: []string{"archive_behind", "archive_failing"}, alerts: []string{"TallyArchiveBehind"},
+		},
+		{
+			name: "one download breaks",
+			configure: func(c *server.Config) {
+				c.BackupKeep = 7 * time.Minute // the leader reads its uploads back every minute
+				c.Between.Archive = func(store archive.Store) archive.Store { return brokenOnceStore{store, &downloads} }
+			},
+			begin: func(s *scene) {
+				time.Sleep(time.Minute)
+				s.WaitFor("a download", func() bool { return downloads.Load() > 0 })
+			},
+		},
+		{name: "a short-lived certificate has 20 days left", certificates: validity{70 * day, 20 * day}, minutes: 1},
+		{
+			name: "a certificate has 30 days left", section: "Credentials expire or differ", nodes: 1, minutes: 17,
+			certificates: validity{700 * day, 30*day + time.Minute},
+			findings:     []string{"certificate_expires"}, alerts: []string{"TallyCertificateExpires n1"},
+		},
+		{
+			name: "the certificates have expired", section: "Credentials expire or differ", minutes: 17,
+			certificates: validity{time.Minute, time.Minute},
+			findings:     slices.Repeat([]string{"certificate_expired"}, 3),
+			alerts:       []string{"TallyCertificateExpires n1", "TallyCertificateExpires n2", "TallyCertificateExpires n3"},
+		},
+		{
+			name: "two nodes have another secret", section: "Credentials expire or differ", minutes: 1,
+			begin:            func(s *scene) { s.requireUnknownSecret("n2", "n3") },
+			withAllEndpoints: []string{"endpoint_refuses", "endpoint_refuses"},
+		},
+		{
+			name: "the leader keeps crashing", section: "The leader dies", minutes: 9,
+			minute:   func(s *scene) { s.crashLeader() },
+			findings: slices.Repeat([]string{"member_restarts"}, 3),
+			alerts:   []string{"TallyNodeRestarts n1", "TallyNodeRestarts n2", "TallyNodeRestarts n3"},
+		},
+		{
+			name: "a replacement is left half done", minutes: 32,
+			begin: func(s *scene) {
+				s.Node("n3").Crash()
+				s.WaitFor("the removal", func() bool { return s.Node("n1").RemoveMember("n3").OK() })
+			},
+			findings: []string{"two_voters"}, alerts: []string{"TallyNodeDown n3", "TallyTwoVoters"},
 		},
 		{
 			name: "the leader dies", section: "The leader dies",
@@ -237,13 +282,15 @@ func TestIncidents(t *testing.T) {
 
 func (s *scene) play(t *testing.T, c *clustertest.Cluster) {
 	s.t, s.Cluster = t, c
+	if s.certificates != (validity{}) {
+		s.certify()
+	}
 	for _, n := range c.Nodes() {
 		n.Configure(s.configureNode)
 		n.Start()
 	}
-	first := c.Node("n1")
 	c.WaitAgree()
-	c.WaitFor("n1 to lead", func() bool { return c.WaitLeader() == first || first.TransferLeadership(first.MemberID()).OK() })
+	s.makeLeader(c.Node("n1"))
 	s.increase(10)
 	time.Sleep(20 * time.Second)
 	if console, client := s.judge(); len(console)+len(client) > 0 {

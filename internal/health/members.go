@@ -63,6 +63,9 @@ func (j *judge) members() {
 	if hasQuorum && len(cutOff) > 0 {
 		j.warning("member_cut_off", fmt.Sprintf("cut off: clients reach %s, but %s does not", ids(cutOff), cluster.Node), checkNetwork(cutOff))
 	}
+	if hasQuorum && j.figures.Voters == 2 {
+		j.notice("two_voters", "there are only two voters, so the cluster stops if either fails", `add a third with "tally serve --join", or promote a non-voter with "tally join"`)
+	}
 	for _, m := range cluster.Members {
 		if m.Reachable {
 			j.member(m)
@@ -128,6 +131,11 @@ func (j *judge) member(m counter.Member) {
 		j.warning("member_behind", text, next)
 	case reason != "" && j.Cluster.Leader != nil:
 		j.warning("member_not_ready", m.ID+" is not ready: "+reason, "see its log, and "+m.URL+"/readyz?verbose")
+	}
+	// Only a notice, because an operator may have restarted it.
+	if restarts := j.Reports[m.ID].Symptoms.Restarts; restarts > 0 {
+		j.notice("member_restarts", fmt.Sprintf("%s has restarted at least %d times in 30 minutes", m.ID, restarts),
+			"unless you have restarted it, read its log, and ask its supervisor whether it ran out of memory")
 	}
 	if m.ReloadFailed {
 		j.warning("reload_failed", "a reload has failed on "+m.ID, "correct the file that its log names, and reload the node again")

@@ -94,7 +94,7 @@ func (j *judge) load() {
 		if rate := report.Symptoms.OverloadRate; rate > overloadRateMax {
 			cause, next := "is overloaded", `"tally top --callers" shows the busiest callers; slow them down, or add CPUs`
 			if report.Symptoms.MemoryFull {
-				cause, next = "has no memory for more connections", "raise its memory limit, or add nodes"
+				cause, next = "has no memory for more connections", "raise its memory limit and restart it, or add nodes"
 			}
 			j.warning("overloaded", fmt.Sprintf("%s %s, and refuses %.0f requests per second", id, cause, rate), next)
 		}

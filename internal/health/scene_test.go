@@ -66,6 +66,19 @@ func (s absentStore) Put(ctx context.Context, name string, content io.Reader) er
 	return s.Store.Put(ctx, name, content)
 }
 
+// brokenOnceStore ends its first download of a log object early.
+type brokenOnceStore struct {
+	archive.Store
+	downloads *atomic.Int64
+}
+
+func (s brokenOnceStore) Get(ctx context.Context, name string) (io.ReadCloser, error) {
+	if strings.Contains(name, "/log-") && s.downloads.Add(1) == 1 {
+		return http.NoBody, nil
+	}
+	return s.Store.Get(ctx, name)
+}
+
 // asked returns the node that clients and the console would ask: the first that knows a leader.
 func (s *scene) asked() *clustertest.Node {
 	running := s.Running()
@@ -79,7 +92,9 @@ func (s *scene) judge() (console, client []counter.Finding) {
 	s.must(json.Unmarshal(asked.Do(http.MethodGet, "/v1/cluster/overview", "").Body, &overview))
 	facts := health.Facts{Cluster: asked.Status(), Reports: overview.Nodes}
 	for _, n := range s.Running() {
-		if view := n.Status(); len(view.Members) > 0 { // the client reports an error otherwise
+		if reply := n.Do(http.MethodGet, "/v1/cluster", ""); reply.Code == counter.Unauthenticated {
+			facts.Refusals = append(facts.Refusals, health.Refusal{Endpoint: n.ID, Reason: reply.Detail})
+		} else if view := n.Status(); len(view.Members) > 0 { // the client reports an error otherwise
 			facts.Views = append(facts.Views, health.View{Endpoint: n.ID, Cluster: view})
 		}
 	}
@@ -94,6 +109,18 @@ func (s *scene) must(err error) {
 }
 
 func (s *scene) wantExit(id string) { s.t.Log(s.Node(id).WaitFailure()) }
+
+func (s *scene) makeLeader(n *clustertest.Node) {
+	s.WaitFor(n.ID+" to lead", func() bool { return s.WaitLeader() == n || n.TransferLeadership(n.MemberID()).OK() })
+}
+
+// crashLeader crashes and starts the leader. After a minute, the next node leads.
+func (s *scene) crashLeader() {
+	nodes, leader, end := s.Nodes(), s.WaitLeader(), time.After(time.Minute)
+	leader.Restart()
+	s.makeLeader(nodes[(slices.Index(nodes, leader)+1)%len(nodes)])
+	<-end
+}
 
 // increase makes some changes.
 func (s *scene) increase(times int) {

@@ -62,6 +62,9 @@ type NodeInfo struct {
 	Lost string `json:"lost,omitempty"`
 	// ReloadFailed is as in counter.Member. 0.12.0 neither sends nor reads it.
 	ReloadFailed bool `json:"reloadFailed,omitempty"`
+	// Restarts has the recent restarts of each member, in Unix milliseconds by that member's clock.
+	// 0.14.0 neither sends nor reads it.
+	Restarts map[string][]int64 `json:"restarts,omitempty"`
 	// DiskFull means that the node's free disk space is below its reserve.
 	DiskFull bool `json:"diskFull,omitempty"`
 	// RefusesWrites, if set, explains why this leader refuses changes for lack of disk space.

@@ -53,6 +53,7 @@ type Exchange struct {
 	Peers          func() *message.PeerList // nil without --peers
 	Archive        func() *message.Archive
 	ReloadFailed   func() bool
+	Restarts       Restarts
 
 	Logger    hclog.Logger
 	Raft      *raftnode.Node
@@ -115,6 +116,7 @@ func (e *Exchange) Self() message.NodeInfo {
 		History:      e.History,
 		Archive:      e.Archive(),
 		ReloadFailed: e.ReloadFailed(),
+		Restarts:     e.Restarts.Times(),
 
 		InitialCluster: message.ListOf(e.InitialCluster),
 	}

@@ -64,11 +64,11 @@ func (s *settings) stateBytesMax(memoryBytes uint64, logger hclog.Logger) uint64
 		bytes = min(bytes, fitting)
 		logger.Info("memory is limited", "limit_bytes", memoryBytes, "state_bytes_max", bytes)
 	} else if bytes == 0 || bytes > max(beside/2, fitting) {
-		logger.Warn("the node can be killed before its state is full; lower --state-bytes-max or raise the memory limit",
+		logger.Warn("the node can be killed before its state is full; lower --state-bytes-max or raise the memory limit, and restart it",
 			"limit_bytes", memoryBytes, "state_bytes_max", bytes, "recommended", fitting)
 	}
 	if beside < 2*fitting {
-		logger.Warn("the node can be killed if clients fill the table of idempotency keys; raise the memory limit to 512 MiB", "limit_bytes", memoryBytes)
+		logger.Warn("the node can be killed if clients fill the table of idempotency keys; raise the memory limit to 512 MiB, and restart it", "limit_bytes", memoryBytes)
 	}
 	return bytes
 }
