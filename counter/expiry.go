@@ -46,7 +46,7 @@ const (
 	ExpiryTimeMaxMs = 253402300799999
 )
 
-// ParseExpiry parses a duration such as "30s" or "7d", a time such as "2027-01-01T00:00:00Z", or
+// ParseExpiry parses a duration such as "30s" or "7d", a time such as "2099-01-01T00:00:00Z", or
 // "none".
 func ParseExpiry(text string) (Expiry, *Error) {
 	if text == "none" {
@@ -58,7 +58,7 @@ func ParseExpiry(text string) (Expiry, *Error) {
 	} else if t, err := time.Parse(time.RFC3339, strings.ToUpper(text)); err == nil {
 		expiry = Expiry{Rule: ExpireAt, Ms: t.UnixMilli()}
 	} else {
-		return expiry, Errorf(InvalidRequest, "%s is neither a duration such as \"30s\" or \"24h\", nor a time such as \"2027-01-01T00:00:00Z\", nor \"none\"", quote(text))
+		return expiry, Errorf(InvalidRequest, "%s is neither a duration such as \"30s\" or \"24h\", nor a time such as \"2099-01-01T00:00:00Z\", nor \"none\"", quote(text))
 	}
 	return expiry, expiry.check()
 }
@@ -76,7 +76,7 @@ func (e Expiry) String() string {
 	return ""
 }
 
-// TimeText returns a Unix time in milliseconds as text, such as "2027-01-01T00:00:00.000Z".
+// TimeText returns a Unix time in milliseconds as text, such as "2099-01-01T00:00:00.000Z".
 func TimeText(ms int64) string { return time.UnixMilli(ms).UTC().Format("2006-01-02T15:04:05.000Z") }
 
 func (e Expiry) check() *Error {

@@ -41,6 +41,9 @@ The operation "require" is a condition. If it is not met, nothing is changed, an
 		if err != nil {
 			return usageError{err}
 		}
+		for _, operation := range operations {
+			notePastDeadline(p.Stderr, operation.Expiry)
+		}
 		return p.with(func(calls *client.Client) error {
 			result, err := calls.Batch(c.Context(), operations, once.options()...)
 			if err != nil {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"os"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -38,15 +39,29 @@ Copy ca.crt, ID.crt and ID.key to each node. Keep ca.key secret: it can sign cer
 		if err := certs.Make(dir, *nodes, *hosts); err != nil {
 			return usageError{err}
 		}
-		d := document{header: []string{"NODE", "CERTIFICATE", "KEY"}, note: note}
-		var files []map[string]string
-		for _, id := range *nodes {
-			cert, key := certs.CertFile(dir, id), certs.KeyFile(dir, id)
-			d.rows = append(d.rows, []string{id, cert, key})
-			files = append(files, map[string]string{"id": id, "certificate": cert, "key": key})
-		}
-		d.value = map[string]any{"ca": certs.CAFile(dir), "nodes": files}
-		return p.print(d)
+		return p.printCertificates(dir, *nodes, note)
 	}
 	return c
+}
+
+func (p *program) printCertificates(dir string, nodes []string, note string) error {
+	caExpires, err := certs.Expiry(certs.CAFile(dir))
+	if err != nil {
+		return err
+	}
+	d := document{header: []string{"NODE", "CERTIFICATE", "KEY", "EXPIRES"}}
+	d.note = note + "\nThe authority expires on " + caExpires.Format(time.DateOnly) + ". Its certificates do not work after that."
+	var files []map[string]any
+	for _, id := range nodes {
+		cert, key := certs.CertFile(dir, id), certs.KeyFile(dir, id)
+		expires, err := certs.Expiry(cert)
+		if err != nil {
+			return err
+		}
+		d.plain = append(d.plain, []string{id, cert, key})
+		d.rows = append(d.rows, []string{id, cert, key, expires.Format(time.DateOnly)})
+		files = append(files, map[string]any{"id": id, "certificate": cert, "key": key, "expires": expires})
+	}
+	d.value = map[string]any{"ca": certs.CAFile(dir), "caExpires": caExpires, "nodes": files}
+	return p.print(d)
 }

@@ -283,7 +283,7 @@ type expiry struct {
 
 func expiryFlags(c *cobra.Command, what string) *expiry {
 	e := &expiry{command: c}
-	c.Flags().StringVar(&e.always, "ttl", "", "`when` the "+what+" expire: a duration such as 24h, a time such as 2027-01-01T00:00:00Z, or none")
+	c.Flags().StringVar(&e.always, "ttl", "", "`when` the "+what+" expire: a duration such as 24h, a time such as 2099-01-01T00:00:00Z, or none")
 	c.Flags().StringVar(&e.ifNone, "ttl-if-none", "", "`when` those of the "+what+" expire that have no expiry yet")
 	c.Flags().BoolVar(&e.existing, "existing", false, "only if the counters exist")
 	return e
@@ -314,6 +314,7 @@ func (e *expiry) options() (options []client.CallOption, _ error) {
 		return nil, usagef("--%s: %s", name, refusal.Detail)
 	}
 	parsed.IfNone = name == "ttl-if-none"
+	notePastDeadline(e.command.ErrOrStderr(), parsed)
 	options = append(options, client.Expire(parsed))
 	if e.command.Flags().Changed("hold") {
 		options = append(options, client.Hold(e.hold))

@@ -3,10 +3,13 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"regexp"
 	"strings"
+	"time"
 
 	"tally/client"
+	"tally/counter"
 )
 
 // Names can contain "*", "=" and ",". So these likely mistakes get a note, and are not refused.
@@ -34,5 +37,12 @@ func (p *program) noteCommaLists(args []string) {
 		if match := commaList.FindStringSubmatch(arg); match != nil {
 			fmt.Fprintf(p.Stderr, "note: %q is the name of one counter; separate several with spaces\n", match[1])
 		}
+	}
+}
+
+// notePastDeadline prints a note if an expiry is a time in the past. It is valid, and deletes data.
+func notePastDeadline(stderr io.Writer, expiry counter.Expiry) {
+	if expiry.Rule == counter.ExpireAt && expiry.Ms <= time.Now().UnixMilli() {
+		fmt.Fprintf(stderr, "note: %s is in the past, so everything with this deadline expires at once\n", expiry)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"tally/client"
+	"tally/cmd/tally/internal/view"
 	"tally/counter"
 )
 
@@ -334,10 +335,10 @@ func printEventTable(out io.Writer, e client.Event) error {
 	case e.Reset != nil:
 		return printState(out, *e.Reset)
 	}
-	line := fmt.Sprintf("%s  %s  %s", eventTime(time.UnixMilli(e.TimeMs), time.Now()), e.Group, e.Key)
+	line := fmt.Sprintf("%s  %s  %s", eventTime(time.UnixMilli(e.TimeMs), time.Now()), view.Name(e.Group), view.Name(e.Key))
 	switch {
 	case e.Kind == counter.Once:
-		line += "once " + e.ID
+		line += "once " + view.Name(e.ID)
 	case e.Expired:
 		line += " expired"
 	case e.Kind.Info().TakesKeys:
@@ -352,13 +353,13 @@ func printEventTable(out io.Writer, e client.Event) error {
 		line += fmt.Sprintf("  (%+d confirmed)", e.Amount)
 	}
 	if e.Hold != "" {
-		line += "  hold " + e.Hold
+		line += "  hold " + view.Name(e.Hold)
 	}
 	if e.Contributor != "" {
-		line += "  contribution of " + e.Contributor
+		line += "  contribution of " + view.Name(e.Contributor)
 	}
 	if e.User != "" {
-		line += "  by " + e.User
+		line += "  by " + view.Name(e.User)
 	}
 	_, err := fmt.Fprintln(out, line)
 	return err
@@ -375,8 +376,8 @@ func eventTime(t, now time.Time) string {
 func printState(out io.Writer, state counter.Reading) error {
 	values := make([]string, len(state.Counters))
 	for i, c := range state.Counters {
-		values[i] = fmt.Sprintf("%s = %d", c.Key, c.Value)
+		values[i] = fmt.Sprintf("%s = %d", view.Name(c.Key), c.Value)
 	}
-	_, err := fmt.Fprintf(out, "%s at revision %d: %s\n", state.Group, state.Revision, cmp.Or(strings.Join(values, ", "), "no counters"))
+	_, err := fmt.Fprintf(out, "%s at revision %d: %s\n", view.Name(state.Group), state.Revision, cmp.Or(strings.Join(values, ", "), "no counters"))
 	return err
 }

@@ -77,6 +77,23 @@ func Make(dir string, nodeIDs, hosts []string) error {
 	return err
 }
 
+// Expiry returns when the first certificate in a PEM file expires.
+func Expiry(path string) (time.Time, error) {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return time.Time{}, err
+	}
+	block, _ := pem.Decode(data)
+	if block == nil {
+		return time.Time{}, fmt.Errorf("%s is not PEM", path)
+	}
+	certificate, err := x509.ParseCertificate(block.Bytes)
+	if err != nil {
+		return time.Time{}, fmt.Errorf("%s: %w", path, err)
+	}
+	return certificate.NotAfter, nil
+}
+
 // Authority is a CA with its private key.
 type Authority struct {
 	dir         string

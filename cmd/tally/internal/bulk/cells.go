@@ -98,11 +98,11 @@ func parseExpiry(cell string) (counter.Expiry, error) {
 	if refusal == nil {
 		return expiry, nil
 	}
-	cause := "is neither a time such as 2027-01-01T00:00:00Z nor a duration such as 24h"
+	cause := "is neither a time such as 2099-01-01T00:00:00Z nor a duration such as 24h"
 	if _, err := strconv.ParseFloat(text, 64); err == nil && strings.ContainsAny(text, "0123456789") {
-		cause = "is a number without a unit; write a time such as 2027-01-01T00:00:00Z, a duration such as 60s, or nothing"
+		cause = "is a number without a unit; write a time such as 2099-01-01T00:00:00Z, a duration such as 60s, or nothing"
 	} else if withoutZone.MatchString(text) {
-		cause = "has no time zone; write it like 2027-01-01T00:00:00Z or 2027-01-01T00:00:00+01:00"
+		cause = "has no time zone; write it like 2099-01-01T00:00:00Z or 2099-01-01T00:00:00+01:00"
 	} else if expiry.Rule != counter.KeepExpiry {
 		cause = "is out of range: " + refusal.Detail
 	}

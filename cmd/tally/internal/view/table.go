@@ -1,10 +1,8 @@
 package view
 
 import (
-	"fmt"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 
 	"charm.land/lipgloss/v2"
 )
@@ -22,14 +20,27 @@ func Good(text string) string {
 // fit cuts off lines that are wider than the terminal.
 func fit(text string, width int) string { return lipgloss.NewStyle().MaxWidth(width).Render(text) }
 
-// Table aligns rows in columns, one line each.
+// Table aligns rows in columns, one line each. It quotes cells as Name does, and measures them as a
+// terminal does, where a Chinese character takes two columns.
 func Table(rows [][]string) string {
-	var text strings.Builder
-	writer := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
+	const gap = 2
+	widths := map[int]int{} // by column; the last cell of a row needs no padding
 	for _, row := range rows {
-		fmt.Fprintln(writer, strings.Join(row, "\t"))
+		for i := range len(row) - 1 {
+			widths[i] = max(widths[i], lipgloss.Width(Name(row[i])))
+		}
 	}
-	_ = writer.Flush() // a strings.Builder never fails
+	var text strings.Builder
+	for _, row := range rows {
+		for i, cell := range row {
+			shown := Name(cell)
+			text.WriteString(shown)
+			if i < len(row)-1 {
+				text.WriteString(strings.Repeat(" ", widths[i]-lipgloss.Width(shown)+gap))
+			}
+		}
+		text.WriteString("\n")
+	}
 	return text.String()
 }
 
