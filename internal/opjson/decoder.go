@@ -113,6 +113,10 @@ func (d *Decoder) wrongKind(code counter.Code, param, what, wanted string) *coun
 	if !isValue {
 		return d.skipToken()
 	}
+	// Many libraries write null for an unset field. A value in its place would change the request.
+	if parent, _ := d.json.StackIndex(d.json.StackDepth()); parent == '{' && d.json.PeekKind() == 'n' {
+		wanted += ", or leave it out if it is optional"
+	}
 	return counter.Errorf(code, "%s is %s; send %s", what, kind, wanted).WithParam(param)
 }
 

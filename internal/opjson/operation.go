@@ -27,6 +27,8 @@ func (d *Decoder) Change(o *counter.Operation) *counter.Error {
 		}
 		if given = true; o.Counters != nil {
 			o.Counters[0].Value, err = d.Value(required)
+		} else if d.PeekKind() == 'n' {
+			err = MissingField(required) // no advice to leave it out: a confirm without a body keeps the whole hold
 		} else {
 			o.Counters, err = d.countersField(required)
 		}
@@ -51,7 +53,7 @@ func (d *Decoder) option(o *counter.Operation, name []byte, others ...string) (e
 	case "clamp":
 		o.Bounds.Clamp, err = d.Boolean("clamp")
 	case "ttl", "ttlIfNone":
-		if o.Expiry.Rule != counter.KeepExpiry {
+		if o.Expiry.Rule != counter.KeepExpiry && d.PeekKind() != 'n' {
 			return counter.Errorf(counter.InvalidRequest, "\"ttl\" and \"ttlIfNone\" exclude each other; send one of them").WithParam("ttl")
 		}
 		o.Expiry, err = d.Expiry(string(name))
@@ -160,7 +162,7 @@ func (d *Decoder) Operation() (o counter.Operation, err *counter.Error) {
 func (d *Decoder) modRevision() (counter.Condition, *counter.Error) {
 	revision, err := d.Value("modRevision")
 	if err != nil || revision < 0 {
-		return counter.Condition{}, counter.Errorf(counter.InvalidRequest, `"modRevision" must be the number from a read of the group, or 0 for a group without counters`).WithParam("modRevision")
+		return counter.Condition{}, counter.Errorf(counter.InvalidRequest, `"modRevision" must be the number from a read of the group, or 0 for a group without counters; send that, or leave it out`).WithParam("modRevision")
 	}
 	return counter.Condition{Checked: true, ModRevision: uint64(revision)}, nil
 }

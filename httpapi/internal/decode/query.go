@@ -115,12 +115,12 @@ func (b *Body) partField(p *query.Part, name string) (err *counter.Error) {
 		p.Names, err = b.names(name)
 	case "ttl":
 		if p.TTL, err = b.Expiry(name); err != nil {
-			err = counter.Errorf(counter.InvalidRequest, `"ttl" must be a duration of at least a second, such as "30s"`).WithParam(name)
+			err = counter.Errorf(counter.InvalidRequest, `"ttl" must be a duration of at least a second, such as "30s"; send one, or leave it out`).WithParam(name)
 		}
 	case "limit":
 		limit, err := b.Value(name)
 		if p.Page.Limit = int(limit); err != nil || limit < 1 || limit > counter.RankEntriesMax {
-			return counter.Errorf(counter.InvalidRequest, "the limit must be a number from 1 to %d", counter.RankEntriesMax).WithParam(name)
+			return counter.Errorf(counter.InvalidRequest, "the limit must be a number from 1 to %d; send one, or leave it out", counter.RankEntriesMax).WithParam(name)
 		}
 	case "order":
 		var order string

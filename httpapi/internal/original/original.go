@@ -186,7 +186,13 @@ func originalBody(b *decode.Body, group *string, others ...decode.Field) *counte
 
 // keysBody reads the body of Get and Delete. keys is nil if the field is absent.
 func keysBody(b *decode.Body) (group string, keys []string, err *counter.Error) {
-	err = originalBody(b, &group, decode.Optional("GroupCounterKeys", &keys, b.DistinctKeys))
+	readKeys := func(param string) ([]string, *counter.Error) {
+		if b.PeekKind() == 'n' { // the usual advice would not say that a delete then removes everything
+			return nil, counter.Errorf(counter.InvalidRequest, "%q is null; name the keys, or leave it out for all counters", param).WithParam(param)
+		}
+		return b.DistinctKeys(param)
+	}
+	err = originalBody(b, &group, decode.Optional("GroupCounterKeys", &keys, readKeys))
 	return group, keys, err
 }
 
