@@ -22,6 +22,9 @@ info:
     Rules can allow reads and watches without a token. If such a GET has `consistency=stale`, its response has
     `Cache-Control: public` and an ETag of its content, and `If-None-Match` can get 304. All other responses have `private, no-store`.
 
+    The types are those of an ordinary JSON response, so that generated clients need no casts. `x-tally-other-content` has the
+    media types that `Accept` can ask for instead. `x-tally-int64-string` marks the integers that `int64=string` turns into strings.
+
     Every error is an `application/problem+json` (RFC 9457). `definite` says whether *this attempt* certainly changed
     nothing; see docs/using/retries.md.
 servers:
@@ -91,7 +94,7 @@ paths:
         - $ref: "#/components/parameters/VersionParameter"
         - $ref: "#/components/parameters/Prefer"
         - $ref: "#/components/parameters/Consistency"
-        - $ref: "#/components/parameters/Int64"
+        - $ref: "#/components/parameters/Int64Parameter"
         - $ref: "#/components/parameters/IfChanged"
       responses:
         "200":
@@ -107,6 +110,7 @@ paths:
           content:
             application/json:
               schema: {$ref: "#/components/schemas/Reading"}
+          x-tally-other-content:
             text/event-stream:
               schema: {type: string}
         "304": {description: The group has not changed.}
@@ -118,7 +122,7 @@ paths:
       summary: Set several counters
       description: Other counters of the group stay as they are. Either all given counters are set or none.
       parameters:
-        - $ref: "#/components/parameters/Int64"
+        - $ref: "#/components/parameters/Int64Parameter"
         - $ref: "#/components/parameters/IfMatch"
         - $ref: "#/components/parameters/IfNoneMatch"
         - $ref: "#/components/parameters/IdempotencyKey"
@@ -134,7 +138,7 @@ paths:
       description: Without `key` all counters are deleted. Keys that do not exist are no error, but an empty `key=` is.
       parameters:
         - $ref: "#/components/parameters/KeysParameter"
-        - $ref: "#/components/parameters/Int64"
+        - $ref: "#/components/parameters/Int64Parameter"
         - $ref: "#/components/parameters/IdempotencyKey"
       responses:
         "200": {$ref: "#/components/responses/Removal"}
@@ -150,7 +154,7 @@ paths:
       summary: Increase several counters
       description: Each counter by its own number. A counter that does not exist starts at 0. Either all change or none.
       parameters:
-        - $ref: "#/components/parameters/Int64"
+        - $ref: "#/components/parameters/Int64Parameter"
         - $ref: "#/components/parameters/IdempotencyKey"
       requestBody: {$ref: "#/components/requestBodies/CountersBody"}
       responses:
@@ -167,7 +171,7 @@ paths:
       summary: Decrease several counters
       description: Each counter by its own number. A counter that does not exist starts at 0. Either all change or none.
       parameters:
-        - $ref: "#/components/parameters/Int64"
+        - $ref: "#/components/parameters/Int64Parameter"
         - $ref: "#/components/parameters/IdempotencyKey"
       requestBody: {$ref: "#/components/requestBodies/CountersBody"}
       responses:
@@ -186,7 +190,7 @@ paths:
       description: "The error is `counter_not_found` if it does not exist. `Accept: text/plain` gives just the number."
       parameters:
         - $ref: "#/components/parameters/Consistency"
-        - $ref: "#/components/parameters/Int64"
+        - $ref: "#/components/parameters/Int64Parameter"
         - $ref: "#/components/parameters/IfChanged"
       responses:
         "200":
@@ -202,6 +206,7 @@ paths:
           content:
             application/json:
               schema: {$ref: "#/components/schemas/CounterReading"}
+          x-tally-other-content:
             text/plain:
               schema: {type: string, pattern: '^-?(0|[1-9][0-9]*)\n$'}
         "304": {description: The group has not changed.}
@@ -212,7 +217,7 @@ paths:
       tags: [counters]
       summary: Set one counter
       parameters:
-        - $ref: "#/components/parameters/Int64"
+        - $ref: "#/components/parameters/Int64Parameter"
         - $ref: "#/components/parameters/IdempotencyKey"
       requestBody:
         required: true
@@ -229,7 +234,7 @@ paths:
       summary: Delete one counter
       description: A key that does not exist is no error.
       parameters:
-        - $ref: "#/components/parameters/Int64"
+        - $ref: "#/components/parameters/Int64Parameter"
         - $ref: "#/components/parameters/IdempotencyKey"
       responses:
         "200": {$ref: "#/components/responses/Removal"}
@@ -246,7 +251,7 @@ paths:
       summary: Increase one counter
       description: By `value`, or by 1 without a body. A counter that does not exist starts at 0.
       parameters:
-        - $ref: "#/components/parameters/Int64"
+        - $ref: "#/components/parameters/Int64Parameter"
         - $ref: "#/components/parameters/IdempotencyKey"
       requestBody: {$ref: "#/components/requestBodies/Operand"}
       responses:
@@ -264,7 +269,7 @@ paths:
       summary: Decrease one counter
       description: By `value`, or by 1 without a body. A counter that does not exist starts at 0.
       parameters:
-        - $ref: "#/components/parameters/Int64"
+        - $ref: "#/components/parameters/Int64Parameter"
         - $ref: "#/components/parameters/IdempotencyKey"
       requestBody: {$ref: "#/components/requestBodies/Operand"}
       responses:
@@ -279,7 +284,7 @@ paths:
       summary: Batch changes of several groups, all or none
       description: Operations are applied in order. An error has the index of its operation.
       parameters:
-        - $ref: "#/components/parameters/Int64"
+        - $ref: "#/components/parameters/Int64Parameter"
         - $ref: "#/components/parameters/IdempotencyKey"
       requestBody:
         required: true
@@ -326,7 +331,7 @@ paths:
         order is promised. The status is 200 even if changes fail. A user can send 100 changes, and
         each counts towards the rate limit.
       parameters:
-        - $ref: "#/components/parameters/Int64"
+        - $ref: "#/components/parameters/Int64Parameter"
       requestBody:
         required: true
         content:
@@ -399,7 +404,7 @@ paths:
       summary: Check the form and the permissions of a batch, without applying it
       description: It does not look at the counters, so the batch can still fail, at a bound for example.
       parameters:
-        - $ref: "#/components/parameters/Int64"
+        - $ref: "#/components/parameters/Int64Parameter"
       requestBody:
         required: true
         content:
@@ -436,7 +441,7 @@ paths:
         - $ref: "#/components/parameters/VersionParameter"
         - $ref: "#/components/parameters/Prefer"
         - $ref: "#/components/parameters/Consistency"
-        - $ref: "#/components/parameters/Int64"
+        - $ref: "#/components/parameters/Int64Parameter"
       requestBody:
         required: true
         content:
@@ -465,6 +470,7 @@ paths:
           content:
             application/json:
               schema: {$ref: "#/components/schemas/QueryResults"}
+          x-tally-other-content:
             text/event-stream:
               schema: {type: string}
         default: {$ref: "#/components/responses/ProblemReply"}
@@ -487,7 +493,7 @@ paths:
           in: query
           description: "`next` of an earlier response, unchanged."
           schema: {type: string}
-        - $ref: "#/components/parameters/Int64"
+        - $ref: "#/components/parameters/Int64Parameter"
       responses:
         "200":
           description: Holds, and `next` if there are more.
@@ -511,7 +517,7 @@ paths:
       summary: Read one hold
       description: A hold that has ended or never existed is `hold_not_found`.
       parameters:
-        - $ref: "#/components/parameters/Int64"
+        - $ref: "#/components/parameters/Int64Parameter"
       responses:
         "200":
           description: The hold, with an element for each of its counters.
@@ -573,7 +579,7 @@ paths:
       description: The value is 0 if there is none, also if the counter does not exist.
       parameters:
         - $ref: "#/components/parameters/Consistency"
-        - $ref: "#/components/parameters/Int64"
+        - $ref: "#/components/parameters/Int64Parameter"
         - $ref: "#/components/parameters/IfPublicChanged"
       responses:
         "200": {$ref: "#/components/responses/ContributionReply"}
@@ -586,7 +592,7 @@ paths:
       summary: Set a user's contribution
       description: The counter changes by the difference, so the request can be repeated. 0 removes the contribution.
       parameters:
-        - $ref: "#/components/parameters/Int64"
+        - $ref: "#/components/parameters/Int64Parameter"
         - $ref: "#/components/parameters/IdempotencyKey"
       requestBody:
         required: true
@@ -603,7 +609,7 @@ paths:
       summary: Remove a user's contribution
       description: It is subtracted from the counter. A contribution that does not exist is no error.
       parameters:
-        - $ref: "#/components/parameters/Int64"
+        - $ref: "#/components/parameters/Int64Parameter"
         - $ref: "#/components/parameters/IdempotencyKey"
       responses:
         "200": {$ref: "#/components/responses/ContributionReply"}
@@ -621,7 +627,7 @@ paths:
       summary: Increase a user's contribution, and the counter
       description: By `value`, or by 1 without a body.
       parameters:
-        - $ref: "#/components/parameters/Int64"
+        - $ref: "#/components/parameters/Int64Parameter"
         - $ref: "#/components/parameters/IdempotencyKey"
       requestBody:
         required: false
@@ -649,7 +655,7 @@ paths:
           description: How many contributions the response can have.
           schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
         - $ref: "#/components/parameters/Cursor"
-        - $ref: "#/components/parameters/Int64"
+        - $ref: "#/components/parameters/Int64Parameter"
       responses:
         "200":
           description: The contributions that were found, and `next` if the search has not ended.
@@ -747,7 +753,7 @@ paths:
         - $ref: "#/components/parameters/VersionParameter"
         - $ref: "#/components/parameters/Prefer"
         - $ref: "#/components/parameters/Consistency"
-        - $ref: "#/components/parameters/Int64"
+        - $ref: "#/components/parameters/Int64Parameter"
         - $ref: "#/components/parameters/IfPublicChanged"
       responses:
         "200":
@@ -759,6 +765,7 @@ paths:
           content:
             application/json:
               schema: {$ref: "#/components/schemas/ContributorPage"}
+          x-tally-other-content:
             text/event-stream:
               schema: {type: string}
         "304": {description: The public response has not changed.}
@@ -782,7 +789,7 @@ paths:
         - $ref: "#/components/parameters/VersionParameter"
         - $ref: "#/components/parameters/Prefer"
         - $ref: "#/components/parameters/Consistency"
-        - $ref: "#/components/parameters/Int64"
+        - $ref: "#/components/parameters/Int64Parameter"
         - $ref: "#/components/parameters/IfPublicChanged"
       responses:
         "200":
@@ -794,6 +801,7 @@ paths:
           content:
             application/json:
               schema: {$ref: "#/components/schemas/RankingPage"}
+          x-tally-other-content:
             text/event-stream:
               schema: {type: string}
         "304": {description: The public response has not changed.}
@@ -908,7 +916,7 @@ paths:
           in: query
           description: Whether the groups have their counters.
           schema: {type: boolean, default: false}
-        - $ref: "#/components/parameters/Int64"
+        - $ref: "#/components/parameters/Int64Parameter"
       responses:
         "200":
           description: Groups, and `next` if there are more.
@@ -1003,7 +1011,7 @@ paths:
         - $ref: "#/components/parameters/Confirms"
         - $ref: "#/components/parameters/Once"
         - $ref: "#/components/parameters/KeysParameter"
-        - $ref: "#/components/parameters/Int64"
+        - $ref: "#/components/parameters/Int64Parameter"
         - $ref: "#/components/parameters/LastEventID"
         - $ref: "#/components/parameters/Prefer"
       responses:
@@ -1018,6 +1026,7 @@ paths:
           content:
             application/json:
               schema: {$ref: "#/components/schemas/WatchReply"}
+          x-tally-other-content:
             text/event-stream:
               schema: {type: string}
         default: {$ref: "#/components/responses/ProblemReply"}
@@ -1061,7 +1070,7 @@ paths:
         - $ref: "#/components/parameters/Wait"
         - $ref: "#/components/parameters/Confirms"
         - $ref: "#/components/parameters/Once"
-        - $ref: "#/components/parameters/Int64"
+        - $ref: "#/components/parameters/Int64Parameter"
         - $ref: "#/components/parameters/LastEventID"
         - $ref: "#/components/parameters/Prefer"
       responses:
@@ -1077,7 +1086,7 @@ paths:
         - $ref: "#/components/parameters/Wait"
         - $ref: "#/components/parameters/Confirms"
         - $ref: "#/components/parameters/Once"
-        - $ref: "#/components/parameters/Int64"
+        - $ref: "#/components/parameters/Int64Parameter"
         - $ref: "#/components/parameters/LastEventID"
         - $ref: "#/components/parameters/Prefer"
       requestBody:
@@ -1152,7 +1161,7 @@ paths:
         The handshake of a WebSocket (RFC 6455). It needs no token, because that comes in the first message. A request with an
         `Origin` that may not change anything is refused. docs/using/socket.md describes the messages.
       parameters:
-        - $ref: "#/components/parameters/Int64"
+        - $ref: "#/components/parameters/Int64Parameter"
       responses:
         "101":
           description: The connection is now a WebSocket.
@@ -1386,7 +1395,7 @@ paths:
                   type: array
                   minItems: 1
                   maxItems: 20
-                  items: {$ref: "#/components/schemas/OriginalCounter"}
+                  items: {$ref: "#/components/schemas/OriginalInputCounter"}
                 Mode: {type: string, enum: [Set, Increase, Decrease]}
       responses:
         "200": {$ref: "#/components/responses/OriginalCounters"}
@@ -1725,10 +1734,12 @@ components:
         `linearizable` includes every change that any node acknowledged before the request. `stale` is faster and returns what
         this node has applied, which `revision` tells.
       schema: {type: string, enum: [linearizable, stale], default: linearizable}
-    Int64:
+    Int64Parameter:
       name: int64
       in: query
-      description: The JSON type of values in the response. Use `string` in JavaScript, whose numbers lose digits beyond 2^53.
+      description: |
+        The JSON type of values in the response. Use `string` in JavaScript, whose numbers lose digits beyond 2^53. Generated
+        types describe only `number`.
       schema: {type: string, enum: [number, string], default: number}
     Wait:
       name: wait
@@ -1860,7 +1871,7 @@ components:
                 minProperties: 1
                 maxProperties: 20
                 propertyNames: {$ref: "#/components/schemas/Key"}
-                additionalProperties: {$ref: "#/components/schemas/Value"}
+                additionalProperties: {$ref: "#/components/schemas/InputValue"}
               min: {$ref: "#/components/schemas/Min"}
               max: {$ref: "#/components/schemas/Max"}
               clamp: {$ref: "#/components/schemas/Clamp"}
@@ -1995,18 +2006,8 @@ components:
         application/json:
           schema:
             oneOf:
-              - type: object
-                required: [group, revision, deleted]
-                properties:
-                  group: {$ref: "#/components/schemas/GroupID"}
-                  revision: {$ref: "#/components/schemas/Revision"}
-                  deleted: {$ref: "#/components/schemas/Keys"}
-              - type: object
-                required: [group, revision, deletedCount]
-                properties:
-                  group: {$ref: "#/components/schemas/GroupID"}
-                  revision: {$ref: "#/components/schemas/Revision"}
-                  deletedCount: {$ref: "#/components/schemas/DeletedCount"}
+              - $ref: "#/components/schemas/KeysRemoval"
+              - $ref: "#/components/schemas/GroupRemoval"
     WatchMany:
       description: The events, possibly none, and the cursor for the next request.
       headers:
@@ -2018,6 +2019,7 @@ components:
       content:
         application/json:
           schema: {$ref: "#/components/schemas/WatchManyReply"}
+      x-tally-other-content:
         text/event-stream:
           schema: {type: string}
     ClusterReply:
@@ -2056,17 +2058,8 @@ components:
         application/json:
           schema:
             oneOf:
-              - type: object
-                required: [ActionStatus, ErrorInfo, ErrorCode, GroupCounter]
-                properties:
-                  ActionStatus: {type: string, const: OK}
-                  ErrorInfo: {type: string, const: ""}
-                  ErrorCode: {type: integer, const: 0}
-                  GroupCounter:
-                    type: array
-                    maxItems: 20
-                    items: {$ref: "#/components/schemas/OriginalCounter"}
-              - {$ref: "#/components/schemas/OriginalFailure"}
+              - $ref: "#/components/schemas/OriginalCounterList"
+              - $ref: "#/components/schemas/OriginalFailure"
     OriginalDone:
       description: Success, or an error.
       headers:
@@ -2079,13 +2072,8 @@ components:
         application/json:
           schema:
             oneOf:
-              - type: object
-                required: [ActionStatus, ErrorInfo, ErrorCode]
-                properties:
-                  ActionStatus: {type: string, const: OK}
-                  ErrorInfo: {type: string, const: ""}
-                  ErrorCode: {type: integer, const: 0}
-              - {$ref: "#/components/schemas/OriginalFailure"}
+              - $ref: "#/components/schemas/OriginalSuccess"
+              - $ref: "#/components/schemas/OriginalFailure"
 
   schemas:
     OriginalCounter:
@@ -2094,6 +2082,30 @@ components:
       properties:
         Key: {$ref: "#/components/schemas/Key"}
         Value: {$ref: "#/components/schemas/Value"}
+    OriginalInputCounter:
+      type: object
+      required: [Key, Value]
+      properties:
+        Key: {$ref: "#/components/schemas/Key"}
+        Value: {$ref: "#/components/schemas/InputValue"}
+    OriginalCounterList:
+      type: object
+      required: [ActionStatus, ErrorInfo, ErrorCode, GroupCounter]
+      properties:
+        ActionStatus: {type: string, const: OK}
+        ErrorInfo: {type: string, const: ""}
+        ErrorCode: {type: integer, const: 0}
+        GroupCounter:
+          type: array
+          maxItems: 20
+          items: {$ref: "#/components/schemas/OriginalCounter"}
+    OriginalSuccess:
+      type: object
+      required: [ActionStatus, ErrorInfo, ErrorCode]
+      properties:
+        ActionStatus: {type: string, const: OK}
+        ErrorInfo: {type: string, const: ""}
+        ErrorCode: {type: integer, const: 0}
     OriginalFailure:
       description: With every code except 60008 nothing was changed.
       type: object
@@ -2122,15 +2134,35 @@ components:
       type: integer
       minimum: 0
       maximum: 20
+    KeysRemoval:
+      type: object
+      required: [group, revision, deleted]
+      properties:
+        group: {$ref: "#/components/schemas/GroupID"}
+        revision: {$ref: "#/components/schemas/Revision"}
+        deleted: {$ref: "#/components/schemas/Keys"}
+    GroupRemoval:
+      type: object
+      required: [group, revision, deletedCount]
+      properties:
+        group: {$ref: "#/components/schemas/GroupID"}
+        revision: {$ref: "#/components/schemas/Revision"}
+        deletedCount: {$ref: "#/components/schemas/DeletedCount"}
     NodeID:
       type: string
       description: A DNS name.
       pattern: '^[A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?(\.[A-Za-z0-9_]([A-Za-z0-9_-]*[A-Za-z0-9_])?)*$'
       maxLength: 63
     Value:
+      description: A signed 64-bit integer. With `int64=string`, it is a string instead.
+      type: integer
+      format: int64
+      x-tally-int64-string: true
+    InputValue:
       description: |
         A signed 64-bit integer in plain decimal, as a JSON number or a string. `1.0`, `1e3`, `"01"`, `"+1"` and `""` are
-        errors. Responses have numbers, or strings with `int64=string`.
+        errors.
+      x-go-type: int64 # Go needs no string
       oneOf:
         - type: integer
           format: int64
@@ -2143,7 +2175,7 @@ components:
       additionalProperties: false
       required: [value]
       properties:
-        value: {$ref: "#/components/schemas/Value"}
+        value: {$ref: "#/components/schemas/InputValue"}
         min: {$ref: "#/components/schemas/Min"}
         max: {$ref: "#/components/schemas/Max"}
         clamp: {$ref: "#/components/schemas/Clamp"}
@@ -2168,15 +2200,15 @@ components:
       minProperties: 1
       maxProperties: 20
       propertyNames: {$ref: "#/components/schemas/Key"}
-      additionalProperties: {$ref: "#/components/schemas/Value"}
+      additionalProperties: {$ref: "#/components/schemas/InputValue"}
     EndedHolds:
       description: How many counters had the hold.
       type: integer
       minimum: 0
     TTL:
       description: |
-        When the counters expire: a duration from 1 second to 10 years, such as `30s` or `24h`; a time, such as
-        `2027-01-01T00:00:00Z`; or `none`. Without it, and without `ttlIfNone`, the expiry stays as it is.
+        When the counters expire: a duration from 1 second to 10 years, such as `30s` or `24h`; a time in RFC 3339;
+        or `none`. A time in the past deletes them at once. Without it, and without `ttlIfNone`, the expiry stays as it is.
       type: string
     TTLIfNone:
       description: The same, but only for those of the counters that have no expiry yet. It excludes `ttl`.
@@ -2190,11 +2222,11 @@ components:
     Min:
       description: |
         Not for `set`: if the change would lower a counter below this, the error is `out_of_bounds`.
-      $ref: "#/components/schemas/Value"
+      $ref: "#/components/schemas/InputValue"
     Max:
       description: |
         Not for `set`: if the change would raise a counter above this, the error is `out_of_bounds`.
-      $ref: "#/components/schemas/Value"
+      $ref: "#/components/schemas/InputValue"
     Clamp:
       description: Apply as much of the change as `min` and `max` allow, instead of refusing it.
       type: boolean
@@ -2211,6 +2243,11 @@ components:
       maxProperties: 20
       propertyNames: {$ref: "#/components/schemas/Key"}
       additionalProperties: {$ref: "#/components/schemas/Value"}
+    InputCounters:
+      type: object
+      maxProperties: 20
+      propertyNames: {$ref: "#/components/schemas/Key"}
+      additionalProperties: {$ref: "#/components/schemas/InputValue"}
     Reading:
       type: object
       required: [group, revision, modRevision, counters]
@@ -2265,7 +2302,7 @@ components:
       additionalProperties: false
       required: [value]
       properties:
-        value: {$ref: "#/components/schemas/Value"}
+        value: {$ref: "#/components/schemas/InputValue"}
         min: {$ref: "#/components/schemas/Min"}
         max: {$ref: "#/components/schemas/Max"}
         clamp: {$ref: "#/components/schemas/Clamp"}
@@ -2342,10 +2379,9 @@ components:
         count: {$ref: "#/components/schemas/Count"}
         sum:
           description: The exact sum of all values, which can exceed 64 bits. A string with `int64=string`.
-          oneOf:
-            - type: integer
-            - type: string
-              pattern: "^-?(0|[1-9][0-9]*)$"
+          type: integer
+          x-go-type: json.Number
+          x-tally-int64-string: true
         entries:
           type: array
           maxItems: 1000
@@ -2405,15 +2441,17 @@ components:
         revision: {$ref: "#/components/schemas/Revision"}
         results:
           type: array
-          items:
-            anyOf:
-              - $ref: "#/components/schemas/Reading"
-              - $ref: "#/components/schemas/ContributorPage"
-              - $ref: "#/components/schemas/RankingPage"
-              - $ref: "#/components/schemas/Presence"
-              - $ref: "#/components/schemas/PartError"
-              - $ref: "#/components/schemas/HoldPage"
+          items: {$ref: "#/components/schemas/QueryResult"}
         version: {$ref: "#/components/schemas/Version"}
+    QueryResult:
+      description: The part at the same index decides the variant, unless the result has `error`.
+      anyOf:
+        - $ref: "#/components/schemas/Reading"
+        - $ref: "#/components/schemas/ContributorPage"
+        - $ref: "#/components/schemas/RankingPage"
+        - $ref: "#/components/schemas/Presence"
+        - $ref: "#/components/schemas/PartError"
+        - $ref: "#/components/schemas/HoldPage"
     Presence:
       type: object
       required: [group, key, user, ttl]
@@ -2472,81 +2510,124 @@ components:
         A change of one key, even if its value stayed the same. Or a `reset`: the state of the group at a revision, which
         replaces everything that the client knew of it.
       oneOf:
-        - type: object
-          required: [revision, type, group, key, value, timeMs]
-          properties:
-            revision: {$ref: "#/components/schemas/Revision"}
-            type: {type: string, const: set}
-            group: {$ref: "#/components/schemas/GroupID"}
-            key: {$ref: "#/components/schemas/Key"}
-            value: {$ref: "#/components/schemas/Value"}
-            user: {$ref: "#/components/schemas/EventUser"}
-            timeMs: {$ref: "#/components/schemas/TimeMs"}
-        - type: object
-          required: [revision, type, group, key, value, delta, timeMs]
-          properties:
-            revision: {$ref: "#/components/schemas/Revision"}
-            type: {type: string, enum: [increase, decrease]}
-            group: {$ref: "#/components/schemas/GroupID"}
-            key: {$ref: "#/components/schemas/Key"}
-            value: {$ref: "#/components/schemas/Value"}
-            delta:
-              description: By how much the counter was to change, or with `clamp` how much of that was applied.
-              $ref: "#/components/schemas/Value"
-            hold:
-              description: The hold that has changed the counter, or whose change was undone.
-              type: string
-            contributor:
-              description: The user whose contribution has changed the counter, if the caller may see contributors.
-              $ref: "#/components/schemas/User"
-            user: {$ref: "#/components/schemas/EventUser"}
-            timeMs: {$ref: "#/components/schemas/TimeMs"}
-        - type: object
-          required: [revision, type, group, key, timeMs]
-          properties:
-            revision: {$ref: "#/components/schemas/Revision"}
-            type: {type: string, const: delete}
-            group: {$ref: "#/components/schemas/GroupID"}
-            key: {$ref: "#/components/schemas/Key"}
-            expired:
-              description: The counter was deleted because its time was up.
-              type: boolean
-            user: {$ref: "#/components/schemas/EventUser"}
-            timeMs: {$ref: "#/components/schemas/TimeMs"}
-        - type: object
-          description: A hold was confirmed. The counter does not change. Only with `confirms=true`.
-          required: [revision, type, group, key, value, amount, timeMs]
-          properties:
-            revision: {$ref: "#/components/schemas/Revision"}
-            type: {type: string, const: confirm}
-            group: {$ref: "#/components/schemas/GroupID"}
-            key: {$ref: "#/components/schemas/Key"}
-            value: {$ref: "#/components/schemas/Value"}
-            amount:
-              description: The change of the hold that stays, negative for a decrease.
-              $ref: "#/components/schemas/Value"
-            hold: {type: string}
-            user: {$ref: "#/components/schemas/EventUser"}
-            timeMs: {$ref: "#/components/schemas/TimeMs"}
-        - type: object
-          required: [type, group, revision, counters]
-          properties:
-            type: {type: string, const: reset}
-            group: {$ref: "#/components/schemas/GroupID"}
-            revision: {$ref: "#/components/schemas/Revision"}
-            counters:
-              description: All counters of the group, or those of the keys that are watched.
-              $ref: "#/components/schemas/Counters"
-        - type: object
-          description: A batch has recorded an ID. Its changes follow, with the same revision. Only with `once=true`.
-          required: [revision, type, group, id, timeMs]
-          properties:
-            revision: {$ref: "#/components/schemas/Revision"}
-            type: {type: string, const: once}
-            group: {$ref: "#/components/schemas/GroupID"}
-            id: {type: string}
-            user: {$ref: "#/components/schemas/EventUser"}
-            timeMs: {$ref: "#/components/schemas/TimeMs"}
+        - $ref: "#/components/schemas/SetEvent"
+        - $ref: "#/components/schemas/IncreaseEvent"
+        - $ref: "#/components/schemas/DecreaseEvent"
+        - $ref: "#/components/schemas/DeleteEvent"
+        - $ref: "#/components/schemas/ConfirmEvent"
+        - $ref: "#/components/schemas/ResetEvent"
+        - $ref: "#/components/schemas/OnceEvent"
+      discriminator:
+        propertyName: type
+        mapping:
+          set: "#/components/schemas/SetEvent"
+          increase: "#/components/schemas/IncreaseEvent"
+          decrease: "#/components/schemas/DecreaseEvent"
+          delete: "#/components/schemas/DeleteEvent"
+          confirm: "#/components/schemas/ConfirmEvent"
+          reset: "#/components/schemas/ResetEvent"
+          once: "#/components/schemas/OnceEvent"
+    SetEvent:
+      type: object
+      required: [revision, type, group, key, value, timeMs]
+      properties:
+        revision: {$ref: "#/components/schemas/Revision"}
+        type: {type: string, const: set}
+        group: {$ref: "#/components/schemas/GroupID"}
+        key: {$ref: "#/components/schemas/Key"}
+        value: {$ref: "#/components/schemas/Value"}
+        user: {$ref: "#/components/schemas/EventUser"}
+        timeMs: {$ref: "#/components/schemas/TimeMs"}
+    IncreaseEvent:
+      type: object
+      required: [revision, type, group, key, value, delta, timeMs]
+      properties:
+        revision: {$ref: "#/components/schemas/Revision"}
+        type: {type: string, const: increase}
+        group: {$ref: "#/components/schemas/GroupID"}
+        key: {$ref: "#/components/schemas/Key"}
+        value: {$ref: "#/components/schemas/Value"}
+        delta:
+          description: By how much the counter was to change, or with `clamp` how much of that was applied.
+          $ref: "#/components/schemas/Value"
+        hold:
+          description: The hold that has changed the counter, or whose change was undone.
+          type: string
+        contributor:
+          description: The user whose contribution has changed the counter, if the caller may see contributors.
+          $ref: "#/components/schemas/User"
+        user: {$ref: "#/components/schemas/EventUser"}
+        timeMs: {$ref: "#/components/schemas/TimeMs"}
+    DecreaseEvent:
+      type: object
+      required: [revision, type, group, key, value, delta, timeMs]
+      properties:
+        revision: {$ref: "#/components/schemas/Revision"}
+        type: {type: string, const: decrease}
+        group: {$ref: "#/components/schemas/GroupID"}
+        key: {$ref: "#/components/schemas/Key"}
+        value: {$ref: "#/components/schemas/Value"}
+        delta:
+          description: By how much the counter was to change, or with `clamp` how much of that was applied.
+          $ref: "#/components/schemas/Value"
+        hold:
+          description: The hold that has changed the counter, or whose change was undone.
+          type: string
+        contributor:
+          description: The user whose contribution has changed the counter, if the caller may see contributors.
+          $ref: "#/components/schemas/User"
+        user: {$ref: "#/components/schemas/EventUser"}
+        timeMs: {$ref: "#/components/schemas/TimeMs"}
+    DeleteEvent:
+      type: object
+      required: [revision, type, group, key, timeMs]
+      properties:
+        revision: {$ref: "#/components/schemas/Revision"}
+        type: {type: string, const: delete}
+        group: {$ref: "#/components/schemas/GroupID"}
+        key: {$ref: "#/components/schemas/Key"}
+        expired:
+          description: The counter was deleted because its time was up.
+          type: boolean
+        user: {$ref: "#/components/schemas/EventUser"}
+        timeMs: {$ref: "#/components/schemas/TimeMs"}
+    ConfirmEvent:
+      type: object
+      description: A hold was confirmed. The counter does not change. Only with `confirms=true`.
+      required: [revision, type, group, key, value, amount, timeMs]
+      properties:
+        revision: {$ref: "#/components/schemas/Revision"}
+        type: {type: string, const: confirm}
+        group: {$ref: "#/components/schemas/GroupID"}
+        key: {$ref: "#/components/schemas/Key"}
+        value: {$ref: "#/components/schemas/Value"}
+        amount:
+          description: The change of the hold that stays, negative for a decrease.
+          $ref: "#/components/schemas/Value"
+        hold: {type: string}
+        user: {$ref: "#/components/schemas/EventUser"}
+        timeMs: {$ref: "#/components/schemas/TimeMs"}
+    ResetEvent:
+      type: object
+      required: [type, group, revision, counters]
+      properties:
+        type: {type: string, const: reset}
+        group: {$ref: "#/components/schemas/GroupID"}
+        revision: {$ref: "#/components/schemas/Revision"}
+        counters:
+          description: All counters of the group, or those of the keys that are watched.
+          $ref: "#/components/schemas/Counters"
+    OnceEvent:
+      type: object
+      description: A batch has recorded an ID. Its changes follow, with the same revision. Only with `once=true`.
+      required: [revision, type, group, id, timeMs]
+      properties:
+        revision: {$ref: "#/components/schemas/Revision"}
+        type: {type: string, const: once}
+        group: {$ref: "#/components/schemas/GroupID"}
+        id: {type: string}
+        user: {$ref: "#/components/schemas/EventUser"}
+        timeMs: {$ref: "#/components/schemas/TimeMs"}
     EventUser:
       description: The user who made the change, absent for anonymous callers.
       type: string
@@ -2557,147 +2638,251 @@ components:
       format: int64
     Operation:
       oneOf:
-        - type: object
-          additionalProperties: false
-          required: [op, group, counters]
-          properties:
-            op: {type: string, enum: [set, increase, decrease]}
-            group: {$ref: "#/components/schemas/GroupID"}
-            counters: {$ref: "#/components/schemas/Counters"}
-            min: {$ref: "#/components/schemas/Min"}
-            max: {$ref: "#/components/schemas/Max"}
-            clamp: {$ref: "#/components/schemas/Clamp"}
-            ttl: {$ref: "#/components/schemas/TTL"}
-            ttlIfNone: {$ref: "#/components/schemas/TTLIfNone"}
-            hold: {$ref: "#/components/schemas/HoldID"}
-            existing: {$ref: "#/components/schemas/Existing"}
-            keep: {$ref: "#/components/schemas/Keep"}
-        - type: object
-          description: Delete the keys, or with `all` every counter of the group.
-          additionalProperties: false
-          required: [op, group]
-          properties:
-            op: {type: string, const: delete}
-            group: {$ref: "#/components/schemas/GroupID"}
-            keys: {$ref: "#/components/schemas/Keys"}
-            all: {type: boolean}
-        - type: object
-          description: End a hold, and keep its change (`confirm`) or undo it (`release`).
-          additionalProperties: false
-          required: [op, group, hold]
-          properties:
-            op: {type: string, enum: [confirm, release]}
-            group: {$ref: "#/components/schemas/GroupID"}
-            hold: {$ref: "#/components/schemas/HoldID"}
-            counters: {$ref: "#/components/schemas/Used"}
-        - type: object
-          description: Set or increase a user's contributions. The options are as in ContributionBody.
-          additionalProperties: false
-          required: [op, group, user, counters]
-          properties:
-            op: {type: string, enum: [contribute, increase-contribution]}
-            group: {$ref: "#/components/schemas/GroupID"}
-            user: {$ref: "#/components/schemas/User"}
-            counters: {$ref: "#/components/schemas/Counters"}
-            min: {$ref: "#/components/schemas/Min"}
-            max: {$ref: "#/components/schemas/Max"}
-            clamp: {$ref: "#/components/schemas/Clamp"}
-            ttl: {$ref: "#/components/schemas/TTL"}
-            ttlIfNone: {$ref: "#/components/schemas/TTLIfNone"}
-            exclusive: {$ref: "#/components/schemas/Exclusive"}
-            tiebreak:
-              description: Among the contributions that reach equal values in this batch, the smaller tiebreak is ranked first. It needs cluster level 5.
-              type: integer
-              minimum: 0
-              maximum: 1000
-            existing: {$ref: "#/components/schemas/Existing"}
-            keep: {$ref: "#/components/schemas/Keep"}
-        - type: object
-          description: Remove a user's contributions.
-          additionalProperties: false
-          required: [op, group, user, keys]
-          properties:
-            op: {type: string, const: withdraw}
-            group: {$ref: "#/components/schemas/GroupID"}
-            user: {$ref: "#/components/schemas/User"}
-            keys: {$ref: "#/components/schemas/Keys"}
-        - type: object
-          description: >-
-            Apply the batch once for an ID. If the group has seen the ID within its `ttl`, the batch changes
-            nothing and gets `already_applied`. Only a batch that is applied records the ID. It needs cluster level 6.
-          additionalProperties: false
-          required: [op, group, id, ttl]
-          properties:
-            op: {type: string, const: once}
-            group: {$ref: "#/components/schemas/GroupID"}
-            id: {type: string, minLength: 1, maxLength: 256}
-            ttl:
-              description: How long the ID is remembered, as a duration such as `72h` or a time in RFC 3339.
-              type: string
-        - type: object
-          description: >-
-            A condition. The `counters` must have these values, or the counters in `keys`, or `all` that the group has,
-            must lie within `min` and `max`. With `user`, that user's contributions are tested. What is missing counts
-            as 0. It sees the earlier operations. If it fails, the batch changes nothing and gets `condition_failed`.
-            It needs the permission to read what it tests, and cluster level 7.
-          additionalProperties: false
-          required: [op, group]
-          properties:
-            op: {type: string, const: require}
-            group: {$ref: "#/components/schemas/GroupID"}
-            counters: {$ref: "#/components/schemas/Counters"}
-            keys: {$ref: "#/components/schemas/Keys"}
-            all: {type: boolean}
-            min: {$ref: "#/components/schemas/Value"}
-            max: {$ref: "#/components/schemas/Value"}
-            user: {$ref: "#/components/schemas/User"}
-            modRevision:
-              description: The modRevision that the group must have. It is 0 for a group without counters.
-              $ref: "#/components/schemas/Revision"
+        - $ref: "#/components/schemas/SetOperation"
+        - $ref: "#/components/schemas/IncreaseOperation"
+        - $ref: "#/components/schemas/DecreaseOperation"
+        - $ref: "#/components/schemas/DeleteOperation"
+        - $ref: "#/components/schemas/ConfirmOperation"
+        - $ref: "#/components/schemas/ReleaseOperation"
+        - $ref: "#/components/schemas/ContributeOperation"
+        - $ref: "#/components/schemas/IncreaseContributionOperation"
+        - $ref: "#/components/schemas/WithdrawOperation"
+        - $ref: "#/components/schemas/OnceOperation"
+        - $ref: "#/components/schemas/RequireOperation"
+      discriminator:
+        propertyName: op
+        mapping:
+          set: "#/components/schemas/SetOperation"
+          increase: "#/components/schemas/IncreaseOperation"
+          decrease: "#/components/schemas/DecreaseOperation"
+          delete: "#/components/schemas/DeleteOperation"
+          confirm: "#/components/schemas/ConfirmOperation"
+          release: "#/components/schemas/ReleaseOperation"
+          contribute: "#/components/schemas/ContributeOperation"
+          increase-contribution: "#/components/schemas/IncreaseContributionOperation"
+          withdraw: "#/components/schemas/WithdrawOperation"
+          once: "#/components/schemas/OnceOperation"
+          require: "#/components/schemas/RequireOperation"
+    SetOperation:
+      type: object
+      additionalProperties: false
+      required: [op, group, counters]
+      properties:
+        op: {type: string, const: set}
+        group: {$ref: "#/components/schemas/GroupID"}
+        counters: {$ref: "#/components/schemas/InputCounters"}
+        ttl: {$ref: "#/components/schemas/TTL"}
+        ttlIfNone: {$ref: "#/components/schemas/TTLIfNone"}
+        existing: {$ref: "#/components/schemas/Existing"}
+        keep: {$ref: "#/components/schemas/Keep"}
+    IncreaseOperation:
+      type: object
+      additionalProperties: false
+      required: [op, group, counters]
+      properties:
+        op: {type: string, const: increase}
+        group: {$ref: "#/components/schemas/GroupID"}
+        counters: {$ref: "#/components/schemas/InputCounters"}
+        min: {$ref: "#/components/schemas/Min"}
+        max: {$ref: "#/components/schemas/Max"}
+        clamp: {$ref: "#/components/schemas/Clamp"}
+        ttl: {$ref: "#/components/schemas/TTL"}
+        ttlIfNone: {$ref: "#/components/schemas/TTLIfNone"}
+        hold: {$ref: "#/components/schemas/HoldID"}
+        existing: {$ref: "#/components/schemas/Existing"}
+    DecreaseOperation:
+      type: object
+      additionalProperties: false
+      required: [op, group, counters]
+      properties:
+        op: {type: string, const: decrease}
+        group: {$ref: "#/components/schemas/GroupID"}
+        counters: {$ref: "#/components/schemas/InputCounters"}
+        min: {$ref: "#/components/schemas/Min"}
+        max: {$ref: "#/components/schemas/Max"}
+        clamp: {$ref: "#/components/schemas/Clamp"}
+        ttl: {$ref: "#/components/schemas/TTL"}
+        ttlIfNone: {$ref: "#/components/schemas/TTLIfNone"}
+        hold: {$ref: "#/components/schemas/HoldID"}
+        existing: {$ref: "#/components/schemas/Existing"}
+    DeleteOperation:
+      type: object
+      description: Delete the keys, or with `all` every counter of the group.
+      additionalProperties: false
+      required: [op, group]
+      properties:
+        op: {type: string, const: delete}
+        group: {$ref: "#/components/schemas/GroupID"}
+        keys: {$ref: "#/components/schemas/Keys"}
+        all: {type: boolean}
+    ConfirmOperation:
+      type: object
+      description: End a hold, and keep its change.
+      additionalProperties: false
+      required: [op, group, hold]
+      properties:
+        op: {type: string, const: confirm}
+        group: {$ref: "#/components/schemas/GroupID"}
+        hold: {$ref: "#/components/schemas/HoldID"}
+        counters: {$ref: "#/components/schemas/Used"}
+    ReleaseOperation:
+      type: object
+      description: End a hold, and undo its change.
+      additionalProperties: false
+      required: [op, group, hold]
+      properties:
+        op: {type: string, const: release}
+        group: {$ref: "#/components/schemas/GroupID"}
+        hold: {$ref: "#/components/schemas/HoldID"}
+    ContributeOperation:
+      type: object
+      description: Set a user's contributions. The options are as in ContributionBody.
+      additionalProperties: false
+      required: [op, group, user, counters]
+      properties:
+        op: {type: string, const: contribute}
+        group: {$ref: "#/components/schemas/GroupID"}
+        user: {$ref: "#/components/schemas/User"}
+        counters: {$ref: "#/components/schemas/InputCounters"}
+        min: {$ref: "#/components/schemas/Min"}
+        max: {$ref: "#/components/schemas/Max"}
+        clamp: {$ref: "#/components/schemas/Clamp"}
+        ttl: {$ref: "#/components/schemas/TTL"}
+        ttlIfNone: {$ref: "#/components/schemas/TTLIfNone"}
+        exclusive: {$ref: "#/components/schemas/Exclusive"}
+        tiebreak:
+          description: Among the contributions that reach equal values in this batch, the smaller tiebreak is ranked first. It needs cluster level 5.
+          type: integer
+          minimum: 0
+          maximum: 1000
+        existing: {$ref: "#/components/schemas/Existing"}
+        keep: {$ref: "#/components/schemas/Keep"}
+    IncreaseContributionOperation:
+      type: object
+      description: Increase a user's contributions. The options are as in ContributionBody.
+      additionalProperties: false
+      required: [op, group, user, counters]
+      properties:
+        op: {type: string, const: increase-contribution}
+        group: {$ref: "#/components/schemas/GroupID"}
+        user: {$ref: "#/components/schemas/User"}
+        counters: {$ref: "#/components/schemas/InputCounters"}
+        min: {$ref: "#/components/schemas/Min"}
+        max: {$ref: "#/components/schemas/Max"}
+        clamp: {$ref: "#/components/schemas/Clamp"}
+        ttl: {$ref: "#/components/schemas/TTL"}
+        ttlIfNone: {$ref: "#/components/schemas/TTLIfNone"}
+        exclusive: {$ref: "#/components/schemas/Exclusive"}
+        tiebreak:
+          description: Among the contributions that reach equal values in this batch, the smaller tiebreak is ranked first. It needs cluster level 5.
+          type: integer
+          minimum: 0
+          maximum: 1000
+        existing: {$ref: "#/components/schemas/Existing"}
+    WithdrawOperation:
+      type: object
+      description: Remove a user's contributions.
+      additionalProperties: false
+      required: [op, group, user, keys]
+      properties:
+        op: {type: string, const: withdraw}
+        group: {$ref: "#/components/schemas/GroupID"}
+        user: {$ref: "#/components/schemas/User"}
+        keys: {$ref: "#/components/schemas/Keys"}
+    OnceOperation:
+      type: object
+      description: >-
+        Apply the batch once for an ID. If the group has seen the ID within its `ttl`, the batch changes
+        nothing and gets `already_applied`. Only a batch that is applied records the ID. It needs cluster level 6.
+      additionalProperties: false
+      required: [op, group, id, ttl]
+      properties:
+        op: {type: string, const: once}
+        group: {$ref: "#/components/schemas/GroupID"}
+        id: {type: string, minLength: 1, maxLength: 256}
+        ttl:
+          description: How long the ID is remembered, as a duration such as `72h` or a time in RFC 3339.
+          type: string
+    RequireOperation:
+      type: object
+      description: >-
+        A condition. The `counters` must have these values, or the counters in `keys`, or `all` that the group has,
+        must lie within `min` and `max`. With `user`, that user's contributions are tested. What is missing counts
+        as 0. It sees the earlier operations. If it fails, the batch changes nothing and gets `condition_failed`.
+        It needs the permission to read what it tests, and cluster level 7.
+      additionalProperties: false
+      required: [op, group]
+      properties:
+        op: {type: string, const: require}
+        group: {$ref: "#/components/schemas/GroupID"}
+        counters: {$ref: "#/components/schemas/InputCounters"}
+        keys: {$ref: "#/components/schemas/Keys"}
+        all: {type: boolean}
+        min: {$ref: "#/components/schemas/InputValue"}
+        max: {$ref: "#/components/schemas/InputValue"}
+        user: {$ref: "#/components/schemas/User"}
+        modRevision:
+          description: The modRevision that the group must have. It is 0 for a group without counters.
+          $ref: "#/components/schemas/Revision"
     OperationResult:
+      description: The operation at the same index decides the variant.
       oneOf:
-        - type: object
-          required: [group, counters]
-          properties:
-            group: {$ref: "#/components/schemas/GroupID"}
-            counters: {$ref: "#/components/schemas/Counters"}
-            applied: {$ref: "#/components/schemas/Applied"}
-            changed: {$ref: "#/components/schemas/Changed"}
-            expires: {$ref: "#/components/schemas/Expires"}
-        - type: object
-          required: [group, deleted]
-          properties:
-            group: {$ref: "#/components/schemas/GroupID"}
-            deleted: {$ref: "#/components/schemas/Keys"}
-        - type: object
-          description: The result of `once`.
-          required: [group, id]
-          properties:
-            group: {$ref: "#/components/schemas/GroupID"}
-            id: {type: string}
-        - type: object
-          required: [group, endedHolds]
-          properties:
-            group: {$ref: "#/components/schemas/GroupID"}
-            endedHolds: {$ref: "#/components/schemas/EndedHolds"}
-        - type: object
-          required: [group, deletedCount]
-          properties:
-            group: {$ref: "#/components/schemas/GroupID"}
-            deletedCount: {$ref: "#/components/schemas/DeletedCount"}
-        - type: object
-          required: [group, user, contributions]
-          properties:
-            group: {$ref: "#/components/schemas/GroupID"}
-            user: {$ref: "#/components/schemas/User"}
-            contributions: {$ref: "#/components/schemas/Contributions"}
-            changed: {$ref: "#/components/schemas/Changed"}
-        - type: object
-          description: The result of `require`.
-          required: [group, met]
-          properties:
-            group: {$ref: "#/components/schemas/GroupID"}
-            met: {description: Always true., type: boolean}
+        - $ref: "#/components/schemas/CountersResult"
+        - $ref: "#/components/schemas/DeleteResult"
+        - $ref: "#/components/schemas/OnceResult"
+        - $ref: "#/components/schemas/EndOfHoldResult"
+        - $ref: "#/components/schemas/DeleteAllResult"
+        - $ref: "#/components/schemas/ContributionsResult"
+        - $ref: "#/components/schemas/RequireResult"
+    CountersResult:
+      type: object
+      required: [group, counters]
+      properties:
+        group: {$ref: "#/components/schemas/GroupID"}
+        counters: {$ref: "#/components/schemas/Counters"}
+        applied: {$ref: "#/components/schemas/Applied"}
+        changed: {$ref: "#/components/schemas/Changed"}
+        expires: {$ref: "#/components/schemas/Expires"}
+    DeleteResult:
+      type: object
+      required: [group, deleted]
+      properties:
+        group: {$ref: "#/components/schemas/GroupID"}
+        deleted: {$ref: "#/components/schemas/Keys"}
+    OnceResult:
+      type: object
+      description: The result of `once`.
+      required: [group, id]
+      properties:
+        group: {$ref: "#/components/schemas/GroupID"}
+        id: {type: string}
+    EndOfHoldResult:
+      type: object
+      required: [group, endedHolds]
+      properties:
+        group: {$ref: "#/components/schemas/GroupID"}
+        endedHolds: {$ref: "#/components/schemas/EndedHolds"}
+    DeleteAllResult:
+      type: object
+      required: [group, deletedCount]
+      properties:
+        group: {$ref: "#/components/schemas/GroupID"}
+        deletedCount: {$ref: "#/components/schemas/DeletedCount"}
+    ContributionsResult:
+      type: object
+      required: [group, user, contributions]
+      properties:
+        group: {$ref: "#/components/schemas/GroupID"}
+        user: {$ref: "#/components/schemas/User"}
+        contributions: {$ref: "#/components/schemas/Contributions"}
+        changed: {$ref: "#/components/schemas/Changed"}
+    RequireResult:
+      type: object
+      description: The result of `require`.
+      required: [group, met]
+      properties:
+        group: {$ref: "#/components/schemas/GroupID"}
+        met: {description: Always true., type: boolean}
     Leader:
       type: object
       required: [id]

@@ -24,6 +24,7 @@ import (
 	"tally/docs"
 	"tally/httpapi"
 	"tally/internal/backend"
+	"tally/internal/testkit/apidoc"
 	"tally/internal/textfile"
 	"tally/service"
 	"tally/watch"
@@ -123,7 +124,7 @@ func (a *api) send(r *http.Request, body string) reply {
 
 // description returns docs/openapi.yaml, which is loaded once.
 var description = sync.OnceValues(func() (*openapi3.T, error) {
-	doc, err := openapi3.NewLoader().LoadFromData([]byte(docs.OpenAPI))
+	doc, err := apidoc.Load([]byte(docs.OpenAPI))
 	if err != nil {
 		return nil, err
 	}

@@ -88,9 +88,25 @@ func TestKindsAreDescribed(t *testing.T) {
 	if got := describedWords(doc, "Operation", "op"); !slices.Equal(got, counter.KindWords()) {
 		t.Errorf("the schema Operation has %v, want %v", got, counter.KindWords())
 	}
-	want = slices.Insert(want, slices.Index(want, "once"), "reset") // generated clients number the variants
+	want = slices.Insert(want, slices.Index(want, "once"), "reset")
 	if got := describedWords(doc, "Event", "type"); !slices.Equal(got, want) {
 		t.Errorf("the schema Event has %v, want %v", got, want)
+	}
+}
+
+func TestOptionsAreDescribedForTheirKinds(t *testing.T) {
+	doc, err := description()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, variant := range doc.Components.Schemas["Operation"].Value.OneOf {
+		fields := variant.Value.Properties
+		kind, _ := counter.ParseKind(fmt.Sprint(fields["op"].Value.Const))
+		for _, option := range counter.Kind(0).Options() {
+			if described, taken := fields[option] != nil, slices.Contains(kind.Options(), option); described != taken {
+				t.Errorf("%s has %q: %t, want %t", variant.Ref, option, described, taken)
+			}
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package httpapi_test
 
 import (
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"regexp"
@@ -27,7 +28,39 @@ func TestRepliesSuitGeneratedClients(t *testing.T) {
 		if s.Type.Is("integer") && large.MatchString(at) && s.Format != "int64" {
 			t.Errorf("%s lacks format: int64", at)
 		}
+		for i, variant := range slices.Concat(s.OneOf, s.AnyOf) {
+			if variant.Ref == "" {
+				t.Errorf("variant %d of %s has no name; move it to the components", i, at)
+			}
+		}
 	})
+	for _, item := range doc.Paths.Map() {
+		for _, operation := range item.Operations() {
+			for _, response := range operation.Responses.Map() {
+				if content := response.Value.Content; content["application/json"] != nil && len(content) > 1 {
+					t.Errorf("%s has media types besides JSON; move them to x-tally-other-content", operation.OperationID)
+				}
+			}
+		}
+	}
+}
+
+// TestVariantsHaveDiscriminators checks that each variant has one value of its own, which generated
+// clients fill in.
+func TestVariantsHaveDiscriminators(t *testing.T) {
+	doc, err := description()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"Operation", "Event"} {
+		union := doc.Components.Schemas[name].Value
+		for _, variant := range union.OneOf {
+			word := fmt.Sprint(variant.Value.Properties[union.Discriminator.PropertyName].Value.Const)
+			if got := union.Discriminator.Mapping[word].Ref; got == "" || got != variant.Ref {
+				t.Errorf("%s maps %s to %q, want %q", name, word, got, variant.Ref)
+			}
+		}
+	}
 }
 
 func TestUndescribedFieldsAreNoticed(t *testing.T) {

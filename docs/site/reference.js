@@ -75,9 +75,9 @@ function operationBlocks(api, route, method) {
     .map((p) => schemaItem(`\`${p.name}\` (${p.in}${p.required ? ', required' : ''})`, p.schema, p.description))
   const body = operation.requestBody && resolve(operation.requestBody)
   const responses = Object.entries(operation.responses).map(([status, node]) => {
-    const { description, content, headers = {} } = resolve(node)
+    const { description, content, 'x-tally-other-content': otherContent, headers = {} } = resolve(node)
     const names = Object.keys(headers).map((name) => `\`${name}\``).join(', ')
-    return nested(`${status}: ${oneLine(description)}`, [...contentItems(content), ...names ? [`Headers: ${names}`] : []])
+    return nested(`${status}: ${oneLine(description)}`, [...contentItems({ ...content, ...otherContent }), ...names ? [`Headers: ${names}`] : []])
   })
   return [
     `\`${method.toUpperCase()} ${route}\`${role ? ` (role: ${role})` : ''}`,

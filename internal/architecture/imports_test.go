@@ -93,6 +93,7 @@ func rules() []rule {
 		{"internal/readyz", ""},
 		{"internal/launch", "internal/readyz"},
 		{"internal/testkit/admissiontest", "internal/admission"},
+		{"internal/testkit/apidoc", "modules"},
 		{"internal/testkit/await", ""},
 		{"internal/testkit/s3test", ""},
 		{"internal/testkit/need", ""},

@@ -5,12 +5,15 @@ package compatibility
 import (
 	"fmt"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/getkin/kin-openapi/openapi3"
+
+	"tally/internal/testkit/apidoc"
 )
 
 func TestOpenAPI(t *testing.T) {
@@ -61,7 +64,11 @@ type description struct {
 }
 
 func describe(t *testing.T, tree string) *description {
-	doc, err := openapi3.NewLoader().LoadFromFile(filepath.Join(tree, "docs/openapi.yaml"))
+	text, err := os.ReadFile(filepath.Join(tree, "docs/openapi.yaml"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	doc, err := apidoc.Load(text)
 	if err != nil {
 		t.Fatal(err)
 	}
