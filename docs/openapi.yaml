@@ -3012,6 +3012,9 @@ components:
                   overloadRate: {description: Requests refused per second throughout the last 30 seconds., type: number}
                   watchersSkipped: {description: Watchers have just skipped events for lack of CPU., type: boolean}
                   memoryFull: {description: Connections were just refused for lack of memory., type: boolean}
+                  certificate: {description: "The certificate that expires first, if its renewal is due: `peer`, `CA` or `HTTP`.", type: string}
+                  certificateSeconds: {description: The time that it has left; negative after its expiry., type: number}
+                  restarts: {description: "Restarts within the last 30 minutes, if more than two. At most 10.", type: integer}
         findings:
           description: What is wrong with the cluster, critical findings first. Nodes of 0.13.0 leave it out.
           type: array
