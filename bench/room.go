@@ -87,7 +87,7 @@ func subscribeBy(newDoor func(dialer, minter) door) surge.Subscribe {
 			return token
 		}
 		dial := func(ctx context.Context, viewer, _ int) (net.Conn, *net.TCPConn, error) {
-			return dialViewer(ctx, offer.SourceOf(viewer), callers.Addrs[viewer%len(callers.Addrs)], true)
+			return dialViewer(ctx, offer.SourceOf(viewer), callers.Addrs[viewer%len(callers.Addrs)], callers.CAFile != "")
 		}
 		c, err := gather(ctx, callers.Viewers, newDoor(dial, token), func(int64) {})
 		return roomAudience{c}, err

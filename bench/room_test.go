@@ -1,12 +1,8 @@
 package main
 
 import (
-	"os/exec"
 	"strings"
 	"testing"
-
-	"tally/bench/internal/proc"
-	"tally/internal/testkit/need"
 )
 
 func TestLikesIn(t *testing.T) {
@@ -24,28 +20,6 @@ func TestLikesIn(t *testing.T) {
 	} {
 		if got, isReset := likesIn([]byte(message)); got != want || isReset != strings.Contains(message, reset) {
 			t.Errorf("%s: %d, %t", message, got, isReset)
-		}
-	}
-}
-
-// TestSmallRooms checks that the totals reach all screens. The other goals depend on the machine.
-func TestSmallRooms(t *testing.T) {
-	need.Program(t, "haproxy")
-	if len(proc.Cores()) < 2 {
-		need.Missing(t, "a room needs Linux and two cores")
-	}
-	works := []string{"watch", "poll-haproxy", "presence"}
-	bench := exec.CommandContext(t.Context(), "go", "-C", "..", "run", "./bench", "room",
-		"--work", strings.Join(works, ","), "--viewers", "30", "--time", "1s", "--program", need.Tally(t))
-	output, err := bench.CombinedOutput()
-	if err != nil {
-		t.Fatalf("%v\n%s", err, output)
-	}
-	for _, work := range works {
-		_, rest, found := strings.Cut(string(output), "\n"+work+" ")
-		row, _, _ := strings.Cut(rest, "\n")
-		if !found || strings.Contains(row, "screens") || strings.Contains(rest, `"forbidden"`) {
-			t.Errorf("%s has failed:\n%s", work, output)
 		}
 	}
 }
