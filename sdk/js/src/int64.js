@@ -1,7 +1,7 @@
 // Counters are signed 64-bit integers, but JavaScript numbers are exact only up to 2^53. In JSON
 // they are decimal strings. In this package they are numbers if those are exact, otherwise
 // bigints. Old engines have no BigInt, so only this file names it, and no file has a literal like 0n.
-/* global BigInt */
+/* eslint-disable no-restricted-globals */
 
 import { TallyError } from './errors.js'
 

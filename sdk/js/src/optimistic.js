@@ -1,8 +1,11 @@
 // What the hooks and the elements display. Those that show the same part share one store, and the
 // client combines the live queries of all stores.
 
+import { ZERO, toExact } from './int64.js'
 import { QUEUED, SETTLED, amountOf } from './pagequeue/queued.js'
 import { CLICK } from './names.js'
+import { monotonicMs } from './platform.js'
+import { hasOwn } from './portable.js'
 import { Unseen } from './unseen.js'
 
 /**
@@ -84,7 +87,7 @@ export class Stores {
     this.#open.set(name, entry)
     entry.holders++
     // Strict mode, and a component that moves, subscribe again at once. They keep the store.
-    const release = () => queueMicrotask(() => {
+    const release = () => void Promise.resolve().then(() => {
       if (--entry.holders > 0) return
       this.#open.delete(name)
       entry.store.close()
@@ -234,7 +237,7 @@ class Store {
     const result = await this.#tally.query([this.#part]).then(({ results }) => results[0], (error) => ({ error }))
     if (result.error || term !== this.#term || user !== this.#tally.user || result.revision < this.state.result?.revision) return
     this.#floor = result.revision
-    this.#floorEndMs = performance.now() + FLOOR_MS
+    this.#floorEndMs = monotonicMs() + FLOOR_MS
     this.#update({ result })
   }
 
@@ -260,7 +263,7 @@ class Store {
   /** @param {any} result */
   #take(result) {
     if (result.error) return this.#update({ error: result.error })
-    if (result.revision < this.#floor && performance.now() < this.#floorEndMs) return this.#update({ error: undefined })
+    if (result.revision < this.#floor && monotonicMs() < this.#floorEndMs) return this.#update({ error: undefined })
     this.#floor = 0
     this.#update({ result, error: undefined, refusal: this.#refusalAt(result) })
   }
@@ -270,7 +273,7 @@ class Store {
     const { refusal } = this.state
     if (this.#doubted === undefined || this.#queued !== undefined || !result) return refusal
     const { keys: [key] } = /** @type {{group: string, keys: string[]}} */ (this.#part)
-    return BigInt(result.contributions?.[key]?.value ?? 0) === BigInt(this.#doubted) ? undefined : refusal
+    return toExact(result.contributions?.[key]?.value ?? 0) === toExact(this.#doubted) ? undefined : refusal
   }
 
   /**
@@ -305,8 +308,8 @@ class Store {
     if (change.result) this.#creditIncreases(change.result)
     const next = { ...this.state, ...change }
     // A contribution that is being set may replace the increases of it.
-    const ownAdded = next.wanted === undefined ? this.#increases?.own.sum ?? 0n : 0n
-    this.state = { ...next, ownAdded, added: ownAdded + (this.#increases?.plain.sum ?? 0n) }
+    const ownAdded = next.wanted === undefined ? this.#increases?.own.sum ?? ZERO : ZERO
+    this.state = { ...next, ownAdded, added: ownAdded + (this.#increases?.plain.sum ?? ZERO) }
     for (const listener of this.listeners) listener()
   }
 
@@ -314,8 +317,8 @@ class Store {
   #creditIncreases({ counters, contributions }) {
     if (!this.#increases) return
     const { keys: [key] } = /** @type {{group: string, keys: string[]}} */ (this.#part)
-    const own = BigInt(contributions?.[key]?.value ?? 0)
+    const own = toExact(contributions?.[key]?.value ?? 0)
     this.#increases.own.takeValue(own)
-    this.#increases.plain.takeValue(BigInt(Object.hasOwn(counters, key) ? counters[key] : 0) - own)
+    this.#increases.plain.takeValue(toExact(hasOwn(counters, key) ? counters[key] : 0) - own)
   }
 }

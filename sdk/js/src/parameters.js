@@ -71,7 +71,7 @@ export function pathWith(template, names) {
 
 /**
  * @param {string} path with or without a query
- * @param {string | URLSearchParams} query
+ * @param {string} query
  */
 export function withQuery(path, query) {
   return `${path}${path.includes('?') ? '&' : '?'}${query}`

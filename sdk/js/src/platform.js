@@ -3,7 +3,17 @@
 //
 // Globals are looked up at each use, because programs install polyfills and fake clocks late.
 
-export { globalFetch, inNextServer, inPage, inWorkers, isHidden, newAsyncContext } from './runtime.js'
+export { globalFetch, inNextServer, inWorkers, newAsyncContext } from './runtime.js'
+
+/** Reports whether the client runs in a web page. */
+export function inPage() {
+  return typeof document === 'object'
+}
+
+/** Reports whether the client's page is hidden. A phone may then stop it without any further event. */
+export function isHidden() {
+  return inPage() && document.hidden
+}
 
 /**
  * Listens to an event of the page, if there is one.

@@ -1,14 +1,4 @@
-// What the client must know about the program that it runs in.
-
-/** Reports whether the client runs in a web page. */
-export function inPage() {
-  return typeof document === 'object'
-}
-
-/** Reports whether the client's page is hidden. A phone may then stop it without any further event. */
-export function isHidden() {
-  return inPage() && document.hidden
-}
+// The part of platform.js for servers: Node.js, Deno, Bun, Next.js and Cloudflare Workers.
 
 /**
  * Reports whether the client runs in Cloudflare Workers. A request's timers and connections end with
@@ -22,8 +12,6 @@ export function inWorkers() {
 export function inNextServer() {
   return Symbol.for('next-patch') in globalThis || '__nextPatched' in (globalThis.fetch ?? {})
 }
-
-export { isNextInterruption } from './errors.js'
 
 /** @typedef {import('./transport/endpoints.js').Fetch} Fetch */
 

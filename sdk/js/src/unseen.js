@@ -4,6 +4,8 @@
 // is credited to the increases that were sent. If it was somebody else's, the sum is too low until
 // the user's own rise arrives. That is better than showing a click twice.
 
+import { ZERO } from './int64.js'
+
 /** @typedef {import('./pagequeue/queued.js').Change} Change */
 
 // How long the stream gets to bring an increase that has left the queue. Then a read decides.
@@ -34,7 +36,7 @@ export class Unseen {
   }
 
   get sum() {
-    return [...this.#rests.values()].reduce((sum, rest) => sum + rest, 0n)
+    return [...this.#rests.values()].reduce((sum, rest) => sum + rest, ZERO)
   }
 
   /** @param {Change[]} changes all that the queue has now */
@@ -49,7 +51,7 @@ export class Unseen {
       if (!unsent && this.#rests.has(change)) continue
       // The value can arrive before the page knows its user, and have what an earlier page has sent.
       const mayBeIncluded = !unsent && madeMs < this.#valueMs
-      this.#rests.set(change, mayBeIncluded ? 0n : this.#amountOf(change))
+      this.#rests.set(change, mayBeIncluded ? ZERO : this.#amountOf(change))
     }
     this.#drop(left.filter((change) => change.item.unsent || !this.#lacks(change)))
     if (left.some(this.#lacks)) setTimeout(() => this.#settle(left), STREAM_MS)
@@ -59,7 +61,7 @@ export class Unseen {
   /** @param {bigint} value if it is the first, it is taken to have all increases that were sent */
   takeValue(value) {
     if (this.#value !== undefined) this.#credit(value - this.#value)
-    else for (const change of this.#rests.keys()) if (!change.item.unsent) this.#rests.set(change, 0n)
+    else for (const change of this.#rests.keys()) if (!change.item.unsent) this.#rests.set(change, ZERO)
     this.#value = value
     this.#valueMs = Date.now()
   }
@@ -107,6 +109,6 @@ export class Unseen {
 
 /** @type {(a: bigint, b: bigint) => bigint} returns the one that is nearer to 0, or 0 if their signs differ */
 function overlap(a, b) {
-  if (a * b <= 0) return 0n
+  if (a * b <= 0) return ZERO
   return a * a < b * b ? a : b
 }

@@ -871,11 +871,11 @@ export interface TallyError extends Error {
   code: number
   /**
    * An error code of docs/reference/errors.md, or `not_ready`, `unreachable`, `timeout`, `aborted`,
-   * `invalid_user`.
+   * `invalid_user`, `needs_bigint`.
    */
   reason: string
   /**
-   * Whether the call has certainly changed nothing. False for `outcome_unknown`, for
+   * Whether the call has certainly changed nothing. False for `outcome_unknown` and `needs_bigint`, for
    * `idempotency_key_expired` if a retry came too late, and for `not_ready` if the call was given
    * an `idempotencyKey`.
    */

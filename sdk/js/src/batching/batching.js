@@ -1,4 +1,4 @@
-import { inNextServer, inPage, inWorkers } from '../runtime.js'
+import { inNextServer, inPage, inWorkers } from '../platform.js'
 import { Dispatcher } from './dispatcher.js'
 import { provesIdentity } from './proof.js'
 import { Reads } from './reads.js'

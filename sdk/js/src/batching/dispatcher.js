@@ -1,6 +1,6 @@
 import { TallyError } from '../errors.js'
-import { newAsyncContext } from '../runtime.js'
 import { sendAlone } from '../calls/attempt.js'
+import { newAsyncContext } from '../platform.js'
 import { Backlog } from './backlog.js'
 import { Cap } from './cap.js'
 import { Sharing } from './sharing.js'

@@ -2,11 +2,13 @@
 // user's calls need to be combined to stay within the rate limit. A node's refusal has a hash of the
 // credentials that it received, which proves for that one call that they were the client's own.
 
+import { sha256 } from '../platform.js'
+
 /** @typedef {import('../identity/credentials.js').Identity} Identity */
 
 const HASH_BYTES = 16
 
-/** @type {WeakMap<Identity, Promise<string>>} */
+/** @type {WeakMap<Identity, Promise<string | undefined>>} */
 const hashes = new WeakMap()
 
 /**
@@ -16,7 +18,7 @@ const hashes = new WeakMap()
  * @param {Identity} identity
  */
 export async function provesIdentity({ credentialsHash }, identity) {
-  if (credentialsHash === undefined || !globalThis.crypto?.subtle) return false
+  if (credentialsHash === undefined) return false
   if (!hashes.has(identity)) hashes.set(identity, hashOf(identity))
   return credentialsHash === await hashes.get(identity)
 }
@@ -24,6 +26,6 @@ export async function provesIdentity({ credentialsHash }, identity) {
 /** @param {Identity} identity */
 async function hashOf({ headers }) {
   const text = `${headers.Authorization ?? ''}\n${headers['X-Tally-User'] ?? ''}`
-  const digest = await crypto.subtle.digest('SHA-256', new TextEncoder().encode(text))
-  return Array.from(new Uint8Array(digest, 0, HASH_BYTES), (byte) => byte.toString(16).padStart(2, '0')).join('')
+  const digest = await sha256(text)
+  return digest && Array.from(new Uint8Array(digest, 0, HASH_BYTES), (byte) => byte.toString(16).padStart(2, '0')).join('')
 }

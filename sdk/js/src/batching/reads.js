@@ -1,8 +1,8 @@
-import { TallyError, givenUp } from '../errors.js'
+import { TallyError, givenUp, isNextInterruption } from '../errors.js'
 import { TIMEOUT_MAX_MS } from '../parameters.js'
+import { inNextServer, inPage, inWorkers } from '../platform.js'
 import { PartList, queryRequest } from '../requests/queries.js'
 import { decodeProblem, isRefused } from '../transport/request.js'
-import { inNextServer, inPage, inWorkers, isNextInterruption } from '../runtime.js'
 import { Scope } from '../scope.js'
 
 /**

@@ -2,6 +2,7 @@
 // its own result. Retries share them too, or a failover would need a request for each call.
 
 import { TallyError } from '../errors.js'
+import { newAbortController } from '../platform.js'
 import { decodeProblem, isRefused, send } from '../transport/request.js'
 import { timeLeftMs, timeoutHeader } from '../calls/attempt.js'
 
@@ -98,7 +99,7 @@ export class Sharing {
 
 /** @param {Attempt[]} attempts */
 function whileAnyWaits(attempts) {
-  const control = new AbortController()
+  const control = newAbortController()
   let waiting = attempts.length
   const leave = () => {
     waiting--

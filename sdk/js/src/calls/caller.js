@@ -1,6 +1,6 @@
 import { TallyError, givenUp } from '../errors.js'
 import { TIMEOUT_MAX_MS } from '../parameters.js'
-import { inPage } from '../runtime.js'
+import { inPage } from '../platform.js'
 import { isRefused } from '../transport/request.js'
 import { Scope, backoff, pause } from '../scope.js'
 import { sendAlone } from './attempt.js'

@@ -1,7 +1,7 @@
 import { TallyError } from '../errors.js'
 import { CLICK } from '../names.js'
 import { checkIdempotencyKey, checkOptions } from '../parameters.js'
-import { inPage } from '../runtime.js'
+import { inPage } from '../platform.js'
 import { Scope } from '../scope.js'
 import { batchRequest, byCaller, decodeResult } from '../requests/change.js'
 import { changeOnce, onceOf } from '../requests/once.js'
@@ -234,7 +234,7 @@ export class Calls {
   #sendQueuedInContext(change, identity) {
     const scope = new Scope([], Math.max(0, change.scope.remainingMs))
     const reply = this.#sendQueued({ ...change, scope }, identity).finally(() => scope.end())
-    change.scope.wait(Promise.allSettled([reply])).catch((reason) => scope.abort(reason))
+    change.scope.wait(reply.catch(() => {})).catch((reason) => scope.abort(reason))
     return reply
   }
 

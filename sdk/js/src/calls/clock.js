@@ -1,4 +1,4 @@
-import { inPage } from '../runtime.js'
+import { inPage, storage } from '../platform.js'
 
 const ITEM = 'tally-clock'
 
@@ -14,7 +14,7 @@ export class Clock {
   /** The correction, which another page may have made. */
   get offsetMs() {
     try {
-      const offsetMs = inPage() && this.#saved ? Number(localStorage.getItem(ITEM) ?? this.#offsetMs) : this.#offsetMs
+      const offsetMs = inPage() && this.#saved ? Number(storage().getItem(ITEM) ?? this.#offsetMs) : this.#offsetMs
       if (Date.now() + offsetMs > 0 && Number.isSafeInteger(offsetMs)) this.#offsetMs = offsetMs
     } catch {
       // There is no storage.
@@ -31,7 +31,7 @@ export class Clock {
   correct(serverTimeMs) {
     this.#offsetMs = serverTimeMs - Date.now()
     try {
-      if (inPage()) localStorage.setItem(ITEM, String(this.#offsetMs))
+      if (inPage()) storage().setItem(ITEM, String(this.#offsetMs))
     } catch {
       this.#saved = false // the storage is missing or full
     }

@@ -1,4 +1,6 @@
+import { ZERO, toExact } from '../int64.js'
 import { LOADING, Stores } from '../optimistic.js'
+import { hasOwn } from '../portable.js'
 
 /** @typedef {import('../../types/index.d.ts').Int64} Int64 */
 
@@ -13,7 +15,7 @@ const STYLE = `
   .unseen { display: inline-block; width: 1px; height: 1px; margin-inline-start: -1px; overflow: hidden; clip-path: inset(50%) }`
 
 /** @param {string} text */
-const shellWord = (text) => (/^[\w:=./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`)
+const shellWord = (text) => (/^[\w:=./-]+$/.test(text) ? text : `'${text.replace(/'/g, "'\\''")}'`)
 
 /**
  * An element that follows one counter while it is in the page. Visitors see a value or nothing.
@@ -97,11 +99,11 @@ export class CounterElement extends HTMLElement {
     const { key } = this.names
     const state = this.storeName === undefined ? LOADING : this.stores.state(this.storeName)
     const counters = state.result?.counters
-    const value = counters && (Object.hasOwn(counters, key) ? counters[key] : this.initialValue)
+    const value = counters && (hasOwn(counters, key) ? counters[key] : this.initialValue)
     const error = state.refusal ?? state.error
     if (error) this.report(error.message)
     else if (counters && value === undefined) this.report(`the counter does not exist; create it: tally increase ${shellWord(this.names.group)} ${shellWord(`${key}=0`)}`)
-    this.show(value === undefined ? value : BigInt(value) + (state.added ?? 0n), state)
+    this.show(value === undefined ? value : toExact(value) + (state.added ?? ZERO), state)
   }
 
   /**

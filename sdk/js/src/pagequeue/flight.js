@@ -1,5 +1,6 @@
 import { TallyError } from '../errors.js'
 import { TIMEOUT_MAX_MS } from '../parameters.js'
+import { monotonicMs } from '../platform.js'
 import { Scope } from '../scope.js'
 
 /** @typedef {import('./pending.js').Pending} Pending */
@@ -12,7 +13,7 @@ const TIMER_SLACK_MS = 50
  * visitor who keeps tapping would end every request with the timeout of their oldest tap.
  */
 export class Flight {
-  /** @type {{error: TallyError, atMs: number} | undefined} of the last attempt, until the next begins; by performance.now */
+  /** @type {{error: TallyError, atMs: number} | undefined} of the last attempt, until the next begins; by monotonicMs */
   failure
   #changes
   /** True if an attempt that is over may have been applied. */
@@ -44,7 +45,7 @@ export class Flight {
   /** @param {TallyError} error */
   attemptFailed(error) {
     this.#inDoubt ||= !error.definite
-    this.failure = { error, atMs: performance.now() }
+    this.failure = { error, atMs: monotonicMs() }
   }
 
   end() {

@@ -1,6 +1,8 @@
 // Saves and loads the queue of a page. Each change has its own item in localStorage, so that tabs
 // never overwrite each other's.
 
+import { outboxStorage } from '../platform.js'
+
 /**
  * @typedef {import('../requests/change.js').Operation} Operation
  *
@@ -28,7 +30,7 @@ const AGE_MAX_MS = 86_400_000
 /** @returns {Item[]} */
 export function loadAll() {
   try {
-    const names = Array.from({ length: localStorage.length }, (_, i) => localStorage.key(i) ?? '')
+    const names = Array.from({ length: outboxStorage().length }, (_, i) => outboxStorage().key(i) ?? '')
     const ours = names.filter((name) => name.startsWith(CHANGE) || name.startsWith(ORDER))
     return ours.flatMap((name) => load(name.slice(name.indexOf(' ') + 1)) ?? [])
   } catch {
@@ -44,7 +46,7 @@ export function loadAll() {
  */
 export function load(id) {
   try {
-    const text = localStorage.getItem(CHANGE + id) ?? localStorage.getItem(ORDER + id)
+    const text = outboxStorage().getItem(CHANGE + id) ?? outboxStorage().getItem(ORDER + id)
     if (text === null) return undefined
     const item = JSON.parse(text)
     if (item.id === id && isValid(item) && Math.abs(Date.now() - item.madeMs) <= AGE_MAX_MS) return item
@@ -69,8 +71,8 @@ function isValid({ nodes, key, madeMs, ownedMs, operations, batch }) {
  */
 export function save(item) {
   try {
-    localStorage.setItem((item.orderOnly ? ORDER : CHANGE) + item.id, JSON.stringify(item))
-    if (item.orderOnly) localStorage.removeItem(CHANGE + item.id)
+    outboxStorage().setItem((item.orderOnly ? ORDER : CHANGE) + item.id, JSON.stringify(item))
+    if (item.orderOnly) outboxStorage().removeItem(CHANGE + item.id)
     return true
   } catch {
     remove(item.id)
@@ -81,8 +83,8 @@ export function save(item) {
 /** @param {string} id */
 export function remove(id) {
   try {
-    localStorage.removeItem(CHANGE + id)
-    localStorage.removeItem(ORDER + id)
+    outboxStorage().removeItem(CHANGE + id)
+    outboxStorage().removeItem(ORDER + id)
   } catch {
     // There is no storage.
   }

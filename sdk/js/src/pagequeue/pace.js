@@ -4,6 +4,8 @@
 // the window. Responses say how much is left, which includes what other tabs have used. A caller
 // without a limit gets no such headers, and is never slowed down.
 
+import { monotonicMs } from '../platform.js'
+
 // The default of --user-mutations-max.
 const REQUESTS_MAX = 20
 // The share of the limit that is spread over a window. A tenth remains for leaving the page.
@@ -11,7 +13,7 @@ const SPREAD = 0.4
 // The longest time for which a click waits for others to join it.
 const GAP_MAX_MS = 750
 
-/** All times are by performance.now. */
+/** All times are by monotonicMs. */
 export class Pace {
   #limit = REQUESTS_MAX
   #windowMs = 0
@@ -23,7 +25,7 @@ export class Pace {
 
   /** Records that a request begins. */
   sending() {
-    this.#sentMs = performance.now()
+    this.#sentMs = monotonicMs()
   }
 
   /** @param {{get: (name: string) => string | null}} headers of the response to a change */
@@ -34,12 +36,12 @@ export class Pace {
     this.#limit = Number(policy[1])
     this.#windowMs = 1000 * Number(policy[2])
     this.#remaining = Number(quota[1])
-    this.#answeredMs = performance.now()
+    this.#answeredMs = monotonicMs()
     this.#refillMs = this.#answeredMs + 1000 * Number(quota[2])
   }
 
   get #left() {
-    return performance.now() - this.#answeredMs < this.#windowMs ? this.#remaining : this.#limit
+    return monotonicMs() - this.#answeredMs < this.#windowMs ? this.#remaining : this.#limit
   }
 
   get #isLow() {
@@ -53,7 +55,7 @@ export class Pace {
 
   /** How long an old change must still wait. */
   get oldWaitMs() {
-    return this.#isLow ? Math.max(this.#refillMs - performance.now(), this.freshWaitMs()) : 0
+    return this.#isLow ? Math.max(this.#refillMs - monotonicMs(), this.freshWaitMs()) : 0
   }
 
   /** How long an old change must still wait if it holds up a click. It leaves a quarter of the limit. */
@@ -69,6 +71,6 @@ export class Pace {
   freshWaitMs(ageMs = 0) {
     if (!this.#isLow) return 0
     const gapMs = Math.min(this.#windowMs / (SPREAD * this.#limit), GAP_MAX_MS)
-    return gapMs - Math.max(ageMs, performance.now() - this.#sentMs)
+    return gapMs - Math.max(ageMs, monotonicMs() - this.#sentMs)
   }
 }

@@ -18,7 +18,7 @@
 
 import { TallyError } from '../errors.js'
 import { isPrivileged } from '../identity/token.js'
-import { inPage } from '../runtime.js'
+import { inPage, monotonicMs } from '../platform.js'
 import { isRefused } from '../transport/request.js'
 import { conflict, isDesiredState, replaces } from './operations.js'
 import * as outbox from './outbox.js'
@@ -60,7 +60,7 @@ export class Pending {
   #item
   #call
   #renewals = 0
-  #sinceMs = performance.now()
+  #sinceMs = monotonicMs()
 
   /**
    * @param {Item} item
@@ -93,7 +93,7 @@ export class Pending {
 
   /** For how long this page has known it. */
   get ageMs() {
-    return performance.now() - this.#sinceMs
+    return monotonicMs() - this.#sinceMs
   }
 
   get gone() {

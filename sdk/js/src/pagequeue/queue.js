@@ -14,7 +14,7 @@
 
 import { TallyError, givenUp } from '../errors.js'
 import { TIMEOUT_MAX_MS } from '../parameters.js'
-import { inPage, isHidden } from '../runtime.js'
+import { inPage, isHidden, newAbortController } from '../platform.js'
 import { pause } from '../scope.js'
 import { KEY_AGE_MAX_MS } from '../calls/caller.js'
 import { canWait } from './operations.js'
@@ -85,7 +85,7 @@ export class ChangeQueue {
     const change = new Pending({
       id: key, nodes: endpoints.urls, guest, operations, single, key, orderOnly, unsent: true,
       owner: credentials.isKnown ? caller : '',
-      madeMs: Math.max(Date.now(), (this.#changes.at(-1)?.item.madeMs ?? 0) + 1),
+      madeMs: Math.max(Date.now(), (this.#changes.slice(-1)[0]?.item.madeMs ?? 0) + 1),
       ownedMs: suspended ? 0 : Date.now() + call.scope.remainingMs + GRACE_MS,
     }, { ...call, hurried: call.hurried || this.#continuing, clockOffsetMs: clock.offsetMs })
 
@@ -303,7 +303,7 @@ export class ChangeQueue {
   async #sendLeftover() {
     const session = this.#session
     const { credentials } = session
-    this.#sendingLeftovers = new AbortController()
+    this.#sendingLeftovers = newAbortController()
     try {
       await session.within(undefined, (scope) => credentials.use({ needsUser: credentials.isKnown, scope }, async (identity) => {
         this.#load() // time has passed, and the user may have changed

@@ -1,6 +1,7 @@
 // The changes that the queue will still send, for the hooks and elements to show.
 
-import { decodeInt64 } from '../int64.js'
+import { ZERO, decodeInt64, toExact } from '../int64.js'
+import { hasOwn } from '../portable.js'
 
 /**
  * @typedef {import('../../types/index.d.ts').Int64} Int64
@@ -76,7 +77,7 @@ export class Queued {
  */
 function contributionOf({ op, group, keys, counters = {}, keep, exclusive }, ofGroup, key) {
   if (group !== ofGroup || keep !== undefined) return undefined
-  if (op === 'contribute' && Object.hasOwn(counters, key)) return decodeInt64(Reflect.get(counters, key))
+  if (op === 'contribute' && hasOwn(counters, key)) return decodeInt64(Reflect.get(counters, key))
   const withdrawn = op === 'withdraw' ? keys : exclusive
   return withdrawn?.includes(key) ? 0 : undefined
 }
@@ -87,11 +88,11 @@ function contributionOf({ op, group, keys, counters = {}, keep, exclusive }, ofG
  * @type {(change: Change, kinds: string[], group: string, key: string) => bigint}
  */
 export function amountOf({ item }, kinds, ofGroup, key) {
-  let sum = 0n
+  let sum = ZERO
   for (const { op, group, counters = {}, min, max } of item.operations) {
-    if (min !== undefined || max !== undefined) return 0n
-    if (group !== ofGroup || !kinds.includes(op) || !Object.hasOwn(counters, key)) continue
-    const amount = BigInt(Reflect.get(counters, key))
+    if (min !== undefined || max !== undefined) return ZERO
+    if (group !== ofGroup || !kinds.includes(op) || !hasOwn(counters, key)) continue
+    const amount = toExact(Reflect.get(counters, key))
     sum += op === 'decrease' ? -amount : amount
   }
   return sum

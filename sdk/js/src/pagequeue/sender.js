@@ -1,7 +1,7 @@
 // Makes the requests that the queue has chosen, and gives each change its outcome.
 
 import { TallyError } from '../errors.js'
-import { inPage } from '../runtime.js'
+import { inPage, monotonicMs } from '../platform.js'
 import { isRefused } from '../transport/request.js'
 import { KEY_AGE_MAX_MS, NEW_KEYS_MAX } from '../calls/caller.js'
 import { batchRequest, byCaller, singleRequest } from '../requests/change.js'
@@ -67,13 +67,13 @@ export class Sender {
 
   /** How long the nodes have asked the queue to wait, as for the rate limit. */
   get restMs() {
-    return this.#resumeMs - performance.now()
+    return this.#resumeMs - monotonicMs()
   }
 
   /** @param {TallyError} error of a request that has changed nothing, and can be made again */
   postpone(error) {
     if (error.reason !== 'aborted') this.obstacle = error
-    if (error.status === 429) this.#resumeMs = performance.now() + Math.max(error.retryAfterMs ?? RETRY_MS, RETRY_MIN_MS)
+    if (error.status === 429) this.#resumeMs = monotonicMs() + Math.max(error.retryAfterMs ?? RETRY_MS, RETRY_MIN_MS)
   }
 
   /**

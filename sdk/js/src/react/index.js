@@ -2,7 +2,9 @@
 // The hooks of tally-sdk/react. types/react.d.ts describes them.
 
 import { useCallback, useMemo, useSyncExternalStore } from 'react'
+import { ZERO, decodeInt64, toExact } from '../int64.js'
 import { LOADING, Stores } from '../optimistic.js'
+import { hasOwn } from '../portable.js'
 
 /**
  * @typedef {import('../../types/index.d.ts').Chat} Chat
@@ -69,17 +71,17 @@ function useStore(tally, part, includeQueued) {
   const name = JSON.stringify(part)
   const subscribe = useCallback((/** @type {() => void} */ listener) => Stores.of(tally).subscribe(name, listener, includeQueued), [tally, name, includeQueued])
   const state = useSyncExternalStore(subscribe, () => Stores.of(tally).state(name), () => LOADING)
-  return [includeQueued ? state : { ...state, added: 0n, ownAdded: 0n }, name]
+  return [includeQueued ? state : { ...state, added: ZERO, ownAdded: ZERO }, name]
 }
 
 /** @type {<T>(map: Record<string, T> | undefined, key: string) => T | undefined} */
-const own = (map, key) => (map && Object.hasOwn(map, key) ? map[key] : undefined)
+const own = (map, key) => (map && hasOwn(map, key) ? map[key] : undefined)
 
 /** @type {(result: import('../../types/index.d.ts').GroupResult | undefined, key: string) => Int64} */
 const contributionIn = (result, key) => own(result?.contributions, key)?.value ?? 0
 
 /** @type {(...terms: (Int64 | undefined)[]) => Int64} */
 function sum(...terms) {
-  const exact = terms.map((term = 0) => BigInt(term)).reduce((a, b) => a + b)
-  return Number.isSafeInteger(Number(exact)) ? Number(exact) : exact
+  const exact = terms.map((term = 0) => toExact(term)).reduce((a, b) => a + b)
+  return decodeInt64(String(exact))
 }

@@ -3,6 +3,7 @@
 import { TallyError } from '../errors.js'
 import { decodeCounters } from '../int64.js'
 import { groupPath, userOf } from '../parameters.js'
+import { hasOwn } from '../portable.js'
 import { areContributions, areCounters, decodeContributions } from './replies.js'
 
 /**
@@ -47,7 +48,7 @@ export function batchRequest(operations) {
 export function singleRequest(operations) {
   const [{ op, group, ...change }] = operations
   if (group.includes('/')) return batchRequest(operations)
-  const accepts = (/** @type {any} */ reply) => areCounters(reply, group) && Object.keys(change.counters ?? {}).every((key) => Object.hasOwn(reply.counters, key))
+  const accepts = (/** @type {any} */ reply) => areCounters(reply, group) && Object.keys(change.counters ?? {}).every((key) => hasOwn(reply.counters, key))
   const [method, action] = op === 'set' ? ['PUT', 'counters'] : ['POST', op]
   return { method, path: `${groupPath(group)}/${action}?int64=string`, body: JSON.stringify(change), mutates: true, accepts, asBatch: () => batchRequest(operations) }
 }

@@ -1,6 +1,8 @@
 import { TallyError } from '../errors.js'
 import { decodeCounters, decodeInt64 } from '../int64.js'
 import { TIMEOUT_MAX_MS, checkKey, checkOptions, checkRemoval, groupPath, namedUser, pathWith, userOf, withQuery } from '../parameters.js'
+import { newAbortController } from '../platform.js'
+import { encodeQuery, hasOwn } from '../portable.js'
 import { pause } from '../scope.js'
 import { isRefused } from '../transport/request.js'
 import { areContributions, areCounters, decodeContributions, noContributions } from './replies.js'
@@ -59,7 +61,7 @@ export class Contributions {
     const { ttl = '60s', failed, ...rest } = checkOptions(options)
     const ttlMs = parseDuration(ttl)
     session.requireReady()
-    const end = new AbortController()
+    const end = newAbortController()
     const { signal } = end
     const stop = session.hold(() => end.abort())
     renew(() => this.contribute(group, key, { ...rest, ttl, signal }), ttlMs, signal).catch((error) => {
@@ -77,7 +79,7 @@ export class Contributions {
   async contribution(group, key, options) {
     checkKey(key)
     const all = await this.#readContributions(group, { key }, checkOptions(options))
-    return Object.hasOwn(all, key) ? all[key] : { value: 0, counter: 0, contributors: 0 }
+    return hasOwn(all, key) ? all[key] : { value: 0, counter: 0, contributors: 0 }
   }
 
   /**
@@ -129,7 +131,7 @@ export class Contributions {
       const nobody = named.user === undefined && caller === undefined && this.#calls.session.credentials.mayBeNobody
       const who = nobody ? undefined : { user: userOf(named, caller) }
       const accepts = (/** @type {any} */ reply) => nobody ? areCounters(reply, group) : areContributions(reply, group, Object.keys(reply.counters))
-      const request = { method: 'GET', path: `${path}?${new URLSearchParams({ ...only, ...who, int64: 'string' })}`, mutates: false, patient: true, accepts }
+      const request = { method: 'GET', path: `${path}?${encodeQuery({ ...only, ...who, int64: 'string' })}`, mutates: false, patient: true, accepts }
       return { request, parts: [{ group, ...(only.key !== undefined && { keys: [only.key] }), ...who }] }
     })
     return contributions ? decodeContributions(contributions) : noContributions(decodeCounters(counters))
@@ -144,9 +146,9 @@ const UNITS_MS = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 }
  * @returns {number} milliseconds
  */
 export function parseDuration(ttl) {
-  const part = /([0-9]+(?:\.[0-9]+)?)(ms|s|m|h|d)/g
+  const part = /[0-9]+(\.[0-9]+)?(ms|s|m|h|d)/g
   if (typeof ttl !== 'string' || ttl === '' || ttl.replace(part, '') !== '') throw TallyError.refused('invalid_request', 'ttl is not a duration, such as \'60s\'')
-  return [...ttl.matchAll(part)].reduce((sum, [, number, unit]) => sum + Number(number) * UNITS_MS[unit], 0)
+  return (ttl.match(part) ?? []).reduce((sum, each) => sum + parseFloat(each) * UNITS_MS[each.replace(/[0-9.]/g, '')], 0)
 }
 
 /**

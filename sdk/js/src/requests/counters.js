@@ -1,6 +1,7 @@
 import { TallyError } from '../errors.js'
 import { decodeCounters } from '../int64.js'
 import { TIMEOUT_MAX_MS, checkArray, checkGroup, checkNoOthers, checkOptions, checkPrefix, groupPath } from '../parameters.js'
+import { encodeQuery } from '../portable.js'
 import { batchRequest, singleRequest, withoutOperation } from './change.js'
 import { onceOf } from './once.js'
 import { query } from './queries.js'
@@ -164,7 +165,7 @@ export class Counters {
   async *pagesToCopy(prefix, signal) {
     const options = { signal, timeout: TIMEOUT_MAX_MS }
     yield* this.#groupPages(prefix, true, options)
-    const { revision } = await this.#calls.read(`/v1/groups?${new URLSearchParams({ prefix, limit: '1' })}`, (reply) => Array.isArray(reply.groups), options)
+    const { revision } = await this.#calls.read(`/v1/groups?${encodeQuery({ prefix, limit: '1' })}`, (reply) => Array.isArray(reply.groups), options)
     yield { revision, groups: [] }
   }
 
@@ -179,7 +180,7 @@ export class Counters {
    * @param {CallOptions} options
    */
   #groupPages(prefix, counters, options) {
-    const query = new URLSearchParams({ prefix, counters: String(counters), int64: 'string' })
+    const query = encodeQuery({ prefix, counters: String(counters), int64: 'string' })
     return this.#calls.pages(`/v1/groups?${query}`, (reply) => Array.isArray(reply.groups), options)
   }
 }

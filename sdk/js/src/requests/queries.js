@@ -3,6 +3,7 @@
 import { TallyError } from '../errors.js'
 import { decodeCounters, isInteger } from '../int64.js'
 import { checkArray, checkNoOthers, checkOptions, userOf } from '../parameters.js'
+import { encodeQuery, hasOwn } from '../portable.js'
 import { decodeProblem } from '../transport/request.js'
 import { decodePage, isPage } from './rankings.js'
 import { areContributions, decodeContributions, decodeHold, noContributions } from './replies.js'
@@ -143,10 +144,10 @@ export function withMine(result, part) {
  * @returns {Request}
  */
 export function queryRequest(reads, { user, consistency }, live = false) {
-  const valid = (/** @type {object} */ results) => Object.entries(results).every(([i, result]) => Object.hasOwn(reads, i) && isResult(result, reads[Number(i)]))
+  const valid = (/** @type {object} */ results) => Object.entries(results).every(([i, result]) => hasOwn(reads, i) && isResult(result, reads[Number(i)]))
   return {
     method: 'POST',
-    path: `/v1/query?${new URLSearchParams({ int64: 'string', ...(consistency !== undefined && { consistency }) })}`,
+    path: `/v1/query?${encodeQuery({ int64: 'string', ...(consistency !== undefined && { consistency }) })}`,
     body: JSON.stringify({ user, reads }),
     mutates: false,
     patient: true,
@@ -171,7 +172,13 @@ function isResult(result, { group, contributors, ranking, present, hold }) {
 export function decodePart(result) {
   const { error, entries, counters, contributions } = result
   if (error) return { error: decodeProblem(error) }
-  if (entries) return decodePage(result)
-  if (result.holds) return { ...result, holds: result.holds.map(decodeHold) }
-  return { ...result, ...(counters && { counters: decodeCounters(counters) }), ...(contributions && { contributions: decodeContributions(contributions) }) }
+  try {
+    if (entries) return decodePage(result)
+    if (result.holds) return { ...result, holds: result.holds.map(decodeHold) }
+    return { ...result, ...(counters && { counters: decodeCounters(counters) }), ...(contributions && { contributions: decodeContributions(contributions) }) }
+  } catch (error) {
+    // A value that needs BigInt fails only its own part.
+    if (error instanceof TallyError) return { error }
+    throw error
+  }
 }

@@ -1,5 +1,6 @@
 import { decodeInt64, isInteger } from '../int64.js'
 import { checkGroup, checkKey, checkName, checkOptions, checkPrefix, checkRemoval, pathWith, withQuery } from '../parameters.js'
+import { encodeQuery } from '../portable.js'
 
 /**
  * @typedef {import('../../types/index.d.ts').CallOptions} CallOptions
@@ -94,7 +95,7 @@ export function rankingPath(name) {
  */
 export function rankQuery(options) {
   const given = Object.entries(options).filter(([, value]) => value !== undefined)
-  return new URLSearchParams([...given, ['int64', 'string']])
+  return encodeQuery({ ...Object.fromEntries(given), int64: 'string' })
 }
 
 /** @param {any} reply */

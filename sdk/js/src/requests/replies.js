@@ -1,6 +1,7 @@
 // Counters and contributions in replies.
 
 import { decodeInt64, isInteger } from '../int64.js'
+import { hasOwn } from '../portable.js'
 
 /** @typedef {import('../../types/index.d.ts').Contribution} Contribution */
 
@@ -22,7 +23,7 @@ export function areCounters(reply, groupID) {
  * @param {string[]} keys
  */
 export function areContributions({ group, contributions = {} }, groupID, keys) {
-  return group === groupID && keys.every((key) => Object.hasOwn(contributions, key)) && Object.values(contributions).every(({ value, counter }) => isInteger(value) && isInteger(counter))
+  return group === groupID && keys.every((key) => hasOwn(contributions, key)) && Object.values(contributions).every(({ value, counter }) => isInteger(value) && isInteger(counter))
 }
 
 /**

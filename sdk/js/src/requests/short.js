@@ -2,6 +2,7 @@
 
 import { TallyError } from '../errors.js'
 import { checkKey, encodeOperation } from '../parameters.js'
+import { hasOwn } from '../portable.js'
 import { encodeRequirement } from './require.js'
 
 /**
@@ -60,7 +61,7 @@ export function encodeCall(call, index) {
   const { op, group, ...fields } = call ?? {}
   try {
     if (op === 'require') return { operation: encodeRequirement(call), plain: () => undefined }
-    if (!Object.hasOwn(KINDS, op)) throw TallyError.refused('invalid_request', `op is not one of ${Object.keys(KINDS).join(', ')}, require`)
+    if (!hasOwn(KINDS, op)) throw TallyError.refused('invalid_request', `op is not one of ${Object.keys(KINDS).join(', ')}, require`)
     const { operation, result } = KINDS[op]
     return {
       operation: encodeOperation(/** @type {any} */ ({ ...operation(fields), groupID: group }), index),

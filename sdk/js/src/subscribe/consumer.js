@@ -3,6 +3,8 @@
 import { TallyError, givenUp, notReady } from '../errors.js'
 import { decodeInt64 } from '../int64.js'
 import { checkNoOthers, checkOptions, checkPrefix, checkTimeout } from '../parameters.js'
+import { monotonicMs } from '../platform.js'
+import { encodeQuery } from '../portable.js'
 import { Scope } from '../scope.js'
 import { isWatchReply } from './events.js'
 import { PrefixWatch } from './prefix.js'
@@ -67,7 +69,7 @@ async function* pages(config, { cursor, since, confirms, once, ...others }) {
     yield state
   }
   for (;;) {
-    const query = new URLSearchParams({ prefix: config.prefix, ...(position === undefined ? start : { cursor: position }), ...optional, int64: 'string' })
+    const query = encodeQuery({ prefix: config.prefix, ...(position === undefined ? start : { cursor: position }), ...optional, int64: 'string' })
     // Without a position the poll does not wait, so that the consumer gets a cursor at once.
     const reply = await poll(config, `/v1/watch?${query}`, position === undefined ? 0 : WAIT_MS)
     if (position !== undefined && revisionOf(reply.cursor) <= revisionOf(position)) continue
@@ -104,13 +106,13 @@ function poll(config, path, waitMs) {
       ...failures,
       turn(receive) {
         endpoint = endpoints.current
-        if (performance.now() >= giveUpMs) askedLate.add(endpoint)
+        if (monotonicMs() >= giveUpMs) askedLate.add(endpoint)
         return receive({ request, waitMs, take: resolve })
       },
       judge({ reason, param }) {
         if (reason === 'overloaded') askedLate.clear() // this node, or one that it knows, may have the changes
         if (reason !== 'position_too_old' || param === 'cursor' || askedLate.size === endpoints.count) return undefined
-        giveUpMs = Math.min(giveUpMs, performance.now() + timeoutMs)
+        giveUpMs = Math.min(giveUpMs, monotonicMs() + timeoutMs)
         endpoints.failed(endpoint)
         return 'retry'
       },

@@ -1,4 +1,5 @@
 import { decodeCounters, decodeInt64 } from '../int64.js'
+import { hasOwn } from '../portable.js'
 
 /**
  * @typedef {{type: 'reset', group: string, revision: number, counters: Record<string, string>}} ResetEvent
@@ -43,8 +44,8 @@ export function applyEvent(before, event) {
  * @returns {Change[]}
  */
 export function compare(before, after) {
-  const changed = Object.keys(after).filter((key) => !Object.hasOwn(before, key) || before[key] !== after[key])
-  const deleted = Object.keys(before).filter((key) => !Object.hasOwn(after, key))
+  const changed = Object.keys(after).filter((key) => !hasOwn(before, key) || before[key] !== after[key])
+  const deleted = Object.keys(before).filter((key) => !hasOwn(after, key))
   return [...changed.map((key) => ({ key, value: after[key] })), ...deleted.map((key) => ({ key, value: undefined }))]
 }
 

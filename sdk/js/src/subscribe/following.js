@@ -235,7 +235,8 @@ export class Following {
     if (this.#late || watched.length === 0) return
     const first = new Scope([scope.signal], Math.min(WATCH_FIRST_MS, scope.remainingMs / 2))
     // If a group cannot be watched, the call itself fails with the reason.
-    await first.wait(Promise.allSettled(watched.map((groupID) => this.#feed.covered(groupID)))).catch(() => (this.#late = first.timedOut))
+    const settled = watched.map((groupID) => this.#feed.covered(groupID).catch(() => {}))
+    await first.wait(Promise.all(settled)).catch(() => (this.#late = first.timedOut))
     first.end()
   }
 

@@ -1,4 +1,5 @@
 import { TallyError } from '../errors.js'
+import { HAS_BIGINT } from '../int64.js'
 import { isRefused } from '../transport/request.js'
 import { BusyMeter } from './busy.js'
 import { applyEvent, isWatchReply } from './events.js'
@@ -224,6 +225,7 @@ export class GroupWatch {
    * @param {string[]} groups the groups in the request
    */
   #take({ cursor, events }, groups) {
+    if (!HAS_BIGINT) checkValues(events, groups)
     this.#cursor = cursor
     this.#cover(new Set(groups))
     /** @type {Map<string, Change[]>} */
@@ -252,6 +254,23 @@ export class GroupWatch {
       }
       member.covered = true
       for (const { resolve } of member.waiting.splice(0)) resolve()
+    }
+  }
+}
+
+/**
+ * Refuses the first group with a value that needs BigInt, as a node would. The cursor must not have
+ * moved yet, so that the other groups lose no event.
+ *
+ * @param {import('./events.js').WatchEvent[]} events
+ * @param {string[]} groups the groups in the request
+ */
+function checkValues(events, groups) {
+  for (const event of events) {
+    try {
+      applyEvent(undefined, event)
+    } catch (error) {
+      throw error instanceof TallyError ? error.at(groups.indexOf(event.group)) : error
     }
   }
 }

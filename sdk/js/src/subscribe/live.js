@@ -1,3 +1,4 @@
+import { monotonicMs, newAbortController } from '../platform.js'
 import { PartList, checkQuery, withDefaultUser, withMine } from '../requests/queries.js'
 import { GATHER_MS } from '../batching/reads.js'
 import { checkCallback, checkOptions } from '../parameters.js'
@@ -108,7 +109,7 @@ export class LiveQueries {
   #streams = new Set()
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   #timer
-  /** When the streams were last changed, by performance.now. */
+  /** When the streams were last changed, by monotonicMs. */
   #regroupedMs = -Infinity
 
   /**
@@ -153,7 +154,7 @@ export class LiveQueries {
    */
   add(listener) {
     const viewer = new Viewer(listener)
-    const end = new AbortController()
+    const end = newAbortController()
     if (this.#session.credentials.mayBeNobody && listener.parts.some((part) => 'present' in part)) void this.#placeAsGuest(viewer, end.signal)
     else this.#place(viewer)
     return () => {
@@ -192,7 +193,7 @@ export class LiveQueries {
   #schedule() {
     clearTimeout(this.#timer)
     const leastMs = [...this.#streams].every(({ answered }) => answered) ? REGROUP_MS : FIRST_REPLY_MS
-    this.#timer = setTimeout(() => this.#regroup(), Math.max(GATHER_MS, this.#regroupedMs + leastMs - performance.now()))
+    this.#timer = setTimeout(() => this.#regroup(), Math.max(GATHER_MS, this.#regroupedMs + leastMs - monotonicMs()))
   }
 
   /** @param {Viewer} viewer */
@@ -224,7 +225,7 @@ export class LiveQueries {
 
   #regroup() {
     this.#timer = undefined
-    this.#regroupedMs = performance.now()
+    this.#regroupedMs = monotonicMs()
     // Copies of the streams have no unused parts. Only those that get new viewers replace theirs.
     const drafts = [...this.#streams].map((old) => ({ old: /** @type {Stream | undefined} */ (old), stream: copyOf(old), changed: false }))
     for (const viewer of this.#waiting) {

@@ -1,3 +1,4 @@
+import { monotonicMs } from '../platform.js'
 import { compare } from './events.js'
 
 /**
@@ -19,7 +20,7 @@ export class Newest {
   #revision = 0
   /** @type {Map<string, Change & {revision: number}>} the client's own changes after that state, by key */
   #ahead = new Map()
-  /** When a call was last ahead of the live query, by performance.now. */
+  /** When a call was last ahead of the live query, by monotonicMs. */
   #aheadMs = -Infinity
 
   get keys() {
@@ -31,7 +32,7 @@ export class Newest {
    * @param {Counters} counters all of the group, from the live query
    */
   takeLive(revision, counters) {
-    if (performance.now() - this.#aheadMs > BEHIND_MAX_MS) this.#ahead.clear()
+    if (monotonicMs() - this.#aheadMs > BEHIND_MAX_MS) this.#ahead.clear()
     else if (revision < this.#revision) return []
     return this.#takeState(revision, counters)
   }
@@ -42,7 +43,7 @@ export class Newest {
    */
   takeAll(revision, counters) {
     if (revision <= this.#revision) return []
-    this.#aheadMs = performance.now()
+    this.#aheadMs = monotonicMs()
     return this.#takeState(revision, counters)
   }
 
@@ -52,7 +53,7 @@ export class Newest {
    */
   takeChanges(revision, changes) {
     if (revision <= this.#revision) return []
-    this.#aheadMs = performance.now()
+    this.#aheadMs = monotonicMs()
     for (const change of changes) {
       if (revision >= (this.#ahead.get(change.key)?.revision ?? 0)) this.#ahead.set(change.key, { ...change, revision })
     }

@@ -1,5 +1,6 @@
 // Live queries that poll public URLs, so that a cache can answer for the nodes.
 
+import { encodeQuery } from '../portable.js'
 import { decodePart } from '../requests/queries.js'
 import { contributorsPath, isPage, rankQuery, rankingPath } from '../requests/rankings.js'
 import { areCounters } from '../requests/replies.js'
@@ -90,8 +91,8 @@ function requestOf({ group, keys = [], contributors, ranking, limit, order }) {
   if (ranking !== undefined) return { ...common, path: withQuery(rankingPath(ranking), query), accepts: isPage }
   if (contributors !== undefined) return { ...common, path: withQuery(contributorsPath(group, contributors), query), accepts: isPage }
   if (!Array.isArray(keys)) throw TallyError.refused('invalid_request', 'keys is not an array')
-  for (const key of keys) query.append('key', key)
-  return { ...common, path: `${groupPath(group)}/counters?${query}`, accepts: (reply) => areCounters(reply, group) }
+  const withKeys = [query, ...keys.map((key) => encodeQuery({ key }))].join('&')
+  return { ...common, path: `${groupPath(group)}/counters?${withKeys}`, accepts: (reply) => areCounters(reply, group) }
 }
 
 /**

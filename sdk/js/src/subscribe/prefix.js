@@ -1,5 +1,7 @@
 import { decodeCounters } from '../int64.js'
 import { checkCallback, checkPrefix } from '../parameters.js'
+import { newAbortController } from '../platform.js'
+import { encodeQuery } from '../portable.js'
 import { applyEvent, compare, isWatchReply } from './events.js'
 import { Subscription } from './subscription.js'
 
@@ -53,7 +55,7 @@ class Draft {
   events = []
   /** @type {unknown} why the list has failed */
   failure
-  end = new AbortController()
+  end = newAbortController()
 }
 
 /**
@@ -110,7 +112,7 @@ export class PrefixWatch {
       this.#startOver()
       throw failure
     }
-    const query = new URLSearchParams({ prefix: this.#config.prefix, int64: 'string', ...this.#config.optional?.parameters, ...(this.#cursor !== undefined && { cursor: this.#cursor }) })
+    const query = encodeQuery({ prefix: this.#config.prefix, int64: 'string', ...this.#config.optional?.parameters, ...(this.#cursor !== undefined && { cursor: this.#cursor }) })
     const request = { method: 'GET', path: `/v1/watch?${query}`, mutates: false, accepts: isWatchReply }
     if (this.#cursor === undefined) await receive({ request, waitMs: 0, take: ({ cursor }) => this.#begin(cursor) })
     else await receive({ request, waitMs: this.#draft?.listed ? CATCH_UP_MS : undefined, take: (reply) => this.#take(reply) })

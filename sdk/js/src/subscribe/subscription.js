@@ -7,7 +7,7 @@
 //   any ──close(), or a refusal──▶ closed
 
 import { TallyError } from '../errors.js'
-import { inPage } from '../runtime.js'
+import { inPage, newAbortController } from '../platform.js'
 import { Scope, backoff, pause } from '../scope.js'
 import { isRefused } from '../transport/request.js'
 
@@ -42,7 +42,7 @@ export class Subscription {
   failure
   #session
   #kind
-  #turn = new AbortController()
+  #turn = newAbortController()
   #failures = 0
   /** How many tokens were refused since the last reply. */
   #refusals = 0
@@ -91,7 +91,7 @@ export class Subscription {
 
   async #run() {
     while (this.state !== 'closed') {
-      const { signal } = (this.#turn = new AbortController())
+      const { signal } = (this.#turn = newAbortController())
       this.state = this.#session.suspended ? 'suspended' : 'connecting'
       try {
         if (this.state === 'suspended') await pause(Infinity, signal)

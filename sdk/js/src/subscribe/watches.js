@@ -4,7 +4,7 @@
 // could end instead, so programs start it again in `failed`. The new watch then replaces the old
 // one, or the program would get each change twice. A watch that something else starts replaces none.
 
-import { inPage, newAsyncContext } from '../runtime.js'
+import { inPage, newAsyncContext } from '../platform.js'
 
 /**
  * @typedef {import('../errors.js').TallyError} TallyError
