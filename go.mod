@@ -5,6 +5,7 @@ go 1.26.0
 ignore (
 	./scripts/lint/node_modules
 	./sdk/js/node_modules
+	./sdk/js/test/platforms/node_modules
 )
 
 require (

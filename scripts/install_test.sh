@@ -27,7 +27,7 @@ npm_install() { # $1: what
   counts node --input-type=module --eval "import { connect } from 'tally-sdk'
     console.log((await connect('$url').increase('room', 'likes')).value)"
   counts node --eval "require('tally-sdk').connect('$url').increase('room', 'likes').then(({ value }) => console.log(value))"
-  ls node_modules/tally-sdk/dist/tally.{js,d.mts,react.mjs,react.d.mts} >/dev/null
+  ls node_modules/tally-sdk/dist/tally.{js,d.mts,react.mjs,react.d.mts} node_modules/tally-sdk/dist/miniprogram.{js,mjs} >/dev/null
   cmp "$checkout/sdk/js/README.md" node_modules/tally-sdk/README.md
 }
 

@@ -39,7 +39,7 @@ tier_all() {
   finish simulating
   run race slow
   start clusters 0 cluster upgrade compatibility failover runtimes
-  run sdk_js next site
+  run sdk_js platforms next site
   finish clusters
   start pods 0 kubernetes billing
   run install packages arm64
