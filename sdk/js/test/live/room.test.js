@@ -9,6 +9,7 @@ import { after, before, describe, test } from 'node:test'
 import { Api } from 'tls-sig-api-v2'
 import { sign } from '../../../../examples/token.js'
 import { TIM } from '../../src/index.js'
+import { until } from '../fakenode.js'
 import { launch, missingForBrowser } from './chromium.js'
 import { Cluster, skipFor } from './cluster.js'
 import { codeIn } from './manual.js'
@@ -131,6 +132,15 @@ describe("a room written for Tencent's SDK", skipFor(missingForBrowser()), () =>
     await page.getByText('Say hello').click()
     await page.waitForFunction("sentToTencent.some(({ command }) => command === 'send_group_msg')")
     assert.deepEqual(await page.evaluate('sentToTencent.filter(({ command }) => /counter/.test(command))'), [])
+  })
+
+  test('counts who is online, as the manual shows', async (t) => {
+    const enter = new Function('tim', 'groupID', 'showMemberCount', codeIn(MANUAL, 'mjs', 'Count who is online')[0])
+    const shown = [0, 0, 0]
+    for (const [i, user] of ['flo', 'flo', 'gus'].entries()) {
+      enter(await logIn(t, user), '@TGS#aOnline', (/** @type {number} */ count) => (shown[i] = count))
+    }
+    await until(() => shown.every((count) => count === 2))
   })
 
   test('makes even the administrator a user, under the rules and the rate limit', async (t) => {
