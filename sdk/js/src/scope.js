@@ -10,6 +10,9 @@ export class TimeOver extends Error {}
  * otherwise the other signals keep a reference to it.
  */
 export class Scope {
+  /** @type {number | undefined} the time limit of a call for which the program has set none */
+  defaultMs
+
   /** @type {AbortController | undefined} made on demand, because it costs more than the rest of a batched call */
   #controller
   /** @type {unknown} undefined until it is aborted */

@@ -26,7 +26,7 @@ export class Session {
   watches = new Watches(this)
   /** The handlers of the program. */
   events = new Emitter((error, name) => this.error(`a handler of ${name} has thrown`, error))
-  /** The handlers of the client's own parts, for 'user', 'identified', 'hide', 'wake', 'storage' and 'end'. */
+  /** The handlers of the client's own parts, for 'user', 'identified', 'hide', 'wake', 'storage', 'read', 'changed' and 'end'. */
   changes = new Emitter((error) => this.error(error))
   clock = new Clock()
   queued = new Queued()
@@ -40,6 +40,8 @@ export class Session {
   #stops = new Set()
   /** @type {Set<Scope>} calls in progress */
   #calls = new Set()
+  /** True if the program has set a time limit for all calls. */
+  #hasTimeout
   #loggedIn = false
   #destroyed = false
   /** Whether this user has been told that the token has expired. */
@@ -49,10 +51,12 @@ export class Session {
   #leavePage
 
   /** @param {import('../types/index.d.ts').CreateOptions} options */
-  constructor({ endpoints, baseURL, userID, token, guest = false, timeout = TIMEOUT_MS, attemptTimeout = ATTEMPT_MS, watch, fetch }) {
+  constructor({ endpoints, baseURL, userID, token, guest = false, timeout: givenMs, attemptTimeout = ATTEMPT_MS, watch, fetch }) {
+    const timeout = givenMs === undefined ? TIMEOUT_MS : givenMs
     if (!isTimeout(timeout) || !isTimeout(attemptTimeout)) throw new TypeError('timeout and attemptTimeout are milliseconds, from 1 to 2147483647')
     if (guest && userID !== undefined) throw new TypeError('a guest gets its name from the nodes; give either guest or userID')
     this.timeoutMs = timeout
+    this.#hasTimeout = givenMs !== undefined
     this.endpoints = new Endpoints(endpoints ?? (baseURL === undefined ? [] : [baseURL]), fetch, (error) => this.#netStateChanged(error), () => this.#reconnect())
     this.carriers = new Carriers({ endpoints: this.endpoints, attemptMs: attemptTimeout, form: watch, customFetch: fetch !== undefined })
     this.caller = new Caller(this.endpoints, this.clock, attemptTimeout, (identity) => this.#refused(identity))
@@ -224,6 +228,7 @@ export class Session {
   async within(options, call) {
     if (options?.timeout !== undefined) checkTimeout(options.timeout)
     const scope = new Scope([options?.signal], options?.timeout ?? this.timeoutMs)
+    if (options?.timeout === undefined && !this.#hasTimeout) scope.defaultMs = this.timeoutMs
     this.#calls.add(scope)
     try {
       return await call(scope)

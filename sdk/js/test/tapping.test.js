@@ -69,6 +69,47 @@ inBrowser('a batch keeps its key once an expired call has told it to the program
   assert.deepEqual([ends, keys.size, browser.cluster.log.length], [['outcome_unknown', 'outcome_unknown', 'ok'], 1, 3])
 })
 
+for (const [name, ofClient, ofCall, end] of /** @type {const} */ ([
+  ['succeeds after them', {}, {}, 'ok'],
+  ['keeps its own timeout', {}, { timeout: 15_000 }, 'timeout'],
+  ["keeps its client's timeout", { timeout: 15_000 }, {}, 'timeout'],
+])) {
+  inBrowser(`a set behind 90 failed increases ${name}`, async (browser) => {
+    const tab = await browser.open('ann', ofClient)
+    const increase = () => tab.tally.increaseGroupCounter({ groupID: 'room', key: 'n', value: 1, timeout: 100 })
+    browser.online = false
+    await browser.within(tab, () => Promise.allSettled(Array.from({ length: 90 }, increase)))
+    await browser.pass(1000)
+    browser.online = true
+    /** @type {string[]} */
+    const ends = []
+    await browser.within(tab, () => record(tab.tally.setGroupCounters({ groupID: 'room', counters: { n: 0 }, ...ofCall }), ends))
+    await browser.pass(60_000, () => ends.length > 0)
+    assert.deepEqual(ends, [end])
+  })
+}
+
+for (const online of [true, false]) {
+  inBrowser(`a set and a tap behind 90 stored taps ${online ? 'keep their order' : 'time out while the network is down'}`, async (browser) => {
+    const crashed = await browser.open('ann')
+    browser.online = false
+    for (let i = 0; i < 90; i++) await browser.within(crashed, () => crashed.tally.increase('room', 'n'))
+    crashed.state = 'closed'
+    await browser.pass(20_000)
+    browser.online = online
+    const tab = await browser.open('ann')
+    /** @type {string[]} */
+    const ends = []
+    await browser.within(tab, () => {
+      void record(tab.tally.setGroupCounters({ groupID: 'room', counters: { n: 0 } }), ends)
+      void record(tab.tally.increase('room', 'n'), ends)
+    })
+    await browser.pass(online ? 60_000 : 15_100)
+    assert.deepEqual(ends, online ? ['ok', 'ok'] : ['timeout', 'outcome_unknown'])
+    assert.deepEqual(browser.cluster.log.map(({ operation }) => operation.op), online ? [...Array(90).fill('increase'), 'set', 'increase'] : [])
+  })
+}
+
 test('a rise that was credited to a refused increase passes to the one that has caused it', () => {
   const [refused, applied] = [0, 1].map(() => ({ item: { operations: [], madeMs: Infinity, unsent: false }, isLeftover: false }))
   const unseen = new Unseen((change) => (change === refused ? 8n : 9n), async () => {}, () => {})

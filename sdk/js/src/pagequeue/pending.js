@@ -224,6 +224,14 @@ export class Pending {
     if (this.call) this.#update({ ownedMs: 0 })
   }
 
+  /** Restarts the time limit of its call, unless the program has set one. */
+  prolong() {
+    const scope = this.call?.scope
+    if (scope?.defaultMs === undefined || scope.aborted) return
+    scope.extend(scope.defaultMs)
+    if (!this.shared) this.#update({ ownedMs: Date.now() + scope.remainingMs + GRACE_MS })
+  }
+
   beginRequest() {
     this.#state = 'sending'
   }

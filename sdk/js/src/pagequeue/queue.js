@@ -144,8 +144,24 @@ export class ChangeQueue {
     for (const change of this.#changes) change.reload(items.get(change.item.id))
     this.#changes.sort((a, b) => byAge(a.item, b.item))
     for (const change of this.#changes.filter((change) => this.#isObsolete(change))) change.discard()
+    this.#prolongBehind(this.#in('done').filter(({ isOld, item }) => isOld && !item.unsent))
     this.#changes = this.#changes.filter(({ state }) => state !== 'done')
     return saved
+  }
+
+  /**
+   * The rate limit can make old changes take longer than a call may. The calls behind them must not
+   * time out while the queue advances.
+   *
+   * @param {Pending[]} settled
+   */
+  #prolongBehind(settled) {
+    const ahead = [...settled]
+    for (const later of this.#in('waiting')) {
+      if (!ahead.some((change) => change.holdsUp(later))) continue
+      later.prolong()
+      ahead.push(later)
+    }
   }
 
   /** @param {Pending} change */
