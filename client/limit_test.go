@@ -265,6 +265,34 @@ func TestLargeClientLeavesRoomForAHurriedOne(t *testing.T) {
 	})
 }
 
+// Both clients offer more than the capacity. The second begins with few calls, so its limit is small.
+func TestLateClientGetsItsShare(t *testing.T) {
+	need.Slow(t)
+	synctest.Test(t, func(t *testing.T) {
+		const capacity = 1000
+		cluster := admitting(t, &busyCluster{perCall: time.Second / capacity})
+		var good [2]atomic.Int64
+		together(2, func(i int) {
+			c := dialTwo(t, cluster, client.WithSharing(), client.WithTimeout(2*time.Second))
+			offerCalls(3*capacity/2, 10*time.Second, func(since time.Duration) error {
+				isLate := i == 1 && since < 3*time.Second
+				if isLate && since%time.Second > 5*time.Millisecond {
+					return nil
+				}
+				_, err := plusOne(t.Context(), c, "g")
+				if err == nil && since > 7*time.Second {
+					good[i].Add(1)
+				}
+				return err
+			})
+		})
+		t.Logf("in the end, the clients made %d and %d changes", good[0].Load(), good[1].Load())
+		if good[1].Load() < good[0].Load()/7 {
+			t.Fail()
+		}
+	})
+}
+
 func TestClusterLosesHalfOfItsCapacity(t *testing.T) {
 	need.Slow(t)
 	const perSecond, capacity, seconds = 800, 500, 12
@@ -387,17 +415,22 @@ func TestOneSlowResponseShedsNoLaterCall(t *testing.T) {
 func TestStaleReadsContinueWhileChangesWaitForALeader(t *testing.T) {
 	for _, sharing := range []client.Option{client.WithSharing(), client.WithoutSharing()} {
 		synctest.Test(t, func(t *testing.T) {
-			c := dialTwo(t, idleCluster(func(time.Duration, *rand.Rand) time.Duration { return time.Hour }), sharing)
+			cluster := idleCluster(func(time.Duration, *rand.Rand) time.Duration { return time.Hour })
+			c := dialTwo(t, roundTripper(func(r *http.Request) (*http.Response, error) {
+				time.Sleep(50 * time.Millisecond) // the reads need several requests at once
+				return cluster.RoundTrip(r)
+			}), sharing)
 			var changes sync.WaitGroup
 			changes.Go(func() { countFailed(t, c, 1500, 5*time.Second) })
 			synctest.Wait()
-			failed := offerCalls(20, 4*time.Second, func(time.Duration) error {
+			failed := offerCalls(50, 4*time.Second, func(time.Duration) error {
 				ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 				defer cancel()
 				_, err := c.GetStale(ctx, "g")
 				return err
 			})
 			changes.Wait()
+			time.Sleep(time.Second) // for abandoned requests
 			if failed > 0 {
 				t.Errorf("%d stale reads failed", failed)
 			}
@@ -430,6 +463,28 @@ func TestRefusingNodeGetsFewerCalls(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		if failed := countFailed(t, c, 500, 500*time.Millisecond); failed > 0 {
 			t.Errorf("%d calls of a later burst failed", failed)
+		}
+	})
+}
+
+// The load that fits is so small that the node stops reporting its delay.
+func TestSurgeAtASmallNode(t *testing.T) {
+	need.Slow(t)
+	synctest.Test(t, func(t *testing.T) {
+		const capacity, seconds = 1000, 5
+		cluster := admitting(t, &busyCluster{perCall: time.Second / capacity, distance: time.Millisecond})
+		c := dialTwo(t, cluster, client.WithSharing(), client.WithTimeout(500*time.Millisecond))
+		var good atomic.Int64
+		offerCalls(2*capacity, seconds*time.Second, func(time.Duration) error {
+			_, err := plusOne(t.Context(), c, "g")
+			if err == nil {
+				good.Add(1)
+			}
+			return err
+		})
+		t.Logf("%d calls succeeded", good.Load())
+		if good.Load() < 0.7*capacity*seconds {
+			t.Fail()
 		}
 	})
 }

@@ -127,7 +127,12 @@ func (q *Queue[P, V]) setTimersLocked(r *Request[P, V]) {
 			q.startOrDropLocked(r)
 		}
 	})
-	q.afterLocked(r, time.Until(r.Deadline), func() { q.dropLocked(r) })
+	q.afterLocked(r, q.spareTimeLocked(r), func() { q.dropLocked(r) })
+}
+
+// spareTimeLocked returns how much longer a request can wait.
+func (q *Queue[P, V]) spareTimeLocked(r *Request[P, V]) time.Duration {
+	return time.Until(r.Deadline) - q.limit.timeNeeded(r.kind.timeout)
 }
 
 // afterLocked calls do with the lock after a time, if the request still waits.
@@ -206,7 +211,7 @@ func (q *Queue[P, V]) preferNewestLocked(late *Request[P, V]) {
 
 func (q *Queue[P, V]) startOrDropLocked(r *Request[P, V]) {
 	hasWaited := r.timers != nil
-	if hasWaited && time.Until(r.Deadline) <= q.limit.timeNeeded(r.kind.timeout) {
+	if hasWaited && q.spareTimeLocked(r) <= 0 {
 		q.dropLocked(r)
 		return
 	}
