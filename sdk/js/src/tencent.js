@@ -24,7 +24,7 @@ export class Chat extends Client {
     const conflate = options?.conflate ?? false
     if (typeof conflate !== 'boolean') throw new TypeError('conflate is true or false')
     const parts = assemble(options ?? {})
-    if (conflate) parts.following.conflate(parts.live)
+    if (conflate) parts.following.conflate(parts.live, (group) => parts.counters.get(group))
     super(parts)
     this.#session = parts.session
     this.#following = parts.following

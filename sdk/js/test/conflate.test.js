@@ -40,8 +40,8 @@ class Room {
     this.heard = eventsOf(this.tim)
   }
 
-  settle() {
-    return this.#cluster.pass(200)
+  settle(ms = 200) {
+    return this.#cluster.pass(ms)
   }
 
   /** @param {object} message */
@@ -100,6 +100,33 @@ test("an own change hides no other key's value, and reveals no key that is not w
   assert.deepEqual(newest.takeAll(2, { n: 2, m: 1 }), [])
   assert.deepEqual(newest.takeLive(5, { n: 5, m: 2 }), [])
 })
+
+test('a key that the user may read but not watch causes no event', () => {
+  const newest = new Newest()
+  newest.takeAll(1, { n: 1, secret: 1 })
+  assert.deepEqual(newest.takeLive(2, { n: 2 }), [{ key: 'n', value: 2 }])
+  assert.deepEqual(newest.takeAll(5, { n: 2, added: 5, secret: 1 }), [])
+  assert.deepEqual(newest.takeLive(4, { n: 2, added: 4 }), [{ key: 'added', value: 5 }])
+  assert.deepEqual(newest.takeLive(6, { n: 2, added: 5 }), [])
+})
+
+/** @type {[string, (room: Room) => unknown, string[], number][]} */
+const AFTER_OWN_CHANGE = [
+  ['is undone before the live query sees it', () => {}, ['n=5', 'n=1'], 1],
+  ['the live query confirms', (room) => room.sendResult(5, { n: '5' }), ['n=5'], 0],
+  ['quitGroup follows', (room) => room.tim.quitGroup(groupID), ['n=5'], 0],
+]
+for (const [name, next, heard, reads] of AFTER_OWN_CHANGE) {
+  test(`an own change that ${name} causes ${reads} reads`, async (t) => {
+    const room = await joined(t)
+    const undone = { group: groupID, revision: 6, counters: { n: '1' } }
+    room.replies.push(counted, undone, undone)
+    await Promise.all([room.tim.increaseGroupCounter({ groupID, key: 'n', value: 4 }), room.settle()])
+    await next(room)
+    await room.settle(11_000)
+    assert.deepEqual([room.heard, 2 - room.replies.length], [heard, reads])
+  })
+}
 
 test('events follow a cluster that was restored', async (t) => {
   const pass = virtualTime(t)

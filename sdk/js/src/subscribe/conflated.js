@@ -5,6 +5,9 @@ import { isUnauthenticated } from './subscription.js'
 
 /** @typedef {import('./events.js').Change} Change */
 
+// How long the live query may stay silent about the result of a call, before the group is read.
+const CONFIRM_MS = 5000
+
 /** A group and its live query. */
 class Member {
   newest = new Newest()
@@ -13,6 +16,8 @@ class Member {
   /** @type {{resolve: () => void, reject: (error: unknown) => void}[]} promises that wait until covered is true */
   waiting = []
   stop = () => {}
+  /** @type {ReturnType<typeof setTimeout> | undefined} runs while newest differs from the live query */
+  timer
 
   /** @param {TallyError} error */
   giveUp(error) {
@@ -24,6 +29,7 @@ class Member {
 export class ConflatedGroups {
   #session
   #live
+  #read
   #listeners
   /** @type {Map<string, Member>} */
   #members = new Map()
@@ -31,11 +37,13 @@ export class ConflatedGroups {
   /**
    * @param {import('../session.js').Session} session
    * @param {import('./live.js').LiveQueries} live
+   * @param {(group: string) => Promise<unknown>} read announces its reply in session.changes
    * @param {Pick<import('./groups.js').Listeners, 'notify' | 'refused'>} listeners
    */
-  constructor(session, live, listeners) {
+  constructor(session, live, read, listeners) {
     this.#session = session
     this.#live = live
+    this.#read = read
     this.#listeners = listeners
     session.changes.on('read', ({ data }) => this.#takeRead(data))
     session.changes.on('changed', ({ data }) => this.#takeChanged(data))
@@ -80,6 +88,7 @@ export class ConflatedGroups {
   remove(group) {
     const member = this.#members.get(group)
     this.#members.delete(group)
+    clearTimeout(member?.timer)
     member?.stop()
     member?.giveUp(new TallyError('aborted', `${group} is not to be watched any more`))
   }
@@ -106,7 +115,25 @@ export class ConflatedGroups {
   #update(group, take) {
     const member = this.#members.get(group)
     if (!member) return
-    for (const change of take(member.newest)) this.#listeners.notify(group, change)
+    const changes = take(member.newest)
+    this.#confirmLater(group, member)
+    for (const change of changes) this.#listeners.notify(group, change)
+  }
+
+  /**
+   * If somebody undoes a change at once, the live query sends nothing. Only a read then shows that
+   * the result of the call is outdated.
+   *
+   * @param {string} group
+   * @param {Member} member
+   */
+  #confirmLater(group, member) {
+    clearTimeout(member.timer)
+    if (!member.newest.differsFromLive) return
+    member.timer = setTimeout(async () => {
+      if (!this.failure) await this.#read(group).catch(() => {}) // the next timer tries again
+      if (this.#members.get(group) === member) this.#confirmLater(group, member)
+    }, CONFIRM_MS)
   }
 }
 

@@ -67,9 +67,10 @@ export class Following {
    * Takes events from live queries, while `watch` still gets every change. Call it before any other method.
    *
    * @param {import('./live.js').LiveQueries} live
+   * @param {(group: string) => Promise<unknown>} read
    */
-  conflate(live) {
-    this.#feed = new ConflatedGroups(this.#session, live, {
+  conflate(live, read) {
+    this.#feed = new ConflatedGroups(this.#session, live, read, {
       notify: (groupID, change) => this.#notify(groupID, change),
       refused: (groupID, error) => this.#groupRefused(groupID, error),
     })

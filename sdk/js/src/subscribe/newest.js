@@ -1,4 +1,5 @@
 import { monotonicMs } from '../platform.js'
+import { hasOwn } from '../portable.js'
 import { compare } from './events.js'
 
 /**
@@ -16,7 +17,11 @@ const BEHIND_MAX_MS = 15_000
 export class Newest {
   /** @type {Counters | undefined} undefined before the first state */
   #counters
-  /** The revision of the last state. */
+  /** @type {Counters | undefined} as the live query last sent them */
+  #live
+  /** @type {Counters | undefined} the newest state, from the live query or a read */
+  #state
+  /** The revision of that state. */
   #revision = 0
   /** @type {Map<string, Change & {revision: number}>} the client's own changes after that state, by key */
   #ahead = new Map()
@@ -24,7 +29,12 @@ export class Newest {
   #aheadMs = -Infinity
 
   get keys() {
-    return [...Object.keys(this.#counters ?? {}), ...this.#ahead.keys()]
+    return [...Object.keys(this.#state ?? {}), ...this.#ahead.keys()]
+  }
+
+  /** True if a call has returned values that the live query has not sent. */
+  get differsFromLive() {
+    return this.#live !== undefined && compare(this.#live, this.#counters ?? {}).length > 0
   }
 
   /**
@@ -32,8 +42,11 @@ export class Newest {
    * @param {Counters} counters all of the group, from the live query
    */
   takeLive(revision, counters) {
+    // An earlier read can have keys that the user may not watch. They were not deleted.
+    if (!this.#live && this.#counters) this.#counters = keepKeys(Object.entries(this.#counters), counters)
+    this.#live = counters
     if (monotonicMs() - this.#aheadMs > BEHIND_MAX_MS) this.#ahead.clear()
-    else if (revision < this.#revision) return []
+    else if (revision < this.#revision) return this.#merge()
     return this.#takeState(revision, counters)
   }
 
@@ -57,29 +70,37 @@ export class Newest {
     for (const change of changes) {
       if (revision >= (this.#ahead.get(change.key)?.revision ?? 0)) this.#ahead.set(change.key, { ...change, revision })
     }
-    return this.#counters ? this.#merge(this.#counters) : []
+    return this.#merge()
   }
 
   /** @type {(revision: number, counters: Counters) => Change[]} */
   #takeState(revision, counters) {
+    this.#state = counters
     this.#revision = revision
     for (const [key, change] of this.#ahead) {
       if (change.revision <= revision) this.#ahead.delete(key)
     }
-    return this.#merge(counters)
+    return this.#merge()
   }
 
-  /** @param {Counters} state */
-  #merge(state) {
+  #merge() {
+    if (!this.#state) return []
     const before = this.#counters
-    const values = new Map(Object.entries(state))
-    // A new key waits for the live query, because a user may change counters that they may not watch.
-    const visible = new Set(Object.keys({ ...before, ...state }))
+    const values = new Map(Object.entries(this.#state))
     for (const { key, value } of this.#ahead.values()) {
       if (value === undefined) values.delete(key)
-      else if (visible.has(key)) values.set(key, value)
+      else values.set(key, value)
     }
-    this.#counters = Object.fromEntries(values)
+    // A new key waits for the live query, because a user may read or change counters that they may not watch.
+    this.#counters = keepKeys([...values], { ...before, ...(this.#live ?? this.#state) })
     return before ? compare(before, this.#counters) : []
   }
+}
+
+/**
+ * @param {[string, Counters[string]][]} entries
+ * @param {Counters} visible has the keys to keep
+ */
+function keepKeys(entries, visible) {
+  return Object.fromEntries(entries.filter(([key]) => hasOwn(visible, key)))
 }
