@@ -70,7 +70,7 @@ func (l *listener) Accept() (net.Conn, error) {
 			runtime.Gosched()
 		}
 		isKnown, wasKnown := c.addresses.find(addressOf(accepted))
-		paced := &conn{Conn: accepted, controller: c, beforeHandshake: l.encrypted, probes: l.probes, waiter: newWaiter()}
+		paced := &conn{Conn: accepted, controller: c, encrypted: l.encrypted, probes: l.probes, waiter: newWaiter()}
 		paced.known.Store(isKnown)
 		if paced.findMemory(wasKnown) {
 			return paced, nil
@@ -82,13 +82,14 @@ func (l *listener) Accept() (net.Conn, error) {
 
 type conn struct {
 	net.Conn
-	controller      *Controller
-	beforeHandshake bool
-	probes          [][]byte // nil after the first bytes
-	closed          atomic.Bool
-	known           atomic.Bool          // see SetKnown
-	pool            atomic.Pointer[pool] // nil unless it was accepted with full memory
-	waited          atomic.Int64         // in nanoseconds; see TakeReadWait
+	controller *Controller
+	encrypted  bool
+	probes     [][]byte
+	heard      atomic.Bool // it has received something
+	closed     atomic.Bool
+	known      atomic.Bool          // see SetKnown
+	pool       atomic.Pointer[pool] // nil unless it was accepted with full memory
+	waited     atomic.Int64         // in nanoseconds; see TakeReadWait
 
 	// When idle clients all send at once, the controller has no spare waiters.
 	waiting sync.Mutex // guards waiter
@@ -106,20 +107,20 @@ func (c *conn) entrance() entrance {
 // connection takes a turn too, because a crowd can also leave at once.
 func (c *conn) Read(buffer []byte) (int, error) {
 	n, err := c.Conn.Read(buffer)
+	isFirst := n > 0 && !c.heard.Load()
+	if isFirst {
+		c.heard.Store(true)
+	}
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded): // net/http ends a read like this after each request
-	case c.beforeHandshake && n > 0:
-		c.beforeHandshake = false
+	case isFirst && c.encrypted:
 		if !c.awaitHandshake() {
 			return 0, errHandshakeRefused
 		}
-	case c.startsProbe(buffer[:n]):
+	case isFirst && c.startsProbe(buffer[:n]):
 		c.controller.enter(context.Background(), c.controller.probes, 1)
 	default:
 		c.awaitRead()
-	}
-	if n > 0 && c.probes != nil {
-		c.probes = nil
 	}
 	if n > 0 && c.closed.Load() { // a request that cannot be answered must not begin
 		return 0, net.ErrClosed

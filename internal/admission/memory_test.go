@@ -44,6 +44,7 @@ func fullNode() (c *Controller, open []net.Conn) {
 func connectCrowd(c *Controller) (open []net.Conn) {
 	for range 2 * reserveConnections {
 		if _, server, err := connect(c, false); err == nil {
+			connUnder(server).heard.Store(true)
 			open = append(open, server)
 		}
 	}
@@ -76,6 +77,18 @@ func TestFullNodeReadsAProxysConnectionsAFewAtATime(t *testing.T) {
 		time.AfterFunc(surplusWaitMax/2, func() { _ = surplus[0].Close() })
 		if _, _, err := connect(c, false); err != nil {
 			t.Errorf("the next connection did not wait for the end of another: %v", err)
+		}
+	})
+}
+
+func TestSilentConnectionsLeaveTheReserve(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, open := fullNode()
+		connUnder(open[0]).heard.Store(false)
+		time.Sleep(silenceMax)
+		synctest.Wait()
+		if more := connectCrowd(c); len(more) != 1 {
+			t.Errorf("%d more connections were accepted, want 1", len(more))
 		}
 	})
 }

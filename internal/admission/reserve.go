@@ -9,9 +9,12 @@ const (
 	// reserveConnections is how many new connections a node with full memory serves at a time. Without
 	// them, an idle node could refuse every request. As many again can be surplus; see IsSurplus.
 	reserveConnections = 128
-	// surplusWaitMax is how long a listener waits until another surplus connection has ended. Meanwhile
+	// surplusWaitMax is how long a listener waits until one of them has ended. Meanwhile
 	// new connections stay in the kernel's backlog, where they need little memory.
 	surplusWaitMax = time.Second
+	// silenceMax is how long such connections may send nothing. Browsers open connections in advance, and
+	// a few of those would lock out all other callers.
+	silenceMax = 500 * time.Millisecond
 )
 
 // A pool has a value for each of its connections.
@@ -26,7 +29,7 @@ func (c *conn) findMemory(mayBeSurplus bool) bool {
 	}
 	select {
 	case node.reserve <- struct{}{}:
-		c.pool.Store(&node.reserve)
+		c.join(&node.reserve)
 		return true
 	default:
 	}
@@ -34,12 +37,25 @@ func (c *conn) findMemory(mayBeSurplus bool) bool {
 		return false
 	}
 	select {
+	case node.reserve <- struct{}{}:
+		c.join(&node.reserve)
+		return true
 	case node.surplus <- struct{}{}:
-		c.pool.Store(&node.surplus)
+		c.join(&node.surplus)
 		return true
 	case <-time.After(surplusWaitMax):
 		return false
 	}
+}
+
+// join records that the connection has a value in a pool.
+func (c *conn) join(p *pool) {
+	c.pool.Store(p)
+	time.AfterFunc(silenceMax, func() {
+		if c.pool.Load() != nil && !c.heard.Load() {
+			_ = c.Close()
+		}
+	})
 }
 
 func (c *conn) leavePool() {
