@@ -190,7 +190,9 @@ func TestBurstAboveTheCapacityFailsDefinitely(t *testing.T) {
 		cluster := admitting(t, &busyCluster{perCall: time.Second / capacity, distance: time.Millisecond})
 		c := dialTwo(t, cluster, client.WithSharing(), client.WithTimeout(2*time.Second))
 		var good, unknown atomic.Int64
-		together(calls, func(int) {
+		together(calls, func(i int) {
+			// This fixes the order of requests. A small one that overtakes the others would raise the soft limit.
+			time.Sleep(time.Duration(i) * 2 * time.Microsecond)
 			if _, err := plusOne(t.Context(), c, "g"); err == nil {
 				good.Add(1)
 			} else if errors.Is(err, counter.OutcomeUnknown) {
