@@ -6,6 +6,7 @@ import (
 	"tally/httpapi"
 	"tally/internal/archive"
 	"tally/internal/backend"
+	"tally/internal/cpushare"
 )
 
 var (
@@ -20,6 +21,8 @@ type Between struct {
 	Publisher func(fsm.Publisher) fsm.Publisher       // receives events
 	Archive   func(archive.Store) archive.Store       // the directory or the bucket
 	Settings  func(cluster.Settings) cluster.Settings // can set limits that Validate refuses as too small
+
+	AudienceShare *cpushare.Share // replaces the share in which users watch groups
 }
 
 func between[T any](wrap func(T) T, part T) T {

@@ -301,6 +301,7 @@ func (n *Node) serve(listener, redis net.Listener) error {
 	backend, node := n.backends()
 	n.service = service.New(service.Config{
 		Node:              node,
+		AudienceShare:     n.config.Between.AudienceShare,
 		Admission:         n.admitter.Controller,
 		Hub:               n.hub,
 		Traffic:           n.traffic,

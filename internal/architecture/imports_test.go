@@ -81,7 +81,7 @@ func rules() []rule {
 		{"httpapi", "counter identity watch service internal/admission internal/backend docs console internal/tallyjs echo modules internal/opjson internal/query internal/live internal/nonblock internal/hint internal/tlsfiles internal/connlimit internal/metric internal/textfile internal/timetext internal/inspect internal/traffic"},
 		{"redisapi", "counter identity service internal/admission internal/backend modules internal/arithmetic internal/connlimit internal/draft internal/hint internal/wire internal/traffic"},
 		{"server/servertest", "server client counter"},
-		{"server", parts + " internal/health raft modules internal/admission internal/backend internal/archive internal/objstore internal/history internal/metric internal/tlsfiles internal/connlimit internal/inspect internal/traffic"},
+		{"server", parts + " internal/health raft modules internal/admission internal/cpushare internal/backend internal/archive internal/objstore internal/history internal/metric internal/tlsfiles internal/connlimit internal/inspect internal/traffic"},
 		{"client", "counter modules internal/opjson internal/textfile internal/inspect"},
 		{"cmd/tally/internal/migrate", "counter fsm storage cluster server internal/wire raft modules"},
 		{"cmd/tally/internal/bulk", "counter fsm client raft modules internal/opjson internal/textfile internal/hint internal/timetext"},
