@@ -32,7 +32,7 @@ var rotations = map[string]func(*secured){
 		s.rotateSecret("guest", func(c *server.Config, path string) { c.GuestSecondSecretFile = path })
 	},
 	"JWT public key":   (*secured).rotatePublicKey,
-	"node certificate": func(s *secured) { s.inTurn(func(n *clustertest.Node) { s.certify(n, "tls") }) },
+	"node certificate": func(s *secured) { s.changeTLSFiles(func(n *clustertest.Node) { s.certify(n, "tls") }) },
 	"CA":               (*secured).rotateCA,
 	"bucket keys":      (*secured).rotateBucketKeys,
 }
@@ -98,11 +98,11 @@ func (s *secured) rotatePublicKey() {
 func (s *secured) rotateCA() {
 	s.must(certs.Make(s.path("new-tls"), nil, nil))
 	oldCA, newCA := s.read("tls", "ca.crt"), s.read("new-tls", "ca.crt")
-	s.inTurn(func(n *clustertest.Node) { s.write(n.ID, "ca.crt", oldCA+newCA) })
+	s.changeTLSFiles(func(n *clustertest.Node) { s.write(n.ID, "ca.crt", oldCA+newCA) })
 	s.stopClients()
 	s.startClients(oldCA + newCA)
-	s.inTurn(func(n *clustertest.Node) { s.certify(n, "new-tls") })
-	s.inTurn(func(n *clustertest.Node) { s.write(n.ID, "ca.crt", newCA) })
+	s.changeTLSFiles(func(n *clustertest.Node) { s.certify(n, "new-tls") })
+	s.changeTLSFiles(func(n *clustertest.Node) { s.write(n.ID, "ca.crt", newCA) })
 }
 
 // rotateBucketKeys takes the harder case, in which the old keys have already expired.

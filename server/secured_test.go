@@ -79,6 +79,7 @@ func (s *secured) configure(c *server.Config) {
 	c.Identity, c.JWTSecretFile, c.JWTKeyFiles = server.IdentityJWT, file("jwt"), []string{file("public")}
 	c.UserSigUsers, c.UserSigKeyFile, c.SDKAppID = true, file("usersig"), 1400000000
 	c.GuestSecretFile, c.UserRulesFile = file("guest"), file("rules")
+	c.UserReadsMax = 0 // wantEverywhere reads faster than a user may
 	c.BackupTo, c.BucketKeys.ID = s.path("archive"), "old"
 	c.Between.Archive = func(store archive.Store) archive.Store {
 		if c.BucketKeys.ID == "old" {
@@ -143,11 +144,17 @@ func (s *secured) restart(n *clustertest.Node) {
 func (s *secured) inTurn(step func(*clustertest.Node)) {
 	for _, n := range s.Nodes() {
 		step(n)
-		time.Sleep(6 * time.Second) // the node notices changed certificates
+		time.Sleep(time.Second)
 		for _, kind := range tokenKinds {
 			s.wantEverywhere(s.token(kind), "")
 		}
 	}
+}
+
+// changeTLSFiles is inTurn for files that the nodes load by themselves.
+func (s *secured) changeTLSFiles(step func(*clustertest.Node)) {
+	s.inTurn(step)
+	time.Sleep(5 * time.Second)
 }
 
 func (s *secured) wantEverywhere(token string, want counter.Code) {
