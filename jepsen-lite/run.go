@@ -149,7 +149,7 @@ func exercise(ctx context.Context, s settings, r *record, faults nemesis.Config)
 	suite, err := workload.New(workload.Config{
 		Nodes: func() []workload.Node { return endpoints(cluster) }, Recorder: recorder,
 		Seed: s.Seed, Rate: s.Rate, Clients: s.Clients, Names: s.Workloads, History: s.History,
-		ClusterStart: cluster.StartOf,
+		Audience: s.Audience, ClusterStart: cluster.StartOf,
 	})
 	if err != nil {
 		return err

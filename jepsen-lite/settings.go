@@ -43,6 +43,7 @@ type settings struct {
 	TLS       bool
 	Peers     bool
 	History   bool
+	Audience  bool
 	Archive   bool
 	Directory bool // of the archive
 	DiskMiB   int64
@@ -75,6 +76,7 @@ func parseSettings(args []string) (s settings, err error) {
 	f.BoolVar(&s.TLS, "tls", false, "the nodes authenticate each other with certificates")
 	f.BoolVar(&s.Peers, "peers", false, "the nodes run with --peers, and change the members themselves")
 	f.BoolVar(&s.History, "history", true, "the nodes run with --history, and the workload watch has consumers")
+	f.BoolVar(&s.Audience, "audience", false, "most group watchers are users, and the nodes keep the default number of events in memory")
 	f.BoolVar(&s.Archive, "archive", true, "the nodes keep an archive in a bucket that fails and stalls; not with --shipped")
 	f.BoolVar(&s.Directory, "archive-directory", false, "the archive is a shared directory instead")
 	f.Int64Var(&s.DiskMiB, "disk-mib", 128, "size of each node's disk, in MiB")
@@ -106,17 +108,20 @@ func parseSettings(args []string) (s settings, err error) {
 	if proxied := !slices.Equal(s.Via, []string{shipped.Direct}); proxied && (len(s.Shipped) == 0 || s.Nodes != 3) {
 		return s, errors.New("--via needs --shipped, and the three nodes that the settings of the proxies have")
 	}
+	if s.Audience && (len(s.Shipped) > 0 || !slices.Contains(s.Workloads, "watch")) {
+		return s, errors.New("--audience needs the workload watch, and a run without --shipped")
+	}
 	if s.Nemeses, err = choose(*nemeses, s.kindNames()); err != nil {
 		return s, fmt.Errorf("--nemesis: %w", err)
 	}
 	return s, nil
 }
 
-// kindNames returns the faults that fit --peers, --shipped and --archive.
+// kindNames returns the faults that fit --peers, --shipped, --archive and --audience.
 func (s settings) kindNames() []string {
 	var names []string
 	for _, k := range nemesis.Kinds() {
-		if k.Shipped && len(s.Shipped) == 0 || k.Workloads && len(s.Shipped) > 0 || k.Archive && !s.archives() {
+		if k.Shipped && len(s.Shipped) == 0 || k.Workloads && len(s.Shipped) > 0 || k.Archive && !s.archives() || k.Audience && !s.Audience {
 			continue
 		}
 		if k.Mode == nemesis.AnyMode || (k.Mode == nemesis.WithPeers) == s.Peers {
@@ -178,7 +183,7 @@ func floors(s settings) checker.Floors {
 	if slices.Contains(s.Workloads, "watch") {
 		f.Events = int(s.Time.Seconds())
 		f.Forms = history.Forms()
-		if s.History {
+		if s.History && !s.Audience { // with an audience, consumers find their events in memory
 			f.HistoryEvents = 1
 		}
 	}
@@ -190,7 +195,10 @@ func floors(s settings) checker.Floors {
 func (s settings) nodeFlags() []string {
 	flags := []string{
 		"--snapshot-threshold", "300", "--snapshot-interval", "500ms", "--trailing-logs", "100",
-		"--watch-events-max", "100", "--disk-reserve-bytes", fmt.Sprint(8 << 20), "--log-level", "info", "--log-format", "text",
+		"--disk-reserve-bytes", fmt.Sprint(8 << 20), "--log-level", "info", "--log-format", "text",
+	}
+	if !s.Audience { // a small ring would drop a backlog before a node could skip it
+		flags = append(flags, "--watch-events-max", "100")
 	}
 	if s.History {
 		flags = append(flags, "--history", "72h") // longer than any clock is wrong

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Makes real faults on real clusters, in about ten minutes: every kind of fault at least
 # once on three nodes, then some kinds on five nodes with TLS, then failing leaders under
-# rate limiters and under surges, then the kinds of --peers, then some kinds with the other log store
+# rate limiters, surges and skips, then the kinds of --peers, then some kinds with the other log store
 # and without a history. It needs Go and Linux. As root, with iproute2, nftables, e2fsprogs and mount,
 # it can make every fault. Each run prints the faults that it cannot make, and the programs that it lacks.
 
@@ -70,6 +70,7 @@ else
   run --time 90s --archive-directory "$every" --nemesis archive-corrupt,archive-delete,archive-unmount,archive-claim,kill-all,restore-archive
   run --time 40s --workload redis --clients 4 --rate 400 --nemesis kill-leader,partition-leader,pause-leader
   run --time 30s --together 0.7 --nemesis surge,kill-leader,partition-leader,pause-leader
+  run --time 30s --together 0.7 --audience --workload watch --nemesis skip-watchers,kill-leader,partition-leader,pause-leader
   run --time 60s --nodes 5 --peers --tls "$every" --nemesis volumes-lost,scale,kill-minority
   run --time 80s --node-flags "--log-store boltdb" --history=false "$every" --nemesis power-cut-one,power-cut-leader,power-cut-all,disk-error,disk-hang,disk-full,kill-all,kill-one,rolling-restart
 fi

@@ -13,12 +13,13 @@ import (
 	"tally/server"
 )
 
-// configure makes the node record what it applies, and gives it a wrong clock.
+// configure makes the node record what it applies, gives it a wrong clock, and delays watches.
 // The test harness asks for this with environment variables, because the product
 // must not have such settings:
 //
 //	JEPSEN_JOURNAL  the file to append to, on a disk without injected faults
 //	JEPSEN_CLOCK    a file with the error of the wall clock in milliseconds
+//	JEPSEN_STALL    a file; while it exists, the group watches of users get no turn
 func configure(config *server.Config, environ []string) error {
 	for _, variable := range environ {
 		name, path, _ := strings.Cut(variable, "=")
@@ -31,6 +32,8 @@ func configure(config *server.Config, environ []string) error {
 			config.Observe = func(m *fsm.Machine) raft.FSM { return j.Observe(m) }
 		case "JEPSEN_CLOCK":
 			config.Clock = journal.SkewedClock(path)
+		case "JEPSEN_STALL":
+			config.Between.AudienceShare = stalledShare(path)
 		}
 	}
 	return nil

@@ -27,6 +27,8 @@ type Kind struct {
 	Shipped bool
 	// Workloads means that the fault needs a run with the workloads instead of those clients.
 	Workloads bool
+	// Audience means that the fault needs watchers that are users, and nodes that keep their backlog.
+	Audience bool
 	// Archive means that the fault needs nodes that keep an archive.
 	Archive bool
 	// Erases means that a minority of the nodes can lose its history.

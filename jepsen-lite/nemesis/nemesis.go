@@ -35,7 +35,7 @@ type Config struct {
 	AwaitHistory func(context.Context) error
 	// AwaitClients waits until the clients are current, or late. Only the kinds with Shipped call it.
 	AwaitClients func(context.Context, Situation) error
-	// Suite sends the requests of a surge. Only the kinds with Workloads use it.
+	// Suite sends the requests of a surge or a backlog. Only the kinds with Workloads use it.
 	Suite *workload.Suite
 	// Report is called at the end of each fault, to print it. It may be nil.
 	Report func(Fault)

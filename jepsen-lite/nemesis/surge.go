@@ -21,6 +21,9 @@ func loadKinds() []Kind {
 	return []Kind{{
 		Name: history.Surge, Does: "thousands of callers arrive at once, and half of them have short timeouts",
 		Affects: Load, Workloads: true, Inject: surge,
+	}, {
+		Name: "skip-watchers", Does: "with --audience: the watches of users wait until nodes skip their backlog",
+		Affects: Load, Workloads: true, Audience: true, Inject: skipWatchers,
 	}}
 }
 

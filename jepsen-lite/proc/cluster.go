@@ -244,6 +244,14 @@ func (c *Cluster) Disturb(links []Link, conditions proxy.Conditions) (Disturbanc
 	return c.network.disturb(links, conditions)
 }
 
+func (c *Cluster) stallPath() string { return filepath.Join(c.config.Dir, "stall") }
+
+// StallAudience makes the group watches of users wait on all nodes, even on nodes that start later.
+func (c *Cluster) StallAudience() error { return os.WriteFile(c.stallPath(), nil, 0o644) }
+
+// ResumeAudience ends the stall, if there is one.
+func (c *Cluster) ResumeAudience() error { return os.RemoveAll(c.stallPath()) }
+
 // UnexpectedExits returns the processes that exited although no fault was meant to end them. Each
 // is a bug in the product.
 func (c *Cluster) UnexpectedExits() []Exit {

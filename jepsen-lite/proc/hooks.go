@@ -10,4 +10,6 @@ const (
 	// envClock is the path of a file with the offset of the node's wall clock, in milliseconds as a
 	// decimal number. The node reads it at least every 100 ms. Without the file the clock is right.
 	envClock = "JEPSEN_CLOCK"
+	// envStall is the path of a file. While it exists, the group watches of users get no turn.
+	envStall = "JEPSEN_STALL"
 )

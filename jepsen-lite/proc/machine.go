@@ -134,7 +134,7 @@ func (m *Machine) Start() error {
 			return err
 		}
 	}
-	env := []string{envJournal + "=" + m.cluster.JournalPath(m.node), envClock + "=" + m.clockPath()}
+	env := []string{envJournal + "=" + m.cluster.JournalPath(m.node), envClock + "=" + m.clockPath(), envStall + "=" + m.cluster.stallPath()}
 	env = append(env, s3test.Environ()...)
 	var p *launch.Process
 	var err error

@@ -38,6 +38,8 @@ type Config struct {
 	Names []string
 	// History means that the nodes keep a history. The workload "watch" then has consumers.
 	History bool
+	// Audience makes most group watchers users, whose backlog a node may skip.
+	Audience bool
 	// ClusterStart returns the revision with which the cluster of a revision began. nil means 0.
 	ClusterStart func(revision uint64) uint64
 	// Timeout is how long a client waits for a reply. 0 means 7 s. If it is shorter than the nodes'

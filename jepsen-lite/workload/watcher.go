@@ -23,6 +23,7 @@ import (
 type watcher struct {
 	suite    *Suite
 	name     string
+	user     string // "" for a service
 	form     history.Form
 	watch    []history.Part
 	prefix   string     // replaces watch for a prefix watch
@@ -67,6 +68,9 @@ func newWatchers(s *Suite) []*watcher {
 	var watchers []*watcher
 	add := func(form history.Form, watch []history.Part) {
 		w := s.newWatcher(fmt.Sprintf("%s-%d", form, len(watchers)+1), form, len(watchers))
+		if s.config.Audience && !form.Prefix() && len(watchers)%3 != 2 { // every third stays a service
+			w.user = w.name
+		}
 		w.watch, watchers = watch, append(watchers, w)
 	}
 	for _, group := range groups {
@@ -262,6 +266,9 @@ func (w *watcher) get(ctx context.Context, node Node, path, accept string) (*htt
 		return nil, err
 	}
 	request.Header.Set("Accept", accept)
+	if w.user != "" {
+		request.Header.Set("X-Tally-User", w.user)
+	}
 	response, err := w.http.Do(request)
 	if err != nil {
 		return nil, err
