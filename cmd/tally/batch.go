@@ -41,8 +41,12 @@ The operation "require" is a condition. If it is not met, nothing is changed, an
 		if err != nil {
 			return usageError{err}
 		}
+		noted := map[counter.Expiry]bool{}
 		for _, operation := range operations {
-			notePastDeadline(p.Stderr, operation.Expiry)
+			if !noted[operation.Expiry] {
+				notePastDeadline(p.Stderr, operation.Expiry)
+			}
+			noted[operation.Expiry] = true
 		}
 		return p.with(func(calls *client.Client) error {
 			result, err := calls.Batch(c.Context(), operations, once.options()...)
