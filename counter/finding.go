@@ -45,7 +45,7 @@ type Symptoms struct {
 	WatchersSkipped bool `json:"watchersSkipped,omitempty"`
 	// MemoryFull means that it has just refused connections for lack of memory.
 	MemoryFull bool `json:"memoryFull,omitempty"`
-	// Certificate names the certificate that expires first, if its renewal is due: "peer", "CA" or
+	// Certificate names the most urgent certificate, if its renewal is due: "peer", "CA" or
 	// "HTTP". CertificateSeconds is the time that it has left, and is negative after its expiry.
 	Certificate        string  `json:"certificate,omitempty"`
 	CertificateSeconds float64 `json:"certificateSeconds,omitempty"`

@@ -3012,7 +3012,7 @@ components:
                   overloadRate: {description: Requests refused per second throughout the last 30 seconds., type: number}
                   watchersSkipped: {description: Watchers have just skipped events for lack of CPU., type: boolean}
                   memoryFull: {description: Connections were just refused for lack of memory., type: boolean}
-                  certificate: {description: "The certificate that expires first, if its renewal is due: `peer`, `CA` or `HTTP`.", type: string}
+                  certificate: {description: "The most urgent certificate, if its renewal is due: `peer`, `CA` or `HTTP`.", type: string}
                   certificateSeconds: {description: The time that it has left; negative after its expiry., type: number}
                   restarts: {description: "Restarts within the last 30 minutes, if more than two. At most 10.", type: integer}
         findings:

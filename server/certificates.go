@@ -16,21 +16,23 @@ const (
 	renewalShare = 0.1
 )
 
-// addCertificate records the certificate that expires first, among those whose renewal is due.
+// addCertificate records the most urgent certificate among those whose renewal is due.
 func addCertificate(symptoms *counter.Symptoms, families []*dto.MetricFamily) {
-	for _, c := range []struct{ name, prefix, label string }{
-		{"CA", "tally_peer_tls", "ca"},
-		{"peer", "tally_peer_tls", "node"},
-		{"HTTP", "tally_http_tls", "node"},
-	} {
-		left := certificateGauge(families, c.prefix+"_expiry_seconds", c.label)
-		lifetime := certificateGauge(families, c.prefix+"_lifetime_seconds", c.label)
+	add := func(name, prefix, label string) {
+		left := certificateGauge(families, prefix+"_expiry_seconds", label)
+		lifetime := certificateGauge(families, prefix+"_lifetime_seconds", label)
 		isDue := left < min(renewalTime.Seconds(), renewalShare*lifetime)
-		// Both ports may have the same certificate, and their gauges are read at different moments.
+		// A certificate may expire with its CA, and their gauges are read at different moments.
 		isFirst := symptoms.Certificate == "" || left < symptoms.CertificateSeconds-1
 		if isDue && isFirst {
-			symptoms.Certificate, symptoms.CertificateSeconds = c.name, left
+			symptoms.Certificate, symptoms.CertificateSeconds = name, left
 		}
+	}
+	add("CA", "tally_peer_tls", "ca")
+	add("peer", "tally_peer_tls", "node")
+	// Behind a proxy, the HTTP certificate may have expired long ago. It must not hide the others.
+	if symptoms.Certificate == "" {
+		add("HTTP", "tally_http_tls", "node")
 	}
 }
 

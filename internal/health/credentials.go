@@ -23,6 +23,8 @@ func (j *judge) credentials() {
 		}
 		switch {
 		case name == "":
+		case left <= 0 && name == "HTTP": // many load balancers do not verify it, and then nothing fails
+			j.notice("certificate_expired", subject+" has expired, so clients that verify it cannot connect", next)
 		case left <= 0:
 			j.warning("certificate_expired", subject+" has expired, so new connections fail", next+"; restart no node before that")
 		default:

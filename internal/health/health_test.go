@@ -92,6 +92,7 @@ func TestJudge(t *testing.T) {
 		"a refusal":             {[]change{func(f *health.Facts) { f.Refusals = []health.Refusal{{Endpoint: "n2", Reason: "a"}} }}, "endpoint_refuses"},
 		"a renewal is due":      {[]change{symptoms("n2", counter.Symptoms{Certificate: "CA", CertificateSeconds: 1})}, "certificate_expires?"},
 		"a renewal is too late": {[]change{symptoms("n2", counter.Symptoms{Certificate: "peer", CertificateSeconds: -1})}, "certificate_expired"},
+		"a proxy may accept it": {[]change{symptoms("n2", counter.Symptoms{Certificate: "HTTP", CertificateSeconds: -1})}, "certificate_expired?"},
 		"critical comes first": {[]change{func(f *health.Facts) {
 			f.Cluster.Members[0].ReloadFailed, f.Cluster.Members[2].StateHash.Hash = true, "other"
 		}}, "data_differs! reload_failed"},
