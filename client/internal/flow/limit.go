@@ -63,6 +63,9 @@ type limit struct {
 
 func (l *limit) isHard() bool { return time.Since(l.busyAt) < busyTime }
 
+// hardTimeLeft returns how much longer a hard limit stays so.
+func (l *limit) hardTimeLeft() time.Duration { return busyTime - time.Since(l.busyAt) }
+
 func (l *limit) calls() float64 {
 	if l.isHard() {
 		return l.value

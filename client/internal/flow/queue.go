@@ -122,12 +122,29 @@ func (q *Queue[P, V]) setTimersLocked(r *Request[P, V]) {
 	if q.open[r.kind] == r && r.linger > 0 {
 		q.afterLocked(r, r.linger, q.advanceLocked)
 	}
-	q.afterLocked(r, holdTime(r.kind.timeout, r.AttemptTime), func() {
-		if !q.limit.isHard() && q.cap.allows(q.requests) {
+	q.holdLocked(r)
+	q.afterLocked(r, q.spareTimeLocked(r), func() { q.dropLocked(r) })
+}
+
+// holdLocked starts a request when the limit no longer holds it, even if no response comes until then.
+func (q *Queue[P, V]) holdLocked(r *Request[P, V]) {
+	q.afterLocked(r, q.holdTimeLeftLocked(r), func() {
+		q.advanceLocked() // a limit that has become soft has more room
+		switch {
+		case r.stage != waiting:
+		case q.holdTimeLeftLocked(r) > 0:
+			q.holdLocked(r)
+		case q.cap.allows(q.requests):
 			q.startOrDropLocked(r)
 		}
 	})
-	q.afterLocked(r, q.spareTimeLocked(r), func() { q.dropLocked(r) })
+}
+
+func (q *Queue[P, V]) holdTimeLeftLocked(r *Request[P, V]) time.Duration {
+	if q.limit.isHard() {
+		return q.limit.hardTimeLeft()
+	}
+	return holdTime(r.kind.timeout, r.AttemptTime) - time.Since(r.Queued)
 }
 
 // spareTimeLocked returns how much longer a request can wait.

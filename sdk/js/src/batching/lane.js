@@ -76,7 +76,7 @@ export class Lane {
   take(limit, load) {
     const count = this.#shared ? Math.min(limit.calls / 2, CHANGES_MAX) : 1
     if (this.#lingering && this.#waiting.size < count) return []
-    if (load >= limit.calls && (limit.isHard || this.#hold())) return []
+    if (load >= limit.calls && this.#hold(limit)) return []
     const taken = this.#fill(count, limit)
     if (taken.length > 0) this.#began()
     return taken
@@ -87,10 +87,15 @@ export class Lane {
     if (this.#requests < EAGER_REQUESTS) this.#stopLingering()
   }
 
-  /** Reports whether a soft limit may still hold the oldest attempt, and wakes the queue when that ends. */
-  #hold() {
+  /**
+   * Reports whether the limit may still hold the oldest attempt, and wakes the queue when that ends.
+   *
+   * @param {Limit} limit
+   */
+  #hold(limit) {
     const { oldest } = this.#waiting
-    const leftMs = oldest ? oldest.queuedMs + holdMs(oldest.timeoutMs, oldest.attemptMs) - Date.now() : 0
+    if (!oldest) return false
+    const leftMs = limit.isHard ? limit.hardLeftMs : oldest.queuedMs + holdMs(oldest.timeoutMs, oldest.attemptMs) - Date.now()
     if (leftMs <= 0) return false
     this.#holding ??= setTimeout(() => {
       this.#holding = undefined

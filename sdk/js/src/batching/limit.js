@@ -52,6 +52,11 @@ export class Limit {
     return this.#quietMs < BUSY_MS
   }
 
+  /** How much longer a hard limit stays so. */
+  get hardLeftMs() {
+    return BUSY_MS - this.#quietMs
+  }
+
   get calls() {
     return this.isHard ? this.#value : Math.max(this.#value, SOFT_MIN)
   }
