@@ -32,6 +32,9 @@ func (w *reply) servePoll() {
 	w.boundWrite()
 	w.w.WriteHeader(http.StatusOK)
 	_ = w.server.deliver(from.caller(), *buffer, w.writeBody) // the client may have disconnected
+	if w.setBusy != nil {
+		w.setBusy(false) // the client can block the flush by not reading
+	}
 	// net/http would write only after the turn of the source, and that is most of the work.
 	_ = http.NewResponseController(w.w).Flush()
 }

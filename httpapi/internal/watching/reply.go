@@ -15,9 +15,10 @@ type Replier interface {
 
 // reply carries a source in an HTTP response, on the goroutine of the request.
 type reply struct {
-	server *Server
-	w      http.ResponseWriter
-	source source
+	server  *Server
+	w       http.ResponseWriter
+	source  source
+	setBusy func(bool) // see Call.SetBusy; it may be nil
 
 	stream bool
 	wait   time.Duration // how long a long poll waits
@@ -26,7 +27,7 @@ type reply struct {
 }
 
 func (c *Call) reply(from source, stream bool, wait time.Duration) *reply {
-	return &reply{server: c.Server, w: c.W, source: from, stream: stream, wait: untilExpiry(from.caller(), wait)}
+	return &reply{server: c.Server, w: c.W, source: from, setBusy: c.SetBusy, stream: stream, wait: untilExpiry(from.caller(), wait)}
 }
 
 // Serve implements Replier.
