@@ -18,3 +18,19 @@ func TestMistakesGetAHint(t *testing.T) {
 		}
 	}
 }
+
+// TestNullAmountsOfAConfirm checks the advice, because a confirm keeps all of what it does not name.
+func TestNullAmountsOfAConfirm(t *testing.T) {
+	for text, mayLeaveOut := range map[string]bool{
+		`{"op":"confirm","group":"g","hold":"h","counters":null}`:       false,
+		`{"counters":null,"group":"g","hold":"h","op":"confirm"}`:       false,
+		`{"op":"confirm","group":"g","hold":"h","counters":{"a":null}}`: false,
+		`{"counters":null,"group":"g","hold":"h","op":"release"}`:       true,
+	} {
+		var d Decoder
+		_, err := d.OperationOf([]byte(text))
+		if err == nil || !strings.Contains(err.Error(), "is null") || strings.Contains(err.Error(), "leave it out") != mayLeaveOut {
+			t.Errorf("%s: got %v", text, err)
+		}
+	}
+}

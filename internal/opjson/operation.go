@@ -104,6 +104,9 @@ func (d *Decoder) countersField(param string) ([]counter.Counter, *counter.Error
 			return counter.Errorf(counter.TooManyCounters, "more than %d counters are named, and a group holds no more; split them over several groups", counter.GroupCountersMax)
 		}
 		key := string(name)
+		if d.PeekKind() == 'n' { // no advice to leave it out: a confirm keeps all of a counter that it does not name
+			return counter.Errorf(counter.InvalidValue, `a value is null; send a whole number such as 7, -7 or "7"`).WithParam(fieldPath([]string{param, key}))
+		}
 		value, err := d.Value(param, key)
 		list = append(list, counter.Counter{Key: key, Value: value})
 		return err
@@ -115,7 +118,7 @@ func (d *Decoder) countersField(param string) ([]counter.Counter, *counter.Error
 // Operation reads one operation of a batch, such as
 // {"op": "increase", "group": "g", "counters": {"a": 1}}.
 func (d *Decoder) Operation() (o counter.Operation, err *counter.Error) {
-	groupGiven, userGiven := false, false
+	groupGiven, userGiven, countersNull := false, false, false
 	err = d.Fields("operations", "an operation", func(name []byte) (err *counter.Error) {
 		switch string(name) {
 		case "op":
@@ -124,6 +127,9 @@ func (d *Decoder) Operation() (o counter.Operation, err *counter.Error) {
 			groupGiven = true
 			o.Group, err = d.Text("group")
 		case "counters":
+			if countersNull = d.PeekKind() == 'n'; countersNull {
+				return d.skipToken() // the error depends on "op", which may come later
+			}
 			o.Counters, err = d.countersField("counters")
 		case "keys":
 			o.Keys, err = d.DistinctKeys("keys")
@@ -149,6 +155,8 @@ func (d *Decoder) Operation() (o counter.Operation, err *counter.Error) {
 	case err != nil:
 	case o.Kind == 0:
 		err = MissingField("op")
+	case countersNull:
+		err = nullCounters(o.Kind)
 	case !groupGiven:
 		err = MissingField("group")
 	case o.Kind != counter.Require && o.Condition.Checked:
@@ -157,6 +165,14 @@ func (d *Decoder) Operation() (o counter.Operation, err *counter.Error) {
 		err = counter.Errorf(counter.InvalidRequest, `"user" is empty; name a user, or leave it out to test the counters`).WithParam("user")
 	}
 	return o, err
+}
+
+func nullCounters(kind counter.Kind) *counter.Error {
+	advice := "send an object, or leave it out if it is optional"
+	if kind == counter.Confirm {
+		advice = "send the amounts that were used, because a confirm without them keeps the whole hold"
+	}
+	return counter.Errorf(counter.InvalidRequest, `"counters" is null; %s`, advice).WithParam("counters")
 }
 
 func (d *Decoder) modRevision() (counter.Condition, *counter.Error) {
