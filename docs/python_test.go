@@ -91,7 +91,11 @@ func TestPythonReportsOutcomes(t *testing.T) {
 	success := func(w http.ResponseWriter) { _, _ = io.WriteString(w, `{"results":[]}`) }
 	truncated := func(w http.ResponseWriter) { _, _ = io.WriteString(w, `{"res`) }
 	lost := func(http.ResponseWriter) { panic(http.ErrAbortHandler) }
-	proxy := func(w http.ResponseWriter) { http.Error(w, `{"message":"Bad Gateway"}`, http.StatusBadGateway) }
+	proxy := func(w http.ResponseWriter) {
+		w.Header().Set("Content-Type", "application/problem+json")
+		w.WriteHeader(http.StatusBadGateway)
+		_, _ = io.WriteString(w, `{"title":"Bad Gateway","status":502}`)
+	}
 	tooLate := func(w http.ResponseWriter) {
 		w.Header().Set("Retry-After", "3600")
 		problem(counter.Overloaded, 0)(w)
