@@ -28,13 +28,13 @@ export function encodeQuery(parameters) {
 /**
  * Replaces atob and TextDecoder. It skips padding and other characters that are no digits.
  *
- * @param {string} encoded UTF-8 in base64url
+ * @param {string} encoded UTF-8 in base64url or base64
  */
 export function decodeBase64URL(encoded) {
   let bytes = ''
   let bits = 0
   let count = 0
-  for (const digit of encoded.match(/[\w-]/g) ?? []) {
+  for (const digit of encoded.replace(/\+/g, '-').replace(/\//g, '_').match(/[\w-]/g) ?? []) {
     bits = (bits << 6) | BASE64.indexOf(digit)
     count += 6
     if (count < 8) continue

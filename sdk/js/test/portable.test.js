@@ -18,6 +18,7 @@ for (const seed of seedsOf(3)) {
 
       const utf8 = Buffer.from(text())
       assert.equal(decodeBase64URL(utf8.toString('base64url') + '='.repeat(below(3))), utf8.toString())
+      assert.equal(decodeBase64URL(utf8.toString('base64')), utf8.toString())
 
       // Bytes that are no UTF-8 leave the ASCII around them intact.
       const bytes = Buffer.from(Array.from({ length: below(20) }, () => below(256)))
