@@ -89,6 +89,26 @@ for (const [name, ofClient, ofCall, end] of /** @type {const} */ ([
   })
 }
 
+for (const method of ['increase', 'increaseGroupCounter']) {
+  inBrowser(`a set succeeds after an outage with 90 calls of ${method}, 8 s apart`, async (browser) => {
+    const tab = await browser.open('ann')
+    const { tally } = tab
+    const tap = () => (method === 'increase' ? tally.increase('room', 'n') : tally.increaseGroupCounter({ groupID: 'room', key: 'n', value: 1 }))
+    browser.online = false
+    for (let i = 0; i < 90; i++) {
+      await browser.within(tab, () => record(tap(), []))
+      await browser.pass(8000)
+    }
+    browser.online = true
+    /** @type {string[]} */
+    const ends = []
+    await browser.within(tab, () => record(tally.setGroupCounters({ groupID: 'room', counters: { n: 0 } }), ends))
+    await browser.pass(120_000)
+    assert.deepEqual(ends, ['ok'])
+    assert.equal(browser.cluster.log.at(-1)?.operation.op, 'set')
+  })
+}
+
 for (const online of [true, false]) {
   inBrowser(`a set and a tap behind 90 stored taps ${online ? 'keep their order' : 'time out while the network is down'}`, async (browser) => {
     const crashed = await browser.open('ann')
