@@ -143,6 +143,25 @@ describe("a room written for Tencent's SDK", skipFor(missingForBrowser()), () =>
     await until(() => shown.every((count) => count === 2))
   })
 
+  test('animates only new gifts, as the manual shows', async (t) => {
+    const backend = TIM.create({ endpoints: cluster.endpoints, timeout: TIMEOUT_MS, token: sign(SECRET, 'operator', 'admin') })
+    t.after(() => backend.destroy())
+    const group = 'gifts:@TGS#aGifts'
+    await backend.increase(group, 'roses', { value: 5 })
+    const viewer = await logIn(t, 'hal')
+    const animate = t.mock.fn()
+    new Function('tally', 'groupID', 'animate', codeIn(MANUAL, 'mjs', 'A large room')[0])(viewer, '@TGS#aGifts', animate)
+    await new Promise((resolve, reject) => viewer.watch(group, resolve, reject))
+
+    await backend.decrease(group, 'roses')
+    await backend.increase(group, 'cars', { value: 0, ttl: '1h' })
+    await backend.delete(group, 'roses')
+    await backend.increase(group, 'stars', { value: 3 })
+    await until(() => animate.mock.callCount() > 0)
+    assert.deepEqual(animate.mock.calls.map((call) => call.arguments), [['stars', 3]])
+    await assert.rejects(viewer.increase(group, 'likes'), { reason: 'forbidden' })
+  })
+
   test('makes even the administrator a user, under the rules and the rate limit', async (t) => {
     const chat = await logIn(t, 'administrator')
     const groupID = '@TGS#aOther'
