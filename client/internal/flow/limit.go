@@ -88,7 +88,8 @@ func holdTime(timeout, attemptTime time.Duration) time.Duration {
 
 // record adapts the limit. load is the current one, and still includes the request.
 func (l *limit) record(s sample, load int) {
-	saysBusy := s.Outcome == Refused || s.Outcome != Failed && s.Delay > s.target()/2
+	// Twice the load still fits after a short delay, and after any response to a few calls.
+	saysBusy := s.Outcome != Failed && s.fittingLoad() < 2*float64(s.load)
 	switch {
 	case saysBusy:
 		l.value = l.calls()

@@ -218,12 +218,12 @@ simulate('one slow response sheds no later call', async (cluster) => {
 simulate('calls leave when a hard limit ends, though no response comes', async (cluster) => {
   Object.assign(cluster, { capacity: 1e6, waitMinMs: 900 })
   const tally = cluster.connect({ timeout: 10_000, attemptTimeout: 10_000 })
-  void cluster.record(increase(tally))
-  await cluster.pass(910)
+  for (const _ of range(10)) void cluster.record(increase(tally))
+  await cluster.pass(950)
   Object.assign(cluster, { waitMinMs: 0, tripMs: 6000 })
   for (const _ of range(50)) void cluster.record(tally.increase('g', 'n'))
   await cluster.pass(10_000)
-  assert.deepEqual([cluster.outcomes.length, cluster.errors().length], [51, 0])
+  assert.deepEqual([cluster.outcomes.length, cluster.errors().length], [60, 0])
 })
 
 simulate('stale reads continue while changes wait for a leader', async (cluster) => {

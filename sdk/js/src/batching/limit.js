@@ -71,8 +71,9 @@ export class Limit {
    * @param {number} load the current one, which still includes the request
    */
   record(sample, load) {
-    const { outcome, delayMs, attemptMs } = sample
-    const saysBusy = outcome === 'refused' || (outcome !== 'failed' && delayMs > targetMs(attemptMs) / 2)
+    const { outcome, delayMs } = sample
+    // Twice the load still fits after a short delay, and after any response to a few calls.
+    const saysBusy = outcome !== 'failed' && fittingLoad(sample) < 2 * sample.load
     if (!saysBusy && outcome !== 'served') return // silence says nothing
     if (saysBusy) {
       this.#value = this.calls
