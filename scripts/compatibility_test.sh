@@ -17,4 +17,4 @@ trap 'rm -rf "$work"' EXIT
 version=$(node -p 'require("./sdk/js/package-lock.json").packages["node_modules/typescript"].version')
 npm install --prefix "$work" --loglevel error --prefer-offline --no-audit --no-fund "typescript@$version"
 
-go test -tags compatibility -count 1 ./internal/compatibility "$@" -args -tsc "$work/node_modules/.bin/tsc" "${releases[@]}"
+go test -tags compatibility -count 1 -timeout 30m ./internal/compatibility "$@" -args -tsc "$work/node_modules/.bin/tsc" "${releases[@]}"

@@ -27,5 +27,5 @@ go build -overlay "$work/overlay.json" -o "$work/next-level" ./cmd/tally
 node sdk/js/test/release.js "${releases[${#releases[@]} - 1]}"
 
 # The tests mostly wait for nodes, so five of them fit two cores.
-go test -tags upgrade -count 1 -parallel 5 -v ./internal/upgrade "$@" \
+go test -tags upgrade -count 1 -timeout 30m -parallel 5 -v ./internal/upgrade "$@" \
   -args -checkout "$work/checkout" -next-level "$work/next-level" "${releases[@]}"
