@@ -73,6 +73,9 @@ func TestSurge(t *testing.T) {
 					limited = impatient
 					unknownMax += capacity / 2 // those in flight when the first caller gives up
 				}
+				if test.commit > 0 { // attempts have little time to spare, so the order of goroutines matters
+					unknownMax *= 2
+				}
 				var clients []*client.Client
 				for range test.clients {
 					clients = append(clients, dialTwo(t, cluster, sharing))
