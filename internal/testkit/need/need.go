@@ -40,3 +40,12 @@ func Program(t testing.TB, name string) {
 		t.Fatalf("%s is missing", name)
 	}
 }
+
+// ByTier returns full if every test must run, and otherwise quick. It chooses how many seeds or which
+// sizes a test tries.
+func ByTier[T any](quick, full T) T {
+	if All() {
+		return full
+	}
+	return quick
+}

@@ -33,3 +33,12 @@ func TestOnlyTheTierDecidesWhetherATestRuns(t *testing.T) {
 		}
 	}
 }
+
+func TestTheTierDecidesHowMuchATestTries(t *testing.T) {
+	for tier, want := range map[string]int{"": 3, "all": 100} {
+		t.Setenv("TEST_TIER", tier)
+		if got := need.ByTier(3, 100); got != want {
+			t.Errorf("tier %q: got %d, want %d", tier, got, want)
+		}
+	}
+}
