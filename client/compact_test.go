@@ -56,6 +56,7 @@ func FuzzSharedReply(f *testing.F) {
 		`{"revision":7,"results":[{"revision":7,"replayed":true}, {"error":{"code":"rate_limited","definite":true},"retryAfter":3}]}`,
 		`{"results":[1,{"error":7}],"more":[{}]}`, `{"results":[1,2]`, `["results",[1,2]}`, `{"results":[1,2]}}`, `{"results":[1,2,]}`,
 		`{"results":[1,2],}`, `{"results":7}`, `{"results"`, ``,
+		"{\"results\":[1,2]}\f", "{\"results\":[1,2]\v}", "{\"results\":[1,2]}\u0085",
 	} {
 		f.Add([]byte(seed))
 	}

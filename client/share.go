@@ -157,7 +157,7 @@ func splitResults(body []byte, count int) ([][]byte, error) {
 		return nil, err
 	case len(results) != count:
 		return nil, fmt.Errorf("%d results for %d calls", len(results), count)
-	case string(bytes.TrimSpace(body[d.InputOffset():])) != "}":
+	case string(bytes.Trim(body[d.InputOffset():], " \t\r\n")) != "}": // JSON has no other white space
 		return nil, errors.New("it is not one JSON object")
 	}
 	return results, nil
