@@ -25,7 +25,8 @@ import (
 
 type settings struct {
 	goroutines, groups     int
-	reads, coalesces       bool
+	reads, unbatched       bool
+	coalescing             time.Duration
 	warmup, duration       time.Duration
 	caFile, token, profile string
 }
@@ -35,7 +36,8 @@ func main() {
 	flag.IntVar(&s.goroutines, "goroutines", 1, "calls in flight")
 	flag.IntVar(&s.groups, "groups", 1, "groups to call")
 	flag.BoolVar(&s.reads, "reads", false, "read instead of changing")
-	flag.BoolVar(&s.coalesces, "coalesces", false, "call Counter.Add, with coalescing")
+	flag.BoolVar(&s.unbatched, "unbatched", false, "send a request for each call")
+	flag.DurationVar(&s.coalescing, "coalescing", 0, "call Counter.Add, with this window for coalescing")
 	flag.DurationVar(&s.warmup, "warmup", time.Second, "length of the warm-up")
 	flag.DurationVar(&s.duration, "time", time.Second, "length of the turn")
 	flag.StringVar(&s.caFile, "ca-file", "", "CA of the nodes, if they use TLS")
@@ -55,8 +57,11 @@ func (s *settings) run(endpoints []string) (err error) {
 	if s.caFile != "" {
 		options = append(options, client.WithCAFile(s.caFile), client.WithToken(s.token))
 	}
-	if s.coalesces {
-		options = append(options, client.WithCoalescing(10*time.Millisecond))
+	if s.unbatched {
+		options = append(options, client.WithoutSharing())
+	}
+	if s.coalescing > 0 {
+		options = append(options, client.WithCoalescing(s.coalescing))
 	}
 	c, err := client.New(endpoints, options...)
 	if err != nil {
@@ -96,7 +101,7 @@ func (s *settings) call(c *client.Client) func(context.Context, int) error {
 		switch {
 		case s.reads:
 			_, err = c.Get(ctx, group)
-		case s.coalesces:
+		case s.coalescing > 0:
 			_, err = c.Counter(group, "likes").Add(ctx, 1)
 		default:
 			_, err = c.Increase(ctx, group, map[string]int64{"likes": 1})

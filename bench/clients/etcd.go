@@ -34,6 +34,13 @@ func startEtcd(ctx context.Context, s *system) (err error) {
 		}
 		return err
 	}
+	s.value = func(ctx context.Context, key string) (int64, error) {
+		response, err := c.Get(ctx, key)
+		if err != nil || len(response.Kvs) == 0 {
+			return 0, err
+		}
+		return response.Kvs[0].Version, nil // the number of puts
+	}
 	s.read = func(ctx context.Context, key string) error {
 		_, err := c.Get(ctx, key)
 		return err

@@ -73,7 +73,7 @@ func (b *bench) catchUp(ctx context.Context, w work, s *system) (err error) {
 	if err := s.resume(ctx); err != nil {
 		return err
 	}
-	c, err := s.startClient(ctx, w, b.down+catchUpMax)
+	c, err := entrant{s, batched}.startClient(ctx, w, b.down+catchUpMax)
 	if err != nil {
 		return err
 	}

@@ -30,6 +30,7 @@ type bench struct {
 	rounds   int
 	duration time.Duration // of one turn
 	works    []string      // empty means all
+	modes    []string      // empty means all
 	without  []string      // systems to leave out
 	old      string        // a commit; empty means none
 	groups   int           // of the large state
@@ -80,6 +81,11 @@ func (b *bench) parse(arguments []string) (measure func(context.Context) error, 
 	default:
 		measure, b.duration = b.clients, 2*time.Second
 		listFlag(flags, "work", "only these `works`", workNames(), &b.works)
+		listFlag(flags, "mode", "in change-64, change-512 and hot-64, only these `modes`", []string{string(unbatched), string(batched), string(coalesced)}, &b.modes)
+		flags.Usage = func() {
+			fmt.Fprintf(flags.Output(), "Works:\n%s\nModes:\n%s\nFlags:\n", describeWorks(), modesLegend)
+			flags.PrintDefaults()
+		}
 		listFlag(flags, "without", "leave out these `systems`", []string{"etcd", "nats", "postgresql", "redis"}, &b.without)
 		flags.DurationVar(&b.SyncDelay, "sync-delay", 0, "make each sync of each system this much slower; needs strace")
 		flags.DurationVar(&b.RoundTrip, "round-trip", 0, "make a round trip between nodes this much slower, and measure only Tally")

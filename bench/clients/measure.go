@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"tally/bench/internal/proc"
@@ -19,9 +20,20 @@ type work struct {
 	name       string
 	goroutines int
 	reads      bool
-	coalesces  bool
-	hot        bool   // all calls go to one counter
-	profile    string // file for a CPU profile of Tally's client
+	modes      []mode        // nil means each client's default
+	window     time.Duration // of Tally's coalescing; 0 means 1 ms
+	hot        bool          // all calls go to one counter
+	profile    string        // file for a CPU profile of Tally's client
+}
+
+func (w work) String() string {
+	what := "changes"
+	if w.reads {
+		what = "linearizable reads"
+	} else if w.hot {
+		what = "changes of one counter"
+	}
+	return fmt.Sprintf("%s: %s by %d goroutines", w.name, what, w.goroutines)
 }
 
 // setup is a set of works for which the systems are started once.
@@ -39,14 +51,19 @@ const coalescingWork = "add-10000"
 func setups() []setup {
 	return []setup{
 		{works: []work{
-			{name: "change-1", goroutines: 1}, {name: "change-64", goroutines: 64}, {name: "change-512", goroutines: 512},
-			{name: "hot-64", goroutines: 64, hot: true}, {name: "read-64", goroutines: 64, reads: true},
+			{name: "change-1", goroutines: 1},
+			{name: "change-64", goroutines: 64, modes: modes()},
+			{name: "change-512", goroutines: 512, modes: modes()},
+			{name: "hot-64", goroutines: 64, hot: true, modes: modes()},
+			{name: "read-64", goroutines: 64, reads: true},
 		}},
 		{title: ", each sync 2 ms longer", syncDelay: 2 * time.Millisecond, works: []work{{name: "slow-64", goroutines: 64}, {name: "slow-512", goroutines: 512}}},
 		{title: ", with TLS and a service's token", secure: true, works: []work{
 			{name: "tls-64", goroutines: 64}, {name: "tls-512", goroutines: 512}, {name: "tls-read-64", goroutines: 64, reads: true},
 		}},
-		{title: ", with Counter.Add and coalescing", onlyTally: true, works: []work{{name: coalescingWork, goroutines: 10_000, coalesces: true}}},
+		{title: ", with Counter.Add and coalescing", onlyTally: true, works: []work{
+			{name: coalescingWork, goroutines: 10_000, modes: []mode{coalesced}, window: 10 * time.Millisecond},
+		}},
 	}
 }
 
@@ -59,8 +76,19 @@ func workNames() (names []string) {
 	return names
 }
 
+func describeWorks() string {
+	var text strings.Builder
+	for _, s := range setups() {
+		for _, w := range s.works {
+			fmt.Fprintf(&text, "%v%s\n", w, s.title)
+		}
+	}
+	return text.String()
+}
+
 // clients compares Tally with the other systems.
 func (b *bench) clients(ctx context.Context) error {
+	fmt.Println(modesLegend)
 	for _, s := range setups() {
 		s.works = slices.DeleteFunc(s.works, func(w work) bool { return b.works != nil && !slices.Contains(b.works, w.name) })
 		if len(s.works) == 0 {
@@ -106,7 +134,7 @@ func (b *bench) measure(ctx context.Context, s setup) (err error) {
 	}
 	for _, w := range s.works {
 		able := slices.DeleteFunc(slices.Clone(systems), func(one *system) bool { return w.reads && one.read == nil && one.caller == nil })
-		if err := b.compare(ctx, w, s.title, able); err != nil {
+		if err := checkTotals(ctx, able, func() error { return b.compare(ctx, w, s.title, able) }); err != nil {
 			return err
 		}
 	}
@@ -115,29 +143,28 @@ func (b *bench) measure(ctx context.Context, s setup) (err error) {
 
 // compare measures the systems in turns. If profiles are wanted, the first gets one more turn.
 func (b *bench) compare(ctx context.Context, w work, title string, systems []*system) error {
+	rows := b.entrants(w, systems)
+	// Ratios and profiles are of Tally's default mode, if the table has it.
+	featured := entrant{systems[0], batched}
+	if !slices.Contains(rows, featured) {
+		featured = rows[0]
+	}
 	var contenders []turns.Contender
-	for _, s := range systems {
-		c := turns.Contender{Name: s.name, Reference: s.reference, Costs: new(turns.Costs)}
+	for _, e := range rows {
+		c := turns.Contender{Name: e.label(), Reference: e.reference && e.mode == featured.mode, Costs: new(turns.Costs)}
 		c.Turn = func(ctx context.Context) (load.Report, error) {
-			if err := s.resume(ctx); err != nil {
+			if err := e.resume(ctx); err != nil {
 				return load.Report{}, err
 			}
-			report, err := b.turn(ctx, w, s, c.Costs)
-			return report, errors.Join(err, s.rest())
+			report, err := b.turn(ctx, w, e, c.Costs)
+			return report, errors.Join(err, e.rest())
 		}
 		contenders = append(contenders, c)
 	}
-	what := "changes"
-	if w.reads {
-		what = "linearizable reads"
-	} else if w.hot {
-		what = "changes of one counter"
-	}
-	title = fmt.Sprintf("%s: %s by %d goroutines%s", w.name, what, w.goroutines, title)
-	if err := turns.Compare(ctx, os.Stdout, title, b.rounds, contenders); err != nil || b.Profiles == "" {
+	if err := turns.Compare(ctx, os.Stdout, w.String()+title, b.rounds, contenders); err != nil || b.Profiles == "" {
 		return err
 	}
-	return b.profile(ctx, w, systems[0])
+	return b.profile(ctx, w, featured)
 }
 
 const (
@@ -148,47 +175,73 @@ const (
 // A turnClient sends the load of one turn, and has warmed up.
 type turnClient struct {
 	pid    int
+	warmup load.Report
 	report func() (load.Report, error) // returns at the end of the turn
 	close  func() error
 }
 
 // startClient calls another system from this process, and Tally from bench/caller.
-func (s *system) startClient(ctx context.Context, w work, duration time.Duration) (*turnClient, error) {
-	groups := s.groups
+func (e entrant) startClient(ctx context.Context, w work, duration time.Duration) (*turnClient, error) {
+	groups := e.groups
 	if w.hot {
 		groups = 1
 	}
-	if s.caller != nil {
-		return s.startCaller(ctx, w, groups, duration)
+	if e.caller != nil {
+		return e.startCaller(ctx, w, groups, duration)
 	}
-	call := s.change
-	if w.reads {
-		call = s.read
-	} else if w.goroutines == 1 && s.loneChange != nil {
-		call = s.loneChange
+	c := &turnClient{pid: os.Getpid(), close: func() error { return nil }}
+	call := e.change
+	switch {
+	case w.reads:
+		call = e.read
+	case e.mode != unbatched:
+		waiting := make(batcher, w.goroutines)
+		go waiting.run(ctx, e.changeAll)
+		call = waiting.change
+		c.close = func() error {
+			close(waiting)
+			return nil
+		}
+	case w.goroutines == 1 && e.loneChange != nil:
+		call = e.loneChange
 	}
 	config := load.Config{Workers: w.goroutines, Duration: warmup, Drain: drain, Classify: error.Error, Call: func(ctx context.Context, number int) error {
 		return call(ctx, groupID(number%groups))
 	}}
-	_, err := load.Run(ctx, config)
+	var err error
+	c.warmup, err = load.Run(ctx, config)
 	config.Duration = duration
-	return &turnClient{pid: os.Getpid(), report: func() (load.Report, error) { return load.Run(ctx, config) }, close: func() error { return nil }}, err
+	c.report = func() (load.Report, error) { return load.Run(ctx, config) }
+	return c, err
 }
 
 // turn measures a system once. Its costs are the CPU time for each call, and the resident memory of
 // the largest node at the end.
-func (b *bench) turn(ctx context.Context, w work, s *system, costs *turns.Costs) (load.Report, error) {
-	nodes := proc.WithChildren(rig.PIDs(s.nodes)...)
-	c, err := s.startClient(ctx, w, b.duration)
+func (b *bench) turn(ctx context.Context, w work, e entrant, costs *turns.Costs) (load.Report, error) {
+	var processes [][]int // of each node
+	for _, pid := range rig.PIDs(e.nodes) {
+		processes = append(processes, proc.WithChildren(pid))
+	}
+	c, err := e.startClient(ctx, w, b.duration)
 	if err != nil {
 		return load.Report{}, err
 	}
-	clientBefore, nodesBefore := proc.CPUTime(c.pid), proc.CPUTime(nodes...)
+	clientBefore, nodesBefore := proc.CPUTime(c.pid), cpuTimes(processes)
 	report, err := c.report()
+	if !w.reads {
+		e.sent.add(c.warmup)
+		e.sent.add(report)
+	}
+	var all, busiest time.Duration
+	for i, after := range cpuTimes(processes) {
+		used := after - nodesBefore[i]
+		all, busiest = all+used, max(busiest, used)
+	}
 	perCall := func(used time.Duration) float64 { return float64(used.Microseconds()) / float64(report.Acknowledged) }
 	costs.Add("client µs", perCall(proc.CPUTime(c.pid)-clientBefore))
-	costs.Add("nodes µs", perCall(proc.CPUTime(nodes...)-nodesBefore))
-	memory, _ := proc.Memory(nodes...)
+	costs.Add("nodes µs", perCall(all))
+	costs.Add("busiest µs", perCall(busiest))
+	memory, _ := proc.Memory(slices.Concat(processes...)...)
 	costs.Add("node MiB", float64(memory)/(1<<20))
 	if err == nil && report.Acknowledged == 0 {
 		err = fmt.Errorf("no call succeeded: %v", report.Failures)
@@ -196,16 +249,23 @@ func (b *bench) turn(ctx context.Context, w work, s *system, costs *turns.Costs)
 	return report, errors.Join(err, c.close(), ctx.Err())
 }
 
+func cpuTimes(processes [][]int) (times []time.Duration) {
+	for _, pids := range processes {
+		times = append(times, proc.CPUTime(pids...))
+	}
+	return times
+}
+
 // profile writes CPU profiles of Tally's client and nodes in one more turn.
-func (b *bench) profile(ctx context.Context, w work, s *system) error {
-	if err := s.resume(ctx); err != nil {
+func (b *bench) profile(ctx context.Context, w work, e entrant) error {
+	if err := e.resume(ctx); err != nil {
 		return err
 	}
 	w.profile = b.ProfilePath(w.name + "-client")
 	fmt.Printf("  profile: go tool pprof -top %s\n", w.profile)
-	err := b.ProfileAll(ctx, w.name, s.nodes, func() error {
-		_, err := b.turn(ctx, w, s, new(turns.Costs))
+	err := b.ProfileAll(ctx, w.name, e.nodes, func() error {
+		_, err := b.turn(ctx, w, e, new(turns.Costs))
 		return err
 	})
-	return errors.Join(err, s.rest())
+	return errors.Join(err, e.rest())
 }

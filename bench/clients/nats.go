@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/nats-io/nats.go"
@@ -60,13 +61,20 @@ func startNATS(ctx context.Context, s *system) (err error) {
 	}
 	s.close = js.Conn().Close
 	s.change = func(ctx context.Context, key string) error {
-		ack, err := js.PublishMsg(ctx, &nats.Msg{Subject: "counters." + key, Header: nats.Header{"Nats-Incr": {"+1"}}})
-		if err == nil && ack.Value == "" {
-			return errors.New("the reply has no value")
-		}
+		_, err := increaseInNATS(ctx, js, key, "+1")
 		return err
 	}
+	// A read could come from a replica that is behind.
+	s.value = func(ctx context.Context, key string) (int64, error) { return increaseInNATS(ctx, js, key, "+0") }
 	return nil
+}
+
+func increaseInNATS(ctx context.Context, js jetstream.JetStream, key, amount string) (int64, error) {
+	ack, err := js.PublishMsg(ctx, &nats.Msg{Subject: "counters." + key, Header: nats.Header{"Nats-Incr": {amount}}})
+	if err != nil {
+		return 0, err
+	}
+	return strconv.ParseInt(ack.Value, 10, 64)
 }
 
 func dialNATS(n *launch.Node) (jetstream.JetStream, error) {

@@ -22,6 +22,9 @@ import (
 const (
 	createTable = `CREATE TABLE counters (name text, key text, value bigint NOT NULL, PRIMARY KEY (name, key))`
 	upsert      = `INSERT INTO counters VALUES ($1, 'likes', 1) ON CONFLICT (name, key) DO UPDATE SET value = counters.value + 1 RETURNING value`
+	upsertAll   = `INSERT INTO counters SELECT name, 'likes', count(*) FROM unnest($1::text[]) AS name GROUP BY name
+		ON CONFLICT (name, key) DO UPDATE SET value = counters.value + excluded.value RETURNING name, value`
+	selectValue = `SELECT value FROM counters WHERE name = $1 AND key = 'likes'`
 
 	// nobody is the user and the group of the servers if this program is root, which they refuse to be.
 	nobody = 65534
@@ -63,18 +66,7 @@ func startPostgreSQL(ctx context.Context, s *system) (err error) {
 		}
 		pool.Close()
 	}
-	s.change = func(ctx context.Context, key string) error {
-		conn, err := pool.Acquire(ctx)
-		if err != nil {
-			return fmt.Errorf("%w: %w", errRefused, err)
-		}
-		defer conn.Release()
-		err = conn.QueryRow(ctx, upsert, key).Scan(new(int64))
-		if pgconn.SafeToRetry(err) {
-			return fmt.Errorf("%w: %w", errRefused, err)
-		}
-		return err
-	}
+	s.usePool(pool)
 	if err := s.startPrimary(ctx, password); err != nil {
 		return err
 	}
@@ -102,6 +94,31 @@ func startPostgreSQL(ctx context.Context, s *system) (err error) {
 		defer conn.Release()
 	}
 	return nil
+}
+
+// usePool sets the calls of PostgreSQL.
+func (s *system) usePool(pool *pgxpool.Pool) {
+	s.change = func(ctx context.Context, key string) error {
+		conn, err := pool.Acquire(ctx)
+		if err != nil {
+			return fmt.Errorf("%w: %w", errRefused, err)
+		}
+		defer conn.Release()
+		err = conn.QueryRow(ctx, upsert, key).Scan(new(int64))
+		if pgconn.SafeToRetry(err) {
+			return fmt.Errorf("%w: %w", errRefused, err)
+		}
+		return err
+	}
+	s.batchMode = coalesced
+	s.changeAll = func(ctx context.Context, keys []string) error {
+		_, err := pool.Exec(ctx, upsertAll, keys)
+		return err
+	}
+	s.value = func(ctx context.Context, key string) (value int64, err error) {
+		err = pool.QueryRow(ctx, selectValue, key).Scan(&value)
+		return value, err
+	}
 }
 
 func (s *system) startPrimary(ctx context.Context, password string) error {

@@ -50,18 +50,23 @@ func startRedis(ctx context.Context, s *system) (err error) {
 	}
 	c := redis.NewClient(&redis.Options{Addr: s.nodes[0].RedisAddr, PoolSize: 512}) // WAITAOF blocks its connection
 	s.close = func() { _ = c.Close() }
-	s.change = func(ctx context.Context, key string) error { return increaseInRedis(ctx, c, key, 1, false) }
-	s.loneChange = func(ctx context.Context, key string) error { return increaseInRedis(ctx, c, key, 1, true) }
-	return s.until(ctx, func(ctx context.Context) error { return increaseInRedis(ctx, c, groupID(0), 2, true) })
+	s.change = func(ctx context.Context, key string) error { return increaseInRedis(ctx, c, 1, false, key) }
+	s.loneChange = func(ctx context.Context, key string) error { return increaseInRedis(ctx, c, 1, true, key) }
+	s.batchMode = batched
+	s.changeAll = func(ctx context.Context, keys []string) error { return increaseInRedis(ctx, c, 1, true, keys...) }
+	s.value = func(ctx context.Context, key string) (int64, error) { return c.HGet(ctx, key, "likes").Int64() }
+	return s.until(ctx, func(ctx context.Context) error { return increaseInRedis(ctx, c, 2, true, groupID(0)) })
 }
 
-// increaseInRedis sends HINCRBY and WAITAOF in one pipeline.
+// increaseInRedis sends HINCRBY for each key, and WAITAOF, in one pipeline.
 //
 // A replica answers the primary's request for its offset before it syncs. It reports the sync at the
 // next request, or else once per second. So a lone caller sends WAIT first, to cause two requests.
-func increaseInRedis(ctx context.Context, c *redis.Client, key string, replicas int, lone bool) error {
+func increaseInRedis(ctx context.Context, c *redis.Client, replicas int, lone bool, keys ...string) error {
 	pipeline := c.Pipeline()
-	pipeline.HIncrBy(ctx, key, "likes", 1)
+	for _, key := range keys {
+		pipeline.HIncrBy(ctx, key, "likes", 1)
+	}
 	if lone {
 		pipeline.Do(ctx, "WAIT", replicas, 0)
 	}

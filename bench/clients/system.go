@@ -35,6 +35,12 @@ type system struct {
 	read       func(ctx context.Context, key string) error // nil unless reads are linearizable
 	close      func()
 
+	value func(ctx context.Context, key string) (int64, error) // reads a counter, for its total
+	// changeAll makes a rival's changes in one request, in batchMode. Not every rival has it.
+	changeAll func(ctx context.Context, keys []string) error
+	batchMode mode
+	sent      ledger
+
 	rig     *rig.Rig
 	tally   *rig.Tally // nil for a rival
 	nodes   []*launch.Node

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,7 +46,9 @@ func (s *system) startTally(ctx context.Context, config rig.TallyConfig) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(fill(ctx, c, s.groups), c.Close())
+	s.close = func() { _ = c.Close() }
+	s.value = func(ctx context.Context, key string) (int64, error) { return c.Counter(key, "likes").Get(ctx) }
+	return fill(ctx, c, s.groups)
 }
 
 // fill creates groups of two counters.
@@ -67,13 +70,16 @@ func fill(ctx context.Context, c *client.Client, groups int) error {
 }
 
 // startCaller starts bench/caller, and waits for the end of its warm-up.
-func (s *system) startCaller(ctx context.Context, w work, groups int, duration time.Duration) (*turnClient, error) {
+func (e entrant) startCaller(ctx context.Context, w work, groups int, duration time.Duration) (*turnClient, error) {
 	flags := []string{
 		fmt.Sprint("--goroutines=", w.goroutines), fmt.Sprint("--groups=", groups),
-		fmt.Sprint("--reads=", w.reads), fmt.Sprint("--coalesces=", w.coalesces),
+		fmt.Sprint("--reads=", w.reads), fmt.Sprint("--unbatched=", e.mode == unbatched),
 		fmt.Sprint("--warmup=", warmup), fmt.Sprint("--time=", duration), "--profile=" + w.profile,
 	}
-	child, err := rig.StartChild(ctx, slices.Concat(s.caller, flags, s.tally.URLs)...) // it finds the leader itself
+	if e.mode == coalesced {
+		flags = append(flags, fmt.Sprint("--coalescing=", cmp.Or(w.window, time.Millisecond)))
+	}
+	child, err := rig.StartChild(ctx, slices.Concat(e.caller, flags, e.tally.URLs)...) // it finds the leader itself
 	if err != nil {
 		return nil, err
 	}
@@ -82,7 +88,7 @@ func (s *system) startCaller(ctx context.Context, w work, groups int, duration t
 		err = child.Receive(&report)
 		return report, err
 	}
-	if _, err := c.report(); err != nil {
+	if c.warmup, err = c.report(); err != nil {
 		return nil, errors.Join(err, c.close())
 	}
 	return c, nil

@@ -1,0 +1,65 @@
+package main
+
+import "slices"
+
+// A mode is how a client sends concurrent changes. Only rates in the same mode compare like with like.
+type mode string
+
+const (
+	unbatched mode = "unbatched"
+	batched   mode = "batched"
+	coalesced mode = "coalesced"
+)
+
+func modes() []mode { return []mode{unbatched, batched, coalesced} }
+
+const modesLegend = `unbatched  a request for each change; Tally's client has WithoutSharing
+batched    concurrent calls share a request; Redis gets them in one pipeline
+coalesced  increments of one counter are also added up; Tally's client has WithCoalescing,
+           and PostgreSQL gets one grouped upsert
+(default)  what the client does by itself; this benchmark does the batching for Redis and PostgreSQL
+Only Tally's changes have idempotency keys, so only they are safe to retry.
+`
+
+func (s *system) defaultMode() mode {
+	if s.tally != nil {
+		return batched
+	}
+	return unbatched
+}
+
+func (s *system) supports(m mode) bool { return s.tally != nil || m == unbatched || m == s.batchMode }
+
+// entrant is a row of a table.
+type entrant struct {
+	*system
+	mode mode
+}
+
+func (e entrant) label() string {
+	label := e.name + ", " + string(e.mode)
+	if e.mode == e.defaultMode() {
+		label += " (default)"
+	}
+	return label
+}
+
+// entrants returns the rows of a work's table.
+func (b *bench) entrants(w work, systems []*system) (rows []entrant) {
+	if w.modes == nil {
+		for _, s := range systems {
+			rows = append(rows, entrant{s, s.defaultMode()})
+		}
+	}
+	for _, m := range w.modes {
+		if len(w.modes) > 1 && b.modes != nil && !slices.Contains(b.modes, string(m)) {
+			continue
+		}
+		for _, s := range systems {
+			if s.supports(m) {
+				rows = append(rows, entrant{s, m})
+			}
+		}
+	}
+	return rows
+}
