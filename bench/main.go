@@ -41,6 +41,7 @@ type bench struct {
 func main() {
 	b := new(bench)
 	root := &cobra.Command{Use: "scripts/bench.sh", Short: "Measure clusters on this machine", SilenceUsage: true}
+	root.Long = root.Short + ".\n\nEach command builds and starts its own nodes, and has further flags: scripts/bench.sh COMMAND --help"
 	root.CompletionOptions.DisableDefaultCmd = true
 	root.PersistentFlags().IntVar(&b.rounds, "rounds", 3, "`number` of turns of each system")
 	root.PersistentFlags().DurationVar(&b.duration, "time", 5*time.Second, "how long a turn takes")
@@ -98,8 +99,8 @@ func main() {
 		b.command("abuse", "How much do one user and 10,000 broken connections slow down the others?", b.abuse),
 		elsewhere("clients", "How many calls does the Go client make, compared with those of etcd, NATS, PostgreSQL and Redis?"),
 		elsewhere("large", "How fast is a cluster with millions of groups, and how soon does a stopped node catch up?"),
-		b.command("storm", "What does a failover cost a service with 3,000 calls in progress?", b.storm), stormService(),
-		elsewhere("client", "How many increments can one process make with the Go client?"),
+		b.stormCommand(),
+		elsewhere("client", "How many increments can one process make with the Go client and coalescing?"),
 	)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	err := root.ExecuteContext(ctx)
@@ -117,13 +118,15 @@ func (b *bench) command(name, question string, measure func(context.Context) err
 
 // elsewhere returns a command that the module bench/clients implements.
 func elsewhere(name, question string) *cobra.Command {
-	return &cobra.Command{Use: name, Short: question, DisableFlagParsing: true, RunE: func(c *cobra.Command, flags []string) error {
+	command := &cobra.Command{Use: name, Short: question, DisableFlagParsing: true, RunE: func(c *cobra.Command, flags []string) error {
 		program, err := rig.Build(c.Context(), "bench-clients", "bench/clients", ".")
 		if err != nil {
 			return err
 		}
 		return syscall.Exec(program, append([]string{program, name}, flags...), os.Environ())
 	}}
+	command.SetUsageTemplate("For its flags, run: {{.CommandPath}} --help\n")
+	return command
 }
 
 // run builds the program of a node and measures it.

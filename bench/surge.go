@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -27,6 +29,10 @@ func surgeCommand() *cobra.Command {
 			return on.Run(c.Context(), func(ctx context.Context) error { return surge.Run(ctx, &on, config) })
 		},
 	}
+	command.Long = command.Short + " It needs Linux and two cores.\n\nCases:"
+	for _, c := range surge.Cases() {
+		command.Long += fmt.Sprintf("\n  %-11v %s", c, c.Description())
+	}
 	f := command.Flags()
 	f.StringSliceVar(&works, "work", nil, "only these `cases`: "+names(surge.Cases()))
 	f.Float64SliceVar(&config.Factors, "factors", nil, "offer these `multiples` of the capacity, such as 0.5,1,2,3; without it 2, and 0.5 in failover")
@@ -42,6 +48,25 @@ func surgeCommand() *cobra.Command {
 	f.StringVar(&config.Chart, "chart", "", "draw goodput against offered load into this SVG `file`")
 	addNodeFlags(command, &on, &config)
 	return command
+}
+
+// stormCommand runs one case of surge, with the --rounds and --time of the root command.
+func (b *bench) stormCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "storm",
+		Short: "What does a failover cost a busy service? This is surge --work failover.",
+		Args:  cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if b.duration <= 0 {
+				return errors.New("--time must be more than 0")
+			}
+			length := max(b.duration, time.Second) // no surge is shorter
+			command := surgeCommand()
+			command.SilenceErrors, command.SilenceUsage = true, true
+			command.SetArgs([]string{"--work=failover", fmt.Sprint("--rounds=", b.rounds), fmt.Sprint("--time=", length)})
+			return command.ExecuteContext(c.Context())
+		},
+	}
 }
 
 // addNodeFlags adds the flags that surge and room share.

@@ -21,6 +21,9 @@ type Case struct {
 
 func (c Case) String() string { return c.name }
 
+// Description says what happens in the case.
+func (c Case) Description() string { return c.what }
+
 type kind int
 
 const (

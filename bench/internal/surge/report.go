@@ -2,10 +2,13 @@ package surge
 
 import (
 	"fmt"
-	"strconv"
+	"maps"
+	"slices"
+	"strings"
 	"time"
 
 	"tally/bench/internal/offer"
+	"tally/bench/internal/turns"
 )
 
 const legend = `drift              the speed of the nodes' core, as a multiple of that in the runs for the capacity,
@@ -58,31 +61,34 @@ func (r round) rates(from int) (offered, goodput float64) {
 // collapses does useful work while its queues fill.
 func (r round) middle() int { return (r.plan.From + r.plan.To) / 2 }
 
-func (r round) recovery() string {
-	observable := timeOf(len(r.Slots)-r.plan.To) - recoveredTime
-	if observable < 0 {
-		return "-"
-	}
-	var took time.Duration
+// recovery returns the time from the end of the surge to the end of the last slot with slow calls.
+func (r round) recovery() (took time.Duration) {
 	for slot := r.plan.To; slot < len(r.Slots); slot++ {
 		if float64(r.Slots[slot].Prompt) < recoveredShare*float64(r.plan.Due[slot]) {
 			took = timeOf(slot + 1 - r.plan.To)
 		}
 	}
-	if took > observable {
+	return took
+}
+
+func (r round) formatRecovery(took time.Duration) string {
+	switch observable := timeOf(len(r.Slots)-r.plan.To) - recoveredTime; {
+	case observable < 0:
+		return "-"
+	case took > observable:
 		return fmt.Sprintf(">%.1f s", observable.Seconds())
 	}
 	return fmt.Sprintf("%.1f s", took.Seconds())
 }
 
-func printHeading(s subject) {
-	fmt.Printf("\n%s: %s; %g busy loops; surge of %v\n", s.name, s.what, s.loops, s.length)
-	fmt.Printf(rowFormat, "capacity", "drift", "factor", "offered", "goodput", "2nd half", "p50 ms", "p99 ms", "refused", "unknown",
-		"elections", "recovery", "gifts", "probes", "CPU", "MiB", "files")
+func heading(s subject) string {
+	return fmt.Sprintf("\n%s: %s; %g busy loops; surge of %v\n", s.name, s.what, s.loops, s.length) +
+		fmt.Sprintf(rowFormat, "capacity", "drift", "factor", "offered", "goodput", "2nd half", "p50 ms", "p99 ms", "refused", "unknown",
+			"elections", "recovery", "gifts", "probes", "CPU", "MiB", "files")
 }
 
 func (r round) print() {
-	fmt.Print(r.row())
+	fmt.Print(row(r))
 	r.printFailures()
 }
 
@@ -95,26 +101,62 @@ func (o observation) printFailures() {
 	}
 }
 
-func (r round) row() string {
+// medianRows returns a row for each factor.
+func medianRows(rounds []round) string {
+	byFactor := map[float64][]round{}
+	for _, r := range rounds {
+		byFactor[r.factor] = append(byFactor[r.factor], r)
+	}
+	var rows strings.Builder
+	for _, factor := range slices.Sorted(maps.Keys(byFactor)) {
+		rows.WriteString(row(byFactor[factor]...))
+	}
+	return rows.String()
+}
+
+// figures returns the numbers of the round's row, by name.
+func (r round) figures() map[string]float64 {
 	sum, length := offer.Sum(r.Slots[r.plan.From:r.plan.To]), timeOf(r.plan.To-r.plan.From)
 	offered, goodput := r.rates(r.plan.From)
 	_, lasting := r.rates(r.middle())
-	multiple := func(value float64) string { return fmt.Sprintf("%.2f", value) }
-	percent := func(calls int) string { return fmt.Sprintf("%.1f%%", 100*float64(calls)/float64(max(1, sum.Offered))) }
-	drift, elections := "-", "-"
-	if r.drift > 0 {
-		drift = multiple(r.drift)
+	percent := func(calls int) float64 { return 100 * float64(calls) / float64(max(1, sum.Offered)) }
+	return map[string]float64{
+		"capacity": r.capacity, "drift": r.drift, "offered": offered, "goodput": goodput, "lasting": lasting,
+		"p50": float64(r.P50.Milliseconds()), "p99": float64(r.P99.Milliseconds()),
+		"refused": percent(sum.Refused), "unknown": percent(sum.Unknown()),
+		"elections": float64(r.elections), "recovery": float64(r.recovery()),
+		"gifts": float64(r.gifts.passed), "probes": float64(r.probes.passed),
+		"nodes' CPU": float64(100 * r.nodes.cpu / length), "callers' CPU": float64(100 * (r.callers.cpu + r.proxies.cpu) / length),
+		"nodes' MiB": float64(r.nodes.memory >> 20), "callers' MiB": float64(r.callers.memory >> 20),
+		"nodes' files": float64(r.nodes.files), "callers' files": float64(r.callers.files),
 	}
-	if r.countsLeaders {
-		elections = strconv.Itoa(r.elections)
+}
+
+// row has the median of each figure, over rounds of one subject and factor.
+func row(rounds ...round) string {
+	values := map[string][]float64{}
+	for _, r := range rounds {
+		for name, value := range r.figures() {
+			values[name] = append(values[name], value)
+		}
+	}
+	median := func(name string) float64 { return turns.Median(values[name]) }
+	cell := func(format, name string) string { return fmt.Sprintf(format, median(name)) }
+	used := func(name string) string { return pair(int(median("nodes' "+name)), int(median("callers' "+name))) }
+	first, drift, elections := rounds[0], "-", "-"
+	if median("drift") > 0 {
+		drift = cell("%.2f", "drift")
+	}
+	if first.countsLeaders {
+		elections = cell("%.0f", "elections")
 	}
 	return fmt.Sprintf(rowFormat,
-		fmt.Sprintf("%.0f/s", r.capacity), drift, multiple(r.factor), multiple(offered), multiple(goodput), multiple(lasting),
-		fmt.Sprint(r.P50.Milliseconds()), fmt.Sprint(r.P99.Milliseconds()),
-		percent(sum.Refused), percent(sum.Unknown()), elections, r.recovery(),
-		pair(r.gifts.passed, r.gifts.sent), pair(r.probes.passed, r.probes.sent),
-		pair(100*r.nodes.cpu/length, 100*(r.callers.cpu+r.proxies.cpu)/length),
-		pair(r.nodes.memory>>20, r.callers.memory>>20), pair(r.nodes.files, r.callers.files))
+		cell("%.0f/s", "capacity"), drift, fmt.Sprintf("%.2f", first.factor),
+		cell("%.2f", "offered"), cell("%.2f", "goodput"), cell("%.2f", "lasting"),
+		cell("%.0f", "p50"), cell("%.0f", "p99"), cell("%.1f%%", "refused"), cell("%.1f%%", "unknown"),
+		elections, first.formatRecovery(time.Duration(median("recovery"))),
+		pair(int(median("gifts")), first.gifts.sent), pair(int(median("probes")), first.probes.sent),
+		used("CPU"), used("MiB"), used("files"))
 }
 
 func pair[N ~int | ~int64](a, b N) string {

@@ -29,9 +29,21 @@ func TestRow(t *testing.T) {
 		r := collapse(outlasts)
 		r.gifts = score{sent: 40}
 		want := "1000/s - 2.00 1.50 0.50 0.00 0 0 33.3% 33.3% - " + recovery + " s 0/40 - - - -"
-		if got := strings.Join(strings.Fields(r.row()), " "); got != want {
+		if got := strings.Join(strings.Fields(row(r)), " "); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
+	}
+}
+
+func TestEachCellHasItsOwnMedian(t *testing.T) {
+	rounds := []round{collapse(0), collapse(time.Second), collapse(5 * time.Second), collapse(0)}
+	rounds[0].capacity, rounds[1].capacity = 500, 250
+	rounds[0].P50, rounds[2].P50 = 9*time.Millisecond, 7*time.Millisecond
+	rounds[3].factor = 3
+	want := "500/s - 2.00 3.00 1.00 0.00 7 0 33.3% 33.3% - 1.0 s - - - - - " +
+		"1000/s - 3.00 1.50 0.50 0.00 0 0 33.3% 33.3% - 0.0 s - - - - -"
+	if got := strings.Join(strings.Fields(medianRows(rounds)), " "); got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
@@ -40,7 +52,7 @@ func TestCapacityIsCorrectedForDrift(t *testing.T) {
 		r := collapse(0)
 		r.speed = during
 		r.setCapacity(capacity{750, 30}, capacity{1250, 50})
-		if got := strings.Join(strings.Fields(r.row())[:5], " "); got != want {
+		if got := strings.Join(strings.Fields(row(r))[:5], " "); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"tally/bench/internal/offer"
@@ -73,7 +74,7 @@ type run struct {
 	rig *rig.Rig
 }
 
-// Run measures the cases, and prints each round when it ends.
+// Run measures the cases, and prints each round when it ends. The medians come last.
 func Run(ctx context.Context, on *rig.Rig, config Config) error {
 	r := &run{config, on}
 	subjects, err := r.prepare(ctx)
@@ -82,15 +83,20 @@ func Run(ctx context.Context, on *rig.Rig, config Config) error {
 	}
 	fmt.Print(legend)
 	var curves []curve
+	var medians strings.Builder
 	for _, s := range subjects {
 		rounds, err := r.measure(ctx, s)
 		if err != nil {
 			return fmt.Errorf("%s: %w", s.name, cmp.Or(ctx.Err(), err))
 		}
+		medians.WriteString(heading(s) + medianRows(rounds))
 		curves = append(curves, curveOf(s.label(), rounds))
 		if err := writeChart(r.Chart, curves); err != nil {
 			return err
 		}
+	}
+	if r.Rounds > 1 {
+		fmt.Printf("\nMedians of %d rounds\n%s", r.Rounds, medians.String())
 	}
 	return nil
 }
@@ -112,7 +118,7 @@ func (r *run) prepare(ctx context.Context) ([]subject, error) {
 }
 
 func (r *run) measure(ctx context.Context, s subject) (rounds []round, _ error) {
-	printHeading(s)
+	fmt.Print(heading(s))
 	factors := r.Factors
 	if len(factors) == 0 {
 		factors = []float64{cmp.Or(s.factor, defaultFactor)}
