@@ -12,7 +12,7 @@ import (
 // TestKindsHaveMethods checks that each kind of operation has a method.
 func TestKindsHaveMethods(t *testing.T) {
 	for _, info := range counter.AllKinds() {
-		if info.Kind == counter.Once || info.Kind == counter.Require { // they only guard other operations
+		if info.Guards {
 			continue
 		}
 		name := ""

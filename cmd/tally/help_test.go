@@ -85,7 +85,7 @@ func TestEveryHelpPageHasExamplesThatParse(t *testing.T) {
 // TestKindsHaveCommands looks for a command for each kind of operation.
 func TestKindsHaveCommands(t *testing.T) {
 	for _, info := range counter.AllKinds() {
-		if info.Kind == counter.Once || info.Kind == counter.Require { // they only guard other operations
+		if info.Guards {
 			continue
 		}
 		if !slices.ContainsFunc(commands(t), func(c *cobra.Command) bool { return c.Name() == info.Word }) {

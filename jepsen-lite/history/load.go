@@ -173,7 +173,7 @@ func (o *Op) check() error {
 		if !known {
 			return fmt.Errorf("there is no operation %q", p.Kind)
 		}
-		if info := kind.Info(); !info.TakesKeys && !info.EndsHold && kind != counter.Once && kind != counter.Require && len(p.Counters) == 0 {
+		if info := kind.Info(); !info.TakesKeys && !info.EndsHold && !info.Guards && len(p.Counters) == 0 {
 			return fmt.Errorf("a %s of no counters", p.Kind)
 		}
 	}
