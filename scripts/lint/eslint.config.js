@@ -26,5 +26,5 @@ export default [
   },
   // These files are older than the linter.
   { files: ['console/page/main.js'], rules: { 'no-empty': 'off' } },
-  { files: ['sdk/js/src/caller.js', 'sdk/js/test/live/browser.test.js'], rules: { 'no-unused-vars': 'off' } },
+  { files: ['sdk/js/test/live/browser.test.js'], rules: { 'no-unused-vars': 'off' } },
 ]
