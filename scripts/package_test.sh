@@ -84,12 +84,10 @@ main() {
 
   step "backups are made by hand and by a service"
   documented 1 backup.md "Backup and recovery" 1
-  block backup.md "Every night" 1 >"$work/1/root/etc/systemd/system/tally-backup.service"
-  block backup.md "Every night" 2 >"$work/1/root/etc/systemd/system/tally-backup.timer"
   shell 1 'export RESTIC_REPOSITORY=/srv/backups RESTIC_PASSWORD=test
     restic init && chown -R tally /srv/backups
-    env | grep -E "^(RESTIC_|TALLY_CA_FILE|TALLY_TOKEN)" >/etc/tally/backup.env'
-  documented 1 backup.md "Every night" 3
+    env | grep -E "^(RESTIC_|TALLY_ENDPOINTS|TALLY_CA_FILE|TALLY_TOKEN)" >/etc/tally/backup.env'
+  documented 1 backup.md "Every night" 1
   shell 1 'restic dump latest tally.backup | tally backup --check -'
 
   step "a backup is restored"

@@ -57,6 +57,12 @@ contents:
   - src: ${SHARE}/completion/tally.fish
     dst: /usr/share/fish/vendor_completions.d/tally.fish
     file_info: {mode: 0644}
+  - src: tally-backup.service
+    dst: /usr/share/tally/tally-backup.service
+    file_info: {mode: 0644}
+  - src: tally-backup.timer
+    dst: /usr/share/tally/tally-backup.timer
+    file_info: {mode: 0644}
   - src: ../caddy/Caddyfile
     dst: /usr/share/tally/Caddyfile
     file_info: {mode: 0644}

@@ -13,7 +13,8 @@
 //	journals    all nodes applied the same commands with the same results, without gaps
 //	hashes      all nodes had equal state hashes at equal indexes
 //	replay      a model that applies the log gets the results that nodes and clients got; every
-//	            acknowledged change is in the log, once, and no failed or invented one
+//	            acknowledged change is in the log, once, and no failed or invented one; nothing
+//	            expires late
 //	real time   the log order agrees with real time
 //	linear      porcupine finds an order for each group without using revisions; not for groups whose
 //	            counters expire or have holds or contributions
@@ -27,12 +28,16 @@
 //	            to the counters
 //	rankings    every page of a ranking equals the sorted state of the model; at the end, all nodes
 //	            return the same pages
+//	queries     results are current, of one revision, never go back, and end on the final values
+//	archive     states that are restored from the archive equal the model
 //	limit       no user made more changes than the call limit allows
 //	members     removed members stay removed, and refused removals changed nothing
-//	available   without faults, changes are served and few are refused
+//	available   without faults, changes are served within 10 seconds, and few are refused
+//	nodes       no node ended, panicked, or was admitted when it should not have been
 //	faults      every fault ended and had a proven effect
 //	floors      enough requests were sent and served
 //	complete    the run was not interrupted, and every node was read at its end
+//	harness     the run itself had no problems
 //
 // The replay takes linear time, so it checks the whole history. The checks linear, bounds, tickets,
 // once and admitted are a second opinion. They use the log only to find out which requests with
