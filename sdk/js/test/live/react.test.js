@@ -3,6 +3,7 @@
 import { build } from 'esbuild'
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
 import http from 'node:http'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
@@ -92,7 +93,8 @@ test('the blog of the manual', skipFor(missingForBrowser()), async (t) => {
   const code = (/** @type {string} */ language) => codeIn('docs/using/like-button.md', language, 'Add views, claps and a ranking')[0]
   const node = await startManualsNode(t, code('yaml'))
   await node.run(code('sh').replace('127.0.0.1:8001', node.url))
-  const address = await serve(t, `${code('jsx').replace('http://127.0.0.1:8001', node.url)}
+  const blog = readFileSync(new URL('../../../../examples/react/App.jsx', import.meta.url), 'utf8')
+  const address = await serve(t, `${blog.replace('http://127.0.0.1:8001', node.url)}
     import { StrictMode } from 'react'
     import { createRoot } from 'react-dom/client'
     createRoot(document.querySelector('main')).render(<StrictMode><Blog /></StrictMode>)`)

@@ -5,6 +5,7 @@ import { writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { test } from 'node:test'
 import { format } from 'node:util'
+import { moveLikes } from '../../../../examples/move-likes.js'
 import { sign } from '../../../../examples/token.js'
 import { connect } from '../../src/index.js'
 import { Cluster, missingForCluster, skipFor } from './cluster.js'
@@ -46,4 +47,24 @@ test('the recipes', skipFor(missingForCluster()), async (t) => {
       assert.deepEqual(printed, [...code.matchAll(/^console\.log.* \/\/ (.*)$/gm)].map(([, output]) => output))
     })
   }
+
+  await t.test('From guest to account', async (t) => {
+    const url = cluster.nodes.n1
+    const ann = connect(url, { token: sign(secret, 'ann') })
+    const service = connect(url, { token: sign(secret, 'backend', 'service') })
+    t.after(() => Promise.all([ann.destroy(), service.destroy()]))
+    const guest = await (await fetch(`${url}/v1/guests`, { method: 'POST' })).json()
+    const stories = ['story:1', 'story:2', 'story:3']
+    for (const story of stories) await service.contribute(story, 'likes', { user: guest.user })
+    await ann.contribute('story:2', 'likes') // earlier, on another device
+
+    await moveLikes(service, url, guest.token, 'ann').next() // interrupted after the first like
+    const moved = []
+    for await (const group of moveLikes(service, url, guest.token, 'ann')) moved.push(group)
+    assert.deepEqual(moved, ['story:2', 'story:3'])
+    for (const story of stories) {
+      const { likes } = await ann.contributions(story)
+      assert.deepEqual([likes.value, likes.counter], [1, 1], story)
+    }
+  })
 })
