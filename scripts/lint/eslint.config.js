@@ -10,6 +10,7 @@ const ofPlatforms = Object.keys({ ...globals.builtin, ...globals.browser, ...glo
 export default [
   { ignores: ['**/dist/', '**/.next/', '**/.vitepress/.temp/', '.cluster/', 'jepsen-runs/', 'console/page/uplot.js', '**/*.min.js'] },
   js.configs.recommended,
+  { files: ['**/*.jsx'], languageOptions: { parserOptions: { ecmaFeatures: { jsx: true } } } },
   {
     languageOptions: { globals: { ...globals.browser, ...globals.node } },
     rules: { 'no-unused-vars': ['error', { ignoreRestSiblings: true, varsIgnorePattern: '^_$', argsIgnorePattern: '^_' }] },
