@@ -39,23 +39,30 @@ const (
 	keyUUIDv7  = 7
 )
 
-// fingerprint returns the fingerprint of a mutation with an idempotency key. Since level 4, quotation
+// fingerprint returns the fingerprint of a mutation with an idempotency key.
+func (s *state) fingerprint(m *counter.Mutation, buffer *[]byte) fingerprint {
+	f := s.keyFingerprint(m)
+	f.request = requestDigest(m, buffer)
+	return f
+}
+
+// keyFingerprint returns a fingerprint without the request's digest. Since level 4, quotation
 // marks are not part of the key. An attempt from before that level is in the table with them, and
 // its retries must still find it.
-func (s *state) fingerprint(m *counter.Mutation, buffer *[]byte) fingerprint {
-	f := newFingerprint(m, m.IdempotencyKey, buffer)
+func (s *state) keyFingerprint(m *counter.Mutation) fingerprint {
+	f := newFingerprint(m.User, m.IdempotencyKey)
 	if key := counter.UnquoteIdempotencyKey(m.IdempotencyKey); key != m.IdempotencyKey && s.level >= 4 {
 		if _, found := s.idempotency.find(&f); !found {
-			return newFingerprint(m, key, buffer)
+			return newFingerprint(m.User, key)
 		}
 	}
 	return f
 }
 
-// newFingerprint returns the fingerprint of a mutation under a key. It uses buffer as scratch memory.
-func newFingerprint(m *counter.Mutation, key string, buffer *[]byte) fingerprint {
+// newFingerprint returns the fingerprint of a user's key, without the request's digest.
+func newFingerprint(user, key string) fingerprint {
 	var f fingerprint
-	data := wire.AppendText((*buffer)[:0], m.User)
+	data := wire.AppendText(make([]byte, 0, 256), user) // most keys fit, and stay on the stack
 	id, timed := counter.ParseUUIDv7(key)
 	if timed {
 		f.timed, f.timeMs = true, id.TimeMs()
@@ -64,18 +71,21 @@ func newFingerprint(m *counter.Mutation, key string, buffer *[]byte) fingerprint
 		data = wire.AppendText(append(data, keyUntimed), key)
 	}
 	f.key = counter.DigestOf(data)
+	return f
+}
 
+// requestDigest returns the digest of a mutation's operations. It uses buffer as scratch memory.
+func requestDigest(m *counter.Mutation, buffer *[]byte) digest {
+	data := (*buffer)[:0]
 	if m.Decision != nil {
-		*buffer = append(append(data[:0], flagDecision), m.Decision.Request[:]...)
-		f.request = counter.DigestOf(*buffer)
-		return f
+		*buffer = append(append(data, flagDecision), m.Decision.Request[:]...)
+		return counter.DigestOf(*buffer)
 	}
-	data = append(data[:0], flag(m.Batch, flagBatch))
+	data = append(data, flag(m.Batch, flagBatch))
 	data = binary.AppendUvarint(data, uint64(len(m.Operations)))
 	for i := range m.Operations {
 		data = appendOperation(data, &m.Operations[i])
 	}
-	f.request = counter.DigestOf(data)
 	*buffer = data
-	return f
+	return counter.DigestOf(data)
 }

@@ -107,7 +107,11 @@ func (m *Machine) Lookup(mutation *counter.Mutation) (applied *Applied, found bo
 	}
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	f := m.state.fingerprint(mutation, new(make([]byte, 0, 128))) // room for most mutations
+	f := m.state.keyFingerprint(mutation)
+	if _, known := m.state.idempotency.find(&f); !known && !m.state.idempotency.isExpired(&f, m.state.timeMs) {
+		return nil, false // most keys are new, and then the request's digest is not needed
+	}
+	f.request = requestDigest(mutation, new([]byte))
 	applied = m.state.recall(&f, mutation)
 	if applied != nil && !applied.replayed() && m.state.repeated(mutation) != nil {
 		return nil, false // AlreadyApplied comes first, and depends on the time of the entry
