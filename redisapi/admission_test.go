@@ -54,14 +54,17 @@ func TestConnectionWithoutMemory(t *testing.T) {
 }
 
 func TestOverloadChangesNothing(t *testing.T) {
-	controller := admission.New(admission.Config{})
-	addr := startAdmitted(t, controller, 20*time.Millisecond)
-	release := admissiontest.TakePlaces(controller)
-	for _, commands := range []string{"INCR n", "INCR n\nINCR n", "MULTI\nINCR n\nEXEC"} {
-		dial(t, addr).expect(commands, "...TRYAGAIN...more requests...")
-	}
-	release()
-	dial(t, addr).expect("INCR n", "1")
+	synctest.Test(t, func(t *testing.T) {
+		controller := admission.New(admission.Config{})
+		listener := make(pipes)
+		startAdmitted(t, controller, 20*time.Millisecond, listener.use)
+		release := admissiontest.TakePlaces(controller)
+		for _, commands := range []string{"INCR n", "INCR n\nINCR n", "MULTI\nINCR n\nEXEC"} {
+			listener.dial(t).expect(commands, "...TRYAGAIN...more requests...")
+		}
+		release()
+		listener.dial(t).expect("INCR n", "1")
+	})
 }
 
 // slowPolls is the admission.Scheduler of a node that is far behind.

@@ -16,6 +16,7 @@ import (
 
 	"tally/counter"
 	"tally/identity"
+	"tally/internal/testkit/need"
 	"tally/redisapi"
 )
 
@@ -157,7 +158,7 @@ func TestLastRepliesArrive(t *testing.T) {
 		return counter.Errorf(counter.OutcomeUnknown, "the leader died")
 	}
 	addr, _ := start(t, backend)
-	for range 20 {
+	for range need.ByTier(1, 20) {
 		c := dial(t, addr)
 		if _, err := io.WriteString(c, strings.Repeat(encode("INCR a"), 200_000)); err != nil {
 			t.Fatal(err)
@@ -262,9 +263,23 @@ func (p pipes) Accept() (net.Conn, error) {
 func (p pipes) Close() error { close(p); return nil }
 func (pipes) Addr() net.Addr { return &net.TCPAddr{} }
 
+// use makes p the listener of a server.
+func (p pipes) use(c *redisapi.Config) {
+	_ = c.Listener.Close()
+	c.Listener = p
+}
+
+func (p pipes) dial(t *testing.T) *client {
+	near, far := net.Pipe()
+	t.Cleanup(func() { _ = near.Close() })
+	p <- far
+	return &client{t, near, bufio.NewReader(near)}
+}
+
 // The commands of a transaction wait in memory. They must not keep everything there that was sent
 // with them.
 func TestTransactionsTakeLittleMemory(t *testing.T) {
+	need.Slow(t)
 	addr, _ := start(t, newMemory())
 	for _, command := range []string{"SET key 1" + strings.Repeat(" KEEPTTL", 1900), "HDEL group" + strings.Repeat(" key", 1900)} {
 		c := dial(t, addr)
@@ -320,22 +335,18 @@ func TestStrangersSendShortCommands(t *testing.T) {
 // When the port is full, the connection that has been idle for longest is closed. So nobody can keep
 // others out with connections that do nothing.
 func TestIdleConnectionsMakeRoom(t *testing.T) {
-	addr, _ := start(t, newMemory(), func(c *redisapi.Config) { c.ConnectionsMax = 2 })
-	first, second := dial(t, addr), dial(t, addr)
-	for _, c := range []*client{first, second, first} {
-		if got := c.do("PING"); got != "PONG" {
-			t.Fatal(got)
+	synctest.Test(t, func(t *testing.T) {
+		listener := make(pipes)
+		start(t, newMemory(), listener.use, func(c *redisapi.Config) { c.ConnectionsMax = 2 })
+		first, second := listener.dial(t), listener.dial(t)
+		for _, c := range []*client{first, second, first} {
+			c.expect("PING", "PONG")
+			time.Sleep(time.Second) // a connection is idle only after its reply
 		}
-	}
-	if got := dial(t, addr).do("PING"); got != "PONG" {
-		t.Errorf("the new connection: %s", got)
-	}
-	if got := second.reply(); got != "closed" {
-		t.Errorf("the idle connection: %s", got)
-	}
-	if got := first.do("PING"); got != "PONG" {
-		t.Errorf("the other connection: %s", got)
-	}
+		listener.dial(t).expect("PING", "PONG")
+		second.check(second.reply(), "closed")
+		first.expect("PING", "PONG")
+	})
 }
 
 // A pool opens several connections before it sends the first command.
