@@ -263,7 +263,7 @@ readme() {
         : >"$work/out"
         eval "$(sed -E "$port" <<<"${line#??}")" </dev/null >>"$work/out" 2>&1 # a long poll appends later
         case $line in
-          *" up") "$TALLY_CLUSTER_DIR/tally" -e "127.0.0.1:${http}1" transfer-leader n1 >/dev/null || fail "n1 does not lead" ;;
+          *" up") "$TALLY_CLUSTER_DIR/tally" -e "127.0.0.1:${http}1" transfer-leader n2 >/dev/null || fail "n2 does not lead" ;;
           *" kill") await "another node leads" leader_id >/dev/null ;;
         esac ;;
       *) await "the manual promises: $line" has_printed "$line" ;;
@@ -287,10 +287,11 @@ without_numbers() {
 }
 
 # curl sends a request with nothing but bash.
-curl() { # [-X METHOD] URL [-H HEADER] [-d BODY]
+curl() { # [-s] [-X METHOD] URL [-H HEADER] [-d BODY]
   local method=GET address="" header="" data=""
   while [ $# -gt 0 ]; do
     case $1 in
+      -s) ;;
       -X) method=$2; shift ;;
       -H) header=$2; shift ;;
       -d) data=$2; shift ;;
@@ -298,7 +299,7 @@ curl() { # [-X METHOD] URL [-H HEADER] [-d BODY]
     esac
     shift
   done
-  request "$method" "${address%%/*}" "/${address#*/}" "$header" "$data"
+  request "$method" "${address%%/*}" "/${address#*/}" "$header" "$data" || return
   echo "$body"
 }
 
