@@ -322,6 +322,7 @@ func TestClusterLosesHalfOfItsCapacity(t *testing.T) {
 
 // At first, the stall looks like a network that has become slow.
 func TestSurgeThatBeginsWithAStall(t *testing.T) {
+	need.Slow(t)
 	const capacity, seconds = 3000, 2
 	synctest.Test(t, func(t *testing.T) {
 		cluster := admitting(t, &busyCluster{perCall: time.Second / capacity, distance: time.Millisecond})

@@ -122,6 +122,7 @@ func TestSurge(t *testing.T) {
 
 // Each caller waits for its answer, so the cluster can serve all of them.
 func TestQueueCostsNoThroughput(t *testing.T) {
+	need.Slow(t)
 	const ms = time.Millisecond
 	for name, test := range map[string]struct {
 		sharing                   client.Option
@@ -158,6 +159,7 @@ func TestQueueCostsNoThroughput(t *testing.T) {
 }
 
 func TestLimitRecoversWhenTheClusterStaysFarAway(t *testing.T) {
+	need.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		cluster := new(busyCluster)
 		c := dialTwo(t, cluster, client.WithSharing())
@@ -244,6 +246,7 @@ func TestTokenMayExpireInTheQueue(t *testing.T) {
 }
 
 func TestRetriesLeaveRoomForFirstAttempts(t *testing.T) {
+	need.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		node := &script{steps: steps(func(w http.ResponseWriter, r *http.Request) {
 			time.Sleep(500 * time.Millisecond)

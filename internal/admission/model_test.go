@@ -7,6 +7,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"tally/internal/testkit/need"
 )
 
 // A world is a model of a cluster and its callers. The cluster does one request after the other, also
@@ -82,7 +84,7 @@ func (w *world) offer(duration time.Duration, load [classes]float64) *[classes]t
 const modelPlaces = placesMin / 4
 
 func inWorlds(t *testing.T, test func(*testing.T, *world)) {
-	for seed := range uint64(3) {
+	for seed := range need.ByTier[uint64](1, 3) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			inRounds(t, func(t *testing.T, c *Controller) {
 				c.places.least = modelPlaces
