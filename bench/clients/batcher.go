@@ -1,6 +1,9 @@
 package main
 
-import "context"
+import (
+	"context"
+	"runtime"
+)
 
 // batcher batches the concurrent changes of a client that does not do so itself. One batch is in
 // flight at a time, and the next has all calls that arrived meanwhile.
@@ -30,6 +33,7 @@ func (b batcher) change(ctx context.Context, key string) error {
 // run sends batches until b is closed.
 func (b batcher) run(ctx context.Context, send func(ctx context.Context, keys []string) error) {
 	for first := range b {
+		runtime.Gosched() // lets the callers of the last batch join this one, as in Tally's client
 		calls, keys := []batchedCall{first}, []string{first.key}
 		for len(b) > 0 {
 			call := <-b
