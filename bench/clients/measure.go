@@ -88,7 +88,7 @@ func describeWorks() string {
 
 // clients compares Tally with the other systems.
 func (b *bench) clients(ctx context.Context) error {
-	fmt.Println(modesLegend)
+	fmt.Print(modesLegend, "\n")
 	for _, s := range setups() {
 		s.works = slices.DeleteFunc(s.works, func(w work) bool { return b.works != nil && !slices.Contains(b.works, w.name) })
 		if len(s.works) == 0 {
