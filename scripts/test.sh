@@ -7,7 +7,9 @@
 #   scripts/test.sh NAME...   some of the checks in scripts/checks: scripts/test.sh format unit
 #
 # A check whose tools are missing does not run, and that is a failure. scripts/install-tools.sh
-# installs them. If the variable CI is set, seeds are fixed.
+# installs them.
+#
+# Seeds are fixed, except that long draws one and prints it. The variable TEST_SEED repeats it.
 
 set -u
 unset CDPATH
@@ -51,7 +53,7 @@ tier_all() {
 tier_long() {
   run planted_all
   start computing 19 simulation_long fuzz_long
-  run faults_long shipped_long repeats
+  run faults_long shipped_long repeats js_seeds
   finish computing
 }
 
@@ -65,7 +67,11 @@ done
 unset TEST_TIER # the checks that run slow tests set it
 # Tests link many programs, and debug information doubles the time for that.
 GOFLAGS="-ldflags=-w $GOFLAGS"
-[ -z "${CI:-}" ] || export RAPID_SEED=1
+
+if [ "$*" = long ]; then
+  export TEST_SEED=${TEST_SEED:-$((1 + RANDOM * 32768 + RANDOM))}
+fi
+export RAPID_SEED=${TEST_SEED:-1}
 
 case $* in
   "") optional="js_unit jepsen" schedule tier_quick ;; # without Node.js, or on macOS

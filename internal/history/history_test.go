@@ -181,13 +181,14 @@ func TestReadersWhileFilesChange(t *testing.T) {
 			n.Sync(t.Context())
 		}
 	}()
+	random := rand.New(rand.NewPCG(1, 2))
 	for position := uint64(0); position < 5000; {
 		events, upTo, err := n.Read(position, "")
 		if err != nil || uint64(len(events)) != upTo-position {
 			t.Fatalf("%d events from %d to %d: %v", len(events), position, upTo, err)
 		}
 		if position = upTo; position > 0 {
-			if _, _, err := n.Read(rand.N(position), "room:1"); err != nil {
+			if _, _, err := n.Read(random.Uint64N(position), "room:1"); err != nil {
 				t.Fatal(err)
 			}
 		}

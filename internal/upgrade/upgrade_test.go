@@ -403,6 +403,7 @@ func (c *cluster) startLoad() (stop func()) {
 func (c *cluster) count(g *counted, ending *atomic.Bool) {
 	calls := c.connect(g.group, []string{c.nodes[0].URL(), c.nodes[1].URL(), c.nodes[2].URL()})
 	var keys []string
+	random := rand.New(rand.NewPCG(1, 2))
 	increase := func(number int) bool {
 		result, err := calls.Increase(c.t.Context(), g.group, map[string]int64{"n": 1}, client.IdempotencyKey(keys[number]))
 		if err != nil || result.Outcomes[0].Counters[0].Value != int64(number+1) {
@@ -414,7 +415,7 @@ func (c *cluster) count(g *counted, ending *atomic.Bool) {
 	for !ending.Load() {
 		c.load.RLock()
 		keys = append(keys, calls.NewIdempotencyKey())
-		ok := increase(len(keys)-1) && increase(rand.IntN(len(keys)))
+		ok := increase(len(keys)-1) && increase(random.IntN(len(keys)))
 		g.changes.Store(int64(len(keys)))
 		reading, err := calls.Get(c.t.Context(), g.group)
 		c.load.RUnlock()

@@ -1,11 +1,13 @@
-# Each fuzz target runs for a second.
+# Each fuzz target runs for a second. Go's fuzzer divides its work by time, so runs with one seed still differ.
+
+export TEST_TIER=all
 
 # fuzz runs one target. Before Go 1.27 the end of its time can be reported as a failure without a
 # failing input (golang/go#75804). Only then is it run again. On a busy machine that happens often.
 fuzz() { # $1: target, $2: folder
   local output
   for _ in {1..10}; do
-    output=$(cd "$2" && GODEBUG=${CI:+fuzzseed=1} "$program" -test.run '^$' -test.fuzz "^$1\$" \
+    output=$(cd "$2" && GODEBUG=fuzzseed=$(first_seed) "$program" -test.run '^$' -test.fuzz "^$1\$" \
       -test.fuzztime "${fuzz_time:-1s}" -test.parallel 1 -test.fuzzcachedir "$TEST_WORK/inputs/$2" 2>&1) &&
       { echo "$1: $(grep '^fuzz: ' <<<"$output" | tail -n 1)"; return; }
     case $output in

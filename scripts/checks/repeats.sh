@@ -5,8 +5,9 @@ build_tally
 named ./cluster "TestLimitHoldsUnderRandomFaults TestRequestsCountOnceUnderRandomFaults" -limit-schedules 12 -seeds 4
 named ./server "TestWatchersMissNothing TestWatchersAreResetAfterGaps" -seeds 2
 named ./peer "TestNotSentMeansNotSeen" -seeds 10
+named ./fsm "TestAgainstTheModel TestReplicasAgree" -rapid.checks 1000
 named ./watch "TestHubAgainstNaiveList" -rapid.checks 2000
 named ./cmd/internal/serve "TestStrangersDoNotDisturbALoadedCluster TestStrangersDoNotDisturbClients" -strangers 10000
 named ./redisapi "TestAgainstRedis" -seeds 6
-named ./redisapi/internal/script "TestProgramsAgreeWithRedis" -programs 5000
+named ./redisapi/internal/script "TestProgramsAgreeWithRedis" -programs 5000 -seed "$(first_seed)"
 named ./examples "TestRedisClients" -kills 10

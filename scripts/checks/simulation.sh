@@ -1,3 +1,3 @@
 # Clusters in virtual time, for a minute.
 
-scripts/sim.sh --time 1m ${CI:+--seed 1000}
+scripts/sim.sh --time 1m --seed "$(first_seed)000"

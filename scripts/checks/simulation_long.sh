@@ -1,3 +1,3 @@
 # Clusters in virtual time, for eight minutes.
 
-scripts/sim.sh --time 8m
+scripts/sim.sh --time 8m --seed "$(first_seed)000"

@@ -79,5 +79,5 @@ without_skips() { # a command
   if grep -E '^not possible here: |\| skipped: ' "$output"; then return 1; fi
 }
 
-# first_seed prints a seed that is new each day, and fixed in CI.
-first_seed() { if [ -n "${CI:-}" ]; then echo 1; else date +%Y%m%d; fi; }
+# first_seed prints the seed that the tier long has drawn, and otherwise a fixed one.
+first_seed() { echo "${TEST_SEED:-1}"; }

@@ -19,6 +19,7 @@ schedule() { # a command
   trap clean EXIT
   trap 'exit 130' INT TERM HUP
   touch "$TEST_WORK/results"
+  [ -z "${TEST_SEED:-}" ] || echo "to repeat a check: TEST_SEED=$TEST_SEED scripts/test.sh NAME" >>"$TEST_WORK/results"
 
   for name in $planned; do note_missing_tools "$name"; done
   cat "$TEST_WORK/results"

@@ -2,7 +2,6 @@ package watching
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"testing"
 
@@ -132,9 +131,9 @@ func FuzzWatchCursor(f *testing.F) {
 // TestDamagedCursors: a change of any bit is detected.
 func TestDamagedCursors(t *testing.T) {
 	text := newChecks(selectionsOf(0, 5), 0).appendCursor(nil, 100, 0)
-	for range 2000 {
+	for bit := range 7 * len(text) {
 		damaged := slices.Clone(text)
-		damaged[rand.IntN(len(damaged))] ^= 1 << rand.IntN(7)
+		damaged[bit/7] ^= 1 << (bit % 7)
 		if _, ok := decodeWatchCursor(string(damaged)); ok {
 			t.Errorf("%s is taken, made of %s", damaged, text)
 		}

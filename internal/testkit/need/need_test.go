@@ -2,6 +2,7 @@ package need_test
 
 import (
 	"runtime"
+	"slices"
 	"sync"
 	"testing"
 
@@ -39,6 +40,15 @@ func TestTheTierDecidesHowMuchATestTries(t *testing.T) {
 		t.Setenv("TEST_TIER", tier)
 		if got := need.ByTier(3, 100); got != want {
 			t.Errorf("tier %q: got %d, want %d", tier, got, want)
+		}
+	}
+}
+
+func TestSeedsAreFixedUnlessOneIsGiven(t *testing.T) {
+	for given, want := range map[string][]uint64{"": {0, 1}, "70": {70, 71}} {
+		t.Setenv("TEST_SEED", given)
+		if got := need.Seeds(t, 2); !slices.Equal(got, want) {
+			t.Errorf("TEST_SEED=%s: got %v, want %v", given, got, want)
 		}
 	}
 }

@@ -123,13 +123,25 @@ export function stream(...messages) {
 }
 
 /**
- * Returns the seed in TALLY_SEED, or some seeds: fixed ones in CI, otherwise random ones.
+ * Chooses how many seeds or which sizes a test tries: `full` with TEST_TIER=all, and otherwise `quick`.
+ *
+ * @template T
+ * @param {T} quick
+ * @param {T} full
+ * @returns {T}
+ */
+export function byTier(quick, full) {
+  return process.env.TEST_TIER === 'all' ? full : quick
+}
+
+/**
+ * Returns the seed in TALLY_SEED, or some fixed seeds. `scripts/test.sh long` gets others by setting TEST_SEED.
  *
  * @param {number} count
  */
 export function seedsOf(count) {
   if (process.env.TALLY_SEED) return [Number(process.env.TALLY_SEED)]
-  const chance = process.env.CI ? chanceOf(0x9e3779b9) : Math.random
+  const chance = chanceOf(Number(process.env.TEST_SEED ?? 0x9e3779b9))
   return Array.from({ length: count }, () => 1 + Math.floor(chance() * 2 ** 31))
 }
 
