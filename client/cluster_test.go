@@ -17,6 +17,7 @@ import (
 	"tally/client"
 	"tally/counter"
 	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/need"
 	"tally/server"
 )
 
@@ -47,7 +48,8 @@ func dialNodes(t *testing.T, c *clustertest.Cluster, name string, endpoints []st
 // yield every change.
 func TestCountsOnceUnderFaults(t *testing.T) {
 	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
-		const workers, additions = 6, 300
+		const additions = 300
+		workers := need.ByTier[int64](2, 6)
 		plain := dialCluster(t, c, "plain")
 		coalesced := dialCluster(t, c, "coalesced", client.WithCoalescing(10*time.Millisecond))
 		watcher := dialCluster(t, c, "watcher")
@@ -304,6 +306,7 @@ func TestRemovedNodeDoesNotHideNewMembers(t *testing.T) {
 
 // A client that only watches makes no calls, but must still learn of new members.
 func TestWatchOutlivesTheFirstMembers(t *testing.T) {
+	need.Slow(t)
 	clustertest.Run(t, clustertest.Options{Nodes: 1}, func(t *testing.T, c *clustertest.Cluster) {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 		defer cancel()

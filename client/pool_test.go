@@ -17,6 +17,7 @@ import (
 	"tally/client"
 	"tally/counter"
 	"tally/internal/testkit/await"
+	"tally/internal/testkit/need"
 )
 
 // pooling is a transport that keeps every connection. Only the leader serves requests.
@@ -151,6 +152,7 @@ func TestDialsCountAsConnections(t *testing.T) {
 
 // net/http continues a handshake after its request has ended.
 func TestStalledHandshakesStayBelowTheFileLimit(t *testing.T) {
+	need.Slow(t)
 	for _, name := range []string{"own transport", "custom transport"} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -17,6 +17,7 @@ import (
 	"tally/client"
 	"tally/counter"
 	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/need"
 	"tally/server"
 )
 
@@ -61,6 +62,7 @@ func (g *groupCopy) apply(e client.Event) {
 // deleted and while nodes fail. Nodes keep few events, so a watch that is interrupted has to begin
 // again. In the end the copy must equal the groups.
 func TestCopyOfChangingGroups(t *testing.T) {
+	need.Slow(t)
 	forgetful := func(config *server.Config) {
 		config.WatchEventsMax = 300
 		config.SnapshotInterval, config.SnapshotThreshold, config.TrailingLogs = time.Second, 200, 50

@@ -47,6 +47,7 @@ func batchOf(operations []string) string {
 // TestLargestReplies makes the changes with the largest results through a
 // follower, and repeats them.
 func TestLargestReplies(t *testing.T) {
+	need.Slow(t)
 	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 		from := c.Others(c.WaitLeader())[0]
 		batches := fullGroups(counter.BatchOperationsMax)

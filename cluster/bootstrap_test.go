@@ -9,6 +9,7 @@ import (
 
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/memdisk"
+	"tally/internal/testkit/need"
 	"tally/server"
 	"tally/storage"
 )
@@ -41,7 +42,7 @@ func TestInitialMembersWaitForEachOther(t *testing.T) {
 
 // One initial member loses power at any moment of the bootstrap.
 func TestBootstrapSurvivesACrash(t *testing.T) {
-	for seed := range uint64(40) {
+	for seed := range uint64(need.ByTier(4, 40)) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			clustertest.Run(t, clustertest.Options{Stopped: true}, func(t *testing.T, c *clustertest.Cluster) {
 				random := rand.New(rand.NewPCG(seed, 0))
@@ -72,7 +73,7 @@ func TestBootstrapSurvivesACrash(t *testing.T) {
 
 // All initial members start in the same instant. Which goroutine runs first is random.
 func TestBootstrapAllAtOnce(t *testing.T) {
-	for range 40 {
+	for range need.ByTier(4, 40) {
 		clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 			mustIncrease(t, c.Node("n1"), 1)
 			c.WaitAgree()
@@ -252,7 +253,7 @@ func TestInitialMembersWithDifferentLists(t *testing.T) {
 		for _, n := range c.Nodes() {
 			n.Start()
 		}
-		time.Sleep(30 * time.Second)
+		time.Sleep(need.ByTier(5*time.Second, 30*time.Second))
 		const short = "n1=n1:9101,n2=n2:9101,n3=n3:9101"
 		for _, n := range c.Nodes() {
 			ok, detail := n.Ready("member")

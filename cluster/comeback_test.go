@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/need"
 )
 
 // A node that was away receives the missing entries as soon as it is reachable. The library
@@ -17,7 +18,8 @@ func TestReturningNodeReceivesEntriesAtOnce(t *testing.T) {
 		{"crashed", func(_ *clustertest.Cluster, n *clustertest.Node) { n.Crash() }, func(_ *clustertest.Cluster, n *clustertest.Node) { n.Start() }},
 		{"cut off", func(c *clustertest.Cluster, n *clustertest.Node) { c.Isolate(n) }, func(c *clustertest.Cluster, _ *clustertest.Node) { c.Heal() }},
 	} {
-		for _, away := range []time.Duration{10 * time.Second, 33 * time.Second, 65 * time.Second, 5 * time.Minute} {
+		absences := []time.Duration{33 * time.Second, 10 * time.Second, 65 * time.Second, 5 * time.Minute}
+		for _, away := range need.ByTier(absences[:1], absences) {
 			clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 				leader := c.WaitLeader()
 				c.WaitAgree()
@@ -41,6 +43,7 @@ func TestReturningNodeReceivesEntriesAtOnce(t *testing.T) {
 // A leader stops sending to a node when it no longer leads, or when the node is no longer a
 // member. The library continues while a message is in flight.
 func TestLeaderStopsSendingToFormerMembers(t *testing.T) {
+	need.Slow(t)
 	for _, test := range []struct {
 		name string
 		end  func(t *testing.T, leader, gone *clustertest.Node)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/need"
 	"tally/server"
 )
 
@@ -120,6 +121,7 @@ func TestRestartIsNoCopy(t *testing.T) {
 // Copies of all data directories are started while the originals run, for example as a test
 // environment. No original may be refused as an old copy, even after a restart.
 func TestCopiesOfAllMembersDoNotReplaceThem(t *testing.T) {
+	need.Slow(t)
 	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 		c.WaitAgree()
 		originals := c.Nodes()

@@ -130,6 +130,7 @@ func wantCounted(t *testing.T, n *clustertest.Node, want int64) {
 
 // Each node has a flipped bit in another entry that its snapshot covers.
 func TestCoveredCorruptionOnAllNodes(t *testing.T) {
+	need.Slow(t)
 	runOnDisks(t, 3, func(t *testing.T, c *clustertest.Cluster, d disks) {
 		leader := c.WaitLeader()
 		nodes := append(c.Others(leader), leader)
@@ -270,6 +271,7 @@ func TestDeletedFilesRaiseAnAlert(t *testing.T) {
 
 // All nodes lose the same entry and their snapshots while they run. Only their memory has the state.
 func TestClusterRepairsItself(t *testing.T) {
+	need.Slow(t)
 	runOnDisks(t, 3, func(t *testing.T, c *clustertest.Cluster, d disks) {
 		leader := c.WaitLeader()
 		nodes := append(c.Others(leader), leader)
@@ -348,6 +350,9 @@ func TestRecoveryKeepsWhatPrecedesCorruption(t *testing.T) {
 		}, 25, false},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if name != "an entry" {
+				need.Slow(t)
+			}
 			runOnDisks(t, 1, func(t *testing.T, c *clustertest.Cluster, d disks) {
 				n := fillAndStop(t, c)
 				tt.corrupt(t, d, n)
@@ -370,7 +375,7 @@ func fillAndStop(t *testing.T, c *clustertest.Cluster) *clustertest.Node {
 }
 
 func TestRecoveryWithATruncatedStableStore(t *testing.T) {
-	for _, size := range []int64{0, 19, 4115, 8200} {
+	for _, size := range need.ByTier([]int64{4115}, []int64{0, 19, 4115, 8200}) {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			runOnDisks(t, 1, func(t *testing.T, c *clustertest.Cluster, d disks) {
 				n := fillAndStop(t, c)

@@ -15,6 +15,7 @@ import (
 
 	"tally/fsm"
 	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/need"
 	"tally/server"
 	"tally/storage"
 )
@@ -76,6 +77,9 @@ func TestDamagedNewestEntry(t *testing.T) {
 		{"wal, killed, on two nodes", storage.LogStoreWAL, true, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
+			if !tt.killed || tt.onAll {
+				need.Slow(t)
+			}
 			dir := t.TempDir()
 			clustertest.Run(t, clustertest.Options{Configure: onFiles(dir, tt.kind)}, func(t *testing.T, c *clustertest.Cluster) {
 				leader := c.WaitLeader()

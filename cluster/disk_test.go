@@ -8,6 +8,7 @@ import (
 
 	"tally/counter"
 	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/need"
 	"tally/server"
 )
 
@@ -117,6 +118,7 @@ func TestLeadershipGoesToANodeWithDiskSpace(t *testing.T) {
 // The leader reaches a bare majority, which includes a full disk. The other voters are connected,
 // and a majority of all voters has space.
 func TestHalfConnectedLeaderWithoutSpaceHandsOver(t *testing.T) {
+	need.Slow(t)
 	for name, nodes := range map[string]int{"its own disk": 3, "the disk of a follower": 5} {
 		t.Run(name, func(t *testing.T) {
 			clustertest.Run(t, clustertest.Options{Nodes: nodes}, func(t *testing.T, c *clustertest.Cluster) {

@@ -10,6 +10,7 @@ import (
 
 	"tally/counter"
 	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/need"
 	"tally/server"
 )
 
@@ -113,6 +114,7 @@ func TestManyCountersExpireTogether(t *testing.T) {
 // The clocks of all nodes were an hour ahead, so log time still is. Counters must not live for an
 // hour.
 func TestCountersExpireAfterWrongClocks(t *testing.T) {
+	need.Slow(t)
 	clustertest.Run(t, clustertest.Options{Stopped: true}, func(t *testing.T, c *clustertest.Cluster) {
 		startWithLogTimeAhead(t, c)
 		leader := c.WaitLeader()
@@ -128,6 +130,7 @@ func TestCountersExpireAfterWrongClocks(t *testing.T) {
 
 // Counters that expire all the time must not take the last space of nearly full disks.
 func TestExpiryOnFullDisks(t *testing.T) {
+	need.Slow(t)
 	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 		leader := c.WaitLeader()
 		m := &counter.Mutation{Batch: true}
@@ -182,6 +185,7 @@ func contributeUntil(t *testing.T, n *clustertest.Node, deadline time.Time) {
 
 // A change waits for the backlog of its group, sees none of it, and counts as one call.
 func TestChangeBehindManyDeadlines(t *testing.T) {
+	need.Slow(t)
 	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 		leader := c.WaitLeader()
 		deadline := time.Now().Add(10 * time.Second)
@@ -216,6 +220,7 @@ func TestBacklogOutlastsARequest(t *testing.T) {
 
 // One expire command for each round trip would remove a third of what these callers create.
 func TestExpiryKeepsUpWithCallers(t *testing.T) {
+	need.Slow(t)
 	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 		leader := c.WaitLeader()
 		for _, follower := range c.Others(leader) {

@@ -6,6 +6,7 @@ import (
 
 	"tally/counter"
 	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/need"
 )
 
 // heartbeat holds one viewer of the group "room" for 45 seconds.
@@ -33,7 +34,7 @@ func wantViewers(t *testing.T, c *clustertest.Cluster, want int64) {
 func TestViewersAreThoseWhoAreThere(t *testing.T) {
 	clustertest.Run(t, clustertest.Options{Configure: withSmallLog}, func(t *testing.T, c *clustertest.Cluster) {
 		c.WaitLeader()
-		for round := range 6 {
+		for round := range need.ByTier(1, 6) {
 			n := c.Nodes()[round%3]
 			n.Crash()
 			at := c.WaitLeader()

@@ -106,6 +106,7 @@ func TestLevelRisesAfterAnUpgrade(t *testing.T) {
 
 // A second upgrade begins shortly before the level of the first would rise.
 func TestEachLevelWaitsForItsOwnTime(t *testing.T) {
+	need.Slow(t)
 	clustertest.Run(t, stoppedAndQuiet, func(t *testing.T, c *clustertest.Cluster) {
 		newClusterOf(c, 3, 3, 1)
 		n3 := c.Node("n3")
@@ -182,7 +183,7 @@ func TestChangeLevel(t *testing.T) {
 		}
 		runBuild(n3, 2)
 		c.WaitAgree()
-		time.Sleep(11 * time.Minute)
+		time.Sleep(need.ByTier(time.Second, 11*time.Minute)) // a level that is not held rises after ten minutes
 		wantLevel(t, c, 1, true)
 		if cluster, err := changeLevel(t, n1, false); err != nil || cluster.Level != 2 || cluster.LevelHeld {
 			t.Errorf("level %d, held: %t, %v", cluster.Level, cluster.LevelHeld, err)
@@ -238,6 +239,7 @@ func TestLevelDoesNotRiseDuringADowngrade(t *testing.T) {
 // The level is held while another request keeps the leader busy, shortly before the level would
 // rise automatically.
 func TestHeldLevelDoesNotRise(t *testing.T) {
+	need.Slow(t)
 	clustertest.Run(t, stoppedAndQuiet, func(t *testing.T, c *clustertest.Cluster) {
 		newClusterOf(c, 2, 2, 1)
 		runBuild(c.Node("n3"), 2)

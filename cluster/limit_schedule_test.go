@@ -17,10 +17,11 @@ import (
 	"tally/counter"
 	"tally/fsm"
 	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/need"
 	"tally/server"
 )
 
-var limitSchedules = flag.Int("limit-schedules", 4, "how many random schedules of calls and faults to hold against the call limit")
+var limitSchedules = flag.Int("limit-schedules", need.ByTier(1, 4), "how many random schedules of calls and faults to hold against the call limit")
 
 // Users call as often as they can, on all nodes, while leaders are killed, stopped, cut off and
 // replaced, and one clock is wrong. By the leaders' timestamps, the log never has 21 mutations of
@@ -28,10 +29,10 @@ var limitSchedules = flag.Int("limit-schedules", 4, "how many random schedules o
 func TestLimitHoldsUnderRandomFaults(t *testing.T) {
 	var all limitFigures
 	t.Run("schedules", func(t *testing.T) {
-		for seed := range *limitSchedules {
+		for _, seed := range need.Seeds(t, *limitSchedules) {
 			t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 				t.Parallel()
-				s := limitSchedule{seed: uint64(seed)}
+				s := limitSchedule{seed: seed}
 				s.run(t)
 				for _, wrong := range s.wrong() {
 					t.Error(wrong)
@@ -50,6 +51,7 @@ func TestLimitHoldsUnderRandomFaults(t *testing.T) {
 // This shows that the check above fails if the limit is one too high or too low, or if
 // the window is too short or too long.
 func TestScheduleNoticesAWrongLimit(t *testing.T) {
+	need.Slow(t)
 	for name, change := range map[string]func(*server.Config){
 		"21 calls": func(config *server.Config) { config.UserMutationsMax = callsMax + 1 },
 		"19 calls": func(config *server.Config) { config.UserMutationsMax = callsMax - 1 },

@@ -12,6 +12,7 @@ import (
 	"tally/counter"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/metrictest"
+	"tally/internal/testkit/need"
 	"tally/ratelimit"
 	"tally/server"
 )
@@ -370,6 +371,7 @@ func TestLimitsCanBeSwitchedOff(t *testing.T) {
 
 // If the leader's clock is wrong, windows still end, and not too early.
 func TestLimitSlidesWithAWrongClock(t *testing.T) {
+	need.Slow(t)
 	clustertest.Run(t, clustertest.Options{Stopped: true}, func(t *testing.T, c *clustertest.Cluster) {
 		n1 := c.Node("n1")
 		clock := giveClock(n1)

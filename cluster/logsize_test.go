@@ -18,6 +18,7 @@ import (
 // Large entries are deleted after a snapshot, long before their number reaches TrailingLogs. Small
 // entries after them are kept.
 func TestLogIsBoundedInBytes(t *testing.T) {
+	need.Slow(t)
 	bound := func(config *server.Config) { config.LogBytesMax = server.LogBytesMaxMin }
 	clustertest.Run(t, clustertest.Options{Configure: bound}, func(t *testing.T, c *clustertest.Cluster) {
 		leader := c.WaitLeader()
@@ -64,6 +65,7 @@ func TestLogIsBoundedInBytes(t *testing.T) {
 
 // Only the batches after the last snapshot are applied again after a restart.
 func TestLogIsShorterThanTheSnapshot(t *testing.T) {
+	need.Slow(t)
 	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 		leader := c.WaitLeader()
 		batch, bytes := largeBatch()

@@ -18,6 +18,7 @@ import (
 	"tally/internal/certs"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/memdisk"
+	"tally/internal/testkit/need"
 	"tally/server"
 	"tally/storage"
 )
@@ -432,7 +433,7 @@ func TestLeadershipGoesWhereItIsSent(t *testing.T) {
 // a timeout.
 func TestCleanStopHandsOver(t *testing.T) {
 	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
-		for range 5 {
+		for range need.ByTier(1, 5) {
 			leader := c.WaitLeader()
 			writer := c.Others(leader)[0]
 			stop := make(chan struct{})

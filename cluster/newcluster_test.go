@@ -14,6 +14,7 @@ import (
 	"tally/counter"
 	"tally/fsm"
 	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/need"
 	"tally/server"
 	"tally/storage"
 )
@@ -69,6 +70,7 @@ func TestRecoverTheSurvivor(t *testing.T) {
 // The other members were not lost: they have a majority and continue. Neither cluster disturbs the
 // other, takes over one of its nodes, or stops one.
 func TestOldMembersReturn(t *testing.T) {
+	need.Slow(t)
 	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 		n1, n2, n3 := c.Node("n1"), c.Node("n2"), c.Node("n3")
 		mustIncrease(t, n1, 1)

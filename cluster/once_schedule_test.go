@@ -11,18 +11,19 @@ import (
 	"time"
 
 	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/need"
 	"tally/server"
 )
 
-var seeds = flag.Int("seeds", 2, "how many random schedules of attempts and faults to run")
+var seeds = flag.Int("seeds", need.ByTier(1, 2), "how many random schedules of attempts and faults to run")
 
 // Requests are repeated through all nodes during crashes, partitions and clock jumps. With
 // an idempotency key, each counts once.
 func TestRequestsCountOnceUnderRandomFaults(t *testing.T) {
-	for seed := range *seeds {
+	for _, seed := range need.Seeds(t, *seeds) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
-			s := onceSchedule{seed: uint64(seed), keys: true}
+			s := onceSchedule{seed: seed, keys: true}
 			s.run(t)
 			for _, wrong := range s.wrong() {
 				t.Error(wrong)
@@ -39,6 +40,7 @@ func TestRequestsCountOnceUnderRandomFaults(t *testing.T) {
 // This shows that the check above notices repeated requests: without keys, some count
 // several times.
 func TestScheduleNoticesRepeatedRequests(t *testing.T) {
+	need.Slow(t)
 	s := onceSchedule{seed: 1}
 	s.run(t)
 	isTwice := func(q *onceRequest) bool { return q.executed > 1 }

@@ -11,6 +11,7 @@ import (
 	"tally/cluster"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/metrictest"
+	"tally/internal/testkit/need"
 	"tally/server"
 )
 
@@ -36,6 +37,7 @@ func (p *pods) wantVoters(want []string) {
 }
 
 func TestPeersJoinNoClusterWithAnotherList(t *testing.T) {
+	need.Slow(t)
 	for _, tt := range []struct {
 		members int
 		list    string
@@ -116,6 +118,7 @@ func TestOldListBootstrapsNoSecondCluster(t *testing.T) {
 }
 
 func TestOldListBootstrapsOnlyAfterTheSurvivorsStop(t *testing.T) {
+	need.Slow(t)
 	withRunningPods(t, 3, func(p *pods) {
 		p.growAndLose(3, 5)
 		p.start(p.all[:3]...)
@@ -197,6 +200,9 @@ func TestOneWrongListIsReportedAndTakesNoVote(t *testing.T) {
 		"n1 n2 n3 n9": "--peers has n9:9101",
 	} {
 		t.Run(list, func(t *testing.T) {
+			if list != "n1 n3" {
+				need.Slow(t)
+			}
 			withPods(t, 3, func(p *pods) {
 				registries := metricsByNode{}
 				p.configure(func(_ int, config *server.Config) { registries.add(config) })

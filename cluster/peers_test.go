@@ -15,6 +15,7 @@ import (
 	"tally/fsm"
 	"tally/internal/certs"
 	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/need"
 	"tally/server"
 )
 
@@ -245,7 +246,7 @@ func TestPeersThatLostAMajorityPointToRecover(t *testing.T) {
 
 func TestPeersScale(t *testing.T) {
 	for _, keep := range []bool{true, false} {
-		for _, deleteFirst := range []bool{true, false} {
+		for _, deleteFirst := range need.ByTier([]bool{keep}, []bool{true, false}) {
 			t.Run(fmt.Sprintf("keep volumes %t, delete first %t", keep, deleteFirst), func(t *testing.T) {
 				withRunningPods(t, 3, func(p *pods) { scale(p, keep, deleteFirst) })
 			})
@@ -324,6 +325,7 @@ func TestRetiredPeerWithOlderDataIsRefused(t *testing.T) {
 }
 
 func TestEmptyPeerRemovesNobodyAtTheLimitOfMembers(t *testing.T) {
+	need.Slow(t)
 	withRunningPods(t, 3, func(p *pods) {
 		before, leader := p.wantMembers(3, 3), p.WaitLeader()
 		for i := range fsm.MembersMax - len(before) {

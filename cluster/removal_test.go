@@ -10,6 +10,7 @@ import (
 
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/memdisk"
+	"tally/internal/testkit/need"
 	"tally/server"
 	"tally/storage"
 )
@@ -321,6 +322,7 @@ func TestReadJustAfterTheRemovalIsRefusedAtOnce(t *testing.T) {
 
 // The member that added a node was removed later, and still runs.
 func TestNodeIsReadyAfterTheMemberThatItJoinedIsRemoved(t *testing.T) {
+	need.Slow(t)
 	clustertest.Run(t, clustertest.Options{Configure: withSmallLog}, func(t *testing.T, c *clustertest.Cluster) {
 		leader := c.WaitLeader()
 		gone := c.Others(leader)[0]

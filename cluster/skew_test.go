@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/need"
 	"tally/server"
 )
 
@@ -113,6 +114,7 @@ func TestOneWrongClockHarmsNobody(t *testing.T) {
 // have told it the time. An entry with its own time would make all correct keys too old for
 // an hour.
 func TestNodeWithAWrongClockLeadsFirst(t *testing.T) {
+	need.Slow(t)
 	for _, ahead := range []time.Duration{time.Hour, -time.Hour} {
 		for _, started := range []int{2, 3} {
 			t.Run(ahead.String()+map[int]string{2: ", one node stays down", 3: ""}[started], func(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/memdisk"
+	"tally/internal/testkit/need"
 	"tally/server"
 	"tally/storage"
 )
@@ -70,6 +71,7 @@ func TestFollowerThatWasAwayLongGetsASnapshot(t *testing.T) {
 
 // A node needs so long for a snapshot that the leader's log no longer has the entries after it.
 func TestSlowSnapshotDuringChanges(t *testing.T) {
+	need.Slow(t)
 	configure := func(config *server.Config) {
 		withSmallLog(config)
 		config.TrailingLogs = 1
@@ -347,6 +349,7 @@ func TestIdleNodeTakesNoSnapshots(t *testing.T) {
 // The leader sends a snapshot again if the reply is late. The follower must not install it each
 // time, because each reply would be late.
 func TestSnapshotIsNotInstalledAgain(t *testing.T) {
+	need.Slow(t)
 	clustertest.Run(t, clustertest.Options{Configure: withSmallLog}, func(t *testing.T, c *clustertest.Cluster) {
 		const slow = 35 * time.Second // longer than the leader waits
 		leader := c.WaitLeader()

@@ -9,6 +9,7 @@ import (
 
 	"tally/counter"
 	"tally/fsm"
+	"tally/internal/testkit/need"
 )
 
 // TestStateDoesNotKeepCommands changes one counter with each of many large commands. If names in
@@ -39,6 +40,7 @@ func TestStateDoesNotKeepCommands(t *testing.T) {
 
 // TestBytes compares Bytes with the memory that the state really takes.
 func TestBytes(t *testing.T) {
+	need.Slow(t)
 	for name, key := range map[string]func(group int) string{
 		"equal keys":     func(int) string { return "likes" },
 		"different keys": func(group int) string { return fmt.Sprint("likes of ", group) },
@@ -89,6 +91,7 @@ func TestSharedKeysDoNotHideMemory(t *testing.T) {
 // TestDeletedGroupsFreeTheirMemory: a user can choose IDs that fall into one shard. If shards kept
 // their memory, each of them could grow to the limit of the whole state in turn.
 func TestDeletedGroupsFreeTheirMemory(t *testing.T) {
+	need.Slow(t)
 	n := newNode(t, fsm.Config{})
 	n.mutate(set("g", by("a", 1))) // allocates buffers
 	before := heapBytes()
@@ -111,6 +114,7 @@ func TestDeletedGroupsFreeTheirMemory(t *testing.T) {
 // TestRefusedBatchesKeepNoMemory: the ID of a group shares a string with its counters. A restored
 // group must not keep the counters of the refused change through its ID.
 func TestRefusedBatchesKeepNoMemory(t *testing.T) {
+	need.Slow(t)
 	n := newNode(t, fsm.Config{})
 	large := twentyCounters()
 	for i := range large {
@@ -144,6 +148,7 @@ func allocationsOf(f func()) uint64 {
 // TestIdempotencyMemory fills a table with 1/32 of the real limits, with the keys that take the most
 // memory, and lets it evict.
 func TestIdempotencyMemory(t *testing.T) {
+	need.Slow(t)
 	const part = 32
 	n := newNode(t, fsm.Config{})
 	n.Machine = fsm.NewMachineWithin(fsm.Config{}, fsm.Limits{Entries: 1 << 20 / part, ResultBytes: fsm.IdempotencyResultBytesMax / part})

@@ -17,6 +17,7 @@ import (
 
 	"tally/counter"
 	"tally/fsm"
+	"tally/internal/testkit/need"
 )
 
 // request is a change of one counter that a client wants to make once, with one key.
@@ -159,7 +160,7 @@ func violation(t *testing.T, seed uint64, alter func(*fsm.Command)) string {
 	return ""
 }
 
-const schedules = 300
+var schedules = need.ByTier(30, 300)
 
 // TestOnce checks the guarantee with many schedules.
 func TestOnce(t *testing.T) {

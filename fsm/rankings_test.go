@@ -13,6 +13,7 @@ import (
 
 	"tally/counter"
 	"tally/fsm"
+	"tally/internal/testkit/need"
 )
 
 func declare(name, prefix, key string) fsm.Command {
@@ -102,7 +103,7 @@ func (l lostPlaces) Publish(_ uint64, events []counter.Event) {
 // and new clusters, and compares both rankings after each command.
 func TestRankingsAgainstASortedCopy(t *testing.T) {
 	ids := strings.Fields("l live live: live:a live:ab live:b live:c live:d live:e live:f live:g live:h live:i live:j livf")
-	for seed := range uint64(5) {
+	for seed := range uint64(need.ByTier(1, 5)) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		id := func() string { return ids[r.IntN(len(ids))] }
 		groups, users := sortedCopy{}, sortedCopy{}

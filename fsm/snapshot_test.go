@@ -16,6 +16,7 @@ import (
 
 	"tally/counter"
 	"tally/fsm"
+	"tally/internal/testkit/need"
 )
 
 // populated returns a state with content in every section: groups with shared and with unique
@@ -202,7 +203,7 @@ func TestDamagedSnapshots(t *testing.T) {
 		}
 	}
 	for i := range data {
-		for bit := range 8 {
+		for bit := range need.ByTier(1, 8) {
 			data[i] ^= 1 << bit
 			wantRefused(fmt.Sprintf("bit %d of byte %d", bit, i), data)
 			data[i] ^= 1 << bit

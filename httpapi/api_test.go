@@ -25,6 +25,7 @@ import (
 	"tally/httpapi"
 	"tally/internal/backend"
 	"tally/internal/testkit/apidoc"
+	"tally/internal/testkit/need"
 	"tally/internal/textfile"
 	"tally/service"
 	"tally/watch"
@@ -144,6 +145,17 @@ func checkDescribed(r *http.Request, body string, got reply) error {
 	if err != nil {
 		return err
 	}
+	// For OpenAPI 3.1, the library compiles a schema again for each value. Its validator for 3.0 is
+	// much faster but ignores "const", so only the first tier trusts it, and only if it accepts.
+	older := *doc
+	older.OpenAPI = "3.0.3"
+	if !need.All() && checkAgainst(&older, r, body, got) == nil {
+		return nil
+	}
+	return checkAgainst(doc, r, body, got)
+}
+
+func checkAgainst(doc *openapi3.T, r *http.Request, body string, got reply) error {
 	route, parameters := describe(doc, r)
 	request := &openapi3filter.RequestValidationInput{
 		Request: r, PathParams: parameters, QueryParams: r.URL.Query(), Route: route,

@@ -21,6 +21,7 @@ import (
 	"tally/identity"
 	"tally/internal/certs"
 	"tally/internal/testkit/await"
+	"tally/internal/testkit/need"
 	"tally/internal/tlsfiles"
 )
 
@@ -121,6 +122,7 @@ func (s *socketStream) wantEnd() {
 const openStreams = `tally_http_watches_open{form="stream"}`
 
 func TestStreamsOnSocketsKeepNoGoroutines(t *testing.T) {
+	need.Slow(t)
 	onSockets(t, 0, func(t *testing.T, a *api, open func() *socketStream) {
 		before := runtime.NumGoroutine()
 		var streams []*socketStream

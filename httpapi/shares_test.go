@@ -19,6 +19,7 @@ import (
 	"tally/counter"
 	"tally/httpapi"
 	"tally/identity"
+	"tally/internal/testkit/need"
 	"tally/watch"
 )
 
@@ -56,6 +57,9 @@ func TestLargeBodiesAreBounded(t *testing.T) {
 		"anonymous": {"", 64, "bob", counter.Overloaded},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if name == "anonymous" {
+				need.Slow(t)
+			}
 			synctest.Test(t, func(t *testing.T) {
 				a := newAPI(t)
 				done := make(chan struct{})

@@ -21,6 +21,7 @@ import (
 	"tally/identity"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/manual"
+	"tally/internal/testkit/need"
 	"tally/server"
 )
 
@@ -92,6 +93,7 @@ func (r reply) guest() (user, authorization string) {
 // TestVisitorsGetOnlyWhatTheRulesAllow plays a caller without a token and a guest, who try every
 // route and the Redis port against the rules in the manual.
 func TestVisitorsGetOnlyWhatTheRulesAllow(t *testing.T) {
+	need.Slow(t)
 	unlimited := func(c *server.Config) {
 		c.RedisAddr, c.UserMutationsMax, c.UserReadsMax, c.AddressRequestsMax = "n1:6381", 0, 0, 0
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"tally/internal/testkit/metrictest"
+	"tally/internal/testkit/need"
 	"tally/internal/testkit/peertest"
 	"tally/peer"
 )
@@ -332,13 +333,13 @@ func TestCallsTravelTogether(t *testing.T) {
 	})
 }
 
-var seeds = flag.Uint64("seeds", 3, "how many random schedules TestNotSentMeansNotSeen runs")
+var seeds = flag.Int("seeds", need.ByTier(1, 3), "how many random schedules TestNotSentMeansNotSeen runs")
 
 // TestNotSentMeansNotSeen: whatever happens to the connection, no handler sees a call that
 // fails with ErrNotSent, and exactly one sees a call that was answered. Forwarding commands
 // relies on this.
 func TestNotSentMeansNotSeen(t *testing.T) {
-	for seed := range *seeds {
+	for _, seed := range need.Seeds(t, *seeds) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { notSentMeansNotSeen(t, rand.New(rand.NewPCG(seed, 0))) })
 		})

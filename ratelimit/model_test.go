@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"tally/internal/testkit/need"
 	"tally/ratelimit"
 )
 
@@ -195,10 +196,7 @@ func (s *schedule) overrun() error {
 // more calls in a window than the limit, and every decision must match a limiter that keeps all
 // calls.
 func TestSchedules(t *testing.T) {
-	n := schedules
-	if testing.Short() {
-		n = schedules / 10
-	}
+	n := need.ByTier(schedules/10, schedules)
 	var admitted, refused int
 	for seed := range uint64(n) {
 		s := newSchedule(t, seed)

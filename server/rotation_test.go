@@ -16,6 +16,7 @@ import (
 	"tally/internal/certs"
 	"tally/internal/objstore"
 	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/need"
 	"tally/server"
 )
 
@@ -38,6 +39,7 @@ var rotations = map[string]func(*secured){
 }
 
 func TestEveryCredentialRotatesUnderTraffic(t *testing.T) {
+	need.Slow(t)
 	page, err := os.ReadFile("../docs/operating/rotate.md")
 	if err != nil {
 		t.Fatal(err)

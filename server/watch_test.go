@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/need"
 	"tally/server"
 )
 
@@ -412,16 +413,16 @@ func write(c *clustertest.Cluster, random *rand.Rand, stop <-chan struct{}) {
 	}
 }
 
-var seeds = flag.Uint64("seeds", 1, "how many random schedules of faults the watchers meet")
+var seeds = flag.Int("seeds", 1, "how many random schedules of faults the watchers meet")
 
 // TestWatchersMissNothing: nodes that keep all events never reset a watcher, whatever
 // happens to leaders, connections and processes.
 func TestWatchersMissNothing(t *testing.T) {
-	for seed := range *seeds {
+	for _, seed := range need.Seeds(t, *seeds) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 				all := scenario(t, c, seed, func(random *rand.Rand) {
-					for range 12 {
+					for range need.ByTier(3, 12) {
 						injectFault(c, random)
 					}
 				})
@@ -465,13 +466,14 @@ func TestWatchersDetectErrors(t *testing.T) {
 // TestWatchersAreResetAfterGaps: if nodes keep few events, or restore a snapshot, watchers
 // get resets, each with the state at its revision.
 func TestWatchersAreResetAfterGaps(t *testing.T) {
+	need.Slow(t)
 	small := func(config *server.Config) {
 		config.WatchEventsMax = 14
 		config.SnapshotInterval = 200 * time.Millisecond
 		config.SnapshotThreshold = 50
 		config.TrailingLogs = 10
 	}
-	for seed := range *seeds {
+	for _, seed := range need.Seeds(t, *seeds) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			clustertest.Run(t, clustertest.Options{Configure: small}, func(t *testing.T, c *clustertest.Cluster) {
 				all := scenario(t, c, seed, func(random *rand.Rand) {

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"tally/internal/testkit/need"
 )
 
 // oldFiles are the files of a directory of the old format. Only node.json is ever parsed.
@@ -59,6 +61,7 @@ func TestOldFormatIsRefusedAndUnchanged(t *testing.T) {
 // TestInterruptedConversion repeats a conversion that was interrupted while it wrote the new files
 // (step -1), or after any step that moves them.
 func TestInterruptedConversion(t *testing.T) {
+	need.Slow(t)
 	const interrupted, repeated = 9000, 9001 // the log entries that tell the two runs apart
 	for done := -1; done <= len(replacementSteps("")); done++ {
 		config := oldDirectory(t)

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"tally/internal/testkit/need"
 )
 
 // withLog creates a data directory whose log begins at index 1.
@@ -42,7 +44,7 @@ func TestInterruptedConversionOfTheLog(t *testing.T) {
 	const renamed, retired = 2, 4 // after these steps, the new and the old log have their next names
 	for _, from := range LogStores() {
 		for done := range len(conversion{directory: &directory{}}.steps()) + 1 {
-			for _, next := range []LogStore{"", from, from.other()} {
+			for _, next := range need.ByTier([]LogStore{""}, []LogStore{"", from, from.other()}) {
 				t.Run(fmt.Sprintf("%s, %d steps, then %q", from, done, next), func(t *testing.T) {
 					config := withLog(t, from, want)
 					d, err := openDirectory(config)

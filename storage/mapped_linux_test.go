@@ -12,12 +12,14 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"tally/internal/testkit/need"
 	"tally/storage"
 )
 
 // TestMappedLogDoesNotCountAsMemory writes and reads a log of 48 MB. Only a part of it may be
 // resident at any time.
 func TestMappedLogDoesNotCountAsMemory(t *testing.T) {
+	need.Slow(t)
 	const batches, batchEntries, entryBytes, residentMax = 48, 64, 16 << 10, 20 << 20
 	dir := t.TempDir()
 	store := mustOpenWith(t, dir, storage.LogStoreBolt)

@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"tally/internal/testkit/need"
 )
 
 const sectorBytes = 512
@@ -81,7 +83,7 @@ func TestDamagedWALLosesNothingSilently(t *testing.T) {
 			end = int(s.IndexStart) - frameBytes
 		}
 		data := good[name]
-		for at := 0; at < end; at += 29 {
+		for at := 0; at < end; at += need.ByTier(293, 29) {
 			wantRefused(fmt.Sprint("a bit in byte ", at, " of ", name), good.with(name, flipped(data, at)))
 		}
 		for at := 0; at < end; at += sectorBytes {

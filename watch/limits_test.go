@@ -11,6 +11,7 @@ import (
 
 	"tally/counter"
 	"tally/internal/testkit/metrictest"
+	"tally/internal/testkit/need"
 	"tally/watch"
 )
 
@@ -81,6 +82,9 @@ func TestBytesMax(t *testing.T) {
 		{"long keys", 1, 120},
 	} {
 		t.Run(test.name, func(t *testing.T) {
+			if test.events == 1 {
+				need.Slow(t)
+			}
 			before := heap()
 			hub := mustOpen(t, watch.Config{BytesMax: bytesMax, EventsMax: 1 << 30})
 			for revision := uint64(1); revision <= 30_000/uint64(test.events); revision++ {

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"tally/counter"
+	"tally/internal/testkit/need"
 	"tally/watch"
 )
 
@@ -19,7 +20,7 @@ import (
 // received what the log says. TestHubAgainstNaiveList checks more details, but without
 // concurrency.
 func TestManyReaders(t *testing.T) {
-	for seed := range uint64(4) {
+	for seed := range uint64(need.ByTier(1, 4)) {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) { manyReaders(t, seed, 12) })
 	}
 }
@@ -27,7 +28,7 @@ func TestManyReaders(t *testing.T) {
 // TestOneReader has a single watcher. While it reconnects there is none, so it finds
 // much that is not indexed.
 func TestOneReader(t *testing.T) {
-	for seed := range uint64(8) {
+	for seed := range uint64(need.ByTier(2, 8)) {
 		t.Run(fmt.Sprintf("seed %d", seed), func(t *testing.T) { manyReaders(t, seed, 1) })
 	}
 }

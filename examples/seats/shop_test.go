@@ -18,7 +18,7 @@ import (
 
 const page = "../../docs/using/recipes-seats.md"
 
-var seeds = flag.Uint64("seeds", 8, "how many schedules the recipe gets")
+var seeds = flag.Uint64("seeds", need.ByTier[uint64](2, 8), "how many schedules the recipe gets")
 
 func TestReservationExpires(t *testing.T) {
 	node := servertest.Start(t)

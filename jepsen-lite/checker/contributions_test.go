@@ -10,6 +10,7 @@ import (
 
 	"tally/counter"
 	"tally/fsm"
+	"tally/internal/testkit/need"
 	"tally/jepsen-lite/checker"
 	"tally/jepsen-lite/history"
 )
@@ -93,7 +94,7 @@ func TestBacklog(t *testing.T) {
 		if level >= 4 {
 			w.declare("top", "watch-", "k0")
 		}
-		for range 1500 {
+		for range need.ByTier(500, 1500) {
 			p := randomChange(random, level)
 			switch random.IntN(8) {
 			case 0:

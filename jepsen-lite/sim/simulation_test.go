@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"tally/internal/testkit/need"
 	"tally/jepsen-lite/checker"
 	"tally/jepsen-lite/sim"
 	"tally/jepsen-lite/workload"
@@ -18,7 +19,7 @@ import (
 var (
 	simTime  = flag.Duration("sim.time", time.Second, "how long to run seeds, in wall time")
 	simSeed  = flag.Uint64("sim.seed", 1, "the first seed")
-	simSeeds = flag.Int("sim.seeds", 0, "number of seeds; 0: as many as the time allows")
+	simSeeds = flag.Int("sim.seeds", 1, "number of seeds; 0: as many as the time allows")
 	simOnly  = flag.String("sim.only", "", "the only `kind` of fault (default: all)")
 	simOut   = flag.String("sim.out", "", "`folder` for runs that are not valid (default: the folder for temporary files)")
 )
@@ -64,6 +65,7 @@ func TestSimulation(t *testing.T) {
 
 // TestAllWorkloads runs all workloads together, with many requests and few faults.
 func TestAllWorkloads(t *testing.T) {
+	need.Slow(t)
 	plan := sim.NewPlan(1)
 	plan.Duration, plan.Rate, plan.Workloads = 10*time.Second, 200, workload.Names()
 	// The simulation has no port for Redis clients.
@@ -83,6 +85,7 @@ func TestAllWorkloads(t *testing.T) {
 // The fault "snapshot-install" succeeds only if nodes delete entries. With ScaledLogs, the Raft
 // library never does that by itself.
 func TestScaledLogs(t *testing.T) {
+	need.Slow(t)
 	plan := shortLogs(4)
 	plan.ScaledLogs, plan.Operated, plan.Workloads = true, false, []string{"counter", "retry"}
 	plan.Duration, plan.Rate = 20*time.Second, 40

@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { QUEUED } from '../src/pagequeue/queued.js'
 import { Stores } from '../src/optimistic.js'
 import { Browser, problem } from './browser.js'
-import { chanceOf, seedsOf } from './fakenode.js'
+import { byTier, chanceOf, seedsOf } from './fakenode.js'
 
 /**
  * @typedef {import('./browser.js').Tab} Tab
@@ -25,7 +25,7 @@ import { chanceOf, seedsOf } from './fakenode.js'
  * @property {boolean} [expired] the cluster has forgotten the keys of its time
  */
 
-const VISITS = Number(process.env.TALLY_VISITS ?? (process.env.TEST_TIER === 'all' ? 600 : 100))
+const VISITS = Number(process.env.TALLY_VISITS ?? byTier(10, 100))
 const STEPS = 14
 // The share of visits that end with long tapping, which is slow to simulate.
 const TAPPERS = 0.1

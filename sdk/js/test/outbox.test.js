@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { timeOfUUIDv7 } from '../src/calls/uuidv7.js'
 import { connect } from '../src/index.js'
-import { chanceOf, seedsOf, tokenWith } from './fakenode.js'
+import { byTier, chanceOf, seedsOf, tokenWith } from './fakenode.js'
 import { inPages } from './page.js'
 import { refusal, virtualTime } from './simulation.js'
 
@@ -219,7 +219,7 @@ test('a change is made as the user that its call finds signed in', async (t) => 
   assert.deepEqual(site.applied, ['g1 increase a', 'ann increase b'])
 })
 
-test('only the changes of visitors are stored, 200 at most, and for a day', async (t) => {
+test('only the changes of visitors are stored, 200 at most, and for a day', { skip: byTier('needs TEST_TIER=all', false) }, async (t) => {
   const site = new Site(t)
   site.online = false
   const [admin, nobody, ann] = [as('root', 'admin'), {}, as('ann')].map((options) => site.open(options))
@@ -335,7 +335,7 @@ test('a visitor who only reads gets their guest back, and 3 refused guests are k
   assert.equal(formers(), undefined)
 })
 
-for (const seed of seedsOf(20)) {
+for (const seed of seedsOf(byTier(3, 20))) {
   test(`pages that are left and shown again count each change as they report it, TALLY_SEED=${seed}`, async (t) => {
     const chance = chanceOf(seed)
     const site = new Site(t)

@@ -63,7 +63,7 @@ for (const [name, { call = increase, clients = 1, share = true, unknownMax = 0.0
   })
 }
 
-simulate('a busy cluster gets few and large requests', async (cluster) => {
+simulateInTierAll('a busy cluster gets few and large requests', async (cluster) => {
   const tally = cluster.connect()
   await cluster.offer(2 * cluster.capacity, 2000, () => increase(tally))
   await cluster.pass(2000)

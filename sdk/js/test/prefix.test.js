@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import { connect } from '../src/index.js'
-import { FakeNode, chanceOf, json, problem, seedsOf, silence, stream, until } from './fakenode.js'
+import { FakeNode, byTier, chanceOf, json, problem, seedsOf, silence, stream, until } from './fakenode.js'
 
 const PREFIX = 'room:'
 
@@ -110,7 +110,7 @@ function unreliable(store, chance) {
   }
 }
 
-const seeds = seedsOf(8)
+const seeds = seedsOf(byTier(2, 8))
 for (const seed of seeds) {
   test(`a copy equals the groups, TALLY_SEED=${seed}`, async (t) => {
     const chance = chanceOf(seed)

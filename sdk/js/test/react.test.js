@@ -8,7 +8,7 @@ import { QUEUED, Queued, SETTLED } from '../src/pagequeue/queued.js'
 import { Emitter } from '../src/emitter.js'
 import { useContribution, useContributors, useCounter, useRanking } from '../src/react/index.js'
 import { mount } from './dom.js'
-import { chanceOf, seedsOf } from './fakenode.js'
+import { byTier, chanceOf, seedsOf } from './fakenode.js'
 
 class Client extends Emitter {
   /** @type {string | undefined} */
@@ -304,7 +304,7 @@ test('a click that another tab has completed shows no error', async (t) => {
 })
 
 test('in any order of clicks and replies, the button shows the last click', async (t) => {
-  for (const seed of seedsOf(20)) {
+  for (const seed of seedsOf(byTier(5, 20))) {
     const chance = chanceOf(seed)
     const { tally, click, seen } = await button(t)
     const wanted = ['♡7']

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { TIM } from '../src/index.js'
-import { FakeNode, chanceOf, seedsOf, until } from './fakenode.js'
+import { FakeNode, byTier, chanceOf, seedsOf, until } from './fakenode.js'
 
 /** A group has one counter that increases by 1, so its value is the number of changes. */
 class Hub {
@@ -77,7 +77,7 @@ function unreliable(hub, chance) {
   }
 }
 
-const seeds = seedsOf(12)
+const seeds = seedsOf(byTier(3, 12))
 for (const [i, seed] of seeds.entries()) {
   const form = i % 3 === 2 ? 'poll' : 'stream'
   test(`${form}, TALLY_SEED=${seed}`, async (t) => {

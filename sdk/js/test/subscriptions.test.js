@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { AsyncResource } from 'node:async_hooks'
 import { test } from 'node:test'
+import { byTier } from './fakenode.js'
 import { inPages } from './page.js'
 import { withSockets } from './sockets.js'
 import { Simulation, down, refusal, silent } from './simulation.js'
@@ -210,8 +211,9 @@ for (const end of /** @type {const} */ (['logout', 'destroy'])) {
   }
 }
 
-for (const kind of Object.keys(KINDS)) {
-  for (const watch of ['polled', 'changes'].includes(kind) ? ['poll'] : kind === 'watchPrefix' ? ['stream', 'poll'] : ['socket', 'stream', 'poll']) {
+for (const [i, kind] of Object.keys(KINDS).entries()) {
+  const forms = ['polled', 'changes'].includes(kind) ? ['poll'] : kind === 'watchPrefix' ? ['stream', 'poll'] : ['socket', 'stream', 'poll']
+  for (const watch of byTier([forms[i % forms.length]], forms)) {
     for (const [name, failure] of Object.entries(FAILURES)) {
       // Polls through a cache have no token, and a refusal is the error of one part.
       if (kind === 'polled' && /token|kickedOut|refusal/.test(name)) continue
@@ -237,7 +239,7 @@ const RESTARTS = {
   },
 }
 
-for (const kind of ['watch', 'watchPrefix', 'watchRanking', 'watchContributors', 'live']) {
+for (const kind of byTier(['watch'], ['watch', 'watchPrefix', 'watchRanking', 'watchContributors', 'live'])) {
   for (const [how, restart] of Object.entries(RESTARTS)) {
     for (const [source, afterMs, form] of /** @type {const} */ ([['login', 0, 'socket'], ['login', 1000, 'stream'], ['function', 0, 'poll'], ['function', 1000, 'socket']])) {
       test(`${kind} that is restarted ${how} gets each change once (${source}, after ${afterMs} ms)`, async (t) => {

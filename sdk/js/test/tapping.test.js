@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Unseen } from '../src/unseen.js'
 import { Browser, problem } from './browser.js'
-import { chanceOf } from './fakenode.js'
+import { byTier, chanceOf } from './fakenode.js'
 
 const TAP_MS = 500
 
@@ -69,11 +69,12 @@ inBrowser('a batch keeps its key once an expired call has told it to the program
   assert.deepEqual([ends, keys.size, browser.cluster.log.length], [['outcome_unknown', 'outcome_unknown', 'ok'], 1, 3])
 })
 
-for (const [name, ofClient, ofCall, end] of /** @type {const} */ ([
+const SETS = /** @type {const} */ ([
   ['succeeds after them', {}, {}, 'ok'],
   ['keeps its own timeout', {}, { timeout: 15_000 }, 'timeout'],
   ["keeps its client's timeout", { timeout: 15_000 }, {}, 'timeout'],
-])) {
+])
+for (const [name, ofClient, ofCall, end] of SETS.slice(0, byTier(1, SETS.length))) {
   inBrowser(`a set behind 90 failed increases ${name}`, async (browser) => {
     const tab = await browser.open('ann', ofClient)
     const increase = () => tab.tally.increaseGroupCounter({ groupID: 'room', key: 'n', value: 1, timeout: 100 })
@@ -89,7 +90,7 @@ for (const [name, ofClient, ofCall, end] of /** @type {const} */ ([
   })
 }
 
-for (const method of ['increase', 'increaseGroupCounter']) {
+for (const method of byTier([], ['increase', 'increaseGroupCounter'])) {
   inBrowser(`a set succeeds after an outage with 90 calls of ${method}, 8 s apart`, async (browser) => {
     const tab = await browser.open('ann')
     const { tally } = tab

@@ -12,6 +12,7 @@ import (
 	"tally/client"
 	"tally/counter"
 	"tally/fsm"
+	"tally/internal/testkit/need"
 	"tally/server"
 	"tally/server/servertest"
 )
@@ -77,7 +78,7 @@ func wantValue(t *testing.T, calls *client.Client, group, key string, want int64
 
 func TestMergeAgainstTheModel(t *testing.T) {
 	calls := servertest.Start(t).Client()
-	for seed := range uint64(4) {
+	for seed := range uint64(need.ByTier(1, 4)) {
 		p := &poll{t: t, group: fmt.Sprint("seed", seed), plain: 7, Client: calls,
 			votes: map[string]string{}, touched: map[string]bool{}, random: rand.New(rand.NewPCG(seed, 0))}
 		file := fmt.Sprintf("%s%s,yes,,%d\n", usersHeader, p.group, voters/2+p.plain)

@@ -10,6 +10,7 @@ import (
 
 	"tally/client"
 	"tally/counter"
+	"tally/internal/testkit/need"
 	"tally/server/servertest"
 )
 
@@ -64,7 +65,8 @@ func fitAndWrite(t *testing.T, m Merge, memory Memory) error {
 }
 
 func TestMergeRestoresHalfOfTheMemory(t *testing.T) {
-	for _, shape := range [][3]int{{500, 1, 0}, {500, 3, 0}, {100, 19, 0}, {10, 1, 100}} {
+	shapes := [][3]int{{500, 1, 0}, {500, 3, 0}, {100, 19, 0}, {10, 1, 100}}
+	for _, shape := range need.ByTier(shapes[:1], shapes) {
 		t.Run(fmt.Sprint(shape), func(t *testing.T) { restoreHalf(t, shape[0], shape[1], shape[2]) })
 	}
 }
@@ -111,6 +113,7 @@ func restoreHalf(t *testing.T, groups, counters, likes int) {
 
 // As in an undo under traffic, the groups exist again, and some users have given anew.
 func TestMergeOfGiftsIntoLiveGroups(t *testing.T) {
+	need.Slow(t)
 	calls := servertest.Start(t).Client()
 	merge := Merge{Table: posts(t, 0, 5, 0, 1000), Cluster: calls, Keys: MergeKeys{Sums: []string{"likes"}}}
 	half := importAndDelete(t, calls, merge.Table)
@@ -193,6 +196,7 @@ func TestMergeCountsOnceAfterARowHasExpired(t *testing.T) {
 
 // Version 0.13.0 does this exactly, so a merge that fits must keep all IDs.
 func TestEditedFileAddsCountersIfTheMergeBarelyFits(t *testing.T) {
+	need.Slow(t)
 	calls := servertest.Start(t).Client()
 	for _, counters := range []int{7, 8} {
 		merge := Merge{Table: posts(t, 0, 100, counters, 0), Cluster: calls}
