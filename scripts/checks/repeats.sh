@@ -1,4 +1,4 @@
-# Tests that repeat less often by default.
+# Tests that repeat less often by default, or only with fixed seeds.
 # Needs: redis-8.8 redis-cli
 
 build_tally
@@ -11,3 +11,6 @@ named ./cmd/internal/serve "TestStrangersDoNotDisturbALoadedCluster TestStranger
 named ./redisapi "TestAgainstRedis" -seeds 6
 named ./redisapi/internal/script "TestProgramsAgreeWithRedis" -programs 5000 -seed "$(first_seed)"
 named ./examples "TestRedisClients" -kills 10
+named ./cmd/tally/internal/bulk "TestExportAndImportAreInverse TestExportAndImportGiveTheSameState" -rapid.checks 500
+named ./internal/draft "TestAgainstTheStateMachine" -rapid.checks 500
+named ./storage "TestLogCacheAnswersAsTheLog" -rapid.checks 500
