@@ -72,7 +72,9 @@ type Controller struct {
 	spareWaiters sync.Pool
 
 	mu               sync.Mutex
-	accept, replies  *queue
+	accept           *queue
+	serviceReplies   *queue // apart, so that a gift overtakes likes on its way out, too
+	crowdReplies     *queue
 	probes           *queue // see Listener
 	strangers, known entrance
 	changes, reads   [classes]*queue // apart, so that reads continue while a disk stalls
@@ -108,7 +110,7 @@ func New(config Config) *Controller {
 	c.accept = c.addQueue("accept", acceptsShare)
 	c.known, c.strangers = c.addEntrance("_known"), c.addEntrance("")
 	c.probes = c.addQueue("read_probe", requestsShare)
-	c.replies = c.addQueue("reply", repliesShare)
+	c.serviceReplies, c.crowdReplies = c.addQueue("reply", repliesShare), c.addQueue("reply", repliesShare)
 	for class, name := range [classes]string{"services", "users", "visitors"} {
 		c.local[class] = c.addQueue(name+"_local", requestsShare)
 		c.changes[class], c.reads[class] = c.addRequestQueue(name), c.addRequestQueue(name)
@@ -196,7 +198,10 @@ func (c *Controller) Begin(ctx context.Context, r Request) (Place, *counter.Erro
 		c.loads.remove(r)
 		return Place{}, nil
 	}
-	held := &placeContext{Context: ctx, controller: c}
+	held := &placeContext{Context: ctx, controller: c, replies: c.crowdReplies}
+	if r.Class == Services {
+		held.replies = c.serviceReplies
+	}
 	return Place{ctx: held, request: r, queue: q, cost: cost, since: now.Add(waited), waited: waited}, nil
 }
 

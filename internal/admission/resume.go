@@ -9,6 +9,7 @@ import (
 type placeContext struct {
 	context.Context
 	controller *Controller
+	replies    *queue
 	resumed    atomic.Bool
 }
 
@@ -27,6 +28,6 @@ func (p *placeContext) Value(key any) any {
 func Resume(ctx context.Context) {
 	if p, ok := ctx.Value(placeKey{}).(*placeContext); ok {
 		p.resumed.Store(true)
-		p.controller.enter(context.Background(), p.controller.replies, 1)
+		p.controller.enter(context.Background(), p.replies, 1)
 	}
 }

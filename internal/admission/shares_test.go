@@ -61,3 +61,28 @@ func TestIdleSharesAreNotWasted(t *testing.T) {
 		wantTurns(t, firstRound(c, c.strangers.handshake), 128)
 	})
 }
+
+// Rounds are slow while a crowd connects, so its responses can take seconds.
+func TestResponseToAGiftOvertakesThoseToLikes(t *testing.T) {
+	inRounds(t, func(t *testing.T, c *Controller) {
+		const poll = 100 * time.Millisecond
+		c.procs = 1
+		likes := fill(c, Request{Class: Users, Change: true})
+		gift, err := begin(c, Request{Class: Services, Change: true}, time.Second)
+		if err != nil {
+			t.Fatal(err)
+		}
+		stopRound(c, poll)
+		var crowd sync.WaitGroup
+		defer crowd.Wait()
+		for _, like := range likes {
+			crowd.Go(like.Release)
+		}
+		time.Sleep(time.Millisecond)
+		began := time.Now()
+		gift.Release()
+		if waited := time.Since(began); waited > poll {
+			t.Errorf("the response waited for %v, want one round at most", waited)
+		}
+	})
+}
