@@ -50,8 +50,8 @@ func TestAgainstRedis(t *testing.T) {
 		for source := range strings.Lines(luaSamples) {
 			differ([]string{"EVAL", source, "1", "key", "12", "a b"})
 		}
-		for seed := range *seeds {
-			g := &generator{Rand: rand.New(rand.NewPCG(uint64(seed), 0))}
+		for _, seed := range need.Seeds(t, *seeds) {
+			g := &generator{Rand: rand.New(rand.NewPCG(seed, 0))}
 			for step := range 1500 {
 				if differ(g.next()...) {
 					t.Fatalf("at step %d of seed %d", step, seed)
