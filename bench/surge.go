@@ -40,6 +40,7 @@ func surgeCommand() *cobra.Command {
 	f.DurationVar(&config.Time, "time", 0, "length of a surge (default 25s for a crowd, 12s for a service)")
 	f.DurationVar(&config.After, "after", 6*time.Second, "how long to watch the recovery; the last second only confirms it")
 	f.Float64Var(&config.Loops, "loops", -1, "`number` of busy loops on the nodes' core, such as 0.5 or 2; -1 is 0.5 for a crowd, 4 or 12 for a service")
+	f.BoolVar(&config.Unpinned, "unpinned", false, "let nodes and callers use all cores, without busy loops; this needs neither Linux nor two cores")
 	f.IntVar(&config.Capacity, "capacity", 0, "assume this `number` of calls per second, instead of measuring it")
 	f.IntVar(&config.Viewers, "viewers", 12_000, "`number` of viewers in a crowd; each needs an open file")
 	f.DurationVar(&config.Patience, "patience", 10*time.Second, "how long a viewer waits for a response")
@@ -54,7 +55,7 @@ func surgeCommand() *cobra.Command {
 func (b *bench) stormCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "storm",
-		Short: "What does a failover cost a busy service? This is surge --work failover.",
+		Short: "What does a failover cost a busy service? This is surge --work failover --unpinned.",
 		Args:  cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if b.duration <= 0 {
@@ -63,7 +64,7 @@ func (b *bench) stormCommand() *cobra.Command {
 			length := max(b.duration, time.Second) // no surge is shorter
 			command := surgeCommand()
 			command.SilenceErrors, command.SilenceUsage = true, true
-			command.SetArgs([]string{"--work=failover", fmt.Sprint("--rounds=", b.rounds), fmt.Sprint("--time=", length)})
+			command.SetArgs([]string{"--work=failover", "--unpinned", fmt.Sprint("--rounds=", b.rounds), fmt.Sprint("--time=", length)})
 			return command.ExecuteContext(c.Context())
 		},
 	}

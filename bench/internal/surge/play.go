@@ -123,6 +123,9 @@ func (p *trial) tasks(c *cluster) []task {
 		if !awaitSlot(ctx, start, p.plan.From) {
 			return nil
 		}
+		if p.Unpinned {
+			return rig.Kill(c.victims)
+		}
 		return killElsewhere(ctx, c.victims)
 	}
 	if p.subject.kind != crowd {

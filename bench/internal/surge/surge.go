@@ -41,6 +41,7 @@ type Config struct {
 	Time     time.Duration // of the surge; 0 means the case's default
 	After    time.Duration
 	Loops    float64 // negative means the case's default
+	Unpinned bool    // nodes and callers share all cores, and there are no busy loops
 	Capacity int     // calls per second; 0 measures it
 
 	Viewers  int
@@ -61,6 +62,8 @@ func (c *Config) check() error {
 		return fmt.Errorf("--factors must be more than 0, and at most %d", factorMax)
 	case c.Time != 0 && c.Time < time.Second:
 		return errors.New("--time must be at least 1s")
+	case c.Unpinned && c.Loops > 0:
+		return errors.New("busy loops need a core for the nodes; leave out --loops or --unpinned")
 	case c.After < 0 || c.Capacity < 0:
 		return errors.New("--after and --capacity must not be negative")
 	case c.Rounds < 1 || c.Viewers < 1 || c.Patience <= 0:
@@ -109,9 +112,12 @@ func (r *run) prepare(ctx context.Context) ([]subject, error) {
 	if r.Program != "" && r.rig.Profiles != "" {
 		return nil, errors.New("--profile needs the nodes of this tree; leave out --program")
 	}
+	if r.Unpinned {
+		r.Loops = 0
+	}
 	subjects, err := r.buildAll(ctx)
-	if err != nil || r.BuildOnly {
-		return nil, err
+	if err != nil || r.BuildOnly || r.Unpinned {
+		return subjects, err
 	}
 	r.rig.Core, err = divideCores(ctx)
 	return subjects, err
