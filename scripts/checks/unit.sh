@@ -3,4 +3,8 @@
 # Many tests wait for timers, so four packages fit two cores. After the timeout, which is for one
 # package, Go names the tests that still run.
 # The linker and the tests have small heaps, so rarer collections save time and cost little memory.
-GOGC=400 go test -vet=off -p 4 -timeout 10m ./...
+GOGC=400 go test -vet=off -p 4 -timeout 10m ./... | tee "$TEST_WORK/unit.out" && exit 0
+
+# Thousands of lines can follow, so the final report repeats the failures.
+grep -E -m 10 -A 4 '^ *--- FAIL|^panic: |^fatal error: ' "$TEST_WORK/unit.out" | sed 's/^/  /' >>"$TEST_WORK/results"
+exit 1
