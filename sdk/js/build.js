@@ -7,7 +7,8 @@ import { cp, mkdir, readFile, writeFile } from 'node:fs/promises'
 import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
-const common = { bundle: true, target: 'es2022', logLevel: 'warning', charset: 'utf8', keepNames: true }
+// No keepNames: it makes static class blocks, which React Native refuses. The sources set the public names.
+const common = { bundle: true, target: 'es2022', logLevel: 'warning', charset: 'utf8' }
 const source = (/** @type {string} */ name) => fileURLToPath(new URL(name, import.meta.url))
 const hooks = { ...common, entryPoints: [source('src/react/index.js')], external: ['react'] }
 const hookTypes = (await readFile(source('types/react.d.ts'), 'utf8')).replace("'./index.d.ts'", "'./tally.mjs'")

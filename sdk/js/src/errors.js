@@ -120,6 +120,9 @@ export class TallyError extends Error {
   }
 }
 
+// Bundlers rename the class.
+Object.defineProperty(TallyError, 'name', { value: 'TallyError' })
+
 /**
  * The error of a call that was aborted and changed nothing.
  *

@@ -1,3 +1,4 @@
+import { Client } from './client.js'
 import { EVENT, TYPES } from './constants.js'
 import { TallyError } from './errors.js'
 import { Chat } from './tencent.js'
@@ -8,6 +9,11 @@ import { Chat } from './tencent.js'
  */
 export function connect(url, options) {
   return new Chat({ ...options, endpoints: typeof url === 'string' ? [url] : url })
+}
+
+// Bundlers rename classes and functions, but programs and consoles read these names.
+for (const [name, named] of Object.entries({ Chat, Client, connect })) {
+  Object.defineProperty(named, 'name', { value: name })
 }
 
 /**

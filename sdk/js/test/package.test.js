@@ -7,6 +7,7 @@ import { createRequire } from 'node:module'
 import { test } from 'node:test'
 import vm from 'node:vm'
 import { FakeNode, json } from './fakenode.js'
+import { assertNames } from './names.js'
 
 const increased = json({ group: 'g', revision: 1, counters: { a: '1' } })
 
@@ -17,7 +18,7 @@ async function counts(sdk, baseURL) {
     assert.equal(data.value, 1)
     assert.equal((await name.connect(baseURL).increase('g', 'a')).value, 1)
     assert.equal(name.EVENT.GROUP_COUNTER_UPDATED, 'onGroupCounterUpdated')
-    assert.equal(name.TallyError.name, 'TallyError') // what a console shows of an error
+    assertNames(name)
   }
 }
 

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import { FakeNode, json, reset, silence, until } from './fakenode.js'
+import { assertNames } from './names.js'
 import { built, load, oldEngine, reactNative } from './platforms/engine.js'
 import { Phone } from './platforms/phone.js'
 
@@ -44,6 +45,8 @@ for (const [name, start] of Object.entries(DEVICES)) {
     await tally.destroy()
     await Promise.all([read, change])
   })
+
+  test(`${name}: classes and errors have their names`, () => assertNames(start()))
 
   test(`${name}: a wrong endpoint is refused`, () => {
     const { connect } = start()
