@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"tally/counter"
+	"tally/internal/bucket"
 )
 
 // A page that scrolls subscribes far more often than the rate limit allows reads. So the subscriptions
@@ -24,9 +25,9 @@ const (
 
 // subscriptionPace has the buckets of the users.
 type subscriptionPace struct {
-	// The maps hold when each bucket is full again. young replaces old when all buckets of old are full.
+	// young replaces old when all buckets of old are full.
 	mu         sync.Mutex
-	young, old map[string]time.Time
+	young, old map[string]bucket.Bucket
 	born       time.Time // when young was made
 }
 
@@ -38,17 +39,19 @@ func (p *subscriptionPace) reserve(user string, tokens int) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if now.Sub(p.born) > refill+subscribeWaitMax {
-		p.young, p.old, p.born = map[string]time.Time{}, p.young, now
+		p.young, p.old, p.born = map[string]bucket.Bucket{}, p.young, now
 	}
-	full, ok := p.young[user]
+	b, ok := p.young[user]
 	if !ok {
-		full = p.old[user]
+		b = p.old[user]
 	}
-	debt := max(0, full.Sub(now)) + time.Duration(tokens)*subscribeInterval
-	if debt-refill <= subscribeWaitMax {
-		p.young[user] = now.Add(debt)
+	cost := time.Duration(tokens) * subscribeInterval
+	wait := b.Delay(now, cost, refill)
+	if wait <= subscribeWaitMax {
+		b.Take(now, cost)
+		p.young[user] = b
 	}
-	return debt - refill
+	return wait
 }
 
 // keepPace waits until the caller may start a subscription with so many first reads. Callers that

@@ -7,6 +7,7 @@ import (
 
 	"tally/counter"
 	"tally/identity"
+	"tally/internal/bucket"
 )
 
 // Visitors are guests, and callers without a token. They cost nothing to make, so they are limited
@@ -57,10 +58,10 @@ type addressLimit struct {
 	window time.Duration
 	detail string // of the refusal, with a %d for max
 
-	// The maps hold when each bucket is full again. When young has half of addressesMax, it replaces
-	// old. So only addresses that have been idle meanwhile are forgotten, and no flood locks others out.
+	// When young has half of addressesMax, it replaces old. So only addresses that have been idle
+	// meanwhile are forgotten, and no flood locks others out.
 	mu         sync.Mutex
-	young, old map[netip.Addr]time.Time
+	young, old map[netip.Addr]bucket.Bucket
 }
 
 // take counts a call, or returns counter.RateLimited.
@@ -72,19 +73,20 @@ func (l *addressLimit) take(c *Caller) *counter.Error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.young == nil || len(l.young) >= addressesMax/2 {
-		l.young, l.old = make(map[netip.Addr]time.Time), l.young
+		l.young, l.old = make(map[netip.Addr]bucket.Bucket), l.young
 	}
-	full, ok := l.young[address]
+	b, ok := l.young[address]
 	if !ok {
-		full = l.old[address]
+		b = l.old[address]
 	}
-	next := now.Add(max(0, full.Sub(now)) + l.window/time.Duration(l.max))
-	if wait := next.Sub(now) - l.window; wait > 0 {
-		l.young[address] = full
+	cost := l.window / time.Duration(l.max)
+	if wait := b.Delay(now, cost, l.window); wait > 0 {
+		l.young[address] = b
 		refusal := counter.Errorf(counter.RateLimited, l.detail, l.max)
 		refusal.RetryAfter = wait
 		return refusal
 	}
-	l.young[address] = next
+	b.Take(now, cost)
+	l.young[address] = b
 	return nil
 }

@@ -1,6 +1,10 @@
 package watching
 
-import "time"
+import (
+	"time"
+
+	"tally/internal/bucket"
+)
 
 // paceBurst is how many replies may follow each other without delay after a quiet time.
 const paceBurst = 10
@@ -12,20 +16,14 @@ const paceBurst = 10
 //
 // A stream has a pacer of its own. The long polls of a connection share one, because
 // HTTP/1.1 has one request at a time. The zero value is a full bucket.
-type Pacer struct {
-	// next is when the next reply may be sent.
-	next time.Time
-}
+type Pacer struct{ replies bucket.Bucket }
 
 // delay returns how long the next reply must wait, at most one interval.
 func (p *Pacer) delay(now time.Time, interval time.Duration) time.Duration {
-	return min(p.next.Sub(now), interval)
+	return min(p.replies.Delay(now, interval, paceBurst*interval), interval)
 }
 
 // replied records a reply.
 func (p *Pacer) replied(now time.Time, interval time.Duration) {
-	if full := now.Add(-(paceBurst - 1) * interval); p.next.Before(full) {
-		p.next = full
-	}
-	p.next = p.next.Add(interval)
+	p.replies.Take(now, interval)
 }
