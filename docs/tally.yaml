@@ -240,6 +240,10 @@ max-watchers: 65536
 # query counts as a group.
 user-watchers-max: 2048
 
+# Let pages read and change counters on their WebSocket. A proxy cannot filter or
+# limit those requests.
+socket-requests: false
+
 # Minimum time between replies to a busy watcher; changes in between are sent
 # together. After a quiet time, up to ten replies may follow at once.
 watch-interval: 20ms

@@ -82,7 +82,7 @@ func (c *call) awaitRefusal(refusal *counter.Error) {
 	if c.conn.isSurplus() {
 		return
 	}
-	service.DelayRefusal(c.r.Context(), refusal, func() { c.conn.setBusy(false) })
+	service.DelayRefusal(c.r.Context(), refusal, func() { c.setBusy(false) })
 	service.TakeTurn(c.handler.service, &c.caller)
 }
 

@@ -48,7 +48,7 @@ func (c *call) bulk() *counter.Error {
 	c.handler.metrics.countChanges(http.StatusOK, applied)
 	encode.SetQuota(c.w.Header(), quota)
 	if limited != nil {
-		service.DelayRefusal(c.r.Context(), limited, func() { c.conn.setBusy(false) })
+		service.DelayRefusal(c.r.Context(), limited, func() { c.setBusy(false) })
 	}
 	return c.replyJSON()
 }

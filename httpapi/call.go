@@ -25,6 +25,8 @@ type call struct {
 	r       *http.Request
 	conn    *connection // nil without a Server
 
+	exchange *watching.Exchange // nil unless the request came on a socket
+
 	// The parts of the request, in decoding order.
 	caller         service.Caller // without a principal if the route needs no credentials
 	group, key, id string         // the parameters of the path, decoded
@@ -64,6 +66,7 @@ func (h *Handler) serveCall(ec echo.Context, rt *route, observer routeMetrics) w
 	c := h.calls.Get().(*call)
 	c.route, c.w, c.r = rt, ec.Response().Writer, ec.Request()
 	c.conn = connectionOf(c.r)
+	c.exchange, _ = c.w.(*watching.Exchange)
 	var refusal *counter.Error
 	h.metrics.inFlight.Inc()
 	defer func() {
@@ -112,6 +115,9 @@ func (c *call) run(ec echo.Context) *counter.Error {
 	if err := c.admitCluster(); err != nil {
 		return err
 	}
+	if err := c.admitTransport(); err != nil {
+		return err
+	}
 	if c.route.action != anyone {
 		if err := c.handler.service.Admit(&c.caller, c.route.action, c.authenticate); err != nil {
 			return err
@@ -143,7 +149,7 @@ func (c *call) run(ec echo.Context) *counter.Error {
 		return err
 	}
 	c.received = time.Now().Add(-c.conn.takeReadWait())
-	c.conn.setBusy(c.route.action != anyone)
+	c.setBusy(c.route.action != anyone)
 	return c.route.handle(c)
 }
 

@@ -59,6 +59,9 @@ type Config struct {
 	// browser sends it ("https://example.org"), one with any port
 	// ("http://localhost:*"), or "*" for every origin.
 	CORSOrigins []string
+	// SocketRequests lets WebSockets carry requests that read or change counters. They bypass any
+	// middleware around the Handler.
+	SocketRequests bool
 	// TrustedProxies are the addresses and networks whose X-Forwarded-For names the client.
 	TrustedProxies []string
 	// PublicMaxAge is how long caches may keep the reply to a stale read without a token, in whole

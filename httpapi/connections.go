@@ -16,19 +16,31 @@ import (
 // A connection is busy only while it serves a fully received, authorized request. Incomplete
 // requests therefore cannot lock other clients out. A rate-limited user's connection stops being
 // busy when the reply is ready, so refused calls and unread replies cannot do that either.
-type connections struct{ *connlimit.Set }
+type connections struct {
+	*connlimit.Set
+	gate *gate
+}
 
 // connection is one open connection. It is stored in the context of each of its requests.
 type connection struct {
 	*connlimit.Conn                // its rank is connlimit.Busy while it is busy, and otherwise 0
 	pacer           watching.Pacer // shared by the connection's long polls
 	set             *connlimit.Set
+	gate            *gate
 	watches         bool          // it has passed admitWatch
 	remote          parsedAddress // see remoteAddress
 }
 
 // remove forgets a connection that a stream has taken from net/http, and has closed.
 func (c *connection) remove() { c.set.Remove(c.Conn.Conn) }
+
+// socketGate returns the gate for the requests on a socket. If c is nil, nothing ever shuts the gate.
+func (c *connection) socketGate() *gate {
+	if c == nil {
+		return new(gate)
+	}
+	return c.gate
+}
 
 type connectionKey struct{}
 
@@ -52,7 +64,7 @@ func (c *connection) setBusy(busy bool) {
 
 // opened is the http.Server.ConnContext of the server.
 func (c connections) opened(ctx context.Context, conn net.Conn) context.Context {
-	return context.WithValue(ctx, connectionKey{}, &connection{Conn: c.Add(conn, 0), set: c.Set})
+	return context.WithValue(ctx, connectionKey{}, &connection{Conn: c.Add(conn, 0), set: c.Set, gate: c.gate})
 }
 
 // stateChanged is the http.Server.ConnState of the server.

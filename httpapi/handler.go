@@ -75,6 +75,7 @@ func New(config Config) (*Handler, error) {
 	var set metric.Set
 	h.metrics = newMetrics(&set, h.service.Bodies)
 	h.watching = &watching.Server{Service: h.service, Interval: config.WatchInterval, ClusterID: config.ClusterID, Authenticate: h.config.Authenticate}
+	h.watching.SocketRequests, h.watching.Handler = config.SocketRequests, h
 	h.watching.Init(&set)
 	if err := set.Register(config.Registerer); err != nil {
 		return nil, err

@@ -26,7 +26,7 @@ func (c *call) profile() *counter.Error {
 	var out bytes.Buffer
 	audit := service.BeginAudit(c.handler.service, &c.caller, "profile", "name", hint.Printable(c.name))
 	// A profile must not delay a shutdown, and it may outlast the timeout of requests.
-	c.conn.setBusy(false)
+	c.setBusy(false)
 	_, err := service.Administer(c.r.Context(), c.handler.service, &c.caller, c.route.action, func(context.Context) (struct{}, error) {
 		return struct{}{}, c.writeProfile(&out)
 	})

@@ -46,6 +46,9 @@ func (c *call) wantsLive() bool {
 
 // replyLive starts a live query.
 func (c *call) replyLive(form watching.Form, parts ...query.Part) (err *counter.Error) {
+	if c.exchange != nil {
+		return counter.Errorf(counter.InvalidRequest, `a request on a socket cannot wait for changes; send the message "query" instead`).WithParam("path")
+	}
 	if err := checkWatchFields(c.r.Header); err != nil {
 		return err
 	}

@@ -55,7 +55,7 @@ func (c *call) replyWith(status int, contentType []string, body []byte) *counter
 		header["Content-Length"] = []string{strconv.Itoa(len(body))}
 	}
 	if c.caller.UnderLimit() {
-		c.conn.setBusy(false) // the client can block the write by not reading
+		c.setBusy(false) // the client can block the write by not reading
 	}
 	c.reportDelay()
 	c.status = status

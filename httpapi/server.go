@@ -64,7 +64,7 @@ type Server struct {
 // Open starts a server. The caller must call Shutdown or Close.
 func Open(config ServerConfig) *Server {
 	open := cmp.Or(config.Budget, connlimit.NewBudget(config.ConnectionsMax)).NewSet("tally_http_connections_evicted_total")
-	s := &Server{listener: nonblock.Listener(config.Listener), connections: connections{open}, tls: config.TLS, done: make(chan struct{})}
+	s := &Server{listener: nonblock.Listener(config.Listener), connections: connections{open, new(gate)}, tls: config.TLS, done: make(chan struct{})}
 	if config.Admission != nil {
 		s.listener = config.Admission.Listener(s.listener, s.tls != nil, probeStarts...)
 	}
@@ -157,6 +157,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	draining, cancel := context.WithCancel(ctx)
 	drained.Go(func() { s.connections.endStalled(draining, drainTimeout) })
 	err := s.http.Shutdown(ctx)
+	err = cmp.Or(err, s.connections.gate.shut(ctx))
 	cancel()
 	err = errors.Join(err, s.Close())
 	drained.Wait()

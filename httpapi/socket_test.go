@@ -58,9 +58,14 @@ func wantMetric(a *api, name string, want int) {
 }
 
 func TestSocketAsInTheManual(t *testing.T) {
-	conversation := strings.TrimSpace(manual.Blocks(t, "../docs/using/socket.md", "A conversation", "socket")[0])
-	varying := regexp.MustCompile(`("revision"|"modRevision"|"cursor"|"cluster"):("[^"]+"|[1-9][0-9]*)`)
-	onOneNode(t, nil, func(t *testing.T, _ *clustertest.Cluster, n *clustertest.Node, a *api) {
+	playConversation(t, "A conversation", nil)
+	playConversation(t, "Requests", func(c *server.Config) { c.SocketRequests = true })
+}
+
+func playConversation(t *testing.T, heading string, configure func(*server.Config)) {
+	conversation := strings.TrimSpace(manual.Blocks(t, "../docs/using/socket.md", heading, "socket")[0])
+	varying := regexp.MustCompile(`("revision"|"modRevision"|"cursor"|cluster"):("[^"]+"|[1-9][0-9]*)`)
+	onOneNode(t, configure, func(t *testing.T, _ *clustertest.Cluster, n *clustertest.Node, a *api) {
 		c := pipePort(t, a.handler, 0).connect()
 		for line := range strings.SplitSeq(conversation, "\n") {
 			if strings.Contains(line, `"changed"`) {

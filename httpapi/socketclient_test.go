@@ -26,6 +26,8 @@ type pipes struct {
 	once     sync.Once
 }
 
+func newPipes() *pipes { return &pipes{accepted: make(chan net.Conn), closed: make(chan struct{})} }
+
 func (p *pipes) Addr() net.Addr { return &net.TCPAddr{} }
 
 func (p *pipes) Accept() (net.Conn, error) {
@@ -55,13 +57,17 @@ func pipePort(t testing.TB, handler http.Handler, connectionsMax int) port {
 }
 
 func pipePortOf(t testing.TB, config httpapi.ServerConfig) port {
-	listener := &pipes{accepted: make(chan net.Conn), closed: make(chan struct{})}
+	listener := newPipes()
 	config.Listener = listener
 	server := httpapi.Open(config)
 	t.Cleanup(func() { _ = server.Close() })
+	return listener.port(t)
+}
+
+func (p *pipes) port(t testing.TB) port {
 	return port{t, "ws://localhost/v1/socket", func() (net.Conn, error) {
 		client, node := net.Pipe()
-		listener.accepted <- node
+		p.accepted <- node
 		return client, nil
 	}}
 }
@@ -124,6 +130,10 @@ type socketMessage struct {
 	Cluster    string
 	Data       json.RawMessage
 	Error      *problem
+	Requests   int
+	Status     int
+	Headers    map[string]string
+	Body       json.RawMessage
 	text       string
 }
 

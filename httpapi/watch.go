@@ -34,6 +34,7 @@ func (c *call) openSocket() (err *counter.Error) {
 	}
 	c.locate()
 	request := c.watchCall()
+	request.Gate = c.conn.socketGate()
 	if c.watchReply, err = request.OpenSocket(); err == nil {
 		c.status = http.StatusSwitchingProtocols
 	}

@@ -148,6 +148,8 @@ type Config struct {
 	// UserWatchersMax is the maximum number of groups that one rate-limited user can watch. 0 means
 	// no limit.
 	UserWatchersMax int
+	// SocketRequests lets WebSockets carry requests that read or change counters.
+	SocketRequests bool
 	// WatchInterval is the minimum time between replies to a busy watcher. Changes within
 	// this time are sent together.
 	WatchInterval time.Duration

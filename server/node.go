@@ -336,6 +336,7 @@ func (n *Node) serve(listener, redis net.Listener) error {
 		RequestTimeout: n.config.RequestTimeout,
 		CORSOrigins:    n.config.CORSOrigins,
 		TrustedProxies: n.config.TrustedProxies,
+		SocketRequests: n.config.SocketRequests,
 		PublicMaxAge:   n.config.PublicMaxAge,
 		AllowedHosts:   n.config.AllowedHosts,
 		ClusterID:      n.cluster.ID,

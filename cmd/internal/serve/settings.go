@@ -154,6 +154,7 @@ func (s *settings) flagGroups() []flagGroup {
 		group("Watches", func(f *pflag.FlagSet) {
 			f.IntVar(&c.MaxWatchers, "max-watchers", c.MaxWatchers, "maximum number of watched groups over all connections, and of live queries; more are refused as too_many_watchers")
 			f.IntVar(&c.UserWatchersMax, "user-watchers-max", c.UserWatchersMax, "maximum number of groups that one user with a call limit can watch on this node (0: no limit)")
+			f.BoolVar(&c.SocketRequests, "socket-requests", c.SocketRequests, "let pages read and change counters on their WebSocket; a proxy cannot filter or limit those requests")
 			f.DurationVar(&c.WatchInterval, "watch-interval", c.WatchInterval, "minimum time between replies to a busy watcher; changes in between are sent together")
 			f.IntVar(&c.WatchEventsMax, "watch-events-max", c.WatchEventsMax, "number of recent events kept for watchers that reconnect")
 			f.IntVar(&c.WatchBytesMax, "watch-bytes-max", c.WatchBytesMax, "maximum memory for those events")

@@ -6,6 +6,8 @@
 // A carrier takes any source to the client: a long poll (poll.go), a stream (stream.go) if the
 // client sends "Accept: text/event-stream", or a subscription of a WebSocket (socket*.go). Results
 // need no goroutine on a connection that was taken from net/http (wire.go).
+//
+// A socket also carries requests, which it passes to the handler of the API (exchange.go).
 package watching
 
 import (
@@ -31,6 +33,9 @@ type Server struct {
 	Interval     time.Duration
 	ClusterID    func() string
 	Authenticate func(http.Header) (identity.Principal, error)
+
+	SocketRequests bool
+	Handler        http.Handler // answers them; its writer is an *Exchange
 
 	polls, streams, subscriptions watchMetrics
 	sockets                       prometheus.Gauge

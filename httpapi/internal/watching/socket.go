@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -18,7 +19,7 @@ import (
 const (
 	// authTimeout is how long a client has for its first message.
 	authTimeout = 5 * time.Second
-	// socketIdleTimeout is how long a socket can have no subscriptions.
+	// socketIdleTimeout is how long a socket can have no subscriptions and no requests.
 	socketIdleTimeout = 2 * time.Minute
 	// closeTimeout is how long a client has to read the node's last message, and to confirm the end.
 	closeTimeout = time.Second
@@ -26,12 +27,13 @@ const (
 	subscriptionsMax = 1000
 )
 
-// A socket is a WebSocket that carries the subscriptions of one client. docs/using/socket.md describes
-// its messages.
+// A socket is a WebSocket that carries the subscriptions and requests of one client.
+// docs/using/socket.md describes its messages.
 //
 // One goroutine reads (socketreader.go). The rounds of package live write the results of queries, and
-// each watch of groups has a goroutine (subscription.go). A timer sends progress messages, and ends
-// a socket whose time is over. All of them write to the wire under mu, without waiting.
+// each watch of groups has a goroutine (subscription.go), as has each request (socketrequests.go). A
+// timer sends progress messages, and ends a socket whose time is over. All of them write to the wire
+// under mu, without waiting.
 type socket struct {
 	wire
 	header  http.Header    // of the handshake
@@ -43,19 +45,22 @@ type socket struct {
 	state         socketState
 	session       *service.Session // nil before the first message; only the reader sets it
 	subscriptions map[int64]*subscription
-	idleSince     time.Time // when the last subscription ended
+	requests      socketRequests
+	farewell      []byte    // the last frames, while the socket drains
+	idleSince     time.Time // when the last subscription or request ended
 	timer         *time.Timer
 
 	due      time.Time // of the next progress message
 	finishes uint64    // how often finish has ended
-	finished sync.Cond // is signalled then
+	finished sync.Cond // is signalled then, and when the socket has drained
 }
 
 type socketState uint8
 
 const (
-	socketOpen    socketState = iota
-	socketClosing             // the node has sent its last message
+	socketOpen     socketState = iota
+	socketDraining             // the node only answers the requests that it has begun
+	socketClosing              // the node has sent its last message
 	socketClosed
 )
 
@@ -67,6 +72,7 @@ func (c *Call) OpenSocket() (Replier, *counter.Error) {
 	s := &socket{
 		header: c.R.Header, caller: *c.Caller, cluster: c.W.Header().Get("X-Tally-Cluster"), quoted: c.Quoted,
 		setBusy: c.SetBusy, subscriptions: map[int64]*subscription{}, wire: wire{server: c.Server, tcp: c.Socket, release: c.Hijacked},
+		requests: newSocketRequests(c.R, c.Gate),
 	}
 	if c.Hijacked == nil { // the server is not that of httpapi
 		s.setBusy, s.release = func(bool) {}, func() {}
@@ -151,10 +157,14 @@ func (s *socket) setTimerLocked() {
 // sendLocked sends whole frames, unless the socket is closing. It never waits. A caller that could send
 // without bounds calls awaitClientLocked, or sends nothing while the socket is blocked.
 func (s *socket) sendLocked(frames []byte) {
-	if s.state != socketOpen {
+	if s.state != socketOpen && s.state != socketDraining {
 		return
 	}
 	s.due = time.Now().Add(progressInterval - jitter(progressJitter))
+	if len(s.requests.running) > 0 && !s.blocked {
+		// A server that stops sets a deadline, and a request can take longer than that.
+		_ = s.conn.SetWriteDeadline(time.Time{})
+	}
 	s.writeLocked(frames)
 }
 
@@ -187,16 +197,27 @@ func (s *socket) failLocked(err *counter.Error) {
 	s.beginClosingLocked(s.appendErrorMessage(nil, 0, err), status)
 }
 
-// beginClosingLocked ends the subscriptions, and sends the last frames. The connection stays until the
-// client confirms: closing it with unread input would reset it, and could discard those frames.
+// beginClosingLocked ends the subscriptions. The last frames follow when all requests are answered.
 func (s *socket) beginClosingLocked(last []byte, status ws.StatusCode) {
 	if s.state != socketOpen {
 		return
 	}
 	s.removeAllLocked()
-	s.sendLocked(appendFrame(last, ws.OpClose, ws.NewCloseFrameBody(status, "")))
-	if s.state == socketOpen {
+	s.state = socketDraining
+	s.farewell = appendFrame(last, ws.OpClose, ws.NewCloseFrameBody(status, ""))
+	s.sayFarewellLocked()
+}
+
+// sayFarewellLocked sends the last frames if the socket has drained. The connection stays until the
+// client confirms: closing it with unread input would reset it, and could discard those frames.
+func (s *socket) sayFarewellLocked() {
+	if s.state != socketDraining || len(s.requests.running) > 0 {
+		return
+	}
+	s.sendLocked(s.farewell)
+	if s.state == socketDraining {
 		s.state = socketClosing
+		s.finished.Broadcast()
 		s.timer.Stop()
 		s.timer = time.AfterFunc(closeTimeout, s.close)
 	}
@@ -213,6 +234,8 @@ func (s *socket) closeLocked() {
 		return
 	}
 	s.state = socketClosed
+	s.finished.Broadcast()
+	s.requests.cancel()
 	s.removeAllLocked()
 	s.timer.Stop()
 	s.disconnectLocked(false)
@@ -223,4 +246,10 @@ func (s *socket) removeAllLocked() {
 	for _, u := range s.subscriptions {
 		u.removeLocked()
 	}
+}
+
+// updateBusyLocked protects the socket from eviction while it has a subscription or a busy request.
+func (s *socket) updateBusyLocked() {
+	isBusy := func(x *Exchange) bool { return x.busy }
+	s.setBusy(len(s.subscriptions) > 0 || slices.ContainsFunc(s.requests.running, isBusy))
 }

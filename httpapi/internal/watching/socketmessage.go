@@ -2,7 +2,9 @@ package watching
 
 import (
 	"bytes"
+	"encoding/json"
 	"io"
+	"net/url"
 	"slices"
 	"strconv"
 
@@ -27,6 +29,11 @@ type clientMessage struct {
 	body            []byte // JSON, as in the HTTP request
 	stale, confirms bool
 	once            bool
+
+	// Only a request has these.
+	method  string
+	target  *url.URL
+	headers []headerField // with the idempotency key
 }
 
 // clientFields has the fields of each type of message, beside "type". The first ones are required.
@@ -38,11 +45,14 @@ var clientFields = map[string]struct {
 	"query": {2, []string{"id", "body", "consistency"}},
 	"watch": {2, []string{"id", "body", "confirms", "once"}},
 	"end":   {1, []string{"id"}},
+
+	"request": {3, []string{"id", "method", "path", "idempotencyKey", "headers", "body"}},
 }
 
 // decodeClientMessage reads a message. With an error it returns the fields that precede the fault.
 func decodeClientMessage(b *decode.Body) (m clientMessage, err *counter.Error) {
 	var given []string
+	text := b.Bytes()
 	err = b.Object(func(name []byte) *counter.Error {
 		field := string(name)
 		if field != "type" {
@@ -51,6 +61,7 @@ func decodeClientMessage(b *decode.Body) (m clientMessage, err *counter.Error) {
 		return m.readField(b, field)
 	})
 	if err != nil {
+		m.identifyRequest(text)
 		return m, err
 	}
 	if m.kind == "" {
@@ -70,12 +81,28 @@ func decodeClientMessage(b *decode.Body) (m clientMessage, err *counter.Error) {
 	return m, nil
 }
 
+// identifyRequest finds the type and the ID of a malformed request, even if they follow the fault.
+func (m *clientMessage) identifyRequest(text []byte) {
+	var head struct {
+		Type string
+		ID   int64
+	}
+	_ = json.Unmarshal(text, &head) // it reads the fields that it can
+	if head.Type != "request" {
+		return
+	}
+	m.kind = head.Type
+	if 1 <= head.ID && head.ID <= subscriptionIDMax {
+		m.id = head.ID
+	}
+}
+
 func (m *clientMessage) readField(b *decode.Body, name string) (err *counter.Error) {
 	switch name {
 	case "type":
 		m.kind, err = b.Text(name)
 		if _, known := clientFields[m.kind]; err == nil && !known {
-			err = counter.Errorf(counter.InvalidRequest, `%s is not a type of message; send "auth", "query", "watch" or "end"`, hint.Shorten(m.kind)).WithParam(name)
+			err = counter.Errorf(counter.InvalidRequest, `%s is not a type of message; send "auth", "query", "watch", "end" or "request"`, hint.Shorten(m.kind)).WithParam(name)
 		}
 	case "id":
 		id, err := b.Value(name)
@@ -90,6 +117,14 @@ func (m *clientMessage) readField(b *decode.Body, name string) (err *counter.Err
 	case "body":
 		m.body, err = b.Raw()
 		m.body = bytes.Clone(m.body)
+	case "method":
+		m.method, err = b.Text(name)
+	case "path":
+		m.target, err = readTarget(b)
+	case "idempotencyKey":
+		err = m.readHeader(b, name, "Idempotency-Key")
+	case "headers":
+		err = m.readHeaders(b)
 	case "confirms":
 		m.confirms, err = b.Boolean(name)
 	case "once":
@@ -101,7 +136,8 @@ func (m *clientMessage) readField(b *decode.Body, name string) (err *counter.Err
 			err = counter.Errorf(counter.InvalidRequest, `%s is neither "stale" nor "linearizable"`, hint.Shorten(consistency)).WithParam(name)
 		}
 	default:
-		err = opjson.UnknownField([]byte(name), "type", "id", "body", "token", "user", "consistency", "confirms", "once")
+		err = opjson.UnknownField([]byte(name), "type", "id", "body", "token", "user", "consistency", "confirms", "once",
+			"method", "path", "idempotencyKey", "headers")
 	}
 	return err
 }
@@ -131,8 +167,13 @@ func (e *envelope) begin(out []byte, h head) []byte {
 
 func (e *envelope) end(out []byte, start int) []byte { return endMessage(out, start) }
 
-func appendReadyMessage(out []byte, cluster string) []byte {
-	return endMessage(opjson.AppendStringField(beginMessage(out, "ready"), "cluster", cluster), len(out))
+func (s *socket) appendReadyMessage(out []byte) []byte {
+	start := len(out)
+	out = opjson.AppendStringField(beginMessage(out, "ready"), "cluster", s.cluster)
+	if s.server.SocketRequests {
+		out = opjson.AppendNumberField(out, "requests", int64(requestsMax))
+	}
+	return endMessage(out, start)
 }
 
 func appendProgressMessage(out []byte) []byte {

@@ -15,6 +15,7 @@ func FuzzClientMessage(f *testing.F) {
 	f.Add(`{"type":"query","id":1,"consistency":"stale","body":{"reads":[{"group":"g"}]}}`)
 	f.Add(`{"body":{"groups":[{"group":"g"}]},"confirms":true,"id":2,"type":"watch"}`)
 	f.Add(`{"type":"end","id":9007199254740991}`)
+	f.Add(`{"type":"request","id":3,"method":"PUT","path":"/v1/groups/a%2Fb/counters?int64=string","idempotencyKey":"k","headers":{"if-none-match":"*"},"body":{}}`)
 	f.Fuzz(func(t *testing.T, text string) {
 		var body decode.Body
 		body.WriteString(text)

@@ -16,6 +16,7 @@ import (
 	"tally/httpapi/internal/encode"
 	"tally/identity"
 	"tally/internal/admission"
+	"tally/internal/bucket"
 	"tally/internal/traffic"
 	"tally/service"
 )
@@ -37,7 +38,9 @@ const (
 type socketReader struct {
 	*socket
 	frames wsutil.Reader
-	rested time.Time // when the client has a whole burst again
+	pace   bucket.Bucket // of frames
+
+	token, user string // of the last message "auth"
 }
 
 func newSocketReader(s *socket, from io.Reader) *socketReader {
@@ -113,8 +116,8 @@ func (r *socketReader) serveMessage() error {
 // returns false if the socket is closing.
 func (r *socketReader) keepPace() bool {
 	now := time.Now()
-	r.rested = now.Add(max(0, r.rested.Sub(now)) + frameInterval)
-	time.Sleep(r.rested.Sub(now) - frameBurst*frameInterval)
+	time.Sleep(r.pace.Delay(now, frameInterval, frameBurst*frameInterval))
+	r.pace.Take(now, frameInterval)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.awaitClientLocked()
@@ -135,6 +138,9 @@ func (r *socketReader) control(header ws.Header, from io.Reader) error {
 		r.sendLocked(appendFrame(nil, ws.OpPong, payload))
 	case ws.OpClose:
 		r.beginClosingLocked(nil, answerToClose(payload))
+		for r.state == socketDraining { // so a tap counts even if its page is left at once
+			r.finished.Wait()
+		}
 		r.awaitClientLocked()
 		return io.ErrClosedPipe
 	}
@@ -188,7 +194,7 @@ func (r *socketReader) serveText(header ws.Header) error {
 	return nil
 }
 
-// carryOut returns an error that ends the socket. One that concerns only a subscription is sent.
+// carryOut returns an error that ends the socket. That of a subscription or a request is sent.
 func (r *socketReader) carryOut(body *decode.Body) *counter.Error {
 	m, err := decodeClientMessage(body)
 	switch {
@@ -198,6 +204,9 @@ func (r *socketReader) carryOut(body *decode.Body) *counter.Error {
 		return counter.Errorf(counter.InvalidRequest, `the first message is %q; begin with {"type":"auth"} and your token`, m.kind).WithParam("type")
 	case m.kind == "end" && err == nil:
 		r.end(m.id)
+		return nil
+	case m.kind == "request" && r.session != nil:
+		r.request(&m, err)
 		return nil
 	case r.session == nil || m.id == 0 || m.kind != "query" && m.kind != "watch":
 		return err
@@ -227,6 +236,7 @@ func (r *socketReader) authenticate(m *clientMessage) *counter.Error {
 	}
 	service.Count(server.Service, &caller, traffic.Calls{Count: 1})
 	renewed := r.session != nil && r.session.Renew(&caller, authenticate)
+	r.token, r.user = token, user
 	r.frames.MaxMessageSize = messageBytesMax
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -240,7 +250,7 @@ func (r *socketReader) authenticate(m *clientMessage) *counter.Error {
 	if !renewed {
 		r.session = server.Service.NewSession(&caller, authenticate)
 	}
-	r.sendLocked(appendReadyMessage(nil, r.cluster))
+	r.sendLocked(r.appendReadyMessage(nil))
 	r.setTimerLocked()
 	return nil
 }

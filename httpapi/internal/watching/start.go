@@ -30,6 +30,7 @@ type Call struct {
 	Hijacked func()
 	// SetBusy says whether the connection is protected from eviction.
 	SetBusy func(bool)
+	Gate    Gate // only for a socket
 
 	// The parameters of the path and the query.
 	Query

@@ -54,7 +54,7 @@ func (s *socket) startLocked(id int64, serve serveFunc) {
 	u.sender = sender{over: &s.wire, to: u, replies: s.server.subscriptions.replies}
 	s.subscriptions[id] = u
 	s.server.subscriptions.open.Inc()
-	s.setBusy(true)
+	s.updateBusyLocked()
 	go func() {
 		if err := serve(ctx, u); err != nil {
 			s.mu.Lock()
@@ -74,7 +74,7 @@ func (u *subscription) removeLocked() {
 	delete(s.subscriptions, u.id)
 	if len(s.subscriptions) == 0 {
 		s.idleSince = time.Now()
-		s.setBusy(false)
+		s.updateBusyLocked()
 	}
 }
 
