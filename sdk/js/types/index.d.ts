@@ -41,6 +41,7 @@ export interface ConnectOptions {
    * How to receive changes. `'socket'` uses one WebSocket, and falls back to streams where that
    * fails. It is the default, except with a custom `fetch`. `'stream'` falls back to long polls if a
    * proxy buffers streams, or if `fetch` cannot stream. `'poll'` always uses long polls.
+   * An open socket also carries calls, if the node has `--socket-requests` and there is no custom `fetch`.
    */
   watch?: 'socket' | 'stream' | 'poll'
   /**

@@ -1,4 +1,5 @@
-import { globalFetch, resolveURL } from '../platform.js'
+import { TallyError } from '../errors.js'
+import { globalFetch, monotonicMs, resolveURL } from '../platform.js'
 import { Home } from './home.js'
 
 /**
@@ -14,6 +15,10 @@ import { Home } from './home.js'
 export class Endpoint {
   /** How many requests have succeeded. A node can fail at one kind only. */
   served = { change: 0, read: 0 }
+  /** @type {import('./socketrequests.js').SocketRequests | undefined} of its newest socket */
+  socket
+  /** When the client last left it, by monotonicMs. */
+  leftMs = -Infinity
   #url
 
   /**
@@ -38,6 +43,8 @@ export class Endpoint {
 const FAILURES_MIN = 3
 // A node is left if it has been silent for so long when a caller gives up.
 const SILENCE_MS = 900
+// A socket can outlast a failure of its node. After this time, requests return to it.
+const RETURN_MS = 30_000
 
 /**
  * The nodes of a cluster. Every node can answer every request, so the same one is used until it
@@ -92,6 +99,7 @@ export class Endpoints {
    * @returns {Visit}
    */
   visit(mutates) {
+    this.#returnToSocket()
     const endpoint = this.current
     const kind = mutates ? 'change' : 'read'
     const before = endpoint.served[kind]
@@ -118,9 +126,19 @@ export class Endpoints {
    */
   failed(endpoint, error) {
     if (endpoint !== this.current) return
+    // The next node has the same rate limit, and would need a new connection.
+    if (error instanceof TallyError && error.status === 429 && endpoint.socket?.available) return
+    endpoint.leftMs = monotonicMs()
     this.#silence = undefined
     this.#index = (this.#index + this.#step) % this.#list.length
     if (error instanceof Error && isUnanswered(error) && ++this.#failures === this.#failuresMax) this.#changed(error)
+  }
+
+  #returnToSocket() {
+    const index = this.#list.findIndex(({ socket, leftMs }) => socket?.available && monotonicMs() - leftMs >= RETURN_MS)
+    if (index < 0 || index === this.#index) return
+    this.#index = index
+    this.#silence = undefined
   }
 
   get #failuresMax() {

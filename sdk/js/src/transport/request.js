@@ -1,4 +1,4 @@
-// One HTTP request to one node, and what its failure means.
+// One request to one node, over its socket or HTTP, and what its failure means.
 
 import { TallyError, isNextInterruption } from '../errors.js'
 import { HAS_BIGINT, decodeInt64 } from '../int64.js'
@@ -87,16 +87,49 @@ export async function send(endpoint, request, headers, signal, timeoutMs) {
  * @returns {Promise<FetchResponse>}
  */
 export async function open(endpoint, request, headers, scope, keepalive) {
-  const { fetch, home } = endpoint
+  const { home } = endpoint
   if (request.mutates && home.doubts(endpoint)) {
     await confirmCluster(endpoint, scope)
     // Another page may have completed or abandoned the change meanwhile.
     request.journal?.sending(headers['Idempotency-Key'])
   }
   if (request.mutates) headers = { ...headers, ...home.headers(endpoint) }
-  let response, text
+  const overHTTP = () => fetchResponse(endpoint, request, headers, scope, keepalive)
+  // A page that is left closes its socket, and cannot retry. So a copy with the same key completes the
+  // change. The copy's response cannot settle the attempt, because the original may have been applied.
+  const rescue = keepalive ? () => void overHTTP().then((copy) => copy.text()).catch(() => {}) : undefined
+  const overSocket = endpoint.socket?.trySend(request, headers, scope, rescue)
+  const response = await (overSocket ? awaitSocket(overSocket, endpoint, request, scope) : overHTTP())
   try {
-    response = await scope.wait(fetch(`${endpoint}${request.path}`, {
+    home.check(endpoint, response, request.mutates)
+  } catch (error) {
+    response.body?.getReader().cancel().catch(() => {})
+    throw error
+  }
+  request.answered?.(response.headers)
+  if (response.ok) return response
+  let text
+  try {
+    text = await scope.wait(response.text())
+    // A proxy can end a truncated reply as if it were complete.
+    if (response.headers.get('Content-Type') === 'application/problem+json') JSON.parse(text)
+  } catch (cause) {
+    throw broken(cause, endpoint, request, scope)
+  }
+  throw refusal(response, text, endpoint, request)
+}
+
+/**
+ * @param {Endpoint} endpoint
+ * @param {Request} request
+ * @param {Headers} headers
+ * @param {Scope} scope
+ * @param {boolean} [keepalive]
+ */
+async function fetchResponse(endpoint, request, headers, scope, keepalive) {
+  const { fetch, home } = endpoint
+  try {
+    return await scope.wait(fetch(`${endpoint}${request.path}`, {
       method: request.method,
       headers: request.body === undefined ? headers : { ...headers, 'Content-Type': 'application/json' },
       body: request.body,
@@ -114,22 +147,21 @@ export async function open(endpoint, request, headers, scope, keepalive) {
     if (!scope.signal.aborted || scope.timedOut) home.lost(endpoint)
     throw broken(cause, endpoint, request, scope)
   }
+}
+
+/**
+ * @param {Promise<FetchResponse>} response
+ * @param {Endpoint} endpoint
+ * @param {Request} request
+ * @param {Scope} scope
+ */
+async function awaitSocket(response, endpoint, request, scope) {
   try {
-    home.check(endpoint, response, request.mutates)
-  } catch (error) {
-    response.body?.getReader().cancel().catch(() => {})
-    throw error
-  }
-  request.answered?.(response.headers)
-  if (response.ok) return response
-  try {
-    text = await scope.wait(response.text())
-    // A proxy can end a truncated reply as if it were complete.
-    if (response.headers.get('Content-Type') === 'application/problem+json') JSON.parse(text)
+    return await scope.wait(response)
   } catch (cause) {
-    throw broken(cause, endpoint, request, scope)
+    if (scope.aborted) throw broken(cause, endpoint, request, scope)
+    throw new TallyError('unreachable', `the socket to ${endpoint} has closed before the response`, { definite: !request.mutates, cause })
   }
-  throw refusal(response, text, endpoint, request)
 }
 
 /**

@@ -4,6 +4,7 @@ import { TallyError } from '../errors.js'
 import { inPage, webSocketClass } from '../platform.js'
 import { Scope, pause } from '../scope.js'
 import { decodeProblem, isEndpointFailure } from './request.js'
+import { SocketRequests } from './socketrequests.js'
 import { SILENCE_MS } from './stream.js'
 
 /**
@@ -19,6 +20,7 @@ import { SILENCE_MS } from './stream.js'
  * @typedef {object} SocketConfig
  * @property {import('./endpoints.js').Endpoints} endpoints
  * @property {number} attemptMs how long to wait for the node's first message, and for that of each subscription
+ * @property {boolean} [customFetch] the program's fetch must see every request
  * @property {() => void} answered called for the node's first message
  * @property {(failed: boolean) => void} closed failed says that the socket has ended without any message of a node
  */
@@ -50,6 +52,8 @@ export class Socket {
   #identity
   /** @type {Identity | undefined} the one that the node has */
   #sentIdentity
+  /** How many identities the node has yet to accept. A refusal would leave requests without a response. */
+  #unconfirmed = 0
   /** @type {Connection | undefined} */
   #connection
   #open = false
@@ -57,6 +61,15 @@ export class Socket {
   /** @type {Map<number, Subscriber>} */
   #subscribers = new Map()
   #lastID = 0
+  #requests = new SocketRequests({
+    caller: () => (this.usable && this.#isOpen && this.#unconfirmed === 0 ? this.#sentIdentity?.headers : undefined),
+    nextID: () => ++this.#lastID,
+    send: (message) => {
+      clearTimeout(this.#linger)
+      this.#send(message)
+    },
+    settled: () => this.#closeIfUnused(),
+  })
   /** Ends when the node has been silent for too long. */
   #patience
   /** @type {ReturnType<typeof setTimeout> | undefined} */
@@ -114,6 +127,7 @@ export class Socket {
 
   /** Closes the socket. Its subscriptions end, and are not blamed on the node. */
   close() {
+    this.#requests.rescue()
     this.#close(false)
   }
 
@@ -176,7 +190,7 @@ export class Socket {
   }
 
   #closeIfUnused() {
-    if (this.#closed || !this.answered || this.#subscribers.size > 0) return
+    if (this.#closed || !this.answered || this.#subscribers.size > 0 || this.#requests.awaited) return
     clearTimeout(this.#linger)
     if (this.usable) this.#linger = setTimeout(() => this.close(), inPage() ? PAGE_LINGER_MS : LINGER_MS)
     else this.close()
@@ -204,13 +218,17 @@ export class Socket {
   #sendIdentity() {
     if (!this.#open || this.#sentIdentity === this.#identity) return
     this.#sentIdentity = this.#identity
+    this.#unconfirmed++
     this.#send(authMessage(this.#identity))
   }
 
   /** @param {string} message is dropped until the socket is open, which then sends all that is current */
   #send(message) {
-    const connection = this.#connection
-    if (this.#open && connection && connection.readyState === connection.OPEN) connection.send(message)
+    if (this.#isOpen) this.#connection?.send(message)
+  }
+
+  get #isOpen() {
+    return this.#open && this.#connection?.readyState === this.#connection?.OPEN
   }
 
   /** @param {any} message */
@@ -221,6 +239,8 @@ export class Socket {
     this.#patience.extend(SILENCE_MS)
     if (!this.answered) this.#firstAnswer(message.cluster, problem?.status)
     if (this.#closed) return
+    if (type === 'ready') return this.#ready(message.requests)
+    if (type === 'response') return this.#requests.take(message)
     if (problem && id === undefined) {
       // The socket was malformed or late, for example because the page was frozen. No subscription is to blame.
       return this.#fail(problem.reason === 'invalid_request' || problem.reason === 'body_too_large' ? this.#unreachable(problem) : problem)
@@ -254,6 +274,13 @@ export class Socket {
     }
     this.#endpoint.answered()
     this.#closeIfUnused()
+  }
+
+  /** @param {number} [requests] how many the node takes at once */
+  #ready(requests = 0) {
+    this.#unconfirmed--
+    this.#requests.limit = requests
+    if (this.usable && !this.#config.customFetch) this.#endpoint.socket = this.#requests
   }
 
   #leaveNode() {
@@ -291,6 +318,7 @@ export class Socket {
       connection.close()
     }
     this.#config.closed(failed)
+    this.#requests.closed()
     for (const { end } of [...this.#subscribers.values()]) end(error)
   }
 }
