@@ -1,7 +1,9 @@
 package server_test
 
 import (
+	"bufio"
 	"io"
+	"net/http"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -36,5 +38,37 @@ func TestRedisClientsDoNotKeepTheHTTPPortOpen(t *testing.T) {
 		if err := <-stopped; err != nil {
 			t.Error(err)
 		}
+	})
+}
+
+func TestDrainingNodeClosesConnections(t *testing.T) {
+	const (
+		increase = "POST /v1/groups/g/counters/n/increase HTTP/1.1"
+		socket   = "GET /v1/socket HTTP/1.1\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n" +
+			"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA=="
+	)
+	clustertest.Run(t, clustertest.Options{Nodes: 1}, func(t *testing.T, c *clustertest.Cluster) {
+		want := func(request string, status int, closes bool) {
+			t.Helper()
+			conn, err := c.Network().Host("client").Dial(t.Context(), "n1:8101")
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer conn.Close()
+			_, _ = io.WriteString(conn, request+"\r\nHost: localhost\r\n\r\n") // the read reports a failure
+			got, err := http.ReadResponse(bufio.NewReader(conn), nil)
+			if err != nil || got.StatusCode != status || got.Close != closes {
+				t.Errorf("%s: got %+v, %v", request, got, err)
+			}
+		}
+		node := c.WaitLeader().Process()
+		want(increase, http.StatusOK, false)
+
+		node.AnnounceStop()
+		want(increase, http.StatusOK, true)
+		want(increase+"\r\nConnection: Upgrade\r\nUpgrade: h2c", http.StatusOK, true) // as Java's HttpClient
+		want("GET /v1/groups/g/counters/none HTTP/1.1", http.StatusNotFound, true)
+		want("GET /v1/groups/g/watch?after=now&wait=1s HTTP/1.1", http.StatusOK, true)
+		want(socket, http.StatusSwitchingProtocols, false)
 	})
 }
