@@ -197,7 +197,7 @@ paths:
           description: The counter.
           headers:
             ETag:
-              description: The group's modRevision in quotation marks. A public response has a hash.
+              description: The group's modRevision in quotation marks, for If-Match. A public response has a hash.
               schema: {type: string, pattern: '^"[0-9]+"$'}
             X-Request-Id: {$ref: "#/components/headers/RequestID"}
             Cache-Control: {$ref: "#/components/headers/CacheControl"}
@@ -218,6 +218,7 @@ paths:
       summary: Set one counter
       parameters:
         - $ref: "#/components/parameters/Int64Parameter"
+        - $ref: "#/components/parameters/IfMatch"
         - $ref: "#/components/parameters/IdempotencyKey"
       requestBody:
         required: true

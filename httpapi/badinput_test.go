@@ -192,7 +192,8 @@ func TestBadInput(t *testing.T) {
 		{"verbose", "GET", "/readyz?verbose=yes", "", nil, counter.InvalidRequest, "verbose"},
 
 		// Headers.
-		{"If-Match elsewhere", "PUT", one, value("1"), []string{"If-Match", `"1"`}, counter.InvalidRequest, "If-Match"},
+		{"If-None-Match of one counter", "PUT", one, value("1"), []string{"If-None-Match", "*"}, counter.InvalidRequest, "If-None-Match"},
+		{"If-Match elsewhere", "POST", one + "/increase", value("1"), []string{"If-Match", `"1"`}, counter.InvalidRequest, "If-Match"},
 		{"If-Match without quotes", "PUT", group, set(`"a":1`), []string{"If-Match", "1"}, counter.InvalidRequest, "If-Match"},
 		{"If-Match *", "PUT", group, set(`"a":1`), []string{"If-Match", "*"}, counter.InvalidRequest, "If-Match"},
 		{"If-Match list", "PUT", group, set(`"a":1`), []string{"If-Match", `"1", "2"`}, counter.InvalidRequest, "If-Match"},

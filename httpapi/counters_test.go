@@ -83,6 +83,17 @@ func TestConditions(t *testing.T) {
 	a.do("PUT", "/v1/groups/new/counters", body, "If-Match", `"0"`).is(200, `{"group":"new","revision":105,"counters":{"a":1}}`+"\n")
 }
 
+func TestOneCounterTakesItsETag(t *testing.T) {
+	a := newAPI(t)
+	const target = "/v1/groups/g/counters/a"
+	a.increase("g", "a")
+	a.increase("g", "b")
+	etag := a.get(target).header.Get("ETag")
+	a.do("PUT", target, `{"value":2}`, "If-Match", etag).has(200, 2)
+	a.do("PUT", target, `{"value":3}`, "If-Match", etag).problem(counter.RevisionMismatch)
+	a.get(target).has(200, 2)
+}
+
 // TestDeleteGroups deletes groups in several requests. Each request stops at its limit, or after
 // enough counters.
 func TestDeleteGroups(t *testing.T) {

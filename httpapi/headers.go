@@ -54,6 +54,8 @@ func (c *call) decodeCondition() *counter.Error {
 		return notConditional().WithParam("If-Match")
 	case !c.route.conditional:
 		return notConditional().WithParam("If-None-Match")
+	case hasNoneMatch && c.key != "": // the client means the counter, but the condition would test its group
+		return counter.Errorf(counter.InvalidRequest, "a PUT of one counter takes no If-None-Match; read the group, and send its ETag in If-Match").WithParam("If-None-Match")
 	case hasMatch && hasNoneMatch:
 		return counter.Errorf(counter.InvalidRequest, "If-Match and If-None-Match are both given; send one of them").WithParam("If-None-Match")
 	case hasNoneMatch && (len(noneMatch) != 1 || noneMatch[0] != "*"):
@@ -71,7 +73,7 @@ func (c *call) decodeCondition() *counter.Error {
 }
 
 func notConditional() *counter.Error {
-	return counter.Errorf(counter.InvalidRequest, "only PUT /v1/groups/{group}/counters can be conditional, so nothing was done")
+	return counter.Errorf(counter.InvalidRequest, "only a PUT of counters can be conditional, so nothing was done; send a batch with \"require\"")
 }
 
 // parseETag reads an If-Match header with one entity tag: a revision in quotation

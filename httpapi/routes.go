@@ -45,7 +45,7 @@ type route struct {
 	body   content
 	// query lists the query parameters that the route takes.
 	query []string
-	// conditional is set if If-Match and If-None-Match make the route's change conditional.
+	// conditional is set if If-Match, and for a group If-None-Match, make the route's change conditional.
 	conditional bool
 	// watches is set if the route waits for events. Such routes exist only if Config.Hub is set.
 	watches bool
@@ -87,7 +87,7 @@ func routes() []route {
 		{name: "decreaseCounters", method: POST, path: group + "/decrease", action: identity.WriteCounters, class: mutates, body: jsonBody, query: q("int64"), handle: changeGroup(counter.Decrease)},
 
 		{name: "readCounter", method: GET, path: one, action: identity.ReadCounters, class: reads, query: q("consistency", "int64"), handle: (*call).readCounter},
-		{name: "setCounter", method: PUT, path: one, action: identity.WriteCounters, class: mutates, body: jsonBody, query: q("int64"), handle: changeGroup(counter.Set)},
+		{name: "setCounter", method: PUT, path: one, action: identity.WriteCounters, class: mutates, body: jsonBody, query: q("int64"), conditional: true, handle: changeGroup(counter.Set)},
 		{name: "deleteCounter", method: DELETE, path: one, action: identity.WriteCounters, class: mutates, query: q("int64"), handle: changeGroup(counter.Delete)},
 		{name: "increaseCounter", method: POST, path: one + "/increase", action: identity.WriteCounters, class: mutates, body: optionalBody, query: q("int64"), handle: changeGroup(counter.Increase)},
 		{name: "decreaseCounter", method: POST, path: one + "/decrease", action: identity.WriteCounters, class: mutates, body: optionalBody, query: q("int64"), handle: changeGroup(counter.Decrease)},

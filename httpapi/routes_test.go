@@ -51,7 +51,10 @@ func compareParameters(t *testing.T, doc *openapi3.T, rt route) {
 	}
 	var headers []string
 	if rt.conditional {
-		headers = append(headers, "If-Match", "If-None-Match")
+		headers = append(headers, "If-Match")
+	}
+	if rt.conditional && !strings.HasSuffix(rt.path, ":key") {
+		headers = append(headers, "If-None-Match")
 	}
 	if rt.method == "GET" && rt.action == identity.ReadCounters && slices.Contains(rt.query, "consistency") {
 		headers = append(headers, "If-None-Match")
