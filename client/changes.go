@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"math/rand/v2"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -67,8 +68,12 @@ type changeFeed struct {
 	node     *endpoint // answered last
 }
 
-// changesWait is how long a poll waits for a change.
-const changesWait = 5 * time.Second
+// A poll waits for changesWait, less a random part of changesJitter, so that polls that began together
+// do not end together.
+const (
+	changesWait   = 5 * time.Second
+	changesJitter = 300 * time.Millisecond
+)
 
 func (f *changeFeed) run(ctx context.Context, receive func(ChangePage) bool) error {
 	if err := f.start(ctx, receive); err != nil {
@@ -264,7 +269,7 @@ func (f *changeFeed) request() *request {
 	switch {
 	case f.position != "":
 		query.Set("cursor", f.position)
-		r.wait = changesWait
+		r.wait = changesWait - rand.N(changesJitter).Truncate(time.Millisecond)
 	case !f.options.since.IsZero():
 		query.Set("since", f.options.since.UTC().Format(time.RFC3339Nano))
 	}

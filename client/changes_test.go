@@ -83,12 +83,41 @@ func TestCursorsOfChanges(t *testing.T) {
 				if err != nil || !slices.Equal(got, test.want) {
 					t.Errorf("got %q, %v; want %q", got, err, test.want)
 				}
-				if first := s.requests()[0].uri; first != "/v1/watch?"+test.query {
+				first := s.requests()[0].uri
+				if rest, wait := cutWait(t, first); rest+"&wait="+wait.Round(time.Second).String() != "/v1/watch?"+test.query {
 					t.Errorf("the first request is %s", first)
 				}
 			})
 		})
 	}
+}
+
+// cutWait splits the last parameter off the URI of a long poll.
+func cutWait(t *testing.T, uri string) (rest string, wait time.Duration) {
+	t.Helper()
+	rest, text, _ := strings.Cut(uri, "&wait=")
+	wait, err := time.ParseDuration(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return rest, wait
+}
+
+func TestChangesSpreadsItsWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &script{steps: append(slices.Repeat([]http.HandlerFunc{polled(4)}, 20), polled(5, 5))}
+		if _, err := pagesOf(virtually(t, s), 1, client.From("4-f14d64e6")); err != nil {
+			t.Fatal(err)
+		}
+		var waits []time.Duration
+		for _, request := range s.requests() {
+			_, wait := cutWait(t, request.uri)
+			waits = append(waits, wait)
+		}
+		if least, most := slices.Min(waits), slices.Max(waits); least == most || least < 4*time.Second || most > 5*time.Second {
+			t.Errorf("the waits are %v", waits)
+		}
+	})
 }
 
 func TestChangesRefusesInvalidCursors(t *testing.T) {

@@ -45,7 +45,7 @@ tags:
 
       The top of a ranking can be watched. A request with `wait` or `version` is a long poll. With `Accept: text/event-stream`
       the response is a stream of server-sent events of the type `ranking`, each with a page as data. Without changes there is a
-      message of type `progress` at least every 10 s. If the watch is refused later, the last message has the type `expired`
+      message of type `progress` at least every 9 s. If the watch is refused later, the last message has the type `expired`
       (the token) or `error`, and a Problem as data.
   - name: queries
     description: |
@@ -62,7 +62,7 @@ tags:
 
       With `Accept: text/event-stream` the response is a stream of server-sent events with one message for each revision. The
       `data` of a message is the same as the response to a long poll. Its `id` is the position, which `Last-Event-ID` takes.
-      Without events there is a message of type `progress` at least every 10 s. When the token expires, the last message has
+      Without events there is a message of type `progress` at least every 9 s. When the token expires, the last message has
       the type `expired`, no `id`, and a Problem as data.
   - name: cluster
     description: Show the cluster and change its members.
@@ -1746,8 +1746,8 @@ components:
       name: wait
       in: query
       description: |
-        How long a long poll waits for an event, from `0s` to `5m`. Up to a sixteenth is added at random. Streams do not take
-        it.
+        How long a long poll waits for an event, from `0s` to `5m`. Without it, up to 2 s are added to the default at
+        random. Streams do not take it.
       schema: {type: string, default: 30s}
     Confirms:
       name: confirms

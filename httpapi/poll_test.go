@@ -56,11 +56,11 @@ func TestPollWaits(t *testing.T) {
 			t.Errorf("all come back at the same times: %v", took)
 		}
 		for target, want := range map[string]time.Duration{"wait=5m": 5 * time.Minute, "wait=1500ms": 1500 * time.Millisecond, "wait=0": 0} {
-			if got := <-a.poll("/v1/groups/g/watch?after=now&" + target); got.took < want || got.took > want+want/16 {
+			if got := <-a.poll("/v1/groups/g/watch?after=now&" + target); got.took != want {
 				t.Errorf("%s waited %v", target, got.took)
 			}
 		}
-		if got := <-a.poll("/v1/watch?group=g&wait=10s&cursor=" + a.get("/v1/watch?group=g").many().Cursor); got.took < 10*time.Second || len(got.many().Events) > 0 {
+		if got := <-a.poll("/v1/watch?group=g&wait=10s&cursor=" + a.get("/v1/watch?group=g").many().Cursor); got.took != 10*time.Second || len(got.many().Events) > 0 {
 			t.Errorf("waited %v: %s", got.took, got.body)
 		}
 	})
@@ -84,7 +84,11 @@ func TestPreferWait(t *testing.T) {
 			{"return=minimal", "", 30 * time.Second, ""},
 		} {
 			got := <-a.poll("/v1/groups/g/watch?after=now"+c.query, "Prefer", c.prefer)
-			if got.took < c.want || got.took > c.want+c.want/16 || got.header.Get("Preference-Applied") != c.applied {
+			longest := c.want
+			if c.want == 30*time.Second { // only the default is spread
+				longest += c.want / 16
+			}
+			if got.took < c.want || got.took > longest || got.header.Get("Preference-Applied") != c.applied {
 				t.Errorf("Prefer: %s%s waited %v, applied %q", c.prefer, c.query, got.took, got.header.Get("Preference-Applied"))
 			}
 		}

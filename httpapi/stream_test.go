@@ -201,7 +201,7 @@ func (s *stream) many(kinds string) string {
 }
 
 // TestStreamLivesLong: a stream outlives all timeouts of requests. There is a message
-// at least every ten seconds.
+// well within OkHttp's timeout of ten seconds.
 func TestStreamLivesLong(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := serveStreams(t)
@@ -211,7 +211,7 @@ func TestStreamLivesLong(t *testing.T) {
 		silence := time.Now()
 		for end := time.Now().Add(time.Hour); time.Now().Before(end); {
 			m, ok := s.next()
-			if quiet := time.Since(silence); !ok || m.event != "progress" || quiet > 10*time.Second || quiet < time.Second {
+			if quiet := time.Since(silence); !ok || m.event != "progress" || quiet > 8*time.Second || quiet < time.Second {
 				t.Fatalf("after %v: %v %+v", quiet, ok, m)
 			}
 			silence = time.Now()

@@ -104,8 +104,7 @@ func (s *pushStream) Tick() {
 
 // sendLocked implements outlet.
 func (s *pushStream) sendLocked(message []byte) {
-	// A tick can come late, so progress is due earlier than for other streams.
-	s.due, s.written = time.Now().Add(progressInterval-progressJitter-jitter(progressJitter)), true
+	s.due, s.written = time.Now().Add(streamProgressInterval-jitter(progressJitter)), true
 	s.writeLocked(message)
 }
 

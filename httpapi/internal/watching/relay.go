@@ -17,13 +17,14 @@ type channel interface {
 }
 
 // relay sends the messages of a source until it ends, and returns why. It returns nil if the client
-// has disconnected or does not read. replies counts the writes with news.
-func (s *Server) relay(from source, to channel, replies prometheus.Counter) *counter.Error {
+// has disconnected or does not read. replies counts the writes with news. silenceMax is the longest
+// time between two messages.
+func (s *Server) relay(from source, to channel, replies prometheus.Counter, silenceMax time.Duration) *counter.Error {
 	if err := from.refusal(); err != nil {
 		return err
 	}
 	for s.send(from, to, replies) {
-		due := progressDue(from.caller())
+		due := progressDue(from.caller(), silenceMax)
 		for progress := false; !progress && !from.hasNews(); {
 			if !from.wait(due) {
 				return nil

@@ -124,7 +124,7 @@ func (w *awaitedResults) Tick() {}
 // awaitValues waits until a resumed long poll has all values.
 func (w *awaitedResults) awaitValues() *counter.Error {
 	for slices.Contains(w.query.Values, nil) {
-		if !w.wait(progressDue(w.caller())) {
+		if !w.wait(progressDue(w.caller(), progressInterval)) {
 			return disconnected()
 		}
 		if err := w.fetch(false); err != nil {

@@ -50,8 +50,11 @@ type head struct {
 const progressEvent = "progress"
 
 const (
-	// progressInterval is the longest time between two messages.
+	// progressInterval is the longest time between two messages on a socket.
 	progressInterval = 10 * time.Second
+	// streamProgressInterval replaces it for streams. OkHttp gives up after 10 seconds of silence,
+	// and the tick of a pushStream can come a second late.
+	streamProgressInterval = 8 * time.Second
 	// progressJitter spreads the progress messages of streams that were all sent
 	// the same event.
 	progressJitter = 2 * time.Second
@@ -59,8 +62,8 @@ const (
 
 // progressDue returns when a progress message is due if no event comes, or when the
 // token expires if that is earlier.
-func progressDue(caller *service.Caller) time.Time {
-	return time.Now().Add(untilExpiry(caller, progressInterval-jitter(progressJitter)))
+func progressDue(caller *service.Caller, interval time.Duration) time.Time {
+	return time.Now().Add(untilExpiry(caller, interval-jitter(progressJitter)))
 }
 
 // untilExpiry returns wait, capped at the time left until the token expires.

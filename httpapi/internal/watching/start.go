@@ -195,8 +195,8 @@ func (s *Server) watchOnSocket(ctx context.Context, caller *service.Caller, sele
 const (
 	waitDefault = 30 * time.Second
 	waitMax     = 5 * time.Minute
-	// A random extra of up to 1/waitJitter is added to each wait, as in Consul's blocking queries,
-	// so that polls that began together do not end together.
+	// A random extra of up to 1/waitJitter is added to waitDefault, so that polls that began together
+	// do not end together. A wait that the client names is exact, because its timeout depends on it.
 	waitJitter = 16
 )
 
@@ -205,14 +205,14 @@ func (c *Call) waitingTime(stream bool) (time.Duration, *counter.Error) {
 	if c.wait != nil && stream {
 		return 0, counter.Errorf(counter.InvalidRequest, "a stream does not end after a time; leave wait out").WithParam("wait")
 	}
-	wait := waitDefault
+	wait := waitDefault + jitter(waitDefault/waitJitter)
 	if c.wait != nil {
 		wait = *c.wait
 	} else if preferred, ok := preferredWait(c.R.Header["Prefer"]); ok && !stream {
 		wait = preferred
 		c.W.Header()["Preference-Applied"] = []string{"wait=" + strconv.FormatInt(int64(wait/time.Second), 10)}
 	}
-	return wait + jitter(wait/waitJitter), nil
+	return wait, nil
 }
 
 // jitter returns a random time below d.

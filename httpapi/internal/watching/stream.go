@@ -93,7 +93,7 @@ func (c *streamChannel) write(messages []byte) error {
 // serveStream sends messages until the client disconnects or does not read, or the source ends.
 func (w *reply) serveStream() {
 	w.w.WriteHeader(http.StatusOK)
-	refusal := w.server.relay(w.source, &streamChannel{reply: w}, w.server.streams.replies)
+	refusal := w.server.relay(w.source, &streamChannel{reply: w}, w.server.streams.replies, streamProgressInterval)
 	if refusal == nil {
 		return
 	}

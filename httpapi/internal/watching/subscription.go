@@ -110,7 +110,7 @@ func (u *subscription) serveWatch(ctx context.Context, caller *service.Caller, s
 		return err
 	}
 	defer source.close()
-	if err := server.relay(source, u, server.subscriptions.replies); err != nil {
+	if err := server.relay(source, u, server.subscriptions.replies, progressInterval); err != nil {
 		return err
 	}
 	// The client hears this only if its other replies have left no room for this one.
