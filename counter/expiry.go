@@ -1,6 +1,7 @@
 package counter
 
 import (
+	"errors"
 	"strings"
 	"time"
 
@@ -47,7 +48,7 @@ const (
 )
 
 // ParseExpiry parses a duration such as "30s" or "7d", a time such as "2099-01-01T00:00:00Z", or
-// "none".
+// "none". A time can have any common format, but must be in UTC or have an offset.
 func ParseExpiry(text string) (Expiry, *Error) {
 	if text == "none" {
 		return Expiry{Rule: ExpireNever}, nil
@@ -55,12 +56,26 @@ func ParseExpiry(text string) (Expiry, *Error) {
 	expiry := Expiry{}
 	if d, err := timetext.ParseDuration(text); err == nil {
 		expiry = Expiry{Rule: ExpireAfter, Ms: d.Milliseconds()}
-	} else if t, err := time.Parse(time.RFC3339, strings.ToUpper(text)); err == nil {
+	} else if t, err := parseTime(text); err == nil {
 		expiry = Expiry{Rule: ExpireAt, Ms: t.UnixMilli()}
+	} else if !errors.Is(err, timetext.ErrNoTime) {
+		return expiry, Errorf(InvalidRequest, "%s needs a time zone as Z or an offset, as in \"2099-01-01T00:00:00+08:00\"", quote(text))
 	} else {
 		return expiry, Errorf(InvalidRequest, "%s is neither a duration such as \"30s\" or \"24h\", nor a time such as \"2099-01-01T00:00:00Z\", nor \"none\"", quote(text))
 	}
 	return expiry, expiry.check()
+}
+
+// parseTime tries RFC 3339 first, because that is much faster.
+func parseTime(text string) (time.Time, error) {
+	const bytesMax = 200 // a longer text is no time, and is slow to match
+	if t, err := time.Parse(time.RFC3339, strings.ToUpper(text)); err == nil {
+		return t, nil
+	}
+	if len(text) > bytesMax {
+		return time.Time{}, timetext.ErrNoTime
+	}
+	return timetext.ParseTime(text, time.UTC) // all nodes must read the same time
 }
 
 // String is the inverse of ParseExpiry.

@@ -2208,8 +2208,9 @@ components:
       minimum: 0
     TTL:
       description: |
-        When the counters expire: a duration from 1 second to 10 years, such as `30s` or `24h`; a time in RFC 3339;
-        or `none`. A time in the past deletes them at once. Without it, and without `ttlIfNone`, the expiry stays as it is.
+        When the counters expire: a duration from 1 second to 10 years, such as `30s` or `24h`; a time in UTC or with an offset,
+        in RFC 3339 or another common format; or `none`.
+        A time in the past deletes them at once. Without it, and without `ttlIfNone`, the expiry stays as it is.
       type: string
     TTLIfNone:
       description: The same, but only for those of the counters that have no expiry yet. It excludes `ttl`.
@@ -2802,7 +2803,7 @@ components:
         group: {$ref: "#/components/schemas/GroupID"}
         id: {type: string, minLength: 1, maxLength: 256}
         ttl:
-          description: How long the ID is remembered, as a duration such as `72h` or a time in RFC 3339.
+          description: How long the ID is remembered, as a duration such as `72h` or a time with its zone.
           type: string
     RequireOperation:
       type: object

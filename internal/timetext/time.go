@@ -24,8 +24,9 @@ func layouts() []string {
 }
 
 var (
-	// decoration matches a weekday at the beginning, and the name of a zone in parentheses.
-	decoration = regexp.MustCompile(`^(MON|TUE|WED|THU|FRI|SAT|SUN),? | \(.*\)$`)
+	// decoration matches a weekday at the beginning. At the end, it matches the name of a zone in
+	// parentheses or after Java's bracket, and Go's monotonic clock.
+	decoration = regexp.MustCompile(`^(MON|TUE|WED|THU|FRI|SAT|SUN),? | \(.*\)$|\[[\w/:+-]+$| M=[+-][\d.]+$`)
 	// zoned matches the text up to the time of day, an offset or else the name of a zone, and a year.
 	zoned = regexp.MustCompile(`^(.*?(?::\d\d|T\d{6})(?:[.,]\d+)?(?: [AP]M)?(?: \d{4})?) ?` +
 		`(?:(?:GMT|UTC)?([+-]\d\d(?::?\d\d)?)(?: [A-Z]{3,5}| [+-]\d+)?|(Z|[A-Z]{3,5}))( \d{4})?$`)
