@@ -152,7 +152,7 @@ func ParseValue(text string) (int64, *Error) {
 func quote(text string) string {
 	const charactersMax = 40
 	if utf8.RuneCountInString(text) <= charactersMax {
-		return strconv.QuoteToASCII(text)
+		return strconv.Quote(text)
 	}
-	return strconv.QuoteToASCII(string([]rune(text)[:charactersMax])) + "..."
+	return strconv.Quote(string([]rune(text)[:charactersMax])) + "..."
 }

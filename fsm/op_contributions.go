@@ -122,7 +122,7 @@ const contributionOutOfBounds counter.Code = "contribution_out_of_bounds"
 
 // explainContribution explains why a contribution was refused.
 func (r *refusal) explainContribution(o *counter.Operation) *counter.Error {
-	switch key := strconv.QuoteToASCII(o.Counters[r.counter].Key); r.code {
+	switch key := strconv.Quote(o.Counters[r.counter].Key); r.code {
 	case counter.OutOfRange:
 		return counter.Errorf(r.code, "the counter %s is %d; it or the contribution would overflow a signed 64-bit integer, and nothing was changed", key, r.found)
 	case counter.TooManyContributors:

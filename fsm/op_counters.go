@@ -277,7 +277,7 @@ func (r *reader) deleted(keys []string) []string {
 // explainCounter explains why one of the counters of o was refused.
 func (r *refusal) explainCounter(o *counter.Operation) *counter.Error {
 	given := o.Counters[r.counter]
-	key := strconv.QuoteToASCII(given.Key)
+	key := strconv.Quote(given.Key)
 	switch r.code {
 	case counter.OutOfRange:
 		return counter.Errorf(r.code, "the counter %s is %d; to %s it by %d would overflow a signed 64-bit integer, and nothing was changed", key, r.found, o.Kind, given.Value)

@@ -117,13 +117,13 @@ func readHoldResult(r reader, _ *counter.Operation, outcome *counter.Outcome) re
 
 // explainConfirm explains why a confirm was refused. A release never is.
 func (r *refusal) explainConfirm(o *counter.Operation) *counter.Error {
-	hold := strconv.QuoteToASCII(o.Hold)
+	hold := strconv.Quote(o.Hold)
 	if r.code == counter.HoldNotFound {
 		return counter.Errorf(r.code, "the group has no hold %s; its time was up, or it was confirmed or released before; nothing was changed", hold)
 	}
 	used := o.Counters[r.counter]
 	if r.code == counter.CounterNotFound {
-		return counter.Errorf(r.code, "the hold %s is not on the counter %s; nothing was changed, and the hold stays", hold, strconv.QuoteToASCII(used.Key))
+		return counter.Errorf(r.code, "the hold %s is not on the counter %s; nothing was changed, and the hold stays", hold, strconv.Quote(used.Key))
 	}
-	return r.outOfBounds(o, "%d of the counter %s were used, but only %d are held; nothing was changed, and the hold stays; renew it with the larger amount first", used.Value, strconv.QuoteToASCII(used.Key), r.found)
+	return r.outOfBounds(o, "%d of the counter %s were used, but only %d are held; nothing was changed, and the hold stays; renew it with the larger amount first", used.Value, strconv.Quote(used.Key), r.found)
 }

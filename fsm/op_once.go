@@ -61,7 +61,7 @@ func (s *state) recordIDs(m *counter.Mutation, outcomes []counter.Outcome) {
 
 // explainOnce explains why Once was refused.
 func (r *refusal) explainOnce(o *counter.Operation) *counter.Error {
-	id, until := strconv.QuoteToASCII(o.ID), counter.TimeText(r.found)
+	id, until := strconv.Quote(o.ID), counter.TimeText(r.found)
 	if r.code == counter.AlreadyApplied {
 		return counter.Errorf(r.code, "a change with the ID %s was applied before, and the group remembers it until %s; nothing was changed now; do not repeat it", id, until)
 	}

@@ -49,11 +49,11 @@ func (s step) requireWithin(o *counter.Operation, key string, b counter.Bounds) 
 // explainRequire explains why Require was refused.
 func (r *refusal) explainRequire(o *counter.Operation) *counter.Error {
 	err := &counter.Error{Code: counter.ConditionFailed, Key: r.key, Value: r.found}
-	subject := "the counter " + strconv.QuoteToASCII(r.key)
+	subject := "the counter " + strconv.Quote(r.key)
 	if r.code == counter.RevisionMismatch {
 		subject, err.Param = "the group's modRevision", "modRevision"
 	} else if o.Contributor != "" {
-		subject = "the contribution of " + strconv.QuoteToASCII(o.Contributor) + " to " + subject
+		subject = "the contribution of " + strconv.Quote(o.Contributor) + " to " + subject
 	}
 	err.Detail = fmt.Sprintf("%s is %d, and %s is required; nothing was changed", subject, r.found, r.required(o))
 	return err

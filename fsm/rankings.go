@@ -203,12 +203,12 @@ func (m *Machine) Ranking(name string, q counter.RankQuery) (counter.RankPage, *
 func (s *state) ranking(name string, q *counter.RankQuery, ids []string) (counter.RankPage, *counter.Error) {
 	at, found := s.rankings.find(name)
 	if !found {
-		return counter.RankPage{}, counter.Errorf(counter.RankingNotFound, "there is no ranking %s; declare it first", strconv.QuoteToASCII(name))
+		return counter.RankPage{}, counter.Errorf(counter.RankingNotFound, "there is no ranking %s; declare it first", strconv.Quote(name))
 	}
 	r := s.rankings.list[at]
 	page := counter.RankPage{Revision: s.appliedIndex, Ranking: r.Ranking}
 	if !r.ready(s.timeMs) {
-		err := counter.Errorf(counter.RankingNotReady, "this node is still building the ranking %s; try again soon, or ask another node", strconv.QuoteToASCII(name))
+		err := counter.Errorf(counter.RankingNotReady, "this node is still building the ranking %s; try again soon, or ask another node", strconv.Quote(name))
 		err.RetryAfter = time.Second
 		return page, err
 	}

@@ -50,7 +50,7 @@ func (s *state) readHold(group, id string) (*counter.HoldPage, *counter.Error) {
 		}
 	}
 	if page.Holds == nil {
-		return nil, counter.Errorf(counter.HoldNotFound, "the group has no hold %+q; if it had one, that has expired, or was confirmed or released", id)
+		return nil, counter.Errorf(counter.HoldNotFound, "the group has no hold %q; if it had one, that has expired, or was confirmed or released", id)
 	}
 	return page, nil
 }

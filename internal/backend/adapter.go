@@ -136,7 +136,7 @@ func (b singleReads) findHold(ctx context.Context, caller counter.Caller, p *que
 	}
 	result := query.Result{Hold: &found}
 	if found.Holds == nil {
-		result = query.Result{Err: counter.Errorf(counter.HoldNotFound, "the group has no hold %+q", p.Hold)}
+		result = query.Result{Err: counter.Errorf(counter.HoldNotFound, "the group has no hold %q", p.Hold)}
 	}
 	return query.Reply{Revision: found.Revision, Quota: found.Quota, Results: []query.Result{result}}, nil
 }

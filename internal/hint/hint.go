@@ -74,9 +74,9 @@ func distance(a, b string) int {
 func Shorten(text string) string {
 	const bytesMax = 60
 	if len(text) <= bytesMax {
-		return strconv.QuoteToASCII(text)
+		return strconv.Quote(text)
 	}
-	return strconv.QuoteToASCII(strings.ToValidUTF8(text[:bytesMax], "")) + "..."
+	return strconv.Quote(strings.ToValidUTF8(text[:bytesMax], "")) + "..."
 }
 
 // Printable returns a name from the request in a form that is safe in an error.
