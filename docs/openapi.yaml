@@ -2380,8 +2380,9 @@ components:
         revision: {$ref: "#/components/schemas/Revision"}
         count: {$ref: "#/components/schemas/Count"}
         sum:
-          description: The exact sum of all values, which can exceed 64 bits. A string with `int64=string`.
+          description: The exact sum of all values, which can exceed its format if they are huge. A string with `int64=string`.
           type: integer
+          format: int64 # without it, generators choose 32 bits
           x-go-type: json.Number
           x-tally-int64-string: true
         entries:

@@ -20,7 +20,7 @@ func TestRepliesSuitGeneratedClients(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	large := regexp.MustCompile(`(?i)(revision|ms|index|term|value)$`)
+	large := regexp.MustCompile(`(?i)(revision|ms|index|term|value|sum|bytes)$`)
 	eachReplySchema(doc, func(at string, s *openapi3.Schema) {
 		if has := s.AdditionalProperties.Has; has != nil && !*has {
 			t.Errorf("%s forbids unknown fields", at)
