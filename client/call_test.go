@@ -505,6 +505,8 @@ func TestCallsThatMakeNoSense(t *testing.T) {
 	ctx := t.Context()
 	for name, call := range map[string]func() error{
 		"no counters":        func() error { _, err := c.Set(ctx, "room", nil); return err },
+		"no withdrawn keys":  func() error { _, err := c.Withdraw(ctx, "room", "ann"); return err },
+		"no used amounts":    func() error { _, err := c.SettleHold(ctx, "room", "h", nil); return err },
 		"no keys":            func() error { _, err := c.Delete(ctx, "room"); return err },
 		"no operations":      func() error { _, err := c.Batch(ctx, nil); return err },
 		"a hold of a batch":  func() error { _, err := c.Batch(ctx, nil, client.Hold("h")); return err },

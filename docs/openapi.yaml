@@ -135,7 +135,11 @@ paths:
       x-tally-role: user
       tags: [counters]
       summary: Delete some or all counters of a group
-      description: Without `key` all counters are deleted. Keys that do not exist are no error, but an empty `key=` is.
+      description: |
+        Without `key` all counters are deleted. Keys that do not exist are no error, but an empty `key=` is.
+
+        **An empty list of keys deletes the whole group**, because HTTP libraries and generated clients send no parameter for it.
+        For a list of keys, use the `delete` operation of `POST /v1/batch`, which refuses an empty list.
       parameters:
         - $ref: "#/components/parameters/KeysParameter"
         - $ref: "#/components/parameters/Int64Parameter"
@@ -1793,6 +1797,7 @@ components:
       name: Idempotency-Key
       in: header
       description: |
+        Always send a key, even if you never retry: HTTP libraries resend requests silently.
         A request and its retries with the same key count once, on any node, and get the same result. This always holds for a
         UUIDv7 (RFC 9562), and for any other key while it is remembered. Keys of different users are different keys.
         From cluster level 4 on, a key in quotation marks is the same as without them.

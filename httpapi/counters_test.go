@@ -94,6 +94,28 @@ func TestOneCounterTakesItsETag(t *testing.T) {
 	a.get(target).has(200, 2)
 }
 
+func TestEmptyListsInABatchAreRefused(t *testing.T) {
+	a := newAPI(t)
+	a.increase("g", "a")
+	for _, operation := range []string{`"op":"delete"`, `"op":"withdraw","user":"ann"`, `"op":"require","min":0`} {
+		for _, keys := range []string{``, `,"keys":[]`, `,"keys":null`, `,"keys":{}`} {
+			a.do("POST", "/v1/batch", batchOnG(operation+keys)).problem(counter.InvalidRequest)
+		}
+	}
+	for _, counters := range []string{`{}`, `[]`, `null`} {
+		a.do("POST", "/v1/batch", batchOnG(`"op":"confirm","hold":"h","counters":`+counters)).problem(counter.InvalidRequest)
+	}
+	a.get("/v1/groups/g/counters/a").has(200, 1)
+}
+
+func TestSpacesAndCaseInNames(t *testing.T) {
+	a := newAPI(t)
+	for _, key := range []string{"a%20b", "a+b", "A%20b"} {
+		a.do("POST", "/v1/groups/g/counters/"+key+"/increase", "").has(200, 1)
+	}
+	a.get("/v1/groups/g/counters").is(200, `{"group":"g","revision":103,"modRevision":103,"counters":{"A b":1,"a b":1,"a+b":1}}`+"\n")
+}
+
 // TestDeleteGroups deletes groups in several requests. Each request stops at its limit, or after
 // enough counters.
 func TestDeleteGroups(t *testing.T) {
