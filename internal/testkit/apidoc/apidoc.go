@@ -43,6 +43,9 @@ func expand(node any) {
 		if other, ok := node["x-tally-other-content"].(object); ok && hasContent {
 			maps.Copy(content, other)
 		}
+		if node["x-go-type"] == "json.Number" {
+			delete(node, "format") // a sum can exceed even the widest format
+		}
 		if node["x-tally-int64-string"] == true {
 			number := maps.Clone(node)
 			clear(node)
