@@ -158,6 +158,44 @@ test('after a login, watch gets each missed change and the event only the last',
   assert.equal(cluster.connections.size, 0)
 })
 
+const UNAUTHENTICATED = { error: { type: 'urn:tally:error:unauthenticated', code: 'unauthenticated', status: 401, definite: true } }
+const publicly = (/** @type {object} */ counters) => ({ group: groupID, revision: 2, modRevision: 2, counters })
+const offline = () => Promise.reject(new Error('offline'))
+/** @type {[string, () => unknown, object, string[]][]} */
+const WITHOUT_TOKEN = [
+  ['fails in a private room', offline, UNAUTHENTICATED, []],
+  ['fails in a room with a private key', offline, publicly({}), []],
+  ['fails in a public room', offline, publicly({ n: '2' }), ['n=2']],
+  ['returns nothing in a private room', () => undefined, UNAUTHENTICATED, []],
+]
+for (const [name, noToken, publicResult, meanwhile] of WITHOUT_TOKEN) {
+  test(`events continue after the token function ${name}`, async (t) => {
+    const cluster = new Simulation(t)
+    cluster.publicResult = publicResult
+    /** @type {() => unknown} */
+    let token = () => 'old'
+    const tim = cluster.connect({ conflate: true, token: () => token() })
+    const heard = eventsOf(tim)
+    await Promise.all([tim.joinGroup({ groupID }), cluster.pass(1000)])
+    token = noToken
+    cluster.expire('old')
+    cluster.increase()
+    await cluster.pass(30_000)
+    assert.deepEqual(heard, meanwhile)
+
+    token = () => 'new'
+    await cluster.pass(30_000)
+    cluster.increase()
+    await cluster.pass(1000)
+    assert.deepEqual(heard, ['n=2', 'n=3'])
+  })
+}
+
+test('joinGroup of a private room fails without a token', async (t) => {
+  const room = new Room(t, { conflate: true })
+  await Promise.all([assert.rejects(room.tim.joinGroup({ groupID }), { reason: 'unauthenticated' }), room.send({ revision: 1, results: [UNAUTHENTICATED] })])
+})
+
 test('joinGroup reports a refused token, and conflate is a boolean', async (t) => {
   const cluster = new Simulation(t)
   cluster.expire('old')

@@ -87,6 +87,8 @@ export class Simulation {
   guests = true
   /** The user is present in too many counters. */
   crowded = false
+  /** @type {object | undefined} replaces the result of each part of a query without a token */
+  publicResult
   #t
 
   /** @param {import('node:test').TestContext} t */
@@ -210,7 +212,8 @@ export class Simulation {
     const n = String(revision)
     const group = { group: 'g', revision, modRevision: revision, counters: { n } }
     const error = !headers.Authorization ? problemOf('unauthenticated', 401) : this.crowded && problemOf('too_many_watchers', 503)
-    const resultOf = (/** @type {any} */ part) => (part.present && error ? { error } : { ...group, group: part.group })
+    const replaced = headers.Authorization ? undefined : this.publicResult
+    const resultOf = (/** @type {any} */ part) => replaced ?? (part.present && error ? { error } : { ...group, group: part.group })
     const page = { revision, count: 1, entries: [{ group: 'g', value: n, rank: 1 }] }
     if (body.reads?.[0].ranking ?? body.reads?.[0].contributors) return { revision, results: [page] }
     if (pathname === '/v1/groups') return { revision, groups: [group] }

@@ -1,7 +1,8 @@
 import { TallyError } from '../errors.js'
 import { decodeCounters, decodeInt64 } from '../int64.js'
+import { hasOwn } from '../portable.js'
 import { Newest } from './newest.js'
-import { isUnauthenticated } from './subscription.js'
+import { REFUSED_MS, isUnauthenticated } from './subscription.js'
 
 /** @typedef {import('./events.js').Change} Change */
 
@@ -18,6 +19,8 @@ class Member {
   stop = () => {}
   /** @type {ReturnType<typeof setTimeout> | undefined} runs while newest differs from the live query */
   timer
+  /** @type {ReturnType<typeof setTimeout> | undefined} runs while the group needs a token, and the client has none */
+  tokenTimer
 
   /** @param {TallyError} error */
   giveUp(error) {
@@ -62,11 +65,14 @@ export class ConflatedGroups {
     member.stop = this.#live.add({
       parts: [{ group }],
       updated: ([{ error, revision, counters }]) => {
+        if (isUnauthenticated(error) && member.covered) return this.#askForTokenLater(member)
         if (error) return this.#refused(group, error)
         member.covered = true
         for (const { resolve } of member.waiting.splice(0)) resolve()
         this.#update(group, (newest) => newest.takeLive(revision, counters))
       },
+      // A group or a key that is hidden from the public was neither refused nor deleted.
+      skipsPublic: ([{ error, counters }]) => Boolean(error) || member.newest.liveKeys.some((key) => !hasOwn(counters, key)),
       expired: (error) => member.giveUp(error),
       failed: (error) => this.#refused(group, error),
     })
@@ -89,6 +95,7 @@ export class ConflatedGroups {
     const member = this.#members.get(group)
     this.#members.delete(group)
     clearTimeout(member?.timer)
+    clearTimeout(member?.tokenTimer)
     member?.stop()
     member?.giveUp(new TallyError('aborted', `${group} is not to be watched any more`))
   }
@@ -98,6 +105,22 @@ export class ConflatedGroups {
     this.#members.get(group)?.giveUp(error)
     this.remove(group)
     this.#listeners.refused(group, error)
+  }
+
+  /**
+   * A live query without a token stays connected, so it would never ask for one. It reconnects by
+   * itself when there is one.
+   *
+   * @param {Member} member
+   */
+  #askForTokenLater(member) {
+    clearTimeout(member.tokenTimer)
+    member.tokenTimer = setTimeout(() => {
+      const { credentials } = this.#session
+      if (!credentials.mayBeNobody) return
+      this.#askForTokenLater(member)
+      credentials.prepare().catch(() => {}) // the next timer tries again
+    }, REFUSED_MS)
   }
 
   /** @param {any} reply to the read of a whole group */

@@ -13,6 +13,7 @@ import { watchQuery } from './query.js'
  * @property {Part[]} parts
  * @property {'linearizable' | 'stale'} [consistency]
  * @property {(results: any[], changed: number[]) => void} updated
+ * @property {(results: any[]) => boolean} [skipsPublic] whether to ignore what anyone may read, while the token is refused
  * @property {(error: TallyError) => void} expired called when the nodes refuse the token
  * @property {(error: TallyError) => void} failed called when the live query ends by itself
  */
@@ -50,8 +51,10 @@ class Viewer {
    * @param {number[]} places the indexes of its parts in the stream
    * @param {any[]} results of the stream
    * @param {string[]} contents
+   * @param {boolean} isPublic
    */
-  take(places, results, contents) {
+  take(places, results, contents, isPublic) {
+    if (isPublic && this.listener.skipsPublic?.(places.map((place) => results[place]))) return
     const changed = [...places.keys()].filter((i) => contents[places[i]] !== this.#contents[i])
     if (changed.length === 0 && !this.#interrupted) return
     this.#interrupted = false
@@ -251,11 +254,11 @@ export class LiveQueries {
     stream.watch = watchQuery(this.#session, {
       parts: list.parts,
       consistency,
-      updated: (results, contents) => {
+      updated: (results, contents, isPublic) => {
         const first = !stream.answered
         stream.answered = true
         if (first && this.#waiting.size > 0) this.#schedule()
-        for (const [viewer, places] of viewers) viewer.take(places, results, contents)
+        for (const [viewer, places] of viewers) viewer.take(places, results, contents, isPublic)
       },
       expired: (error) => {
         for (const viewer of viewers.keys()) viewer.interrupt(error)

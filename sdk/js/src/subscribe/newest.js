@@ -32,6 +32,11 @@ export class Newest {
     return [...Object.keys(this.#state ?? {}), ...this.#ahead.keys()]
   }
 
+  /** The keys that the live query last sent. */
+  get liveKeys() {
+    return Object.keys(this.#live ?? {})
+  }
+
   /** True if a call has returned values that the live query has not sent. */
   get differsFromLive() {
     return this.#live !== undefined && compare(this.#live, this.#counters ?? {}).length > 0

@@ -7,7 +7,7 @@ import { Subscription } from './subscription.js'
  * @typedef {object} QueryConfig
  * @property {import('../requests/queries.js').Part[]} parts
  * @property {'linearizable' | 'stale'} [consistency]
- * @property {(results: any[], contents: string[]) => void} updated called for each reply; contents say what each result says, without its revision
+ * @property {(results: any[], contents: string[], isPublic: boolean) => void} updated called for each reply; contents say what each result says, without its revision; a public reply stands in while the token is refused
  * @property {(error: TallyError) => void} expired called when the nodes refuse the token
  * @property {(error: TallyError) => void} failed called when the live query ends by itself
  */
@@ -32,7 +32,7 @@ export function watchQuery(session, { parts, consistency, updated, expired, fail
   let version
   let crowdedMs = CROWDED_FIRST_MS
 
-  const take = (/** @type {any} */ reply) => {
+  const take = (/** @type {any} */ reply, isPublic = false) => {
     if (!results && !reply.results) throw new Error('a live query begins without its results')
     results ??= []
     version = reply.version
@@ -43,7 +43,7 @@ export function watchQuery(session, { parts, consistency, updated, expired, fail
       contents[i] = content
       results[i] = decodePart(result)
     }
-    updated(results, contents)
+    updated(results, contents, isPublic)
   }
 
   /** @type {import('./subscription.js').Kind['turn']} */
@@ -67,7 +67,7 @@ export function watchQuery(session, { parts, consistency, updated, expired, fail
     turn,
     expired,
     failed,
-    publicChannel: () => ({ request: requestOf(undefined), take, waitMs: 0 }),
+    publicChannel: () => ({ request: requestOf(undefined), take: (reply) => take(reply, true), waitMs: 0 }),
     userChanged: () => (version = undefined),
   })
   subscription.start()

@@ -29,7 +29,7 @@ import { isRefused } from '../transport/request.js'
  */
 
 // How long to wait after a refusal that a login or an operator may end.
-const REFUSED_MS = 10_000
+export const REFUSED_MS = 10_000
 // How often a new token is asked for before the refusal is reported. Each time waits one pause longer.
 const RENEWALS_MAX = 3
 const RENEWAL_PAUSE_MS = 1000
