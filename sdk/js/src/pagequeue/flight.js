@@ -35,7 +35,7 @@ export class Flight {
 
   /** True if another page or the program may send the request, too. */
   get isShared() {
-    return this.#disclosed || this.#changes.some(({ durable, shared }) => durable && shared)
+    return this.#disclosed || this.#changes.some(({ isHandedOver }) => isHandedOver)
   }
 
   attemptBegins() {

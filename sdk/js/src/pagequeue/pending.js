@@ -114,7 +114,7 @@ export class Pending {
 
   /** True if it can join no batch any more, and gives way to fresh clicks. */
   get isOld() {
-    return !this.call || (this.durable && this.shared && this.ageMs > FRESH_MS)
+    return !this.call || (this.isHandedOver && this.ageMs > FRESH_MS)
   }
 
   /** True if it outlasts its page. */
@@ -132,9 +132,14 @@ export class Pending {
     return !this.item.orderOnly && !this.gone && this.state !== 'done'
   }
 
+  /** True if any page may send it. Time alone makes it true, so a false result holds only for the moment. */
+  get isHandedOver() {
+    return this.durable && this.shared
+  }
+
   /** True if it may have been applied, so that it must keep its key and its batch. */
   get inDoubt() {
-    return !this.item.unsent || (this.durable && this.shared)
+    return !this.item.unsent || this.isHandedOver
   }
 
   /** True if it can be put into a new batch. */

@@ -46,7 +46,7 @@ const AS_LEFTOVER = {
   },
 }
 
-/** Ends the attempts of a request, because another page has acted on one of its changes. */
+/** Ends the attempts of a request, because another page may have acted on one of its changes. */
 class Outdated extends Error {}
 
 export class Sender {
@@ -161,6 +161,8 @@ export class Sender {
     const [{ item, inDoubt, requestKey }] = changes
     const combined = changes.length > 1 || item.batch !== undefined
     const keys = changes.map((change) => change.requestKey)
+    // A new batch never takes the key of its first change, which may have been handed over since it was packed.
+    const repeats = inDoubt && keys.every((key) => key === requestKey)
     for (const change of changes) change.beginRequest()
     try {
       const operations = item.batch?.operations ?? byCaller(changes.flatMap((change) => change.item.operations), identity.user)
@@ -170,7 +172,7 @@ export class Sender {
         flight.attemptFailed(error)
         options.retrying?.(error)
       }
-      const reply = await this.#call({ ...request, ...options, journal, retrying }, identity, scope, inDoubt ? requestKey : undefined)
+      const reply = await this.#call({ ...request, ...options, journal, retrying }, identity, scope, repeats ? requestKey : undefined)
       this.obstacle = undefined
       for (const change of stillIn(changes, keys[0])) change.succeed(reply)
       return undefined
@@ -232,7 +234,7 @@ export class Sender {
   #journal(changes, keys, operations, flight) {
     const stored = changes.filter(({ durable }) => durable) // without a call, the others are cancelled
     const isOutdated = (/** @type {Pending} */ change, /** @type {string} */ key) => {
-      if (change.call) return this.overtaken(change) || (change.gone && key !== change.requestKey)
+      if (change.call) return this.overtaken(change) || ((change.gone || change.isHandedOver) && key !== change.requestKey)
       return changes.every(({ call }) => !call) && (change.gone || (!change.durable && stored.includes(change)))
     }
     return {
