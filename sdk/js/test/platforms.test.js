@@ -80,6 +80,14 @@ test('a mini program has eight requests in flight, and never sends one that was 
   assert.equal(abort.mock.callCount(), 1)
 })
 
+test("a user's tap in a mini program does not wait for the host's storage", async (t) => {
+  const node = await FakeNode.start(t, [], increased)
+  const phone = new Phone()
+  const spies = ['getStorageSync', 'setStorageSync', 'removeStorageSync'].map((name) => t.mock.method(phone.api, name))
+  await phone.launch().TIM.connect(node.url, { userID: 'ann' }).increase('g', 'a')
+  assert.deepEqual(spies.map(({ mock }) => mock.callCount()), [0, 0, 0])
+})
+
 test('the build for mini programs sets no global', () => {
   const { context, TIM } = new Phone().launch()
   TIM.connect('https://tally.invalid')

@@ -1,4 +1,5 @@
-import { inPage, storage } from '../platform.js'
+import * as store from '../pagestore.js'
+import { inPage } from '../platform.js'
 
 const ITEM = 'tally-clock'
 
@@ -8,17 +9,11 @@ const ITEM = 'tally-clock'
  */
 export class Clock {
   #offsetMs = 0
-  /** False if the storage lacks the last correction. */
-  #saved = true
 
   /** The correction, which another page may have made. */
   get offsetMs() {
-    try {
-      const offsetMs = inPage() && this.#saved ? Number(storage().getItem(ITEM) ?? this.#offsetMs) : this.#offsetMs
-      if (Date.now() + offsetMs > 0 && Number.isSafeInteger(offsetMs)) this.#offsetMs = offsetMs
-    } catch {
-      // There is no storage.
-    }
+    const offsetMs = inPage() ? Number(store.get(ITEM) ?? this.#offsetMs) : this.#offsetMs
+    if (Date.now() + offsetMs > 0 && Number.isSafeInteger(offsetMs)) this.#offsetMs = offsetMs
     return this.#offsetMs
   }
 
@@ -30,10 +25,6 @@ export class Clock {
   /** @param {number} serverTimeMs the cluster's current time */
   correct(serverTimeMs) {
     this.#offsetMs = serverTimeMs - Date.now()
-    try {
-      if (inPage()) storage().setItem(ITEM, String(this.#offsetMs))
-    } catch {
-      this.#saved = false // the storage is missing or full
-    }
+    if (inPage()) store.set(ITEM, String(this.#offsetMs))
   }
 }

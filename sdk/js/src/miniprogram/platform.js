@@ -34,10 +34,8 @@ export function storage() {
   }
 }
 
-/** @type {Platform['outboxStorage']} */
-export function outboxStorage() {
-  throw new Error('the queue stays in memory, because each access to the storage waits for the host')
-}
+// Each access to the storage waits for the host.
+export const fastStorage = () => undefined
 
 let lastMs = Date.now()
 let elapsedMs = 0

@@ -1,7 +1,7 @@
-// Saves and loads the queue of a page. Each change has its own item in localStorage, so that tabs
-// never overwrite each other's.
+// Saves and loads the queue of a page. Each change has its own item, so that tabs never
+// overwrite each other's.
 
-import { outboxStorage } from '../platform.js'
+import * as store from '../pagestore.js'
 
 /**
  * @typedef {import('../requests/change.js').Operation} Operation
@@ -29,13 +29,8 @@ const AGE_MAX_MS = 86_400_000
 
 /** @returns {Item[]} */
 export function loadAll() {
-  try {
-    const names = Array.from({ length: outboxStorage().length }, (_, i) => outboxStorage().key(i) ?? '')
-    const ours = names.filter((name) => name.startsWith(CHANGE) || name.startsWith(ORDER))
-    return ours.flatMap((name) => load(name.slice(name.indexOf(' ') + 1)) ?? [])
-  } catch {
-    return [] // there is no storage
-  }
+  const ours = store.names().filter((name) => name.startsWith(CHANGE) || name.startsWith(ORDER))
+  return ours.flatMap((name) => load(name.slice(name.indexOf(' ') + 1)) ?? [])
 }
 
 /**
@@ -45,13 +40,13 @@ export function loadAll() {
  * @returns {Item | undefined}
  */
 export function load(id) {
+  const text = store.get(CHANGE + id) ?? store.get(ORDER + id)
+  if (text === undefined) return undefined
   try {
-    const text = outboxStorage().getItem(CHANGE + id) ?? outboxStorage().getItem(ORDER + id)
-    if (text === null) return undefined
     const item = JSON.parse(text)
     if (item.id === id && isValid(item) && Math.abs(Date.now() - item.madeMs) <= AGE_MAX_MS) return item
   } catch {
-    // The item is corrupt, or there is no storage.
+    // The item is corrupt.
   }
   remove(id)
   return undefined
@@ -63,29 +58,14 @@ function isValid({ nodes, key, madeMs, ownedMs, operations, batch }) {
   return named && Array.isArray(nodes) && typeof key === 'string' && Number.isFinite(madeMs + ownedMs)
 }
 
-/**
- * Saves an item, or removes it if that fails. An older state could be sent under a wrong key.
- *
- * @param {Item} item
- * @returns {boolean} whether it is saved
- */
+/** @param {Item} item */
 export function save(item) {
-  try {
-    outboxStorage().setItem((item.orderOnly ? ORDER : CHANGE) + item.id, JSON.stringify(item))
-    if (item.orderOnly) outboxStorage().removeItem(CHANGE + item.id)
-    return true
-  } catch {
-    remove(item.id)
-    return false
-  }
+  store.set((item.orderOnly ? ORDER : CHANGE) + item.id, JSON.stringify(item))
+  if (item.orderOnly) store.remove(CHANGE + item.id)
 }
 
 /** @param {string} id */
 export function remove(id) {
-  try {
-    outboxStorage().removeItem(CHANGE + id)
-    outboxStorage().removeItem(ORDER + id)
-  } catch {
-    // There is no storage.
-  }
+  store.remove(CHANGE + id)
+  store.remove(ORDER + id)
 }

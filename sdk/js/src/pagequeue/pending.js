@@ -10,8 +10,8 @@
 //
 // Its custody says which pages know it:
 //
-//   memory      only its page
-//   overflow    only its page, and for good, because the outbox was full
+//   memory      only its client
+//   overflow    only its client, and for good, because the outbox was full
 //   owned       it is saved, but only its page sends it, under any key and in any batch
 //   shared      its page was hidden or its call is over; pages use only the saved key, so they need no lock
 //   gone        it was shared, and has been completed, replaced or cancelled elsewhere
@@ -117,7 +117,7 @@ export class Pending {
     return !this.call || (this.isHandedOver && this.ageMs > FRESH_MS)
   }
 
-  /** True if it outlasts its page. */
+  /** True if it can outlast its call. With a storage, it also outlasts its page. */
   get durable() {
     return this.#saved && !this.item.orderOnly
   }
@@ -347,8 +347,8 @@ export class Pending {
       this.#custody = 'memory'
       return
     }
-    const written = outbox.save(this.#item)
-    if (!this.shared) this.#custody = written ? 'owned' : 'memory'
+    outbox.save(this.#item)
+    if (!this.shared) this.#custody = 'owned'
   }
 }
 
