@@ -128,6 +128,7 @@ func likesIn(message []byte) (likes int64, isReset bool) {
 	} else {
 		_, digits, _ = bytes.Cut(message, []byte(`"likes":`))
 	}
+	digits = bytes.TrimPrefix(digits, []byte(`"`)) // with int64=string
 	for i := 0; i < len(digits) && '0' <= digits[i] && digits[i] <= '9'; i++ {
 		likes = likes*10 + int64(digits[i]-'0')
 	}

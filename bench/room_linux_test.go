@@ -35,7 +35,7 @@ func TestViewersShowTheLikes(t *testing.T) {
 					t.Fatal(err)
 				}
 				likes++
-				if err := audience.(roomAudience).await(t.Context(), likes); err != nil {
+				if err := audience.(*roomAudience).await(t.Context(), likes); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -52,7 +52,10 @@ func startRoomNode(t *testing.T) (offer.Callers, *client.Client) {
 	if err := os.WriteFile(secret, []byte(pageSecret), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	node := servertest.Start(t, func(c *tallyserver.Config) { c.Identity, c.JWTSecretFile = tallyserver.IdentityJWT, secret })
+	node := servertest.Start(t, func(c *tallyserver.Config) {
+		c.Identity, c.JWTSecretFile = tallyserver.IdentityJWT, secret
+		c.CORSOrigins = []string{offer.Origin}
+	})
 	key, err := identity.ReadSecret(secret)
 	if err != nil {
 		t.Fatal(err)

@@ -12,6 +12,7 @@ func TestLikesIn(t *testing.T) {
 		gift  = `{"key":"gifts","value":99}`
 	)
 	for message, want := range map[string]int64{
+		`{"changed":{"0":{"counters":{"likes":"8"}}}}`:         8,
 		`{"changed":{"0":{"counters":{"gifts":1,"likes":7}}}}`: 7,
 		`{"events":[` + reset + `]}`:                           20,
 		`{"events":[` + reset + `,` + likes + `]}`:             22,

@@ -11,11 +11,12 @@ import (
 	"net"
 	"net/url"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/gobwas/ws"
-	"github.com/gobwas/ws/wsutil"
 
+	"tally/bench/internal/offer"
 	"tally/bench/internal/rig"
 )
 
@@ -25,60 +26,108 @@ const (
 	tokenRenewal = tokenLife * 3 / 4
 )
 
-// overSocket returns a door that subscribes on a WebSocket. kind is "query" or "watch".
-// token is nil if the nodes need none.
-func overSocket(dial dialer, kind string, body func(viewer int) string, token func(viewer int, life time.Duration) string) door {
+// A minter returns a new token of a viewer.
+type minter func(viewer int, life time.Duration) string
+
+// socketConfig says how viewers subscribe on WebSockets.
+type socketConfig struct {
+	dial    dialer
+	kind    string // "query" or "watch"
+	body    func(viewer int) string
+	token   minter                      // nil if the nodes need none
+	browser bool                        // the handshake is that of a page from offer.Origin
+	opened  func(viewer int, s *socket) // may be nil
+}
+
+// overSocket returns a door that subscribes on a WebSocket.
+func overSocket(c socketConfig) door {
 	return func(ctx context.Context, viewer, attempt int) (io.ReadCloser, error) {
-		conn, socket, err := dial(ctx, viewer, attempt)
+		conn, tcp, err := c.dial(ctx, viewer, attempt)
 		if err != nil {
 			return nil, err
 		}
-		send := func(format string, values ...any) error {
-			return wsutil.WriteClientText(conn, fmt.Appendf(nil, format, values...))
-		}
-		// The node sends nothing before the first message, so the dialer keeps no bytes.
-		_, _, err = ws.Dialer{}.Upgrade(conn, &url.URL{Scheme: "ws", Host: "localhost", Path: "/v1/socket"})
-		if err == nil && token == nil {
-			err = send(`{"type":"auth"}`)
-		} else if err == nil {
-			// Viewers have come at different times, so even a short show has its share of renewals.
-			wait := rand.N(tokenRenewal)
-			err = send(`{"type":"auth","token":%q}`, token(viewer, wait+tokenLife-tokenRenewal))
-			go func() {
-				for rig.Sleep(ctx, wait) == nil && send(`{"type":"auth","token":%q}`, token(viewer, tokenLife)) == nil {
-					wait = tokenRenewal
-				}
-			}()
-		}
-		lines := &socketLines{frames: bufio.NewReaderSize(conn, 1024), socket: socket}
-		if err == nil {
-			err = send(`{"type":%q,"id":1,"body":%s}`, kind, body(viewer))
-		}
-		if err == nil {
-			err = lines.awaitData()
-		}
-		if err != nil {
-			_ = socket.Close()
+		s := &socket{conn: conn, tcp: tcp, frames: bufio.NewReaderSize(conn, 1024)}
+		s.life, s.end = context.WithCancel(ctx)
+		if err := s.subscribe(c, viewer); err != nil {
+			_ = s.Close()
 			return nil, err
 		}
-		return lines, nil
+		if c.opened != nil {
+			c.opened(viewer, s)
+		}
+		return s, nil
 	}
 }
 
 // socketData begins the messages of a socket that have values.
 const socketData = `{"type":"data"`
 
-// socketLines reads each message of a socket as one line.
-type socketLines struct {
+// socket is the WebSocket of a viewer. Read returns each message as one line.
+type socket struct {
+	conn net.Conn // tcp, or TLS over it
+	tcp  io.Closer
+	life context.Context
+	end  context.CancelFunc
+
+	lastID  int // of the subscription, and then of the newest tap
+	pending atomic.Pointer[pendingTap]
+
+	// Only the reader uses these.
 	frames  *bufio.Reader
-	socket  net.Conn
 	header  [ws.MaxHeaderSize]byte
 	message []byte
 	unread  []byte // the end of message
 }
 
+func (s *socket) subscribe(c socketConfig, viewer int) error {
+	var handshake ws.Dialer
+	address := &url.URL{Scheme: "ws", Host: "localhost", Path: "/v1/socket"}
+	if c.browser {
+		handshake.Header = ws.HandshakeHeaderString(offer.BrowserHeaders)
+		address.RawQuery = "int64=string"
+	}
+	// The node sends nothing before the first message, so the dialer keeps no bytes.
+	if _, _, err := handshake.Upgrade(s.conn, address); err != nil {
+		return err
+	}
+	if err := s.authenticate(c.token, viewer); err != nil {
+		return err
+	}
+	s.lastID++
+	if err := s.send(`{"type":%q,"id":%d,"body":%s}`, c.kind, s.lastID, c.body(viewer)); err != nil {
+		return err
+	}
+	return s.awaitData()
+}
+
+// authenticate sends a token, and renews it until the socket ends.
+func (s *socket) authenticate(token minter, viewer int) error {
+	if token == nil {
+		return s.send(`{"type":"auth"}`)
+	}
+	const auth = `{"type":"auth","token":%q}`
+	// Viewers have come at different times, so even a short show has its share of renewals.
+	wait := rand.N(tokenRenewal)
+	err := s.send(auth, token(viewer, wait+tokenLife-tokenRenewal))
+	go func() {
+		for rig.Sleep(s.life, wait) == nil && s.send(auth, token(viewer, tokenLife)) == nil {
+			wait = tokenRenewal
+		}
+	}()
+	return err
+}
+
+// send writes a message in one piece, so that taps and tokens need no lock.
+func (s *socket) send(format string, values ...any) error {
+	frame, err := ws.CompileFrame(ws.MaskFrameInPlace(ws.NewTextFrame(fmt.Appendf(nil, format, values...))))
+	if err == nil {
+		_, err = s.conn.Write(frame)
+	}
+	return err
+}
+
 // next reads a message. Nodes do not fragment them.
-func (s *socketLines) next() error {
+func (s *socket) next() error {
 	header, err := ws.ReadHeaderBuffer(s.frames, s.header[:])
 	if err != nil {
 		return err
@@ -87,13 +136,16 @@ func (s *socketLines) next() error {
 		return fmt.Errorf("the socket has ended after %s", s.message)
 	}
 	s.message = slices.Grow(s.message[:0], int(header.Length)+1)[:header.Length]
-	_, err = io.ReadFull(s.frames, s.message)
+	if _, err := io.ReadFull(s.frames, s.message); err != nil {
+		return err
+	}
+	s.answerTap(s.message)
 	s.unread = append(s.message, '\n')
-	return err
+	return nil
 }
 
 // awaitData waits for the first values, which Read then returns.
-func (s *socketLines) awaitData() error {
+func (s *socket) awaitData() error {
 	for {
 		if err := s.next(); err != nil {
 			return err
@@ -107,7 +159,7 @@ func (s *socketLines) awaitData() error {
 	}
 }
 
-func (s *socketLines) Read(to []byte) (int, error) {
+func (s *socket) Read(to []byte) (int, error) {
 	if len(s.unread) == 0 {
 		if err := s.next(); err != nil {
 			return 0, err
@@ -118,4 +170,7 @@ func (s *socketLines) Read(to []byte) (int, error) {
 	return n, nil
 }
 
-func (s *socketLines) Close() error { return s.socket.Close() }
+func (s *socket) Close() error {
+	s.end()
+	return s.tcp.Close()
+}

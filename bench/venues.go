@@ -37,7 +37,8 @@ const plainQuery = `{"reads":[{"group":"live"}]}`
 func (b *bench) socketVenue(ctx context.Context) (*venue, error) {
 	s, err := b.plainVenue(ctx)
 	if err == nil {
-		s.open = overSocket(toFirst([]string{s.nodes[0].HTTPAddr, s.nodes[1].HTTPAddr, s.nodes[2].HTTPAddr}, false), "query", func(int) string { return plainQuery }, nil)
+		dial := toFirst([]string{s.nodes[0].HTTPAddr, s.nodes[1].HTTPAddr, s.nodes[2].HTTPAddr}, false)
+		s.open = overSocket(socketConfig{dial: dial, kind: "query", body: func(int) string { return plainQuery }})
 	}
 	return s, err
 }
@@ -109,7 +110,7 @@ func (b *bench) pageVenue(ctx context.Context, by carrier) (*venue, error) {
 	}
 	s.open = overHTTP1(toFirst([]string{node.HTTPAddr}, true), request)
 	if by == bySocket {
-		s.open = overSocket(toFirst([]string{node.HTTPAddr}, true), "query", query, token)
+		s.open = overSocket(socketConfig{dial: toFirst([]string{node.HTTPAddr}, true), kind: "query", body: query, token: token})
 	}
 	if by == byHTTP2 {
 		s.proxy, err = b.nginx(ctx, "", fmt.Sprintf(` ssl http2; ssl_certificate %s; ssl_certificate_key %s;

@@ -12,38 +12,36 @@ import (
 	"tally/identity"
 )
 
-const (
-	// tapInterval keeps a viewer within the default rate limit of 20 calls in 5 seconds.
-	tapInterval = 300 * time.Millisecond
-	// connectors is how many viewers connect at once before a measurement.
-	connectors = 64
-)
+// connectors is how many viewers connect at once before a measurement.
+const connectors = 64
 
 // crowd is many users, each with a token, a connection, and at most one request in flight.
 type crowd struct {
 	offer.Callers
-	tls  *tls.Config // nil without TLS
-	idle chan *viewer
+	tls     *tls.Config // nil without TLS
+	viewers []*viewer
 }
 
 func newCrowd(config offer.Callers) (offer.Call, error) {
-	c := &crowd{Callers: config, idle: make(chan *viewer, config.Viewers)}
+	c := &crowd{Callers: config}
+	err := c.prepare()
+	return offer.InTurn(c.Viewers, c.tap), err
+}
+
+func (c *crowd) prepare() (err error) {
 	if c.CAFile != "" {
 		ca, err := os.ReadFile(c.CAFile)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		c.tls = &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "127.0.0.1"}
 		c.tls.RootCAs.AppendCertsFromPEM(ca)
 	}
-	viewers, err := c.newViewers()
-	if err == nil && c.Connected {
-		err = connectAll(viewers)
+	c.viewers, err = c.newViewers()
+	if err == nil && (c.Connected || c.Browsers) {
+		err = greetAll(c.viewers)
 	}
-	for _, v := range viewers {
-		c.idle <- v
-	}
-	return c.tap, err
+	return err
 }
 
 func (c *crowd) newViewers() (viewers []*viewer, _ error) {
@@ -62,20 +60,32 @@ func (c *crowd) newViewers() (viewers []*viewer, _ error) {
 		if err != nil {
 			return nil, err
 		}
-		viewers = append(viewers, &viewer{
-			crowd: c, node: i % len(c.Addrs), source: offer.SourceOf(i), protocol: newProtocol(c.Action, token),
-		})
+		viewers = append(viewers, c.newViewer(i, token))
 	}
 	return viewers, nil
 }
 
-func connectAll(viewers []*viewer) error {
+func (c *crowd) newViewer(number int, token string) *viewer {
+	v := &viewer{crowd: c, node: number % len(c.Addrs), source: offer.SourceOf(number), tls: c.tls}
+	if !c.Browsers {
+		v.protocol = newProtocol(c.Action, token)
+		return v
+	}
+	v.protocol = browserProtocol(c.Action, number, token)
+	if c.tls != nil {
+		v.tls = c.tls.Clone()
+		v.tls.ClientSessionCache = tls.NewLRUClientSessionCache(1)
+	}
+	return v
+}
+
+func greetAll(viewers []*viewer) error {
 	failures := make([]error, connectors)
 	var all sync.WaitGroup
 	for first := range connectors {
 		all.Go(func() {
 			for i := first; i < len(viewers) && failures[first] == nil; i += connectors {
-				failures[first] = viewers[i].send(viewers[i].greeting).err
+				failures[first] = viewers[i].greet()
 			}
 		})
 	}
@@ -83,23 +93,10 @@ func connectAll(viewers []*viewer) error {
 	return cmp.Or(failures...)
 }
 
-// tap sends a request of the viewer that has been idle longest. It skips the call if none is idle.
-func (c *crowd) tap(int) (offer.Outcome, error) {
-	select {
-	case v := <-c.idle:
-		began := time.Now()
-		request := v.request
-		if c.Keyed {
-			request = withKey(request)
-		}
-		r := v.send(request)
-		rest := tapInterval - time.Since(began)
-		if c.Polite {
-			rest = max(rest, r.retryAfter)
-		}
-		time.AfterFunc(rest, func() { c.idle <- v })
-		return r.outcome, r.err
-	default:
-		return offer.Skipped, nil
+func (c *crowd) tap(viewer int) (_ offer.Outcome, rest time.Duration, _ error) {
+	r := c.viewers[viewer].tap()
+	if c.Polite {
+		rest = r.retryAfter
 	}
+	return r.outcome, rest, r.err
 }

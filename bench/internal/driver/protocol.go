@@ -15,10 +15,11 @@ import (
 
 // protocol is what one viewer sends, and how it reads responses.
 type protocol struct {
-	request  []byte
-	signIn   []byte // begins each connection, unless it is nil
-	greeting []byte // a request that is answered at once; a node closes connections that send none
-	read     func(*bufio.Reader) response
+	request   []byte
+	preflight []byte // precedes requests until it has succeeded once, unless it is nil
+	signIn    []byte // begins each connection, unless it is nil
+	greeting  []byte // a request that is answered at once; a node closes connections that send none
+	read      func(*bufio.Reader) response
 }
 
 type response struct {
@@ -69,15 +70,11 @@ func readHTTP(from *bufio.Reader) response {
 	if err != nil {
 		return broken(err)
 	}
-	if head.StatusCode == http.StatusOK {
+	if head.StatusCode == http.StatusOK || head.StatusCode == http.StatusNoContent {
 		return response{outcome: offer.Done, closes: head.Close}
 	}
-	outcome := offer.Unknown
-	if bytes.Contains(body, []byte(`"definite":true`)) {
-		outcome = offer.Refused
-	}
 	seconds, _ := strconv.Atoi(head.Header.Get("Retry-After"))
-	return response{outcome, problem(body), time.Duration(seconds) * time.Second, head.Close}
+	return response{offer.OutcomeOf(body), problem(body), time.Duration(seconds) * time.Second, head.Close}
 }
 
 // readRedis reads a reply of one line.

@@ -22,15 +22,39 @@ type viewer struct {
 	crowd  *crowd
 	node   int // index in Addrs
 	source *net.TCPAddr
+	tls    *tls.Config // nil without TLS
 
 	tcp       *net.TCPConn // nil while it is not connected
 	conn      net.Conn     // tcp, or TLS over it
 	responses *bufio.Reader
 }
 
-// send connects if necessary, and makes one attempt.
-func (v *viewer) send(request []byte) response {
+// greet connects before the measurement. A browser keeps only the TLS session.
+func (v *viewer) greet() error {
+	r := v.send(v.greeting, time.Now().Add(v.crowd.Patience))
+	if v.crowd.Browsers {
+		v.disconnect()
+	}
+	return r.err
+}
+
+func (v *viewer) tap() response {
 	deadline := time.Now().Add(v.crowd.Patience)
+	if v.preflight != nil {
+		if r := v.send(v.preflight, deadline); r.outcome != offer.Done {
+			r.outcome = offer.Refused // the change was not sent
+			return r
+		}
+		v.preflight = nil
+	}
+	if v.crowd.Browsers {
+		return v.send(withKey(v.request), deadline)
+	}
+	return v.send(v.request, deadline)
+}
+
+// send connects if necessary, and makes one attempt.
+func (v *viewer) send(request []byte, deadline time.Time) response {
 	if v.tcp == nil || v.tcp.SetDeadline(deadline) != nil || !isOpen(v.tcp) {
 		v.disconnect()
 		if err := v.connect(deadline); err != nil {
@@ -66,8 +90,8 @@ func (v *viewer) connect(deadline time.Time) error {
 	if err := conn.SetDeadline(deadline); err != nil {
 		return err
 	}
-	if v.crowd.tls != nil {
-		encrypted := tls.Client(conn, v.crowd.tls)
+	if v.tls != nil {
+		encrypted := tls.Client(conn, v.tls)
 		if err := encrypted.Handshake(); err != nil {
 			return err
 		}

@@ -17,6 +17,9 @@ const (
 	Read  Action = "read"
 	Poll  Action = "poll"  // a long poll; only for crowds
 	Redis Action = "redis" // a like at the Redis port; only for crowds
+
+	// Contribute is a like that counts for its user; only for browsers.
+	Contribute Action = "contribute"
 )
 
 // Callers describes the callers of Tally in a driver. As JSON, it is the driver's argument.
@@ -33,7 +36,7 @@ type Callers struct {
 	Patience           time.Duration // after which a viewer closes its connection
 	Polite             bool          // a viewer obeys Retry-After
 	Connected          bool          // all viewers connect before the driver is ready
-	Keyed              bool          // each request has an idempotency key, like those of a page
+	Browsers           bool          // viewers tap like pages whose idle connection was closed
 	SecretFile, CAFile string
 }
 

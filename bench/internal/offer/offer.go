@@ -64,12 +64,13 @@ func Serve(ctx context.Context, in io.Reader, out io.Writer, call Call) error {
 		defer cancel()
 		_, _ = io.Copy(io.Discard, in) // an error ends the driver, too
 	}()
-	err := lines.Encode(run(ctx, plan, call))
+	err := lines.Encode(Run(ctx, plan, call))
 	<-ctx.Done() // the parent reads /proc meanwhile
 	return err
 }
 
-func run(ctx context.Context, plan Plan, call Call) Result {
+// Run makes the calls of a plan.
+func Run(ctx context.Context, plan Plan, call Call) Result {
 	r := newRecorder(plan)
 	end := r.start.Add(time.Duration(len(plan.Due)) * SlotTime)
 	ctx, cancel := context.WithDeadline(ctx, end.Add(drainTime))

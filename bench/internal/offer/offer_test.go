@@ -34,7 +34,7 @@ func TestRun(t *testing.T) {
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			if got := Sum(run(t.Context(), c.plan, c.call).Slots); got != c.want {
+			if got := Sum(Run(t.Context(), c.plan, c.call).Slots); got != c.want {
 				t.Errorf("%s: %+v, want %+v", name, got, c.want)
 			}
 			time.Sleep(time.Hour) // until all calls have ended

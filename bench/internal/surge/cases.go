@@ -13,6 +13,7 @@ type Case struct {
 	callers    offer.Callers // the fields that differ between cases
 	tls        bool
 	proxied    bool    // the crowd calls HAProxy, which also terminates TLS
+	socketTaps bool    // a room taps on the sockets of its subscriptions
 	kills      victim  // when the surge begins
 	factor     float64 // replaces defaultFactor
 	inFlight   int     // replaces capacityCallers

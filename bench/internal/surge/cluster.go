@@ -26,6 +26,21 @@ const viewerRules = `
   may: [read, watch]
 `
 
+// contributorRules are not for all crowds, because they would add the user to each event of a watch.
+const contributorRules = `
+- groups: ["` + offer.Room + `"]
+  keys: [likes]
+  may: [contribute, contributors]
+`
+
+// Rules returns the user rules of the nodes that a crowd calls.
+func Rules(action offer.Action) []byte {
+	if action == offer.Contribute {
+		return []byte(viewerRules + contributorRules)
+	}
+	return []byte(viewerRules)
+}
+
 // cluster is the nodes of Tally in one round.
 type cluster struct {
 	*rig.Tally
@@ -37,10 +52,16 @@ func (r *run) startCluster(ctx context.Context, s subject) (*cluster, error) {
 	config := rig.TallyConfig{Command: s.node, Redis: s.callers.Action == offer.Redis, Tokens: s.kind == crowd, TLS: s.tls && !s.proxied}
 	if config.Tokens {
 		rules := filepath.Join(r.rig.Dir, "rules.yaml")
-		if err := os.WriteFile(rules, []byte(viewerRules), 0o600); err != nil {
+		if err := os.WriteFile(rules, Rules(s.callers.Action), 0o600); err != nil {
 			return nil, err
 		}
 		config.Command = slices.Concat(s.node, []string{"--user-rules-file", rules})
+	}
+	if s.callers.Browsers {
+		config.Command = append(config.Command, "--cors-origin", offer.Origin)
+	}
+	if s.socketTaps {
+		config.Command = append(config.Command, "--socket-requests")
 	}
 	if s.proxied {
 		config.Command = append(config.Command, "--trusted-proxy", proxySources)
@@ -84,13 +105,18 @@ func (c *cluster) chooseVictim(ctx context.Context, v victim) error {
 	return err
 }
 
-// leaderships returns how many elections the survivors have won, and saves their metrics. It waits
-// for a leader first, so that a cluster that has lost its leader counts an election.
-func (c *cluster) leaderships(ctx context.Context) (sum int, _ error) {
+// leaderships returns how many elections the survivors have won. It waits for a leader first, so that
+// a cluster that has lost its leader counts an election.
+func (c *cluster) leaderships(ctx context.Context) (int, error) {
 	if err := c.Await(ctx, c.survivors...); err != nil {
 		return 0, err
 	}
-	for _, n := range c.survivors {
+	return c.sumOf(ctx, c.survivors, "tally_cluster_leaderships_total")
+}
+
+// sumOf adds up a metric of the nodes, and saves all their metrics.
+func (c *cluster) sumOf(ctx context.Context, nodes []*launch.Node, metric string) (sum int, _ error) {
+	for _, n := range nodes {
 		var metrics []byte
 		scrape := func(ctx context.Context) (err error) {
 			metrics, err = c.Call(ctx, n, http.MethodGet, "/metrics")
@@ -99,11 +125,11 @@ func (c *cluster) leaderships(ctx context.Context) (sum int, _ error) {
 		if err := rig.Until(ctx, scrape, n); err != nil {
 			return 0, err
 		}
-		won, err := rig.Metric(metrics, "tally_cluster_leaderships_total")
+		value, err := rig.Metric(metrics, metric)
 		if err := errors.Join(err, os.WriteFile(n.DataDir+".metrics", metrics, 0o644)); err != nil {
 			return 0, err
 		}
-		sum += int(won)
+		sum += int(value)
 	}
 	return sum, nil
 }

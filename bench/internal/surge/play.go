@@ -2,10 +2,8 @@ package surge
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"net/http"
-	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -50,13 +48,15 @@ type trial struct {
 type task func(ctx context.Context, start time.Time) error
 
 func (p *trial) withRival(ctx context.Context) error {
-	return p.withDriver(ctx, p.rig.Core, func(driver *rig.Child) error {
-		return p.offer(ctx, driver, proc.Children(driver.Process.Pid), nil)
+	return p.withDriver(ctx, p.rig.Core, func(d driver) error {
+		return p.offer(ctx, d, proc.Children(d.pids...), nil)
 	})
 }
 
 func (p *trial) withTally(ctx context.Context) error {
-	return p.withCluster(ctx, func(c *cluster, callers offer.Callers) error { return p.drive(ctx, c, callers) })
+	return p.withCluster(ctx, func(c *cluster, callers offer.Callers) error {
+		return p.withCallers(ctx, callers, func(d driver) error { return p.drive(ctx, c, d) })
+	})
 }
 
 // withCluster starts the nodes and their proxies, and ends them after use.
@@ -79,43 +79,25 @@ func (p *trial) withCluster(ctx context.Context, use func(*cluster, offer.Caller
 }
 
 // drive has the callers follow the plan, and counts the elections.
-func (p *trial) drive(ctx context.Context, c *cluster, callers offer.Callers, further ...task) error {
-	argument, err := json.Marshal(callers)
+func (p *trial) drive(ctx context.Context, c *cluster, d driver, further ...task) error {
+	if err := c.chooseVictim(ctx, p.subject.kills); err != nil {
+		return err
+	}
+	before, err := c.leaderships(ctx)
 	if err != nil {
 		return err
 	}
-	return p.withDriver(ctx, string(argument), func(driver *rig.Child) error {
-		if err := c.chooseVictim(ctx, p.subject.kills); err != nil {
-			return err
-		}
-		before, err := c.leaderships(ctx)
-		if err != nil {
-			return err
-		}
-		profiled := c.survivors
-		if !p.subject.profiled {
-			profiled = nil
-		}
-		load := func() error { return p.offer(ctx, driver, rig.PIDs(c.survivors), append(p.tasks(c), further...)) }
-		if err := p.rig.ProfileAll(ctx, p.name, profiled, load); err != nil {
-			return err
-		}
-		after, err := c.leaderships(ctx)
-		p.seen.elections, p.seen.countsLeaders = after-before, true
-		return err
-	})
-}
-
-// withDriver starts the subject's driver, and calls use when it is ready.
-func (p *trial) withDriver(ctx context.Context, argument string, use func(*rig.Child) error) error {
-	driver, err := rig.StartChild(ctx, slices.Concat(p.subject.apart(p.subject.driver...), []string{argument})...)
-	if err != nil {
+	profiled := c.survivors
+	if !p.subject.profiled {
+		profiled = nil
+	}
+	load := func() error { return p.offer(ctx, d, rig.PIDs(c.survivors), append(p.tasks(c), further...)) }
+	if err := p.rig.ProfileAll(ctx, p.name, profiled, load); err != nil {
 		return err
 	}
-	if err = driver.Receive(new(string)); err == nil {
-		err = use(driver)
-	}
-	return errors.Join(err, driver.Close())
+	after, err := c.leaderships(ctx)
+	p.seen.elections, p.seen.countsLeaders = after-before, true
+	return err
 }
 
 func (p *trial) tasks(c *cluster) []task {
@@ -140,10 +122,10 @@ func (p *trial) tasks(c *cluster) []task {
 }
 
 // offer slows the nodes down, and has the driver follow the plan.
-func (p *trial) offer(ctx context.Context, driver *rig.Child, nodes []int, tasks []task) error {
+func (p *trial) offer(ctx context.Context, d driver, nodes []int, tasks []task) error {
 	tasks = append(tasks,
 		p.seen.nodes.sample(p.plan, func() []int { return proc.WithChildren(nodes...) }),
-		p.seen.callers.sample(p.plan, func() []int { return []int{driver.Process.Pid} }))
+		p.seen.callers.sample(p.plan, func() []int { return d.pids }))
 	return withBusyLoops(p.rig.Core, p.subject.loops, func(loops []int) error {
 		tasks = append(tasks, p.seen.speed.measure(p.plan, loops))
 		beside, stop := context.WithCancel(ctx)
@@ -152,7 +134,8 @@ func (p *trial) offer(ctx context.Context, driver *rig.Child, nodes []int, tasks
 		for _, t := range tasks {
 			all.Go(func() error { return t(beside, start) })
 		}
-		err := errors.Join(driver.Send(p.plan), driver.Receive(&p.seen.Result))
+		result, err := d.follow(p.plan)
+		p.seen.Result = result
 		awaitSlot(ctx, start, p.plan.To+1) // the tasks must see the end of the surge
 		stop()
 		return errors.Join(err, all.Wait(), ctx.Err())

@@ -12,11 +12,14 @@ import (
 	"time"
 
 	"tally/bench/internal/offer"
+	"tally/bench/internal/proc"
 	"tally/bench/internal/rig"
 )
 
 const (
 	roomPatience = 10 * time.Second
+	// quietTime lets the nodes finish the work of the arrivals before the first tap.
+	quietTime = 2 * time.Second
 	// catchUpTime is how long viewers may take to show the total after the last tap.
 	catchUpTime = 15 * time.Second
 	// spareFiles are the open files that a process needs besides one for each viewer.
@@ -27,6 +30,8 @@ const (
 type Room struct {
 	Name      string
 	Subscribe Subscribe
+	Action    offer.Action // of a tap
+	Polls     bool         // its viewers have no socket
 	Proxied   bool
 }
 
@@ -35,10 +40,12 @@ func (r Room) String() string { return r.Name }
 // Subscribe returns when all viewers have their first number.
 type Subscribe func(context.Context, offer.Callers) (Audience, error)
 
-// Audience is the subscriptions of a room. They are in this process and the taps are in the driver, so
-// each process needs only one open file for a viewer.
+// Audience is the subscriptions of a room. They are in this process, and taps over HTTP are in the
+// driver, so each process needs only one open file for a viewer.
 type Audience interface {
 	Sample() Sample
+	// Tap is an offer.Tap on the viewer's socket.
+	Tap(viewer int) (offer.Outcome, time.Duration, error)
 	Close()
 }
 
@@ -54,6 +61,7 @@ type Sample struct {
 type RoomConfig struct {
 	Config
 	Rooms []Room
+	Taps  []string // "http" or "socket"
 	Sizes []int
 	Every time.Duration // between the taps of a viewer
 }
@@ -73,24 +81,51 @@ func (c *RoomConfig) checkViewers() error {
 	return nil
 }
 
+// cases returns a case for each room and transport, and how its viewers subscribe.
+func (c *RoomConfig) cases() (cases []Case, subscribes []Subscribe, _ error) {
+	if len(c.Taps) == 0 || slices.ContainsFunc(c.Taps, func(taps string) bool { return taps != "http" && taps != "socket" }) {
+		return nil, nil, errors.New("--taps must be http, socket or both")
+	}
+	for _, room := range c.Rooms {
+		for _, taps := range c.Taps {
+			one := Case{
+				name: room.Name, callers: offer.Callers{Action: room.Action, Browsers: true},
+				tls: true, proxied: room.Proxied, socketTaps: taps == "socket",
+			}
+			if one.socketTaps {
+				if room.Polls {
+					continue
+				}
+				one.name += "+socket"
+			}
+			cases = append(cases, one)
+			subscribes = append(subscribes, room.Subscribe)
+		}
+	}
+	if len(cases) == 0 {
+		return nil, nil, errors.New("viewers who poll have no socket; use --taps http")
+	}
+	return cases, subscribes, nil
+}
+
 // RunRooms measures the rooms, and prints each round when it ends. A wrong total is an error.
 func RunRooms(ctx context.Context, on *rig.Rig, config RoomConfig) error {
 	if err := config.checkViewers(); err != nil {
 		return err
 	}
-	r := &run{config.Config, on}
-	r.Viewers, r.Patience = slices.Max(config.Sizes), roomPatience
-	for _, room := range config.Rooms {
-		callers := offer.Callers{Action: offer.Like, Connected: true, Keyed: true}
-		r.Cases = append(r.Cases, Case{name: room.Name, callers: callers, tls: true, proxied: room.Proxied})
+	cases, subscribes, err := config.cases()
+	if err != nil {
+		return err
 	}
+	r := &run{config.Config, on}
+	r.Cases, r.Viewers, r.Patience = cases, slices.Max(config.Sizes), roomPatience
 	subjects, err := r.prepare(ctx)
 	if err != nil || r.BuildOnly {
 		return err
 	}
 	printRoomHeading()
 	for i, s := range subjects {
-		if err := r.growRoom(ctx, s, config.Rooms[i].Subscribe, config); err != nil {
+		if err := r.growRoom(ctx, s, subscribes[i], config); err != nil {
 			return fmt.Errorf("%s: %w", s.name, cmp.Or(ctx.Err(), err))
 		}
 	}
@@ -101,6 +136,9 @@ func RunRooms(ctx context.Context, on *rig.Rig, config RoomConfig) error {
 func (r *run) growRoom(ctx context.Context, s subject, subscribe Subscribe, config RoomConfig) error {
 	for _, viewers := range slices.Sorted(slices.Values(config.Sizes)) {
 		s.callers.Viewers, s.connections = viewers, 2*viewers
+		if s.socketTaps {
+			s.connections = viewers
+		}
 		carried := false
 		for number := range r.Rounds {
 			name := fmt.Sprintf("%s-%d-%d", s.name, viewers, number+1)
@@ -119,8 +157,9 @@ func (r *run) growRoom(ctx context.Context, s subject, subscribe Subscribe, conf
 	return nil
 }
 
+// roomPlan has no warm-up, because the first tap of each viewer costs most.
 func roomPlan(viewers int, every, length time.Duration) offer.Plan {
-	plan := offer.Plan{From: slotsIn(defaultWarmup), To: slotsIn(defaultWarmup + length)}
+	plan := offer.Plan{To: slotsIn(length)}
 	tapsBefore := func(slot int) int { return int(timeOf(slot*viewers) / every) }
 	for slot := range plan.To {
 		plan.Due = append(plan.Due, tapsBefore(slot+1)-tapsBefore(slot))
@@ -134,30 +173,60 @@ type roomRound struct {
 	leader, audience usage
 	samples          []Sample // one for each slot, and one at the end
 	behind           int      // viewers who never showed the total
+	emptyMemory      int64    // of all nodes together, before the viewers came
+	peakMemory       int64    // the sum of the nodes' peaks
+	watchers         int      // watched groups and live queries of all nodes
 }
 
 func (r *roomRound) observe(ctx context.Context, c *cluster, callers offer.Callers, subscribe Subscribe) error {
+	r.emptyMemory, _ = totalMemory(c)
 	audience, err := subscribe(ctx, callers)
 	if err != nil {
 		return err
 	}
 	defer audience.Close()
-	leader, err := c.Leader(ctx)
+	measure := func(d driver) error { return r.measureTaps(ctx, c, d, audience) }
+	if r.subject.socketTaps {
+		err = measure(localDriver(ctx, offer.InTurn(callers.Viewers, audience.Tap)))
+	} else {
+		err = r.withCallers(ctx, callers, measure)
+	}
 	if err != nil {
 		return err
 	}
-	err = r.drive(ctx, c, callers, r.sampleScreens(audience),
-		r.leader.sample(r.plan, func() []int { return []int{c.Nodes[leader].Process.PID} }),
-		r.audience.sample(r.plan, func() []int { return []int{os.Getpid()} }))
-	if err != nil {
-		return err
-	}
+	_, r.peakMemory = totalMemory(c)
 	likes, err := r.checkTotals(ctx, c)
 	if err != nil {
 		return err
 	}
 	r.behind = awaitTotal(ctx, audience, likes)
 	return ctx.Err()
+}
+
+func (r *roomRound) measureTaps(ctx context.Context, c *cluster, d driver, audience Audience) error {
+	if err := rig.Sleep(ctx, quietTime); err != nil {
+		return err
+	}
+	groups, groupsErr := c.sumOf(ctx, c.Nodes, "tally_watch_watchers")
+	queries, queriesErr := c.sumOf(ctx, c.Nodes, "tally_live_queries")
+	leader, err := c.Leader(ctx)
+	if err := errors.Join(err, groupsErr, queriesErr); err != nil {
+		return err
+	}
+	r.watchers = groups + queries
+	return r.drive(ctx, c, d, r.sampleScreens(audience),
+		r.leader.sample(r.plan, func() []int { return []int{c.Nodes[leader].Process.PID} }),
+		r.audience.sample(r.plan, func() []int { return []int{os.Getpid()} }))
+}
+
+// totalMemory returns the resident bytes of all nodes together.
+func totalMemory(c *cluster) (now, peak int64) {
+	for _, pid := range rig.PIDs(c.Nodes) {
+		nodeNow, nodePeak := proc.Memory(pid)
+		now += nodeNow
+		peak += nodePeak
+	}
+	return now, peak
 }
 
 func (r *roomRound) sampleScreens(audience Audience) task {

@@ -1,6 +1,7 @@
 package surge
 
 import (
+	"fmt"
 	"math"
 	"os"
 	"strings"
@@ -28,7 +29,7 @@ func laggingRoom(lag time.Duration) *roomRound {
 
 func TestAgeOfScreens(t *testing.T) {
 	const frozen = time.Hour
-	for lag, want := range map[time.Duration]float64{0: 0, 700 * time.Millisecond: 0.7, frozen: 12.8} {
+	for lag, want := range map[time.Duration]float64{0: 0, 700 * time.Millisecond: 0.7, frozen: 9.8} {
 		if got := laggingRoom(lag).age().Seconds(); math.Abs(got-want) > 0.001+want/100 {
 			t.Errorf("with a lag of %v, the age is %g s, want %g s", lag, got, want)
 		}
@@ -66,6 +67,19 @@ func TestBadRoomsAreRefused(t *testing.T) {
 		config := RoomConfig{Sizes: []int{size}}
 		if err := config.checkViewers(); err == nil || !strings.Contains(err.Error(), hint) {
 			t.Errorf("%s: %v", hint, err)
+		}
+	}
+}
+
+func TestTransportsOfRooms(t *testing.T) {
+	rooms := []Room{{Name: "poll", Polls: true}, {Name: "page"}}
+	for want, config := range map[string]RoomConfig{
+		"[poll page page+socket]": {Rooms: rooms, Taps: []string{"http", "socket"}},
+		"--taps must be":          {Rooms: rooms, Taps: []string{"ws"}},
+		"use --taps http":         {Rooms: rooms[:1], Taps: []string{"socket"}},
+	} {
+		if cases, _, err := config.cases(); !strings.Contains(fmt.Sprint(cases, err), want) {
+			t.Errorf("got %v, %v, want %s", cases, err, want)
 		}
 	}
 }

@@ -10,13 +10,17 @@ import (
 	"tally/internal/load"
 )
 
-const roomLegend = `likes/s      those that succeeded, of those that were due
+const roomLegend = `+socket      the taps are requests on the socket; in other rows, they are HTTP requests
+likes/s      those that succeeded, of those that were due
 like, age    p99 in ms: from when a tap was due, and since more likes were acknowledged than a viewer shows
-bytes/s      of the messages to one viewer, without headers and TLS
+bytes/s      of the messages to one viewer, without framing and TLS; responses to taps count only on a socket
 resets       of all watches; reconnects are those of all subscriptions
 gifts        changes by a service that succeeded within 2 s
-CPU          percent of a core: the leader/each follower/the viewers and HAProxy, which have another core
-MiB          the peak of the largest node
+CPU          percent of a core: the leader/each follower/the viewers/HAProxy; the last two share another core
+MiB          the peak of the largest node/of all three
+KiB          for one viewer: the growth from empty nodes to their peaks
+files        the most that one node had open
+watchers     watched groups and live queries for one viewer; each counts once towards --max-watchers
 missed       goals: all likes, a like within %v, an age within %v, %d%% of the gifts, no election,
              and the total on all screens in the end
 
@@ -27,12 +31,13 @@ const (
 	ageGoal          = 3 * time.Second
 	giftsGoalPercent = 99
 
-	roomFormat = "%-13v %7v %11v %6v %6v %7v %7v %10v %7v %9v %9v %5v  %v\n"
+	roomFormat = "%-20v %7v %11v %6v %6v %7v %7v %10v %7v %9v %11v %9v %4v %6v %8v  %v\n"
 )
 
 func printRoomHeading() {
 	fmt.Printf(roomLegend, likeGoal, ageGoal, giftsGoalPercent)
-	fmt.Printf(roomFormat, "", "viewers", "likes/s", "like", "age", "bytes/s", "resets", "reconnects", "gifts", "elections", "CPU", "MiB", "missed")
+	fmt.Printf(roomFormat, "", "viewers", "likes/s", "like", "age", "bytes/s", "resets", "reconnects", "gifts", "elections",
+		"CPU", "MiB", "KiB", "files", "watchers", "missed")
 }
 
 func (r *roomRound) print() {
@@ -46,13 +51,15 @@ func (r *roomRound) row() string {
 	perSecond := func(count int) int { return int(float64(count) / length.Seconds()) }
 	done, due := r.likes()
 	follower := (r.seen.nodes.cpu - r.leader.cpu) / 2
-	callers := r.seen.callers.cpu + r.audience.cpu + r.seen.proxies.cpu
+	callers := r.seen.callers.cpu + r.audience.cpu
 	return fmt.Sprintf(roomFormat, r.subject.name, viewers,
 		pair(perSecond(done), perSecond(due)), r.seen.P99.Milliseconds(), r.age().Milliseconds(),
 		perSecond(int(last.Bytes-first.Bytes))/viewers, last.Resets-first.Resets, last.Reconnects-first.Reconnects,
 		pair(r.seen.gifts.passed, r.seen.gifts.sent), r.seen.elections,
-		fmt.Sprintf("%d/%d/%d", 100*r.leader.cpu/length, 100*follower/length, 100*callers/length),
-		r.seen.nodes.memory>>20, cmp.Or(strings.Join(r.missedGoals(), ","), "-"))
+		fmt.Sprintf("%d/%d/%d/%d", 100*r.leader.cpu/length, 100*follower/length, 100*callers/length, 100*r.seen.proxies.cpu/length),
+		pair(int(r.seen.nodes.memory>>20), int(r.peakMemory>>20)), (r.peakMemory-r.emptyMemory)/1024/int64(viewers),
+		r.seen.nodes.files, fmt.Sprintf("%.2f", float64(r.watchers)/float64(viewers)),
+		cmp.Or(strings.Join(r.missedGoals(), ","), "-"))
 }
 
 func (r *roomRound) likes() (done, due int) {

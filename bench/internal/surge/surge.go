@@ -4,7 +4,8 @@
 // The capacity is measured in a closed loop, before and after each round. A round offers half of it, the
 // surge, and half again. Every round has new nodes and callers, because a collapse outlasts its cause.
 //
-// A room has the same nodes and crowd, at a fixed rate and without busy loops. Its viewers also subscribe.
+// A room has the same nodes and crowd, at a fixed rate and without busy loops. Its viewers are pages:
+// they subscribe, watch quietly, and then all begin to tap.
 package surge
 
 import (
