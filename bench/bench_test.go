@@ -61,7 +61,7 @@ func TestStreamsCountEvents(t *testing.T) {
 			"id: 2\ndata: {\"events\":[{\"value\":%d,\"timeMs\":1},%s{\"value\":%d}]}\n\n", sent, strings.Repeat(" ", 100_000), sent)
 	}))
 	defer server.Close()
-	s, err := openStreams(t.Context(), 3, func(int) string { return server.URL })
+	s, err := openWatchers(t.Context(), server.Listener.Addr().String(), 3, func(int) string { return "/" })
 	if err != nil {
 		t.Fatal(err)
 	}

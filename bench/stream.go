@@ -4,98 +4,102 @@ import (
 	"bufio"
 	"bytes"
 	"context"
-	"fmt"
 	"io"
-	"net/http"
-	"strconv"
+	"math/rand/v2"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"tally/bench/internal/rig"
-	"tally/internal/load"
 )
 
-// streams are event streams whose events contain the time at which the change was sent.
-type streams struct {
-	close    context.CancelFunc
-	received atomic.Int64 // events of all streams
-	delays   *load.Latencies
-}
-
 const (
-	openingMax = 64 // streams that are opened at the same time
-	// timeDigits is the length of a Unix time in nanoseconds, until the year 2286.
-	timeDigits = 19
 	// lineBytesMax is large enough for a line with a full batch of events, which can exceed 64 KiB.
 	lineBytesMax  = 1 << 20
 	awaitInterval = time.Millisecond
 	awaitTimeout  = 15 * time.Second
 )
 
-// openStreams returns when all streams are open. They receive every later change.
-func openStreams(ctx context.Context, count int, url func(stream int) string) (*streams, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	s := &streams{close: cancel, delays: load.NewLatencies()}
-	client := &http.Client{Transport: &http.Transport{}}
+// arrivingMax is how many viewers connect at the same time. In a busy proxy, each step of a handshake
+// waits for the messages to all others. With few at a time, an audience would need minutes to enter.
+const arrivingMax = 512
+
+// A receiver gets each message that has values. first is true once for each stream.
+type receiver func(viewer int, message []byte, first bool)
+
+// streams reads the subscriptions of many viewers, over any transport.
+type streams struct {
+	receive    receiver
+	bytes      atomic.Int64 // after the first message of each stream
+	reconnects atomic.Int64 // attempts
+	leave      context.CancelFunc
+	reading    sync.WaitGroup
+}
+
+// openStreams returns when all streams are open.
+func openStreams(ctx context.Context, viewers int, open door, receive receiver) (*streams, error) {
+	s := &streams{receive: receive}
+	ctx, s.leave = context.WithCancel(ctx)
 	var opening errgroup.Group
-	opening.SetLimit(openingMax)
-	for i := range count {
+	opening.SetLimit(arrivingMax)
+	for viewer := range viewers {
 		opening.Go(func() error {
-			request, err := http.NewRequestWithContext(ctx, http.MethodGet, url(i), nil)
-			if err != nil {
-				return err
+			stream, err := open(ctx, viewer, 0)
+			if err != nil { // in the rush, a handshake can miss the node's time limit
+				stream, err = open(ctx, viewer, 0)
 			}
-			request.Header.Set("Accept", "text/event-stream")
-			response, err := client.Do(request)
-			if err != nil {
-				return err
+			if err == nil {
+				s.reading.Go(func() { s.view(ctx, viewer, stream, open) })
 			}
-			if response.StatusCode != http.StatusOK {
-				_ = response.Body.Close()
-				return fmt.Errorf("status %d", response.StatusCode)
-			}
-			go s.read(response.Body)
-			return nil
+			return err
 		})
 	}
 	if err := opening.Wait(); err != nil {
-		cancel()
+		s.close()
 		return nil, err
 	}
 	return s, nil
 }
 
-// read records the delay of each event until the stream is closed. If a node ends the stream early,
-// await reports the missing events.
-func (s *streams) read(body io.ReadCloser) {
-	defer body.Close()
-	lines := bufio.NewScanner(body)
-	lines.Buffer(nil, lineBytesMax)
-	for lines.Scan() {
-		now := time.Now()
-		_, event, found := bytes.Cut(lines.Bytes(), []byte(`"value":`))
-		for ; found; _, event, found = bytes.Cut(event, []byte(`"value":`)) {
-			sent, err := strconv.ParseInt(string(event[:min(timeDigits, len(event))]), 10, 64)
-			if err != nil {
-				return // not a change of makeChanges
-			}
-			s.delays.Record(now.Sub(time.Unix(0, sent)))
-			s.received.Add(1)
+func (s *streams) close() {
+	s.leave()
+	s.reading.Wait()
+}
+
+// view reads streams until ctx ends. It reconnects after as long as a node tells browsers to wait.
+func (s *streams) view(ctx context.Context, viewer int, stream io.ReadCloser, open door) {
+	for attempt := 1; ; attempt++ {
+		if stream != nil {
+			s.read(viewer, stream)
+		}
+		if rig.Sleep(ctx, time.Second+rand.N(2*time.Second)) != nil {
+			return
+		}
+		s.reconnects.Add(1)
+		stream, _ = open(ctx, viewer, attempt) // nil after an error
+	}
+}
+
+// read passes on the messages of a stream, until it ends.
+func (s *streams) read(viewer int, stream io.ReadCloser) {
+	defer stream.Close()
+	lines := bufio.NewScanner(stream)
+	lines.Buffer(make([]byte, 1024), lineBytesMax)
+	for first := true; lines.Scan(); {
+		line := lines.Bytes()
+		if !first {
+			s.bytes.Add(int64(len(line) + 1))
+		}
+		if hasValues(line) {
+			s.receive(viewer, line, first)
+			first = false
 		}
 	}
 }
 
-// await waits until the streams have received at least this number of events.
-func (s *streams) await(ctx context.Context, events int) error {
-	for deadline := time.Now().Add(awaitTimeout); s.received.Load() < int64(events); {
-		if time.Now().After(deadline) {
-			return fmt.Errorf("the streams have received %d events instead of %d", s.received.Load(), events)
-		}
-		if err := rig.Sleep(ctx, awaitInterval); err != nil {
-			return err
-		}
-	}
-	return nil
+// hasValues reports whether a line is a message of a stream, a socket or a long poll.
+func hasValues(line []byte) bool {
+	return bytes.HasPrefix(line, []byte(`data: {"`)) || bytes.HasPrefix(line, []byte(socketData)) || bytes.HasPrefix(line, []byte(pollData))
 }

@@ -61,8 +61,8 @@ func (b *bench) idle(ctx context.Context, watched *system, node *launch.Node) er
 	if err != nil {
 		return err
 	}
-	s, err := openStreams(ctx, idleStreams, func(stream int) string {
-		return fmt.Sprintf("%s/v1/groups/idle:%d/watch", node.URL(), stream)
+	s, err := openWatchers(ctx, node.HTTPAddr, idleStreams, func(stream int) string {
+		return fmt.Sprintf("/v1/groups/idle:%d/watch", stream)
 	})
 	if err != nil {
 		return err
@@ -82,12 +82,12 @@ func (b *bench) idle(ctx context.Context, watched *system, node *launch.Node) er
 // delays measures event delivery latency. It opens streams that watch groupsEach groups each, and
 // makes changes at a fixed rate.
 func (b *bench) delays(ctx context.Context, node *launch.Node, streams, groupsEach, groups int, rate float64) error {
-	s, err := openStreams(ctx, streams, func(stream int) string {
+	s, err := openWatchers(ctx, node.HTTPAddr, streams, func(stream int) string {
 		var query []string
 		for i := range groupsEach {
 			query = append(query, "group="+group((stream*groupsEach+i)%groups))
 		}
-		return node.URL() + "/v1/watch?" + strings.Join(query, "&")
+		return "/v1/watch?" + strings.Join(query, "&")
 	})
 	if err != nil {
 		return err
@@ -141,8 +141,8 @@ func (b *bench) replay(ctx context.Context, tally *system, node *launch.Node) er
 	var perSecond []float64
 	for range b.rounds {
 		begin := time.Now()
-		s, err := openStreams(ctx, 1, func(int) string {
-			return fmt.Sprintf("%s/v1/groups/%s/watch?after=%d", node.URL(), group(0), position.Revision)
+		s, err := openWatchers(ctx, node.HTTPAddr, 1, func(int) string {
+			return fmt.Sprintf("/v1/groups/%s/watch?after=%d", group(0), position.Revision)
 		})
 		if err != nil {
 			return err
