@@ -32,7 +32,7 @@ func (b *bench) abuse(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	during := func(attack func(context.Context, *system, *sync.WaitGroup)) func(context.Context) (load.Report, error) {
+	during := func(attack func(context.Context, *target, *sync.WaitGroup)) func(context.Context) (load.Report, error) {
 		return func(ctx context.Context) (load.Report, error) {
 			attacking, stop := context.WithCancel(ctx)
 			var attackers sync.WaitGroup
@@ -43,7 +43,7 @@ func (b *bench) abuse(ctx context.Context) error {
 		}
 	}
 	return b.compare(ctx, "500 changes of others per second", []turns.Contender{
-		{Name: "no attack", Turn: during(func(context.Context, *system, *sync.WaitGroup) {})},
+		{Name: "no attack", Turn: during(func(context.Context, *target, *sync.WaitGroup) {})},
 		{Name: "one user", Turn: during(attackAsUser)},
 		{Name: "10,000 connections", Turn: during(attackAsStranger)},
 	})
@@ -51,13 +51,13 @@ func (b *bench) abuse(ctx context.Context) error {
 
 // attackAsUser adds counters with long keys, repeats these changes, opens watches, and begins large
 // requests, several times as often as the limits allow.
-func attackAsUser(ctx context.Context, s *system, attackers *sync.WaitGroup) {
+func attackAsUser(ctx context.Context, s *target, attackers *sync.WaitGroup) {
 	var watched []string
 	for i := range groups {
 		watched = append(watched, fmt.Sprintf(`{"group":%q}`, group(i)))
 	}
 	watch := `{"groups":[` + strings.Join(watched, ",") + `]}`
-	for _, n := range s.nodes {
+	for _, n := range s.Nodes {
 		for _, act := range []func(){
 			func() {
 				id := fmt.Sprint(n.ID, time.Now().UnixNano())
@@ -107,10 +107,10 @@ func largeBatch(prefix string) string {
 }
 
 // attackAsStranger opens connections to one node, with requests that do not end.
-func attackAsStranger(ctx context.Context, s *system, attackers *sync.WaitGroup) {
+func attackAsStranger(ctx context.Context, s *target, attackers *sync.WaitGroup) {
 	attackers.Go(func() {
 		for i := 0; i < brokenConnections && ctx.Err() == nil; i++ {
-			hold(ctx, s.nodes[0].HTTPAddr, []string{"", "\x16\x03\x01", "GET /livez HTTP/1.1\r\nX: ", unfinished}[i%4])
+			hold(ctx, s.Nodes[0].HTTPAddr, []string{"", "\x16\x03\x01", "GET /livez HTTP/1.1\r\nX: ", unfinished}[i%4])
 		}
 	})
 }

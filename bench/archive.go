@@ -53,7 +53,7 @@ func (b *bench) archiveWrites(ctx context.Context) (perSecond float64, err error
 		if err != nil {
 			return 0, err
 		}
-		contenders = append(contenders, turns.Contender{Name: s.name, Turn: func(ctx context.Context) (load.Report, error) {
+		contenders = append(contenders, turns.Contender{Name: s.Name, Turn: func(ctx context.Context) (load.Report, error) {
 			report, err := b.turn(ctx, w, s)
 			if variant.fault == "" {
 				rates = append(rates, report.PerSecond)
@@ -68,7 +68,7 @@ func (b *bench) archiveWrites(ctx context.Context) (perSecond float64, err error
 }
 
 // tallyWithBucket starts three nodes. They write to the bucket, unless its fault is "".
-func (b *bench) tallyWithBucket(ctx context.Context, name string, bucket *s3test.Bucket, fault s3test.Fault) (*system, error) {
+func (b *bench) tallyWithBucket(ctx context.Context, name string, bucket *s3test.Bucket, fault s3test.Fault) (*target, error) {
 	if fault == "" {
 		return b.tally(ctx, name, b.program)
 	}
@@ -89,7 +89,7 @@ func (b *bench) tallyWithBucket(ctx context.Context, name string, bucket *s3test
 		return nil, err
 	}
 	defer bucket.Inject(fault)
-	return s, awaitBase(ctx, s.nodes[leader])
+	return s, awaitBase(ctx, s.Nodes[leader])
 }
 
 // awaitBase waits until a leader has begun its series.

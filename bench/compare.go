@@ -50,7 +50,7 @@ func withLeaderCPU(costs *turns.Costs, leader *launch.Node, turn func() (load.Re
 }
 
 // profileLeader gives c one more turn and profiles the leader of s meanwhile, if profiles are wanted.
-func (b *bench) profileLeader(ctx context.Context, name string, s *system, c turns.Contender) error {
+func (b *bench) profileLeader(ctx context.Context, name string, s *target, c turns.Contender) error {
 	if b.Profiles == "" {
 		return nil
 	}
@@ -58,7 +58,7 @@ func (b *bench) profileLeader(ctx context.Context, name string, s *system, c tur
 	if err != nil {
 		return err
 	}
-	return b.Profile(ctx, name, s.nodes[leader], func() error {
+	return b.Profile(ctx, name, s.Nodes[leader], func() error {
 		_, err := c.Turn(ctx)
 		return err
 	})

@@ -99,7 +99,7 @@ func (b *bench) redisServer(ctx context.Context, _ board) (server, error) {
 	if err != nil {
 		return server{}, err
 	}
-	n := redis.nodes[0]
+	n := redis.Nodes[0]
 	return server{
 		node: n, start: redis.restart,
 		settle:  func(context.Context) error { return nil }, // it syncs each change, and loads them all

@@ -11,12 +11,12 @@ import (
 )
 
 // etcd starts three members of etcd with default settings.
-func (b *bench) etcd(ctx context.Context) (*system, error) {
+func (b *bench) etcd(ctx context.Context) (*target, error) {
 	nodes, err := b.StartEtcd(ctx, "etcd")
 	if err != nil {
 		return nil, err
 	}
-	s := &system{name: "etcd", nodes: nodes, reference: true, requests: map[string]request{"increase": overGRPC()}}
+	s := &target{System: rig.System{Name: "etcd", Nodes: nodes, Reference: true}, requests: map[string]request{"increase": overGRPC()}}
 	s.leader = func(ctx context.Context) (int, error) { return rig.EtcdLeader(ctx, nodes) }
 	return s, s.await(ctx, nodes...)
 }

@@ -25,7 +25,7 @@ func (b *bench) failover(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	systems := []*system{tally}
+	systems := []*target{tally}
 	if installed("etcd", "etcd-server") {
 		etcd, err := b.etcd(ctx)
 		if err != nil {
@@ -38,34 +38,34 @@ func (b *bench) failover(ctx context.Context) error {
 		for i, s := range systems {
 			pause, err := s.killLeader(ctx)
 			if err != nil {
-				return fmt.Errorf("%s: %w", s.name, err)
+				return fmt.Errorf("%s: %w", s.Name, err)
 			}
 			pauses[i] = append(pauses[i], pause.Seconds())
 		}
 	}
 	fmt.Printf("\npause of all changes after the leader was killed, %d times\n", b.rounds)
 	for i, s := range systems {
-		fmt.Printf("  %s: median %.2f s, longest %.2f s\n", s.name, turns.Median(pauses[i]), slices.Max(pauses[i]))
+		fmt.Printf("  %s: median %.2f s, longest %.2f s\n", s.Name, turns.Median(pauses[i]), slices.Max(pauses[i]))
 	}
 	return nil
 }
 
 // killLeader kills the leader while clients send changes to all nodes, and starts it again. It
 // returns the longest time in which no change of any client succeeded.
-func (s *system) killLeader(ctx context.Context) (pause time.Duration, err error) {
+func (s *target) killLeader(ctx context.Context) (pause time.Duration, err error) {
 	leader, err := s.leader(ctx)
 	if err != nil {
 		return 0, err
 	}
 	var addrs []string
-	for _, n := range s.nodes {
+	for _, n := range s.Nodes {
 		addrs = append(addrs, n.HTTPAddr)
 	}
 	change := s.requests["increase"](failoverConnections, addrs...)
 	var mu sync.Mutex
 	last := time.Now()
 	killed := make(chan error, 1)
-	time.AfterFunc(killAfter, func() { killed <- s.nodes[leader].Kill() })
+	time.AfterFunc(killAfter, func() { killed <- s.Nodes[leader].Kill() })
 	_, err = load.Run(ctx, load.Config{
 		Workers: failoverConnections * len(addrs), Duration: failoverTime,
 		Call: func(ctx context.Context, number int) error {
@@ -83,8 +83,8 @@ func (s *system) killLeader(ctx context.Context) (pause time.Duration, err error
 		return 0, err
 	}
 	pause = max(pause, time.Since(last)) // covers an outage that lasts until the end
-	if err := s.nodes[leader].Start(); err != nil {
+	if err := s.Nodes[leader].Start(); err != nil {
 		return 0, err
 	}
-	return pause, s.await(ctx, s.nodes[leader])
+	return pause, s.await(ctx, s.Nodes[leader])
 }

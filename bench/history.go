@@ -64,8 +64,8 @@ func (b *bench) historyWrites(ctx context.Context) error {
 	}
 	for _, w := range chosen {
 		var contenders []turns.Contender
-		for _, s := range []*system{off, on} {
-			contenders = append(contenders, turns.Contender{Name: s.name, Turn: func(ctx context.Context) (load.Report, error) { return b.turn(ctx, w, s) }})
+		for _, s := range []*target{off, on} {
+			contenders = append(contenders, turns.Contender{Name: s.Name, Turn: func(ctx context.Context) (load.Report, error) { return b.turn(ctx, w, s) }})
 		}
 		if err := b.compare(ctx, w.name+": "+w.what, contenders); err != nil {
 			return err

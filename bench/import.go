@@ -67,7 +67,7 @@ func (b *bench) importAndExport(ctx context.Context, program string, w importWor
 		return err
 	}
 	var urls []string
-	for _, n := range s.nodes {
+	for _, n := range s.Nodes {
 		urls = append(urls, n.URL())
 		defer func() { err = errors.Join(err, n.Kill()) }()
 	}
@@ -76,12 +76,12 @@ func (b *bench) importAndExport(ctx context.Context, program string, w importWor
 	fmt.Fprintln(table, "  command\tseconds\tCPU seconds: command\tall nodes")
 	for _, step := range [][]string{{"import", "import", in}, {"import again", "import", in}, {"export", "export", "--contributions", out}} {
 		command := exec.CommandContext(ctx, program, append(step[1:], "--endpoints", strings.Join(urls, ","))...)
-		begin, before := time.Now(), proc.CPUTime(rig.PIDs(s.nodes)...)
+		begin, before := time.Now(), proc.CPUTime(rig.PIDs(s.Nodes)...)
 		if output, err := command.CombinedOutput(); err != nil {
 			return fmt.Errorf("%s: %w\n%s", step[0], err, output)
 		}
 		fmt.Fprintf(table, "  %s\t%.1f\t%.1f\t%.1f\n", step[0], time.Since(begin).Seconds(),
-			(command.ProcessState.UserTime() + command.ProcessState.SystemTime()).Seconds(), (proc.CPUTime(rig.PIDs(s.nodes)...) - before).Seconds())
+			(command.ProcessState.UserTime() + command.ProcessState.SystemTime()).Seconds(), (proc.CPUTime(rig.PIDs(s.Nodes)...) - before).Seconds())
 	}
 	exported, err := os.ReadFile(out)
 	if likes := bytes.Count(exported, []byte(",likes,")) - bytes.Count(exported, []byte(",likes,,")); err == nil && likes != b.size {

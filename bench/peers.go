@@ -50,11 +50,11 @@ func (b *bench) peers(ctx context.Context) error {
 	for _, w := range chosen {
 		var contenders []turns.Contender
 		for _, s := range systems {
-			if s.requests[w.request] == nil || w.follower && len(s.nodes) == 1 {
+			if s.requests[w.request] == nil || w.follower && len(s.Nodes) == 1 {
 				continue
 			}
 			contenders = append(contenders, turns.Contender{
-				Name: s.name, Reference: s.reference,
+				Name: s.Name, Reference: s.Reference,
 				Turn: func(ctx context.Context) (load.Report, error) { return b.turn(ctx, w, s) },
 			})
 		}
@@ -69,7 +69,7 @@ func (b *bench) peers(ctx context.Context) error {
 }
 
 // startPeers starts all systems that are wanted and installed.
-func (b *bench) startPeers(ctx context.Context) ([]*system, error) {
+func (b *bench) startPeers(ctx context.Context) ([]*target, error) {
 	systems, err := b.tallies(ctx)
 	if err != nil {
 		return nil, err
@@ -100,7 +100,7 @@ func installed(program, debianPackage string) bool {
 }
 
 // turn measures workload w once on system s.
-func (b *bench) turn(ctx context.Context, w work, s *system) (load.Report, error) {
+func (b *bench) turn(ctx context.Context, w work, s *target) (load.Report, error) {
 	ctx, cancel := context.WithCancel(ctx) // closes the connections
 	defer cancel()
 	node, err := s.leader(ctx)
@@ -108,9 +108,9 @@ func (b *bench) turn(ctx context.Context, w work, s *system) (load.Report, error
 		return load.Report{}, err
 	}
 	if w.follower {
-		node = (node + 1) % len(s.nodes)
+		node = (node + 1) % len(s.Nodes)
 	}
-	report, err := b.load(ctx, w.connections, w.rate, s.requests[w.request](w.connections, s.nodes[node].HTTPAddr))
+	report, err := b.load(ctx, w.connections, w.rate, s.requests[w.request](w.connections, s.Nodes[node].HTTPAddr))
 	report.PerSecond *= float64(max(w.changes, 1))
 	return report, err
 }

@@ -110,7 +110,7 @@ func (b *bench) store(ctx context.Context, entries board) (s stored, err error) 
 	if err != nil {
 		return s, err
 	}
-	s.redis = redis.nodes[0]
+	s.redis = redis.Nodes[0]
 	return s, s.addMembers(ctx, s.redis)
 }
 

@@ -9,13 +9,14 @@ import (
 	"strconv"
 	"strings"
 
+	"tally/bench/internal/rig"
 	"tally/internal/launch"
 )
 
 func (b *bench) hasRedis() bool { return b.wants("redis") && installed("redis-server", "redis-server") }
 
 // redis starts one Redis that syncs each change. It replicates nothing.
-func (b *bench) redis(ctx context.Context) (*system, error) {
+func (b *bench) redis(ctx context.Context) (*target, error) {
 	nodes, err := b.NewNodes(1)
 	if err != nil {
 		return nil, err
@@ -31,8 +32,8 @@ func (b *bench) redis(ctx context.Context) (*system, error) {
 	); err != nil {
 		return nil, err
 	}
-	s := &system{
-		name: "redis, one node", nodes: nodes,
+	s := &target{
+		System: rig.System{Name: "redis, one node", Nodes: nodes},
 		leader: func(context.Context) (int, error) { return 0, nil },
 		requests: map[string]request{"increase": func(connections int, addrs ...string) sender {
 			return over(addrs, connections, func(number int) []byte {

@@ -46,7 +46,7 @@ func (b *bench) redisClients(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var redis *system
+	var redis *target
 	if b.wants("redis") {
 		if redis, err = b.redis(ctx); err != nil {
 			return err
@@ -57,7 +57,7 @@ func (b *bench) redisClients(ctx context.Context) error {
 		var contenders []turns.Contender
 		for _, s := range systems {
 			cpu := &turns.Costs{}
-			contenders = append(contenders, turns.Contender{Name: s.name, Reference: s.reference || s == redis, Costs: cpu, Turn: w.turns(s, b.duration, cpu)})
+			contenders = append(contenders, turns.Contender{Name: s.Name, Reference: s.Reference || s == redis, Costs: cpu, Turn: w.turns(s, b.duration, cpu)})
 		}
 		title := fmt.Sprintf("%s: %s over %d connections, %d in each pipeline", w, w.command[0], w.connections, w.pipeline)
 		if err := b.compare(ctx, title, contenders); err != nil {
@@ -73,21 +73,21 @@ func (b *bench) redisClients(ctx context.Context) error {
 // turns returns a function that sends the load to the leader of s for about duration.
 // redis-benchmark takes a number of requests, which follows from the rate of the previous turn, or
 // of a short trial.
-func (w redisWork) turns(s *system, duration time.Duration, cpu *turns.Costs) func(context.Context) (load.Report, error) {
+func (w redisWork) turns(s *target, duration time.Duration, cpu *turns.Costs) func(context.Context) (load.Report, error) {
 	var last load.Report
 	return func(ctx context.Context) (load.Report, error) {
 		leader, err := s.leader(ctx)
 		if err != nil {
 			return load.Report{}, err
 		}
-		addr, inFlight := s.nodes[leader].RedisAddr, w.connections*w.pipeline
+		addr, inFlight := s.Nodes[leader].RedisAddr, w.connections*w.pipeline
 		if last.PerSecond == 0 {
 			if last, err = w.run(ctx, addr, 50*inFlight); err != nil {
 				return last, err
 			}
 		}
 		requests := max(1, int(last.PerSecond*duration.Seconds())/inFlight) * inFlight
-		last, err = withLeaderCPU(cpu, s.nodes[leader], func() (load.Report, int, error) {
+		last, err = withLeaderCPU(cpu, s.Nodes[leader], func() (load.Report, int, error) {
 			report, err := w.run(ctx, addr, requests)
 			return report, requests, err
 		})

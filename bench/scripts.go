@@ -74,13 +74,13 @@ func (b *bench) scripts(ctx context.Context) error {
 }
 
 // limiter returns the contender that sends a command for the keys of w.
-func (b *bench) limiter(w scriptWork, s *system, name string, command func(key string) []byte) turns.Contender {
+func (b *bench) limiter(w scriptWork, s *target, name string, command func(key string) []byte) turns.Contender {
 	requests := make([][]byte, w.keys)
 	for i := range requests {
 		requests[i] = command(group(i))
 	}
 	cpu := &turns.Costs{}
-	return turns.Contender{Name: s.name + ", " + name, Costs: cpu, Turn: func(ctx context.Context) (load.Report, error) {
+	return turns.Contender{Name: s.Name + ", " + name, Costs: cpu, Turn: func(ctx context.Context) (load.Report, error) {
 		ctx, cancel := context.WithCancel(ctx) // closes the connections
 		defer cancel()
 		leader, err := s.leader(ctx)
@@ -89,17 +89,17 @@ func (b *bench) limiter(w scriptWork, s *system, name string, command func(key s
 		}
 		addrs := make([]string, scriptConnections)
 		for i := range addrs {
-			if addrs[i] = s.nodes[leader].RedisAddr; w.allNodes {
-				addrs[i] = s.nodes[i%len(s.nodes)].RedisAddr
+			if addrs[i] = s.Nodes[leader].RedisAddr; w.allNodes {
+				addrs[i] = s.Nodes[i%len(s.Nodes)].RedisAddr
 			}
 		}
-		for _, n := range s.nodes { // as each instance of a program does when it starts
+		for _, n := range s.Nodes { // as each instance of a program does when it starts
 			c := connection{addr: n.RedisAddr}
 			if err := c.send(ctx, redisCommand("SCRIPT", "LOAD", fixedWindow), readRedis); err != nil {
 				return load.Report{}, err
 			}
 		}
-		return withLeaderCPU(cpu, s.nodes[leader], func() (load.Report, int, error) {
+		return withLeaderCPU(cpu, s.Nodes[leader], func() (load.Report, int, error) {
 			var sent atomic.Int64
 			report, err := b.load(ctx, scriptConnections, 0, over(addrs, 1, func(number int) []byte {
 				sent.Add(1)

@@ -40,7 +40,7 @@ func (b *bench) variants(ctx context.Context) ([]variant, error) {
 }
 
 // tallies starts a cluster of each variant.
-func (b *bench) tallies(ctx context.Context) (systems []*system, err error) {
+func (b *bench) tallies(ctx context.Context) (systems []*target, err error) {
 	variants, err := b.variants(ctx)
 	if err != nil {
 		return nil, err
@@ -50,21 +50,21 @@ func (b *bench) tallies(ctx context.Context) (systems []*system, err error) {
 		if err != nil {
 			return nil, err
 		}
-		s.reference = v.program != b.program
+		s.Reference = v.program != b.program
 		systems = append(systems, s)
 	}
 	return systems, nil
 }
 
 // tally starts three nodes of Tally.
-func (b *bench) tally(ctx context.Context, name, program string, flags ...string) (*system, error) {
+func (b *bench) tally(ctx context.Context, name, program string, flags ...string) (*target, error) {
 	command := append([]string{program, "--log-level", "warn"}, flags...)
 	cluster, err := b.StartTally(ctx, rig.TallyConfig{Command: command, Redis: b.redisPort})
 	if err != nil {
 		return nil, err
 	}
-	s := &system{name: name, nodes: cluster.Nodes, leader: cluster.Leader, requests: tallyRequests()}
-	return s, s.await(ctx, s.nodes...)
+	s := &target{System: rig.System{Name: name, Nodes: cluster.Nodes}, leader: cluster.Leader, requests: tallyRequests()}
+	return s, s.await(ctx, s.Nodes...)
 }
 
 // single returns a node that is a cluster of its own, and was not started yet.
@@ -87,9 +87,9 @@ func tallyRequests() map[string]request {
 	}
 }
 
-func (s *system) client() (*client.Client, error) {
+func (s *target) client() (*client.Client, error) {
 	var urls []string
-	for _, n := range s.nodes {
+	for _, n := range s.Nodes {
 		urls = append(urls, n.URL())
 	}
 	return client.New(urls)

@@ -53,7 +53,7 @@ func (b *bench) plainVenue(ctx context.Context) (*venue, error) {
 	if err != nil {
 		return nil, err
 	}
-	nodes := slices.Concat(tally.nodes[leader+1:], tally.nodes[:leader+1]) // the leader is last
+	nodes := slices.Concat(tally.Nodes[leader+1:], tally.Nodes[:leader+1]) // the leader is last
 	request := streamRequest("POST", "/v1/query", plainQuery)
 	return &venue{
 		nodes: nodes, measured: nodes[0],

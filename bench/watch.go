@@ -32,7 +32,7 @@ func (b *bench) watch(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	node := tally.nodes[leader]
+	node := tally.Nodes[leader]
 	// Measure idle streams first, because memory left over from earlier streams would distort the
 	// result.
 	if err := b.idle(ctx, tally, node); err != nil {
@@ -48,7 +48,7 @@ func (b *bench) watch(ctx context.Context) error {
 }
 
 // idle compares a cluster that has many idle streams with one that has none.
-func (b *bench) idle(ctx context.Context, watched *system, node *launch.Node) error {
+func (b *bench) idle(ctx context.Context, watched *target, node *launch.Node) error {
 	plain, err := b.tally(ctx, "tally", b.program)
 	if err != nil {
 		return err
@@ -124,7 +124,7 @@ func makeChanges(ctx context.Context, node *launch.Node, groups int, config load
 }
 
 // replay measures how fast a client receives the events since its last position.
-func (b *bench) replay(ctx context.Context, tally *system, node *launch.Node) error {
+func (b *bench) replay(ctx context.Context, tally *target, node *launch.Node) error {
 	c, err := tally.client()
 	if err != nil {
 		return err

@@ -13,16 +13,16 @@ import (
 )
 
 // startEtcd starts etcd with default settings. Its change is a put, which is less than an increase.
-func startEtcd(ctx context.Context, s *system) (err error) {
-	if s.nodes, err = s.rig.StartEtcd(ctx, s.program); err != nil {
+func startEtcd(ctx context.Context, s *subject) (err error) {
+	if s.Nodes, err = s.rig.StartEtcd(ctx, s.program); err != nil {
 		return err
 	}
-	leader, err := rig.EtcdLeader(ctx, s.nodes)
+	leader, err := rig.EtcdLeader(ctx, s.Nodes)
 	if err != nil {
 		return err
 	}
 	// The default logger would print each call that fails.
-	c, err := etcd.New(etcd.Config{Endpoints: []string{s.nodes[leader].URL()}, Logger: zap.NewNop()})
+	c, err := etcd.New(etcd.Config{Endpoints: []string{s.Nodes[leader].URL()}, Logger: zap.NewNop()})
 	if err != nil {
 		return err
 	}

@@ -15,17 +15,17 @@ const catchUpMax = 2 * time.Minute
 
 // large compares a cluster that has many groups with one that has few, under lasting load.
 func (b *bench) large(ctx context.Context) (err error) {
-	big := &system{name: fmt.Sprint(b.groups, " groups"), groups: b.groups}
-	small := &system{name: fmt.Sprint(smallGroups, " groups"), groups: smallGroups, reference: true}
-	systems := []*system{big, small}
+	big := &subject{System: rig.System{Name: fmt.Sprint(b.groups, " groups")}, groups: b.groups}
+	small := &subject{System: rig.System{Name: fmt.Sprint(smallGroups, " groups"), Reference: true}, groups: smallGroups}
+	systems := []*subject{big, small}
 	if b.old != "" {
-		systems = append(systems, &system{name: big.name + ", " + b.old, groups: b.groups, commit: b.old})
+		systems = append(systems, &subject{System: rig.System{Name: big.Name + ", " + b.old}, groups: b.groups, commit: b.old})
 	}
 	defer func() { err = errors.Join(err, stopAll(systems)) }()
 	for _, s := range systems {
 		s.start, s.rests = startTally, true
 		if err := s.open(ctx, &b.Rig); err != nil {
-			return fmt.Errorf("%s: %w", s.name, err)
+			return fmt.Errorf("%s: %w", s.Name, err)
 		}
 		if err := s.rest(); err != nil {
 			return err
@@ -41,27 +41,27 @@ func (b *bench) large(ctx context.Context) (err error) {
 			continue
 		}
 		if err := b.catchUp(ctx, w, s); err != nil {
-			return fmt.Errorf("%s: %w", s.name, err)
+			return fmt.Errorf("%s: %w", s.Name, err)
 		}
 	}
 	return nil
 }
 
 // rest stops the processes of the nodes. Otherwise another cluster would pay for their snapshots.
-func (s *system) rest() error { return s.signalResting(syscall.SIGSTOP) }
+func (s *subject) rest() error { return s.signalResting(syscall.SIGSTOP) }
 
 // resume undoes rest, and waits until all nodes serve reads.
-func (s *system) resume(ctx context.Context) error {
+func (s *subject) resume(ctx context.Context) error {
 	if err := s.signalResting(syscall.SIGCONT); err != nil || !s.rests {
 		return err
 	}
 	time.Sleep(time.Second) // all timers have expired, so an election can follow
-	return s.tally.Await(ctx, s.nodes...)
+	return s.tally.Await(ctx, s.Nodes...)
 }
 
-func (s *system) signalResting(signal syscall.Signal) (err error) {
+func (s *subject) signalResting(signal syscall.Signal) (err error) {
 	if s.rests {
-		for _, n := range s.nodes {
+		for _, n := range s.Nodes {
 			err = errors.Join(err, n.Process.Signal(signal))
 		}
 	}
@@ -69,7 +69,7 @@ func (s *system) signalResting(signal syscall.Signal) (err error) {
 }
 
 // catchUp kills a follower under load, starts it again later, and prints when it serves reads.
-func (b *bench) catchUp(ctx context.Context, w work, s *system) (err error) {
+func (b *bench) catchUp(ctx context.Context, w work, s *subject) (err error) {
 	if err := s.resume(ctx); err != nil {
 		return err
 	}
@@ -82,7 +82,7 @@ func (b *bench) catchUp(ctx context.Context, w work, s *system) (err error) {
 	if err != nil {
 		return err
 	}
-	follower := s.nodes[(leader+1)%len(s.nodes)]
+	follower := s.Nodes[(leader+1)%len(s.Nodes)]
 	if err := follower.Kill(); err != nil {
 		return err
 	}
@@ -97,7 +97,7 @@ func (b *bench) catchUp(ctx context.Context, w work, s *system) (err error) {
 		err := s.tally.Read(attempt, follower)
 		cancel()
 		if err == nil {
-			fmt.Printf("  %s: %.1f s\n", s.name, time.Since(started).Seconds())
+			fmt.Printf("  %s: %.1f s\n", s.Name, time.Since(started).Seconds())
 			return nil
 		}
 		if _, exited := follower.Process.Exit(); exited {
@@ -107,6 +107,6 @@ func (b *bench) catchUp(ctx context.Context, w work, s *system) (err error) {
 			return err
 		}
 	}
-	fmt.Printf("  %s: more than %v\n", s.name, catchUpMax)
+	fmt.Printf("  %s: more than %v\n", s.Name, catchUpMax)
 	return nil
 }

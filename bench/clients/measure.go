@@ -102,25 +102,25 @@ func (b *bench) clients(ctx context.Context) error {
 }
 
 // contenders returns the systems of a setup that are wanted.
-func (b *bench) contenders(s setup) []*system {
-	systems := []*system{{name: "tally", start: startTally, reference: true}}
+func (b *bench) contenders(s setup) []*subject {
+	systems := []*subject{{System: rig.System{Name: "tally", Reference: true}, start: startTally}}
 	if s.secure {
-		return slices.Insert(systems, 0, &system{name: "tally, TLS", start: startSecureTally})
+		return slices.Insert(systems, 0, &subject{System: rig.System{Name: "tally, TLS"}, start: startSecureTally})
 	}
 	if b.old != "" {
-		systems = append(systems, &system{name: "tally, " + b.old, commit: b.old, start: startTally, reference: true})
+		systems = append(systems, &subject{System: rig.System{Name: "tally, " + b.old, Reference: true}, commit: b.old, start: startTally})
 	}
 	if !s.onlyTally && b.RoundTrip == 0 && b.ClientRoundTrip == 0 {
 		systems = append(systems, rivals()...)
 	}
-	return slices.DeleteFunc(systems, func(one *system) bool { return slices.Contains(b.without, one.name) })
+	return slices.DeleteFunc(systems, func(one *subject) bool { return slices.Contains(b.without, one.Name) })
 }
 
 // measure starts the systems of a setup, and prints a table for each of its works.
 func (b *bench) measure(ctx context.Context, s setup) (err error) {
 	b.SyncDelay += s.syncDelay
 	defer func() { b.SyncDelay -= s.syncDelay }()
-	var systems []*system
+	var systems []*subject
 	defer func() { err = errors.Join(err, stopAll(systems)) }()
 	for _, one := range b.contenders(s) {
 		if !one.installed(ctx) {
@@ -129,11 +129,11 @@ func (b *bench) measure(ctx context.Context, s setup) (err error) {
 		systems = append(systems, one)
 		one.groups = smallGroups
 		if err := one.open(ctx, &b.Rig); err != nil {
-			return fmt.Errorf("%s: %w", one.name, err)
+			return fmt.Errorf("%s: %w", one.Name, err)
 		}
 	}
 	for _, w := range s.works {
-		able := slices.DeleteFunc(slices.Clone(systems), func(one *system) bool { return w.reads && one.read == nil && one.caller == nil })
+		able := slices.DeleteFunc(slices.Clone(systems), func(one *subject) bool { return w.reads && one.read == nil && one.caller == nil })
 		if err := checkTotals(ctx, able, func() error { return b.compare(ctx, w, s.title, able) }); err != nil {
 			return err
 		}
@@ -142,7 +142,7 @@ func (b *bench) measure(ctx context.Context, s setup) (err error) {
 }
 
 // compare measures the systems in turns. If profiles are wanted, the first gets one more turn.
-func (b *bench) compare(ctx context.Context, w work, title string, systems []*system) error {
+func (b *bench) compare(ctx context.Context, w work, title string, systems []*subject) error {
 	rows := b.entrants(w, systems)
 	// Ratios and profiles are of Tally's default mode, if the table has it.
 	featured := entrant{systems[0], batched}
@@ -151,7 +151,7 @@ func (b *bench) compare(ctx context.Context, w work, title string, systems []*sy
 	}
 	var contenders []turns.Contender
 	for _, e := range rows {
-		c := turns.Contender{Name: e.label(), Reference: e.reference && e.mode == featured.mode, Costs: new(turns.Costs)}
+		c := turns.Contender{Name: e.label(), Reference: e.Reference && e.mode == featured.mode, Costs: new(turns.Costs)}
 		c.Turn = func(ctx context.Context) (load.Report, error) {
 			if err := e.resume(ctx); err != nil {
 				return load.Report{}, err
@@ -219,7 +219,7 @@ func (e entrant) startClient(ctx context.Context, w work, duration time.Duration
 // the largest node at the end.
 func (b *bench) turn(ctx context.Context, w work, e entrant, costs *turns.Costs) (load.Report, error) {
 	var processes [][]int // of each node
-	for _, pid := range rig.PIDs(e.nodes) {
+	for _, pid := range rig.PIDs(e.Nodes) {
 		processes = append(processes, proc.WithChildren(pid))
 	}
 	c, err := e.startClient(ctx, w, b.duration)
@@ -263,7 +263,7 @@ func (b *bench) profile(ctx context.Context, w work, e entrant) error {
 	}
 	w.profile = b.ProfilePath(w.name + "-client")
 	fmt.Printf("  profile: go tool pprof -top %s\n", w.profile)
-	err := b.ProfileAll(ctx, w.name, e.nodes, func() error {
+	err := b.ProfileAll(ctx, w.name, e.Nodes, func() error {
 		_, err := b.turn(ctx, w, e, new(turns.Costs))
 		return err
 	})

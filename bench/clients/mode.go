@@ -21,23 +21,23 @@ coalesced  increments of one counter are also added up; Tally's client has WithC
 Only Tally's changes have idempotency keys, so only they are safe to retry.
 `
 
-func (s *system) defaultMode() mode {
+func (s *subject) defaultMode() mode {
 	if s.tally != nil {
 		return batched
 	}
 	return unbatched
 }
 
-func (s *system) supports(m mode) bool { return s.tally != nil || m == unbatched || m == s.batchMode }
+func (s *subject) supports(m mode) bool { return s.tally != nil || m == unbatched || m == s.batchMode }
 
 // entrant is a row of a table.
 type entrant struct {
-	*system
+	*subject
 	mode mode
 }
 
 func (e entrant) label() string {
-	label := e.name + ", " + string(e.mode)
+	label := e.Name + ", " + string(e.mode)
 	if e.mode == e.defaultMode() {
 		label += " (default)"
 	}
@@ -45,7 +45,7 @@ func (e entrant) label() string {
 }
 
 // entrants returns the rows of a work's table.
-func (b *bench) entrants(w work, systems []*system) (rows []entrant) {
+func (b *bench) entrants(w work, systems []*subject) (rows []entrant) {
 	if w.modes == nil {
 		for _, s := range systems {
 			rows = append(rows, entrant{s, s.defaultMode()})

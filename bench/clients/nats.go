@@ -26,16 +26,16 @@ cluster {name: bench, listen: %s, routes: [%s]}
 
 // startNATS starts a stream of counters with three replicas. A change has no ID against repeats.
 // Reads are left out, because they are not linearizable.
-func startNATS(ctx context.Context, s *system) (err error) {
-	if s.nodes, err = s.rig.NewNodes(3); err != nil {
+func startNATS(ctx context.Context, s *subject) (err error) {
+	if s.Nodes, err = s.rig.NewNodes(3); err != nil {
 		return err
 	}
 	var routes []string
-	for _, n := range s.nodes {
+	for _, n := range s.Nodes {
 		routes = append(routes, `"nats://`+n.PeerAddr+`"`)
 	}
-	for _, n := range s.nodes {
-		file := filepath.Join(s.dir(), n.ID+".conf")
+	for _, n := range s.Nodes {
+		file := filepath.Join(s.Dir(), n.ID+".conf")
 		if err := os.WriteFile(file, fmt.Appendf(nil, natsSettings, n.ID, n.HTTPAddr, n.DataDir, n.PeerAddr, strings.Join(routes, ",")), 0o600); err != nil {
 			return err
 		}
@@ -44,13 +44,13 @@ func startNATS(ctx context.Context, s *system) (err error) {
 		}
 	}
 	var leader *launch.Node
-	if err := s.until(ctx, func(ctx context.Context) error {
-		name, err := createStream(ctx, s.nodes[0])
-		i := slices.IndexFunc(s.nodes, func(n *launch.Node) bool { return n.ID == name })
+	if err := s.Until(ctx, func(ctx context.Context) error {
+		name, err := createStream(ctx, s.Nodes[0])
+		i := slices.IndexFunc(s.Nodes, func(n *launch.Node) bool { return n.ID == name })
 		if i < 0 {
 			return errors.Join(errors.New("the stream has no leader"), err)
 		}
-		leader = s.nodes[i]
+		leader = s.Nodes[i]
 		return nil
 	}); err != nil {
 		return err

@@ -48,18 +48,18 @@ func findPostgreSQL(ctx context.Context) (program, version string, err error) {
 
 // startPostgreSQL starts a primary with two standbys, of which one must sync each commit. Reads are
 // left out, because they ask no quorum.
-func startPostgreSQL(ctx context.Context, s *system) (err error) {
-	if s.nodes, err = s.rig.NewNodes(3); err != nil {
+func startPostgreSQL(ctx context.Context, s *subject) (err error) {
+	if s.Nodes, err = s.rig.NewNodes(3); err != nil {
 		return err
 	}
 	password := rand.Text()
-	url := "postgres://bench:" + password + "@" + s.nodes[0].HTTPAddr + "/postgres?sslmode=disable"
+	url := "postgres://bench:" + password + "@" + s.Nodes[0].HTTPAddr + "/postgres?sslmode=disable"
 	pool, err := pgxpool.New(ctx, url+"&pool_max_conns=64")
 	if err != nil {
 		return err
 	}
 	s.close = func() {
-		for _, n := range s.nodes {
+		for _, n := range s.Nodes {
 			if n.Process != nil { // SIGKILL would leave child processes and shared memory behind
 				_, _ = n.Process.End(syscall.SIGQUIT, 10*time.Second)
 			}
@@ -70,15 +70,15 @@ func startPostgreSQL(ctx context.Context, s *system) (err error) {
 	if err := s.startPrimary(ctx, password); err != nil {
 		return err
 	}
-	if err := s.until(ctx, pool.Ping); err != nil {
+	if err := s.Until(ctx, pool.Ping); err != nil {
 		return err
 	}
-	for _, n := range s.nodes[1:] {
+	for _, n := range s.Nodes[1:] {
 		if err := s.launchPostgreSQL(ctx, n, "pg_basebackup", "--dbname", url, "--write-recovery-conf", "--checkpoint", "fast"); err != nil {
 			return err
 		}
 	}
-	if err := s.until(ctx, func(ctx context.Context) error {
+	if err := s.Until(ctx, func(ctx context.Context) error {
 		return pool.QueryRow(ctx, `SELECT FROM pg_stat_replication WHERE sync_state = 'quorum' HAVING count(*) = 2`).Scan()
 	}); err != nil {
 		return err
@@ -97,7 +97,7 @@ func startPostgreSQL(ctx context.Context, s *system) (err error) {
 }
 
 // usePool sets the calls of PostgreSQL.
-func (s *system) usePool(pool *pgxpool.Pool) {
+func (s *subject) usePool(pool *pgxpool.Pool) {
 	s.change = func(ctx context.Context, key string) error {
 		conn, err := pool.Acquire(ctx)
 		if err != nil {
@@ -121,21 +121,21 @@ func (s *system) usePool(pool *pgxpool.Pool) {
 	}
 }
 
-func (s *system) startPrimary(ctx context.Context, password string) error {
-	file := filepath.Join(s.dir(), "password")
+func (s *subject) startPrimary(ctx context.Context, password string) error {
+	file := filepath.Join(s.Dir(), "password")
 	if err := os.WriteFile(file, []byte(password), 0o600); err != nil {
 		return err
 	}
 	if os.Geteuid() == 0 {
-		if err := errors.Join(os.Chmod(filepath.Dir(s.dir()), 0o711), os.Chown(s.dir(), nobody, nobody), os.Chown(file, nobody, nobody)); err != nil {
+		if err := errors.Join(os.Chmod(filepath.Dir(s.Dir()), 0o711), os.Chown(s.Dir(), nobody, nobody), os.Chown(file, nobody, nobody)); err != nil {
 			return err
 		}
 	}
-	return s.launchPostgreSQL(ctx, s.nodes[0], "initdb", "--username", "bench", "--pwfile", file, "--auth", "password", "--locale", "C")
+	return s.launchPostgreSQL(ctx, s.Nodes[0], "initdb", "--username", "bench", "--pwfile", file, "--auth", "password", "--locale", "C")
 }
 
 // launchPostgreSQL creates the data directory of a node with one of PostgreSQL's tools, and starts it.
-func (s *system) launchPostgreSQL(ctx context.Context, n *launch.Node, tool string, arguments ...string) error {
+func (s *subject) launchPostgreSQL(ctx context.Context, n *launch.Node, tool string, arguments ...string) error {
 	create := append([]string{filepath.Join(filepath.Dir(s.program), tool), "--pgdata", n.DataDir, "--no-sync"}, arguments...)
 	if _, err := rig.Execute(ctx, unprivileged(create...)...); err != nil {
 		return err

@@ -27,12 +27,12 @@ func findRedis(ctx context.Context) (program, version string, err error) {
 
 // startRedis starts a primary with two replicas. A change waits until the primary and one replica
 // have synced it. Reads are left out, because they ask no quorum.
-func startRedis(ctx context.Context, s *system) (err error) {
-	if s.nodes, err = s.rig.NewNodes(3); err != nil {
+func startRedis(ctx context.Context, s *subject) (err error) {
+	if s.Nodes, err = s.rig.NewNodes(3); err != nil {
 		return err
 	}
-	host, primary, _ := net.SplitHostPort(s.nodes[0].RedisAddr)
-	for _, n := range s.nodes {
+	host, primary, _ := net.SplitHostPort(s.Nodes[0].RedisAddr)
+	for _, n := range s.Nodes {
 		_, port, _ := net.SplitHostPort(n.RedisAddr)
 		command := []string{
 			s.program, "--bind", host, "--port", port, "--dir", n.DataDir, "--save", "",
@@ -48,14 +48,14 @@ func startRedis(ctx context.Context, s *system) (err error) {
 			return err
 		}
 	}
-	c := redis.NewClient(&redis.Options{Addr: s.nodes[0].RedisAddr, PoolSize: 512}) // WAITAOF blocks its connection
+	c := redis.NewClient(&redis.Options{Addr: s.Nodes[0].RedisAddr, PoolSize: 512}) // WAITAOF blocks its connection
 	s.close = func() { _ = c.Close() }
 	s.change = func(ctx context.Context, key string) error { return increaseInRedis(ctx, c, 1, false, key) }
 	s.loneChange = func(ctx context.Context, key string) error { return increaseInRedis(ctx, c, 1, true, key) }
 	s.batchMode = batched
 	s.changeAll = func(ctx context.Context, keys []string) error { return increaseInRedis(ctx, c, 1, true, keys...) }
 	s.value = func(ctx context.Context, key string) (int64, error) { return c.HGet(ctx, key, "likes").Int64() }
-	return s.until(ctx, func(ctx context.Context) error { return increaseInRedis(ctx, c, 2, true, groupID(0)) })
+	return s.Until(ctx, func(ctx context.Context) error { return increaseInRedis(ctx, c, 2, true, groupID(0)) })
 }
 
 // increaseInRedis sends HINCRBY for each key, and WAITAOF, in one pipeline.

@@ -13,9 +13,9 @@ import (
 var errRefused = errors.New("refused")
 
 // provide returns the rival with this name, after building or finding its server.
-func provide(ctx context.Context, name string) (_ *system, err error) {
+func provide(ctx context.Context, name string) (_ *subject, err error) {
 	for _, s := range rivals() {
-		if s.name == name {
+		if s.Name == name {
 			s.program, _, err = s.find(ctx)
 			return s, err
 		}
@@ -29,7 +29,7 @@ func (b *bench) drive(ctx context.Context, name string) (err error) {
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, stopAll([]*system{s})) }()
+	defer func() { err = errors.Join(err, stopAll([]*subject{s})) }()
 	s.groups = smallGroups
 	if err := s.open(ctx, &b.Rig); err != nil {
 		return err

@@ -16,14 +16,14 @@ import (
 	"tally/internal/load"
 )
 
-func startTally(ctx context.Context, s *system) error { return s.startTally(ctx, rig.TallyConfig{}) }
+func startTally(ctx context.Context, s *subject) error { return s.startTally(ctx, rig.TallyConfig{}) }
 
 // startSecureTally uses TLS for clients and between nodes, and gives the client a service's token.
-func startSecureTally(ctx context.Context, s *system) error {
+func startSecureTally(ctx context.Context, s *subject) error {
 	return s.startTally(ctx, rig.TallyConfig{Tokens: true, TLS: true})
 }
 
-func (s *system) startTally(ctx context.Context, config rig.TallyConfig) error {
+func (s *subject) startTally(ctx context.Context, config rig.TallyConfig) error {
 	node, err := s.rig.BuildNode(ctx, s.commit)
 	if err != nil {
 		return err
@@ -36,7 +36,7 @@ func (s *system) startTally(ctx context.Context, config rig.TallyConfig) error {
 	if s.tally, err = s.rig.StartTally(ctx, config); err != nil {
 		return err
 	}
-	s.nodes = s.tally.Nodes
+	s.Nodes = s.tally.Nodes
 	s.caller = []string{caller, "--ca-file", s.tally.CAFile, "--token", s.tally.Token}
 	var options []client.Option
 	if config.TLS {

@@ -24,11 +24,11 @@ func (l *ledger) check(counted int64) error {
 }
 
 // total returns the sum of the system's counters.
-func (s *system) total(ctx context.Context) (sum int64, _ error) {
+func (s *subject) total(ctx context.Context) (sum int64, _ error) {
 	for i := range s.groups {
 		value, err := s.value(ctx, groupID(i))
 		if err != nil {
-			return 0, fmt.Errorf("%s: reading %s: %w", s.name, groupID(i), err)
+			return 0, fmt.Errorf("%s: reading %s: %w", s.Name, groupID(i), err)
 		}
 		sum += value
 	}
@@ -36,7 +36,7 @@ func (s *system) total(ctx context.Context) (sum int64, _ error) {
 }
 
 // checkTotals calls measure, and checks that each system has counted the changes that it was sent.
-func checkTotals(ctx context.Context, systems []*system, measure func() error) (err error) {
+func checkTotals(ctx context.Context, systems []*subject, measure func() error) (err error) {
 	before := make([]int64, len(systems))
 	for i, s := range systems {
 		s.sent = ledger{}
@@ -53,7 +53,7 @@ func checkTotals(ctx context.Context, systems []*system, measure func() error) (
 			return err
 		}
 		if err := s.sent.check(after - before[i]); err != nil {
-			return fmt.Errorf("%s: %w", s.name, err)
+			return fmt.Errorf("%s: %w", s.Name, err)
 		}
 	}
 	fmt.Println("  All totals are right.")

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -22,7 +21,7 @@ type TallyConfig struct {
 
 // Tally is a running cluster of three nodes.
 type Tally struct {
-	Nodes  []*launch.Node
+	System
 	URLs   []string // at which clients call the nodes
 	CAFile string   // empty without TLS
 	// SecretFile signs tokens, and Token is that of a service. Both are empty without tokens.
@@ -37,7 +36,7 @@ func (r *Rig) StartTally(ctx context.Context, config TallyConfig) (*Tally, error
 	if err != nil {
 		return nil, err
 	}
-	t := &Tally{Nodes: nodes, transport: &http.Transport{DisableKeepAlives: true}}
+	t := &Tally{System: System{Nodes: nodes}, transport: &http.Transport{DisableKeepAlives: true}}
 	peers, err := r.peerAddrs(ctx, nodes)
 	if err := errors.Join(err, t.secure(config)); err != nil {
 		return nil, err
@@ -68,9 +67,6 @@ func (r *Rig) StartTally(ctx context.Context, config TallyConfig) (*Tally, error
 	}
 	return t, t.Await(ctx, nodes...)
 }
-
-// Dir returns the directory with all files of the cluster.
-func (t *Tally) Dir() string { return filepath.Dir(t.Nodes[0].DataDir) }
 
 func (t *Tally) url(addr string) string {
 	if t.CAFile != "" {

@@ -4,12 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"strconv"
 	"strings"
 
 	"tally/bench/internal/rig"
-	"tally/internal/launch"
 )
 
 // smallGroups is the number of groups or keys, except in the large state.
@@ -17,17 +15,16 @@ const smallGroups = 200
 
 func groupID(number int) string { return "group" + strconv.Itoa(1_000_000+number) }
 
-// system is three nodes, with one client that calls their leader.
-type system struct {
-	name      string
-	reference bool // see turns.Contender
-	groups    int
-	commit    string // of Tally; empty means this tree
-	rests     bool   // the nodes are stopped between its turns
+// subject is a system of three nodes, with one client that calls their leader.
+type subject struct {
+	rig.System
+	groups int
+	commit string // of Tally; empty means this tree
+	rests  bool   // the nodes are stopped between its turns
 	// find returns the server and its version. It is nil for Tally.
 	find func(ctx context.Context) (program, version string, err error)
 	// start starts the nodes, and sets caller for Tally, or else the functions below.
-	start func(ctx context.Context, s *system) error
+	start func(ctx context.Context, s *subject) error
 
 	caller     []string // the command of bench/caller
 	change     func(ctx context.Context, key string) error
@@ -43,17 +40,16 @@ type system struct {
 
 	rig     *rig.Rig
 	tally   *rig.Tally // nil for a rival
-	nodes   []*launch.Node
-	program string // what find has returned
+	program string     // what find has returned
 }
 
 // rivals returns the systems that Tally is compared with.
-func rivals() []*system {
-	return []*system{
-		{name: "etcd", start: startEtcd, find: compiled("bench-etcd", "go.etcd.io/etcd/server/v3")},
-		{name: "nats", start: startNATS, find: compiled("bench-nats", "github.com/nats-io/nats-server/v2")},
-		{name: "postgresql", start: startPostgreSQL, find: findPostgreSQL},
-		{name: "redis", start: startRedis, find: findRedis},
+func rivals() []*subject {
+	return []*subject{
+		{System: rig.System{Name: "etcd"}, start: startEtcd, find: compiled("bench-etcd", "go.etcd.io/etcd/server/v3")},
+		{System: rig.System{Name: "nats"}, start: startNATS, find: compiled("bench-nats", "github.com/nats-io/nats-server/v2")},
+		{System: rig.System{Name: "postgresql"}, start: startPostgreSQL, find: findPostgreSQL},
+		{System: rig.System{Name: "redis"}, start: startRedis, find: findRedis},
 	}
 }
 
@@ -70,13 +66,13 @@ func compiled(name, path string) func(context.Context) (program, version string,
 }
 
 // installed reports whether the system can be measured, and prints its version or why not.
-func (s *system) installed(ctx context.Context) bool {
+func (s *subject) installed(ctx context.Context) bool {
 	if s.find == nil {
 		return true
 	}
 	program, version, err := s.find(ctx)
 	if err != nil {
-		fmt.Printf("%s is left out: %v\n", s.name, err)
+		fmt.Printf("%s is left out: %v\n", s.Name, err)
 		return false
 	}
 	s.program = program
@@ -85,7 +81,7 @@ func (s *system) installed(ctx context.Context) bool {
 }
 
 // open starts the system, and creates its counters.
-func (s *system) open(ctx context.Context, on *rig.Rig) error {
+func (s *subject) open(ctx context.Context, on *rig.Rig) error {
 	s.rig = on
 	if err := s.start(ctx, s); err != nil || s.change == nil {
 		return err
@@ -95,26 +91,19 @@ func (s *system) open(ctx context.Context, on *rig.Rig) error {
 		create = s.loneChange
 	}
 	for i := range s.groups {
-		if err := s.until(ctx, func(ctx context.Context) error { return create(ctx, groupID(i)) }); err != nil {
+		if err := s.Until(ctx, func(ctx context.Context) error { return create(ctx, groupID(i)) }); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// dir returns the directory of all nodes.
-func (s *system) dir() string { return filepath.Dir(s.nodes[0].DataDir) }
-
-func (s *system) until(ctx context.Context, call func(context.Context) error) error {
-	return rig.Until(ctx, call, s.nodes...)
-}
-
-func stopAll(systems []*system) (err error) {
+func stopAll(systems []*subject) (err error) {
 	for _, s := range systems {
 		if s.close != nil {
 			s.close()
 		}
-		err = errors.Join(err, rig.Kill(s.nodes))
+		err = errors.Join(err, rig.Kill(s.Nodes))
 	}
 	return err
 }

@@ -9,13 +9,10 @@ import (
 	"tally/internal/launch"
 )
 
-// system is a running cluster or server.
-type system struct {
-	name  string
-	nodes []*launch.Node
-	// reference makes ratios refer to this system, unless a later one is a reference, too.
-	reference bool
-	// leader returns the leader's index in nodes.
+// target is a system that gets raw requests.
+type target struct {
+	rig.System
+	// leader returns the leader's index in Nodes.
 	leader func(ctx context.Context) (int, error)
 	// requests has the kinds of requests that the system knows. "increase" is a durable change.
 	requests map[string]request
@@ -30,22 +27,22 @@ const (
 )
 
 // await waits until a change through each of the nodes succeeds.
-func (s *system) await(ctx context.Context, nodes ...*launch.Node) error {
+func (s *target) await(ctx context.Context, nodes ...*launch.Node) error {
 	for _, n := range nodes {
 		change := func(ctx context.Context) error { return s.requests["increase"](1, n.HTTPAddr)(ctx, 0) }
 		if err := rig.Until(ctx, change, n); err != nil {
-			return fmt.Errorf("%s: %w", s.name, err)
+			return fmt.Errorf("%s: %w", s.Name, err)
 		}
 	}
 	return nil
 }
 
 // restart starts the nodes after they were killed, and waits until they work.
-func (s *system) restart(ctx context.Context) error {
-	for _, n := range s.nodes {
+func (s *target) restart(ctx context.Context) error {
+	for _, n := range s.Nodes {
 		if err := n.Start(); err != nil {
 			return err
 		}
 	}
-	return s.await(ctx, s.nodes...)
+	return s.await(ctx, s.Nodes...)
 }
