@@ -12,14 +12,14 @@ const (
 		"Accept-Encoding: gzip, deflate, br, zstd\r\n" +
 		"Accept-Language: en-US,en;q=0.9\r\n"
 
-	// TapTimeout is the X-Tally-Timeout of a tap. It is a node's default.
-	TapTimeout = "5000ms"
+	// TapTimeout is the X-Tally-Timeout that the JavaScript client sends by default.
+	TapTimeout = "4500ms"
 )
 
 // TapOf returns the POST request that the JavaScript client makes of a Like or a Contribute.
 func TapOf(action Action, viewer int) (path, body string) {
 	if action == Contribute {
-		const batch = `{"operations":[{"op":"increaseContribution","group":%q,"user":%q,"counters":{"likes":"1"}}]}`
+		const batch = `{"operations":[{"op":"increase-contribution","group":%q,"user":%q,"counters":{"likes":"1"}}]}`
 		return "/v1/batch?int64=string", fmt.Sprintf(batch, Room, UserOf(viewer))
 	}
 	return "/v1/groups/" + Room + "/increase?int64=string", `{"counters":{"likes":"1"}}`
