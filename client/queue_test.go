@@ -71,7 +71,7 @@ func TestSurge(t *testing.T) {
 				}
 				if test.cancels {
 					limited = impatient
-					unknownMax += capacity / 2 // those in flight when the first caller gives up
+					unknownMax += capacity // those in flight when the first caller gives up
 				}
 				if test.commit > 0 { // attempts have little time to spare, so the order of goroutines matters
 					unknownMax *= 2

@@ -19,6 +19,8 @@ const (
 	// The bounds of the target delay. Even an idle cluster may need the lower one.
 	targetMin = 100 * time.Millisecond
 	targetMax = 300 * time.Millisecond
+	// Up to smallLoad calls hardly cause a delay, so targetMax does not apply to them.
+	smallLoad = 512
 	// refusedShare of the load fits after a refusal.
 	refusedShare = 1.0 / 4
 	// extraCalls matter most to a small limit, so the clients of a cluster approach equal shares.
@@ -111,11 +113,6 @@ func (l *limit) approach(s sample, load int) {
 	l.value = from + weight*(min(fits, hardGrowth*from)-from)
 }
 
-// target returns the delay that the limit aims for.
-func (s sample) target() time.Duration {
-	return min(max(s.attemptTime/delaysPerAttempt, targetMin), targetMax)
-}
-
 // fittingLoad returns the load that a response suggests. By Little's law, the delay in a busy node is
 // proportional to its load. If each client scales its load by target/delay, their sum fits.
 func (s sample) fittingLoad() float64 {
@@ -124,7 +121,10 @@ func (s sample) fittingLoad() float64 {
 	case s.Outcome == Refused:
 		return load*refusedShare + extraCalls
 	case s.Delay > 0:
-		return load*float64(s.target())/float64(s.Delay) + extraCalls
+		target := max(s.attemptTime/delaysPerAttempt, targetMin)
+		small := min(load*float64(target)/float64(s.Delay), smallLoad)
+		large := load * float64(min(target, targetMax)) / float64(s.Delay)
+		return max(small, large) + extraCalls
 	}
 	return max(load*softGrowth, softMin)
 }

@@ -17,7 +17,7 @@ func TestCallsLeaveWhenAHardLimitEnds(t *testing.T) {
 			wait := func() (*Request[int, int], Status) {
 				return q.Wait(t.Context(), &Call[int, int]{Deadline: time.Now().Add(10 * time.Second), AttemptTime: attemptTime})
 			}
-			slow := Result{Outcome: Served, Delay: 900 * time.Millisecond}
+			slow := Result{Outcome: Served, Delay: attemptTime / 2}
 			q.limit.record(sample{Result: slow, calls: 10, load: 10, attemptTime: attemptTime}, 10)
 			var sent atomic.Int64
 			var callers sync.WaitGroup

@@ -26,6 +26,8 @@ const DELAYS_PER_ATTEMPT = 3
 // The bounds of the target delay. Even an idle cluster may need the lower one.
 const TARGET_MIN_MS = 100
 const TARGET_MAX_MS = 300
+// Up to so many calls hardly cause a delay, so TARGET_MAX_MS does not apply to them.
+const SMALL_LOAD = 512
 // This share of the load fits after a refusal.
 const REFUSED_SHARE = 1 / 4
 // These matter most to a small limit, so the clients of a cluster approach equal shares.
@@ -105,11 +107,6 @@ export function holdMs(timeoutMs, attemptMs) {
   return Math.max(HOLD_SHARE * (timeoutMs - attemptMs), HOLD_SHARE_MIN * timeoutMs)
 }
 
-/** @type {(attemptMs: number) => number} the delay that the limit aims for */
-function targetMs(attemptMs) {
-  return Math.min(Math.max(attemptMs / DELAYS_PER_ATTEMPT, TARGET_MIN_MS), TARGET_MAX_MS)
-}
-
 /**
  * Returns the load that a response suggests. By Little's law, the delay in a busy node is proportional to
  * its load. If each client scales its load by target / delay, their sum fits.
@@ -119,5 +116,8 @@ function targetMs(attemptMs) {
 function fittingLoad({ outcome, delayMs, load, attemptMs }) {
   if (outcome === 'refused') return load * REFUSED_SHARE + EXTRA_CALLS
   if (delayMs === 0) return Math.max(load * SOFT_GROWTH, SOFT_MIN)
-  return (load * targetMs(attemptMs)) / delayMs + EXTRA_CALLS
+  const targetMs = Math.max(attemptMs / DELAYS_PER_ATTEMPT, TARGET_MIN_MS)
+  const small = Math.min((load * targetMs) / delayMs, SMALL_LOAD)
+  const large = (load * Math.min(targetMs, TARGET_MAX_MS)) / delayMs
+  return Math.max(small, large) + EXTRA_CALLS
 }
