@@ -30,7 +30,7 @@ func (rt *route) isUrgent() bool {
 // the backend.
 func (c *call) admitLoad() *counter.Error {
 	if c.conn != nil {
-		admission.SetKnown(c.conn.Conn.Conn, c.route.isUrgent() || c.caller.IsService())
+		admission.SetKnown(c.conn.Conn.Conn, c.isKnown())
 	}
 	if err := c.admitConnection(); err != nil {
 		return err
@@ -46,18 +46,27 @@ func (c *call) admitConnection() *counter.Error {
 	if c.conn == nil || c.route.name == "openSocket" { // a socket names its caller in its first message
 		return nil
 	}
-	if c.route.isUrgent() || c.mayStay() {
+	if c.mayStay() {
 		admission.Stay(c.conn.Conn.Conn)
 		return nil
 	}
 	c.w.Header()["Connection"] = []string{"close"}
-	return service.CheckMemory(c.handler.service, &c.caller, c.conn.isSurplus())
+	return service.CheckMemory(c.handler.service, &c.caller, c.conn.isSurplus() && !c.isKnown())
 }
 
 // mayStay reports whether the node has memory to keep the connection open.
 func (c *call) mayStay() bool {
-	return c.conn == nil || c.conn.watches || service.MayStay(c.handler.service, &c.caller)
+	switch {
+	case c.conn == nil || c.conn.watches:
+		return true
+	case c.isKnown():
+		return admission.MayKeep(c.conn.Conn.Conn)
+	}
+	return service.MayStay(c.handler.service, &c.caller)
 }
+
+// isKnown reports whether the request is that of a service or a probe.
+func (c *call) isKnown() bool { return c.route.isUrgent() || c.caller.IsService() }
 
 // admitWatch refuses a watch or live query if the node has no memory for another one. The next long poll
 // on a connection only replaces the last one.

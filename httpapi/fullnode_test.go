@@ -43,21 +43,21 @@ func TestFullNodeRefusesOnlyWhatStays(t *testing.T) {
 		for _, test := range []struct {
 			request []string
 			status  int
-			stays   bool
 		}{
-			{[]string{likeRequest, asViewer}, http.StatusOK, false},
-			{[]string{"GET /v1/groups/g/counters", asViewer}, http.StatusOK, false},
-			{[]string{pollRequest, asViewer}, http.StatusServiceUnavailable, false},
-			{[]string{pollRequest, asViewer, asStream}, http.StatusServiceUnavailable, false},
-			{[]string{"GET /v1/groups/g/counters", asViewer, asStream}, http.StatusServiceUnavailable, false},
-			{[]string{likeRequest}, http.StatusOK, true},
-			{[]string{pollRequest}, http.StatusOK, true},
-			{[]string{"GET /readyz"}, http.StatusOK, true},
-			{[]string{"GET /metrics"}, http.StatusOK, true},
+			{[]string{likeRequest, asViewer}, http.StatusOK},
+			{[]string{"GET /v1/groups/g/counters", asViewer}, http.StatusOK},
+			{[]string{pollRequest, asViewer}, http.StatusServiceUnavailable},
+			{[]string{pollRequest, asViewer, asStream}, http.StatusServiceUnavailable},
+			{[]string{"GET /v1/groups/g/counters", asViewer, asStream}, http.StatusServiceUnavailable},
+			{[]string{likeRequest}, http.StatusOK},
+			{[]string{pollRequest}, http.StatusServiceUnavailable},
+			{[]string{"GET /v1/groups/g/counters", asStream}, http.StatusServiceUnavailable},
+			{[]string{"GET /readyz"}, http.StatusOK},
+			{[]string{"GET /metrics"}, http.StatusOK},
 		} {
 			conn := p.sendHead(test.request[0], test.request[1:]...)
 			got := receiveReply(t, conn)
-			if stays := staysOpen(conn); got.status != test.status || stays != test.stays {
+			if stays := staysOpen(conn); got.status != test.status || stays {
 				t.Errorf("%+v: got %d; stays: %v", test, got.status, stays)
 			}
 		}
@@ -80,7 +80,23 @@ func TestFullNodeKeepsItsLongPolls(t *testing.T) {
 	})
 }
 
-func TestFullNodeRefusesNewSocketsOfUsers(t *testing.T) {
+func TestFullNodeKeepsTheConnectionsOfServices(t *testing.T) {
+	withMemoryLimit(t, func(t *testing.T, p port, fill func(bool)) {
+		conn, err := p.dial()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		replies := bufio.NewReader(conn)
+		for range 3 {
+			send(t, conn, likeRequest+httpHead+"\r\n")
+			receiveReply(t, replies).ok()
+			fill(true)
+		}
+	})
+}
+
+func TestFullNodeRefusesNewSockets(t *testing.T) {
 	withMemoryLimit(t, func(_ *testing.T, p port, fill func(bool)) {
 		const signIn = `{"type":"auth","user":"viewer"}`
 		early := p.connect()
@@ -88,18 +104,17 @@ func TestFullNodeRefusesNewSocketsOfUsers(t *testing.T) {
 		early.want(`"ready"`)
 		fill(true)
 
-		late := p.connect()
-		late.send(signIn)
-		late.wantError(0, counter.Overloaded)
-		late.wantClose(websocket.StatusGoingAway)
+		for _, message := range []string{signIn, `{"type":"auth"}`} {
+			late := p.connect()
+			late.send(message)
+			late.wantError(0, counter.Overloaded)
+			late.wantClose(websocket.StatusGoingAway)
+		}
 
 		early.send(signIn) // as with a renewed token
 		early.want(`"ready"`)
-		ofService := p.open("")
-		for _, c := range []*socketClient{early, ofService} {
-			c.send(queryMessage(1, groupG))
-			c.want(`"results"`)
-		}
+		early.send(queryMessage(1, groupG))
+		early.want(`"results"`)
 	})
 }
 

@@ -50,7 +50,25 @@ func TestConnectionWithoutMemory(t *testing.T) {
 	newer.expect("AUTH user\nINCR n", "... | ...TRYAGAIN...no memory...")
 	newer.check(newer.reply(), "closed")
 	older.expect("INCR n", "2")
-	dial(t, addr).expect("AUTH service\nINCR n", "OK | 3")
+}
+
+func TestFullNodeServesNewConnectionsOfServicesOnlyBriefly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		controller, fillMemory := admissiontest.WithMemory()
+		listener := make(pipes)
+		startAdmitted(t, controller, time.Minute, listener.use)
+		older := listener.dial(t)
+		synctest.Wait()
+		fillMemory(true)
+		newer, began := listener.dial(t), time.Now()
+		newer.expect("PING", "PONG")
+		newer.expect("INCR n", "1")
+		newer.check(newer.reply(), "closed")
+		if took := time.Since(began); took != 2*time.Second {
+			t.Errorf("the connection stayed for %v", took)
+		}
+		older.expect("INCR n", "2")
+	})
 }
 
 func TestOverloadChangesNothing(t *testing.T) {

@@ -19,6 +19,7 @@ const (
 	replyBytesMax = 64 << 10
 
 	signInTimeout  = 10 * time.Second // from connecting to AUTH
+	passingTimeout = 2 * time.Second  // from connecting to closing; see pipeline.isPassing
 	commandTimeout = 15 * time.Second // for the next bytes of a command
 	writeTimeout   = 10 * time.Second // for a client that does not read
 	drainTimeout   = time.Second      // replaces writeTimeout at shutdown
@@ -50,6 +51,9 @@ func (c *connection) serve() {
 	c.pipeline.markIdle = c.markIdle
 	c.pipeline.authenticate()          // succeeds without a token if the node requires none
 	if c.pipeline.caller.IsService() { // its first command can come much later
+		c.pipeline.checkMemory()
+	}
+	if c.pipeline.hasMemory {
 		admission.Stay(c.Conn.Conn)
 	}
 	for c.receive() {
@@ -134,6 +138,8 @@ func (c *connection) deadline() time.Time {
 		return p.connected.Add(signInTimeout)
 	case c.filled > 0:
 		return time.Now().Add(commandTimeout)
+	case p.isPassing():
+		return p.connected.Add(passingTimeout)
 	default:
 		return p.caller.Principal.Expires
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"time"
 
 	"tally/counter"
 	"tally/internal/draft"
@@ -61,12 +62,20 @@ func (p *pipeline) checkMemory() {
 	if !p.authenticated || p.halted != nil {
 		return
 	}
+	if p.isPassing() && time.Since(p.connected) < passingTimeout {
+		p.hasMemory = service.MayStay(p.server.service, &p.caller)
+		return
+	}
 	if err := service.CheckMemory(p.server.service, &p.caller, !p.hasMemory); err != nil {
 		p.halt(err)
 		return
 	}
 	p.hasMemory = true
 }
+
+// isPassing reports whether the caller is a service for which the node has had no memory. It is served for
+// passingTimeout, so that a gift gets through.
+func (p *pipeline) isPassing() bool { return !p.hasMemory && p.caller.IsService() }
 
 // halt refuses all commands that follow. The connection then ends, because only the client knows which
 // of them belong to the same pipeline.

@@ -13,7 +13,7 @@ import (
 // program's code and the kernel's buffers.
 const (
 	nearlyFullAt = 0.70 // users and visitors can keep no more connections open
-	fullAt       = 0.75 // only a few new connections are open at a time; see reserve.go
+	fullAt       = 0.75 // nor can services, and only a few new connections are open at a time; see reserve.go
 )
 
 const (
@@ -84,7 +84,10 @@ func (m *Memory) usage() float64 {
 // MayStay reports whether a caller may keep one more connection open, for a watch or for later requests.
 // If not, the protocol closes the connection after its response. If so, it calls Stay.
 func (c *Controller) MayStay(class Class) bool {
-	return class == Services || c.config.Memory.usage() < nearlyFullAt
+	if class == Services {
+		return c.config.Memory.usage() < fullAt
+	}
+	return c.config.Memory.usage() < nearlyFullAt
 }
 
 // CheckMemory returns a definite refusal unless MayStay holds.

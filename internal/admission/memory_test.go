@@ -29,7 +29,7 @@ func TestMemory(t *testing.T) {
 		if _, _, err := connect(c, false); err != nil || (len(c.reserve) > 0) != test.useReserve {
 			t.Errorf("%+v: got %v, and %d connections in the reserve", test, err, len(c.reserve))
 		}
-		if c.MayStay(Users) != test.userStays || !c.MayStay(Services) {
+		if c.MayStay(Users) != test.userStays || c.MayStay(Services) == test.useReserve {
 			t.Errorf("%+v: a user stays: %v; a service: %v", test, c.MayStay(Users), c.MayStay(Services))
 		}
 	}

@@ -71,6 +71,13 @@ func Stay(connection net.Conn) {
 	}
 }
 
+// MayKeep reports whether a service or a probe may keep a connection open for later requests. One that
+// was accepted before the memory was full always may, so that a gift need not connect among a crowd.
+func MayKeep(connection net.Conn) bool {
+	c := connUnder(connection)
+	return c == nil || c.pool.Load() == nil || c.controller.MayStay(Services)
+}
+
 // IsSurplus reports whether a connection is read only in case it has a service or a probe. The protocol
 // must refuse other callers at once.
 func IsSurplus(connection net.Conn) bool {
