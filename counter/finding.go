@@ -43,6 +43,9 @@ type Symptoms struct {
 	// WatchersSkipped means that watchers have got resets in place of events within the last half
 	// minute, because it could not keep up.
 	WatchersSkipped bool `json:"watchersSkipped,omitempty"`
+	// WatchersLate means that watches or live queries have waited seconds for their turns within the
+	// last half minute.
+	WatchersLate bool `json:"watchersLate,omitempty"`
 	// MemoryFull means that it has just refused connections for lack of memory.
 	MemoryFull bool `json:"memoryFull,omitempty"`
 	// Certificate names the most urgent certificate, if its renewal is due: "peer", "CA" or

@@ -3019,6 +3019,7 @@ components:
                   keyAgeSeconds: {description: The age of the last key that was no UUIDv7 and was evicted early., type: number}
                   overloadRate: {description: Requests refused per second throughout the last 30 seconds., type: number}
                   watchersSkipped: {description: Watchers have just skipped events for lack of CPU., type: boolean}
+                  watchersLate: {description: Watches or live queries were just seconds late for lack of CPU., type: boolean}
                   memoryFull: {description: Connections were just refused for lack of memory., type: boolean}
                   certificate: {description: "The most urgent certificate, if its renewal is due: `peer`, `CA` or `HTTP`.", type: string}
                   certificateSeconds: {description: The time that it has left; negative after its expiry., type: number}

@@ -18,7 +18,7 @@ import (
 // withBusyAudience makes the group watches of users wait for so long for each turn.
 func withBusyAudience(t *testing.T, wait time.Duration) func(*httpapi.Config) {
 	const pause = 150 * time.Millisecond // after a long turn
-	share := cpushare.New(1)
+	share := cpushare.New(1, func() bool { return true })
 	var others sync.WaitGroup
 	t.Cleanup(others.Wait)
 	others.Go(func() {
@@ -126,4 +126,16 @@ func TestWaitsAddUpWhileABacklogLasts(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestLateWatchesAreReportedWithoutASkip(t *testing.T) {
+	for wait, isLate := range map[time.Duration]bool{time.Second: false, 2 * time.Second: true} {
+		synctest.Test(t, func(t *testing.T) {
+			a := newAPI(t, withBusyAudience(t, wait))
+			a.get("/v1/groups/room/watch", identity.UserHeader, "ann").ok()
+			if never := strings.Contains(a.get("/metrics").body, "\ntally_http_watch_last_late_time_seconds 0\n"); never == isLate {
+				t.Errorf("after a wait of %v, late is %v", wait, !never)
+			}
+		})
+	}
 }

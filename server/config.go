@@ -231,6 +231,9 @@ type Config struct {
 	Fatal func(error)
 	// Version is the version of the build, for GET / and the log.
 	Version string
+	// CPUs is how many CPUs the node has, for the shares of watches and live queries. 0 means
+	// GOMAXPROCS.
+	CPUs int
 
 	// Observe wraps the state machine for Raft, to record what is applied. Only tests set it.
 	Observe func(*fsm.Machine) raft.FSM
@@ -450,6 +453,9 @@ func (c *Config) validateLimits() error {
 		if limit.value < 0 || limit.value > ratelimit.CallsMaxMax {
 			return fmt.Errorf("%s %d is out of range; use 1 to %d, or 0 for no limit", limit.name, limit.value, ratelimit.CallsMaxMax)
 		}
+	}
+	if c.CPUs < 0 {
+		return errors.New("CPUs must not be negative; use 0 for GOMAXPROCS")
 	}
 	if c.UserOperationsMax < 0 || c.UserWatchersMax < 0 {
 		return errors.New("user operations max and user watchers max must not be negative; use 0 for no limit")

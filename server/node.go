@@ -218,6 +218,7 @@ func (n *Node) watchConfig() watch.Config {
 	config := watch.Config{
 		EventsMax:   n.config.WatchEventsMax,
 		BytesMax:    n.config.WatchBytesMax,
+		CPUs:        n.config.CPUs,
 		WatchersMax: n.config.MaxWatchers,
 		State:       func(group string, keys []string) counter.Reading { return n.machine.Read(group, keys) },
 		Encode:      httpapi.EncodeEvents,
@@ -303,6 +304,7 @@ func (n *Node) serve(listener, redis net.Listener) error {
 	backend, node := n.backends()
 	n.service = service.New(service.Config{
 		Node:              node,
+		CPUs:              n.config.CPUs,
 		AudienceShare:     n.config.Between.AudienceShare,
 		Admission:         n.admitter.Controller,
 		Hub:               n.hub,

@@ -15,7 +15,7 @@ import (
 const (
 	// corruptionShown is how long a node reports corruption that it has repaired.
 	corruptionShown = time.Hour
-	// skipShown is how long a node reports that a watcher has skipped events.
+	// skipShown is how long a node reports that a watcher has skipped events, or was late.
 	skipShown = 30 * time.Second
 	// A node is overloaded if it has refused requests in each of the last overloadPeriods. A
 	// shorter surge needs no action.
@@ -28,6 +28,10 @@ func addSymptom(symptoms *counter.Symptoms, name string, m *dto.Metric) {
 	switch value := m.GetGauge().GetValue(); name {
 	case "tally_http_watch_last_skip_time_seconds":
 		symptoms.WatchersSkipped = time.Since(time.Unix(int64(value), 0)) < skipShown
+	case "tally_http_watch_last_late_time_seconds", "tally_live_last_late_time_seconds":
+		if time.Since(time.Unix(int64(value), 0)) < skipShown {
+			symptoms.WatchersLate = true
+		}
 	case "tally_storage_corrupt":
 		symptoms.Corrupt = value == 1
 	case "tally_storage_last_corruption_time_seconds":

@@ -51,6 +51,8 @@ type Config struct {
 	Transactor Transactor
 	// Hub provides the events for watches. Nil means that nothing can be watched.
 	Hub *watch.Hub
+	// CPUs is how many CPUs the node has. 0 means GOMAXPROCS.
+	CPUs int
 	// Epochs tells the cursors of this log from others. If it is nil, cursors name only their cluster.
 	Epochs Epochs
 	// RequestTimeout is how long the backend may take for one request.
@@ -100,9 +102,9 @@ func New(config Config) *Service {
 		config.Admission = admission.New(admission.Config{})
 	}
 	if config.AudienceShare == nil {
-		config.AudienceShare = newWatchShare()
+		config.AudienceShare = config.newWatchShare()
 	}
-	s := &Service{config: config, node: config.Node, servicesShare: newWatchShare()}
+	s := &Service{config: config, node: config.Node, servicesShare: config.newWatchShare()}
 	if s.node == nil {
 		s.node = backend.Adapt(backend.Released{Backend: config.Backend, Transactor: config.Transactor, Hub: config.Hub, Logger: config.Logger})
 	}

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"runtime"
 	"time"
 
@@ -15,9 +16,10 @@ const (
 	backlogMax = 64
 )
 
-// newWatchShare returns a share for watches of groups. The program "tally" sets GOMAXPROCS to the CPUs
-// plus two.
-func newWatchShare() *cpushare.Share { return cpushare.New(max(1, runtime.GOMAXPROCS(0)-2)) }
+// newWatchShare returns a share for watches of groups.
+func (c *Config) newWatchShare() *cpushare.Share {
+	return cpushare.New(cmp.Or(c.CPUs, runtime.GOMAXPROCS(0)), c.Admission.HasRequests)
+}
 
 // turns is what a watch remembers of its turns. In a turn, it polls once and sends the result.
 type turns struct {

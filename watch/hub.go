@@ -36,6 +36,8 @@ type Config struct {
 	// DefaultBatchEventsMax. It bounds the memory used by each watcher with a backlog, at about 80
 	// bytes per event.
 	BatchEventsMax int
+	// CPUs is how many CPUs the node has. 0 means GOMAXPROCS.
+	CPUs int
 
 	// State reads the named counters of a group, or all if keys is nil, at one revision. That
 	// revision must be at least Hub.Published, unless an older snapshot was just restored. It may
@@ -97,7 +99,10 @@ func Open(config Config) *Hub {
 	h := &Hub{config: config, all: newChainOfAll(), index: index{chains: map[string]*chain{}}, waker: newWaker()}
 	h.feeds.open = make(map[Top]*feed)
 	h.metrics = newMetrics(config.Registerer, h)
-	h.live = live.Open(live.Config{SharesMax: config.WatchersMax, Refusal: h.refusal, Published: h.Published, Refused: h.metrics.refused, Registerer: config.Registerer})
+	h.live = live.Open(live.Config{
+		SharesMax: config.WatchersMax, CPUs: config.CPUs, Refusal: h.refusal, Published: h.Published,
+		Refused: h.metrics.refused, Registerer: config.Registerer,
+	})
 	go h.wakeWatchers()
 	return h
 }

@@ -20,7 +20,7 @@ func stalledShare(path string) *cpushare.Share {
 			}
 		}
 	}
-	share := cpushare.New(1)
+	share := cpushare.New(1, func() bool { return true })
 	go func() {
 		for {
 			awaitFile(true)

@@ -57,13 +57,16 @@ func (l *loads) add(r Request, now time.Time) {
 	if r.Class != Services || own < loadMin {
 		return
 	}
-	all := own + l.of[Users].Load() + l.of[Visitors].Load()
-	if own*loadParts >= all {
+	if own*loadParts >= l.total() {
 		l.services.large.see(now)
 	}
 	if own >= loadMax {
 		l.services.full.see(now)
 	}
+}
+
+func (l *loads) total() int64 {
+	return l.of[Services].Load() + l.of[Users].Load() + l.of[Visitors].Load()
 }
 
 func (l *loads) remove(r Request) { l.of[r.Class].Add(-r.load()) }
@@ -80,3 +83,6 @@ func (c *Controller) IsBusy() bool {
 	l := &c.loads
 	return l.services.full.holds() || l.services.large.holds() && l.shortOfCPU.holds()
 }
+
+// HasRequests reports whether any request waits for its turn or for the cluster.
+func (c *Controller) HasRequests() bool { return c.loads.total() > 0 }

@@ -1,7 +1,8 @@
-// Package cpushare limits the share of the time in which a set of goroutines works.
+// Package cpushare gives a set of goroutines a share of the time, and the time that nobody else wants.
 //
-// The goroutines take turns, in the order of their arrival. Each turn is followed by a pause in
-// proportion to its length, so the share needs no model of the machine or of the work.
+// The goroutines take turns, in the order of their arrival. While other work is in progress, each turn
+// is followed by a pause in proportion to its length. So the share needs no model of the machine or of
+// the work.
 package cpushare
 
 import (
@@ -14,6 +15,8 @@ const (
 	parts = 4
 	// pauseMin is the shortest pause. Shorter ones are added up, so occasional work never waits.
 	pauseMin = 10 * time.Millisecond
+	// pauseStep is how often a pause checks whether other work is still in progress.
+	pauseStep = time.Millisecond
 	// workMax is the most that a turn counts for. The process may have been suspended.
 	workMax = 50 * time.Millisecond
 	// blockedAfter is the time from which the rest of a released turn counts as waiting, not as work.
@@ -22,14 +25,17 @@ const (
 
 // Share gives out turns. It is safe for concurrent use.
 type Share struct {
-	slots chan struct{} // has a value for each turn that is not released
+	slots       chan struct{} // has a value for each turn that is not released
+	isContended func() bool
 
 	mu     sync.Mutex
 	paidAt time.Time // when the pauses for all work so far are over
 }
 
-// New returns a share of so many CPUs.
-func New(cpus int) *Share { return &Share{slots: make(chan struct{}, cpus)} }
+// New returns a share of so many CPUs. isContended reports whether other work is in progress.
+func New(cpus int, isContended func() bool) *Share {
+	return &Share{slots: make(chan struct{}, cpus), isContended: isContended}
+}
 
 // A Turn is the work of one goroutine. The zero value is a turn that has ended.
 type Turn struct {
@@ -45,10 +51,27 @@ func (s *Share) Begin(cancel <-chan struct{}) Turn {
 	case <-cancel:
 		return Turn{}
 	}
-	if pause := s.owedPause(); pause >= pauseMin {
-		time.Sleep(pause)
+	if owed := s.owedPause(); owed >= pauseMin {
+		s.pause(owed)
 	}
 	return Turn{share: s, since: time.Now()}
+}
+
+// pause sleeps while other work is in progress, and forgives the rest.
+func (s *Share) pause(owed time.Duration) {
+	for end := time.Now().Add(owed); time.Now().Before(end); {
+		if !s.isContended() {
+			s.forgive()
+			return
+		}
+		time.Sleep(min(pauseStep, time.Until(end)))
+	}
+}
+
+func (s *Share) forgive() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.paidAt = time.Now()
 }
 
 // Release lets the next turn begin. Call it before work that can block, such as a write to a client.

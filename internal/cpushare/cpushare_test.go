@@ -10,6 +10,8 @@ import (
 	"tally/internal/cpushare"
 )
 
+func always() bool { return true }
+
 // work takes a turn, and returns how long it has waited for that.
 func work(s *cpushare.Share, held, released time.Duration) time.Duration {
 	arrived := time.Now()
@@ -25,7 +27,7 @@ func work(s *cpushare.Share, held, released time.Duration) time.Duration {
 func TestWorkGetsAQuarterOfEachCPU(t *testing.T) {
 	for _, cpus := range []int{1, 4} {
 		synctest.Test(t, func(t *testing.T) {
-			s, began := cpushare.New(cpus), time.Now()
+			s, began := cpushare.New(cpus, always), time.Now()
 			var workedMs atomic.Int64
 			var all sync.WaitGroup
 			for range 100 {
@@ -47,7 +49,7 @@ func TestWorkGetsAQuarterOfEachCPU(t *testing.T) {
 
 func TestWorkWithinTheShareNeverWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := cpushare.New(1)
+		s := cpushare.New(1, always)
 		for range 100 {
 			if waited := work(s, time.Millisecond, 0) + work(s, time.Millisecond, 0); waited > 0 {
 				t.Fatalf("waited for %v", waited)
@@ -59,7 +61,7 @@ func TestWorkWithinTheShareNeverWaits(t *testing.T) {
 
 func TestBlockedWorkDelaysNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := cpushare.New(1)
+		s := cpushare.New(1, always)
 		var blocked sync.WaitGroup
 		for range 1000 {
 			blocked.Go(func() { work(s, 0, time.Second) })
@@ -75,7 +77,7 @@ func TestBlockedWorkDelaysNobody(t *testing.T) {
 
 func TestSuspendedProcessOwesOnlyAShortPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := cpushare.New(1)
+		s := cpushare.New(1, always)
 		work(s, time.Minute, 0)
 		if waited := work(s, 0, 0); waited > 200*time.Millisecond {
 			t.Errorf("waited for %v", waited)
@@ -85,7 +87,7 @@ func TestSuspendedProcessOwesOnlyAShortPause(t *testing.T) {
 
 func TestCancelledTurnReleasesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := cpushare.New(1)
+		s := cpushare.New(1, always)
 		go work(s, time.Second, 0)
 		synctest.Wait()
 		cancel := make(chan struct{})
@@ -94,6 +96,27 @@ func TestCancelledTurnReleasesNothing(t *testing.T) {
 		cancelled.End()
 		if waited := work(s, 0, 0); waited < time.Second {
 			t.Errorf("the next turn began after %v", waited)
+		}
+	})
+}
+
+func TestWorkGetsTheTimeThatNobodyElseWants(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const turn, request = 20 * time.Millisecond, 5 * time.Millisecond
+		var contendedUntil time.Time
+		s := cpushare.New(1, func() bool { return time.Now().Before(contendedUntil) })
+		for range 100 {
+			if waited := work(s, turn, 0); waited > 0 {
+				t.Fatalf("waited for %v on an idle node", waited)
+			}
+		}
+		contendedUntil = time.Now().Add(request)
+		if waited := work(s, turn, 0); waited != request {
+			t.Errorf("waited for %v beside a short request", waited)
+		}
+		contendedUntil = time.Now().Add(time.Hour)
+		if waited := work(s, turn, 0); waited != 3*turn {
+			t.Errorf("waited for %v, although only the last turn is owed", waited)
 		}
 	})
 }

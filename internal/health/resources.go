@@ -7,6 +7,9 @@ import (
 	"tally/counter"
 )
 
+// WatchersLate is the code of a notice that changes no exit code: a large room can be late by design.
+const WatchersLate = "watchers_late"
+
 // The limits of the alerts TallyStateNearlyFull, TallyDiskNearlyFull and TallyOverloaded.
 const (
 	stateNearlyFull = 0.8 // of --state-bytes-max
@@ -101,6 +104,10 @@ func (j *judge) load() {
 		if report.Symptoms.WatchersSkipped {
 			j.notice("watchers_skipped", id+" cannot send every event to its watchers, so users get resets instead",
 				"show numbers with live queries, or with conflate: true for Tencent's event; or add nodes")
+		}
+		if report.Symptoms.WatchersLate {
+			j.notice(WatchersLate, id+" is seconds late with its live queries or watches",
+				"add nodes or CPUs; replace watches of busy groups with live queries, and give those fewer personal parts")
 		}
 		keyAge = max(keyAge, report.Symptoms.KeyAgeSeconds)
 	}

@@ -30,6 +30,8 @@ const (
 	Interval = 100 * time.Millisecond
 	// personalInterval is the same for a personal part, if the changes are those of other users.
 	personalInterval = time.Second
+	// LateAfter is the wait for a turn from which a viewer or a watcher is reported as late.
+	LateAfter = 2 * time.Second
 	// tickInterval is how often each Sink gets a Tick.
 	tickInterval = time.Second
 	// restMin limits the rounds that find nothing to do.
@@ -47,6 +49,8 @@ type Backend interface {
 type Config struct {
 	// SharesMax limits the viewers. Each takes one share for every partsPerShare parts.
 	SharesMax int
+	// CPUs is how many CPUs the node has. 0 means GOMAXPROCS.
+	CPUs int
 	// Refusal returns why this node cannot serve viewers, nil if it can. It must return an error
 	// before Close is called.
 	Refusal func() error
@@ -70,8 +74,9 @@ type Engine struct {
 	stop     context.CancelFunc
 	running  sync.WaitGroup
 
-	delays prometheus.Histogram
-	reads  prometheus.Counter
+	delays   prometheus.Histogram
+	lastLate prometheus.Gauge
+	reads    prometheus.Counter
 
 	values sync.RWMutex // guards part.value, so that viewers get the values of a round together
 
@@ -91,6 +96,8 @@ func Open(config Config) *Engine {
 	e.presence.init(factory)
 	e.delays = factory.NewHistogram(prometheus.HistogramOpts{Name: "tally_live_delay_seconds",
 		Help: "How long viewers wait for their turn after a part has changed.", Buckets: prometheus.ExponentialBuckets(0.001, 4, 7)})
+	e.lastLate = factory.NewGauge(prometheus.GaugeOpts{Name: "tally_live_last_late_time_seconds",
+		Help: "When a viewer last waited seconds for its turn, in Unix time."})
 	e.reads = factory.NewCounter(prometheus.CounterOpts{Name: "tally_live_reads_total", Help: "Reads of parts, each for all of its viewers."})
 	factory.NewGaugeFunc(prometheus.GaugeOpts{Name: "tally_live_queries", Help: "Open live queries."}, func() float64 {
 		e.mu.Lock()

@@ -18,7 +18,11 @@ func (e *Engine) refresh(now time.Time, queue []*Viewer) []*Viewer {
 	if backend == nil { // no viewer has joined yet
 		return queue
 	}
-	parts := e.update(backend, now, asking)
+	unsentSince := now
+	if len(queue) > 0 {
+		unsentSince = queue[0].since
+	}
+	parts := e.update(backend, now, unsentSince, asking)
 	if e.everyone.Swap(false) {
 		asking = append(asking, e.allViewers()...)
 	}
@@ -46,12 +50,12 @@ func (e *Engine) refresh(now time.Time, queue []*Viewer) []*Viewer {
 // A quiet part must not overtake a busy one. Otherwise a viewer would see "round closed" while the score
 // with the last gift still waits for its beat. So that score is read, too. Its other viewers are woken
 // only on the beat, so that one query cannot multiply the messages of an audience.
-func (e *Engine) update(backend Backend, now time.Time, asking []*Viewer) partSet {
+func (e *Engine) update(backend Backend, now, unsentSince time.Time, asking []*Viewer) partSet {
 	values := map[*part]*Value{}
 	// First values can show any change, so they are read before takeDue looks for earlier ones.
 	first := e.partsBelowFloor(asking)
 	e.read(backend, first, values)
-	due, sharedWait := e.topics.takeDue(backend, now)
+	due, sharedWait := e.topics.takeDue(backend, now, unsentSince)
 	parts := e.partsOf(due)
 	e.read(backend, parts, values)
 	maps.Copy(parts, first)

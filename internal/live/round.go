@@ -1,6 +1,7 @@
 package live
 
 import (
+	"cmp"
 	"maps"
 	"runtime"
 	"slices"
@@ -20,6 +21,7 @@ func (e *Engine) run() {
 	defer timer.Stop()
 	var tick time.Time // when the sinks get the next one
 	var queue []*Viewer
+	workers := max(1, cmp.Or(e.config.CPUs, runtime.GOMAXPROCS(0))/2)
 	for {
 		select {
 		case <-e.work:
@@ -28,8 +30,7 @@ func (e *Engine) run() {
 			wake(e.allViewers())
 			return
 		}
-		// The program "tally" sets GOMAXPROCS to the CPUs plus two. A round takes up to half of them.
-		began, used, workers := time.Now(), cpuTime(), max(1, runtime.GOMAXPROCS(0)/2-1)
+		began, used := time.Now(), cpuTime()
 		queue = e.refresh(began, queue)
 		woken := queue[:min(len(queue), workers*roundViewersMax)]
 		for _, v := range woken {
@@ -37,7 +38,7 @@ func (e *Engine) run() {
 		}
 		elsewhere := wake(woken)
 		if queue = queue[len(woken):]; len(woken) > 0 {
-			e.delays.Observe(time.Since(woken[0].since).Seconds())
+			e.recordDelay(time.Since(woken[0].since))
 			clear(woken)
 		}
 		if !began.Before(tick) {
@@ -62,6 +63,13 @@ func (e *Engine) run() {
 		} else if waiting || e.hasViewers() {
 			timer.Reset(time.Until(tick))
 		}
+	}
+}
+
+func (e *Engine) recordDelay(delay time.Duration) {
+	e.delays.Observe(delay.Seconds())
+	if delay >= LateAfter {
+		e.lastLate.SetToCurrentTime()
 	}
 }
 

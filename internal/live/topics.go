@@ -190,9 +190,12 @@ func (s *topics) markRankingsLocked(backend Backend) {
 // takeDue returns the topics whose parts can be read now. A topic that was quiet is due at once.
 // Busy ones are due on a common beat, so that a page with 50 of them gets one message.
 //
+// Values that were read from unsentSince on may still wait for their viewers' turns. Personal parts are
+// not read again until then, because there can be so many that no time would be left to send them.
+//
 // It sees rankings and groups at one moment. So if it finds a change, the topics of all earlier changes
 // are due, are waiting, or were read. sharedWait says whether a topic of shared parts is waiting.
-func (s *topics) takeDue(backend Backend, now time.Time) (due []*topic, sharedWait bool) {
+func (s *topics) takeDue(backend Backend, now, unsentSince time.Time) (due []*topic, sharedWait bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.markRankingsLocked(backend)
@@ -205,7 +208,8 @@ func (s *topics) takeDue(backend Backend, now time.Time) (due []*topic, sharedWa
 		if t.personal {
 			pace = personalInterval
 		}
-		t.waiting = now.Sub(t.read) < pace || t.waiting && !beat
+		isUnsent := t.personal && !t.read.Before(unsentSince)
+		t.waiting = isUnsent || now.Sub(t.read) < pace || t.waiting && !beat
 		if t.waiting {
 			sharedWait = sharedWait || !t.personal
 			return false

@@ -10,19 +10,21 @@ import (
 
 	"tally/cmd/internal/process"
 	"tally/fsm"
+	"tally/server"
 )
 
 // baseBytes is what a node needs besides twice its state.
 const baseBytes = 64 << 20
 
 // fitIntoLimits adapts Go's runtime to the limits of the process's cgroups, except for what the
-// environment sets. It returns the values for --memory-bytes-max and --state-bytes-max.
-func (s *settings) fitIntoLimits(logger hclog.Logger) (memoryBytesMax, stateBytesMax uint64) {
+// environment sets. It also sets the CPUs and the memory limits of config.
+func (s *settings) fitIntoLimits(config *server.Config, logger hclog.Logger) {
 	limits, err := process.ReadLimits()
 	if err != nil {
 		logger.Warn("cannot read the memory limit; if there is one, set --memory-bytes-max", "error", err)
 	}
 	limits.MemoryBytes = cmp.Or(s.Node.MemoryBytesMax, limits.MemoryBytes)
+	config.CPUs = cpus(runtime.NumCPU(), runtime.GOMAXPROCS(0), limits.Processors)
 	// Setting GOMAXPROCS stops the runtime from following changes of the limit, so do it only if needed.
 	if want := processors(runtime.GOMAXPROCS(0), limits.Processors); want != runtime.GOMAXPROCS(0) && os.Getenv("GOMAXPROCS") == "" {
 		runtime.GOMAXPROCS(want)
@@ -31,8 +33,13 @@ func (s *settings) fitIntoLimits(logger hclog.Logger) (memoryBytesMax, stateByte
 		// The rest is for the program's code and the kernel's buffers.
 		debug.SetMemoryLimit(int64(limits.MemoryBytes / 10 * 9))
 	}
-	return limits.MemoryBytes, s.stateBytesMax(limits.MemoryBytes, logger)
+	config.MemoryBytesMax = limits.MemoryBytes
+	config.StateBytesMax = s.stateBytesMax(limits.MemoryBytes, logger)
 }
+
+// cpus returns how many CPUs the node can use, given those of the machine, GOMAXPROCS, and the limit of
+// the cgroup, or 0 for none.
+func cpus(machine, procs, limit int) int { return min(machine, procs, cmp.Or(limit, machine)) }
 
 // processors returns GOMAXPROCS, given its default and the limit of the cgroup, or 0 for none.
 //

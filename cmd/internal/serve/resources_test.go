@@ -112,3 +112,13 @@ func TestPacerSetsAndRestoresGOGC(t *testing.T) {
 		t.Errorf("GOGC is %d, and was %d", after, before)
 	}
 }
+
+func TestCPUs(t *testing.T) {
+	for _, test := range []struct{ machine, procs, limit, want int }{
+		{2, 2, 0, 2}, {8, 8, 0, 8}, {64, 4, 4, 4}, {64, 2, 1, 1}, {64, 3, 0, 3}, {2, 16, 0, 2},
+	} {
+		if got := cpus(test.machine, test.procs, test.limit); got != test.want {
+			t.Errorf("%+v: got %d", test, got)
+		}
+	}
+}

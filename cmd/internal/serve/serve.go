@@ -67,7 +67,7 @@ func (p *Program) serve(ctx context.Context, s settings) error {
 	defer signal.Stop(hangup)
 
 	awaitNames(ctx, net.DefaultResolver.LookupHost, logger, config.HTTPAddr, config.RedisAddr, config.PeerAddr)
-	config.MemoryBytesMax, config.StateBytesMax = s.fitIntoLimits(logger)
+	s.fitIntoLimits(&config, logger)
 	pacer := startPacer()
 	defer pacer.stop()
 	n, err := server.Open(config)

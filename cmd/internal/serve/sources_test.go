@@ -198,6 +198,7 @@ func TestEveryFieldHasAFlag(t *testing.T) {
 		"Logger": true, "Metrics": true, "Fatal": true, "Version": true, "BucketKeys": true,
 		"Observe": true, "Between": true, "AppendEntriesMax": true, "Network": true, "OpenStorage": true, "Clock": true, "HighestLevel": true,
 		"ScaleWithState": true, // follows from which flags are set
+		"CPUs":           true, // follows from the machine
 	}
 	known := map[string]bool{}
 	s := defaultSettings()

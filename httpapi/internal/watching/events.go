@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"tally/counter"
+	"tally/internal/live"
 	"tally/service"
 	"tally/watch"
 )
@@ -20,8 +21,8 @@ type events struct {
 	quoted  bool // values as strings
 	pacer   *Pacer
 
-	late   bool // it has waited long for its last turn
-	behind bool // it is late, or has more events than one batch
+	waited time.Duration // for all turns since it last had no backlog
+	behind bool          // it has waited long, or has more events than one batch
 }
 
 // newEvents returns the source of a watcher. ctx ends when the client disconnects.
@@ -55,7 +56,7 @@ func (w *events) wait(until time.Time) bool {
 	w.watcher.EndTurn()
 	woken, connected := w.sleep(w.watcher.Ready(), until)
 	if !woken {
-		w.late = false
+		w.waited = 0
 		return connected
 	}
 	return w.beginTurn()
@@ -69,7 +70,13 @@ func (w *events) beginTurn() bool {
 	}
 	arrived := time.Now()
 	skipped := w.watcher.BeginTurn(w.gone)
-	w.late = time.Since(arrived) > behindAfter
+	if !w.batch.More {
+		w.waited = 0
+	}
+	w.waited += time.Since(arrived)
+	if w.waited >= live.LateAfter {
+		w.server.lastLate.SetToCurrentTime()
+	}
 	if skipped {
 		w.server.skips.Inc()
 		w.server.lastSkip.SetToCurrentTime()
@@ -102,7 +109,7 @@ func (w *events) fetch(progress bool) *counter.Error {
 		return err
 	}
 	batch, err := w.watcher.Poll()
-	w.setBehind(w.late || batch.More)
+	w.setBehind(w.waited > behindAfter || batch.More)
 	switch {
 	case w.clusterBecameKnown():
 		return clusterUnknown()

@@ -40,7 +40,7 @@ type Server struct {
 	polls, streams, subscriptions watchMetrics
 	sockets                       prometheus.Gauge
 	dropped, skips                prometheus.Counter
-	behind, lastSkip              prometheus.Gauge
+	behind, lastSkip, lastLate    prometheus.Gauge
 	encodingLocks                 [256]sync.Mutex // indexed by one byte of the hash of the user; see appendChangesInTurn
 	buffers                       sync.Pool       // of *[]byte, for replies
 	bodies                        sync.Pool       // of *decode.Body, for the messages of sockets
@@ -58,6 +58,7 @@ func (s *Server) Init(set *metric.Set) {
 	s.behind = set.Gauges("tally_http_watches_behind", "Watches of events that have a backlog, or wait long for their turn.").WithLabelValues()
 	s.skips = set.Counter("tally_http_watch_skips_total", "Backlogs that a reset replaced, because the node could not keep up.")
 	s.lastSkip = set.Gauges("tally_http_watch_last_skip_time_seconds", "When a watch last skipped its backlog, in Unix time.").WithLabelValues()
+	s.lastLate = set.Gauges("tally_http_watch_last_late_time_seconds", "When a watch last waited seconds for its turns, in Unix time.").WithLabelValues()
 	s.sockets = set.Gauges("tally_http_sockets_open", "Open WebSockets.").WithLabelValues()
 	s.bodies.New = func() any { return new(decode.Body) }
 	s.buffers.New = func() any { return new([]byte) }
