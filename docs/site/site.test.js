@@ -52,6 +52,11 @@ test('the page of the command line has the help', () => {
   for (const text of ['id="tally-rankings-declare"', '>-e, --endpoints nodes<', '>--cursor-file file<']) assert.ok(page.includes(text), text)
 })
 
+test('CommonJS is highlighted', () => {
+  const [block] = /class="language-cjs.*?<\/pre>/s.exec(built('docs/using/platforms.html')) ?? ['']
+  assert.match(block, /<span style="[^"]+">const</)
+})
+
 test('on a phone, without other hosts', async (t) => {
   const { server, url } = await serve()
   t.after(() => server.close().closeAllConnections())
@@ -106,6 +111,12 @@ test('on a phone, without other hosts', async (t) => {
     let copied = ''
     while (!copied) copied = await page.evaluate('navigator.clipboard.readText()')
     assert.match(copied, /^curl -X POST \S+ \\\n[^$]*"ttl":"10m"}]}'\ncurl \S+ \\\n {2}-H 'Accept: text\/plain'$/)
+  })
+
+  await t.test('the table of speeds shows all its digits', async () => {
+    await open('')
+    const table = page.locator('table', { hasText: 'etcd' }).first()
+    assert.equal(await table.evaluate((element) => element.scrollWidth - element.clientWidth), 0)
   })
 
   await t.test('code and tables do not widen a page', async () => {

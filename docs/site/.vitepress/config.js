@@ -27,7 +27,7 @@ export default defineConfig({
     anchor: { slugify },
     attrs: { allowedAttributes: ['id'] },
     languages: ['js'],
-    languageAlias: { mjs: 'js', socket: 'js' },
+    languageAlias: { cjs: 'js', mjs: 'js', socket: 'js' },
     config(markdown) {
       // Vue would evaluate {{ }} in inline code.
       markdown.renderer.rules.code_inline = (tokens, i) => `<code v-pre>${markdown.utils.escapeHtml(tokens[i].content)}</code>`
