@@ -5,10 +5,12 @@
 //	register     set, conditional set, delete and read of one counter
 //	counter      increase, decrease and read of one counter
 //	ticket       increase by one: every caller gets a unique number
-//	retry        sends each change one to four times through several nodes, with one idempotency key
+//	retry        sends each change one to four times through several nodes, with one idempotency key;
+//	             sometimes two users send the same key
 //	several      several counters of a group at once
 //	batch        transfers between groups
-//	watch        changes of a few groups, and watchers of them in every form; consumers
+//	watch        changes of a few groups, and watchers of them in every form; consumers; every
+//	             second stream resumes with Last-Event-ID
 //	limit        users who exceed the call limit
 //	edges        values near the limits of int64, and groups that are full
 //	bounded      changes with "min", "max" and "clamp"

@@ -3,6 +3,7 @@ package workload
 import (
 	"context"
 	"encoding/hex"
+	"fmt"
 	"math/rand/v2"
 	"time"
 
@@ -24,7 +25,23 @@ func (w *retry) turn(ctx context.Context, c *client) {
 	if c.random.IntN(4) == 0 {
 		part.Kind = history.Decrease
 	}
-	w.repeat(ctx, c, history.Op{Kind: part.Kind, Parts: []history.Part{part}}, attempts)
+	op := history.Op{Kind: part.Kind, Parts: []history.Part{part}}
+	if attempts == retryAttemptsMax && c.random.IntN(2) == 0 {
+		w.shareKey(ctx, c, op)
+		return
+	}
+	w.repeat(ctx, c, op, attempts)
+}
+
+// shareKey lets two users send a change with the same idempotency key, and retry it. It must count
+// once for each. The users are new, so that they stay below the rate limit.
+func (w *retry) shareKey(ctx context.Context, c *client, op history.Op) {
+	op.Key = newKey(c.random)
+	pair := c.random.Uint32()
+	for attempt := range retryAttemptsMax {
+		op.User = fmt.Sprintf("pair-%x-%d", pair, attempt%2)
+		w.other(c).do(ctx, op)
+	}
 }
 
 // uuidv7 returns a UUID of version 7 (RFC 9562, section 5.7).

@@ -33,6 +33,7 @@ type watcher struct {
 	position string // "" before the first message
 	began    bool   // a message was recorded
 	tooOld   bool   // the events after position are gone, so the groups must be listed again
+	reopen   string // path of the last stream, if the next one resumes with Last-Event-ID
 
 	consumer  bool          // see consumer.go
 	awayMax   time.Duration // longest pause of a consumer
@@ -261,11 +262,27 @@ func (w *watcher) recordMalformed(node Node, form history.Form, err error) error
 
 // get sends a request for a watch and returns the response if its status is 200.
 func (w *watcher) get(ctx context.Context, node Node, path, accept string) (*http.Response, error) {
+	return w.getWith(ctx, node, path, http.Header{"Accept": {accept}})
+}
+
+// openStream opens a stream at the current position. Every second stream does that as browsers do:
+// it repeats the URL of the last one, whose outdated position Last-Event-ID must override.
+func (w *watcher) openStream(ctx context.Context, node Node) (*http.Response, error) {
+	const accept = "text/event-stream"
+	if path := w.reopen; path != "" && w.position != "" {
+		w.reopen = ""
+		return w.getWith(ctx, node, path, http.Header{"Accept": {accept}, "Last-Event-Id": {w.position}})
+	}
+	w.reopen = w.path()
+	return w.get(ctx, node, w.reopen, accept)
+}
+
+func (w *watcher) getWith(ctx context.Context, node Node, path string, header http.Header) (*http.Response, error) {
 	request, err := newRawRequest(ctx, http.MethodGet, node.URL, path, nil)
 	if err != nil {
 		return nil, err
 	}
-	request.Header.Set("Accept", accept)
+	request.Header = header
 	if w.user != "" {
 		request.Header.Set("X-Tally-User", w.user)
 	}
@@ -288,7 +305,7 @@ func (w *watcher) stream(ctx context.Context, node Node) error {
 		return err
 	}
 	after := w.position
-	response, err := w.get(ctx, node, w.path(), "text/event-stream")
+	response, err := w.openStream(ctx, node)
 	if err != nil {
 		return err
 	}
