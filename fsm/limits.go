@@ -1,4 +1,4 @@
-//go:build !jepsen
+//go:build !jepsen || productlimits
 
 package fsm
 

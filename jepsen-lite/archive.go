@@ -14,7 +14,7 @@ import (
 )
 
 // archives reports whether the nodes keep an archive.
-func (s settings) archives() bool { return s.Archive && len(s.Shipped) == 0 }
+func (s settings) archives() bool { return s.Archive && len(s.Shipped) == 0 && s.Exec == "" }
 
 // tormentBucket makes the bucket fail and stall until stop is called.
 func tormentBucket(ctx context.Context, s settings, archive *proc.Archive) (stop func()) {

@@ -6,15 +6,17 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"tally/jepsen-lite/checker"
+	"tally/jepsen-lite/internal/command"
 )
 
 // judge runs the checkers on the run's files. It adds two results that the files cannot show: node
 // misbehaviour, such as panics, and failures of the test harness.
 func judge(r *record, s settings, folder string) (checker.Verdict, error) {
 	verdict := checker.Verdict{Outcome: checker.Unknown}
-	if !r.Interrupted {
+	if !r.Interrupted && !r.Began.IsZero() {
 		var err error
 		if verdict, err = check(s, folder); err != nil {
 			r.Troubles = append(r.Troubles, "the run cannot be checked: "+err.Error())
@@ -24,7 +26,7 @@ func judge(r *record, s settings, folder string) (checker.Verdict, error) {
 		Summary: "no node ended or panicked without a reason, and all restarted"}
 	if len(r.Violations) > 0 {
 		nodes.Outcome = checker.Invalid
-		nodes.Summary = "nodes did something forbidden"
+		nodes.Summary = "nodes broke a guarantee"
 	}
 	harness := checker.Result{Name: "harness", Outcome: checker.Valid, Checked: len(r.Faults), Findings: r.Troubles,
 		Summary: "the run had no problems of its own"}
@@ -41,6 +43,11 @@ func judge(r *record, s settings, folder string) (checker.Verdict, error) {
 func check(s settings, folder string) (checker.Verdict, error) {
 	if len(s.Shipped) > 0 {
 		return checker.CheckShipped(folder, checker.Floors{Faults: min(1, len(s.Nemeses))})
+	}
+	if s.Exec != "" {
+		if _, err := command.Load(folder); err != nil {
+			return checker.Verdict{Outcome: checker.Unknown}, fmt.Errorf("the command has no result: %w", err)
+		}
 	}
 	// With fewer than three nodes, a full disk can erase the only copy of the history.
 	return checker.Check(folder, checker.Config{Floors: floors(s), GapsAllowed: s.Nodes < 3 && slices.Contains(s.Nemeses, "disk-full")})
@@ -62,7 +69,7 @@ func conclude(r *record, verdict checker.Verdict) int {
 			fmt.Println("           -", shorten(finding))
 		}
 	}
-	fmt.Printf("\nverdict: %s\n", verdict.Outcome)
+	fmt.Printf("\nverdict: %s%s\n", verdict.Outcome, blame(verdict))
 	switch verdict.Outcome {
 	case checker.Valid:
 		return exitValid
@@ -70,4 +77,26 @@ func conclude(r *record, verdict checker.Verdict) int {
 		return exitInvalid
 	}
 	return exitUnknown
+}
+
+// blame says whether the command or the cluster made a run with --exec invalid.
+func blame(verdict checker.Verdict) string {
+	var own checker.Outcome
+	var others []string
+	for _, result := range verdict.Results {
+		if result.Name == command.Check {
+			own = result.Outcome
+		} else if result.Outcome == checker.Invalid {
+			others = append(others, result.Name)
+		}
+	}
+	switch {
+	case own == "" || verdict.Outcome != checker.Invalid:
+		return ""
+	case len(others) == 0:
+		return " (your command failed; no check of the cluster did)"
+	case own == checker.Invalid:
+		return " (your command failed, and so did the cluster: " + strings.Join(others, ", ") + ")"
+	}
+	return " (the cluster failed: " + strings.Join(others, ", ") + ")"
 }

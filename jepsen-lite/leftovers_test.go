@@ -21,7 +21,7 @@ import (
 // TestInterruptedRunLeavesNothing: a run that is stopped or killed during a fault leaves no
 // processes, mounts, loop devices or interfaces. Its verdict is unknown.
 func TestInterruptedRunLeavesNothing(t *testing.T) {
-	program, node := build(t)
+	program, node := build(t, "jepsen")
 	for _, test := range []struct {
 		name   string
 		signal syscall.Signal
@@ -48,26 +48,32 @@ func TestInterruptedRunLeavesNothing(t *testing.T) {
 	}
 }
 
-// TestNodesThatEndAtOnceAreAViolation: a node that ends as soon as it has started is a violation.
-func TestNodesThatEndAtOnceAreAViolation(t *testing.T) {
-	program, _ := build(t)
-	out := t.TempDir()
-	exit, err := start(t, program, "--binary", "/bin/false", "--out", out, "--time", "1s").Wait(waitTimeout)
-	if err != nil || exit.Code != 1 {
-		t.Errorf("ended with %v, %v, want code 1:\n%s", exit, err, exit.Output)
+// TestRunThatCannotBeginIsUnknown: such a run has broken no guarantee, and names its cause.
+func TestRunThatCannotBeginIsUnknown(t *testing.T) {
+	program, node := build(t, "jepsen")
+	for flag, cause := range map[string]string{
+		"--node-flags=--mistyped":                       "unknown flag: --mistyped",
+		"--nemesis=partition-majorities-ring":           "is impossible here (it needs 5 nodes)",
+		"--scenario=kill-one,partition-majorities-ring": "is impossible here (it needs 5 nodes)",
+		"--exec=true": "-tags jepsen,productlimits",
+	} {
+		out := t.TempDir()
+		if code, output := finish(t, program, "--binary", node, "--out", out, "--time", "1s", flag); code != 2 || !strings.Contains(output, cause) {
+			t.Errorf("%s: exit code %d, want 2 and %q:\n%s", flag, code, cause, output)
+		}
+		awaitNothing(t, out)
 	}
-	awaitNothing(t, out)
 }
 
 // build builds jepsen-lite and a test build of the node.
-func build(t *testing.T) (program, node string) {
+func build(t *testing.T, tags string) (program, node string) {
 	t.Helper()
 	need.Slow(t)
 	dir := t.TempDir()
 	program, node = filepath.Join(dir, "jepsen-lite"), filepath.Join(dir, "node")
 	for _, args := range [][]string{
 		{"build", "-o", program, "tally/jepsen-lite"},
-		{"build", "-tags", "jepsen", "-o", node, "tally/cmd/node"},
+		{"build", "-tags", tags, "-o", node, "tally/cmd/node"},
 	} {
 		if text, err := exec.Command("go", args...).CombinedOutput(); err != nil {
 			t.Fatalf("go %v: %v\n%s", args, err, text)

@@ -5,6 +5,8 @@
 // every node. Then it checks the recorded history.
 //
 //	go run ./jepsen-lite --time 5m --seed 7
+//	go run ./jepsen-lite --scenario partition-leader:5s,kill-follower
+//	go run ./jepsen-lite --exec 'python3 my_test.py'
 //
 // Exit codes: 0 means that the run is valid, 1 that it is invalid. 2 means that the verdict is
 // unknown, because the run failed, was interrupted, or did too little. go run turns both 1 and 2
@@ -79,6 +81,9 @@ func start() (code int, err error) {
 	folder, err := prepare(s)
 	if err != nil {
 		return exitUnknown, err
+	}
+	if s.Exec != "" { // the command may need the machine's network, for example for its database
+		return run(s, folder, "")
 	}
 	code, err = proc.Isolate(envFolder + "=" + folder)
 	if errors.Is(err, proc.ErrNoIsolation) {

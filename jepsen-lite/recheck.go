@@ -28,6 +28,10 @@ func recheck(folder string) (code int, err error) {
 	if err != nil {
 		return exitUnknown, fmt.Errorf("the run's command line: %w", err)
 	}
+	if err := verifyEvidence(folder, r.Checksums); err != nil {
+		fmt.Println("verdict:", checker.Unknown)
+		return exitUnknown, err // the run's own verdict and report stay
+	}
 	verdict, err := judge(&r, s, folder)
 	if err := errors.Join(err, writeReport(&r, verdict, folder)); err != nil {
 		return exitUnknown, err

@@ -14,6 +14,7 @@ import (
 
 	"tally/jepsen-lite/checker"
 	"tally/jepsen-lite/history"
+	"tally/jepsen-lite/internal/command"
 	"tally/jepsen-lite/proc"
 	"tally/jepsen-lite/report"
 )
@@ -24,6 +25,8 @@ func writeReport(r *record, verdict checker.Verdict, folder string) error {
 	h, err := history.Load(filepath.Join(folder, checker.HistoryFile))
 	if err != nil {
 		h = nil
+	} else if c, err := command.Load(folder); err == nil {
+		h.Operations = c.Operations()
 	}
 	run := report.Run{
 		Command: r.Command, Seed: r.Seed, Nodes: r.Nodes, Started: r.Started, Seconds: r.Seconds,

@@ -16,6 +16,10 @@ import (
 
 	"tally/jepsen-lite/checker"
 	"tally/jepsen-lite/history"
+	"tally/jepsen-lite/internal/command"
+	"tally/jepsen-lite/internal/finding"
+	"tally/jepsen-lite/internal/nodeconfig"
+	"tally/jepsen-lite/internal/schedule"
 	"tally/jepsen-lite/nemesis"
 	"tally/jepsen-lite/proc"
 	"tally/jepsen-lite/report"
@@ -27,6 +31,8 @@ const (
 	startLimit = 30 * time.Second
 	finalLimit = 2 * time.Minute
 	quietTime  = 2 * time.Second // without faults, at the start
+	// requestWaitMax limits how long faults and clients wait for the nodes' request timeout.
+	requestWaitMax = 15 * time.Second
 )
 
 // record has everything known about a run except for its history. It is stored as run.json.
@@ -51,6 +57,8 @@ type record struct {
 	// Interrupted means that the run was interrupted, so it is not checked.
 	Interrupted bool    `json:"interrupted,omitempty"`
 	Seconds     float64 `json:"seconds"`
+	// Checksums has the SHA-256 of the files that the checker reads, by name.
+	Checksums map[string]string `json:"checksums"`
 }
 
 // run executes one test run and returns its exit code. The folder must have the program under test.
@@ -67,13 +75,20 @@ func run(s settings, folder, shared string) (code int, err error) {
 	r := &record{Command: os.Args, Seed: s.Seed, Version: versionOf(folder), Started: time.Now(), Nodes: s.Nodes, Can: proc.Probe(folder)}
 	kinds, skipped := nemesis.Possible(s.kinds(), s.Nodes, r.Can)
 	r.Skipped = skipped
+	can := r.Can
+	if s.Exec != "" {
+		r.Can = proc.Capabilities{} // its faults need none, so none is reported as missing
+	}
 	introduce(r, s, folder, shared, kinds)
 
-	if err := play(ctx, s, r, folder, kinds); err != nil {
+	if err := play(ctx, s, r, folder, kinds, can); err != nil {
 		r.Troubles = append(r.Troubles, err.Error())
 	}
 	r.Interrupted = ctx.Err() != nil
 	r.Seconds = time.Since(r.Started).Seconds()
+	if r.Checksums, err = checksums(folder); err != nil {
+		return exitUnknown, err
+	}
 	verdict, err := judge(r, s, folder)
 	if err := errors.Join(err, writeJSON(filepath.Join(folder, "run.json"), r), writeReport(r, verdict, folder)); err != nil {
 		return exitUnknown, err
@@ -99,18 +114,35 @@ func introduce(r *record, s settings, folder, shared string, kinds []nemesis.Kin
 
 // play starts, exercises and stops the cluster. It records violations in r, and returns an error if
 // the run is inconclusive.
-func play(ctx context.Context, s settings, r *record, folder string, kinds []nemesis.Kind) (err error) {
+func play(ctx context.Context, s settings, r *record, folder string, kinds []nemesis.Kind, can proc.Capabilities) (err error) {
+	if err := requireFaults(s, kinds, r.Skipped); err != nil {
+		return err
+	}
+	nodes, err := nodeconfig.Parse(s.NodeFlags)
+	if err != nil {
+		return fmt.Errorf("--node-flags: %w", err)
+	}
+	if err := writeJSON(filepath.Join(folder, nodeconfig.File), nodes); err != nil {
+		return err
+	}
+	proxies := &command.Proxies{}
+	if s.Exec != "" {
+		if proxies, err = command.Listen(s.Nodes); err != nil {
+			return err
+		}
+		defer proxies.Close()
+	}
 	cluster, err := proc.Open(proc.Config{
-		Dir: folder, Binary: proc.BinaryPath(folder), Flags: s.nodeFlags(), TLS: s.TLS, Peers: s.Peers,
-		Machines: s.Nodes, DiskBytes: s.DiskMiB << 20, Can: r.Can, Archive: s.archives(), ArchiveDirectory: s.Directory,
+		Dir: folder, Binary: proc.BinaryPath(folder), Flags: s.nodeFlags(), TLS: s.TLS, Peers: s.Peers, ClientURLs: proxies.URLs(),
+		Machines: s.Nodes, DiskBytes: s.DiskMiB << 20, Can: can, Archive: s.archives(), ArchiveDirectory: s.Directory,
 	})
 	if err != nil {
 		return fmt.Errorf("create the machines: %w", err)
 	}
 	defer func() { err = errors.Join(err, cluster.Close()) }()
 	if err := within(ctx, startLimit, cluster.Start); err != nil {
-		r.Violations = append(r.Violations, forbidden(cluster)...)
-		return fmt.Errorf("start the cluster: %w", err)
+		r.Violations = append(r.Violations, panics(cluster)...)
+		return startFailure(cluster, err)
 	}
 
 	r.Began = time.Now()
@@ -120,19 +152,27 @@ func play(ctx context.Context, s settings, r *record, folder string, kinds []nem
 		return err
 	}
 	defer func() { err = errors.Join(err, recorder.Abandon()) }()
-	recorder.Begin(history.Run{Seed: s.Seed, Command: r.Command, Nodes: nodeIDs(cluster), Version: r.Version, Started: r.Started.Format(time.RFC3339)})
+	recorder.Begin(history.Run{Seed: s.Seed, Command: r.Command, Nodes: nodeIDs(cluster), Version: r.Version, Started: r.Began.Format(time.RFC3339Nano)})
 	stopObserving := observeLeaders(cluster, clock)
 	faults := nemesis.Config{
 		Cluster: cluster, Kinds: kinds, Recorder: recorder, Clock: clock,
 		Seed: s.Seed, Interval: s.Interval, Together: s.Together, Report: printFault,
+		Schedule: schedule.Schedule{
+			Steps: s.Steps, EveryKind: s.EveryKind,
+			Long: min(nodes.RequestTimeout, requestWaitMax) + time.Second, Election: nodes.HeartbeatTimeout + nodes.ElectionTimeout,
+		},
 	}
-	if len(s.Shipped) > 0 {
+	switch {
+	case s.Exec != "":
+		err = exerciseCommand(ctx, s, r, folder, faults, proxies)
+	case len(s.Shipped) > 0:
+		faults.Schedule.Long = 0 // its own kinds last until the clients have failed over
 		err = exerciseShipped(ctx, s, r, folder, faults)
-	} else {
+	default:
 		err = exercise(ctx, s, r, faults)
 	}
 	r.Leaders = stopObserving()
-	r.Violations = append(r.Violations, forbidden(cluster)...)
+	r.Violations = slices.Concat(r.Violations, unexpectedExits(cluster, r.Began), panics(cluster))
 	if err != nil {
 		return err // without its last line, the history is known to be incomplete
 	}
@@ -149,7 +189,7 @@ func exercise(ctx context.Context, s settings, r *record, faults nemesis.Config)
 	suite, err := workload.New(workload.Config{
 		Nodes: func() []workload.Node { return endpoints(cluster) }, Recorder: recorder,
 		Seed: s.Seed, Rate: s.Rate, Clients: s.Clients, Names: s.Workloads, History: s.History,
-		Audience: s.Audience, ClusterStart: cluster.StartOf,
+		Audience: s.Audience, ClusterStart: cluster.StartOf, Timeout: faults.Schedule.Long + time.Second,
 	})
 	if err != nil {
 		return err
@@ -185,18 +225,26 @@ func exercise(ctx context.Context, s settings, r *record, faults nemesis.Config)
 
 // makeFaults injects faults until the time is over.
 func makeFaults(ctx context.Context, s settings, r *record, faults nemesis.Config) (err error) {
-	proc.Sleep(ctx, quietTime)
-	if len(faults.Kinds) == 0 {
-		proc.Sleep(ctx, s.Time)
-		return nil
+	if s.Exec == "" { // a command may be short
+		proc.Sleep(ctx, quietTime)
 	}
-	r.Faults, err = nemesis.Run(ctx, faults, faults.Clock()+s.Time)
+	until := faults.Clock() + s.Time
+	if len(faults.Kinds) > 0 {
+		r.Faults, err = nemesis.Run(ctx, faults, until)
+	}
+	if err == nil { // time is left after a short scenario, or without faults
+		select {
+		case <-time.After(until - faults.Clock()):
+		case <-faults.Schedule.Stop:
+		case <-ctx.Done():
+		}
+	}
 	if errors.Is(err, nemesis.ErrNotRecovered) {
-		r.Violations = append(r.Violations, err.Error())
+		r.Violations = append(r.Violations, finding.At(faults.Clock(), err.Error()))
 	}
 	r.NeverProved = neverProved(faults.Kinds, r.Faults)
 	for _, f := range r.Faults {
-		said := fmt.Sprintf("%s at %.1fs: %s", f.Kind, f.Begin.Seconds(), f.Trouble)
+		said := finding.At((f.Begin+f.End)/2, f.Kind+": "+f.Trouble)
 		switch {
 		case f.Broken:
 			r.Violations = append(r.Violations, said)
@@ -219,6 +267,8 @@ func printFault(f nemesis.Fault) {
 	switch {
 	case f.CutShort:
 		said = "cut short; " + f.Trouble
+	case f.Broken:
+		said = "VIOLATION: " + f.Trouble
 	case f.Trouble != "":
 		said = "NOT PROVED: " + f.Trouble
 	}
@@ -260,28 +310,6 @@ func nodeIDs(cluster *proc.Cluster) []string {
 		ids = append(ids, m.Node())
 	}
 	return ids
-}
-
-// forbidden lists node behaviour that is a bug under any fault: unexpected exits, panics, and data
-// races.
-func forbidden(cluster *proc.Cluster) []string {
-	found := []string{}
-	for _, exit := range cluster.UnexpectedExits() {
-		found = append(found, fmt.Sprintf("a node ended without a reason: %v at %s: %s", exit, exit.At.Format(time.TimeOnly), exit.Output))
-	}
-	for _, m := range cluster.Machines() {
-		log, err := os.ReadFile(m.LogPath())
-		if err != nil {
-			found = append(found, err.Error())
-			continue
-		}
-		for line := range strings.Lines(string(log)) {
-			if strings.HasPrefix(line, "panic: ") || strings.HasPrefix(line, "fatal error: ") || strings.Contains(line, "DATA RACE") {
-				found = append(found, fmt.Sprintf("in the log of %s: %s", m.Name, strings.TrimSpace(line)))
-			}
-		}
-	}
-	return found
 }
 
 // versionOf returns the version of the program under test.

@@ -15,8 +15,8 @@ import (
 
 	"tally/jepsen-lite/checker"
 	"tally/jepsen-lite/history"
+	"tally/jepsen-lite/internal/schedule"
 	"tally/jepsen-lite/internal/shipped"
-	"tally/jepsen-lite/nemesis"
 	"tally/jepsen-lite/proc"
 	"tally/jepsen-lite/workload"
 )
@@ -50,7 +50,14 @@ type settings struct {
 	List      bool
 	Check     string
 	EDN       string
+
+	Steps       []schedule.Step // of --scenario
+	Exec        string
+	ExecTimeout time.Duration
 }
+
+// scenarioTime is the default of --time with --scenario. The workloads need it to send every kind of request.
+const scenarioTime = 20 * time.Second
 
 var errHelp = flag.ErrHelp
 
@@ -62,6 +69,9 @@ func parseSettings(args []string) (s settings, err error) {
 	f.StringVar(&s.Out, "out", "jepsen-runs", "`folder` for the run's own folder")
 	f.IntVar(&s.Nodes, "nodes", 3, "number of nodes, 1 to 9")
 	nemeses := f.String("nemesis", "all", "comma-separated kinds of faults, all, or none")
+	scenario := f.String("scenario", "", "`faults` in this order, each once, such as partition-leader:5s,kill-follower; clients continue until --time, then 20s by default")
+	f.StringVar(&s.Exec, "exec", "", "run this shell `command` instead of the workloads; it finds the nodes in TALLY_ENDPOINTS")
+	f.DurationVar(&s.ExecTimeout, "exec-timeout", time.Minute, "how long the command may continue after the faults are healed")
 	workloads := f.String("workload", "all", "comma-separated workloads, or all")
 	libraries := f.String("shipped", "none", "run applications with these clients instead of the workloads: go, js, or all")
 	routes := f.String("via", shipped.Direct, "comma-separated routes of the --shipped clients: direct, nginx, haproxy, or all")
@@ -70,14 +80,14 @@ func parseSettings(args []string) (s settings, err error) {
 	f.IntVar(&s.Clients, "clients", 1, "number of clients per workload and node")
 	f.DurationVar(&s.Interval, "interval", 500*time.Millisecond, "pause after a fault is healed")
 	f.Float64Var(&s.Together, "together", 0.3, "share of the turns with two faults at once, 0 to 1")
-	f.BoolVar(&s.EveryKind, "every-kind", false, "the run is valid only if every possible kind of fault had a proven effect")
+	f.BoolVar(&s.EveryKind, "every-kind", false, "the run is valid only if every possible kind of fault had a proven effect; it continues after --time until each had a turn")
 	f.StringVar(&s.Binary, "binary", "", "`file` with a test build of cmd/node (tag jepsen); empty means to build it")
 	nodeFlags := f.String("node-flags", "", "additional flags for every node, separated by spaces, such as \"--log-store boltdb\"")
 	f.BoolVar(&s.TLS, "tls", false, "the nodes authenticate each other with certificates")
 	f.BoolVar(&s.Peers, "peers", false, "the nodes run with --peers, and change the members themselves")
 	f.BoolVar(&s.History, "history", true, "the nodes run with --history, and the workload watch has consumers")
 	f.BoolVar(&s.Audience, "audience", false, "most group watchers are users, and the nodes keep the default number of events in memory")
-	f.BoolVar(&s.Archive, "archive", true, "the nodes keep an archive in a bucket that fails and stalls; not with --shipped")
+	f.BoolVar(&s.Archive, "archive", true, "the nodes keep an archive in a bucket that fails and stalls; not with --shipped or --exec")
 	f.BoolVar(&s.Directory, "archive-directory", false, "the archive is a shared directory instead")
 	f.Int64Var(&s.DiskMiB, "disk-mib", 128, "size of each node's disk, in MiB")
 	f.BoolVar(&s.List, "list", false, "list the kinds of faults and the workloads, and exit")
@@ -89,6 +99,17 @@ func parseSettings(args []string) (s settings, err error) {
 	s.NodeFlags = strings.Fields(*nodeFlags)
 	if f.NArg() > 0 {
 		return s, fmt.Errorf("unexpected argument %q", f.Arg(0))
+	}
+	given := map[string]bool{}
+	f.Visit(func(one *flag.Flag) { given[one.Name] = true })
+	if err := checkCombination(given); err != nil {
+		return s, err
+	}
+	if given["exec"] && strings.TrimSpace(s.Exec) == "" || s.ExecTimeout <= 0 {
+		return s, errors.New("--exec needs a command, and --exec-timeout must be greater than 0")
+	}
+	if given["scenario"] && !given["time"] {
+		s.Time = scenarioTime
 	}
 	if s.Nodes < 1 || s.Nodes > 9 {
 		return s, errors.New("--nodes must be from 1 to 9")
@@ -111,24 +132,30 @@ func parseSettings(args []string) (s settings, err error) {
 	if s.Audience && (len(s.Shipped) > 0 || !slices.Contains(s.Workloads, "watch")) {
 		return s, errors.New("--audience needs the workload watch, and a run without --shipped")
 	}
-	if s.Nemeses, err = choose(*nemeses, s.kindNames()); err != nil {
-		return s, fmt.Errorf("--nemesis: %w", err)
+	if given["scenario"] {
+		err = s.chooseScenario(*scenario)
+	} else {
+		err = s.chooseFaults(*nemeses)
 	}
-	return s, nil
+	return s, err
 }
 
-// kindNames returns the faults that fit --peers, --shipped, --archive and --audience.
-func (s settings) kindNames() []string {
-	var names []string
-	for _, k := range nemesis.Kinds() {
-		if k.Shipped && len(s.Shipped) == 0 || k.Workloads && len(s.Shipped) > 0 || k.Archive && !s.archives() || k.Audience && !s.Audience {
-			continue
-		}
-		if k.Mode == nemesis.AnyMode || (k.Mode == nemesis.WithPeers) == s.Peers {
-			names = append(names, k.Name)
+// checkCombination refuses flags that would be ignored.
+func checkCombination(given map[string]bool) error {
+	for name, excluded := range map[string][]string{
+		"scenario": {"nemesis", "together"},
+		"exec":     {"workload", "shipped", "audience", "rate", "full-rate", "clients", "archive-directory"},
+	} {
+		for _, other := range excluded {
+			if given[name] && given[other] {
+				return fmt.Errorf("--%s cannot be combined with --%s; omit one of them", name, other)
+			}
 		}
 	}
-	return names
+	if given["exec-timeout"] && !given["exec"] {
+		return errors.New("--exec-timeout needs --exec")
+	}
+	return nil
 }
 
 // choose parses a comma-separated list. Every word must be known.
@@ -148,28 +175,6 @@ func choose(text string, known []string) ([]string, error) {
 	return chosen, nil
 }
 
-// kinds returns the requested kinds of faults.
-func (s settings) kinds() []nemesis.Kind {
-	var kinds []nemesis.Kind
-	for _, k := range nemesis.Kinds() {
-		if slices.Contains(s.Nemeses, k.Name) {
-			kinds = append(kinds, k)
-		}
-	}
-	return kinds
-}
-
-func listKinds() {
-	fmt.Println("faults:")
-	for _, k := range nemesis.Kinds() {
-		if k.Shipped {
-			k.Does = "with --shipped: " + k.Does
-		}
-		fmt.Printf("  %-25s %s\n", k.Name, k.Does)
-	}
-	fmt.Println("workloads:", strings.Join(workload.Names(), " "))
-}
-
 // floors returns the minimum activity for a valid run. The values are far below those of a typical
 // run.
 func floors(s settings) checker.Floors {
@@ -178,7 +183,10 @@ func floors(s settings) checker.Floors {
 		f.Operations = int(min(s.Rate/4, 20) * s.Time.Seconds())
 	}
 	if len(s.Nemeses) > 0 {
-		f.Faults = int(s.Time.Seconds()) / 20
+		f.Faults = max(1, int(s.Time.Seconds())/20)
+	}
+	if len(s.Steps) > 0 { // a scenario may keep the cluster down for most of the run
+		f.Faults, f.Served, f.UnknownMax = len(s.Steps), 0, 0.5
 	}
 	if slices.Contains(s.Workloads, "watch") {
 		f.Events = int(s.Time.Seconds())
@@ -197,7 +205,7 @@ func (s settings) nodeFlags() []string {
 		"--snapshot-threshold", "300", "--snapshot-interval", "500ms", "--trailing-logs", "100",
 		"--disk-reserve-bytes", fmt.Sprint(8 << 20), "--log-level", "info", "--log-format", "text",
 	}
-	if !s.Audience { // a small ring would drop a backlog before a node could skip it
+	if !s.Audience && s.Exec == "" { // a small ring would drop a backlog before a node could skip it
 		flags = append(flags, "--watch-events-max", "100")
 	}
 	if s.History {
@@ -210,11 +218,20 @@ func (s settings) nodeFlags() []string {
 // build of this source.
 func putBinary(s settings, folder string) error {
 	target := proc.BinaryPath(folder)
+	if s.Binary != "" && s.Exec != "" {
+		if err := requireProductLimits(s.Binary); err != nil {
+			return err
+		}
+	}
 	if s.Binary != "" {
 		return copyProgram(s.Binary, target)
 	}
-	fmt.Println("building the node with the tag jepsen")
-	build := exec.Command("go", "build", "-buildvcs=auto", "-tags", "jepsen", "-o", target, "./cmd/node")
+	tags := "jepsen"
+	if s.Exec != "" {
+		tags += "," + productLimits
+	}
+	fmt.Println("building the node with -tags", tags)
+	build := exec.Command("go", "build", "-buildvcs=auto", "-tags", tags, "-o", target, "./cmd/node")
 	build.Stderr = os.Stderr
 	if err := build.Run(); err != nil {
 		return fmt.Errorf("build the node (run jepsen-lite in the source directory): %w", err)

@@ -36,6 +36,18 @@ func TestSettings(t *testing.T) {
 		{"--nodes 10", "1 to 9"},
 		{"--time 0s", "--time"},
 		{"--time 10s --full-rate 11s", "--full-rate"},
+		{"--scenario partition-leader:5s,kill-follower --exec true", ""},
+		{"--scenario kill-one:5", "FAULT:DURATION"},
+		{"--scenario kill-one:0s", "FAULT:DURATION"},
+		{"--scenario=", "FAULT:DURATION"},
+		{"--scenario all", "there is no"},
+		{"--scenario hand-over:5s", "omit its duration"},
+		{"--scenario kill-one --nemesis loss", "cannot be combined"},
+		{"--exec true --workload counter", "cannot be combined"},
+		{"--exec true --nemesis restore-backup", "there is no"},
+		{"--exec=", "needs a command"},
+		{"--exec true --exec-timeout 0s", "greater than 0"},
+		{"--exec-timeout 1s", "needs --exec"},
 		{"now", "unexpected argument"},
 	} {
 		_, err := parseSettings(strings.Fields(test.args))
@@ -79,5 +91,21 @@ func TestNeverProved(t *testing.T) {
 	}
 	if got, want := neverProved(kinds, faults), []string{"b", "c", "d"}; !slices.Equal(got, want) {
 		t.Errorf("never proved: %v, want %v", got, want)
+	}
+}
+
+func TestBlame(t *testing.T) {
+	for want, outcomes := range map[string][2]checker.Outcome{
+		"": {checker.Unknown, checker.Valid},
+		" (your command failed; no check of the cluster did)":    {checker.Invalid, checker.Valid},
+		" (your command failed, and so did the cluster: hashes)": {checker.Invalid, checker.Invalid},
+		" (the cluster failed: hashes)":                          {checker.Valid, checker.Invalid},
+	} {
+		verdict := checker.Verdict{Outcome: checker.Valid}
+		verdict.Add(checker.Result{Name: "command", Outcome: outcomes[0]})
+		verdict.Add(checker.Result{Name: "hashes", Outcome: outcomes[1]})
+		if got := blame(verdict); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
 	}
 }

@@ -7,12 +7,18 @@
 
 usage() {
   cat <<'TEXT'
-usage: scripts/jepsen-lite.sh [--seed N] [--out FOLDER] [--time DURATION]
+usage: scripts/jepsen-lite.sh [--seed N] [--out FOLDER] [--time DURATION] [FLAG...]
 
   --seed N         decides the faults and what clients send (default 1)
   --out FOLDER     parent of the folders of all runs (default jepsen-runs)
   --time DURATION  one run of three nodes instead of the suite, such as 3m; from
                    3m on it has every kind of fault at least once
+  --exec COMMAND   test your own program, which finds the nodes in TALLY_ENDPOINTS
+  --scenario LIST  exactly these faults, such as partition-leader:5s,kill-follower
+  --list           list the kinds of faults
+
+Each flag except for --seed and --out makes one run instead of the suite. Other flags,
+such as --nemesis and --node-flags, are those of: go run ./jepsen-lite --help
 
 Exit codes: 0 all runs are valid, 1 one is invalid, 2 unknown.
 TEXT
@@ -20,10 +26,9 @@ TEXT
 
 set -u
 unset CDPATH
-cd "$(dirname "$0")/.." || exit 2
-. scripts/lib/goflags.sh
+root=$(cd "$(dirname "$0")/.." && pwd) || exit 2
 
-seed=1 out=jepsen-runs time=""
+seed=1 out=jepsen-runs time="" tags=jepsen directory=$root flags=()
 while [ $# -gt 0 ]; do
   case $1 in
     --seed | --out | --time)
@@ -31,15 +36,21 @@ while [ $# -gt 0 ]; do
       case $1 in --seed) seed=$2 ;; --out) out=$2 ;; --time) time=$2 ;; esac
       shift 2 ;;
     -h | --help) usage; exit 0 ;;
-    *) echo "unknown argument: $1" >&2; usage >&2; exit 2 ;;
+    --exec | --exec=*) tags=jepsen,productlimits directory=$PWD; flags+=("$1"); shift ;;
+    *) flags+=("$1"); shift ;;
   esac
 done
 
 programs=$(mktemp -d) || exit 2
 trap 'rm -rf "$programs"' EXIT
-# The report needs the commit, even if GOFLAGS would omit it.
-go build -buildvcs=auto -o "$programs/jepsen-lite" ./jepsen-lite || exit 2
-go build -buildvcs=auto -tags jepsen -o "$programs/node" ./cmd/node || exit 2
+( # The command of --exec must not inherit the settings of this build.
+  cd "$root" || exit
+  . scripts/lib/goflags.sh
+  # The report needs the commit, even if GOFLAGS would omit it.
+  go build -buildvcs=auto -o "$programs/jepsen-lite" ./jepsen-lite &&
+    go build -buildvcs=auto -tags "$tags" -o "$programs/node" ./cmd/node
+) || exit 2
+cd "$directory" || exit 2
 
 # The runs get signals themselves, heal, and end; the script ends after them.
 trap 'interrupted=1' INT TERM HUP
@@ -61,7 +72,10 @@ run() {
 }
 
 every=--every-kind
-if [ -n "$time" ]; then
+if [ ${#flags[@]} -gt 0 ]; then
+  run ${time:+--time "$time"} "${flags[@]}"
+  exit "$worst"
+elif [ -n "$time" ]; then
   case $time in [0-9]s | [0-9][0-9]s | 1[0-7][0-9]s | 1m | 2m) every="" ;; esac
   run --time "$time" ${every:+"$every"}
 else

@@ -43,7 +43,7 @@ func checkLimiter(group string, calls []*history.Operation, result *Result) (rea
 		case o.OK() && len(o.Reply.Outcomes[0].Counters) == 1:
 			place := o.Reply.Outcomes[0].Counters[0].Value
 			if other := holders[place]; other != nil {
-				result.violation("%s and %s both took place %d", describe(o), describe(other), place)
+				result.violationAt(timeOf(o), "%s and %s both took place %d", describe(o), describe(other), place)
 			}
 			holders[place] = o
 			admitted++

@@ -27,7 +27,7 @@ func checkAvailable(h *history.History, floors Floors) Result {
 	}
 	slices.Sort(served)
 	var changes, refused int
-	var gap time.Duration
+	var gap, gapBegan time.Duration
 	for i := range h.Operations {
 		o := &h.Operations[i]
 		if o.Op.Kind.IsRead() || o.Outcome == "" {
@@ -41,7 +41,9 @@ func checkAvailable(h *history.History, floors Floors) Result {
 			if next, _ := slices.BinarySearch(served, from); next < len(served) {
 				to = min(to, served[next])
 			}
-			gap = max(gap, to-from)
+			if to-from > gap {
+				gap, gapBegan = to-from, from
+			}
 			if o.Invoked >= p.begin && o.Returned <= p.end {
 				changes++
 				if !WasServed(o) {
@@ -51,7 +53,7 @@ func checkAvailable(h *history.History, floors Floors) Result {
 		}
 	}
 	if most := cmp.Or(floors.GapMax, gapMaxDefault); gap > most {
-		result.violation("without a fault, no change was served for %v: more than %v", gap, most)
+		result.violationAt(gapBegan, "without a fault, no change was served for %v: more than %v", gap, most)
 	}
 	if most := cmp.Or(floors.RefusedMax, refusedMaxDefault); float64(refused) > most*float64(changes) {
 		result.violation("without a fault, %d of %d changes were refused: more than %.0f %%", refused, changes, most*100)

@@ -111,7 +111,7 @@ func checkBound(o *history.Operation, b *bounds, result *Result) {
 		value.SetInt64(c.Value)
 	}
 	if value.Cmp(&b.least) < 0 || value.Cmp(&b.greatest) > 0 {
-		result.violation("%s read %v, which is not between %v and %v", describe(o), value, &b.least, &b.greatest)
+		result.violationAt(timeOf(o), "%s read %v, which is not between %v and %v", describe(o), value, &b.least, &b.greatest)
 	}
 }
 
@@ -140,10 +140,10 @@ func checkTickets(h *history.History) Result {
 			holders[group] = map[int64]*history.Operation{}
 		}
 		if other := holders[group][number]; other != nil {
-			result.violation("%s and %s both got the number %d", describe(m.op), describe(other), number)
+			result.violationAt(timeOf(m.op), "%s and %s both got the number %d", describe(m.op), describe(other), number)
 		}
 		if number <= before[m.op] {
-			result.violation("%s got the number %d, although %d had been returned before it was sent", describe(m.op), number, before[m.op])
+			result.violationAt(timeOf(m.op), "%s got the number %d, although %d had been returned before it was sent", describe(m.op), number, before[m.op])
 		}
 		holders[group][number] = m.op
 		highest[group] = max(highest[group], number)

@@ -1,13 +1,17 @@
 package checker
 
 import (
+	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"time"
 
 	"tally/jepsen-lite/history"
+	"tally/jepsen-lite/internal/command"
+	"tally/jepsen-lite/internal/nodeconfig"
 )
 
 // File names in a run's folder.
@@ -24,7 +28,8 @@ type Config struct {
 	// GapsAllowed means that the faults can destroy every copy of a part of the nodes' history.
 	GapsAllowed bool
 
-	restores *history.Restores // nil without an archive; set by Check
+	restores *history.Restores   // nil without an archive; set by Check
+	nodes    nodeconfig.Settings // set by Check
 }
 
 // Check returns the verdict on the run in the folder dir. If files cannot be read or are malformed,
@@ -35,9 +40,19 @@ func Check(dir string, config Config) (Verdict, error) {
 		return Verdict{Outcome: Unknown}, err
 	}
 	journals := newResult("journals")
-	log, err := loadLog(filepath.Join(dir, JournalsDir), journals)
+	began, _ := time.Parse(time.RFC3339, h.Run.Started) // without it, findings about the log have no time
+	log, err := loadLog(filepath.Join(dir, JournalsDir), began, journals)
 	if err != nil {
 		return Verdict{Outcome: Unknown}, fmt.Errorf("read the journals: %w", err)
+	}
+	switch record, err := command.Load(dir); {
+	case err == nil:
+		return judgeCommand(record, h, log, *journals), nil
+	case !errors.Is(err, os.ErrNotExist):
+		return Verdict{Outcome: Unknown}, fmt.Errorf("read the record of the command: %w", err)
+	}
+	if config.nodes, err = nodeconfig.Load(dir); err != nil {
+		return Verdict{Outcome: Unknown}, fmt.Errorf("read the settings of the nodes: %w", err)
 	}
 	if config.restores, err = loadRestores(filepath.Join(dir, history.RestoresFile)); err != nil {
 		return Verdict{Outcome: Unknown}, fmt.Errorf("read the restores: %w", err)
@@ -75,7 +90,7 @@ func judge(h *history.History, log *committedLog, journals Result, config Config
 	v := Verdict{Outcome: Valid, Stats: stats, Failed: failed}
 	v.Results = []Result{
 		journals, checkHashes(log, h), *replayed, checkRealTime(r), linear, checkBounds(h), checkTickets(h),
-		checkOnce(h), checkAdmitted(h), *watched, *consumed, *ranked, *viewed, checkLimit(r), checkMembers(r), checkAvailable(h, config.Floors),
+		checkOnce(h), checkAdmitted(h), *watched, *consumed, *ranked, *viewed, checkLimit(r, config.nodes), checkMembers(r), checkAvailable(h, config.Floors),
 		checkFaults(v.Stats, config.Floors), checkFloors(v.Stats, config.Floors), checkComplete(h, log),
 	}
 	if config.restores != nil {

@@ -81,7 +81,7 @@ func (run *shippedRun) audit(client string, l *ledger, result *Result) {
 	}
 	tell := func(changes []reportedChange, what string) {
 		if len(changes) > 0 {
-			result.violation("%s came to the beat of %s without an error, but %s %d changes, such as %v", client, seconds(beat), what, len(changes), changes[0])
+			result.violationAt(beat, "%s came to the beat of %s without an error, but %s %d changes, such as %v", client, seconds(beat), what, len(changes), changes[0])
 		}
 	}
 	tell(twice, "has a wrong sum for")

@@ -14,11 +14,12 @@ func checkConsumers(r *replay, config Config, result *Result) {
 	gaps, old := 0, 0
 	for i := range r.history.Messages {
 		at, m := r.history.Messages[i].At, &r.history.Messages[i].What
+		c.at = at
 		switch {
 		case !m.Consumer:
 		case m.Gap != "":
 			if gaps++; !config.GapsAllowed && !isOfLostCluster(r, m.Position, at) {
-				result.violation("%s cannot continue after %s at %v; %s answered %s", m.Watcher, m.Position, at.Round(time.Millisecond), m.Node, m.Gap)
+				result.violationAt(at, "%s cannot continue after %s at %v; %s answered %s", m.Watcher, m.Position, at.Round(time.Millisecond), m.Node, m.Gap)
 			}
 		default:
 			if c.message(m); m.Forgotten {

@@ -61,7 +61,7 @@ func (r *replay) checkDecision(e *entry, op *history.Op, now stamp) (outcomes []
 		effects = []history.Part{{Kind: history.Set, Group: asked.Group, Counters: outcome.Counters, Inherit: true}}
 	}
 	if !slices.EqualFunc(e.parts, effects, history.Part.Equal) {
-		r.result.violation("entry %d has the effects %v; at that revision, %v with %s has the effects %v", e.index, e.parts, asked, op.Via, effects)
+		r.result.violationAt(e.at, "entry %d has the effects %v; at that revision, %v with %s has the effects %v", e.index, e.parts, asked, op.Via, effects)
 	}
 	return []history.Outcome{outcome}, code
 }

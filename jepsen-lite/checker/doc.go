@@ -33,7 +33,9 @@
 //	limit       no user made more changes than the call limit allows
 //	members     removed members stay removed, and refused removals changed nothing
 //	available   without faults, changes are served within 10 seconds, and few are refused
-//	nodes       no node ended, panicked, or was admitted when it should not have been
+//	nodes       no node ended, panicked, or was admitted when it should not have been; a connected
+//	            majority served during faults
+//	command     with --exec: the command met a fault, and exited with 0
 //	faults      every fault ended and had a proven effect
 //	floors      enough requests were sent and served
 //	complete    the run was not interrupted, and every node was read at its end

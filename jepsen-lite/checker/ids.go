@@ -43,6 +43,6 @@ func isOnceEvent(e history.Event) bool { return e.Type == string(history.Once) }
 // checkLateRepeat checks an entry that got already_applied in place of idempotency_key_expired.
 func (r *replay) checkLateRepeat(e *entry) {
 	if e.code = alreadyApplied; !r.ids.repeats(e.parts, r.timeMs) {
-		r.result.violation("entry %d was refused with %s, but none of its IDs is remembered at log time %d", e.index, alreadyApplied, r.timeMs)
+		r.result.violationAt(e.at, "entry %d was refused with %s, but none of its IDs is remembered at log time %d", e.index, alreadyApplied, r.timeMs)
 	}
 }

@@ -1,6 +1,8 @@
 package checker_test
 
 import (
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -11,6 +13,8 @@ import (
 	"tally/internal/testkit/need"
 	"tally/jepsen-lite/checker"
 	"tally/jepsen-lite/history"
+	"tally/jepsen-lite/internal/finding"
+	"tally/jepsen-lite/internal/nodeconfig"
 	"tally/jepsen-lite/journal"
 )
 
@@ -340,6 +344,10 @@ func TestFalsified(t *testing.T) {
 		{"a copy without a group", func(_ *testing.T, f *files) {
 			delete(f.message("prefixPoll-4", 20).Copy, "watch-a")
 		}, []string{"watch"}},
+		{"a key refused because another user had it", func(_ *testing.T, f *files) {
+			_, c := f.invocation(history.Increase, "retry-0", 0)
+			c.Type, c.Reply = history.TypeFail, &history.Reply{Status: 422, Code: "idempotency_key_reused", Definite: true}
+		}, []string{"once"}},
 		{"a user with too many calls", tooManyCalls, []string{"limit"}},
 		{"a user with too many calls before a node began from a snapshot", func(t *testing.T, f *files) {
 			tooManyCalls(t, f)
@@ -444,6 +452,30 @@ func TestOverdue(t *testing.T) {
 		t.Log(r.Findings)
 		if late != (r.Violations == 1) || late != (r.Outcome == checker.Invalid) {
 			t.Errorf("late: %t, and the replay is %s", late, r.Outcome)
+		}
+	}
+}
+
+func TestLimitFollowsTheSettings(t *testing.T) {
+	f := goodRun(t)
+	tooManyCalls(t, f)
+	for limit, want := range map[string]checker.Outcome{"10": checker.Invalid, "40": checker.Valid, "0": checker.Valid} {
+		must(t, os.WriteFile(filepath.Join(f.dir, nodeconfig.File), []byte(`{"userMutationsMax":`+limit+`}`), 0o600))
+		if r := resultOf(t, f.check(checker.Config{}), "limit"); r.Outcome != want {
+			t.Errorf("with a limit of %s: %+v, want %s", limit, r, want)
+		}
+	}
+}
+
+func TestViolationsHaveTheirTime(t *testing.T) {
+	f := goodRun(t)
+	staleRead(t, f)
+	_, read := f.invocation(history.Read, "register-0", 5)
+	verdict := f.check(checker.Config{})
+	for _, name := range []string{"real time", "linear"} {
+		text := resultOf(t, verdict, name).Findings[0]
+		if at, found := finding.Time(text); !found || (at-read.Time).Abs() > 10*time.Millisecond {
+			t.Errorf("%s found %q, want the time %v", name, text, read.Time)
 		}
 	}
 }

@@ -1,18 +1,16 @@
 package checker
 
-import "tally/jepsen-lite/history"
-
-// The default call limit of one user.
-const (
-	limitCalls    = 20
-	limitWindowMs = 5000
+import (
+	"tally/jepsen-lite/history"
+	"tally/jepsen-lite/internal/nodeconfig"
 )
 
-// checkLimit checks that no user made more than limitCalls changes within limitWindowMs of log
+// checkLimit checks that no user made more changes than the nodes allow within a window of log
 // time. A leader that got its state from a snapshot does not know about the calls that the snapshot
 // covers. Windows that span a snapshot restore are counted but excused, as
 // docs/concepts/consistency.md explains.
-func checkLimit(r *replay) Result {
+func checkLimit(r *replay, nodes nodeconfig.Settings) Result {
+	limitCalls, limitWindowMs := nodes.UserMutationsMax, nodes.UserCallsWindow.Milliseconds()
 	result := newResult("limit")
 	calls := map[string][]*entry{}
 	excused := 0
@@ -24,7 +22,7 @@ func checkLimit(r *replay) Result {
 		result.Checked++
 		list := append(calls[user], e)
 		calls[user] = list
-		if len(list) <= limitCalls {
+		if limitCalls <= 0 || len(list) <= limitCalls {
 			continue
 		}
 		first := list[len(list)-1-limitCalls]
@@ -33,7 +31,7 @@ func checkLimit(r *replay) Result {
 		case r.log.forgot(first.index, e.index):
 			excused++
 		default:
-			result.violation("user %s made %d changes within %d ms, from entry %d to %d", user, limitCalls+1, e.timeMs-first.timeMs, first.index, e.index)
+			result.violationAt(e.at, "user %s made %d changes within %d ms, from entry %d to %d", user, limitCalls+1, e.timeMs-first.timeMs, first.index, e.index)
 		}
 	}
 	refused := 0
@@ -42,7 +40,10 @@ func checkLimit(r *replay) Result {
 			refused++
 		}
 	}
-	if used := usesWorkload(r.history, "limit"); used && refused == 0 {
+	// The workload is paced for the default limit, and need not reach a more generous one.
+	usual := nodeconfig.Default()
+	reachable := limitCalls > 0 && limitCalls <= usual.UserMutationsMax && nodes.UserCallsWindow >= usual.UserCallsWindow
+	if reachable && usesWorkload(r.history, "limit") && refused == 0 {
 		result.unknown("no call was refused: the limit was not reached")
 	}
 	result.summarize("%d changes of %d users, %d calls refused, %d windows ignored after a snapshot", result.Checked, len(calls), refused, excused)

@@ -292,7 +292,7 @@ func checkLinear(r *replay, clusters []newCluster, timeout time.Duration) (Resul
 	slices.SortFunc(failed, func(a, b Partition) int { return strings.Compare(a.Name, b.Name) })
 	for _, p := range failed {
 		if p.Result == porcupine.Illegal {
-			result.violation("the %d operations of %s are not linearizable", len(p.Operations), p.Name)
+			result.violationAt(p.stuckAt(), "the %d operations of %s are not linearizable", len(p.Operations), p.Name)
 		} else {
 			result.unknown("checking the %d operations of %s took longer than %v", len(p.Operations), p.Name, timeout)
 		}

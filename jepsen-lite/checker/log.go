@@ -12,6 +12,7 @@ import (
 	"slices"
 	"sort"
 	"strings"
+	"time"
 
 	"tally/counter"
 	"tally/fsm"
@@ -38,8 +39,9 @@ func newCommittedLog() *committedLog {
 type entry struct {
 	index uint64
 	term  uint64
-	bytes []byte // the command
-	node  string // the node whose journal had it first
+	at    time.Duration // on the clock of the history
+	bytes []byte        // the command
+	node  string        // the node whose journal had it first
 	// answer is the journal line without the fields that differ between nodes.
 	answer journal.Line
 
@@ -90,11 +92,13 @@ type logReader struct {
 	result   *Result
 	segments []segment
 	lines    int
+	began    time.Time     // start of the history's clock; zero if it is not known
+	at       time.Duration // of the last entry read
 }
 
 // loadLog reads all journals of a folder. Contradictions between them are added to result. It
 // returns an error for files that cannot be read or are malformed.
-func loadLog(dir string, result *Result) (*committedLog, error) {
+func loadLog(dir string, began time.Time, result *Result) (*committedLog, error) {
 	paths, err := filepath.Glob(filepath.Join(dir, "*.jsonl"))
 	if err != nil {
 		return nil, err
@@ -102,7 +106,7 @@ func loadLog(dir string, result *Result) (*committedLog, error) {
 	if len(paths) == 0 {
 		return nil, fmt.Errorf("no journals in %s", dir)
 	}
-	r := logReader{log: newCommittedLog(), result: result}
+	r := logReader{log: newCommittedLog(), result: result, began: began, at: noTime}
 	for _, path := range paths {
 		file, err := os.Open(path)
 		if err != nil {
@@ -161,12 +165,12 @@ func (r *logReader) line(current segment, line journal.Line) segment {
 		return current
 	case line.Restored != nil:
 		if line.Restored.Index < current.last {
-			r.result.violation("%s: a snapshot set its state back from entry %d to %d", current.node, current.last, line.Restored.Index)
+			r.result.violationAt(r.at, "%s: a snapshot set its state back from entry %d to %d", current.node, current.last, line.Restored.Index)
 		}
 		next := segment{node: current.node, base: line.Restored.Index, last: line.Restored.Index, begun: true}
 		if current.base == next.base && current.lines == 0 {
 			if next.repeated = current.repeated + 1; next.repeated == repeatedMax {
-				r.result.violation("%s received the snapshot at entry %d %d times in a row", current.node, next.base, repeatedMax+1)
+				r.result.violationAt(r.at, "%s received the snapshot at entry %d %d times in a row", current.node, next.base, repeatedMax+1)
 			}
 		}
 		r.end(current)
@@ -177,7 +181,7 @@ func (r *logReader) line(current segment, line journal.Line) segment {
 		r.result.unknown("%s: the journal lacks the start of the process that applied entry %d", current.node, line.Index)
 	}
 	if line.Index <= current.last {
-		r.result.violation("%s: entry %d was applied after entry %d", current.node, line.Index, current.last)
+		r.result.violationAt(r.at, "%s: entry %d was applied after entry %d", current.node, line.Index, current.last)
 	}
 	current.last = line.Index
 	current.lines++
@@ -208,18 +212,21 @@ func (r *logReader) entry(node string, line journal.Line) {
 	known := r.log.at[line.Index]
 	if known == nil {
 		e := newEntry(node, line)
+		r.place(e)
+		r.at = e.at
 		if e.bytes == nil && e.members == nil {
-			r.result.violation("%s: entry %d is neither a command nor a configuration", node, line.Index)
+			r.result.violationAt(r.at, "%s: entry %d is neither a command nor a configuration", node, line.Index)
 		}
 		r.log.at[line.Index] = e
 		return
 	}
+	r.at = known.at
 	switch {
 	case known.term != line.Term || !bytes.Equal(known.bytes, line.Command) || !slices.Equal(known.members, line.Members):
-		r.result.violation("entry %d differs between nodes: %s has %s, %s has %s; a committed entry was lost, or the nodes disagree",
+		r.result.violationAt(r.at, "entry %d differs between nodes: %s has %s, %s has %s; a committed entry was lost, or the nodes disagree",
 			line.Index, known.node, known, node, newEntry(node, line))
 	case !sameAnswer(known.answer, line):
-		r.result.violation("entry %d (request %q) has the result %s on %s and %s on %s",
+		r.result.violationAt(r.at, "entry %d (request %q) has the result %s on %s and %s on %s",
 			line.Index, known.command.Mutation.RequestID, answerText(known.answer), known.node, answerText(line), node)
 	}
 }
@@ -292,13 +299,13 @@ func (r *logReader) finish() {
 	r.log.findStarts()
 	for i, e := range r.log.entries {
 		if i > 0 && e.term < r.log.entries[i-1].term && r.log.sameCluster(e.index, r.log.entries[i-1].index) {
-			r.result.violation("entry %d has term %d, but the earlier entry %d has term %d", e.index, e.term, r.log.entries[i-1].index, r.log.entries[i-1].term)
+			r.result.violationAt(e.at, "entry %d has term %d, but the earlier entry %d has term %d", e.index, e.term, r.log.entries[i-1].index, r.log.entries[i-1].term)
 		}
 	}
 	for _, s := range r.segments {
 		first, end := r.log.after(s.base), r.log.after(s.last)
 		if missing := end - first - s.lines; missing > 0 {
-			r.result.violation("%s applied the log up to entry %d from %d on, but skipped %d entries that others applied", s.node, s.last, s.base, missing)
+			r.result.violationAt(r.log.timeAt(s.last), "%s applied the log up to entry %d from %d on, but skipped %d entries that others applied", s.node, s.last, s.base, missing)
 		}
 	}
 }
@@ -335,7 +342,7 @@ func checkHashes(l *committedLog, h *history.History) Result {
 		}
 		compared++
 		if known.hash != hash.hash {
-			r.violation("at entry %d, the state hash of %s (%s) is %s and that of %s (%s) is %s", hash.index, known.node, known.where, known.hash, hash.node, hash.where, hash.hash)
+			r.violationAt(l.timeAt(hash.index), "at entry %d, the state hash of %s (%s) is %s and that of %s (%s) is %s", hash.index, known.node, known.where, known.hash, hash.node, hash.where, hash.hash)
 		}
 	}
 	if compared == 0 {

@@ -28,7 +28,7 @@ func checkMembers(r *replay) Result {
 		for i, c := range configurations {
 			replaced := i+1 < len(configurations) && configurations[i+1].index < after
 			if !replaced && slices.Contains(c.members, removal.What.Member) {
-				result.violation("the removal of %s was acknowledged by %s at %v, but the later configuration in entry %d still has it", removal.What.Member, removal.What.Node, removal.At, c.index)
+				result.violationAt(c.at, "the removal of %s was acknowledged by %s at %v, but the later configuration in entry %d still has it", removal.What.Member, removal.What.Node, removal.At, c.index)
 				break
 			}
 		}
@@ -51,7 +51,7 @@ func checkDepartures(h *history.History, l *committedLog, configurations []*entr
 	for _, c := range configurations {
 		for _, id := range before.members {
 			if !slices.Contains(c.members, id) && !mayLeave[id] && l.sameCluster(before.index, c.index) {
-				result.violation("%s was removed by entry %d, but no request to remove it succeeded", id, c.index)
+				result.violationAt(c.at, "%s was removed by entry %d, but no request to remove it succeeded", id, c.index)
 			}
 		}
 		before = c

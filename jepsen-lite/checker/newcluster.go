@@ -80,7 +80,7 @@ func joinClusters(h *history.History, l *committedLog, result *Result) (clusters
 	for i := range clusters {
 		c := &clusters[i]
 		if i >= len(l.starts) || l.starts[i] <= l.kept[i] {
-			result.violation("the new cluster after entry %d did not begin far above the old revisions", l.kept[i])
+			result.violationAt(l.timeAt(l.kept[i]), "the new cluster after entry %d did not begin far above the old revisions", l.kept[i])
 			return nil
 		}
 		c.kept, c.start = l.kept[i], l.starts[i]

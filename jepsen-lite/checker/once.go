@@ -23,6 +23,7 @@ func checkOnce(h *history.History) Result {
 	sums := map[string]*bounds{}
 	for _, r := range requests {
 		r.checkAnswers(result)
+		r.checkReuse(result)
 		op := &r.attempts[0].Op
 		group := op.Parts[0].Group
 		if sums[group] == nil {
@@ -83,7 +84,19 @@ func (r *request) checkAnswers(result *Result) {
 			first = o
 		case o.Reply.Revision != first.Reply.Revision && r.timed,
 			o.Reply.Revision == first.Reply.Revision && !slices.EqualFunc(o.Reply.Outcomes, first.Reply.Outcomes, history.Outcome.Equal):
-			result.violation("%s got %v at revision %d, but the attempt with ID %d got %v at revision %d", describe(first), first.Reply.Outcomes, first.Reply.Revision, o.ID, o.Reply.Outcomes, o.Reply.Revision)
+			result.violationAt(timeOf(o), "%s got %v at revision %d, but the attempt with ID %d got %v at revision %d", describe(first), first.Reply.Outcomes, first.Reply.Revision, o.ID, o.Reply.Outcomes, o.Reply.Revision)
+		}
+	}
+}
+
+// checkReuse checks that the key was refused as reused only if its own user sent different requests.
+func (r *request) checkReuse(result *Result) {
+	differs := func(o *history.Operation) bool {
+		return !slices.EqualFunc(o.Op.Parts, r.attempts[0].Op.Parts, history.Part.Equal)
+	}
+	for _, o := range r.attempts {
+		if o.Reply.Code == keyReused && !slices.ContainsFunc(r.attempts, differs) {
+			result.violationAt(timeOf(o), "%s was refused with %s, but its user sent no other request with that key", describe(o), keyReused)
 		}
 	}
 }

@@ -28,7 +28,7 @@ func (r *replay) checkOverdue(e *entry) {
 	for _, d := range r.state.due(e.timeMs) {
 		seconds[d] = o.seconds[d] + 1
 		if seconds[d] == overdueSecondsMax {
-			r.result.violation("entry %d: something in %s (%+v) should have expired at log time %d, and it is %d", e.index, d.group, d.share, d.timeMs, e.timeMs)
+			r.result.violationAt(e.at, "entry %d: something in %s (%+v) should have expired at log time %d, and it is %d", e.index, d.group, d.share, d.timeMs, e.timeMs)
 		}
 	}
 	o.seconds = seconds

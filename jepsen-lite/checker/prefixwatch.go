@@ -39,7 +39,7 @@ func copyQueries(h *history.History, watched, consumed *Result) []query {
 		queries = append(queries, query{revision, func(r *replay) {
 			for _, name := range r.namesIn(prefix, m.What.Copy) {
 				if got, want := r.unexpired(name, m.What.Copy[name]), r.read(name).counters; !slices.Equal(got, want) {
-					result.violation("%s has %v as its copy of %s at revision %d, but the state was %v", m.What.Watcher, got, name, revision, want)
+					result.violationAt(m.At, "%s has %v as its copy of %s at revision %d, but the state was %v", m.What.Watcher, got, name, revision, want)
 				}
 			}
 		}})
@@ -84,7 +84,7 @@ func (c *watchCheck) prefixMessage(m *history.Message) {
 	}
 	position, err := history.RevisionOf(m.Position)
 	if err != nil {
-		c.result.violation("%s received the invalid position %q", f.name, m.Position)
+		c.result.violationAt(c.at, "%s received the invalid position %q", f.name, m.Position)
 		return
 	}
 	if after, _ := history.RevisionOf(m.After); m.After != "" && after != f.position {
@@ -103,12 +103,12 @@ func (c *watchCheck) prefixMessage(m *history.Message) {
 		e := &m.Events[i]
 		switch {
 		case !f.listed:
-			c.result.violation("%s received revision %d before it had a position", f.name, e.Revision)
+			c.result.violationAt(c.at, "%s received revision %d before it had a position", f.name, e.Revision)
 		case f.next == len(f.events):
-			c.result.violation("%s received an event that is not in the log: %s", f.name, eventText(e))
+			c.result.violationAt(c.at, "%s received an event that is not in the log: %s", f.name, eventText(e))
 			continue
 		case !sameEvent(e, &f.events[f.next]):
-			c.result.violation("%s received %s, but the next event is %s", f.name, eventText(e), eventText(&f.events[f.next]))
+			c.result.violationAt(c.at, "%s received %s, but the next event is %s", f.name, eventText(e), eventText(&f.events[f.next]))
 			// Continue after the received event, so that one error is counted once.
 			f.next = f.after(e.Revision)
 			continue
@@ -117,16 +117,16 @@ func (c *watchCheck) prefixMessage(m *history.Message) {
 	}
 	// A recovered cluster has the history of its survivor, so a position that it has kept can continue.
 	if !c.replay.log.sameCluster(f.position, position) && c.replay.log.isLost(f.position) {
-		c.result.violation("%s continued from the lost revision %d without a new list", f.name, f.position)
+		c.result.violationAt(c.at, "%s continued from the lost revision %d without a new list", f.name, f.position)
 	}
 	if position < f.position {
-		c.result.violation("the position of %s went back from %d to %d", f.name, f.position, position)
+		c.result.violationAt(c.at, "the position of %s went back from %d to %d", f.name, f.position, position)
 	}
 	if count := len(m.Events); count > 0 && position < m.Events[count-1].Revision {
-		c.result.violation("%s received revision %d, but its next position is %d", f.name, m.Events[count-1].Revision, position)
+		c.result.violationAt(c.at, "%s received revision %d, but its next position is %d", f.name, m.Events[count-1].Revision, position)
 	}
 	if f.next < len(f.events) && f.events[f.next].Revision <= position {
-		c.result.violation("%s has the position %d, but did not receive %s", f.name, position, eventText(&f.events[f.next]))
+		c.result.violationAt(c.at, "%s has the position %d, but did not receive %s", f.name, position, eventText(&f.events[f.next]))
 		f.next = f.after(position)
 	}
 	f.position, f.final = position, m.Final

@@ -92,7 +92,7 @@ func rankQueries(h *history.History, result *Result) (queries []query) {
 	for _, o := range pagesIn(h) {
 		queries = append(queries, query{o.Reply.Revision, func(r *replay) {
 			if got, want := o.Reply.Outcomes[0].Page, r.page(&o.Op.Parts[0]); !got.Equal(want) {
-				result.violation("%s read %v; at revision %d the ranking was %v", describe(o), got, o.Reply.Revision, want)
+				result.violationAt(timeOf(o), "%s read %v; at revision %d the ranking was %v", describe(o), got, o.Reply.Revision, want)
 			}
 		}})
 	}
@@ -114,7 +114,7 @@ func checkRankings(h *history.History, result *Result) {
 			first[at], nodes[at] = o, map[string]bool{}
 		}
 		if got, other := o.Reply.Outcomes[0].Page, first[at].Reply.Outcomes[0].Page; !got.Equal(other) {
-			result.violation("%s read %v at revision %d, but %s returned %v", describe(o), got, at.revision, first[at].Op.Node, other)
+			result.violationAt(timeOf(o), "%s read %v at revision %d, but %s returned %v", describe(o), got, at.revision, first[at].Op.Node, other)
 		}
 		if o.Op.Final {
 			nodes[at][o.Op.Node] = true

@@ -46,14 +46,14 @@ func checkRealTime(r *replay) Result {
 			// For a reply without a revision, findRevisions fills in the group's last change, which
 			// may legitimately be older. Only porcupine checks the timing of such reads.
 			if o.Reply.Revision < before && !o.Reply.NoRevision {
-				result.violation("%s returned the old revision %d, although a client had seen %d before it was sent", describe(o), o.Reply.Revision, before)
+				result.violationAt(timeOf(o), "%s returned the old revision %d, although a client had seen %d before it was sent", describe(o), o.Reply.Revision, before)
 			}
 			continue
 		}
 		for _, e := range r.of[o.ID] {
 			checked++
 			if e.index <= before {
-				result.violation("%s is in the log at %d, although a client had seen revision %d before it was sent", describe(o), e.index, before)
+				result.violationAt(timeOf(o), "%s is in the log at %d, although a client had seen revision %d before it was sent", describe(o), e.index, before)
 			}
 		}
 	}
@@ -131,7 +131,7 @@ func checkForesight(r *replay, result *Result) {
 				continue // reported by the replay
 			}
 			if o := &r.history.Operations[id-1]; o.Invoked > m.At {
-				result.violation("%s received at %v the revision %d, whose %s was sent later", m.What.Watcher, m.At, event.Revision, describe(o))
+				result.violationAt(m.At, "%s received at %v the revision %d, whose %s was sent later", m.What.Watcher, m.At, event.Revision, describe(o))
 			}
 		}
 	}

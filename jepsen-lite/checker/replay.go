@@ -136,7 +136,7 @@ func (r *replay) mutate(e *entry, now stamp) {
 // compare checks that the nodes got the result of the model.
 func (r *replay) compare(e *entry, outcomes []history.Outcome, code string) {
 	if want := answerOf(outcomes, code, e); !sameAnswer(e.answer, want) {
-		r.result.violation("entry %d (request %q): the model returns %s, but %s returned %s", e.index, e.command.Mutation.RequestID, answerText(want), e.node, answerText(e.answer))
+		r.result.violationAt(e.at, "entry %d (request %q): the model returns %s, but %s returned %s", e.index, e.command.Mutation.RequestID, answerText(want), e.node, answerText(e.answer))
 	}
 }
 
@@ -144,12 +144,12 @@ func (r *replay) compare(e *entry, outcomes []history.Outcome, code string) {
 func (r *replay) attribute(e *entry, m *counter.Mutation) *history.Operation {
 	id, err := strconv.ParseUint(m.RequestID, 10, 64)
 	if err != nil || id == 0 || id > uint64(len(r.history.Operations)) {
-		r.result.violation("entry %d belongs to request %q, which no client sent", e.index, m.RequestID)
+		r.result.violationAt(e.at, "entry %d belongs to request %q, which no client sent", e.index, m.RequestID)
 		return nil
 	}
 	o := &r.history.Operations[id-1]
 	if op := &o.Op; !e.isAttemptOf(op) {
-		r.result.violation("entry %d says of request %d %v by %q under key %q; it asked for %v by %q under %q", e.index, id, e.parts, m.User, m.IdempotencyKey, op.Parts, op.User, op.Key)
+		r.result.violationAt(e.at, "entry %d says of request %d %v by %q under key %q; it asked for %v by %q under %q", e.index, id, e.parts, m.User, m.IdempotencyKey, op.Parts, op.User, op.Key)
 	}
 	return o
 }
@@ -174,28 +174,28 @@ func (r *replay) mayExecute(e *entry, m *counter.Mutation) bool {
 	switch {
 	case e.answer.Replayed:
 		if !known {
-			r.result.violation("entry %d replays the request with key %q, which was never executed", e.index, m.IdempotencyKey)
+			r.result.violationAt(e.at, "entry %d replays the request with key %q, which was never executed", e.index, m.IdempotencyKey)
 		} else if want := replayedAnswer(before); !sameRequest(before, e) || !sameAnswer(e.answer, want) {
-			r.result.violation("entry %d replays entry %d with %s, which was answered %s", e.index, before.index, answerText(e.answer), answerText(want))
+			r.result.violationAt(e.at, "entry %d replays entry %d with %s, which was answered %s", e.index, before.index, answerText(e.answer), answerText(want))
 		}
 		return false
 	case string(e.answer.Code) == keyReused:
 		if !known || sameRequest(before, e) {
-			r.result.violation("entry %d was refused with %s, but no other request has the key %q", e.index, keyReused, m.IdempotencyKey)
+			r.result.violationAt(e.at, "entry %d was refused with %s, but no other request has the key %q", e.index, keyReused, m.IdempotencyKey)
 		}
 		return false
 	case string(e.answer.Code) == keyExpired:
 		if !timed || !r.table.mayHaveForgotten(id.TimeMs(), r.timeMs) && id.TimeMs() <= r.timeMs+aheadMaxMs {
-			r.result.violation("entry %d was refused with %s for the key %q at log time %d", e.index, keyExpired, m.IdempotencyKey, r.timeMs)
+			r.result.violationAt(e.at, "entry %d was refused with %s for the key %q at log time %d", e.index, keyExpired, m.IdempotencyKey, r.timeMs)
 		}
 		return false
 	case known && timed && string(e.answer.Code) == alreadyApplied && r.table.mayHaveForgotten(id.TimeMs(), r.timeMs):
 		r.checkLateRepeat(e)
 		return false
 	case known && timed:
-		r.result.violation("the request with key %q is executed twice, by entry %d and entry %d", m.IdempotencyKey, before.index, e.index)
+		r.result.violationAt(e.at, "the request with key %q is executed twice, by entry %d and entry %d", m.IdempotencyKey, before.index, e.index)
 	case known && !r.table.mayHaveForgotten(before.timeMs, r.timeMs):
-		r.result.violation("the request with key %q is executed twice, by entry %d and entry %d, %d ms later", m.IdempotencyKey, before.index, e.index, r.timeMs-before.timeMs)
+		r.result.violationAt(e.at, "the request with key %q is executed twice, by entry %d and entry %d, %d ms later", m.IdempotencyKey, before.index, e.index, r.timeMs-before.timeMs)
 	}
 	return true
 }
@@ -263,7 +263,7 @@ func readQueries(h *history.History, result *Result) []query {
 		queries = append(queries, query{o.Reply.Revision, func(r *replay) {
 			g, got, want := r.read(o.Op.Parts[0].Group), o.Reply.Outcomes[0], r.reading(&o.Op.Parts[0])
 			if o.Reply.ModRevision != g.modRevision || !got.Equal(want) {
-				result.violation("%s read %v with modRevision %d; at revision %d the state was %v with %d", describe(o), got, o.Reply.ModRevision, o.Reply.Revision, want, g.modRevision)
+				result.violationAt(timeOf(o), "%s read %v with modRevision %d; at revision %d the state was %v with %d", describe(o), got, o.Reply.ModRevision, o.Reply.Revision, want, g.modRevision)
 			}
 		}})
 	}
@@ -300,7 +300,7 @@ func (r *replay) checkAnswers() {
 	for i := range r.history.Operations {
 		o := &r.history.Operations[i]
 		if o.Reply.Malformed {
-			r.result.violation("%s got a malformed reply: %s", describe(o), o.Reply.Error)
+			r.result.violationAt(timeOf(o), "%s got a malformed reply: %s", describe(o), o.Reply.Error)
 		}
 		if o.Op.Kind.IsRead() {
 			continue
@@ -326,7 +326,7 @@ func (r *replay) checkExecutions(o *history.Operation) {
 	}
 	entries := len(r.of[o.ID])
 	if o.Op.Key != "" && executed > 1 || o.Op.Key == "" && entries > 1 && !r.onlyReads(o) {
-		r.result.violation("%s is in the log %d times and was executed %d times", describe(o), entries, executed)
+		r.result.violationAt(timeOf(o), "%s is in the log %d times and was executed %d times", describe(o), entries, executed)
 	}
 }
 
@@ -334,15 +334,15 @@ func (r *replay) checkAcknowledged(o *history.Operation) {
 	e := r.log.at[o.Reply.Revision]
 	switch {
 	case e == nil:
-		r.result.violation("%s was acknowledged at revision %d, but the log has no such entry: it is lost", describe(o), o.Reply.Revision)
+		r.result.violationAt(timeOf(o), "%s was acknowledged at revision %d, but the log has no such entry: it is lost", describe(o), o.Reply.Revision)
 	case !r.isOf(e, o):
-		r.result.violation("%s was acknowledged at revision %d, but the log has request %q there: it is lost", describe(o), o.Reply.Revision, e.command.Mutation.RequestID)
+		r.result.violationAt(timeOf(o), "%s was acknowledged at revision %d, but the log has request %q there: it is lost", describe(o), o.Reply.Revision, e.command.Mutation.RequestID)
 	case !e.executed || e.answer.Code != "" || e.code != "":
-		r.result.violation("%s was acknowledged at revision %d, but was not executed there: %s", describe(o), o.Reply.Revision, answerText(e.answer))
+		r.result.violationAt(timeOf(o), "%s was acknowledged at revision %d, but was not executed there: %s", describe(o), o.Reply.Revision, answerText(e.answer))
 	case !o.Reply.Replayed && e.command.Mutation.RequestID != strconv.FormatUint(o.ID, 10):
-		r.result.violation("%s got the result of request %q at revision %d without being marked as replayed", describe(o), e.command.Mutation.RequestID, o.Reply.Revision)
+		r.result.violationAt(timeOf(o), "%s got the result of request %q at revision %d without being marked as replayed", describe(o), e.command.Mutation.RequestID, o.Reply.Revision)
 	case !slices.EqualFunc(o.Reply.Outcomes, e.outcomes, history.Outcome.Equal):
-		r.result.violation("%s got %v; at revision %d the result was %v", describe(o), o.Reply.Outcomes, o.Reply.Revision, e.outcomes)
+		r.result.violationAt(timeOf(o), "%s got %v; at revision %d the result was %v", describe(o), o.Reply.Outcomes, o.Reply.Revision, e.outcomes)
 	}
 }
 
@@ -366,9 +366,9 @@ func (r *replay) checkFailed(o *history.Operation) {
 	if decided(code) && (o.Reply.Revision != 0 || o.Reply.NoRevision) {
 		e := r.log.at[o.Reply.Revision]
 		if e == nil || !r.isOf(e, o) || e.code != code {
-			r.result.violation("%s was refused with %s at revision %d, but the log has no such refusal there", describe(o), code, o.Reply.Revision)
+			r.result.violationAt(timeOf(o), "%s was refused with %s at revision %d, but the log has no such refusal there", describe(o), code, o.Reply.Revision)
 		} else if !slices.EqualFunc(o.Reply.Outcomes, e.outcomes, history.Outcome.Equal) {
-			r.result.violation("%s was refused with %s because of %v; at revision %d it was %v", describe(o), code, o.Reply.Outcomes, o.Reply.Revision, e.outcomes)
+			r.result.violationAt(timeOf(o), "%s was refused with %s because of %v; at revision %d it was %v", describe(o), code, o.Reply.Outcomes, o.Reply.Revision, e.outcomes)
 		}
 		return
 	}
@@ -377,7 +377,7 @@ func (r *replay) checkFailed(o *history.Operation) {
 	}
 	for _, e := range r.of[o.ID] {
 		if e.executed || code != keyReused && code != keyExpired {
-			r.result.violation("%s failed (%s %s), but is in the log at %d", describe(o), code, o.Reply.Error, e.index)
+			r.result.violationAt(timeOf(o), "%s failed (%s %s), but is in the log at %d", describe(o), code, o.Reply.Error, e.index)
 		}
 	}
 }

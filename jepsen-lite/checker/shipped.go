@@ -125,22 +125,22 @@ func (run *shippedRun) checkCounted() Result {
 		outcomes[c.Outcome]++
 		switch done := c.Outcome == history.TypeOK; {
 		case done && c.Excessive:
-			result.violation("%v exceeds its bound, but was reported as done", c)
+			result.violationAt(c.ended, "%v exceeds its bound, but was reported as done", c)
 		case done && c.Value != c.Delta:
-			result.violation("%v by %d returned %d", c, c.Delta, c.Value)
+			result.violationAt(c.ended, "%v by %d returned %d", c, c.Delta, c.Value)
 		case c.Code == outOfBounds && !c.Excessive:
-			result.violation("%v has no bound, but was refused: %s", c, c.Error)
+			result.violationAt(c.ended, "%v has no bound, but was refused: %s", c, c.Error)
 		}
 		if run.final == nil {
 			continue
 		}
 		switch value := run.final[c.Key]; {
 		case value != 0 && value != c.Delta:
-			result.violation("%v by %d has left the value %d", c, c.Delta, value)
+			result.violationAt(c.ended, "%v by %d has left the value %d", c, c.Delta, value)
 		case value != 0 && (c.Outcome == history.TypeFail || c.Excessive):
-			result.violation("%v has counted, although it was refused: %s", c, c.Error)
+			result.violationAt(c.ended, "%v has counted, although it was refused: %s", c, c.Error)
 		case value == 0 && c.Outcome == history.TypeOK && !run.losses.overlap(c.Began, c.ended):
-			result.violation("%v was reported as done, but has not counted", c)
+			result.violationAt(c.ended, "%v was reported as done, but has not counted", c)
 		}
 	}
 	result.Checked = len(run.changes)
@@ -172,7 +172,7 @@ func (run *shippedRun) checkTenants() Result {
 			result.Checked++
 		}
 		if consumed && user != c.Tenant {
-			result.violation("%v was called by %q, but made as %q", c, c.Tenant, user)
+			result.violationAt(c.ended, "%v was called by %q, but made as %q", c, c.Tenant, user)
 		}
 	}
 	result.summarize("%d changes of tenants who share a client were compared with the change feed", result.Checked)
@@ -190,7 +190,7 @@ func (run *shippedRun) checkReads() Result {
 		result.Checked++
 		// The beat may have been acknowledged long after it was sent.
 		if read.Beat < read.Least && !run.losses.overlap(read.Least, r.At) {
-			result.violation("%s: a read at %s returned the beat of %s, although that of %s was acknowledged",
+			result.violationAt(r.At, "%s: a read at %s returned the beat of %s, although that of %s was acknowledged",
 				r.What.Client, seconds(read.Began), seconds(read.Beat), seconds(read.Least))
 		}
 	}
@@ -210,7 +210,7 @@ func (run *shippedRun) checkShown() Result {
 			result.Checked++
 			beat, last := *r.What.Shown, shown[client]
 			if beat < last && !run.losses.overlap(last, r.At) {
-				result.violation("%s went back from the beat of %s to that of %s, at %s", client, seconds(last), seconds(beat), seconds(r.At))
+				result.violationAt(r.At, "%s went back from the beat of %s to that of %s, at %s", client, seconds(last), seconds(beat), seconds(r.At))
 			}
 			shown[client] = beat
 		case r.What.Page != nil:
@@ -221,7 +221,7 @@ func (run *shippedRun) checkShown() Result {
 			}
 		case r.What.Ended != nil:
 			if last, isConsumer := consumed[client]; !isConsumer || !run.breaks.overlap(last, r.At) {
-				result.violation("%s ended at %s: %s", client, seconds(r.At), *r.What.Ended)
+				result.violationAt(r.At, "%s ended at %s: %s", client, seconds(r.At), *r.What.Ended)
 			}
 		}
 	}
@@ -240,7 +240,7 @@ func (run *shippedRun) checkCurrent() Result {
 		}
 		result.Checked++
 		if lag.Behind {
-			result.violation("%s was not current within %v %s, at %s", r.What.Client, lag.Limit, lag.When, seconds(r.At))
+			result.violationAt(r.At, "%s was not current within %v %s, at %s", r.What.Client, lag.Limit, lag.When, seconds(r.At))
 		} else if slowest.Lag == nil || lag.Took > slowest.Lag.Took {
 			slowest = r.What
 		}

@@ -3,6 +3,9 @@ package checker
 import (
 	"fmt"
 	"slices"
+	"time"
+
+	"tally/jepsen-lite/internal/finding"
 )
 
 // Outcome is the result of a check or a run.
@@ -62,6 +65,11 @@ func (r *Result) violation(format string, arguments ...any) {
 	r.Outcome = Invalid
 	r.Violations++
 	r.tell(format, arguments...)
+}
+
+// violationAt is like violation, for one that has a time in the history.
+func (r *Result) violationAt(at time.Duration, format string, arguments ...any) {
+	r.violation("%s", finding.At(at, fmt.Sprintf(format, arguments...)))
 }
 
 // unknown records a reason why the check cannot decide.

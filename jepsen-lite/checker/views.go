@@ -23,7 +23,7 @@ func viewQueries(h *history.History, result *Result) (queries []query) {
 				revision = v.What.Revision
 			}
 			if revision != shown.Revision && !v.What.Final {
-				result.violation("%s has revision %d in a reply of revision %d", describeView(v, shown), shown.Revision, revision)
+				result.violationAt(v.At, "%s has revision %d in a reply of revision %d", describeView(v, shown), shown.Revision, revision)
 			}
 			queries = append(queries, query{revision, func(r *replay) {
 				want := r.reading(&shown.Part)
@@ -34,7 +34,7 @@ func viewQueries(h *history.History, result *Result) (queries []query) {
 					want.Contributions[key] = c
 				}
 				if !shown.Outcome.Equal(want) {
-					result.violation("%s shows %v; at revision %d the state was %v", describeView(v, shown), shown.Outcome, revision, want)
+					result.violationAt(v.At, "%s shows %v; at revision %d the state was %v", describeView(v, shown), shown.Outcome, revision, want)
 				}
 			}})
 		}
@@ -56,7 +56,7 @@ func checkViews(h *history.History, result *Result) {
 	for i := range h.Views {
 		v := &h.Views[i]
 		if v.What.Malformed != "" {
-			result.violation("%s got a malformed message from %s: %s", v.What.Viewer, v.What.Node, v.What.Malformed)
+			result.violationAt(v.At, "%s got a malformed message from %s: %s", v.What.Viewer, v.What.Node, v.What.Malformed)
 		}
 		if v.What.Final {
 			finals++
@@ -67,9 +67,9 @@ func checkViews(h *history.History, result *Result) {
 			shown := &v.What.Results[k]
 			part := fmt.Sprint(v.What.Viewer, shown.Part)
 			if shown.Revision < newest[part] {
-				result.violation("%s goes back from revision %d to %d", describeView(v, shown), newest[part], shown.Revision)
+				result.violationAt(v.At, "%s goes back from revision %d to %d", describeView(v, shown), newest[part], shown.Revision)
 			} else if shown.Revision < before {
-				result.violation("%s has the old revision %d, although a client had seen %d before the request", describeView(v, shown), shown.Revision, before)
+				result.violationAt(v.At, "%s has the old revision %d, although a client had seen %d before the request", describeView(v, shown), shown.Revision, before)
 			}
 			newest[part] = shown.Revision
 			result.Checked++

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sort"
 	"strconv"
+	"time"
 
 	"tally/jepsen-lite/history"
 )
@@ -28,6 +29,7 @@ type following struct {
 
 // watchCheck follows all watchers through the history.
 type watchCheck struct {
+	at        time.Duration // of the message that is being checked
 	replay    *replay
 	result    *Result
 	followers map[string]*follower
@@ -57,7 +59,7 @@ func resetQueries(h *history.History, result *Result) []query {
 			watched := keys[m.What.Watcher][e.Group]
 			queries = append(queries, query{e.Revision, func(r *replay) {
 				if want := selected(r.read(e.Group).counters, watched); !slices.Equal(e.Counters, want) {
-					result.violation("%s received %v as the state of %s at revision %d, but it was %v", m.What.Watcher, e.Counters, e.Group, e.Revision, want)
+					result.violationAt(m.At, "%s received %v as the state of %s at revision %d, but it was %v", m.What.Watcher, e.Counters, e.Group, e.Revision, want)
 				}
 			}})
 		}
@@ -87,6 +89,7 @@ func checkWatch(r *replay, result *Result) {
 	c := watchCheck{replay: r, result: result, followers: map[string]*follower{}, prefixFollowers: map[string]*prefixFollower{}}
 	for i := range r.history.Messages {
 		if m := &r.history.Messages[i].What; !m.Consumer {
+			c.at = r.history.Messages[i].At
 			c.message(m)
 		}
 	}
@@ -103,7 +106,7 @@ func checkWatch(r *replay, result *Result) {
 
 func (c *watchCheck) message(m *history.Message) {
 	if m.Malformed != "" {
-		c.result.violation("%s received a malformed message from %s: %s", m.Watcher, m.Node, m.Malformed)
+		c.result.violationAt(c.at, "%s received a malformed message from %s: %s", m.Watcher, m.Node, m.Malformed)
 		return
 	}
 	if m.Form.Prefix() {
@@ -123,13 +126,13 @@ func (c *watchCheck) message(m *history.Message) {
 		g := f.groups[e.Group]
 		switch {
 		case g == nil:
-			c.result.violation("%s received an event of %s, which it does not watch", f.name, e.Group)
+			c.result.violationAt(c.at, "%s received an event of %s, which it does not watch", f.name, e.Group)
 		case e.Type == "reset":
 			c.reset(f, g, e)
 		default:
 			c.event(f, g, e)
 			if e.Revision < newest {
-				c.result.violation("%s received revision %d after %d in one message", f.name, e.Revision, newest)
+				c.result.violationAt(c.at, "%s received revision %d after %d in one message", f.name, e.Revision, newest)
 			}
 			newest = max(newest, e.Revision)
 		}
@@ -162,7 +165,7 @@ func (c *watchCheck) newFollower(m *history.Message) *follower {
 func (c *watchCheck) reset(f *follower, g *following, e *history.Event) {
 	c.resets++
 	if e.Revision < g.revision {
-		c.result.violation("%s received the state of %s at revision %d, but had already received %d", f.name, e.Group, e.Revision, g.revision)
+		c.result.violationAt(c.at, "%s received the state of %s at revision %d, but had already received %d", f.name, e.Group, e.Revision, g.revision)
 	}
 	g.begun, g.revision = true, e.Revision
 	g.next = sort.Search(len(g.events), func(i int) bool { return g.events[i].Revision > e.Revision })
@@ -172,13 +175,13 @@ func (c *watchCheck) event(f *follower, g *following, e *history.Event) {
 	c.events++
 	switch {
 	case !g.begun:
-		c.result.violation("%s received revision %d of %s before a state", f.name, e.Revision, e.Group)
+		c.result.violationAt(c.at, "%s received revision %d of %s before a state", f.name, e.Revision, e.Group)
 	case !c.replay.log.sameCluster(g.revision, e.Revision):
-		c.result.violation("%s received revision %d of %s from a new cluster without a reset", f.name, e.Revision, e.Group)
+		c.result.violationAt(c.at, "%s received revision %d of %s from a new cluster without a reset", f.name, e.Revision, e.Group)
 	case g.next == len(g.events):
-		c.result.violation("%s received an event that is not in the log: %s", f.name, eventText(e))
+		c.result.violationAt(c.at, "%s received an event that is not in the log: %s", f.name, eventText(e))
 	case !sameEvent(e, &g.events[g.next]):
-		c.result.violation("%s received %s, but the next event is %s", f.name, eventText(e), eventText(&g.events[g.next]))
+		c.result.violationAt(c.at, "%s received %s, but the next event is %s", f.name, eventText(e), eventText(&g.events[g.next]))
 		// Continue after the received event, so that one error is counted once.
 		g.next = sort.Search(len(g.events), func(i int) bool { return g.events[i].Revision > e.Revision }) - 1
 	}
@@ -193,20 +196,20 @@ func (c *watchCheck) position(f *follower, m *history.Message, newest uint64) {
 	if !f.several {
 		position, err := history.RevisionOf(m.Position)
 		if err != nil {
-			c.result.violation("%s received the invalid position %q", f.name, m.Position)
+			c.result.violationAt(c.at, "%s received the invalid position %q", f.name, m.Position)
 			return
 		}
 		if before, err := history.RevisionOf(f.position); err == nil && position < before {
-			c.result.violation("the position of %s went back from %d to %d", f.name, before, position)
+			c.result.violationAt(c.at, "the position of %s went back from %d to %d", f.name, before, position)
 		}
 		if position < newest {
-			c.result.violation("%s received revision %d, but its next position is %d", f.name, newest, position)
+			c.result.violationAt(c.at, "%s received revision %d, but its next position is %d", f.name, newest, position)
 		}
 		upTo = position
 	}
 	for name, g := range f.groups {
 		if g.begun && g.next < len(g.events) && g.events[g.next].Revision <= upTo {
-			c.result.violation("%s has the position %d, but did not receive %s of %s", f.name, upTo, eventText(&g.events[g.next]), name)
+			c.result.violationAt(c.at, "%s has the position %d, but did not receive %s of %s", f.name, upTo, eventText(&g.events[g.next]), name)
 			g.next = sort.Search(len(g.events), func(i int) bool { return g.events[i].Revision > upTo })
 		}
 	}
@@ -225,7 +228,7 @@ func (c *watchCheck) halves(f *follower, m *history.Message) {
 				continue
 			}
 			if missing := g.events[g.next].Revision; missing <= e.Revision && changedAt(c.replay.events[e.Group], missing) {
-				c.result.violation("%s received the state of %s at revision %d, which includes revision %d, but not the events of revision %d in %s",
+				c.result.violationAt(c.at, "%s received the state of %s at revision %d, which includes revision %d, but not the events of revision %d in %s",
 					f.name, e.Group, e.Revision, missing, missing, name)
 			}
 		}

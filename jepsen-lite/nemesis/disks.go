@@ -54,6 +54,7 @@ func powerCutLeader(i *Injection) error {
 // killed. As proof, an unsynced canary file must be lost and a synced one must survive.
 func powerCut(i *Injection, machines []*proc.Machine) error {
 	i.Begin(machines, "power cut")
+	i.expectServiceWithout(machines)
 	var canaries []*canary
 	for _, m := range machines {
 		c, err := newCanary(m.Disk)
@@ -149,6 +150,7 @@ func canaryData() []byte { return bytes.Repeat([]byte("canary\n."), canaryBytes/
 func diskError(i *Injection) error {
 	m := i.Some(1)[0]
 	i.Begin([]*proc.Machine{m}, "every disk operation fails")
+	i.expectServiceWithout([]*proc.Machine{m})
 	i.Heal(func() error { return errors.Join(restoreDisk(m), m.Start()) })
 	m.ExpectEnd(true)
 	if err := m.Disk.Lose(); err != nil {

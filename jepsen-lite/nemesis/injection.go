@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"tally/jepsen-lite/history"
+	"tally/jepsen-lite/internal/schedule"
 	"tally/jepsen-lite/proc"
 	"tally/jepsen-lite/workload"
 )
@@ -21,6 +22,8 @@ const (
 	// leader is 300 ms, so shorter faults change little.
 	holdMin = 400 * time.Millisecond
 	holdMax = 2200 * time.Millisecond
+	// One of longEvery faults of a kind outlasts requests, if the kind makes them wait.
+	longEvery = 3
 	// proofTimeout is how long to wait for proof of an effect.
 	proofTimeout = 20 * time.Second
 )
@@ -36,6 +39,12 @@ type Injection struct {
 	awaitClients func(context.Context, Situation) error
 	suite        *workload.Suite
 
+	schedule  schedule.Schedule
+	earlier   int           // number of earlier faults of this kind that came alone
+	duration  time.Duration // from began to the end of Hold; 0 means that the seed decides
+	began     time.Time
+	survivors []*proc.Machine // must serve during the fault
+
 	alone   bool // no other fault is injected at the same time
 	begin   func(targets []string, detail string)
 	removal func(history.Removal) // records the outcome of a member removal
@@ -48,7 +57,7 @@ type Injection struct {
 
 // Begin records the fault and its targets before it is injected.
 func (i *Injection) Begin(targets []*proc.Machine, format string, args ...any) {
-	i.begun = true
+	i.begun, i.began = true, time.Now()
 	i.detail = fmt.Sprintf(format, args...)
 	for _, m := range targets {
 		i.targets = append(i.targets, m.Node()+"@"+m.Name)
@@ -88,9 +97,28 @@ func (i *Injection) heal() error {
 	return errors.Join(errs...)
 }
 
-// Hold lets the fault last for a time that depends on the seed.
+// Hold lets the fault last for a time that depends on the schedule and the seed. If the fault has
+// left a connected majority, Hold then waits until it serves.
 func (i *Injection) Hold() error {
-	return i.Sleep(holdMin + time.Duration(i.Rand.Int64N(int64(holdMax-holdMin))))
+	left := holdMin + time.Duration(i.Rand.Int64N(int64(holdMax-holdMin)))
+	if i.duration > 0 {
+		left = i.duration - time.Since(i.began)
+	}
+	select {
+	case <-time.After(left):
+	case <-i.schedule.Stop:
+	case <-i.Context.Done():
+		return context.Cause(i.Context)
+	}
+	return i.requireService()
+}
+
+// strandRequests declares that the fault leaves a running node without a quorum. Some of these
+// faults last until its requests time out, because only then it must say what became of them.
+func (i *Injection) strandRequests() {
+	if i.alone && i.duration == 0 && i.earlier%longEvery == 0 {
+		i.duration = i.schedule.Long
+	}
 }
 
 // Sleep waits, unless the run must stop.
@@ -142,6 +170,16 @@ func (i *Injection) majority() int { return len(i.Cluster.Machines())/2 + 1 }
 // leader waits until there is a leader.
 func (i *Injection) leader() (proc.Leader, error) { return i.awaitLeader(nil) }
 
+// follower returns a random machine that does not lead.
+func (i *Injection) follower() (*proc.Machine, error) {
+	leader, err := i.leader()
+	if err != nil {
+		return nil, err
+	}
+	followers := i.others([]*proc.Machine{leader.Machine})
+	return followers[i.Rand.IntN(len(followers))], nil
+}
+
 func (i *Injection) awaitLeader(ok func(proc.Leader) bool) (proc.Leader, error) {
 	ctx, cancel := context.WithTimeout(i.Context, proofTimeout)
 	defer cancel()
@@ -153,7 +191,7 @@ func (i *Injection) proveNewLeader(old proc.Leader) error {
 	start := time.Now()
 	leader, err := i.awaitLeader(func(l proc.Leader) bool { return l.Machine != old.Machine && l.Term > old.Term })
 	if err != nil {
-		return fmt.Errorf("no new leader after %s in term %d: %w", old.Machine.Name, old.Term, err)
+		return errors.Join(i.requireService(), fmt.Errorf("no new leader after %s in term %d: %w", old.Machine.Name, old.Term, err))
 	}
 	i.Prove("leader %s in term %d became %s in term %d after %d ms",
 		old.Machine.Name, old.Term, leader.Machine.Name, leader.Term, time.Since(start).Milliseconds())

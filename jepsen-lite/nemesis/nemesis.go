@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"math/rand/v2"
 	"runtime/debug"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"tally/jepsen-lite/history"
+	"tally/jepsen-lite/internal/schedule"
 	"tally/jepsen-lite/proc"
 	"tally/jepsen-lite/workload"
 )
@@ -24,6 +26,8 @@ type Config struct {
 	Recorder *history.Recorder
 	Clock    history.Clock
 	Seed     uint64
+	// Schedule has a scenario, and the timing of faults.
+	Schedule schedule.Schedule
 	// Interval is the pause between two faults.
 	Interval time.Duration
 	// Together is the share of turns with two faults at once, from 0 to 1.
@@ -35,7 +39,8 @@ type Config struct {
 	AwaitHistory func(context.Context) error
 	// AwaitClients waits until the clients are current, or late. Only the kinds with Shipped call it.
 	AwaitClients func(context.Context, Situation) error
-	// Suite sends the requests of a surge or a backlog. Only the kinds with Workloads use it.
+	// Suite sends the requests of a surge or a backlog, and those that a majority must serve during a
+	// fault. It may be nil if no kind has Workloads.
 	Suite *workload.Suite
 	// Report is called at the end of each fault, to print it. It may be nil.
 	Report func(Fault)
@@ -77,8 +82,12 @@ var ErrNotRecovered = errors.New("the cluster has not recovered from a fault tha
 // at that time runs to completion. If ctx ends, faults in progress are healed at once.
 func Run(ctx context.Context, config Config, until time.Duration) ([]Fault, error) {
 	n := &nemesis{Config: config, order: newOrder(config.Kinds, config.Seed, config.Together)}
-	for config.Clock() < until {
-		turn := n.order.next()
+	turns := n.randomTurns(until)
+	if len(config.Schedule.Steps) > 0 {
+		n.Schedule.Stop = nil // a scenario is exact
+		turns = n.scenarioTurns
+	}
+	for turn := range turns {
 		if err := n.prepare(ctx, turn); err != nil && ctx.Err() == nil {
 			return n.faults, fmt.Errorf("%w within %v: %w", ErrNotRecovered, recoveryTimeout, err)
 		}
@@ -95,6 +104,27 @@ func Run(ctx context.Context, config Config, until time.Duration) ([]Fault, erro
 		proc.Sleep(ctx, config.Interval)
 	}
 	return n.faults, nil
+}
+
+// randomTurns yields the turns of the seed until the time is over.
+func (n *nemesis) randomTurns(until time.Duration) iter.Seq[turn] {
+	return func(yield func(turn) bool) {
+		for count := 0; n.Clock() < until || n.Schedule.EveryKind && count < len(n.Kinds); count++ {
+			if n.Schedule.Stopped() || !yield(n.order.next()) {
+				return
+			}
+		}
+	}
+}
+
+// scenarioTurns yields a turn for each step. Config.Kinds must have their kinds.
+func (n *nemesis) scenarioTurns(yield func(turn) bool) {
+	for number, step := range n.Schedule.Steps {
+		kind := n.Kinds[slices.IndexFunc(n.Kinds, func(k Kind) bool { return k.Name == step.Kind })]
+		if !yield(turn{kinds: []Kind{kind}, seeds: []uint64{uint64(number)}, duration: step.Duration}) {
+			return
+		}
+	}
 }
 
 // prepare waits for the history if a fault of the turn erases a copy of it.
@@ -138,18 +168,19 @@ func (n *nemesis) makeTurn(ctx context.Context, turn turn) {
 			if k > 0 {
 				proc.Sleep(ctx, time.Duration(random.Int64N(int64(300*time.Millisecond))))
 			}
-			n.add(n.makeOne(ctx, kind, with, random))
+			n.add(n.makeOne(ctx, kind, with, turn.duration, random))
 		})
 	}
 	group.Wait()
 }
 
 // makeOne injects one fault and heals it.
-func (n *nemesis) makeOne(ctx context.Context, kind Kind, with string, random *rand.Rand) Fault {
+func (n *nemesis) makeOne(ctx context.Context, kind Kind, with string, duration time.Duration, random *rand.Rand) Fault {
 	fault := Fault{Kind: kind.Name, With: with, Begin: n.Clock()}
 	i := &Injection{
 		Cluster: n.Cluster, Rand: random, Context: ctx, alone: with == "",
 		removal: n.Recorder.Removal, awaitClients: n.AwaitClients, suite: n.Suite,
+		schedule: n.Schedule, earlier: n.countAlone(kind), duration: duration,
 	}
 	i.begin = func(targets []string, detail string) {
 		fault.Begin = n.Clock()
@@ -187,6 +218,18 @@ func attempt(f func() error) (err error) {
 		}
 	}()
 	return f()
+}
+
+// countAlone returns how many faults of a kind have come alone.
+func (n *nemesis) countAlone(kind Kind) (count int) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, f := range n.faults {
+		if f.Kind == kind.Name && f.With == "" {
+			count++
+		}
+	}
+	return count
 }
 
 func (n *nemesis) add(fault Fault) {

@@ -122,7 +122,7 @@ func makeOne(t *testing.T, ctx context.Context, kind Kind, with string) (Fault, 
 	}
 	recorder.Begin(history.Run{})
 	n := &nemesis{Config: Config{Recorder: recorder, Clock: clock}}
-	fault := n.makeOne(ctx, kind, with, random(1))
+	fault := n.makeOne(ctx, kind, with, 0, random(1))
 	if err := recorder.Close(); err != nil {
 		t.Fatal(err)
 	}

@@ -21,6 +21,7 @@ func networkKinds() []Kind {
 		{Name: "partition-halves", Does: "the cluster is split into two sides", MachinesMin: 3, Affects: Members | Leader, Inject: partitionHalves},
 		{Name: "partition-majorities-ring", Does: "every node reaches a majority, but each a different one", MachinesMin: 5, Affects: Members | Leader, Inject: partitionRing},
 		{Name: "partition-leader", Does: "the leader is cut off until after the next election", MachinesMin: 3, Affects: Leader, Inject: partitionLeader},
+		{Name: "partition-follower", Does: "a follower is cut off", MachinesMin: 3, Affects: Members | Leader, Inject: partitionFollower},
 		{Name: "partition-bridge", Does: "the cluster is split into two sides, and one node reaches both", MachinesMin: 3, Inject: partitionBridge},
 		{Name: "partition-one-way", Does: "one node cannot receive from the others, or cannot send to them", MachinesMin: 2, Affects: Leader, Inject: partitionOneWay},
 		{Name: "partition-clients", Does: "clients cannot reach some nodes, but the nodes reach each other", Needs: filter, Inject: partitionClients},
@@ -45,7 +46,7 @@ func partitionHalves(i *Injection) error {
 	side := i.Some(i.minority())
 	rest := i.others(side)
 	i.Begin(side, "cut off from %s", names(rest))
-	return cut(i, both(side, rest), nil)
+	return cutOff(i, side, nil)
 }
 
 func partitionLeader(i *Injection) error {
@@ -56,7 +57,24 @@ func partitionLeader(i *Injection) error {
 	side := []*proc.Machine{leader.Machine}
 	rest := i.others(side)
 	i.Begin(side, "leads in term %d, cut off from %s", leader.Term, names(rest))
-	return cut(i, both(side, rest), func() error { return i.proveNewLeader(leader) })
+	return cutOff(i, side, func() error { return i.proveNewLeader(leader) })
+}
+
+func partitionFollower(i *Injection) error {
+	m, err := i.follower()
+	if err != nil {
+		return err
+	}
+	side := []*proc.Machine{m}
+	i.Begin(side, "follows, cut off from %s", names(i.others(side)))
+	return cutOff(i, side, nil)
+}
+
+// cutOff is like cut, for all links between a minority and the other machines.
+func cutOff(i *Injection, side []*proc.Machine, next func() error) error {
+	i.expectServiceWithout(side)
+	i.strandRequests()
+	return cut(i, both(side, i.others(side)), next)
 }
 
 func partitionBridge(i *Injection) error {
@@ -88,6 +106,7 @@ func partitionRing(i *Injection) error {
 func partitionOneWay(i *Injection) error {
 	side := i.Some(1)
 	rest := i.others(side)
+	i.strandRequests()
 	if i.Rand.IntN(2) == 0 {
 		i.Begin(side, "receives nothing from other nodes")
 		return cut(i, proc.Links(rest, side), nil)

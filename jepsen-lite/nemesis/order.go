@@ -2,7 +2,10 @@
 
 package nemesis
 
-import "math/rand/v2"
+import (
+	"math/rand/v2"
+	"time"
+)
 
 // order is the sequence of faults for a seed. Every kind comes once in a round, in random order,
 // and sometimes together with another one.
@@ -15,8 +18,9 @@ type order struct {
 
 // turn has one or two faults. Each has its own seed for its targets and strength.
 type turn struct {
-	kinds []Kind
-	seeds []uint64
+	kinds    []Kind
+	seeds    []uint64
+	duration time.Duration // of a scenario's step
 }
 
 func newOrder(kinds []Kind, seed uint64, together float64) *order {

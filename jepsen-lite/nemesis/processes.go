@@ -16,8 +16,8 @@ func processKinds() []Kind {
 	var kinds []Kind
 	for _, group := range targetGroups {
 		kinds = append(kinds,
-			Kind{Name: "kill-" + group.name, Does: "SIGKILL " + group.does, Affects: group.affects(), Inject: func(i *Injection) error { return kill(i, group) }},
-			Kind{Name: "pause-" + group.name, Does: "SIGSTOP " + group.does + ", longer than a lease", Affects: group.affects(), Inject: func(i *Injection) error { return pause(i, group) }},
+			Kind{Name: "kill-" + group.name, Does: "SIGKILL " + group.does, Affects: group.affects(), MachinesMin: group.machinesMin, Inject: func(i *Injection) error { return kill(i, group) }},
+			Kind{Name: "pause-" + group.name, Does: "SIGSTOP " + group.does + ", longer than a lease", Affects: group.affects(), MachinesMin: group.machinesMin, Inject: func(i *Injection) error { return pause(i, group) }},
 		)
 	}
 	return append(kinds,
@@ -28,16 +28,18 @@ func processKinds() []Kind {
 
 // targetGroup says which nodes a fault hits.
 type targetGroup struct {
-	name, does string
-	leader     bool // the current leader
-	count      func(*Injection) int
+	name, does  string
+	leader      bool // the current leader
+	follower    bool // one of its followers
+	machinesMin int
+	count       func(*Injection) int
 }
 
 // affects returns the parts that the fault affects. It includes Leader if the fault waits for a new
 // leader, so that two such faults never overlap. Together they could stop two of three nodes,
 // leaving no majority.
 func (v targetGroup) affects() Parts {
-	if v.leader {
+	if v.leader || v.follower {
 		return Processes | Leader
 	}
 	return Processes
@@ -48,16 +50,29 @@ var targetGroups = []targetGroup{
 	{name: "minority", does: "the largest minority", count: (*Injection).minority},
 	{name: "majority", does: "the smallest majority", count: (*Injection).majority},
 	{name: "leader", does: "the leader", leader: true},
+	{name: "follower", does: "a follower", follower: true, machinesMin: 2},
 	{name: "all", does: "all nodes", count: func(i *Injection) int { return len(i.Cluster.Machines()) }},
 }
 
 // choose returns the targets and the current leader.
 func (v targetGroup) choose(i *Injection) ([]*proc.Machine, proc.Leader, error) {
+	if v.follower {
+		m, err := i.follower()
+		return []*proc.Machine{m}, proc.Leader{}, err
+	}
 	if !v.leader {
 		return i.Some(v.count(i)), proc.Leader{}, nil
 	}
 	leader, err := i.leader()
 	return []*proc.Machine{leader.Machine}, leader, err
+}
+
+// expectOfOthers declares what the other nodes do while the lost ones are down.
+func expectOfOthers(i *Injection, lost []*proc.Machine) {
+	i.expectServiceWithout(lost)
+	if left := len(i.others(lost)); left > 0 && left < i.majority() {
+		i.strandRequests()
+	}
 }
 
 func kill(i *Injection, group targetGroup) error {
@@ -66,6 +81,7 @@ func kill(i *Injection, group targetGroup) error {
 		return err
 	}
 	i.Begin(machines, "SIGKILL")
+	expectOfOthers(i, machines)
 	if err := killAll(i, machines); err != nil {
 		return err
 	}
@@ -95,9 +111,15 @@ func pause(i *Injection, group targetGroup) error {
 		return err
 	}
 	i.Begin(machines, "SIGSTOP")
+	expectOfOthers(i, machines)
 	for _, m := range machines {
 		i.Heal(m.Resume)
 		if err := m.Pause(); err != nil {
+			return err
+		}
+	}
+	for _, m := range machines {
+		if err := i.Await("the state T", func() (bool, error) { return m.State() == 'T', nil }); err != nil {
 			return err
 		}
 	}

@@ -25,6 +25,8 @@ type Config struct {
 	// Binary is the nodes' program. Flags are added to every command line.
 	Binary string
 	Flags  []string
+	// ClientURLs, if set, has the URL that each machine advertises to clients in place of its own.
+	ClientURLs []string
 	// TLS gives each node a certificate, so the nodes authenticate each other.
 	TLS bool
 	// Peers starts the nodes with --peers. Machine.Node is then only the name in their IDs.

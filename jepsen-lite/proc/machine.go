@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"sync"
 	"syscall"
@@ -170,6 +171,9 @@ func (m *Machine) flagsLocked() []string {
 	}
 	if dir := c.tlsDir(); c.config.TLS {
 		args = append(args, "--peer-tls-ca", certs.CAFile(dir), "--peer-tls-cert", certs.CertFile(dir, m.node), "--peer-tls-key", certs.KeyFile(dir, m.node))
+	}
+	if urls := c.config.ClientURLs; len(urls) > 0 {
+		args = append(args, "--advertise-http-url", urls[slices.Index(c.machines, m)])
 	}
 	args = append(args, m.archiveFlags()...)
 	return append(args, c.config.Flags...)

@@ -4,10 +4,11 @@
 // The report never says that a run has passed, only that no violation was found in a number of
 // operations.
 //
-//	page.go      the data of page.html
-//	latency.go   operations by kind, with percentiles
-//	series.go    rates and latencies over time
-//	faults.go    faults with their start and end
-//	picture.go   the picture of all that over time
-//	svg.go       rectangles, lines and text in SVG
+//	page.go        the data of page.html
+//	latency.go     operations by kind, with percentiles
+//	series.go      rates and latencies over time
+//	faults.go      faults with their start and end
+//	violations.go  failed checks, and their findings over time
+//	picture.go     the picture of all that over time
+//	svg.go         rectangles, lines and text in SVG
 package report

@@ -9,6 +9,7 @@ import (
 
 	"tally/jepsen-lite/checker"
 	"tally/jepsen-lite/history"
+	"tally/jepsen-lite/internal/command"
 )
 
 //go:embed page.html
@@ -28,9 +29,12 @@ type page struct {
 	Verdict checker.Verdict
 	// Sentence is the verdict in words.
 	Sentence string
-	Kinds    []kindRow
-	Total    checker.KindStats
-	Faults   []faultKind
+	// Command is the summary of the user's command, if the run had one.
+	Command      string
+	FailedChecks []failedCheck
+	Kinds        []kindRow
+	Total        checker.KindStats
+	Faults       []faultKind
 	// Begun and Proved count faults.
 	Begun, Proved int
 	Failed        []failedPage
@@ -43,7 +47,13 @@ type page struct {
 func newPage(run Run, verdict checker.Verdict, h *history.History, failed []failedPage) page {
 	p := page{
 		Run: run, Verdict: verdict, Kinds: kindRows(verdict.Stats.ByKind, h), Faults: faultKinds(faultsOf(h)), Failed: failed,
-		Messages: len(h.Messages), Picture: drawRun(h, run.Leaders), Families: families(),
+		Messages: len(h.Messages), FailedChecks: failedChecks(verdict, h), Families: families(),
+	}
+	p.Picture = drawRun(h, run.Leaders, p.FailedChecks)
+	for _, r := range verdict.Results {
+		if r.Name == command.Check {
+			p.Command = r.Summary
+		}
 	}
 	for _, k := range p.Kinds {
 		p.Total.OK += k.OK
@@ -67,15 +77,22 @@ func newPage(run Run, verdict checker.Verdict, h *history.History, failed []fail
 func (p *page) sentence() string {
 	seen := fmt.Sprintf("%s operations, %s events and %s log entries, with %s proved faults of %s kinds",
 		count(p.Verdict.Stats.Operations), count(p.Verdict.Stats.Events), count(p.Verdict.Stats.Entries), count(p.Proved), count(len(p.Faults)))
-	violations := 0
+	violations, commandFailed := 0, ""
 	for _, r := range p.Verdict.Results {
-		violations += r.Violations
+		if r.Name != command.Check {
+			violations += r.Violations
+		} else if r.Outcome == checker.Invalid {
+			commandFailed = "Your command failed. "
+		}
 	}
 	switch p.Verdict.Outcome {
 	case checker.Valid:
 		return "We found no violation in " + seen + "."
 	case checker.Invalid:
-		return fmt.Sprintf("The cluster broke its promises: %s violations in %s.", count(violations), seen)
+		if commandFailed != "" && violations == 0 {
+			return commandFailed + "We found no violation by the cluster."
+		}
+		return commandFailed + fmt.Sprintf("The cluster broke its promises: %s violations in %s.", count(violations), seen)
 	}
 	return "Unknown: the run proves too little. It had " + seen + "."
 }

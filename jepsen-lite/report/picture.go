@@ -22,9 +22,10 @@ const (
 	marksMax     = 15 // on the time axis
 )
 
-// drawRun shows latencies, rates and leaders over time, with the faults in the background.
-func drawRun(h *history.History, leaders []Leader) template.HTML {
+// drawRun shows violations, latencies, rates and leaders over time, with the faults in the background.
+func drawRun(h *history.History, leaders []Leader, failed []failedCheck) template.HTML {
 	d := &drawing{width: pictureWidth, height: 34}
+	drawViolations(d, h, failed)
 	s := newSeries(h)
 	drawLatencies(d.panel(h, panelHeight), &s, h)
 	drawRates(d.panel(h, panelHeight), &s)

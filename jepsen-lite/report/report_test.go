@@ -302,3 +302,34 @@ func TestRunThatFailedAtOnce(t *testing.T) {
 		t.Errorf("troubles: %q", got)
 	}
 }
+
+// TestViolationsComeFirst: the page begins with the failed checks, and its timeline has each finding
+// beside the faults of that time.
+func TestViolationsComeFirst(t *testing.T) {
+	verdict := exampleVerdict(checker.Invalid)
+	verdict.Results[1].Findings = []string{"5.00s: <lost>", "10.00s: late", "at no time"}
+	page, _ := write(t, exampleRun(), verdict, exampleHistory())
+	var headings, marks []string
+	for n := range page.Descendants() {
+		if n.Data == "h2" {
+			headings = append(headings, text(n))
+		}
+		if attribute(n, "class") == "violation" {
+			marks = append(marks, attribute(n, "x")+" "+text(n))
+		}
+	}
+	if headings[0] != "Failed checks" || headings[1] != "Over time" {
+		t.Errorf("the headings are %q", headings)
+	}
+	want := []string{
+		"336.0 5.00s: <lost> (during kill-leader n1@m1 and partition-halves n2@m2)",
+		"610.0 10.00s: late (after partition-halves n2@m2)",
+		"1158.0 at no time",
+	}
+	if fmt.Sprint(marks) != fmt.Sprint(want) {
+		t.Errorf("the marks are %q, want %q", marks, want)
+	}
+	if got := text(byID(t, page, "failedchecks")); !strings.HasPrefix(got, "watch is invalid 5.00s: <lost> (during kill-leader") {
+		t.Errorf("the failed checks are %q", got)
+	}
+}

@@ -1,0 +1,87 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"debug/buildinfo"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"tally/jepsen-lite/internal/command"
+	"tally/jepsen-lite/nemesis"
+)
+
+// productLimits is the build tag that gives a test build the product's idempotency table. With the
+// small table, the late retries of a correct command would count twice.
+const productLimits = "productlimits"
+
+// requireProductLimits refuses a node that was built without that tag.
+func requireProductLimits(binary string) error {
+	info, err := buildinfo.ReadFile(binary)
+	if err != nil {
+		return err
+	}
+	for _, setting := range info.Settings {
+		if setting.Key == "-tags" && strings.Contains(setting.Value, productLimits) {
+			return nil
+		}
+	}
+	return fmt.Errorf("--exec needs nodes that remember idempotency keys as the product does; omit --binary, or build it with -tags jepsen,%s", productLimits)
+}
+
+// exerciseCommand is like exercise, with the user's command in place of the workloads.
+func exerciseCommand(ctx context.Context, s settings, r *record, folder string, faults nemesis.Config, proxies *command.Proxies) error {
+	log, err := os.Create(filepath.Join(folder, command.LogFile))
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	var nodes []string
+	for _, m := range faults.Cluster.Machines() {
+		nodes = append(nodes, m.URL())
+	}
+	proxies.Serve(nodes, faults.Clock)
+	if len(faults.Kinds) > 0 {
+		proxies.LoseResponses(s.Seed)
+	}
+
+	faulty, endFaults := context.WithTimeout(ctx, s.Time)
+	defer endFaults()
+	context.AfterFunc(faulty, proxies.Heal)
+	running, kill := context.WithCancelCause(ctx)
+	defer kill(nil)
+	exited := make(chan command.Record, 1)
+	go func() {
+		defer endFaults()
+		var c command.Record
+		if err := command.Run(running, s.Exec, proxies.URLs(), io.MultiWriter(log, os.Stdout)); err != nil {
+			c.Failure = err.Error()
+		}
+		c.Requests, c.Ended = proxies.Requests(), faults.Clock()
+		exited <- c
+	}()
+
+	faults.Schedule.Stop = faulty.Done()
+	faults.Probe = func(context.Context) error { return nil } // all data belongs to the command
+	faultErr := makeFaults(ctx, s, r, faults)
+	if faultErr != nil {
+		kill(faultErr)
+	} else {
+		fmt.Printf("%6.1fs  all faults are healed\n", faults.Clock().Seconds())
+	}
+	timer := time.AfterFunc(s.ExecTimeout, func() {
+		kill(fmt.Errorf("it still ran %v after the faults were healed (--exec-timeout), and was killed", s.ExecTimeout))
+	})
+	defer timer.Stop()
+	c := <-exited
+	if err := errors.Join(faultErr, context.Cause(ctx)); err != nil {
+		return err
+	}
+	return writeJSON(filepath.Join(folder, command.RecordFile), c)
+}

@@ -1,0 +1,174 @@
+package command
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"net/http/httputil"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"tally/jepsen-lite/history"
+)
+
+// One of lossOdds responses to successful changes is lost.
+const lossOdds = 10
+
+// Proxies has an HTTP proxy for each node. Unlike the TCP proxies between the nodes, they can tell
+// that a response acknowledges a change.
+type Proxies struct {
+	listeners []net.Listener
+	servers   []*http.Server
+	serving   sync.WaitGroup
+	clock     history.Clock
+
+	mu       sync.Mutex
+	random   *rand.Rand // nil while no responses are lost
+	lostAny  bool
+	requests []Request
+}
+
+// Listen opens the ports of count proxies, so that the nodes can advertise them.
+func Listen(count int) (*Proxies, error) {
+	p := &Proxies{}
+	for range count {
+		listener, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			p.Close()
+			return nil, err
+		}
+		p.listeners = append(p.listeners, listener)
+	}
+	return p, nil
+}
+
+// URLs returns the addresses of the proxies.
+func (p *Proxies) URLs() (urls []string) {
+	for _, listener := range p.listeners {
+		urls = append(urls, "http://"+listener.Addr().String())
+	}
+	return urls
+}
+
+// Serve begins to forward requests to the URLs of the nodes, one for each proxy.
+func (p *Proxies) Serve(nodes []string, clock history.Clock) {
+	p.clock = clock
+	for i, listener := range p.listeners {
+		server := &http.Server{Handler: p.handler(strings.TrimPrefix(nodes[i], "http://")), ReadHeaderTimeout: time.Minute}
+		p.servers = append(p.servers, server)
+		p.serving.Go(func() { _ = server.Serve(listener) }) // it fails when it is closed
+	}
+}
+
+// Close closes the ports and their connections.
+func (p *Proxies) Close() {
+	for _, server := range p.servers {
+		_ = server.Close() // nothing is left to send
+	}
+	for _, listener := range p.listeners {
+		listener.Close()
+	}
+	p.serving.Wait()
+}
+
+// LoseResponses loses some responses to successful changes until Heal is called. The first is
+// always lost, so that even a command with one change must retry.
+func (p *Proxies) LoseResponses(seed uint64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.random = rand.New(rand.NewPCG(seed, 0))
+}
+
+// Heal ends the loss of responses.
+func (p *Proxies) Heal() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.random = nil
+}
+
+// Requests returns all requests. Those in progress end now.
+func (p *Proxies) Requests() []Request {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	requests := slices.Clone(p.requests)
+	for i := range requests {
+		if requests[i].Ended == 0 {
+			requests[i].Ended = p.clock()
+		}
+	}
+	return requests
+}
+
+// numberKey is the context key of a request's position in Proxies.requests.
+type numberKey struct{}
+
+func (p *Proxies) handler(node string) http.Handler {
+	forward := &httputil.ReverseProxy{
+		Rewrite: func(r *httputil.ProxyRequest) {
+			r.Out.URL.Scheme, r.Out.URL.Host = "http", node
+			r.Out.URL.RawQuery = r.In.URL.RawQuery
+		},
+		// On a reused connection, net/http could repeat a request that the command sent once.
+		Transport: &http.Transport{DisableKeepAlives: true, DisableCompression: true},
+		ModifyResponse: func(r *http.Response) error {
+			return p.respond(r.Request.Context().Value(numberKey{}).(int), r.StatusCode)
+		},
+		// The command must see a broken connection, not a status that no node has sent.
+		ErrorHandler: func(http.ResponseWriter, *http.Request, error) { panic(http.ErrAbortHandler) },
+		ErrorLog:     log.New(io.Discard, "", 0),
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		number := p.begin(r)
+		defer p.end(number)
+		forward.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), numberKey{}, number)))
+	})
+}
+
+func (p *Proxies) begin(r *http.Request) (number int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.requests = append(p.requests, Request{Began: p.clock(), Change: isChange(r)})
+	return len(p.requests) - 1
+}
+
+var errLost = errors.New("the response is lost on purpose")
+
+// respond records the status of a response. It returns errLost if the command must not get it.
+func (p *Proxies) respond(number, status int) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	r := &p.requests[number]
+	r.Status = status
+	if p.random == nil || !r.Change || status/100 != 2 {
+		return nil
+	}
+	if p.lostAny && p.random.IntN(lossOdds) != 0 {
+		return nil
+	}
+	r.Lost, p.lostAny = true, true
+	return errLost
+}
+
+func (p *Proxies) end(number int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.requests[number].Ended = p.clock()
+}
+
+// isChange reports whether a request asks to change counters.
+func isChange(r *http.Request) bool {
+	if !slices.Contains([]string{http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete}, r.Method) {
+		return false
+	}
+	path := r.URL.Path
+	if strings.HasPrefix(path, "/v4/") { // the API of Tencent Cloud Chat also reads with POST
+		return !strings.HasSuffix(path, "/get_group_counter")
+	}
+	return path == "/v1/batch" || path == "/v1/bulk" || strings.HasPrefix(path, "/v1/groups") || strings.HasPrefix(path, "/v1/contributions/")
+}
