@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"tally/internal/testkit/need"
 	"tally/storage"
 )
 
@@ -84,6 +85,7 @@ func editIdentity(tb testing.TB, dir string, values map[string]any) {
 }
 
 func TestOpenRefuses(t *testing.T) {
+	need.Slow(t)
 	tests := []struct {
 		name   string
 		damage func(t *testing.T, dir string)
@@ -254,6 +256,7 @@ func TestIdentityOverRestarts(t *testing.T) {
 // crash or a full disk. Raft has neither voted nor acknowledged anything yet, so the next start
 // completes it.
 func TestInterruptedFirstStart(t *testing.T) {
+	need.Slow(t)
 	half := func(t *testing.T, path string) { mustTruncate(t, path, int64(2*os.Getpagesize())) } // of four pages
 	for logStore, log := range map[storage.LogStore]string{storage.LogStoreBolt: "log.bolt", storage.LogStoreWAL: "log.wal/wal-meta.db"} {
 		for name, interrupt := range map[string]func(t *testing.T, dir string){
@@ -525,6 +528,7 @@ func TestNewestSnapshotWithDamagedMetadata(t *testing.T) {
 
 // With wrong members, a node would count a wrong majority. Snapshots of release 0.9.0 have no checksum.
 func TestDamagedMembersOfASnapshot(t *testing.T) {
+	need.Slow(t)
 	members := raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: "host:9101"}, {ID: "n2", Address: "host:9102", Suffrage: raft.Nonvoter}}}
 	for _, damage := range [][2]string{
 		{`"n2"`, `"n3"`}, {":9102", ":9103"}, {`"Suffrage":1`, `"Suffrage":0`}, {"Servers", "Servert"}, {`"ConfigurationIndex":4`, `"ConfigurationIndex":5`},

@@ -1,3 +1,5 @@
+// A sync is slow on macOS, so the tests of this package that sync hundreds of times begin with need.Slow.
+
 package storage_test
 
 import (

@@ -40,11 +40,12 @@ func wantLog(t *testing.T, config Config, kinds []LogStore, want []*raft.Log) {
 
 // TestInterruptedConversionOfTheLog stops after each step, and starts again with each setting.
 func TestInterruptedConversionOfTheLog(t *testing.T) {
+	need.Slow(t)
 	want := batchOf(1, 3, 20, 10)
 	const renamed, retired = 2, 4 // after these steps, the new and the old log have their next names
 	for _, from := range LogStores() {
 		for done := range len(conversion{directory: &directory{}}.steps()) + 1 {
-			for _, next := range need.ByTier([]LogStore{""}, []LogStore{"", from, from.other()}) {
+			for _, next := range []LogStore{"", from, from.other()} {
 				t.Run(fmt.Sprintf("%s, %d steps, then %q", from, done, next), func(t *testing.T) {
 					config := withLog(t, from, want)
 					d, err := openDirectory(config)
@@ -78,6 +79,7 @@ func TestInterruptedConversionOfTheLog(t *testing.T) {
 }
 
 func TestConversionOfTheLog(t *testing.T) {
+	need.Slow(t)
 	unchecked := []*raft.Log{{Index: 7, Term: 1, Type: raft.LogNoop}, {Index: 8, Term: 2, Type: raft.LogConfiguration, Data: []byte("members")}}
 	for name, entries := range map[string][]*raft.Log{
 		"empty":             nil,
@@ -96,6 +98,7 @@ func TestConversionOfTheLog(t *testing.T) {
 
 // TestFailedConversionKeepsTheLog: a conversion must not give damaged entries valid checksums.
 func TestFailedConversionKeepsTheLog(t *testing.T) {
+	need.Slow(t)
 	wrongTerm := batchOf(1, 1, 3, 0)
 	wrongTerm[1].Term++
 	for name, entries := range map[string][]*raft.Log{
@@ -121,6 +124,7 @@ func TestFailedConversionKeepsTheLog(t *testing.T) {
 
 // TestTwoDifferentLogs: somebody copies a backup from before a conversion over the directory.
 func TestTwoDifferentLogs(t *testing.T) {
+	need.Slow(t)
 	for _, replaced := range [][]*raft.Log{nil, batchOf(3, 2, 1, 0)} {
 		config := withLog(t, LogStoreBolt, batchOf(1, 1, 3, 0))
 		path := filepath.Join(config.Dir, boltLogFile)

@@ -7,11 +7,14 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"tally/internal/testkit/need"
 )
 
 // TestInterruptedReplacement interrupts the installation of new files after each of its steps. The
 // next start completes it.
 func TestInterruptedReplacement(t *testing.T) {
+	need.Slow(t)
 	steps := len(replacementSteps(""))
 	for done := range steps + 1 {
 		config := Config{Dir: filepath.Join(t.TempDir(), "data"), NodeID: "n1", Fatal: func(err error) { t.Error(err) }}

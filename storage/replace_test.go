@@ -33,6 +33,7 @@ func lastIndex(tb testing.TB, config storage.Config) uint64 {
 }
 
 func TestReplace(t *testing.T) {
+	need.Slow(t)
 	for _, logStore := range storage.LogStores() {
 		config := fileConfig(t, filepath.Join(t.TempDir(), "data"))
 		config.LogStore = logStore

@@ -17,6 +17,7 @@ import (
 // TestSpaceIsReservedForAFullDisk: leaders and members still change while the disk is full, and a
 // node that cannot write ends itself.
 func TestSpaceIsReservedForAFullDisk(t *testing.T) {
+	need.Slow(t)
 	const reserved = 1 << 20
 	dir := t.TempDir()
 	store := mustOpenWith(t, dir, storage.LogStoreBolt)

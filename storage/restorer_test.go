@@ -9,12 +9,14 @@ import (
 	"github.com/hashicorp/raft"
 
 	"tally/internal/testkit/memdisk"
+	"tally/internal/testkit/need"
 	"tally/storage"
 )
 
 // TestLogFollowsTheSnapshot checks which entries of a log that ends at 100 remain after Raft
 // has restored a snapshot.
 func TestLogFollowsTheSnapshot(t *testing.T) {
+	need.Slow(t)
 	damaged := errors.New("damaged")
 	tests := []struct {
 		name     string

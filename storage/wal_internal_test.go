@@ -17,6 +17,8 @@ import (
 	"github.com/hashicorp/raft"
 	raftwal "github.com/hashicorp/raft-wal"
 	"github.com/hashicorp/raft-wal/metadb"
+
+	"tally/internal/testkit/need"
 )
 
 const smallSegmentBytes = 4096
@@ -122,7 +124,7 @@ func compareLog(log raft.LogStore, want []*raft.Log) error {
 // library that release 0.9.0 uses. Each must find what the other has left.
 func TestWALWithUpgradesAndDowngrades(t *testing.T) {
 	const rounds = 16
-	for seed := range uint64(4) {
+	for seed := range need.ByTier[uint64](1, 4) {
 		random, dir := rand.New(rand.NewPCG(seed, 0)), t.TempDir()
 		var want []*raft.Log
 		for round := range uint64(rounds + 1) {
@@ -196,6 +198,7 @@ func TestWALWaitsOnlyWhereItMust(t *testing.T) {
 
 // TestWALUnderConcurrentUse appends, compacts and reads at once, as a leader does.
 func TestWALUnderConcurrentUse(t *testing.T) {
+	need.Slow(t)
 	dir := t.TempDir()
 	log := mustOpenWAL(t, dir)
 	log.listsLater = always

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"tally/internal/testkit/memdisk"
+	"tally/internal/testkit/need"
 	"tally/storage"
 )
 
@@ -115,6 +116,7 @@ func TestOpenRefusesUnknownLogStore(t *testing.T) {
 }
 
 func TestOpenRefusesDamagedWAL(t *testing.T) {
+	need.Slow(t)
 	tests := []struct {
 		name   string
 		damage func(t *testing.T, dir string)
@@ -174,6 +176,7 @@ func mustReplace(t *testing.T, path, old, replacement string) {
 // TestLogStoreOfTheDirectory: without a log store in its configuration, a node uses the one that its
 // data directory has. A new directory gets wal.
 func TestLogStoreOfTheDirectory(t *testing.T) {
+	need.Slow(t)
 	for created, want := range map[storage.LogStore]storage.LogStore{"": "wal", "wal": "wal", "boltdb": "boltdb"} {
 		dir := usedWith(t, created)
 		mustClose(t, mustOpen(t, dir))
@@ -234,6 +237,7 @@ func TestFailureNamesTheDetectedLog(t *testing.T) {
 // TestDeletedEntriesAreNotFound: a leader reads old entries for a follower while it deletes them.
 // That must not look like a failure of the disk.
 func TestDeletedEntriesAreNotFound(t *testing.T) {
+	need.Slow(t)
 	eachLogStore(t, func(t *testing.T, kind storage.LogStore) {
 		store := mustOpen(t, usedWith(t, kind))
 		defer mustClose(t, store)
@@ -264,6 +268,7 @@ func TestDeletedEntriesAreNotFound(t *testing.T) {
 
 // TestDamageAfterTheStart: the batches are verified at the start, and each entry again when it is read.
 func TestDamageAfterTheStart(t *testing.T) {
+	need.Slow(t)
 	for name, before := range map[string]int{"index": 4, "term": 3, "type": 2, "size": 1, "data": 0} { // one byte each
 		config := fileConfig(t, usedWith(t, storage.LogStoreWAL))
 		config.Fatal = func(error) {}

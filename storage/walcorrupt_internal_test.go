@@ -6,6 +6,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"tally/internal/testkit/need"
 )
 
 // scanFiles returns what a start finds in f, the files of segments, without using the disk.
@@ -65,6 +67,7 @@ func entryIn(f files, log *walLog, index uint64) (entry raft.Log) {
 // TestCoveredCorruptionIsRepairedOnce: the log keeps all that follows the snapshot, accepts further
 // entries, and has nothing to report at the next start. With an older snapshot it is refused.
 func TestCoveredCorruptionIsRepairedOnce(t *testing.T) {
+	need.Slow(t)
 	dir := t.TempDir()
 	log := mustOpenWAL(t, dir)
 	all := storeBatches(t, log, 22)

@@ -63,6 +63,7 @@ func openDamaged(t *testing.T, dir, damage string, f files, want []*raft.Log) (n
 // TestDamagedWALLosesNothingSilently damages each file of a log with two segments, whose process was
 // killed.
 func TestDamagedWALLosesNothingSilently(t *testing.T) {
+	need.Slow(t)
 	dir := t.TempDir()
 	log := mustOpenWAL(t, dir)
 	want := storeBatches(t, log, 18)
@@ -83,7 +84,7 @@ func TestDamagedWALLosesNothingSilently(t *testing.T) {
 			end = int(s.IndexStart) - frameBytes
 		}
 		data := good[name]
-		for at := 0; at < end; at += need.ByTier(293, 29) {
+		for at := 0; at < end; at += 29 {
 			wantRefused(fmt.Sprint("a bit in byte ", at, " of ", name), good.with(name, flipped(data, at)))
 		}
 		for at := 0; at < end; at += sectorBytes {
@@ -147,7 +148,7 @@ func TestDamagedWALOfTheRelease(t *testing.T) {
 // TestPowerCutDuringAWrite keeps any subset of the sectors of the last batch. The log must open, keep
 // what it drops, and accept entries that end where the dropped ones began.
 func TestPowerCutDuringAWrite(t *testing.T) {
-	for _, batches := range []int{0, 2} { // the first batch includes the header
+	for _, batches := range need.ByTier([]int{2}, []int{0, 2}) { // the first batch includes the header
 		dir := t.TempDir()
 		log := mustOpenWAL(t, dir)
 		want := storeBatches(t, log, batches)
@@ -193,6 +194,7 @@ func TestPowerCutDuringAWrite(t *testing.T) {
 // TestCrashWhileTheListChanges builds each state that a crash can leave. Until the list is saved,
 // the log has its old entries, and from then on the new ones.
 func TestCrashWhileTheListChanges(t *testing.T) {
+	need.Slow(t)
 	for name, change := range map[string]func(log *walLog, all []*raft.Log) ([]*raft.Log, error){
 		"a full segment": func(log *walLog, all []*raft.Log) ([]*raft.Log, error) {
 			return all, log.beginSegment(uint64(len(all)+1), log.segments)

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"tally/internal/testkit/need"
 )
 
 func always() bool { return true }
@@ -26,6 +28,7 @@ func fillSegment(t *testing.T, log *walLog) (all []*raft.Log, before files) {
 // TestAppendsDoNotWaitForTheList blocks the list while a segment begins. It then builds each state
 // that a crash can leave at that time.
 func TestAppendsDoNotWaitForTheList(t *testing.T) {
+	need.Slow(t)
 	dir := t.TempDir()
 	log := mustOpenWAL(t, dir)
 	log.listsLater = always
