@@ -2,6 +2,7 @@
 # Checks that this checkout offers everything that a release offers: see internal/compatibility. It
 # needs Go, Node.js, npm, and git's full history.
 # Arguments go to go test: scripts/compatibility_test.sh -run TestTally
+# With -long, every release is compiled, and its programs also run on the release itself.
 
 set -eu
 unset CDPATH

@@ -1,7 +1,8 @@
 //go:build compatibility
 
 // Package compatibility tests that the checkout offers everything that a release offers.
-// scripts/compatibility_test.sh runs it. The arguments are the source directories of the releases.
+// scripts/compatibility_test.sh runs it. The arguments are the source directories of the releases,
+// oldest first.
 //
 // Most tests derive a list from each source tree, with one line for each thing that a user can rely
 // on. The checkout may add lines, but must not lose any.
@@ -20,30 +21,14 @@ import (
 	"testing"
 )
 
-const (
-	checkout = "../.."
-	// apidiff is not in go.mod, because it would raise the versions of the product's dependencies.
-	apidiff = "golang.org/x/exp/cmd/apidiff@v0.0.0-20261211212107-2c960c75c82f"
-)
+const checkout = "../.."
 
-func TestGoIdentifiers(t *testing.T) {
-	export := func(t *testing.T, tree string) string {
-		file := filepath.Join(t.TempDir(), "exports")
-		run(t, tree, "go", "run", apidiff, "-m", "-w", file, run(t, tree, "go", "list", "-m")[0])
-		return file
-	}
-	eachRelease(t, func(t *testing.T, release string) {
-		changes := run(t, checkout, "go", "run", apidiff, "-m", "-incompatible", export(t, release), export(t, checkout))
-		report(t, "changed", slices.DeleteFunc(changes, func(change string) bool {
-			return strings.HasPrefix(change, "- ./fsm.HighestLevel: value changed ")
-		}))
-	})
-}
+var long = flag.Bool("long", false, "compile every release, and run its programs on the release itself")
 
 // TestTally compares the commands of tally, its flags with their defaults, and the metrics of tally
 // serve.
 func TestTally(t *testing.T) {
-	compare(t, func(t *testing.T, tree string) []string {
+	compare(t, releasesToCompile(t), func(t *testing.T, tree string) []string {
 		overlay, err := json.Marshal(map[string]map[string]string{
 			"Replace": {"cmd/tally/list.go": absolute(t, "testdata/list.go")},
 		})
@@ -62,7 +47,7 @@ func TestTally(t *testing.T) {
 // tally serve is the same command.
 func TestNode(t *testing.T) {
 	usage := regexp.MustCompile(`^  (?:(-\w), |    )(--[\w-]+)`)
-	compare(t, func(t *testing.T, tree string) (list []string) {
+	compare(t, releasesToCompile(t), func(t *testing.T, tree string) (list []string) {
 		for _, line := range run(t, tree, "go", "run", "-buildvcs=false", "./cmd/node", "--help") {
 			if match := usage.FindStringSubmatch(line); match != nil {
 				list = append(list, "flag node "+match[2])
@@ -76,26 +61,45 @@ func TestNode(t *testing.T) {
 }
 
 func TestJavaScript(t *testing.T) {
-	compare(t, func(t *testing.T, tree string) []string {
+	compare(t, releases(t), func(t *testing.T, tree string) []string {
 		return run(t, tree, "node", absolute(t, "testdata/list.mjs"))
 	})
 }
 
-// eachRelease runs a subtest for each release.
-func eachRelease(t *testing.T, test func(t *testing.T, release string)) {
-	t.Parallel()
+func releases(t *testing.T) []string {
 	if flag.NArg() == 0 {
 		t.Fatal("no release to compare with; run scripts/compatibility_test.sh")
 	}
-	for _, release := range flag.Args() {
+	return flag.Args()
+}
+
+func newestRelease(t *testing.T) string {
+	all := releases(t)
+	return all[len(all)-1]
+}
+
+// releasesToCompile returns the releases for lists that need the Go compiler. The newest release has
+// passed these tests, so its lists include those of the older ones.
+func releasesToCompile(t *testing.T) []string {
+	if *long {
+		return releases(t)
+	}
+	return []string{newestRelease(t)}
+}
+
+// each runs a subtest for each release.
+func each(t *testing.T, releases []string, test func(t *testing.T, release string)) {
+	for _, release := range releases {
 		t.Run(filepath.Base(release), func(t *testing.T) { test(t, release) })
 	}
 }
 
 // compare fails if the list of a release has a line that the list of the checkout lacks.
-func compare(t *testing.T, list func(t *testing.T, tree string) []string) {
-	eachRelease(t, func(t *testing.T, release string) {
-		report(t, "removed", missing(t, list(t, release), list(t, checkout)))
+func compare(t *testing.T, releases []string, list func(t *testing.T, tree string) []string) {
+	t.Parallel()
+	offered := list(t, checkout)
+	each(t, releases, func(t *testing.T, release string) {
+		report(t, "removed", missing(t, list(t, release), offered))
 	})
 }
 

@@ -17,8 +17,10 @@ import (
 )
 
 func TestOpenAPI(t *testing.T) {
-	eachRelease(t, func(t *testing.T, release string) {
-		before, after := describe(t, release), describe(t, checkout)
+	t.Parallel()
+	after := describe(t, checkout)
+	each(t, releases(t), func(t *testing.T, release string) {
+		before := describe(t, release)
 		// A corrected result: some CDNs share a reply that has only no-store.
 		for i, line := range before.offered {
 			before.offered[i] = strings.Replace(line, `Cache-Control = "no-store"`, `Cache-Control = "private, no-store"`, 1)

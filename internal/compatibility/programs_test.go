@@ -19,21 +19,32 @@ const programTimeout = 5 * time.Minute
 
 // TestPrograms compares behavior. testdata/programs has a folder for each release, with programs that
 // were right for it, and fail unless they get what they expect. Each runs with the clients and the node
-// of its release, which proves that, and then with those of the checkout.
+// of the checkout. With -long, it first runs with those of its release, which proves that it was right.
 func TestPrograms(t *testing.T) {
-	eachRelease(t, func(t *testing.T, release string) {
+	t.Parallel()
+	tally := build(t, checkout)
+	each(t, releases(t), func(t *testing.T, release string) {
 		version, _, _ := strings.Cut(filepath.Base(release), "-")
 		programs, _ := filepath.Glob(absolute(t, "testdata/programs/"+version+"/*"))
 		if len(programs) == 0 {
 			t.Fatalf("testdata/programs/%s has no programs", version)
 		}
-		t.Run("release", func(t *testing.T) { runPrograms(t, release, programs) })
-		t.Run("checkout", func(t *testing.T) { runPrograms(t, absolute(t, checkout), programs) })
+		if *long {
+			t.Run("release", func(t *testing.T) { runPrograms(t, release, build(t, release), programs) })
+		}
+		t.Run("checkout", func(t *testing.T) { runPrograms(t, absolute(t, checkout), tally, programs) })
 	})
 }
 
-func runPrograms(t *testing.T, tree string, programs []string) {
-	environment := startNode(t, tree)
+// build builds tally from a tree, and returns its path.
+func build(t *testing.T, tree string) string {
+	tally := filepath.Join(t.TempDir(), "tally")
+	run(t, tree, "go", "build", "-buildvcs=false", "-o", tally, "./cmd/tally")
+	return tally
+}
+
+func runPrograms(t *testing.T, tree, tally string, programs []string) {
+	environment := startNode(t, tree, tally)
 	interpreters := map[string][]string{
 		".go":  {"go", "-C", tree, "run", "-buildvcs=false"},
 		".mjs": {"node"},
@@ -53,12 +64,10 @@ func runPrograms(t *testing.T, tree string, programs []string) {
 	}
 }
 
-// startNode builds tally from a tree, and starts a node that requires tokens. It returns the
-// environment of the programs.
-func startNode(t *testing.T, tree string) []string {
+// startNode starts a node that requires tokens, and returns the environment of the programs.
+func startNode(t *testing.T, tree, tally string) []string {
 	dir := t.TempDir()
-	tally, secret := filepath.Join(dir, "tally"), filepath.Join(dir, "secret")
-	run(t, tree, "go", "build", "-buildvcs=false", "-o", tally, "./cmd/tally")
+	secret := filepath.Join(dir, "secret")
 	if err := os.WriteFile(secret, []byte(strings.Repeat("secret", 10)), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -83,7 +92,7 @@ func startNode(t *testing.T, tree string) []string {
 		return run(t, dir, tally, "token", "--secret-file", secret, "--user", "root", "--role", role)[0]
 	}
 	return append(os.Environ(),
-		"PATH="+dir+":"+os.Getenv("PATH"),
+		"PATH="+filepath.Dir(tally)+":"+os.Getenv("PATH"),
 		"SDK="+filepath.Join(tree, "sdk/js/src/index.js"),
 		"REDIS=redis://"+n.RedisAddr,
 		"TALLY_ENDPOINTS="+n.URL(),

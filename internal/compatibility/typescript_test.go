@@ -22,7 +22,8 @@ var tsc = flag.String("tsc", "tsc", "the TypeScript compiler")
 
 // TestTypeScript compiles programs for the types of a release against those of the checkout.
 func TestTypeScript(t *testing.T) {
-	eachRelease(t, func(t *testing.T, release string) {
+	t.Parallel()
+	each(t, releases(t), func(t *testing.T, release string) {
 		if output, err := compile(t, release, read(t, checkout, declarations), read(t, checkout, hookDeclarations)); err != nil {
 			t.Errorf("the types have changed since the release, which breaks programs that were written for it: %v\n%s", err, output)
 		}
@@ -69,16 +70,21 @@ func compile(t *testing.T, release, types, hooks string) (output string, _ error
 		files["test/hooks.mts"] = read(t, "testdata", "hooks.mts")
 	}
 	dir := t.TempDir()
+	writeFiles(t, dir, files)
+	cmd := exec.CommandContext(t.Context(), *tsc)
+	cmd.Dir = dir
+	text, err := cmd.CombinedOutput()
+	return strings.ReplaceAll(string(text), dir+"/", ""), err
+}
+
+func writeFiles(t *testing.T, dir string, files map[string]string) {
+	t.Helper()
 	for name, text := range files {
 		path := filepath.Join(dir, name)
 		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	cmd := exec.CommandContext(t.Context(), *tsc)
-	cmd.Dir = dir
-	text, err := cmd.CombinedOutput()
-	return strings.ReplaceAll(string(text), dir+"/", ""), err
 }
 
 func read(t *testing.T, tree, path string) string {
