@@ -2,6 +2,7 @@
 # Upgrades clusters, data directories and backups from each release to this checkout: see
 # internal/upgrade. It needs git's full history.
 # Arguments go to go test: scripts/upgrade_test.sh -run TestData
+# With -long, every scenario starts from every release.
 
 set -eu
 unset CDPATH
@@ -26,6 +27,6 @@ go build -overlay "$work/overlay.json" -o "$work/next-level" ./cmd/tally
 # The JavaScript client of the checkout, with a node of the newest release.
 node sdk/js/test/release.js "${releases[${#releases[@]} - 1]}"
 
-# The tests mostly wait for nodes, so five of them fit two cores.
-go test -tags upgrade -count 1 -timeout 30m -parallel 5 -v ./internal/upgrade "$@" \
+# The tests often wait for nodes, so three of them fit two cores.
+go test -tags upgrade -count 1 -timeout 30m -parallel 3 -v ./internal/upgrade "$@" \
   -args -checkout "$work/checkout" -next-level "$work/next-level" "${releases[@]}"

@@ -24,9 +24,11 @@ import (
 
 // TestData opens the data directories and backups of each release with the checkout.
 func TestData(t *testing.T) {
-	eachRelease(t, func(t *testing.T, release string) {
+	each(t, allReleases(t), func(t *testing.T, release string) {
 		for _, store := range []string{"boltdb", "wal"} {
-			t.Run(store+"/stopped", func(t *testing.T) { testData(t, release, store, (*cluster).stop) })
+			if slices.Contains(fullyTested(t), release) {
+				t.Run(store+"/stopped", func(t *testing.T) { testData(t, release, store, (*cluster).stop) })
+			}
 			t.Run(store+"/killed", func(t *testing.T) { testData(t, release, store, (*cluster).kill) })
 		}
 	})

@@ -6,7 +6,6 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/json"
-	"flag"
 	"fmt"
 	"net/http"
 	"os"
@@ -27,7 +26,7 @@ import (
 func TestHistoryAndGuests(t *testing.T) {
 	t.Parallel()
 	tested := 0
-	for _, release := range flag.Args() {
+	for _, release := range fullyTested(t) {
 		if strings.Contains(output(t, release, "serve", "--help"), "--guest-secret-file") {
 			tested++
 			t.Run(filepath.Base(release), func(t *testing.T) { testHistoryAndGuests(t, release) })

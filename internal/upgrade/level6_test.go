@@ -4,7 +4,6 @@ package upgrade
 
 import (
 	"errors"
-	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -43,7 +42,7 @@ func (c *cluster) wantIDs(changes []change) {
 func TestArchive(t *testing.T) {
 	t.Parallel()
 	tested := 0
-	for _, release := range flag.Args() {
+	for _, release := range fullyTested(t) {
 		if strings.Contains(output(t, release, "serve", "--help"), "--backup-to") {
 			tested++
 			t.Run(filepath.Base(release), func(t *testing.T) { testArchive(t, release) })

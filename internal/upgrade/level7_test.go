@@ -24,7 +24,7 @@ func hasLevel7(t *testing.T, build string) bool {
 
 func eachReleaseWithLevel7(t *testing.T, test func(t *testing.T, release string)) {
 	tested := false
-	eachRelease(t, func(t *testing.T, release string) {
+	each(t, fullyTested(t), func(t *testing.T, release string) {
 		if hasLevel7(t, release) {
 			tested = true
 			test(t, release)

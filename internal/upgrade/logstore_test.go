@@ -13,7 +13,7 @@ import (
 // TestLogStores lets the release continue with the logs that the checkout has converted and
 // written, and the other way round. The only node has no other source for its data than its log.
 func TestLogStores(t *testing.T) {
-	eachRelease(t, func(t *testing.T, release string) {
+	each(t, fullyTested(t), func(t *testing.T, release string) {
 		nodes := newNodes(t)[:1]
 		c := &cluster{t: t, nodes: nodes}
 		c.client = c.connect("writer", []string{nodes[0].URL()}, client.WithoutDiscovery())

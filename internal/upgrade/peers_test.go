@@ -18,7 +18,7 @@ import (
 // TestPeers upgrades a cluster that --peers has formed. While the builds differ, a node of each
 // build loses its volume under a leader of the other one.
 func TestPeers(t *testing.T) {
-	eachRelease(t, func(t *testing.T, older string) {
+	each(t, fullyTested(t), func(t *testing.T, older string) {
 		if strings.HasPrefix(filepath.Base(older), "0.9.0-") { // it has no --peers
 			return
 		}

@@ -12,7 +12,7 @@ import (
 // TestSharedRequests makes concurrent calls through a leader of the release, which may know neither
 // bulks nor queries, and through a follower of the checkout, which forwards bulks to that leader.
 func TestSharedRequests(t *testing.T) {
-	eachRelease(t, func(t *testing.T, release string) {
+	each(t, fullyTested(t), func(t *testing.T, release string) {
 		const callers, rounds = 50, 3
 		c := startCluster(t, newNodes(t, release, "serve"))
 		c.stop(c.nodes[1])

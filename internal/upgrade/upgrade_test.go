@@ -31,19 +31,35 @@ import (
 	"tally/internal/testkit/await"
 )
 
-// The paths of builds of tally. The other arguments are the builds of the releases.
+// The paths of builds of tally. The other arguments are the builds of the releases, oldest first.
 var (
 	checkout  = flag.String("checkout", "", "the build of the checkout")
 	nextLevel = flag.String("next-level", "", "the same, with a higher fsm.HighestLevel")
 )
 
-// eachRelease runs a subtest for the build of each release.
-func eachRelease(t *testing.T, test func(t *testing.T, release string)) {
+var long = flag.Bool("long", false, "run every scenario from every release")
+
+func allReleases(t *testing.T) []string {
 	if flag.NArg() == 0 {
 		t.Fatal("no release to start from; run scripts/upgrade_test.sh")
 	}
+	return flag.Args()
+}
+
+// fullyTested returns the releases from which every scenario starts: the newest, or all with -long.
+// The others have only TestUpgrade and TestData.
+func fullyTested(t *testing.T) []string {
+	all := allReleases(t)
+	if *long {
+		return all
+	}
+	return all[len(all)-1:]
+}
+
+// each runs a subtest for the build of each release.
+func each(t *testing.T, releases []string, test func(t *testing.T, release string)) {
 	t.Parallel()
-	for _, release := range flag.Args() {
+	for _, release := range releases {
 		t.Run(filepath.Base(release), func(t *testing.T) { test(t, release) })
 	}
 }
@@ -57,9 +73,10 @@ func newNodes(t *testing.T, command ...string) []*launch.Node {
 	return nodes
 }
 
-func TestUpgrade(t *testing.T) { eachRelease(t, testUpgrade) }
+func TestUpgrade(t *testing.T) { each(t, allReleases(t), testUpgrade) }
 
 func testUpgrade(t *testing.T, older string) {
+	t.Parallel()
 	newer := *checkout
 	c := startCluster(t, newNodes(t, older, "serve"))
 	n1, n2, n3 := c.nodes[0], c.nodes[1], c.nodes[2]
