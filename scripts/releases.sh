@@ -5,7 +5,7 @@ set -euo pipefail
 unset CDPATH
 cd "$(dirname "$0")/.."
 
-# Add a line for each release. Never remove one.
+# Add a line for each release, at the end. Never remove one.
 releases=(
   0.9.0-b2a22451852c82a8725645532a12d5234cf7c1c2
   0.10.0-06cb3cc6ef7018737a99174104d70f13d8409f77

@@ -3,8 +3,10 @@
 #
 #   scripts/test.sh           the checks to run before each commit; they need bash and Go
 #   scripts/test.sh all       also the linters, the race detector, browsers, proxies and upgrades
-#   scripts/test.sh long      every planted bug; repeated tests; long fuzzing, simulation and faults
+#   scripts/test.sh long      every planted bug and upgrade; other systems; fuzzing; long faults
 #   scripts/test.sh NAME...   some of the checks in scripts/checks: scripts/test.sh format unit
+#
+# A tier prints a line for each check, and the output of those that fail. Named checks print everything.
 #
 # A check whose tools are missing does not run, and that is a failure. scripts/install-tools.sh
 # installs them.
@@ -23,28 +25,28 @@ command -v go >/dev/null || { echo "Go is missing: see https://go.dev/dl"; exit 
 
 # Each tier is a schedule. Checks that mostly wait run beside those that compute.
 
-tier_quick() { # further checks of JavaScript
+tier_quick() {
   run format vet
   start processes 0 readme jepsen
-  start javascript 0 js_unit "$@"
+  start javascript 0 js_unit
   run unit
   finish javascript
   finish processes
 }
 
+# Another system, processor or Go compiles all libraries again. In this tier, only race may do that.
 tier_all() {
-  tier_quick newest_node # race and slow run the Go tests again, with the newest Go
-  start idle 19 modules shell workflow lint_js lint_python lint darwin # they get the CPU that is left
-  run builds
-  start simulating 0 simulation # it uses one core, and so does fuzz
-  run fuzz
+  tier_quick
+  start idle 19 modules shell workflow lint_js lint_python lint # they get the CPU that is left
+  start simulating 0 simulation # it uses one core
+  run newest_node builds
   finish simulating
   run race slow
-  start clusters 0 cluster upgrade compatibility failover runtimes
+  start clusters 0 cluster upgrade compatibility failover runtimes release
   run sdk_js platforms next site
   finish clusters
-  start pods 0 kubernetes billing
-  run install packages arm64
+  start pods 0 kubernetes
+  run install packages billing
   finish pods
   finish idle
   run faults surge shipped planted
@@ -52,9 +54,13 @@ tier_all() {
 
 tier_long() {
   run planted_all
-  start computing 19 simulation_long fuzz_long
+  start computing 19 simulation_long fuzz_long darwin
   run faults_long shipped_long repeats js_seeds
   finish computing
+  run newest_go
+  start releases 0 upgrade_long
+  run compatibility_long arm64
+  finish releases
 }
 
 # Nodes that tests start would read TALLY_... as their settings. Only this one is for tests.
@@ -76,5 +82,5 @@ export RAPID_SEED=${TEST_SEED:-1}
 case $* in
   "") optional="js_unit jepsen" schedule tier_quick ;; # without Node.js, or on macOS
   all | long) schedule "tier_$1" ;;
-  *) schedule run "$@" ;;
+  *) show_output=yes schedule run "$@" ;;
 esac

@@ -1,3 +1,3 @@
-# The code compiles for macOS, where people also run clusters.
+# go vet finds nothing for macOS, where people also run clusters.
 
 GOOS=darwin GOARCH=arm64 go vet ./...

@@ -1,4 +1,5 @@
 # The program and the clients install from a release and from git, and clients can be generated.
 # Needs: git-history node npm curl
 
-scripts/install_test.sh "$TEST_WORK/packages"
+build_release
+scripts/install_test.sh "$release"

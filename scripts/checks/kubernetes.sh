@@ -2,5 +2,5 @@
 # Needs: linux root git-history etcd ip openssl npm
 # Needs: kube-apiserver kube-controller-manager kubectl helm coredns docker-compose
 
-scripts/release.sh 0.0.1-test "$TEST_WORK/release" "linux-$(go env GOARCH)" >/dev/null
-TEST_TIER=all go test -vet=off -tags kubernetes -count 1 -v ./deploy/helm -release "$TEST_WORK/release"
+build_release
+TEST_TIER=all go test -vet=off -tags kubernetes -count 1 -v ./deploy/helm -release "$release"

@@ -1,4 +1,4 @@
-# jepsen-lite finds some of the planted bugs.
+# jepsen-lite finds one of the planted bugs.
 # Needs: linux root git ip nft mkfs.ext4 mount
 
-without_skips scripts/planted.sh early-ack double-apply event-dropped
+without_skips scripts/planted.sh double-apply

@@ -5,5 +5,4 @@ npm_packages sdk/js
 build_tally
 cd sdk/js
 npm run build
-TEST_TIER=all NODE_OPTIONS=--experimental-websocket npm run test:unit # Node.js 20 has sockets only with this flag
 TEST_TIER=all npm run test:live

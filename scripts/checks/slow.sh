@@ -6,7 +6,6 @@
 export TEST_TIER=all
 npm_packages sdk/js
 build_tally
-use_newest_go # as race does, so that the two test all packages with it
 
 packages=$(go list ./... | grep -vxF "$(concurrent_packages)")
 # shellcheck disable=SC2086 # packages are words

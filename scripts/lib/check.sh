@@ -60,6 +60,13 @@ build_tally() {
   mv "$TEST_TALLY.$$" "$TEST_TALLY"
 }
 
+# build_release makes this machine's packages once for all checks, and names their folder in release.
+# Checks that use it can run side by side only after the check "release".
+build_release() {
+  release=$TEST_WORK/release
+  [ -e "$release/SHA256SUMS" ] || scripts/release.sh 0.9.0-test.1 "$release" "$(go env GOHOSTOS)-$(go env GOHOSTARCH)"
+}
+
 # until_decided runs jepsen-lite. Its exit code is 2 if the run shows nothing, because a fault had no
 # effect or a busy machine answered too few requests. Then another seed is tried.
 until_decided() { # $1: first seed, then a command that takes --seed

@@ -3,6 +3,7 @@
 
 # schedule executes a command that calls run, start and finish. It first only reads the names, so
 # that a wrong name or a missing tool shows at once. Checks in the variable "optional" may lack tools.
+# Unless the variable "show_output" is set, a check's output is printed only if the check fails.
 schedule() { # a command
   local name planned="" planning=yes
   "$@"
@@ -23,6 +24,7 @@ schedule() { # a command
 
   for name in $planned; do note_missing_tools "$name"; done
   cat "$TEST_WORK/results"
+  echo "=== running$planned"
   "$@"
   report
 }
@@ -45,18 +47,30 @@ note_missing_tools() { # $1: name
 }
 
 run() { # names
-  local name begin outcome
+  local name
   if [ -n "$planning" ]; then
     planned="$planned $*"
     return
   fi
   for name in "$@"; do
-    [ ! -e "$TEST_WORK/$name.cannot" ] || continue
-    echo "=== $name"
-    begin=$SECONDS outcome="passed  "
-    bash -euo pipefail -c '. scripts/lib/check.sh; . "$0"' "scripts/checks/$name.sh" 2>&1 || outcome="FAILED  "
-    echo "$outcome $name ($((SECONDS - begin)) s)" >>"$TEST_WORK/results"
+    [ -e "$TEST_WORK/$name.cannot" ] || run_and_record "$name"
   done
+}
+
+run_and_record() { # $1: name
+  local begin=$SECONDS outcome="passed  " log=$TEST_WORK/$1.running
+  if [ -n "${show_output:-}" ]; then
+    execute "$1" || outcome="FAILED  "
+  elif ! execute "$1" >"$log"; then
+    outcome="FAILED  "
+    printf '=== output of %s\n%s\n' "$1" "$(cat "$log")"
+  fi
+  rm -f "$log"
+  echo "$outcome $1 ($((SECONDS - begin)) s)" | tee -a "$TEST_WORK/results"
+}
+
+execute() { # $1: name
+  bash -euo pipefail -c '. scripts/lib/check.sh; . "$0"' "scripts/checks/$1.sh" 2>&1
 }
 
 # start runs checks in the background, in a process group of their own.
@@ -65,28 +79,26 @@ start() { # $1: a name for finish, $2: niceness, then names of checks
     run "${@:3}"
     return
   fi
-  echo "=== in the background: ${*:3}"
   set -m
   (
     sh -c 'renice -n "$0" -p "$PPID"' "$2" >/dev/null
     run "${@:3}"
-  ) >"$TEST_WORK/$1.log" 2>&1 &
+  ) &
   echo $! >"$TEST_WORK/$1.pid"
   set +m
 }
 
-# finish waits for checks in the background, and prints their output.
+# finish waits for checks in the background.
 finish() { # $1: as for start
   [ -z "$planning" ] || return 0
   wait "$(cat "$TEST_WORK/$1.pid")" || echo "FAILED   the checks in the background were interrupted" >>"$TEST_WORK/results"
   rm "$TEST_WORK/$1.pid"
-  cat "$TEST_WORK/$1.log"
 }
 
 report() {
   local passed failed
   echo "=== after $SECONDS s"
-  cat "$TEST_WORK/results"
+  grep -v '^passed' "$TEST_WORK/results"
   ! grep -q '^NOT RUN' "$TEST_WORK/results" || echo "scripts/install-tools.sh installs the tools, as root on Debian."
   passed=$(grep -c '^passed' "$TEST_WORK/results")
   failed=$(grep -cE '^(FAILED|NOT RUN)' "$TEST_WORK/results")
@@ -99,5 +111,10 @@ clean() {
   for file in "$TEST_WORK"/*.pid; do
     [ ! -e "$file" ] || kill -- "-$(cat "$file")" 2>/dev/null
   done
+  for file in "$TEST_WORK"/*.running; do
+    [ -e "$file" ] || continue
+    echo "=== $(basename "$file" .running) was interrupted"
+    tail -n 20 "$file"
+  done >&2 # a signal can arrive while the standard output goes to one of these files
   rm -rf "$TEST_WORK"
 }
