@@ -70,10 +70,12 @@ func (c *call) readBytes(limit int64) *counter.Error {
 	if err := c.body.ReadUpTo(c.r.Body, smallBodyBytes+1); err != nil || c.body.Len() <= smallBodyBytes {
 		return err
 	}
-	if err := c.handler.service.Bodies.Take(&c.caller, length); err != nil {
-		return err
+	if c.exchange == nil { // a socket has reserved the memory before it read the message
+		if err := c.handler.service.Bodies.Take(&c.caller, length); err != nil {
+			return err
+		}
+		c.bodyBytes = length
 	}
-	c.bodyBytes = length
 	c.body.Grow(int(length) - c.body.Len() + bytes.MinRead) // avoids repeated growth in ReadFrom
 	// Reading one byte beyond the limit distinguishes a chunked body that is too long from one that
 	// just fits.

@@ -36,6 +36,8 @@ type Exchange struct {
 	id     int64 // 0 if the message has no valid one
 	busy   bool  // the socket's mutex guards it
 
+	reserved reservation // for the whole message, until the handler returns
+
 	status int
 	header http.Header
 	body   []byte // JSON

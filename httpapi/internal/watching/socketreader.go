@@ -1,6 +1,7 @@
 package watching
 
 import (
+	"bytes"
 	"errors"
 	"io"
 	"net/http"
@@ -170,32 +171,55 @@ func (r *socketReader) serveText(header ws.Header) error {
 			r.server.bodies.Put(body)
 		}
 	}()
+	var reserved reservation
+	defer reserved.release()
 	_, err := io.CopyN(body, &r.frames, smallMessageBytes+1)
 	if err == nil && r.session != nil {
 		size, caller := header.Length, r.session.Caller()
 		if !header.Fin {
 			size = messageBytesMax
 		}
-		if err := r.server.Service.Bodies.Take(&caller, size); err != nil {
-			return err
+		if refusal := r.server.Service.Bodies.Take(&caller, size); refusal != nil {
+			return r.refuseLarge(body, refusal)
 		}
-		defer r.server.Service.Bodies.Release(&caller, size)
+		reserved = reservation{budget: r.server.Service.Bodies, caller: &caller, bytes: size}
 	}
-	// The last read of CopyN can have ended the message.
 	if err == nil {
 		_, err = body.ReadFrom(&r.frames)
 	}
-	if err != nil && err != io.EOF && err != wsutil.ErrNoFrameAdvance {
+	if !isEndOfMessage(err) {
 		return err
 	}
-	if err := r.carryOut(body); err != nil {
+	if err := r.carryOut(body, &reserved); err != nil {
 		return err
 	}
 	return nil
 }
 
+// isEndOfMessage reports whether reading has ended without a fault. An earlier read can have ended the
+// message.
+func isEndOfMessage(err error) bool {
+	return err == nil || err == io.EOF || err == wsutil.ErrNoFrameAdvance
+}
+
+// refuseLarge skips a request for which there is no memory, and answers it. If the start of the message
+// names no request, it returns the refusal, which ends the socket.
+func (r *socketReader) refuseLarge(start *decode.Body, refusal *counter.Error) error {
+	start.Truncate(bytes.LastIndexByte(start.Bytes(), ',') + 1) // half an ID would be that of another request
+	m, _ := decodeClientMessage(start)
+	if m.kind != "request" || m.id == 0 {
+		return refusal
+	}
+	if _, err := io.Copy(io.Discard, &r.frames); !isEndOfMessage(err) {
+		return err
+	}
+	r.request(&m, refusal, reservation{})
+	return nil
+}
+
 // carryOut returns an error that ends the socket. That of a subscription or a request is sent.
-func (r *socketReader) carryOut(body *decode.Body) *counter.Error {
+func (r *socketReader) carryOut(body *decode.Body, reserved *reservation) *counter.Error {
+	size := int64(body.Len())
 	m, err := decodeClientMessage(body)
 	switch {
 	case m.kind == "auth" && err == nil:
@@ -206,7 +230,8 @@ func (r *socketReader) carryOut(body *decode.Body) *counter.Error {
 		r.end(m.id)
 		return nil
 	case m.kind == "request" && r.session != nil:
-		r.request(&m, err)
+		kept := reserved.split(size)
+		r.request(&m, err, kept)
 		return nil
 	case r.session == nil || m.id == 0 || m.kind != "query" && m.kind != "watch":
 		return err

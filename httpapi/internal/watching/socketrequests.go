@@ -35,9 +35,9 @@ func newSocketRequests(handshake *http.Request, gate Gate) socketRequests {
 	return socketRequests{gate: gate, host: handshake.Host, remoteAddr: handshake.RemoteAddr, ctx: ctx, cancel: cancel}
 }
 
-// request starts the request of a message, or refuses it. malformed is the error of the message, if any.
-func (r *socketReader) request(m *clientMessage, malformed *counter.Error) {
-	x := &Exchange{Refusal: malformed, socket: r.socket, id: m.id, header: http.Header{}}
+// request starts the request of a message, or refuses it. refusal is the error of the message, if any.
+func (r *socketReader) request(m *clientMessage, refusal *counter.Error, reserved reservation) {
+	x := &Exchange{Refusal: refusal, socket: r.socket, id: m.id, reserved: reserved, header: http.Header{}}
 	request, caller := r.httpRequest(m), r.session.Caller()
 	if x.Refusal == nil {
 		x.Refusal = x.begin()
@@ -85,7 +85,7 @@ func (x *Exchange) serve(request *http.Request, caller *service.Caller) {
 			panic(fault)
 		}
 	}()
-	s.server.Handler.ServeHTTP(x, request)
+	x.handle(request)
 
 	buffer := s.server.takeBuffer()
 	defer s.server.putBuffer(buffer)
@@ -94,6 +94,11 @@ func (x *Exchange) serve(request *http.Request, caller *service.Caller) {
 		s.server.countDropped(err)
 		s.close()
 	}
+}
+
+func (x *Exchange) handle(request *http.Request) {
+	defer x.reserved.release()
+	x.socket.server.Handler.ServeHTTP(x, request)
 }
 
 // finish sends the response, and waits until the kernel has taken it.
