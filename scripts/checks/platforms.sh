@@ -1,4 +1,4 @@
-# The JavaScript client with Vue, webpack 4 and Babel, and in stand-ins for phones and mini programs.
+# The JavaScript client with Vue, webpack 4, Metro and Babel, and in stand-ins for phones.
 # Needs: node npm chromium
 
 npm_packages sdk/js

@@ -1,6 +1,9 @@
 // Starts the browser of this machine.
 
 import { execFileSync } from 'node:child_process'
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import os from 'node:os'
+import path from 'node:path'
 import { chromium } from 'playwright-core'
 import { missingForCluster } from './cluster.js'
 
@@ -8,6 +11,9 @@ export const executablePath = find()
 export const args = ['--headless', '--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking', '--disable-component-update', '--disable-sync']
 // Playwright turns the back/forward cache off, but visitors have it.
 const ignoreDefaultArgs = ['--disable-back-forward-cache']
+const options = { executablePath, args, ignoreDefaultArgs, chromiumSandbox: process.getuid?.() !== 0 }
+// The value of a content setting.
+const BLOCK = 2
 
 /** Returns why a browser cannot call a cluster here, or undefined. */
 export function missingForBrowser() {
@@ -20,7 +26,24 @@ export function missingForBrowser() {
  * @param {...string} flags
  */
 export function launch(...flags) {
-  return chromium.launch({ executablePath, args: [...args, ...flags], ignoreDefaultArgs, chromiumSandbox: process.getuid?.() !== 0 })
+  return chromium.launch({ ...options, args: [...args, ...flags] })
+}
+
+/**
+ * Starts a browser whose user has forbidden sites to save data.
+ *
+ * @param {import('node:test').TestContext} t
+ */
+export async function launchWithoutStorage(t) {
+  const directory = mkdtempSync(path.join(os.tmpdir(), 'tally-chromium-'))
+  mkdirSync(path.join(directory, 'Default'))
+  writeFileSync(path.join(directory, 'Default/Preferences'), JSON.stringify({ profile: { default_content_setting_values: { cookies: BLOCK } } }))
+  const browser = await chromium.launchPersistentContext(directory, options)
+  t.after(async () => {
+    await browser.close()
+    rmSync(directory, { recursive: true, force: true, maxRetries: 10 })
+  })
+  return browser
 }
 
 function find() {

@@ -12,10 +12,12 @@ import { reactive, readonly, ref } from 'vue'
 import { sign } from '../../../../examples/token.js'
 import { connect } from '../../src/index.js'
 import { until } from '../fakenode.js'
-import { launch, missingForBrowser } from '../live/chromium.js'
+import { launch, launchWithoutStorage, missingForBrowser } from '../live/chromium.js'
 import { Cluster, skipFor } from '../live/cluster.js'
 import { codeIn } from '../live/manual.js'
+import { assertNames } from '../names.js'
 import { built, load, oldEngine, plain, reactNative } from './engine.js'
+import { ENTRY_POINTS, launchNativeApp } from './nativeapp.js'
 import { Phone } from './phone.js'
 import { bundle, compileVue, toES5 } from './tools.js'
 
@@ -75,9 +77,32 @@ describe('platforms', skipFor(missingForBrowser()), () => {
     await cluster.run('start', killed)
   }
 
+  /**
+   * @param {Test} t
+   * @param {Pick<import('playwright-core').BrowserContext, 'newPage'>} browser
+   * @param {string} script of the page
+   */
+  async function visit(t, browser, script) {
+    const server = http.createServer((_, response) => response.end('<!doctype html><main></main>'))
+    await once(server.listen(0, '127.0.0.1'), 'listening')
+    t.after(() => server.close())
+    const page = await browser.newPage()
+    page.setDefaultTimeout(TIMEOUT_MS)
+    await page.goto(`http://127.0.0.1:${server.address().port}/`)
+    await page.addScriptTag({ content: script })
+    return page
+  }
+
+  /** @param {string} group waits until it has one like */
+  async function liked(group) {
+    let seen
+    const stop = backend.watch(group, ({ likes }) => (seen = likes))
+    await until(() => seen === 1).finally(stop)
+  }
+
   const ENGINES = {
-    'React Native': () => load(oldEngine(reactNative()), built('tally.cjs')),
-    'an old phone': () => load(oldEngine({ ...reactNative(), URL }), toES5(built('tally.es2019.mjs'))),
+    'React Native': async () => (await launchNativeApp()).imported('tally-sdk').default,
+    'an old phone': () => load(oldEngine({ ...reactNative(), URL }), toES5(built('tally.es2019.mjs'))).default,
     'WeChat': () => new Phone().launch().TIM,
     'uni-app with webpack 4': async () => {
       const code = await bundle({ 'main.js': "export { default } from 'tally-sdk/dist/miniprogram.js'" }, 'commonjs2')
@@ -92,6 +117,8 @@ describe('platforms', skipFor(missingForBrowser()), () => {
       before(async () => {
         sdk = await start()
       })
+
+      test('keeps the names of classes and errors', () => assertNames(sdk))
 
       test('counts, reads and follows', async (t) => {
         const [group, user] = [`${name}/房间+&`, `小明 ${name}`]
@@ -140,6 +167,19 @@ describe('platforms', skipFor(missingForBrowser()), () => {
     })
   }
 
+  test("each entry point works after Metro and React Native's preset", async (t) => {
+    for (const how of ['imported', 'required']) {
+      const app = await launchNativeApp({ wx: new Phone().api })
+      const modules = Object.fromEntries(ENTRY_POINTS.map((name) => [name, app[how](name)]))
+      assert.equal(modules['tally-sdk/react'].useCounter.name, 'useCounter')
+      for (const { TIM } of [modules['tally-sdk'], modules['tally-sdk/miniprogram'], app]) {
+        assertNames(TIM)
+        await client(t, TIM).increase('metro', how)
+      }
+    }
+    assert.deepEqual(await backend.get('metro'), { imported: 3, required: 3 })
+  })
+
   test('a client works in the reactive state of Vue', async (t) => {
     const tally = client(t, { connect })
     for (const wrapped of [ref(tally).value, reactive({ tally }).tally, readonly({ tally }).tally]) {
@@ -154,6 +194,26 @@ describe('platforms', skipFor(missingForBrowser()), () => {
       await client(t, TIM, { guest: true }).contribute('guests', 'likes')
     }
     assert.deepEqual(await backend.get('guests'), { likes: 2 })
+  })
+
+  test('an open mini program delivers a like after an outage', async (t) => {
+    const phone = new Phone()
+    const tally = client(t, phone.launch().TIM)
+    phone.online = false
+    await assert.rejects(tally.contribute('tunnel', 'likes', { timeout: 100 }), { reason: 'outcome_unknown' })
+    phone.changeNetwork()
+    await liked('tunnel')
+  })
+
+  test('a browser that blocks its storage delivers a like after an outage', async (t) => {
+    const browser = await launchWithoutStorage(t)
+    const page = await visit(t, browser, built('tally.js'))
+    await assert.rejects(page.evaluate('localStorage'), /Access is denied/)
+    await browser.setOffline(true)
+    const like = `TIM.connect(${JSON.stringify(cluster.endpoints)}, { guest: true }).contribute('blocked', 'likes', { timeout: 100 })`
+    assert.equal(await page.evaluate(`${like}.catch(({ reason }) => reason)`), 'outcome_unknown')
+    await browser.setOffline(false)
+    await liked('blocked')
   })
 
   test('a mini program replaces its socket after the background, and on another network', async (t) => {
@@ -215,15 +275,9 @@ describe('platforms', skipFor(missingForBrowser()), () => {
         import Room from './room.js'
         createApp(Room, { userID: 'ann', token: '${sign(SECRET, 'ann', 'user')}' }).mount('main')`,
     })
-    const server = http.createServer((_, response) => response.end('<!doctype html><main></main>'))
-    await once(server.listen(0, '127.0.0.1'), 'listening')
-    t.after(() => server.close())
     const browser = await launch()
     t.after(() => browser.close())
-    const page = await browser.newPage()
-    page.setDefaultTimeout(TIMEOUT_MS)
-    await page.goto(`http://127.0.0.1:${server.address().port}/`)
-    await page.addScriptTag({ content: script })
+    const page = await visit(t, browser, script)
     await page.getByText('♥ 0').waitFor()
 
     await throughKilledLeader(() => page.getByRole('button').click({ clickCount: 10, delay: 30 }))
@@ -232,12 +286,11 @@ describe('platforms', skipFor(missingForBrowser()), () => {
   })
 
   // This test comes last, because it gives the process a document.
-  test('the hooks work without BigInt', async (t) => {
+  test('the hooks work in React Native, without BigInt', async (t) => {
     const { mount } = await import('../dom.js')
-    const react = await import('react')
-    const context = oldEngine(reactNative())
-    const tally = client(t, load(context, built('tally.cjs')))
-    const { useContribution } = load(context, built('tally.react.cjs'), () => react)
+    const app = await launchNativeApp()
+    const tally = client(t, app.imported('tally-sdk'))
+    const { useContribution } = app.imported('tally-sdk/react')
     const Like = () => {
       const { counter, pending, toggle } = useContribution(tally, 'hooks', 'likes', { includeQueued: true })
       return createElement('button', { onClick: toggle }, `${counter} ${pending}`)

@@ -21,6 +21,8 @@ export class Phone {
   messages = 0
   /** False if the program's server domains lack the socket's. */
   allowsSockets = true
+  /** False if new requests and sockets fail. */
+  online = true
   #hidden = false
   #events = new EventEmitter()
 
@@ -61,6 +63,7 @@ export class Phone {
   }
 
   changeNetwork() {
+    this.online = true
     this.#silenceSockets()
     this.#events.emit('network', { isConnected: true })
   }
@@ -73,7 +76,7 @@ export class Phone {
   #request({ url, method, header, data, dataType = 'json', redirect, success, fail }) {
     const end = new AbortController()
     const send = async () => {
-      if (this.#hidden) throw new Error('interrupted')
+      if (this.#hidden || !this.online) throw new Error('interrupted')
       if (this.requests.size === REQUESTS_MAX) throw new Error('exceed max task count')
       this.requests.add(end)
       const headers = { 'Content-Type': 'application/json', ...header, Referer: 'https://servicewechat.com/app/1/page-frame.html' }
@@ -93,7 +96,7 @@ export class Phone {
   /** @type {Host['connectSocket']} */
   #connectSocket({ url, fail }) {
     const events = new EventEmitter()
-    const allowed = this.allowsSockets && !this.#hidden && this.sockets.size < SOCKETS_MAX
+    const allowed = this.allowsSockets && this.online && !this.#hidden && this.sockets.size < SOCKETS_MAX
     const socket = allowed ? this.#open(url, events) : undefined
     if (!socket) fail({ errMsg: 'connectSocket:fail' })
     return {
