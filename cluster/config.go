@@ -171,7 +171,7 @@ type Config struct {
 	Archive Archive
 	// ReloadFailed, if not nil, reports whether the node cannot use one of its changed files.
 	ReloadFailed func() bool
-	// IsCrowded is never called. It remains for programs that set it.
+	// Deprecated: IsCrowded is never called.
 	IsCrowded func() bool
 
 	// Clock is this node's wall clock. Commands are stamped with the median of the

@@ -23,6 +23,8 @@ const logStartMax = 7 << 50
 //
 // Log time, expiry times, IDs and the idempotency table stay as they are. The machine must have no
 // Publisher.
+//
+// Deprecated: use [Machine.BeginClusterAt].
 func (m *Machine) BeginCluster(id string, member Member) (index, term uint64) {
 	return m.beginCluster(id, member, nextInterval(m.AppliedIndex()))
 }

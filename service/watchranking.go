@@ -30,8 +30,9 @@ type RankingWatch struct {
 	paced    time.Time // one interval after the start
 }
 
-// WatchRanking starts a watch of the top of a ranking. It is kept for programs that call it; the
-// node uses Live.
+// WatchRanking starts a watch of the top of a ranking.
+//
+// Deprecated: use a live query, as the node does.
 func (s *Service) WatchRanking(c *Caller, r *RankingWatchRequest) (*RankingWatch, *counter.Error) {
 	top := r.Top
 	q := counter.RankQuery{Limit: top.Limit, Ascending: top.Ascending}

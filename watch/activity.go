@@ -16,6 +16,8 @@ import (
 //
 // It counts the events of the ring when it is called, so it costs changes nothing. Calls wait for
 // each other, because each needs memory for all groups of the ring.
+//
+// Deprecated: use [Hub.PrefixActivity] with an empty prefix.
 func (h *Hub) Activity(now time.Time, window time.Duration, limit int) counter.Activity {
 	return h.PrefixActivity("", now, window, limit)
 }

@@ -57,6 +57,8 @@ type Follower struct {
 
 // Follow returns a follower of top, which counts as one watched group. The caller must close it.
 // source is used only if top has no followers yet. The errors are those of Watch.
+//
+// Deprecated: the node watches rankings with live queries.
 func (h *Hub) Follow(top Top, source Source) (*Follower, error) {
 	h.feeds.mu.Lock()
 	defer h.feeds.mu.Unlock()

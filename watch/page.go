@@ -31,6 +31,8 @@ func newPage(ranks counter.RankPage, err *counter.Error) *Page {
 
 // Encoded returns the page for clients, with values as strings if quoted is set. Only the first
 // follower that needs each form calls encode. The caller must not modify the result.
+//
+// Deprecated: the node watches rankings with live queries.
 func (p *Page) Encoded(quoted bool, encode func() []byte) []byte {
 	e := &p.plain
 	if quoted {
