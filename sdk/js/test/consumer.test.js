@@ -16,7 +16,7 @@ function client(t, ...nodes) {
 const event = (/** @type {number} */ revision, /** @type {string} */ key) => ({ revision, type: 'increase', group: 'g', key, value: '9007199254740993', delta: '2', timeMs: 1000 })
 const page = json({ cursor: '9-ab', events: [event(6, 'a'), event(6, 'b'), event(6, 'c'), event(8, 'd')] })
 const tooOld = problem('position_too_old', { status: 410 })
-const queries = (/** @type {FakeNode} */ node) => node.received.map(({ url }) => url.replace('/v1/watch?prefix=g&', '').replace('int64=string&', ''))
+const queries = (/** @type {FakeNode} */ node) => node.received.map(({ url }) => url.replace('/v1/watch?prefix=g&', '').replace('int64=string&', '').replace(/wait=7\d{3}ms/, 'wait=8000ms'))
 
 test('each change has a cursor from which the next one follows', async (t) => {
   const node = await FakeNode.start(t, [], page)
@@ -26,6 +26,13 @@ test('each change has a cursor from which the next one follows', async (t) => {
   assert.deepEqual(changes.map(({ cursor }) => cursor), ['5-ab+1', '5-ab+2', '6-ab', '8-ab'])
   assert.deepEqual(await first('5-ab+2'), changes.slice(2))
   assert.deepEqual(queries(node), Array(2).fill('cursor=5-ab&wait=8000ms'))
+})
+
+test('long polls spread their waits', async (t) => {
+  const node = await FakeNode.start(t, [], page)
+  for (let i = 0; i < 6; i++) await client(t, node).changes('g', { cursor: '5-ab' }).next()
+  const waits = node.received.map(({ url }) => Number(/wait=(\d+)ms/.exec(url)?.[1]))
+  assert.ok(new Set(waits).size > 1 && waits.every((ms) => ms > 7500 && ms <= 8000), waits.join())
 })
 
 test('a page is read only when the loop asks, and only if the cursor has moved', async (t) => {

@@ -105,7 +105,7 @@ test('a live query uses long polls if fetch cannot stream', async (t) => {
   const heard = listen(tally)
   await until(() => heard.includes('forbidden'))
   assert.deepEqual(heard, ['1,1 [0,1]', '2,1 [0]', 'forbidden'])
-  assert.deepEqual(node.received.map(({ url }) => url.replace('/v1/query?int64=string', '')), ['&wait=8000ms', '&version=v1&wait=8000ms', '&version=v1&wait=8000ms', '&version=v2&wait=8000ms'])
+  assert.deepEqual(node.received.map(({ url }) => url.replace('/v1/query?int64=string', '').replace(/wait=7\d{3}ms/, 'wait=8000ms')), ['&wait=8000ms', '&version=v1&wait=8000ms', '&version=v1&wait=8000ms', '&version=v2&wait=8000ms'])
 })
 
 test('the clients of a failed node move to both of the others', () => {

@@ -17,8 +17,10 @@ export class LongPolls {
   async receive({ request, take, version, waitMs = WAIT_MS }, identity, signal) {
     const { endpoints, attemptMs } = this.#config
     const endpoint = endpoints.current
-    const path = `${request.path}${version === undefined ? '' : `&version=${encodeURIComponent(version)}`}&wait=${waitMs}ms`
-    // A node may wait up to a sixteenth longer.
+    // Polls that began together should not end together.
+    const spreadMs = waitMs - Math.floor((Math.random() * waitMs) / 16)
+    const path = `${request.path}${version === undefined ? '' : `&version=${encodeURIComponent(version)}`}&wait=${spreadMs}ms`
+    // Nodes up to version 0.15 may wait a sixteenth longer.
     const timeoutMs = Math.min(waitMs + waitMs / 16 + attemptMs, TIMEOUT_MAX_MS)
     try {
       const reply = await send(endpoint, { ...request, path }, identity.headers, signal, timeoutMs)
