@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/evanw/esbuild/pkg/api"
@@ -41,10 +42,18 @@ func bundle(sources string) ([]byte, error) {
 		MinifyWhitespace:  true,
 		MinifyIdentifiers: true,
 		MinifySyntax:      true,
+		Plugins:           []api.Plugin{{Name: "runtime of browsers", Setup: replaceRuntime}},
 	})
 	if len(result.Errors) > 0 {
 		messages := api.FormatMessages(result.Errors, api.FormatMessagesOptions{})
 		return nil, fmt.Errorf("bundle tally.js:\n%s", strings.Join(messages, ""))
 	}
 	return result.OutputFiles[0].Contents, nil
+}
+
+// replaceRuntime leaves out the code for servers, so that pages need not download it.
+func replaceRuntime(build api.PluginBuild) {
+	build.OnResolve(api.OnResolveOptions{Filter: `^\./runtime\.js$`}, func(args api.OnResolveArgs) (api.OnResolveResult, error) {
+		return api.OnResolveResult{Path: filepath.Join(args.ResolveDir, "elements", "runtime.js")}, nil
+	})
 }

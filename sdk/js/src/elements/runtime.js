@@ -1,0 +1,8 @@
+// Takes the place of ../runtime.js in /tally.js, which runs only in browsers.
+
+export const inWorkers = () => false
+export const inNextServer = () => false
+export const newAsyncContext = () => undefined
+
+/** @type {typeof import('../runtime.js').globalFetch} */
+export const globalFetch = () => (url, init) => globalThis.fetch(url, init)
