@@ -196,12 +196,13 @@ test('a socket without subscriptions waits for its responses, and a call opens n
 
 test('a hidden page uses HTTP, and one that is left repeats its unanswered change at once', async (t) => {
   const emit = inPages(t).open()
-  const { http, sent, begin, tap } = await prepare(t)
+  const { pass, http, sent, begin, tap } = await prepare(t)
   Object.assign(document, { hidden: true })
   assert.equal(await tap(), BY_HTTP)
   Object.assign(document, { hidden: false })
   await begin()
   emit('pagehide')
+  await pass(0)
   const [, { keepalive, headers }] = http.requests
   assert.deepEqual([keepalive, headers['Idempotency-Key']], [true, sent()[0].idempotencyKey])
 })

@@ -94,12 +94,7 @@ export async function open(endpoint, request, headers, scope, keepalive) {
     request.journal?.sending(headers['Idempotency-Key'])
   }
   if (request.mutates) headers = { ...headers, ...home.headers(endpoint) }
-  const overHTTP = () => fetchResponse(endpoint, request, headers, scope, keepalive)
-  // A page that is left closes its socket, and cannot retry. So a copy with the same key completes the
-  // change. The copy's response cannot settle the attempt, because the original may have been applied.
-  const rescue = keepalive ? () => void overHTTP().then((copy) => copy.text()).catch(() => {}) : undefined
-  const overSocket = endpoint.socket?.trySend(request, headers, scope, rescue)
-  const response = await (overSocket ? awaitSocket(overSocket, endpoint, request, scope) : overHTTP())
+  const response = await exchange(endpoint, request, headers, scope, keepalive)
   try {
     home.check(endpoint, response, request.mutates)
   } catch (error) {
@@ -120,12 +115,30 @@ export async function open(endpoint, request, headers, scope, keepalive) {
 }
 
 /**
+ * Returns the response from the endpoint's socket if that takes the request, or else from HTTP.
+ *
  * @param {Endpoint} endpoint
  * @param {Request} request
  * @param {Headers} headers
  * @param {Scope} scope
  * @param {boolean} [keepalive]
  */
+async function exchange(endpoint, request, headers, scope, keepalive) {
+  const overHTTP = () => fetchResponse(endpoint, request, headers, scope, keepalive)
+  const response = endpoint.socket?.trySend(request, headers, scope)
+  if (!response) return overHTTP()
+  try {
+    return await scope.wait(response)
+  } catch (cause) {
+    if (scope.aborted) throw broken(cause, endpoint, request, scope)
+    // A page that is left loses its socket, and has no time to retry. So a copy with the same key completes
+    // the change. Its response cannot settle the attempt, because the original may have been applied.
+    if (keepalive) overHTTP().then((copy) => copy.text()).catch(() => {})
+    throw new TallyError('unreachable', `the socket to ${endpoint} has closed before the response`, { definite: !request.mutates, cause })
+  }
+}
+
+/** @type {typeof open} */
 async function fetchResponse(endpoint, request, headers, scope, keepalive) {
   const { fetch, home } = endpoint
   try {
@@ -146,21 +159,6 @@ async function fetchResponse(endpoint, request, headers, scope, keepalive) {
     if (!scope.signal.aborted && isNextInterruption(cause)) throw cause
     if (!scope.signal.aborted || scope.timedOut) home.lost(endpoint)
     throw broken(cause, endpoint, request, scope)
-  }
-}
-
-/**
- * @param {Promise<FetchResponse>} response
- * @param {Endpoint} endpoint
- * @param {Request} request
- * @param {Scope} scope
- */
-async function awaitSocket(response, endpoint, request, scope) {
-  try {
-    return await scope.wait(response)
-  } catch (cause) {
-    if (scope.aborted) throw broken(cause, endpoint, request, scope)
-    throw new TallyError('unreachable', `the socket to ${endpoint} has closed before the response`, { definite: !request.mutates, cause })
   }
 }
 

@@ -127,7 +127,6 @@ export class Socket {
 
   /** Closes the socket. Its subscriptions end, and are not blamed on the node. */
   close() {
-    this.#requests.rescue()
     this.#close(false)
   }
 

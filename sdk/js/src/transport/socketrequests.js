@@ -18,7 +18,6 @@ import { inNextServer, inWorkers, isHidden, monotonicMs } from '../platform.js'
  * @typedef {object} Waiter
  * @property {(response: FetchResponse) => void} resolve
  * @property {(error: Error) => void} reject
- * @property {() => void} [rescue]
  */
 
 // A node takes larger messages only while it has memory to spare.
@@ -66,16 +65,15 @@ export class SocketRequests {
    * @param {Request} request
    * @param {Headers} headers
    * @param {Scope} scope of the attempt
-   * @param {() => void} [rescue] called if the client itself closes the socket before the response
    * @returns {Promise<FetchResponse> | undefined}
    */
-  trySend(request, headers, scope, rescue) {
+  trySend(request, headers, scope) {
     if (!this.available || scope.aborted || !isSameCaller(headers, this.#link.caller())) return undefined
     const id = this.#link.nextID()
     const message = requestMessage(id, request, headers)
     if (message === undefined) return undefined
     return new Promise((resolve, reject) => {
-      this.#waiters.set(id, { resolve, reject, rescue })
+      this.#waiters.set(id, { resolve, reject })
       scope.listen(() => this.#giveUp(id))
       this.#link.send(message)
     })
@@ -90,11 +88,6 @@ export class SocketRequests {
     this.#waiters.delete(message.id)
     this.#overdue.delete(message.id)
     this.#link.settled()
-  }
-
-  /** Call it before the client closes the socket. */
-  rescue() {
-    for (const { rescue } of this.#waiters.values()) rescue?.()
   }
 
   /** Fails all attempts. Whatever has closed the socket, it says nothing about their outcome. */
