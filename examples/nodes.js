@@ -33,6 +33,7 @@ export async function startNodes({ rules, guests }) {
     TALLY_HTTP_PORT: String(port),
     TALLY_PEER_PORT: String(port + 3),
     TALLY_REDIS_PORT: String(port + 6),
+    TALLY_SOCKET_REQUESTS: 'true',
     TALLY_IDENTITY: 'jwt',
     TALLY_JWT_SECRET_FILE: path.join(directory, 'secret'),
     TALLY_GUEST_SECRET_FILE: guests ? path.join(directory, 'guest-secret') : undefined,

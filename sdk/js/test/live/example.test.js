@@ -12,6 +12,23 @@ import { startExample } from './example.js'
 
 const PATIENCE_MS = 60_000
 const OUTAGE_CHECK = JSON.stringify({ reads: [{ group: 'live:sunset' }] })
+const NO_LEADER = { code: 'no_leader', definite: true, status: 503, detail: 'there is no leader' }
+
+/**
+ * Runs in a page, and answers the requests on its socket until the event 'quorum'.
+ *
+ * @param {{status: number}} body
+ */
+function refuseOnSocket(body) {
+  const { send } = WebSocket.prototype
+  addEventListener('quorum', () => (WebSocket.prototype.send = send))
+  WebSocket.prototype.send = function (message) {
+    const { type, id } = JSON.parse(String(message))
+    if (type !== 'request') return send.call(this, message)
+    const data = JSON.stringify({ type: 'response', id, status: body.status, headers: {}, body })
+    setTimeout(() => this.dispatchEvent(new MessageEvent('message', { data })))
+  }
+}
 
 /** Runs in a page, and returns what it shows. */
 function read() {
@@ -59,14 +76,16 @@ test('the live stream counts each of three users once, while the leader is kille
   const names = ['Ann', 'Bob', '<b>Zoë</b>']
   /** @type {Set<string>[]} the different reads of each page; on a busy machine, a stream may precede the socket */
   const reads = names.map(() => new Set())
+  const sentOnSocket = new Set()
   const pages = await Promise.all(names.map(async (name, i) => {
     const page = await browser.newPage({ reducedMotion: 'reduce', viewport: { width: i === 2 ? 360 : 1000, height: 800 } })
     page.setDefaultTimeout(PATIENCE_MS)
     page.on('pageerror', (error) => assert.fail(error))
     page.on('request', (request) => /\/v1\/(?!batch)/.test(request.url()) && request.postData() !== OUTAGE_CHECK && reads[i].add(request.postData() ?? request.url()))
     page.on('websocket', (socket) => socket.on('framesent', ({ payload }) => {
-      const { body } = JSON.parse(String(payload))
-      if (body) reads[i].add(JSON.stringify(body))
+      const { body, path = '' } = JSON.parse(String(payload))
+      sentOnSocket.add(path)
+      if (body && !path.startsWith('/v1/batch') && JSON.stringify(body) !== OUTAGE_CHECK) reads[i].add(JSON.stringify(body))
     }))
     await example.join(page, name)
     return page
@@ -101,6 +120,7 @@ test('the live stream counts each of three users once, while the leader is kille
   assert.equal(await zoe.evaluate('document.documentElement.scrollWidth'), 360)
 
   await Promise.all([click(bob, 'Crown'), bob.getByText('You have too few coins.').waitFor()])
+  assert.ok(sentOnSocket.has('/v1/batch?int64=string'))
   await bob.reload()
   await shows([bob], { ...numbers, wallet: '90 coins left', pressed: 'The summit ♥' })
   await zoe.getByRole('link', { name: 'Counting stars' }).click()
@@ -118,16 +138,18 @@ test('the live stream counts each of three users once, while the leader is kille
   await shows([ann], { hour: '2 in the last hour' })
 
   // While the nodes answer Zoë as without a quorum, her like shows, and so does the outage.
+  await zoe.evaluate(refuseOnSocket, NO_LEADER)
   await zoe.route('**/v1/**', (route) => route.fulfill({
     status: 503,
     headers: { 'Access-Control-Allow-Origin': '*', 'Content-Type': 'application/problem+json' },
-    json: { code: 'no_leader', definite: true, status: 503, detail: 'there is no leader' },
+    json: NO_LEADER,
   }))
   await click(zoe, 'Like')
   await shows([zoe], { likes: '1', pressed: ' ♥' })
   await click(zoe, 'Like')
   await shows([zoe], { outage: 'The numbers are not available right now. The page keeps trying.' })
   await zoe.unrouteAll()
+  await zoe.evaluate(() => dispatchEvent(new Event('quorum')))
 
   // Zoë leaves the first stream when the ttl of her presence is over.
   await shows(pages, { busiest: 'Sunset over the ridge 2 Counting stars 1' })
