@@ -5,6 +5,7 @@ package nemesis
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"sync"
 	"time"
 
@@ -16,7 +17,7 @@ const (
 	// A connected majority must serve within serviceLimit, or serviceElections if those take longer.
 	serviceLimit     = 20 * time.Second
 	serviceElections = 10
-	// A second counts toward that limit only if the nodes return their metrics within promptLimit.
+	// A second counts toward that limit only if the nodes answer /livez within promptLimit.
 	// Slower nodes may lack the CPU time to keep a leader.
 	promptLimit = 250 * time.Millisecond
 	// After busyFactor times the limit, the wait ends without a verdict.
@@ -71,19 +72,24 @@ func awaitService(ctx context.Context, nodes servers, limit time.Duration) error
 			return nil
 		case <-time.After(time.Second):
 		}
-		if nodes.lackVotes(ctx) {
-			return nil
-		}
-		asked := time.Now()
-		if nodes.ping(ctx) == nil && time.Since(asked) <= promptLimit {
+		if answerPromptly(ctx, nodes) {
 			waited += time.Second
 		}
+	}
+	if nodes.lackVotes(context.WithoutCancel(ctx)) {
+		return nil
 	}
 	cancel()
 	if err := <-served; err != nil {
 		return fmt.Errorf("%w: a majority did not serve for %v: %w", ErrPromise, limit, err)
 	}
 	return nil
+}
+
+func answerPromptly(ctx context.Context, nodes servers) bool {
+	ctx, cancel := context.WithTimeout(ctx, promptLimit)
+	defer cancel()
+	return nodes.ping(ctx) == nil
 }
 
 // survivors are the servers of a real cluster.
@@ -102,10 +108,17 @@ func (s survivors) serve(ctx context.Context) error {
 }
 
 func (s survivors) ping(ctx context.Context) error {
+	transport := &http.Transport{DisableKeepAlives: true}
 	for _, m := range s.machines {
-		if _, err := m.Metrics(ctx); err != nil {
+		request, err := http.NewRequestWithContext(ctx, http.MethodGet, m.URL()+"/livez", nil)
+		if err != nil {
 			return err
 		}
+		response, err := transport.RoundTrip(request)
+		if err != nil {
+			return err
+		}
+		response.Body.Close()
 	}
 	return nil
 }
