@@ -32,6 +32,11 @@ export function set(name, text) {
   memory.set(name, text)
 }
 
+/** @param {string} name reports whether it is in memory because the storage is blocked or full */
+export function wasRefused(name) {
+  return fastStorage !== undefined && memory.has(name)
+}
+
 /** @param {string} name */
 export function remove(name) {
   memory.delete(name)
@@ -45,7 +50,7 @@ export function remove(name) {
  */
 function tryStorage(use) {
   try {
-    const storage = fastStorage()
+    const storage = fastStorage?.()
     return storage && use(storage)
   } catch {
     return undefined

@@ -39,8 +39,8 @@ export function storage() {
   return localStorage
 }
 
-/** Returns a storage that is fast enough to be listed at each click, if there is one. It may throw. */
-export const fastStorage = /** @type {() => Storage | undefined} */ (storage)
+/** Returns a storage that is fast enough to be listed at each click. It may throw. Not every platform has it. */
+export const fastStorage = /** @type {(() => Storage) | undefined} */ (storage)
 
 /** @returns {LockManager | undefined} the locks that all tabs share */
 export function tabLocks() {

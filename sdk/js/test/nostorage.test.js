@@ -39,6 +39,18 @@ for (const [state, breakStorage] of Object.entries(FAULTS)) {
     assert.deepEqual(await appliedAfterOutage(browser), ['guest1 contribute a'])
   }))
 
+  test(`another client does not send a new guest's like as its own if the storage is ${state}`, () => Browser.run(chanceOf(1), async (browser) => {
+    breakStorage()
+    const first = await browser.open('')
+    browser.online = false
+    await click(browser, 'contribute', 'a')
+    browser.online = true
+    await browser.open('') // the model's tabs share their memory, like the clients of one page
+    await browser.pass(60_000)
+    await browser.within(first, () => first.tally.withdraw('a', 'n'))
+    assert.deepEqual(await appliedAfterOutage(browser), ['guest1 contribute a', 'guest1 withdraw a'])
+  }))
+
   test(`a user's changes keep their order in an outage if the storage is ${state}`, () => Browser.run(chanceOf(1), async (browser) => {
     breakStorage()
     await browser.open('ann')

@@ -35,7 +35,7 @@ export function storage() {
 }
 
 // Each access to the storage waits for the host.
-export const fastStorage = () => undefined
+export const fastStorage = undefined
 
 let lastMs = Date.now()
 let elapsedMs = 0

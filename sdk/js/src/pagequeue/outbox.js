@@ -58,6 +58,16 @@ function isValid({ nodes, key, madeMs, ownedMs, operations, batch }) {
   return named && Array.isArray(nodes) && typeof key === 'string' && Number.isFinite(madeMs + ownedMs)
 }
 
+/**
+ * Reports whether only its own client may send an item, because it waits for that client's guest.
+ * Clients share a guest only through a storage that works.
+ *
+ * @param {Item} item
+ */
+export function isPrivate({ id, owner }) {
+  return owner === null && store.wasRefused(CHANGE + id)
+}
+
 /** @param {Item} item */
 export function save(item) {
   store.set((item.orderOnly ? ORDER : CHANGE) + item.id, JSON.stringify(item))

@@ -139,7 +139,7 @@ export class ChangeQueue {
     const items = new Map(ofCluster.map((item) => [item.id, item]))
     const known = new Set(this.#changes.map(({ item }) => item.id))
     for (const item of items.values()) {
-      if (!known.has(item.id)) this.#changes.push(new Pending(item))
+      if (!known.has(item.id) && !outbox.isPrivate(item)) this.#changes.push(new Pending(item))
     }
     for (const change of this.#changes) change.reload(items.get(change.item.id))
     this.#changes.sort((a, b) => byAge(a.item, b.item))
