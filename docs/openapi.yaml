@@ -222,8 +222,8 @@ paths:
       summary: Set one counter
       parameters:
         - $ref: "#/components/parameters/Int64Parameter"
-        - $ref: "#/components/parameters/IfMatch"
         - $ref: "#/components/parameters/IdempotencyKey"
+        - $ref: "#/components/parameters/IfMatch"
       requestBody:
         required: true
         content:

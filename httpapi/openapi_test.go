@@ -101,3 +101,18 @@ func eachReplySchema(doc *openapi3.T, visit func(at string, s *openapi3.Schema))
 		}
 	}
 }
+
+// TestSetCounterKeepsItsArguments: many generators make positional arguments of parameters, so a new
+// one comes last.
+func TestSetCounterKeepsItsArguments(t *testing.T) {
+	doc, err := openapi3.NewLoader().LoadFromData([]byte(docs.OpenAPI))
+	if err != nil {
+		t.Fatal(err)
+	}
+	parameters := doc.Paths.Find("/v1/groups/{group}/counters/{key}").Put.Parameters
+	for i, want := range []string{"int64", "Idempotency-Key", "If-Match"} {
+		if got := parameters[i].Value.Name; got != want {
+			t.Errorf("parameter %d is %s, want %s", i, got, want)
+		}
+	}
+}
