@@ -106,10 +106,10 @@ func (m *clientMessage) readHeaders(b *decode.Body) *counter.Error {
 	return b.Fields("headers", "", func(given []byte) *counter.Error {
 		name := http.CanonicalHeaderKey(string(given))
 		if !slices.Contains(requestHeaders, name) {
-			return counter.Errorf(counter.InvalidRequest, "a request on a socket takes no header %s; it takes %q",
+			return counter.Errorf(counter.InvalidRequest, `a request on a socket takes no header %s; it takes %q, and the field "idempotencyKey"`,
 				hint.Shorten(name), requestHeaders).WithParam("headers")
 		}
-		return m.readHeader(b, "headers", name)
+		return m.readHeader(b, name, name)
 	})
 }
 
