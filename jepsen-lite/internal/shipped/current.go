@@ -78,10 +78,19 @@ func (s *Suite) AwaitCurrent(ctx context.Context, d Demand) error {
 	return nil
 }
 
-// AwaitEnd is AwaitCurrent after the last fault. It also waits for the consumers that pause.
+// AwaitEnd is AwaitCurrent after the last fault. It also waits for the consumers that pause, and
+// for a cut socket on each route.
 func (s *Suite) AwaitEnd(ctx context.Context, limit time.Duration) error {
 	s.ending.Store(true)
-	return s.AwaitCurrent(ctx, Demand{When: "at the end", Limit: limit, ConsumerGrace: pauseMax + GapGrace})
+	if err := s.AwaitCurrent(ctx, Demand{When: "at the end", Limit: limit, ConsumerGrace: pauseMax + GapGrace}); err != nil {
+		return err
+	}
+	for _, c := range s.cutClients {
+		if err := c.awaitCut(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // FinalRead records the counters of all changes. Call it after Run has returned.

@@ -5,6 +5,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import process from 'node:process'
 import { createInterface } from 'node:readline'
 import { URL, pathToFileURL } from 'node:url'
+import { Relays } from './relay.mjs'
 
 // A client falls back to streams silently, so the run asks which hosts have sent data on a socket.
 const socketHosts = new Set()
@@ -18,6 +19,7 @@ globalThis.WebSocket = class extends globalThis.WebSocket {
 const { connect } = await import(pathToFileURL(process.argv[2]).href)
 
 const clients = new Map()
+const relaysOf = new Map() // by client
 const running = new Map() // by ID: the function that ends a watch, or the pages of a consumer
 
 const answer = (id, fields) => process.stdout.write(`${JSON.stringify({ id, ...fields })}\n`)
@@ -36,8 +38,17 @@ function fetchAsTenant(url, init) {
   return globalThis.fetch(url, { ...init, headers: { ...init.headers, ...(tenant && { 'X-Tally-User': tenant }) } })
 }
 
+/** @type {(endpoints: string[], group: string) => Promise<object>} returns a client whose sockets are cut */
+async function connectThroughRelays(endpoints, group) {
+  const relays = new Relays()
+  const tally = connect(await Promise.all(endpoints.map((endpoint) => relays.open(endpoint))))
+  tally.live([{ group }], () => {}) // changes open no socket
+  relaysOf.set(tally, relays)
+  return tally
+}
+
 const calls = {
-  connect(_, { id, endpoints, transport }) {
+  async connect(_, { id, endpoints, transport, group }) {
     // With a fetch of its own, a client uses no socket.
     const options = {
       stream: { fetch: (url, init) => globalThis.fetch(url, init), share: true },
@@ -45,7 +56,7 @@ const calls = {
       socket: {},
       tenants: { fetch: fetchAsTenant },
     }
-    const tally = connect(endpoints, options[transport])
+    const tally = transport === 'cut' ? await connectThroughRelays(endpoints, group) : connect(endpoints, options[transport])
     clients.set(id, tally)
     answer(id, {})
   },
@@ -83,6 +94,11 @@ const calls = {
 
   sockets(_, { id, endpoints }) {
     answer(id, { value: endpoints.filter((url) => socketHosts.has(new URL(url).host)).length })
+  },
+
+  cuts(tally, { id }) {
+    const { cuts, announced } = relaysOf.get(tally)
+    answer(id, { value: cuts, onlyHTTP: announced === false })
   },
 
   end(_, { id }) {

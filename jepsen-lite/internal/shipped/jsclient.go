@@ -28,9 +28,9 @@ const (
 // tenantFetch is the transport of a client whose fetch names the tenant of each call.
 const tenantFetch = "tenants"
 
-func newJSClient(ctx context.Context, process *nodeJS, endpoints []string, transport string) (library, error) {
+func newJSClient(ctx context.Context, process *nodeJS, endpoints []string, transport string) (*jsClient, error) {
 	c := &jsClient{process: process, endpoints: endpoints, transport: transport}
-	a, err := c.ask(ctx, request{Call: "connect", Endpoints: endpoints, Transport: transport})
+	a, err := c.ask(ctx, request{Call: "connect", Endpoints: endpoints, Transport: transport, Group: beatGroup})
 	c.id = a.ID
 	return c, err
 }

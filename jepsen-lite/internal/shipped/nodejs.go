@@ -21,6 +21,9 @@ import (
 //go:embed driver.mjs
 var driver []byte
 
+//go:embed relay.mjs
+var relay []byte
+
 // request is a line for driver.mjs.
 type request struct {
 	ID     int    `json:"id"`
@@ -43,6 +46,8 @@ type answer struct {
 	ID    int                  `json:"id"`
 	Value int64                `json:"value"`
 	Page  history.ReportedPage `json:"page"`
+
+	OnlyHTTP bool `json:"onlyHTTP"` // the nodes take no requests on sockets
 
 	Error    string `json:"error"`
 	Code     string `json:"code"`
@@ -72,6 +77,9 @@ type call struct {
 func startNodeJS(dir, logPath string) (*nodeJS, error) {
 	script := filepath.Join(dir, "driver.mjs")
 	if err := os.WriteFile(script, driver, 0o644); err != nil {
+		return nil, err
+	}
+	if err := os.WriteFile(filepath.Join(dir, "relay.mjs"), relay, 0o644); err != nil {
 		return nil, err
 	}
 	log, err := os.Create(logPath)

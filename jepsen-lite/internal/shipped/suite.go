@@ -49,6 +49,8 @@ type Suite struct {
 	libraries []library
 	tasks     []*task
 
+	cutClients []*jsClient
+
 	changes atomic.Int64 // number of changes begun
 	ending  atomic.Bool  // consumers no longer pause
 }
@@ -96,6 +98,9 @@ func (s *Suite) addDirect(ctx context.Context) error {
 			s.addApplication(u)
 		}
 	}
+	if err := s.addCutClient(ctx, Direct, urls); err != nil {
+		return err
+	}
 	return s.addTenants(ctx, urls)
 }
 
@@ -105,7 +110,8 @@ const audienceSize = 24
 // addProxied adds applications and an audience. Each has its own process of the proxy, because short
 // requests would show the proxy that a node is back. For the same reason, the audience does not poll.
 func (s *Suite) addProxied(ctx context.Context, route string) error {
-	number := len(s.proxies) / 2 // so that the applications behind the proxies differ
+	first := len(s.proxies)
+	number := first / 2 // so that the applications behind the proxies differ
 	for _, crowd := range []struct {
 		count      int
 		transports []string
@@ -130,7 +136,7 @@ func (s *Suite) addProxied(ctx context.Context, route string) error {
 			number++
 		}
 	}
-	return nil
+	return s.addCutClient(ctx, route, []string{s.proxies[first].url})
 }
 
 // newUsers creates one client of each library. The number and the seed choose one of the transports.
