@@ -83,5 +83,18 @@ func exerciseCommand(ctx context.Context, s settings, r *record, folder string, 
 	if err := errors.Join(faultErr, context.Cause(ctx)); err != nil {
 		return err
 	}
+	if len(s.Steps) > 0 {
+		r.Troubles = append(r.Troubles, missedSteps(r.Faults, c.Ended)...)
+	}
 	return writeJSON(filepath.Join(folder, command.RecordFile), c)
+}
+
+// missedSteps lists the steps of a scenario that began after the command had ended.
+func missedSteps(steps []nemesis.Fault, ended time.Duration) (missed []string) {
+	for _, step := range steps {
+		if step.Begin > ended {
+			missed = append(missed, "the command ended before "+step.Kind+" began; it must run for the whole scenario")
+		}
+	}
+	return missed
 }

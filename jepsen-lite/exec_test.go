@@ -26,7 +26,7 @@ func TestExec(t *testing.T) {
 		output              []string
 	}{
 		{"counts twice", blocks[0], "--scenario kill-follower:1s", 1, []string{"AssertionError: counted", "invalid (your command failed; no check"}},
-		{"mended", mended, "--scenario pause-leader:1s,kill-follower", 0, []string{" 0 of 42 changes had no idempotency key", "2 faults of 2 kinds"}},
+		{"mended", mended, "--scenario pause-leader:1s", 0, []string{" 0 of 42 changes had no idempotency key", "1 faults of 1 kinds"}},
 		{"hangs without a fault", hanging, "--nemesis none --time 1s --exec-timeout 1s", 2, []string{"met no fault", "(--exec-timeout), and was killed"}},
 	} {
 		t.Run(test.name, func(t *testing.T) {

@@ -33,6 +33,8 @@ const (
 	quietTime  = 2 * time.Second // without faults, at the start
 	// requestWaitMax limits how long faults and clients wait for the nodes' request timeout.
 	requestWaitMax = 15 * time.Second
+	// clientTimeoutMin lets a busy machine deliver a reply, however short that timeout is.
+	clientTimeoutMin = 7 * time.Second
 )
 
 // record has everything known about a run except for its history. It is stored as run.json.
@@ -189,7 +191,7 @@ func exercise(ctx context.Context, s settings, r *record, faults nemesis.Config)
 	suite, err := workload.New(workload.Config{
 		Nodes: func() []workload.Node { return endpoints(cluster) }, Recorder: recorder,
 		Seed: s.Seed, Rate: s.Rate, Clients: s.Clients, Names: s.Workloads, History: s.History,
-		Audience: s.Audience, ClusterStart: cluster.StartOf, Timeout: faults.Schedule.Long + time.Second,
+		Audience: s.Audience, ClusterStart: cluster.StartOf, Timeout: clientTimeout(faults.Schedule),
 	})
 	if err != nil {
 		return err
@@ -221,6 +223,11 @@ func exercise(ctx context.Context, s settings, r *record, faults nemesis.Config)
 		return err
 	}
 	return within(ctx, finalLimit, suite.FinalReads)
+}
+
+// clientTimeout returns how long the workloads wait for a reply.
+func clientTimeout(s schedule.Schedule) time.Duration {
+	return max(clientTimeoutMin, s.Long+time.Second)
 }
 
 // makeFaults injects faults until the time is over.

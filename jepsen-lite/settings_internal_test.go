@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"tally/jepsen-lite/checker"
+	"tally/jepsen-lite/internal/schedule"
 	"tally/jepsen-lite/nemesis"
 )
 
@@ -106,6 +107,14 @@ func TestBlame(t *testing.T) {
 		verdict.Add(checker.Result{Name: "hashes", Outcome: outcomes[1]})
 		if got := blame(verdict); got != want {
 			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestClientTimeout(t *testing.T) {
+	for long, want := range map[time.Duration]time.Duration{time.Second: 7 * time.Second, 11 * time.Second: 12 * time.Second} {
+		if got := clientTimeout(schedule.Schedule{Long: long}); got != want {
+			t.Errorf("with faults of %v, clients wait %v, want %v", long, got, want)
 		}
 	}
 }
