@@ -211,6 +211,9 @@ func (s settings) nodeFlags() []string {
 	if s.History {
 		flags = append(flags, "--history", "72h") // longer than any clock is wrong
 	}
+	if slices.Contains(s.Shipped, shipped.JavaScript) {
+		flags = append(flags, "--socket-requests")
+	}
 	return append(flags, s.NodeFlags...)
 }
 

@@ -26,7 +26,7 @@ describe('the socket of a page', skipFor(missingForBrowser()), () => {
     cluster = await Cluster.prepare()
     const secret = path.join(cluster.directory, 'secret')
     writeFileSync(secret, SECRET, { mode: 0o600 })
-    Object.assign(cluster.environment, { TALLY_IDENTITY: 'jwt', TALLY_JWT_SECRET_FILE: secret, TALLY_TOKEN: sign(SECRET, 'operator', 'admin') })
+    Object.assign(cluster.environment, { TALLY_SOCKET_REQUESTS: 'true', TALLY_IDENTITY: 'jwt', TALLY_JWT_SECRET_FILE: secret, TALLY_TOKEN: sign(SECRET, 'operator', 'admin') })
     await cluster.run('up')
     service = connect(cluster.endpoints, { token: sign(SECRET, 'backend', 'service'), timeout: 30_000 })
     browser = await launch()
@@ -62,10 +62,11 @@ describe('the socket of a page', skipFor(missingForBrowser()), () => {
     })
     const page = await browser.newPage()
     t.after(() => page.close())
-    const seen = { sockets: /** @type {import('playwright-core').WebSocket[]} */ ([]), requests: 0, tokens: 0 }
+    const seen = { sockets: /** @type {import('playwright-core').WebSocket[]} */ ([]), requests: 0, tokens: 0, responses: 0 }
     page.on('websocket', (socket) => {
       seen.sockets.push(socket)
       socket.on('framesent', ({ payload }) => String(payload).includes('"auth"') && seen.tokens++)
+      socket.on('framereceived', ({ payload }) => JSON.parse(String(payload)).type === 'response' && seen.responses++)
     })
     page.on('request', (request) => request.url().includes('/v1/') && seen.requests++)
     await page.exposeFunction('token', token)
@@ -85,8 +86,67 @@ describe('the socket of a page', skipFor(missingForBrowser()), () => {
       await page.waitForFunction(`[shown.live, shown.watch, shown.top].every((value) => value === ${gifts})`)
     }
     await current()
-    return { page, seen, current }
+    // On a busy machine, the page may begin with streams.
+    const onSocket = async () => {
+      const before = seen.responses
+      for (let reads = 0; seen.responses === before; reads++) {
+        assert.ok(reads < 100, 'no read has taken the socket')
+        await page.evaluate(`tally.get(${JSON.stringify(group)})`)
+      }
+    }
+    return { page, seen, current, onSocket }
   }
+
+  test('carries changes, reads and refusals, each as the current user', async (t) => {
+    let user = 'cat'
+    const { page, seen, onSocket } = await open(t, 'calls', { token: () => sign(SECRET, user, 'user') })
+    for (user of ['cat', 'dan']) {
+      await page.evaluate('tally.userChanged()')
+      await onSocket()
+      const requests = seen.requests
+      const results = await page.evaluate(`(async () => [
+        (await tally.set('房间 1?', 'n', 2n ** 62n + 1n)).value,
+        (await tally.get('房间 1?')).n,
+        await tally.increase('calls', 'n', { max: 0 }).catch(({ reason, definite }) => [reason, definite]),
+        (await tally.contribute('calls', 'likes')).value,
+        (await tally.query([{ group: 'calls', user: tally.user }])).results[0].contributions.likes.value,
+      ])()`)
+      assert.deepEqual(results, [2n ** 62n + 1n, 2n ** 62n + 1n, ['out_of_bounds', true], 1, 1])
+      assert.equal(seen.requests, requests)
+    }
+    assert.equal((await service.get('calls')).likes, 2)
+  })
+
+  test('counts a change once if it closes before the response', async (t) => {
+    const { page, seen, onSocket } = await open(t, 'closes')
+    await onSocket()
+    const requests = seen.requests
+    await page.evaluate(`{
+      const { send } = WebSocket.prototype
+      WebSocket.prototype.send = function (message) {
+        WebSocket.prototype.send = send
+        this.onmessage = ({ data }) => JSON.parse(data).type === 'response' && this.close()
+        this.send(message)
+      }
+      tally.increase('closes', 'n')
+    }`)
+    assert.equal((await service.get('closes')).n, 1)
+    assert.ok(seen.requests > requests)
+  })
+
+  test('loses no change that it has swallowed when the page is left', async (t) => {
+    const { page, onSocket } = await open(t, 'left')
+    await onSocket()
+    /** @type {unknown} */
+    let counted
+    t.after(service.watch('left', ({ n }) => (counted = n)))
+    await page.evaluate(`new Promise((resolve) => {
+      WebSocket.prototype.send = resolve
+      tally.increase('left', 'n')
+    })`)
+    await page.goto(`${page.url()}elsewhere`)
+    await until(() => counted === 1)
+  })
 
   test('carries everything, and moves when its node is killed', async (t) => {
     const { page, seen, current } = await open(t, 'moves')

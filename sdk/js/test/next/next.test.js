@@ -77,7 +77,8 @@ test('Next.js shows current values', skipFor(missingForBrowser()), async (t) => 
       page.on('pageerror', (error) => assert.fail(error)) // also those of hydration
       await page.goto(`http://localhost:${port}/`)
       await service.increase('post:1', 'likes')
-      await Promise.all([page.waitForResponse(/\/v1\/batch/), page.getByText('♥ 43').click()])
+      await page.getByText('♥ 43').click()
+      await new Promise((resolve, reject) => t.after(service.watch('post:1', ({ likes }) => likes === 44 && resolve(likes), reject)))
       await page.goto(`http://localhost:${port}/static`)
       await page.getByRole('button', { name: '♥ 44', pressed: true }).waitFor()
     })

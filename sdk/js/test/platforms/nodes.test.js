@@ -49,6 +49,7 @@ describe('platforms', skipFor(missingForBrowser()), () => {
     }
     const token = sign(SECRET, 'operator', 'admin')
     Object.assign(cluster.environment, { TALLY_IDENTITY: 'jwt', TALLY_SDKAPPID: String(APP), TALLY_USERSIG_USERS: 'true', TALLY_TOKEN: token })
+    cluster.environment.TALLY_SOCKET_REQUESTS = 'true'
     await cluster.run('up')
     backend = connect(cluster.endpoints, { token, timeout: TIMEOUT_MS })
   })
@@ -233,6 +234,17 @@ describe('platforms', skipFor(missingForBrowser()), () => {
       await until(() => seen.includes(value))
     }
     assert.deepEqual(seen, [0, 1, 2])
+  })
+
+  test('a mini program taps and reads on its socket', async (t) => {
+    const phone = new Phone()
+    const request = t.mock.method(phone.api, 'request')
+    const tally = client(t, phone.launch().TIM)
+    tally.watch('taps', () => {})
+    await until(() => phone.messages > 1)
+    request.mock.resetCalls()
+    await tally.increase('taps', 'n')
+    assert.deepEqual([plain(await tally.get('taps')), request.mock.callCount()], [{ n: 1 }, 0])
   })
 
   test('a mini program closes a socket that was still connecting', async (t) => {
