@@ -182,7 +182,7 @@ describe('behind a proxy', skipFor(missing ? `${missing} is missing` : missingFo
   }
 
   test('HAProxy moves the Redis clients of a frozen node', async (t) => {
-    t.after(await start('haproxy', (settings) => settings.replace('option httpchk', 'timeout check 1s\n    option httpchk')))
+    t.after(await start('haproxy'))
     const redis = await createClient({ url: `redis://127.0.0.1:${redisPort}` }).on('error', () => {}).connect()
     t.after(() => redis.destroy())
     /** Returns the node that answers. As a Sentinel, it lists the other two. */
