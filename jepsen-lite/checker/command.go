@@ -36,7 +36,8 @@ func checkCommand(c command.Record, h *history.History, log *committedLog) Resul
 	case lost == 0 && disturbed == 0:
 		result.unknown("the command met no fault: it must send requests while faults are injected")
 	case c.Failure != "":
-		result.violationAt(c.Ended, "the command failed: %s; its output is in %s", c.Failure, command.LogFile)
+		// It gets no time, because the fault at the end of the command is rarely the cause.
+		result.violation("the command failed: %s; its output is in %s", c.Failure, command.LogFile)
 	}
 	if result.Outcome == Unknown && c.Failure != "" {
 		result.unknown("it failed even so: %s; its output is in %s", c.Failure, command.LogFile)
