@@ -190,6 +190,8 @@ prepare() { # $1: number
   mkdir "$dir/root/usr/lib/systemd/system/sysinit.target.wants"
   ln -s ../systemd-journald.service "$dir/root/usr/lib/systemd/system/sysinit.target.wants"
   rm -f "$dir/root"/etc/dpkg/dpkg.cfg.d/* # in containers, they leave out man pages
+  # Otherwise each installation would first index the host's man pages and lists of packages.
+  rm -f "$dir/root"/var/lib/{man-db/auto-update,apt/lists/*_Packages*}
   echo 'APT::Get::Assume-Yes "true";' >"$dir/root/etc/apt/apt.conf.d/test"
   # This scp copies files directly, because there is no SSH server.
   mkdir "$dir/root/machines"

@@ -3,7 +3,7 @@
 #
 #   scripts/test.sh           the checks to run before each commit; they need bash and Go
 #   scripts/test.sh all       also the linters, the race detector, browsers, proxies and upgrades
-#   scripts/test.sh long      every planted bug and upgrade; other systems; fuzzing; long faults
+#   scripts/test.sh long      all planted bugs, upgrades and races; other systems; fuzzing; long faults
 #   scripts/test.sh NAME...   some of the checks in scripts/checks: scripts/test.sh format unit
 #
 # A tier prints a line for each check, and the output of those that fail. Named checks print everything.
@@ -42,12 +42,9 @@ tier_all() {
   run newest_node builds
   finish simulating
   run race slow
-  start clusters 0 cluster upgrade compatibility failover runtimes release
+  start clusters 0 cluster upgrade compatibility failover runtimes billing kubernetes install packages
   run sdk_js platforms next site
   finish clusters
-  start pods 0 kubernetes
-  run install packages billing
-  finish pods
   finish idle
   run faults surge shipped planted
 }
@@ -57,7 +54,7 @@ tier_long() {
   start computing 19 simulation_long fuzz_long darwin
   run faults_long shipped_long repeats js_seeds
   finish computing
-  run newest_go
+  run race_long newest_go
   start releases 0 upgrade_long
   run compatibility_long arm64
   finish releases

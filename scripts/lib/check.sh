@@ -61,7 +61,7 @@ build_tally() {
 }
 
 # build_release makes this machine's packages once for all checks, and names their folder in release.
-# Checks that use it can run side by side only after the check "release".
+# Checks that use it must not run side by side.
 build_release() {
   release=$TEST_WORK/release
   [ -e "$release/SHA256SUMS" ] || scripts/release.sh 0.9.0-test.1 "$release" "$(go env GOHOSTOS)-$(go env GOHOSTARCH)"
