@@ -12,6 +12,8 @@ import (
 )
 
 // RankingWatchRequest says of which ranking to watch the top.
+//
+// Deprecated: the node watches rankings with live queries.
 type RankingWatchRequest struct {
 	Top watch.Top
 	// Interval is the shortest time between two pages.
@@ -23,6 +25,8 @@ type RankingWatchRequest struct {
 // RankingWatch is an admitted watch of the top of a ranking. One goroutine calls First, then Poll
 // whenever the watch is ready, and at last Close. Watches share their pages, so each page is checked
 // against the caller's permissions.
+//
+// Deprecated: the node watches rankings with live queries.
 type RankingWatch struct {
 	admitted Watch // has no Watcher
 	follower *watch.Follower

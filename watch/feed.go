@@ -10,6 +10,8 @@ import (
 )
 
 // Top names the first entries of a ranking. All followers of the same Top share one feed.
+//
+// Deprecated: the node watches rankings with live queries.
 type Top struct {
 	// Ranking is the name of a ranking of groups. If it is "", the contributors of Counter are ranked.
 	Ranking   string
@@ -19,6 +21,8 @@ type Top struct {
 }
 
 // Source says how a feed gets its pages.
+//
+// Deprecated: the node watches rankings with live queries.
 type Source struct {
 	// Read reads the page from the state of this node. It must not block.
 	Read func() (counter.RankPage, *counter.Error)
@@ -50,6 +54,8 @@ type feed struct {
 
 // A Follower gets the pages of a feed. It has no queue: a slow client skips pages. It is not safe
 // for concurrent use.
+//
+// Deprecated: the node watches rankings with live queries.
 type Follower struct {
 	feed    *feed
 	watcher Watcher // only its signal is used

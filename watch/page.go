@@ -9,6 +9,8 @@ import (
 )
 
 // Page is the result of one read of a feed. All followers share it, so nothing may change it.
+//
+// Deprecated: the node watches rankings with live queries.
 type Page struct {
 	counter.RankPage
 	// Err is why the ranking could not be read, or nil.
