@@ -82,6 +82,9 @@ main() {
   quietly on 1 curl --silent --cacert tls/ca.crt https://10.0.0.2:8101/v1/cluster
   printed '"status":401'
 
+  step "the secret of the tokens is rotated"
+  rotate_secret
+
   step "backups are made by hand and by a service"
   documented 1 backup.md "Backup and recovery" 1
   shell 1 'export RESTIC_REPOSITORY=/srv/backups RESTIC_PASSWORD=test
@@ -148,6 +151,31 @@ main() {
   quietly on 1 tally -e 127.0.0.1:8101 increase room likes
   printed '^1$'
   [ "$(stat -c %u "$work/image/var/lib/tally/stable.bolt")" = 65532 ] || fail "the data belongs to another user"
+}
+
+# rotate_secret follows the manual, whose check must notice a node that still has the old secret.
+# shellcheck disable=SC2016 # for the machines
+rotate_secret() {
+  local n
+  shell 1 'openssl rand -base64 48 >tls/secret
+    for i in 1 2 3; do scp tls/secret 10.0.0.$i:/etc/tally/second-secret; done'
+  for n in 1 2 3; do
+    documented "$n" rotate.md Secrets 1
+    documented "$n" rotate.md Secrets 1 # as at a second rotation
+    quietly on "$n" systemctl restart tally
+  done
+  for n in 1 2 3; do documented "$n" rotate.md Secrets 2; done
+  shell 1 'TALLY_TOKEN=$(tally token --secret-file tls/secret --user root --role admin)'
+  for n in 1 2 3; do
+    documented "$n" rotate.md Secrets 3
+    await "$n nodes refuse the old token" old_token_is_refused_by "$n"
+  done
+  healthy 4 1 2 3
+}
+
+old_token_is_refused_by() { # $1: number of nodes
+  on 1 bash -c "source variables; $(block rotate.md Secrets 4)" >"$work/out" 2>&1
+  [ "$(grep -c unauthenticated "$work/out")" -eq "$1" ]
 }
 
 # share_archive lets a single node write to a setgid directory, under the unit's system call filter.
@@ -235,7 +263,7 @@ on() { # $1: number, then the command
 # shell runs commands on a machine, and keeps exported variables for the next call. It limits the
 # time, because systemctl waits forever for a node that does not become ready.
 shell() { # $1: number of the machine, $2: commands
-  quietly on "$1" timeout 10m bash -euc "source variables; $2"$'\n''export -p >variables'
+  quietly on "$1" timeout 10m bash -euc "source variables; $2"$'\n''export -p >~/variables'
 }
 
 # block prints a block of code from a document.
