@@ -2,7 +2,7 @@
 # Checks that this checkout offers everything that a release offers: see internal/compatibility. It
 # needs Go, Node.js, npm, and git's full history.
 # Arguments go to go test: scripts/compatibility_test.sh -run TestTally
-# With -long, every release is compiled, and its programs also run on the release itself.
+# With -short, only the newest release is compiled, and programs run only on the checkout.
 
 set -eu
 unset CDPATH

@@ -54,7 +54,7 @@ tier_long() {
   start computing 19 simulation_long fuzz_long darwin
   run faults_long shipped_long repeats js_seeds
   finish computing
-  run race_long newest_go
+  run race_long newest_go_long
   start releases 0 upgrade_long
   run compatibility_long arm64
   finish releases

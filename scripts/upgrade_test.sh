@@ -2,7 +2,7 @@
 # Upgrades clusters, data directories and backups from each release to this checkout: see
 # internal/upgrade. It needs git's full history.
 # Arguments go to go test: scripts/upgrade_test.sh -run TestData
-# With -long, every scenario starts from every release.
+# With -short, most scenarios start only from the newest release.
 
 set -eu
 unset CDPATH

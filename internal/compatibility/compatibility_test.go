@@ -23,8 +23,6 @@ import (
 
 const checkout = "../.."
 
-var long = flag.Bool("long", false, "compile every release, and run its programs on the release itself")
-
 // TestTally compares the commands of tally, its flags with their defaults, and the metrics of tally
 // serve.
 func TestTally(t *testing.T) {
@@ -81,10 +79,10 @@ func newestRelease(t *testing.T) string {
 // releasesToCompile returns the releases for lists that need the Go compiler. The newest release has
 // passed these tests, so its lists include those of the older ones.
 func releasesToCompile(t *testing.T) []string {
-	if *long {
-		return releases(t)
+	if testing.Short() {
+		return []string{newestRelease(t)}
 	}
-	return []string{newestRelease(t)}
+	return releases(t)
 }
 
 // each runs a subtest for each release.

@@ -19,7 +19,7 @@ const programTimeout = 5 * time.Minute
 
 // TestPrograms compares behavior. testdata/programs has a folder for each release, with programs that
 // were right for it, and fail unless they get what they expect. Each runs with the clients and the node
-// of the checkout. With -long, it first runs with those of its release, which proves that it was right.
+// of the checkout. Without -short, it first runs with those of its release, which proves that it was right.
 func TestPrograms(t *testing.T) {
 	t.Parallel()
 	tally := build(t, checkout)
@@ -29,7 +29,7 @@ func TestPrograms(t *testing.T) {
 		if len(programs) == 0 {
 			t.Fatalf("testdata/programs/%s has no programs", version)
 		}
-		if *long {
+		if !testing.Short() {
 			t.Run("release", func(t *testing.T) { runPrograms(t, release, build(t, release), programs) })
 		}
 		t.Run("checkout", func(t *testing.T) { runPrograms(t, absolute(t, checkout), tally, programs) })

@@ -37,8 +37,6 @@ var (
 	nextLevel = flag.String("next-level", "", "the same, with a higher fsm.HighestLevel")
 )
 
-var long = flag.Bool("long", false, "run every scenario from every release")
-
 func allReleases(t *testing.T) []string {
 	if flag.NArg() == 0 {
 		t.Fatal("no release to start from; run scripts/upgrade_test.sh")
@@ -46,14 +44,14 @@ func allReleases(t *testing.T) []string {
 	return flag.Args()
 }
 
-// fullyTested returns the releases from which every scenario starts: the newest, or all with -long.
+// fullyTested returns the releases from which every scenario starts: all, or with -short the newest.
 // The others have only TestUpgrade and TestData.
 func fullyTested(t *testing.T) []string {
 	all := allReleases(t)
-	if *long {
-		return all
+	if testing.Short() {
+		return all[len(all)-1:]
 	}
-	return all[len(all)-1:]
+	return all
 }
 
 // each runs a subtest for the build of each release.

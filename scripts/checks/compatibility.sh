@@ -1,4 +1,4 @@
 # This checkout offers everything that a release offered.
 # Needs: git-history node npm curl redis-cli
 
-TEST_TIER=all scripts/compatibility_test.sh
+TEST_TIER=all scripts/compatibility_test.sh -short

@@ -5,8 +5,6 @@
 # slow them down, and find nothing that other tests do not show it.
 without_race="TestOnce|TestOnceAgainstTheModel|TestOnceFindsMistakes|TestBytes|TestDeletedGroupsFreeTheirMemory"
 without_race+="|TestRefusedBatchesKeepNoMemory|TestMemoryOfAUser"
-# This one builds a program, for which another Go would compile the libraries again.
-without_race+="|TestProgramInManual"
 
 # Only the race detector needs cgo, not the programs that tests build. By default it lets each
 # process sleep for a second before it exits, and the tests start hundreds.
@@ -18,3 +16,7 @@ packages=$(concurrent_packages)
 use_newest_go
 # shellcheck disable=SC2086 # packages are words
 CGO_ENABLED=1 go test -vet=off -race -count 1 -exec "$environment" -p 3 -timeout 30m -skip "^($without_race)\$" $packages
+
+# These tests look for races. The first tier leaves them out only because they sync often.
+CGO_ENABLED=1 named ./storage "TestWALUnderConcurrentUse TestDeletedEntriesAreNotFound TestAppendsDoNotWaitForTheList" \
+  -race -exec "$environment"

@@ -1,0 +1,10 @@
+# The same as newest_go, with the slow tests and all seeds.
+# Needs: linux root git strace curl openssl python3 sqlite3 postgresql promtool weed
+# Needs: nginx nginx-stream haproxy caddy redis-cli redis-8.8 django predis pytest
+# Needs: node npm ip nft mkfs.ext4 mount
+
+export TEST_TIER=all
+npm_packages sdk/js
+build_tally
+use_newest_go
+go test -vet=off -count 1 -p 3 -timeout 20m ./...
