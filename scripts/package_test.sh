@@ -158,7 +158,8 @@ main() {
 rotate_secret() {
   local n
   shell 1 'openssl rand -base64 48 >tls/secret
-    for i in 1 2 3; do scp tls/secret 10.0.0.$i:/etc/tally/second-secret; done'
+    cp tls/secret tls/second-secret
+    for i in 1 2 3; do scp tls/second-secret 10.0.0.$i:/etc/tally/; done'
   for n in 1 2 3; do
     documented "$n" rotate.md Secrets 1
     documented "$n" rotate.md Secrets 1 # as at a second rotation
