@@ -78,6 +78,10 @@ export RAPID_SEED=${TEST_SEED:-1}
 
 case $* in
   "") optional="js_unit jepsen" schedule tier_quick ;; # without Node.js, or on macOS
+  -h | --help)
+    sed -n '2,/^$/p' scripts/test.sh | cut -c 3-
+    describe_checks
+    ;;
   all | long) schedule "tier_$1" ;;
   *) show_output=yes schedule run "$@" ;;
 esac

@@ -100,7 +100,7 @@ func checkListed(added []string, list string) (problems []string) {
 		listed[name] = true
 		switch {
 		case !slices.Contains(added, name):
-			problems = append(problems, name+" is no new export; delete its line")
+			problems = append(problems, name+" is not a new export; delete its line")
 		case reason == "":
 			problems = append(problems, name+" has no reason; add one after a colon")
 		}
@@ -140,13 +140,13 @@ func TestNewExportsAreFound(t *testing.T) {
 	}
 }
 
-func TestNewExportsNeedAReason(t *testing.T) {
+func TestListOfExportsIsParsed(t *testing.T) {
 	for list, want := range map[string]string{
 		"# a comment\n\ncart.Max: forms show it\n": "",
 		"# cart.Max: forms show it\n":              "cart.Max is a new export",
 		"cart.Max\n":                               "cart.Max has no reason",
 		"cart.Max: \n":                             "cart.Max has no reason",
-		"cart.Max: forms show it\ncart.Min: too\n": "cart.Min is no new export",
+		"cart.Max: forms show it\ncart.Min: too\n": "cart.Min is not a new export",
 	} {
 		problems := checkListed([]string{"cart.Max"}, list)
 		if got, _, _ := strings.Cut(strings.Join(problems, ""), ";"); got != want || len(problems) > 1 {

@@ -6,5 +6,6 @@
 GOGC=400 go test -vet=off -p 4 -timeout 10m ./... | tee "$TEST_WORK/unit.out" && exit 0
 
 # Thousands of lines can follow, so the final report repeats the failures.
-grep -E -m 10 -A 4 '^ *--- FAIL|^panic: |^fatal error: ' "$TEST_WORK/unit.out" | sed 's/^/  /' >>"$TEST_WORK/results"
+grep -E -m 10 -A 4 '^ *--- FAIL|^panic: |^fatal error: ' "$TEST_WORK/unit.out" |
+  grep -vE '^(ok|\?) ' >"$TEST_WORK/unit.summary"
 exit 1

@@ -34,6 +34,14 @@ all_checks() {
   for file in scripts/checks/*.sh; do printf '%s ' "$(basename "$file" .sh)"; done
 }
 
+# describe_checks prints each check with the first line of its file.
+describe_checks() {
+  local name
+  for name in $(all_checks); do
+    printf '%-19s %s\n' "$name" "$(sed -n '1s/^# //p' "scripts/checks/$name.sh")"
+  done
+}
+
 # note_missing_tools records why a check cannot run, if it cannot.
 note_missing_tools() { # $1: name
   local tool missing="" outcome="NOT RUN "
@@ -95,10 +103,19 @@ finish() { # $1: as for start
   rm "$TEST_WORK/$1.pid"
 }
 
+# report lists what did not pass. A check that fails can add some lines in $TEST_WORK/NAME.summary.
 report() {
-  local passed failed
+  local passed failed line outcome name again=""
   echo "=== after $SECONDS s"
-  grep -v '^passed' "$TEST_WORK/results"
+  while IFS= read -r line; do
+    read -r outcome name _ <<<"$line"
+    [ "$outcome" = passed ] || echo "$line"
+    if [ "$outcome" = FAILED ] && [ -f "scripts/checks/$name.sh" ]; then
+      again="$again $name"
+      [ ! -e "$TEST_WORK/$name.summary" ] || sed 's/^/  /' "$TEST_WORK/$name.summary"
+    fi
+  done <"$TEST_WORK/results"
+  [ -z "$again" ] || echo "to run these again: ${TEST_SEED:+TEST_SEED=$TEST_SEED }scripts/test.sh$again"
   ! grep -q '^NOT RUN' "$TEST_WORK/results" || echo "scripts/install-tools.sh installs the tools, as root on Debian."
   passed=$(grep -c '^passed' "$TEST_WORK/results")
   failed=$(grep -cE '^(FAILED|NOT RUN)' "$TEST_WORK/results")
