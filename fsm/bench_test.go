@@ -110,7 +110,9 @@ func BenchmarkSnapshot(b *testing.B) {
 func BenchmarkPersist(b *testing.B) {
 	n := filled(b)
 	for b.Loop() {
-		b.SetBytes(int64(len(persist(b, n.Machine))))
+		size := len(persist(b, n.Machine))
+		b.SetBytes(int64(size))
+		b.ReportMetric(float64(size)/benchGroups, "bytes/group")
 	}
 }
 
