@@ -97,8 +97,20 @@ export class Unseen {
   async #settle(changes) {
     if (changes.some(this.#lacks)) await this.#read()
     const lacked = changes.some(this.#lacks)
+    const applied = changes.filter((change) => change.succeeded)
+    const rises = applied.map((change) => this.#rests.get(change) ?? ZERO)
     this.#drop(changes)
+    for (const rise of rises) this.#takeBack(rise)
     if (lacked) this.#changed()
+  }
+
+  /** @param {bigint} rise of an applied change, which was credited to the changes that it has overtaken */
+  #takeBack(rise) {
+    for (const [change, rest] of this.#rests) {
+      const credit = overlap(this.#amountOf(change) - rest, rise)
+      this.#rests.set(change, rest + credit)
+      rise -= credit
+    }
   }
 
   /** @param {Change[]} changes */

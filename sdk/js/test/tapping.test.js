@@ -141,3 +141,25 @@ test('a rise that was credited to a refused increase passes to the one that has 
   unseen.takeQueue([refused, applied])
   assert.equal(unseen.sum, 8n)
 })
+
+const OVERTAKERS = /** @type {const} */ ([
+  ['stays shown when a later one has succeeded', true, 3n],
+  ['is not shown twice when a later one may have been refused', false, 0n],
+])
+for (const [name, succeeded, sum] of OVERTAKERS) {
+  inBrowser(`an increase without a response ${name}`, async (browser) => {
+    const tab = await browser.open('ann')
+    const item = { operations: [], madeMs: Infinity }
+    const stalled = { item, isLeftover: false }
+    const later = { item, isLeftover: false, succeeded }
+    const unseen = new Unseen(() => 3n, async () => {}, () => {})
+    unseen.takeValue(10n)
+    unseen.takeQueue([stalled, later])
+    unseen.takeValue(13n)
+    await browser.within(tab, () => unseen.takeQueue([stalled]))
+    await browser.pass(2000)
+    assert.equal(unseen.sum, sum)
+    unseen.takeValue(16n)
+    assert.equal(unseen.sum, 0n)
+  })
+}

@@ -60,6 +60,7 @@ export class Pending {
   #item
   #call
   #renewals = 0
+  #succeeded = false
   #sinceMs = monotonicMs()
 
   /**
@@ -94,6 +95,11 @@ export class Pending {
   /** For how long this page has known it. */
   get ageMs() {
     return monotonicMs() - this.#sinceMs
+  }
+
+  /** True if this page has the reply that it was applied. */
+  get succeeded() {
+    return this.#succeeded
   }
 
   get gone() {
@@ -275,6 +281,7 @@ export class Pending {
   /** @param {any} reply to its request */
   succeed(reply) {
     const { batch } = this.item
+    this.#succeeded = true
     this.call?.resolve?.(batch ? { revision: reply.revision, results: [reply.results[batch.place]] } : reply)
     this.finish()
   }

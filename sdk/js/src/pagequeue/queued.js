@@ -6,7 +6,7 @@ import { hasOwn } from '../portable.js'
 /**
  * @typedef {import('../../types/index.d.ts').Int64} Int64
  * @typedef {import('./operations.js').Operation} Operation
- * @typedef {{item: {operations: Operation[], madeMs: number, unsent?: boolean}, isLeftover: boolean}} Change stays current, even after it has left the queue
+ * @typedef {{item: {operations: Operation[], madeMs: number, unsent?: boolean}, isLeftover: boolean, succeeded?: boolean}} Change stays current, even after it has left the queue
  */
 
 // The hooks are another bundle, so these symbols are global.
