@@ -21,6 +21,8 @@ const (
 	targetMax = 300 * time.Millisecond
 	// Up to smallLoad calls hardly cause a delay, so targetMax does not apply to them.
 	smallLoad = 512
+	// Their higher target leaves spareTime of an attempt, or a brief stall would make outcomes unknown.
+	spareTime = time.Second
 	// refusedShare of the load fits after a refusal.
 	refusedShare = 1.0 / 4
 	// extraCalls matter most to a small limit, so the clients of a cluster approach equal shares.
@@ -122,7 +124,7 @@ func (s sample) fittingLoad() float64 {
 		return load*refusedShare + extraCalls
 	case s.Delay > 0:
 		target := max(s.attemptTime/delaysPerAttempt, targetMin)
-		small := min(load*float64(target)/float64(s.Delay), smallLoad)
+		small := min(load*float64(min(target, s.attemptTime-spareTime))/float64(s.Delay), smallLoad)
 		large := load * float64(min(target, targetMax)) / float64(s.Delay)
 		return max(small, large) + extraCalls
 	}

@@ -28,6 +28,8 @@ const TARGET_MIN_MS = 100
 const TARGET_MAX_MS = 300
 // Up to so many calls hardly cause a delay, so TARGET_MAX_MS does not apply to them.
 const SMALL_LOAD = 512
+// Their higher target leaves so much of an attempt, or a brief stall would make outcomes unknown.
+const SPARE_MS = 1000
 // This share of the load fits after a refusal.
 const REFUSED_SHARE = 1 / 4
 // These matter most to a small limit, so the clients of a cluster approach equal shares.
@@ -117,7 +119,7 @@ function fittingLoad({ outcome, delayMs, load, attemptMs }) {
   if (outcome === 'refused') return load * REFUSED_SHARE + EXTRA_CALLS
   if (delayMs === 0) return Math.max(load * SOFT_GROWTH, SOFT_MIN)
   const targetMs = Math.max(attemptMs / DELAYS_PER_ATTEMPT, TARGET_MIN_MS)
-  const small = Math.min((load * targetMs) / delayMs, SMALL_LOAD)
+  const small = Math.min((load * Math.min(targetMs, attemptMs - SPARE_MS)) / delayMs, SMALL_LOAD)
   const large = (load * Math.min(targetMs, TARGET_MAX_MS)) / delayMs
   return Math.max(small, large) + EXTRA_CALLS
 }
