@@ -372,25 +372,12 @@ class Visit {
       const hasCounted = (/** @type {Click} */ click) => counted().some(({ id }) => id === click.id)
       const promised = own.filter((click) => click.kind === 'increase' && click.outcome !== 'failed' && !click.aborted && !click.expired && browser.skewMs === 0)
       const unsent = promised.filter(({ sentMs }) => sentMs === undefined)
-      const later = promised.filter(({ sentMs = Infinity }) => sentMs > first.atMs).filter((click) => !this.#mayLookApplied(click, own, tab))
+      const later = promised.filter(({ sentMs = Infinity }) => sentMs > first.atMs)
       const least = Math.max(value + sum(unsent), first.value + sum(later))
       const isOver = (/** @type {Click} */ { outcome, endMs = 0 }) => outcome === 'failed' && browser.nowMs - endMs > LINGER_MS
       const most = read().counters.n + (idle ? 0 : sum(own.filter((click) => !hasCounted(click) && !isOver(click))))
       this.#expect(shown >= least && shown <= most, `rule 7: tab ${browser.tabs.indexOf(tab)} counts ${shown}, and not ${least} to ${most}`)
     }
-  }
-
-  /**
-   * A later click has overtaken this one, and the tab has no reply to it. The tab would see the same
-   * if that click had been refused and this one applied, so it must not show this one again.
-   *
-   * @type {(click: Click, own: Click[], tab: Tab) => boolean}
-   */
-  #mayLookApplied(click, own, tab) {
-    const ids = this.#log.map(({ id }) => id)
-    const before = ids.includes(click.id) ? ids.slice(0, ids.indexOf(click.id)) : ids
-    const overtakers = own.filter(({ id }) => id > click.id && before.includes(id))
-    return overtakers.some((other) => other.tab !== tab || other.outcome === 'unknown')
   }
 
   #checkLog() {
