@@ -22,7 +22,11 @@ type admitter struct {
 
 func (n *Node) openAdmission() (_ *admitter, err error) {
 	a := new(admitter)
-	config := admission.Config{HasLeader: func() bool { return n.cluster.HasLeader() }, Connections: n.clients.Used}
+	config := admission.Config{
+		HasLeader:    func() bool { return n.cluster.HasLeader() },
+		Connections:  n.clients.Used,
+		ProposalsMax: n.config.ProposalsMax,
+	}
 	if _, isTCP := n.config.Network.(peer.TCP); isTCP {
 		if a.poller, err = admission.OpenPoller(); err != nil {
 			return nil, err

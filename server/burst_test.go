@@ -1,6 +1,7 @@
 package server_test
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -10,6 +11,8 @@ import (
 
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/memdisk"
+	"tally/internal/testkit/need"
+	"tally/server"
 	"tally/storage"
 )
 
@@ -62,5 +65,52 @@ func TestReadPassesChangesThatWaitForTheDisk(t *testing.T) {
 		}
 		leader.Disk().Heal()
 		wait()
+	})
+}
+
+// countBesideJob stalls the log, sends bulk requests to each target, and then a change to each node.
+// It fails the test unless all are counted.
+func countBesideJob(t *testing.T, c *clustertest.Cluster, targets ...*clustertest.Node) {
+	const requestsEach, bulkSize = 23, 1000
+	changes := slices.Repeat([]string{`{"operations":[{"op":"increase","group":"g","counters":{"job":1}}]}`}, bulkSize)
+	body := `{"changes":[` + strings.Join(changes, ",") + `]}`
+	leader := c.WaitLeader()
+	c.WaitAgree()
+	leader.Disk().Inject(storage.OpStoreLogs, memdisk.Fault{Hang: true})
+	var calls sync.WaitGroup
+	for _, n := range slices.Repeat(targets, requestsEach) {
+		calls.Go(func() { n.Do("POST", "/v1/bulk", body) })
+	}
+	time.Sleep(100 * time.Millisecond) // virtual
+	for _, n := range c.Nodes() {
+		calls.Go(func() { n.Increase("g", "others", 1) })
+	}
+	time.Sleep(100 * time.Millisecond)
+	leader.Disk().Heal()
+	calls.Wait()
+	want := map[string]int64{"job": int64(len(targets) * requestsEach * bulkSize), "others": int64(len(c.Nodes()))}
+	if got := leader.Read("g").Counters; !maps.Equal(got, want) {
+		t.Errorf("counted %v, want %v", got, want)
+	}
+}
+
+func TestBulkJobWaitsAtTheLeader(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		countBesideJob(t, c, c.WaitLeader())
+	})
+}
+
+func TestBulkJobWaitsAtAFollower(t *testing.T) {
+	need.Slow(t)
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		countBesideJob(t, c, c.Others(c.WaitLeader())[0])
+	})
+}
+
+func TestBulkJobWaitsAtAllNodes(t *testing.T) {
+	need.Slow(t)
+	asInTheManual := func(config *server.Config) { config.ProposalsMax = 65536 }
+	clustertest.Run(t, clustertest.Options{Configure: asInTheManual}, func(t *testing.T, c *clustertest.Cluster) {
+		countBesideJob(t, c, append(c.Nodes(), c.WaitLeader())...) // the leader gets twice as much
 	})
 }

@@ -24,9 +24,10 @@ func (c *Caller) IsService() bool { return c.class() == admission.Services }
 
 // work describes a call of the backend for admission control.
 type work struct {
-	items  int  // operations or results
-	local  bool // it does not need the leader
-	change bool // it may wait for the log
+	items     int  // operations or results
+	local     bool // it does not need the leader
+	change    bool // it may wait for the log
+	proposals int  // its log entries, if that is known
 }
 
 // admitted makes a call of the backend when admission control allows it. The wait and the call share
@@ -44,7 +45,7 @@ func admitted[T any](ctx context.Context, s *Service, c *Caller, w work, call fu
 }
 
 func (s *Service) begin(ctx context.Context, c *Caller, w work) (admission.Place, *counter.Error) {
-	return s.config.Admission.Begin(ctx, admission.Request{Class: c.class(), Items: w.items, Local: w.local, Change: w.change})
+	return s.config.Admission.Begin(ctx, admission.Request{Class: c.class(), Items: w.items, Local: w.local, Change: w.change, Proposals: w.proposals})
 }
 
 // TakeTurn waits until a protocol may do a little work for the caller without the backend, such as

@@ -63,6 +63,7 @@ func (s *Service) change(ctx context.Context, c *Caller, changes []BulkChange) {
 			m.IdempotencyKey = c.ownKey(m.IdempotencyKey)
 			mutations = append(mutations, m)
 			w.items += len(m.Operations)
+			w.proposals++
 		}
 	}
 	if len(mutations) == 0 {

@@ -42,6 +42,8 @@ type Config struct {
 	Connections func() int
 	// Memory is nil if there is no limit.
 	Memory *Memory
+	// ProposalsMax is how many proposals the leader accepts at a time.
+	ProposalsMax int
 }
 
 // Scheduler shows when Raft has had the CPU. The controller makes one call at a time.
@@ -97,12 +99,19 @@ const (
 	costMax = 4
 )
 
+// A demand is what a piece of work is charged when it begins.
+type demand struct {
+	cost      int
+	proposals int
+}
+
 // New returns a controller. It has a goroutine only while a round closes.
 func New(config Config) *Controller {
 	if config.Scheduler == nil {
 		config.Scheduler = gosched{}
 	}
 	c := &Controller{config: config, procs: runtime.GOMAXPROCS(0), places: places{least: placesMin, burst: burstTime}}
+	c.places.proposalsMax = max(queueProposalsMin, config.ProposalsMax/proposalsParts)
 	c.reserve, c.surplus = make(pool, reserveConnections), make(pool, reserveConnections)
 	c.spareWaiters.New = func() any { return newWaiter() }
 	c.roundBegan.L = &c.mu
@@ -174,6 +183,8 @@ type Request struct {
 	Local bool
 	// Change means that it may wait for the log.
 	Change bool
+	// Proposals is the number of its log entries, if that is known.
+	Proposals int
 }
 
 // Begin waits until the request may begin, and the caller must then release the place. It refuses a
@@ -186,10 +197,10 @@ func (c *Controller) Begin(ctx context.Context, r Request) (Place, *counter.Erro
 	case r.Change:
 		q = c.changes[r.Class]
 	}
-	cost := min(1+r.Items/itemsPerUnit, costMax)
+	d := demand{cost: min(1+r.Items/itemsPerUnit, costMax), proposals: r.Proposals}
 	now := time.Now()
 	c.loads.add(r, now)
-	waited, admitted := c.enterAt(ctx, now, q, cost)
+	waited, admitted := c.enterAt(ctx, now, q, d)
 	switch {
 	case !admitted:
 		c.loads.remove(r)
@@ -202,7 +213,7 @@ func (c *Controller) Begin(ctx context.Context, r Request) (Place, *counter.Erro
 	if r.Class == Services {
 		held.replies = c.serviceReplies
 	}
-	return Place{ctx: held, request: r, queue: q, cost: cost, since: now.Add(waited), waited: waited}, nil
+	return Place{ctx: held, request: r, queue: q, demand: d, since: now.Add(waited), waited: waited}, nil
 }
 
 // Turn waits until a little local work for a caller may begin, such as a refusal. It cannot fail.

@@ -86,6 +86,29 @@ func TestPlaces(t *testing.T) {
 	}
 }
 
+func TestAQueueLeavesProposalsToOthers(t *testing.T) {
+	for proposalsMax, want := range map[int]int{0: 12, 16_384: 12, 65_536: 12, 120_000: 20} {
+		synctest.Test(t, func(t *testing.T) {
+			c := New(Config{ProposalsMax: proposalsMax})
+			defer c.Close()
+			job := Request{Change: true, Proposals: 1000}
+			held := burst(c, job)
+			if len(held) != want {
+				t.Fatalf("%d requests began with a limit of %d, want %d", len(held), proposalsMax, want)
+			}
+			for _, other := range []Request{{Class: Services}, {Class: Users, Change: true, Proposals: 1}} {
+				if _, err := begin(c, other, time.Second); err != nil {
+					t.Errorf("%+v: %v", other, err)
+				}
+			}
+			held[0].Release()
+			if got := len(burst(c, job)); got != 1 {
+				t.Errorf("%d requests began after one had ended, want 1", got)
+			}
+		})
+	}
+}
+
 func TestOnlyAQuietNodeBeginsAWholeBurst(t *testing.T) {
 	inRounds(t, func(t *testing.T, c *Controller) {
 		held := burst(c, Request{})

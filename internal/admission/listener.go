@@ -141,7 +141,7 @@ func (c *conn) Close() error {
 func (c *conn) awaitRead() {
 	c.waiting.Lock()
 	defer c.waiting.Unlock()
-	waited, _ := c.controller.enterAs(context.Background(), time.Now(), c.waiter, c.entrance().read, 1)
+	waited, _ := c.controller.enterAs(context.Background(), time.Now(), c.waiter, c.entrance().read, demand{cost: 1})
 	c.waited.Add(int64(waited))
 }
 

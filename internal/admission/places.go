@@ -19,6 +19,12 @@ const (
 	// placesReserved is how many places a queue can take even if other queues hold all.
 	placesReserved = 32
 
+	// A bulk request has few places for its many proposals, and a leader with too many proposals refuses
+	// every caller. So a queue gets one of proposalsParts of the leader's limit, which suits five nodes.
+	proposalsParts = 6
+	// queueProposalsMin keeps the throughput of distant nodes. One such queue fits the default limit.
+	queueProposalsMin = 12_000
+
 	// A request that took stalledAfter has waited for something like an election. It says nothing about
 	// what the cluster can do.
 	stalledAfter = time.Second
@@ -35,11 +41,16 @@ type places struct {
 	freed   float64       // decays with placesWindow
 	freedAt time.Time     // up to which freed has decayed
 	latency time.Duration // moving average of how long a place is held
+
+	proposalsMax int // from which a queue waits
 }
 
 func (p *places) limit() int { return min(p.least+int(p.freed), placesMax) }
 
 func (p *places) hasRoom(q *queue) bool {
+	if q.proposals >= p.proposalsMax {
+		return false
+	}
 	if p.held < p.least || q.held < placesReserved {
 		return true
 	}
@@ -61,21 +72,23 @@ func (p *places) beganAtOnce(now time.Time) {
 // needed returns how much time a request should have left when it begins.
 func (p *places) needed() time.Duration { return 2 * p.latency }
 
-func (p *places) take(q *queue, count int) {
-	p.held += count
-	q.held += count
+func (p *places) take(q *queue, d demand) {
+	p.held += d.cost
+	q.held += d.cost
+	q.proposals += d.proposals
 }
 
 func (p *places) free(place Place, now time.Time) {
-	p.held -= place.cost
-	place.queue.held -= place.cost
+	p.held -= place.demand.cost
+	place.queue.held -= place.demand.cost
+	place.queue.proposals -= place.demand.proposals
 	if place.ctx.Err() != nil { // it began too late, and the cluster may still be working on it
 		place.queue.newest = newestAfterLoss
 		return
 	}
 	if took := now.Sub(place.since); took < stalledAfter {
 		p.decay(now)
-		p.freed += float64(place.cost)
+		p.freed += float64(place.demand.cost)
 		p.latency += (took - p.latency) / latencySamples
 	}
 }
@@ -92,7 +105,7 @@ type Place struct {
 	ctx     *placeContext
 	request Request
 	queue   *queue
-	cost    int
+	demand  demand
 	since   time.Time
 	waited  time.Duration // in the queue
 }

@@ -14,10 +14,11 @@ type queue struct {
 	alwaysNewest bool
 	metrics      queueMetrics
 
-	due     float64 // in cycles; see advance
-	held    int     // places
-	waiters waiterList
-	newest  int // how many more waiters are taken from the end
+	due       float64 // in cycles; see advance
+	held      int     // places
+	proposals int     // of the requests that hold them
+	waiters   waiterList
+	newest    int // how many more waiters are taken from the end
 }
 
 // advance charges the queue for work, as in start-time fair queueing. It takes and returns the progress

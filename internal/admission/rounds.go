@@ -44,27 +44,27 @@ func (r *round) isClosing() bool { return !r.polled.IsZero() }
 
 // enter waits in a queue until the work may begin, is too late, or ctx ends.
 func (c *Controller) enter(ctx context.Context, q *queue, cost int) (waited time.Duration, admitted bool) {
-	return c.enterAt(ctx, time.Now(), q, cost)
+	return c.enterAt(ctx, time.Now(), q, demand{cost: cost})
 }
 
 // enterAt is like enter for a caller that has just read the clock.
-func (c *Controller) enterAt(ctx context.Context, now time.Time, q *queue, cost int) (waited time.Duration, admitted bool) {
-	if c.tryEnter(now, q, cost) {
+func (c *Controller) enterAt(ctx context.Context, now time.Time, q *queue, d demand) (waited time.Duration, admitted bool) {
+	if c.tryEnter(now, q, d) {
 		return 0, true
 	}
 	w := c.spareWaiters.Get().(*waiter)
 	defer c.spareWaiters.Put(w)
-	return c.enterAs(ctx, now, w, q, cost)
+	return c.enterAs(ctx, now, w, q, d)
 }
 
 // tryEnter begins the work if it need not wait.
-func (c *Controller) tryEnter(now time.Time, q *queue, cost int) bool {
+func (c *Controller) tryEnter(now time.Time, q *queue, d demand) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.tryEnterLocked(now, q, cost)
+	return c.tryEnterLocked(now, q, d)
 }
 
-func (c *Controller) tryEnterLocked(now time.Time, q *queue, cost int) bool {
+func (c *Controller) tryEnterLocked(now time.Time, q *queue, d demand) bool {
 	othersFirst := !q.isEmpty() || c.round.crowded && c.waking > 0
 	if othersFirst || c.round.stopped || !c.hasRoomLocked(q) {
 		return false
@@ -72,18 +72,18 @@ func (c *Controller) tryEnterLocked(now time.Time, q *queue, cost int) bool {
 	if q.needsPlaces && !c.round.crowded {
 		c.places.beganAtOnce(now)
 	}
-	c.chargeLocked(q, cost, now)
+	c.chargeLocked(q, d, now)
 	return true
 }
 
 // enterAs is like enterAt for a caller that has its own waiter.
-func (c *Controller) enterAs(ctx context.Context, now time.Time, w *waiter, q *queue, cost int) (waited time.Duration, admitted bool) {
+func (c *Controller) enterAs(ctx context.Context, now time.Time, w *waiter, q *queue, d demand) (waited time.Duration, admitted bool) {
 	c.mu.Lock()
-	if c.tryEnterLocked(now, q, cost) {
+	if c.tryEnterLocked(now, q, d) {
 		c.mu.Unlock()
 		return 0, true
 	}
-	w.cost, w.arrived = cost, now
+	w.demand, w.arrived = d, now
 	w.deadline, _ = ctx.Deadline()
 	q.push(w)
 	c.mu.Unlock()
@@ -110,12 +110,12 @@ func (c *Controller) hasRoomLocked(q *queue) bool { return !q.needsPlaces || c.p
 //
 // Stopping all work costs about a tenth of the rate. So without a crowd, work continues during the
 // poll, unless that is late.
-func (c *Controller) chargeLocked(q *queue, cost int, now time.Time) {
+func (c *Controller) chargeLocked(q *queue, d demand, now time.Time) {
 	if q.needsPlaces {
-		c.places.take(q, cost)
+		c.places.take(q, d)
 	}
 	r := &c.round
-	r.cost += cost
+	r.cost += d.cost
 	if r.isClosing() {
 		r.stopped = now.Sub(r.polled) >= lateAfter
 		return
@@ -179,8 +179,8 @@ func (c *Controller) serveLocked(now time.Time) {
 		w := q.pop()
 		w.admitted = !q.needsPlaces || w.hasTimeFor(c.places.needed(), now)
 		if w.admitted {
-			c.progress = q.advance(c.progress, w.cost)
-			c.chargeLocked(q, w.cost, now)
+			c.progress = q.advance(c.progress, w.demand.cost)
+			c.chargeLocked(q, w.demand, now)
 		}
 		c.waking++
 		w.decided <- struct{}{}

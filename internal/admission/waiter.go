@@ -10,7 +10,7 @@ import (
 // Waiting must not allocate, so waiters are reused. During a garbage collection, a goroutine that
 // allocates first has to help. Hundreds that wake together would then delay Raft for longer than a lease.
 type waiter struct {
-	cost              int
+	demand            demand
 	arrived, deadline time.Time // deadline is zero if there is none
 
 	queued       bool
