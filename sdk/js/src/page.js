@@ -3,7 +3,7 @@ import { inPage, onPageEvent } from './platform.js'
 /**
  * Tells a client about the life of its page. Elsewhere it does nothing.
  *
- * @param {Record<'hide' | 'show' | 'visibility' | 'online' | 'storage', () => void>} handlers show is called when the page returns from the back/forward cache
+ * @param {Record<'hide' | 'show' | 'visibility' | 'online' | 'storage', (event?: any) => void>} handlers show is called when the page returns from the back/forward cache
  * @returns {() => void} removes the handlers
  */
 export function followPage({ hide, show, visibility, online, storage }) {

@@ -67,7 +67,7 @@ export class Session {
       show: () => this.#wake(false),
       visibility: () => this.changes.emit(isHidden() ? 'hide' : 'wake', {}),
       online: () => this.#wake(this.suspended),
-      storage: () => this.changes.emit('storage', {}),
+      storage: (event) => this.changes.emit('storage', event),
     })
   }
 

@@ -258,15 +258,18 @@ export class Browser {
 
   #globals() {
     const { items } = this
-    /** @type {Set<Tab>} those with an event on its way */
-    const told = new Set()
-    const tellOthers = () => {
+    /** @type {Map<Tab, object[]>} the events that are on their way */
+    const told = new Map()
+    const tellOthers = (/** @type {{key: string, newValue: string | null}} */ event) => {
       for (const tab of this.tabs) {
-        if (tab === this.#current || !['shown', 'suspended'].includes(tab.state) || told.has(tab)) continue
-        told.add(tab)
+        if (tab === this.#current || !['shown', 'suspended'].includes(tab.state)) continue
+        const events = told.get(tab) ?? []
+        events.push(event)
+        if (told.has(tab)) continue
+        told.set(tab, events)
         this.#after(1, tab, () => {
           told.delete(tab)
-          dispatch(tab, 'storage')
+          for (const each of events) dispatch(tab, 'storage', each)
         })
       }
     }
@@ -283,20 +286,20 @@ export class Browser {
         key: (/** @type {number} */ i) => [...items.keys()][i],
         getItem: (/** @type {string} */ name) => items.get(name) ?? null,
         setItem(/** @type {string} */ name, /** @type {string} */ text) {
-          if (items.get(name) !== text) tellOthers()
+          if (items.get(name) !== text) tellOthers({ key: name, newValue: text })
           items.set(name, text)
         },
         removeItem(/** @type {string} */ name) {
-          if (items.delete(name)) tellOthers()
+          if (items.delete(name)) tellOthers({ key: name, newValue: null })
         },
       },
     }
   }
 }
 
-/** @type {(tab: Tab, event: string) => void} */
-function dispatch({ listeners }, event) {
-  for (const [name, listener] of listeners) if (name === event) listener({ persisted: true })
+/** @type {(tab: Tab, event: string, fields?: object) => void} */
+function dispatch({ listeners }, event, fields = { persisted: true }) {
+  for (const [name, listener] of listeners) if (name === event) listener(fields)
 }
 
 /** @type {(object: object, name: string, value: unknown) => () => void} returns the function that undoes it */

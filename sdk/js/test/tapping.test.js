@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { QUEUED } from '../src/pagequeue/queued.js'
 import { Unseen } from '../src/unseen.js'
 import { Browser, problem } from './browser.js'
 import { byTier, chanceOf } from './fakenode.js'
@@ -161,5 +162,28 @@ for (const [name, succeeded, sum] of OVERTAKERS) {
     assert.equal(unseen.sum, sum)
     unseen.takeValue(16n)
     assert.equal(unseen.sum, 0n)
+  })
+}
+
+for (const refused of [false, true]) {
+  inBrowser(`all tabs show the right sum when an overtaking increase is ${refused ? 'refused' : 'applied'}`, async (browser) => {
+    const tabs = [await browser.open('ann'), await browser.open('ann'), await browser.open('ann')]
+    const displays = tabs.map(({ tally }) => {
+      const unseen = new Unseen(() => 1n, async () => {}, () => {})
+      unseen.takeValue(10n)
+      tally[QUEUED].subscribe(unseen.takeQueue.bind(unseen))
+      return unseen
+    })
+    const fates = [{ delayMs: 4000 }, { delayMs: 100, answer: refused ? problem('forbidden', 403) : undefined }]
+    for (const [i, fate] of fates.entries()) {
+      browser.fate = () => fate
+      await browser.within(tabs[i], () => record(tabs[i].tally.increase('room', 'n'), []))
+      await browser.pass(10)
+    }
+    for (const unseen of displays) unseen.takeValue(11n)
+    await browser.pass(2000)
+    assert.deepEqual(displays.map(({ sum }) => sum), Array(3).fill(refused ? 0n : 1n))
+    await browser.pass(3000)
+    assert.deepEqual([...browser.items.keys()], [])
   })
 }

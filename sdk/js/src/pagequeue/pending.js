@@ -97,7 +97,7 @@ export class Pending {
     return monotonicMs() - this.#sinceMs
   }
 
-  /** True if this page has the reply that it was applied. */
+  /** True if this page knows that it was applied. */
   get succeeded() {
     return this.#succeeded
   }
@@ -266,6 +266,11 @@ export class Pending {
   /** @param {TallyError} failure why its request has no outcome yet */
   markUnanswered(failure) {
     if (this.#call) this.#call.failure = failure
+  }
+
+  /** Records that another page has the reply that it was applied. */
+  markSucceeded() {
+    this.#succeeded = true
   }
 
   /** @param {string} key replaces one that has expired */

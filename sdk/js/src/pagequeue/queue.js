@@ -21,6 +21,7 @@ import { canWait } from './operations.js'
 import * as outbox from './outbox.js'
 import { isHeldUp, lastRequests, nextRequest, sentWith } from './packing.js'
 import { GRACE_MS, Pending, byAge, isVisitor, ownerOf } from './pending.js'
+import { Receipts } from './receipts.js'
 import { mintUUIDv7, timeOfUUIDv7 } from '../calls/uuidv7.js'
 
 // How many changes the outbox keeps for sending, and how many more only for their order.
@@ -38,6 +39,7 @@ export class ChangeQueue {
   #sender
   /** @type {Pending[]} oldest first */
   #changes = []
+  #receipts = new Receipts()
   #scheduled = false
   /** True while a program that has awaited a call continues. */
   #continuing = false
@@ -63,6 +65,7 @@ export class ChangeQueue {
       this.#publish()
     })
     for (const name of ['user', 'wake', 'end']) session.changes.on(name, () => this.#wake())
+    session.changes.on('storage', ({ data }) => this.#receipts.receive(data, this.#changes))
     for (const name of ['storage', 'identified']) session.changes.on(name, this.#schedule)
     this.#load()
     this.#schedule()
@@ -145,6 +148,7 @@ export class ChangeQueue {
     this.#changes.sort((a, b) => byAge(a.item, b.item))
     for (const change of this.#changes.filter((change) => this.#isObsolete(change))) change.discard()
     this.#prolongBehind(this.#in('done').filter(({ isOld, item }) => isOld && !item.unsent))
+    this.#receipts.send(this.#changes)
     this.#changes = this.#changes.filter(({ state }) => state !== 'done')
     return saved
   }
