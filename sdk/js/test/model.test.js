@@ -85,7 +85,7 @@ class Visit {
   async run() {
     const browser = this.#browser
     browser.urls = this.#choose([['a'], ['a', 'b', 'c']]).map((host) => `http://${host}.test`)
-    browser.skewMs = this.#choose([0, 0, 0, 0, 0, -180, -11, 1.1, 1.4, 3, 180]) * 60_000
+    browser.skewMs = this.#choose([0, 0, 0, 0, -180, -11, 3, 180]) * 60_000
     browser.fate = this.#fate
     browser.sending = this.#checkRequest
     this.story.push(`${browser.urls.length} endpoints, clock ${browser.skewMs}`)

@@ -30,10 +30,6 @@ export const NEW_KEYS_MAX = 2
 export const KEY_AGE_MAX_MS = 600_000
 // The cluster refuses a key while its time is further ahead than this.
 const KEY_AHEAD_MAX_MS = 60_000
-// How long a page waits for such a key. A request that is delayed for longer can undo later changes.
-const KEY_WAIT_MAX_MS = 30_000
-// The cluster's time can stand still, and the page must not ask in a tight loop then.
-const KEY_WAIT_MIN_MS = 1000
 // If an attempt takes longer, the device has slept, and the time in the response is out of date.
 const ASLEEP_MS = 60_000
 // The longest Retry-After that is followed after a failure, which may be over long before.
@@ -128,8 +124,7 @@ export class Caller {
             throw error
           case 'forgotten':
             throw attempts.forgotten()
-          case 'too early':
-            await this.#pause(Math.max(attempts.keyEarlyMs - tookMs, KEY_WAIT_MIN_MS), scope)
+          case 'same key':
             continue
           case 'new key':
             attempts.renew(mintUUIDv7(this.#clock.now()))
@@ -207,13 +202,6 @@ class Attempts {
     return this.#uncertain
   }
 
-  /** How much too early the key was at the last refusal. It is not positive for a key that was too old. */
-  get keyEarlyMs() {
-    const serverTimeMs = this.#last?.serverTimeMs
-    if (serverTimeMs === undefined || this.#key === undefined) return 0
-    return timeOfUUIDv7(this.#key) - KEY_AHEAD_MAX_MS - serverTimeMs
-  }
-
   /** Records that the call has ended in the client's queue, while the node served other calls. */
   crowdedOut() {
     this.#last ??= new TallyError('overloaded', 'calls arrive faster than the cluster answers them, so this one was not sent', { code: NETWORK_TIMEOUT })
@@ -234,7 +222,7 @@ class Attempts {
    *
    * @param {TallyError} failure
    * @param {number} tookMs duration of the attempt
-   * @returns {'settled' | 'forgotten' | 'too early' | 'new key' | 'retry'}
+   * @returns {'settled' | 'forgotten' | 'same key' | 'new key' | 'retry'}
    */
   failed(failure, tookMs) {
     this.#count++
@@ -245,9 +233,8 @@ class Attempts {
     const { reason, revision, status, serverTimeMs } = failure
     if (reason === 'no_leader' || reason === 'disk_full' || reason === 'wrong_cluster') this.#outage = failure
     if (reason === 'idempotency_key_expired') {
-      // A delayed attempt can arrive once the key is valid, so a page must keep later changes behind it.
-      const isValidSoon = this.keyEarlyMs > 0 && this.keyEarlyMs <= tookMs + KEY_WAIT_MAX_MS
-      if (earlier && isValidSoon && inPage()) return 'too early'
+      // Another attempt can still be applied if the refusal is out of date.
+      if (earlier && this.#hasBecomeValid(serverTimeMs, tookMs)) return 'same key'
       // An earlier attempt may have been applied, and the cluster may have forgotten its key since.
       if (earlier) return 'forgotten'
       if (serverTimeMs === undefined || this.#key === undefined) return 'settled'
@@ -265,6 +252,19 @@ class Attempts {
     // The request was refused before it reached the state machine. That says nothing about earlier
     // attempts.
     return earlier ? 'retry' : 'settled'
+  }
+
+  /**
+   * Reports whether a key that was too far ahead may have become valid during the attempt. Waiting for
+   * a key that is not yet valid would make a page's other calls time out.
+   *
+   * @param {number | undefined} serverTimeMs of the refusal
+   * @param {number} tookMs duration of the attempt
+   */
+  #hasBecomeValid(serverTimeMs, tookMs) {
+    if (serverTimeMs === undefined || this.#key === undefined) return false
+    const earlyMs = timeOfUUIDv7(this.#key) - KEY_AHEAD_MAX_MS - serverTimeMs
+    return earlyMs > 0 && earlyMs <= tookMs
   }
 
   /** @param {string} key */

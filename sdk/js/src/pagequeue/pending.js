@@ -268,7 +268,7 @@ export class Pending {
     if (this.#call) this.#call.failure = failure
   }
 
-  /** Records that another page has the reply that it was applied. */
+  /** Records that another page has sent it successfully. */
   markSucceeded() {
     this.#succeeded = true
   }
