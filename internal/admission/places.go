@@ -20,7 +20,7 @@ const (
 	placesReserved = 32
 
 	// A bulk request has few places for its many proposals, and a leader with too many proposals refuses
-	// every caller. So a queue gets one of proposalsParts of the leader's limit, which suits five nodes.
+	// every caller. So a queue may have the leader's limit divided by proposalsParts. Five nodes fit then.
 	proposalsParts = 6
 	// queueProposalsMin keeps the throughput of distant nodes. One such queue fits the default limit.
 	queueProposalsMin = 12_000
@@ -42,7 +42,7 @@ type places struct {
 	freedAt time.Time     // up to which freed has decayed
 	latency time.Duration // moving average of how long a place is held
 
-	proposalsMax int // from which a queue waits
+	proposalsMax int // a queue with so many proposals begins no more requests
 }
 
 func (p *places) limit() int { return min(p.least+int(p.freed), placesMax) }

@@ -133,7 +133,7 @@ func (q *Proposer) accept(p *proposal) *counter.Error {
 	}
 	if q.Unanswered.Add(1) > int64(q.ProposalsMax) {
 		q.forget(p)
-		return errBusy("%d changes wait for the log; try again later", q.ProposalsMax)
+		return errBusy("%d changes wait for the log; try again later, send fewer at once, or raise --proposals-max", q.ProposalsMax)
 	}
 	// Check Closing only after p is counted. Otherwise drain could miss an accepted proposal.
 	if q.Closing.Load() && !p.opensTerm { // a leader must open its term before it can resign
