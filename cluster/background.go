@@ -32,12 +32,12 @@ func (n *Node) exchangePeriodically() {
 	ticker := time.NewTicker(status.ExchangeInterval)
 	defer ticker.Stop()
 	if n.data.Applied().Starts > 1 {
-		n.exchange.Restarts.Begin(n.config.NodeID, n.exchange.Wall())
+		n.exchange.Restarts.Add(n.config.NodeID, n.exchange.Wall())
 	}
 	for {
 		view := n.exchange.Round(n.raft.Tasks.Ctx)
 		n.metrics.observe(view)
-		n.exchange.Restarts.Observe(view)
+		n.exchange.MergeRecent(view)
 		if err := n.identity.Follow(); err != nil {
 			n.logger.Warn("cannot save the identities of the members; trying again", "error", err)
 		}

@@ -149,6 +149,8 @@ type Config struct {
 	Join           []string
 	NonVoter       bool // join without a vote
 	Peers          PeerList
+	// LeaderPriority is 0 or more. A leader transfers leadership to a healthy voter with a higher one.
+	LeaderPriority int
 
 	Settings
 	Limits Limits

@@ -280,6 +280,7 @@ func (n *Node) connectParts() *members.Bootstrapper {
 		Members: n.members, Clock: n.clock, Wall: config.Clock, Disk: n.disk, Data: n.data, ClusterID: n.identity.ClusterID, Admit: n.admit,
 		History: config.History != nil,
 		Archive: n.describeArchive, ReloadFailed: n.reloadFailed,
+		LeaderPriority: config.LeaderPriority, Serving: n.serving,
 	}
 	n.readIndexes = reads.New(n.raft, n.port, n.leadership, n.limits, config.ElectionTimeout)
 	n.membership = members.New(members.Config{

@@ -29,6 +29,8 @@ func (n *Node) reloadFailed() bool {
 	return n.port.TLSBroken() || n.config.ReloadFailed != nil && n.config.ReloadFailed()
 }
 
+func (n *Node) serving() bool { return n.caughtUp.Load() && !n.stopping.Load() }
+
 // ClockSkew returns how far this node's wall clock is ahead of the median of the voters'
 // clocks, as of the last exchange with them.
 func (n *Node) ClockSkew() time.Duration { return n.clock.OwnSkew() }
@@ -73,6 +75,7 @@ func (n *Node) Cluster(ctx context.Context) (counter.Cluster, error) {
 			member.LastIndex, member.CommitIndex, member.AppliedIndex = answer.LastIndex, answer.CommitIndex, answer.AppliedIndex
 			member.StateHash = hashes[id]
 			member.ReloadFailed = answer.ReloadFailed
+			member.LeaderPriority = answer.LeaderPriority
 		}
 		cluster.Members = append(cluster.Members, member)
 	}

@@ -52,6 +52,8 @@ type Member struct {
 	StateHash    *StateHash `json:"stateHash,omitempty"`
 	// ReloadFailed means that the member cannot use a changed file, and keeps its old content.
 	ReloadFailed bool `json:"reloadFailed,omitzero"`
+	// LeaderPriority is the member's --leader-priority.
+	LeaderPriority int `json:"leaderPriority,omitzero"`
 }
 
 // Role is a Raft state.

@@ -1290,7 +1290,9 @@ paths:
       x-tally-role: admin
       tags: [cluster]
       summary: Transfer leadership
-      description: To the given member, or to any other voter without a body.
+      description: >-
+        To the given member, or to any other voter without a body. The transfer does not last if a
+        healthy voter has a higher `leaderPriority`.
       requestBody:
         required: false
         content:
@@ -2964,6 +2966,9 @@ components:
               role: {type: string, enum: [leader, follower, candidate]}
               voter: {type: boolean}
               reachable: {type: boolean}
+              leaderPriority:
+                description: The member's `--leader-priority`, unless it is 0.
+                type: integer
               reloadFailed:
                 description: The member cannot use a changed file, and keeps its old content.
                 type: boolean

@@ -294,6 +294,10 @@ election-timeout: 350ms
 # heartbeat-timeout, so that an old leader steps down before a new one is elected.
 leader-lease-timeout: 300ms
 
+# A leader hands over to a healthy voter with a higher priority. Unlike the timeouts,
+# it differs between nodes: raise it on those near the application.
+leader-priority: 0
+
 # How long followers may lag behind the last commit while no new changes arrive.
 commit-timeout: 5ms
 

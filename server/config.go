@@ -81,6 +81,8 @@ type Config struct {
 	// NonVoter makes the node join as a non-voter, and requires Join. Restarting a non-voter with
 	// Join but without NonVoter promotes it to a voter.
 	NonVoter bool
+	// LeaderPriority is 0 or more. A leader transfers leadership to a healthy voter with a higher one.
+	LeaderPriority int
 	// Peers has the peer addresses of all nodes, including this one, and replaces InitialCluster, Join
 	// and NonVoter. The nodes then found the cluster, join it and replace lost members by themselves.
 	// NodeID is only a name: a new data directory adds a random suffix to it.
@@ -369,6 +371,9 @@ func (c *Config) validateNames() error {
 func (c *Config) validateMembers() error {
 	if len(c.InitialCluster) > 0 && len(c.Join) > 0 {
 		return errors.New("initial-cluster and join exclude each other; initial members use the first, nodes that join later the second")
+	}
+	if c.LeaderPriority < 0 {
+		return fmt.Errorf("leader priority %d is negative; use 0 here, and a higher one on the nodes that should lead", c.LeaderPriority)
 	}
 	if c.NonVoter && len(c.Join) == 0 {
 		return errors.New("non-voter needs join, with the address of a member")

@@ -265,6 +265,7 @@ func (n *Node) clusterConfig() cluster.Config {
 		InitialCluster:     initial,
 		Join:               n.config.Join,
 		NonVoter:           n.config.NonVoter,
+		LeaderPriority:     n.config.LeaderPriority,
 		Peers:              n.config.peerList(),
 		PeerAlias:          n.config.peerAlias(),
 		Settings:           between(n.config.Between.Settings, n.config.Settings),

@@ -74,7 +74,9 @@ func (p *program) transferCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "transfer-leader [NODE]",
 		Short: "Transfer leadership to another member",
-		Long:  "Transfer leadership to the given voter, or to any voter that has caught up.",
+		Long: `Transfer leadership to the given voter, or to any voter that has caught up.
+
+The transfer does not last if a healthy voter has a higher --leader-priority.`,
 		Example: `  tally transfer-leader
   tally transfer-leader n2`,
 		Args:              arguments(0, 1, "[NODE]"),
@@ -86,7 +88,11 @@ func (p *program) transferCommand() *cobra.Command {
 					return usagef("NODE is empty; name a voter, or leave it out for any")
 				}
 			}
-			return p.changeCluster(statusDocument, func(calls *client.Client) (counter.Cluster, error) { return calls.TransferLeadership(c.Context(), id) })
+			return p.changeCluster(statusDocument, func(calls *client.Client) (counter.Cluster, error) {
+				cluster, err := calls.TransferLeadership(c.Context(), id)
+				fmt.Fprint(p.Stderr, describeHandover(cluster))
+				return cluster, err
+			})
 		},
 	}
 }

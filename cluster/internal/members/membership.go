@@ -87,6 +87,8 @@ type Membership struct {
 	// failedSuccessors is the set of voter IDs whose last transfer is not known to have helped.
 	// successor prefers other voters.
 	failedSuccessors sync.Map
+	// Only handOverIfDue uses preference.
+	preference preference
 
 	// Only raiseLevelIfDue uses these.
 	pendingLevel fsm.Level // the higher level that all members support
@@ -101,6 +103,7 @@ func New(config Config) *Membership {
 func (m *Membership) Observe(ctx context.Context, view status.View) {
 	m.recordAddresses(ctx, view.Answers)
 	m.resignIfUnreachable(ctx, view.Answers)
+	m.handOverIfDue(ctx, view)
 	m.raiseLevelIfDue(ctx)
 	if m.Peers != nil {
 		m.Peers.observe(view.Answers)

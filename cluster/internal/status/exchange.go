@@ -53,7 +53,10 @@ type Exchange struct {
 	Peers          func() *message.PeerList // nil without --peers
 	Archive        func() *message.Archive
 	ReloadFailed   func() bool
-	Restarts       Restarts
+	LeaderPriority int
+	Serving        func() bool // see message.NodeInfo.Serving
+	Restarts       Recent
+	Handovers      Recent
 
 	Logger    hclog.Logger
 	Raft      *raftnode.Node
@@ -118,6 +121,10 @@ func (e *Exchange) Self() message.NodeInfo {
 		ReloadFailed: e.ReloadFailed(),
 		Restarts:     e.Restarts.Times(),
 
+		LeaderPriority: e.LeaderPriority,
+		Serving:        e.Serving(),
+		Linked:         e.Members.linked(members),
+		Handovers:      e.Handovers.Times(),
 		InitialCluster: message.ListOf(e.InitialCluster),
 	}
 	if e.Peers != nil {
@@ -195,7 +202,9 @@ func (e *Exchange) AskMember(ctx context.Context, id string) (message.NodeInfo, 
 	asked := e.Clock.Elapsed()
 	applied := e.Data.LastApplied()
 	question := e.Self()
+	sent := time.Now()
 	reply, err := e.Port.Call(ctx, id, message.MethodInfo, message.ToJSON(question))
+	took := time.Since(sent)
 	if refused, ok := errors.AsType[*peer.RefusedError](err); ok && refused.ByRemote {
 		e.Data.Refused(refused)
 		if e.refusalCounts(ctx, id) {
@@ -221,6 +230,7 @@ func (e *Exchange) AskMember(ctx context.Context, id string) (message.NodeInfo, 
 	e.Data.Record(id, answer.Progress)
 	e.Clock.Observe(id, answer.ClockMs, asked, e.Clock.Elapsed())
 	e.learn(answer)
+	e.Members.answeredBy(id, took)
 	return answer, nil
 }
 

@@ -47,6 +47,7 @@ type Member struct {
 	Asked        time.Time       // when the node last requested the status of this one
 	refusal      string          // why the node refuses this one, "" if it does not
 	refusedAt    time.Time       // when the refusal was last received
+	link         link
 }
 
 func NewMembers(raft *raftnode.Node, httpURL string) *Members {
@@ -77,7 +78,7 @@ func (m *Members) Connected(hello peer.Hello) {
 	defer m.mu.Unlock()
 	advertised := message.Address{PeerAddr: hello.PeerAddr, URL: hello.HTTPURL}
 	old := m.byID[hello.NodeID]
-	m.setLocked(hello.NodeID, Member{Address: advertised, advertised: advertised, RedisAddr: old.RedisAddr, History: old.History, HighestLevel: hello.HighestLevel, learned: now, seen: now, Asked: old.Asked})
+	m.setLocked(hello.NodeID, Member{Address: advertised, advertised: advertised, RedisAddr: old.RedisAddr, History: old.History, HighestLevel: hello.HighestLevel, learned: now, seen: now, Asked: old.Asked, link: old.link})
 }
 
 // update changes a node, if it is in the table.

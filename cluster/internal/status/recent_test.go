@@ -9,8 +9,8 @@ import (
 )
 
 func TestRestartsAreMergedAndForgotten(t *testing.T) {
-	var r Restarts
-	r.Begin("n1", time.UnixMilli(20))
+	var r Recent
+	r.Add("n1", time.UnixMilli(20))
 	view := View{
 		Self: message.NodeInfo{Members: []string{"n1", "n2", "n3"}},
 		Answers: map[string]message.NodeInfo{
@@ -23,11 +23,11 @@ func TestRestartsAreMergedAndForgotten(t *testing.T) {
 		want  map[string][]int64
 	}{
 		{20, map[string][]int64{"n1": {5, 20}, "n2": {2, 3, 4, 5, 6, 7, 8, 9, 10, 11}}},
-		{20 + restartsWindow.Milliseconds(), map[string][]int64{"n1": {20}}},
-		{21 + restartsWindow.Milliseconds(), map[string][]int64{}},
+		{20 + recentWindow.Milliseconds(), map[string][]int64{"n1": {20}}},
+		{21 + recentWindow.Milliseconds(), map[string][]int64{}},
 	} {
 		view.Self.ClockMs = step.nowMs
-		r.Observe(view)
+		r.merge(view, restartsOf)
 		if got := r.Times(); !reflect.DeepEqual(got, step.want) {
 			t.Errorf("at %d: got %v, want %v", step.nowMs, got, step.want)
 		}

@@ -1,0 +1,57 @@
+package members
+
+import (
+	"testing"
+	"time"
+
+	"tally/cluster/internal/message"
+	"tally/cluster/internal/status"
+)
+
+// The leader n1 sees the same status of n2 in each round. n3 runs 0.16.0.
+func TestProbation(t *testing.T) {
+	const (
+		never = time.Hour
+		old   = `"role":"follower","appliedIndex":7`
+		fit   = old + `,"leaderPriority":1,"serving":true,"linked":["n1","n3"]`
+	)
+	for name, test := range map[string]struct {
+		fields    string
+		handovers int
+		want      time.Duration
+	}{
+		"fit beside an old node": {fit, 0, 5 * time.Second},
+		"after two handovers":    {fit, 2, 20 * time.Second},
+		"after many handovers":   {fit, 10, 320 * time.Second},
+		"an old node":            {old, 0, never},
+		"behind":                 {fit + `,"appliedIndex":6`, 0, never},
+		"cut from the old node":  {fit + `,"linked":["n1"]`, 0, never},
+		"cut from the leader":    {fit + `,"linked":["n3"]`, 0, never},
+	} {
+		view := status.View{
+			Self: message.NodeInfo{
+				ID: "n1", CommitIndex: 7, Linked: []string{"n2", "n3"},
+				Handovers: map[string][]int64{"n2": make([]int64, test.handovers)},
+			},
+			Answers: map[string]message.NodeInfo{"n2": infoOf(t, "n2", test.fields), "n3": infoOf(t, "n3", old)},
+			Voters:  []string{"n1", "n2", "n3"},
+		}
+		var p preference
+		var waited time.Duration
+		for waited < never && p.observe(view, time.Unix(0, 0).Add(waited)) == "" {
+			waited += time.Second
+		}
+		if waited != test.want {
+			t.Errorf("%s: the leader waits for %v, want %v", name, waited, test.want)
+		}
+	}
+}
+
+func infoOf(t *testing.T, id, fields string) message.NodeInfo {
+	t.Helper()
+	info, err := message.DecodeInfo([]byte(`{"id":"`+id+`",`+fields+`}`), id)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return info
+}
