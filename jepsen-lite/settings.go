@@ -28,6 +28,7 @@ type settings struct {
 	Seed      uint64
 	Out       string
 	Nodes     int
+	RoundTrip time.Duration
 	Nemeses   []string
 	Workloads []string
 	Shipped   []string
@@ -68,6 +69,7 @@ func parseSettings(args []string) (s settings, err error) {
 	f.Uint64Var(&s.Seed, "seed", 1, "decides the order and targets of the faults, and what clients send")
 	f.StringVar(&s.Out, "out", "jepsen-runs", "`folder` for the run's own folder")
 	f.IntVar(&s.Nodes, "nodes", 3, "number of nodes, 1 to 9")
+	f.DurationVar(&s.RoundTrip, "round-trip", 0, "steady round trip between the nodes, beneath the faults, such as 70ms")
 	nemeses := f.String("nemesis", "all", "comma-separated kinds of faults, all, or none")
 	scenario := f.String("scenario", "", "`faults` in this order, each once, such as partition-leader:5s,kill-follower; clients continue until --time, then 20s by default")
 	f.StringVar(&s.Exec, "exec", "", "run this shell `command` instead of the workloads; it finds the nodes in TALLY_ENDPOINTS")
@@ -113,6 +115,9 @@ func parseSettings(args []string) (s settings, err error) {
 	}
 	if s.Nodes < 1 || s.Nodes > 9 {
 		return s, errors.New("--nodes must be from 1 to 9")
+	}
+	if s.RoundTrip < 0 {
+		return s, errors.New("--round-trip must not be negative")
 	}
 	if s.FullRate > s.Time || s.Time <= 0 {
 		return s, errors.New("--time must be greater than 0, and --full-rate at most --time")

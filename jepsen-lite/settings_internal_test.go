@@ -35,6 +35,8 @@ func TestSettings(t *testing.T) {
 		{"--via nginx", "needs --shipped"},
 		{"--shipped go --via all --nodes 5", "three nodes"},
 		{"--nodes 10", "1 to 9"},
+		{"--round-trip 70ms --exec true", ""},
+		{"--round-trip -1ms", "negative"},
 		{"--time 0s", "--time"},
 		{"--time 10s --full-rate 11s", "--full-rate"},
 		{"--scenario partition-leader:5s,kill-follower --exec true", ""},

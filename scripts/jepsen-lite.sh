@@ -18,7 +18,7 @@ usage: scripts/jepsen-lite.sh [--seed N] [--out FOLDER] [--time DURATION] [FLAG.
   --list           list the kinds of faults
 
 Each flag except for --seed and --out makes one run instead of the suite. Other flags,
-such as --nemesis and --node-flags, are those of: go run ./jepsen-lite --help
+such as --round-trip and --node-flags, are those of: go run ./jepsen-lite --help
 
 Exit codes: 0 all runs are valid, 1 one is invalid, 2 unknown.
 TEXT

@@ -46,7 +46,7 @@ tier_all() {
   run sdk_js platforms next site
   finish clusters
   finish idle
-  run faults surge shipped planted
+  run faults distant surge shipped planted
 }
 
 tier_long() {

@@ -37,6 +37,8 @@ type Config struct {
 	ArchiveDirectory bool
 	// Machines is the number of machines, 1 to 9.
 	Machines int
+	// RoundTrip is a steady delay between the nodes, beneath all faults.
+	RoundTrip time.Duration
 	// DiskBytes is the size of each machine's file system.
 	DiskBytes int64
 	// Can has the capabilities of this system.

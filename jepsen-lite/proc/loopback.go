@@ -42,7 +42,7 @@ func (n *loopback) attach(m *Machine, number int) (err error) {
 	m.http, m.listen = hostPort(m.host, httpPort), hostPort(m.host, peerPort+1)
 	m.peer = hostPort(m.host, peerPort)
 	p, err := proxy.Open(proxy.Config{
-		Listen: m.peer, Target: m.listen,
+		Listen: m.peer, Target: m.listen, RoundTrip: m.cluster.config.RoundTrip,
 		Judge:    func(from net.Addr) proxy.Conditions { return n.judge(from, m) },
 		Withheld: func(from net.Addr, way proxy.Direction) { n.withheld(from, m, way) },
 	})

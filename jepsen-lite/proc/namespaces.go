@@ -19,6 +19,8 @@ import (
 // 10.77.0.11 on; clients and proxies have 10.77.0.1. The network cannot be reached from outside and
 // disappears with the run.
 type namespaces struct {
+	distant []*proxy.Proxy // one for each machine, with Config.RoundTrip
+
 	mu  sync.Mutex
 	seq int // makes rule names unique across concurrent faults
 }
@@ -69,6 +71,26 @@ func (n *namespaces) attach(m *Machine, number int) (err error) {
 		return err
 	}
 	m.firewall, err = openFirewall(m.thread)
+	if err != nil || m.cluster.config.RoundTrip == 0 {
+		return err
+	}
+	return n.delayPeerPort(m)
+}
+
+// delayPeerPort puts a proxy before the node. The proxy listens in the machine's namespace, so the
+// firewall still sees which machine a packet comes from.
+func (n *namespaces) delayPeerPort(m *Machine) (err error) {
+	m.listen = hostPort(m.host, peerPort+1)
+	var p *proxy.Proxy
+	m.thread.do(func() {
+		p, err = proxy.Open(proxy.Config{
+			Listen: m.peer, Target: m.listen, RoundTrip: m.cluster.config.RoundTrip,
+			Judge: func(net.Addr) proxy.Conditions { return proxy.Conditions{} },
+		})
+	})
+	if err == nil {
+		n.distant = append(n.distant, p)
+	}
 	return err
 }
 
@@ -236,8 +258,14 @@ func (d *detours) Heal() error {
 	return errors.Join(errs...)
 }
 
-// close does nothing. The kernel removes each namespace when its last process or thread exits.
-func (n *namespaces) close() error { return nil }
+// close ends the proxies. The kernel removes each namespace with its last thread or socket.
+func (n *namespaces) close() error {
+	var errs []error
+	for _, p := range n.distant {
+		errs = append(errs, p.Close())
+	}
+	return errors.Join(errs...)
+}
 
 // namespaceID returns the thread's network namespace in the form that ip(8) takes: the ID of a
 // process or thread in it.

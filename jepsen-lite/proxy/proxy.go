@@ -3,7 +3,6 @@ package proxy
 import (
 	"context"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"net"
 	"sync"
@@ -52,10 +51,11 @@ type Stats struct {
 
 // Proxy forwards connections from one address to another. Close resets its connections.
 type Proxy struct {
-	listener net.Listener
-	target   string
-	judge    func(net.Addr) Conditions
-	withheld func(net.Addr, Direction)
+	listener  net.Listener
+	target    string
+	roundTrip time.Duration
+	judge     func(net.Addr) Conditions
+	withheld  func(net.Addr, Direction)
 
 	life   context.Context
 	cancel context.CancelFunc
@@ -69,6 +69,8 @@ type Proxy struct {
 // Config has the parameters of Open.
 type Config struct {
 	Listen, Target string // host:port
+	// RoundTrip is a steady delay beneath the conditions, half in each direction. Stats omit it.
+	RoundTrip time.Duration
 	// Judge returns the conditions for connections from an address. It is called for every chunk,
 	// so conditions can change.
 	Judge func(from net.Addr) Conditions
@@ -83,7 +85,10 @@ func Open(config Config) (*Proxy, error) {
 	if err != nil {
 		return nil, fmt.Errorf("proxy to %s: %w", config.Target, err)
 	}
-	p := &Proxy{listener: listener, target: config.Target, judge: config.Judge, withheld: config.Withheld, connections: map[*connection]bool{}}
+	p := &Proxy{
+		listener: listener, target: config.Target, roundTrip: config.RoundTrip,
+		judge: config.Judge, withheld: config.Withheld, connections: map[*connection]bool{},
+	}
 	p.life, p.cancel = context.WithCancel(context.Background())
 	p.group.Go(p.accept)
 	return p, nil
@@ -142,6 +147,9 @@ func (p *Proxy) serve(client net.Conn) {
 	}
 	defer p.remove(c)
 	defer c.reset()
+	if !c.pause(p.roundTrip) { // the handshake of TCP
+		return
+	}
 	dialer := net.Dialer{Timeout: 2 * time.Second}
 	server, err := dialer.DialContext(p.life, "tcp", p.target)
 	if err != nil {
@@ -227,65 +235,6 @@ func (c *connection) reset() bool {
 	return true
 }
 
-// pump forwards one direction until either side ends.
-func (c *connection) pump(from, to net.Conn, way Direction) {
-	defer c.reset()
-	buffer := make([]byte, 16<<10)
-	first := way == Forward
-	for {
-		n, err := from.Read(buffer)
-		if n > 0 {
-			if first {
-				c.openDuplicates(buffer[:n])
-				first = false
-			}
-			if !c.forward(to, buffer[:n], way) {
-				return
-			}
-		}
-		if err == io.EOF && way == Forward {
-			// One direction may end before the other.
-			if half, ok := to.(*net.TCPConn); ok && half.CloseWrite() == nil {
-				<-c.ended
-			}
-		}
-		if err != nil {
-			return
-		}
-	}
-}
-
-// forward sends one chunk under the current conditions.
-func (c *connection) forward(to net.Conn, piece []byte, way Direction) bool {
-	if !c.waitOutStall(way) {
-		return false
-	}
-	conditions := c.conditions()
-	if hold := conditions.Delay + jitter(conditions.Jitter); hold > 0 {
-		c.proxy.count(func(s *Stats) { s.Delayed++ })
-		if !c.pause(hold) {
-			return false
-		}
-	}
-	for len(piece) > 0 {
-		n := len(piece)
-		if rate := c.conditions().BytesPerSecond; rate > 0 {
-			const step = 50 * time.Millisecond
-			n = min(n, max(1, rate/int(time.Second/step)))
-			c.proxy.count(func(s *Stats) { s.Delayed++ })
-			if !c.pause(step) {
-				return false
-			}
-		}
-		if _, err := to.Write(piece[:n]); err != nil {
-			return false
-		}
-		c.proxy.count(func(s *Stats) { s.Bytes += n })
-		piece = piece[n:]
-	}
-	return true
-}
-
 // waitOutStall returns true when the direction works, or false if the connection has ended.
 // Meanwhile data waits in the sender's buffers, as with lost packets that are sent again.
 func (c *connection) waitOutStall(way Direction) bool {
@@ -309,8 +258,11 @@ func (c *connection) stalled(way Direction) bool {
 	return now.Stall&way != 0 && time.Since(c.opened) >= now.StallAfter
 }
 
-// pause waits and reports whether the connection is still open.
+// pause waits. It returns false if the connection ends meanwhile.
 func (c *connection) pause(d time.Duration) bool {
+	if d <= 0 {
+		return true
+	}
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {

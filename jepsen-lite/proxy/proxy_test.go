@@ -53,6 +53,25 @@ func TestDelay(t *testing.T) {
 	}
 }
 
+func TestDelayDoesNotLimitTheRate(t *testing.T) {
+	r := start(t, proxy.Conditions{Delay: time.Hour})
+	mustWrite(t, r.dial(t), string(make([]byte, 1<<20)))
+	await.True(t, "many chunks are in flight at once", func() bool { return r.proxy.Stats().Delayed >= 64 })
+}
+
+func TestRoundTrip(t *testing.T) {
+	const roundTrip = 30 * time.Millisecond
+	r := startDistant(t, proxy.Conditions{}, roundTrip)
+	begin := time.Now()
+	r.mustEcho(t, r.dial(t), "hello")
+	if took := time.Since(begin); took < 2*roundTrip {
+		t.Errorf("the handshake and an echo took %v, want at least %v", took, 2*roundTrip)
+	}
+	if s := r.proxy.Stats(); s.Delayed != 0 {
+		t.Errorf("stats %+v would prove a fault that was never made", s)
+	}
+}
+
 func TestDrip(t *testing.T) {
 	const text = "forty bytes, which come five at a time.."
 	r := start(t, proxy.Conditions{BytesPerSecond: 100})
@@ -133,6 +152,11 @@ type rig struct {
 
 func start(t *testing.T, conditions proxy.Conditions) *rig {
 	t.Helper()
+	return startDistant(t, conditions, 0)
+}
+
+func startDistant(t *testing.T, conditions proxy.Conditions, roundTrip time.Duration) *rig {
+	t.Helper()
 	r := &rig{}
 	r.set(conditions)
 	server, err := net.Listen("tcp", "127.0.0.1:0")
@@ -142,7 +166,7 @@ func start(t *testing.T, conditions proxy.Conditions) *rig {
 	t.Cleanup(func() { server.Close() })
 	go r.serve(server)
 	r.proxy, err = proxy.Open(proxy.Config{
-		Listen: "127.0.0.1:0", Target: server.Addr().String(),
+		Listen: "127.0.0.1:0", Target: server.Addr().String(), RoundTrip: roundTrip,
 		Judge: func(net.Addr) proxy.Conditions { return *r.conditions.Load() },
 	})
 	if err != nil {

@@ -8,6 +8,7 @@
 //
 //	run.go         one run from its start to the checks
 //	plan.go        the cluster and the workloads of a seed
+//	distance.go    the seeds whose nodes are far apart
 //	world.go       the cluster of a run, with its clocks, clients and journals
 //	membership.go  the members that the cluster should have, and whether it has them
 //	recovery.go    whether the cluster has recovered from a fault

@@ -67,7 +67,8 @@ func breakMinority(f *fault, c change) error {
 	changing.Go(request)
 	for _, n := range faulty {
 		// A change takes some round trips and writes.
-		time.Sleep(between(f.random, 0, pick[time.Duration](f.random, 10, 50)*(f.world.plan.Latency+f.world.plan.SyncTime)))
+		step := f.world.plan.latency(n.ID, without(all, n)[0].ID) + f.world.plan.SyncTime
+		time.Sleep(between(f.random, 0, pick[time.Duration](f.random, 10, 50)*step))
 		for range 1 + f.random.IntN(3) {
 			breakNode(f, n, all)
 		}
@@ -109,7 +110,8 @@ func breakNode(f *fault, n *clustertest.Node, peers nodes) {
 		n.Crash()
 	case "slow":
 		// A leader with a slow disk does not resign, so the disk must keep up with the requests.
-		delay := between(f.random, 10*time.Millisecond, time.Duration(f.world.plan.AppendEntriesMax)*time.Second/rateLimited)
+		perRequest := time.Second / time.Duration(max(f.world.plan.Rate, rateLimited))
+		delay := between(f.random, 10*time.Millisecond, time.Duration(f.world.plan.AppendEntriesMax)*perRequest)
 		f.prove("%s needs %v for a write", n.ID, delay)
 		f.heal(func() { f.world.healDisk(n) })
 		n.Disk().Inject(storage.OpStoreLogs, memdisk.Fault{Delay: delay})

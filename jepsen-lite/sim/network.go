@@ -168,7 +168,7 @@ func delay(f *fault) error {
 				continue
 			}
 			f.heal(func() {
-				net.Delay(from, to, f.world.plan.Latency)
+				net.Delay(from, to, f.world.plan.latency(from, to))
 				net.Spread(from, to, 0)
 			})
 			net.Delay(from, to, between(f.random, 0, 60*time.Millisecond))

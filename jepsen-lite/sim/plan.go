@@ -34,6 +34,10 @@ type Plan struct {
 	LatePublisher bool          // watchers learn of some changes late
 	History       bool          // nodes keep a history, and the workload "watch" has consumers
 
+	// Sites has the round trip from each site to a point between them all. The round trip between
+	// two sites is the sum. nil means that the nodes are nearby.
+	Sites []time.Duration
+
 	// Fields of server.Config. All other timeouts have their defaults.
 	SnapshotThreshold, TrailingLogs  uint64
 	AppendEntriesMax, WatchEventsMax int
@@ -112,6 +116,9 @@ func NewPlan(seed uint64) Plan {
 	p.Peers = seed%peersEvery == 0
 	p.History = seed%4 == 1
 	p.ScaledLogs = seed%5 == 4 && !p.NoSnapshots
+	if isDistant(seed) {
+		return p.spreadOut(random)
+	}
 	return p
 }
 

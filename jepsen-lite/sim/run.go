@@ -101,7 +101,7 @@ func exercise(w *world, n *nemesis) error {
 	w.recorder.Begin(history.Run{Seed: w.plan.Seed, Nodes: ids(w.endpoints())})
 	var err error
 	w.suite, err = workload.New(workload.Config{
-		Nodes: w.endpoints, Recorder: w.recorder, Dial: w.dial,
+		Nodes: w.endpoints, Recorder: w.recorder, Dial: w.dial, Clients: w.plan.clients(),
 		Seed: w.plan.Seed, Rate: w.plan.Rate, Names: w.plan.Workloads, History: w.plan.History,
 	})
 	if err != nil {

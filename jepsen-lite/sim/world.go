@@ -210,8 +210,8 @@ func (w *world) connect(n *clustertest.Node) {
 	}
 	for _, host := range hosts {
 		if host != n.ID {
-			w.cluster.Network().Delay(host, n.ID, w.plan.Latency)
-			w.cluster.Network().Delay(n.ID, host, w.plan.Latency)
+			w.cluster.Network().Delay(host, n.ID, w.plan.latency(host, n.ID))
+			w.cluster.Network().Delay(n.ID, host, w.plan.latency(n.ID, host))
 		}
 	}
 	w.healDisk(n)
