@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"sync"
 	"testing"
 	"time"
 
@@ -56,31 +55,6 @@ func proposeTogether(t *testing.T, leader *clustertest.Node, changes int) {
 	if err := cmp.Or(errs...); err != nil {
 		t.Error(err)
 	}
-}
-
-// Changes can miss one message to the followers. They must not also wait for an earlier, larger batch.
-func TestBatchesOverlapBetweenDistantNodes(t *testing.T) {
-	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
-		leader := c.WaitLeader()
-		c.WaitAgree()
-		for _, follower := range c.Others(leader) {
-			c.Delay(leader, follower, 100*time.Millisecond)
-		}
-		writes := slowLog(leader, 0)
-		var callers sync.WaitGroup
-		defer callers.Wait()
-		for _, step := range []struct {
-			changes   int
-			isWritten bool
-		}{{200, true}, {63, false}, {1, true}} {
-			before := writes()
-			callers.Go(func() { proposeTogether(t, leader, step.changes) })
-			time.Sleep(20 * time.Millisecond)
-			if got := writes() > before; got != step.isWritten {
-				t.Errorf("after %d more changes, the log was written: %v", step.changes, got)
-			}
-		}
-	})
 }
 
 // After many clients have stopped, a change of a single client is delayed only once, and

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,7 +26,6 @@ import (
 	"tally/cluster/internal/writes"
 	"tally/fsm"
 	"tally/peer"
-	"tally/rafttransport"
 	"tally/storage"
 )
 
@@ -143,7 +141,7 @@ func (n *Node) openRaft() (err error) {
 		options.SnapshotThreshold = math.MaxUint64 // the compactor takes all snapshots
 	}
 	options.TrailingLogs = config.TrailingLogs
-	options.MaxAppendEntries = cmp.Or(config.AppendEntriesMax, writes.BatchSizeMax)
+	options.MaxAppendEntries = n.appendEntriesMax()
 	options.BatchApplyCh = true // the library's queue has room for MaxAppendEntries proposals
 	options.NoLegacyTelemetry = true
 	options.ShutdownOnRemove = false // keep running, so that the node can report its removal
@@ -156,35 +154,13 @@ func (n *Node) openRaft() (err error) {
 	store := config.Storage
 	sent := &compaction.SentSnapshots{Machine: config.Machine, LogBytesMax: config.LogBytesMax}
 	n.log = asynclog.New(store.Log, func() bool { return r.Started() && r.Leads() && len(r.Voters()) > 1 })
-	transport := rafttransport.New(rafttransport.Config{
-		Port:        n.port,
-		LocalAddr:   config.peerAddr(n.port),
-		CurrentTerm: func() uint64 { <-r.Opened; return r.CurrentTerm() },
-		CommitIndex: func() uint64 { <-r.Opened; return r.CommitIndex() },
-		SnapshotEnd: r.SnapshotEnd,
-		Voters:      func() []string { <-r.Opened; return r.Voters() },
-		CandidateHasLeader: func() bool {
-			<-r.Opened
-			return r.LeaderID() != "" && r.State() == raft.Candidate
-		},
-		HasEntry: func(index, term uint64) bool {
-			var entry raft.Log
-			return n.log.Flush() == nil && store.Log.GetLog(index, &entry) == nil && entry.Term == term
-		},
-		CheckSnapshot: n.exchange.CheckSnapshot,
-		SendSnapshot:  sent.Begin,
-		ReplicatesTo:  r.ReplicatesTo,
-		Logger:        config.Logger.Named("rafttransport"),
-
-		HeartbeatTimeout: config.HeartbeatTimeout,
-		Demotes:          n.membership.Peers != nil,
-	})
+	transport := n.newTransport(sent)
 	if peers := n.membership.Peers; peers != nil {
 		peers.Install = transport.InstallLocally
 	}
 	deletable := func() uint64 { return min(sent.Deletable(), n.compactor.Unarchived.Deletable()) }
 	log := &olddata.AppliedLog{LogStore: n.log, Check: n.data, Deletable: deletable}
-	r.Raft, err = raft.NewRaft(options, store.Machine(machine), log, n.log.Stable(store.Stable, config.Fatal), n.compactor.Snapshots(), n.log.Transport(transport))
+	r.Raft, err = raft.NewRaft(options, store.Machine(machine), log, n.log.Stable(store.Stable, config.Fatal), n.compactor.Snapshots(), transport)
 	if err != nil && strings.Contains(err.Error(), "failed to load any existing snapshots") { // the library has no value for it
 		return fmt.Errorf("cannot start Raft: %w: %w%s", storage.ErrDamaged, err, damagedAdvice)
 	}
@@ -226,6 +202,7 @@ func (n *Node) hello() peer.Hello {
 		HTTPURL:      n.config.HTTPURL,
 		HighestLevel: uint8(n.machine.HighestLevel()),
 		Progress:     n.data.Found,
+		Protocol:     peer.ProtocolPipelines,
 	}
 }
 
@@ -282,7 +259,7 @@ func (n *Node) connectParts() *members.Bootstrapper {
 		Archive: n.describeArchive, ReloadFailed: n.reloadFailed,
 		LeaderPriority: config.LeaderPriority, Serving: n.serving,
 	}
-	n.readIndexes = reads.New(n.raft, n.port, n.leadership, n.limits, config.ElectionTimeout)
+	n.readIndexes = reads.New(n.raft, n.port, n.leadership, n.members, n.limits, config.ElectionTimeout)
 	n.membership = members.New(members.Config{
 		RequestTimeout: config.RequestTimeout, Logger: logger, Raft: n.raft, Port: n.port, Exchange: n.exchange, Members: n.members,
 		Leadership: n.leadership, Proposer: n.proposer, Disks: n.disk, Guard: guard, Restored: config.Storage.Restored, Fatal: config.Fatal,
@@ -303,6 +280,7 @@ func (n *Node) start(bootstrapper *members.Bootstrapper) {
 	n.port.Handle(message.MethodPropose, n.proposer.HandlePropose)
 	n.port.Handle(message.MethodTransact, n.runner.Handle)
 	n.port.Handle(message.MethodReadIndex, n.readIndexes.HandleReadIndex)
+	n.port.Handle(message.MethodTermReadIndex, n.readIndexes.HandleTermReadIndex)
 	n.port.Handle(message.MethodTerm, n.readIndexes.HandleTerm)
 	n.port.Handle(message.MethodInfo, n.exchange.Handle)
 	n.port.Handle(message.MethodReport, n.handleReport)

@@ -156,6 +156,7 @@ func TestRetryCountsOnceOnALeaderThatWasGivenASnapshot(t *testing.T) {
 		leader := c.WaitLeader()
 		away := c.Others(leader)[0]
 		c.Isolate(away)
+		c.Reset(leader, away) // or the pipeline would deliver the entries after the partition
 		rest := c.Others(away)
 		c.WaitLeader(rest...)
 		id := newKey(time.Now())

@@ -88,6 +88,8 @@ func raftLogLevel(message string, given hclog.Level) hclog.Level {
 	switch message {
 	case "failed to heartbeat to", "failed to appendEntries to", "failed to make requestVote RPC", "failed to contact":
 		return hclog.Debug // package rafttransport reports the node once, and then summarizes
+	case "pipelining replication", "aborting pipeline replication", "failed to pipeline appendEntries":
+		return hclog.Debug // every election, rejection and outage ends a pipeline
 	case "appendEntries rejected, sending older logs", "failed to get previous log":
 		return hclog.Info // this is how a leader finds the end of a follower's log
 	case "peer has newer term, stopping replication":

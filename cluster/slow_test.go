@@ -97,8 +97,7 @@ func TestLongTimeoutsAllowSlowVotes(t *testing.T) {
 	})
 }
 
-// A link must carry 1 MiB within rafttransport.RequestTimeout. A transaction of a Redis client can
-// be a larger entry, which cannot be split.
+// A transaction of a Redis client can be an entry of several megabytes, which cannot be split.
 func TestLargeEntryCrossesASlowLink(t *testing.T) {
 	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 		const bytesPerSecond = 1 << 20

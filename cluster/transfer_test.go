@@ -16,6 +16,7 @@ import (
 	"tally/counter"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/memdisk"
+	"tally/internal/testkit/pipenet"
 	"tally/peer"
 	"tally/server"
 	"tally/storage"
@@ -133,7 +134,15 @@ func TestTransfersToASlowVoterEndNobody(t *testing.T) {
 		leader := c.WaitLeader()
 		slow, fast := c.Others(leader)[0], c.Others(leader)[1]
 		c.WaitAgree()
-		slow.Disk().Inject(storage.OpStoreLogs, memdisk.Fault{Delay: 100 * time.Millisecond})
+		var queued time.Duration
+		c.Network().Lag(leader.ID, slow.ID, func(bytes int) pipenet.Lag {
+			const heartbeatBytesMax, statusBytesMin = 60, 300
+			if bytes <= heartbeatBytesMax || bytes >= statusBytesMin {
+				return pipenet.Lag{}
+			}
+			queued += 100 * time.Millisecond
+			return pipenet.Lag{Delay: queued}
+		})
 		c.Cut(leader, fast)
 		changes := newTally(t)
 		for range 150 {
@@ -146,9 +155,9 @@ func TestTransfersToASlowVoterEndNobody(t *testing.T) {
 			}
 		}
 		c.Heal()
+		c.Network().Lag(leader.ID, slow.ID, nil)
 		changes.wait()
 		mustIncrease(t, leader, 1)
-		slow.Disk().Heal()
 		c.WaitAgree()
 	})
 }

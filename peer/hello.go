@@ -20,7 +20,12 @@ type Hello struct {
 	HTTPURL      string // where clients reach the node
 	HighestLevel uint8  // the highest cluster level that the node's build supports
 	Progress            // state of the node's data when the process started
+	Protocol     uint8  // the highest version of the peer protocol that the node speaks
 }
+
+// ProtocolPipelines is the Hello.Protocol from which a node combines pipelined Raft requests,
+// reports their progress, and accepts a follower's term with a request for a read index.
+const ProtocolPipelines = 1
 
 // Progress describes how recent a node's data is. It never goes backwards, even after a crash or
 // power loss.
@@ -54,6 +59,8 @@ type Progress struct {
 //	|    |    |    |    |    |    | byte          | u64    | u64  | u64   |
 //	+----+----+----+----+----+----+---------------+--------+------+-------+
 //	node ID, incarnation, start ID, cluster ID, peer address, HTTP URL
+//
+// A byte with the protocol follows, unless that is 0.
 //
 // Numbers are big endian. The CRC covers everything before it. These layouts are the same at
 // every cluster level, so that all builds can refuse each other with a reason. A newer build may
@@ -142,6 +149,9 @@ func (h Hello) appendTo(dst []byte) []byte {
 	for _, number := range []uint64{h.Starts, h.Term, h.Index} {
 		dst = binary.BigEndian.AppendUint64(dst, number)
 	}
+	if h.Protocol > 0 {
+		dst = append(dst, h.Protocol)
+	}
 	return dst
 }
 
@@ -154,6 +164,9 @@ func decodeHello(body []byte) (Hello, error) {
 	h.HighestLevel, h.Starts, h.Term, h.Index = r.Byte(), r.Uint64(), r.Uint64(), r.Uint64()
 	if r.Err != nil {
 		return Hello{}, fmt.Errorf("%w: its body is cut short", errGarbage)
+	}
+	if r.At < len(body) {
+		h.Protocol = r.Byte()
 	}
 	return h, nil
 }

@@ -16,7 +16,7 @@ import (
 func fullHello(t testing.TB) Hello {
 	h := Hello{
 		NodeID: "n1", Incarnation: "7f3a", ClusterID: "c9",
-		PeerAddr: "10.0.0.1:9101", HTTPURL: "http://10.0.0.1:8101", HighestLevel: 3,
+		PeerAddr: "10.0.0.1:9101", HTTPURL: "http://10.0.0.1:8101", HighestLevel: 3, Protocol: 7,
 		Progress: Progress{StartID: "5b", Starts: 4, Term: 5, Index: 6},
 	}
 	v := reflect.ValueOf(h)
@@ -47,8 +47,16 @@ const goldenHello = "544c5970" + "01" + "02" + "0050" +
 	"055f9790"
 
 func TestHelloKeepsItsBytes(t *testing.T) {
-	if got := hex.EncodeToString(encodedHello(t, fullHello(t))); got != goldenHello {
+	older := fullHello(t)
+	older.Protocol = 0
+	if got := hex.EncodeToString(encodedHello(t, older)); got != goldenHello {
 		t.Errorf("bytes\n%s, want\n%s", got, goldenHello)
+	}
+	if got, err := decodeHello(older.appendTo(nil)); err != nil || got != older {
+		t.Errorf("read %+v, error %v", got, err)
+	}
+	if got, want := fullHello(t).appendTo(nil), append(older.appendTo(nil), 7); !bytes.Equal(got, want) {
+		t.Errorf("with a protocol\n%x, want\n%x", got, want)
 	}
 }
 

@@ -16,8 +16,8 @@ import (
 )
 
 // An entries connection carries AppendEntries RPCs (Raft paper, figure 2), including heartbeats.
-// The dialing node sends one request at a time and waits for the reply. Each message begins with a
-// 4-byte length.
+// The dialing node sends requests, and the other node answers them in order. Each message begins with
+// a 4-byte length.
 //
 // A request, followed by its entries (package logentry):
 //
@@ -40,13 +40,17 @@ import (
 //	flags:       1 success, 2 no need to wait before the next request
 //	last log:    in a rejection, the PrevLogEntry to try next; see suggestPrevious
 //
+// While a request arrives slowly, messages with the single byte 3 report its progress. Only a node
+// that speaks peer.ProtocolPipelines gets them.
+//
 // Numbers are big-endian. This encoding replaces the library's reflection-based MessagePack, which
 // accounts for 5% of the CPU time per change.
 const (
 	lengthBytes = 4
 
-	replyAnswer = 1
-	replyError  = 2
+	replyAnswer   = 1
+	replyError    = 2
+	replyProgress = 3
 
 	flagSuccess        = 1
 	flagNoRetryBackoff = 2
@@ -161,6 +165,10 @@ func decodeReply(message []byte, answer *raft.AppendEntriesResponse) error {
 	}
 	return nil
 }
+
+func encodeProgress() []byte { return setLength([]byte{lengthBytes: replyProgress}) }
+
+func isProgress(message []byte) bool { return len(message) == 1 && message[0] == replyProgress }
 
 func appendName(data, name []byte) []byte {
 	return append(binary.BigEndian.AppendUint16(data, uint16(len(name))), name...)

@@ -217,6 +217,7 @@ func FuzzDecodeRequest(f *testing.F) {
 }
 
 func FuzzDecodeReply(f *testing.F) {
+	f.Add(encodeProgress())
 	for _, golden := range []string{goldenAnswer, goldenError} {
 		data, _ := hex.DecodeString(golden)
 		f.Add(data[lengthBytes:])

@@ -87,27 +87,27 @@ type localAddr string
 func (localAddr) Network() string  { return "tcp" }
 func (a localAddr) String() string { return string(a) }
 
-// sendingConn is an outgoing connection used by the library. It limits each write to
-// snapshotWriteTimeout, in addition to the library's own deadline.
+// sendingConn is an outgoing connection used by the library. Each write restarts the library's
+// timeout, so that a snapshot can cross a thin link. A write takes at most snapshotWriteTimeout.
 type sendingConn struct {
 	net.Conn
-	deadline time.Time // deadline set by the library
+	timeout time.Duration // set by the library before each request
 }
 
 func (c *sendingConn) SetDeadline(t time.Time) error {
-	c.deadline = t
-	return c.Conn.SetDeadline(t)
+	c.timeout = time.Until(t)
+	return nil
 }
 
 func (c *sendingConn) Write(p []byte) (int, error) {
-	limit := time.Now().Add(snapshotWriteTimeout)
-	if !c.deadline.IsZero() && c.deadline.Before(limit) {
-		limit = c.deadline
-	}
-	if err := c.SetWriteDeadline(limit); err != nil {
+	if err := c.SetWriteDeadline(time.Now().Add(min(c.timeout, snapshotWriteTimeout))); err != nil {
 		return 0, err
 	}
-	return c.Conn.Write(p)
+	n, err := c.Conn.Write(p)
+	if err != nil {
+		return n, err
+	}
+	return n, c.SetReadDeadline(time.Now().Add(c.timeout))
 }
 
 // serveLibrary passes the requests on one connection to Raft. The library decodes them and sends

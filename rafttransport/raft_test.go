@@ -34,11 +34,6 @@ func TestTransportKeepsWhatTheLibraryAsksFor(t *testing.T) {
 		if got := transport.LocalAddr(); got != "n1:9101" {
 			t.Errorf("local address %s, want the advertised one", got)
 		}
-		// hashicorp/raft#611, #612: a pipeline can stop forever after a rejected
-		// append.
-		if _, err := transport.AppendEntriesPipeline("n2", "n2:9101"); err != raft.ErrPipelineReplicationNotSupported {
-			t.Errorf("a pipeline: %v", err)
-		}
 	})
 }
 
@@ -129,8 +124,10 @@ func TestNoMoreIsCommittedThanSent(t *testing.T) {
 		{"the library alone", true, entries, 20, 20},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				n1, n2 := twoTransports(newCluster(t), test.bare)
+			onBothPaths(t, func(t *testing.T, c *cluster) {
+				n1, n2 := twoTransports(c, test.bare)
+				c.pipelines = c.pipelines && !test.bare
+				appendEntries := c.path(n1, n2)
 				seen := make(chan uint64, 1)
 				go func() {
 					rpc := <-n2.Consumer()
@@ -141,7 +138,7 @@ func TestNoMoreIsCommittedThanSent(t *testing.T) {
 					RPCHeader: header("n1"), Term: 7, PrevLogEntry: 10, PrevLogTerm: 7,
 					Entries: test.entries, LeaderCommitIndex: test.commit,
 				}
-				if err := n1.AppendEntries("n2", "n2:9101", &request, &raft.AppendEntriesResponse{}); err != nil {
+				if _, err := appendEntries(&request); err != nil {
 					t.Fatal(err)
 				}
 				if got := <-seen; got != test.committed {
@@ -174,16 +171,16 @@ type rafts struct {
 	addresses map[string]*addresses     // what each node knows of addresses
 }
 
-func newRafts(t *testing.T, bare bool) *rafts {
+func newRafts(c *cluster, bare bool) *rafts {
 	r := &rafts{
-		cluster: newCluster(t), ids: []string{"n1", "n2", "n3"},
+		cluster: c, ids: []string{"n1", "n2", "n3"},
 		nodes: map[string]*raft.Raft{}, machines: map[string]*machine{}, gates: map[string]*gate{},
 		stores: map[string]*failingStore{}, sends: map[string]raft.Transport{}, addresses: map[string]*addresses{},
 	}
 	for _, id := range r.ids {
 		var transport raft.Transport
 		if bare {
-			transport = bareTransport(t, r.Network, id)
+			transport = bareTransport(c.t, r.Network, id)
 		} else {
 			r.addresses[id] = &addresses{}
 			transport = r.open(id, func(config *peer.Config, _ *rafttransport.Config) { config.Resolve = r.addresses[id].get })
@@ -347,6 +344,24 @@ func (g gatedTransport) AppendEntries(id raft.ServerID, target raft.ServerAddres
 	return g.Transport.AppendEntries(id, target, args, resp)
 }
 
+func (g gatedTransport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
+	pipeline, err := g.Transport.AppendEntriesPipeline(id, target)
+	return gatedPipeline{pipeline, id, g.gate}, err
+}
+
+type gatedPipeline struct {
+	raft.AppendPipeline
+	to   raft.ServerID
+	gate *gate
+}
+
+func (g gatedPipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	if err := g.gate.wait(g.to, args); err != nil {
+		return nil, err
+	}
+	return g.AppendPipeline.AppendEntries(args, resp)
+}
+
 func (g gatedTransport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	if err := g.gate.wait(id, args); err != nil {
 		return err
@@ -375,8 +390,8 @@ func TestDeposedLeaderDoesNotWriteUnderTheNewTerm(t *testing.T) {
 		{"the library alone", true, true},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				r := newRafts(t, test.bare)
+			onBothPaths(t, func(t *testing.T, c *cluster) {
+				r := newRafts(c, test.bare)
 				defer r.close()
 				old, others := r.leader()
 				next := others[0]
@@ -442,8 +457,8 @@ func (r *rafts) electBehindTheBackOf(old, next string, f func(letHeartbeatsPass,
 // TestRejectedAppendsDoNotStopReplication: a follower catches up after it could not store
 // entries (hashicorp/raft#611, #612).
 func TestRejectedAppendsDoNotStopReplication(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newRafts(t, false)
+	onBothPaths(t, func(t *testing.T, c *cluster) {
+		r := newRafts(c, false)
 		defer r.close()
 		leader, others := r.leader()
 		r.apply(leader, "first")
@@ -463,8 +478,8 @@ func TestRejectedAppendsDoNotStopReplication(t *testing.T) {
 
 // TestRaftFindsANodeThatMoved: Raft's configuration still has the old address.
 func TestRaftFindsANodeThatMoved(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newRafts(t, false)
+	onBothPaths(t, func(t *testing.T, c *cluster) {
+		r := newRafts(c, false)
 		defer r.close()
 		leader, others := r.leader()
 		moved := others[0]
@@ -501,8 +516,8 @@ func TestRaftFindsANodeThatMoved(t *testing.T) {
 // TestNodesWithTheSameAddressDoNotShareAVote: nodes may advertise the same address by mistake, and
 // a new node may get the address of an earlier one.
 func TestNodesWithTheSameAddressDoNotShareAVote(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newRafts(t, false)
+	onBothPaths(t, func(t *testing.T, c *cluster) {
+		r := newRafts(c, false)
 		defer r.close()
 		r.leader()
 		getsVote := func(candidate string) bool {
@@ -528,8 +543,8 @@ func TestNodesWithTheSameAddressDoNotShareAVote(t *testing.T) {
 
 // TestRaftSurvivesPartitions cuts off the leader again and again.
 func TestRaftSurvivesPartitions(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newRafts(t, false)
+	onBothPaths(t, func(t *testing.T, c *cluster) {
+		r := newRafts(c, false)
 		defer r.close()
 		for round := range 10 {
 			old, others := r.leader()
@@ -578,8 +593,8 @@ func countRequests(transport raft.Transport) func() int {
 // TestRaftShutdownLeavesCallsAlone: the library closes its transport when it shuts down. A
 // node that stops still has to answer calls.
 func TestRaftShutdownLeavesCallsAlone(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newRafts(t, false)
+	onBothPaths(t, func(t *testing.T, c *cluster) {
+		r := newRafts(c, false)
 		defer r.close()
 		r.leader()
 		if err := r.nodes["n2"].Shutdown().Error(); err != nil {

@@ -2,31 +2,75 @@ package rafttransport
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
 	"io"
 	"net"
-	"time"
 
 	"github.com/hashicorp/raft"
 
 	"tally/peer"
 )
 
-const (
-	// receiveBufferBytes is the read buffer size of an AppendEntries connection.
-	receiveBufferBytes = 16 << 10
+// receiveBufferBytes is the read buffer size of an AppendEntries connection.
+const receiveBufferBytes = 16 << 10
 
-	// requestReadTimeout bounds the time from the first byte of a request to its last.
-	// Otherwise requests that never end would hold connections and memory.
-	requestReadTimeout = 15 * time.Second
-)
+// combined is one or more consecutive requests, which Raft stores with one sync. All get the same
+// reply.
+type combined struct {
+	request      *raft.AppendEntriesRequest
+	count, bytes int
+}
 
-// serveEntries passes the AppendEntries requests on conn to Raft and sends the replies.
+// canAppend reports whether next continues c, and both fit into one write to the log.
+func (c *combined) canAppend(next *combined) bool {
+	index, term := lastEntry(c.request)
+	follows := next.request.PrevLogEntry == index && next.request.PrevLogTerm == term
+	return follows && next.request.Term == c.request.Term && c.bytes+next.bytes <= partBytesMax
+}
+
+func (c *combined) append(next *combined) {
+	c.request.Entries = append(c.request.Entries, next.request.Entries...)
+	c.request.LeaderCommitIndex = max(c.request.LeaderCommitIndex, next.request.LeaderCommitIndex)
+	c.count += next.count
+	c.bytes += next.bytes
+}
+
+// serveEntries passes the AppendEntries requests on conn to Raft and sends the replies. A second
+// goroutine reads and combines the requests that arrive while Raft is busy.
 func (t *Transport) serveEntries(conn net.Conn, from peer.Hello) error {
-	reader := bufio.NewReaderSize(conn, receiveBufferBytes)
+	arrived := make(chan *combined, 1)
+	var readErr error // set before arrived is closed
+	go func() {
+		defer close(arrived)
+		readErr = t.readRequests(conn, from, arrived)
+	}()
+	defer func() {
+		_ = conn.Close()
+		for range arrived { // until the reader has ended
+		}
+	}()
 	var data []byte
+	for c := range arrived {
+		reply, ok := t.deliver(c.request)
+		if !ok {
+			return nil
+		}
+		t.suggestPrevious(c.request, reply)
+		data = encodeReply(data, reply)
+		if _, err := conn.Write(bytes.Repeat(data, c.count)); err != nil {
+			return err
+		}
+	}
+	return readErr
+}
+
+// readRequests puts the requests on conn into arrived, until the connection ends.
+func (t *Transport) readRequests(conn net.Conn, from peer.Hello, arrived chan *combined) error {
+	progress := &progressReader{conn: conn, reports: from.Protocol >= peer.ProtocolPipelines}
+	reader := bufio.NewReaderSize(progress, receiveBufferBytes)
 	for {
-		if err := conn.SetReadDeadline(time.Time{}); err != nil { // no timeout between requests
+		if err := progress.awaitRequest(); err != nil {
 			return err
 		}
 		if _, err := reader.Peek(1); errors.Is(err, io.EOF) {
@@ -34,7 +78,7 @@ func (t *Transport) serveEntries(conn net.Conn, from peer.Hello) error {
 		} else if err != nil {
 			return err
 		}
-		if err := conn.SetReadDeadline(time.Now().Add(requestReadTimeout)); err != nil {
+		if err := progress.awaitProgress(); err != nil {
 			return err
 		}
 		message, err := readMessage(reader)
@@ -48,16 +92,24 @@ func (t *Transport) serveEntries(conn net.Conn, from peer.Hello) error {
 		if err := t.check(request, from.NodeID); err != nil {
 			return err
 		}
-		reply, ok := t.deliver(request)
-		if !ok {
-			return nil
-		}
-		t.suggestPrevious(request, reply)
-		data = encodeReply(data, reply)
-		if _, err := conn.Write(data); err != nil {
-			return err
-		}
+		enqueue(arrived, &combined{request: request, count: 1, bytes: len(message)})
 	}
+}
+
+// enqueue appends next to the request that waits in arrived, or else queues it behind that one.
+// arrived has room for one element, and no other sender.
+func enqueue(arrived chan *combined, next *combined) {
+	select {
+	case waiting := <-arrived:
+		if waiting.canAppend(next) {
+			waiting.append(next)
+			arrived <- waiting
+			return
+		}
+		arrived <- waiting
+	default:
+	}
+	arrived <- next
 }
 
 // ask returns Raft's reply to a request, or false if Raft has shut down. snapshot is the data that

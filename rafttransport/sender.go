@@ -1,131 +1,91 @@
 package rafttransport
 
 import (
-	"bufio"
 	"errors"
-	"net"
-	"sync"
-	"time"
 
 	"github.com/hashicorp/raft"
-
-	"tally/peer"
 )
 
-const (
-	// idleEntriesMax is how many idle AppendEntries connections are kept per node: one for
-	// replication and one for heartbeats, which the library sends at the same time.
-	idleEntriesMax = 2
-	// keptRequestBytesMax is the largest buffer that is kept for the next request.
-	keptRequestBytesMax = 1 << 20
-	// replyBufferBytes is the read buffer size for replies, enough for a typical reply.
-	replyBufferBytes = 512
-)
+// Raft sends one request at a time until it has found the end of a follower's log. Then it uses a
+// pipeline. On both paths, a request passes through waitUntilSendable and nextPart, and its reply
+// through recordEntries and waitUntilCountable.
 
-// connections is a pool of outgoing AppendEntries connections.
-type connections struct {
-	connect func(peer.StreamKind, raft.ServerID, string) (net.Conn, error)
-	timeout time.Duration // for a request of up to partBytesMax with its reply
+var errUsePipeline = errors.New("the remaining entries follow in a pipeline")
 
-	mu     sync.Mutex
-	idle   map[raft.ServerID][]*connection // empty once closed
-	closed bool
-}
-
-// connection carries entries to one node, one request at a time.
-type connection struct {
-	net.Conn
-	id      raft.ServerID
-	addr    string
-	replies *bufio.Reader
-	request []byte
-}
-
-// send sends a request to a node and reads its answer.
-func (p *connections) send(id raft.ServerID, addr string, request *raft.AppendEntriesRequest, answer *raft.AppendEntriesResponse) error {
-	c, err := p.take(id, addr)
-	if err != nil {
+// AppendEntries implements raft.Transport.
+func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	f := t.follower(id)
+	if isHeartbeat(args) {
+		err := t.heartbeat(f, target, args, resp)
+		t.record(f, heartbeatRequest, err)
 		return err
 	}
-	err = c.exchange(request, answer, p.timeout)
-	if err != nil && !errors.As(err, new(*remoteError)) {
-		_ = c.Close()
+	if t.shouldPipeline(f, args.Term) {
+		f.matchedTerm.Store(0)
+		return errUsePipeline
+	}
+	if err := t.waitUntilSendable(id, args); err != nil {
 		return err
 	}
-	p.release(c)
-	return err
+	if err := t.sendParts(f, target, args, resp); err != nil {
+		return err
+	}
+	if resp.Success {
+		f.matchedTerm.Store(args.Term)
+	}
+	return t.waitUntilCountable(args, resp)
 }
 
-func (p *connections) take(id raft.ServerID, addr string) (*connection, error) {
-	if c := p.takeIdle(id, addr); c != nil {
-		return c, nil
-	}
-	conn, err := p.connect(entriesStreams, id, addr)
-	if err != nil {
-		return nil, err
-	}
-	return &connection{Conn: conn, id: id, addr: addr, replies: bufio.NewReaderSize(conn, replyBufferBytes)}, nil
-}
-
-// takeIdle returns an idle connection to the node at addr, or nil. It closes connections to the
-// node's previous addresses, which would otherwise leak.
-func (p *connections) takeIdle(id raft.ServerID, addr string) *connection {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for idle := p.idle[id]; len(idle) > 0; idle = p.idle[id] {
-		c := idle[len(idle)-1]
-		p.idle[id] = idle[:len(idle)-1]
-		if c.addr == addr {
-			return c
+// sendParts sends the parts of a request one after the other. If one fails, the whole request
+// fails, because Raft does not know that it was split.
+func (t *Transport) sendParts(f *follower, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	noBackoff := true
+	for unsent := args; unsent != nil; {
+		part, rest := nextPart(unsent)
+		err := t.retryUntilReachable(f.id, args.Term, func() error {
+			err := t.exchange(f, target, part, resp)
+			t.recordEntries(f, args.Term, err)
+			return err
+		})
+		if err != nil {
+			return err
 		}
-		_ = c.Close()
+		if !resp.Success {
+			// Back off before retrying if any of the rejections asked for it.
+			noBackoff = noBackoff && resp.NoRetryBackoff
+			resp.NoRetryBackoff = noBackoff
+			rest = skipStored(unsent, resp.LastLog)
+		}
+		unsent = rest
 	}
 	return nil
 }
 
-func (p *connections) release(c *connection) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.closed || len(p.idle[c.id]) >= idleEntriesMax {
-		_ = c.Close()
-		return
-	}
-	p.idle[c.id] = append(p.idle[c.id], c)
+// nextPart returns the first message of a request, and the rest of the request or nil.
+func nextPart(args *raft.AppendEntriesRequest) (part, rest *raft.AppendEntriesRequest) {
+	part, rest = splitRequest(args)
+	return limitCommitIndex(part), rest
 }
 
-// close closes the idle connections. A connection in use is closed after its request.
-func (p *connections) close() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.closed = true
-	for _, idle := range p.idle {
-		for _, c := range idle {
-			_ = c.Close()
-		}
+// waitUntilCountable holds back an acknowledgement until this node has synced the same entries.
+func (t *Transport) waitUntilCountable(request *raft.AppendEntriesRequest, answer *raft.AppendEntriesResponse) error {
+	if !answer.Success || len(request.Entries) == 0 || t.config.WaitSynced == nil {
+		return nil
 	}
-	clear(p.idle)
+	index, _ := lastEntry(request)
+	return t.config.WaitSynced(index)
 }
 
-func (c *connection) exchange(request *raft.AppendEntriesRequest, answer *raft.AppendEntriesResponse, timeout time.Duration) error {
-	data, err := encodeRequest(c.request, request)
-	if err != nil {
-		return err
+// isHeartbeat reports whether a request is a heartbeat. The library sends heartbeats without the
+// index of an entry, in parallel with the requests that replicate entries.
+func isHeartbeat(args *raft.AppendEntriesRequest) bool {
+	return len(args.Entries) == 0 && args.PrevLogEntry == 0 && args.PrevLogTerm == 0 && args.LeaderCommitIndex == 0
+}
+
+// lastEntry returns the last entry of a request, or its previous entry if it has none.
+func lastEntry(request *raft.AppendEntriesRequest) (index, term uint64) {
+	if n := len(request.Entries); n > 0 {
+		return request.Entries[n-1].Index, request.Entries[n-1].Term
 	}
-	if c.request = data; cap(data) > keptRequestBytesMax {
-		c.request = nil
-	}
-	if len(data) > partBytesMax { // a single large entry, which cannot be split
-		timeout = timeout / partBytesMax * time.Duration(len(data))
-	}
-	if err := c.SetDeadline(time.Now().Add(timeout)); err != nil {
-		return err
-	}
-	if _, err := c.Write(data); err != nil {
-		return err
-	}
-	reply, err := readMessage(c.replies)
-	if err != nil {
-		return err
-	}
-	return decodeReply(reply, answer)
+	return request.PrevLogEntry, request.PrevLogTerm
 }

@@ -3,7 +3,6 @@ package rafttransport_test
 import (
 	"errors"
 	"testing"
-	"testing/synctest"
 
 	"github.com/hashicorp/raft"
 )
@@ -30,8 +29,9 @@ func TestEntriesGoInMessagesOfBoundedSize(t *testing.T) {
 		}, 22, false, true},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				n1, n2 := twoTransports(newCluster(t), false)
+			onBothPaths(t, func(t *testing.T, c *cluster) {
+				n1, n2 := twoTransports(c, false)
+				appendEntries := c.path(n1, n2)
 				request := raft.AppendEntriesRequest{RPCHeader: header("n1"), Term: 100, PrevLogEntry: 10, PrevLogTerm: 10, LeaderCommitIndex: 100}
 				for index := uint64(11); index <= 10+entries; index++ {
 					request.Entries = append(request.Entries, &raft.Log{Index: index, Term: index, Data: make([]byte, entryBytes)})
@@ -48,7 +48,7 @@ func TestEntriesGoInMessagesOfBoundedSize(t *testing.T) {
 								t.Errorf("after %d comes a message that follows %d of term %d", last, got.PrevLogEntry, got.PrevLogTerm)
 							}
 							size := 0
-							stored = last
+							previous := last
 							for _, e := range got.Entries {
 								size += len(e.Data)
 								last = e.Index
@@ -60,14 +60,16 @@ func TestEntriesGoInMessagesOfBoundedSize(t *testing.T) {
 								t.Errorf("with entries up to %d, up to %d may be committed", last, got.LeaderCommitIndex)
 							}
 							success, err := test.answers(last)
+							if last <= test.want {
+								stored = previous
+							}
 							rpc.Respond(&raft.AppendEntriesResponse{Term: 7, Success: success, LastLog: stored}, err)
 						case <-stop:
 							return
 						}
 					}
 				}()
-				var answer raft.AppendEntriesResponse
-				err := n1.AppendEntries("n2", "n2:9101", &request, &answer)
+				answer, err := appendEntries(&request)
 				close(stop)
 				<-follower
 				if !test.accepted {
@@ -78,7 +80,7 @@ func TestEntriesGoInMessagesOfBoundedSize(t *testing.T) {
 					t.Errorf("error %v", err)
 				case err == nil && (answer.Success != test.accepted || answer.LastLog != stored):
 					t.Errorf("the leader is told %+v", answer)
-				case last != test.want:
+				case last < test.want, last > test.want && !c.pipelines: // a pipeline has sent more by then
 					t.Errorf("sent up to %d, want %d", last, test.want)
 				case len(request.Entries) != entries || request.PrevLogEntry != 10:
 					t.Error("the leader's own request was changed")

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"net"
-	"os"
 	"sync"
 	"time"
 
@@ -17,10 +16,9 @@ import (
 )
 
 // RequestTimeout bounds one request to another node: connecting, if there is no idle connection,
-// and then the request with its reply. A snapshot may take this long for each 256 KiB, and at least
-// snapshotTimeoutMin. While a node does not answer, each request to it takes this long.
-// Config.HeartbeatTimeout can extend the time for the request and its reply. An entry that is
-// larger than partBytesMax extends it in proportion to its size.
+// and then the request with its reply. While a node does not answer, each request to it takes this
+// long. Config.HeartbeatTimeout can extend the time for the request and its reply. Entries and
+// snapshots that keep arriving may take any time.
 const RequestTimeout = 2 * time.Second
 
 // snapshotTimeoutMin is the minimum timeout for installing a snapshot. A follower writes, syncs and
@@ -35,8 +33,8 @@ const (
 	entriesStreams peer.StreamKind = 3 // AppendEntries in the encoding of this package
 )
 
-// Config configures a Transport. Every field is required. The functions are called concurrently,
-// possibly before raft.NewRaft has returned.
+// Config configures a Transport. Every field is required unless its comment says otherwise. The
+// functions are called concurrently, possibly before raft.NewRaft has returned.
 type Config struct {
 	// Demotes means that this node may turn voters into non-voters while it leads.
 	Demotes bool
@@ -69,7 +67,16 @@ type Config struct {
 	// ReplicatesTo reports whether this node is the leader of the term, and nodeID is a member.
 	// With the ID of this node, it reports whether this node still leads the term.
 	ReplicatesTo func(nodeID string, term uint64) bool
-	Logger       hclog.Logger
+	// WaitSynced, if not nil, waits until this node has synced its log up to index. Raft learns of a
+	// follower's copy of those entries only afterwards.
+	WaitSynced func(index uint64) error
+	// Backlog returns the entries for the next request if those of the last one filled it, or else
+	// none. If it is nil, the transport offers no pipelines.
+	Backlog func(sent []*raft.Log) []*raft.Log
+	// Standby, if not nil, returns the nodes to which connections are opened before an election
+	// needs them. It must not block.
+	Standby func() []string
+	Logger  hclog.Logger
 }
 
 // Transport sends Raft's requests to other nodes and delivers theirs to Raft.
@@ -78,13 +85,15 @@ type Transport struct {
 
 	config     Config
 	snapshots  *raft.NetworkTransport
-	entries    *connections
-	outages    outages
+	timeout    time.Duration   // for the reply to a request
 	requests   chan raft.RPC   // incoming requests, consumed by Raft
 	delivering chan struct{}   // semaphore of capacity 1, held while Raft gets entries or a snapshot
-	stalled    sync.Map        // raft.ServerID to the term in which its last entries timed out; see heartbeat
+	standbys   sync.WaitGroup  // the goroutines of standby.go
 	ctx        context.Context // ends when the transport is closed
 	cancel     context.CancelFunc
+
+	mu        sync.Mutex
+	followers map[raft.ServerID]*follower
 }
 
 var (
@@ -97,18 +106,21 @@ var (
 // when it shuts down. Closing the port also closes the transport.
 func New(config Config) *Transport {
 	ctx, cancel := context.WithCancel(config.Port.Context())
+	config.Logger = cmp.Or(config.Logger, hclog.NewNullLogger())
 	t := &Transport{
 		config:     config,
-		outages:    outages{logger: cmp.Or(config.Logger, hclog.NewNullLogger()), byNode: map[raft.ServerID]*outage{}},
+		timeout:    max(RequestTimeout, config.HeartbeatTimeout),
+		followers:  map[raft.ServerID]*follower{},
 		requests:   make(chan raft.RPC),
 		delivering: make(chan struct{}, 1),
 		ctx:        ctx,
 		cancel:     cancel,
 	}
-	timeout := max(RequestTimeout, config.HeartbeatTimeout)
-	t.entries = &connections{connect: t.connect, timeout: timeout, idle: make(map[raft.ServerID][]*connection)}
-	t.NetworkTransport = t.newLibrary(timeout)
+	t.NetworkTransport = t.newLibrary(t.timeout)
 	t.snapshots = t.newLibrary(snapshotTimeoutMin)
+	if config.Standby != nil {
+		t.standbys.Go(t.keepStandbys)
+	}
 	context.AfterFunc(ctx, func() { _ = t.Close() })
 	config.Port.HandleStreams(libraryStreams, "raft", t.serveLibrary)
 	config.Port.HandleStreams(entriesStreams, "entries", t.serveEntries)
@@ -132,7 +144,12 @@ func (t *Transport) newLibrary(timeout time.Duration) *raft.NetworkTransport {
 // Close implements raft.WithClose. The port stays open.
 func (t *Transport) Close() error {
 	t.cancel()
-	t.entries.close()
+	t.standbys.Wait()
+	t.mu.Lock()
+	for _, f := range t.followers {
+		f.close()
+	}
+	t.mu.Unlock()
 	return errors.Join(t.NetworkTransport.Close(), t.snapshots.Close())
 }
 
@@ -151,65 +168,19 @@ func (t *Transport) InstallLocally(request *raft.InstallSnapshotRequest, data io
 // Consumer implements raft.Transport.
 func (t *Transport) Consumer() <-chan raft.RPC { return t.requests }
 
-// AppendEntries implements raft.Transport.
-func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	if isHeartbeat(args) {
-		return t.recorded(id, heartbeatRequest, t.heartbeat(id, target, args, resp))
-	}
-	if err := t.waitUntilSendable(id, args); err != nil {
-		return err
-	}
-	noBackoff := true
-	for rest := args; rest != nil; {
-		all := rest
-		var part *raft.AppendEntriesRequest
-		part, rest = splitRequest(all)
-		part = limitCommitIndex(part)
-		err := t.retryUntilReachable(id, args.Term, func() error {
-			return t.recorded(id, entriesRequest, t.entries.send(id, t.address(id, target), part, resp))
-		})
-		if errors.Is(err, os.ErrDeadlineExceeded) {
-			t.stalled.Store(id, args.Term)
-		}
-		if err != nil {
-			return err // fail the whole request: Raft does not know that it was split
-		}
-		if !resp.Success {
-			// Back off before retrying if any of the rejections asked for it.
-			noBackoff = noBackoff && resp.NoRetryBackoff
-			resp.NoRetryBackoff = noBackoff
-			rest = skipStored(all, resp.LastLog)
-		}
-	}
-	t.stalled.Delete(id)
-	return nil
-}
-
-// recorded passes the result of a request to t.outages, and returns it.
-func (t *Transport) recorded(id raft.ServerID, kind requestKind, err error) error {
-	if t.ctx.Err() == nil { // otherwise this node is the one that stops
-		t.outages.record(id, kind, err)
-	}
-	return err
-}
-
-// isHeartbeat reports whether a request is a heartbeat. The library sends heartbeats without the
-// index of an entry, in parallel with the requests that replicate entries.
-func isHeartbeat(args *raft.AppendEntriesRequest) bool {
-	return len(args.Entries) == 0 && args.PrevLogEntry == 0 && args.PrevLogTerm == 0 && args.LeaderCommitIndex == 0
-}
-
 // RequestVote implements raft.Transport.
 func (t *Transport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	err := retryStale(func() error { return t.NetworkTransport.RequestVote(id, t.route(id, target), args, resp) })
-	return t.recorded(id, voteRequest, err)
+	t.record(t.follower(id), voteRequest, err)
+	return err
 }
 
 // RequestPreVote implements raft.WithPreVote.
 func (t *Transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	t.forgetLeader(args)
 	err := retryStale(func() error { return t.NetworkTransport.RequestPreVote(id, t.route(id, target), args, resp) })
-	return t.recorded(id, voteRequest, err)
+	t.record(t.follower(id), voteRequest, err)
+	return err
 }
 
 // TimeoutNow implements raft.Transport.
@@ -219,12 +190,23 @@ func (t *Transport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args
 
 // InstallSnapshot implements raft.Transport.
 func (t *Transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	content := &snapshotData{Reader: data, begin: func() func() { return t.config.SendSnapshot(args.LastLogIndex) }}
+	content := &snapshotData{Reader: data, begin: func() func() { return t.beginSnapshot(id, args.LastLogIndex) }}
 	defer content.close()
 	// Retrying is safe, because nothing is read from data while the node is unreachable.
 	return t.retryUntilReachable(id, args.Term, func() error {
 		return t.snapshots.InstallSnapshot(id, t.route(id, target), args, resp, content)
 	})
+}
+
+// beginSnapshot records that a snapshot is being sent, until end is called.
+func (t *Transport) beginSnapshot(id raft.ServerID, index uint64) (end func()) {
+	f := t.follower(id)
+	f.snapshots.Add(1)
+	endSending := t.config.SendSnapshot(index)
+	return func() {
+		f.snapshots.Add(-1)
+		endSending()
+	}
 }
 
 // snapshotData is a snapshot that is being sent. It calls begin before the first read. When it is
@@ -257,9 +239,16 @@ func (t *Transport) address(id raft.ServerID, configured raft.ServerAddress) str
 	return string(configured)
 }
 
-// connect opens a connection to a node. Every error is a peer.ErrNotSent.
+// connect returns an unused connection to a node. Every error is a peer.ErrNotSent.
 func (t *Transport) connect(kind peer.StreamKind, id raft.ServerID, addr string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), RequestTimeout)
+	if conn := t.follower(id).standby(kind).take(addr); conn != nil {
+		return conn, nil
+	}
+	return t.dial(kind, id, addr)
+}
+
+func (t *Transport) dial(kind peer.StreamKind, id raft.ServerID, addr string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(t.ctx, RequestTimeout)
 	defer cancel()
 	return t.config.Port.OpenStream(ctx, kind, string(id), addr)
 }

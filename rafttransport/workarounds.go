@@ -27,11 +27,11 @@ var errStalled = errors.New("the node did not confirm log entries in time; if it
 //
 // The library keeps a leader as long as a majority answers its heartbeats. If the network loses
 // only large packets, that leader would commit nothing, and its heartbeats would prevent elections.
-func (t *Transport) heartbeat(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	if term, stalled := t.stalled.Load(id); stalled && term == args.Term {
+func (t *Transport) heartbeat(f *follower, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	if term := f.stalledTerm.Load(); term != 0 && term == args.Term {
 		return errStalled
 	}
-	return t.entries.send(id, t.address(id, target), args, resp)
+	return t.exchange(f, target, args, resp)
 }
 
 // EncodePeer returns the name of a node in Raft's messages: its ID.
@@ -42,11 +42,30 @@ func (t *Transport) heartbeat(id raft.ServerID, target raft.ServerAddress, args 
 // lost.
 func (t *Transport) EncodePeer(id raft.ServerID, _ raft.ServerAddress) []byte { return []byte(id) }
 
-// AppendEntriesPipeline turns pipelining off. With it, one rejected append can stop replication to
-// a follower forever, while heartbeats continue (hashicorp/raft#611, #612). It gains nothing where
-// requests are batched (hashicorp/raft#541).
-func (t *Transport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
-	return nil, raft.ErrPipelineReplicationNotSupported
+// shouldPipeline reports whether a request should fail, so that Raft starts a pipeline instead.
+//
+// The library starts one only when a follower has caught up, or at the first error after a success.
+// A distant follower that was away would otherwise get one request for each round trip.
+func (t *Transport) shouldPipeline(f *follower, term uint64) bool {
+	return t.config.Backlog != nil && f.matchedTerm.Load() == term && f.canPipeline()
+}
+
+// nextRequest returns a request with the entries that did not fit into sent, or nil.
+//
+// The library gives a pipeline only one request each time it wakes up. A backlog would otherwise
+// wait for new changes, or for the commit timeout.
+func (t *Transport) nextRequest(id raft.ServerID, sent *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
+	entries := t.config.Backlog(sent.Entries)
+	if len(entries) == 0 {
+		return nil
+	}
+	next := after(sent, len(sent.Entries))
+	next.Entries, next.LeaderCommitIndex = entries, t.config.CommitIndex()
+	// Check leadership last, because a later leader may have written these entries.
+	if !t.config.ReplicatesTo(string(id), sent.Term) {
+		return nil
+	}
+	return next
 }
 
 // limitCommitIndex returns args with the commit index capped at the request's last entry, or at
@@ -56,10 +75,7 @@ func (t *Transport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (ra
 // The library's followers commit up to the end of their own log instead. That log may end with
 // uncommitted entries from a deposed leader.
 func limitCommitIndex(args *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
-	last := args.PrevLogEntry
-	if n := len(args.Entries); n > 0 {
-		last = args.Entries[n-1].Index
-	}
+	last, _ := lastEntry(args)
 	if args.LeaderCommitIndex <= last {
 		return args
 	}
@@ -69,8 +85,7 @@ func limitCommitIndex(args *raft.AppendEntriesRequest) *raft.AppendEntriesReques
 }
 
 // partBytesMax limits the total size of the entries in one message; a larger entry is sent alone.
-// Each message must be sent and stored before it times out, even over a slow network. The write
-// must also finish within the follower's storage timeout.
+// The follower must store a message within the request timeout, and within its storage timeout.
 const partBytesMax = 1 << 20
 
 // splitRequest splits args into a first part, limited by partBytesMax, and the rest, which is nil

@@ -6,7 +6,7 @@
 //
 //   - Only the commands of a leader that cannot commit alone are queued. Every other write first
 //     waits for the queue (Log.StoreLogs).
-//   - Raft learns that a follower has an entry only after the leader has synced it (Log.Transport).
+//   - Raft learns that a follower has an entry only after the leader has synced it (Log.WaitSynced).
 //     Every majority includes a follower, so a committed entry is never in the queue.
 //   - The queue is empty before the term changes (Log.Stable). So a node never votes, follows or
 //     installs a snapshot with entries that it could still lose.
@@ -22,7 +22,7 @@ import (
 )
 
 // Log is a raft.LogStore that writes a leader's commands in the background. Raft must also be given
-// the results of Transport and Stable.
+// the result of Stable, and a transport that calls WaitSynced.
 type Log struct {
 	store          raft.LogStore
 	needsFollowers func() bool
@@ -100,10 +100,10 @@ func (l *Log) writeOnce() (more bool) {
 }
 
 // Flush waits until the entries that are queued now are synced. It fails if a write has failed.
-func (l *Log) Flush() error { return l.waitSynced(math.MaxUint64) }
+func (l *Log) Flush() error { return l.WaitSynced(math.MaxUint64) }
 
-// waitSynced is Flush for the entries up to index.
-func (l *Log) waitSynced(index uint64) error {
+// WaitSynced is Flush for the entries up to index.
+func (l *Log) WaitSynced(index uint64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	index = min(index, l.lastQueuedLocked())

@@ -36,17 +36,6 @@ func (s *heldStore) finish(result func() error) {
 
 func succeed() error { return nil }
 
-// follower answers every request at once.
-type follower struct {
-	asynclog.Transport
-	accepts bool
-}
-
-func (f follower) AppendEntries(_ raft.ServerID, _ raft.ServerAddress, _ *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	resp.Success = f.accepts
-	return nil
-}
-
 type fixture struct {
 	*asynclog.Log
 	store *heldStore
@@ -67,17 +56,13 @@ func newFixture(t *testing.T) *fixture {
 
 func command(index uint64) *raft.Log { return &raft.Log{Index: index, Term: 2, Type: raft.LogCommand} }
 
-func (f *fixture) send(accepted bool, entries ...*raft.Log) error {
-	return f.Transport(follower{accepts: accepted}).AppendEntries("n2", "", &raft.AppendEntriesRequest{Entries: entries}, new(raft.AppendEntriesResponse))
-}
-
 // waiters are the calls that must wait for the queue. Some then write to the store themselves.
 var waiters = []struct {
 	name   string
 	writes bool
 	call   func(*fixture) error
 }{
-	{"acknowledgement", false, func(f *fixture) error { return f.send(true, command(1)) }},
+	{"acknowledgement", false, func(f *fixture) error { return f.WaitSynced(1) }},
 	{"term", false, func(f *fixture) error {
 		return f.Stable(f.store, func(err error) { f.fatal = err }).SetUint64([]byte("CurrentTerm"), 3)
 	}},
@@ -179,15 +164,14 @@ func TestQueuedEntriesAreReadAndShareAWrite(t *testing.T) {
 	})
 }
 
-// Heartbeats and rejections count no entries, and an acknowledgement counts only its own.
 func TestRepliesWaitOnlyForTheirEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFixture(t)
-		if err := errors.Join(f.StoreLog(command(2)), f.send(true), f.send(false, command(1))); err != nil {
+		if err := f.StoreLog(command(2)); err != nil {
 			t.Fatal(err)
 		}
-		first := inBackground(func() error { return f.send(true, command(1)) })
-		both := inBackground(func() error { return f.send(true, command(1), command(2)) })
+		first := inBackground(func() error { return f.WaitSynced(1) })
+		both := inBackground(func() error { return f.WaitSynced(2) })
 		f.store.finish(succeed)
 		if len(first) != 1 || len(both) != 0 {
 			t.Errorf("entry 1 is synced; its reply has arrived: %t, that of entry 2: %t", len(first) == 1, len(both) == 1)

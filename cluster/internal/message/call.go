@@ -25,6 +25,10 @@ const (
 	MethodBootstrap  peer.Method = 7 // a BootstrapPlan, JSON -> a reply whose result is empty
 	MethodReport     peer.Method = 8 // nothing -> a Report, JSON; older builds answer "unknown method"
 	MethodHistory    peer.Method = 9 // see package history; nodes without one answer "unknown method"
+
+	// MethodTermReadIndex is MethodReadIndex with the caller's term before the users, 8 bytes big
+	// endian. It needs peer.ProtocolPipelines.
+	MethodTermReadIndex peer.Method = 11
 )
 
 // ExchangeTimeout is the timeout for one status request.

@@ -17,6 +17,10 @@ var (
 	errVerdicts       = errors.New("the leader did not decide on each read")
 )
 
+// requestSpacing is how long reads wait for the answer to the last request before they get their
+// own. Nearby nodes answer sooner. With the timeout, it bounds the number of requests in flight.
+const requestSpacing = 5 * time.Millisecond
+
 // readBatcher lets many reads share one request for a read index. A read joins only a request that
 // starts after the read arrived. A request already in flight could return an index from before the
 // read began.
@@ -27,9 +31,9 @@ type readBatcher struct {
 	tasks   *raftnode.Tasks
 	timeout time.Duration // timeout for one request
 
-	mu       sync.Mutex
-	inFlight bool
-	next     *readBatch // batch to send after the request in flight; nil if no reads are waiting
+	mu      sync.Mutex
+	running bool       // a goroutine is in run
+	next    *readBatch // batch for the next request; nil if no reads are waiting
 }
 
 type readBatch struct {
@@ -72,32 +76,46 @@ func (b *readBatcher) add(caller counter.Caller) (batch *readBatch, position int
 		}
 		batch.users = append(batch.users, caller.User)
 	}
-	if b.inFlight {
+	if b.running {
 		b.next = batch
 		return batch, position, nil
 	}
-	b.inFlight = b.tasks.Start(func() { b.run(batch) })
-	if !b.inFlight {
+	b.running = b.tasks.Start(func() { b.run(batch) })
+	if !b.running {
 		return nil, 0, raftnode.ErrClosed
 	}
 	return batch, position, nil
 }
 
-// run makes the request for a batch, and then one for each batch that has formed
-// meanwhile.
+// run starts the request for a batch, and then one for each batch that has formed meanwhile.
 func (b *readBatcher) run(batch *readBatch) {
 	for batch != nil {
-		ctx, cancel := context.WithTimeout(b.tasks.Ctx, b.timeout)
-		batch.index, batch.verdicts, batch.err = b.request(ctx, batch.users)
-		cancel()
-		if got := len(batch.verdicts); batch.err == nil && got > 0 && got != len(batch.users) {
-			batch.verdicts, batch.err = nil, errVerdicts
+		b.start(batch)
+		select {
+		case <-batch.done:
+		case <-time.After(requestSpacing):
 		}
-		close(batch.done)
 
 		b.mu.Lock()
 		batch, b.next = b.next, nil
-		b.inFlight = batch != nil
+		b.running = batch != nil
 		b.mu.Unlock()
+	}
+}
+
+// start makes the request for a batch in the background.
+func (b *readBatcher) start(batch *readBatch) {
+	started := b.tasks.Start(func() {
+		defer close(batch.done)
+		ctx, cancel := context.WithTimeout(b.tasks.Ctx, b.timeout)
+		defer cancel()
+		batch.index, batch.verdicts, batch.err = b.request(ctx, batch.users)
+		if got := len(batch.verdicts); batch.err == nil && got > 0 && got != len(batch.users) {
+			batch.verdicts, batch.err = nil, errVerdicts
+		}
+	})
+	if !started {
+		batch.err = raftnode.ErrClosed
+		close(batch.done)
 	}
 }

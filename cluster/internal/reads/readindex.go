@@ -22,6 +22,11 @@ type Leadership interface {
 	NoLeader(last *counter.Error) *counter.Error
 }
 
+// Members knows which version of the peer protocol each node speaks. See status.Members.
+type Members interface {
+	Protocol(id string) uint8
+}
+
 // Indexes finds read indexes: log indexes that cover every change acknowledged before
 // the request (Raft thesis, section 6.4). Only the leader can determine one; see confirm.
 // Requests that arrive together share an answer; see readBatcher.
@@ -29,14 +34,15 @@ type Indexes struct {
 	raft       *raftnode.Node
 	port       *peer.Port
 	leadership Leadership
+	members    Members
 	limits     *limits.Calls
 
 	confirmations *readBatcher // used while this node is the leader
 	questions     *readBatcher // used to ask the leader while this node is a follower
 }
 
-func New(raft *raftnode.Node, port *peer.Port, leadership Leadership, limits *limits.Calls, electionTimeout time.Duration) *Indexes {
-	r := &Indexes{raft: raft, port: port, leadership: leadership, limits: limits}
+func New(raft *raftnode.Node, port *peer.Port, leadership Leadership, members Members, limits *limits.Calls, electionTimeout time.Duration) *Indexes {
+	r := &Indexes{raft: raft, port: port, leadership: leadership, members: members, limits: limits}
 	r.confirmations = &readBatcher{request: r.confirmAndCount, tasks: raft.Tasks, timeout: electionTimeout}
 	r.questions = &readBatcher{request: r.askLeader, tasks: raft.Tasks, timeout: 2 * electionTimeout}
 	return r
@@ -175,42 +181,4 @@ func (r *Indexes) termIsAtMost(ctx context.Context, id string, term uint64) bool
 // in it, so this answer is never behind a vote.
 func (r *Indexes) HandleTerm(call *peer.Call) {
 	call.Reply(binary.BigEndian.AppendUint64(nil, r.raft.CurrentTerm()))
-}
-
-// askLeader requests a read index from the leader for a batch of reads on a follower.
-func (r *Indexes) askLeader(ctx context.Context, users []string) (uint64, []limits.Verdict, error) {
-	leader := r.raft.LeaderID()
-	if leader == "" {
-		return 0, nil, errNoLeader
-	}
-	reply, err := r.port.Call(ctx, leader, message.MethodReadIndex, message.AppendUsers(nil, users))
-	if err != nil {
-		return 0, nil, err
-	}
-	return message.DecodeReadIndex(reply)
-}
-
-// HandleReadIndex is the leader's side of askLeader.
-func (r *Indexes) HandleReadIndex(call *peer.Call) {
-	users, err := message.DecodeUsers(call.Payload)
-	if err != nil {
-		call.Reply(message.AppendRefusal(nil, counter.Errorf(counter.InvalidRequest, "the users of the read request cannot be decoded: %v", err)))
-		return
-	}
-	r.raft.Tasks.Start(func() {
-		ctx, cancel := context.WithDeadline(r.raft.Tasks.Ctx, call.Deadline)
-		defer cancel()
-		index, _, err := r.confirmations.join(ctx, counter.Caller{})
-		if err != nil {
-			call.Reply(message.AppendRefusal(nil, counter.Errorf(counter.NotLeader, "%s: %v", r.raft.ID, err)))
-			return
-		}
-		// Check membership only after leadership is confirmed, when the configuration is known to
-		// be current. A non-member would wait forever to apply the index.
-		if id := call.From.NodeID; !r.raft.IsMember(id) {
-			call.Reply(message.AppendRefusal(nil, counter.Errorf(counter.NoLeader, "%s is not a member of the cluster; ask another node", id)))
-			return
-		}
-		call.Reply(message.AppendReadIndex(nil, index, r.limits.AdmitReads(users)))
-	})
 }

@@ -30,7 +30,7 @@ func TestReadJoinsOnlyALaterRequest(t *testing.T) {
 		batcher := newReadBatcher(t, func(context.Context, []string) (uint64, []limits.Verdict, error) {
 			requests++
 			number := requests
-			time.Sleep(10 * time.Millisecond)
+			time.Sleep(requestSpacing / 2)
 			return number, nil, nil
 		})
 

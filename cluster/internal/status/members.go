@@ -42,6 +42,7 @@ type Member struct {
 	RedisAddr    string          // from the node's last status
 	History      bool            // also from there
 	HighestLevel uint8           // highest level that the node supports; 0 until it connects
+	protocol     uint8           // from its last hello
 	learned      time.Time       // when the address was last known to be right
 	seen         time.Time       // when the node last exchanged a message with this one; zero: never
 	Asked        time.Time       // when the node last requested the status of this one
@@ -78,7 +79,11 @@ func (m *Members) Connected(hello peer.Hello) {
 	defer m.mu.Unlock()
 	advertised := message.Address{PeerAddr: hello.PeerAddr, URL: hello.HTTPURL}
 	old := m.byID[hello.NodeID]
-	m.setLocked(hello.NodeID, Member{Address: advertised, advertised: advertised, RedisAddr: old.RedisAddr, History: old.History, HighestLevel: hello.HighestLevel, learned: now, seen: now, Asked: old.Asked, link: old.link})
+	m.setLocked(hello.NodeID, Member{
+		Address: advertised, advertised: advertised, HighestLevel: hello.HighestLevel, protocol: hello.Protocol,
+		RedisAddr: old.RedisAddr, History: old.History, Asked: old.Asked, link: old.link,
+		learned: now, seen: now,
+	})
 }
 
 // update changes a node, if it is in the table.
@@ -151,6 +156,9 @@ func (m *Members) Get(id string) Member {
 	defer m.mu.Unlock()
 	return m.byID[id]
 }
+
+// Protocol returns a node's peer.Hello.Protocol, or 0 until it connects.
+func (m *Members) Protocol(id string) uint8 { return m.Get(id).protocol }
 
 // PeerAddr returns the address at which other nodes reach a node.
 func (m *Members) PeerAddr(id string) (addr string, known bool) {

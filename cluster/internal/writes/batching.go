@@ -2,9 +2,8 @@ package writes
 
 import "time"
 
-// The proposer proposes the next batch when two conditions are met. The batch is large
-// enough compared with the batches in flight, or may overlap them. And its batchDelay has ended. See
-// docs/decisions/0007-batches.md.
+// The proposer proposes the next batch when two conditions are met: batchPace allows it, and its
+// batchDelay has ended. See docs/decisions/0007-batches.md.
 
 const (
 	// BatchSizeMax is the size at which a batch may be proposed regardless of how many proposals
@@ -22,38 +21,46 @@ const (
 	// delayMax is the longest delay of a batch.
 	delayMax = 20 * time.Millisecond
 
-	// A batch of overlapSizeMin may follow the last one after overlapAfter, so that a write to the
-	// log stays a small part of its cost.
-	overlapSizeMin = 64
-	overlapAfter   = 10 * time.Millisecond
-	// overlapBatchesMax ends that if the cluster stalls. Only a change that Raft has not received can
-	// still be refused definitely.
-	overlapBatchesMax = 8
+	// batchesPerCommit is how many batches are spread over the time that a commit takes.
+	batchesPerCommit = 12
+	// spacingMin is the least time between two of them, so that writes to the log stay few.
+	spacingMin = 5 * time.Millisecond
+	// pacedBatchesMax ends the overlap if the cluster stalls. Only a change that Raft has not
+	// received can still be refused definitely.
+	pacedBatchesMax = 16
 )
 
-// largeEnough reports whether a batch of the given size may be proposed while inFlight proposals
-// are in flight. size must be at least inFlight, or twice inFlight once their sum reaches
-// delayedSizeMin. So several batches are in flight only if the network or a disk is slow.
-func largeEnough(size, inFlight int) bool {
-	if size+inFlight >= delayedSizeMin {
-		inFlight *= 2
-	}
-	return size > 0 && size >= min(inFlight, BatchSizeMax)
-}
-
-// batchOverlap lets the next batch follow larger ones that are still in flight. Waiting for them would
-// cost up to two round trips between distant nodes.
-type batchOverlap struct {
+// batchPace decides when a batch may follow those in flight. Nearby, they complete first. Between
+// distant nodes, waiting for them would cost up to another round trip.
+type batchPace struct {
+	inFlight     int // batches
 	lastProposed time.Time
-	due          <-chan time.Time // receives one value, when the next batch has waited long enough
-	allowed      bool
+	latency      time.Duration // of the last completed batch
 }
 
-// await starts the timer once the next batch is worth a write of its own.
-func (o *batchOverlap) await(size, batchesInFlight int) {
-	if o.due == nil && size >= overlapSizeMin && batchesInFlight < overlapBatchesMax {
-		o.due = time.After(overlapAfter - time.Since(o.lastProposed))
+func (p *batchPace) proposed() {
+	p.inFlight++
+	p.lastProposed = time.Now()
+}
+
+func (p *batchPace) completed(latency time.Duration) {
+	p.inFlight--
+	p.latency = latency
+}
+
+// wait returns how long a batch of this size must still wait. ok is false if time does not help,
+// because the batch must grow, or another one must complete.
+func (p *batchPace) wait(size int) (remaining time.Duration, ok bool) {
+	switch {
+	case size == 0 || p.inFlight >= batchesInFlightMax:
+		return 0, false
+	case p.inFlight == 0 || size >= BatchSizeMax:
+		return 0, true
+	case p.inFlight >= pacedBatchesMax:
+		return 0, false
 	}
+	spacing := max(spacingMin, p.latency/batchesPerCommit)
+	return max(0, spacing-time.Since(p.lastProposed)), true
 }
 
 // batchDelay holds the next batch back briefly, so that clients whose requests were

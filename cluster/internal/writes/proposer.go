@@ -157,8 +157,8 @@ func (q *Proposer) Run(ctx context.Context) {
 	defer close(q.batches)
 	var next []*proposal // the next batch
 	var delay batchDelay
-	var overlap batchOverlap
-	proposals, batches := 0, 0 // in flight
+	var pace batchPace
+	var due <-chan time.Time // ends the wait for the pace; nil if there is none
 	for {
 		queue := q.queue
 		if len(next) >= BatchSizeMax {
@@ -174,28 +174,30 @@ func (q *Proposer) Run(ctx context.Context) {
 			for _, p := range batch.proposals {
 				next = append(next, q.keys.remove(p)...)
 			}
-			batches--
-			if proposals -= len(batch.proposals); proposals == 0 {
-				delay.begin(len(next), completedBatch{size: len(batch.proposals), latency: time.Since(batch.at)})
+			latency := time.Since(batch.at)
+			pace.completed(latency)
+			due = nil // the pace has changed
+			if pace.inFlight == 0 {
+				delay.begin(len(next), completedBatch{size: len(batch.proposals), latency: latency})
 			}
 		case <-delay.expired:
 			delay.end()
-		case <-overlap.due:
-			overlap.allowed = true
+		case <-due:
+			due = nil
 		}
-		isReady := overlap.allowed || largeEnough(len(next), proposals)
-		// Both channels have room for batchesInFlightMax batches, so neither q.batches
-		// nor q.completed blocks.
-		if batches < batchesInFlightMax && isReady && delay.endsWith(len(next)) {
+		// The pace allows at most batchesInFlightMax batches, so neither q.batches nor q.completed
+		// blocks.
+		remaining, ok := pace.wait(len(next))
+		if remaining > 0 && due == nil {
+			due = time.After(remaining)
+		}
+		if ok && remaining == 0 && delay.endsWith(len(next)) {
 			delay.end()
-			overlap = batchOverlap{lastProposed: time.Now()}
 			if proposed := q.proposeBatch(next); proposed > 0 {
-				proposals += proposed
-				batches++
+				pace.proposed()
 			}
 			next = nil
 		}
-		overlap.await(len(next), batches)
 	}
 }
 

@@ -5,19 +5,18 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
-	"github.com/hashicorp/raft"
 )
 
 // outageSummaryInterval is the time between two log lines about a node that does not respond.
 const outageSummaryInterval = time.Minute
 
-// outages logs when a node stops responding, a summary at intervals, and when it responds again. It
-// replaces the library's line for each failed request.
-type outages struct {
+// outageLog logs when a node stops responding, a summary at intervals, and when it responds again.
+// It replaces the library's line for each failed request.
+type outageLog struct {
 	logger hclog.Logger
 
-	mu     sync.Mutex
-	byNode map[raft.ServerID]*outage
+	mu      sync.Mutex
+	current *outage // nil while the node responds
 }
 
 type outage struct {
@@ -37,38 +36,38 @@ const (
 )
 
 // record takes the result of a request to a node.
-func (o *outages) record(id raft.ServerID, kind requestKind, err error) {
+func (o *outageLog) record(kind requestKind, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	current := o.byNode[id]
+	current := o.current
 	if current != nil && time.Since(current.lastFailed) > outageSummaryInterval {
 		// Followers send no requests, so this node does not know what happened meanwhile.
-		delete(o.byNode, id)
+		o.current = nil
 		current = nil
 	}
 	switch {
 	case err != nil:
-		o.failed(id, kind, err)
+		o.failed(kind, err)
 	case current == nil, current.entriesFail && kind == heartbeatRequest:
 	default:
-		delete(o.byNode, id)
-		o.logger.Info("a node responds again", "peer", id, "after", current.duration(), "failed_requests", current.failures)
+		o.current = nil
+		o.logger.Info("a node responds again", "after", current.duration(), "failed_requests", current.failures)
 	}
 }
 
-func (o *outages) failed(id raft.ServerID, kind requestKind, err error) {
-	current, now := o.byNode[id], time.Now()
+func (o *outageLog) failed(kind requestKind, err error) {
+	current, now := o.current, time.Now()
 	if current == nil {
 		current = &outage{began: now, logged: now}
-		o.byNode[id] = current
-		o.logger.Warn("a node does not respond", "peer", id, "error", err)
+		o.current = current
+		o.logger.Warn("a node does not respond", "error", err)
 	}
 	current.failures++
 	current.lastFailed = now
 	current.entriesFail = current.entriesFail || kind == entriesRequest
 	if now.Sub(current.logged) >= outageSummaryInterval {
 		current.logged = now
-		o.logger.Warn("a node still does not respond", "peer", id, "for", current.duration(), "failed_requests", current.failures, "error", err)
+		o.logger.Warn("a node still does not respond", "for", current.duration(), "failed_requests", current.failures, "error", err)
 	}
 }
 
