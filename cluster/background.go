@@ -77,13 +77,13 @@ func (n *Node) watchDisk(ctx context.Context) {
 	}
 }
 
-// resignForSpace makes another voter the leader and reports whether that succeeded. It takes no
-// longer than diskInterval, so that free space is noticed soon.
+// resignForSpace makes another voter the leader and reports whether that succeeded. It gives up
+// early, so that free space is noticed soon.
 func (n *Node) resignForSpace(ctx context.Context) bool {
 	if len(n.raft.Voters()) < 2 {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, diskInterval)
+	ctx, cancel := context.WithTimeout(ctx, n.raft.Deadlines.Resign())
 	defer cancel()
 	if err := n.membership.Serve(ctx, members.Request{Action: members.ActionTransfer}); err != nil {
 		n.logger.Warn("cannot transfer leadership", "error", err)

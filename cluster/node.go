@@ -25,6 +25,7 @@ import (
 	"tally/cluster/internal/transactions"
 	"tally/cluster/internal/writes"
 	"tally/fsm"
+	"tally/internal/deadline"
 	"tally/peer"
 	"tally/storage"
 )
@@ -74,6 +75,7 @@ func Open(config Config) (_ *Node, err error) {
 		raft:    raftnode.New(config.NodeID, config.Machine),
 		machine: config.Machine,
 	}
+	n.raft.Deadlines = deadline.For(config.HeartbeatTimeout)
 	if n.identity, err = olddata.LoadIdentity(config.Storage.Identity, config.Machine); err != nil {
 		return nil, err
 	}
@@ -117,8 +119,9 @@ func (n *Node) openPort() (err error) {
 		Logger:     n.config.Logger.Named("peer"),
 		Registerer: n.config.Registerer,
 
-		AdmitStream:    n.identity.AdoptCluster,
-		ConnectionsMax: n.config.PeerConnectionsMax,
+		AdmitStream:      n.identity.AdoptCluster,
+		ConnectionsMax:   n.config.PeerConnectionsMax,
+		HeartbeatTimeout: n.config.HeartbeatTimeout,
 	})
 	n.data.Port = n.port
 	return err
@@ -261,7 +264,9 @@ func (n *Node) connectParts() *members.Bootstrapper {
 	}
 	n.readIndexes = reads.New(n.raft, n.port, n.leadership, n.members, n.limits, config.ElectionTimeout)
 	n.membership = members.New(members.Config{
-		RequestTimeout: config.RequestTimeout, Logger: logger, Raft: n.raft, Port: n.port, Exchange: n.exchange, Members: n.members,
+		RequestTimeout: n.raft.Deadlines.Scale(config.RequestTimeout), // a join takes many round trips
+
+		Logger: logger, Raft: n.raft, Port: n.port, Exchange: n.exchange, Members: n.members,
 		Leadership: n.leadership, Proposer: n.proposer, Disks: n.disk, Guard: guard, Restored: config.Storage.Restored, Fatal: config.Fatal,
 		RefuseBootstrap: n.refuseBootstrap,
 	})

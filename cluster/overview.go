@@ -15,7 +15,7 @@ import (
 // leaves out members that do not answer within half a second, or do not know the question. A
 // caller appears once for each member that reports it.
 func (n *Node) Overview(ctx context.Context) counter.Overview {
-	ctx, cancel := context.WithTimeout(ctx, status.StatusTimeout)
+	ctx, cancel := context.WithTimeout(ctx, n.raft.Deadlines.Status())
 	defer cancel()
 	overview := counter.Overview{Nodes: map[string]counter.NodeReport{}}
 	var mu sync.Mutex

@@ -10,11 +10,6 @@ import (
 )
 
 const (
-	// successorDelay is how long a node keeps serving after it has transferred leadership.
-	// Followers forward changes to it until they learn of the new leader. They can safely retry a
-	// change that it refuses, whereas a closed connection would leave the outcome unknown.
-	// The delay allows for the round trips that the new leader needs to reach a distant member.
-	successorDelay = 500 * time.Millisecond
 	// raftStopTimeout is how long to wait for Raft to stop before closing its connections.
 	// Otherwise each message to an unresponsive node would delay shutdown until the message times
 	// out.
@@ -96,7 +91,9 @@ func (n *Node) resign(ctx context.Context) {
 			continue
 		}
 		n.logger.Info("leadership transferred")
-		raftnode.Sleep(ctx, successorDelay) // then check again: this node may have been reelected
+		// Followers forward changes to this node until they learn of the new leader. They can safely
+		// retry a change that it refuses, whereas a closed connection would leave the outcome unknown.
+		raftnode.Sleep(ctx, n.raft.Deadlines.Successor()) // then check again: this node may have been reelected
 	}
 }
 

@@ -11,7 +11,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"tally/cluster/internal/message"
-	"tally/cluster/internal/status"
 	"tally/counter"
 	"tally/fsm"
 )
@@ -41,7 +40,7 @@ func (n *Node) Now() time.Time { return time.UnixMilli(n.clock.NowMs(n.machine.T
 // Cluster requests and returns the status of every member. A member that does not answer within
 // half a second is shown as unreachable.
 func (n *Node) Cluster(ctx context.Context) (counter.Cluster, error) {
-	ctx, cancel := context.WithTimeout(ctx, status.StatusTimeout)
+	ctx, cancel := context.WithTimeout(ctx, n.raft.Deadlines.Status())
 	defer cancel()
 	// Read this node's status first. An unresponsive member delays AskAll, and a status read
 	// afterwards would make the other members appear to lag.

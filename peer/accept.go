@@ -57,7 +57,7 @@ func (p *Port) limit(most int, match func(*conn) bool) {
 // serve exchanges hellos and then serves the connection until it ends.
 func (p *Port) serve(c *conn) {
 	h := handshake{conn: c, self: p.config.Self()}
-	_ = c.SetDeadline(time.Now().Add(handshakeTimeout)) // if it fails, so does the next read
+	_ = c.SetDeadline(time.Now().Add(p.deadlines.Handshake())) // if it fails, so does the next read
 	remote, err := h.server()
 	if err != nil {
 		p.reject(c, err)
@@ -96,7 +96,7 @@ func (p *Port) serves(kind StreamKind) bool {
 }
 
 func (p *Port) serveCalls(c *conn, remote Hello) {
-	in := incoming{conn: c, from: remote, handlers: &p.handlers, out: newOutbox(c, p.metrics)}
+	in := incoming{conn: c, from: remote, handlers: &p.handlers, out: newOutbox(c, p.metrics, p.deadlines.Write()), deadlines: p.deadlines}
 	err := in.serve()
 	p.logger.Debug("a connection for calls ended", "node", remote.NodeID, "address", c.RemoteAddr(), "error", err)
 }

@@ -57,7 +57,7 @@ func (p *Port) openCalls(ctx context.Context, addr, nodeID string) (*outgoing, H
 	if err != nil {
 		return nil, remote, err
 	}
-	conn := newOutgoing(c, p.metrics)
+	conn := newOutgoing(c, p.metrics, p.deadlines)
 	if !p.spawn(conn.read) || !p.spawn(conn.write) {
 		conn.fail(errClosed)
 		return nil, remote, errClosed

@@ -135,7 +135,7 @@ func (c *conn) Close() error {
 // The addresses of a name are tried in turn. The name may be that of all nodes, so without a nodeID
 // another node with a cluster is preferred.
 func (p *Port) dial(ctx context.Context, addr string, kind StreamKind, nodeID string) (best *conn, hello Hello, failure error) {
-	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, p.deadlines.Handshake())
 	defer cancel()
 	defer context.AfterFunc(p.ctx, cancel)()
 	addresses, err := p.names.addresses(ctx, addr)
@@ -164,15 +164,12 @@ func (p *Port) dial(ctx context.Context, addr string, kind StreamKind, nodeID st
 	return best, hello, failure
 }
 
-// connectTimeMin is the least time that one of several addresses gets to accept a connection.
-const connectTimeMin = 250 * time.Millisecond
-
 // dialOne is dial for one address. It shares the time of ctx among the addresses that are left.
 func (p *Port) dialOne(ctx context.Context, address string, left int, kind StreamKind, nodeID string) (*conn, Hello, error) {
 	connecting := ctx
 	if deadline, _ := ctx.Deadline(); left > 1 {
 		var cancel context.CancelFunc
-		connecting, cancel = context.WithTimeout(ctx, max(connectTimeMin, time.Until(deadline)/time.Duration(left)))
+		connecting, cancel = context.WithTimeout(ctx, max(p.deadlines.Accept(), time.Until(deadline)/time.Duration(left)))
 		defer cancel()
 	}
 	raw, err := p.config.Network.Dial(connecting, address)
@@ -211,13 +208,10 @@ func (p *Port) Identify(ctx context.Context, addr string) (Hello, error) {
 	return remote, c.Close()
 }
 
-// httpTimeout bounds AnswersHTTP.
-const httpTimeout = time.Second
-
 // AnswersHTTP reports whether an HTTP server, such as a node's client port, listens at addr. It
 // also detects HTTPS servers, which answer a plaintext request with an HTTP error.
 func (p *Port) AnswersHTTP(ctx context.Context, addr string) bool {
-	ctx, cancel := context.WithTimeout(ctx, httpTimeout)
+	ctx, cancel := context.WithTimeout(ctx, p.deadlines.Dial())
 	defer cancel()
 	conn, err := p.config.Network.Dial(ctx, addr)
 	if err != nil {

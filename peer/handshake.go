@@ -5,12 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"time"
 )
-
-// handshakeTimeout bounds the TLS handshake and the exchange of hellos together, on both
-// sides.
-const handshakeTimeout = 5 * time.Second
 
 // refusal classifies a failed handshake. It is used as a metric label.
 type refusal string
@@ -237,15 +232,22 @@ func (h *handshake) receive() (message, error) {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		return m, &handshakeError{refusedIncomplete, fmt.Errorf("the connection ended before a complete hello: %w", err)}
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return m, &handshakeError{refusedIncomplete, fmt.Errorf("no complete hello in time: %w", err)}
+		return m, timedOut(err)
 	}
 	return m, &handshakeError{refusedIncomplete, err}
 }
 
-// unanswered adds troubleshooting advice to err if the peer did not answer the hello.
+// timedOut describes a handshake that has passed its deadline, in whichever step.
+func timedOut(err error) error {
+	return &handshakeError{refusedIncomplete, fmt.Errorf(
+		"timed out waiting for the other node (%w); check its --peer-addr and the network, "+
+			"and if it is far away, raise --heartbeat-timeout and --election-timeout to ten round trips", err)}
+}
+
+// unanswered adds troubleshooting advice to err if the peer closed the connection after the hello.
 func unanswered(err error) error {
 	failed, ok := errors.AsType[*handshakeError](err)
-	if !ok || failed.class != refusedIncomplete {
+	if !ok || failed.class != refusedIncomplete || errors.Is(err, os.ErrDeadlineExceeded) {
 		return err
 	}
 	return &handshakeError{refusedIncomplete, fmt.Errorf(

@@ -6,6 +6,8 @@ import (
 	"net"
 	"sync/atomic"
 	"time"
+
+	"tally/internal/deadline"
 )
 
 // inFlightMax bounds the unanswered calls on one connection. A call beyond it is answered
@@ -56,11 +58,12 @@ func (c *Call) Reply(payload []byte) {
 
 // incoming is the server side of a call connection. It reads requests and writes replies.
 type incoming struct {
-	conn     net.Conn
-	from     Hello
-	handlers *[256]Handler
-	out      *outbox
-	inFlight atomic.Int64
+	conn      net.Conn
+	from      Hello
+	handlers  *[256]Handler
+	out       *outbox
+	deadlines deadline.Set
+	inFlight  atomic.Int64
 }
 
 // serve answers calls until the connection ends, and returns the cause. It waits for its writer
@@ -82,7 +85,7 @@ func (in *incoming) serve() error {
 }
 
 func (in *incoming) read() error {
-	source := &keepAliveReader{conn: in.conn, interval: callerIdleInterval}
+	source := &keepAliveReader{conn: in.conn, deadlines: in.deadlines, interval: callerIdleInterval}
 	r := bufio.NewReaderSize(source, readBufferBytes)
 	for {
 		source.endFrame()

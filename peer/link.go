@@ -6,15 +6,9 @@ import (
 	"time"
 )
 
-const (
-	// callDialTimeout is the timeout for opening a call connection. It is short, because a dial
-	// that began during a partition keeps calls waiting after the partition heals.
-	callDialTimeout = time.Second
-
-	// redialInterval is how long calls fail at once after a dial has failed. No backoff is needed:
-	// a refused dial is cheap, and an unanswered one takes callDialTimeout.
-	redialInterval = 50 * time.Millisecond
-)
+// redialInterval is how long calls fail at once after a dial has failed. No backoff is needed:
+// a refused dial is cheap, and an unanswered one lasts until its deadline.
+const redialInterval = 50 * time.Millisecond
 
 // link is one attempt to open the call connection to a node. All calls to that node share it, until
 // it is spent.
@@ -69,7 +63,7 @@ func (p *Port) linkTo(nodeID string) (*link, error) {
 }
 
 func (p *Port) dialLink(l *link, nodeID string) {
-	ctx, cancel := context.WithTimeout(p.ctx, callDialTimeout)
+	ctx, cancel := context.WithTimeout(p.ctx, p.deadlines.Dial())
 	defer cancel()
 	if addr, ok := p.Resolve(nodeID); ok {
 		l.conn, _, l.err = p.openCalls(ctx, addr, nodeID)

@@ -185,7 +185,7 @@ func (p *Port) LookupError(addr string) error {
 	p.names.mu.Lock()
 	defer p.names.mu.Unlock()
 	e := p.names.refreshLocked(host)
-	if e.err != nil || e.running != nil && time.Since(e.changed) >= callDialTimeout {
+	if e.err != nil || e.running != nil && time.Since(e.changed) >= p.deadlines.Dial() {
 		return e.failure(host)
 	}
 	return nil

@@ -7,13 +7,8 @@ import (
 	"time"
 )
 
-const (
-	// writeTimeout bounds one write. Without it, TCP would keep trying for minutes.
-	writeTimeout = 5 * time.Second
-
-	// outboxReuseBytesMax is the size of the largest buffer that is reused.
-	outboxReuseBytesMax = 1 << 20
-)
+// outboxReuseBytesMax is the size of the largest buffer that is reused.
+const outboxReuseBytesMax = 1 << 20
 
 // outbox writes frames to one connection in batches: each write takes all frames that were queued
 // during the previous write.
@@ -23,6 +18,7 @@ const (
 type outbox struct {
 	conn    net.Conn
 	metrics *metrics
+	timeout time.Duration // of one write
 	wake    chan struct{} // capacity 1; tells run to look at the fields below
 
 	mu      sync.Mutex
@@ -31,8 +27,8 @@ type outbox struct {
 	closed  bool
 }
 
-func newOutbox(conn net.Conn, m *metrics) *outbox {
-	return &outbox{conn: conn, metrics: m, wake: make(chan struct{}, 1)}
+func newOutbox(conn net.Conn, m *metrics, timeout time.Duration) *outbox {
+	return &outbox{conn: conn, metrics: m, timeout: timeout, wake: make(chan struct{}, 1)}
 }
 
 // put adds a frame and copies its payload. After close it does nothing and reports false.
@@ -129,7 +125,7 @@ func (o *outbox) take(spare []byte) (batch []byte, frames int, closed bool) {
 }
 
 func (o *outbox) write(batch []byte, frames int) error {
-	if err := o.conn.SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil {
+	if err := o.conn.SetWriteDeadline(time.Now().Add(o.timeout)); err != nil {
 		return err
 	}
 	o.metrics.framesPerWrite.Observe(float64(frames))

@@ -10,6 +10,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"tally/internal/deadline"
 )
 
 // readBufferBytes is the read buffer size of a call connection. It holds about a hundred forwarded
@@ -21,8 +23,9 @@ const readBufferBytes = 16 << 10
 // Every call gets exactly one result, from the goroutine that removes the call from the pending
 // map.
 type outgoing struct {
-	conn net.Conn
-	out  *outbox
+	conn      net.Conn
+	out       *outbox
+	deadlines deadline.Set
 
 	mu      sync.Mutex
 	pending map[uint64]chan result // calls without a result, by ID
@@ -35,11 +38,12 @@ type result struct {
 	err     error
 }
 
-func newOutgoing(conn net.Conn, m *metrics) *outgoing {
+func newOutgoing(conn net.Conn, m *metrics, deadlines deadline.Set) *outgoing {
 	return &outgoing{
-		conn:    conn,
-		out:     newOutbox(conn, m),
-		pending: make(map[uint64]chan result),
+		conn:      conn,
+		out:       newOutbox(conn, m, deadlines.Write()),
+		deadlines: deadlines,
+		pending:   make(map[uint64]chan result),
 	}
 }
 
@@ -146,7 +150,8 @@ func (o *outgoing) write() {
 // read delivers replies to pending calls until the connection ends. It runs in its own goroutine.
 func (o *outgoing) read() {
 	ping := func() { o.out.put(frame{kind: framePing}) }
-	r := bufio.NewReaderSize(&keepAliveReader{conn: o.conn, interval: pingInterval, onIdle: ping}, readBufferBytes)
+	source := &keepAliveReader{conn: o.conn, deadlines: o.deadlines, interval: pingInterval, onIdle: ping}
+	r := bufio.NewReaderSize(source, readBufferBytes)
 	for {
 		f, err := readFrame(r)
 		if err != nil {

@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"net"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"tally/internal/deadline"
 	"tally/internal/tlsfiles"
 )
 
@@ -49,6 +51,8 @@ type Config struct {
 	// handshake, and half for established ones. When either half is full, the port closes the
 	// connection in it that has been idle longest. 0 means DefaultConnectionsMax.
 	ConnectionsMax int
+	// HeartbeatTimeout is Raft's heartbeat timeout. The port's deadlines grow with it. May be 0.
+	HeartbeatTimeout time.Duration
 	// Logger may be nil.
 	Logger hclog.Logger
 	// Registerer may be nil. Two ports need two registries.
@@ -64,6 +68,8 @@ type Port struct {
 	keyring  *tlsfiles.Keyring // nil without TLS
 	logLimit *logLimit
 	names    *names
+
+	deadlines deadline.Set
 
 	// Written only before Serve.
 	handlers [256]Handler
@@ -98,6 +104,8 @@ func Open(config Config) (*Port, error) {
 		streams:  make(map[StreamKind]stream),
 		conns:    make(map[*conn]struct{}),
 		links:    make(map[string]*link),
+
+		deadlines: deadline.For(config.HeartbeatTimeout),
 	}
 	resolver, _ := config.Network.(Resolver)
 	p.names = &names{port: p, resolver: resolver, byHost: map[string]*name{}}

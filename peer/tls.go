@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"slices"
 	"strings"
 	"syscall"
@@ -140,6 +141,8 @@ func tlsFailure(err error) error {
 		return &handshakeError{refusedTLS, &RefusedError{ByRemote: true, Reason: fmt.Sprintf("it does not accept this node's certificate: %v; both nodes need certificates of the same CA", err)}}
 	case errors.As(err, new(tls.RecordHeaderError)):
 		return &handshakeError{refusedTLS, errors.New("the other node does not use TLS; start all nodes with the --peer-tls flags, or none")}
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return timedOut(err)
 	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET):
 		return &handshakeError{refusedIncomplete, fmt.Errorf("the other node closed the connection in the TLS handshake; if it runs without the --peer-tls flags, start all nodes with them, or none: %w", err)}
 	}

@@ -202,7 +202,7 @@ func FuzzReadFrame(f *testing.F) {
 }
 
 func TestOutboxGivesBackWhatIsNotWritten(t *testing.T) {
-	o := newOutbox(nil, newMetrics())
+	o := newOutbox(nil, newMetrics(), 0)
 	for id := range uint64(4) {
 		if !o.put(frame{kind: frameRequest, id: id + 1, payload: make([]byte, id)}) {
 			t.Fatal("refused")
@@ -223,7 +223,7 @@ func TestOutboxGivesBackWhatIsNotWritten(t *testing.T) {
 }
 
 func TestOutboxLeavesWhatIsBeingWritten(t *testing.T) {
-	o := newOutbox(nil, newMetrics())
+	o := newOutbox(nil, newMetrics(), 0)
 	o.put(frame{kind: frameRequest, id: 1})
 	o.take(nil)
 	o.put(frame{kind: frameRequest, id: 2})

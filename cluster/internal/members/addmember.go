@@ -7,7 +7,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"tally/cluster/internal/message"
 	"tally/cluster/internal/raftnode"
 	"tally/cluster/internal/status"
 	"tally/counter"
@@ -114,7 +113,7 @@ func (m *Membership) Displacing(id string) string {
 // checkNewMember contacts the node at request.PeerAddr and returns its hello, or an error if the
 // node cannot join.
 func (m *Membership) checkNewMember(ctx context.Context, request Request) (peer.Hello, *counter.Error) {
-	ctx, cancel := context.WithTimeout(ctx, message.ExchangeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, m.Raft.Deadlines.Exchange())
 	defer cancel()
 	hello, answer, err := m.Exchange.Identify(ctx, request.PeerAddr)
 	if err != nil && request.FromClient {

@@ -204,7 +204,7 @@ func (b *Bootstrapper) sendPlan(ctx context.Context, plan message.BootstrapPlan)
 		if member.ID == b.Raft.ID {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(ctx, message.ExchangeTimeout)
+		ctx, cancel := context.WithTimeout(ctx, b.Raft.Deadlines.Exchange())
 		reply, _, err := b.Port.CallAddr(ctx, member.PeerAddr, message.MethodBootstrap, message.ToJSON(plan))
 		cancel()
 		if err == nil {

@@ -12,7 +12,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"tally/cluster/internal/message"
-	"tally/cluster/internal/status"
 	"tally/fsm"
 )
 
@@ -54,7 +53,7 @@ func (p *Peers) found(ctx context.Context, answers []initialAnswer) (waiting str
 	if writer := writerOf(b.InitialCluster); writer != p.Raft.ID {
 		return fmt.Sprintf("waiting for %s to found the cluster", writer), nil
 	}
-	if time.Since(p.listening) < status.LastSeenMax {
+	if time.Since(p.listening) < p.Members.LastSeenMax() {
 		return "listening for members of an existing cluster", nil
 	}
 	for _, answer := range answers {

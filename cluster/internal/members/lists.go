@@ -120,7 +120,7 @@ func (p *Peers) lastAnswers() map[string]message.NodeInfo {
 // to another cluster, this node is ready only if most listed voters are members. Otherwise two clusters
 // with one list could both be ready. A node that stops answering keeps its last answer.
 func (p *Peers) checkUnknownVoters(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, message.ExchangeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, p.Raft.Deadlines.Exchange())
 	defer cancel()
 	addresses := p.unknownVoters(&p.List)
 	hellos := make([]peer.Hello, len(addresses))

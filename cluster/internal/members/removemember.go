@@ -7,7 +7,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"tally/cluster/internal/message"
 	"tally/cluster/internal/raftnode"
 	"tally/counter"
 	"tally/fsm"
@@ -76,7 +75,7 @@ func (m *Membership) checkRemoval(ctx context.Context, server raft.Server) *coun
 	if len(remaining) == 0 {
 		return counter.Errorf(counter.InvalidRequest, "%s is the last voter; a cluster needs one", server.ID).WithParam("id")
 	}
-	ctx, cancel := context.WithTimeout(ctx, message.ExchangeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, m.Raft.Deadlines.Exchange())
 	defer cancel()
 	caughtUp := make(chan struct{}, len(remaining))
 	for _, id := range remaining {

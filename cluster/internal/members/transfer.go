@@ -11,7 +11,6 @@ import (
 
 	"tally/cluster/internal/message"
 	"tally/cluster/internal/raftnode"
-	"tally/cluster/internal/status"
 	"tally/counter"
 )
 
@@ -47,7 +46,7 @@ func (m *Membership) Transfer(ctx context.Context, id string) *counter.Error {
 // proposal until the transfer fails, which may take longer than an election. After a second
 // transfer to a slow voter, it refuses them until that voter has received all entries.
 func (m *Membership) successor(ctx context.Context, id string) (raft.Server, *counter.Error) {
-	ctx, cancel := context.WithTimeout(ctx, status.StatusTimeout)
+	ctx, cancel := context.WithTimeout(ctx, m.Raft.Deadlines.Successor())
 	defer cancel()
 	var candidates []string
 	servers := m.Raft.Servers()
@@ -64,7 +63,7 @@ func (m *Membership) successor(ctx context.Context, id string) (raft.Server, *co
 		m.Raft.Tasks.Start(func() {
 			// A voter that failed before may be unable to win an election. Let others answer first.
 			if _, failed := m.failedSuccessors.Load(candidate); failed && id == "" {
-				raftnode.Sleep(ctx, rand.N(status.StatusTimeout/2))
+				raftnode.Sleep(ctx, rand.N(m.Raft.Deadlines.Successor()/2))
 			}
 			if m.waitCaughtUp(ctx, candidate, m.Raft.LastIndex()) == nil {
 				caughtUp <- server
@@ -124,7 +123,7 @@ func (m *Membership) resignIfUnreachable(ctx context.Context, answers map[string
 	var successors []string
 	for _, id := range voters {
 		_, answered := answers[id]
-		connectedBothWays := answered && time.Since(m.Members.Get(id).Asked) < status.LastSeenMax
+		connectedBothWays := answered && time.Since(m.Members.Get(id).Asked) < m.Members.LastSeenMax()
 		if connectedBothWays || !m.Members.Running(id) {
 			continue
 		}
@@ -141,7 +140,7 @@ func (m *Membership) resignIfUnreachable(ctx context.Context, answers map[string
 		return
 	}
 	m.Logger.Warn("transferring leadership, because most voters do not connect to this node; check its address and firewall", "address", m.Exchange.PeerAddr)
-	ctx, cancel := context.WithTimeout(ctx, status.ExchangeInterval)
+	ctx, cancel := context.WithTimeout(ctx, m.Raft.Deadlines.Resign())
 	defer cancel()
 	// Even a successful transfer returns an error, because the successor cannot reach this node.
 	// The choice is random, so that one faulty voter cannot make every attempt fail.

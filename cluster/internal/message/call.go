@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"tally/counter"
 	"tally/peer"
@@ -30,9 +29,6 @@ const (
 	// endian. It needs peer.ProtocolPipelines.
 	MethodTermReadIndex peer.Method = 11
 )
-
-// ExchangeTimeout is the timeout for one status request.
-const ExchangeTimeout = 800 * time.Millisecond
 
 // NodeInfo is a node's status. Both a status request and its reply carry the sender's NodeInfo. It
 // is encoded as JSON, because it is sent rarely and should be readable in a packet capture.

@@ -42,14 +42,8 @@ type Check struct {
 	Found    peer.Progress // progress of the data directory at startup
 }
 
-const (
-	// RecordsInterval is how often a node saves its records, if they have changed.
-	RecordsInterval = 5 * time.Second
-	// earlierProcessTimeout is the timeout for probing whether a member's previous process is still
-	// running. If the member has moved and its old machine is gone, each node incurs this delay
-	// once.
-	earlierProcessTimeout = time.Second
-)
+// RecordsInterval is how often a node saves its records, if they have changed.
+const RecordsInterval = 5 * time.Second
 
 // ErrNotAdmitted is cluster.ErrNotAdmitted.
 var ErrNotAdmitted = errors.New("this node cannot become a member")
@@ -269,10 +263,11 @@ func (d *Check) AdmitProcess(hello peer.Hello) error {
 		return nil
 	}
 	address := cmp.Or(last.PeerAddr, string(server.Address), hello.PeerAddr)
-	missing, timeout := last.missingFrom(hello.Progress), earlierProcessTimeout
+	// If the member has moved and its old machine is gone, each node waits for this timeout once.
+	missing, timeout := last.missingFrom(hello.Progress), d.raft.Deadlines.Dial()
 	if missing != "" {
 		// The process is refused in any case. It must get the reason before its request times out.
-		timeout = message.ExchangeTimeout / 2
+		timeout = d.raft.Deadlines.Exchange() / 2
 	}
 	ctx, cancel := context.WithTimeout(d.raft.Tasks.Ctx, timeout)
 	defer cancel()

@@ -11,6 +11,7 @@ import (
 
 	"tally/counter"
 	"tally/fsm"
+	"tally/internal/deadline"
 )
 
 // Node wraps the Raft library's node, and answers questions about leader, term and
@@ -27,6 +28,8 @@ type Node struct {
 	ID      string
 	Machine *fsm.Machine
 	Tasks   *Tasks
+	// Deadlines says how long to wait for other nodes.
+	Deadlines deadline.Set
 }
 
 // New returns a node whose Raft has not started.

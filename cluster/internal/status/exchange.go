@@ -18,12 +18,8 @@ import (
 	"tally/peer"
 )
 
-const (
-	// ExchangeInterval is how often a node requests the status of all other members.
-	ExchangeInterval = time.Second
-	// StatusTimeout is how long GET /v1/cluster waits for the members to report their status.
-	StatusTimeout = 500 * time.Millisecond
-)
+// ExchangeInterval is how often a node requests the status of all other members.
+const ExchangeInterval = time.Second
 
 // Data checks this node's data against what other nodes report. Each check runs before the
 // request returns, and never waits for a view. See olddata.Check.
@@ -195,9 +191,9 @@ func (e *Exchange) Ask(ctx context.Context, ids []string) <-chan message.NodeInf
 }
 
 // AskMember requests the status of one member and records the reply. It waits for at most
-// message.ExchangeTimeout.
+// deadline.Set.Exchange.
 func (e *Exchange) AskMember(ctx context.Context, id string) (message.NodeInfo, error) {
-	ctx, cancel := context.WithTimeout(ctx, message.ExchangeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, e.Raft.Deadlines.Exchange())
 	defer cancel()
 	asked := e.Clock.Elapsed()
 	applied := e.Data.LastApplied()
@@ -260,7 +256,7 @@ func (e *Exchange) CheckSnapshot(leader string, index uint64) error {
 
 // Identify asks the node at an address for its identity.
 func (e *Exchange) Identify(ctx context.Context, address string) (peer.Hello, message.NodeInfo, error) {
-	ctx, cancel := context.WithTimeout(ctx, message.ExchangeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, e.Raft.Deadlines.Exchange())
 	defer cancel()
 	asked := e.Clock.Elapsed()
 	reply, from, err := e.Port.CallAddr(ctx, address, message.MethodInfo, message.ToJSON(e.Self()))

@@ -49,4 +49,4 @@ func (m *Members) linked(ids []string) (linked []string) {
 	return linked
 }
 
-func (m *Members) isFresh(contact time.Time) bool { return time.Since(contact) < LastSeenMax }
+func (m *Members) isFresh(contact time.Time) bool { return time.Since(contact) < m.LastSeenMax() }

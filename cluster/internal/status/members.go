@@ -14,10 +14,6 @@ import (
 	"tally/peer"
 )
 
-// LastSeenMax is how long a node counts as reachable after its last message. The value allows for
-// one missed status exchange.
-const LastSeenMax = 2*ExchangeInterval + message.ExchangeTimeout
-
 // membersMax bounds the size of the member table: without TLS, anybody can connect under any ID.
 const membersMax = 256
 
@@ -38,17 +34,17 @@ type Members struct {
 
 type Member struct {
 	message.Address
-	advertised   message.Address // from the node's last hello; zero until it connects
-	RedisAddr    string          // from the node's last status
-	History      bool            // also from there
-	HighestLevel uint8           // highest level that the node supports; 0 until it connects
-	protocol     uint8           // from its last hello
-	learned      time.Time       // when the address was last known to be right
-	seen         time.Time       // when the node last exchanged a message with this one; zero: never
-	Asked        time.Time       // when the node last requested the status of this one
-	refusal      string          // why the node refuses this one, "" if it does not
-	refusedAt    time.Time       // when the refusal was last received
-	link         link
+	advertised     message.Address // from the node's last hello; zero until it connects
+	RedisAddr      string          // from the node's last status
+	History        bool            // also from there
+	HighestLevel   uint8           // highest level that the node supports; 0 until it connects
+	protocol       uint8           // from its last hello
+	learned        time.Time       // when the address was last known to be right
+	reachableUntil time.Time       // LastSeenMax after its last message with this node; zero: never
+	Asked          time.Time       // when the node last requested the status of this one
+	refusal        string          // why the node refuses this one, "" if it does not
+	refusedAt      time.Time       // when the refusal was last received
+	link           link
 }
 
 func NewMembers(raft *raftnode.Node, httpURL string) *Members {
@@ -82,7 +78,7 @@ func (m *Members) Connected(hello peer.Hello) {
 	m.setLocked(hello.NodeID, Member{
 		Address: advertised, advertised: advertised, HighestLevel: hello.HighestLevel, protocol: hello.Protocol,
 		RedisAddr: old.RedisAddr, History: old.History, Asked: old.Asked, link: old.link,
-		learned: now, seen: now,
+		learned: now, reachableUntil: now.Add(m.LastSeenMax()),
 	})
 }
 
@@ -104,7 +100,8 @@ func (m *Members) sawMessage(info message.NodeInfo) {
 	m.update(info.ID, func(node *Member) {
 		node.Address, node.RedisAddr = cmp.Or(node.advertised, node.Address), info.RedisAddr
 		node.History = info.History
-		node.learned, node.seen, node.refusal = now, now, ""
+		node.learned, node.refusal = now, ""
+		node.reachableUntil = now.Add(m.LastSeenMax())
 	})
 }
 
@@ -178,11 +175,19 @@ func (m *Members) URL(id string) string {
 	return m.Get(id).URL
 }
 
-func (m Member) Reachable() bool { return !m.seen.IsZero() && time.Since(m.seen) < LastSeenMax }
+// LastSeenMax returns how long a node counts as reachable after its last message. It allows for one
+// missed status exchange. A round of exchanges lasts until their deadline if a member is down.
+func (m *Members) LastSeenMax() time.Duration {
+	timeout := m.raft.Deadlines.Exchange()
+	return 2*max(ExchangeInterval, timeout) + timeout
+}
+
+// Reachable reports whether the member has recently exchanged a message with this node.
+func (m Member) Reachable() bool { return time.Now().Before(m.reachableUntil) }
 
 // Running reports whether any node has recently received a message from member id. Nodes learn this
 // from each other, through the age of that member's address.
-func (m *Members) Running(id string) bool { return time.Since(m.Get(id).learned) < LastSeenMax }
+func (m *Members) Running(id string) bool { return time.Since(m.Get(id).learned) < m.LastSeenMax() }
 
 // refusal returns why the other nodes refuse this one, or "" if none has done so recently. Nodes
 // that are known to be removed do not count.
@@ -199,7 +204,7 @@ func (m *Members) refusal() string {
 		record, _ := m.raft.Machine.Member(id)
 		switch {
 		case record.Removed:
-		case node.refusal != "" && time.Since(node.refusedAt) < refusalTTL:
+		case node.refusal != "" && time.Since(node.refusedAt) < m.raft.Deadlines.Scale(refusalTTL):
 			reason = node.refusal
 			if slices.Contains(voters, id) {
 				refusing++
