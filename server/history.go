@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"tally/fsm"
+	"tally/internal/deadline"
 	"tally/internal/history"
 	"tally/storage"
 )
@@ -41,6 +42,7 @@ func (n *Node) openHistory(clusterID string) (err error) {
 		FreeBytes:    n.storage.FreeBytes,
 		ClusterID:    clusterID,
 		LogTimeMs:    func() int64 { return n.machine.TimeMs() },
+		Deadlines:    deadline.For(n.config.HeartbeatTimeout),
 		Logger:       n.config.Logger.Named("history"),
 		Registerer:   n.config.Metrics,
 	})

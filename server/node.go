@@ -24,6 +24,7 @@ import (
 	"tally/identity"
 	"tally/internal/archive"
 	"tally/internal/connlimit"
+	"tally/internal/deadline"
 	"tally/internal/history"
 	"tally/internal/tlsfiles"
 	"tally/internal/traffic"
@@ -174,7 +175,7 @@ func (n *Node) open() (err error) {
 		return err
 	}
 	undo = append(undo, func() error { return n.cluster.Close(context.Background()) })
-	n.remote.Start(n.cluster, n.cluster.HistoryKeepers)
+	n.remote.Start(n.cluster, n.cluster.HistoryKeepers, deadline.For(n.config.HeartbeatTimeout))
 	if n.history != nil {
 		n.history.Start(n.cluster)
 		undo = append(undo, func() error { n.history.Close(context.Background()); return nil })

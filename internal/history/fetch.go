@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"encoding/json"
 	"math"
 	"slices"
@@ -12,10 +13,9 @@ import (
 const (
 	// fetchInterval is how often the fetcher asks for the gaps.
 	fetchInterval = time.Second
-	// askTimeout is how long another member may take for one answer.
-	askTimeout = 2 * time.Second
-	// chunkBytes is the part of a file in one answer. Forwarded changes share the connection.
-	chunkBytes = 256 << 10
+	// A chunk is the part of a file in one answer. See nextChunkBytes.
+	chunkBytesMin = 16 << 10
+	chunkBytesMax = 256 << 10
 )
 
 // A question asks a member for the result of History.find, and optionally for a chunk of its file
@@ -25,6 +25,8 @@ type question struct {
 	Position uint64 `json:"position"`
 	Offset   *int64 `json:"offset,omitempty"`
 	Block    bool   `json:"block,omitempty"`
+	// Bytes is the size of the chunk; 0 means chunkBytesMax. Releases up to 0.16.0 ignore it.
+	Bytes uint32 `json:"bytes,omitempty"`
 }
 
 // An answer describes a segment. From and To are zero if there is none.
@@ -59,7 +61,8 @@ func (h *History) Answer(request []byte) []byte {
 		a.End, a.Events = b.end, b.events
 	}
 	if s != nil && s.file != "" && q.Offset != nil {
-		a.Chunk = h.readChunk(s, *q.Offset)
+		size := min(cmp.Or(q.Bytes, chunkBytesMax), chunkBytesMax)
+		a.Chunk = h.readChunk(s, *q.Offset, int64(size))
 	} else if s != nil && q.Offset != nil {
 		h.Sync(h.life) // the member gets the file when it asks again
 	}
@@ -69,13 +72,13 @@ func (h *History) Answer(request []byte) []byte {
 
 // readChunk returns a chunk of a file, or nil. It checks the whole file, which perhaps no watcher ever
 // reads. The member would otherwise download a corrupt file again and again.
-func (h *History) readChunk(s *segment, offset int64) []byte {
+func (h *History) readChunk(s *segment, offset, size int64) []byte {
 	content, err := h.config.Files.Read(s.file, 0, s.size)
 	if err != nil || s.verify(content) != nil {
 		h.report(problemDisk, "cannot read a file", h.repair(s))
 		return nil
 	}
-	return content[min(offset, s.size):min(offset+chunkBytes, s.size)]
+	return content[min(offset, s.size):min(offset+size, s.size)]
 }
 
 // lendBlock returns the block that follows position, which s covers. It is empty if it cannot be read.
@@ -161,15 +164,31 @@ func (h *History) fetchFrom(id string) fetchResult {
 // download returns the file that a member has for a position, or nil if that fails.
 func (h *History) download(id string, position uint64) (s *segment, content []byte) {
 	h.metrics.fetching.Set(1)
+	size := uint32(chunkBytesMin)
 	for s == nil || int64(len(content)) < s.size {
-		a, err := h.ask(id, question{Position: position, Offset: new(int64(len(content)))})
+		asked := time.Now()
+		a, err := h.ask(id, question{Position: position, Offset: new(int64(len(content))), Bytes: size})
 		if err != nil || len(a.Chunk) == 0 {
 			return nil, nil
 		}
 		s, content = a.segment(), append(content, a.Chunk...)
+		size = h.nextChunkBytes(size, time.Since(asked))
 	}
 	if s.verify(content) != nil {
 		return nil, nil
 	}
 	return s, content
+}
+
+// nextChunkBytes adapts the size of chunks to the link, from the time that the last one took. A chunk
+// must arrive long before its deadline, because forwarded changes and reads wait behind it.
+func (h *History) nextChunkBytes(last uint32, took time.Duration) uint32 {
+	wanted := h.deadlines.History() / 5
+	switch {
+	case took < wanted/2:
+		return min(2*last, chunkBytesMax)
+	case took > wanted:
+		return max(last/2, chunkBytesMin)
+	}
+	return last
 }

@@ -85,7 +85,7 @@ func FuzzHistoryFile(f *testing.F) {
 }
 
 func FuzzHistoryQuestion(f *testing.F) {
-	for _, seed := range []string{`{"axis":0,"position":5,"offset":0}`, `{"axis":1,"position":1760000000005}`, `{"axis":2}`, `{"offset":-1}`} {
+	for _, seed := range []string{`{"axis":0,"position":5,"offset":0}`, `{"position":5,"offset":1,"bytes":4294967295}`, `{"axis":1,"position":1760000000005}`, `{"axis":2}`, `{"offset":-1}`} {
 		f.Add([]byte(seed))
 	}
 	n := start(f, Config{}, nil)

@@ -23,6 +23,7 @@ type node struct {
 	*History
 	applied atomic.Uint64
 	other   *node // the other member, or nil
+	link    *link // delays the answers of this node, unless nil
 }
 
 func (n *node) ID() string     { return n.config.ClusterID }
@@ -35,8 +36,12 @@ func (n *node) OtherMembers() ([]string, bool) {
 	return []string{"other"}, true
 }
 
-func (n *node) AskHistory(_ context.Context, _ string, request []byte) ([]byte, error) {
-	return n.other.Answer(request), nil
+func (n *node) AskHistory(ctx context.Context, _ string, request []byte) ([]byte, error) {
+	reply := n.other.Answer(request)
+	if n.other.link != nil {
+		return reply, n.other.link.carry(ctx, reply)
+	}
+	return reply, nil
 }
 
 func memoryFiles() storage.Files { return memdisk.New().Open().History }

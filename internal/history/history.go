@@ -16,11 +16,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"tally/counter"
+	"tally/internal/deadline"
 	"tally/internal/packed"
 	"tally/storage"
 )
 
-// Config configures a history. All fields except Registerer are required.
+// Config configures a history. All fields except Deadlines and Registerer are required.
 type Config struct {
 	Retention time.Duration
 	BytesMax  int64
@@ -33,6 +34,7 @@ type Config struct {
 	ClusterID string
 	// LogTimeMs returns the log time of the state machine. Publish and Restored call it.
 	LogTimeMs  func() int64
+	Deadlines  deadline.Set
 	Logger     hclog.Logger
 	Registerer prometheus.Registerer
 }
@@ -74,6 +76,7 @@ const unwrittenBytesMax = 64 << 20
 // Open lists the files of a history. Read and Seek need Start. Errors of the disk are only logged.
 func Open(config Config) (*History, error) {
 	h := &History{config: config, syncs: make(chan func())}
+	h.deadlines = config.Deadlines
 	h.life, h.end = context.WithCancel(context.Background())
 	var encoderErr, decoderErr error
 	h.encoder, encoderErr = zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1),

@@ -79,7 +79,7 @@ func TestFetchedFileOverlapsTheTail(t *testing.T) {
 		if n.Copying() {
 			t.Error("the node is still copying")
 		}
-		if _, content := onlyFile(t, n.config.Files); len(content) <= chunkBytes {
+		if _, content := onlyFile(t, n.config.Files); len(content) <= chunkBytesMax {
 			t.Fatalf("the file has only %d bytes", len(content))
 		}
 		n.apply(61_000)

@@ -9,18 +9,20 @@ import (
 	"time"
 
 	"tally/counter"
+	"tally/internal/deadline"
 )
 
 // others asks the histories of the other members.
 type others struct {
-	cluster Cluster // set by Start
-	life    context.Context
-	helper  atomic.Pointer[string] // the member that had the last block; it is asked first
+	cluster   Cluster // set by Start
+	deadlines deadline.Set
+	life      context.Context
+	helper    atomic.Pointer[string] // the member that had the last block; it is asked first
 }
 
 // ask sends a question to a member. One without a history has no segment.
 func (o *others) ask(id string, q question) (a answer, err error) {
-	ctx, cancel := context.WithTimeout(o.life, askTimeout)
+	ctx, cancel := context.WithTimeout(o.life, o.deadlines.History())
 	defer cancel()
 	request, _ := json.Marshal(q) // cannot fail
 	reply, err := o.cluster.AskHistory(ctx, id, request)
@@ -72,8 +74,9 @@ type Remote struct {
 }
 
 // Start must be called before Read and Seek. keepers returns the members that have a history.
-func (r *Remote) Start(cluster Cluster, keepers func() []string) {
+func (r *Remote) Start(cluster Cluster, keepers func() []string, deadlines deadline.Set) {
 	r.cluster, r.life, r.keepers = cluster, context.Background(), keepers
+	r.deadlines = deadlines
 }
 
 // Publish implements watch.History.
