@@ -21,6 +21,8 @@ const (
 	// expireHurriedMax replaces expireCountMax while changes wait for the backlog of their groups. There
 	// is no pause then.
 	expireHurriedMax = 1024
+	// expireStepsMax limits how many steps are taken at once, to make up for a slow commit.
+	expireStepsMax = 16
 	// expireLate is the age of the backlog from which removal follows the load.
 	expireLate = 2 * expireInterval
 	// expireCommandsMax limits the expire commands that are proposed together.
@@ -33,6 +35,7 @@ const (
 // expire removes expired counters and undoes expired holds while this node leads, until ctx ends.
 func (n *Node) expire(ctx context.Context) {
 	pause := expireInterval
+	var latency time.Duration // of the last proposal
 	for raftnode.Sleep(ctx, pause) {
 		pause = expireInterval
 		created := n.proposer.Expiring.Swap(0)
@@ -44,10 +47,14 @@ func (n *Node) expire(ctx context.Context) {
 			count, backlogPause = expireHurriedMax, 0
 		}
 		if n.expiryBacklog() > expireLate {
+			// Between distant nodes, one commit takes the time of several steps.
+			count *= uint64(min(1+latency/expirePause, expireStepsMax))
 			// Twice as many as callers have added, so that the backlog shrinks under any load.
 			count += 2 * uint64(created)
 		}
+		began := time.Now()
 		err := n.proposeExpiry(ctx, count)
+		latency = time.Since(began)
 		switch {
 		case err != nil:
 			n.logger.Debug("cannot remove what has expired", "error", err)

@@ -144,3 +144,20 @@ func TestStaleReadOfANodeThatHasAppliedNothing(t *testing.T) {
 		}
 	})
 }
+
+// The leader still holds its lease, but the voters may have elected another one.
+func TestNonVoterDoesNotConfirmItsOwnRead(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		replica := c.Add("n4")
+		replica.Configure(func(config *server.Config) { config.Join, config.NonVoter = []string{leader.ID + ":9101"}, true })
+		replica.Start()
+		mustIncrease(t, leader, 1)
+		c.WaitFor("the non-voter to read", func() bool { return replica.Read(group).OK() })
+		c.Isolate(leader, replica)
+		if reply := replica.Read(group); reply.OK() {
+			t.Errorf("the non-voter reads %v", reply)
+		}
+		c.Heal()
+	})
+}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
+	"golang.org/x/sync/errgroup"
 
 	"tally/counter"
 )
@@ -27,7 +28,9 @@ const (
 	linger = 2 * time.Second
 	// renewalBatchMax is how many contributions one log entry renews.
 	renewalBatchMax = 250
-	renewalTimeout  = 2 * time.Second
+	// renewalsInFlightMax is how many such entries share a round trip to the leader.
+	renewalsInFlightMax = 8
+	renewalTimeout      = 2 * time.Second
 )
 
 type presenceID struct {
@@ -47,7 +50,7 @@ type lease struct {
 	due       time.Time      // of the next renewal; zero before the first attempt
 	left      time.Time      // when the last holder left
 	refusal   *counter.Error // of the last attempt
-	noRoom    bool           // the state was full for it; only run uses it
+	noRoom    bool           // the state was full for it; only run and its batches use it
 }
 
 // presence renews the contributions of the viewers of this node. It never withdraws one, because
@@ -146,9 +149,9 @@ func (p *presence) run(ctx context.Context) {
 				scan = time.After(scanInterval)
 			}
 			for _, leases := range due {
-				for batch := range slices.Chunk(leases, renewalBatchMax) {
+				inBatches(leases, func(batch []*lease) {
 					p.renewApart(ctx, slices.DeleteFunc(batch, p.abandoned))
-				}
+				})
 			}
 		case <-ctx.Done():
 			return
@@ -162,12 +165,25 @@ func (p *presence) setFresh(ctx context.Context) {
 	fresh := p.fresh
 	p.fresh = nil
 	p.mu.Unlock()
-	for batch := range slices.Chunk(fresh, renewalBatchMax) {
+	inBatches(fresh, func(batch []*lease) {
 		p.renewApart(ctx, batch)
 		for _, l := range batch {
 			close(l.written)
 		}
+	})
+}
+
+// inBatches calls renew for several batches of leases at a time, and waits for all of them.
+func inBatches(leases []*lease, renew func(batch []*lease)) {
+	var renewals errgroup.Group
+	renewals.SetLimit(renewalsInFlightMax)
+	for batch := range slices.Chunk(leases, renewalBatchMax) {
+		renewals.Go(func() error {
+			renew(batch)
+			return nil
+		})
 	}
+	_ = renewals.Wait()
 }
 
 // scan returns the leases to renew, apart from those that found no room, and forgets those without
