@@ -36,7 +36,8 @@ func (n *Node) exchangePeriodically() {
 	}
 	for {
 		view := n.exchange.Round(n.raft.Tasks.Ctx)
-		n.metrics.observe(view)
+		n.metrics.observe(view, n.members)
+		n.lag.Observe(view)
 		n.exchange.MergeRecent(view)
 		if err := n.identity.Follow(); err != nil {
 			n.logger.Warn("cannot save the identities of the members; trying again", "error", err)

@@ -18,11 +18,12 @@ type metrics struct {
 	writes.Metrics // Applied, Failed and Replayed are children of proposals
 	proposals      *prometheus.CounterVec
 	leaderships    prometheus.Counter
+	stepDowns      prometheus.Counter
 	conflicts      prometheus.Counter
 	limited        *prometheus.CounterVec
 
 	// These describe the other members, as this node saw them at the last exchange.
-	reachable, behind, diverged *prometheus.GaugeVec // by member
+	reachable, behind, diverged, roundTrip *prometheus.GaugeVec // by member
 
 	// Only observe uses these.
 	members   []string          // IDs of the members that have metrics
@@ -35,11 +36,13 @@ func newMetrics() *metrics {
 		Set:         set,
 		proposals:   set.Counters("tally_cluster_proposals_total", "Commands this node proposed as the leader, by what became of them.", "outcome"),
 		leaderships: set.Counter("tally_cluster_leaderships_total", "Terms that this node has opened as the leader."),
+		stepDowns:   set.Counter("tally_cluster_step_downs_total", "Leaderships that this node has lost without a transfer."),
 		conflicts:   set.Counter("tally_cluster_transaction_conflicts_total", "Runs of transactions that the state machine refused, because what they had read had changed."),
 		limited:     set.Counters("tally_cluster_rate_limited_total", "Calls that this node refused because of a user's call limit, by what the limit counts. Mutations and reads are refused by the leader, stale reads where they arrive.", "limit"),
 		reachable:   set.Gauges("tally_cluster_member_reachable", "1 if the member answered this node's last status request, 0 if not.", "member"),
 		behind:      set.Gauges("tally_cluster_member_behind_entries", "Log entries that this node knows to be committed and the member has not applied. Missing until the member has answered.", "member"),
 		diverged:    set.Gauges("tally_cluster_member_diverged", "1 if the member's data differs from this node's at the same log index, which must never happen.", "member"),
+		roundTrip:   set.Gauges("tally_cluster_member_round_trip_seconds", "The shortest of the last status requests to the member. Missing while it does not answer.", "member"),
 		appliedBy:   map[string]uint64{},
 	}
 	m.CommitSeconds = set.Histograms("tally_cluster_commit_seconds", "From the proposal of a command to its result, on the leader.", []float64{.0005, .001, .002, .004, .008, .016, .032, .064, .128, .25, .5, 1, 2, 5}).WithLabelValues()
@@ -68,16 +71,17 @@ func (m *metrics) register(n *Node, registerer prometheus.Registerer) error {
 	m.GaugeFunc("tally_cluster_reload_failed", "1 while this node cannot use a changed file, and keeps its old content.", func() float64 { return metric.OneIf(n.reloadFailed()) })
 	m.GaugeFunc("tally_cluster_ready", "1 while GET /readyz succeeds.", func() float64 { return metric.OneIf(n.IsReady()) })
 	m.GaugeFunc("tally_cluster_caught_up", "1 while this node can serve linearizable reads.", func() float64 { return metric.OneIf(n.caughtUp.Load()) })
+	m.GaugeFunc("tally_cluster_lagging", "1 while the log keeps arriving more than a second late at this node.", func() float64 { return metric.OneIf(n.lag.Lasts()) })
 	return m.Register(registerer)
 }
 
 // observe updates the metrics with the answers of the other members.
-func (m *metrics) observe(view status.View) {
+func (m *metrics) observe(view status.View, table *status.Members) {
 	self := view.Self
 	for _, id := range m.members {
 		if !slices.Contains(self.Members, id) {
 			delete(m.appliedBy, id)
-			for _, gauge := range []*prometheus.GaugeVec{m.reachable, m.behind, m.diverged} {
+			for _, gauge := range []*prometheus.GaugeVec{m.reachable, m.behind, m.diverged, m.roundTrip} {
 				gauge.DeleteLabelValues(id)
 			}
 		}
@@ -89,6 +93,11 @@ func (m *metrics) observe(view status.View) {
 		if answered {
 			m.appliedBy[id] = answer.AppliedIndex
 			m.diverged.WithLabelValues(id).Set(metric.OneIf(diverged(self, answer)))
+		}
+		if roundTrip, known := table.RoundTrip(id); known {
+			m.roundTrip.WithLabelValues(id).Set(roundTrip.Seconds())
+		} else {
+			m.roundTrip.DeleteLabelValues(id)
 		}
 		if applied, known := m.appliedBy[id]; known {
 			m.behind.WithLabelValues(id).Set(float64(self.CommitIndex - min(applied, self.CommitIndex)))

@@ -48,6 +48,7 @@ type Node struct {
 	clock          *logtime.Clock
 	leadership     *status.Leadership
 	elections      status.Elections
+	lag            status.Lag
 	limits         *limits.Calls
 	disk           *compaction.DiskSpace
 	compactor      *compaction.Compactor

@@ -54,6 +54,9 @@ func (n *Node) report() message.Report {
 		report.Node = n.config.Report()
 	}
 	n.addSymptoms(&report.Node.Symptoms)
+	report.Node.VoterRoundTripSeconds = n.members.VoterRoundTrip().Seconds()
+	report.Node.HeartbeatTimeoutSeconds = n.config.HeartbeatTimeout.Seconds()
+	report.Node.LeaderLeaseTimeoutSeconds = n.config.LeaderLeaseTimeout.Seconds()
 	if n.config.Callers != nil {
 		report.Callers = n.config.Callers()
 	}
@@ -65,5 +68,9 @@ func (n *Node) observeLeader() {
 	// Raft forgets its leader before it changes the term, so this leader belongs to this term.
 	if term, leader := n.raft.CurrentTerm(), n.raft.LeaderID(); term == n.raft.CurrentTerm() {
 		n.elections.Observe(counter.Election{Term: term, Leader: leader, Time: n.Now().UTC()}, n.config.NodeID)
+		lost := n.exchange.StepDowns.Observe(term, leader == n.config.NodeID)
+		if lost {
+			n.metrics.stepDowns.Inc()
+		}
 	}
 }

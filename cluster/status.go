@@ -75,6 +75,8 @@ func (n *Node) Cluster(ctx context.Context) (counter.Cluster, error) {
 			member.StateHash = hashes[id]
 			member.ReloadFailed = answer.ReloadFailed
 			member.LeaderPriority = answer.LeaderPriority
+			roundTrip, _ := n.members.RoundTrip(id)
+			member.RoundTripSeconds = roundTrip.Round(time.Microsecond).Seconds()
 		}
 		cluster.Members = append(cluster.Members, member)
 	}

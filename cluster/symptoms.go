@@ -28,6 +28,8 @@ func (n *Node) addSymptoms(symptoms *counter.Symptoms) {
 		symptoms.DiskRefusal = n.disk.RefusalText(true)
 	}
 	symptoms.PeersMismatch = n.peersMismatch()
+	symptoms.StepDowns = n.exchange.StepDowns.Count()
+	symptoms.Lagging = n.lag.Lasts()
 	if restarts := len(n.exchange.Restarts.Times()[n.config.NodeID]); restarts > usualRestartsMax {
 		symptoms.Restarts = restarts
 	}

@@ -54,6 +54,8 @@ type Member struct {
 	ReloadFailed bool `json:"reloadFailed,omitzero"`
 	// LeaderPriority is the member's --leader-priority.
 	LeaderPriority int `json:"leaderPriority,omitzero"`
+	// RoundTripSeconds is the round-trip time from the node that answers, or 0 if it is unknown.
+	RoundTripSeconds float64 `json:"roundTripSeconds,omitzero"`
 }
 
 // Role is a Raft state.

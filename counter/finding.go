@@ -55,4 +55,8 @@ type Symptoms struct {
 	// Restarts is how often it has restarted within the last 30 minutes, if more than twice. It
 	// counts up to 10.
 	Restarts int `json:"restarts,omitempty"`
+	// StepDowns is how often it has lost the leadership without a transfer, within the last 30 minutes.
+	StepDowns int `json:"stepDowns,omitempty"`
+	// Lagging means that the log has often arrived more than a second late within the last half minute.
+	Lagging bool `json:"lagging,omitempty"`
 }

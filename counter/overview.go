@@ -49,6 +49,12 @@ type NodeReport struct {
 	RequestTimes Histogram `json:"requestTimes"`
 	CommitTimes  Histogram `json:"commitTimes"`
 
+	// VoterRoundTripSeconds is a voter's longest round trip to another voter. The timeouts are the
+	// node's settings. Nodes of 0.16.0 report none of these.
+	VoterRoundTripSeconds     float64 `json:"voterRoundTripSeconds,omitzero"`
+	HeartbeatTimeoutSeconds   float64 `json:"heartbeatTimeoutSeconds,omitzero"`
+	LeaderLeaseTimeoutSeconds float64 `json:"leaderLeaseTimeoutSeconds,omitzero"`
+
 	Symptoms Symptoms `json:"symptoms,omitzero"`
 }
 

@@ -152,7 +152,7 @@ func metricsOfACluster(t *testing.T) (pages []string) {
 		page := ""
 		await.True(t, n.ID+" to know the other node", func() bool {
 			page = get(ctx, t, client, "https://"+n.HTTPAddr+"/metrics")
-			return strings.Contains(page, "\ntally_cluster_member_behind_entries{")
+			return strings.Contains(page, "\ntally_cluster_member_round_trip_seconds{")
 		})
 		pages = append(pages, page)
 	}

@@ -2969,6 +2969,9 @@ components:
               leaderPriority:
                 description: The member's `--leader-priority`, unless it is 0.
                 type: integer
+              roundTripSeconds:
+                description: The round-trip time from the node that answers, once it is measured.
+                type: number
               reloadFailed:
                 description: The member cannot use a changed file, and keeps its old content.
                 type: boolean
@@ -3012,6 +3015,9 @@ components:
               failed: {description: Those with a higher status., type: integer, format: int64, minimum: 0}
               requestTimes: {$ref: "#/components/schemas/Histogram"}
               commitTimes: {$ref: "#/components/schemas/Histogram"}
+              voterRoundTripSeconds: {description: A voter's longest round trip to another voter., type: number}
+              heartbeatTimeoutSeconds: {description: Its `--heartbeat-timeout`., type: number}
+              leaderLeaseTimeoutSeconds: {description: Its `--leader-lease-timeout`., type: number}
               symptoms:
                 description: The signs of trouble that the node sees in itself. A healthy node has none.
                 type: object
@@ -3025,6 +3031,8 @@ components:
                   overloadRate: {description: Requests refused per second throughout the last 30 seconds., type: number}
                   watchersSkipped: {description: Watchers have just skipped events for lack of CPU., type: boolean}
                   watchersLate: {description: Watches or live queries were just seconds late for lack of CPU., type: boolean}
+                  stepDowns: {description: Leaderships lost without a transfer within the last 30 minutes., type: integer}
+                  lagging: {description: The log keeps arriving more than a second late., type: boolean}
                   memoryFull: {description: Connections were just refused for lack of memory., type: boolean}
                   certificate: {description: "The most urgent certificate, if its renewal is due: `peer`, `CA` or `HTTP`.", type: string}
                   certificateSeconds: {description: The time that it has left; negative after its expiry., type: number}

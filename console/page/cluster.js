@@ -76,12 +76,13 @@ function showSummary({ members, leader, level, levelHeld, node, archive }, repor
   tile('#disk', formatBytes(disk.diskFreeBytes), `on ${fullest} · reserve ${formatBytes(disk.diskReserveBytes)}`)
 }
 
-function row({ id, url = '', role, voter, reachable, highestLevel, appliedIndex }, report, committed, latency) {
+function row({ id, url = '', role, voter, reachable, highestLevel, appliedIndex, roundTripSeconds }, report, committed, latency) {
   const state = !reachable ? 'does not answer' : voter ? (role ?? 'starting') : 'no vote'
   const cells = {
     Version: report?.version,
     Level: highestLevel && String(highestLevel),
     Behind: reachable && format(Math.max(0, committed - appliedIndex)),
+    'Round trip': roundTripSeconds && formatMs(1000 * roundTripSeconds),
     Memory: report && formatBytes(report.stateBytes),
     'Free disk': report && formatBytes(report.diskFreeBytes),
     Latency: latency && formatMs(latency),

@@ -50,7 +50,7 @@ groups:
 
       - alert: TallyLeaderChanges
         expr: >-
-          sum by (job) (increase(tally_cluster_leaderships_total[30m])) >= 2
+          sum by (job) (increase(tally_cluster_step_downs_total[30m])) >= 2
           unless on (job) (min_over_time(up[30m]) == 0 or changes(process_start_time_seconds[30m]) > 0)
         labels: { severity: warning }
         annotations:
@@ -150,6 +150,16 @@ groups:
             Changes are refused when half of the voters have less than --disk-reserve-bytes. Free space on
             the disk of the data directory, or use a bigger disk. Do not delete files of the data directory.
 
+      - alert: TallySlowSyncs
+        expr: histogram_quantile(0.99, rate(tally_storage_store_logs_seconds_bucket[5m])) > 0.1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} takes {{ $value | humanizeDuration }} for its slowest syncs"
+          description: >-
+            Changes wait for the fsync of the log, and long ones cause elections. Check whether the disk
+            is throttled, shared or failing. Give the data directory an SSD of its own.
+
       - alert: TallyStateNearlyFull
         expr: max by (job) (tally_fsm_bytes / (tally_cluster_state_max_bytes > 0)) > 0.8
         for: 5m
@@ -171,7 +181,9 @@ groups:
             "tally top" shows the busiest callers.
 
       - alert: TallyOverloaded
-        expr: sum by (job, instance) (rate(tally_admission_refused_total[2m])) > 1
+        expr: >-
+          sum by (job, instance) (rate(tally_admission_refused_total[2m])) > 1
+          unless on (job, instance) max_over_time(tally_cluster_lagging[2m]) == 1
         for: 3m
         labels: { severity: warning }
         annotations:
@@ -180,6 +192,18 @@ groups:
             Clients send more than the node can answer in time. "tally top" shows the busiest. The label "queue" of
             tally_admission_refused_total says whose requests are refused. If it is "memory", add
             nodes, or add memory and restart the node. Otherwise add CPUs, or let the clients combine their calls.
+
+      - alert: TallyLagRefusesReads
+        expr: >-
+          sum by (job, instance) (rate(tally_admission_refused_total[2m])) > 1
+          and on (job, instance) max_over_time(tally_cluster_lagging[2m]) == 1
+        for: 3m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} refuses reads because it is behind the leader"
+          description: >-
+            Check its link to the leader, and its disk. Meanwhile read from other nodes, or with
+            consistency=stale.
 
       - alert: TallyWatchesRefused
         expr: increase(tally_watch_refused_total[5m]) > 0

@@ -82,13 +82,35 @@ tests:
     input_series:
       - { series: 'up{job="tally", instance="n1"}', values: 1x60 }
       - { series: 'process_start_time_seconds{job="tally", instance="n1"}', values: 100x60 }
-      - { series: 'tally_cluster_leaderships_total{job="tally", instance="n1"}', values: 1x40 2x5 3x15 }
+      - { series: 'tally_cluster_step_downs_total{job="tally", instance="n1"}', values: 1x40 2x5 3x15 }
       - { series: 'up{job="tally-test", instance="n1"}', values: 1x60 }
       - { series: 'process_start_time_seconds{job="tally-test", instance="n1"}', values: 100x40 2500x20 }
-      - { series: 'tally_cluster_leaderships_total{job="tally-test", instance="n1"}', values: 1x40 2x5 3x15 }
+      - { series: 'tally_cluster_step_downs_total{job="tally-test", instance="n1"}', values: 1x40 2x5 3x15 }
     promql_expr_test:
       - { eval_time: 42m, expr: *firing }
       - { eval_time: 50m, expr: 'count by (alertname, job) (ALERTS{alertstate="firing"})', exp_samples: [{ labels: '{alertname="TallyLeaderChanges", job="tally"}', value: 1 }] }
+
+  - name: one disk becomes slow, and another stalls once
+    interval: 1m
+    input_series:
+      - { series: 'tally_storage_store_logs_seconds_bucket{job="tally", instance="n1", le="0.064"}', values: 0+100x10 1090+90x19 }
+      - { series: 'tally_storage_store_logs_seconds_bucket{job="tally", instance="n1", le="0.256"}', values: 0+100x30 }
+      - { series: 'tally_storage_store_logs_seconds_bucket{job="tally", instance="n1", le="+Inf"}', values: 0+100x30 }
+      - { series: 'tally_storage_store_logs_seconds_bucket{job="tally", instance="n2", le="0.064"}', values: 0+1x10 10+1x19 }
+      - { series: 'tally_storage_store_logs_seconds_bucket{job="tally", instance="n2", le="0.256"}', values: 0+1x30 }
+      - { series: 'tally_storage_store_logs_seconds_bucket{job="tally", instance="n2", le="+Inf"}', values: 0+1x30 }
+    promql_expr_test:
+      - { eval_time: 14m, expr: *firing }
+      - { eval_time: 22m, expr: *firing, exp_samples: [{ labels: '{alertname="TallySlowSyncs"}', value: 1 }] }
+
+  - name: a follower refuses reads because it is behind
+    interval: 1m
+    input_series:
+      - { series: 'tally_admission_refused_total{job="tally", instance="n3", queue="services"}', values: 0x10 600+600x10 }
+      - { series: 'tally_cluster_lagging{job="tally", instance="n3"}', values: 1x20 }
+    promql_expr_test:
+      - { eval_time: 10m, expr: *firing }
+      - { eval_time: 18m, expr: *firing, exp_samples: [{ labels: '{alertname="TallyLagRefusesReads"}', value: 1 }] }
 
   - name: the lists of peers differ during a rolling update, and later for good
     interval: 1m

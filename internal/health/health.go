@@ -54,6 +54,7 @@ func Judge(facts Facts, limits Limits) []counter.Finding {
 	j := judge{Facts: facts, limits: limits, figures: Count(facts.Cluster), findings: []counter.Finding{}}
 	j.clusters()
 	j.members()
+	j.network()
 	j.credentials()
 	j.data()
 	j.state()
@@ -65,6 +66,12 @@ func Judge(facts Facts, limits Limits) []counter.Finding {
 	}
 	slices.SortStableFunc(j.findings, func(a, b counter.Finding) int { return cmp.Compare(rank(a), rank(b)) })
 	return j.findings
+}
+
+// IsAdvice reports whether a finding changes no exit code, even of "tally check --strict". Scripts that
+// wait for OK must keep working with such a cluster.
+func IsAdvice(f counter.Finding) bool {
+	return f.Code == watchersLate || f.Code == repeatedElections || f.Code == timeoutsTooShort
 }
 
 func rank(f counter.Finding) int {

@@ -73,6 +73,9 @@ func TestJudge(t *testing.T) {
 		want    string
 	}{
 		"at every limit":        {[]change{behind(10_000), symptoms("n1", counter.Symptoms{OverloadRate: 1})}, ""},
+		"refuses for lag":       {[]change{symptoms("n3", counter.Symptoms{OverloadRate: 9, Lagging: true})}, "member_behind"},
+		"lags without harm":     {[]change{symptoms("n3", counter.Symptoms{Lagging: true})}, ""},
+		"elections":             {[]change{symptoms("n1", counter.Symptoms{StepDowns: 3})}, "repeated_elections?"},
 		"without reports":       {[]change{func(f *health.Facts) { f.Reports = nil }}, ""},
 		"without limits":        {[]change{report("n1", func(r *counter.NodeReport) { *r = counter.NodeReport{StateBytes: 1} })}, ""},
 		"reports fail":          {[]change{func(f *health.Facts) { f.ReportsError = "timeout" }}, "no_overview?"},

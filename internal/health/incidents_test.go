@@ -111,6 +111,24 @@ func incidents() []incident {
 			findings: slices.Repeat([]string{"member_restarts"}, 3),
 			alerts:   []string{"TallyNodeRestarts n1", "TallyNodeRestarts n2", "TallyNodeRestarts n3"},
 		},
+		{name: "planned transfers", minutes: 2, begin: func(s *scene) { s.transferAround() }},
+		{
+			name: "the network stalls", section: "Elections repeat", minutes: 2,
+			begin: func(s *scene) {
+				for range 3 {
+					s.stallLeader()
+				}
+			},
+			findings: []string{"repeated_elections"}, alerts: []string{"TallyLeaderChanges"},
+		},
+		{
+			name: "a follower gets the log late", section: "Requests are refused", minutes: 6,
+			begin: func(s *scene) {
+				s.Node("n3").Disk().Inject(storage.OpStoreLogs, memdisk.Fault{Delay: 1500 * time.Millisecond})
+			},
+			minute:   func(s *scene) { s.readFromN3() },
+			findings: []string{"member_behind"}, alerts: []string{"TallyLagRefusesReads n3"},
+		},
 		{
 			name: "a replacement is left half done", minutes: 32,
 			begin: func(s *scene) {

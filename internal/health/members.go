@@ -124,16 +124,21 @@ func checkNetwork(members []counter.Member) string {
 func (j *judge) member(m counter.Member) {
 	behind := j.figures.Behind(m)
 	text, next := fmt.Sprintf("%s is %d entries behind", m.ID, behind), "if it does not catch up, compare its disk, CPU and network with those of the others"
-	switch reason := j.Reports[m.ID].Symptoms.NotReady; {
+	symptoms := j.Reports[m.ID].Symptoms
+	if refusesForLag(symptoms) {
+		text = fmt.Sprintf("%s is behind the leader, and so refuses %.0f requests per second", m.ID, symptoms.OverloadRate)
+		next = "check its link to the leader, and its disk; meanwhile read from other nodes, or with consistency=stale"
+	}
+	switch reason := symptoms.NotReady; {
 	case behind > j.limits.CriticalLag:
 		j.critical("member_behind", text, next)
-	case behind > j.limits.WarnLag:
+	case behind > j.limits.WarnLag || refusesForLag(symptoms):
 		j.warning("member_behind", text, next)
 	case reason != "" && j.Cluster.Leader != nil:
 		j.warning("member_not_ready", m.ID+" is not ready: "+reason, "see its log, and "+m.URL+"/readyz?verbose")
 	}
 	// Only a notice, because an operator may have restarted it.
-	if restarts := j.Reports[m.ID].Symptoms.Restarts; restarts > 0 {
+	if restarts := symptoms.Restarts; restarts > 0 {
 		j.notice("member_restarts", fmt.Sprintf("%s has restarted at least %d times in 30 minutes", m.ID, restarts),
 			"unless you have restarted it, read its log, and ask its supervisor whether it ran out of memory")
 	}

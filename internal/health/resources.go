@@ -7,8 +7,8 @@ import (
 	"tally/counter"
 )
 
-// WatchersLate is the code of a notice that changes no exit code: a large room can be late by design.
-const WatchersLate = "watchers_late"
+// watchersLate is the code of a notice that changes no exit code: a large room can be late by design.
+const watchersLate = "watchers_late"
 
 // The limits of the alerts TallyStateNearlyFull, TallyDiskNearlyFull and TallyOverloaded.
 const (
@@ -90,11 +90,16 @@ func (j *judge) disks() {
 	}
 }
 
+// refusesForLag reports whether a node refuses requests because its reads wait for the log.
+func refusesForLag(s counter.Symptoms) bool {
+	return s.OverloadRate > overloadRateMax && s.Lagging && !s.MemoryFull
+}
+
 // load judges the harm that load does. Load itself is no problem.
 func (j *judge) load() {
 	keyAge := 0.0
 	for id, report := range j.reports {
-		if rate := report.Symptoms.OverloadRate; rate > overloadRateMax {
+		if rate := report.Symptoms.OverloadRate; rate > overloadRateMax && !refusesForLag(report.Symptoms) {
 			cause, next := "is overloaded", `"tally top --callers" shows the busiest callers; slow them down, or add CPUs`
 			if report.Symptoms.MemoryFull {
 				cause, next = "has no memory for more connections", "raise its memory limit and restart it, or add nodes"
@@ -106,7 +111,7 @@ func (j *judge) load() {
 				"show numbers with live queries, or with conflate: true for Tencent's event; or add nodes")
 		}
 		if report.Symptoms.WatchersLate {
-			j.notice(WatchersLate, id+" is seconds late with its live queries or watches",
+			j.notice(watchersLate, id+" is seconds late with its live queries or watches",
 				"add nodes or CPUs; replace watches of busy groups with live queries, and give those fewer personal parts")
 		}
 		keyAge = max(keyAge, report.Symptoms.KeyAgeSeconds)

@@ -24,6 +24,7 @@ func (m *Membership) Transfer(ctx context.Context, id string) *counter.Error {
 		return refusal
 	}
 	m.failedSuccessors.Store(string(successor.ID), true) // waitForSuccessor deletes it on success
+	m.Exchange.StepDowns.Plan(m.Raft.CurrentTerm())
 	undo := m.Guard.Begin(time.Now())
 	if err := m.Raft.Wait(ctx, m.Raft.LeadershipTransferToServer(successor.ID, successor.Address)); err != nil {
 		switch {

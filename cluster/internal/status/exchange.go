@@ -53,6 +53,7 @@ type Exchange struct {
 	Serving        func() bool // see message.NodeInfo.Serving
 	Restarts       Recent
 	Handovers      Recent
+	StepDowns      StepDowns
 
 	Logger    hclog.Logger
 	Raft      *raftnode.Node

@@ -38,6 +38,19 @@ func (m *Members) RoundTrip(id string) (roundTrip time.Duration, known bool) {
 	return slices.Min(l.took[:min(l.answers, roundTripSamples)]), true
 }
 
+// VoterRoundTrip returns the longest known round trip to another voter, or 0 if this node has no vote.
+func (m *Members) VoterRoundTrip() (longest time.Duration) {
+	voters := m.raft.Voters()
+	if !slices.Contains(voters, m.raft.ID) {
+		return 0
+	}
+	for _, id := range voters {
+		roundTrip, _ := m.RoundTrip(id)
+		longest = max(longest, roundTrip)
+	}
+	return longest
+}
+
 // linked returns those of the given nodes with which connections work in both directions.
 func (m *Members) linked(ids []string) (linked []string) {
 	for _, id := range ids {

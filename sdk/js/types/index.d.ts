@@ -667,6 +667,10 @@ export interface Member {
   /** Whether it has just answered. Otherwise its indexes are 0. */
   reachable: boolean
   highestLevel?: number
+  /** Its `--leader-priority`, unless that is 0. */
+  leaderPriority?: number
+  /** From the node that has answered. */
+  roundTripSeconds?: number
   lastIndex: number
   commitIndex: number
   appliedIndex: number

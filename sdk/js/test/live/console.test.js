@@ -174,6 +174,7 @@ describe('the console', skipFor(missingForBrowser()), () => {
       await page.locator('#disk', { hasText: /iBon n\d/ }).waitFor()
       await page.locator('#archive', { hasText: /(up to date|\d s behind)up to revision \d+/ }).waitFor()
       await page.locator('#latency', { hasText: /\d m?s HTTP/ }).waitFor()
+      await page.locator('#cluster td[data-label="Round trip"]', { hasText: /\d ms/ }).first().waitFor()
       assert.doesNotMatch((await page.locator('#cluster td:is([data-label=Version], [data-label=Level])').allTextContents()).join(), /–/)
     })
 
