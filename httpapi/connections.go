@@ -29,6 +29,7 @@ type connection struct {
 	gate            *gate
 	watches         bool          // it has passed admitWatch
 	remote          parsedAddress // see remoteAddress
+	firstRequest    time.Time
 }
 
 // remove forgets a connection that a stream has taken from net/http, and has closed.

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -56,9 +57,10 @@ type Server struct {
 	http        *http.Server
 	listener    net.Listener
 	connections connections
-	tls         *tlsfiles.Keyring // nil without TLS
-	done        chan struct{}     // closed when accepting has ended
-	err         error             // why it ended, nil after Shutdown or Close; read it after done
+	stop        atomic.Pointer[plannedStop] // nil until AnnounceStop
+	tls         *tlsfiles.Keyring           // nil without TLS
+	done        chan struct{}               // closed when accepting has ended
+	err         error                       // why it ended, nil after Shutdown or Close; read it after done
 }
 
 // Open starts a server. The caller must call Shutdown or Close.
@@ -75,7 +77,7 @@ func Open(config ServerConfig) *Server {
 		}
 	}
 	s.http = &http.Server{
-		Handler:           config.Handler,
+		Handler:           s.closingOldConnections(config.Handler),
 		ReadHeaderTimeout: headerTimeout,
 		ReadTimeout:       readTimeout,
 		IdleTimeout:       idleTimeout,

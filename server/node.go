@@ -65,8 +65,6 @@ type Node struct {
 	httpURL   string
 	redisAddr string // advertised; "" without Config.RedisAddr
 
-	draining atomic.Bool // see AnnounceStop
-
 	provider     *identity.Provider // nil without Config.OIDCIssuer
 	stopProvider context.CancelFunc
 
@@ -370,7 +368,7 @@ func (n *Node) serve(listener, redis net.Listener) error {
 	n.runProvider()
 	n.handler = handler
 	n.server = httpapi.Open(httpapi.ServerConfig{
-		Handler:    http.HandlerFunc(n.serveHTTP),
+		Handler:    handler,
 		Listener:   listener,
 		TLS:        certificate,
 		Budget:     n.clients,
@@ -437,18 +435,8 @@ func (n *Node) Machine() *fsm.Machine { return n.machine }
 // AnnounceStop makes the node report that it is not ready, so that load balancers send requests to
 // other nodes. The node continues to work until Close.
 func (n *Node) AnnounceStop() {
-	n.draining.Store(true)
+	n.server.AnnounceStop(n.config.DrainTime)
 	n.cluster.AnnounceStop()
-}
-
-// serveHTTP answers a request. After AnnounceStop it also closes the connection, because a TCP load
-// balancer can only send new connections elsewhere.
-func (n *Node) serveHTTP(w http.ResponseWriter, r *http.Request) {
-	// The handshake of a socket has a Connection header of its own.
-	if n.draining.Load() && r.URL.Path != "/v1/socket" {
-		w.Header().Set("Connection", "close")
-	}
-	n.handler.ServeHTTP(w, r)
 }
 
 // Close stops the node cleanly: it finishes requests in flight, transfers leadership

@@ -3,6 +3,7 @@ package server_test
 import (
 	"bufio"
 	"io"
+	"net"
 	"net/http"
 	"strings"
 	"testing"
@@ -41,34 +42,68 @@ func TestRedisClientsDoNotKeepTheHTTPPortOpen(t *testing.T) {
 	})
 }
 
-func TestDrainingNodeClosesConnections(t *testing.T) {
-	const (
-		increase = "POST /v1/groups/g/counters/n/increase HTTP/1.1"
-		socket   = "GET /v1/socket HTTP/1.1\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n" +
-			"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA=="
-	)
+const increaseRequest = "POST /v1/groups/g/counters/n/increase HTTP/1.1"
+
+// pooledConnection returns a connection that has served a request, and was kept open.
+func pooledConnection(t *testing.T, c *clustertest.Cluster) net.Conn {
+	t.Helper()
+	conn, err := c.Network().Host("client").Dial(t.Context(), "n1:8101")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = conn.Close() })
+	if responseCloses(t, conn, increaseRequest, http.StatusOK) {
+		t.Fatal("the first response closes the connection")
+	}
+	return conn
+}
+
+func responseCloses(t *testing.T, conn net.Conn, request string, status int) bool {
+	t.Helper()
+	_, _ = io.WriteString(conn, request+"\r\nHost: localhost\r\n\r\n") // the read reports a failure
+	got, err := http.ReadResponse(bufio.NewReader(conn), nil)
+	if err != nil || got.StatusCode != status {
+		t.Fatalf("%s: got %+v, %v", request, got, err)
+	}
+	defer got.Body.Close()
+	return got.Close
+}
+
+func TestDrainingNodeClosesOldConnections(t *testing.T) {
+	const socket = "GET /v1/socket HTTP/1.1\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n" +
+		"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA=="
 	clustertest.Run(t, clustertest.Options{Nodes: 1}, func(t *testing.T, c *clustertest.Cluster) {
-		want := func(request string, status int, closes bool) {
+		want := func(age time.Duration, request string, status int, closes bool) {
 			t.Helper()
-			conn, err := c.Network().Host("client").Dial(t.Context(), "n1:8101")
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer conn.Close()
-			_, _ = io.WriteString(conn, request+"\r\nHost: localhost\r\n\r\n") // the read reports a failure
-			got, err := http.ReadResponse(bufio.NewReader(conn), nil)
-			if err != nil || got.StatusCode != status || got.Close != closes {
-				t.Errorf("%s: got %+v, %v", request, got, err)
+			conn := pooledConnection(t, c)
+			time.Sleep(age)
+			if got := responseCloses(t, conn, request, status); got != closes {
+				t.Errorf("%s after %v: closes is %v", request, age, got)
 			}
 		}
 		node := c.WaitLeader().Process()
-		want(increase, http.StatusOK, false)
+		want(time.Minute, increaseRequest, http.StatusOK, false)
 
 		node.AnnounceStop()
-		want(increase, http.StatusOK, true)
-		want(increase+"\r\nConnection: Upgrade\r\nUpgrade: h2c", http.StatusOK, true) // as Java's HttpClient
-		want("GET /v1/groups/g/counters/none HTTP/1.1", http.StatusNotFound, true)
-		want("GET /v1/groups/g/watch?after=now&wait=1s HTTP/1.1", http.StatusOK, true)
-		want(socket, http.StatusSwitchingProtocols, false)
+		want(time.Second/2, increaseRequest, http.StatusOK, false)
+		want(time.Second, increaseRequest, http.StatusOK, true)
+		want(time.Second, increaseRequest+"\r\nConnection: Upgrade\r\nUpgrade: h2c", http.StatusOK, true) // as Java's HttpClient
+		want(time.Second, "GET /v1/groups/g/counters/none HTTP/1.1", http.StatusNotFound, true)
+		want(time.Second, "GET /v1/groups/g/watch?after=now&wait=1s HTTP/1.1", http.StatusOK, true)
+		want(time.Second, socket, http.StatusSwitchingProtocols, false)
+	})
+}
+
+// A load balancer may notice only shortly before the stop that the node is not ready.
+func TestLastConnectionsMoveBeforeTheStop(t *testing.T) {
+	options := clustertest.Options{Nodes: 1, Configure: func(c *server.Config) { c.DrainTime = 2 * time.Second }}
+	clustertest.Run(t, options, func(t *testing.T, c *clustertest.Cluster) {
+		c.WaitLeader().Process().AnnounceStop()
+		time.Sleep(1500 * time.Millisecond)
+		conn := pooledConnection(t, c)
+		time.Sleep(300 * time.Millisecond)
+		if !responseCloses(t, conn, increaseRequest, http.StatusOK) {
+			t.Error("the connection stays open until the stop")
+		}
 	})
 }
