@@ -187,8 +187,8 @@ memory-bytes-max: 0
 # state-bytes-max: 1GiB
 
 # Maximum number of changes that wait for the log. More are refused with 503
-# overloaded.
-proposals-max: 16384
+# overloaded. The default is 65536, or 16384 under a memory limit below 1 GiB.
+# proposals-max: 65536
 
 # --- Visitors without accounts -----------------------------------------------
 # Guests, and callers without a token (docs/using/visitors.md). Both need user-rules-file.

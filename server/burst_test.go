@@ -109,8 +109,8 @@ func TestBulkJobWaitsAtAFollower(t *testing.T) {
 
 func TestBulkJobWaitsAtAllNodes(t *testing.T) {
 	need.Slow(t)
-	asInTheManual := func(config *server.Config) { config.ProposalsMax = 65536 }
-	clustertest.Run(t, clustertest.Options{Configure: asInTheManual}, func(t *testing.T, c *clustertest.Cluster) {
+	asInTallyServe := func(config *server.Config) { config.ProposalsMax = 65536 }
+	clustertest.Run(t, clustertest.Options{Configure: asInTallyServe}, func(t *testing.T, c *clustertest.Cluster) {
 		countBesideJob(t, c, append(c.Nodes(), c.WaitLeader())...) // the leader gets twice as much
 	})
 }

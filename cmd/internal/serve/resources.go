@@ -16,6 +16,13 @@ import (
 // baseBytes is what a node needs besides twice its state.
 const baseBytes = 64 << 20
 
+// With roomyMemoryBytes, the default of --proposals-max is roomyProposalsMax. A bulk job on five nodes
+// then leaves room for other callers.
+const (
+	roomyMemoryBytes  = 1 << 30
+	roomyProposalsMax = 65536
+)
+
 // fitIntoLimits adapts Go's runtime to the limits of the process's cgroups, except for what the
 // environment sets. It also sets the CPUs and the memory limits of config.
 func (s *settings) fitIntoLimits(config *server.Config, logger hclog.Logger) {
@@ -35,6 +42,16 @@ func (s *settings) fitIntoLimits(config *server.Config, logger hclog.Logger) {
 	}
 	config.MemoryBytesMax = limits.MemoryBytes
 	config.StateBytesMax = s.stateBytesMax(limits.MemoryBytes, logger)
+	config.ProposalsMax = s.proposalsMax(limits.MemoryBytes)
+}
+
+// proposalsMax returns the value for --proposals-max under a memory limit, or 0 for none.
+func (s *settings) proposalsMax(memoryBytes uint64) int {
+	isTight := memoryBytes > 0 && memoryBytes < roomyMemoryBytes
+	if s.given["proposals-max"] || isTight {
+		return s.Node.ProposalsMax
+	}
+	return roomyProposalsMax
 }
 
 // cpus returns how many CPUs the node can use, given those of the machine, GOMAXPROCS, and the limit of

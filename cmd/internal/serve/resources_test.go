@@ -56,6 +56,28 @@ func TestStateFitsIntoTheMemoryLimit(t *testing.T) {
 	}
 }
 
+func TestProposalsFollowTheMemoryLimit(t *testing.T) {
+	for _, test := range []struct {
+		environ string
+		memory  uint64
+		want    int
+	}{
+		{"", 0, 65536},
+		{"", 1024 * mib, 65536},
+		{"", 1023 * mib, 16384},
+		{"TALLY_PROPOSALS_MAX=16384", 0, 16384},
+		{"TALLY_PROPOSALS_MAX=100000", 256 * mib, 100000},
+	} {
+		s := defaultSettings()
+		if err := s.resolve(flagSet(s.flagGroups()), strings.Fields(test.environ)); err != nil {
+			t.Fatal(err)
+		}
+		if got := s.proposalsMax(test.memory); got != test.want {
+			t.Errorf("%+v: got %d", test, got)
+		}
+	}
+}
+
 func TestGarbageBytes(t *testing.T) {
 	for _, test := range []struct {
 		name              string

@@ -173,7 +173,7 @@ func TestSampleConfiguration(t *testing.T) {
 	for _, g := range s.flagGroups() {
 		flags.AddFlagSet(g.Flags)
 	}
-	unset := map[string]bool{"config": true, "state-bytes-max": true, "snapshot-interval": true, "snapshot-threshold": true, "trailing-logs": true}
+	unset := map[string]bool{"config": true, "proposals-max": true, "state-bytes-max": true, "snapshot-interval": true, "snapshot-threshold": true, "trailing-logs": true}
 	flags.VisitAll(func(f *pflag.Flag) {
 		if _, named := sample.values[f.Name]; named == unset[f.Name] {
 			t.Errorf("the sample sets %s: %t, want %t", f.Name, named, !named)
