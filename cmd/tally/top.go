@@ -63,6 +63,9 @@ format plain has only the groups. With --callers, it prints only the callers, at
 }
 
 func (p *program) topOnce(ctx context.Context, m *top.Monitor, interval time.Duration, limit int) error {
+	if err := m.WaitStarted(ctx); err != nil && ctx.Err() == nil {
+		fmt.Fprintf(p.Stderr, "note: changes are missing, because the groups cannot be watched: %v\n", err)
+	}
 	select {
 	case <-time.After(interval):
 	case <-ctx.Done():

@@ -36,6 +36,10 @@ type Monitor struct {
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 
+	starting sync.Once
+	started  chan struct{} // see start
+	stalled  error         // read it after started
+
 	mu     sync.Mutex
 	listed []string // the watched groups, sorted
 	err    error    // of the last listing or watch
@@ -44,7 +48,7 @@ type Monitor struct {
 
 // Open starts a monitor.
 func Open(config Config) *Monitor {
-	m := &Monitor{config: config, rates: newRates(time.Now())}
+	m := &Monitor{config: config, rates: newRates(time.Now()), started: make(chan struct{})}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.running.Go(m.run)
 	return m
@@ -56,6 +60,26 @@ func (m *Monitor) Close() {
 	m.running.Wait()
 }
 
+// WaitStarted waits until changes are counted, or until it is clear that none will be. It returns an
+// error if ctx ends, or if no node serves the watch in the client's timeout.
+func (m *Monitor) WaitStarted(ctx context.Context) error {
+	select {
+	case <-m.started:
+		return m.stalled
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// start begins the first interval. Opening the watch takes several round trips, which must not count.
+func (m *Monitor) start(stalled error) {
+	m.starting.Do(func() {
+		m.rates.begin(time.Now())
+		m.stalled = stalled
+		close(m.started)
+	})
+}
+
 // run lists the groups periodically. When the list has changed, it replaces the watch with a watch
 // of the new list, starting at the same position.
 func (m *Monitor) run() {
@@ -64,8 +88,6 @@ func (m *Monitor) run() {
 	stop := func() {}
 	defer func() { stop() }()
 	var cursor string // used by one watch at a time
-	ticker := time.NewTicker(listInterval)
-	defer ticker.Stop()
 	for {
 		listed, more, err := m.list()
 		var failed bool // the watch may have ended
@@ -81,10 +103,14 @@ func (m *Monitor) run() {
 				watch.Go(func() { m.watch(ctx, listed, &cursor) })
 			}
 		}
+		if len(listed) == 0 {
+			m.start(nil)
+		}
+		<-m.started // or the next watch could interrupt the first interval
 		select {
 		case <-m.ctx.Done():
 			return
-		case <-ticker.C:
+		case <-time.After(listInterval):
 		}
 	}
 }
@@ -121,11 +147,12 @@ func (m *Monitor) list() (listed []string, more bool, err error) {
 // watch counts events until ctx ends. It starts after the event with the given
 // cursor and updates the cursor.
 func (m *Monitor) watch(ctx context.Context, groups []string, cursor *string) {
+	defer m.start(nil)
 	selections := make([]client.Selection, len(groups))
 	for i, group := range groups {
 		selections[i].Group = group
 	}
-	var options []client.WatchOption
+	options := []client.WatchOption{client.WhenStalled(m.start)}
 	if *cursor != "" {
 		options = append(options, client.From(*cursor))
 	}
@@ -144,6 +171,7 @@ func (m *Monitor) watch(ctx context.Context, groups []string, cursor *string) {
 			}
 			return
 		}
+		m.start(nil)
 		m.rates.add(event)
 		if event.Cursor != "" {
 			*cursor = event.Cursor

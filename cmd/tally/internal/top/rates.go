@@ -26,6 +26,13 @@ func newRates(now time.Time) *rates {
 	return &rates{since: now, groups: make(map[string]*groupRate)}
 }
 
+// begin starts the interval anew, before the first event.
+func (r *rates) begin(now time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.since = now
+}
+
 // add counts an event. A reset only tells which counters exist.
 func (r *rates) add(e client.Event) {
 	r.mu.Lock()
