@@ -167,10 +167,25 @@ func checkImport(ctx context.Context, table *bulk.Table, calls *client.Client, s
 	if err != nil {
 		return err
 	}
-	for _, note := range table.CheckTotals(ctx, calls.Query) {
-		status.println("note: " + note)
+	notes, err := table.CheckTotals(ctx, calls.Query)
+	if ctx.Err() == nil {
+		noteTotals(table.Size(), notes, err, status)
 	}
 	return table.Check(ctx, calls, status.step("groups checked"))
+}
+
+// noteTotals prints the result of CheckTotals. That is only advice, so its failure does not end the import.
+func noteTotals(size bulk.Size, notes []string, err error, status *progress) {
+	for _, note := range notes {
+		status.println("note: " + note)
+	}
+	unavailable := errors.Is(err, counter.RouteNotFound) || errors.Is(err, counter.Forbidden)
+	if unavailable && size.Contributions == 0 {
+		return // plain counters cannot count twice, so their import needs no access to contributions
+	}
+	if err != nil {
+		status.println("note: the check for double counts has failed, so compare the totals afterwards: " + explain(err, false).text)
+	}
 }
 
 // countOverwritten returns nil, with a note, if the nodes are too old or the token may not read that.

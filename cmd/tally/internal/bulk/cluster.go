@@ -31,7 +31,7 @@ const (
 	// readAllGroupsMax is the size up to which Check reads each group. That is faster than listing a
 	// large cluster.
 	readAllGroupsMax = 1000
-	readsInFlight    = 32
+	readsInFlight    = 256 // the client combines them into a few queries
 	batchesInFlight  = 4
 )
 
@@ -89,8 +89,9 @@ func (t *Table) prefix() string {
 }
 
 // crowdedGroups returns the groups that would have too many counters if all of their rows were new.
+// It lists no more other groups than the table has groups, and then also returns those not reached.
 func (t *Table) crowdedGroups(ctx context.Context, cluster Cluster, progress Progress) (crowded [][]Row, _ error) {
-	rest := t.groups
+	rest, others := t.groups, 0
 	for existing, err := range cluster.Groups(ctx, t.prefix()) {
 		if err != nil {
 			return nil, err
@@ -101,8 +102,13 @@ func (t *Table) crowdedGroups(ctx context.Context, cluster Cluster, progress Pro
 		if len(rest) == 0 {
 			break
 		}
-		if rest[0][0].Group == existing.Group && existing.Size+countCounters(rest[0]) > counter.GroupCountersMax {
+		if rest[0][0].Group != existing.Group {
+			others++
+		} else if existing.Size+countCounters(rest[0]) > counter.GroupCountersMax {
 			crowded = append(crowded, rest[0])
+		}
+		if others == len(t.groups) {
+			return append(crowded, rest...), nil
 		}
 		progress(len(t.groups)-len(rest)-len(crowded), len(t.groups))
 	}

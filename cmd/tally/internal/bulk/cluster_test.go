@@ -22,8 +22,9 @@ type fakeCluster struct {
 	listError error
 	batch     func([]counter.Operation) error
 
-	mu    sync.Mutex
-	reads int
+	mu     sync.Mutex
+	reads  int
+	listed int
 }
 
 func (c *fakeCluster) Get(_ context.Context, group string, _ ...string) (r counter.Reading, _ error) {
@@ -39,6 +40,7 @@ func (c *fakeCluster) Get(_ context.Context, group string, _ ...string) (r count
 func (c *fakeCluster) Groups(_ context.Context, prefix string, _ ...client.GroupsOption) iter.Seq2[counter.GroupSummary, error] {
 	return func(yield func(counter.GroupSummary, error) bool) {
 		for _, group := range slices.Sorted(maps.Keys(c.sizes)) {
+			c.listed++
 			if strings.HasPrefix(group, prefix) && !yield(counter.GroupSummary{Group: group, Size: c.sizes[group]}, c.listError) {
 				return
 			}
@@ -80,6 +82,18 @@ func TestCheckCountsTheCountersOfTheCluster(t *testing.T) {
 		if got := fmt.Sprint(err); !strings.HasPrefix(got, want) || strings.Contains(got, "\n") || cluster.reads != test.reads {
 			t.Errorf("%+v: %d reads, and the error %v", test, cluster.reads, err)
 		}
+	}
+}
+
+func TestCostOfCheckFollowsTheFile(t *testing.T) {
+	const groups = readAllGroupsMax + 1
+	cluster := &fakeCluster{sizes: map[string]int{"g0000": 20, "g0101": 20, "g1000": 20}}
+	for i := range 10 * groups {
+		cluster.sizes[fmt.Sprintf("g%05d", i)] = 1
+	}
+	err := manyGroups(t, groups, "").Check(t.Context(), cluster, noProgress)
+	if strings.Count(fmt.Sprint(err), "21st counter") != 3 || cluster.listed > 2*groups || cluster.reads > groups {
+		t.Errorf("%d groups listed, %d read, and the error %v", cluster.listed, cluster.reads, err)
 	}
 }
 

@@ -12,9 +12,9 @@ import (
 )
 
 // CheckTotals returns notes about counters that would disagree with their contributions after the
-// import, because of what the cluster already has. It changes nothing. It is only advice, so nodes or
-// tokens that cannot read contributions give no notes.
-func (t *Table) CheckTotals(ctx context.Context, query func(context.Context, ...client.Part) (client.QueryResult, error)) (notes []string) {
+// import, because of what the cluster already has. It changes nothing. After an error, notes may be
+// missing.
+func (t *Table) CheckTotals(ctx context.Context, query func(context.Context, ...client.Part) (client.QueryResult, error)) (notes []string, _ error) {
 	var (
 		countedTwice []counter.Name
 		values       = map[counter.Name]int64{} // of countedTwice
@@ -35,7 +35,7 @@ func (t *Table) CheckTotals(ctx context.Context, query func(context.Context, ...
 		}
 	})
 	if err != nil {
-		return nil
+		return nil, err
 	}
 	if len(countedTwice) > 0 {
 		first := slices.MinFunc(countedTwice, compareNames)
@@ -61,7 +61,7 @@ func (t *Table) CheckTotals(ctx context.Context, query func(context.Context, ...
 			"the total can end below its contributions; to add the file to what is there, import it with --merge instead",
 			len(leftOut), hint.Shorten(first.Key), hint.Shorten(first.Group)))
 	}
-	return notes
+	return notes, err
 }
 
 // partWithContributors reads the counters of a group with the numbers of their contributors, which
