@@ -1773,7 +1773,7 @@ components:
     Prefer:
       name: Prefer
       in: header
-      description: "`wait=30` is the same as the parameter `wait`, in seconds (RFC 7240). The parameter overrides it. The maximum is 300."
+      description: "`wait=30` is the same as the parameter `wait`, in seconds (RFC 7240). The parameter overrides it. The maximum is 300. With `events=4096`, a long poll of a prefix gets that many events instead of 512, plus the rest of the last revision. The range is 512 to 4096."
       schema: {type: string}
     IfMatch:
       name: If-Match

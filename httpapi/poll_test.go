@@ -66,6 +66,22 @@ func TestPollWaits(t *testing.T) {
 	})
 }
 
+func TestPreferEvents(t *testing.T) {
+	a := newAPI(t)
+	operation := `{"op":"increase","group":"g","counters":{"x":1}}`
+	for range 50 {
+		a.do("POST", "/v1/batch", `{"operations":[`+strings.Repeat(operation+",", 99)+operation+`]}`).ok()
+	}
+	for prefer, want := range map[string]int{
+		"": 600, "events=1": 600, "events=-1": 600, "events=many": 600,
+		"wait=1, events=1000": 1000, "events=1001": 1100, "events=1000000": 4100,
+	} {
+		if got := len(a.get("/v1/watch?prefix=g&cursor=100", "Prefer", prefer).many().Events); got != want {
+			t.Errorf("%q: %d events, want %d", prefer, got, want)
+		}
+	}
+}
+
 func TestPreferWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newAPI(t)

@@ -173,7 +173,7 @@ func (w *Watcher) merge(published uint64) (changes []Change, upTo uint64, more b
 	for len(heads) > 0 {
 		h := heads[0]
 		if h.run != nil {
-			if count >= w.hub.config.BatchEventsMax && h.run.revision > upTo && !w.skipping {
+			if count >= w.batchEventsMax && h.run.revision > upTo && !w.skipping {
 				return changes, upTo, true
 			}
 			upTo = h.run.revision

@@ -49,7 +49,7 @@ func (w *Watcher) needsHistory() bool {
 func (w *Watcher) pollHistory() (Batch, error) {
 	h, s, start := w.hub, &w.subscriptions[0], w.position
 	var changes []Change
-	for reads, count := 0, 0; reads < historyReadsMax && count < h.config.BatchEventsMax && s.needsReset; reads++ {
+	for reads, count := 0, 0; reads < historyReadsMax && count < w.batchEventsMax && s.needsReset; reads++ {
 		events, upTo, err := h.config.History.Read(w.position, s.prefix)
 		if err != nil && w.position == start {
 			return Batch{}, err

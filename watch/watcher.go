@@ -27,16 +27,19 @@ type Selection struct {
 	Confirms bool
 	// Once requests an event for each ID that the operation once records, whatever Keys says.
 	Once bool
+	// BatchEventsMax raises Config.BatchEventsMax for the watcher, if it is higher.
+	BatchEventsMax int
 }
 
 // A Watcher follows the changes to a set of groups. Its position is a single revision, shared by
 // all of the groups. It is not safe for concurrent use.
 type Watcher struct {
-	hub           *Hub
-	ready         chan struct{}
-	position      uint64
-	subscriptions []subscription
-	skipping      bool // see Skip
+	hub            *Hub
+	ready          chan struct{}
+	position       uint64
+	subscriptions  []subscription
+	batchEventsMax int
+	skipping       bool // see Skip
 }
 
 // subscription is a watcher's state for one Selection.
@@ -84,7 +87,9 @@ func (h *Hub) Watch(ctx context.Context, position uint64, selections ...Selectio
 	}
 	h.completeIndex() // the writer indexes new records from now on, but not the backlog
 	w := &Watcher{hub: h, ready: make(chan struct{}, 1), position: position, subscriptions: make([]subscription, len(selections))}
+	w.batchEventsMax = h.config.BatchEventsMax
 	for i, selection := range selections {
+		w.batchEventsMax = max(w.batchEventsMax, selection.BatchEventsMax)
 		s := subscription{filter: filter{slices.Clone(selection.Keys), selection.Confirms, selection.Once}, needsReset: selection.Reset}
 		slices.Sort(s.keys)
 		if selection.Prefix {
@@ -166,7 +171,7 @@ func (w *Watcher) Behind() bool {
 			return true
 		}
 		for r := s.chain.newest.Load(); r != nil && r.revision > w.position; r = r.older.Load() {
-			if unread += len(r.events); unread > w.hub.config.BatchEventsMax {
+			if unread += len(r.events); unread > w.batchEventsMax {
 				return true
 			}
 		}

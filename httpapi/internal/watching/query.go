@@ -1,8 +1,6 @@
 package watching
 
 import (
-	"strconv"
-	"strings"
 	"time"
 
 	"tally/counter"
@@ -72,23 +70,4 @@ func (q *Query) AddGroup(group string) *counter.Error {
 	q.named[group] = true
 	q.groups = append(q.groups, group)
 	return nil
-}
-
-// preferredWait reads "wait=30" of the Prefer header, in seconds (RFC 7240,
-// section 4.3). A preference is never an error: a time that is too long is shortened,
-// and an invalid one is ignored.
-func preferredWait(lines []string) (time.Duration, bool) {
-	for _, preference := range strings.Split(strings.Join(lines, ","), ",") {
-		preference, _, _ = strings.Cut(preference, ";") // parameters
-		name, value, _ := strings.Cut(preference, "=")
-		if !strings.EqualFold(strings.TrimSpace(name), "wait") {
-			continue
-		}
-		seconds, err := strconv.ParseUint(strings.Trim(strings.TrimSpace(value), `"`), 10, 31)
-		if err != nil {
-			return 0, false // only the first preference with the name counts (RFC 7240, section 2)
-		}
-		return min(time.Duration(seconds)*time.Second, waitMax), true
-	}
-	return 0, false
 }

@@ -95,7 +95,8 @@ func (c *Call) watchPrefix(prefix string) (Replier, *counter.Error) {
 			return nil, err.WithParam(param)
 		}
 	}
-	return c.watch(watchFormat{cluster: c.Server.clusterTag()}, after, "", watch.Selection{Group: prefix, Prefix: true})
+	selection := watch.Selection{Group: prefix, Prefix: true, BatchEventsMax: preferredEvents(c.R.Header["Prefer"])}
+	return c.watch(watchFormat{cluster: c.Server.clusterTag()}, after, "", selection)
 }
 
 // watchMany watches several groups, from a cursor if there is one. param names the request
