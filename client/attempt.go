@@ -51,6 +51,8 @@ type request struct {
 	delay *time.Duration
 	// probe means that the request belongs to no call.
 	probe bool
+	// ofWatch means that the client's timeout does not end a first attempt that makes progress.
+	ofWatch bool
 }
 
 // isStale reports whether the request is a stale read. In the query, an "=" of a name is escaped.
@@ -88,16 +90,15 @@ type failure struct {
 // attempt sends the request to one endpoint once. It returns nil on success.
 func (c *Client) attempt(ctx context.Context, to *endpoint, r *request) *failure {
 	limit := c.config.attemptTimeout
-	if deadline, ok := ctx.Deadline(); ok {
-		limit = c.attemptTime(time.Until(deadline), r)
+	deadline, ok := ctx.Deadline()
+	if ok {
+		limit = c.attemptTime(time.Until(deadline), r, false)
 	}
-	return c.attemptBy(ctx, time.Now().Add(r.wait+limit), to, r)
+	return c.attemptWithin(ctx, r.wait+limit, deadline, to, *r)
 }
 
-// attemptBy is attempt with a given deadline.
-func (c *Client) attemptBy(ctx context.Context, deadline time.Time, to *endpoint, r *request) *failure {
-	ctx, cancel := context.WithDeadline(ctx, deadline)
-	defer cancel()
+// exchange sends the request, and decodes the response. It copies the body to progress as it arrives.
+func (c *Client) exchange(ctx context.Context, to *endpoint, r *request, progress io.Writer) *failure {
 	response, times, failed := c.send(ctx, to, r)
 	if failed != nil {
 		return failed
@@ -106,7 +107,7 @@ func (c *Client) attemptBy(ctx context.Context, deadline time.Time, to *endpoint
 	if delay := response.Header.Get("X-Tally-Delay"); delay != "" && r.delay != nil {
 		*r.delay, _ = time.ParseDuration(delay)
 	}
-	body, err := readBounded(response.Body, replyBytesMax)
+	body, err := readBounded(io.TeeReader(response.Body, progress), replyBytesMax)
 	if err != nil {
 		return &failure{err: fmt.Errorf("%s: reading the reply: %w", to.url, err), definite: !r.changes}
 	}
@@ -123,23 +124,6 @@ func (c *Client) attemptBy(ctx context.Context, deadline time.Time, to *endpoint
 	}
 	return nil
 }
-
-// attemptTime returns the time limit of the next attempt. If there are other nodes, it is at most
-// half of the remaining time, so that one of them can be tried. A change without an idempotency key
-// cannot be retried and gets all of the remaining time: giving up early would only make its outcome
-// unknown.
-func (c *Client) attemptTime(left time.Duration, r *request) time.Duration {
-	if r.changes && !r.repeatable && r.key == "" {
-		return left
-	}
-	if left/2 >= c.config.attemptTimeout || c.endpoints.count() == 1 {
-		return c.config.attemptTimeout
-	}
-	return min(c.config.attemptTimeout, max(left/2, attemptTimeMin))
-}
-
-// attemptTimeMin is the shortest time limit of an attempt. Shorter attempts would rarely succeed.
-const attemptTimeMin = 100 * time.Millisecond
 
 // send sends the request and returns the response with any status, and how many times net/http
 // transmitted the request.

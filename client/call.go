@@ -25,6 +25,7 @@ type call struct {
 	ownKey   bool // the client created the key, so it may replace it if nothing was changed
 
 	indefinite bool // an attempt may have changed something, in this call or an earlier one with the same key
+	timedOut   bool // an attempt was sent, and got no response in time
 	refusals   int  // permanent refusals since indefinite was set
 	keys       int  // number of keys created
 	last       *failure

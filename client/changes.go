@@ -63,9 +63,10 @@ type changeFeed struct {
 	prefix  string
 	options watchOptions
 
-	position string    // the nodes' cursor, "" before the first reply
-	skip     int       // events of the revision after position that the consumer already has
-	node     *endpoint // answered last
+	position string      // the nodes' cursor, "" before the first reply
+	skip     int         // events of the revision after position that the consumer already has
+	node     *endpoint   // answered last
+	header   http.Header // of the next poll
 }
 
 // A poll waits for changesWait, less a random part of changesJitter, so that polls that began together
@@ -97,10 +98,30 @@ func (f *changeFeed) run(ctx context.Context, receive func(ChangePage) bool) err
 		if revisionOf(position) > revisionOf(f.position) {
 			f.skip = 0
 		}
-		if f.position = position; f.skip == 0 && !receive(ChangePage{Events: events, Cursor: position}) {
-			return errStopped
+		f.position = position
+		if f.skip > 0 {
+			continue
+		}
+		if err := f.deliver(ctx, events, receive); err != nil {
+			return err
 		}
 	}
+}
+
+// deliver passes the events of a response to receive, page by page.
+func (f *changeFeed) deliver(ctx context.Context, events []Event, receive func(ChangePage) bool) error {
+	for _, page := range splitPages(events, f.position) {
+		if !receive(page) {
+			return errStopped
+		}
+		if err := f.client.open(); err != nil {
+			return err
+		}
+		if err := ctx.Err(); err != nil {
+			return fmt.Errorf("client: %w", err)
+		}
+	}
+	return nil
 }
 
 // checkRest returns an error if the cursor is inside a revision that the cluster has lost. Nodes cannot
@@ -174,7 +195,7 @@ func setCursors(events []Event, position string) {
 // be restarting, and nodes fill their history in the background. So only a round that begins a
 // timeout after the first such refusal reports it.
 func (f *changeFeed) poll(ctx context.Context) (events []Event, position string, _ error) {
-	r := f.request()
+	r, began := f.request(), time.Now()
 	r.decode = func(r *reply) (err error) {
 		events, position, err = decodePoll(r.body)
 		return err
@@ -189,6 +210,7 @@ func (f *changeFeed) poll(ctx context.Context) (events []Event, position string,
 		wait, err := f.round(ctx, r)
 		switch gap := errors.Is(err, counter.PositionTooOld); {
 		case err == nil:
+			f.header = f.client.nextPollHeader(len(events), time.Since(began))
 			return events, position, nil
 		case isLost(err):
 			return nil, "", fmt.Errorf("client: %w", err)
@@ -232,6 +254,7 @@ func (f *changeFeed) round(ctx context.Context, r *request) (wait time.Duration,
 		poll, cancel := f.client.whileUsable(ctx, to)
 		failed := f.client.attempt(poll, to, r)
 		cancel()
+		r.header = nil // a retry asks for a small page, because the link may have become slow
 		f.client.note(ctx, to, failed)
 		switch {
 		case failed == nil:
@@ -264,7 +287,7 @@ func (f *changeFeed) round(ctx context.Context, r *request) (wait time.Duration,
 // request returns the next poll. Without a position it does not wait, so that the consumer gets a
 // cursor at once.
 func (f *changeFeed) request() *request {
-	r := &request{method: http.MethodGet}
+	r := &request{method: http.MethodGet, header: f.header}
 	query := url.Values{"prefix": {f.prefix}}
 	switch {
 	case f.position != "":

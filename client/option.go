@@ -15,7 +15,8 @@ const (
 	// DefaultTimeout limits a call with all its attempts if its context has no deadline.
 	DefaultTimeout = 10 * time.Second
 	// DefaultAttemptTimeout limits one attempt, so that there is time to try another node if
-	// one hangs.
+	// one hangs. A read continues while its response keeps arriving, and a large request that has
+	// timed out gets more time for its retries.
 	DefaultAttemptTimeout = 3 * time.Second
 )
 
@@ -28,6 +29,7 @@ type config struct {
 	user           string
 	timeout        time.Duration
 	attemptTimeout time.Duration
+	strictAttempts bool // the program has set attemptTimeout, so it is never extended
 	http           *http.Client
 	caFile         string
 	coalescing     time.Duration
@@ -62,10 +64,10 @@ func WithUser(user string) Option { return func(c *config) { c.user = user } }
 // for a node that has its changes.
 func WithTimeout(timeout time.Duration) Option { return func(c *config) { c.timeout = timeout } }
 
-// WithAttemptTimeout limits one attempt of a call. The default is DefaultAttemptTimeout. It does
-// not apply to changes of the cluster, which are sent once.
+// WithAttemptTimeout limits one attempt of a call, even if it makes progress. The default is
+// DefaultAttemptTimeout. It does not apply to changes of the cluster, which are sent once.
 func WithAttemptTimeout(timeout time.Duration) Option {
-	return func(c *config) { c.attemptTimeout = timeout }
+	return func(c *config) { c.attemptTimeout, c.strictAttempts = timeout, true }
 }
 
 // WithCAFile verifies the nodes' certificates against the CAs in this PEM file instead of the

@@ -46,6 +46,7 @@ type prefixWatch struct {
 	prefix   string
 	optional optionalEvents // copy also delivers those that happen meanwhile
 	stall    stall
+	header   http.Header // of the next poll
 }
 
 // run watches from a position: a cursor, "now", or "" to begin with the state of all groups.
@@ -93,12 +94,15 @@ func (w *prefixWatch) poll(ctx context.Context, after string) (events []Event, p
 		path += "&" + more.Encode()
 	}
 	err = w.retry(ctx, func() error {
-		return w.client.do(ctx, &request{method: http.MethodGet, path: path, decode: func(r *reply) (err error) {
+		began := time.Now()
+		err := w.client.do(ctx, &request{method: http.MethodGet, path: path, header: w.header, ofWatch: true, decode: func(r *reply) (err error) {
 			if events, position, err = decodePoll(r.body); err == nil && revisionOf(position) == 0 {
 				return errors.New("the node has applied nothing yet")
 			}
 			return err
 		}})
+		w.header = w.client.nextPollHeader(len(events), time.Since(began))
+		return err
 	})
 	return events, position, err
 }
@@ -211,17 +215,10 @@ func (w *prefixWatch) copy(ctx context.Context, receive func([]Event) bool) (pos
 	return position, nil
 }
 
-// listedPage is a page of the list of groups.
-type listedPage struct {
-	counter.GroupPage
-	next string // the cursor of the next page
-}
-
 func (w *prefixWatch) list(ctx context.Context, cursor string, limit int) (p listedPage, err error) {
-	err = w.retry(ctx, func() (err error) {
-		p.GroupPage, p.next, err = w.client.groups(ctx, w.prefix, cursor, limit, true)
-		return err
-	})
+	r := p.request(w.prefix, cursor, limit, true)
+	r.ofWatch = true
+	err = w.retry(ctx, func() error { return w.client.do(ctx, r) })
 	return p, err
 }
 

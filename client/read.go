@@ -87,7 +87,8 @@ func (c *Client) Groups(ctx context.Context, prefix string, options ...GroupsOpt
 	return func(yield func(counter.GroupSummary, error) bool) {
 		cursor := ""
 		for {
-			page, next, err := c.groups(ctx, prefix, cursor, groupsLimit, o.counters)
+			var page listedPage
+			err := c.do(ctx, page.request(prefix, cursor, groupsLimit, o.counters))
 			if err != nil {
 				yield(counter.GroupSummary{}, err)
 				return
@@ -100,13 +101,19 @@ func (c *Client) Groups(ctx context.Context, prefix string, options ...GroupsOpt
 			if !page.More {
 				return
 			}
-			cursor = next
+			cursor = page.next
 		}
 	}
 }
 
-// groups returns one page and the cursor of the next, "" for the last page.
-func (c *Client) groups(ctx context.Context, prefix, cursor string, limit int, counters bool) (page counter.GroupPage, next string, err error) {
+// listedPage is a page of the list of groups.
+type listedPage struct {
+	counter.GroupPage
+	next string // the cursor of the next page, "" for the last one
+}
+
+// request returns the request that fills p.
+func (p *listedPage) request(prefix, cursor string, limit int, counters bool) *request {
 	query := url.Values{"limit": {strconv.Itoa(limit)}}
 	if prefix != "" {
 		query.Set("prefix", prefix)
@@ -117,11 +124,10 @@ func (c *Client) groups(ctx context.Context, prefix, cursor string, limit int, c
 	if counters {
 		query.Set("counters", "true")
 	}
-	err = c.do(ctx, &request{method: http.MethodGet, path: "/v1/groups?" + query.Encode(), decode: func(r *reply) (err error) {
-		page, next, err = decodeGroups(r.body, counters)
+	return &request{method: http.MethodGet, path: "/v1/groups?" + query.Encode(), decode: func(r *reply) (err error) {
+		p.GroupPage, p.next, err = decodeGroups(r.body, counters)
 		return err
-	}})
-	return page, next, err
+	}}
 }
 
 // Holds yields the holds of a group. Those that begin or end meanwhile may be missing or included. It

@@ -57,6 +57,7 @@ func (c *call) attempt(ctx context.Context) *failure {
 		failed, again = c.takeTurn(ctx, nil)
 	}
 	if failed != nil && failed.refusal == nil && !failed.local && !failed.unsent {
+		c.timedOut = c.timedOut || failed.isLate()
 		// A slow cluster is no reason to send a request for each call.
 		if !c.client.served.provesSharing() || !failed.isLate() {
 			c.lost++
@@ -70,7 +71,7 @@ func (c *call) attempt(ctx context.Context) *failure {
 func (c *call) takeTurn(ctx context.Context, form *sharedForm) (failed *failure, again bool) {
 	now := time.Now()
 	left := c.deadline.Sub(now)
-	allowed := min(left, c.client.attemptTime(left, c.request))
+	allowed := min(left, c.client.attemptTime(left, c.request, c.timedOut))
 	if c.last != nil { // one attempt that can be answered is better than two that cannot
 		allowed = max(allowed, min(c.retryTime(), left, c.client.config.attemptTimeout))
 	}
@@ -155,7 +156,7 @@ func (c *Client) fly(ctx context.Context, f *flight, r request) (to *endpoint, r
 		defer func() { release(failed) }()
 	}
 	r.token, r.delay = &f.Calls[0].Party.token, &result.Delay
-	failed = c.attemptBy(ctx, now.Add(min(f.AttemptTime, f.Deadline.Sub(now))), to, &r)
+	failed = c.attemptWithin(ctx, min(f.AttemptTime, f.Deadline.Sub(now)), f.Deadline, to, r)
 	if failed != nil {
 		failed.waited = time.Since(now)
 	}
