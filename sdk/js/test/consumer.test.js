@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { connect } from '../src/index.js'
+import { nextPollHeaders } from '../src/subscribe/pagesize.js'
 import { FakeNode, json, problem, reset, silence, until } from './fakenode.js'
 
 /** @param {import('node:test').TestContext} t @param {FakeNode[]} nodes @returns {import('../types/index.d.ts').Chat} */
@@ -43,6 +44,48 @@ test('a page is read only when the loop asks, and only if the cursor has moved',
   for await (const { changes, cursor } of pages) if (seen.push([changes.length, cursor, node.received.length]) === 3) break
   assert.deepEqual(seen, [[0, '5-ab', 1], [4, '9-ab', 4], [0, '12-ab', 5]])
   assert.deepEqual(queries(node).slice(0, 2), ['since=1970-01-01T00%3A00%3A00.000Z&confirms=true&wait=0ms', 'cursor=5-ab&confirms=true&wait=8000ms'])
+})
+
+// Revisions 6 to 45 have 100 changes each.
+const backlog = json({ cursor: '50-ab', events: Array.from({ length: 4000 }, (_, i) => event(6 + Math.floor(i / 100), 'a')) })
+
+test('a consumer with a backlog asks for more, and yields the usual pages', async (t) => {
+  const node = await FakeNode.start(t, [backlog, reset, json({ cursor: '60-ab', events: [] })])
+  const seen = []
+  for await (const { changes, cursor } of client(t, node).changes('g', { cursor: '5-ab+1' })) {
+    seen.push(`${changes.length}@${cursor}`)
+    if (changes.length === 0) break
+  }
+  assert.deepEqual(seen, ['599@11-ab', '600@17-ab', '600@23-ab', '600@29-ab', '600@35-ab', '600@41-ab', '400@50-ab', '0@60-ab'])
+  assert.deepEqual(node.received.map(({ headers }) => /^events=\d+$/.test(String(headers.prefer))), [false, true, false])
+})
+
+test('a poll asks for as many changes as the link carries', () => {
+  assert.deepEqual(nextPollHeaders(512, 200), { Prefer: 'events=4096' })
+  assert.deepEqual(nextPollHeaders(512, 1000), { Prefer: 'events=1024' })
+  assert.deepEqual(nextPollHeaders(512, 3000), {})
+  assert.deepEqual(nextPollHeaders(511, 0), {})
+})
+
+test('an aborted consumer gets no more pages of a response', async (t) => {
+  const end = new AbortController()
+  const pages = client(t, await FakeNode.start(t, [backlog])).changes('g', { cursor: '5-ab', signal: end.signal })
+  await pages.next()
+  end.abort()
+  await assert.rejects(pages.next(), { reason: 'aborted' })
+})
+
+test('a copy continues with smaller pages if a full one takes too long', async (t) => {
+  const list = json({ revision: 5, groups: [{ group: 'g', modRevision: 5, counters: { a: '1' } }] })
+  const node = await FakeNode.start(t, [], (request, response) => {
+    if (request.url.includes('limit=1000') || request.url.includes('cursor=')) silence(request, response)
+    else if (request.url.startsWith('/v1/groups')) list(request, response)
+    else json({ cursor: '5-ab', events: [] })(request, response)
+  })
+  const tally = connect(node.url, { attemptTimeout: 200 })
+  t.after(() => tally.destroy())
+  const { value } = await tally.changes('g').next()
+  assert.deepEqual(value?.changes, [{ type: 'reset', group: 'g', counters: { a: 1 }, revision: 5 }])
 })
 
 test('a gap is an error only if no node can fill it', async (t) => {

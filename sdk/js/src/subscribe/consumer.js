@@ -7,6 +7,7 @@ import { monotonicMs } from '../platform.js'
 import { encodeQuery } from '../portable.js'
 import { Scope } from '../scope.js'
 import { isWatchReply } from './events.js'
+import { nextPollHeaders, splitPages } from './pagesize.js'
 import { PrefixWatch } from './prefix.js'
 import { Subscription } from './subscription.js'
 
@@ -50,7 +51,7 @@ export async function* consume(session, counters, prefix, options) {
 }
 
 /**
- * Yields pages until the signal is aborted, or the nodes refuse. It asks for the next page only when
+ * Yields pages until the signal is aborted, or the nodes refuse. It asks for more changes only when
  * the consumer does.
  *
  * @param {ConsumerConfig} config
@@ -68,10 +69,13 @@ async function* pages(config, { cursor, since, confirms, once, ...others }) {
     position = state.cursor
     yield state
   }
+  let headers = {}
   for (;;) {
+    const beganMs = monotonicMs()
     const query = encodeQuery({ prefix: config.prefix, ...(position === undefined ? start : { cursor: position }), ...optional, int64: 'string' })
     // Without a position the poll does not wait, so that the consumer gets a cursor at once.
-    const reply = await poll(config, `/v1/watch?${query}`, position === undefined ? 0 : WAIT_MS)
+    const reply = await poll(config, `/v1/watch?${query}`, position === undefined ? 0 : WAIT_MS, headers)
+    headers = nextPollHeaders(reply.events.length, monotonicMs() - beganMs)
     if (position !== undefined && revisionOf(reply.cursor) <= revisionOf(position)) continue
     const first = revisionOf(position ?? '0') + 1
     // Nodes cannot know that the revision of a cursor is lost, because they get only the position before it.
@@ -79,7 +83,10 @@ async function* pages(config, { cursor, since, confirms, once, ...others }) {
     const changes = decodeChanges(reply).filter(({ revision }, i) => i >= skip || revision !== first)
     position = reply.cursor
     skip = 0
-    yield { changes, cursor: position }
+    for (const page of splitPages(changes, position)) {
+      yield page
+      if (config.signal.aborted) throw givenUp(config.signal.reason)
+    }
   }
 }
 
@@ -92,12 +99,12 @@ async function* pages(config, { cursor, since, confirms, once, ...others }) {
  * @param {ConsumerConfig} config
  * @param {string} path
  * @param {number} waitMs
+ * @param {import('../transport/request.js').Headers} headers
  * @returns {Promise<WatchReply>}
  */
-function poll(config, path, waitMs) {
+function poll(config, path, waitMs, headers) {
   const { session, timeoutMs } = config
   const { endpoints } = session
-  const request = { method: 'GET', path, mutates: false, accepts: isWatchReply }
   const askedLate = new Set()
   let giveUpMs = Infinity
   let endpoint = endpoints.current
@@ -107,6 +114,8 @@ function poll(config, path, waitMs) {
       turn(receive) {
         endpoint = endpoints.current
         if (monotonicMs() >= giveUpMs) askedLate.add(endpoint)
+        const request = { method: 'GET', path, headers, mutates: false, accepts: isWatchReply }
+        headers = {} // a retry asks for a small page, because the link may have become slow
         return receive({ request, waitMs, take: resolve })
       },
       judge({ reason, param }) {

@@ -23,7 +23,7 @@ export class LongPolls {
     // Nodes up to version 0.15 may wait a sixteenth longer.
     const timeoutMs = Math.min(waitMs + waitMs / 16 + attemptMs, TIMEOUT_MAX_MS)
     try {
-      const reply = await send(endpoint, { ...request, path }, identity.headers, signal, timeoutMs)
+      const reply = await send(endpoint, { ...request, path }, { ...identity.headers, ...request.headers }, signal, timeoutMs)
       if (!signal.aborted) take(reply)
     } catch (error) {
       if (!signal.aborted && isEndpointFailure(error)) endpoints.failed(endpoint, error)

@@ -12,7 +12,7 @@ import { corsAdvice } from './cors.js'
  * @property {string} path path and query, without the endpoint
  * @property {string} [body] JSON
  * @property {boolean} mutates
- * @property {Headers} [headers] of a change, besides those of its caller
+ * @property {Headers} [headers] of a change or a long poll, besides those of its caller
  * @property {boolean} [repeatable] the change takes no idempotency key
  * @property {boolean} [patient] the call waits if the caller is over the rate limit
  * @property {boolean} [cacheable] caches may keep the reply
