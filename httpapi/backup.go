@@ -43,7 +43,10 @@ func (c *call) backup() *counter.Error {
 type pacedWriter struct{ call *call }
 
 // Write implements io.Writer.
-func (w pacedWriter) Write(piece []byte) (int, error) {
+func (w pacedWriter) Write(data []byte) (int, error) {
 	w.call.boundWrite()
-	return w.call.w.Write(piece)
+	if err := encode.WritePieces(w.call.w, data, w.call.boundWrite); err != nil {
+		return 0, err
+	}
+	return len(data), nil
 }

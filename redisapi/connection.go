@@ -17,6 +17,8 @@ const (
 	bufferBytes = 16 << 10
 	// replyBytesMax is how many bytes of replies are collected before they are sent.
 	replyBytesMax = 64 << 10
+	// pieceBytesMax is larger, so that the replies of a pipeline need only one write.
+	pieceBytesMax = 2 * replyBytesMax
 
 	signInTimeout  = 10 * time.Second // from connecting to AUTH
 	passingTimeout = 2 * time.Second  // from connecting to closing; see pipeline.isPassing
@@ -211,15 +213,28 @@ func (c *connection) send() bool {
 	if c.Rank.CompareAndSwap(busy, c.replied.UnixNano()) {
 		defer c.Rank.Store(busy)
 	}
-	_ = c.SetWriteDeadline(c.replied.Add(writeTimeout))
-	select {
-	case <-c.pipeline.server.closing: // checked after the deadline is set, as in receive
-		_ = c.SetWriteDeadline(time.Now().Add(drainTimeout))
-	default:
-	}
-	_, err := c.Write(out)
+	err := c.writePieces(out)
 	if c.pipeline.out = out[:0]; cap(out) > bufferBytes {
 		c.pipeline.out = nil
 	}
 	return err == nil
+}
+
+// writePieces gives the client writeTimeout for each piece, so that a slow one gets even a long reply.
+func (c *connection) writePieces(out []byte) error {
+	for len(out) > 0 {
+		piece := out[:min(len(out), pieceBytesMax)]
+		_ = c.SetWriteDeadline(time.Now().Add(writeTimeout))
+		select {
+		case <-c.pipeline.server.closing: // checked after the deadline is set, as in receive
+			_ = c.SetWriteDeadline(time.Now().Add(drainTimeout))
+			piece = out
+		default:
+		}
+		if _, err := c.Write(piece); err != nil {
+			return err
+		}
+		out = out[len(piece):]
+	}
+	return nil
 }

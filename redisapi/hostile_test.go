@@ -496,6 +496,30 @@ func TestUnreadRepliesDoNotExtendAToken(t *testing.T) {
 	})
 }
 
+func TestSlowClientGetsALongReply(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		listener := make(pipes)
+		start(t, newMemory(), func(c *redisapi.Config) {
+			_ = c.Listener.Close()
+			c.Listener = listener
+		})
+		near, far := net.Pipe()
+		defer near.Close()
+		listener <- far
+		c := &client{t, near, bufio.NewReader(near)}
+		const seconds, perSecond = 15, 20_000
+		c.do("HINCRBY h " + strings.Repeat("€", 100) + " 1")
+		_ = near.SetDeadline(time.Now().Add(time.Minute))
+		_, _ = io.WriteString(c, encode("HRANDFIELD h -1000"))
+		for second := range seconds {
+			time.Sleep(time.Second)
+			if _, err := io.CopyN(io.Discard, near, perSecond); err != nil {
+				t.Fatalf("after %d seconds: %v", second, err)
+			}
+		}
+	})
+}
+
 func TestClientsThatDoNotReadMakeRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		listener := make(pipes)

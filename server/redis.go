@@ -9,6 +9,7 @@ import (
 
 	"tally/counter"
 	"tally/identity"
+	"tally/internal/nonblock"
 	"tally/internal/tlsfiles"
 	"tally/redisapi"
 )
@@ -20,7 +21,7 @@ func (n *Node) openRedis(listener net.Listener, certificate *tlsfiles.Keyring, e
 		Service:      n.service,
 		Engine:       engine,
 		Authenticate: n.verifyToken(),
-		Listener:     n.admitter.Listener(listener, certificate != nil),
+		Listener:     n.admitter.Listener(nonblock.Listener(listener), certificate != nil),
 		Budget:       n.clients,
 		Nodes:        n.cluster.RedisAddrs,
 		Standing:     n.cluster.Standing,

@@ -48,7 +48,7 @@ func (c *Conn) writeAll(data []byte) (written int, err error) {
 	}
 }
 
-// extend gives the socket the wanted deadline, and reports whether time is left.
+// extend gives the socket its next deadline, and reports whether time is left.
 func (d *writeDeadline) extend(socket net.Conn) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -64,7 +64,15 @@ func (d *writeDeadline) makeExact(socket net.Conn) error {
 	return d.applyLocked(socket)
 }
 
+// retryTimeMin is the time that a blocked write must have left to be tried again.
+const retryTimeMin = time.Second
+
+// applyLocked makes a blocked write try again after half of its time. Linux wakes it only when a third
+// of the send buffer is free. That can be over a megabyte, so a slow reader would seem to have stopped.
 func (d *writeDeadline) applyLocked(socket net.Conn) error {
 	d.set = d.wanted
+	if left := time.Until(d.wanted); !d.exact && left > retryTimeMin {
+		d.set = d.wanted.Add(-left / 2)
+	}
 	return socket.SetWriteDeadline(d.set)
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"os"
 	"slices"
 	"sync"
 	"testing"
@@ -56,6 +57,37 @@ func TestWritesEndAsWithAnOrdinaryDeadline(t *testing.T) {
 			got := results(func(c net.Conn) net.Conn { return &Conn{Conn: c} })
 			if !slices.Equal(got, want) {
 				t.Errorf("seed %d:\ngot  %q\nwant %q", seed, got, want)
+			}
+		})
+	}
+}
+
+// fullSocket has room again at some time, but too little to wake a blocked write.
+type fullSocket struct {
+	net.Conn
+	roomAt, deadline time.Time
+}
+
+func (s *fullSocket) SetWriteDeadline(t time.Time) error {
+	s.deadline = t
+	return nil
+}
+
+func (s *fullSocket) Write(data []byte) (int, error) {
+	if time.Now().Before(s.roomAt) {
+		time.Sleep(time.Until(s.deadline))
+		return 0, os.ErrDeadlineExceeded
+	}
+	return len(data), nil
+}
+
+func TestSlowReaderBehindALargeBufferKeepsItsConnection(t *testing.T) {
+	for roomAfter, succeeds := range map[time.Duration]bool{time.Second: true, 9 * time.Second: true, 11 * time.Second: false} {
+		synctest.Test(t, func(t *testing.T) {
+			conn := &Conn{Conn: &fullSocket{roomAt: time.Now().Add(roomAfter)}}
+			must(t, conn.SetWriteDeadline(time.Now().Add(10*time.Second)))
+			if _, err := conn.Write([]byte("piece")); (err == nil) != succeeds {
+				t.Errorf("room after %v: got %v", roomAfter, err)
 			}
 		})
 	}
