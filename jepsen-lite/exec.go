@@ -47,19 +47,16 @@ func exerciseCommand(ctx context.Context, s settings, r *record, folder string, 
 		nodes = append(nodes, m.URL())
 	}
 	proxies.Serve(nodes, faults.Clock)
-	if len(faults.Kinds) > 0 {
-		proxies.LoseResponses(s.Seed)
+	if len(faults.Kinds) > 0 || s.LoseResponses > 0 {
+		proxies.LoseResponses(s.Seed, s.LoseResponses)
 	}
 
-	faulty, endFaults := context.WithTimeout(ctx, s.Time)
-	defer endFaults()
-	context.AfterFunc(faulty, proxies.Heal)
 	running, kill := context.WithCancelCause(ctx)
 	defer kill(nil)
 	exited := make(chan command.Record, 1)
 	go func() {
-		defer endFaults()
-		var c command.Record
+		defer kill(nil)
+		c := command.Record{NeedsLoss: len(s.Steps) == 0}
 		if err := command.Run(running, s.Exec, proxies.URLs(), io.MultiWriter(log, os.Stdout)); err != nil {
 			c.Failure = err.Error()
 		}
@@ -67,13 +64,20 @@ func exerciseCommand(ctx context.Context, s settings, r *record, folder string, 
 		exited <- c
 	}()
 
-	faults.Schedule.Stop = faulty.Done()
-	faults.Probe = func(context.Context) error { return nil } // all data belongs to the command
-	faultErr := makeFaults(ctx, s, r, faults)
+	// The command may compile or set up first.
+	startWait := s.Time + s.ExecTimeout
+	select {
+	case <-proxies.Used():
+	case <-running.Done():
+	case <-time.After(startWait):
+		kill(fmt.Errorf("it sent no request within %v (--time plus --exec-timeout), and was killed", startWait))
+	}
+	var faultErr error
+	if len(proxies.Requests()) > 0 {
+		faultErr = disturbCommand(ctx, running, s, r, faults, proxies)
+	}
 	if faultErr != nil {
 		kill(faultErr)
-	} else {
-		fmt.Printf("%6.1fs  all faults are healed\n", faults.Clock().Seconds())
 	}
 	timer := time.AfterFunc(s.ExecTimeout, func() {
 		kill(fmt.Errorf("it still ran %v after the faults were healed (--exec-timeout), and was killed", s.ExecTimeout))
@@ -87,6 +91,25 @@ func exerciseCommand(ctx context.Context, s settings, r *record, folder string, 
 		r.Troubles = append(r.Troubles, missedSteps(r.Faults, c.Ended)...)
 	}
 	return writeJSON(filepath.Join(folder, command.RecordFile), c)
+}
+
+// disturbCommand injects faults until the time is over or running ends, and heals them.
+func disturbCommand(ctx, running context.Context, s settings, r *record, faults nemesis.Config, proxies *command.Proxies) error {
+	faulty, endFaults := context.WithTimeout(running, s.Time)
+	defer endFaults()
+	context.AfterFunc(faulty, proxies.Heal)
+	faults.Schedule.Stop = faulty.Done()
+	faults.Probe = func(context.Context) error { return nil } // all data belongs to the command
+	if err := makeFaults(ctx, s, r, faults); err != nil {
+		return err
+	}
+	fmt.Printf("%6.1fs  all faults are healed\n", faults.Clock().Seconds())
+	if len(r.Troubles) > 0 { // a missing token is a likely cause
+		if _, err := faults.Cluster.Machines()[0].View(ctx); err != nil {
+			r.Troubles = append(r.Troubles, "faults cannot find the leader: "+err.Error())
+		}
+	}
+	return nil
 }
 
 // missedSteps lists the steps of a scenario that began after the command had ended.

@@ -83,6 +83,7 @@ func start() (code int, err error) {
 		return exitUnknown, err
 	}
 	if s.Exec != "" { // the command may need the machine's network, for example for its database
+		s.Token = os.Getenv("TALLY_TOKEN")
 		return run(s, folder, "")
 	}
 	code, err = proc.Isolate(envFolder + "=" + folder)

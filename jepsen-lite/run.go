@@ -136,8 +136,8 @@ func play(ctx context.Context, s settings, r *record, folder string, kinds []nem
 	}
 	cluster, err := proc.Open(proc.Config{
 		Dir: folder, Binary: proc.BinaryPath(folder), Flags: s.nodeFlags(), TLS: s.TLS, Peers: s.Peers, ClientURLs: proxies.URLs(),
-		RoundTrip: s.RoundTrip,
-		Machines:  s.Nodes, DiskBytes: s.DiskMiB << 20, Can: can, Archive: s.archives(), ArchiveDirectory: s.Directory,
+		RoundTrip: s.RoundTrip, Token: s.Token,
+		Machines: s.Nodes, DiskBytes: s.DiskMiB << 20, Can: can, Archive: s.archives(), ArchiveDirectory: s.Directory,
 	})
 	if err != nil {
 		return fmt.Errorf("create the machines: %w", err)

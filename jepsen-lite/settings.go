@@ -52,9 +52,11 @@ type settings struct {
 	Check     string
 	EDN       string
 
-	Steps       []schedule.Step // of --scenario
-	Exec        string
-	ExecTimeout time.Duration
+	Steps         []schedule.Step // of --scenario
+	Exec          string
+	ExecTimeout   time.Duration
+	LoseResponses time.Duration
+	Token         string // from TALLY_TOKEN
 }
 
 // scenarioTime is the default of --time with --scenario. The workloads need it to send every kind of request.
@@ -74,6 +76,7 @@ func parseSettings(args []string) (s settings, err error) {
 	scenario := f.String("scenario", "", "`faults` in this order, each once, such as partition-leader:5s,kill-follower; clients continue until --time, then 20s by default")
 	f.StringVar(&s.Exec, "exec", "", "run this shell `command` instead of the workloads; it finds the nodes in TALLY_ENDPOINTS")
 	f.DurationVar(&s.ExecTimeout, "exec-timeout", time.Minute, "how long the command may continue after the faults are healed")
+	f.DurationVar(&s.LoseResponses, "lose-responses", 0, "after the command's first change of each route, lose the responses to all changes for this long")
 	workloads := f.String("workload", "all", "comma-separated workloads, or all")
 	libraries := f.String("shipped", "none", "run applications with these clients instead of the workloads: go, js, or all")
 	routes := f.String("via", shipped.Direct, "comma-separated routes of the --shipped clients: direct, nginx, haproxy, or all")
@@ -122,6 +125,9 @@ func parseSettings(args []string) (s settings, err error) {
 	if s.FullRate > s.Time || s.Time <= 0 {
 		return s, errors.New("--time must be greater than 0, and --full-rate at most --time")
 	}
+	if s.LoseResponses < 0 || s.LoseResponses >= s.Time {
+		return s, fmt.Errorf("--lose-responses must be at least 0, and less than --time (%v)", s.Time)
+	}
 	if s.Workloads, err = choose(*workloads, workload.Names()); err != nil {
 		return s, fmt.Errorf("--workload: %w", err)
 	}
@@ -157,8 +163,10 @@ func checkCombination(given map[string]bool) error {
 			}
 		}
 	}
-	if given["exec-timeout"] && !given["exec"] {
-		return errors.New("--exec-timeout needs --exec")
+	for _, name := range []string{"exec-timeout", "lose-responses"} {
+		if given[name] && !given["exec"] {
+			return fmt.Errorf("--%s needs --exec", name)
+		}
 	}
 	return nil
 }

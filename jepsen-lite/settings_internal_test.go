@@ -51,6 +51,9 @@ func TestSettings(t *testing.T) {
 		{"--exec=", "needs a command"},
 		{"--exec true --exec-timeout 0s", "greater than 0"},
 		{"--exec-timeout 1s", "needs --exec"},
+		{"--lose-responses 20s", "needs --exec"},
+		{"--exec true --lose-responses 20s", ""},
+		{"--exec true --lose-responses 1m", "less than --time"},
 		{"now", "unexpected argument"},
 	} {
 		_, err := parseSettings(strings.Fields(test.args))

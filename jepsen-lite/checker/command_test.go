@@ -21,6 +21,9 @@ func TestCommandDecidesIfItMetAFault(t *testing.T) {
 		{command.Record{Requests: lost}, checker.Valid},
 		{command.Record{Requests: disturbed}, checker.Valid},
 		{command.Record{Requests: lost, Failure: "exit status 1"}, checker.Invalid},
+		{command.Record{Requests: lost, NeedsLoss: true}, checker.Valid},
+		{command.Record{Requests: disturbed, NeedsLoss: true}, checker.Unknown},
+		{command.Record{Requests: disturbed, NeedsLoss: true, Failure: "exit status 1"}, checker.Invalid},
 		{command.Record{Requests: quiet}, checker.Unknown},
 		{command.Record{Failure: "exit status 127"}, checker.Unknown},
 	} {

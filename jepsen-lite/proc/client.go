@@ -17,11 +17,15 @@ import (
 )
 
 // client asks nodes for their state and changes the members. It never repeats a request.
-type client struct{ http http.Client }
+type client struct {
+	http  http.Client
+	token string
+}
 
-func newClient() *client {
+func newClient(token string) *client {
 	// No connections are kept, so that an earlier fault cannot break a request.
-	return &client{http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: 2 * time.Second}}
+	transport := &http.Transport{DisableKeepAlives: true}
+	return &client{http: http.Client{Transport: transport, Timeout: 2 * time.Second}, token: token}
 }
 
 func (c *client) do(ctx context.Context, method, url, body string) (status int, reply []byte, err error) {
@@ -32,12 +36,18 @@ func (c *client) do(ctx context.Context, method, url, body string) (status int, 
 	if body != "" {
 		request.Header.Set("Content-Type", "application/json")
 	}
+	if c.token != "" {
+		request.Header.Set("Authorization", "Bearer "+c.token)
+	}
 	response, err := c.http.Do(request)
 	if err != nil {
 		return 0, nil, err
 	}
 	defer response.Body.Close()
 	reply, err = io.ReadAll(io.LimitReader(response.Body, 64<<20))
+	if response.StatusCode == http.StatusUnauthorized || response.StatusCode == http.StatusForbidden {
+		err = fmt.Errorf("set TALLY_TOKEN to an admin's token: %s answers %s", url, response.Status)
+	}
 	return response.StatusCode, reply, err
 }
 

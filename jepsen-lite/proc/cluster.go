@@ -27,6 +27,8 @@ type Config struct {
 	Flags  []string
 	// ClientURLs, if set, has the URL that each machine advertises to clients in place of its own.
 	ClientURLs []string
+	// Token is an admin's token, for nodes that require one.
+	Token string
 	// TLS gives each node a certificate, so the nodes authenticate each other.
 	TLS bool
 	// Peers starts the nodes with --peers. Machine.Node is then only the name in their IDs.
@@ -76,7 +78,7 @@ func (c *Cluster) tlsDir() string { return filepath.Join(c.config.Dir, "tls") }
 
 // Open creates the machines with empty disks. It starts no node.
 func Open(config Config) (c *Cluster, err error) {
-	c = &Cluster{config: config, client: newClient()}
+	c = &Cluster{config: config, client: newClient(config.Token)}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, c.Close())

@@ -3,18 +3,13 @@
 package proc
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
 	"net"
 	"os"
-	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
 	"sync"
-	"time"
 
 	"tally/jepsen-lite/proxy"
 )
@@ -22,16 +17,38 @@ import (
 // loopback is the network of a run without root. Every machine has its own loopback address and a
 // proxy. All connections between nodes pass through these proxies.
 type loopback struct {
+	dialers *dialers
+
 	mu       sync.Mutex
 	machines []*Machine
 	proxies  map[*Machine]*proxy.Proxy
 	active   map[*conditionSet]bool
-	owners   map[string]*Machine // machines by source address; cleared when a disturbance starts
-	listed   time.Time           // when owners was last updated
 }
 
 func openLoopback() *loopback {
-	return &loopback{proxies: map[*Machine]*proxy.Proxy{}, active: map[*conditionSet]bool{}}
+	n := &loopback{proxies: map[*Machine]*proxy.Proxy{}, active: map[*conditionSet]bool{}}
+	n.dialers = newDialers(n.socketOwners)
+	return n
+}
+
+// socketOwners returns the machines by the local addresses of their sockets.
+func (n *loopback) socketOwners() map[string]*Machine {
+	n.mu.Lock()
+	machines := slices.Clone(n.machines)
+	n.mu.Unlock()
+	owners, sockets := map[string]*Machine{}, listSockets()
+	for _, m := range machines {
+		for _, address := range sockets.of(m.PID()) {
+			owners[address] = m
+		}
+	}
+	return owners
+}
+
+func (n *loopback) disturbed() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return len(n.active) > 0
 }
 
 func (n *loopback) attach(m *Machine, number int) (err error) {
@@ -58,13 +75,13 @@ func (n *loopback) attach(m *Machine, number int) (err error) {
 
 // judge finds the machine that dials and returns the current conditions of the link.
 func (n *loopback) judge(from net.Addr, to *Machine) proxy.Conditions {
-	asked := time.Now()
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if len(n.active) == 0 {
+	search := n.dialers.find(from) // even without a fault, so that the next fault need not wait
+	if !n.disturbed() {
 		return proxy.Conditions{}
 	}
-	dialer := n.ownerLocked(from, asked)
+	dialer := search.wait()
+	n.mu.Lock()
+	defer n.mu.Unlock()
 	var sum proxy.Conditions
 	for set := range n.active {
 		for _, l := range set.links {
@@ -81,10 +98,9 @@ func (n *loopback) judge(from net.Addr, to *Machine) proxy.Conditions {
 
 // withheld records that a cut has affected a link.
 func (n *loopback) withheld(from net.Addr, to *Machine, way proxy.Direction) {
-	asked := time.Now()
+	link := Link{n.dialers.find(from).wait(), to}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	link := Link{n.ownerLocked(from, asked), to}
 	if way == proxy.Back {
 		link = Link{to, link.From}
 	}
@@ -93,57 +109,6 @@ func (n *loopback) withheld(from net.Addr, to *Machine, way proxy.Direction) {
 			set.felt[link.String()+" reads withheld:"]++
 		}
 	}
-}
-
-// ownerLocked finds the machine whose node has the socket with a local address. This is necessary
-// because all nodes dial from the same loopback address. It returns nil if the socket is closed.
-//
-// Listing the sockets takes tens of milliseconds. Callers that waited for mu share one list, if it
-// was made after they asked. Otherwise nodes would time out and redial faster than they are found.
-func (n *loopback) ownerLocked(local net.Addr, asked time.Time) *Machine {
-	key := socketAddress(local)
-	if n.owners[key] == nil && !n.listed.After(asked) {
-		n.listed = time.Now()
-		sockets := listSockets()
-		for _, m := range n.machines {
-			for _, address := range sockets.of(m.PID()) {
-				n.owners[address] = m
-			}
-		}
-	}
-	return n.owners[key]
-}
-
-// socketAddress formats an IPv4 address as /proc/net/tcp does.
-func socketAddress(address net.Addr) string {
-	tcp := address.(*net.TCPAddr)
-	return fmt.Sprintf("%08X:%04X", binary.NativeEndian.Uint32(tcp.IP.To4()), tcp.Port)
-}
-
-// sockets maps the names of TCP sockets in /proc/PID/fd to their local addresses.
-type sockets map[string]string
-
-func listSockets() sockets {
-	found := sockets{}
-	table, _ := os.ReadFile("/proc/net/tcp") // without it, no fault of the network can be proved
-	for line := range strings.Lines(string(table)) {
-		// sl local_address rem_address st queues timers retransmits uid timeout inode
-		if fields := strings.Fields(line); len(fields) > 9 {
-			found["socket:["+fields[9]+"]"] = fields[1]
-		}
-	}
-	return found
-}
-
-// of returns the local addresses of the sockets of a process.
-func (s sockets) of(pid int) (addresses []string) {
-	links, _ := filepath.Glob("/proc/" + strconv.Itoa(pid) + "/fd/*") // the pattern is valid
-	for _, link := range links {
-		if name, err := os.Readlink(link); err == nil && s[name] != "" {
-			addresses = append(addresses, s[name])
-		}
-	}
-	return addresses
 }
 
 // conditionSet is a disturbance that changes the conditions of existing proxies.
@@ -175,7 +140,6 @@ func (n *loopback) begin(s *conditionSet) Disturbance {
 	for m, p := range n.proxies {
 		s.before[m] = p.Stats()
 	}
-	n.owners = map[string]*Machine{}
 	n.active[s] = true
 	return s
 }
@@ -233,5 +197,6 @@ func (n *loopback) close() error {
 	for _, p := range proxies {
 		errs = append(errs, p.Close())
 	}
+	n.dialers.close()
 	return errors.Join(errs...)
 }

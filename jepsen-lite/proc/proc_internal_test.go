@@ -11,11 +11,13 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"tally/internal/launch"
 	"tally/internal/testkit/await"
 	"tally/internal/testkit/need"
+	"tally/jepsen-lite/proxy"
 )
 
 // TestNodesEndWithTheirThread: if a thread ends, for example because the run was killed, its node
@@ -79,6 +81,31 @@ func TestSocketsAreFoundByTheirAddress(t *testing.T) {
 	if !slices.Contains(sockets.of(os.Getpid()), address) || slices.Contains(sockets.of(os.Getppid()), address) {
 		t.Errorf("%v is not found as ours", c.LocalAddr())
 	}
+}
+
+func TestPartitionDoesNotStallOtherLinks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		healthy, isolated, target := &Machine{}, &Machine{}, &Machine{}
+		old := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 1}
+		redialed := &net.TCPAddr{IP: old.IP, Port: 2}
+		lists := make(chan map[string]*Machine)
+		n := openLoopback()
+		n.dialers = newDialers(func() map[string]*Machine { return <-lists })
+		n.judge(old, target)
+		lists <- map[string]*Machine{socketAddress(old): healthy}
+
+		n.begin(&conditionSet{links: []Link{{isolated, target}}, cut: true})
+		judged := make(chan proxy.Conditions)
+		go func() { judged <- n.judge(redialed, target) }()
+		synctest.Wait() // the sockets are being listed
+		if got := n.judge(old, target); got.Stall != proxy.None {
+			t.Errorf("the healthy link has %+v", got)
+		}
+		lists <- map[string]*Machine{socketAddress(redialed): isolated}
+		if got := <-judged; got.Stall != proxy.Forward {
+			t.Errorf("the cut link has %+v", got)
+		}
+	})
 }
 
 // TestDisksOfEndedRunsAreRemoved: disks of ended runs are removed, and those of running ones are

@@ -31,6 +31,7 @@ type page struct {
 	Sentence string
 	// Command is the summary of the user's command, if the run had one.
 	Command      string
+	Output       string // the end of the command's output
 	FailedChecks []failedCheck
 	Kinds        []kindRow
 	Total        checker.KindStats

@@ -2,6 +2,7 @@ package report
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -10,6 +11,7 @@ import (
 
 	"tally/jepsen-lite/checker"
 	"tally/jepsen-lite/history"
+	"tally/jepsen-lite/internal/command"
 )
 
 // PageFile is the name of the page that Write creates.
@@ -59,8 +61,13 @@ func Write(dir string, run Run, verdict checker.Verdict, h *history.History) err
 	if err != nil {
 		return err
 	}
+	content := newPage(run, verdict, h, linked)
+	content.Output, err = command.OutputTail(dir)
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
 	var page bytes.Buffer
-	if err := pageTemplate.Execute(&page, newPage(run, verdict, h, linked)); err != nil {
+	if err := pageTemplate.Execute(&page, content); err != nil {
 		return fmt.Errorf("write the page: %w", err)
 	}
 	return os.WriteFile(filepath.Join(dir, PageFile), page.Bytes(), 0o644)

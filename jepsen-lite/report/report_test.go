@@ -87,6 +87,23 @@ func write(t *testing.T, run report.Run, verdict checker.Verdict, h *history.His
 	return page, dir
 }
 
+func TestEndOfTheOutputIsShown(t *testing.T) {
+	for _, filler := range []string{strings.Repeat("line\n", 30), strings.Repeat("x", 8<<10)} {
+		dir := t.TempDir()
+		output := "compiling\n" + filler + "<counted 43>\n"
+		if err := os.WriteFile(filepath.Join(dir, "command.log"), []byte(output), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if err := report.Write(dir, report.Run{}, checker.Verdict{}, nil); err != nil {
+			t.Fatal(err)
+		}
+		page, err := os.ReadFile(filepath.Join(dir, report.PageFile))
+		if !bytes.Contains(page, []byte("&lt;counted 43&gt;")) || bytes.Contains(page, []byte("compiling")) {
+			t.Errorf("the page should have only the end of the output: %v\n%s", err, page)
+		}
+	}
+}
+
 // byID returns the element with an ID.
 func byID(t *testing.T, page *html.Node, id string) *html.Node {
 	t.Helper()

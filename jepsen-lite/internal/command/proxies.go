@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"log"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"net/http/httputil"
@@ -17,9 +16,6 @@ import (
 	"tally/jepsen-lite/history"
 )
 
-// One of lossOdds responses to successful changes is lost.
-const lossOdds = 10
-
 // Proxies has an HTTP proxy for each node. Unlike the TCP proxies between the nodes, they can tell
 // that a response acknowledges a change.
 type Proxies struct {
@@ -27,16 +23,16 @@ type Proxies struct {
 	servers   []*http.Server
 	serving   sync.WaitGroup
 	clock     history.Clock
+	used      chan struct{}
 
 	mu       sync.Mutex
-	random   *rand.Rand // nil while no responses are lost
-	lostAny  bool
+	losses   *losses // nil while no responses are lost
 	requests []Request
 }
 
 // Listen opens the ports of count proxies, so that the nodes can advertise them.
 func Listen(count int) (*Proxies, error) {
-	p := &Proxies{}
+	p := &Proxies{used: make(chan struct{})}
 	for range count {
 		listener, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
@@ -77,19 +73,22 @@ func (p *Proxies) Close() {
 	p.serving.Wait()
 }
 
-// LoseResponses loses some responses to successful changes until Heal is called. The first is
-// always lost, so that even a command with one change must retry.
-func (p *Proxies) LoseResponses(seed uint64) {
+// Used returns a channel that is closed by the first request.
+func (p *Proxies) Used() <-chan struct{} { return p.used }
+
+// LoseResponses loses some responses to successful changes until Heal is called. The first of each
+// route is always lost, and so are all others during the outage that follows it.
+func (p *Proxies) LoseResponses(seed uint64, outage time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.random = rand.New(rand.NewPCG(seed, 0))
+	p.losses = newLosses(seed, outage)
 }
 
 // Heal ends the loss of responses.
 func (p *Proxies) Heal() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.random = nil
+	p.losses = nil
 }
 
 // Requests returns all requests. Those in progress end now.
@@ -115,10 +114,8 @@ func (p *Proxies) handler(node string) http.Handler {
 			r.Out.URL.RawQuery = r.In.URL.RawQuery
 		},
 		// On a reused connection, net/http could repeat a request that the command sent once.
-		Transport: &http.Transport{DisableKeepAlives: true, DisableCompression: true},
-		ModifyResponse: func(r *http.Response) error {
-			return p.respond(r.Request.Context().Value(numberKey{}).(int), r.StatusCode)
-		},
+		Transport:      &http.Transport{DisableKeepAlives: true, DisableCompression: true},
+		ModifyResponse: p.respond,
 		// The command must see a broken connection, not a status that no node has sent.
 		ErrorHandler: func(http.ResponseWriter, *http.Request, error) { panic(http.ErrAbortHandler) },
 		ErrorLog:     log.New(io.Discard, "", 0),
@@ -133,6 +130,9 @@ func (p *Proxies) handler(node string) http.Handler {
 func (p *Proxies) begin(r *http.Request) (number int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if len(p.requests) == 0 {
+		close(p.used)
+	}
 	p.requests = append(p.requests, Request{Began: p.clock(), Change: isChange(r)})
 	return len(p.requests) - 1
 }
@@ -140,18 +140,19 @@ func (p *Proxies) begin(r *http.Request) (number int) {
 var errLost = errors.New("the response is lost on purpose")
 
 // respond records the status of a response. It returns errLost if the command must not get it.
-func (p *Proxies) respond(number, status int) error {
+func (p *Proxies) respond(response *http.Response) error {
+	number := response.Request.Context().Value(numberKey{}).(int)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	r := &p.requests[number]
-	r.Status = status
-	if p.random == nil || !r.Change || status/100 != 2 {
+	r.Status = response.StatusCode
+	if p.losses == nil || !r.Change || r.Status/100 != 2 {
 		return nil
 	}
-	if p.lostAny && p.random.IntN(lossOdds) != 0 {
+	r.Lost = p.losses.choose(routeOf(response.Request), p.clock())
+	if !r.Lost {
 		return nil
 	}
-	r.Lost, p.lostAny = true, true
 	return errLost
 }
 
@@ -159,16 +160,4 @@ func (p *Proxies) end(number int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.requests[number].Ended = p.clock()
-}
-
-// isChange reports whether a request asks to change counters.
-func isChange(r *http.Request) bool {
-	if !slices.Contains([]string{http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete}, r.Method) {
-		return false
-	}
-	path := r.URL.Path
-	if strings.HasPrefix(path, "/v4/") { // the API of Tencent Cloud Chat also reads with POST
-		return !strings.HasSuffix(path, "/get_group_counter")
-	}
-	return path == "/v1/batch" || path == "/v1/bulk" || strings.HasPrefix(path, "/v1/groups") || strings.HasPrefix(path, "/v1/contributions/")
 }

@@ -39,7 +39,7 @@ func TestOnlyResponsesToAppliedChangesAreLost(t *testing.T) {
 		return lost
 	}
 
-	p.LoseResponses(1)
+	p.LoseResponses(1, 0)
 	if lost := send(1, "/v1/query") + send(1, refused); lost != 0 {
 		t.Errorf("%d responses to a read and a refused change were lost", lost)
 	}

@@ -28,6 +28,9 @@ type Record struct {
 	Failure  string        `json:"failure,omitempty"`
 	Ended    time.Duration `json:"ended"`
 	Requests []Request     `json:"requests"`
+	// NeedsLoss means that success counts only if a change has lost its response. A scenario tests
+	// the faults that it names instead.
+	NeedsLoss bool `json:"needsLoss,omitempty"`
 }
 
 // Request is one HTTP request of the command.
