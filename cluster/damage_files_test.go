@@ -311,6 +311,7 @@ func TestMembersChangeAfterSnapshotsWereDeleted(t *testing.T) {
 		away := others[0]
 		c.WaitAgree()
 		c.Isolate(away)
+		c.Reset(leader, away) // or the pipeline would deliver the entries after the partition
 		if reply := leader.RemoveMember(others[1].ID); !reply.OK() {
 			t.Fatal(reply)
 		}
@@ -350,6 +351,7 @@ func isolateUntilSnapshot(t *testing.T, c *clustertest.Cluster, leader, follower
 	t.Helper()
 	c.WaitAgree()
 	c.Isolate(follower)
+	c.Reset(leader, follower) // or the pipeline would deliver the entries after the partition
 	for range 20 {
 		mustIncrease(t, leader, 1)
 	}

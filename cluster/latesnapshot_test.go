@@ -225,3 +225,26 @@ func TestSnapshotArrivesDuringAnElection(t *testing.T) {
 		mustIncrease(t, c.WaitLeader(), 1)
 	})
 }
+
+// The leader repeats requests that lie far before the follower's snapshot.
+func TestFollowerCompactsAPipelineWhoseRepliesWereLost(t *testing.T) {
+	small := func(config *server.Config) { config.TrailingLogs, config.AppendEntriesMax = 2, 4 }
+	clustertest.Run(t, clustertest.Options{Configure: small}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		follower := c.Others(leader)[0]
+		mustIncrease(t, leader, 1)
+		c.WaitAgree()
+		time.Sleep(time.Second) // the pipeline has begun
+		c.Cut(follower, leader)
+		proposeTogether(t, leader, 40)
+		time.Sleep(200 * time.Millisecond)
+		if err := follower.Process().Cluster().Raft().Snapshot().Error(); err != nil {
+			t.Fatal(err)
+		}
+		c.Reset(leader, follower)
+		c.Delay(leader, follower, 20*time.Millisecond)
+		c.Heal()
+		mustIncrease(t, leader, 1)
+		c.WaitAgree()
+	})
+}

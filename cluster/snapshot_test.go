@@ -41,6 +41,7 @@ func TestFollowerThatWasAwayLongGetsASnapshot(t *testing.T) {
 				mustIncrease(t, away, 1)
 				c.WaitAgree()
 				c.Isolate(away)
+				c.Reset(leader, away) // or the pipeline would deliver the entries after the partition
 				c.WaitLeader(c.Others(away)...)
 				for range 100 {
 					mustIncrease(t, leader, 1)

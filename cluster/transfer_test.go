@@ -150,8 +150,8 @@ func TestTransfersToASlowVoterEndNobody(t *testing.T) {
 		}
 		time.Sleep(200 * time.Millisecond) // the leader has begun to send all entries
 		for range 2 {
-			if reply := leader.TransferLeadership(slow.ID); reply.OK() {
-				t.Fatalf("leadership was transferred: %v; the test shows nothing", reply)
+			if reply := leader.TransferLeadership(slow.ID); !strings.Contains(reply.String(), "lacks part of the log") {
+				t.Fatalf("the transfer was not refused: %v", reply)
 			}
 		}
 		c.Heal()

@@ -209,6 +209,7 @@ func TestLiveQueryFollowsASnapshot(t *testing.T) {
 		behind := c.Others(leader)[0]
 		v := view(t, c, behind, "", reads(`{"group":"g"}`))
 		c.Isolate(behind)
+		c.Reset(leader, behind) // or the pipeline would deliver the entries after the partition
 		leader.Set("g", "n", 7)
 		for range 100 {
 			leader.Increase("other", "n", 1)

@@ -211,7 +211,8 @@ func (c *receivingConn) Read(p []byte) (n int, err error) {
 	}
 	if err != nil {
 		_ = c.Close() // otherwise the library would read again and block
-		if c.transport.ctx.Err() != nil {
+		wasIdle := !c.inSnapshot && c.bytes == 0
+		if wasIdle || c.transport.ctx.Err() != nil {
 			err = io.EOF // the only error that the library does not log
 		}
 	}

@@ -3,7 +3,6 @@ package rafttransport
 import (
 	"bufio"
 	"bytes"
-	"errors"
 	"io"
 	"net"
 
@@ -73,10 +72,8 @@ func (t *Transport) readRequests(conn net.Conn, from peer.Hello, arrived chan *c
 		if err := progress.awaitRequest(); err != nil {
 			return err
 		}
-		if _, err := reader.Peek(1); errors.Is(err, io.EOF) {
-			return nil
-		} else if err != nil {
-			return err
+		if _, err := reader.Peek(1); err != nil {
+			return nil // an idle connection may end in any way
 		}
 		if err := progress.awaitProgress(); err != nil {
 			return err

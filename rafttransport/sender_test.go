@@ -117,12 +117,20 @@ func TestEntriesBesideASnapshot(t *testing.T) {
 			config.SnapshotEnd = func() (index, term uint64) { return 10, 7 }
 		})
 		appendEntries := c.path(n1, n2)
-		c.follow(n2, func(r *raft.AppendEntriesRequest) bool { return r.PrevLogEntry == 0 })
-		if answer, err := appendEntries(entryAt(11, 1)); err != nil || !answer.Success {
-			t.Errorf("the entry after the snapshot: %+v, %v", answer, err)
+		c.follow(n2, func(r *raft.AppendEntriesRequest) bool {
+			accepted := r.PrevLogEntry == 0
+			if accepted && len(r.Entries) > 0 && r.Entries[0].Index != 11 {
+				t.Errorf("entry %d was stored", r.Entries[0].Index)
+			}
+			return accepted
+		})
+		for _, index := range []uint64{5, 11} {
+			if answer, err := appendEntries(entryAt(index, 1)); err != nil || !answer.Success {
+				t.Errorf("entry %d: %+v, %v", index, answer, err)
+			}
 		}
-		if answer, err := appendEntries(entryAt(1, 1)); err != nil || answer.Success {
-			t.Errorf("an entry in the snapshot: %+v, %v", answer, err)
+		if _, err := appendEntries(entryAt(1, 1)); err != nil {
+			t.Error(err)
 		}
 	})
 }

@@ -176,6 +176,10 @@ func retryStale(send func() error) error {
 // the follower's snapshot, the log may have a different entry there, or none. The follower would
 // reject the request, and the leader would resend the snapshot forever (hashicorp/raft#697). If the
 // snapshot matches PrevLogEntry, deliver therefore retries with that check disabled.
+//
+// After the replies of a pipeline were lost, a whole request may lie within the snapshot. The
+// library would reject it, and the leader would go back forever. Those entries are committed, so
+// they match those of any current leader. Raft then gets a heartbeat, and checks only the term.
 func (t *Transport) deliver(request *raft.AppendEntriesRequest) (raft.RPCResponse, bool) {
 	t.delivering <- struct{}{}
 	defer func() { <-t.delivering }()
@@ -184,20 +188,21 @@ func (t *Transport) deliver(request *raft.AppendEntriesRequest) (raft.RPCRespons
 	}
 	reply, ok := t.ask(request, nil)
 	response, isResponse := reply.Response.(*raft.AppendEntriesResponse)
-	if !ok || !isResponse || response.Success || !t.followsSnapshot(request) {
+	if !ok || !isResponse || response.Success || request.PrevLogEntry == 0 {
 		return reply, ok
 	}
+	snapshotIndex, snapshotTerm := t.config.SnapshotEnd()
+	lastIndex, lastTerm := lastEntry(request)
 	unchecked := *request
 	unchecked.PrevLogEntry, unchecked.PrevLogTerm = 0, 0
-	return t.ask(&unchecked, nil)
-}
-
-func (t *Transport) followsSnapshot(request *raft.AppendEntriesRequest) bool {
-	if request.PrevLogEntry == 0 {
-		return false
+	switch {
+	case request.PrevLogEntry == snapshotIndex && request.PrevLogTerm == snapshotTerm:
+	case lastIndex < snapshotIndex && lastTerm <= snapshotTerm:
+		unchecked.Entries, unchecked.LeaderCommitIndex = nil, 0
+	default:
+		return reply, ok
 	}
-	index, term := t.config.SnapshotEnd()
-	return request.PrevLogEntry == index && request.PrevLogTerm == term
+	return t.ask(&unchecked, nil)
 }
 
 // precedesSnapshot reports whether a request begins with entry 1, and a snapshot has replaced that
