@@ -16,7 +16,8 @@ func (b *bench) etcd(ctx context.Context) (*target, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &target{System: rig.System{Name: "etcd", Nodes: nodes, Reference: true}, requests: map[string]request{"increase": overGRPC()}}
+	s := &target{System: rig.System{Name: "etcd", Nodes: nodes, Reference: true}}
+	s.requests = map[string]request{"increase": overGRPC("Put", putMessage), "read": overGRPC("Range", rangeMessage)}
 	s.leader = func(ctx context.Context) (int, error) { return rig.EtcdLeader(ctx, nodes) }
 	return s, s.await(ctx, nodes...)
 }
@@ -24,8 +25,17 @@ func (b *bench) etcd(ctx context.Context) (*target, error) {
 // grpcConnections is how many connections the requests share, as in etcd's own benchmark.
 const grpcConnections = 16
 
-// overGRPC returns a put in etcd's native protocol.
-func overGRPC() request {
+// rangeMessage encodes a linearizable read. The key is field 1.
+func rangeMessage(key string) string { return fmt.Sprintf("\x0a%c%s", len(key), key) }
+
+// putMessage encodes a put. The key is field 1, and the value field 2.
+func putMessage(key string) string {
+	const value = "12345"
+	return fmt.Sprintf("\x0a%c%s\x12%c%s", len(key), key, len(value), value)
+}
+
+// overGRPC returns a request in etcd's native protocol.
+func overGRPC(method string, message func(key string) string) request {
 	clients := make([]http.Client, grpcConnections)
 	for i := range clients {
 		transport := &http.Transport{Protocols: new(http.Protocols)}
@@ -43,17 +53,15 @@ func overGRPC() request {
 			defer func() { free <- addr }()
 			ctx, cancel := context.WithTimeout(ctx, replyTimeout)
 			defer cancel()
-			return putOverGRPC(ctx, &clients[number%len(clients)], addr, group(number%groups))
+			return callOverGRPC(ctx, &clients[number%len(clients)], addr, method, message(group(number%groups)))
 		}
 	}
 }
 
-// putOverGRPC sends an HTTP/2 request whose body is a length-prefixed protobuf message.
-func putOverGRPC(ctx context.Context, client *http.Client, addr, key string) error {
-	const value = "12345"
-	message := fmt.Sprintf("\x0a%c%s\x12%c%s", len(key), key, len(value), value) // fields 1 and 2
+// callOverGRPC sends an HTTP/2 request whose body is a length-prefixed protobuf message.
+func callOverGRPC(ctx context.Context, client *http.Client, addr, method, message string) error {
 	body := append([]byte{0, 0, 0, 0, byte(len(message))}, message...)
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+addr+"/etcdserverpb.KV/Put", bytes.NewReader(body))
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+addr+"/etcdserverpb.KV/"+method, bytes.NewReader(body))
 	if err != nil {
 		return err
 	}

@@ -21,17 +21,9 @@ const (
 
 // failover kills the leaders of Tally and etcd in turns.
 func (b *bench) failover(ctx context.Context) error {
-	tally, err := b.tally(ctx, "tally", b.program)
+	systems, err := b.startClusters(ctx)
 	if err != nil {
 		return err
-	}
-	systems := []*target{tally}
-	if installed("etcd", "etcd-server") {
-		etcd, err := b.etcd(ctx)
-		if err != nil {
-			return err
-		}
-		systems = append(systems, etcd)
 	}
 	pauses := make([][]float64, len(systems))
 	for range b.rounds {

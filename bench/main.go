@@ -80,7 +80,7 @@ func main() {
 	for _, c := range []*cobra.Command{peers, redis, scripts, ranks, entries} {
 		c.Flags().StringSliceVar(&b.without, "without", nil, "leave out these `systems`: "+strings.Join(optionalSystems(), ", "))
 	}
-	for _, c := range []*cobra.Command{peers, redis, scripts, start} {
+	for _, c := range []*cobra.Command{peers, redis, scripts, start, failover} {
 		c.Flags().StringVar(&b.old, "old", "", "also measure the build of an older `commit`")
 	}
 	for _, c := range []*cobra.Command{peers, redis, scripts, start} {
@@ -93,7 +93,7 @@ func main() {
 		c.Flags().IntVar(&b.counters, "counters", 3, "`number` of counters in each group")
 		c.Flags().StringVar(&b.keep, "keep", "", "`directory` that keeps the filled data, so that later runs are faster")
 	}
-	root.AddCommand(peers, redis, scripts, failover, filled, start, pauses, ranks, entries, imports, audience, history, archive, surgeCommand(), roomCommand(),
+	root.AddCommand(peers, redis, scripts, failover, filled, start, pauses, ranks, entries, imports, audience, history, archive, surgeCommand(), roomCommand(), distanceCommand(),
 		b.command("presence", "How many bytes does presence add to the archive?", b.presence),
 		b.command("watch", "How soon do changes reach 10,000 clients, and what do these clients cost?", b.watch),
 		b.command("abuse", "How much do one user and 10,000 broken connections slow down the others?", b.abuse),

@@ -91,6 +91,12 @@ func (b *bench) startPeers(ctx context.Context) ([]*target, error) {
 	return systems, nil
 }
 
+// startClusters starts Tally with its defaults, the older build if one is wanted, and etcd.
+func (b *bench) startClusters(ctx context.Context) ([]*target, error) {
+	b.without = append(b.without, "boltdb", "redis")
+	return b.startPeers(ctx)
+}
+
 func installed(program, debianPackage string) bool {
 	_, err := exec.LookPath(program)
 	if err != nil {

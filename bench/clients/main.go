@@ -86,7 +86,7 @@ func (b *bench) parse(arguments []string) (measure func(context.Context) error, 
 			fmt.Fprintf(flags.Output(), "Works:\n%s\nModes:\n%s\nFlags:\n", describeWorks(), modesLegend)
 			flags.PrintDefaults()
 		}
-		listFlag(flags, "without", "leave out these `systems`", []string{"etcd", "nats", "postgresql", "redis"}, &b.without)
+		listFlag(flags, "without", "leave out these `systems` (go-redis is Tally through that client)", []string{"etcd", "nats", "postgresql", "redis", "go-redis"}, &b.without)
 		flags.DurationVar(&b.SyncDelay, "sync-delay", 0, "make each sync of each system this much slower; needs strace")
 		flags.DurationVar(&b.RoundTrip, "round-trip", 0, "make a round trip between nodes this much slower, and measure only Tally")
 		flags.DurationVar(&b.ClientRoundTrip, "client-round-trip", 0, "make a round trip of the client this much slower, and measure only Tally")

@@ -29,7 +29,7 @@ type work struct {
 func (w work) String() string {
 	what := "changes"
 	if w.reads {
-		what = "linearizable reads"
+		what = "reads (linearizable, except in Redis)"
 	} else if w.hot {
 		what = "changes of one counter"
 	}
@@ -111,6 +111,9 @@ func (b *bench) contenders(s setup) []*subject {
 		systems = append(systems, &subject{System: rig.System{Name: "tally, " + b.old, Reference: true}, commit: b.old, start: startTally})
 	}
 	if !s.onlyTally && b.RoundTrip == 0 && b.ClientRoundTrip == 0 {
+		if !slices.Contains(b.without, "go-redis") {
+			systems = append(systems, &subject{System: rig.System{Name: throughGoRedis}, start: startTallyForGoRedis})
+		}
 		systems = append(systems, rivals()...)
 	}
 	return slices.DeleteFunc(systems, func(one *subject) bool { return slices.Contains(b.without, one.Name) })

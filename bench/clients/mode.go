@@ -14,11 +14,12 @@ const (
 func modes() []mode { return []mode{unbatched, batched, coalesced} }
 
 const modesLegend = `unbatched  a request for each change; Tally's client has WithoutSharing
-batched    concurrent calls share a request; Redis gets them in one pipeline
+batched    concurrent calls share a request; go-redis sends them in one pipeline
 coalesced  increments of one counter are also added up; Tally's client has WithCoalescing,
            and PostgreSQL gets one grouped upsert
-(default)  what the client does by itself; this benchmark does the batching for Redis and PostgreSQL
-Only Tally's changes have idempotency keys, so only they are safe to retry.
+(default)  what the client does by itself; this benchmark does the batching for go-redis and PostgreSQL
+Only Tally's own client sends idempotency keys, so only its changes are safe to retry.
+Tally puts the consecutive changes of a Redis pipeline into one log entry.
 `
 
 func (s *subject) defaultMode() mode {

@@ -26,7 +26,7 @@ func findRedis(ctx context.Context) (program, version string, err error) {
 }
 
 // startRedis starts a primary with two replicas. A change waits until the primary and one replica
-// have synced it. Reads are left out, because they ask no quorum.
+// have synced it. Its reads ask no quorum.
 func startRedis(ctx context.Context, s *subject) (err error) {
 	if s.Nodes, err = s.rig.NewNodes(3); err != nil {
 		return err
@@ -48,13 +48,10 @@ func startRedis(ctx context.Context, s *subject) (err error) {
 			return err
 		}
 	}
-	c := redis.NewClient(&redis.Options{Addr: s.Nodes[0].RedisAddr, PoolSize: 512}) // WAITAOF blocks its connection
-	s.close = func() { _ = c.Close() }
+	c := s.connectGoRedis(s.Nodes[0].RedisAddr)
 	s.change = func(ctx context.Context, key string) error { return increaseInRedis(ctx, c, 1, false, key) }
 	s.loneChange = func(ctx context.Context, key string) error { return increaseInRedis(ctx, c, 1, true, key) }
-	s.batchMode = batched
 	s.changeAll = func(ctx context.Context, keys []string) error { return increaseInRedis(ctx, c, 1, true, keys...) }
-	s.value = func(ctx context.Context, key string) (int64, error) { return c.HGet(ctx, key, "likes").Int64() }
 	return s.Until(ctx, func(ctx context.Context) error { return increaseInRedis(ctx, c, 2, true, groupID(0)) })
 }
 
@@ -63,10 +60,7 @@ func startRedis(ctx context.Context, s *subject) (err error) {
 // A replica answers the primary's request for its offset before it syncs. It reports the sync at the
 // next request, or else once per second. So a lone caller sends WAIT first, to cause two requests.
 func increaseInRedis(ctx context.Context, c *redis.Client, replicas int, lone bool, keys ...string) error {
-	pipeline := c.Pipeline()
-	for _, key := range keys {
-		pipeline.HIncrBy(ctx, key, "likes", 1)
-	}
+	pipeline := increases(ctx, c, keys)
 	if lone {
 		pipeline.Do(ctx, "WAIT", replicas, 0)
 	}

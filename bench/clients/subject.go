@@ -29,7 +29,7 @@ type subject struct {
 	caller     []string // the command of bench/caller
 	change     func(ctx context.Context, key string) error
 	loneChange func(ctx context.Context, key string) error // if not nil, replaces change for one goroutine
-	read       func(ctx context.Context, key string) error // nil unless reads are linearizable
+	read       func(ctx context.Context, key string) error // linearizable, except in Redis; may be nil
 	close      func()
 
 	value func(ctx context.Context, key string) (int64, error) // reads a counter, for its total
@@ -39,7 +39,7 @@ type subject struct {
 	sent      ledger
 
 	rig     *rig.Rig
-	tally   *rig.Tally // nil for a rival
+	tally   *rig.Tally // nil unless it is called with its own client
 	program string     // what find has returned
 }
 

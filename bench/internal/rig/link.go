@@ -50,6 +50,10 @@ func (l *link) relay(ctx context.Context, target string) (string, error) {
 	return listener.Addr().String(), nil
 }
 
+// chunksMax returns how many reads can be underway in one direction. A read takes more than a
+// microsecond, so the queue does not limit the rate, however long the delay is.
+func (l *link) chunksMax() int { return max(1024, int(l.roundTrip/2/time.Microsecond)) }
+
 // forward copies from one connection to the other, and then closes both. It continues to read while
 // earlier data waits. Otherwise delays would add up for a system that sends without waiting for
 // replies.
@@ -58,7 +62,7 @@ func (l *link) forward(to io.WriteCloser, from io.ReadCloser) {
 		data []byte
 		read time.Time
 	}
-	underway := make(chan chunk, 1024)
+	underway := make(chan chunk, l.chunksMax())
 	go func() {
 		defer close(underway)
 		buffer := make([]byte, 64<<10)
