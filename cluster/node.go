@@ -239,7 +239,7 @@ func (n *Node) connectParts() *members.Bootstrapper {
 	for _, member := range config.InitialCluster {
 		initial = append(initial, message.InitialMember(member))
 	}
-	guard := raftnode.NewTransferGuard(config.ElectionTimeout)
+	guard := raftnode.NewTransferGuard(config.ElectionTimeout, n.raft.Deadlines)
 	n.clock = logtime.New(config.NodeID, config.Clock, logger)
 	n.limits = &limits.Calls{
 		Mutations: (*limits.Limit)(config.Limits.Mutations), Reads: (*limits.Limit)(config.Limits.Reads), StaleReads: (*limits.Limit)(config.Limits.StaleReads),

@@ -48,7 +48,7 @@ func (t *Transport) connectionTo(f *follower, addr string) (*connection, error) 
 		to:        f,
 		addr:      addr,
 		pipelines: peer.StreamProtocol(conn) >= peer.ProtocolPipelines,
-		timeout:   t.timeout,
+		timeout:   t.deadlines.Request(),
 		replies:   bufio.NewReaderSize(conn, replyBufferBytes),
 	}, nil
 }

@@ -32,10 +32,9 @@ const (
 	// follower stops reading while it waits for its disk, for up to the storage timeout.
 	snapshotWriteTimeout = 15 * time.Second
 
-	// The receiver aborts a snapshot after silentIntervalsMax consecutive intervals without data.
+	// The receiver aborts a snapshot after several consecutive intervals without data.
 	// Intervals are counted rather than timed, so that pausing this process uses up only one.
-	silentInterval     = time.Second
-	silentIntervalsMax = 3
+	silentInterval = time.Second
 
 	// libraryRequestBytesMax limits the size of a request, excluding snapshot data. Requests are
 	// small, but the library reads ahead by up to 256 KiB, which also counts towards the limit.
@@ -183,7 +182,7 @@ func (l *singleListener) Dial(raft.ServerAddress, time.Duration) (net.Conn, erro
 }
 
 // receivingConn is a connection that the library reads requests from. It may be idle for any
-// time between two requests. A request must arrive within requestReadTimeout. The data of a
+// time between two requests. A request must arrive within a deadline. The data of a
 // snapshot may follow; it may take any time, but must not stall. The library sends one reply
 // for each request.
 //
@@ -225,7 +224,7 @@ func (c *receivingConn) readRequest(p []byte) (int, error) {
 	}
 	n, err := c.Conn.Read(p)
 	if c.deadline.IsZero() {
-		c.deadline = time.Now().Add(requestReadTimeout)
+		c.deadline = time.Now().Add(c.transport.deadlines.Receive())
 	}
 	if c.bytes += n; c.bytes > libraryRequestBytesMax {
 		return n, fmt.Errorf("a request of more than %d bytes", libraryRequestBytesMax)
@@ -234,7 +233,7 @@ func (c *receivingConn) readRequest(p []byte) (int, error) {
 }
 
 func (c *receivingConn) readSnapshot(p []byte) (n int, err error) {
-	for range silentIntervalsMax {
+	for range c.transport.deadlines.Silence() / silentInterval {
 		if err := c.SetReadDeadline(time.Now().Add(silentInterval)); err != nil {
 			return 0, err
 		}

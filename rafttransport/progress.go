@@ -6,10 +6,6 @@ import (
 )
 
 const (
-	// requestReadTimeout is how long a request that has begun may make no progress. Otherwise
-	// requests that never end would hold connections and memory.
-	requestReadTimeout = 15 * time.Second
-
 	// progressBytesMin is how much of a request must arrive to count as progress.
 	progressBytesMin = 4 << 10
 	// progressInterval is the least time between two reports of progress.
@@ -20,7 +16,8 @@ const (
 // extends the deadline and tells the sender, which can then tell a thin link from a broken one.
 type progressReader struct {
 	conn    net.Conn
-	reports bool // the sender understands reports
+	timeout time.Duration // for the next progress
+	reports bool          // the sender understands reports
 
 	since time.Time // of the last progress; zero between requests
 	bytes int       // received since then
@@ -35,7 +32,7 @@ func (r *progressReader) awaitRequest() error {
 // awaitProgress starts the time in which more of a request must arrive.
 func (r *progressReader) awaitProgress() error {
 	r.since, r.bytes = time.Now(), 0
-	return r.conn.SetReadDeadline(r.since.Add(requestReadTimeout))
+	return r.conn.SetReadDeadline(r.since.Add(r.timeout))
 }
 
 func (r *progressReader) Read(p []byte) (int, error) {

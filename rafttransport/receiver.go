@@ -66,7 +66,7 @@ func (t *Transport) serveEntries(conn net.Conn, from peer.Hello) error {
 
 // readRequests puts the requests on conn into arrived, until the connection ends.
 func (t *Transport) readRequests(conn net.Conn, from peer.Hello, arrived chan *combined) error {
-	progress := &progressReader{conn: conn, reports: from.Protocol >= peer.ProtocolPipelines}
+	progress := &progressReader{conn: conn, timeout: t.deadlines.Receive(), reports: from.Protocol >= peer.ProtocolPipelines}
 	reader := bufio.NewReaderSize(progress, receiveBufferBytes)
 	for {
 		if err := progress.awaitRequest(); err != nil {

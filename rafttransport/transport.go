@@ -12,14 +12,15 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"tally/internal/deadline"
 	"tally/peer"
 )
 
 // RequestTimeout bounds one request to another node: connecting, if there is no idle connection,
 // and then the request with its reply. While a node does not answer, each request to it takes this
-// long. Config.HeartbeatTimeout can extend the time for the request and its reply. Entries and
-// snapshots that keep arriving may take any time.
-const RequestTimeout = 2 * time.Second
+// long. Config.HeartbeatTimeout can extend it. Entries and snapshots that keep arriving may take any
+// time.
+const RequestTimeout = deadline.RequestMin
 
 // snapshotTimeoutMin is the minimum timeout for installing a snapshot. A follower writes, syncs and
 // restores the snapshot before it replies, and a busy disk needs seconds for each step. If the
@@ -41,8 +42,8 @@ type Config struct {
 	Port    *peer.Port
 	// LocalAddr is the address that Raft uses for this node.
 	LocalAddr string
-	// HeartbeatTimeout is Raft's heartbeat timeout. If it exceeds RequestTimeout, a request and its
-	// reply may take this long. Operators raise it for slow disks, which also delay replies.
+	// HeartbeatTimeout is Raft's heartbeat timeout. The deadlines grow with it, because operators
+	// raise it for distant nodes and for slow disks, which both delay replies.
 	HeartbeatTimeout time.Duration
 	// CurrentTerm returns Raft's current term.
 	CurrentTerm func() uint64
@@ -85,7 +86,7 @@ type Transport struct {
 
 	config     Config
 	snapshots  *raft.NetworkTransport
-	timeout    time.Duration   // for the reply to a request
+	deadlines  deadline.Set
 	requests   chan raft.RPC   // incoming requests, consumed by Raft
 	delivering chan struct{}   // semaphore of capacity 1, held while Raft gets entries or a snapshot
 	standbys   sync.WaitGroup  // the goroutines of standby.go
@@ -109,14 +110,14 @@ func New(config Config) *Transport {
 	config.Logger = cmp.Or(config.Logger, hclog.NewNullLogger())
 	t := &Transport{
 		config:     config,
-		timeout:    max(RequestTimeout, config.HeartbeatTimeout),
+		deadlines:  deadline.For(config.HeartbeatTimeout),
 		followers:  map[raft.ServerID]*follower{},
 		requests:   make(chan raft.RPC),
 		delivering: make(chan struct{}, 1),
 		ctx:        ctx,
 		cancel:     cancel,
 	}
-	t.NetworkTransport = t.newLibrary(t.timeout)
+	t.NetworkTransport = t.newLibrary(t.deadlines.Request())
 	t.snapshots = t.newLibrary(snapshotTimeoutMin)
 	if config.Standby != nil {
 		t.standbys.Go(t.keepStandbys)
@@ -170,7 +171,7 @@ func (t *Transport) Consumer() <-chan raft.RPC { return t.requests }
 
 // RequestVote implements raft.Transport.
 func (t *Transport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	err := retryStale(func() error { return t.NetworkTransport.RequestVote(id, t.route(id, target), args, resp) })
+	err := t.retryStale(func() error { return t.NetworkTransport.RequestVote(id, t.route(id, target), args, resp) })
 	t.record(t.follower(id), voteRequest, err)
 	return err
 }
@@ -178,14 +179,14 @@ func (t *Transport) RequestVote(id raft.ServerID, target raft.ServerAddress, arg
 // RequestPreVote implements raft.WithPreVote.
 func (t *Transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	t.forgetLeader(args)
-	err := retryStale(func() error { return t.NetworkTransport.RequestPreVote(id, t.route(id, target), args, resp) })
+	err := t.retryStale(func() error { return t.NetworkTransport.RequestPreVote(id, t.route(id, target), args, resp) })
 	t.record(t.follower(id), voteRequest, err)
 	return err
 }
 
 // TimeoutNow implements raft.Transport.
 func (t *Transport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
-	return retryStale(func() error { return t.NetworkTransport.TimeoutNow(id, t.route(id, target), args, resp) })
+	return t.retryStale(func() error { return t.NetworkTransport.TimeoutNow(id, t.route(id, target), args, resp) })
 }
 
 // InstallSnapshot implements raft.Transport.
@@ -248,7 +249,7 @@ func (t *Transport) connect(kind peer.StreamKind, id raft.ServerID, addr string)
 }
 
 func (t *Transport) dial(kind peer.StreamKind, id raft.ServerID, addr string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(t.ctx, RequestTimeout)
+	ctx, cancel := context.WithTimeout(t.ctx, t.deadlines.Request())
 	defer cancel()
 	return t.config.Port.OpenStream(ctx, kind, string(id), addr)
 }

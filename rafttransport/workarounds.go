@@ -152,19 +152,15 @@ func (t *Transport) retryUntilReachable(id raft.ServerID, term uint64, send func
 	}
 }
 
-// staleMax is how quickly a request must fail for the failure to be attributed to a stale
-// connection.
-const staleMax = 100 * time.Millisecond
-
 // retryStale sends a request again if it failed at once. Sending twice must be harmless.
 //
 // The library keeps an idle connection to each node. If the node has restarted, the library learns
 // that only from the failed request: a vote would be missing, or a leadership transfer would fail.
 // For the second attempt it opens a new connection.
-func retryStale(send func() error) error {
+func (t *Transport) retryStale(send func() error) error {
 	start := time.Now()
 	err := send()
-	if err == nil || errors.Is(err, peer.ErrNotSent) || time.Since(start) > staleMax {
+	if err == nil || errors.Is(err, peer.ErrNotSent) || time.Since(start) > t.deadlines.Stale() {
 		return err
 	}
 	return send()

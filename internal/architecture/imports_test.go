@@ -55,7 +55,7 @@ func rules() []rule {
 		{"rafttransport", "peer raft modules internal/deadline internal/logentry internal/wire"},
 		{"ratelimit", ""},
 		{"cluster/internal/asynclog", "raft"},
-		{"cluster/internal/raftnode", "counter fsm rafttransport raft internal/deadline"},
+		{"cluster/internal/raftnode", "counter fsm raft internal/deadline"},
 		{"cluster/internal/logtime", "counter modules"},
 		{"cluster/internal/limits", "counter ratelimit modules"},
 		{"cluster/internal/message", "counter fsm peer internal/wire internal/draft cluster/internal/limits"},

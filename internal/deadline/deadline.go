@@ -36,15 +36,25 @@ func (s Set) Dial() time.Duration { return s.Scale(time.Second) }
 // Handshake bounds the TLS handshake and the hellos of any connection, on both sides.
 func (s Set) Handshake() time.Duration { return s.Scale(5 * time.Second) }
 
-// Silence is how long a connection for calls may be silent before the side that dialed closes it.
+// Silence is how long a node may send nothing while it owes a snapshot or the answer to a ping.
 func (s Set) Silence() time.Duration { return s.Scale(3 * time.Second) }
 
 // Write bounds one write of calls or replies. Without it, TCP would keep trying for minutes.
 func (s Set) Write() time.Duration { return s.Scale(5 * time.Second) }
 
-// Receive bounds the time from the first byte of a call to its last. Otherwise calls that never end
-// would hold connections and memory.
+// Receive is how long a request that has begun may take to arrive, or, with entries, to make progress.
+// Otherwise requests that never end would hold connections and memory.
 func (s Set) Receive() time.Duration { return s.Scale(15 * time.Second) }
+
+// RequestMin is the shortest result of Request.
+const RequestMin = 2 * time.Second
+
+// Request bounds the opening of a connection for Raft, and then the wait for a reply or for progress.
+func (s Set) Request() time.Duration { return s.Scale(RequestMin) }
+
+// Stale is how soon a request fails on a connection that the other node no longer knows. The reset
+// takes a round trip.
+func (s Set) Stale() time.Duration { return s.Scale(200 * time.Millisecond) }
 
 // Exchange bounds a small request, such as for a node's status, including a new connection.
 func (s Set) Exchange() time.Duration { return s.Scale(800 * time.Millisecond) }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"tally/rafttransport"
+	"tally/internal/deadline"
 )
 
 var ErrStuckTransfer = errors.New("the Raft library refuses every proposal because of a leadership transfer that ended long ago (hashicorp/raft#696); restarting the node clears it")
@@ -31,8 +31,8 @@ type TransferGuard struct {
 	begun   atomic.Pointer[time.Time] // when the last transfer was requested
 }
 
-func NewTransferGuard(electionTimeout time.Duration) *TransferGuard {
-	return &TransferGuard{longest: 2*electionTimeout + 2*rafttransport.RequestTimeout}
+func NewTransferGuard(electionTimeout time.Duration, deadlines deadline.Set) *TransferGuard {
+	return &TransferGuard{longest: 2*electionTimeout + 2*deadlines.Request()}
 }
 
 // Begin restarts the measurement of how long proposals have been refused. Call it before requesting
