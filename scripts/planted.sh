@@ -78,7 +78,7 @@ find_bug() { # $1: name
     row "$1" "skipped: $program is missing" ""
     return 0
   done
-  read -ra flags < <(header "$1" Run)
+  read -ra flags < <(header "$1" Run) || return 0 # only the simulation has its fault
   while ((SECONDS - begin < longest)); do
     seed=$((seed + 1)) log=$work/$1.$seed.log
     run "$log" --seed "$seed" --patched "$work/$1" "${flags[@]}"
@@ -101,7 +101,10 @@ find_bug() { # $1: name
 simulate_bug() { # $1: name
   local begin=$SECONDS log=$work/$1.sim.log fault check
   fault=$(header "$1" Simulate) check=$(header "$1" "Found by")
-  [[ -n $fault ]] || return 0
+  if [[ -z $fault ]]; then
+    [[ -n $(header "$1" Run) ]] # otherwise nothing has looked for the bug
+    return
+  fi
   go test -tags jepsen -vet=off -overlay "$work/$1/overlay.json" ./jepsen-lite/sim -count 1 \
     -run '^TestSimulation$' -sim.only "$fault" -sim.seeds 2 -sim.out "$work" >"$log" 2>&1
   if grep -q "^ *$check is invalid" "$log"; then

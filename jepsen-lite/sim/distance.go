@@ -26,12 +26,13 @@ func (p Plan) spreadOut(random *rand.Rand) Plan {
 		{15 * ms, 15 * ms, 15 * ms},
 		{33 * ms, 33 * ms, 33 * ms},
 		{0, 0, 66 * ms},
+		{0, 0, 136 * ms},
 		{5 * ms, 20 * ms, 45 * ms},
 	}...)
 	random.Shuffle(len(p.Sites), func(i, k int) { p.Sites[i], p.Sites[k] = p.Sites[k], p.Sites[i] })
 	p.Duration, p.Rate = durationDistant, rateDistant
 	p.Nodes = max(p.Nodes, 2)
-	p.AppendEntriesMax = pick(random, 16, 32) // a follower must catch up with one message in flight
+	p.AppendEntriesMax = pick(random, 4, 16, 32)
 	return p
 }
 

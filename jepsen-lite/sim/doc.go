@@ -21,6 +21,7 @@
 //	kind.go        what is known about each kind of fault
 //	processes.go, disks.go, damage.go, network.go, clocks.go, members.go, operators.go
 //	late.go        messages that arrive after their sender has given up
+//	deposed.go     a leader that learns late of its successor
 //	liveness.go    faults of a minority that last until the majority serves
 //
 // In half of the seeds, every other fault is a change of the members by an operator. It need not

@@ -31,6 +31,6 @@ const (
 func allKinds() []kind {
 	return slices.Concat(
 		processKinds(), diskKinds(), damageKinds(), networkKinds(), clockKinds(), memberKinds(), operatorKinds(),
-		lateKinds(), livenessKinds(),
+		lateKinds(), livenessKinds(), deposedKinds(),
 	)
 }

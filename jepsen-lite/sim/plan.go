@@ -33,6 +33,7 @@ type Plan struct {
 	SyncTime      time.Duration // of a write to the log
 	LatePublisher bool          // watchers learn of some changes late
 	History       bool          // nodes keep a history, and the workload "watch" has consumers
+	priorities    bool          // nodes have different leader priorities
 
 	// Sites has the round trip from each site to a point between them all. The round trip between
 	// two sites is the sum. nil means that the nodes are nearby.
@@ -116,6 +117,7 @@ func NewPlan(seed uint64) Plan {
 	p.Peers = seed%peersEvery == 0
 	p.History = seed%4 == 1
 	p.ScaledLogs = seed%5 == 4 && !p.NoSnapshots
+	p.priorities = slices.Contains([]uint64{5, 6, 7, 10}, seed%11)
 	if isDistant(seed) {
 		return p.spreadOut(random)
 	}
@@ -148,6 +150,9 @@ func (p Plan) configure(config *server.Config) {
 	config.WatchEventsMax = p.WatchEventsMax
 	config.ProposalsMax = 256
 	config.AppendEntriesMax = p.AppendEntriesMax
+	if p.priorities {
+		config.LeaderPriority = p.priority(config.NodeID)
+	}
 	if p.History {
 		config.History = 72 * time.Hour // longer than any clock is wrong
 	}
@@ -165,6 +170,12 @@ func (p Plan) configure(config *server.Config) {
 	if p.ScaledLogs {
 		config.Between.Settings = p.scaleLogs
 	}
+}
+
+// priority returns the leader priority of a node. In half of the seeds, two of three nodes have the same.
+func (p Plan) priority(node string) int {
+	levels := 2 + p.Seed%2
+	return int((p.Seed/2 + uint64(node[len(node)-1])) % levels)
 }
 
 // scaleLogs sets a limit for the log that a run reaches many times. Operators cannot set so small a one.

@@ -88,6 +88,14 @@ func (s *Suite) ProbeNode(ctx context.Context, node Node) error {
 	return nil
 }
 
+// ReadProbes reads through a node what the probes have changed. It makes one attempt, which may fail.
+func (s *Suite) ReadProbes(ctx context.Context, node Node) {
+	transport := s.newTransport()
+	defer transport.CloseIdleConnections()
+	c := s.newClient(lane{workload: "probe"}, node, transport, rand.New(rand.NewPCG(s.config.Seed, 0)))
+	c.one(ctx, history.Part{Kind: history.Read, Group: s.groups.one(c.lane)})
+}
+
 // finalGroup is changed once through every node at the end.
 const finalGroup = "final-0"
 
