@@ -67,7 +67,9 @@ func playConversation(t *testing.T, heading string, configure func(*server.Confi
 	varying := regexp.MustCompile(`("revision"|"modRevision"|"cursor"|cluster"):("[^"]+"|[1-9][0-9]*)`)
 	onOneNode(t, configure, func(t *testing.T, _ *clustertest.Cluster, n *clustertest.Node, a *api) {
 		c := pipePort(t, a.handler, 0).connect()
-		for line := range strings.SplitSeq(conversation, "\n") {
+		ms := time.Now().UnixMilli()
+		withFreshKey := strings.Replace(conversation, "01a205d2-27e1", fmt.Sprintf("%08x-%04x", ms>>16, ms&0xffff), 1)
+		for line := range strings.SplitSeq(withFreshKey, "\n") {
 			if strings.Contains(line, `"changed"`) {
 				n.Increase("post:1", "likes", 1)
 			}

@@ -34,6 +34,7 @@ test('the recipes', skipFor(missingForCluster()), async (t) => {
   const scripts = blocks.filter((block) => block.language === 'js')
   const recipes = new Set(scripts.map((block) => block.headings[2]))
   assert.notEqual(recipes.size, 0)
+  const requests = t.mock.method(globalThis, 'fetch').mock
   for (const recipe of recipes) {
     await t.test(recipe, async (t) => {
       const clients = [sign(secret, 'ann'), sign(secret, 'bob'), sign(secret, 'backend', 'service')].map((token) => connect(cluster.nodes.n1, { token }))
@@ -47,6 +48,12 @@ test('the recipes', skipFor(missingForCluster()), async (t) => {
       assert.deepEqual(printed, [...code.matchAll(/^console\.log.* \/\/ (.*)$/gm)].map(([, output]) => output))
     })
   }
+
+  await t.test('all keys are UUIDv7s, which a full table evicts without an alarm', () => {
+    const keys = requests.calls.flatMap(({ arguments: [, init] }) => new Headers(init?.headers).get('Idempotency-Key') ?? [])
+    assert.notEqual(keys.length, 0)
+    for (const key of keys) assert.match(key, /^[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/)
+  })
 
   await t.test('From guest to account', async (t) => {
     const url = cluster.nodes.n1
