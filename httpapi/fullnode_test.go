@@ -11,6 +11,7 @@ import (
 
 	"tally/counter"
 	"tally/httpapi"
+	"tally/internal/admission"
 	"tally/internal/testkit/admissiontest"
 )
 
@@ -115,6 +116,50 @@ func TestFullNodeRefusesNewSockets(t *testing.T) {
 		early.want(`"ready"`)
 		early.send(queryMessage(1, groupG))
 		early.want(`"results"`)
+	})
+}
+
+func TestFullNodeLetsSocketsOnlyReplaceSubscriptions(t *testing.T) {
+	withMemoryLimit(t, func(_ *testing.T, p port, fill func(bool)) {
+		c := p.open("")
+		subscribe := func(ids ...int) {
+			for _, id := range ids {
+				c.send(queryMessage(id, groupG))
+				c.want(`"results"`)
+			}
+		}
+		fill(true)
+		subscribe(1, 2, 3, 4)
+		c.send(watchMessage(5, "g", ""))
+		c.wantError(5, counter.Overloaded)
+
+		fill(false)
+		subscribe(6, 7)
+
+		fill(true)
+		c.send(endMessage(1))
+		subscribe(8)
+		c.send(queryMessage(9, groupG))
+		c.wantError(9, counter.Overloaded)
+	})
+}
+
+func TestOneSocketCanFillANode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const alwaysAdmitted = 257
+		memory := &admission.Memory{LimitBytes: 1, Connections: func() int { return 1 }}
+		a := newAPI(t, admittedBy(t, admission.New(admission.Config{Memory: memory})))
+		p := pipePort(t, a.handler, 0)
+		for range 2 { // the subscriptions of a closed socket no longer count
+			c := p.open("")
+			for i := range alwaysAdmitted {
+				c.send(watchMessage(i+1, "g", ""))
+				c.want(`"reset"`)
+			}
+			c.send(watchMessage(alwaysAdmitted+1, "g", ""))
+			c.wantError(alwaysAdmitted+1, counter.Overloaded)
+			_ = c.conn.Close(websocket.StatusNormalClosure, "")
+		}
 	})
 }
 

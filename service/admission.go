@@ -64,5 +64,11 @@ func CheckMemory(s *Service, c *Caller, isNew bool) *counter.Error {
 	return s.config.Admission.CheckMemory(c.class())
 }
 
+// CheckSubscription refuses a subscription on an open socket if the node has no memory for it. open is
+// the number of subscriptions on all sockets.
+func CheckSubscription(s *Service, c *Caller, open int) *counter.Error {
+	return s.config.Admission.CheckSubscription(c.class(), open)
+}
+
 // IsBusy reports whether the caller is a service, and its requests would be faster if services sent fewer.
 func IsBusy(s *Service, c *Caller) bool { return c.IsService() && s.config.Admission.IsBusy() }

@@ -70,12 +70,15 @@ func memoryInUse() (collections uint64, bytes int64) {
 }
 
 // usage returns the share of the limit that is in use, or 0 if no connection is to be refused.
-func (m *Memory) usage() float64 {
+func (m *Memory) usage() float64 { return m.usageWith(0) }
+
+// usageWith is like usage, but the subscriptions of sockets count towards connectionsAlways, too.
+func (m *Memory) usageWith(subscriptions int) float64 {
 	if m == nil {
 		return 0
 	}
 	connections := m.Connections()
-	if connections <= connectionsAlways {
+	if max(connections, subscriptions) <= connectionsAlways {
 		return 0
 	}
 	return float64(m.otherBytes.Load()+int64(connections)*connectionBytes) / float64(m.LimitBytes)
@@ -84,10 +87,14 @@ func (m *Memory) usage() float64 {
 // MayStay reports whether a caller may keep one more connection open, for a watch or for later requests.
 // If not, the protocol closes the connection after its response. If so, it calls Stay.
 func (c *Controller) MayStay(class Class) bool {
+	return c.config.Memory.usage() < usageMax(class)
+}
+
+func usageMax(class Class) float64 {
 	if class == Services {
-		return c.config.Memory.usage() < fullAt
+		return fullAt
 	}
-	return c.config.Memory.usage() < nearlyFullAt
+	return nearlyFullAt
 }
 
 // CheckMemory returns a definite refusal unless MayStay holds.
@@ -95,8 +102,21 @@ func (c *Controller) CheckMemory(class Class) *counter.Error {
 	if c.MayStay(class) {
 		return nil
 	}
+	return c.refuseForMemory("connections")
+}
+
+// CheckSubscription returns a definite refusal if the node has no memory for another subscription on a
+// socket. open is the number of subscriptions on all sockets, because a few sockets can fill the memory.
+func (c *Controller) CheckSubscription(class Class, open int) *counter.Error {
+	if c.config.Memory.usageWith(open) < usageMax(class) {
+		return nil
+	}
+	return c.refuseForMemory("subscriptions")
+}
+
+func (c *Controller) refuseForMemory(what string) *counter.Error {
 	c.metrics.refusedForMemory.Inc()
-	err := counter.Errorf(counter.Overloaded, "the node has no memory for more connections; nothing was changed; try again later, or try another node")
+	err := counter.Errorf(counter.Overloaded, "the node has no memory for more %s; nothing was changed; try again later, or try another node", what)
 	err.RetryAfter = retryAfter(retrySpreadMax)
 	return err
 }

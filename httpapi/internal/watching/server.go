@@ -15,6 +15,7 @@ import (
 	"net/http"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -44,6 +45,7 @@ type Server struct {
 	encodingLocks                 [256]sync.Mutex // indexed by one byte of the hash of the user; see appendChangesInTurn
 	buffers                       sync.Pool       // of *[]byte, for replies
 	bodies                        sync.Pool       // of *decode.Body, for the messages of sockets
+	subscribed                    atomic.Int64    // the number of subscriptions on all sockets
 }
 
 // watchMetrics are the metrics of one carrier.

@@ -25,6 +25,9 @@ const (
 	closeTimeout = time.Second
 	// subscriptionsMax is how many subscriptions a socket can have at a time.
 	subscriptionsMax = 1000
+	// subscriptionsUnchecked is how many subscriptions a socket can begin with, or replace at once,
+	// without a memory check. A page that was let in keeps working on a full node.
+	subscriptionsUnchecked = 4
 )
 
 // A socket is a WebSocket that carries the subscriptions and requests of one client.
@@ -45,6 +48,7 @@ type socket struct {
 	state         socketState
 	session       *service.Session // nil before the first message; only the reader sets it
 	subscriptions map[int64]*subscription
+	added         int // subscriptions that replaced no other, up to subscriptionsUnchecked
 	requests      socketRequests
 	farewell      []byte    // the last frames, while the socket drains
 	idleSince     time.Time // when the last subscription or request ended

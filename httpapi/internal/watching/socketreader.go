@@ -327,6 +327,9 @@ func (r *socketReader) subscribe(m *clientMessage, body *decode.Body, malformed 
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if err == nil {
+		err = r.checkMemoryLocked(caller)
+	}
 	switch {
 	case r.state != socketOpen:
 	case r.subscriptions[m.id] != nil:

@@ -47,12 +47,22 @@ func (s *Server) decodeSubscription(m *clientMessage, body *decode.Body, caller 
 	}, err
 }
 
+// checkMemoryLocked refuses a further subscription if the node has no memory for it.
+func (s *socket) checkMemoryLocked(caller *service.Caller) *counter.Error {
+	if s.added < subscriptionsUnchecked {
+		return nil
+	}
+	return service.CheckSubscription(s.server.Service, caller, int(s.server.subscribed.Load()))
+}
+
 // startLocked adds a subscription.
 func (s *socket) startLocked(id int64, serve serveFunc) {
 	ctx, cancel := context.WithCancel(context.Background())
 	u := &subscription{envelope: envelope{id}, socket: s, cancel: cancel}
 	u.sender = sender{over: &s.wire, to: u, replies: s.server.subscriptions.replies}
 	s.subscriptions[id] = u
+	s.added = min(s.added+1, subscriptionsUnchecked)
+	s.server.subscribed.Add(1)
 	s.server.subscriptions.open.Inc()
 	s.updateBusyLocked()
 	go func() {
@@ -70,6 +80,8 @@ func (u *subscription) removeLocked() {
 	u.removed = true
 	u.cancel()
 	u.stopLocked()
+	s.added = max(s.added-1, 0)
+	s.server.subscribed.Add(-1)
 	s.server.subscriptions.open.Dec()
 	delete(s.subscriptions, u.id)
 	if len(s.subscriptions) == 0 {
