@@ -18,6 +18,8 @@ import { Endpoints } from './transport/endpoints.js'
 
 const TIMEOUT_MS = 15_000
 const ATTEMPT_MS = 5_000
+// A socket needs four round trips until its first message. On a congested link, each takes seconds.
+const SLOW_ATTEMPT_MS = 15_000
 
 /** Knows who calls, and owns everything that runs for this caller: calls and subscriptions. */
 export class Session {
@@ -51,15 +53,23 @@ export class Session {
   #leavePage
 
   /** @param {import('../types/index.d.ts').CreateOptions} options */
-  constructor({ endpoints, baseURL, userID, token, guest = false, timeout: givenMs, attemptTimeout = ATTEMPT_MS, watch, fetch }) {
+  constructor({ endpoints, baseURL, userID, token, guest = false, timeout: givenMs, attemptTimeout, watch, fetch }) {
     const timeout = givenMs === undefined ? TIMEOUT_MS : givenMs
-    if (!isTimeout(timeout) || !isTimeout(attemptTimeout)) throw new TypeError('timeout and attemptTimeout are milliseconds, from 1 to 2147483647')
+    const strictTimeout = attemptTimeout !== undefined
+    const attemptMs = strictTimeout ? attemptTimeout : ATTEMPT_MS
+    if (!isTimeout(timeout) || !isTimeout(attemptMs)) throw new TypeError('timeout and attemptTimeout are milliseconds, from 1 to 2147483647')
     if (guest && userID !== undefined) throw new TypeError('a guest gets its name from the nodes; give either guest or userID')
     this.timeoutMs = timeout
     this.#hasTimeout = givenMs !== undefined
-    this.endpoints = new Endpoints(endpoints ?? (baseURL === undefined ? [] : [baseURL]), fetch, (error) => this.#netStateChanged(error), () => this.#reconnect())
-    this.carriers = new Carriers({ endpoints: this.endpoints, attemptMs: attemptTimeout, form: watch, customFetch: fetch !== undefined })
-    this.caller = new Caller(this.endpoints, this.clock, attemptTimeout, (identity) => this.#refused(identity))
+    this.endpoints = new Endpoints(endpoints ?? (baseURL === undefined ? [] : [baseURL]), { fetch, strictTimeout }, (error) => this.#netStateChanged(error), () => this.#reconnect())
+    this.carriers = new Carriers({
+      endpoints: this.endpoints,
+      attemptMs,
+      slowAttemptMs: attemptTimeout ?? SLOW_ATTEMPT_MS,
+      form: watch,
+      customFetch: fetch !== undefined,
+    })
+    this.caller = new Caller(this.endpoints, this.clock, attemptMs, (identity) => this.#refused(identity))
     this.credentials = this.#identify({ userID, token, guest: guest ? new Guest(this.caller, this.endpoints, timeout) : undefined })
     this.#last = this.credentials.current
     this.#leavePage = followPage({

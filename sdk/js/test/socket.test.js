@@ -101,6 +101,33 @@ for (const [proxy, ms] of /** @type {const} */ ([['refuses', 500], ['throws', 50
   })
 }
 
+for (const roundTripMs of [1500, 3000]) {
+  test(`a client gets its socket at a round trip of ${roundTripMs} ms`, async (t) => {
+    const { cluster, network, start, current } = prepare(t)
+    cluster.tripMs = 2 * roundTripMs // a fake socket takes two trips, and a real one four
+    start()
+    await cluster.pass(30_000)
+    await current(0)
+    assert.deepEqual([network.attempts, network.open.size], [2, 1])
+    assert.ok([...cluster.connections].every(({ init }) => init.headers.Upgrade), 'a stream is left')
+  })
+}
+
+for (const attemptTimeout of [undefined, 5000]) {
+  test(`a large first message ${attemptTimeout ? 'gets no more than an explicit attemptTimeout' : 'gets more time on the next socket'}`, async (t) => {
+    const { cluster } = prepare(t)
+    const { fetch } = cluster
+    cluster.fetch = async (url, init) => {
+      await new Promise((resolve) => setTimeout(resolve, 8000))
+      return fetch(url, init)
+    }
+    let shown = false
+    cluster.connect({ watch: 'socket', attemptTimeout }).live([{ group: 'g' }], () => (shown = true))
+    await cluster.pass(15_000)
+    assert.equal(shown, attemptTimeout === undefined)
+  })
+}
+
 test('long polls replace a socket behind a proxy that also buffers streams', async (t) => {
   const { cluster, network, start, current } = prepare(t)
   network.proxy = 'refuses'

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { chanceOf, seedsOf } from './fakenode.js'
 import { inPages } from './page.js'
-import { Simulation, refusal } from './simulation.js'
+import { Simulation, refusal, silent } from './simulation.js'
 import { withSockets } from './sockets.js'
 
 /** @typedef {import('node:test').TestContext} Test */
@@ -146,6 +146,71 @@ test('a silent socket gets no request until it has answered', async (t) => {
   assert.equal(await tap(), BY_HTTP)
   answer()
   assert.equal(await tap(), BY_SOCKET)
+})
+
+for (const hosts of [1, 3]) {
+  test(`with ${hosts} endpoints, a socket is replaced if it stays silent while the retry succeeds`, async (t) => {
+    const { pass, network, socket, begin } = await prepare(t, { hosts })
+    socket.emit = () => {}
+    const call = await begin()
+    await pass(5500)
+    assert.deepEqual([call.result, network.open.has(socket), network.open.size], [BY_HTTP, false, 1])
+  })
+}
+
+for (const [name, overloaded] of Object.entries({ refuses: () => refusal('overloaded', 503), 'is late for': silent })) {
+  test(`a silent socket stays if its node also ${name} the retry`, async (t) => {
+    const { pass, network, http, begin } = await prepare(t)
+    Object.assign(http, { answer: overloaded })
+    await begin()
+    await pass(30_000)
+    assert.notEqual(http.requests.length, 0)
+    assert.equal(network.attempts, 1)
+  })
+}
+
+test('a socket stays if anything has arrived since its unanswered request', async (t) => {
+  const { pass, network, socket, begin } = await prepare(t)
+  const call = await begin()
+  socket.emit({ type: 'progress' })
+  await pass(8000)
+  assert.deepEqual([call.result, network.attempts], [BY_HTTP, 1])
+})
+
+const events = (/** @type {number} */ length) => ({ type: 'data', id: 99, data: 'x'.repeat(length) })
+
+for (const { cause, waitMs, length, next } of [
+  { cause: 'a weak link', waitMs: 1000, length: 17_000, next: BY_HTTP },
+  { cause: 'a slow node', waitMs: 4000, length: 15_000, next: BY_SOCKET },
+  { cause: 'a busy group on a fast link', waitMs: 900, length: 500_000, next: BY_SOCKET },
+]) {
+  test(`${cause} ${next === BY_HTTP ? 'clogs' : 'does not clog'} a socket`, async (t) => {
+    const { pass, socket, answer, begin, tap } = await prepare(t)
+    await begin()
+    await pass(waitMs)
+    socket.emit(events(length))
+    answer()
+    assert.equal(await tap(), next)
+  })
+}
+
+test('a clogged socket takes no requests until its groups have calmed down', async (t) => {
+  const { pass, network, socket, answer, begin, tap } = await prepare(t)
+  /** @type {(seconds: number, perSecond: number) => Promise<void>} */
+  const receive = async (seconds, perSecond) => {
+    for (let i = 0; i < seconds; i++) {
+      await pass(1000)
+      socket.emit(events(perSecond))
+    }
+  }
+  await begin()
+  await receive(2, 10_000)
+  assert.equal(await tap(), BY_HTTP)
+  answer()
+  await receive(60, 10_000)
+  assert.equal(await tap(), BY_HTTP)
+  await receive(10, 500)
+  assert.deepEqual([await tap(), network.attempts], [BY_SOCKET, 1])
 })
 
 for (const hosts of [1, 3]) {

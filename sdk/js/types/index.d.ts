@@ -28,7 +28,10 @@ export interface ConnectOptions {
    * the default restarts whenever a stored change that the call waits for is settled.
    */
   timeout?: number
-  /** How long to wait for the reply of one node, in milliseconds. The default is 5,000. */
+  /**
+   * How long to wait for the reply of one node, in milliseconds. The default is 5,000. Only the default
+   * restarts while a reply keeps arriving, and grows for a socket if the last one was late.
+   */
   attemptTimeout?: number
   /**
    * Whether concurrent reads share a query, and concurrent changes of a server share a bulk. The default

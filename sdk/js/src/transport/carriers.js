@@ -28,6 +28,7 @@ import { Streams } from './stream.js'
  * @typedef {object} CarrierConfig
  * @property {import('./endpoints.js').Endpoints} endpoints
  * @property {number} attemptMs how long to wait for the start of a node's reply
+ * @property {number} slowAttemptMs replaces attemptMs for a socket if the last one was late
  * @property {'socket' | 'stream' | 'poll'} [form] the option `watch`
  * @property {boolean} [customFetch] the program has passed its own fetch
  */

@@ -23,14 +23,19 @@ export class Endpoint {
 
   /**
    * @param {string} url
-   * @param {Fetch} fetch
-   * @param {() => void} answered call it when a node has answered
-   * @param {Home} home
+   * @param {object} shared by all endpoints of a client
+   * @param {Fetch} shared.fetch
+   * @param {boolean} shared.strictTimeout an attempt ends on time, even while its response arrives
+   * @param {() => void} shared.answered call it when a node has answered
+   * @param {() => void} shared.succeeded call it instead when a request has succeeded
+   * @param {Home} shared.home
    */
-  constructor(url, fetch, answered, home) {
+  constructor(url, { fetch, strictTimeout, answered, succeeded, home }) {
     this.#url = url
     this.fetch = fetch
+    this.strictTimeout = strictTimeout
     this.answered = answered
+    this.succeeded = succeeded
     this.home = home
   }
 
@@ -64,15 +69,22 @@ export class Endpoints {
 
   /**
    * @param {readonly string[]} urls base URLs of the nodes
-   * @param {Fetch} [fetch]
+   * @param {{fetch?: Fetch, strictTimeout?: boolean}} [options]
    * @param {(error?: Error) => void} [changed] called with an error when no node answers any more, and without one when a node answers again
    * @param {() => void} [moved] called when the client follows a cluster that has replaced its own
    */
-  constructor(urls, fetch = globalFetch(), changed = () => {}, moved = () => {}) {
+  constructor(urls, { fetch = globalFetch(), strictTimeout = false } = {}, changed = () => {}, moved = () => {}) {
     if (!Array.isArray(urls) || urls.length === 0) throw new TypeError('give the nodes as endpoints: [\'http://127.0.0.1:8101\', ...], or one as baseURL')
     if (typeof fetch !== 'function') throw new TypeError('fetch is not a function')
     this.home = new Home(this.#list, moved)
-    for (const url of urls) this.#list.push(new Endpoint(checkEndpoint(url), fetch, () => this.#answered(), this.home))
+    const shared = {
+      fetch,
+      strictTimeout,
+      answered: () => this.#answered(),
+      succeeded: () => this.#succeeded(),
+      home: this.home,
+    }
+    for (const url of urls) this.#list.push(new Endpoint(checkEndpoint(url), shared))
     this.#changed = changed
     // Clients with the same list start with different nodes.
     this.#index = Math.floor(Math.random() * urls.length)
@@ -143,6 +155,11 @@ export class Endpoints {
 
   get #failuresMax() {
     return Math.max(FAILURES_MIN, this.#list.length)
+  }
+
+  #succeeded() {
+    this.#answered()
+    for (const { socket } of this.#list) socket?.closeIfDead()
   }
 
   #answered() {

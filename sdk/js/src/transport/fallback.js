@@ -33,6 +33,8 @@ export class SocketFirst {
   #worked = false
   /** How many sockets in a row have failed without an answer. */
   #failures = 0
+  /** True if a socket was late since one last answered. The link may be slow, so the next gets more time. */
+  #late = false
   /** @type {number | undefined} when to try a socket in the background, by monotonicMs; missing while sockets are used */
   #probeAtMs
   #probes = 0
@@ -142,13 +144,20 @@ export class SocketFirst {
       this.#sockets.delete(socket)
       if (failed) this.#failures++
     }
-    const socket = new Socket({ ...this.#config, answered: () => this.#answered(), closed }, identity)
+    const socket = new Socket({
+      ...this.#config,
+      firstMessageMs: this.#late ? this.#config.slowAttemptMs : this.#config.attemptMs,
+      answered: () => this.#answered(),
+      late: () => (this.#late = true),
+      closed,
+    }, identity)
     this.#sockets.add(socket)
     return socket
   }
 
   #answered() {
     this.#worked = true
+    this.#late = false
     this.#failures = this.#probes = 0
     this.#probeAtMs = undefined
     for (const scope of this.#fallen) scope.abort()

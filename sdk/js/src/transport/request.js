@@ -5,6 +5,7 @@ import { HAS_BIGINT, decodeInt64 } from '../int64.js'
 import { inNextServer, inPage, inWorkers } from '../platform.js'
 import { Scope } from '../scope.js'
 import { corsAdvice } from './cors.js'
+import { download } from './download.js'
 
 /**
  * @typedef {object} Request
@@ -60,9 +61,10 @@ export async function send(endpoint, request, headers, signal, timeoutMs) {
   try {
     const response = await open(endpoint, request, headers, scope, keepalive)
     try {
-      const reply = JSON.parse(await scope.wait(response.text()))
+      const text = endpoint.strictTimeout ? scope.wait(response.text()) : download(response, scope, timeoutMs)
+      const reply = JSON.parse(await text)
       if (request.accepts(reply)) {
-        endpoint.answered()
+        endpoint.succeeded()
         endpoint.served[request.mutates ? 'change' : 'read']++
         return reply
       }

@@ -19,9 +19,11 @@ import { SILENCE_MS } from './stream.js'
  *
  * @typedef {object} SocketConfig
  * @property {import('./endpoints.js').Endpoints} endpoints
- * @property {number} attemptMs how long to wait for the node's first message, and for that of each subscription
+ * @property {number} attemptMs how long to wait for the response to a request
+ * @property {number} firstMessageMs how long to wait for the node's first message, and for that of each subscription
  * @property {boolean} [customFetch] the program's fetch must see every request
  * @property {() => void} answered called for the node's first message
+ * @property {() => void} late called when a first message has not arrived in time
  * @property {(failed: boolean) => void} closed failed says that the socket has ended without any message of a node
  */
 
@@ -69,6 +71,9 @@ export class Socket {
       this.#send(message)
     },
     settled: () => this.#closeIfUnused(),
+    silent: (ms) => {
+      if (ms >= this.#config.attemptMs) this.#timeOut()
+    },
   })
   /** Ends when the node has been silent for too long. */
   #patience
@@ -83,8 +88,8 @@ export class Socket {
     this.#config = config
     this.#identity = identity
     this.#endpoint = config.endpoints.current
-    this.#patience = new Scope([], config.attemptMs)
-    this.#patience.signal.addEventListener('abort', () => this.#fail(new TallyError('timeout', `the socket to ${this.#endpoint} ${this.answered ? 'has gone silent' : 'did not open in time'}`)))
+    this.#patience = new Scope([], config.firstMessageMs)
+    this.#patience.signal.addEventListener('abort', () => this.#timeOut())
     this.#connect().catch((cause) => this.#fail(this.#unreachable(cause)))
   }
 
@@ -111,9 +116,9 @@ export class Socket {
    * @param {AbortSignal} signal
    */
   async receive(channel, signal) {
-    const { endpoints, attemptMs } = this.#config
+    const { endpoints } = this.#config
     try {
-      const ended = await this.#subscribe(channel, signal, attemptMs)
+      const ended = await this.#subscribe(channel, signal)
       if (ended) await pause(Math.random() * RETURN_MS, signal)
     } catch (error) {
       // The rate limit is the same on every node, and a socket that is retired would only multiply.
@@ -133,16 +138,18 @@ export class Socket {
   /**
    * @param {Channel} channel
    * @param {AbortSignal} signal
-   * @param {number} attemptMs
    * @returns {Promise<boolean>} whether the node has ended the subscription
    */
-  #subscribe(channel, signal, attemptMs) {
+  #subscribe(channel, signal) {
     return new Promise((resolve, reject) => {
       if (signal.aborted) return resolve(false)
       const id = ++this.#lastID
       let begun = false
-      // Before the socket has answered, its own time limit decides.
-      const timer = setTimeout(() => this.answered && end(new TallyError('timeout', `${this.#endpoint} did not answer in time`)), attemptMs)
+      const timer = setTimeout(() => {
+        if (!this.answered) return // the socket's own time limit decides
+        this.#config.late()
+        end(new TallyError('timeout', `${this.#endpoint} did not answer in time`))
+      }, this.#config.firstMessageMs)
       const remove = () => {
         clearTimeout(timer)
         signal.removeEventListener('abort', leave)
@@ -205,7 +212,9 @@ export class Socket {
     }
     connection.onmessage = ({ data }) => {
       try {
-        this.#take(JSON.parse(data))
+        const message = JSON.parse(data)
+        this.#requests.heard(message.type === 'data' ? data.length : 0)
+        this.#take(message)
       } catch (cause) {
         this.#fail(this.#unreachable(cause))
       }
@@ -280,6 +289,12 @@ export class Socket {
     this.#unconfirmed--
     this.#requests.limit = requests
     if (this.usable && !this.#config.customFetch) this.#endpoint.socket = this.#requests
+  }
+
+  #timeOut() {
+    if (!this.answered) this.#config.late()
+    const what = this.answered ? 'has gone silent' : 'did not open in time'
+    this.#fail(new TallyError('timeout', `the socket to ${this.#endpoint} ${what}`))
   }
 
   #leaveNode() {

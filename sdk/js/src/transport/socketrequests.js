@@ -1,6 +1,7 @@
 // Requests on an open socket. They spare a quiet page a new connection and a preflight request.
 
 import { inNextServer, inWorkers, isHidden, monotonicMs } from '../platform.js'
+import { ClogDetector } from './clog.js'
 
 /**
  * @typedef {import('./request.js').Request} Request
@@ -14,10 +15,12 @@ import { inNextServer, inWorkers, isHidden, monotonicMs } from '../platform.js'
  * @property {() => number} nextID
  * @property {(message: string) => void} send
  * @property {() => void} settled called when an attempt no longer needs the socket
+ * @property {(ms: number) => void} silent called if HTTP works, while the socket has been silent for so long after a request
  *
  * @typedef {object} Waiter
  * @property {(response: FetchResponse) => void} resolve
  * @property {(error: Error) => void} reject
+ * @property {import('./clog.js').Mark} sent
  */
 
 // A node takes larger messages only while it has memory to spare.
@@ -39,6 +42,9 @@ export class SocketRequests {
   /** @type {Set<number>} those whose attempt has ended. Until they are answered, the socket may be dead. */
   #overdue = new Set()
   #failedMs = -Infinity
+  /** @type {number | undefined} when the first request after the node's last message was sent */
+  #askedMs
+  #clog = new ClogDetector()
 
   /** @param {Link} link */
   constructor(link) {
@@ -50,6 +56,7 @@ export class SocketRequests {
     // Only a fetch outlasts its page. Next.js and Workers tie each request to the one that they serve.
     if (isHidden() || inNextServer() || inWorkers()) return false
     if (this.#overdue.size > 0 || monotonicMs() - this.#failedMs < REST_MS) return false
+    if (this.#clog.isClogged) return false
     return this.#link.caller() !== undefined && this.#waiters.size < this.limit
   }
 
@@ -73,10 +80,30 @@ export class SocketRequests {
     const message = requestMessage(id, request, headers)
     if (message === undefined) return undefined
     return new Promise((resolve, reject) => {
-      this.#waiters.set(id, { resolve, reject })
+      this.#waiters.set(id, { resolve, reject, sent: this.#clog.mark() })
+      this.#askedMs ??= monotonicMs()
       scope.listen(() => this.#giveUp(id))
       this.#link.send(message)
     })
+  }
+
+  /**
+   * Records a message of any type.
+   *
+   * @param {number} dataLength its length if it has a subscription's data, or else 0
+   */
+  heard(dataLength) {
+    const [oldest] = this.#waiters.values()
+    this.#askedMs = undefined
+    this.#clog.received(dataLength, oldest?.sent)
+  }
+
+  /**
+   * Is called when any request of the client has succeeded. Silence alone does not prove that the socket
+   * is dead: an overloaded node is silent too, and its pages must not all reconnect.
+   */
+  closeIfDead() {
+    if (this.#askedMs !== undefined) this.#link.silent(monotonicMs() - this.#askedMs)
   }
 
   /** @param {any} message a response; this throws if it is malformed */
@@ -94,6 +121,7 @@ export class SocketRequests {
   closed() {
     for (const { reject } of this.#waiters.values()) reject(new Error('the socket has closed'))
     this.#waiters.clear()
+    this.#askedMs = undefined
   }
 
   /** @param {number} id */
