@@ -39,8 +39,9 @@ export async function download(response, scope, silenceMs) {
  */
 function chunksOf(response) {
   if (Number(response.headers.get('Content-Length') ?? Infinity) <= SMALL_BYTES) return undefined
-  // A custom fetch can return its own object, whose text is not that of its body.
+  // A custom fetch can return its own object, or replace text().
   if (Reflect.get(response, Symbol.toStringTag) !== 'Response') return undefined
+  if (Object.keys(response).includes('text')) return undefined
   // The body of node-fetch has no reader.
   return response.body?.getReader?.()
 }
