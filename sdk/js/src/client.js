@@ -14,6 +14,7 @@ import { LiveQueries } from './subscribe/live.js'
 import { Polling } from './subscribe/polled.js'
 import { watchPrefix } from './subscribe/prefix.js'
 import { watchTop } from './subscribe/ranking.js'
+import { download } from './transport/download.js'
 
 /**
  * @typedef {import('../types/index.d.ts').CallOptions} CallOptions
@@ -28,7 +29,7 @@ import { watchTop } from './subscribe/ranking.js'
  * @param {import('../types/index.d.ts').CreateOptions} options
  */
 export function assemble(options) {
-  const session = new Session(options)
+  const session = new Session(options, download)
   const following = new Following(session)
   const calls = new Calls(session, following, Boolean(options.guest), batchingFor(session, options))
   return { session, following, calls, counters: new Counters(calls), live: new LiveQueries(session, new Polling(session, options.pollInterval)) }

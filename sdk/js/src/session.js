@@ -52,8 +52,11 @@ export class Session {
   #last
   #leavePage
 
-  /** @param {import('../types/index.d.ts').CreateOptions} options */
-  constructor({ endpoints, baseURL, userID, token, guest = false, timeout: givenMs, attemptTimeout, watch, fetch }) {
+  /**
+   * @param {import('../types/index.d.ts').CreateOptions} options
+   * @param {import('./transport/endpoints.js').Download} [download] missing in /tally.js, whose responses are small
+   */
+  constructor({ endpoints, baseURL, userID, token, guest = false, timeout: givenMs, attemptTimeout, watch, fetch }, download) {
     const timeout = givenMs === undefined ? TIMEOUT_MS : givenMs
     const strictTimeout = attemptTimeout !== undefined
     const attemptMs = strictTimeout ? attemptTimeout : ATTEMPT_MS
@@ -61,7 +64,8 @@ export class Session {
     if (guest && userID !== undefined) throw new TypeError('a guest gets its name from the nodes; give either guest or userID')
     this.timeoutMs = timeout
     this.#hasTimeout = givenMs !== undefined
-    this.endpoints = new Endpoints(endpoints ?? (baseURL === undefined ? [] : [baseURL]), { fetch, strictTimeout }, (error) => this.#netStateChanged(error), () => this.#reconnect())
+    const http = { fetch, download: strictTimeout ? undefined : download }
+    this.endpoints = new Endpoints(endpoints ?? (baseURL === undefined ? [] : [baseURL]), http, (error) => this.#netStateChanged(error), () => this.#reconnect())
     this.carriers = new Carriers({
       endpoints: this.endpoints,
       attemptMs,

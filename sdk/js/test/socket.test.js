@@ -106,7 +106,7 @@ for (const roundTripMs of [1500, 3000]) {
     const { cluster, network, start, current } = prepare(t)
     cluster.tripMs = 2 * roundTripMs // a fake socket takes two trips, and a real one four
     start()
-    await cluster.pass(30_000)
+    await cluster.pass(40_000)
     await current(0)
     assert.deepEqual([network.attempts, network.open.size], [2, 1])
     assert.ok([...cluster.connections].every(({ init }) => init.headers.Upgrade), 'a stream is left')

@@ -4,6 +4,7 @@ import { Home } from './home.js'
 
 /**
  * @typedef {NonNullable<import('../../types/index.d.ts').ConnectOptions['fetch']>} Fetch
+ * @typedef {typeof import('./download.js').download} Download
  *
  * @typedef {object} Visit a request to a node
  * @property {Endpoint} endpoint
@@ -25,15 +26,15 @@ export class Endpoint {
    * @param {string} url
    * @param {object} shared by all endpoints of a client
    * @param {Fetch} shared.fetch
-   * @param {boolean} shared.strictTimeout an attempt ends on time, even while its response arrives
+   * @param {Download} [shared.download] without it, an attempt ends on time, even while its response arrives
    * @param {() => void} shared.answered call it when a node has answered
    * @param {() => void} shared.succeeded call it instead when a request has succeeded
    * @param {Home} shared.home
    */
-  constructor(url, { fetch, strictTimeout, answered, succeeded, home }) {
+  constructor(url, { fetch, download, answered, succeeded, home }) {
     this.#url = url
     this.fetch = fetch
-    this.strictTimeout = strictTimeout
+    this.download = download
     this.answered = answered
     this.succeeded = succeeded
     this.home = home
@@ -69,17 +70,17 @@ export class Endpoints {
 
   /**
    * @param {readonly string[]} urls base URLs of the nodes
-   * @param {{fetch?: Fetch, strictTimeout?: boolean}} [options]
+   * @param {{fetch?: Fetch, download?: Download}} [options]
    * @param {(error?: Error) => void} [changed] called with an error when no node answers any more, and without one when a node answers again
    * @param {() => void} [moved] called when the client follows a cluster that has replaced its own
    */
-  constructor(urls, { fetch = globalFetch(), strictTimeout = false } = {}, changed = () => {}, moved = () => {}) {
+  constructor(urls, { fetch = globalFetch(), download } = {}, changed = () => {}, moved = () => {}) {
     if (!Array.isArray(urls) || urls.length === 0) throw new TypeError('give the nodes as endpoints: [\'http://127.0.0.1:8101\', ...], or one as baseURL')
     if (typeof fetch !== 'function') throw new TypeError('fetch is not a function')
     this.home = new Home(this.#list, moved)
     const shared = {
       fetch,
-      strictTimeout,
+      download,
       answered: () => this.#answered(),
       succeeded: () => this.#succeeded(),
       home: this.home,

@@ -5,7 +5,6 @@ import { HAS_BIGINT, decodeInt64 } from '../int64.js'
 import { inNextServer, inPage, inWorkers } from '../platform.js'
 import { Scope } from '../scope.js'
 import { corsAdvice } from './cors.js'
-import { download } from './download.js'
 
 /**
  * @typedef {object} Request
@@ -61,7 +60,7 @@ export async function send(endpoint, request, headers, signal, timeoutMs) {
   try {
     const response = await open(endpoint, request, headers, scope, keepalive)
     try {
-      const text = endpoint.strictTimeout ? scope.wait(response.text()) : download(response, scope, timeoutMs)
+      const text = endpoint.download?.(response, scope, timeoutMs) ?? scope.wait(response.text())
       const reply = JSON.parse(await text)
       if (request.accepts(reply)) {
         endpoint.succeeded()
