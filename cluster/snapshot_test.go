@@ -303,6 +303,7 @@ func TestOwnSnapshotEndsAfterAnInstalledOne(t *testing.T) {
 			return slow.Disk().Calls(storage.OpCloseSnapshot) > 0
 		})
 		c.Isolate(slow)
+		c.Reset(leader, slow) // or the pipeline would deliver the entries after the partition
 		increaseUntil(c, leader, 100)
 		c.Heal()
 		c.WaitAgree()
