@@ -107,7 +107,8 @@ func TestSlowTransferEndsNobody(t *testing.T) {
 		c.Delay(leader, target, 480*time.Millisecond)
 		time.Sleep(3 * time.Second)
 
-		time.AfterFunc(1600*time.Millisecond, func() { c.Cut(leader, target) }) // the connection is open, the message in flight
+		// The target has reported its status by then, and no message of the transfer has reached it.
+		time.AfterFunc(900*time.Millisecond, func() { c.Cut(leader, target) })
 		transferred := make(chan clustertest.Reply, 1)
 		go func() { transferred <- leader.TransferLeadership(target.ID) }()
 		time.Sleep(500 * time.Millisecond) // the transfer has begun: from here on the library refuses changes
