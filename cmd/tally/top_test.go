@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"net"
 	"net/http"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"tally/client"
 	"tally/cmd/tally/internal/top"
 	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/pipenet"
 	"tally/server"
 )
 
@@ -47,11 +49,17 @@ func distantTop(t *testing.T, c *clustertest.Cluster) (shown top.Snapshot, notes
 func TestTopDoesNotCountItsOwnStart(t *testing.T) {
 	clustertest.Run(t, clustertest.Options{Nodes: 1}, func(t *testing.T, c *clustertest.Cluster) {
 		node := c.WaitLeader()
+		for i := range 100 {
+			node.Increase(fmt.Sprint("quiet", i), "likes", 1)
+		}
+		c.Network().Lag("n1", "far", func(bytes int) pipenet.Lag { // the state takes its time
+			return pipenet.Lag{Delay: time.Duration(min(bytes/2000, 1)) * 600 * time.Millisecond}
+		})
 		var traffic sync.WaitGroup
 		defer traffic.Wait()
 		traffic.Go(func() {
 			ticks := time.Tick(time.Second / 20)
-			for range 160 {
+			for range 240 {
 				node.Increase("room", "likes", 1)
 				<-ticks
 			}

@@ -80,6 +80,16 @@ func (m *Monitor) start(stalled error) {
 	})
 }
 
+func (m *Monitor) startAfter(delay time.Duration) {
+	m.running.Go(func() {
+		select {
+		case <-time.After(delay):
+			m.start(nil)
+		case <-m.ctx.Done():
+		}
+	})
+}
+
 // run lists the groups periodically. When the list has changed, it replaces the watch with a watch
 // of the new list, starting at the same position.
 func (m *Monitor) run() {
@@ -148,6 +158,9 @@ func (m *Monitor) list() (listed []string, more bool, err error) {
 // cursor and updates the cursor.
 func (m *Monitor) watch(ctx context.Context, groups []string, cursor *string) {
 	defer m.start(nil)
+	opened := time.Now()
+	// The changes during the opening arrive at once after it. Let them pass before the interval.
+	settle := sync.OnceFunc(func() { m.startAfter(time.Since(opened)) })
 	selections := make([]client.Selection, len(groups))
 	for i, group := range groups {
 		selections[i].Group = group
@@ -171,7 +184,7 @@ func (m *Monitor) watch(ctx context.Context, groups []string, cursor *string) {
 			}
 			return
 		}
-		m.start(nil)
+		settle()
 		m.rates.add(event)
 		if event.Cursor != "" {
 			*cursor = event.Cursor

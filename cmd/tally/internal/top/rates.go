@@ -26,11 +26,14 @@ func newRates(now time.Time) *rates {
 	return &rates{since: now, groups: make(map[string]*groupRate)}
 }
 
-// begin starts the interval anew, before the first event.
+// begin starts the interval anew.
 func (r *rates) begin(now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.since = now
+	for _, g := range r.groups {
+		g.before = g.changes
+	}
 }
 
 // add counts an event. A reset only tells which counters exist.
