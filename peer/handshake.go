@@ -241,7 +241,7 @@ func (h *handshake) receive() (message, error) {
 func timedOut(err error) error {
 	return &handshakeError{refusedIncomplete, fmt.Errorf(
 		"timed out waiting for the other node (%w); check its --peer-addr and the network, "+
-			"and if it is far away, raise --heartbeat-timeout and --election-timeout to ten round trips", err)}
+			"and if it is far away, raise --heartbeat-timeout, --election-timeout and --leader-lease-timeout", err)}
 }
 
 // unanswered adds troubleshooting advice to err if the peer closed the connection after the hello.

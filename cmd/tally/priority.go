@@ -6,7 +6,7 @@ import (
 	"tally/counter"
 )
 
-// describeHandover returns a line that says to which voter the leader will hand over, or "".
+// describeHandover returns a line that says why the leader will hand over, or "".
 func describeHandover(cluster counter.Cluster) string {
 	var leader, preferred counter.Member
 	for _, m := range cluster.Members {
@@ -20,6 +20,6 @@ func describeHandover(cluster counter.Cluster) string {
 	if !leader.Reachable || preferred.LeaderPriority <= leader.LeaderPriority {
 		return ""
 	}
-	const format = "this will not last: %s has a higher --leader-priority than %s, and takes over if it stays healthy\n"
+	const format = "this will not last: %s has a higher --leader-priority than %s, and the leadership moves to the highest healthy one\n"
 	return fmt.Sprintf(format, preferred.ID, leader.ID)
 }
