@@ -39,19 +39,29 @@ func (c *Client) attemptTime(left time.Duration, r *request, timedOut bool) time
 // A download is the context of an attempt whose time restarts while its response arrives.
 type download struct {
 	context.Context
-	limit time.Duration
-	timer *time.Timer
-	bytes int // since the last restart
+	deadline time.Time // without progress
+	limit    time.Duration
+	timer    *time.Timer
+	bytes    int // since the last restart
 }
 
 func newDownload(ctx context.Context, limit time.Duration) (*download, context.CancelFunc) {
+	deadline := time.Now().Add(limit)
+	outer, ok := ctx.Deadline()
+	if ok && outer.Before(deadline) {
+		deadline = outer
+	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	timer := time.AfterFunc(limit, func() { cancel(context.DeadlineExceeded) })
-	return &download{Context: ctx, limit: limit, timer: timer}, func() {
+	return &download{Context: ctx, deadline: deadline, limit: limit, timer: timer}, func() {
 		timer.Stop()
 		cancel(nil)
 	}
 }
+
+// Deadline returns when the attempt ends without progress. A custom transport that ignores
+// cancellation needs it to leave a frozen node.
+func (d *download) Deadline() (time.Time, bool) { return d.deadline, true }
 
 // Err reports a timeout as a context with a deadline does, because custom transports return it.
 func (d *download) Err() error {
@@ -85,7 +95,6 @@ func (c *Client) attemptWithin(ctx context.Context, limit time.Duration, deadlin
 		ctx, cancel = context.WithDeadline(ctx, deadline)
 		defer cancel()
 	}
-	r.beginBy = time.Now().Add(limit)
 	progress, cancel := newDownload(ctx, limit)
 	defer cancel()
 	return c.exchange(progress, to, &r, progress)

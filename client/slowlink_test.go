@@ -92,6 +92,25 @@ func TestDownloadContinuesWhileItMakesProgress(t *testing.T) {
 	}
 }
 
+// An adapter for another HTTP library may only pass on the deadline, and ignore a cancellation.
+func TestTransportThatOnlyKnowsDeadlinesLeavesAFrozenNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &script{steps: []http.HandlerFunc{hang, listOfMegabits(0)}}
+		adapter := roundTripper(func(r *http.Request) (*http.Response, error) {
+			deadline, _ := r.Context().Deadline()
+			ctx, cancel := context.WithDeadline(context.WithoutCancel(r.Context()), deadline)
+			defer cancel()
+			return s.RoundTrip(r.WithContext(ctx))
+		})
+		began := time.Now()
+		for _, err := range dialTwo(t, adapter).Groups(t.Context(), "") {
+			if took := time.Since(began); err != nil || took/time.Second != 3 {
+				t.Errorf("got %v after %v", err, took)
+			}
+		}
+	})
+}
+
 func TestTimeoutDoesNotEndTheDownloadOfAWatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &script{steps: []http.HandlerFunc{polled(5), listOfMegabits(12), listOfMegabits(0)}}
