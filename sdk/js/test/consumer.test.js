@@ -75,19 +75,6 @@ test('an aborted consumer gets no more pages of a response', async (t) => {
   await assert.rejects(pages.next(), { reason: 'aborted' })
 })
 
-test('a copy continues with smaller pages if a full one takes too long', async (t) => {
-  const list = json({ revision: 5, groups: [{ group: 'g', modRevision: 5, counters: { a: '1' } }] })
-  const node = await FakeNode.start(t, [], (request, response) => {
-    if (request.url.includes('limit=1000') || request.url.includes('cursor=')) silence(request, response)
-    else if (request.url.startsWith('/v1/groups')) list(request, response)
-    else json({ cursor: '5-ab', events: [] })(request, response)
-  })
-  const tally = connect(node.url, { attemptTimeout: 200 })
-  t.after(() => tally.destroy())
-  const { value } = await tally.changes('g').next()
-  assert.deepEqual(value?.changes, [{ type: 'reset', group: 'g', counters: { a: 1 }, revision: 5 }])
-})
-
 test('a gap is an error only if no node can fill it', async (t) => {
   const nodes = await Promise.all([1, 2, 3].map(() => FakeNode.start(t, [], tooOld)))
   const tally = client(t, ...nodes)

@@ -26,10 +26,6 @@ import { encodeCall } from '../requests/short.js'
  * @property {string} [idempotencyKey]
  */
 
-// After a timeout, a list has smaller pages. On a slow link, a full one can take longer than an attempt.
-const PAGE_ITEMS = 1000
-const SLOW_PAGE_ITEMS = 200
-
 /** How calls are made: with a time limit, a current token, and few requests. */
 export class Calls {
   #reads
@@ -91,16 +87,8 @@ export class Calls {
    * @param {CallOptions | undefined} options
    */
   async *pages(path, accepts, options) {
-    let limit = PAGE_ITEMS
     for (let cursor = ''; ;) {
-      const pagePath = () => `${path}&limit=${limit}${cursor}`
-      /** @type {Request} */
-      const request = { method: 'GET', path: pagePath(), mutates: false, patient: true, accepts }
-      request.retrying = ({ reason }) => {
-        if (reason === 'timeout') limit = SLOW_PAGE_ITEMS
-        request.path = pagePath()
-      }
-      const reply = await this.call(request, options)
+      const reply = await this.read(`${path}&limit=1000${cursor}`, accepts, options)
       yield reply
       if (reply.next === undefined) return
       cursor = `&cursor=${encodeURIComponent(reply.next)}`
