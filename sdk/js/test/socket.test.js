@@ -207,3 +207,25 @@ test('a message that makes no sense ends only its subscription, or else the sock
   for (const each of network.open) each.emit({ type: 'data', id, data: { results: 7 } })
   await current(1000)
 })
+
+test('a page on a full node replaces its live query, also after a refused subscription', async (t) => {
+  const { cluster, network, start, current } = prepare(t)
+  const { tally } = start()
+  await cluster.pass(1000)
+  const [socket] = network.open
+  const error = await refusal('overloaded', 503).json()
+  network.proxy = 'refuses'
+  const send = t.mock.method(socket, 'send', () => {})
+  const stop = tally.watchRanking('other', () => {})
+  await cluster.pass(100)
+  const { id } = JSON.parse(String(send.mock.calls[0].arguments[0]))
+  send.mock.restore()
+  socket.emit({ type: 'error', id, error })
+  assert.ok(await cluster.pass(5000, () => network.attempts === 2), 'the refused one tries another node')
+  stop()
+
+  tally.live([{ group: 'h' }], () => {})
+  await cluster.pass(1000)
+  assert.equal(network.sent.at(-1).body?.reads.length, 2)
+  await current(500)
+})

@@ -25,7 +25,7 @@ const PROBES_MS = [2000, 15_000, 120_000, 600_000]
 export class SocketFirst {
   #config
   #overHTTP
-  /** @type {Set<Socket>} at most one is usable; the others wait for their last subscription to end */
+  /** @type {Set<Socket>} the first usable one gets new subscriptions; the others wait for their last subscription to end */
   #sockets = new Set()
   /** @type {Identity | undefined} */
   #identity

@@ -49,6 +49,8 @@ export class Socket {
   answered = false
   /** False if new subscriptions need another socket. */
   usable = true
+  /** True if it was retired only because its node had no room for another subscription. */
+  #full = false
   #config
   #endpoint
   #identity
@@ -124,7 +126,7 @@ export class Socket {
       // The rate limit is the same on every node, and a socket that is retired would only multiply.
       if (this.answered && isEndpointFailure(error) && !(error instanceof TallyError && error.status === 429)) {
         endpoints.failed(this.#endpoint, error)
-        this.#retire()
+        this.#retire(error instanceof TallyError && error.reason === 'overloaded')
       }
       throw error
     }
@@ -156,6 +158,8 @@ export class Socket {
         this.#remove(id)
       }
       const leave = () => {
+        // A full node refuses new sockets, but lets this one replace a subscription.
+        if (this.#full) this.usable = true
         remove()
         resolve(false)
       }
@@ -189,8 +193,13 @@ export class Socket {
     this.#closeIfUnused()
   }
 
-  /** Leaves the node as soon as the other subscriptions have ended, too. */
-  #retire() {
+  /**
+   * Leaves the node as soon as the other subscriptions have ended, too.
+   *
+   * @param {boolean} overloaded
+   */
+  #retire(overloaded) {
+    this.#full = overloaded && (this.usable || this.#full)
     this.usable = false
     this.#closeIfUnused()
   }
@@ -299,7 +308,7 @@ export class Socket {
 
   #leaveNode() {
     this.#config.endpoints.failed(this.#endpoint)
-    this.usable = false
+    this.usable = this.#full = false
   }
 
   /** @param {unknown} [cause] */
