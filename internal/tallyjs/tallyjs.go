@@ -4,11 +4,12 @@ package tallyjs
 
 import (
 	"bytes"
-	"compress/gzip"
 	_ "embed"
 	"errors"
 	"fmt"
 	"sync"
+
+	"github.com/klauspost/compress/gzip" // its output is smaller than that of compress/gzip
 )
 
 //go:generate go run ./bundle ../../sdk/js/src tally.min.js
