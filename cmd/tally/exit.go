@@ -106,6 +106,8 @@ func explain(err error, interrupted bool) explanation {
 		return explanation{text, "If the nodes have certificates of your own authority, name its certificate with --ca-file or TALLY_CA_FILE.", exitUnreachable}
 	case errors.Is(err, client.ErrUnreachable) && errors.As(err, &refusal): // a node answers, but knows no members
 		return explanation{refusal.Detail, "To wait until the cluster has formed: tally wait", exitUnreachable}
+	case errors.Is(err, client.ErrUnreachable) && errors.Is(err, context.DeadlineExceeded):
+		return explanation{text, startOne + "\nOn a slow link, allow more time, such as --timeout 30s.", exitUnreachable}
 	case errors.Is(err, client.ErrUnreachable):
 		return explanation{text, startOne, exitUnreachable}
 	case errors.Is(err, launch.ErrPortInUse):

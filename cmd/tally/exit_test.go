@@ -2,12 +2,22 @@ package main
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"tally/client"
 )
+
+func TestAdviceNamesTheTimeoutForASlowLink(t *testing.T) {
+	got := explain(errors.Join(client.ErrUnreachable, context.DeadlineExceeded), false)
+	if got.code != exitUnreachable || !strings.Contains(got.next, "--timeout") {
+		t.Errorf("got %+v", got)
+	}
+}
 
 // Only commands that take --idempotency-key advise it after an unknown outcome.
 func TestAdviceNamesNoMissingKey(t *testing.T) {
