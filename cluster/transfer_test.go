@@ -135,6 +135,7 @@ func TestTransfersToASlowVoterEndNobody(t *testing.T) {
 		leader := c.WaitLeader()
 		slow, fast := c.Others(leader)[0], c.Others(leader)[1]
 		c.WaitAgree()
+		time.Sleep(time.Second) // all connections open first, because the lag would also delay their hellos
 		var queued time.Duration
 		c.Network().Lag(leader.ID, slow.ID, func(bytes int) pipenet.Lag {
 			const heartbeatBytesMax, statusBytesMin = 60, 300
