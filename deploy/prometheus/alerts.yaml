@@ -48,9 +48,12 @@ groups:
             If two leaders persist, two clusters are running: stop the nodes of the one that was
             replaced by "tally recover" or "tally restore".
 
+      # Nodes of 0.16.0 do not count step-downs.
       - alert: TallyLeaderChanges
         expr: >-
-          sum by (job) (increase(tally_cluster_step_downs_total[30m])) >= 2
+          sum by (job) (
+            increase(tally_cluster_step_downs_total[30m]) or increase(tally_cluster_leaderships_total[30m])
+          ) >= 2
           unless on (job) (min_over_time(up[30m]) == 0 or changes(process_start_time_seconds[30m]) > 0)
         labels: { severity: warning }
         annotations:
@@ -184,6 +187,7 @@ groups:
         expr: >-
           sum by (job, instance) (rate(tally_admission_refused_total[2m])) > 1
           unless on (job, instance) max_over_time(tally_cluster_lagging[2m]) == 1
+          or sum by (job, instance) (rate(tally_admission_refused_total{queue="memory"}[2m])) > 1
         for: 3m
         labels: { severity: warning }
         annotations:
@@ -195,7 +199,7 @@ groups:
 
       - alert: TallyLagRefusesReads
         expr: >-
-          sum by (job, instance) (rate(tally_admission_refused_total[2m])) > 1
+          sum by (job, instance) (rate(tally_admission_refused_total{queue!="memory"}[2m])) > 1
           and on (job, instance) max_over_time(tally_cluster_lagging[2m]) == 1
         for: 3m
         labels: { severity: warning }

@@ -90,6 +90,23 @@ tests:
       - { eval_time: 42m, expr: *firing }
       - { eval_time: 50m, expr: 'count by (alertname, job) (ALERTS{alertstate="firing"})', exp_samples: [{ labels: '{alertname="TallyLeaderChanges", job="tally"}', value: 1 }] }
 
+  - name: elections among nodes of 0.16.0, and transfers among newer ones
+    interval: 1m
+    input_series:
+      - { series: 'tally_cluster_leaderships_total{job="tally", instance="n1"}', values: 1x40 2x5 3x15 }
+      - { series: 'tally_cluster_leaderships_total{job="tally-test", instance="n1"}', values: 1x40 2x5 3x15 }
+      - { series: 'tally_cluster_step_downs_total{job="tally-test", instance="n1"}', values: 0x60 }
+    promql_expr_test:
+      - { eval_time: 50m, expr: 'count by (alertname, job) (ALERTS{alertstate="firing"})', exp_samples: [{ labels: '{alertname="TallyLeaderChanges", job="tally"}', value: 1 }] }
+
+  - name: a follower that is behind lacks memory
+    interval: 1m
+    input_series:
+      - { series: 'tally_admission_refused_total{job="tally", instance="n3", queue="memory"}', values: 0x10 600+600x10 }
+      - { series: 'tally_cluster_lagging{job="tally", instance="n3"}', values: 1x20 }
+    promql_expr_test:
+      - { eval_time: 18m, expr: *firing, exp_samples: [{ labels: '{alertname="TallyOverloaded"}', value: 1 }] }
+
   - name: one disk becomes slow, and another stalls once
     interval: 1m
     input_series:
