@@ -183,3 +183,18 @@ func (r *regions) catchUp(bySnapshot bool) {
 		r.t.Fatalf("%s has a snapshot at index %s; want one: %v", late.ID, index, bySnapshot)
 	}
 }
+
+// The shutdown timeout does not grow with the heartbeat timeout, nor does the patience of a supervisor.
+func TestLeaderWithLongTimeoutsStopsSoon(t *testing.T) {
+	options := clustertest.Options{Configure: func(config *server.Config) {
+		config.HeartbeatTimeout, config.ElectionTimeout = 10*time.Second, 10*time.Second
+	}}
+	clustertest.Run(t, options, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		began := time.Now()
+		err := leader.Close()
+		if took := time.Since(began); err != nil || took > 3*time.Second {
+			t.Errorf("stopping took %v: %v", took, err)
+		}
+	})
+}

@@ -64,8 +64,11 @@ func (s Set) Exchange() time.Duration { return s.Scale(800 * time.Millisecond) }
 func (s Set) Status() time.Duration { return min(s.Scale(500*time.Millisecond), 750*time.Millisecond) }
 
 // Successor is how long a leader looks for a voter that has caught up, and how long the members may
-// take to hear from that voter after a transfer.
-func (s Set) Successor() time.Duration { return s.Scale(500 * time.Millisecond) }
+// take to hear from that voter after a transfer. It stops growing, because a leader that stops waits
+// for both within its shutdown timeout.
+func (s Set) Successor() time.Duration {
+	return min(s.Scale(500*time.Millisecond), 1500*time.Millisecond)
+}
 
 // Resign bounds a leadership transfer that a leader begins by itself.
 func (s Set) Resign() time.Duration { return s.Scale(time.Second) }
