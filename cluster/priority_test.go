@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/need"
 	"tally/server"
 )
 
@@ -144,4 +145,52 @@ func TestPreferredNodeThatCrashesAsTheLeaderWaitsLonger(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestCleanRestartsDoNotLengthenTheWait(t *testing.T) {
+	need.Slow(t)
+	inRegions(t, func(r *regions) {
+		preferred := r.all[0]
+		preferred.Configure(func(config *server.Config) { config.LeaderPriority = 1 })
+		r.bootstrap()
+		waitUntilLeads(r.Cluster, preferred)
+		for i := range 3 {
+			if err := preferred.Close(); err != nil {
+				r.t.Fatal(err)
+			}
+			preferred.Start()
+			r.waitReady(preferred)
+			ready := time.Now()
+			waitUntilLeads(r.Cluster, preferred)
+			if waited := time.Since(ready); waited > probationPassed {
+				r.t.Fatalf("after restart %d, the handover took %v", i+1, waited)
+			}
+		}
+	})
+}
+
+func TestStoppingLeaderChoosesByPriority(t *testing.T) {
+	for name, crashed := range map[string]bool{"it answers last": false, "it has just crashed": true} {
+		t.Run(name, func(t *testing.T) {
+			clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+				lower := c.WaitLeader()
+				leader, want := c.Others(lower)[0], c.Others(lower)[1]
+				prefer(leader, 1)
+				waitUntilLeads(c, leader)
+				prefer(want, 1)
+				c.Delay(want, leader, 20*time.Millisecond)
+				time.Sleep(5 * time.Second)
+				if crashed {
+					want.Crash()
+					want = lower
+				}
+				if err := leader.Close(); err != nil {
+					t.Fatal(err)
+				}
+				if got := lower.LeaderID(); got != want.ID {
+					t.Errorf("%q leads, want %s", got, want.ID)
+				}
+			})
+		})
+	}
 }

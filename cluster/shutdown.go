@@ -86,6 +86,9 @@ func (n *Node) resign(ctx context.Context) {
 		if !n.raft.Leads() || len(n.raft.Voters()) < 2 || ctx.Err() != nil {
 			return
 		}
+		if n.config.LeaderPriority > 0 {
+			n.exchange.Resignations.Add(n.config.NodeID, n.exchange.Wall())
+		}
 		if err := n.membership.Transfer(ctx, ""); err != nil {
 			n.logger.Warn("cannot transfer leadership", "error", err)
 			continue

@@ -13,7 +13,7 @@ import (
 const (
 	// probation is how long a voter with a higher priority must be fit before it gets the leadership.
 	probation = 5 * time.Second
-	// Each recent handover to a voter doubles its probation, up to probationDoublingsMax times. Such a
+	// Each suspect handover to a voter doubles its probation, up to probationDoublingsMax times. Such a
 	// handover has not lasted, so the voter may have a fault that its status does not show.
 	probationDoublingsMax = 6
 )
@@ -46,13 +46,35 @@ func (p *preference) observe(view status.View, now time.Time) (preferred string)
 			current = streak{since: now, starts: voter.Progress.Starts}
 		}
 		fit[id] = current
-		doublings := min(len(view.Self.Handovers[id]), probationDoublingsMax)
+		doublings := min(suspectHandovers(view.Self, id), probationDoublingsMax)
 		if now.Sub(current.since) >= probation<<doublings && voter.LeaderPriority > highest {
 			preferred, highest = id, voter.LeaderPriority
 		}
 	}
 	p.fit, p.committed = fit, view.Self.CommitIndex
 	return preferred
+}
+
+// suspectHandovers counts the recent handovers to a voter since it last led until a clean stop. So
+// rolling restarts do not lengthen its probation.
+func suspectHandovers(self message.NodeInfo, id string) (count int) {
+	resignations := self.Resignations[id]
+	for _, handover := range self.Handovers[id] {
+		if len(resignations) == 0 || handover > slices.Max(resignations) {
+			count++
+		}
+	}
+	return count
+}
+
+// isOutranked reports whether a voter with a higher priority seems able to succeed this leader.
+func (m *Membership) isOutranked(candidate string) bool {
+	priority := m.Members.Get(candidate).Priority
+	return slices.ContainsFunc(m.Raft.Voters(), func(id string) bool {
+		_, failed := m.failedSuccessors.Load(id)
+		voter := m.Members.Get(id) // the table lacks this node
+		return !failed && voter.Reachable() && voter.Priority > priority
+	})
 }
 
 // isFit reports whether a voter could take over. Under load every follower lacks the newest entries,

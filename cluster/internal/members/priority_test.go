@@ -47,6 +47,16 @@ func TestProbation(t *testing.T) {
 	}
 }
 
+func TestResignationExcusesOnlyEarlierHandovers(t *testing.T) {
+	self := message.NodeInfo{
+		Handovers:    map[string][]int64{"n2": {10, 20, 30, 40, 50}},
+		Resignations: map[string][]int64{"n2": {15, 35}, "n3": {60}},
+	}
+	if got := suspectHandovers(self, "n2"); got != 2 {
+		t.Errorf("%d handovers count, want 2", got)
+	}
+}
+
 func infoOf(t *testing.T, id, fields string) message.NodeInfo {
 	t.Helper()
 	info, err := message.DecodeInfo([]byte(`{"id":"`+id+`",`+fields+`}`), id)

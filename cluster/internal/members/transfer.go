@@ -49,6 +49,7 @@ func (m *Membership) Transfer(ctx context.Context, id string) *counter.Error {
 func (m *Membership) successor(ctx context.Context, id string) (raft.Server, *counter.Error) {
 	ctx, cancel := context.WithTimeout(ctx, m.Raft.Deadlines.Successor())
 	defer cancel()
+	headStartEnds := time.Now().Add(m.Raft.Deadlines.Successor() / 2) // for higher priorities
 	var candidates []string
 	servers := m.Raft.Servers()
 	caughtUp := make(chan raft.Server, len(servers))
@@ -66,9 +67,13 @@ func (m *Membership) successor(ctx context.Context, id string) (raft.Server, *co
 			if _, failed := m.failedSuccessors.Load(candidate); failed && id == "" {
 				raftnode.Sleep(ctx, rand.N(m.Raft.Deadlines.Successor()/2))
 			}
-			if m.waitCaughtUp(ctx, candidate, m.Raft.LastIndex()) == nil {
-				caughtUp <- server
+			if m.waitCaughtUp(ctx, candidate, m.Raft.LastIndex()) != nil {
+				return
 			}
+			if id == "" && m.isOutranked(candidate) {
+				raftnode.Sleep(ctx, time.Until(headStartEnds))
+			}
+			caughtUp <- server
 		})
 	}
 	switch {

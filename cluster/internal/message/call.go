@@ -65,7 +65,7 @@ type NodeInfo struct {
 	// Restarts has the recent restarts of each member, in Unix milliseconds by that member's clock.
 	// 0.14.0 neither sends nor reads it.
 	Restarts map[string][]int64 `json:"restarts,omitempty"`
-	// LeaderPriority is the node's setting. 0.16.0 neither sends nor reads it, nor the next three fields.
+	// LeaderPriority is the node's setting. 0.16.0 neither sends nor reads it, nor the next four fields.
 	LeaderPriority int `json:"leaderPriority,omitempty"`
 	// Serving means that the node can serve linearizable reads, and is not about to stop.
 	Serving bool `json:"serving,omitempty"`
@@ -74,6 +74,8 @@ type NodeInfo struct {
 	// Handovers has the recent attempts to make each member the leader because of its priority, in Unix
 	// milliseconds.
 	Handovers map[string][]int64 `json:"handovers,omitempty"`
+	// Resignations has the recent times at which each member, with a priority, was stopped as the leader.
+	Resignations map[string][]int64 `json:"resignations,omitempty"`
 	// DiskFull means that the node's free disk space is below its reserve.
 	DiskFull bool `json:"diskFull,omitempty"`
 	// RefusesWrites, if set, explains why this leader refuses changes for lack of disk space.

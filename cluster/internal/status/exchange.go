@@ -53,6 +53,7 @@ type Exchange struct {
 	Serving        func() bool // see message.NodeInfo.Serving
 	Restarts       Recent
 	Handovers      Recent
+	Resignations   Recent
 	StepDowns      StepDowns
 
 	Logger    hclog.Logger
@@ -122,6 +123,7 @@ func (e *Exchange) Self() message.NodeInfo {
 		Serving:        e.Serving(),
 		Linked:         e.Members.linked(members),
 		Handovers:      e.Handovers.Times(),
+		Resignations:   e.Resignations.Times(),
 		InitialCluster: message.ListOf(e.InitialCluster),
 	}
 	if e.Peers != nil {
@@ -288,6 +290,7 @@ func (e *Exchange) Handle(call *peer.Call) {
 	} else if question, err := message.DecodeInfo(call.Payload, call.From.NodeID); err == nil {
 		if e.Raft.IsMember(question.ID) {
 			answer.KnownProgress = e.Data.Record(question.ID, question.Progress)
+			e.hearResignations(answer, question)
 		}
 		e.learn(question)
 		e.Members.askedBy(question.ID)

@@ -3,6 +3,7 @@ package status
 import (
 	"maps"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -18,9 +19,8 @@ const (
 
 // Recent remembers when one kind of event, such as a restart, has happened to each member. The
 // members pass these times on to each other, because a node that crashes forgets them.
-//
-// Only the goroutine that makes the rounds changes it.
 type Recent struct {
+	mu    sync.Mutex // for changes
 	times atomic.Pointer[map[string][]int64]
 }
 
@@ -34,6 +34,8 @@ func (r *Recent) Times() map[string][]int64 {
 
 // Add records an event of a member.
 func (r *Recent) Add(id string, now time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	times := map[string][]int64{}
 	maps.Copy(times, r.Times())
 	times[id] = append(slices.Clone(times[id]), now.UnixMilli())
@@ -44,12 +46,22 @@ func (r *Recent) Add(id string, now time.Time) {
 func (e *Exchange) MergeRecent(view View) {
 	e.Restarts.merge(view, restartsOf)
 	e.Handovers.merge(view, handoversOf)
+	e.Resignations.merge(view, resignationsOf)
 }
 
-func restartsOf(info message.NodeInfo) map[string][]int64  { return info.Restarts }
-func handoversOf(info message.NodeInfo) map[string][]int64 { return info.Handovers }
+// hearResignations takes them from a request, because a leader that stops is gone before the next round.
+func (e *Exchange) hearResignations(self, other message.NodeInfo) {
+	view := View{Self: self, Answers: map[string]message.NodeInfo{other.ID: other}}
+	e.Resignations.merge(view, resignationsOf)
+}
+
+func restartsOf(info message.NodeInfo) map[string][]int64     { return info.Restarts }
+func handoversOf(info message.NodeInfo) map[string][]int64    { return info.Handovers }
+func resignationsOf(info message.NodeInfo) map[string][]int64 { return info.Resignations }
 
 func (r *Recent) merge(view View, reported func(message.NodeInfo) map[string][]int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	isOld := func(ms int64) bool {
 		return time.UnixMilli(view.Self.ClockMs).Sub(time.UnixMilli(ms)).Abs() > recentWindow
 	}
