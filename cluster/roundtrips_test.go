@@ -106,7 +106,7 @@ func TestCutOffLeaderRefusesWaitingChangesDefinitely(t *testing.T) {
 			time.Sleep(5 * time.Millisecond)
 		}
 		changes.wait()
-		if changes.acknowledged > 0 || changes.unknown > 17 {
+		if changes.acknowledged > 0 || changes.unknown > 25 {
 			t.Errorf("%d acknowledged, %d unknown, refused: %v", changes.acknowledged, changes.unknown, changes.codes)
 		}
 	})

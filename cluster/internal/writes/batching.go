@@ -22,41 +22,53 @@ const (
 	delayMax = 20 * time.Millisecond
 
 	// batchesPerCommit is how many batches are spread over the time that a commit takes.
-	batchesPerCommit = 12
+	batchesPerCommit = 8
 	// spacingMin is the least time between two of them, so that writes to the log stay few.
-	spacingMin = 5 * time.Millisecond
+	spacingMin = 10 * time.Millisecond
 	// pacedBatchesMax ends the overlap if the cluster stalls. Only a change that Raft has not
 	// received can still be refused definitely.
-	pacedBatchesMax = 16
+	pacedBatchesMax = 12
 )
+
+// largeEnough reports whether a batch of the given size may be proposed while inFlight proposals
+// are in flight. size must be at least inFlight, or twice inFlight once their sum reaches
+// delayedSizeMin. So a few callers need not take turns, and many get large batches.
+func largeEnough(size, inFlight int) bool {
+	if size+inFlight >= delayedSizeMin {
+		inFlight *= 2
+	}
+	return size > 0 && size >= min(inFlight, BatchSizeMax)
+}
 
 // batchPace decides when a batch may follow those in flight. Nearby, they complete first. Between
 // distant nodes, waiting for them would cost up to another round trip.
 type batchPace struct {
-	inFlight     int // batches
-	lastProposed time.Time
-	latency      time.Duration // of the last completed batch
+	batches, proposals int // in flight
+	lastProposed       time.Time
+	latency            time.Duration // of the last completed batch
 }
 
-func (p *batchPace) proposed() {
-	p.inFlight++
+func (p *batchPace) proposed(size int) {
+	p.proposals += size
+	p.batches++
 	p.lastProposed = time.Now()
 }
 
-func (p *batchPace) completed(latency time.Duration) {
-	p.inFlight--
-	p.latency = latency
+func (p *batchPace) completed(batch completedBatch) {
+	p.proposals -= batch.size
+	p.batches--
+	p.latency = batch.latency
 }
 
 // wait returns how long a batch of this size must still wait. ok is false if time does not help,
 // because the batch must grow, or another one must complete.
 func (p *batchPace) wait(size int) (remaining time.Duration, ok bool) {
 	switch {
-	case size == 0 || p.inFlight >= batchesInFlightMax:
+	case size == 0 || p.batches >= batchesInFlightMax:
 		return 0, false
-	case p.inFlight == 0 || size >= BatchSizeMax:
+	case largeEnough(size, p.proposals):
 		return 0, true
-	case p.inFlight >= pacedBatchesMax:
+	case p.batches >= pacedBatchesMax:
 		return 0, false
 	}
 	spacing := max(spacingMin, p.latency/batchesPerCommit)

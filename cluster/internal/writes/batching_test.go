@@ -51,6 +51,20 @@ func TestBatchDelayExpires(t *testing.T) {
 	}
 }
 
+func TestBatchesInFlightGrow(t *testing.T) {
+	for _, test := range []struct {
+		inFlight, size int
+		want           bool
+	}{
+		{0, 1, true}, {0, 0, false}, {2, 1, false}, {8, 8, true},
+		{12, 12, false}, {12, 24, true}, {32, 32, false}, {32, 64, true}, {2000, 1023, false}, {2000, 1024, true},
+	} {
+		if got := largeEnough(test.size, test.inFlight); got != test.want {
+			t.Errorf("a batch of %d beside %d proposals in flight is proposed: %t", test.size, test.inFlight, got)
+		}
+	}
+}
+
 func TestPaceOfBatches(t *testing.T) {
 	const near, far, elapsed = time.Millisecond, 120 * time.Millisecond, time.Millisecond
 	for _, test := range []struct {
@@ -61,14 +75,15 @@ func TestPaceOfBatches(t *testing.T) {
 	}{
 		{"empty", 0, 0, near, 0, false},
 		{"alone", 0, 1, far, 0, true},
-		{"nearby", 1, 500, near, 4 * time.Millisecond, true},
-		{"distant", pacedBatchesMax - 1, 1, far, 9 * time.Millisecond, true},
+		{"nearby", 1, 50, near, 9 * time.Millisecond, true},
+		{"distant", pacedBatchesMax - 1, 1, far, 14 * time.Millisecond, true},
 		{"stalled", pacedBatchesMax, BatchSizeMax - 1, far, 0, false},
 		{"full", pacedBatchesMax, BatchSizeMax, far, 0, true},
 		{"too many full ones", batchesInFlightMax, BatchSizeMax, far, 0, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			pace := batchPace{inFlight: test.inFlight, lastProposed: time.Now().Add(-elapsed), latency: test.latency}
+			pace := batchPace{batches: test.inFlight, proposals: 100 * test.inFlight, latency: test.latency}
+			pace.lastProposed = time.Now().Add(-elapsed)
 			if got, ok := pace.wait(test.size); got != test.want || ok != test.ok {
 				t.Errorf("%s: got %v, %t; want %v, %t", test.name, got, ok, test.want, test.ok)
 			}

@@ -174,11 +174,11 @@ func (q *Proposer) Run(ctx context.Context) {
 			for _, p := range batch.proposals {
 				next = append(next, q.keys.remove(p)...)
 			}
-			latency := time.Since(batch.at)
-			pace.completed(latency)
+			completed := completedBatch{size: len(batch.proposals), latency: time.Since(batch.at)}
+			pace.completed(completed)
 			due = nil // the pace has changed
-			if pace.inFlight == 0 {
-				delay.begin(len(next), completedBatch{size: len(batch.proposals), latency: latency})
+			if pace.batches == 0 {
+				delay.begin(len(next), completed)
 			}
 		case <-delay.expired:
 			delay.end()
@@ -194,7 +194,7 @@ func (q *Proposer) Run(ctx context.Context) {
 		if ok && remaining == 0 && delay.endsWith(len(next)) {
 			delay.end()
 			if proposed := q.proposeBatch(next); proposed > 0 {
-				pace.proposed()
+				pace.proposed(proposed)
 			}
 			next = nil
 		}
