@@ -166,6 +166,10 @@ func checkAgainst(doc *openapi3.T, r *http.Request, body string, got reply) erro
 	if got.status == http.StatusOK && !strings.HasPrefix(got.body, `{"ActionStatus":"FAIL"`) {
 		text, _ := textfile.Unicode([]byte(body)) // the validator knows no byte order marks
 		r.Body = io.NopCloser(strings.NewReader(string(text)))
+		if len(text) == 0 {
+			request.Request = r.Clone(r.Context())
+			request.Request.Header.Del("Content-Type") // or the validator would decode the omitted body
+		}
 		if err := openapi3filter.ValidateRequest(r.Context(), request); err != nil {
 			return err
 		}
