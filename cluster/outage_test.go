@@ -49,6 +49,7 @@ func TestDeadPeerIsReportedOnce(t *testing.T) {
 		leader := c.WaitLeader()
 		mustIncrease(t, leader, 1)
 		c.WaitAgree()
+		time.Sleep(time.Second) // so that the crash interrupts no handshake
 		lines[leader.ID].take()
 
 		follower := c.Others(leader)[0]
