@@ -95,6 +95,11 @@ func (c *Client) attemptWithin(ctx context.Context, limit time.Duration, deadlin
 		ctx, cancel = context.WithDeadline(ctx, deadline)
 		defer cancel()
 	}
+	if c.http.Timeout > 0 { // net/http ignores it, because a download reports an earlier deadline
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, c.http.Timeout)
+		defer cancel()
+	}
 	progress, cancel := newDownload(ctx, limit)
 	defer cancel()
 	return c.exchange(progress, to, &r, progress)

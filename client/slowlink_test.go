@@ -92,6 +92,23 @@ func TestDownloadContinuesWhileItMakesProgress(t *testing.T) {
 	}
 }
 
+func TestHTTPClientTimeoutEndsADownload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		link := slowLink{&script{steps: []http.HandlerFunc{listOfMegabits(6), listOfMegabits(0)}}, megabit}
+		limited := &http.Client{Transport: link, Timeout: 4 * time.Second}
+		c, err := client.New([]string{"a:1", "b:1"}, client.WithoutDiscovery(), client.WithHTTPClient(limited))
+		must(err)
+		defer func() { must(c.Close()) }()
+		began := time.Now()
+		for _, err := range c.Groups(t.Context(), "") {
+			must(err)
+		}
+		if took := time.Since(began); took/time.Second != 4 {
+			t.Errorf("the second node answered after %v, want 4s", took)
+		}
+	})
+}
+
 // An adapter for another HTTP library may only pass on the deadline, and ignore a cancellation.
 func TestTransportThatOnlyKnowsDeadlinesLeavesAFrozenNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
