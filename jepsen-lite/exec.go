@@ -56,7 +56,7 @@ func exerciseCommand(ctx context.Context, s settings, r *record, folder string, 
 	exited := make(chan command.Record, 1)
 	go func() {
 		defer kill(nil)
-		c := command.Record{NeedsLoss: len(s.Steps) == 0}
+		c := command.Record{NeedsLoss: len(s.Steps) == 0 || s.LoseResponses > 0}
 		if err := command.Run(running, s.Exec, proxies.URLs(), io.MultiWriter(log, os.Stdout)); err != nil {
 			c.Failure = err.Error()
 		}
@@ -72,6 +72,7 @@ func exerciseCommand(ctx context.Context, s settings, r *record, folder string, 
 	case <-time.After(startWait):
 		kill(fmt.Errorf("it sent no request within %v (--time plus --exec-timeout), and was killed", startWait))
 	}
+	lossesEnd := faults.Clock() + s.Time
 	var faultErr error
 	if len(proxies.Requests()) > 0 {
 		faultErr = disturbCommand(ctx, running, s, r, faults, proxies)
@@ -89,6 +90,9 @@ func exerciseCommand(ctx context.Context, s settings, r *record, folder string, 
 	}
 	if len(s.Steps) > 0 {
 		r.Troubles = append(r.Troubles, missedSteps(r.Faults, c.Ended)...)
+	}
+	if s.LoseResponses > 0 && proxies.OutageEnd() > lossesEnd {
+		r.Troubles = append(r.Troubles, "a kind of change came too late for all of --lose-responses; raise --time")
 	}
 	return writeJSON(filepath.Join(folder, command.RecordFile), c)
 }

@@ -21,6 +21,7 @@ func TestExec(t *testing.T) {
 	mended := strings.Replace(blocks[0], "    headers = {}\n", blocks[1], 1)
 	hanging := strings.ReplaceAll(mended, "42", "1") + "time.sleep(600)\n"
 	late := "import time; time.sleep(2)\n" + strings.ReplaceAll(blocks[0], "42", "1")
+	slow := strings.ReplaceAll(mended, "42", "1") + "time.sleep(1)\ncall('POST', '/decrease')\n"
 	for _, test := range []struct {
 		name, source, flags string
 		code                int
@@ -29,6 +30,7 @@ func TestExec(t *testing.T) {
 		{"counts twice", blocks[0], "--scenario kill-follower:1s", 1, []string{"AssertionError: counted", "invalid (your command failed; no check"}},
 		{"mended", mended, "--scenario pause-leader:1s", 0, []string{" 0 of 42 changes had no idempotency key", "1 faults of 1 kinds"}},
 		{"begins after --time", late, "--nemesis none --time 1900ms --lose-responses 1ms", 1, []string{"AssertionError: counted"}},
+		{"changes after --time", slow, "--nemesis none --time 100ms --lose-responses 1ms", 2, []string{"raise --time"}},
 		{"never begins", "import time; time.sleep(600)", "--time 100ms --exec-timeout 100ms", 2, []string{"no request within 200ms"}},
 		{"hangs without a fault", hanging, "--nemesis none --time 1s --exec-timeout 1s", 2, []string{"met no fault", "(--exec-timeout), and was killed"}},
 	} {

@@ -76,7 +76,7 @@ func parseSettings(args []string) (s settings, err error) {
 	scenario := f.String("scenario", "", "`faults` in this order, each once, such as partition-leader:5s,kill-follower; clients continue until --time, then 20s by default")
 	f.StringVar(&s.Exec, "exec", "", "run this shell `command` instead of the workloads; it finds the nodes in TALLY_ENDPOINTS")
 	f.DurationVar(&s.ExecTimeout, "exec-timeout", time.Minute, "how long the command may continue after the faults are healed")
-	f.DurationVar(&s.LoseResponses, "lose-responses", 0, "after the command's first change of each route, lose the responses to all changes for this long")
+	f.DurationVar(&s.LoseResponses, "lose-responses", 0, "after the command's first change of each kind, lose the responses to all changes for this long")
 	workloads := f.String("workload", "all", "comma-separated workloads, or all")
 	libraries := f.String("shipped", "none", "run applications with these clients instead of the workloads: go, js, or all")
 	routes := f.String("via", shipped.Direct, "comma-separated routes of the --shipped clients: direct, nginx, haproxy, or all")

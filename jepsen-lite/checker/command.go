@@ -40,7 +40,8 @@ func checkCommand(c command.Record, h *history.History, log *committedLog) Resul
 		result.violation("the command failed: %s; its output is in %s", c.Failure, command.LogFile)
 	case lost == 0 && c.NeedsLoss:
 		result.unknown("no change lost its response, so retries were not tested: " +
-			"send changes over HTTP, not a WebSocket, before --time is over")
+			"send changes over HTTP (omit --socket-requests) before --time is over; " +
+			"to test only reads or a WebSocket, use --scenario without --lose-responses")
 	}
 	if result.Outcome == Unknown && c.Failure != "" {
 		result.unknown("it failed even so: %s; its output is in %s", c.Failure, command.LogFile)

@@ -25,6 +25,7 @@ type client struct {
 func newClient(token string) *client {
 	// No connections are kept, so that an earlier fault cannot break a request.
 	transport := &http.Transport{DisableKeepAlives: true}
+	token = strings.TrimSpace(token) // tokens from files end with a newline
 	return &client{http: http.Client{Transport: transport, Timeout: 2 * time.Second}, token: token}
 }
 

@@ -19,7 +19,7 @@ func TestViewWithTokens(t *testing.T) {
 	}))
 	defer node.Close()
 	m := &Machine{http: node.Listener.Addr().String()}
-	if view, err := newClient("admin").view(t.Context(), m); err != nil || view.Node != "n1" {
+	if view, err := newClient("admin\n").view(t.Context(), m); err != nil || view.Node != "n1" {
 		t.Errorf("with a token: %+v, %v", view, err)
 	}
 	if _, err := newClient("").view(t.Context(), m); err == nil || !strings.Contains(err.Error(), "TALLY_TOKEN") {

@@ -20,8 +20,8 @@ func TestEachRouteLosesItsFirstResponse(t *testing.T) {
 		{"POST", "/v4/group_open_http_svc/delete_group_counter", true},
 		{"POST", "/v4/group_open_http_svc/update_group_counter", true},
 	} {
-		route := routeOf(httptest.NewRequest(test.method, test.path, nil))
-		if lost := l.choose(route, 0); lost != test.first {
+		kinds := kindsOf(httptest.NewRequest(test.method, test.path, nil))
+		if lost := l.choose(kinds, 0); lost != test.first {
 			t.Errorf("%+v: lost is %t", test, lost)
 		}
 	}
@@ -31,7 +31,7 @@ func TestOutageLosesEveryResponse(t *testing.T) {
 	l := newLosses(1, 20*time.Second)
 	lostOf20 := func(route string, from time.Duration) (lost int) {
 		for i := range 20 {
-			if l.choose(route, from+time.Duration(i)*time.Second) {
+			if l.choose([]string{route}, from+time.Duration(i)*time.Second) {
 				lost++
 			}
 		}

@@ -26,7 +26,7 @@ type Proxies struct {
 	used      chan struct{}
 
 	mu       sync.Mutex
-	losses   *losses // nil while no responses are lost
+	losses   *losses // nil if no responses are lost
 	requests []Request
 }
 
@@ -77,7 +77,7 @@ func (p *Proxies) Close() {
 func (p *Proxies) Used() <-chan struct{} { return p.used }
 
 // LoseResponses loses some responses to successful changes until Heal is called. The first of each
-// route is always lost, and so are all others during the outage that follows it.
+// kind is always lost, and so are all others during the outage that follows it.
 func (p *Proxies) LoseResponses(seed uint64, outage time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -88,7 +88,16 @@ func (p *Proxies) LoseResponses(seed uint64, outage time.Duration) {
 func (p *Proxies) Heal() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.losses = nil
+	if p.losses != nil {
+		p.losses.healed = true
+	}
+}
+
+// OutageEnd returns when the last outage ends, or would have ended without Heal. It needs LoseResponses.
+func (p *Proxies) OutageEnd() time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.losses.outageEnd
 }
 
 // Requests returns all requests. Those in progress end now.
@@ -104,8 +113,13 @@ func (p *Proxies) Requests() []Request {
 	return requests
 }
 
-// numberKey is the context key of a request's position in Proxies.requests.
-type numberKey struct{}
+// forwarded describes a request in progress. Its context key is forwardedKey.
+type forwarded struct {
+	number int // position in Proxies.requests
+	kinds  []string
+}
+
+type forwardedKey struct{}
 
 func (p *Proxies) handler(node string) http.Handler {
 	forward := &httputil.ReverseProxy{
@@ -123,7 +137,9 @@ func (p *Proxies) handler(node string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		number := p.begin(r)
 		defer p.end(number)
-		forward.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), numberKey{}, number)))
+		r = r.Clone(r.Context()) // kindsOf replaces the body
+		request := forwarded{number: number, kinds: kindsOf(r)}
+		forward.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), forwardedKey{}, request)))
 	})
 }
 
@@ -141,15 +157,15 @@ var errLost = errors.New("the response is lost on purpose")
 
 // respond records the status of a response. It returns errLost if the command must not get it.
 func (p *Proxies) respond(response *http.Response) error {
-	number := response.Request.Context().Value(numberKey{}).(int)
+	request := response.Request.Context().Value(forwardedKey{}).(forwarded)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	r := &p.requests[number]
+	r := &p.requests[request.number]
 	r.Status = response.StatusCode
 	if p.losses == nil || !r.Change || r.Status/100 != 2 {
 		return nil
 	}
-	r.Lost = p.losses.choose(routeOf(response.Request), p.clock())
+	r.Lost = p.losses.choose(request.kinds, p.clock())
 	if !r.Lost {
 		return nil
 	}

@@ -1,8 +1,10 @@
 package command
 
 import (
+	"io"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -56,5 +58,48 @@ func TestOnlyResponsesToAppliedChangesAreLost(t *testing.T) {
 	}
 	if recorded != first+later || applied.Load() != 100 {
 		t.Errorf("%d of %d losses were recorded, and %d of 100 changes applied", recorded, first+later, applied.Load())
+	}
+}
+
+// The Go client sends a test's set-up and its increases to the same path.
+func TestEachOperationLosesItsFirstResponse(t *testing.T) {
+	received := make(chan string, 1)
+	node := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body) // the test compares it
+		received <- string(body)
+	}))
+	defer node.Close()
+	p, err := Listen(1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer p.Close()
+	p.Serve([]string{node.URL}, history.NewClock())
+	p.LoseResponses(1, 0)
+	const tencent = "/v4/group_open_http_svc/update_group_counter"
+	for i, test := range []struct {
+		path, body string
+		first      bool
+	}{
+		{"/v1/batch", `{"operations":[{"op":"set"}]}`, true},
+		{"/v1/batch", `{"operations":[{"op":"set"},{"op":"increase"},{"op":"delete"}]}`, true},
+		{"/v1/batch", `{"operations":[{"op":"delete"}]}`, false},
+		{"/v1/bulk", `{"changes":[{"operations":[{"op":"set"}]}]}`, true},
+		{"/v1/bulk", `{"changes":[{"operations":[{"op":"increase"}]}]}`, true},
+		{tencent, `{"Mode":"Set"}`, true},
+		{tencent, `{"Mode":"Increase"}`, true},
+		{"/v1/groups/a/increase", "no JSON", true},
+		{"/v1/groups/a/decrease", strings.Repeat(" ", 2*peekBytesMax), true},
+	} {
+		response, err := http.Post(p.URLs()[0]+test.path, "", strings.NewReader(test.body))
+		if err == nil {
+			response.Body.Close()
+		}
+		if lost := err != nil; lost != test.first {
+			t.Errorf("request %d: lost is %t", i, lost)
+		}
+		if <-received != test.body {
+			t.Errorf("request %d: the node got another body", i)
+		}
 	}
 }

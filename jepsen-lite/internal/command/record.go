@@ -29,7 +29,7 @@ type Record struct {
 	Ended    time.Duration `json:"ended"`
 	Requests []Request     `json:"requests"`
 	// NeedsLoss means that success counts only if a change has lost its response. A scenario tests
-	// the faults that it names instead.
+	// the faults that it names instead, unless the run has --lose-responses.
 	NeedsLoss bool `json:"needsLoss,omitempty"`
 }
 
