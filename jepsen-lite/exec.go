@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -94,7 +95,21 @@ func exerciseCommand(ctx context.Context, s settings, r *record, folder string, 
 	if s.LoseResponses > 0 && proxies.OutageEnd() > lossesEnd {
 		r.Troubles = append(r.Troubles, "a kind of change came too late for all of --lose-responses; raise --time")
 	}
+	printHint(s, c)
 	return writeJSON(filepath.Join(folder, command.RecordFile), c)
+}
+
+// printHint suggests the next step for a command whose changes have lost responses.
+func printHint(s settings, c command.Record) {
+	if !slices.ContainsFunc(c.Requests, func(r command.Request) bool { return r.Lost }) {
+		return
+	}
+	switch {
+	case c.Failure != "":
+		fmt.Println("hint: a repeated change counts twice unless it has the same idempotency key; see docs/using/retries.md")
+	case s.LoseResponses == 0:
+		fmt.Println("hint: Tally's clients retry through short faults; to test outcome_unknown, add --lose-responses 20s")
+	}
 }
 
 // disturbCommand injects faults until the time is over or running ends, and heals them.

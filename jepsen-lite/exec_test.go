@@ -28,8 +28,8 @@ func TestExec(t *testing.T) {
 		output              []string
 	}{
 		{"counts twice", blocks[0], "--scenario kill-follower:1s", 1, []string{"AssertionError: counted", "invalid (your command failed; no check"}},
-		{"mended", mended, "--scenario pause-leader:1s", 0, []string{" 0 of 42 changes had no idempotency key", "1 faults of 1 kinds"}},
-		{"begins after --time", late, "--nemesis none --time 1900ms --lose-responses 1ms", 1, []string{"AssertionError: counted"}},
+		{"mended", mended, "--scenario pause-leader:1s", 0, []string{" 0 of 42 changes had no idempotency key", "1 faults of 1 kinds", "add --lose-responses"}},
+		{"begins after --time", late, "--nemesis none --time 1900ms --lose-responses 1ms", 1, []string{"AssertionError: counted", "the same idempotency key"}},
 		{"changes after --time", slow, "--nemesis none --time 100ms --lose-responses 1ms", 2, []string{"raise --time"}},
 		{"never begins", "import time; time.sleep(600)", "--time 100ms --exec-timeout 100ms", 2, []string{"no request within 200ms"}},
 		{"hangs without a fault", hanging, "--nemesis none --time 1s --exec-timeout 1s", 2, []string{"met no fault", "(--exec-timeout), and was killed"}},

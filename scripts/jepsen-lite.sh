@@ -13,7 +13,8 @@ usage: scripts/jepsen-lite.sh [--seed N] [--out FOLDER] [--time DURATION] [FLAG.
   --out FOLDER     parent of the folders of all runs (default jepsen-runs)
   --time DURATION  one run of three nodes instead of the suite, such as 3m; from
                    3m on it has every kind of fault at least once
-  --exec COMMAND   test your own program, which finds the nodes in TALLY_ENDPOINTS
+  --exec COMMAND   test your own program, which finds the nodes in TALLY_ENDPOINTS;
+                   with the Go or JavaScript client, add --lose-responses 20s
   --scenario LIST  exactly these faults, such as partition-leader:5s,kill-follower
   --list           list the kinds of faults
 
