@@ -153,12 +153,15 @@ groups:
             Changes are refused when half of the voters have less than --disk-reserve-bytes. Free space on
             the disk of the data directory, or use a bigger disk. Do not delete files of the data directory.
 
+      # Both limits are bounds of buckets. Within a bucket, Prometheus can only guess a sync's time.
       - alert: TallySlowSyncs
-        expr: histogram_quantile(0.99, rate(tally_storage_store_logs_seconds_bucket[5m])) > 0.1
+        expr: >-
+          histogram_quantile(0.99, rate(tally_storage_store_logs_seconds_bucket[5m])) > 0.128
+          or histogram_quantile(0.5, rate(tally_storage_store_logs_seconds_bucket[5m])) > 0.064
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} takes {{ $value | humanizeDuration }} for its slowest syncs"
+          summary: "{{ $labels.instance }} has syncs that take about {{ $value | humanizeDuration }}"
           description: >-
             Changes wait for the fsync of the log, and long ones cause elections. Check whether the disk
             is throttled, shared or failing. Give the data directory an SSD of its own.
@@ -184,19 +187,18 @@ groups:
             "tally top" shows the busiest callers.
 
       - alert: TallyOverloaded
-        expr: >-
-          sum by (job, instance) (rate(tally_admission_refused_total[2m])) > 1
-          unless on (job, instance) max_over_time(tally_cluster_lagging[2m]) == 1
-          or sum by (job, instance) (rate(tally_admission_refused_total{queue="memory"}[2m])) > 1
+        expr: sum by (job, instance) (rate(tally_admission_refused_total[2m])) > 1
         for: 3m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} refuses {{ $value | humanize }} requests per second"
           description: >-
-            Clients send more than the node can answer in time. "tally top" shows the busiest. The label "queue" of
+            If TallyLagRefusesReads fires too, begin there. If not, clients send more than the node can
+            answer in time. "tally top" shows the busiest. The label "queue" of
             tally_admission_refused_total says whose requests are refused. If it is "memory", add
             nodes, or add memory and restart the node. Otherwise add CPUs, or let the clients combine their calls.
 
+      # This names a cause of TallyOverloaded, and fires beside it.
       - alert: TallyLagRefusesReads
         expr: >-
           sum by (job, instance) (rate(tally_admission_refused_total{queue!="memory"}[2m])) > 1

@@ -120,6 +120,16 @@ tests:
       - { eval_time: 14m, expr: *firing }
       - { eval_time: 22m, expr: *firing, exp_samples: [{ labels: '{alertname="TallySlowSyncs"}', value: 1 }] }
 
+  - name: a quiet node has single syncs of 70 ms, and later all of them take 100 ms
+    interval: 1m
+    input_series:
+      - { series: 'tally_storage_store_logs_seconds_bucket{job="tally", instance="n1", le="0.064"}', values: 0+5x20 100x20 }
+      - { series: 'tally_storage_store_logs_seconds_bucket{job="tally", instance="n1", le="0.128"}', values: 0+6x41 }
+      - { series: 'tally_storage_store_logs_seconds_bucket{job="tally", instance="n1", le="+Inf"}', values: 0+6x41 }
+    promql_expr_test:
+      - { eval_time: 20m, expr: *firing }
+      - { eval_time: 40m, expr: *firing, exp_samples: [{ labels: '{alertname="TallySlowSyncs"}', value: 1 }] }
+
   - name: a follower refuses reads because it is behind
     interval: 1m
     input_series:
@@ -127,7 +137,20 @@ tests:
       - { series: 'tally_cluster_lagging{job="tally", instance="n3"}', values: 1x20 }
     promql_expr_test:
       - { eval_time: 10m, expr: *firing }
-      - { eval_time: 18m, expr: *firing, exp_samples: [{ labels: '{alertname="TallyLagRefusesReads"}', value: 1 }] }
+      - eval_time: 18m
+        expr: *firing
+        exp_samples:
+          - { labels: '{alertname="TallyOverloaded"}', value: 1 }
+          - { labels: '{alertname="TallyLagRefusesReads"}', value: 1 }
+
+  - name: an overloaded node is also behind now and then
+    interval: 1m
+    input_series:
+      - { series: 'tally_admission_refused_total{job="tally", instance="n3", queue="services"}', values: 0+600x20 }
+      - { series: 'tally_cluster_lagging{job="tally", instance="n3"}', values: 1 0x3 1 0x3 1 0x3 1 0x4 }
+    promql_expr_test:
+      - { eval_time: 15m, expr: *firing, exp_samples: [{ labels: '{alertname="TallyOverloaded"}', value: 1 }] }
+      - { eval_time: 19m, expr: *firing, exp_samples: [{ labels: '{alertname="TallyOverloaded"}', value: 1 }] }
 
   - name: the lists of peers differ during a rolling update, and later for good
     interval: 1m

@@ -127,7 +127,7 @@ func incidents() []incident {
 				s.Node("n3").Disk().Inject(storage.OpStoreLogs, memdisk.Fault{Delay: 1500 * time.Millisecond})
 			},
 			minute:   func(s *scene) { s.readFromN3() },
-			findings: []string{"member_behind"}, alerts: []string{"TallyLagRefusesReads n3"},
+			findings: []string{"member_behind"}, alerts: []string{"TallyOverloaded n3", "TallyLagRefusesReads n3"},
 		},
 		{
 			name: "a replacement is left half done", minutes: 32,
