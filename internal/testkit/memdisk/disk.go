@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"math"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -21,6 +22,10 @@ type Disk struct {
 	calls   map[storage.Operation]int
 	free    uint64
 	created int // number of snapshots so far, for their IDs
+
+	syncTime      time.Duration
+	stallEnd      time.Time
+	stallReplaced chan struct{} // closed by the next Stall
 }
 
 // New returns an empty disk of unlimited size.

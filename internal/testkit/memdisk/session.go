@@ -60,12 +60,14 @@ func (s *session) do(op storage.Operation, body func(synced bool) error) error {
 func (s *session) doWrite(op storage.Operation, tear func(), body func(synced bool) error) error {
 	fault := s.disk.call(s, op)
 	if fault == nil {
+		s.awaitSyncs(op)
 		return s.locked(body, true)
 	}
 	if fault.Torn {
 		tear()
 	}
 	fault.wait(s.ended)
+	s.awaitSyncs(op)
 	if fault.Err == nil {
 		return s.locked(body, !fault.Unsynced)
 	}
