@@ -246,7 +246,7 @@ finish() { # $1: exit code
   exit "$1"
 }
 
-# readme runs the commands of the section Run in README.md, and of the page that continues it, and
+# readme runs the commands of the walk-through in README.md, and of the page that continues it, and
 # compares what they print.
 readme() {
   local line more port="s/:810([0-9])/:${http}\\1/g" # the ports of this test
@@ -268,7 +268,7 @@ readme() {
         esac ;;
       *) await "the manual promises: $line" has_printed "$line" ;;
     esac
-  done < <(code_in README.md Run console && code_in docs/using/local-cluster.md "" console)
+  done < <(code_in README.md Walk-through console && code_in docs/using/local-cluster.md "" console)
   [ -s "$work/out" ] || fail "the manual has no commands"
 }
 

@@ -122,7 +122,7 @@ func incidents() []incident {
 			findings: []string{"repeated_elections"}, alerts: []string{"TallyLeaderChanges"},
 		},
 		{
-			name: "a follower gets the log late", section: "Requests are refused", minutes: 6,
+			name: "a follower gets the log late", section: "A node was away", minutes: 6,
 			begin: func(s *scene) {
 				s.Node("n3").Disk().Inject(storage.OpStoreLogs, memdisk.Fault{Delay: 1500 * time.Millisecond})
 			},
