@@ -11,6 +11,7 @@ package compatibility
 import (
 	"encoding/json"
 	"flag"
+	"fmt"
 	"maps"
 	"os"
 	"os/exec"
@@ -22,6 +23,25 @@ import (
 )
 
 const checkout = "../.."
+
+// changedDefaults has the defaults that were changed on purpose. Each needs a reason why programs keep
+// working, and a line in the changelog.
+var changedDefaults = []struct{ flag, released, now string }{
+	// A node only exits later. The others replace a leader whose disk hangs without waiting for that.
+	{"tally serve --storage-timeout", "2s", "30s"},
+}
+
+// withChangedDefaults replaces the released values of changedDefaults in a list. So any other value
+// still fails the comparison.
+func withChangedDefaults(list []string) []string {
+	const line = "flag %s VALUE with the default %q"
+	for _, change := range changedDefaults {
+		if i := slices.Index(list, fmt.Sprintf(line, change.flag, change.released)); i >= 0 {
+			list[i] = fmt.Sprintf(line, change.flag, change.now)
+		}
+	}
+	return list
+}
 
 // TestTally compares the commands of tally, its flags with their defaults, and the metrics of tally
 // serve.
@@ -37,7 +57,8 @@ func TestTally(t *testing.T) {
 		if err := os.WriteFile(file, overlay, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		return run(t, tree, "go", "run", "-buildvcs=false", "-overlay", file, "./cmd/tally", t.TempDir())
+		list := run(t, tree, "go", "run", "-buildvcs=false", "-overlay", file, "./cmd/tally", t.TempDir())
+		return withChangedDefaults(list)
 	})
 }
 

@@ -78,7 +78,13 @@ func startNode(t *testing.T, tree, tally string) []string {
 	n := nodes[0]
 	n.Command = append(n.Command, "--identity", "jwt", "--jwt-secret-file", secret, "--redis-addr", n.RedisAddr)
 	// On a busy machine, the last request of a burst waits for long.
-	n.Command = append(n.Command, "--storage-timeout", "2m", "--request-timeout", "30s")
+	n.Command = append(n.Command, "--request-timeout", "30s")
+	environment := os.Environ()
+	if tree != absolute(t, checkout) {
+		// Up to 0.17.0, a node exits if a busy disk stalls for 2 s. Some programs start their own nodes.
+		n.Command = append(n.Command, "--storage-timeout", "2m")
+		environment = append(environment, "STORAGE_TIMEOUT=2m")
+	}
 	if err := n.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -91,7 +97,7 @@ func startNode(t *testing.T, tree, tally string) []string {
 	token := func(role string) string {
 		return run(t, dir, tally, "token", "--secret-file", secret, "--user", "root", "--role", role)[0]
 	}
-	return append(os.Environ(),
+	return append(environment,
 		"PATH="+filepath.Dir(tally)+":"+os.Getenv("PATH"),
 		"SDK="+filepath.Join(tree, "sdk/js/src/index.js"),
 		"REDIS=redis://"+n.RedisAddr,

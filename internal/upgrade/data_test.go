@@ -118,12 +118,10 @@ func (c *cluster) serve(build string, nodes []*launch.Node, flags ...string) {
 	c.t.Helper()
 	for _, n := range nodes {
 		n.Command = append([]string{build, "serve", "--node-id", n.ID, "--data-dir", n.DataDir,
-			"--http-addr", n.HTTPAddr, "--peer-addr", n.PeerAddr, "--redis-addr", n.RedisAddr, "--storage-timeout", callTimeout.String(),
+			"--http-addr", n.HTTPAddr, "--peer-addr", n.PeerAddr, "--redis-addr", n.RedisAddr,
 			"--user-mutations-max", "0", "--user-reads-max", "0"}, flags...)
 		c.t.Cleanup(func() { _ = n.Kill() })
-		if err := n.Start(); err != nil {
-			c.t.Fatal(err)
-		}
+		c.start(n, build)
 	}
 	for _, n := range nodes {
 		c.awaitReady(n)

@@ -16,10 +16,7 @@ func TestSharedRequests(t *testing.T) {
 		const callers, rounds = 50, 3
 		c := startCluster(t, newNodes(t, release, "serve"))
 		c.stop(c.nodes[1])
-		c.nodes[1].Command[0] = *checkout
-		if err := c.nodes[1].Start(); err != nil {
-			t.Fatal(err)
-		}
+		c.start(c.nodes[1], *checkout)
 		c.awaitReady(c.nodes[1])
 		id := c.memberID(c.nodes[0])
 		await.True(t, "a leader of the release", func() bool {

@@ -119,6 +119,8 @@ const (
 	trailingLogs = 10
 	// callTimeout is long, so that a busy machine does not fail the test.
 	callTimeout = 2 * time.Minute
+	// releaseStorageTimeout is for the nodes of releases. Up to 0.17.0, they exit if a busy disk stalls for 2 s.
+	releaseStorageTimeout = "--storage-timeout=2m"
 )
 
 type cluster struct {
@@ -137,11 +139,9 @@ func startCluster(t *testing.T, nodes []*launch.Node) *cluster {
 		// Snapshots are frequent, so that nodes of different builds send them to each other. The
 		// limits of users are high but not off, so that the nodes count calls for each other.
 		n.Command = append(n.Command, "--snapshot-interval", "200ms", "--snapshot-threshold", "50", "--trailing-logs", fmt.Sprint(trailingLogs),
-			"--user-mutations-max", "10000", "--user-reads-max", "10000", "--storage-timeout", callTimeout.String(), "--redis-addr", n.RedisAddr)
+			"--user-mutations-max", "10000", "--user-reads-max", "10000", "--redis-addr", n.RedisAddr)
 		t.Cleanup(func() { _ = n.Kill() })
-		if err := n.Start(); err != nil {
-			t.Fatal(err)
-		}
+		c.start(n, n.Command[0])
 		urls = append(urls, n.URL())
 		c.direct = append(c.direct, c.connect("direct", []string{n.URL()}, client.WithoutDiscovery()))
 	}
@@ -201,6 +201,10 @@ func (c *cluster) run(n *launch.Node, build string) {
 func (c *cluster) start(n *launch.Node, build string) {
 	c.t.Helper()
 	n.Command[0] = build
+	n.Command = slices.DeleteFunc(n.Command, func(arg string) bool { return arg == releaseStorageTimeout })
+	if build != *checkout && build != *nextLevel {
+		n.Command = append(n.Command, releaseStorageTimeout)
+	}
 	if err := n.Start(); err != nil {
 		c.t.Fatal(err)
 	}

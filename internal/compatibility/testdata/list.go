@@ -9,6 +9,7 @@ import (
 	"os"
 	"regexp"
 	"strings"
+	"time"
 
 	gometrics "github.com/hashicorp/go-metrics/compat"
 	"github.com/prometheus/client_golang/prometheus"
@@ -94,13 +95,14 @@ func startAndStop(dir string) (registry *prometheus.Registry) {
 	}
 	node := serve.Program{Stdout: os.Stderr, Stderr: os.Stderr, Exit: os.Exit, Configure: func(c *server.Config, _ []string) error {
 		registry = c.Metrics
+		c.StorageTimeout = max(c.StorageTimeout, 30*time.Second) // up to 0.17.0, the default is too short for a busy disk
 		return nil
 	}}
 	ended, cancel := context.WithCancel(context.Background())
 	cancel()
 	cert, key := certs.CertFile(dir, "n1"), certs.KeyFile(dir, "n1")
 	if code := node.Run(ended, []string{
-		"--node-id", "n1", "--data-dir", dir + "/data", "--storage-timeout", "2m", "--shutdown-timeout", "2m",
+		"--node-id", "n1", "--data-dir", dir + "/data", "--shutdown-timeout", "2m",
 		"--http-addr", "127.0.0.1:0", "--peer-addr", "127.0.0.1:0", "--redis-addr", "127.0.0.1:0",
 		"--http-tls-cert", cert, "--http-tls-key", key,
 		"--peer-tls-cert", cert, "--peer-tls-key", key, "--peer-tls-ca", certs.CAFile(dir),

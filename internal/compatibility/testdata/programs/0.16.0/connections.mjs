@@ -14,8 +14,8 @@ if (!globalThis.WebSocket) { // Node.js 20
 const { TIM } = await import(process.env.SDK)
 const node = spawn('tally', [
   'serve', '--data-dir', 'data', '--http-addr', '127.0.0.1:0', '--peer-addr', '127.0.0.1:0',
-  '--socket-requests', '--drain-time', '1m', '--storage-timeout', '2m',
-], { env: { PATH: process.env.PATH } })
+  '--socket-requests', '--drain-time', '1m',
+], { env: { PATH: process.env.PATH, TALLY_STORAGE_TIMEOUT: process.env.STORAGE_TIMEOUT } })
 process.on('exit', () => node.kill('SIGKILL'))
 setTimeout(() => assert.fail('the program hangs'), 120_000)
 const url = await new Promise((resolve) => {
