@@ -9,6 +9,6 @@
 // Every request is checked before it reaches Raft (check.go). The library does not validate
 // requests, and a malformed request could crash the process.
 //
-// workarounds.go contains and explains all workarounds for bugs in the library's transport,
-// replication and elections.
+// workarounds.go explains most workarounds for bugs in the library's transport, replication and
+// elections. pipeline.go, library.go and slowdisk.go have the others.
 package rafttransport

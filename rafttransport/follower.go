@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -24,6 +25,8 @@ type follower struct {
 	// stalledTerm is the term in which a request timed out, or 0 if entries have arrived since. See
 	// Transport.heartbeat.
 	stalledTerm atomic.Uint64
+	// waitingSince is when the node's acknowledgement began to wait for this leader's sync, or nil.
+	waitingSince atomic.Pointer[time.Time]
 	// matchedTerm is the term in which the node accepted the last request outside a pipeline, or 0 if
 	// Raft has asked for a pipeline since. See Transport.shouldPipeline.
 	matchedTerm atomic.Uint64
@@ -50,7 +53,7 @@ func (t *Transport) follower(id raft.ServerID) *follower {
 
 // record takes the result of a request to a node.
 func (t *Transport) record(f *follower, kind requestKind, err error) {
-	isStopping := t.ctx.Err() != nil
+	isStopping := t.ctx.Err() != nil || errors.Is(err, raft.ErrLeadershipLost)
 	isInstalling := kind == heartbeatRequest && f.snapshots.Load() > 0
 	if !isStopping && !isInstalling {
 		f.outage.record(kind, err)

@@ -23,6 +23,8 @@ const (
 	// keepAliveInterval is how often an idle pipeline sends a request. That finds a broken
 	// connection before a change needs it, and keeps the lease while TCP repeats a lost heartbeat.
 	keepAliveInterval = 100 * time.Millisecond
+	// keepAlivesPerLease shortens that interval for a short lease, which can end between two heartbeats.
+	keepAlivesPerLease = 3
 )
 
 var errRejected = errors.New("the follower has rejected entries")
@@ -98,7 +100,11 @@ func (p *pipeline) isRepetition(args *raft.AppendEntriesRequest) bool {
 	if p.last == nil || len(args.Entries) > 0 {
 		return false
 	}
-	return args.LeaderCommitIndex == p.last.request.LeaderCommitIndex && time.Since(p.last.sent) < keepAliveInterval
+	interval := keepAliveInterval
+	if lease := p.transport.config.LeaderLeaseTimeout; lease > 0 {
+		interval = min(interval, lease/keepAlivesPerLease)
+	}
+	return args.LeaderCommitIndex == p.last.request.LeaderCommitIndex && time.Since(p.last.sent) < interval
 }
 
 // awaitReply waits until all messages are answered, or for the timeout. It fails only if the
@@ -161,7 +167,7 @@ func (p *pipeline) receiveReply(m *message) error {
 	if err != nil {
 		return err
 	}
-	if err := p.transport.waitUntilCountable(m.request, &m.response); err != nil {
+	if err := p.transport.waitUntilCountable(p.conn.to, m.request, &m.response); err != nil {
 		return err
 	}
 	select {

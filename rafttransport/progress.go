@@ -51,3 +51,25 @@ func (r *progressReader) Read(p []byte) (int, error) {
 	}
 	return n, r.awaitProgress()
 }
+
+// reportStoring reports progress while Raft stores entries of a term, until stop is called. The leader
+// would otherwise take a stalled disk for a network that loses entries, and step down.
+func (t *Transport) reportStoring(conn net.Conn, term uint64) (stop func()) {
+	stopped := make(chan struct{})
+	timer := time.AfterFunc(progressInterval, func() {
+		for {
+			if t.isStoring(term) {
+				_, _ = conn.Write(encodeProgress()) // if this fails, so does the reply
+			}
+			select {
+			case <-stopped:
+				return
+			case <-time.After(progressInterval):
+			}
+		}
+	})
+	return func() {
+		timer.Stop()
+		close(stopped)
+	}
+}

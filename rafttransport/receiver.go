@@ -51,7 +51,12 @@ func (t *Transport) serveEntries(conn net.Conn, from peer.Hello) error {
 	}()
 	var data []byte
 	for c := range arrived {
+		stopReports := func() {}
+		if len(c.request.Entries) > 0 && from.Protocol >= peer.ProtocolPipelines {
+			stopReports = t.reportStoring(conn, c.request.Term)
+		}
 		reply, ok := t.deliver(c.request)
+		stopReports()
 		if !ok {
 			return nil
 		}

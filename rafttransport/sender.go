@@ -2,6 +2,7 @@ package rafttransport
 
 import (
 	"errors"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -33,7 +34,7 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 	if resp.Success {
 		f.matchedTerm.Store(args.Term)
 	}
-	return t.waitUntilCountable(args, resp)
+	return t.waitUntilCountable(f, args, resp)
 }
 
 // sendParts sends the parts of a request one after the other. If one fails, the whole request
@@ -68,10 +69,12 @@ func nextPart(args *raft.AppendEntriesRequest) (part, rest *raft.AppendEntriesRe
 }
 
 // waitUntilCountable holds back an acknowledgement until this node has synced the same entries.
-func (t *Transport) waitUntilCountable(request *raft.AppendEntriesRequest, answer *raft.AppendEntriesResponse) error {
+func (t *Transport) waitUntilCountable(f *follower, request *raft.AppendEntriesRequest, answer *raft.AppendEntriesResponse) error {
 	if !answer.Success || len(request.Entries) == 0 || t.config.WaitSynced == nil {
 		return nil
 	}
+	f.waitingSince.Store(new(time.Now()))
+	defer f.waitingSince.Store(nil)
 	index, _ := lastEntry(request)
 	return t.config.WaitSynced(index)
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -45,6 +46,10 @@ type Config struct {
 	// HeartbeatTimeout is Raft's heartbeat timeout. The deadlines grow with it, because operators
 	// raise it for distant nodes and for slow disks, which both delay replies.
 	HeartbeatTimeout time.Duration
+	// LeaderLeaseTimeout, if not 0, is Raft's lease. An idle pipeline sends often enough to keep it.
+	LeaderLeaseTimeout time.Duration
+	// IsHung, if not nil, reports whether this node's disk hangs while those of a majority work.
+	IsHung func() bool
 	// CurrentTerm returns Raft's current term.
 	CurrentTerm func() uint64
 	// CommitIndex returns Raft's commit index.
@@ -92,6 +97,9 @@ type Transport struct {
 	standbys   sync.WaitGroup  // the goroutines of standby.go
 	ctx        context.Context // ends when the transport is closed
 	cancel     context.CancelFunc
+
+	storingTerm   atomic.Uint64 // of the request whose entries Raft is storing, or 0
+	abandonedTerm atomic.Uint64 // in which this leader sends nothing more; see giveWayIfDue
 
 	mu        sync.Mutex
 	followers map[raft.ServerID]*follower

@@ -23,11 +23,16 @@ func (t *Transport) SetHeartbeatHandler(func(raft.RPC)) {}
 
 var errStalled = errors.New("the node did not confirm log entries in time; if it runs, check the network, including its MTU")
 
-// heartbeat sends a heartbeat, unless the last entries for this node have timed out in this term.
+// heartbeat sends a heartbeat, unless the last entries for this node have timed out in this term, or
+// the leader's own disk holds them up.
 //
 // The library keeps a leader as long as a majority answers its heartbeats. If the network loses
 // only large packets, that leader would commit nothing, and its heartbeats would prevent elections.
 func (t *Transport) heartbeat(f *follower, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	t.giveWayIfDue(args.Term)
+	if t.hasGivenWay(args.Term) {
+		return raft.ErrLeadershipLost
+	}
 	if term := f.stalledTerm.Load(); term != 0 && term == args.Term {
 		return errStalled
 	}
@@ -85,7 +90,7 @@ func limitCommitIndex(args *raft.AppendEntriesRequest) *raft.AppendEntriesReques
 }
 
 // partBytesMax limits the total size of the entries in one message; a larger entry is sent alone.
-// The follower must store a message within the request timeout, and within its storage timeout.
+// The follower must store a message within its storage timeout.
 const partBytesMax = 1 << 20
 
 // splitRequest splits args into a first part, limited by partBytesMax, and the rest, which is nil
@@ -177,8 +182,11 @@ func (t *Transport) retryStale(send func() error) error {
 // library would reject it, and the leader would go back forever. Those entries are committed, so
 // they match those of any current leader. Raft then gets a heartbeat, and checks only the term.
 func (t *Transport) deliver(request *raft.AppendEntriesRequest) (raft.RPCResponse, bool) {
-	t.delivering <- struct{}{}
-	defer func() { <-t.delivering }()
+	needsRaft := t.beginDelivery(request)
+	if !needsRaft {
+		return confirmation(request), true
+	}
+	defer t.endDelivery()
 	if t.precedesSnapshot(request) {
 		return t.reject(request)
 	}
@@ -250,7 +258,7 @@ func (t *Transport) suggestPrevious(request *raft.AppendEntriesRequest, reply ra
 func (t *Transport) install(rpc raft.RPC, request *raft.InstallSnapshotRequest) {
 	// Wait until Raft has stored earlier entries and snapshots, which may make this snapshot old.
 	t.delivering <- struct{}{}
-	release := sync.OnceFunc(func() { <-t.delivering })
+	release := sync.OnceFunc(t.endDelivery)
 	defer release() // a store call may end this goroutine; see storage.Config.Fatal
 	// Read the log first, because a compaction may move the entry into a snapshot at any time.
 	logged := t.config.HasEntry(request.LastLogIndex, request.LastLogTerm)
@@ -309,7 +317,7 @@ func (t *Transport) forgetLeader(preVote *raft.RequestPreVoteRequest) {
 // The library reads entries one by one, even while the next leader replaces them. A request of an
 // earlier term may therefore mix two logs.
 func (t *Transport) waitUntilSendable(id raft.ServerID, args *raft.AppendEntriesRequest) error {
-	if t.config.CurrentTerm() > args.Term {
+	if t.config.CurrentTerm() > args.Term || t.hasGivenWay(args.Term) {
 		return raft.ErrLeadershipLost
 	}
 	return t.waitCommitted(args, max(t.removalIndex(id, args), t.nonVoterTermStart(id, args)))
