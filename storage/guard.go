@@ -15,6 +15,7 @@ type guard struct {
 	config   Config
 	metrics  *metrics
 	watchdog *watchdog
+	syncs    syncMeter
 
 	failure atomic.Pointer[error] // the first failure; set once, never cleared
 	closed  atomic.Bool
@@ -63,6 +64,10 @@ func (g *guard) do(op Operation, call func() error) error {
 // on a damaged page. It reads its file through mmap(2), so a bad sector causes a memory fault
 // rather than an I/O error.
 func (g *guard) watched(op Operation, call func() error) (err error) {
+	if op == OpWriteSnapshot || op == OpCloseSnapshot {
+		g.syncs.addSnapshotCalls(1)
+		defer g.syncs.addSnapshotCalls(-1)
+	}
 	slot := g.watchdog.begin(op)
 	defer g.watchdog.end(slot)
 	defer recoverFault(debug.SetPanicOnFault(true), &err)

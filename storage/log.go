@@ -83,7 +83,12 @@ func (s *logStore) storeAtOnce(entries []*raft.Log) error {
 	began := time.Now()
 	err := s.guard.do(OpStoreLogs, func() error { return s.inner.StoreLogs(withChecksums(entries)) })
 	if err == nil {
-		s.metrics.stored(len(entries), time.Since(began))
+		took, bytes := time.Since(began), 0
+		for _, entry := range entries {
+			bytes += dataBytes(entry)
+		}
+		s.metrics.stored(len(entries), took)
+		s.guard.syncs.stored(bytes, took)
 	}
 	return err
 }

@@ -44,23 +44,15 @@ func newMetrics() *metrics {
 	}
 }
 
-// register registers the metrics, including gauges that query b. A gauge reports -1 if its query
-// fails.
+// register registers the metrics, including gauges that query b.
 func (m *metrics) register(registerer prometheus.Registerer, b Backing) error {
 	if list, err := b.Snapshots.List(); err == nil && len(list) > 0 {
 		m.snapshotBytes.Store(uint64(list[0].Size))
 	}
 	gauge := func(name, help string, query func() (uint64, error)) {
-		if query == nil {
-			return
+		if query != nil {
+			m.GaugeFunc(name, help, newDiskGauge(query).value)
 		}
-		m.GaugeFunc(name, help, func() float64 {
-			value, err := query()
-			if err != nil {
-				return -1
-			}
-			return float64(value)
-		})
 	}
 	m.GaugeFunc("tally_storage_snapshot_bytes", "Size of the newest snapshot.", func() float64 { return float64(m.snapshotBytes.Load()) })
 	m.corruptions.WithLabelValues(partLog)

@@ -7,8 +7,12 @@ import (
 	"time"
 )
 
-// ticksPerTimeout is how often the watchdog checks the calls within one timeout.
-const ticksPerTimeout = 20
+const (
+	// ticksPerTimeout is how often the watchdog checks the calls within one timeout, at least.
+	ticksPerTimeout = 20
+	// tickIntervalMax is the resolution of Store.Stall.
+	tickIntervalMax = 100 * time.Millisecond
+)
 
 // turnsBeforeOverdue is the number of times that the watchdog yields the processor before it
 // reports a call as hung. The I/O may have completed while the calling goroutine is still waiting
@@ -41,6 +45,8 @@ type watchdog struct {
 	overloaded func() bool     // may be nil
 	stop       chan struct{}   // closed by close
 	done       chan struct{}   // closed when run has returned
+	interval   time.Duration   // between two ticks
+	timeout    uint64          // in ticks
 
 	mu    sync.Mutex
 	ticks uint64
@@ -50,16 +56,18 @@ type watchdog struct {
 
 type watchedCall struct {
 	operation Operation
-	overdue   uint64 // the tick at which the call is overdue
+	firstTick uint64 // it may have come immediately, so it does not count
 }
 
 // startWatchdog starts the goroutine; close ends it.
 func startWatchdog(timeout time.Duration, overloaded func() bool, overdue func(Operation)) *watchdog {
 	w := newWatchdog(overdue)
 	w.overloaded = overloaded
+	w.interval = min(max(timeout/ticksPerTimeout, 1), tickIntervalMax)
+	w.timeout = uint64(timeout / w.interval)
 	go func() {
 		defer close(w.done)
-		ticker := time.NewTicker(max(timeout/ticksPerTimeout, 1))
+		ticker := time.NewTicker(w.interval)
 		defer ticker.Stop()
 		w.run(ticker.C)
 	}()
@@ -67,7 +75,7 @@ func startWatchdog(timeout time.Duration, overloaded func() bool, overdue func(O
 }
 
 func newWatchdog(overdue func(Operation)) *watchdog {
-	return &watchdog{overdue: overdue, stop: make(chan struct{}), done: make(chan struct{})}
+	return &watchdog{overdue: overdue, timeout: ticksPerTimeout, stop: make(chan struct{}), done: make(chan struct{})}
 }
 
 // run counts ticks until close, or until a call is overdue.
@@ -109,22 +117,31 @@ func (w *watchdog) tick() {
 
 // find returns a call that is overdue.
 func (w *watchdog) find() (Operation, bool) {
+	op, ticks := w.longest()
+	return op, ticks >= w.timeout
+}
+
+// longest returns the call that is closest to its time limit, and for how many ticks it has run. A
+// call with a multiple of the timeout ages more slowly by that factor.
+func (w *watchdog) longest() (op Operation, ticks uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, call := range w.calls {
-		if call.operation != "" && w.ticks >= call.overdue {
-			return call.operation, true
+		if call.operation == "" || w.ticks < call.firstTick {
+			continue
+		}
+		if age := (w.ticks - call.firstTick) / call.operation.timeouts(); age > ticks {
+			op, ticks = call.operation, age
 		}
 	}
-	return "", false
+	return op, ticks
 }
 
 // begin starts to watch a call. When the call has returned, pass the result to end.
 func (w *watchdog) begin(op Operation) int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	// Add one tick, because the first tick may arrive immediately.
-	call := watchedCall{operation: op, overdue: w.ticks + ticksPerTimeout*op.timeouts() + 1}
+	call := watchedCall{operation: op, firstTick: w.ticks + 1}
 	if len(w.free) == 0 {
 		w.calls = append(w.calls, call)
 		return len(w.calls) - 1
