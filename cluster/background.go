@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"tally/cluster/internal/members"
 	"tally/cluster/internal/olddata"
 	"tally/cluster/internal/raftnode"
 	"tally/cluster/internal/status"
@@ -12,85 +11,86 @@ import (
 )
 
 const (
-	// diskInterval is how often the free space is checked.
-	diskInterval = time.Second
-	// diskResignInterval is the minimum time between a node's leadership transfers for lack of disk
-	// space. Otherwise leadership could keep moving between nodes that all refuse changes.
-	diskResignInterval = 10 * time.Second
-
 	// catchUpRetry is how often checkReads probes a node that has not caught up.
 	catchUpRetry = 200 * time.Millisecond
-	// contactTimeout is how long after its last successful probe a node has lost contact. It is the
-	// pause between two probes, and more than an election takes.
+	// contactTimeout is how long after its last successful probe a node has lost contact. It covers
+	// the pause between two probes, and an election with the default timeouts.
 	contactTimeout = 6 * time.Second
 )
 
 // exchangePeriodically requests the status of the other members once a second until the node
 // closes. It publishes each round as one view to the metrics, the disk status and the membership.
-// After each round it also saves the identity and the records, and updates the clock.
+// It never waits for the disk or the log, or the others would take this node for unreachable.
 func (n *Node) exchangePeriodically() {
+	ctx := n.raft.Tasks.Ctx
+	save := n.startWorker(n.saveRecords)
+	lead := n.startWorker(func() { n.membership.Lead(ctx, n.exchange.LastView()) })
 	ticker := time.NewTicker(status.ExchangeInterval)
 	defer ticker.Stop()
 	if n.data.Applied().Starts > 1 {
 		n.exchange.Restarts.Add(n.config.NodeID, n.exchange.Wall())
 	}
 	for {
-		view := n.exchange.Round(n.raft.Tasks.Ctx)
+		began := time.Now()
+		view := n.exchange.Round(ctx)
 		n.metrics.observe(view, n.members)
 		n.lag.Observe(view)
 		n.exchange.MergeRecent(view)
-		if err := n.identity.Follow(); err != nil {
-			n.logger.Warn("cannot save the identities of the members; trying again", "error", err)
-		}
-		if err := n.data.SaveRecords(olddata.RecordsInterval); err != nil {
-			n.config.Fatal(err)
-			return
-		}
+		n.exchange.StepDowns.ExcuseCrashes(view, began)
+		n.links.Observe(view)
+		n.observeDiskSpeed(view)
 		exclusion := n.members.Exclusion()
 		n.config.Excluded(exclusion)
 		if exclusion != "" {
 			n.leadership.Notify()
 		}
 		n.updateClock()
-		n.observeReadiness()
+		n.observeReadiness(view)
 		n.hearArchive(view)
 		n.disk.Observe(view)
-		n.membership.Observe(n.raft.Tasks.Ctx, view)
+		if peers := n.membership.Peers; peers != nil {
+			peers.Observe(view.Answers)
+		}
+		save()
+		lead()
 		select {
-		case <-n.raft.Tasks.Ctx.Done():
+		case <-ctx.Done():
 			return
 		case <-ticker.C:
 		}
 	}
 }
 
-// watchDisk checks the disk until ctx ends.
-func (n *Node) watchDisk(ctx context.Context) {
-	var resigned time.Time
-	for {
-		// The node tries repeatedly: it can be elected with a full disk, and a transfer can fail.
-		if n.disk.ShouldResign() && n.raft.Ready() && time.Since(resigned) >= diskResignInterval && n.resignForSpace(ctx) {
-			resigned = time.Now()
+// startWorker returns a function that makes another goroutine do work. It never blocks: all calls
+// during one run share the next.
+func (n *Node) startWorker(work func()) (wake func()) {
+	woken := make(chan struct{}, 1)
+	n.raft.Tasks.Start(func() {
+		for {
+			select {
+			case <-n.raft.Tasks.Ctx.Done():
+				return
+			case <-woken:
+				work()
+			}
 		}
-		if !raftnode.Sleep(ctx, diskInterval) {
-			return
+	})
+	return func() {
+		select {
+		case woken <- struct{}{}:
+		default:
 		}
 	}
 }
 
-// resignForSpace makes another voter the leader and reports whether that succeeded. It gives up
-// early, so that free space is noticed soon.
-func (n *Node) resignForSpace(ctx context.Context) bool {
-	if len(n.raft.Voters()) < 2 {
-		return false
+// saveRecords saves the identities and the progress of the members.
+func (n *Node) saveRecords() {
+	if err := n.identity.Follow(); err != nil {
+		n.logger.Warn("cannot save the identities of the members; trying again", "error", err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, n.raft.Deadlines.Resign())
-	defer cancel()
-	if err := n.membership.Serve(ctx, members.Request{Action: members.ActionTransfer}); err != nil {
-		n.logger.Warn("cannot transfer leadership", "error", err)
-		return false
+	if err := n.data.SaveRecords(olddata.RecordsInterval); err != nil {
+		n.config.Fatal(err)
 	}
-	return true
 }
 
 // checkReads periodically probes whether a linearizable read would succeed within RequestTimeout,
@@ -112,8 +112,8 @@ func (n *Node) checkReads() {
 		}
 		// The node is not ready until the cluster ID is on disk. If it later restarts with outdated
 		// data, it needs the ID to recognise a refusal from its own cluster and exit.
-		// Later updates of the identity may fail on a full disk, which must not stop reads.
-		caughtUp := refusal == nil && (n.identity.Follow() == nil || n.identity.SavedClusterID() != "")
+		// Later updates of the identity may fail on a full disk or stall, which must not stop reads.
+		caughtUp := refusal == nil && (n.caughtUp.Load() || n.identity.Follow() == nil || n.identity.SavedClusterID() != "")
 		switch was := n.caughtUp.Swap(caughtUp); {
 		case caughtUp && !was:
 			n.logger.Info("caught up", "node", n.config.NodeID, "index", n.machine.AppliedIndex())

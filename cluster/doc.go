@@ -26,7 +26,10 @@
 //	Runner.RunRounds      repeats the transactions that have had a conflict
 //	watchLeadership       opens each term in which this node leads
 //	exchangePeriodically  asks the other members for their status, and publishes a status.View
-//	watchDisk             refuses mutations before the disk is full
+//	saveRecords           after each view, saves the identities and the progress of the members
+//	Membership.Lead       after each view, records addresses, hands over, and raises the level
+//	watchForHangs         sends the callers away while only this node's disk hangs
+//	DiskSpace.Watch       refuses mutations before the disk is full
 //	BoundLogSize          takes a snapshot when the log has grown by many bytes, or is corrupt
 //	Scrub                 slowly checks the log and the newest snapshot on disk
 //	expire                removes expired counters and undoes expired holds while this node leads

@@ -107,7 +107,7 @@ func TestOverloadIsRefused(t *testing.T) {
 	few := func(config *server.Config) { config.ProposalsMax = 8 }
 	clustertest.Run(t, clustertest.Options{Configure: few}, func(t *testing.T, c *clustertest.Cluster) {
 		leader := c.WaitLeader()
-		leader.Disk().Inject(storage.OpStoreLogs, memdisk.Fault{Delay: time.Second, Times: 3})
+		leader.Disk().Inject(storage.OpStoreLogs, memdisk.Fault{Delay: slowestSync, Times: 3})
 		tally := newTally(t)
 		for range 60 {
 			tally.send(leader)

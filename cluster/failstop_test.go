@@ -8,7 +8,6 @@ import (
 
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/memdisk"
-	"tally/server"
 	"tally/storage"
 )
 
@@ -17,7 +16,7 @@ var (
 	errNoSpace error = syscall.ENOSPC
 )
 
-// A leader whose disk hangs or fails ends itself, and the others elect another.
+// A leader whose disk fails ends itself, and the others elect another.
 func TestLeaderWithoutADiskEndsItself(t *testing.T) {
 	for _, test := range []struct {
 		name   string
@@ -26,8 +25,6 @@ func TestLeaderWithoutADiskEndsItself(t *testing.T) {
 		want   error
 		within time.Duration // from the first write to the end
 	}{
-		{"hangs", storage.OpStoreLogs, hangs, storage.ErrTimeout, 2500 * time.Millisecond},
-		{"too slow", storage.OpStoreLogs, memdisk.Fault{Delay: 3 * time.Second}, storage.ErrTimeout, 2500 * time.Millisecond},
 		{"fails", storage.OpStoreLogs, memdisk.Fault{Err: errIO}, errIO, 100 * time.Millisecond},
 		{"fails after writing", storage.OpStoreLogs, memdisk.Fault{Err: errIO, Done: true}, errIO, 100 * time.Millisecond},
 		{"is full", storage.OpStoreLogs, memdisk.Fault{Err: errNoSpace}, errNoSpace, 100 * time.Millisecond},
@@ -67,25 +64,6 @@ func TestLeaderWithoutADiskEndsItself(t *testing.T) {
 			})
 		})
 	}
-}
-
-// Without fail-stop, a leader with a hanging disk leads forever, because heartbeats need no disk
-// (hashicorp/raft#503). This shows that the test above is necessary.
-func TestHangingDiskWithoutFailStop(t *testing.T) {
-	patient := func(config *server.Config) { config.StorageTimeout = time.Hour }
-	clustertest.Run(t, clustertest.Options{Configure: patient}, func(t *testing.T, c *clustertest.Cluster) {
-		leader := c.WaitLeader()
-		mustIncrease(t, leader, 1)
-		leader.Disk().Inject(storage.OpStoreLogs, hangs)
-		start := time.Now()
-		for time.Since(start) < time.Minute {
-			if reply := c.Others(leader)[0].Increase(group, key, 1); reply.OK() {
-				t.Fatalf("a change was acknowledged after %v: the library has learned to give up", time.Since(start))
-			}
-		}
-		leader.Disk().Heal()
-		c.WaitAgree()
-	})
 }
 
 // A follower whose disk hangs does not affect the others.

@@ -126,7 +126,7 @@ func TestSlowJoinersDoNotDelayARemoval(t *testing.T) {
 		for _, id := range ids {
 			n := c.Add(id)
 			n.Configure(func(config *server.Config) {
-				config.Join, config.StorageTimeout = []string{leader.ID + ":9101"}, time.Hour
+				config.Join = []string{leader.ID + ":9101"}
 			})
 			n.Disk().Inject(storage.OpStoreLogs, hangs)
 			n.Start()

@@ -248,7 +248,7 @@ func TestHeldLevelDoesNotRise(t *testing.T) {
 		time.Sleep(10*time.Minute - 3*time.Second)
 		n4 := c.Add("n4")
 		n4.Configure(func(config *server.Config) {
-			config.Join, config.HighestLevel, config.StorageTimeout = []string{leader.ID + ":9101"}, 2, time.Hour
+			config.Join, config.HighestLevel = []string{leader.ID + ":9101"}, 2
 		})
 		n4.Disk().Inject(storage.OpStoreLogs, hangs)
 		n4.Start()

@@ -164,7 +164,6 @@ func TestSlowNewNodeDoesNotVote(t *testing.T) {
 		n4 := c.Add("n4")
 		n4.Configure(func(config *server.Config) {
 			config.Join = []string{leader.ID + ":9101"}
-			config.StorageTimeout = time.Hour
 		})
 		n4.Disk().Inject(storage.OpStoreLogs, hangs)
 		n4.Start()
@@ -554,7 +553,7 @@ func TestMemberIsRemovedWhileANodeJoinsThroughIt(t *testing.T) {
 		asked := c.Others(leader)[0]
 		n4 := c.Add("n4")
 		n4.Configure(func(config *server.Config) {
-			config.Join, config.StorageTimeout = []string{asked.ID + ":9101"}, time.Hour
+			config.Join = []string{asked.ID + ":9101"}
 		})
 		n4.Disk().Inject(storage.OpStoreLogs, hangs)
 		n4.Start()

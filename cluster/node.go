@@ -40,6 +40,7 @@ type Node struct {
 	machine  *fsm.Machine
 	raft     *raftnode.Node
 	log      *asynclog.Log
+	backoff  *raftnode.ElectionBackoff
 	port     *peer.Port
 	identity *olddata.Identity
 	data     *olddata.Check
@@ -49,6 +50,9 @@ type Node struct {
 	leadership     *status.Leadership
 	elections      status.Elections
 	lag            status.Lag
+	hang           *status.Hang
+	speed          status.DiskSpeed
+	links          status.BrokenLinks
 	limits         *limits.Calls
 	disk           *compaction.DiskSpace
 	compactor      *compaction.Compactor
@@ -61,6 +65,7 @@ type Node struct {
 	reading        atomic.Int64  // reads of clients that wait in admitRead
 	caughtUp       atomic.Bool   // the last check of checkReads succeeded
 	notReadyRounds atomic.Int64  // see observeReadiness
+	cutOff         atomic.Bool   // see observeReadiness
 	hasHistory     atomic.Bool   // readiness no longer waits for the history; see awaitHistory
 	stopping       atomic.Bool   // see AnnounceStop
 	openedTerm     atomic.Uint64 // see Leading
@@ -75,6 +80,7 @@ func Open(config Config) (_ *Node, err error) {
 		metrics: newMetrics(),
 		raft:    raftnode.New(config.NodeID, config.Machine),
 		machine: config.Machine,
+		hang:    status.NewHang(config.NodeID),
 	}
 	n.raft.Deadlines = deadline.For(config.HeartbeatTimeout)
 	if n.identity, err = olddata.LoadIdentity(config.Storage.Identity, config.Machine); err != nil {
@@ -87,7 +93,7 @@ func Open(config Config) (_ *Node, err error) {
 		return nil, err
 	}
 	n.members = status.NewMembers(n.raft, config.HTTPURL)
-	n.leadership = status.NewLeadership(n.raft, n.members)
+	n.leadership = status.NewLeadership(n.raft, n.members, n.hang)
 	if err := n.openPort(); err != nil {
 		return nil, err
 	}
@@ -164,7 +170,8 @@ func (n *Node) openRaft() (err error) {
 	}
 	deletable := func() uint64 { return min(sent.Deletable(), n.compactor.Unarchived.Deletable()) }
 	log := &olddata.AppliedLog{LogStore: n.log, Check: n.data, Deletable: deletable}
-	r.Raft, err = raft.NewRaft(options, store.Machine(machine), log, n.log.Stable(store.Stable, config.Fatal), n.compactor.Snapshots(), transport)
+	n.backoff = &raftnode.ElectionBackoff{StableStore: n.log.Stable(store.Stable, config.Fatal), Raft: r, Timeout: config.ElectionTimeout}
+	r.Raft, err = raft.NewRaft(options, store.Machine(machine), log, n.backoff, n.compactor.Snapshots(), transport)
 	if err != nil && strings.Contains(err.Error(), "failed to load any existing snapshots") { // the library has no value for it
 		return fmt.Errorf("cannot start Raft: %w: %w%s", storage.ErrDamaged, err, damagedAdvice)
 	}
@@ -253,7 +260,7 @@ func (n *Node) connectParts() *members.Bootstrapper {
 	}
 	n.proposer = writes.New(writes.Config{
 		ProposalsMax: config.ProposalsMax, StateBytesMax: config.StateBytesMax, Raft: n.raft, Port: n.port,
-		Clock: n.clock, Limits: n.limits, Disk: n.disk, Transfer: guard, Metrics: n.metrics.Metrics, Logger: logger, Fatal: config.Fatal,
+		Clock: n.clock, Limits: n.limits, Disk: n.disk, Hang: n.hang, Transfer: guard, Metrics: n.metrics.Metrics, Logger: logger, Fatal: config.Fatal,
 	})
 	n.runner = transactions.New(transactions.Config{Raft: n.raft, Port: n.port, Proposer: n.proposer, Clock: n.clock, Conflicts: n.metrics.conflicts})
 	n.exchange = &status.Exchange{
@@ -261,14 +268,14 @@ func (n *Node) connectParts() *members.Bootstrapper {
 		Members: n.members, Clock: n.clock, Wall: config.Clock, Disk: n.disk, Data: n.data, ClusterID: n.identity.ClusterID, Admit: n.admit,
 		History: config.History != nil,
 		Archive: n.describeArchive, ReloadFailed: n.reloadFailed,
-		LeaderPriority: config.LeaderPriority, Serving: n.serving,
+		LeaderPriority: config.LeaderPriority, Serving: n.serving, DiskSpeed: n.describeDisk,
 	}
-	n.readIndexes = reads.New(n.raft, n.port, n.leadership, n.members, n.limits, config.ElectionTimeout)
+	n.readIndexes = reads.New(n.raft, n.port, n.leadership, n.hang, n.members, n.limits, config.ElectionTimeout)
 	n.membership = members.New(members.Config{
 		RequestTimeout: n.raft.Deadlines.Scale(config.RequestTimeout), // a join takes many round trips
 
 		Logger: logger, Raft: n.raft, Port: n.port, Exchange: n.exchange, Members: n.members,
-		Leadership: n.leadership, Proposer: n.proposer, Disks: n.disk, Guard: guard, Restored: config.Storage.Restored, Fatal: config.Fatal,
+		Leadership: n.leadership, Proposer: n.proposer, Guard: guard, Restored: config.Storage.Restored, Fatal: config.Fatal,
 		RefuseBootstrap: n.refuseBootstrap,
 	})
 	if list := config.Peers; len(list.Addresses) > 0 {
@@ -303,7 +310,8 @@ func (n *Node) start(bootstrapper *members.Bootstrapper) {
 	n.raft.Tasks.Start(func() { n.runner.RunRounds(ctx) })
 	n.raft.Tasks.Start(n.watchLeadership)
 	n.raft.Tasks.Start(n.exchangePeriodically)
-	n.raft.Tasks.Start(func() { n.watchDisk(ctx) })
+	n.raft.Tasks.Start(func() { n.disk.Watch(ctx) })
+	n.raft.Tasks.Start(func() { n.watchForHangs(ctx) })
 	n.raft.Tasks.Start(func() { n.compactor.BoundLogSize(ctx) })
 	n.raft.Tasks.Start(func() { n.compactor.Scrub(ctx) })
 	n.raft.Tasks.Start(func() { n.expire(ctx) })

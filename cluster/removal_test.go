@@ -130,7 +130,6 @@ func TestNodeRemovedWhileItJoinsGetsNoVote(t *testing.T) {
 		n4 := c.Add("n4")
 		n4.Configure(func(config *server.Config) {
 			config.Join = []string{leader.ID + ":9101"}
-			config.StorageTimeout = time.Hour
 		})
 		n4.Disk().Inject(storage.OpStoreLogs, hangs)
 		n4.Start()

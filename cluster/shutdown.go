@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"tally/cluster/internal/raftnode"
@@ -32,7 +33,7 @@ func (n *Node) AnnounceStop() { n.stopping.Store(true) }
 
 // Close stops the node cleanly: it refuses new changes, waits for requests in flight, transfers
 // leadership and ends Raft. When ctx ends, it stops waiting and continues. All goroutines have
-// ended when it returns, except for any that are stuck in disk I/O inside Raft.
+// ended when it returns, except for any that are stuck in disk I/O.
 func (n *Node) Close(ctx context.Context) error {
 	n.AnnounceStop()
 	if !n.drain(ctx) {
@@ -40,16 +41,7 @@ func (n *Node) Close(ctx context.Context) error {
 	}
 	n.resign(ctx)
 	n.raft.Tasks.Cancel()
-	err := n.stopRaft(ctx)
-	if err == nil {
-		// Save the level, because it may have risen just now and older builds must not start. Save
-		// the records, so that the next start notices if the newest changes are missing. Use a
-		// separate goroutine, because on a disk failure Config.Fatal may exit the goroutine that
-		// calls it.
-		n.raft.Tasks.Start(func() { err = errors.Join(n.identity.Follow(), n.data.SaveRecords(0)) })
-	}
-	n.raft.Tasks.Close()
-	return err
+	return n.stop(ctx)
 }
 
 // drain refuses new changes and waits until all pending changes are answered, here or by the
@@ -100,29 +92,47 @@ func (n *Node) resign(ctx context.Context) {
 	}
 }
 
-// stopRaft ends Raft and then closes the connections. It gives up when ctx has ended and
-// raftStopTimeoutClosed has passed, because a storage call that hangs can keep Raft from ending.
-func (n *Node) stopRaft(ctx context.Context) error {
+// stop ends Raft, the connections and the tasks. It gives up when ctx has ended and
+// raftStopTimeoutClosed has passed, because each of them may wait for a disk that hangs.
+func (n *Node) stop(ctx context.Context) error {
 	n.config.Storage.StopSnapshots()
 	n.machine.Stop()
+	failFutures := sync.OnceFunc(func() { close(n.raft.Stopped) })
+	defer failFutures()
 	ended, end := context.WithCancel(context.Background())
 	n.raftEnded = ended.Done()
+	var portErr, saveErr error // valid after the end
+	go func() {
+		defer end()
+		portErr = n.stopRaft(failFutures)
+		// Save the level, because it may have risen just now and older builds must not start. Save
+		// the records, so that the next start notices if the newest changes are missing. Use a
+		// separate goroutine, because on a disk failure Config.Fatal may exit the goroutine that
+		// calls it.
+		n.raft.Tasks.Start(func() { saveErr = errors.Join(n.identity.Follow(), n.data.SaveRecords(0)) })
+		n.raft.Tasks.Close()
+	}()
+	if raftnode.Sleep(ended, raftStopTimeout+raftStopTimeoutClosed) {
+		select {
+		case <-ended.Done():
+		case <-ctx.Done():
+			return ErrStillRunning
+		}
+	}
+	return errors.Join(portErr, saveErr)
+}
+
+// stopRaft ends Raft, calls stopped, and closes the connections.
+func (n *Node) stopRaft(stopped func()) error {
+	ended, end := context.WithCancel(context.Background())
 	go func() {
 		defer end()
 		_ = n.raft.Shutdown().Error() // always nil in v1.7.3
 		_ = n.log.Flush()             // the store has reported its errors to Config.Fatal
+		stopped()
 	}()
 	raftnode.Sleep(ended, raftStopTimeout)
-	portClosed := make(chan error, 1)
-	go func() { portClosed <- n.port.Close() }()
-	var err error
-	if raftnode.Sleep(ended, raftStopTimeoutClosed) {
-		select {
-		case <-ended.Done():
-		case <-ctx.Done():
-			err = ErrStillRunning
-		}
-	}
-	close(n.raft.Stopped)
-	return errors.Join(err, <-portClosed)
+	err := n.port.Close()
+	<-ended.Done()
+	return err
 }

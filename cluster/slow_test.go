@@ -49,7 +49,7 @@ func TestLeaderThatCannotSendEntriesStepsDown(t *testing.T) {
 func longTimeouts(config *server.Config) {
 	config.LeaderLeaseTimeout = 6 * time.Second
 	config.HeartbeatTimeout, config.ElectionTimeout = 7*time.Second, 7*time.Second
-	config.StorageTimeout, config.RequestTimeout = 20*time.Second, time.Minute
+	config.RequestTimeout = time.Minute
 }
 
 // The timeouts were raised, because the disks stall for seconds. The entries that accumulate

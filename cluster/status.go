@@ -28,7 +28,7 @@ func (n *Node) reloadFailed() bool {
 	return n.port.TLSBroken() || n.config.ReloadFailed != nil && n.config.ReloadFailed()
 }
 
-func (n *Node) serving() bool { return n.caughtUp.Load() && !n.stopping.Load() }
+func (n *Node) serving() bool { return n.caughtUp.Load() && !n.stopping.Load() && !n.hang.Lasts() }
 
 // ClockSkew returns how far this node's wall clock is ahead of the median of the voters'
 // clocks, as of the last exchange with them.
@@ -171,9 +171,7 @@ func (n *Node) Ready(writes bool) []counter.Check {
 	leader := counter.Check{Name: "leader", OK: true, Detail: n.raft.LeaderID()}
 	if leader.Detail == "" {
 		leader.OK = false
-		if leader.Detail = n.members.MissingQuorum(); leader.Detail == "" {
-			leader.Detail = "an election is in progress"
-		}
+		leader.Detail = cmp.Or(n.members.MissingQuorum(), n.unreachableLeader(), "an election is in progress")
 		if err := n.lookupError(); err != nil {
 			leader.Detail = fmt.Sprintf("a name does not resolve (%v); check DNS: %s", err, leader.Detail)
 		}
@@ -189,7 +187,18 @@ func (n *Node) Ready(writes bool) []counter.Check {
 	if n.stopping.Load() {
 		checks = append(checks, counter.Check{Name: "shutdown", Detail: "this node is about to stop"})
 	}
-	return checks
+	return n.withDiskChecks(checks)
+}
+
+// unreachableLeader says which leader the others follow, if this node's link to it is broken.
+func (n *Node) unreachableLeader() string {
+	view := n.exchange.LastView()
+	for _, answer := range view.Answers {
+		if slices.Contains(answer.Linked, answer.Leader) && answer.Leader != n.config.NodeID && !slices.Contains(view.Self.Linked, answer.Leader) {
+			return fmt.Sprintf("%s has no link to the leader %s; check the network between them", n.config.NodeID, answer.Leader)
+		}
+	}
+	return ""
 }
 
 // notReady returns the detail of the first failed check of readiness, or "". Later ones follow from it.

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"tally/internal/testkit/clustertest"
-	"tally/server"
 	"tally/storage"
 )
 
@@ -54,8 +53,7 @@ func TestLeaderLosesAnEntryThatItSent(t *testing.T) {
 		"one voter":    func(t *testing.T, c *clustertest.Cluster, leader *clustertest.Node) { shrink(t, c, leader, 1) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			patient := func(config *server.Config) { config.StorageTimeout = time.Hour }
-			clustertest.Run(t, clustertest.Options{Configure: patient}, func(t *testing.T, c *clustertest.Cluster) {
+			clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 				leader := c.WaitLeader()
 				prepare(t, c, leader)
 				mustIncrease(t, leader, 1)
@@ -63,11 +61,12 @@ func TestLeaderLosesAnEntryThatItSent(t *testing.T) {
 				index, reply := holdWrite(c, leader)
 				time.Sleep(10 * time.Second) // the members exchange and save their progress
 				for _, n := range c.Running() {
-					if stored := lastEntry(n) == index; stored != (n != leader) {
+					if stored := lastEntry(n) >= index; stored != (n != leader) {
 						t.Errorf("%s leads, and %s has stored the entry: %t", leader.ID, n.ID, stored)
 					}
-					if n.Machine().AppliedIndex() >= index {
-						t.Errorf("%s has applied the entry", n.ID)
+					// Two followers are a majority, so they have elected a leader and committed the entry.
+					if applied := n.Machine().AppliedIndex() >= index; applied != (n != leader && len(c.Running()) == 3) {
+						t.Errorf("%s has applied the entry: %t", n.ID, applied)
 					}
 				}
 				if r := <-reply; r.OK() {
@@ -98,8 +97,7 @@ func shrink(t *testing.T, c *clustertest.Cluster, leader *clustertest.Node, size
 
 // The next leader has the entry that the deposed one is still writing. It must not count that copy.
 func TestDeposedLeaderSyncsBeforeItFollows(t *testing.T) {
-	patient := func(config *server.Config) { config.StorageTimeout = time.Hour }
-	clustertest.Run(t, clustertest.Options{Configure: patient}, func(t *testing.T, c *clustertest.Cluster) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 		old := c.WaitLeader()
 		c.WaitAgree()
 		index, reply := holdWrite(c, old)

@@ -35,6 +35,7 @@ func (n *Node) watchLeadership() {
 	for {
 		n.leadership.Notify()
 		n.observeLeader()
+		n.backoff.ResetIfLed()
 		var retry <-chan time.Time
 		if n.raft.Leads() && !n.raft.Ready() {
 			if err := n.openTerm(); err != nil {

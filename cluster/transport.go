@@ -37,8 +37,10 @@ func (n *Node) newTransport(sent *compaction.SentSnapshots) *rafttransport.Trans
 		ReplicatesTo:  r.ReplicatesTo,
 		Logger:        config.Logger.Named("rafttransport"),
 
-		HeartbeatTimeout: config.HeartbeatTimeout,
-		Demotes:          n.membership.Peers != nil,
+		HeartbeatTimeout:   config.HeartbeatTimeout,
+		LeaderLeaseTimeout: config.LeaderLeaseTimeout,
+		IsHung:             n.hang.Lasts,
+		Demotes:            n.membership.Peers != nil,
 	})
 }
 

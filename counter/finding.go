@@ -59,4 +59,10 @@ type Symptoms struct {
 	StepDowns int `json:"stepDowns,omitempty"`
 	// Lagging means that the log has often arrived more than a second late within the last half minute.
 	Lagging bool `json:"lagging,omitempty"`
+	// SlowSyncs means that its syncs keep taking long enough for users to notice.
+	SlowSyncs bool `json:"slowSyncs,omitempty"`
+	// DiskStallSeconds is how long it has been waiting for its disk, if that is seconds.
+	DiskStallSeconds float64 `json:"diskStallSeconds,omitempty"`
+	// BrokenLink names a voter with which this voter has no link, although another node has one.
+	BrokenLink string `json:"brokenLink,omitempty"`
 }

@@ -49,6 +49,8 @@ type NodeReport struct {
 	RequestTimes Histogram `json:"requestTimes"`
 	CommitTimes  Histogram `json:"commitTimes"`
 
+	// SyncSeconds is its quickest write to the log in the last second that had any, or 0 if unknown.
+	SyncSeconds float64 `json:"syncSeconds,omitempty"`
 	// VoterRoundTripSeconds is a voter's longest round trip to another voter. The timeouts are the
 	// node's settings. Nodes of 0.16.0 report none of these.
 	VoterRoundTripSeconds     float64 `json:"voterRoundTripSeconds,omitzero"`

@@ -3015,6 +3015,7 @@ components:
               failed: {description: Those with a higher status., type: integer, format: int64, minimum: 0}
               requestTimes: {$ref: "#/components/schemas/Histogram"}
               commitTimes: {$ref: "#/components/schemas/Histogram"}
+              syncSeconds: {description: Its quickest write to the log in the last second that had any., type: number}
               voterRoundTripSeconds: {description: A voter's longest round trip to another voter., type: number}
               heartbeatTimeoutSeconds: {description: Its `--heartbeat-timeout`., type: number}
               leaderLeaseTimeoutSeconds: {description: Its `--leader-lease-timeout`., type: number}
@@ -3033,6 +3034,9 @@ components:
                   watchersLate: {description: Watches or live queries were just seconds late for lack of CPU., type: boolean}
                   stepDowns: {description: Leaderships lost without a transfer within the last 30 minutes., type: integer}
                   lagging: {description: The log keeps arriving more than a second late., type: boolean}
+                  slowSyncs: {description: Its syncs keep taking long enough for users to notice., type: boolean}
+                  diskStallSeconds: {description: "How long it has been waiting for its disk, if that is seconds.", type: number}
+                  brokenLink: {description: "A voter with which this voter has no link, although another node has one.", type: string}
                   memoryFull: {description: Connections were just refused for lack of memory., type: boolean}
                   certificate: {description: "The most urgent certificate, if its renewal is due: `peer`, `CA` or `HTTP`.", type: string}
                   certificateSeconds: {description: The time that it has left; negative after its expiry., type: number}

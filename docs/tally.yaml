@@ -304,7 +304,7 @@ commit-timeout: 5ms
 # How long a disk operation may take. Then the node stops itself with exit code 70,
 # so that the others can replace it: they would wait for a node that hangs.
 # A node whose CPUs are overloaded waits up to ten times as long.
-storage-timeout: 2s
+storage-timeout: 30s
 
 # How long a node that gets SIGTERM works on while /readyz says that it is not
 # ready, so that load balancers send requests to other nodes first.

@@ -80,7 +80,7 @@ func openSecureCluster(ctx context.Context, t *testing.T) *secureCluster {
 	c.check(err)
 	c.tls.RootCAs.AppendCertsFromPEM(ca)
 	for _, n := range c.nodes {
-		n.Command = append(n.Command, "--identity", "jwt", "--jwt-secret-file", secret, "--storage-timeout", timeout.String(),
+		n.Command = append(n.Command, "--identity", "jwt", "--jwt-secret-file", secret,
 			"--http-tls-cert", certs.CertFile(c.dir, n.ID), "--http-tls-key", certs.KeyFile(c.dir, n.ID))
 		c.check(n.Start())
 		c.urls = append(c.urls, "https://"+n.HTTPAddr)

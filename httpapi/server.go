@@ -46,6 +46,9 @@ type ServerConfig struct {
 	ConnectionsMax int
 	// Budget, unless it is nil, replaces ConnectionsMax with a limit that other ports share.
 	Budget *connlimit.Budget
+	// IsSick, unless it is nil, reports whether clients should move to other nodes. Responses then
+	// close their connections, as after AnnounceStop.
+	IsSick func() bool
 	// Admission, unless it is nil, makes the connections take turns.
 	Admission  *admission.Controller
 	Logger     hclog.Logger
@@ -77,7 +80,7 @@ func Open(config ServerConfig) *Server {
 		}
 	}
 	s.http = &http.Server{
-		Handler:           s.closingOldConnections(config.Handler),
+		Handler:           s.closingOldConnections(config.Handler, config.IsSick),
 		ReadHeaderTimeout: headerTimeout,
 		ReadTimeout:       readTimeout,
 		IdleTimeout:       idleTimeout,

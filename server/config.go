@@ -275,7 +275,7 @@ func Default() Config {
 			StateBytesMax:      1 << 30,
 			ProposalsMax:       16384,
 		},
-		StorageTimeout:    2 * time.Second,
+		StorageTimeout:    30 * time.Second,
 		ShutdownTimeout:   10 * time.Second,
 		UserMutationsMax:  ratelimit.DefaultCallsMax,
 		UserReadsMax:      ratelimit.DefaultCallsMax,

@@ -372,6 +372,7 @@ func (n *Node) serve(listener, redis net.Listener) error {
 		Listener:   listener,
 		TLS:        certificate,
 		Budget:     n.clients,
+		IsSick:     n.cluster.IsSick,
 		Admission:  n.admitter.Controller,
 		Logger:     n.config.Logger.Named("httpapi"),
 		Registerer: n.config.Metrics,
@@ -405,9 +406,10 @@ func (n *Node) checkCertificate(c *tlsfiles.Credentials) error {
 // readyInterval is how often WaitReady checks whether the node is ready.
 const readyInterval = 10 * time.Millisecond
 
-// WaitReady waits until the node is ready for reads, or until ctx ends.
+// WaitReady waits until the node is ready for reads, or until ctx ends. It does not wait for a slow
+// disk to recover.
 func (n *Node) WaitReady(ctx context.Context) error {
-	for !n.cluster.IsReady() {
+	for !n.cluster.CanServe() {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()

@@ -122,7 +122,7 @@ func (r *checkResult) line() string {
 }
 
 func (f *checkFlags) result(cluster counter.Cluster, findings []counter.Finding) checkResult {
-	r, limits := checkResult{summary: health.Summary(cluster)}, f.limits
+	r, limits := checkResult{summary: health.Summary(cluster, findings)}, f.limits
 	codes := map[counter.Severity]int{counter.SeverityWarning: checkWarning, counter.SeverityCritical: checkCritical}
 	if f.strict { // not the default, because scripts wait for OK before they continue
 		codes[counter.SeverityNotice] = checkWarning

@@ -53,7 +53,7 @@ func (p *program) showStatus(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d := statusDocument(cluster)
+	d := judgedDocument(cluster, findings)
 	d.value = struct {
 		counter.Cluster
 		Findings []counter.Finding `json:"findings"`
@@ -165,8 +165,10 @@ func membersDocument(cluster counter.Cluster) document {
 	return d
 }
 
-func statusDocument(cluster counter.Cluster) document {
-	summary := health.Summary(cluster)
+func statusDocument(cluster counter.Cluster) document { return judgedDocument(cluster, nil) }
+
+func judgedDocument(cluster counter.Cluster, findings []counter.Finding) document {
+	summary := health.Summary(cluster, findings)
 	if cluster.NotReady != "" {
 		summary += "\n" + cluster.Node + " is not ready: " + cluster.NotReady
 	}

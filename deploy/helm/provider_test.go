@@ -54,7 +54,7 @@ func TestImageHasRootCertificates(t *testing.T) {
 	for _, test := range []struct{ added, refusal string }{{"", "no keys of the identity provider"}, {string(ca), ""}} {
 		must(t, write(path, string(roots)+test.added))
 		node, err := launch.Start(logOf("image"), nil, "env", "-u", "SSL_CERT_FILE", "-u", "SSL_CERT_DIR", "chroot",
-			"--userspec=65532:65532", image.files, "/bin/tally", "serve", "--storage-timeout=2m",
+			"--userspec=65532:65532", image.files, "/bin/tally", "serve",
 			"--node-id=n1", "--data-dir=/var/lib/tally", "--http-addr=127.0.0.1:8101", "--peer-addr=127.0.0.1:9101", "--user-rules-file=/rules.yaml",
 			"--identity=jwt", "--oidc-issuer="+provider.url, "--oidc-audience=tally")
 		must(t, err)

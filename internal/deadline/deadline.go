@@ -70,8 +70,12 @@ func (s Set) Successor() time.Duration {
 	return min(s.Scale(500*time.Millisecond), 1500*time.Millisecond)
 }
 
-// Resign bounds a leadership transfer that a leader begins by itself.
-func (s Set) Resign() time.Duration { return s.Scale(time.Second) }
+// Pause is how long a leader that hands over waits for the changes in flight. It is also the most that
+// slow disks add to each other step of the handover.
+func (s Set) Pause() time.Duration { return s.Scale(2 * time.Second) }
+
+// Disk is how long a node lets its callers wait for its disk, if other nodes can serve them.
+func (s Set) Disk() time.Duration { return s.Scale(2 * time.Second) }
 
 // History bounds one request for a part of another node's history.
 func (s Set) History() time.Duration { return s.Scale(2 * time.Second) }

@@ -59,6 +59,7 @@ func Judge(facts Facts, limits Limits) []counter.Finding {
 	j.data()
 	j.state()
 	j.disks()
+	j.diskSpeed()
 	j.load()
 	j.archive()
 	if facts.ReportsError != "" {
@@ -71,7 +72,7 @@ func Judge(facts Facts, limits Limits) []counter.Finding {
 // IsAdvice reports whether a finding changes no exit code, even of "tally check --strict". Scripts that
 // wait for OK must keep working with such a cluster.
 func IsAdvice(f counter.Finding) bool {
-	return f.Code == watchersLate || f.Code == repeatedElections || f.Code == timeoutsTooShort
+	return slices.Contains([]string{watchersLate, repeatedElections, timeoutsTooShort, diskSlow}, f.Code)
 }
 
 func rank(f counter.Finding) int {
@@ -132,8 +133,9 @@ func (f Figures) Behind(m counter.Member) uint64 {
 
 func (f Figures) quorum() int { return f.Voters/2 + 1 }
 
-// Summary says in one sentence who leads, and how many voters answer.
-func Summary(cluster counter.Cluster) string {
+// Summary says in one sentence who leads, and how many voters answer. It promises no spare voter if
+// the findings show that one which answers may be of no use.
+func Summary(cluster counter.Cluster, findings []counter.Finding) string {
 	text, f := "no leader", Count(cluster)
 	if cluster.Leader != nil {
 		text = fmt.Sprintf("%s leads in term %d", cluster.Leader.ID, cluster.Term)
@@ -144,6 +146,8 @@ func Summary(cluster counter.Cluster) string {
 		return text + fmt.Sprintf(", but changes need %d", f.quorum())
 	case spare == 0:
 		return text + ", and none can be lost"
+	case slices.ContainsFunc(findings, func(f counter.Finding) bool { return f.Code == linkBroken || f.Code == diskStalled }):
+		return text
 	default:
 		return text + fmt.Sprintf(", and %d can be lost", spare)
 	}

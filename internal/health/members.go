@@ -36,17 +36,19 @@ func (j *judge) clusters() {
 // members judges the quorum, and then each member.
 func (j *judge) members() {
 	cluster := j.Cluster
+	unlinked := j.links()
+	hasQuorum := j.figures.Answering >= j.figures.quorum()
 	var silent, cutOff []counter.Member
 	for _, m := range cluster.Members {
 		switch {
 		case m.Reachable:
+		case hasQuorum && slices.Contains(unlinked, m.ID):
 		case j.answersClients(m):
 			cutOff = append(cutOff, m)
 		default:
 			silent = append(silent, m)
 		}
 	}
-	hasQuorum := j.figures.Answering >= j.figures.quorum()
 	switch {
 	case !slices.ContainsFunc(cluster.Members, func(m counter.Member) bool { return m.ID == cluster.Node }):
 		// The members refuse a removed node, so its view says nothing about them.
@@ -54,7 +56,7 @@ func (j *judge) members() {
 		return
 	case !hasQuorum:
 		j.noQuorum(silent, cutOff)
-	case cluster.Leader == nil:
+	case cluster.Leader == nil && !j.missesOnlyTheLeader():
 		j.critical("no_leader", "there is no leader", "repeat this in a few seconds; if the election does not end, read the logs of the nodes")
 	}
 	if hasQuorum && len(silent) > 0 {
@@ -134,7 +136,7 @@ func (j *judge) member(m counter.Member) {
 		j.critical("member_behind", text, next)
 	case behind > j.limits.WarnLag || refusesForLag(symptoms):
 		j.warning("member_behind", text, next)
-	case reason != "" && j.Cluster.Leader != nil:
+	case reason != "" && j.Cluster.Leader != nil && symptoms.DiskStallSeconds == 0:
 		j.warning("member_not_ready", m.ID+" is not ready: "+reason, "see its log, and "+m.URL+"/readyz?verbose")
 	}
 	// Only a notice, because an operator may have restarted it.

@@ -121,7 +121,7 @@ func TestSeaweedFS(t *testing.T) {
 		config := server.Default()
 		config.DataDir, config.HTTPAddr, config.PeerAddr = filepath.Join(t.TempDir(), "data"), "127.0.0.1:0", "127.0.0.1:0"
 		config.BackupTo, config.BackupEndpoint, config.BucketKeys = "s3://backups/tally", access.Endpoint, server.BucketKeys(access.Keys)
-		config.BackupInterval, config.StorageTimeout, config.Fatal = 100*time.Millisecond, time.Minute, func(err error) { panic(err) }
+		config.BackupInterval, config.Fatal = 100*time.Millisecond, func(err error) { panic(err) }
 		node, err := server.Open(config)
 		if err != nil {
 			t.Fatal(err)

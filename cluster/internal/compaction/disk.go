@@ -1,6 +1,7 @@
 package compaction
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -8,13 +9,16 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"tally/cluster/internal/raftnode"
 	"tally/cluster/internal/status"
 	"tally/counter"
 )
 
-// DiskSpace makes this node refuse mutations and transfer leadership before its disk fills up. A
-// node exits if it cannot write its log, so nodes with equally large disks would otherwise all exit
-// at once.
+// diskInterval is how often the free space is checked.
+const diskInterval = status.ExchangeInterval / 2
+
+// DiskSpace makes this node refuse mutations before its disk fills up. A node exits if it cannot
+// write its log, so nodes with equally large disks would otherwise all exit at once.
 type DiskSpace struct {
 	NodeID       string
 	ReserveBytes uint64
@@ -35,12 +39,6 @@ type otherDisks struct {
 	// leaderRefusal is the leader's last reported reason for refusing changes, or "" if it accepts
 	// them.
 	leaderRefusal string
-	// worthResigning is true if a majority runs and may have disk space without counting this
-	// node. If not, a new leader would refuse changes too, and elections would only use up more
-	// space.
-	worthResigning bool
-	// reportedFull lists all other voters whose disks are full.
-	reportedFull []string
 }
 
 // Refuse returns why this node, as the leader, does not accept mutations, or nil.
@@ -81,9 +79,7 @@ func (d *DiskSpace) Observe(view status.View) {
 	full := slices.DeleteFunc(slices.Clone(voters), func(id string) bool { return !answers[id].DiskFull })
 	missing := slices.DeleteFunc(slices.Clone(voters), func(id string) bool { _, answered := answers[id]; return answered || id == d.NodeID })
 	unusable := len(full) + len(missing)
-	// Another leader may reach the running voters.
-	down := slices.DeleteFunc(missing, func(id string) bool { return slices.Contains(view.Running, id) })
-	others := otherDisks{leaderRefusal: d.others().leaderRefusal, reportedFull: full, worthResigning: 2*(len(full)+len(down)+1) < len(voters)}
+	others := otherDisks{leaderRefusal: d.others().leaderRefusal}
 	if answer, answered := answers[view.Leader]; answered {
 		others.leaderRefusal = answer.RefusesWrites
 	}
@@ -93,23 +89,15 @@ func (d *DiskSpace) Observe(view status.View) {
 	d.reported.Store(others)
 }
 
-// BadSuccessor reports whether the voter would refuse changes as the leader, while others would
-// accept them.
-func (d *DiskSpace) BadSuccessor(id string) bool {
-	others := d.others()
-	return slices.Contains(others.reportedFull, id) && others.worthResigning
-}
-
 // Full reports whether this node's free space was below the reserve at the last check.
 func (d *DiskSpace) Full() bool { return d.full.Load() }
 
-// NeedsFullVoters reports whether this node's majority needs another voter whose disk is full.
-func (d *DiskSpace) NeedsFullVoters() bool { return d.others().fullVoters != nil }
-
-// ShouldResign measures the free space, and reports whether a leader should resign: if its own disk
-// is full, or if its majority needs a full disk.
-func (d *DiskSpace) ShouldResign() bool {
-	return (d.check() || d.NeedsFullVoters()) && d.others().worthResigning
+// Watch measures the free space until ctx ends.
+func (d *DiskSpace) Watch(ctx context.Context) {
+	d.check()
+	for raftnode.Sleep(ctx, diskInterval) {
+		d.check()
+	}
 }
 
 func (d *DiskSpace) others() otherDisks {
@@ -117,12 +105,12 @@ func (d *DiskSpace) others() otherDisks {
 	return others
 }
 
-// check measures the free space and reports whether the disk is full.
-func (d *DiskSpace) check() bool {
+// check measures the free space.
+func (d *DiskSpace) check() {
 	free, err := d.Measure()
 	if err != nil {
 		d.Logger.Warn("cannot measure free disk space", "error", err)
-		return false
+		return
 	}
 	d.freeBytes.Store(free)
 	full := free < d.ReserveBytes
@@ -132,5 +120,4 @@ func (d *DiskSpace) check() bool {
 	case was && !full:
 		d.Logger.Info("disk has room again", "free_bytes", free)
 	}
-	return full
 }

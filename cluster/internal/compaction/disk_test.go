@@ -37,31 +37,29 @@ func viewOf(others string) status.View {
 	return view
 }
 
-func TestLeaderRefusesAndResignsForFullDisks(t *testing.T) {
+func TestLeaderRefusesForFullDisks(t *testing.T) {
 	for _, test := range []struct {
-		free                      uint64
-		others                    string
-		refuses, resigns, avoidN2 bool
+		free    uint64
+		others  string
+		refuses bool
 	}{
-		{reserve, "room room", false, false, false},
-		{reserve, "down down", false, false, false},
-		{reserve, "full room", false, false, false},
-		{reserve, "full full", true, false, false},
-		{reserve, "full down", true, false, false},
-		{reserve, "full room room room", false, false, true},
-		{reserve, "full hidden hidden room", true, true, true},
-		{reserve, "full down down room", true, false, false},
-		{reserve - 1, "", true, false, false},
-		{reserve - 1, "room room", true, true, false},
-		{reserve - 1, "room hidden", true, true, false},
-		{reserve - 1, "room down", true, false, false},
-		{reserve - 1, "room full", true, false, false},
+		{reserve, "room room", false},
+		{reserve, "down down", false},
+		{reserve, "full room", false},
+		{reserve, "full full", true},
+		{reserve, "full down", true},
+		{reserve, "full room room room", false},
+		{reserve, "full hidden hidden room", true},
+		{reserve, "full down down room", true},
+		{reserve - 1, "", true},
+		{reserve - 1, "room room", true},
 	} {
 		disk := newDisk(&test.free)
+		disk.check()
 		disk.Observe(viewOf(test.others))
-		resigns, refusal, avoidN2 := disk.ShouldResign(), disk.Refuse(), disk.BadSuccessor("n2")
-		if resigns != test.resigns || (refusal != nil) != test.refuses || avoidN2 != test.avoidN2 {
-			t.Errorf("%+v: refusal %v, resigns %v, avoids n2 %v", test, refusal, resigns, avoidN2)
+		refusal := disk.Refuse()
+		if (refusal != nil) != test.refuses {
+			t.Errorf("%+v: refusal %v", test, refusal)
 		}
 		if refusal != nil && refusal.Code != counter.DiskFull || disk.Readiness(true).OK == test.refuses {
 			t.Errorf("%+v: refusal %v, readiness %+v", test, refusal, disk.Readiness(true))

@@ -122,7 +122,5 @@ func truncateLog(ctx context.Context, r *raftnode.Node, trailing, usual uint64) 
 }
 
 func keepTrailing(r *raftnode.Node, entries uint64) error {
-	config := r.ReloadableConfig()
-	config.TrailingLogs = entries
-	return r.ReloadConfig(config)
+	return r.Reload(func(config *raft.ReloadableConfig) { config.TrailingLogs = entries })
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"tally/cluster/internal/message"
 	"tally/cluster/internal/raftnode"
 	"tally/cluster/internal/status"
 	"tally/counter"
@@ -73,7 +74,7 @@ func (m *Membership) promote(ctx context.Context, id string) *counter.Error {
 	if reason := m.Displacing(id); reason != "" {
 		return counter.Errorf(counter.OutcomeUnknown, "%s", reason)
 	}
-	if m.waitCaughtUp(ctx, id, 0) != nil {
+	if _, err := m.waitCaughtUp(ctx, id, 0); err != nil {
 		return partlyAdded(id, errors.New("it is still catching up"))
 	}
 	err := m.exclusively(ctx, func() *counter.Error {
@@ -144,14 +145,14 @@ func (m *Membership) checkNewMember(ctx context.Context, request Request) (peer.
 
 // waitCaughtUp waits until the member has applied all entries that are committed now, and its log
 // reaches lastIndex. A voter that lags behind counts for the majority, and would delay every commit.
-func (m *Membership) waitCaughtUp(ctx context.Context, id string, lastIndex uint64) error {
+func (m *Membership) waitCaughtUp(ctx context.Context, id string, lastIndex uint64) (message.NodeInfo, error) {
 	target := m.Raft.CommitIndex()
 	for {
 		if answer, err := m.Exchange.AskMember(ctx, id); err == nil && answer.AppliedIndex >= target && answer.LastIndex >= lastIndex {
-			return nil
+			return answer, nil
 		}
 		if !raftnode.Sleep(ctx, status.LeaderRetry) {
-			return ctx.Err()
+			return message.NodeInfo{}, ctx.Err()
 		}
 	}
 }

@@ -97,8 +97,8 @@ func (p *Peers) Mismatch() string {
 	return ""
 }
 
-// observe keeps the answers of the last round, and logs a mismatch once if it lasts.
-func (p *Peers) observe(answers map[string]message.NodeInfo) {
+// Observe keeps the answers of the last round, and logs a mismatch once if it lasts.
+func (p *Peers) Observe(answers map[string]message.NodeInfo) {
 	p.mu.Lock()
 	p.answers = answers
 	p.mu.Unlock()

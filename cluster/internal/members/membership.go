@@ -4,7 +4,6 @@ package members
 import (
 	"context"
 	"encoding/json"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -46,12 +45,8 @@ const (
 // Proposer puts internal commands into the log. See writes.Proposer.
 type Proposer interface {
 	ProposeCommand(ctx context.Context, command *fsm.Command, opensTerm bool) *counter.Error
-}
-
-// Disks describes the disks of the voters, as of the last view. See compaction.DiskSpace.
-type Disks interface {
-	BadSuccessor(id string) bool
-	NeedsFullVoters() bool
+	Pause() (resume func())
+	WaitAnswered(ctx context.Context) error
 }
 
 // Config configures a membership.
@@ -68,7 +63,6 @@ type Config struct {
 	Members    *status.Members
 	Leadership *status.Leadership
 	Proposer   Proposer
-	Disks      Disks
 	Guard      *raftnode.TransferGuard
 	Restored   func() *raft.SnapshotMeta // the snapshot that was restored last, or nil
 	Fatal      func(error)
@@ -81,14 +75,8 @@ type Membership struct {
 	Peers   *Peers        // nil without --peers
 	serving chan struct{} // semaphore of capacity 1; see exclusively
 
-	// unreachableRounds counts the consecutive status exchanges in which this node was an
-	// unreachable leader. Only resignIfUnreachable uses it.
-	unreachableRounds int
-	// failedSuccessors is the set of voter IDs whose last transfer is not known to have helped.
-	// successor prefers other voters.
-	failedSuccessors sync.Map
-	// Only handOverIfDue uses preference.
-	preference preference
+	// Only handOverIfDue uses probations.
+	probations probations
 
 	// Only raiseLevelIfDue uses these.
 	pendingLevel fsm.Level // the higher level that all members support
@@ -99,15 +87,11 @@ func New(config Config) *Membership {
 	return &Membership{Config: config, serving: make(chan struct{}, 1)}
 }
 
-// Observe does the leader's periodic work with the view of a round that has just ended.
-func (m *Membership) Observe(ctx context.Context, view status.View) {
+// Lead does the leader's periodic work with the view of the last round. It may wait for the log.
+func (m *Membership) Lead(ctx context.Context, view status.View) {
 	m.recordAddresses(ctx, view.Answers)
-	m.resignIfUnreachable(ctx, view.Answers)
 	m.handOverIfDue(ctx, view)
 	m.raiseLevelIfDue(ctx)
-	if m.Peers != nil {
-		m.Peers.observe(view.Answers)
-	}
 }
 
 // Route serves the request if this node leads. Otherwise it sends the request to the leader, once.

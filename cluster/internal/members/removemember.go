@@ -79,8 +79,12 @@ func (m *Membership) checkRemoval(ctx context.Context, server raft.Server) *coun
 	defer cancel()
 	caughtUp := make(chan struct{}, len(remaining))
 	for _, id := range remaining {
+		if id == m.Raft.ID {
+			caughtUp <- struct{}{}
+			continue
+		}
 		m.Raft.Tasks.Start(func() {
-			if id == m.Raft.ID || m.waitCaughtUp(ctx, id, 0) == nil {
+			if _, err := m.waitCaughtUp(ctx, id, 0); err == nil {
 				caughtUp <- struct{}{}
 			}
 		})

@@ -3,7 +3,7 @@ package members
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
+	"slices"
 	"strings"
 	"time"
 
@@ -11,83 +11,124 @@ import (
 
 	"tally/cluster/internal/message"
 	"tally/cluster/internal/raftnode"
+	"tally/cluster/internal/status"
 	"tally/counter"
 )
 
-// Transfer makes another voter the leader: the one with the given ID, or any if id is "".
+// successorSyncs is how many syncs a voter needs to catch up, or to begin an election.
+const successorSyncs = 4
+
+// Transfer makes another voter the leader: the one with the given ID, or the best if id is "".
 func (m *Membership) Transfer(ctx context.Context, id string) *counter.Error {
 	if id == m.Raft.ID {
 		return nil
 	}
-	successor, refusal := m.successor(ctx, id)
+	candidates, refusal := m.candidates(id)
 	if refusal != nil {
 		return refusal
 	}
-	m.failedSuccessors.Store(string(successor.ID), true) // waitForSuccessor deletes it on success
-	m.Exchange.StepDowns.Plan(m.Raft.CurrentTerm())
-	undo := m.Guard.Begin(time.Now())
-	if err := m.Raft.Wait(ctx, m.Raft.LeadershipTransferToServer(successor.ID, successor.Address)); err != nil {
-		switch {
-		case errors.Is(err, raft.ErrNotLeader):
-			return raftnode.Outcome(err)
-		case errors.Is(err, raft.ErrLeadershipTransferInProgress):
-			undo()
-			return counter.Errorf(counter.Overloaded, "leadership was not transferred: %v; try again", err)
-		}
-		// The successor may have been told to start an election.
-		return counter.Errorf(counter.OutcomeUnknown, "leadership was not transferred in time, but may be later (%v); see GET /v1/cluster before you try again", err)
+	successor, refusal := m.successor(ctx, candidates)
+	if refusal != nil {
+		return refusal
+	}
+	if refusal := m.stepDownFor(ctx, successor); refusal != nil {
+		return refusal
 	}
 	return m.waitForSuccessor(ctx, id)
 }
 
-// successor returns the voter with the given ID, or any voter if id is "". It returns
-// only a voter that has answered, has applied all committed entries, and has stored the whole log.
+// candidates returns the voter with the given ID, or all other voters if id is "".
+func (m *Membership) candidates(id string) ([]string, *counter.Error) {
+	others := slices.DeleteFunc(m.Raft.Voters(), func(voter string) bool { return voter == m.Raft.ID })
+	switch {
+	case slices.Contains(others, id):
+		return []string{id}, nil
+	case id != "":
+		return nil, counter.Errorf(counter.InvalidRequest, "%q is not a voter; to list the members, use \"tally members\" or GET /v1/cluster", id).WithParam("id")
+	case len(others) == 0:
+		return nil, counter.Errorf(counter.InvalidRequest, "%s is the only voter; add another first", m.Raft.ID)
+	}
+	return others, nil
+}
+
+// successor returns the best candidate that has answered, has applied all committed entries, and has
+// stored the whole log. It waits briefly for a better one. Among equals, the first to answer wins.
 //
 // The library would also start a transfer to a voter that is down or behind. It refuses every
 // proposal until the transfer fails, which may take longer than an election. After a second
 // transfer to a slow voter, it refuses them until that voter has received all entries.
-func (m *Membership) successor(ctx context.Context, id string) (raft.Server, *counter.Error) {
-	ctx, cancel := context.WithTimeout(ctx, m.Raft.Deadlines.Successor())
+func (m *Membership) successor(ctx context.Context, candidates []string) (string, *counter.Error) {
+	ctx, cancel := context.WithTimeout(ctx, m.Raft.Deadlines.Successor()+m.diskTime(candidates...))
 	defer cancel()
-	headStartEnds := time.Now().Add(m.Raft.Deadlines.Successor() / 2) // for higher priorities
-	var candidates []string
-	servers := m.Raft.Servers()
-	caughtUp := make(chan raft.Server, len(servers))
-	for _, server := range servers {
-		candidate := string(server.ID)
-		if candidate == m.Raft.ID || server.Suffrage != raft.Voter || (id != "" && id != candidate) {
-			continue
-		}
-		candidates = append(candidates, candidate)
-		if id == "" && m.Disks.BadSuccessor(candidate) {
-			continue
-		}
+	answers := make(chan message.NodeInfo, len(candidates))
+	for _, id := range candidates {
 		m.Raft.Tasks.Start(func() {
-			// A voter that failed before may be unable to win an election. Let others answer first.
-			if _, failed := m.failedSuccessors.Load(candidate); failed && id == "" {
-				raftnode.Sleep(ctx, rand.N(m.Raft.Deadlines.Successor()/2))
+			if answer, err := m.waitCaughtUp(ctx, id, m.Raft.LastIndex()); err == nil {
+				answers <- answer
 			}
-			if m.waitCaughtUp(ctx, candidate, m.Raft.LastIndex()) != nil {
-				return
-			}
-			if id == "" && m.isOutranked(candidate) {
-				raftnode.Sleep(ctx, time.Until(headStartEnds))
-			}
-			caughtUp <- server
 		})
 	}
+	view := m.Exchange.LastView()
+	var caughtUp []string
+	awaited := candidates
+	headStart := time.After(m.Raft.Deadlines.Successor() / 2)
+	for {
+		select {
+		case answer := <-answers:
+			view = view.With(answer)
+			caughtUp = append(caughtUp, answer.ID)
+		case <-headStart:
+			awaited = nil
+		case <-ctx.Done():
+			return "", counter.Errorf(counter.Overloaded, "leadership was not transferred: %s did not answer or lacks part of the log; start it and try again", strings.Join(candidates, " and "))
+		}
+		ranked := rank(view, slices.Concat(caughtUp, awaited))
+		if len(ranked) > 0 && slices.Contains(caughtUp, ranked[0]) {
+			return ranked[0], nil
+		}
+	}
+}
+
+// diskTime returns how much longer one step of a transfer may take on the disks of the voters.
+func (m *Membership) diskTime(voters ...string) (longest time.Duration) {
+	for _, id := range voters {
+		longest = max(longest, successorSyncs*m.Exchange.LastView().Answers[id].Disk.Sync)
+	}
+	return min(longest, m.Raft.Deadlines.Pause())
+}
+
+// stepDownFor makes a voter begin an election, and waits until that ends this node's leadership.
+//
+// It first lets the changes in flight commit. The library would wait only until the successor has
+// them, and leave their outcomes unknown. It also allows too little time for a leader's slow syncs.
+func (m *Membership) stepDownFor(ctx context.Context, id string) *counter.Error {
+	resume := m.Proposer.Pause()
+	defer resume()
+	pause, cancel := context.WithTimeout(ctx, m.Raft.Deadlines.Pause())
+	defer cancel()
+	if err := m.Proposer.WaitAnswered(pause); err != nil {
+		return counter.Errorf(counter.Overloaded, "leadership was not transferred: the changes in flight did not commit in time; try again")
+	}
+	successor, _ := m.Raft.Server(id) // the library refuses a node that was removed meanwhile
+	m.Exchange.StepDowns.Plan(m.Raft.CurrentTerm())
+	undo := m.Guard.Begin(time.Now())
+	err := m.Raft.Wait(ctx, m.Raft.LeadershipTransferToServer(successor.ID, successor.Address))
 	switch {
-	case len(candidates) == 0 && id != "":
-		return raft.Server{}, counter.Errorf(counter.InvalidRequest, "%q is not a voter; to list the members, use \"tally members\" or GET /v1/cluster", id).WithParam("id")
-	case len(candidates) == 0:
-		return raft.Server{}, counter.Errorf(counter.InvalidRequest, "%s is the only voter; add another first", m.Raft.ID)
+	case err == nil || errors.Is(err, raft.ErrNotLeader):
+		return raftnode.Outcome(err)
+	case errors.Is(err, raft.ErrLeadershipTransferInProgress):
+		undo()
+		return counter.Errorf(counter.Overloaded, "leadership was not transferred: %v; try again", err)
 	}
-	select {
-	case server := <-caughtUp:
-		return server, nil
-	case <-ctx.Done():
-		return raft.Server{}, counter.Errorf(counter.Overloaded, "leadership was not transferred: %s did not answer or lacks part of the log; start it and try again", strings.Join(candidates, " and "))
+	// The successor may have been told to start an election, and may still be storing its term.
+	late, cancel := context.WithTimeout(ctx, m.diskTime(id))
+	defer cancel()
+	for m.Raft.Leads() {
+		if !raftnode.Sleep(late, status.LeaderRetry) {
+			return counter.Errorf(counter.OutcomeUnknown, "leadership was not transferred in time, but may be later (%v); see GET /v1/cluster before you try again", err)
+		}
 	}
+	return nil
 }
 
 // waitForSuccessor waits until this node knows another leader. Unless id is "", it fails if that
@@ -96,11 +137,6 @@ func (m *Membership) waitForSuccessor(ctx context.Context, id string) *counter.E
 	for {
 		change := m.Leadership.Change()
 		if leader := m.Raft.LeaderID(); leader != "" && leader != m.Raft.ID {
-			// If this node's majority needed a full disk, the new leader may need it too, and
-			// transfer the leadership back. So it stays in failedSuccessors.
-			if !m.Disks.NeedsFullVoters() {
-				m.failedSuccessors.Delete(leader)
-			}
 			if id != "" && leader != id {
 				return counter.Errorf(counter.OutcomeUnknown, "leadership was given up, but %s was elected instead of %s; see GET /v1/cluster before you try again", leader, id)
 			}
@@ -113,42 +149,4 @@ func (m *Membership) waitForSuccessor(ctx context.Context, id string) *counter.E
 			return counter.Errorf(counter.OutcomeUnknown, "leadership was given up but no new leader is known yet; see GET /v1/cluster before you try again")
 		}
 	}
-}
-
-// unreachableRoundsMax is how many status exchanges in a row an unreachable leader waits before
-// each attempt to resign.
-const unreachableRoundsMax = 3
-
-// resignIfUnreachable transfers leadership if a majority of the voters runs, but cannot connect to
-// this leader. Raft needs only the connections that the leader opens, but followers open their own
-// to forward requests. A running voter that the leader cannot connect to counts too, because it
-// knows no leader. resignIfUnreachable is called after each exchange.
-func (m *Membership) resignIfUnreachable(ctx context.Context, answers map[string]message.NodeInfo) {
-	voters := m.Raft.Voters()
-	blocked := 0
-	var successors []string
-	for _, id := range voters {
-		_, answered := answers[id]
-		connectedBothWays := answered && time.Since(m.Members.Get(id).Asked) < m.Members.LastSeenMax()
-		if connectedBothWays || !m.Members.Running(id) {
-			continue
-		}
-		blocked++
-		if answered {
-			successors = append(successors, id)
-		}
-	}
-	if !m.Raft.Ready() || blocked <= len(voters)/2 || len(successors) == 0 {
-		m.unreachableRounds = 0
-		return
-	}
-	if m.unreachableRounds++; m.unreachableRounds%unreachableRoundsMax != 0 {
-		return
-	}
-	m.Logger.Warn("transferring leadership, because most voters do not connect to this node; check its address and firewall", "address", m.Exchange.PeerAddr)
-	ctx, cancel := context.WithTimeout(ctx, m.Raft.Deadlines.Resign())
-	defer cancel()
-	// Even a successful transfer returns an error, because the successor cannot reach this node.
-	// The choice is random, so that one faulty voter cannot make every attempt fail.
-	_ = m.Serve(ctx, Request{Action: ActionTransfer, ID: successors[rand.IntN(len(successors))]})
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"tally/counter"
 	"tally/peer"
@@ -42,7 +43,7 @@ type NodeInfo struct {
 	CommitIndex  uint64              `json:"commitIndex"`
 	AppliedIndex uint64              `json:"appliedIndex"`
 	Hash         counter.StateHash   `json:"hash"`        // at AppliedIndex
-	Checkpoints  []counter.StateHash `json:"checkpoints"` // at multiples of 1,000, ascending
+	Checkpoints  []counter.StateHash `json:"checkpoints"` // at multiples of 1,000, ascending; only in replies
 	Addresses    map[string]Address  `json:"addresses"`   // of other nodes, by ID
 	ClockMs      int64               `json:"clockMs"`     // the node's wall clock, Unix milliseconds
 	Members      []string            `json:"members"`     // IDs in its Raft configuration, if any
@@ -71,11 +72,15 @@ type NodeInfo struct {
 	Serving bool `json:"serving,omitempty"`
 	// Linked has the members with which the node's connections work in both directions.
 	Linked []string `json:"linked,omitempty"`
-	// Handovers has the recent attempts to make each member the leader because of its priority, in Unix
+	// Handovers has the recent attempts to make each member the leader without an operator, in Unix
 	// milliseconds.
 	Handovers map[string][]int64 `json:"handovers,omitempty"`
 	// Resignations has the recent times at which each member, with a priority, was stopped as the leader.
 	Resignations map[string][]int64 `json:"resignations,omitempty"`
+	// Disk says how quick the node's disk is. 0.17.0 neither sends nor reads it, nor the next field.
+	Disk Disk `json:"disk,omitzero"`
+	// Brief, set only in requests, asks for only those checkpoints that compare the two nodes.
+	Brief bool `json:"brief,omitempty"`
 	// DiskFull means that the node's free disk space is below its reserve.
 	DiskFull bool `json:"diskFull,omitempty"`
 	// RefusesWrites, if set, explains why this leader refuses changes for lack of disk space.
@@ -88,6 +93,16 @@ type NodeInfo struct {
 	// Refusal, if set, is the reason why the sender would refuse a new connection from the
 	// requesting node. Existing connections stay open.
 	Refusal string `json:"refusal,omitempty"`
+}
+
+// Disk is the speed of a node's disk.
+type Disk struct {
+	// Sync is the quickest write to the log in the last round that had any, or 0 if that is unknown.
+	Sync time.Duration `json:"syncNs,omitempty"`
+	// Stall is how long the oldest unfinished call has waited.
+	Stall time.Duration `json:"stallNs,omitempty"`
+	// Slow means that the node's syncs keep taking far longer than those of a majority.
+	Slow bool `json:"slow,omitempty"`
 }
 
 // Hashes returns the node's current state hash, followed by its checkpoints.

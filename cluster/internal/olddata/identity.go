@@ -31,6 +31,8 @@ type Identity struct {
 	store   storage.IdentityStore
 	machine *fsm.Machine
 
+	saving chan struct{} // semaphore of capacity 1; see update
+
 	mu    sync.Mutex
 	known storage.Identity
 	// logged has the incarnations that ReadLog found in unapplied log entries, by node ID.
@@ -46,7 +48,7 @@ func LoadIdentity(store storage.IdentityStore, machine *fsm.Machine) (*Identity,
 		return nil, fmt.Errorf("identity: the store is empty; it must be made before Raft starts")
 	}
 	known.Incarnations = maps.Clone(known.Incarnations)
-	return &Identity{store: store, machine: machine, known: known, logged: map[string]string{}}, nil
+	return &Identity{store: store, machine: machine, saving: make(chan struct{}, 1), known: known, logged: map[string]string{}}, nil
 }
 
 // Incarnation returns the incarnation of this node.
@@ -106,67 +108,53 @@ func (i *Identity) Members() []fsm.Member {
 // Confirm stores the plan of a bootstrapping node durably. It fails if this node has already
 // confirmed a different node's plan, because that node may have created its cluster by now.
 func (i *Identity) Confirm(bootstrapper string, plan message.BootstrapPlan) error {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	if i.known.ClusterID != "" && len(i.known.Incarnations) == 0 { // see AdoptCluster
-		return fmt.Errorf("%s has begun to join cluster %s; start it with --join, or with an empty data directory", i.known.NodeID, i.known.ClusterID)
-	}
-	if i.known.ClusterID != "" {
-		earlier := i.known.NodeID
-		for id := range i.known.Incarnations {
-			earlier = min(earlier, id)
+	return i.update(func(known *storage.Identity) error {
+		if known.ClusterID != "" && len(known.Incarnations) == 0 { // see AdoptCluster
+			return fmt.Errorf("%s has begun to join cluster %s; start it with --join, or with an empty data directory", known.NodeID, known.ClusterID)
 		}
-		if earlier != bootstrapper || i.known.ClusterID != plan.ClusterID {
-			return fmt.Errorf("%s has confirmed a cluster that %s bootstraps; start it with the same initial cluster as before, or with an empty data directory", i.known.NodeID, earlier)
+		if known.ClusterID != "" {
+			earlier := known.NodeID
+			for id := range known.Incarnations {
+				earlier = min(earlier, id)
+			}
+			if earlier != bootstrapper || known.ClusterID != plan.ClusterID {
+				return fmt.Errorf("%s has confirmed a cluster that %s bootstraps; start it with the same initial cluster as before, or with an empty data directory", known.NodeID, earlier)
+			}
 		}
-	}
-	next := i.known
-	next.ClusterID = plan.ClusterID
-	next.Level = plan.Level
-	next.Incarnations = maps.Clone(plan.Incarnations)
-	return i.saveLocked(next)
+		known.ClusterID = plan.ClusterID
+		known.Level = plan.Level
+		known.Incarnations = maps.Clone(plan.Incarnations)
+		return nil
+	})
 }
 
 // AdoptCluster saves the cluster ID of the first node that sends Raft messages to this one. It
 // fails for nodes of other clusters. Otherwise two clusters could add a new node before it learns
 // an ID from the log, and the node would mix their entries.
 func (i *Identity) AdoptCluster(sender peer.Hello) error {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	switch {
-	case sender.ClusterID == "" || sender.ClusterID == i.known.ClusterID:
+	if sender.ClusterID == "" || sender.ClusterID == i.SavedClusterID() {
 		return nil
-	case i.known.ClusterID != "":
-		return fmt.Errorf("%s belongs to cluster %s and %s to cluster %s", i.known.NodeID, i.known.ClusterID, sender.NodeID, sender.ClusterID)
 	}
-	next := i.known
-	next.ClusterID = sender.ClusterID
-	return i.saveLocked(next)
+	return i.update(func(known *storage.Identity) error {
+		if known.ClusterID != "" && known.ClusterID != sender.ClusterID {
+			return fmt.Errorf("%s belongs to cluster %s and %s to cluster %s", known.NodeID, known.ClusterID, sender.NodeID, sender.ClusterID)
+		}
+		known.ClusterID = sender.ClusterID
+		return nil
+	})
 }
 
 // Follow copies the cluster ID, the level and the incarnations from the state machine to the
 // identity store.
 func (i *Identity) Follow() error {
-	clusterID, members := i.machine.ClusterID(), i.machine.Members()
-	level := i.Level()
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	next := i.known
-	next.Incarnations = maps.Clone(i.known.Incarnations)
-	if next.Incarnations == nil {
-		next.Incarnations = map[string]string{}
-	}
-	if clusterID != "" {
-		next.ClusterID = clusterID
-	}
-	for _, member := range members {
-		next.Incarnations[member.ID] = member.Incarnation
-	}
-	next.Level = max(next.Level, level)
-	if next.ClusterID == i.known.ClusterID && next.Level == i.known.Level && maps.Equal(next.Incarnations, i.known.Incarnations) {
+	return i.update(func(known *storage.Identity) error {
+		known.ClusterID = cmp.Or(i.machine.ClusterID(), known.ClusterID)
+		for _, member := range i.machine.Members() {
+			known.Incarnations[member.ID] = member.Incarnation
+		}
+		known.Level = i.Level()
 		return nil
-	}
-	return i.saveLocked(next)
+	})
 }
 
 // ReadLog looks for a member's incarnation in the unapplied log entries, unless it is known. After
@@ -210,17 +198,32 @@ func (i *Identity) lookup(id string) (member fsm.Member, known bool) {
 
 // markUnusable prevents later starts with the data of this node.
 func (i *Identity) markUnusable(reason string) error {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	next := i.known
-	next.Unusable = reason
-	return i.saveLocked(next)
+	return i.update(func(known *storage.Identity) error {
+		known.Unusable = reason
+		return nil
+	})
 }
 
-func (i *Identity) saveLocked(next storage.Identity) error {
+// update changes a copy of the identity, and saves it if it differs. Readers get the old identity
+// until then, so handshakes and the status never wait for the disk.
+func (i *Identity) update(change func(*storage.Identity) error) error {
+	i.saving <- struct{}{}
+	defer func() { <-i.saving }()
+	old, next := i.known, i.known // only update writes i.known
+	next.Incarnations = map[string]string{}
+	maps.Copy(next.Incarnations, old.Incarnations)
+	if err := change(&next); err != nil {
+		return err
+	}
+	sameMembers := maps.Equal(next.Incarnations, old.Incarnations)
+	if sameMembers && next.ClusterID == old.ClusterID && next.Level == old.Level && next.Unusable == old.Unusable {
+		return nil
+	}
 	if err := i.store.Save(next); err != nil {
 		return fmt.Errorf("identity: %w", err)
 	}
+	i.mu.Lock()
+	defer i.mu.Unlock()
 	i.known = next
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/hashicorp/raft"
 
@@ -30,6 +31,8 @@ type Node struct {
 	Tasks   *Tasks
 	// Deadlines says how long to wait for other nodes.
 	Deadlines deadline.Set
+
+	reloading sync.Mutex // see Reload
 }
 
 // New returns a node whose Raft has not started.

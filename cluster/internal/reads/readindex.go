@@ -22,6 +22,12 @@ type Leadership interface {
 	NoLeader(last *counter.Error) *counter.Error
 }
 
+// Hang says whether this node's disk hangs. See status.Hang.
+type Hang interface {
+	Working() context.Context
+	Refusal() *counter.Error
+}
+
 // Members knows which version of the peer protocol each node speaks. See status.Members.
 type Members interface {
 	Protocol(id string) uint8
@@ -34,6 +40,7 @@ type Indexes struct {
 	raft       *raftnode.Node
 	port       *peer.Port
 	leadership Leadership
+	hang       Hang
 	members    Members
 	limits     *limits.Calls
 
@@ -41,8 +48,8 @@ type Indexes struct {
 	questions     *readBatcher // used to ask the leader while this node is a follower
 }
 
-func New(raft *raftnode.Node, port *peer.Port, leadership Leadership, members Members, limits *limits.Calls, electionTimeout time.Duration) *Indexes {
-	r := &Indexes{raft: raft, port: port, leadership: leadership, members: members, limits: limits}
+func New(raft *raftnode.Node, port *peer.Port, leadership Leadership, hang Hang, members Members, limits *limits.Calls, electionTimeout time.Duration) *Indexes {
+	r := &Indexes{raft: raft, port: port, leadership: leadership, hang: hang, members: members, limits: limits}
 	r.confirmations = &readBatcher{request: r.confirmAndCount, tasks: raft.Tasks, timeout: electionTimeout}
 	r.questions = &readBatcher{request: r.askLeader, tasks: raft.Tasks, timeout: 2 * electionTimeout}
 	return r
@@ -58,6 +65,9 @@ var (
 // WaitLinearizable waits until this node has applied every change that was acknowledged before the
 // call. It returns the caller's quota, or nil if the read is not subject to a limit.
 func (r *Indexes) WaitLinearizable(ctx context.Context, caller counter.Caller) (*counter.Quota, *counter.Error) {
+	if refusal := r.hang.Refusal(); refusal != nil {
+		return nil, refusal
+	}
 	index, quota, refusal := r.get(ctx, caller)
 	if refusal != nil {
 		return nil, refusal
@@ -65,11 +75,25 @@ func (r *Indexes) WaitLinearizable(ctx context.Context, caller counter.Caller) (
 	if r.raft.Machine.AppliedIndex() >= index {
 		return quota, nil
 	}
-	if err := r.raft.Machine.WaitApplied(ctx, index); err != nil {
-		return nil, counter.Errorf(counter.Overloaded, "%s has applied the log up to %d of %d by the deadline; ask another node or accept consistency=stale", r.raft.ID, r.raft.Machine.AppliedIndex(), index)
+	if refusal := r.waitApplied(ctx, index); refusal != nil {
+		return nil, refusal
 	}
 	admission.Resume(ctx)
 	return quota, nil
+}
+
+// waitApplied waits until this node has applied index, ctx ends, or the disk hangs.
+func (r *Indexes) waitApplied(ctx context.Context, index uint64) *counter.Error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(r.hang.Working(), cancel)()
+	if err := r.raft.Machine.WaitApplied(ctx, index); err == nil {
+		return nil
+	}
+	if refusal := r.hang.Refusal(); refusal != nil {
+		return refusal
+	}
+	return counter.Errorf(counter.Overloaded, "%s has applied the log up to %d of %d by the deadline; ask another node or accept consistency=stale", r.raft.ID, r.raft.Machine.AppliedIndex(), index)
 }
 
 // get returns a read index and the caller's quota, which is nil if the read is not subject to a

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -51,6 +52,7 @@ type Exchange struct {
 	ReloadFailed   func() bool
 	LeaderPriority int
 	Serving        func() bool // see message.NodeInfo.Serving
+	DiskSpeed      func() message.Disk
 	Restarts       Recent
 	Handovers      Recent
 	Resignations   Recent
@@ -66,29 +68,8 @@ type Exchange struct {
 	Data      Data
 	ClusterID func() string
 	Admit     func(peer.Hello) error
-}
 
-// View is the result of one round of status requests. Nobody changes it. It is out of date at once,
-// so votes, removals, clocks and checks of data must not depend on it.
-type View struct {
-	Self    message.NodeInfo            // from before the requests, or the members would appear to lag
-	Answers map[string]message.NodeInfo // of the other members, by ID
-	Leader  string
-	Voters  []string
-	Running []string // the voters from which any node has recently received a message
-}
-
-// Round requests the status of all other members once.
-func (e *Exchange) Round(ctx context.Context) View {
-	var listed sync.WaitGroup
-	if e.Raft.LeaderID() == "" {
-		listed.Go(func() { e.askListed(ctx) })
-	}
-	view := View{Self: e.Self(), Answers: e.AskAll(ctx)}
-	listed.Wait()
-	view.Leader, view.Voters = e.Raft.LeaderID(), e.Raft.Voters()
-	view.Running = slices.DeleteFunc(slices.Clone(view.Voters), func(id string) bool { return !e.Members.Running(id) })
-	return view
+	lastView atomic.Value // of type View
 }
 
 // Self describes this node as it is now. It reads the term, the role and the last index in this
@@ -111,6 +92,7 @@ func (e *Exchange) Self() message.NodeInfo {
 		Addresses:    e.Members.addresses(),
 		ClockMs:      e.Wall().UnixMilli(),
 		Members:      members,
+		Disk:         e.DiskSpeed(),
 		DiskFull:     e.Disk.Full(),
 		Progress:     e.Data.Applied(),
 		RedisAddr:    e.RedisAddr,
@@ -138,10 +120,29 @@ func (e *Exchange) Self() message.NodeInfo {
 	return info
 }
 
+// question returns a status request. Only the node that asks compares hashes, so it sends no checkpoints.
+func (e *Exchange) question(brief bool) message.NodeInfo {
+	info := e.Self()
+	info.Checkpoints, info.Brief = nil, brief
+	return info
+}
+
+// sharedCheckpoints returns the newest checkpoints that a node at the applied index can have too. It
+// returns two, because that node may have read its own before it reached the newer one.
+func sharedCheckpoints(checkpoints []counter.StateHash, applied uint64) []counter.StateHash {
+	reached := slices.DeleteFunc(slices.Clone(checkpoints), func(c counter.StateHash) bool { return c.Index > applied })
+	return reached[max(0, len(reached)-2):]
+}
+
 // AskAll requests the status of all other members concurrently, and returns the replies by node ID.
+// They have all checkpoints, so that they can be compared with each other.
 func (e *Exchange) AskAll(ctx context.Context) map[string]message.NodeInfo {
+	return collect(e.ask(ctx, e.Raft.MemberIDs(), false))
+}
+
+func collect(arriving <-chan message.NodeInfo) map[string]message.NodeInfo {
 	answers := map[string]message.NodeInfo{}
-	for answer := range e.Ask(ctx, e.Raft.MemberIDs()) {
+	for answer := range arriving {
 		answers[answer.ID] = answer
 	}
 	return answers
@@ -171,6 +172,10 @@ func (e *Exchange) askListed(ctx context.Context) {
 // Ask requests the status of the given nodes concurrently, skipping this node. Replies are sent on
 // the channel as they arrive. The channel is closed when all requests have finished or ctx is done.
 func (e *Exchange) Ask(ctx context.Context, ids []string) <-chan message.NodeInfo {
+	return e.ask(ctx, ids, true)
+}
+
+func (e *Exchange) ask(ctx context.Context, ids []string, brief bool) <-chan message.NodeInfo {
 	answers := make(chan message.NodeInfo, len(ids))
 	asking := e.Raft.Tasks.Start(func() {
 		defer close(answers)
@@ -180,7 +185,7 @@ func (e *Exchange) Ask(ctx context.Context, ids []string) <-chan message.NodeInf
 				continue
 			}
 			asked.Go(func() {
-				if answer, err := e.AskMember(ctx, id); err == nil {
+				if answer, err := e.askMember(ctx, id, brief); err == nil {
 					answers <- answer
 				}
 			})
@@ -196,11 +201,15 @@ func (e *Exchange) Ask(ctx context.Context, ids []string) <-chan message.NodeInf
 // AskMember requests the status of one member and records the reply. It waits for at most
 // deadline.Set.Exchange.
 func (e *Exchange) AskMember(ctx context.Context, id string) (message.NodeInfo, error) {
+	return e.askMember(ctx, id, true)
+}
+
+func (e *Exchange) askMember(ctx context.Context, id string, brief bool) (message.NodeInfo, error) {
 	ctx, cancel := context.WithTimeout(ctx, e.Raft.Deadlines.Exchange())
 	defer cancel()
 	asked := e.Clock.Elapsed()
 	applied := e.Data.LastApplied()
-	question := e.Self()
+	question := e.question(brief)
 	sent := time.Now()
 	reply, err := e.Port.Call(ctx, id, message.MethodInfo, message.ToJSON(question))
 	took := time.Since(sent)
@@ -262,7 +271,7 @@ func (e *Exchange) Identify(ctx context.Context, address string) (peer.Hello, me
 	ctx, cancel := context.WithTimeout(ctx, e.Raft.Deadlines.Exchange())
 	defer cancel()
 	asked := e.Clock.Elapsed()
-	reply, from, err := e.Port.CallAddr(ctx, address, message.MethodInfo, message.ToJSON(e.Self()))
+	reply, from, err := e.Port.CallAddr(ctx, address, message.MethodInfo, message.ToJSON(e.question(true)))
 	if err != nil {
 		return peer.Hello{}, message.NodeInfo{}, err
 	}
@@ -291,6 +300,9 @@ func (e *Exchange) Handle(call *peer.Call) {
 		if e.Raft.IsMember(question.ID) {
 			answer.KnownProgress = e.Data.Record(question.ID, question.Progress)
 			e.hearResignations(answer, question)
+		}
+		if question.Brief {
+			answer.Checkpoints = sharedCheckpoints(answer.Checkpoints, question.AppliedIndex)
 		}
 		e.learn(question)
 		e.Members.askedBy(question.ID)

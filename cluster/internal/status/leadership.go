@@ -18,13 +18,14 @@ const LeaderRetry = 20 * time.Millisecond
 type Leadership struct {
 	raft    *raftnode.Node
 	members *Members
+	hang    *Hang
 
 	mu      sync.Mutex
 	changed chan struct{} // closed and replaced at every change
 }
 
-func NewLeadership(raft *raftnode.Node, members *Members) *Leadership {
-	return &Leadership{raft: raft, members: members, changed: make(chan struct{})}
+func NewLeadership(raft *raftnode.Node, members *Members, hang *Hang) *Leadership {
+	return &Leadership{raft: raft, members: members, hang: hang, changed: make(chan struct{})}
 }
 
 // Change returns a channel that is closed when another node becomes leader, when the
@@ -46,7 +47,7 @@ func (l *Leadership) Notify() {
 var errExcluded = errors.New("the cluster continues without this node")
 
 // Wait waits for a leadership change, or until the next attempt is due. It fails when ctx ends. On a
-// removed node it fails at once, so that the client has time left for another node.
+// removed or hung node it fails at once, so that the client has time left for another node.
 func (l *Leadership) Wait(ctx context.Context, change <-chan struct{}) error {
 	if l.members.Exclusion() != "" {
 		return errExcluded
@@ -60,6 +61,8 @@ func (l *Leadership) Wait(ctx context.Context, change <-chan struct{}) error {
 		return ctx.Err()
 	case <-l.raft.Tasks.Ctx.Done():
 		return l.raft.Tasks.Ctx.Err()
+	case <-l.hang.Working().Done():
+		return errExcluded
 	case <-change:
 	case <-retry:
 	}
@@ -78,6 +81,9 @@ func (l *Leadership) Leader() *counter.Leader {
 // NoLeader returns the definite error for a request that found no leader before its
 // deadline. last is the error of its last attempt.
 func (l *Leadership) NoLeader(last *counter.Error) *counter.Error {
+	if refusal := l.hang.Refusal(); refusal != nil {
+		return refusal
+	}
 	detail := l.members.MissingQuorum()
 	if detail == "" {
 		detail = last.Detail

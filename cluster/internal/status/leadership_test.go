@@ -13,7 +13,7 @@ import (
 func TestRequestsWithoutALeaderRarelyPoll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := startRaft(t, "n1", "n1", "n2")
-		l := NewLeadership(r, NewMembers(r, ""))
+		l := NewLeadership(r, NewMembers(r, ""), NewHang("n1"))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		attempts := 0

@@ -37,7 +37,7 @@ type Member struct {
 	advertised     message.Address // from the node's last hello; zero until it connects
 	RedisAddr      string          // from the node's last status
 	History        bool            // also from there
-	Priority       int             // its leader priority, or 0 while it does not serve or has a full disk
+	leader         string          // also from there
 	HighestLevel   uint8           // highest level that the node supports; 0 until it connects
 	protocol       uint8           // from its last hello
 	learned        time.Time       // when the address was last known to be right
@@ -78,7 +78,7 @@ func (m *Members) Connected(hello peer.Hello) {
 	old := m.byID[hello.NodeID]
 	m.setLocked(hello.NodeID, Member{
 		Address: advertised, advertised: advertised, HighestLevel: hello.HighestLevel, protocol: hello.Protocol,
-		RedisAddr: old.RedisAddr, History: old.History, Priority: old.Priority, Asked: old.Asked, link: old.link,
+		RedisAddr: old.RedisAddr, History: old.History, leader: old.leader, Asked: old.Asked, link: old.link,
 		learned: now, reachableUntil: now.Add(m.LastSeenMax()),
 	})
 }
@@ -100,11 +100,7 @@ func (m *Members) sawMessage(info message.NodeInfo) {
 	now := time.Now()
 	m.update(info.ID, func(node *Member) {
 		node.Address, node.RedisAddr = cmp.Or(node.advertised, node.Address), info.RedisAddr
-		node.History = info.History
-		node.Priority = 0
-		if info.Serving && !info.DiskFull {
-			node.Priority = info.LeaderPriority
-		}
+		node.History, node.leader = info.History, info.Leader
 		node.learned, node.refusal = now, ""
 		node.reachableUntil = now.Add(m.LastSeenMax())
 	})

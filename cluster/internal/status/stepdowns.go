@@ -13,6 +13,34 @@ type StepDowns struct {
 	leading uint64      // the term in which this node leads, or 0
 	planned uint64      // the last term in which it began a transfer
 	times   []time.Time // oldest first
+	voters  map[string]sighting
+}
+
+// sighting is the last answer of a voter.
+type sighting struct {
+	starts uint64
+	at     time.Time
+}
+
+// ExcuseCrashes forgets the leaderships that were lost while a voter was down. It learns of that when
+// a new process of the voter answers. began is the start of the view's round.
+func (s *StepDowns) ExcuseCrashes(view View, began time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	voters := map[string]sighting{}
+	for _, id := range view.Voters {
+		last := s.voters[id]
+		voters[id] = last
+		answer, answered := view.Answers[id]
+		if !answered {
+			continue
+		}
+		if answer.Progress.Starts != last.starts {
+			s.times = slices.DeleteFunc(s.times, last.at.Before)
+		}
+		voters[id] = sighting{answer.Progress.Starts, began}
+	}
+	s.voters = voters
 }
 
 // Plan records that this node is about to transfer its leadership of a term.

@@ -2,6 +2,7 @@
 package writes
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"sync/atomic"
@@ -24,6 +25,12 @@ const proposalBytesMax = 32 << 20
 // fullLogInterval is the time between two log lines about a full state.
 const fullLogInterval = time.Minute
 
+// Hang says whether this node's disk hangs. See status.Hang.
+type Hang interface {
+	Working() context.Context
+	Refusal() *counter.Error
+}
+
 // Config configures a proposer. cluster.Settings explains the limits.
 type Config struct {
 	ProposalsMax  int
@@ -34,6 +41,7 @@ type Config struct {
 	Clock    *logtime.Clock
 	Limits   *limits.Calls
 	Disk     interface{ Refuse() *counter.Error } // returns why no mutation fits the disks, or nil
+	Hang     Hang
 	Transfer *raftnode.TransferGuard
 	Metrics  Metrics
 	Logger   hclog.Logger
@@ -62,7 +70,8 @@ type Proposer struct {
 	completed  chan proposedBatch // sent by Answer, received by Run
 	keys       inFlightKeys       // only Run uses it
 	fence      fence
-	fullLogged time.Time // when checkRoom last logged a refusal; only Run uses it
+	pauses     atomic.Int32 // see Pause
+	fullLogged time.Time    // when checkRoom last logged a refusal; only Run uses it
 	// Unanswered is the number of proposals that were submitted and not answered yet.
 	// unansweredBytes is the size of their commands.
 	Unanswered      atomic.Int64
@@ -126,6 +135,9 @@ func (q *Proposer) accept(p *proposal) *counter.Error {
 		if err := p.mutation.Check(); err != nil {
 			return err
 		}
+	}
+	if err := cmp.Or(q.Hang.Refusal(), q.checkPause(p)); err != nil {
+		return err
 	}
 	if q.unansweredBytes.Add(int64(len(p.command))) > proposalBytesMax {
 		q.unansweredBytes.Add(-int64(len(p.command)))
@@ -308,7 +320,7 @@ func (q *Proposer) check(p *proposal, at *moment) *counter.Error {
 	case !p.deadline.IsZero() && at.now.After(p.deadline):
 		return errNotProposed()
 	}
-	return nil
+	return q.checkPause(p)
 }
 
 // checkRoom refuses mutations that add counters, holds or IDs when the state is full. For users with a

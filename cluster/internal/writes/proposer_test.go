@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"tally/cluster/internal/raftnode"
+	"tally/cluster/internal/status"
 	"tally/counter"
 )
 
@@ -15,7 +16,7 @@ func TestDrainSeesEveryAcceptedProposal(t *testing.T) {
 	increase := counter.Operation{Kind: counter.Increase, Group: "g", Counters: []counter.Counter{{Key: "k", Value: 1}}}
 	large := &counter.Mutation{Batch: true, Operations: slices.Repeat([]counter.Operation{increase}, 1000)} // slow to check
 	for range 200 {
-		q := New(Config{ProposalsMax: 1, Raft: &raftnode.Node{ID: "n1"}})
+		q := New(Config{ProposalsMax: 1, Hang: status.NewHang("n1"), Raft: &raftnode.Node{ID: "n1"}})
 		var refusal *counter.Error
 		var counted int64
 		var both sync.WaitGroup

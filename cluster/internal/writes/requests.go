@@ -94,6 +94,7 @@ func (q *Proposer) await(ctx context.Context, completed <-chan struct{}) {
 	select {
 	case <-completed:
 	case <-ctx.Done():
+	case <-q.Hang.Working().Done():
 	case <-q.Raft.Stopped:
 	}
 }

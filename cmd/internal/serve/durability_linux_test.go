@@ -98,7 +98,7 @@ func startTraced(t *testing.T, store storage.LogStore) (traces []*traced) {
 		n.Cmd = exec.Command("strace", "-D", "-f", "-qq", "-y", "-ttt", "-T", "-e", "trace=fsync,fdatasync", "-o", n.trace)
 		n.Args = append(append(n.Args, node.Command...), "--log-store", string(store),
 			// Tracing is slow, so all timeouts are long.
-			"--heartbeat-timeout", "3s", "--election-timeout", "3s", "--leader-lease-timeout", "2s", "--request-timeout", "30s", "--storage-timeout", "30s")
+			"--heartbeat-timeout", "3s", "--election-timeout", "3s", "--leader-lease-timeout", "2s", "--request-timeout", "30s")
 		n.Env = append(os.Environ(), asProcess+"=1")
 		n.Stderr = new(strings.Builder)
 		if err := n.Start(); err != nil {

@@ -50,11 +50,11 @@ func TestPrecedence(t *testing.T) {
 		value   func(settings) any
 		want    any
 	}{
-		{"default", nil, nil, "", storageTimeout, 2 * time.Second},
+		{"default", nil, nil, "", storageTimeout, 30 * time.Second},
 		{"file beats default", nil, nil, "storage-timeout: 3s", storageTimeout, 3 * time.Second},
 		{"environment beats file", nil, []string{"TALLY_STORAGE_TIMEOUT=4s"}, "storage-timeout: 3s", storageTimeout, 4 * time.Second},
 		{"flag beats environment", []string{"--storage-timeout=5s"}, []string{"TALLY_STORAGE_TIMEOUT=4s"}, "storage-timeout: 3s", storageTimeout, 5 * time.Second},
-		{"a flag set to its default is set", []string{"--storage-timeout=2s"}, []string{"TALLY_STORAGE_TIMEOUT=4s"}, "", storageTimeout, 2 * time.Second},
+		{"a flag set to its default is set", []string{"--storage-timeout=30s"}, []string{"TALLY_STORAGE_TIMEOUT=4s"}, "", storageTimeout, 30 * time.Second},
 		{"the log scales with the state", nil, nil, "", scales, true},
 		{"a threshold that is set stays", []string{"--snapshot-threshold=65536"}, nil, "", scales, false},
 		{"an interval that is set stays", nil, []string{"TALLY_SNAPSHOT_INTERVAL=1h"}, "", scales, false},

@@ -162,7 +162,7 @@ func TestStrangersDoNotDisturbALoadedCluster(t *testing.T) {
 		return []string{
 			"--peer-tls-ca", certs.CAFile(dir), "--peer-tls-cert", certs.CertFile(dir, id), "--peer-tls-key", certs.KeyFile(dir, id),
 			// A busy machine also delays heartbeats. Broken connections would still be noticed.
-			"--heartbeat-timeout=10s", "--election-timeout=10s", "--leader-lease-timeout=9s", "--storage-timeout=1m", "--request-timeout=1m",
+			"--heartbeat-timeout=10s", "--election-timeout=10s", "--leader-lease-timeout=9s", "--request-timeout=1m",
 		}
 	})
 	leaderships := func() (sum float64) {
@@ -250,7 +250,7 @@ func TestStrangersDoNotDisturbClients(t *testing.T) {
 	p := startThree(t, 512, func(string) []string {
 		return []string{"--identity=jwt", "--jwt-secret-file", secret,
 			// As above.
-			"--heartbeat-timeout=10s", "--election-timeout=10s", "--leader-lease-timeout=9s", "--storage-timeout=1m", "--request-timeout=1m",
+			"--heartbeat-timeout=10s", "--election-timeout=10s", "--leader-lease-timeout=9s", "--request-timeout=1m",
 		}
 	})
 	key, err := identity.ReadSecret(secret)

@@ -66,7 +66,7 @@ type scenario struct {
 func (s scenario) run(t *testing.T, older, newer string) {
 	nodes, err := launch.Nodes(t.TempDir(), 3, 0, older)
 	must(t, err)
-	flags := []string{"--log-store", s.logStore, "--storage-timeout", "1m", "--disk-reserve-bytes", "0"}
+	flags := []string{"--log-store", s.logStore, "--disk-reserve-bytes", "0"}
 	for _, n := range nodes {
 		n.Command = append(n.Command, flags...)
 		if s.snapshots {

@@ -30,19 +30,29 @@ func TestProbation(t *testing.T) {
 	} {
 		view := status.View{
 			Self: message.NodeInfo{
-				ID: "n1", CommitIndex: 7, Linked: []string{"n2", "n3"},
+				ID: "n1", Linked: []string{"n2", "n3"},
 				Handovers: map[string][]int64{"n2": make([]int64, test.handovers)},
 			},
 			Answers: map[string]message.NodeInfo{"n2": infoOf(t, "n2", test.fields), "n3": infoOf(t, "n3", old)},
 			Voters:  []string{"n1", "n2", "n3"},
+
+			EarlierCommit: 7,
 		}
-		var p preference
+		var p probations
 		var waited time.Duration
-		for waited < never && p.observe(view, time.Unix(0, 0).Add(waited)) == "" {
+		for waited < never && len(p.observe(view, time.Unix(0, 0).Add(waited))) == 0 {
 			waited += time.Second
 		}
 		if waited != test.want {
 			t.Errorf("%s: the leader waits for %v, want %v", name, waited, test.want)
+		}
+	}
+}
+
+func TestOutageIsNeverProlongedByMuch(t *testing.T) {
+	for handovers, want := range map[int]time.Duration{0: 0, 1: 5 * time.Second, 10: 5 * time.Second} {
+		if got := noSpace.probationAfter(handovers); got != want {
+			t.Errorf("after %d handovers, the leader waits for %v, want %v", handovers, got, want)
 		}
 	}
 }

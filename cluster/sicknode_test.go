@@ -1,0 +1,256 @@
+package cluster_test
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/memdisk"
+	"tally/storage"
+)
+
+// sicknessNoticed is the time in which the cluster must react to a sick node.
+const sicknessNoticed = 15 * time.Second
+
+func TestSlowLeaderHandsOverUntilItIsWell(t *testing.T) {
+	for _, nodes := range []int{3, 5} {
+		t.Run(fmt.Sprint(nodes, " voters"), func(t *testing.T) {
+			clustertest.Run(t, clustertest.Options{Nodes: nodes}, func(t *testing.T, c *clustertest.Cluster) {
+				preferred := c.Others(c.WaitLeader())[0]
+				prefer(preferred, 1)
+				waitUntilLeads(c, preferred)
+				setSyncTime(100*time.Millisecond, preferred)
+				sendFor(t, preferred, sicknessNoticed)
+				term := termOf(preferred)
+				sendFor(t, preferred, sicknessNoticed)
+				if c.Leader() == preferred || termOf(preferred) != term || !isReady(preferred) {
+					t.Fatal("the slow node must stay a ready follower")
+				}
+				setSyncTime(0, preferred)
+				sendFor(t, preferred, 20*time.Second)
+				if c.Leader() != preferred {
+					t.Error("the priority has not returned")
+				}
+			})
+		})
+	}
+}
+
+func TestSlowFollowerIsNotReadyUnlessItIsNeeded(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		slow, well := c.Others(leader)[0], c.Others(leader)[1]
+		waitReady(t, c, slow)
+		watchEnded := make(chan bool, 1)
+		go func() {
+			watchEnded <- slow.Stream("/v1/groups/"+group+"/watch", "", func(clustertest.Message) bool { return true })
+		}()
+		setSyncTime(150*time.Millisecond, slow)
+		sendFor(t, slow, sicknessNoticed)
+		if isReady(slow) || !slow.Process().Cluster().IsSick() {
+			t.Error("balancers keep the slow node")
+		}
+		if !slow.Read(group).OK() || len(watchEnded) > 0 || slow.Process().WaitReady(t.Context()) != nil {
+			t.Error("the slow node does not serve")
+		}
+		well.Crash()
+		sendFor(t, slow, 3*time.Second)
+		if !isReady(slow) {
+			t.Error("the slow node is needed, but not ready")
+		}
+	})
+}
+
+func TestVoterThatReachesAllTakesOver(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		c.WaitAgree()
+		old := c.WaitLeader()
+		middle, far := c.Others(old)[0], c.Others(old)[1]
+		c.Cut(old, far)
+		c.Cut(far, old)
+		sendFor(t, old, sicknessNoticed)
+		if c.Leader() != middle {
+			t.Fatalf("%s does not lead", middle.ID)
+		}
+		sendFor(t, far, sicknessNoticed)
+	})
+}
+
+func TestCutOffNodeIsSick(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		n := c.Others(c.WaitLeader())[0]
+		c.Isolate(n)
+		c.WaitFor("the node to send its clients away", n.Process().Cluster().IsSick)
+		c.Heal()
+		c.WaitFor("the node to keep its clients", func() bool { return !n.Process().Cluster().IsSick() })
+	})
+}
+
+func TestTransferAvoidsAFullDisk(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		full, want := c.Others(leader)[0], c.Others(leader)[1]
+		full.Disk().SetFreeBytes(1)
+		c.Delay(want, leader, 20*time.Millisecond)
+		time.Sleep(noticed)
+		if reply := leader.TransferLeadership(""); !reply.OK() || leader.LeaderID() != want.ID {
+			t.Errorf("%s leads after %v", leader.LeaderID(), reply)
+		}
+	})
+}
+
+func TestTransferUnderTrafficAnswersEveryChange(t *testing.T) {
+	for name, prepare := range map[string]func(c *clustertest.Cluster, leader, successor *clustertest.Node){
+		"from a slow disk":   func(_ *clustertest.Cluster, leader, _ *clustertest.Node) { setSyncTime(slowestSync, leader) },
+		"between slow disks": func(c *clustertest.Cluster, _, _ *clustertest.Node) { setSyncTime(200*time.Millisecond, c.Nodes()...) },
+		"the majority is far": func(c *clustertest.Cluster, leader, successor *clustertest.Node) {
+			for _, far := range c.Others(leader, successor) {
+				c.Delay(far, leader, 100*time.Millisecond)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			clustertest.Run(t, clustertest.Options{Nodes: 5}, func(t *testing.T, c *clustertest.Cluster) {
+				leader := c.WaitLeader()
+				successor := c.Others(leader)[0]
+				time.Sleep(noticed)
+				prepare(c, leader, successor)
+				var traffic sync.WaitGroup
+				traffic.Go(func() { sendFor(t, leader, 5*time.Second) })
+				time.Sleep(3010 * time.Millisecond)
+				if reply := leader.TransferLeadership(successor.ID); !reply.OK() {
+					t.Error(reply)
+				}
+				traffic.Wait()
+			})
+		})
+	}
+}
+
+// ordinary is a cluster in which nothing is sick.
+type ordinary struct {
+	*clustertest.Cluster
+	t                *testing.T
+	leader, follower *clustertest.Node
+}
+
+func (o ordinary) send() { sendFor(o.t, o.leader, sicknessNoticed) }
+
+// writeMegabytes makes large changes for a while, one after the other.
+func (o ordinary) writeMegabytes(count int) {
+	var counters []string
+	for i := range 20 {
+		counters = append(counters, fmt.Sprintf(`"%0100d":1`, i))
+	}
+	operation := `{"op":"set","group":"large","counters":{` + strings.Join(counters, ",") + `}}`
+	body := `{"operations":[` + strings.Repeat(operation+",", 450) + operation + `]}`
+	for range count {
+		if reply := o.leader.Do(http.MethodPost, "/v1/batch", body); !reply.OK() {
+			o.t.Fatal(reply)
+		}
+		time.Sleep(time.Second)
+	}
+}
+
+func TestNoFalseAlarms(t *testing.T) {
+	for name, play := range map[string]func(ordinary){
+		"equally slow disks": func(o ordinary) {
+			setSyncTime(200*time.Millisecond, o.Nodes()...)
+			o.send()
+			setSyncTime(0, o.Nodes()...)
+			o.send()
+		},
+		"disks of 1 and 10 ms": func(o ordinary) {
+			setSyncTime(time.Millisecond, o.Nodes()...)
+			setSyncTime(10*time.Millisecond, o.leader)
+			o.send()
+		},
+		"a cheap third disk": func(o ordinary) {
+			setSyncTime(100*time.Millisecond, o.follower)
+			o.send()
+		},
+		"one stall, and then no changes": func(o ordinary) {
+			o.leader.Disk().Stall(500 * time.Millisecond)
+			mustIncrease(o.t, o.leader, 1)
+			time.Sleep(sicknessNoticed)
+		},
+		"a snapshot slows the log": func(o ordinary) {
+			o.leader.Disk().Inject(storage.OpCloseSnapshot, memdisk.Fault{Delay: sicknessNoticed})
+			setSyncTime(200*time.Millisecond, o.leader)
+			snapshot := o.leader.Process().Cluster().Raft().Snapshot()
+			o.send()
+			if err := snapshot.Error(); err != nil {
+				o.t.Error(err)
+			}
+		},
+		"the large writes of an import": func(o ordinary) {
+			setSyncTime(100*time.Millisecond, o.leader)
+			o.writeMegabytes(10)
+		},
+		"a catch-up": func(o ordinary) {
+			o.follower.Crash()
+			o.writeMegabytes(15)
+			setSyncTime(450*time.Millisecond, o.follower)
+			o.follower.Start()
+			o.WaitAgree()
+		},
+		"a distant voter": func(o ordinary) {
+			for _, n := range o.Others(o.follower) {
+				o.Delay(n, o.follower, 50*time.Millisecond)
+				o.Delay(o.follower, n, 50*time.Millisecond)
+			}
+			o.send()
+		},
+		"most writes of a surge wait for a CPU": func(o ordinary) {
+			for range 30 {
+				o.leader.Disk().Inject(storage.OpStoreLogs, memdisk.Fault{Delay: 100 * time.Millisecond, Times: 3})
+				sendFor(o.t, o.leader, 500*time.Millisecond)
+			}
+		},
+		"the followers restart on slow disks": func(o ordinary) {
+			setSyncTime(200*time.Millisecond, o.Nodes()...)
+			for _, n := range o.Others(o.leader) {
+				if err := n.Close(); err != nil {
+					o.t.Error(err)
+				}
+				sendFor(o.t, o.leader, 5*time.Second)
+				n.Start()
+				sendFor(o.t, o.leader, 5*time.Second)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+				leader := c.WaitLeader()
+				sendFor(t, leader, 2*time.Second)
+				term := termOf(leader)
+				go wantNobodySick(t, c)
+				play(ordinary{c, t, leader, c.Others(leader)[0]})
+				if termOf(leader) != term {
+					t.Error("the leader has changed")
+				}
+			})
+		})
+	}
+}
+
+// wantNobodySick checks the nodes until the test ends.
+func wantNobodySick(t *testing.T, c *clustertest.Cluster) {
+	for {
+		select {
+		case <-t.Context().Done():
+			return
+		case <-time.After(250 * time.Millisecond):
+		}
+		for _, n := range c.Nodes() {
+			if p := n.Process(); p != nil && p.Cluster().IsSick() {
+				t.Errorf("%s sends its clients away: %+v", n.ID, p.Cluster().Ready(false))
+				return
+			}
+		}
+	}
+}

@@ -1,0 +1,217 @@
+package cluster_test
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"tally/cluster"
+	"tally/counter"
+	"tally/internal/testkit/clustertest"
+	"tally/server"
+	"tally/storage"
+)
+
+// slowestSync is the sync time up to which the default settings must work.
+const slowestSync = 300 * time.Millisecond
+
+func setSyncTime(syncTime time.Duration, nodes ...*clustertest.Node) {
+	for _, n := range nodes {
+		n.Disk().SetSyncTime(syncTime)
+	}
+}
+
+// sendFor sends ten changes per second to a node, without idempotency keys. All must succeed.
+func sendFor(t *testing.T, n *clustertest.Node, length time.Duration) {
+	t.Helper()
+	changes := newTally(t)
+	for end := time.Now().Add(length); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+		changes.send(n)
+	}
+	changes.wait()
+	if changes.unknown > 0 || len(changes.codes) > 0 {
+		t.Errorf("%d changes have an unknown outcome, and these were refused: %v", changes.unknown, changes.codes)
+	}
+}
+
+func termOf(n *clustertest.Node) uint64 { return n.Process().Cluster().Raft().CurrentTerm() }
+
+func isReady(n *clustertest.Node) bool { return n.Do(http.MethodGet, "/readyz", "").OK() }
+
+func TestSlowDisksBootstrapServeAndFailOver(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Stopped: true}, func(t *testing.T, c *clustertest.Cluster) {
+		setSyncTime(slowestSync, c.Nodes()...)
+		for _, n := range c.Nodes() {
+			n.Start()
+		}
+		for range 2 {
+			leader := c.WaitLeader()
+			term := termOf(leader)
+			sendFor(t, leader, 10*time.Second)
+			if termOf(leader) != term {
+				t.Errorf("%d nodes did not keep their leader", len(c.Running()))
+			}
+			if got := leader.Process().Cluster().Raft().ReloadableConfig().ElectionTimeout; got != server.Default().ElectionTimeout {
+				t.Errorf("the election timeout stays at %v", got)
+			}
+			leader.Crash()
+		}
+	})
+}
+
+func TestStallOfAllDisksStopsNobody(t *testing.T) {
+	for _, nodes := range []int{1, 3} {
+		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
+			clustertest.Run(t, clustertest.Options{Nodes: nodes}, func(t *testing.T, c *clustertest.Cluster) {
+				leader := c.WaitLeader()
+				sendFor(t, leader, 2*time.Second)
+				term := termOf(leader)
+				for _, n := range c.Nodes() {
+					n.Disk().Stall(20 * time.Second)
+				}
+				go leader.Increase(group, key, 1)
+				time.Sleep(17 * time.Second)
+				asked := time.Now()
+				for _, n := range c.Nodes() {
+					member, _ := leader.Member(n.ID)
+					if !member.Reachable || !isReady(n) || !n.Read(group).OK() || !n.Do(http.MethodGet, "/metrics", "").OK() {
+						t.Errorf("%s does not serve what needs no disk", n.ID)
+					}
+				}
+				if waited := time.Since(asked); waited > 100*time.Millisecond {
+					t.Errorf("these requests took %v", waited)
+				}
+				sendFor(t, leader, 5*time.Second)
+				if len(c.Running()) != nodes || termOf(leader) != term {
+					t.Error("a node has exited, or the leader has changed")
+				}
+			})
+		})
+	}
+}
+
+func TestLeaderWhoseDiskHangsGivesWay(t *testing.T) {
+	change := func(c *clustertest.Cluster, leader *clustertest.Node) { leader.Increase(group, key, 1) }
+	// Raft syncs a configuration before it sends it.
+	removal := func(c *clustertest.Cluster, leader *clustertest.Node) { leader.RemoveMember(c.Others(leader)[0].ID) }
+	for name, test := range map[string]struct {
+		nodes  int
+		write  func(*clustertest.Cluster, *clustertest.Node)
+		within time.Duration // until the followers know that it is gone
+	}{
+		"three voters":    {3, change, 2 * time.Second},
+		"five voters":     {5, change, 2 * time.Second},
+		"a configuration": {3, removal, 4 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			clustertest.Run(t, clustertest.Options{Nodes: test.nodes}, func(t *testing.T, c *clustertest.Cluster) {
+				c.WaitAgree()
+				old := c.WaitLeader()
+				old.Disk().Stall(time.Hour)
+				stalled := time.Now()
+				go test.write(c, old)
+				time.Sleep(test.within)
+				for _, n := range c.Others(old) {
+					mustIncrease(t, n, 1)
+				}
+				err := old.WaitFailure()
+				if lived := time.Since(stalled); !errors.Is(err, storage.ErrTimeout) || lived.Round(time.Second) != 30*time.Second {
+					t.Errorf("it has exited after %v with %v", lived, err)
+				}
+			})
+		})
+	}
+}
+
+func TestLeaderThatIsNeededWaitsForItsDisk(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		c.Others(leader)[0].Crash()
+		leader.Disk().Stall(4 * time.Second)
+		sendFor(t, leader, 5*time.Second)
+	})
+}
+
+func TestHungNodeHoldsNoCaller(t *testing.T) {
+	for name, leads := range map[string]bool{"the leader": true, "a follower": false} {
+		t.Run(name, func(t *testing.T) {
+			clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+				leader := c.WaitLeader()
+				sendFor(t, leader, 2*time.Second)
+				hung := leader
+				if !leads {
+					hung = c.Others(leader)[0]
+				}
+				watchEnded := make(chan bool, 1)
+				go func() {
+					watchEnded <- hung.Stream("/v1/groups/"+group+"/watch", "", func(clustertest.Message) bool { return true })
+				}()
+				hung.Disk().Stall(10 * time.Second)
+				stalled := time.Now()
+				leader.Increase(group, key, 1)
+				time.Sleep(100 * time.Millisecond)
+				if len(watchEnded) > 0 {
+					t.Fatal("the watch has ended early")
+				}
+				for range 2 { // one read waits already, and one comes later
+					if reply := hung.Read(group); reply.Code != counter.NoLeader || !strings.Contains(reply.Detail, "disk") {
+						t.Errorf("a read: %v", reply)
+					}
+				}
+				// A follower still knows its leader, and needs no disk to forward a change.
+				if reply := hung.Increase(group, key, 1); reply.OK() == leads || leads && !reply.Definite {
+					t.Errorf("a change: %v", reply)
+				}
+				<-watchEnded
+				if held := time.Since(stalled); held > 2500*time.Millisecond {
+					t.Errorf("callers were held for %v", held)
+				}
+				if isReady(hung) || !hung.Process().Cluster().IsSick() || !hung.ReadStale(group).OK() {
+					t.Error("it must be unready and sick, and serve stale reads")
+				}
+				waitReady(t, c, hung)
+				mustIncrease(t, hung, 1)
+				c.WaitAgree()
+			})
+		})
+	}
+}
+
+func TestHungNodeStops(t *testing.T) {
+	for name, changes := range map[string]int{"Raft waits": 1, "only the records wait": 0} {
+		t.Run(name, func(t *testing.T) {
+			clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+				c.WaitAgree()
+				leader := c.WaitLeader()
+				hung := c.Others(leader)[0]
+				hung.Disk().Stall(20 * time.Second)
+				for range changes {
+					mustIncrease(t, leader, 1)
+				}
+				stopping, began := hung.Process().Cluster(), time.Now()
+				err := hung.Close()
+				if took := time.Since(began); !errors.Is(err, cluster.ErrStillRunning) || took > server.Default().ShutdownTimeout {
+					t.Errorf("after %v: %v", took, err)
+				}
+				<-stopping.RaftEnded()
+			})
+		})
+	}
+}
+
+func TestIdleLeaderKeepsAShortLease(t *testing.T) {
+	short := func(config *server.Config) {
+		withDefaultCommitTimeout(config)
+		config.LeaderLeaseTimeout = 50 * time.Millisecond
+	}
+	clustertest.Run(t, clustertest.Options{Configure: short}, func(t *testing.T, c *clustertest.Cluster) {
+		term := termOf(c.WaitLeader())
+		time.Sleep(10 * time.Second)
+		if now := termOf(c.WaitLeader()); now != term {
+			t.Errorf("the term has risen from %d to %d", term, now)
+		}
+	})
+}
