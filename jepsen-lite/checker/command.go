@@ -38,10 +38,8 @@ func checkCommand(c command.Record, h *history.History, log *committedLog) Resul
 	case c.Failure != "":
 		// It gets no time, because the fault at the end of the command is rarely the cause.
 		result.violation("the command failed: %s; its output is in %s", c.Failure, command.LogFile)
-	case lost == 0 && c.NeedsLoss:
-		result.unknown("no change lost its response, so retries were not tested: " +
-			"send changes over HTTP (omit --socket-requests) before --time is over; " +
-			"to test only reads or a WebSocket, use --scenario without --lose-responses")
+	case lost == 0 && c.NeedsLoss && slices.ContainsFunc(c.Requests, func(r command.Request) bool { return r.Change }):
+		result.unknown("no change lost its response, so retries were not tested: a change must succeed before --time is over")
 	}
 	if result.Outcome == Unknown && c.Failure != "" {
 		result.unknown("it failed even so: %s; its output is in %s", c.Failure, command.LogFile)

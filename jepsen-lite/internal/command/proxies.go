@@ -129,51 +129,58 @@ func (p *Proxies) handler(node string) http.Handler {
 		},
 		// On a reused connection, net/http could repeat a request that the command sent once.
 		Transport:      &http.Transport{DisableKeepAlives: true, DisableCompression: true},
-		ModifyResponse: p.respond,
+		ModifyResponse: p.modifyResponse,
 		// The command must see a broken connection, not a status that no node has sent.
 		ErrorHandler: func(http.ResponseWriter, *http.Request, error) { panic(http.ErrAbortHandler) },
 		ErrorLog:     log.New(io.Discard, "", 0),
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		number := p.begin(r)
-		defer p.end(number)
-		r = r.Clone(r.Context()) // kindsOf replaces the body
-		request := forwarded{number: number, kinds: kindsOf(r)}
+		r = r.Clone(r.Context()) // begin replaces the body
+		request := p.begin(r)
+		defer p.end(request)
 		forward.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), forwardedKey{}, request)))
 	})
 }
 
-func (p *Proxies) begin(r *http.Request) (number int) {
+func (p *Proxies) begin(r *http.Request) forwarded {
+	kinds := kindsOf(r)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.requests) == 0 {
 		close(p.used)
 	}
 	p.requests = append(p.requests, Request{Began: p.clock(), Change: isChange(r)})
-	return len(p.requests) - 1
+	return forwarded{number: len(p.requests) - 1, kinds: kinds}
 }
 
 var errLost = errors.New("the response is lost on purpose")
 
-// respond records the status of a response. It returns errLost if the command must not get it.
-func (p *Proxies) respond(response *http.Response) error {
+// modifyResponse returns errLost if the command must not get the response.
+func (p *Proxies) modifyResponse(response *http.Response) error {
 	request := response.Request.Context().Value(forwardedKey{}).(forwarded)
+	if lost := p.respond(request, response.StatusCode); lost {
+		return errLost
+	}
+	if node, upgraded := response.Body.(io.ReadWriteCloser); upgraded {
+		response.Body = p.relaySocket(node)
+	}
+	return nil
+}
+
+// respond records the status of a response, and decides whether it is lost.
+func (p *Proxies) respond(request forwarded, status int) (lost bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	r := &p.requests[request.number]
-	r.Status = response.StatusCode
-	if p.losses == nil || !r.Change || r.Status/100 != 2 {
-		return nil
+	r.Status = status
+	if p.losses != nil && r.Change && status/100 == 2 {
+		r.Lost = p.losses.choose(request.kinds, p.clock())
 	}
-	r.Lost = p.losses.choose(request.kinds, p.clock())
-	if !r.Lost {
-		return nil
-	}
-	return errLost
+	return r.Lost
 }
 
-func (p *Proxies) end(number int) {
+func (p *Proxies) end(request forwarded) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.requests[number].Ended = p.clock()
+	p.requests[request.number].Ended = p.clock()
 }

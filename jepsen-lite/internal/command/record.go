@@ -28,12 +28,12 @@ type Record struct {
 	Failure  string        `json:"failure,omitempty"`
 	Ended    time.Duration `json:"ended"`
 	Requests []Request     `json:"requests"`
-	// NeedsLoss means that success counts only if a change has lost its response. A scenario tests
+	// NeedsLoss means that a command with changes must lose a response to one. A scenario tests
 	// the faults that it names instead, unless the run has --lose-responses.
 	NeedsLoss bool `json:"needsLoss,omitempty"`
 }
 
-// Request is one HTTP request of the command.
+// Request is one request of the command, over HTTP or on a WebSocket.
 type Request struct {
 	Began  time.Duration `json:"began"`
 	Ended  time.Duration `json:"ended"`
