@@ -98,6 +98,7 @@ func rules() []rule {
 		{"internal/testkit/apidoc", "modules"},
 		{"internal/testkit/await", ""},
 		{"internal/testkit/s3test", ""},
+		{"internal/testkit/slowdisk", "modules"},
 		{"internal/testkit/need", ""},
 		{"internal/testkit/manual", ""},
 		{"internal/testkit/recipetest", "internal/testkit/manual"},
@@ -108,9 +109,9 @@ func rules() []rule {
 		{"internal/testkit/clustertest", parts + " server internal/certs internal/testkit/pipenet internal/testkit/memdisk raft modules"},
 		{"jepsen-lite/sim", parts + " server internal/testkit/clustertest internal/testkit/memdisk internal/testkit/pipenet jepsen-lite raft modules"},
 		{"jepsen-lite/internal/shipped", "counter client internal/launch internal/readyz jepsen-lite"},
-		{"jepsen-lite", "counter fsm internal/certs internal/launch internal/load internal/testkit/s3test raft modules"},
+		{"jepsen-lite", "counter fsm internal/certs internal/launch internal/load internal/testkit/s3test internal/testkit/slowdisk raft modules"},
 		{"examples", "counter client"},
-		{"bench", "counter client identity internal/certs internal/launch internal/load internal/testkit/s3test modules"},
+		{"bench", "counter client identity internal/certs internal/launch internal/load internal/testkit/s3test internal/testkit/slowdisk modules"},
 	}
 }
 
