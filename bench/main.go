@@ -74,7 +74,7 @@ func main() {
 	imports.Flags().StringSliceVar(&b.works, "work", nil, "only these `works`: "+names(importWorks()))
 	filled.Flags().IntSliceVar(&b.groups, "groups", []int{100_000, 1_000_000, 5_000_000}, "`numbers` of groups, one after the other")
 	for _, c := range []*cobra.Command{peers, redis, scripts, failover} {
-		c.Flags().DurationVar(&b.SyncDelay, "sync-delay", 0, "make each sync of each system this much slower; needs strace")
+		c.Flags().DurationVar(&b.SyncDelay, "sync-delay", 0, "make each sync of each system this much slower; needs Linux")
 		c.Flags().DurationVar(&b.RoundTrip, "round-trip", 0, "make a round trip between the nodes of each system this much slower")
 	}
 	for _, c := range []*cobra.Command{peers, redis, scripts, ranks, entries} {
@@ -99,6 +99,7 @@ func main() {
 		b.command("abuse", "How much do one user and 10,000 broken connections slow down the others?", b.abuse),
 		elsewhere("clients", "How many calls does the Go client make, compared with those of etcd, NATS, PostgreSQL and Redis?"),
 		elsewhere("large", "How fast is a cluster with millions of groups, and how soon does a stopped node catch up?"),
+		elsewhere("disks", "What do callers notice when disks are slow or stall, compared with etcd?"),
 		b.stormCommand(),
 		elsewhere("client", "How many increments can one process make with the Go client and coalescing?"),
 	)

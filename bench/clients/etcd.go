@@ -17,12 +17,19 @@ func startEtcd(ctx context.Context, s *subject) (err error) {
 	if s.Nodes, err = s.rig.StartEtcd(ctx, s.program); err != nil {
 		return err
 	}
-	leader, err := rig.EtcdLeader(ctx, s.Nodes)
+	s.leader = func(ctx context.Context) (int, error) { return rig.EtcdLeader(ctx, s.Nodes) }
+	leader, err := s.leader(ctx)
 	if err != nil {
 		return err
 	}
+	var endpoints []string
+	for i, n := range s.Nodes {
+		if s.callsAll || i == leader {
+			endpoints = append(endpoints, n.URL())
+		}
+	}
 	// The default logger would print each call that fails.
-	c, err := etcd.New(etcd.Config{Endpoints: []string{s.Nodes[leader].URL()}, Logger: zap.NewNop()})
+	c, err := etcd.New(etcd.Config{Endpoints: endpoints, Logger: zap.NewNop()})
 	if err != nil {
 		return err
 	}

@@ -1,8 +1,9 @@
 // Command clients compares Tally with etcd, NATS JetStream, PostgreSQL and Redis, each through its
-// own Go client. It also compares a large state with a small one:
+// own Go client. It also compares a large state with a small one, and measures slow disks:
 //
 //	scripts/bench.sh clients --help
 //	scripts/bench.sh large --help
+//	scripts/bench.sh disks --help
 //
 // Each system has three nodes on loopback, and syncs a change before it answers. This is a module of
 // its own, so that the product depends on none of them. It builds etcd and NATS from the versions in
@@ -11,6 +12,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -35,6 +37,7 @@ type bench struct {
 	old      string        // a commit; empty means none
 	groups   int           // of the large state
 	down     time.Duration // how long one of its nodes is stopped
+	settle   time.Duration // from the start of a disk's fault to the measurement of latencies
 }
 
 func main() {
@@ -65,6 +68,9 @@ func (b *bench) parse(arguments []string) (measure func(context.Context) error, 
 		b.Core = arguments[2]
 		return func(ctx context.Context) error { return b.drive(ctx, arguments[1]) }, nil
 	}
+	if len(arguments) > 0 && arguments[0] == "disks" {
+		return b.disks, b.parseDisks(arguments[1:])
+	}
 	command := "clients"
 	if len(arguments) > 0 && slices.Contains([]string{"clients", "client", "large"}, arguments[0]) {
 		command, arguments = arguments[0], arguments[1:]
@@ -87,7 +93,7 @@ func (b *bench) parse(arguments []string) (measure func(context.Context) error, 
 			flags.PrintDefaults()
 		}
 		listFlag(flags, "without", "leave out these `systems` (go-redis is Tally through that client)", []string{"etcd", "nats", "postgresql", "redis", "go-redis"}, &b.without)
-		flags.DurationVar(&b.SyncDelay, "sync-delay", 0, "make each sync of each system this much slower; needs strace")
+		flags.DurationVar(&b.SyncDelay, "sync-delay", 0, "make each sync of each system this much slower; needs Linux")
 		flags.DurationVar(&b.RoundTrip, "round-trip", 0, "make a round trip between nodes this much slower, and measure only Tally")
 		flags.DurationVar(&b.ClientRoundTrip, "client-round-trip", 0, "make a round trip of the client this much slower, and measure only Tally")
 	}
@@ -100,6 +106,18 @@ func (b *bench) parse(arguments []string) (measure func(context.Context) error, 
 		return nil, fmt.Errorf("%s takes only flags, and its numbers and times must be more than 0", command)
 	}
 	return measure, nil
+}
+
+func (b *bench) parseDisks(arguments []string) error {
+	flags := flag.NewFlagSet("scripts/bench.sh disks", flag.ExitOnError)
+	listFlag(flags, "work", "only these `faults`", diskFaultNames(), &b.works)
+	flags.DurationVar(&b.settle, "settle", 15*time.Second, "how long a system may adapt to a fault")
+	flags.DurationVar(&b.duration, "time", 5*time.Second, "how long latencies are measured after that")
+	_ = flags.Parse(arguments) // it exits after an error
+	if flags.NArg() > 0 || b.settle <= 0 || b.duration <= 0 {
+		return errors.New("disks takes only flags, and its times must be more than 0")
+	}
+	return nil
 }
 
 // listFlag defines a flag that takes some of the allowed names.

@@ -21,6 +21,8 @@ type subject struct {
 	groups int
 	commit string // of Tally; empty means this tree
 	rests  bool   // the nodes are stopped between its turns
+	// callsAll gives etcd's client all nodes, so that it can outlive the leader.
+	callsAll bool
 	// find returns the server and its version. It is nil for Tally.
 	find func(ctx context.Context) (program, version string, err error)
 	// start starts the nodes, and sets caller for Tally, or else the functions below.
@@ -31,6 +33,7 @@ type subject struct {
 	loneChange func(ctx context.Context, key string) error // if not nil, replaces change for one goroutine
 	read       func(ctx context.Context, key string) error // linearizable, except in Redis; may be nil
 	close      func()
+	leader     func(ctx context.Context) (int, error) // returns an index in Nodes; only "disks" needs it
 
 	value func(ctx context.Context, key string) (int64, error) // reads a counter, for its total
 	// changeAll makes a rival's changes in one request, in batchMode. Not every rival has it.
