@@ -51,7 +51,7 @@ func deposeUnnoticed(f *fault) error {
 	if err := f.proveNewLeader(leader); err != nil {
 		return err
 	}
-	if err := w.probeAny(majority); err != nil {
+	if err := w.probeAny(majority, livenessLimit); err != nil {
 		w.violation("a majority did not serve without %s: %v", leader.ID, err)
 	}
 	f.prove("%s still led after their first change: %t", leader.ID, leader.LeaderID() == leader.ID)

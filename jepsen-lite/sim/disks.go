@@ -12,6 +12,9 @@ import (
 	"tally/storage"
 )
 
+// faultySyncMax is the longest sync of a disk that need not serve.
+const faultySyncMax = 1500 * time.Millisecond
+
 func diskKinds() []kind {
 	kinds := []kind{
 		{name: "disk-error", inject: func(f *fault) error {
@@ -52,6 +55,9 @@ func endByDisk(f *fault, how memdisk.Fault, want error) error {
 		done()
 	})
 	n.Disk().Inject(storage.OpStoreLogs, how)
+	if how.Hang {
+		time.Sleep(f.world.plan.storageTimeout())
+	}
 	if err := f.awaitEnd(n, want); err != nil {
 		return err
 	}
@@ -61,11 +67,10 @@ func endByDisk(f *fault, how memdisk.Fault, want error) error {
 
 func slowDisk(f *fault) error {
 	n := f.pickWriter()
-	delay := between(f.random, 10*time.Millisecond, 1500*time.Millisecond)
-	f.begin(nodes{n}, "every write to its log takes %v", delay)
-	f.heal(func() { f.world.healDisk(n) })
+	delay := between(f.random, 10*time.Millisecond, faultySyncMax)
+	f.begin(nodes{n}, "every sync takes %v", delay)
 	before := n.Disk().Calls(storage.OpStoreLogs)
-	n.Disk().Inject(storage.OpStoreLogs, memdisk.Fault{Delay: delay})
+	f.slow(n, delay)
 	f.hold()
 	return f.await("a write to its log", func() bool {
 		slow := n.Disk().Calls(storage.OpStoreLogs) - before
@@ -136,7 +141,7 @@ func powerCutSending(f *fault) error {
 	before := leader.Disk().Calls(storage.OpStoreLogs)
 	// A follower gets only one message before the leader has synced. If that has a single entry, a torn
 	// write can leave the leader with as much.
-	torn := f.random.IntN(2) == 0 && f.world.plan.AppendEntriesMax > 1
+	torn := f.random.IntN(2) == 0 && f.world.plan.AppendEntriesMax != 1
 	leader.Disk().Inject(storage.OpStoreLogs, memdisk.Fault{Torn: torn, Hang: true})
 	err = f.await("a follower has more entries than the leader", func() bool {
 		return leader.Disk().Calls(storage.OpStoreLogs) > before && lastIndex(reached[0]) > lastIndex(leader)

@@ -9,6 +9,7 @@
 //	run.go         one run from its start to the checks
 //	plan.go        the cluster and the workloads of a seed
 //	distance.go    the seeds whose nodes are far apart
+//	throttle.go    the seeds whose disks stay slow
 //	world.go       the cluster of a run, with its clocks, clients and journals
 //	membership.go  the members that the cluster should have, and whether it has them
 //	recovery.go    whether the cluster has recovered from a fault
@@ -22,6 +23,7 @@
 //	processes.go, disks.go, damage.go, network.go, clocks.go, members.go, operators.go
 //	late.go        messages that arrive after their sender has given up
 //	deposed.go     a leader that learns late of its successor
+//	baddisks.go    disks that are slow or stall, on one node or on all
 //	liveness.go    faults of a minority that last until the majority serves
 //
 // In half of the seeds, every other fault is a change of the members by an operator. It need not

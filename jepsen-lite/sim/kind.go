@@ -25,6 +25,8 @@ const (
 	leaders   parts = 16 // the fault needs a certain leader, or a change of leader
 	disks     parts = 32 // the fault needs a node to react to its disk
 	load      parts = 64
+
+	everything = ^parts(0)
 )
 
 // allKinds returns the kinds of faults. Reordering them changes the faults that each seed produces.

@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"tally/internal/testkit/clustertest"
-	"tally/internal/testkit/memdisk"
-	"tally/storage"
 )
 
 const (
@@ -23,7 +21,6 @@ const (
 // livenessKinds returns the faults that last until the healthy majority serves. No other fault may
 // overlap with them.
 func livenessKinds() []kind {
-	const everything = ^parts(0)
 	operated := func(w *world) bool { return w.plan.Operated }
 	mayGrow := func(w *world) bool { return operated(w) && len(w.nodes()) < membersMax }
 	during := func(c change) func(*fault) error { return func(f *fault) error { return breakMinority(f, c) } }
@@ -75,7 +72,7 @@ func breakMinority(f *fault, c change) error {
 	}
 	time.Sleep(noticeTime)
 	start := time.Now()
-	if err := f.world.probeAny(without(all, faulty...)); err != nil {
+	if err := f.world.probeAny(without(all, faulty...), livenessLimit); err != nil {
 		f.world.violation("a healthy majority did not serve for %v (%s): %v", livenessLimit, f.proof, err)
 	}
 	f.prove("the others served after %v", time.Since(start))
@@ -109,12 +106,9 @@ func breakNode(f *fault, n *clustertest.Node, peers nodes) {
 		f.heal(func() { f.world.start(n) })
 		n.Crash()
 	case "slow":
-		// A leader with a slow disk does not resign, so the disk must keep up with the requests.
-		perRequest := time.Second / time.Duration(max(f.world.plan.Rate, rateLimited))
-		delay := between(f.random, 10*time.Millisecond, time.Duration(f.world.plan.AppendEntriesMax)*perRequest)
-		f.prove("%s needs %v for a write", n.ID, delay)
-		f.heal(func() { f.world.healDisk(n) })
-		n.Disk().Inject(storage.OpStoreLogs, memdisk.Fault{Delay: delay})
+		syncTime := between(f.random, 10*time.Millisecond, faultySyncMax)
+		f.prove("%s needs %v for a sync", n.ID, syncTime)
+		f.slow(n, syncTime)
 	case "full":
 		f.prove("%s has a full disk", n.ID)
 		f.heal(func() { n.Disk().SetFreeBytes(math.MaxUint64) })
@@ -149,8 +143,8 @@ func (w *world) allVote() bool {
 
 // probeAny waits until one of the nodes serves a change and a read. One is enough, because a
 // faulty leader stays if only a minority cannot reach it.
-func (w *world) probeAny(healthy nodes) error {
-	ctx, served := context.WithTimeout(context.Background(), livenessLimit)
+func (w *world) probeAny(healthy nodes, limit time.Duration) error {
+	ctx, served := context.WithTimeout(context.Background(), limit)
 	defer served()
 	errs := make([]error, len(healthy))
 	var probes sync.WaitGroup

@@ -36,6 +36,12 @@ func newNemesis(w *world) *nemesis {
 	if w.plan.Peers {
 		all = slices.Concat(processKinds(), networkKinds(), clockKinds(), slices.Repeat(peerKinds(), operatorRepeats), slices.Repeat(settingKinds(), settingRepeats))
 	}
+	if w.plan.isThrottled() {
+		all = throttledKinds()
+	}
+	if w.plan.badDisks {
+		all = append(all, slices.Repeat(badDiskKinds(), badDiskRepeats)...)
+	}
 	if w.planted.Only != nil {
 		all = append(all, loadKinds()...)
 	}
@@ -65,6 +71,7 @@ const (
 // run injects faults for the duration of the plan. An error means that the cluster did not recover.
 func (n *nemesis) run() error {
 	for start := time.Now(); time.Since(start) < n.world.plan.Duration; {
+		n.world.throttleIfDue(time.Since(start))
 		turn := n.next()
 		var making sync.WaitGroup
 		for i, k := range turn {

@@ -39,7 +39,10 @@ type Plan struct {
 	// two sites is the sum. nil means that the nodes are nearby.
 	Sites []time.Duration
 
-	// Fields of server.Config. All other timeouts have their defaults.
+	badDisks bool     // disks are often slow or stall, and the storage timeout has its default
+	throttle throttle // only with badDisks
+
+	// Fields of server.Config.
 	SnapshotThreshold, TrailingLogs  uint64
 	AppendEntriesMax, WatchEventsMax int
 	CommitTimeout                    time.Duration
@@ -119,7 +122,10 @@ func NewPlan(seed uint64) Plan {
 	p.ScaledLogs = seed%5 == 4 && !p.NoSnapshots
 	p.priorities = slices.Contains([]uint64{5, 6, 7, 10}, seed%11)
 	if isDistant(seed) {
-		return p.spreadOut(random)
+		p = p.spreadOut(random)
+	}
+	if hasBadDisks(seed) {
+		p.badDisks, p.throttle = true, newThrottle(random, p.Duration)
 	}
 	return p
 }
@@ -131,7 +137,14 @@ const peersEvery = 6
 // cluster with Peers begins with three nodes, and has no operators.
 func (p Plan) limitedTo(only []string) Plan {
 	if only != nil {
-		p.Peers = slices.ContainsFunc(slices.Concat(peerKinds(), settingKinds()), func(k kind) bool { return slices.Contains(only, k.name) })
+		isNamed := func(k kind) bool { return slices.Contains(only, k.name) }
+		p.Peers = slices.ContainsFunc(slices.Concat(peerKinds(), settingKinds()), isNamed)
+		p.badDisks = slices.ContainsFunc(badDiskKinds(), isNamed)
+	}
+	if p.badDisks {
+		p.AppendEntriesMax = server.Default().AppendEntriesMax // a slow disk needs large batches
+	} else {
+		p.throttle = throttle{}
 	}
 	if p.Peers {
 		p.Operated, p.Nodes = false, 3
@@ -150,6 +163,7 @@ func (p Plan) configure(config *server.Config) {
 	config.WatchEventsMax = p.WatchEventsMax
 	config.ProposalsMax = 256
 	config.AppendEntriesMax = p.AppendEntriesMax
+	config.StorageTimeout = p.storageTimeout()
 	if p.priorities {
 		config.LeaderPriority = p.priority(config.NodeID)
 	}
@@ -170,6 +184,15 @@ func (p Plan) configure(config *server.Config) {
 	if p.ScaledLogs {
 		config.Between.Settings = p.scaleLogs
 	}
+}
+
+// storageTimeout returns how long a disk may hang. With the default, one hang takes the time of many
+// faults, so most seeds have less.
+func (p Plan) storageTimeout() time.Duration {
+	if p.badDisks {
+		return server.Default().StorageTimeout
+	}
+	return 4 * faultySyncMax // an operation takes up to three syncs
 }
 
 // priority returns the leader priority of a node. In half of the seeds, two of three nodes have the same.

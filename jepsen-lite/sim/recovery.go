@@ -45,14 +45,14 @@ func (w *world) unready() string {
 }
 
 // unreadyNode returns why a node is not ready, "" if it is. A wrong clock is reported late and does
-// no harm here, so it is ignored.
+// no harm here, so it is ignored. So is a slow disk, because its node still serves.
 func (w *world) unreadyNode(n *clustertest.Node) string {
 	process := n.Process()
 	if process == nil {
 		return fmt.Sprintf("%s does not run: %v", n.ID, n.Failure())
 	}
 	for _, check := range process.Cluster().Ready(true) {
-		if !check.OK && check.Name != "clock" {
+		if !check.OK && check.Name != "clock" && check.Name != "disk_speed" {
 			return fmt.Sprintf("%s is not ready: %s: %s", n.ID, check.Name, check.Detail)
 		}
 	}

@@ -63,11 +63,20 @@ func Run(t *testing.T, dir string, plan Plan, planted Planted) *Report {
 // floors returns how much a run must have done to prove anything.
 func (p Plan) floors() checker.Floors {
 	seconds := p.Duration.Seconds()
-	return checker.Floors{
+	floors := checker.Floors{
 		PerKind: 1, Operations: int(p.Rate * seconds / 4), Faults: int(seconds / 10), Served: 0.2,
 		// These are several times the usual values.
 		UnknownMax: 0.12, GapMax: 5 * time.Second, RefusedMax: 0.05,
 	}
+	if p.badDisks { // faults last longer, and clients wait or time out meanwhile
+		floors.Operations /= 4
+		floors.Faults /= 3
+		floors.UnknownMax = 0.3
+	}
+	if p.isThrottled() { // the election after a fault takes seconds
+		floors.GapMax, floors.RefusedMax = slowServiceLimit, 0.3
+	}
+	return floors
 }
 
 // simulate runs the plan. Run checks the result.

@@ -38,6 +38,7 @@ type world struct {
 	recorder     *history.Recorder
 	suite        *workload.Suite
 	mistakes     sync.Map // changes of the settings, by node; see restartWith
+	throttled    nodes    // their disks stay slow; it changes only between faults
 
 	mu         sync.Mutex
 	clocks     map[string]*clock
@@ -87,6 +88,7 @@ func newWorld(t *testing.T, dir string, plan Plan, planted Planted) *world {
 	if plan.Peers {
 		w.cluster.Add(stranger)
 	}
+	w.throttleIfDue(0)
 	for _, n := range w.cluster.Nodes() {
 		n.Configure(func(config *server.Config) { config.InitialCluster = w.withAddresses(config.InitialCluster) })
 		if plan.Peers {
