@@ -80,16 +80,6 @@ func TestVoterThatReachesAllTakesOver(t *testing.T) {
 	})
 }
 
-func TestCutOffNodeIsSick(t *testing.T) {
-	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
-		n := c.Others(c.WaitLeader())[0]
-		c.Isolate(n)
-		c.WaitFor("the node to send its clients away", n.Process().Cluster().IsSick)
-		c.Heal()
-		c.WaitFor("the node to keep its clients", func() bool { return !n.Process().Cluster().IsSick() })
-	})
-}
-
 func TestTransferAvoidsAFullDisk(t *testing.T) {
 	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 		leader := c.WaitLeader()
@@ -104,21 +94,25 @@ func TestTransferAvoidsAFullDisk(t *testing.T) {
 }
 
 func TestTransferUnderTrafficAnswersEveryChange(t *testing.T) {
-	for name, prepare := range map[string]func(c *clustertest.Cluster, leader, successor *clustertest.Node){
-		"from a slow disk":   func(_ *clustertest.Cluster, leader, _ *clustertest.Node) { setSyncTime(slowestSync, leader) },
-		"between slow disks": func(c *clustertest.Cluster, _, _ *clustertest.Node) { setSyncTime(200*time.Millisecond, c.Nodes()...) },
-		"the majority is far": func(c *clustertest.Cluster, leader, successor *clustertest.Node) {
-			for _, far := range c.Others(leader, successor) {
-				c.Delay(far, leader, 100*time.Millisecond)
-			}
-		},
+	for name, test := range map[string]struct {
+		nodes                  int
+		leaderSync, othersSync time.Duration
+		delay                  time.Duration // from the remaining voters to the leader
+	}{
+		"from a slow disk":    {nodes: 3, leaderSync: slowestSync},
+		"between slow disks":  {nodes: 3, leaderSync: 200 * time.Millisecond, othersSync: 200 * time.Millisecond},
+		"the majority is far": {nodes: 5, delay: 100 * time.Millisecond},
 	} {
 		t.Run(name, func(t *testing.T) {
-			clustertest.Run(t, clustertest.Options{Nodes: 5}, func(t *testing.T, c *clustertest.Cluster) {
+			clustertest.Run(t, clustertest.Options{Nodes: test.nodes}, func(t *testing.T, c *clustertest.Cluster) {
 				leader := c.WaitLeader()
 				successor := c.Others(leader)[0]
 				time.Sleep(noticed)
-				prepare(c, leader, successor)
+				setSyncTime(test.leaderSync, leader)
+				setSyncTime(test.othersSync, c.Others(leader)...)
+				for _, far := range c.Others(leader, successor) {
+					c.Delay(far, leader, test.delay)
+				}
 				var traffic sync.WaitGroup
 				traffic.Go(func() { sendFor(t, leader, 5*time.Second) })
 				time.Sleep(3010 * time.Millisecond)

@@ -301,8 +301,8 @@ leader-priority: 0
 # How long followers may lag behind the last commit while no new changes arrive.
 commit-timeout: 5ms
 
-# How long a disk operation may take. Then the node stops itself with exit code 70,
-# so that the others can replace it: they would wait for a node that hangs.
+# How long a disk operation may take. Then the node stops itself with exit code 70.
+# The others replace a leader whose disk hangs much sooner.
 # A node whose CPUs are overloaded waits up to ten times as long.
 storage-timeout: 30s
 

@@ -46,9 +46,9 @@ type ServerConfig struct {
 	ConnectionsMax int
 	// Budget, unless it is nil, replaces ConnectionsMax with a limit that other ports share.
 	Budget *connlimit.Budget
-	// IsSick, unless it is nil, reports whether clients should move to other nodes. Responses then
-	// close their connections, as after AnnounceStop.
-	IsSick func() bool
+	// Health, unless it is nil, says whether clients should move to other nodes. Responses then close
+	// their connections, as after AnnounceStop.
+	Health interface{ IsSick() bool }
 	// Admission, unless it is nil, makes the connections take turns.
 	Admission  *admission.Controller
 	Logger     hclog.Logger
@@ -80,7 +80,7 @@ func Open(config ServerConfig) *Server {
 		}
 	}
 	s.http = &http.Server{
-		Handler:           s.closingOldConnections(config.Handler, config.IsSick),
+		Handler:           s.closingOldConnections(config.Handler, config.Health),
 		ReadHeaderTimeout: headerTimeout,
 		ReadTimeout:       readTimeout,
 		IdleTimeout:       idleTimeout,

@@ -30,16 +30,16 @@ func (p *plannedStop) ageMax() time.Duration {
 	return min(drainingAgeMax, p.after-time.Since(p.announced))
 }
 
-// closingOldConnections returns a handler that follows AnnounceStop and isSick. The age of a connection
+// closingOldConnections returns a handler that follows AnnounceStop and health. The age of a connection
 // begins with its first request, because a handshake can take seconds on a busy machine.
-func (s *Server) closingOldConnections(next http.Handler, isSick func() bool) http.Handler {
+func (s *Server) closingOldConnections(next http.Handler, health interface{ IsSick() bool }) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		conn := connectionOf(r)
 		if conn.firstRequest.IsZero() {
 			conn.firstRequest = time.Now()
 		}
 		stop := s.stop.Load()
-		if stop == nil && isSick != nil && isSick() {
+		if stop == nil && health != nil && health.IsSick() {
 			stop = &plannedStop{} // drain without an end
 		}
 		isOld := stop != nil && time.Since(conn.firstRequest) >= stop.ageMax()

@@ -372,7 +372,7 @@ func (n *Node) serve(listener, redis net.Listener) error {
 		Listener:   listener,
 		TLS:        certificate,
 		Budget:     n.clients,
-		IsSick:     n.cluster.IsSick,
+		Health:     n.cluster,
 		Admission:  n.admitter.Controller,
 		Logger:     n.config.Logger.Named("httpapi"),
 		Registerer: n.config.Metrics,

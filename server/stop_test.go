@@ -107,3 +107,22 @@ func TestLastConnectionsMoveBeforeTheStop(t *testing.T) {
 		}
 	})
 }
+
+func TestCutOffNodeClosesOldConnections(t *testing.T) {
+	const staleRead = "GET /v1/groups/g/counters?consistency=stale HTTP/1.1"
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		c.WaitAgree()
+		during, after := pooledConnection(t, c), pooledConnection(t, c)
+		c.Isolate(c.Node("n1"))
+		time.Sleep(10 * time.Second)
+		if !responseCloses(t, during, staleRead, http.StatusOK) {
+			t.Error("a node that is cut off keeps the connection")
+		}
+		c.Heal()
+		c.WaitAgree()
+		time.Sleep(5 * time.Second)
+		if responseCloses(t, after, staleRead, http.StatusOK) {
+			t.Error("a node that has returned closes the connection")
+		}
+	})
+}

@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -12,7 +13,9 @@ import (
 	"tally/storage"
 )
 
-func TestMetrics(t *testing.T) {
+func TestMetrics(t *testing.T) { synctest.Test(t, testMetrics) }
+
+func testMetrics(t *testing.T) {
 	disk := memdisk.New()
 	disk.SetFreeBytes(1 << 40)
 	registry := prometheus.NewRegistry()
@@ -79,4 +82,24 @@ func TestFileMetrics(t *testing.T) {
 			t.Errorf("%s is %v", name, value)
 		}
 	}
+}
+
+func TestMetricsKeepTheirValuesWhileTheFileSystemHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		free := make(chan uint64, 1)
+		defer close(free)
+		free <- 7
+		backing, registry := memdisk.New().Open(), prometheus.NewRegistry()
+		backing.FreeBytes = func() (uint64, error) { return <-free, nil }
+		store, err := storage.Assemble(backing, storage.Config{NodeID: "n1", Fatal: func(error) {}, Registerer: registry})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer mustClose(t, store)
+		for range 2 {
+			if got := metrictest.Value(t, registry, "tally_storage_free_bytes"); got != 7 {
+				t.Errorf("got %v", got)
+			}
+		}
+	})
 }

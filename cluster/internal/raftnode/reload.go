@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// electionDoublingsMax limits the backoff. By then, the requests for votes time out first.
-	electionDoublingsMax = 4
+	// electionDoublingsMax limits the backoff, because a split vote costs a whole timeout.
+	electionDoublingsMax = 3
 	// electionWrites is how many writes follow each other in an election: a term and a vote, first on
 	// the candidate and then on a voter.
 	electionWrites = 4
