@@ -112,6 +112,9 @@ func printHint(s settings, c command.Record) {
 	}
 }
 
+// causeSyncTimeout keeps the wait for a stalled change from prolonging a short fault.
+const causeSyncTimeout = 500 * time.Millisecond
+
 // disturbCommand injects faults until the time is over or running ends, and heals them.
 func disturbCommand(ctx, running context.Context, s settings, r *record, faults nemesis.Config, proxies *command.Proxies) error {
 	faulty, endFaults := context.WithTimeout(running, s.Time)
@@ -119,6 +122,11 @@ func disturbCommand(ctx, running context.Context, s settings, r *record, faults 
 	context.AfterFunc(faulty, proxies.Heal)
 	faults.Schedule.Stop = faulty.Done()
 	faults.Probe = func(context.Context) error { return nil } // all data belongs to the command
+	faults.CauseSync = func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, causeSyncTimeout)
+		defer cancel()
+		return faults.Cluster.Machines()[0].DeleteCounter(ctx, command.UnusedGroup, "none")
+	}
 	if err := makeFaults(ctx, s, r, faults); err != nil {
 		return err
 	}

@@ -22,6 +22,8 @@ func TestExec(t *testing.T) {
 	hanging := strings.ReplaceAll(mended, "42", "1") + "time.sleep(600)\n"
 	late := "import time; time.sleep(2)\n" + strings.ReplaceAll(blocks[0], "42", "1")
 	slow := strings.ReplaceAll(mended, "42", "1") + "time.sleep(1)\ncall('POST', '/decrease')\n"
+	definitions, _, _ := strings.Cut(blocks[0], "for _ in")
+	reading := strings.Replace(definitions, "/likes", "", 1) + "for _ in range(20):\n    call('GET', '')\n    time.sleep(0.1)\n"
 	for _, test := range []struct {
 		name, source, flags string
 		code                int
@@ -29,6 +31,7 @@ func TestExec(t *testing.T) {
 	}{
 		{"counts twice", blocks[0], "--scenario kill-follower:1s", 1, []string{"AssertionError: counted", "invalid (your command failed; no check"}},
 		{"mended", mended, "--scenario pause-leader:1s", 0, []string{" 0 of 42 changes had no idempotency key", "1 faults of 1 kinds", "add --lose-responses"}},
+		{"only reads", reading, "--nemesis stall-disks", 0, []string{"syncs waited", " 0 of 0 changes"}},
 		{"begins after --time", late, "--nemesis none --time 1900ms --lose-responses 1ms", 1, []string{"AssertionError: counted", "the same idempotency key"}},
 		{"changes after --time", slow, "--nemesis none --time 100ms --lose-responses 1ms", 2, []string{"raise --time"}},
 		{"never begins", "import time; time.sleep(600)", "--time 100ms --exec-timeout 100ms", 2, []string{"no request within 200ms"}},

@@ -10,6 +10,7 @@ import (
 
 	"tally/jepsen-lite/internal/schedule"
 	"tally/jepsen-lite/nemesis"
+	"tally/jepsen-lite/proc"
 	"tally/jepsen-lite/workload"
 )
 
@@ -18,8 +19,14 @@ func (s *settings) chooseFaults(list string) (err error) {
 	if s.Nemeses, err = choose(list, s.kindNames()); err != nil {
 		return fmt.Errorf("--nemesis: %w", err)
 	}
-	if list == "all" { // the faults of any node also hit followers
-		s.Nemeses = slices.DeleteFunc(s.Nemeses, func(name string) bool { return strings.HasSuffix(name, "-follower") })
+	if list != "all" {
+		return nil
+	}
+	for _, k := range s.kinds() {
+		// The faults of any node also hit followers. A command's timeouts may not allow for slow disks.
+		if strings.HasSuffix(k.Name, "-follower") || s.Exec != "" && delaysSyncs(k) {
+			s.Nemeses = slices.DeleteFunc(s.Nemeses, func(name string) bool { return name == k.Name })
+		}
 	}
 	return nil
 }
@@ -44,14 +51,16 @@ func (s *settings) chooseScenario(text string) (err error) {
 
 // takesDuration reports whether a fault is one state that can last for any time.
 func takesDuration(name string) bool {
-	return isOutage(name) || hasPrefix(name, "loss", "power-cut-", "disk-error", "disk-full", "clock-forward", "clock-back")
+	return isOutage(name) || hasPrefix(name, "loss", "power-cut-", "slow-disk", "disk-hang", "disk-error", "disk-full", "clock-forward", "clock-back")
 }
 
 // fitsCommand reports whether --exec can have a fault. The other faults need namespaces or steady
 // traffic, or discard acknowledged changes on purpose.
 func fitsCommand(k nemesis.Kind) bool {
-	return len(k.Needs) == 0 && (isOutage(k.Name) || k.Name == "rolling-restart" || k.Name == "hand-over")
+	return delaysSyncs(k) || len(k.Needs) == 0 && (isOutage(k.Name) || k.Name == "rolling-restart" || k.Name == "hand-over")
 }
+
+func delaysSyncs(k nemesis.Kind) bool { return slices.Contains(k.Needs, proc.SlowSyncs) }
 
 func isOutage(name string) bool {
 	return hasPrefix(name, "kill-", "pause-", "partition-", "delay", "drip", "stall", "reset", "duplicates")

@@ -79,7 +79,7 @@ func run(s settings, folder, shared string) (code int, err error) {
 	r.Skipped = skipped
 	can := r.Can
 	if s.Exec != "" {
-		r.Can = proc.Capabilities{} // its faults need none, so none is reported as missing
+		r.Can = proc.Capabilities{} // its faults need no root, so only skipped faults are reported
 	}
 	introduce(r, s, folder, shared, kinds)
 
@@ -136,7 +136,7 @@ func play(ctx context.Context, s settings, r *record, folder string, kinds []nem
 	}
 	cluster, err := proc.Open(proc.Config{
 		Dir: folder, Binary: proc.BinaryPath(folder), Flags: s.nodeFlags(), TLS: s.TLS, Peers: s.Peers, ClientURLs: proxies.URLs(),
-		RoundTrip: s.RoundTrip, Token: s.Token,
+		RoundTrip: s.RoundTrip, Token: s.Token, SlowSyncs: slices.ContainsFunc(kinds, delaysSyncs),
 		Machines: s.Nodes, DiskBytes: s.DiskMiB << 20, Can: can, Archive: s.archives(), ArchiveDirectory: s.Directory,
 	})
 	if err != nil {
@@ -161,7 +161,7 @@ func play(ctx context.Context, s settings, r *record, folder string, kinds []nem
 		Cluster: cluster, Kinds: kinds, Recorder: recorder, Clock: clock,
 		Seed: s.Seed, Interval: s.Interval, Together: s.Together, Report: printFault,
 		Schedule: schedule.Schedule{
-			Steps: s.Steps, EveryKind: s.EveryKind,
+			Steps: s.Steps, EveryKind: s.EveryKind, StorageTimeout: nodes.StorageTimeout,
 			Long: min(nodes.RequestTimeout, requestWaitMax) + time.Second, Election: nodes.HeartbeatTimeout + nodes.ElectionTimeout,
 		},
 	}

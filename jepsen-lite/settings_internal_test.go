@@ -63,6 +63,21 @@ func TestSettings(t *testing.T) {
 	}
 }
 
+func TestCommandGetsSlowDisksOnlyByName(t *testing.T) {
+	for args, want := range map[string]bool{
+		"":                          true,
+		"--exec true":               false,
+		"--exec true --nemesis all": false,
+		"--exec true --nemesis slow-disk,stall-disks":        true,
+		"--exec true --scenario slow-disk:5s,stall-disks:3s": true,
+	} {
+		s, err := parseSettings(strings.Fields(args))
+		if err != nil || slices.Contains(s.Nemeses, "slow-disk") != want || slices.Contains(s.Nemeses, "stall-disks") != want {
+			t.Errorf("%q has the faults %v: %v", args, s.Nemeses, err)
+		}
+	}
+}
+
 // TestExitCodes: violations and troubles of the run decide, even if the history is valid.
 func TestExitCodes(t *testing.T) {
 	for _, test := range []struct {

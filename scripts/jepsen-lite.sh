@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
 # Makes real faults on real clusters, in about ten minutes: every kind of fault at least
 # once on three nodes, then some kinds on five nodes with TLS, then failing leaders under
-# rate limiters, surges and skips, then the kinds of --peers, then some kinds with the other log store
-# and without a history. It needs Go and Linux. As root, with iproute2, nftables, e2fsprogs and mount,
-# it can make every fault. Each run prints the faults that it cannot make, and the programs that it lacks.
+# rate limiters, surges and skips, then the kinds of --peers, then some kinds with the other log store,
+# a short storage timeout and no history. It needs Go and Linux.
+# As root, with iproute2, nftables, e2fsprogs and mount, it can make every fault.
+# Each run prints the faults that it cannot make, and the programs that it lacks.
 
 usage() {
   cat <<'TEXT'
@@ -87,7 +88,7 @@ else
   run --time 30s --together 0.7 --nemesis surge,kill-leader,partition-leader,pause-leader
   run --time 30s --together 0.7 --audience --workload watch --nemesis skip-watchers,kill-leader,partition-leader,pause-leader
   run --time 60s --nodes 5 --peers --tls "$every" --nemesis volumes-lost,scale,kill-minority
-  run --time 80s --node-flags "--log-store boltdb" --history=false "$every" --nemesis power-cut-one,power-cut-leader,power-cut-all,disk-error,disk-hang,disk-full,kill-all,kill-one,rolling-restart
+  run --time 80s --node-flags "--log-store boltdb --storage-timeout 2s" --history=false "$every" --nemesis power-cut-one,power-cut-leader,power-cut-all,disk-error,disk-hang,disk-full,kill-all,kill-one,rolling-restart
 fi
 case $worst in
   0) echo "all runs are valid; their folders are in $out" ;;

@@ -51,10 +51,11 @@ func checkCommand(c command.Record, h *history.History, log *committedLog) Resul
 	return *result
 }
 
-// countChanges counts the changes in the log. Retries that got a stored result are left out.
+// countChanges counts the command's changes in the log. Retries that got a stored result are left out.
 func (l *committedLog) countChanges() (all, keyless int) {
+	isOfRun := func(p history.Part) bool { return p.Group == command.UnusedGroup }
 	for _, e := range l.entries {
-		if e.parts == nil || e.answer.Replayed {
+		if e.parts == nil || e.answer.Replayed || slices.ContainsFunc(e.parts, isOfRun) {
 			continue
 		}
 		all++

@@ -32,7 +32,6 @@ func diskKinds() []Kind {
 			return powerCut(i, i.Cluster.Machines())
 		}},
 		{Name: "disk-error", Does: "every operation of one disk fails; the node must end itself", Inject: diskError},
-		{Name: "disk-hang", Does: "one disk hangs; the node must end itself", Inject: diskHang},
 		{Name: "disk-full", Does: "one disk is full", Erases: true, Inject: diskFull},
 	}
 	for k := range kinds {
@@ -177,41 +176,6 @@ func proveFailStop(i *Injection, m *proc.Machine) error {
 }
 
 func lastLine(text string) string { return text[strings.LastIndexByte(text, '\n')+1:] }
-
-// hangTimeout is slightly longer than any disk operation may take. The longest is closing a
-// snapshot: 30 times the storage timeout of 2 s.
-const hangTimeout = 65 * time.Second
-
-// diskHang freezes a disk while its node runs. The node's watchdog must end it. The proof is that
-// the process has ended or is a zombie. With a thread in a frozen file system, it stays a zombie
-// until the disk is thawed.
-func diskHang(i *Injection) error {
-	m := i.Some(1)[0]
-	i.Begin([]*proc.Machine{m}, "every write to the disk hangs")
-	m.ExpectEnd(true)
-	i.Heal(m.Start)
-	start := time.Now()
-	freeze, err := m.Disk.Freeze()
-	if err != nil {
-		return err
-	}
-	i.Heal(freeze.Thaw)
-	err = i.AwaitFor(hangTimeout, "a node on a frozen disk ends itself", func() (bool, error) {
-		s := m.State()
-		return s == 0 || s == 'Z', fmt.Errorf("pid %d is in state %q", m.PID(), s)
-	})
-	if err != nil {
-		return i.brokenPromise(err)
-	}
-	i.Prove("the process was dead %d ms after the disk hung", time.Since(start).Milliseconds())
-	if err := i.Hold(); err != nil {
-		return err
-	}
-	if err := freeze.Thaw(); err != nil {
-		return err
-	}
-	return proveFailStop(i, m)
-}
 
 // diskFull fills the disk. The node must report it, or end itself if it cannot store what the
 // leader sends.

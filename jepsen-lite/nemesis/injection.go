@@ -37,6 +37,7 @@ type Injection struct {
 	Context context.Context
 
 	awaitClients func(context.Context, Situation) error
+	causeSync    func(context.Context) error
 	suite        *workload.Suite
 
 	schedule  schedule.Schedule

@@ -63,7 +63,7 @@ const (
 
 // Kinds returns all kinds of faults in the order of the documentation.
 func Kinds() []Kind {
-	return slices.Concat(processKinds(), networkKinds(), diskKinds(), clockKinds(), loadKinds(), memberKinds(), newClusterKinds(), archiveKinds(), peerKinds(), shippedKinds())
+	return slices.Concat(processKinds(), networkKinds(), diskKinds(), slowDiskKinds(), clockKinds(), loadKinds(), memberKinds(), newClusterKinds(), archiveKinds(), peerKinds(), shippedKinds())
 }
 
 // Possible splits kinds into the faults that can run with the given machines and capabilities, and

@@ -39,6 +39,8 @@ type Config struct {
 	AwaitHistory func(context.Context) error
 	// AwaitClients waits until the clients are current, or late. Only the kinds with Shipped call it.
 	AwaitClients func(context.Context, Situation) error
+	// CauseSync makes the nodes write to their logs. It is nil if the clients do that all the time.
+	CauseSync func(context.Context) error
 	// Suite sends the requests of a surge or a backlog, and those that a majority must serve during a
 	// fault. It may be nil if no kind has Workloads.
 	Suite *workload.Suite
@@ -179,7 +181,7 @@ func (n *nemesis) makeOne(ctx context.Context, kind Kind, with string, duration 
 	fault := Fault{Kind: kind.Name, With: with, Begin: n.Clock()}
 	i := &Injection{
 		Cluster: n.Cluster, Rand: random, Context: ctx, alone: with == "",
-		removal: n.Recorder.Removal, awaitClients: n.AwaitClients, suite: n.Suite,
+		removal: n.Recorder.Removal, awaitClients: n.AwaitClients, causeSync: n.CauseSync, suite: n.Suite,
 		schedule: n.Schedule, earlier: n.countAlone(kind), duration: duration,
 	}
 	i.begin = func(targets []string, detail string) {

@@ -8,6 +8,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+
+	"tally/internal/testkit/slowdisk"
 )
 
 // Capability is something that faults need and that not every system allows.
@@ -19,6 +21,8 @@ const (
 	Namespaces Capability = "network namespaces and nftables"
 	// Disks: each machine has its own file system, which can be shut down and frozen.
 	Disks Capability = "ext4 on loop devices"
+	// SlowSyncs: the syncs of a node can be delayed. This needs no root.
+	SlowSyncs Capability = "seccomp notifications"
 )
 
 // Capabilities records which capabilities the system lacks, and why.
@@ -38,7 +42,7 @@ func (c Capabilities) Disks() bool { return c.Has(Disks) }
 // Probe tries every capability once, in a temporary folder below dir.
 func Probe(dir string) Capabilities {
 	found := Capabilities{Missing: map[Capability]string{}}
-	for what, try := range map[Capability]func(string) error{Namespaces: tryNamespaces, Disks: tryDisks} {
+	for what, try := range map[Capability]func(string) error{Namespaces: tryNamespaces, Disks: tryDisks, SlowSyncs: trySlowSyncs} {
 		if err := try(dir); err != nil {
 			found.Missing[what] = err.Error()
 		}
@@ -77,6 +81,12 @@ func tryNamespaces(string) error {
 		f.add("try", "in", "ip saddr 10.77.0.1 tcp flags & rst == 0x0", "reject with tcp reset"),
 		f.add("try", "detour", "ip daddr 10.77.0.1 tcp dport 9101", "dnat ip to 10.77.0.1:9102"),
 	)
+}
+
+func trySlowSyncs(dir string) error {
+	path := filepath.Join(dir, "try.syncs")
+	_, err := slowdisk.New(path)
+	return errors.Join(err, os.RemoveAll(path))
 }
 
 func tryDisks(dir string) (err error) {

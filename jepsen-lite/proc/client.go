@@ -109,6 +109,9 @@ func (m *Machine) Readiness(ctx context.Context) (string, error) {
 	return string(reply), err
 }
 
+// Ready reports whether the node answers that it is ready for changes.
+func (m *Machine) Ready(ctx context.Context) bool { return m.cluster.client.ready(ctx, m) == nil }
+
 // ErrRefused means that a node refused a request and nothing was changed.
 var ErrRefused = errors.New("the command was refused")
 
@@ -120,6 +123,11 @@ func (m *Machine) RemoveNode(ctx context.Context, id string) error {
 // TransferLeadership asks this machine's node to make another node the leader.
 func (m *Machine) TransferLeadership(ctx context.Context, id string) error {
 	return m.command(ctx, http.MethodPost, "/v1/cluster/leader", fmt.Sprintf(`{"id":%q}`, id))
+}
+
+// DeleteCounter asks this machine's node to delete a counter.
+func (m *Machine) DeleteCounter(ctx context.Context, group, key string) error {
+	return m.command(ctx, http.MethodDelete, "/v1/groups/"+group+"/counters/"+key, "")
 }
 
 func (m *Machine) command(ctx context.Context, method, path, body string) error {

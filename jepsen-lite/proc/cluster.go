@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"tally/internal/certs"
+	"tally/internal/testkit/slowdisk"
 	"tally/jepsen-lite/proxy"
 )
 
@@ -43,6 +44,8 @@ type Config struct {
 	RoundTrip time.Duration
 	// DiskBytes is the size of each machine's file system.
 	DiskBytes int64
+	// SlowSyncs lets faults delay the syncs of the nodes.
+	SlowSyncs bool
 	// Can has the capabilities of this system.
 	Can Capabilities
 }
@@ -141,6 +144,11 @@ func (c *Cluster) newMachine(number int) (m *Machine, err error) {
 		return nil, err
 	}
 	c.machines = append(c.machines, m)
+	if c.config.SlowSyncs {
+		if m.Syncs, err = slowdisk.New(filepath.Join(c.config.Dir, "disks", m.Name+".syncs")); err != nil {
+			return nil, err
+		}
+	}
 	if err := c.network.attach(m, number); err != nil {
 		return nil, fmt.Errorf("network of %s: %w", m.Name, err)
 	}

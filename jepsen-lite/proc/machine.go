@@ -19,13 +19,15 @@ import (
 	"tally/internal/certs"
 	"tally/internal/launch"
 	"tally/internal/testkit/s3test"
+	"tally/internal/testkit/slowdisk"
 )
 
 // Machine is where a node runs. Its address, disk and clock stay the same during the run. After the
 // node was removed from the cluster, another one takes its place.
 type Machine struct {
-	Name string // m1, m2, ...
-	Disk *Disk
+	Name  string // m1, m2, ...
+	Disk  *Disk
+	Syncs *slowdisk.Disk // nil without Config.SlowSyncs
 
 	cluster  *Cluster
 	thread   *thread   // starts the nodes in the machine's network namespace
@@ -117,6 +119,11 @@ func (m *Machine) State() byte {
 	return 0
 }
 
+// WaitsForDisk reports whether a thread of the node is in uninterruptible sleep.
+func (m *Machine) WaitsForDisk() bool {
+	return slices.Contains(threadStates("/proc/"+strconv.Itoa(m.PID())), 'D')
+}
+
 // Start starts the node unless it runs. It does not wait until the node is ready.
 func (m *Machine) Start() error {
 	m.mu.Lock()
@@ -137,9 +144,13 @@ func (m *Machine) Start() error {
 	}
 	env := []string{envJournal + "=" + m.cluster.JournalPath(m.node), envClock + "=" + m.clockPath(), envStall + "=" + m.cluster.stallPath()}
 	env = append(env, s3test.Environ()...)
+	command := append([]string{m.cluster.config.Binary}, m.flagsLocked()...)
+	if m.Syncs != nil {
+		command = m.Syncs.Command(command...)
+	}
 	var p *launch.Process
 	var err error
-	m.thread.do(func() { p, err = launch.Start(m.LogPath(), env, m.cluster.config.Binary, m.flagsLocked()...) })
+	m.thread.do(func() { p, err = launch.Start(m.LogPath(), env, command[0], command[1:]...) })
 	if err != nil {
 		return err
 	}

@@ -83,7 +83,7 @@ func families() []string { return []string{"process", "network", "disk", "clock"
 func (f fault) family() string {
 	for _, family := range []struct{ name, prefixes string }{
 		{"process", "kill- pause- rolling-"},
-		{"disk", "power- disk-"},
+		{"disk", "power- disk- slow-disk stall-disks"},
 		{"clock", "clock-"},
 		{"members", "member- old-data- snapshot- hand- recover- restore-"},
 	} {

@@ -22,6 +22,10 @@ const (
 // Check is the name of the check that judges the command.
 const Check = "command"
 
+// UnusedGroup is where the run deletes a counter that does not exist. That changes no data, but makes
+// the nodes sync even if the command only reads.
+const UnusedGroup = "jepsen-lite-unused"
+
 // Record is what a command did. Times are those of the history.
 type Record struct {
 	// Failure says how the command failed. It is empty after exit code 0.

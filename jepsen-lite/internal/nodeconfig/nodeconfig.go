@@ -24,13 +24,14 @@ type Settings struct {
 	RequestTimeout   time.Duration `json:"requestTimeout"`
 	HeartbeatTimeout time.Duration `json:"heartbeatTimeout"`
 	ElectionTimeout  time.Duration `json:"electionTimeout"`
+	StorageTimeout   time.Duration `json:"storageTimeout"`
 }
 
 // Default returns the documented defaults.
 func Default() Settings {
 	return Settings{
 		UserMutationsMax: 20, UserCallsWindow: 5 * time.Second, RequestTimeout: 5 * time.Second,
-		HeartbeatTimeout: 350 * time.Millisecond, ElectionTimeout: 350 * time.Millisecond,
+		HeartbeatTimeout: 350 * time.Millisecond, ElectionTimeout: 350 * time.Millisecond, StorageTimeout: 30 * time.Second,
 	}
 }
 
@@ -45,6 +46,7 @@ func Parse(flags []string) (Settings, error) {
 	f.DurationVar(&s.RequestTimeout, "request-timeout", s.RequestTimeout, "")
 	f.DurationVar(&s.HeartbeatTimeout, "heartbeat-timeout", s.HeartbeatTimeout, "")
 	f.DurationVar(&s.ElectionTimeout, "election-timeout", s.ElectionTimeout, "")
+	f.DurationVar(&s.StorageTimeout, "storage-timeout", s.StorageTimeout, "")
 	file := f.String("config", "", "")
 	err := f.Parse(flags)
 	if err == nil && *file != "" {

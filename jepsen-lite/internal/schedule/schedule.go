@@ -17,6 +17,8 @@ type Schedule struct {
 	Long time.Duration
 	// Election is how long the nodes wait for a leader and for votes, in one attempt.
 	Election time.Duration
+	// StorageTimeout is how long a disk may hang before its node exits.
+	StorageTimeout time.Duration
 	// Stop is closed to end random faults early. The current fault is still proved and healed.
 	Stop <-chan struct{}
 }
