@@ -2,11 +2,13 @@ package server
 
 import (
 	"cmp"
+	"context"
 	"net/http"
 	"net/url"
 	"sync/atomic"
 
 	"tally/identity"
+	"tally/internal/stall"
 	"tally/internal/tlsfiles"
 )
 
@@ -61,6 +63,7 @@ func (n *Node) signGuest() func(string) (string, string, error) {
 
 // reloads knows whether the node uses what its files say. Other members ask while the node opens.
 type reloads struct {
+	guard       stall.Guard
 	lastFailed  atomic.Bool
 	certificate atomic.Pointer[tlsfiles.Keyring] // for clients; it also reloads by itself
 }
@@ -73,18 +76,23 @@ func (n *Node) MarkReloadFailed() { n.reloads.lastFailed.Store(true) }
 
 // Reload reads the files with certificates, keys, rules and revocations again. It ends watches and
 // connections that are no longer allowed.
-// If a file cannot be used, Reload returns an error and changes nothing.
+// If a file cannot be used, or reading it hangs, Reload returns an error and changes nothing.
 func (n *Node) Reload() error {
 	err := n.reload()
 	n.reloads.lastFailed.Store(err != nil)
 	return err
 }
 
-func (n *Node) reload() error {
+// readFiles checks all files of a reload. It changes nothing, so it can be abandoned.
+func (n *Node) readFiles() (*callers, error) {
 	if err := cmp.Or(n.config.validatePeerTLS(), n.config.validateHTTPTLS()); err != nil {
-		return err
+		return nil, err
 	}
-	callers, err := n.config.readCallers(n.provider)
+	return n.config.readCallers(n.provider)
+}
+
+func (n *Node) reload() error {
+	callers, err := stall.Call(context.Background(), &n.reloads.guard, "certificates, keys, rules or revoked tokens", stall.ReloadTimeout, n.readFiles)
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"tally/internal/metric"
+	"tally/internal/stall"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
@@ -22,6 +23,7 @@ type Keyring struct {
 	files   Files
 	check   func(*Credentials) error
 	logger  hclog.Logger
+	guard   stall.Guard
 	current atomic.Pointer[Credentials]
 	broken  atomic.Bool   // the files have changed and cannot be used
 	lastErr string        // the last logged failure; used by loadChanges only
@@ -79,24 +81,18 @@ func (k *Keyring) Watch(ctx context.Context, changed func()) {
 		case <-ctx.Done():
 			return
 		}
-		if k.loadChanges() {
+		if k.loadChanges(ctx) {
 			changed()
 		}
 	}
 }
 
 // loadChanges loads the files if they have changed, and reports whether new credentials are in use.
-// If the files are invalid, the old credentials stay in use and the next call tries again.
-func (k *Keyring) loadChanges() bool {
-	files, err := k.files.stat()
-	if err == nil && slices.EqualFunc(files, k.Current().files, unchanged) {
-		k.broken.Store(false)
-		k.lastErr = ""
+// If the files are invalid or hang, the old credentials stay in use and the next call tries again.
+func (k *Keyring) loadChanges(ctx context.Context) bool {
+	loaded, err := stall.Call(ctx, &k.guard, k.files.Cert, stall.ReloadTimeout, k.loadIfChanged)
+	if ctx.Err() != nil {
 		return false
-	}
-	var loaded *Credentials
-	if err == nil {
-		loaded, err = k.load()
 	}
 	if err != nil {
 		k.broken.Store(true)
@@ -106,11 +102,23 @@ func (k *Keyring) loadChanges() bool {
 		}
 		return false
 	}
-	k.current.Store(loaded)
 	k.broken.Store(false)
 	k.lastErr = ""
+	if loaded == nil {
+		return false
+	}
+	k.current.Store(loaded)
 	k.logger.Info("new TLS files are in use", "expires", loaded.Expires())
 	return true
+}
+
+// loadIfChanged returns nil if the files are those in use.
+func (k *Keyring) loadIfChanged() (*Credentials, error) {
+	files, err := k.files.stat()
+	if err != nil || slices.EqualFunc(files, k.Current().files, unchanged) {
+		return nil, err
+	}
+	return k.load()
 }
 
 // Collectors returns the metrics of the certificates, whose names begin with tally_ and subsystem.

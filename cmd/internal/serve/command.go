@@ -55,10 +55,18 @@ func (p *Program) Command() *cobra.Command {
 			return nil
 		},
 		RunE: func(c *cobra.Command, _ []string) error {
-			if err := s.resolve(flags, p.Environ); err != nil {
-				return UsageError{err}
+			ctx := c.Context()
+			err := stopInTime(ctx, s.Node, func() error {
+				if err := s.resolve(flags, p.Environ); err != nil {
+					return UsageError{err}
+				}
+				return nil
+			})
+			if err != nil {
+				return err
 			}
-			return p.serve(c.Context(), s)
+			// Only now are the timeouts of the environment and the file known.
+			return stopInTime(ctx, s.Node, func() error { return p.serve(ctx, s) })
 		},
 		SilenceErrors: true,
 		SilenceUsage:  true,

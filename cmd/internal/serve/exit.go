@@ -33,7 +33,7 @@ func (p *Program) Run(ctx context.Context, args []string) int {
 	if err == nil {
 		return exitOK
 	}
-	fmt.Fprintf(p.Stderr, "tally: %v\n", err)
+	fmt.Fprintf(WithTimeout(p.Stderr), "tally: %v\n", err)
 	if errors.As(err, new(UsageError)) {
 		return exitUsage
 	}

@@ -11,8 +11,8 @@ import (
 )
 
 // newRegistry returns the registry behind /metrics, with the metrics of the
-// process: the build, the Go runtime, dropped log lines, and the Raft library's.
-func newRegistry(logs *logWriter) (*prometheus.Registry, error) {
+// process: the build, the Go runtime, and dropped log lines.
+func newRegistry(logs *logWriter) *prometheus.Registry {
 	registry := prometheus.NewRegistry()
 	build := prometheus.NewGauge(prometheus.GaugeOpts{
 		Name:        "tally_build_info",
@@ -25,15 +25,16 @@ func newRegistry(logs *logWriter) (*prometheus.Registry, error) {
 		Help: "Log lines dropped because the output was too slow.",
 	}, func() float64 { return float64(logs.Dropped()) })
 	registry.MustRegister(build, dropped, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	return registry, sendRaftMetricsTo(registry)
+	return registry
 }
 
 // sendRaftMetricsTo sets the process-wide sink of go-metrics, the only one that
 // the Raft library writes to.
-func sendRaftMetricsTo(registry *prometheus.Registry) error {
+func sendRaftMetricsTo(registry *prometheus.Registry) (*raftMetrics, error) {
 	config := metrics.DefaultConfig("")
 	config.EnableHostname = false       // Prometheus adds the instance
 	config.EnableRuntimeMetrics = false // the Go collector exports them
-	_, err := metrics.NewGlobal(config, newRaftMetrics(registry))
-	return err
+	sink := newRaftMetrics(registry)
+	_, err := metrics.NewGlobal(config, sink)
+	return sink, err
 }

@@ -1,9 +1,12 @@
 package serve
 
 import (
+	"context"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	metrics "github.com/hashicorp/go-metrics/compat"
 	"github.com/prometheus/client_golang/prometheus"
@@ -18,18 +21,53 @@ import (
 // again and sorts samples for quantiles. Each write of the log reports some 30
 // values, on the goroutines that all changes wait for.
 //
-// A metric never expires, so a gap in a graph means that the node was down.
+// Only the series of removed members expire, so a gap in a graph means that the node was down.
 type raftMetrics struct {
 	registerer prometheus.Registerer
 
-	mu    sync.Mutex
-	known map[string]prometheus.Collector // by kind, the parts of the name, and the labels
+	mu       sync.Mutex
+	known    map[string]prometheus.Collector // by kind, the parts of the name, and the labels
+	memberOf map[string]string               // for the keys of known that describe another member
 }
 
 var _ metrics.MetricSink = (*raftMetrics)(nil)
 
 func newRaftMetrics(registerer prometheus.Registerer) *raftMetrics {
-	return &raftMetrics{registerer: registerer, known: map[string]prometheus.Collector{}}
+	return &raftMetrics{registerer: registerer, known: map[string]prometheus.Collector{}, memberOf: map[string]string{}}
+}
+
+const (
+	// memberLabel is the library's label for the ID of a follower.
+	memberLabel = "peer_id"
+	// membersInterval is how often the series of removed members are deleted.
+	membersInterval = 5 * time.Second
+)
+
+// followMembers deletes the series of removed members until ctx ends. Once for each removal would
+// not be enough, because the library still reports its last calls to that member.
+func (m *raftMetrics) followMembers(ctx context.Context, members func() (ids []string, known bool)) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(membersInterval):
+		}
+		if ids, known := members(); known {
+			m.keepMembers(ids)
+		}
+	}
+}
+
+func (m *raftMetrics) keepMembers(ids []string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for series, id := range m.memberOf {
+		if !slices.Contains(ids, id) {
+			m.registerer.Unregister(m.known[series])
+			delete(m.known, series)
+			delete(m.memberOf, series)
+		}
+	}
 }
 
 // sampleBuckets suit both durations in milliseconds and numbers of entries.
@@ -77,7 +115,11 @@ func find[M prometheus.Collector](m *raftMetrics, kind string, key []string, lab
 	defer m.mu.Unlock()
 	found := m.known[string(series)]
 	if found == nil {
-		found = create(optsOf(key, labels))
+		opts := optsOf(key, labels)
+		if id, ok := opts.ConstLabels[memberLabel]; ok {
+			m.memberOf[string(series)] = id
+		}
+		found = create(opts)
 		m.known[string(series)] = found
 		// Registration fails only if the library uses one name for two kinds of
 		// metric. The metric is then not exported, which is better than a crash.

@@ -5,10 +5,14 @@ import (
 	"net/http/httptest"
 	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	metrics "github.com/hashicorp/go-metrics/compat"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"tally/internal/testkit/metrictest"
 )
 
 // TestRaftMetricNames: Prometheus has rules for names, which "promtool check metrics" applies.
@@ -71,6 +75,27 @@ func TestRaftMetricsLoseNoSample(t *testing.T) {
 	if families[0].GetName() != "raft_fsm_apply_batch_num" || got.GetSampleCount() != 800 || got.GetSampleSum() != 2400 {
 		t.Errorf("%s has %d samples that add up to %v, want 800 and 2400", families[0].GetName(), got.GetSampleCount(), got.GetSampleSum())
 	}
+}
+
+func TestRemovedMemberLeavesNoRaftMetrics(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		registry := prometheus.NewRegistry()
+		m := newRaftMetrics(registry)
+		go m.followMembers(t.Context(), func() ([]string, bool) { return []string{"n2"}, true })
+		m.IncrCounter([]string{"raft", "apply"}, 1)
+		for round := 1.0; round <= 2; round++ { // a late call reports the member again
+			for _, id := range []string{"n2", "removed"} {
+				m.IncrCounterWithLabels([]string{"raft", "logs"}, 1, []metrics.Label{{Name: "peer_id", Value: id}})
+			}
+			before := metrictest.All(t, registry)
+			time.Sleep(membersInterval)
+			synctest.Wait()
+			after := metrictest.All(t, registry)
+			if len(before) != 3 || len(after) != 2 || metrictest.Sum(t, registry, "raft_logs_total") != round {
+				t.Errorf("got %v, and then %v", before, after)
+			}
+		}
+	})
 }
 
 // BenchmarkRaftMetrics measures one value. Each write of the log reports about 30.

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/pflag"
 
+	"tally/internal/stall"
 	"tally/server"
 )
 
@@ -16,15 +17,16 @@ import (
 const logLevelFlag = "log-level"
 
 // reloadAt reloads the certificates, keys, rules and log level at each signal, until ctx
-// ends. If a file cannot be used, nothing changes.
+// ends. If a file cannot be used, or reading it hangs, nothing changes.
 func (s *settings) reloadAt(ctx context.Context, signals <-chan os.Signal, n *server.Node, logger hclog.Logger) {
+	var guard stall.Guard
 	for {
 		select {
 		case <-signals:
 		case <-ctx.Done():
 			return
 		}
-		logLevel, changed, err := s.reread()
+		file, err := stall.Call(context.WithoutCancel(ctx), &guard, "the file of --config", stall.ReloadTimeout, s.reread)
 		if err == nil {
 			err = n.Reload()
 		}
@@ -33,31 +35,38 @@ func (s *settings) reloadAt(ctx context.Context, signals <-chan os.Signal, n *se
 			logger.Error("nothing was reloaded; correct the file and send SIGHUP again", "error", err)
 			continue
 		}
-		logger.Info("certificates, keys, rules, revoked tokens and log level were reloaded", "log_level", logLevel)
-		logger.SetLevel(hclog.LevelFromString(logLevel))
-		if len(changed) > 0 {
-			logger.Warn("changed settings need a restart", "settings", changed)
+		logger.Info("certificates, keys, rules, revoked tokens and log level were reloaded", "log_level", file.logLevel)
+		logger.SetLevel(hclog.LevelFromString(file.logLevel))
+		if len(file.changed) > 0 {
+			logger.Warn("changed settings need a restart", "settings", file.changed)
 		}
 	}
 }
 
-// reread reads the configuration file again. It returns the log level, and the names of the other
-// settings that have changed. The file cannot change what flags or the environment have set.
-func (s *settings) reread() (logLevel string, changed []string, err error) {
+// rereadFile is what a reload has found in the configuration file.
+type rereadFile struct {
+	logLevel string
+	changed  []string // the names of the other settings that have changed
+}
+
+// reread reads the configuration file again. The file cannot change what flags or the environment
+// have set.
+func (s *settings) reread() (rereadFile, error) {
 	next := defaultSettings()
 	flags := flagSet(next.flagGroups())
 	if err := s.applyFile(flags, maps.Clone(s.fixed)); err != nil {
-		return "", nil, err
+		return rereadFile{}, err
 	}
 	if s.fixed[logLevelFlag] {
 		next.LogLevel = s.LogLevel
 	}
 	running := *s // a copy, because defining a flag writes its variable
 	current := flagSet(running.flagGroups())
+	var changed []string
 	flags.VisitAll(func(f *pflag.Flag) {
 		if f.Name != logLevelFlag && !s.fixed[f.Name] && f.Value.String() != current.Lookup(f.Name).Value.String() {
 			changed = append(changed, f.Name)
 		}
 	})
-	return next.LogLevel, changed, next.checkLog()
+	return rereadFile{logLevel: next.LogLevel, changed: changed}, next.checkLog()
 }

@@ -7,7 +7,6 @@ package serve
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -41,7 +40,8 @@ func (p *Program) serve(ctx context.Context, s settings) error {
 	logger := newLogger(s, p.Stderr, logs)
 	defer logs.Flush(finalFlushTimeout)
 
-	registry, err := newRegistry(logs)
+	registry := newRegistry(logs)
+	raftMetrics, err := sendRaftMetricsTo(registry)
 	if err != nil {
 		return fmt.Errorf("set up metrics: %w", err)
 	}
@@ -74,8 +74,8 @@ func (p *Program) serve(ctx context.Context, s settings) error {
 	if err != nil {
 		return err
 	}
-	var reloading sync.WaitGroup
-	reloading.Go(func() { s.reloadAt(ctx, hangup, n, logger) })
+	go s.reloadAt(ctx, hangup, n, logger) // a stop does not wait for a reload, whose files may hang
+	go raftMetrics.followMembers(ctx, n.Cluster().OtherMembers)
 	if n.WaitReady(ctx) == nil {
 		p.notify(notifyReady, logger)
 		pacer.follow(n.Machine().Bytes)
@@ -87,31 +87,9 @@ func (p *Program) serve(ctx context.Context, s settings) error {
 	<-ctx.Done()
 	p.notify(notifyStopping, logger)
 	logger.Info("stopping", "node", n.ID(), "reason", context.Cause(ctx))
-	reloading.Wait()
 	n.AnnounceStop()
 	time.Sleep(config.DrainTime) // another signal ends the process
 	return closeNode(n, config.ShutdownTimeout)
-}
-
-// closeGrace is the extra time that Node.Close gets to return after the shutdown timeout.
-const closeGrace = time.Second
-
-// closeNode shuts the node down. A node that does not return in time is
-// abandoned, because the process ends anyway.
-func closeNode(n *server.Node, timeout time.Duration) error {
-	ctx, cancel := context.WithTimeout(context.Background(), timeout)
-	defer cancel()
-	closed := make(chan error, 1)
-	go func() { closed <- n.Close(ctx) }()
-	err := context.DeadlineExceeded
-	select {
-	case err = <-closed:
-		if !errors.Is(err, context.DeadlineExceeded) {
-			return err
-		}
-	case <-time.After(timeout + closeGrace):
-	}
-	return fmt.Errorf("requests or other work did not end within %v (--shutdown-timeout) and were abandoned; no acknowledged change is lost: %w", timeout, err)
 }
 
 // printQuickStart prints commands to try.
@@ -120,7 +98,7 @@ func (p *Program) printQuickStart(url, identity string) {
 	if identity == server.IdentityJWT {
 		token = `-H "Authorization: Bearer $TOKEN" `
 	}
-	fmt.Fprintf(p.Stdout, `Tally is running. Try in another terminal:
+	text := fmt.Sprintf(`Tally is running. Try in another terminal:
 
   curl -X POST %[2]s%[1]s/v1/groups/room/counters/likes/increase
   curl %[2]s%[1]s/v1/groups/room/counters
@@ -128,6 +106,7 @@ func (p *Program) printQuickStart(url, identity string) {
 
 `, url, token)
 	if strings.HasPrefix(url, "https:") {
-		fmt.Fprint(p.Stdout, "If curl does not know the authority of the certificate, add --cacert FILE.\n\n")
+		text += "If curl does not know the authority of the certificate, add --cacert FILE.\n\n"
 	}
+	fmt.Fprint(WithTimeout(p.Stdout), text)
 }
