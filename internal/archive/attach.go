@@ -36,7 +36,7 @@ func (w *Writer) attach(ctx context.Context) (a attachment, err error) {
 	}
 	err = w.retry(ctx, taskOpen, func() error {
 		known, promised := w.progress.expectation()
-		if err := w.checkDirectory(known); err != nil {
+		if err := w.checkDirectory(ctx, known); err != nil {
 			w.progress.retract()
 			return err
 		}
@@ -74,30 +74,30 @@ func (w *Writer) awaitListing(ctx context.Context, promised uint64) (candidate, 
 
 // checkDirectory creates the directory of a first archive. Later it must exist, because a node would
 // otherwise write to its own disk while a share is not mounted.
-func (w *Writer) checkDirectory(known record) error {
+func (w *Writer) checkDirectory(ctx context.Context, known record) error {
 	d, ok := w.config.Store.(*objstore.Directory)
 	if !ok {
 		return nil
 	}
 	if known.Series == "" {
-		if err := w.createDirectory(); err != nil {
+		if err := w.createDirectory(ctx); err != nil {
 			return err
 		}
 	}
-	mounted, err := d.Check(known.Mounted)
+	mounted, err := d.Check(ctx, known.Mounted)
 	if err == nil {
 		w.progress.setMounted(mounted)
 	}
 	return err
 }
 
-func (w *Writer) createDirectory() error {
+func (w *Writer) createDirectory(ctx context.Context) error {
 	d, ok := w.config.Store.(*objstore.Directory)
 	if !ok {
 		return nil
 	}
-	created, err := d.Create()
-	if created && d.SharesFileSystem(w.config.DataDir) {
+	created, err := d.Create(ctx)
+	if created && d.SharesFileSystem(ctx, w.config.DataDir) {
 		w.config.Logger.Warn("created the archive on the file system of the data directory, so one failure can destroy both; is a share not mounted?", "archive", w.config.Location)
 	}
 	return err
@@ -222,7 +222,7 @@ func (w *Writer) examine(ctx context.Context, name string) (c candidate, _ verdi
 	if _, abandoned := w.abandoned.Load(name); abandoned {
 		return c, different, nil
 	}
-	if c.series, err = listSeries(ctx, w.config.Store, name); err != nil {
+	if c.series, err = listSeries(ctx, w.config.Store, name, 0); err != nil {
 		return c, different, err
 	}
 	if c.standing, err = readStanding(ctx, w.config.Store, c.series, w.Run()); err != nil || c.refused {

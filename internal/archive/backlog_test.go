@@ -25,11 +25,12 @@ type lone struct {
 	machine *fsm.Machine
 	writer  *archive.Writer
 	frozen  atomic.Bool // its clock stands at the first entry
+	deposed atomic.Bool
 	filler  []byte
 	read    atomic.Uint64 // the newest entry that the Writer has asked for
 }
 
-func (*lone) Leading() bool                 { return true }
+func (l *lone) Leading() bool               { return !l.deposed.Load() }
 func (*lone) CatchUp(context.Context) error { return nil }
 
 func (l *lone) Now() time.Time {

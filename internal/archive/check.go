@@ -3,7 +3,6 @@ package archive
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 )
 
@@ -46,7 +45,7 @@ func checkLiveSeries(ctx context.Context, store Store, s *series, progress Progr
 	if err != nil || len(report.Problems) == 0 {
 		return report, err
 	}
-	if s, err = listSeries(ctx, store, s.name); err != nil || s.start() <= oldest {
+	if s, err = listSeries(ctx, store, s.name, len(s.logs)); err != nil || s.start() <= oldest {
 		return report, err
 	}
 	return checkSeries(ctx, store, s, progress)
@@ -54,7 +53,7 @@ func checkLiveSeries(ctx context.Context, store Store, s *series, progress Progr
 
 func checkSeries(ctx context.Context, store Store, s *series, progress Progress) (Report, error) {
 	report := Report{Series: s.name, Problems: []string{}}
-	for _, o := range s.objects() {
+	for o := range s.objects() {
 		report.Objects++
 		report.Bytes += o.bytes
 	}
@@ -63,6 +62,7 @@ func checkSeries(ctx context.Context, store Store, s *series, progress Progress)
 	if err := r.replayAll(ctx); err != nil {
 		return Report{}, err
 	}
+	s.dropRejected()
 	for _, problem := range r.problems {
 		report.Problems = append(report.Problems, problem.Error())
 	}
@@ -92,7 +92,7 @@ func (s *series) completeAt(now time.Time) time.Time {
 // base, both must have the same state.
 func (r *reader) replayAll(ctx context.Context) error {
 	var current *replay // nil after an error
-	for _, base := range slices.Clone(r.series.bases) {
+	for _, base := range r.series.bases {
 		expected := ""
 		if current != nil && current.reached <= base.last {
 			state, err := current.run(ctx, Until{Revision: base.last})

@@ -18,7 +18,7 @@
 //
 // Reading:
 //
-//	series.go     what the names of the objects say can be restored
+//	series.go     the objects of a series; chain.go says what their names promise to restore
 //	retrying.go   repeats and resumes downloads
 //	replay.go     loads a base, applies entries, and verifies state hashes
 //	restore.go    the state at a time or a revision, which until.go selects

@@ -144,6 +144,27 @@ func TestNewerVersionIsNoCorruption(t *testing.T) {
 	}
 }
 
+// An object is downloaded and deleted by the name that it prints, so no other spelling may be accepted.
+func TestOnlyExactNamesAreParsed(t *testing.T) {
+	for _, want := range []object{
+		{kind: kindLog, first: 3, last: 70, timeMs: goldenTimeMs + 123, mark: 0xfedcba9876543210},
+		{kind: kindIdle, first: 70, last: 70, timeMs: goldenTimeMs},
+	} {
+		name := want.name()
+		if got, rest, ok := parseName(name + ".1.tmp"); got != want || rest != ".1.tmp" || !ok {
+			t.Errorf("%s: got %+v, %q, %t", name, got, rest, ok)
+		}
+		for i := range name {
+			for _, other := range []string{"", "9", "00", "f", "F", "x", "#", "+", "-", ","} {
+				text := name[:i] + other + name[i+1:]
+				if o, rest, ok := parseName(text); ok && o.name()+rest != text {
+					t.Errorf("%s was read as %s", text, o.name())
+				}
+			}
+		}
+	}
+}
+
 // FuzzObject decodes any name and content. It also compresses the content, so that the fuzzer need
 // not find a checksum.
 func FuzzObject(f *testing.F) {

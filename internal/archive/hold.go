@@ -71,11 +71,11 @@ func (t *tenure) confirm(ctx context.Context, contested bool) error {
 
 // checkHead abandons the series if another run has continued it.
 func (t *tenure) checkHead(ctx context.Context) error {
-	s, err := listSeries(ctx, t.config.Store, t.name)
+	head, err := listHead(ctx, t.config.Store, t.name)
 	if err != nil {
 		return err
 	}
-	if head := s.head(); head.last > t.inventory.newestEntry() && t.compare(head) != same {
+	if head.last > t.inventory.newestEntry() && t.compare(head) != same {
 		return t.abandon(ctx)
 	}
 	return nil

@@ -11,16 +11,18 @@ import (
 type inventory struct {
 	progress *progress
 
-	mu       sync.Mutex
+	mu       sync.Mutex // uploads need it, so long computations use a snapshot
 	series   *series
-	base     object // from which the newest state is restored, or the zero value
-	logBytes int64  // the size of the log objects after base
-	end      uint64 // the newest revision that can be restored, or 0
-	head     uint64 // the newest entry that the series has had at the start, or in a log object
+	unread   []object // the uploads that were not read back yet, oldest first
+	base     object   // from which the newest state is restored, or the zero value
+	logBytes int64    // the size of the log objects after base
+	end      uint64   // the newest revision that can be restored, or 0
+	head     uint64   // the newest entry that the series has had at the start, or in a log object
 }
 
+// newInventory takes ownership of s.
 func newInventory(s *series, p *progress) *inventory {
-	v := &inventory{progress: p, series: s.clone(), base: newest(s.bases), head: s.head().last}
+	v := &inventory{progress: p, series: s, base: newest(s.bases), head: s.head().last}
 	v.update()
 	return v
 }
@@ -29,7 +31,7 @@ func newInventory(s *series, p *progress) *inventory {
 func (v *inventory) update() {
 	v.end, v.logBytes = v.base.last, 0
 	if v.end > 0 {
-		for _, o := range v.series.chain(v.end) {
+		for o := range v.series.chain(v.end) {
 			v.end, v.logBytes = o.last, v.logBytes+o.bytes
 		}
 	}
@@ -40,35 +42,38 @@ func (v *inventory) update() {
 func (v *inventory) add(o object) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	v.series.add(o)
+	v.unread = append(v.unread, o)
 	if o.kind == kindBase {
-		v.series.bases, v.base = append(v.series.bases, o), o
+		v.base = o
 		v.update()
 		return
 	}
-	v.series.logs, v.logBytes, v.head = append(v.series.logs, o), v.logBytes+o.bytes, max(v.head, o.last)
+	v.logBytes, v.head = v.logBytes+o.bytes, max(v.head, o.last)
 	if v.end > 0 && o.first <= v.end+1 {
 		v.end = max(v.end, o.last)
 		v.progress.reach(v.series.name, v.end)
 	}
 }
 
-// remove forgets objects. It returns what could be restored before, and what still can.
-func (v *inventory) remove(objects ...object) (before, after []Range) {
+// remove forgets objects. It returns snapshots from before and after that.
+func (v *inventory) remove(unwanted func(object) bool) (before, after *series) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	before = v.series.ranges()
-	v.series.drop(objects...)
+	before = v.series.snapshot()
+	v.series.drop(unwanted)
+	v.unread = slices.DeleteFunc(v.unread, unwanted)
 	if !slices.Contains(v.series.bases, v.base) {
 		v.base = object{} // nobody has verified the older ones
 	}
 	v.update()
-	return before, v.series.ranges()
+	return before, v.series.snapshot()
 }
 
 func (v *inventory) snapshot() *series {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.series.clone()
+	return v.series.snapshot()
 }
 
 // needed returns the objects that a restore of the newest state reads.
@@ -78,7 +83,21 @@ func (v *inventory) needed() []object {
 	if v.end == 0 {
 		return nil
 	}
-	return append([]object{v.base}, v.series.chain(v.base.last)...)
+	return slices.AppendSeq([]object{v.base}, v.series.chain(v.base.last))
+}
+
+// unreadUploads returns the uploads that markRead has not been called for.
+func (v *inventory) unreadUploads() []object {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return slices.Clone(v.unread)
+}
+
+func (v *inventory) markRead(objects []object) {
+	isRead := among(objects)
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.unread = slices.DeleteFunc(v.unread, isRead)
 }
 
 func (v *inventory) newestEntry() uint64 {

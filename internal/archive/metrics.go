@@ -38,13 +38,13 @@ func newMetrics(registerer prometheus.Registerer, w *Writer) (*metrics, error) {
 		gaps:     set.Counter("tally_archive_gaps_total", "Times that the log was compacted before its upload."),
 	}
 	for _, k := range []kind{kindBase, kindLog} {
-		m.uploads.WithLabelValues(string(k))
-		m.bytes.WithLabelValues(string(k))
+		m.uploads.WithLabelValues(k.String())
+		m.bytes.WithLabelValues(k.String())
 	}
 	return m, set.Register(registerer)
 }
 
 func (m *metrics) uploaded(o object) {
-	m.uploads.WithLabelValues(string(o.kind)).Inc()
-	m.bytes.WithLabelValues(string(o.kind)).Add(float64(o.bytes))
+	m.uploads.WithLabelValues(o.kind.String()).Inc()
+	m.bytes.WithLabelValues(o.kind.String()).Add(float64(o.bytes))
 }

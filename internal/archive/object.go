@@ -6,8 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -51,13 +52,19 @@ const (
 	timeLayout = "20060102T150405.000Z"
 )
 
-type kind string
+// kind is a number, so that objects have no pointers for the garbage collector to scan.
+type kind uint8
 
 const (
-	kindBase kind = "base"
-	kindLog  kind = "log"
-	kindIdle kind = "idle"
+	kindBase kind = iota + 1
+	kindLog
+	kindIdle
 )
+
+var kindNames = []string{kindBase: "base", kindLog: "log", kindIdle: "idle"}
+
+// String implements fmt.Stringer.
+func (k kind) String() string { return kindNames[k] }
 
 // object is a file of a series, as its name describes it.
 type object struct {
@@ -102,27 +109,54 @@ func (o object) name() string {
 
 func (o object) end() Point { return pointAt(o.last, o.timeMs) }
 
-// objectName also matches the beginning of a temporary file's name.
-var objectName = regexp.MustCompile(`^(base|log)-(\d{16})-(\d{16})-([0-9T.]{19}Z)-([0-9a-f]{16})\.zst`)
+// The names after their kind. In these shapes, # is a decimal digit and x a hexadecimal one. Regular
+// expressions would take seconds for the names of a busy week.
+const (
+	objectShape = "################-################-########T######.###Z-xxxxxxxxxxxxxxxx.zst"
+	markerShape = "################-########T######.###Z"
+)
 
-var markerName = regexp.MustCompile(`^idle-(\d{16})-([0-9T.]{19}Z)`)
+func beginsWithShape(text, shape string) bool {
+	if len(text) < len(shape) {
+		return false
+	}
+	for i := range len(shape) {
+		c := text[i]
+		fits := '0' <= c && c <= '9'
+		switch shape[i] {
+		case '#':
+		case 'x':
+			fits = fits || 'a' <= c && c <= 'f'
+		default:
+			fits = c == shape[i]
+		}
+		if !fits {
+			return false
+		}
+	}
+	return true
+}
 
-// parseName returns the object whose name is at the beginning of text.
-func parseName(text string) (o object, ok bool) {
-	match := objectName.FindStringSubmatch(text)
-	if marker := markerName.FindStringSubmatch(text); marker != nil {
-		match = []string{text, string(kindIdle), marker[1], marker[1], marker[2], "0"}
+// parseName returns the object whose name is at the beginning of text, and the rest of the text.
+func parseName(text string) (o object, rest string, ok bool) {
+	word, text, _ := strings.Cut(text, "-")
+	o.kind = kind(max(0, slices.Index(kindNames, word)))
+	var first, last, stamp, mark string
+	switch {
+	case o.kind == kindIdle && beginsWithShape(text, markerShape):
+		first, last, stamp, mark, rest = text[:16], text[:16], text[17:37], "0", text[len(markerShape):]
+	case (o.kind == kindBase || o.kind == kindLog) && beginsWithShape(text, objectShape):
+		first, last, stamp, mark, rest = text[:16], text[17:33], text[34:54], text[55:71], text[len(objectShape):]
+	default:
+		return object{}, "", false
 	}
-	if match == nil {
-		return object{}, false
-	}
-	at, err := time.Parse(timeLayout, match[4])
-	o = object{kind: kind(match[1]), timeMs: at.UnixMilli()}
-	// The pattern admits only numbers that fit.
-	o.first, _ = strconv.ParseUint(match[2], 10, 64)
-	o.last, _ = strconv.ParseUint(match[3], 10, 64)
-	o.mark, _ = strconv.ParseUint(match[5], 16, 64)
-	return o, err == nil && 0 < o.first && o.first <= o.last
+	at, err := time.Parse(timeLayout, stamp)
+	o.timeMs = at.UnixMilli()
+	// The shapes admit only numbers that fit.
+	o.first, _ = strconv.ParseUint(first, 10, 64)
+	o.last, _ = strconv.ParseUint(last, 10, 64)
+	o.mark, _ = strconv.ParseUint(mark, 16, 64)
+	return o, rest, err == nil && 0 < o.first && o.first <= o.last
 }
 
 // markOf identifies an entry. Its index and term are not enough: they repeat after a rollback.

@@ -77,7 +77,7 @@ func (m *maintainer) prune(ctx context.Context, s *series, old []object) error {
 	// The base that becomes the oldest must be intact, because nothing can replace it afterwards.
 	for ; len(old) > 0; old = old[:len(old)-1] {
 		kept := old[len(old)-1]
-		if len(m.needless(s, kept)) == 0 {
+		if !slices.ContainsFunc(s.bases, kept.replaces) && !slices.ContainsFunc(s.logs, kept.replaces) && len(m.leftovers(s, kept)) == 0 {
 			return nil
 		}
 		intact, err := m.verify(ctx, kept)
@@ -91,16 +91,10 @@ func (m *maintainer) prune(ctx context.Context, s *series, old []object) error {
 	return nil
 }
 
-// needless returns the files that can go if a base is the oldest. Bases come first, oldest first, so
-// the rest of the series has no gap if their deletion is interrupted.
-func (m *maintainer) needless(s *series, kept object) (names []string) {
-	for _, o := range s.objects() {
-		if kept.replaces(o) {
-			names = append(names, o.name())
-		}
-	}
+// leftovers returns the temporary files and the markers that can go if a base is the oldest.
+func (m *maintainer) leftovers(s *series, kept object) (names []string) {
 	for _, name := range s.temporary {
-		if o, _ := parseName(name); o.last <= kept.last {
+		if o, _, _ := parseName(name); o.last <= kept.last {
 			names = append(names, name)
 		}
 	}
@@ -118,16 +112,33 @@ func (m *maintainer) deleteBefore(ctx context.Context, s *series, kept object) e
 	if err := m.confirm(ctx, false); err != nil {
 		return err
 	}
-	replaced := slices.DeleteFunc(s.objects(), func(o object) bool { return !kept.replaces(o) })
-	m.inventory.remove(replaced...)
+	m.inventory.remove(func(o object) bool { return kept.replaces(o) && s.has(o) })
 	m.wakeBases() // the inventory lacks kept if an earlier leader has uploaded it late
-	for _, name := range m.needless(s, kept) {
-		if err := m.config.Store.Delete(ctx, s.path(name)); err != nil {
-			return fmt.Errorf("delete %s: %w", s.path(name), err)
+	// Bases go first, oldest first, so the rest of the series has no gap if this is interrupted.
+	deleted := 0
+	for o := range s.objects() {
+		if !kept.replaces(o) {
+			continue
+		}
+		if err := m.delete(ctx, s.path(o.name())); err != nil {
+			return err
+		}
+		deleted++
+	}
+	for _, name := range m.leftovers(s, kept) {
+		if err := m.delete(ctx, s.path(name)); err != nil {
+			return err
 		}
 	}
-	if len(replaced) > 0 {
-		m.config.Logger.Info("archive pruned", "series", s.name, "files", len(replaced), "oldest", kept.end().String())
+	if deleted > 0 {
+		m.config.Logger.Info("archive pruned", "series", s.name, "files", deleted, "oldest", kept.end().String())
+	}
+	return nil
+}
+
+func (m *maintainer) delete(ctx context.Context, path string) error {
+	if err := m.config.Store.Delete(ctx, path); err != nil {
+		return fmt.Errorf("delete %s: %w", path, err)
 	}
 	return nil
 }

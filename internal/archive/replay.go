@@ -36,11 +36,11 @@ func (e *unusableError) Unwrap() error { return e.err }
 
 func isUnusable(err error) bool { return errors.As(err, new(*unusableError)) }
 
-// reader reads the objects of a series. It drops those that are unusable from the series.
+// reader reads the objects of a series. It rejects those that are unusable.
 type reader struct {
 	store    Store
 	series   *series
-	problems []error // one for each dropped object
+	problems []error // one for each rejected object
 	observed observation
 
 	progress    Progress // may be nil
@@ -50,9 +50,13 @@ type reader struct {
 // Progress is told how many bytes of a series have been read, and about how many will be.
 type Progress func(done, total int64)
 
-// plan adds objects to those that will be read.
-func (r *reader) plan(objects ...object) {
-	for _, o := range objects {
+// plan adds a base to what will be read, and its log objects up to the entry last or the target.
+func (r *reader) plan(base object, last uint64, until Until) {
+	r.total += base.bytes
+	for o := range r.series.chain(base.last) {
+		if o.last > last || !until.includes(o.first, o.timeMs) {
+			return
+		}
 		r.total += o.bytes
 	}
 }
@@ -64,14 +68,14 @@ func (r *reader) advance(bytes int) {
 	}
 }
 
-// reject drops an object. It returns an unusableError, unless this build is too old for the object.
+// reject excludes an object. It returns an unusableError, unless this build is too old for the object.
 func (r *reader) reject(o object, reason error) error {
 	name := r.series.path(o.name())
 	if errors.Is(reason, errVersion) || errors.Is(reason, fsm.ErrUnknownLevel) {
 		return fmt.Errorf("%s: %w", name, reason)
 	}
 	err := &unusableError{name: name, err: reason}
-	r.series.drop(o)
+	r.series.reject(o)
 	r.problems = append(r.problems, err)
 	return err
 }
@@ -151,8 +155,8 @@ func (p *replay) run(ctx context.Context, until Until) (state *fsm.Frozen, err e
 	if until.Revision == p.reached {
 		return p.machine.Freeze()
 	}
-	for chain := p.series.chain(p.reached); len(chain) > 0; chain = p.series.chain(p.reached) {
-		for d := range p.download(ctx, chain) {
+	for p.canContinue() {
+		for d := range p.download(ctx, p.reached) {
 			if d.err != nil {
 				return nil, d.err
 			}
@@ -173,6 +177,11 @@ func (p *replay) run(ctx context.Context, until Until) (state *fsm.Frozen, err e
 		}
 	}
 	return state, nil
+}
+
+func (p *replay) canContinue() bool {
+	_, found := p.series.next(p.reached)
+	return found
 }
 
 // apply applies the new entries of an object. If state is nil, it takes it at the target.
@@ -227,24 +236,30 @@ func (r *reader) fetch(ctx context.Context, o object) download {
 	return download{object: o, data: data, missing: errors.Is(err, fs.ErrNotExist), err: ignoreMissing(err)}
 }
 
-// download yields the objects in order. A week can have 60,000, so it fetches several at a time.
-func (r *reader) download(ctx context.Context, chain []object) iter.Seq[download] {
+// download yields the chain after an index. That can be long, so it fetches several objects at a time.
+func (r *reader) download(ctx context.Context, after uint64) iter.Seq[download] {
 	return func(yield func(download) bool) {
 		var fetching sync.WaitGroup
 		defer fetching.Wait()
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		var ahead []chan download
-		for len(chain)+len(ahead) > 0 {
-			for ; len(chain) > 0 && len(ahead) < downloadsAhead; chain = chain[1:] {
-				o, done := chain[0], make(chan download, 1)
-				ahead = append(ahead, done)
-				fetching.Go(func() { done <- r.fetch(ctx, o) })
+		for o := range r.series.chain(after) {
+			done := make(chan download, 1)
+			fetching.Go(func() { done <- r.fetch(ctx, o) })
+			ahead = append(ahead, done)
+			if len(ahead) < downloadsAhead {
+				continue
 			}
 			if !yield(<-ahead[0]) {
 				return
 			}
 			ahead = ahead[1:]
+		}
+		for _, done := range ahead {
+			if !yield(<-done) {
+				return
+			}
 		}
 	}
 }

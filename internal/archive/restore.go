@@ -66,6 +66,7 @@ func (r *reader) readState(ctx context.Context, until Until) (*State, error) {
 	default:
 		err = errors.New("the archive does not have that state")
 	}
+	r.series.dropRejected()
 	return nil, fmt.Errorf("%w\nWith --until, you can restore:%s", err, r.series.describeRanges())
 }
 
@@ -85,12 +86,13 @@ func Newest(ctx context.Context, store Store) (series string, end Point, err err
 
 // read returns the selected state, or nil if the series lacks it. head is its newest entry.
 func (r *reader) read(ctx context.Context, until Until, head uint64) (*fsm.Frozen, error) {
-	for _, base := range slices.Backward(slices.Clone(r.series.bases)) {
+	unplanned := head // the last entry that r.total does not count yet
+	for _, base := range slices.Backward(r.series.bases) {
 		if !until.includes(base.last, base.timeMs) || r.observed.isMissedBy(base) {
 			continue
 		}
-		r.plan(base)
-		r.plan(slices.DeleteFunc(r.series.chain(base.last), func(o object) bool { return !until.includes(o.first, o.timeMs) })...)
+		r.plan(base, unplanned, until)
+		unplanned = base.last
 		p, err := r.load(ctx, base)
 		if isUnusable(err) {
 			continue // an older base may lead to the same state

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"iter"
 	"path"
 	"regexp"
 	"slices"
@@ -63,83 +64,179 @@ func seriesNames(files []objstore.File) (names []string) {
 }
 
 // series is what a list of a folder has found. Files with other names are ignored.
+//
+// A busy week has hundreds of thousands of objects. Snapshots therefore share them: once a series is
+// sorted, its slices are only appended to or replaced.
 type series struct {
 	name        string   // the folder; "" if the store is the series itself
-	bases, logs []object // sorted by their first index
+	bases, logs []object // sorted by byName
+	span        uint64   // no log object ends more than this after its first entry
 	temporary   []string // the files that a crash has left, or that are being written
 	markers     []object
 	claims      []int // their numbers, sorted
 	storedMs    int64 // the newest time of a file, by the store's clock
+
+	rejected map[objectID]bool // see reject
+	steps    int               // how many objects next has examined; tests limit this work
 }
 
-func listSeries(ctx context.Context, store Store, name string) (*series, error) {
-	files, err := store.List(ctx, name)
-	return newSeries(name, files), err
+// spareLogs is the room for log objects that are uploaded during a listing.
+const spareLogs = 256
+
+// listSeries lists a folder. logs is about how many log objects it has, or 0 if that is unknown.
+func listSeries(ctx context.Context, store Store, name string, logs int) (*series, error) {
+	s := &series{name: name, logs: make([]object, 0, logs+spareLogs)}
+	err := objstore.Walk(ctx, store, name, s.addFile)
+	s.sort()
+	return s, err
+}
+
+// listHead is series.head for a folder. It reads only names, which is much quicker in a directory.
+func listHead(ctx context.Context, store Store, folder string) (head object, err error) {
+	err = objstore.WalkNames(ctx, store, folder, func(name string) {
+		if o, rest, ok := parseName(name); ok && rest == "" && o.kind != kindIdle {
+			head = newest([]object{head, o})
+		}
+	})
+	return head, err
 }
 
 func newSeries(name string, files []objstore.File) *series {
 	s := &series{name: name}
 	for _, file := range files {
-		o, ok := parseName(file.Name)
-		o.bytes = file.Bytes
-		if !file.Stored.IsZero() {
-			o.storedMs = file.Stored.UnixMilli()
-			s.storedMs = max(s.storedMs, o.storedMs)
-		}
-		number, _ := strconv.Atoi(strings.TrimPrefix(file.Name, objstore.ClaimPrefix)) // 0 for other files
-		switch {
-		case number > 0 && file.Name == claimName(number):
-			s.claims = append(s.claims, number)
-		case !ok:
-		case strings.HasSuffix(file.Name, objstore.TemporarySuffix):
-			s.temporary = append(s.temporary, file.Name)
-		case file.Name != o.name():
-		case o.kind == kindBase:
-			s.bases = append(s.bases, o)
-		case o.kind == kindIdle:
-			s.markers = append(s.markers, o)
-		default:
-			s.logs = append(s.logs, o)
-		}
+		s.addFile(file)
 	}
-	slices.SortFunc(s.bases, byFirst)
-	slices.SortFunc(s.logs, byFirst)
-	slices.Sort(s.claims)
+	s.sort()
 	return s
 }
 
-func byFirst(a, b object) int {
-	return cmp.Or(cmp.Compare(a.first, b.first), cmp.Compare(a.timeMs, b.timeMs))
+// addFile adds a file of a listing. The caller sorts the series afterwards.
+func (s *series) addFile(file objstore.File) {
+	o, rest, ok := parseName(file.Name)
+	o.bytes = file.Bytes
+	if !file.Stored.IsZero() {
+		o.storedMs = file.Stored.UnixMilli()
+		s.storedMs = max(s.storedMs, o.storedMs)
+	}
+	switch {
+	case !ok:
+		number, _ := strconv.Atoi(strings.TrimPrefix(file.Name, objstore.ClaimPrefix)) // 0 for other files
+		if number > 0 && file.Name == claimName(number) {
+			s.claims = append(s.claims, number)
+		}
+	case strings.HasSuffix(rest, objstore.TemporarySuffix):
+		s.temporary = append(s.temporary, file.Name)
+	case rest != "":
+	case o.kind == kindBase:
+		s.bases = append(s.bases, o)
+	case o.kind == kindIdle:
+		s.markers = append(s.markers, o)
+	default:
+		s.logs = append(s.logs, o)
+		s.span = max(s.span, o.last-o.first)
+	}
+}
+
+func (s *series) sort() {
+	slices.SortFunc(s.bases, byName)
+	slices.SortFunc(s.logs, byName)
+	slices.Sort(s.claims)
+}
+
+// byName orders the objects of one kind, above all by their first index.
+func byName(a, b object) int {
+	if a.first != b.first {
+		return cmp.Compare(a.first, b.first)
+	}
+	return cmp.Or(cmp.Compare(a.timeMs, b.timeMs), cmp.Compare(a.last, b.last), cmp.Compare(a.mark, b.mark))
 }
 
 func (s *series) path(name string) string { return path.Join(s.name, name) }
 
-// objects returns the bases, and then the log objects.
-func (s *series) objects() []object { return slices.Concat(s.bases, s.logs) }
+// objects yields the bases, and then the log objects.
+func (s *series) objects() iter.Seq[object] {
+	return func(yield func(object) bool) {
+		for _, objects := range [][]object{s.bases, s.logs} {
+			for _, o := range objects {
+				if !yield(o) {
+					return
+				}
+			}
+		}
+	}
+}
 
-// clone returns a series with the same objects.
-func (s *series) clone() *series {
-	return &series{name: s.name, bases: slices.Clone(s.bases), logs: slices.Clone(s.logs)}
+// snapshot returns a series with the same objects, without copying them.
+func (s *series) snapshot() *series {
+	return &series{name: s.name, bases: slices.Clip(s.bases), logs: slices.Clip(s.logs), span: s.span}
+}
+
+func (s *series) has(o object) bool {
+	objects := s.logs
+	if o.kind == kindBase {
+		objects = s.bases
+	}
+	_, found := slices.BinarySearchFunc(objects, o, byName)
+	return found
+}
+
+// without returns the objects that the other series lacks.
+func (s *series) without(other *series) (objects []object) {
+	for o := range s.objects() {
+		if !other.has(o) {
+			objects = append(objects, o)
+		}
+	}
+	return objects
+}
+
+// add adds a base or a log object.
+func (s *series) add(o object) {
+	if o.kind == kindBase {
+		s.bases = inserted(s.bases, o)
+		return
+	}
+	s.logs = inserted(s.logs, o)
+	s.span = max(s.span, o.last-o.first)
+}
+
+// inserted returns sorted objects with one more. It does not move the elements of its argument.
+func inserted(objects []object, o object) []object {
+	at, _ := slices.BinarySearchFunc(objects, o, byName)
+	if at == len(objects) {
+		return append(objects, o)
+	}
+	return slices.Concat(objects[:at], []object{o}, objects[at:])
+}
+
+// drop forgets objects. It copies the others, so call it once for many objects.
+func (s *series) drop(unwanted func(object) bool) {
+	for _, objects := range []*[]object{&s.bases, &s.logs} {
+		if slices.ContainsFunc(*objects, unwanted) {
+			*objects = slices.DeleteFunc(slices.Clone(*objects), unwanted)
+		}
+	}
 }
 
 // among returns a function that reports whether an object is one of these.
 func among(objects []object) func(object) bool {
-	ids := make(map[objectID]bool, len(objects))
-	for _, o := range objects {
-		ids[o.id()] = true
+	var set series
+	for _, o := range slices.SortedFunc(slices.Values(objects), byName) {
+		set.add(o)
 	}
-	return func(o object) bool { return ids[o.id()] }
+	return set.has
 }
 
-// without returns the objects that the other series lacks.
-func (s *series) without(other *series) []object {
-	return slices.DeleteFunc(s.objects(), among(other.objects()))
+// reject keeps an unusable object out of all chains. It stays in the series until dropRejected.
+func (s *series) reject(o object) {
+	if s.rejected == nil {
+		s.rejected = map[objectID]bool{}
+	}
+	s.rejected[o.id()] = true
 }
 
-// drop forgets objects that cannot be used.
-func (s *series) drop(objects ...object) {
-	dropped := among(objects)
-	s.bases, s.logs = slices.DeleteFunc(s.bases, dropped), slices.DeleteFunc(s.logs, dropped)
+func (s *series) dropRejected() {
+	s.drop(func(o object) bool { return s.rejected[o.id()] })
 }
 
 // newest returns the object that ends last, or the zero value.
@@ -155,64 +252,6 @@ func newest(objects []object) (last object) {
 // head returns the object with the newest entry of the series, or the zero value.
 func (s *series) head() object { return newest([]object{newest(s.bases), newest(s.logs)}) }
 
-// chain returns the fewest log objects that continue after an index without a gap.
-func (s *series) chain(after uint64) (chain []object) {
-	for rest := s.logs; ; {
-		best := object{last: after}
-		for ; len(rest) > 0 && rest[0].first <= after+1; rest = rest[1:] {
-			if rest[0].last > best.last {
-				best = rest[0]
-			}
-		}
-		if best.last == after {
-			return chain
-		}
-		chain, after = append(chain, best), best.last
-	}
-}
-
-// reach returns the newest state that can be restored from a base.
-func (s *series) reach(base object) Point {
-	return newest(append(s.chain(base.last), base)).end()
-}
-
-// start returns the oldest revision that can be restored, or 0.
-func (s *series) start() uint64 {
-	if len(s.bases) == 0 {
-		return 0
-	}
-	return s.bases[0].last
-}
-
-// end returns the newest revision that can be restored, or 0.
-func (s *series) end() uint64 {
-	if len(s.bases) == 0 {
-		return 0
-	}
-	return s.reach(newest(s.bases)).Revision
-}
-
-// ranges returns what can be restored if all objects are intact, oldest first.
-func (s *series) ranges() (ranges []Range) {
-	for _, base := range s.bases {
-		if last := len(ranges) - 1; last >= 0 && base.last <= ranges[last].To.Revision+1 {
-			ranges[last].To = s.reach(base)
-		} else {
-			ranges = append(ranges, Range{From: base.end(), To: s.reach(base)})
-		}
-	}
-	return ranges
-}
-
-// describeRanges returns one indented line for each range, each after a newline.
-func (s *series) describeRanges() string {
-	text := ""
-	for _, r := range s.ranges() {
-		text += fmt.Sprintf("\n  from %v to %v", r.From, r.To)
-	}
-	return cmp.Or(text, "\n  nothing")
-}
-
 // findSeries lists all series of a store, which is an archive or one of its series.
 func findSeries(ctx context.Context, store Store) ([]*series, error) {
 	files, err := store.List(ctx, "")
@@ -221,7 +260,7 @@ func findSeries(ctx context.Context, store Store) ([]*series, error) {
 	}
 	all := []*series{newSeries("", files)}
 	for _, name := range seriesNames(files) {
-		s, err := listSeries(ctx, store, name)
+		s, err := listSeries(ctx, store, name, 0)
 		if err != nil {
 			return nil, err
 		}

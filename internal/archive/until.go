@@ -82,7 +82,7 @@ func (u Until) resolve(s *series, now time.Time) (_ Until, warning string) {
 // newestStoredBy returns the newest object that the store had at a time of its own clock.
 func (s *series) newestStoredBy(at time.Time) (found object) {
 	// A bucket gives a large base the time at which its upload began, which is also after its changes.
-	for _, o := range s.objects() {
+	for o := range s.objects() {
 		if o.storedMs != 0 && o.storedMs <= at.UnixMilli() && o.last > found.last {
 			found = o
 		}

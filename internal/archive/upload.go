@@ -51,12 +51,12 @@ func (w *Writer) lead(ctx context.Context) error {
 	}
 	w.moveEnd = time.Time{}
 	w.progress.clearFailures()
+	next := w.firstMissing(a.series)
 	t := &tenure{
 		Writer: w, name: a.series.name, hold: hold{lock: semaphore.NewWeighted(1), claim: a.claim}, inventory: newInventory(a.series, &w.progress),
 		queue: make(chan chunk, backlogChunksMax), backlog: semaphore.NewWeighted(backlogBytesMax),
 		drained: make(chan struct{}), wake: make(chan struct{}, 1),
 	}
-	next := w.firstMissing(a.series)
 	w.config.Logger.Info("writing the archive", "archive", w.config.Location, "series", t.name, "from", next)
 	group, ctx := errgroup.WithContext(ctx)
 	background, finish := context.WithCancel(ctx)

@@ -32,7 +32,6 @@ type maintainer struct {
 	*tenure
 	intact  map[objectID]bool // the objects that were read back
 	cleared time.Time         // when intact was emptied
-	seen    *series           // the inventory at the last round that read all new objects
 	failing bool              // the last round has failed
 	unread  objectID          // the object whose download has ended the last round, if any
 }
@@ -41,7 +40,7 @@ func (t *tenure) roundPeriod() time.Duration { return min(t.basePeriod(), roundP
 
 // maintain makes a round at once and then periodically, until ctx ends.
 func (t *tenure) maintain(ctx context.Context) error {
-	m := maintainer{tenure: t, intact: map[objectID]bool{}, cleared: time.Now(), seen: t.inventory.snapshot()}
+	m := maintainer{tenure: t, intact: map[objectID]bool{}, cleared: time.Now()}
 	for pause := time.Duration(0); sleep(ctx, pause); {
 		err := m.round(ctx)
 		switch {
@@ -67,8 +66,8 @@ func (m *maintainer) round(ctx context.Context) error {
 	if err := m.catchUp(ctx); err != nil {
 		return err
 	}
-	expected := m.inventory.snapshot()
-	listed, err := listSeries(ctx, m.config.Store, m.name)
+	uploads, expected := m.inventory.unreadUploads(), m.inventory.snapshot()
+	listed, err := listSeries(ctx, m.config.Store, m.name, len(expected.logs))
 	if err != nil {
 		return err
 	}
@@ -89,12 +88,12 @@ func (m *maintainer) round(ctx context.Context) error {
 		return err
 	}
 	// Each upload is read back once, even if a new base has followed it.
-	for _, o := range expected.without(m.seen) {
+	for _, o := range uploads {
 		if _, err := m.verify(ctx, o); err != nil {
 			return err
 		}
 	}
-	m.seen = expected
+	m.inventory.markRead(uploads)
 	// A full disk refuses the marker, and needs the pruning.
 	return errors.Join(m.markIdle(ctx, listed), m.prune(ctx, listed, old))
 }
@@ -109,7 +108,7 @@ func (m *maintainer) noteMissing(ctx context.Context, missing []object, oldest o
 			unlisted = append(unlisted, o)
 		}
 	}
-	m.inventory.remove(pruned...)
+	m.inventory.remove(among(pruned))
 	lost, err := m.findLost(ctx, unlisted)
 	if err != nil {
 		return err
@@ -200,16 +199,16 @@ func (m *maintainer) verify(ctx context.Context, o object) (intact bool, err err
 
 // discard reports objects as lost. A new base follows if the newest state has needed them.
 func (m *maintainer) discard(ctx context.Context, reason string, objects ...object) error {
-	if !slices.ContainsFunc(objects, among(m.inventory.snapshot().objects())) {
+	if !slices.ContainsFunc(objects, m.inventory.snapshot().has) {
 		return nil // reported before
 	}
 	// If the claim has vanished too, then a share may only be unmounted.
 	if err := m.confirm(ctx, false); err != nil {
 		return err
 	}
-	before, after := m.inventory.remove(objects...)
+	before, after := m.inventory.remove(among(objects))
 	m.metrics.failures.Inc()
-	m.reportLoss(reason + "; " + cmp.Or(describeLoss(before, after), "other objects have the same changes"))
+	m.reportLoss(reason + "; " + cmp.Or(describeLoss(before.ranges(), after.ranges()), "other objects have the same changes"))
 	m.wakeBases()
 	return nil
 }

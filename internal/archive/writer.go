@@ -155,7 +155,7 @@ func (w *Writer) run(ctx context.Context) {
 	// A new location is a first start, even if this node hears of the series in the old one.
 	if w.loaded.Location != "" && w.loaded.Location != w.config.Location {
 		w.moveEnd = time.Now().Add(moveTime)
-		w.report(taskOpen, w.createDirectory())
+		w.report(taskOpen, w.createDirectory(ctx))
 	}
 	for ctx.Err() == nil {
 		last := w.isStopping()

@@ -179,8 +179,10 @@ func checksums(content []byte) (md5Base64, sha256Hex string) {
 }
 
 func withUploadTimeout(ctx context.Context, bytes int) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(ctx, stallTimeout+time.Duration(bytes/uploadRateMin)*time.Second)
+	return context.WithTimeout(ctx, stallTimeout+uploadTime(bytes))
 }
+
+func uploadTime(bytes int) time.Duration { return time.Duration(bytes/uploadRateMin) * time.Second }
 
 // Get implements Store.
 func (b *bucket) Get(ctx context.Context, name string) (io.ReadCloser, error) {
@@ -230,25 +232,32 @@ func (b *bucket) isMissing(ctx context.Context, name string, err error) bool {
 
 // List implements Store.
 func (b *bucket) List(ctx context.Context, folder string) ([]File, error) {
+	var files []File
+	if err := b.walk(ctx, folder, func(file File) { files = append(files, file) }); err != nil {
+		return nil, err
+	}
+	return files, nil
+}
+
+func (b *bucket) walk(ctx context.Context, folder string, visit func(File)) error {
 	ctx, dog := newWatchdog(ctx)
 	defer dog.stop()
 	prefix := b.key(folder)
 	if prefix != "" {
 		prefix += "/"
 	}
-	var files []File
 	for info := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: prefix}) {
 		if info.Err != nil {
-			return nil, info.Err
+			return info.Err
 		}
 		dog.feed()
 		stored := info.LastModified
 		if !stored.IsZero() && stored.Nanosecond() == 0 { // many services round it down
 			stored = stored.Add(time.Second)
 		}
-		files = append(files, File{Name: path.Base(info.Key), Bytes: info.Size, Stored: stored})
+		visit(File{Name: path.Base(info.Key), Bytes: info.Size, Stored: stored})
 	}
-	return files, context.Cause(ctx) // the library ends a cancelled list without an error
+	return context.Cause(ctx) // the library ends a cancelled list without an error
 }
 
 // Delete implements Store.

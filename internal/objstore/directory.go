@@ -1,6 +1,7 @@
 package objstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,9 @@ import (
 	"path/filepath"
 	"strings"
 	"syscall"
+	"time"
+
+	"tally/internal/stall"
 )
 
 const (
@@ -24,10 +28,24 @@ const (
 type Directory struct {
 	root         string
 	reserveBytes uint64
+	timeout      time.Duration // for a call that makes no progress
+	guard        stall.Guard
+}
+
+// none is the result of a call that returns only an error.
+type none struct{}
+
+// watch makes a call of the file system, and fails if it hangs.
+func watch[T any](ctx context.Context, d *Directory, path string, call func() (T, error)) (T, error) {
+	return stall.Call(ctx, &d.guard, path, d.timeout, call)
 }
 
 // Create creates the root if it is missing.
-func (d *Directory) Create() (created bool, err error) {
+func (d *Directory) Create(ctx context.Context) (created bool, err error) {
+	return watch(ctx, d, d.root, d.create)
+}
+
+func (d *Directory) create() (created bool, err error) {
 	if _, err := os.Stat(d.root); !errors.Is(err, fs.ErrNotExist) {
 		return false, err
 	}
@@ -45,7 +63,11 @@ func (d *Directory) statRoot() (fs.FileInfo, error) {
 
 // Check reports whether the root is a mount point. It fails if the root is missing, or if it was a
 // mount point and is now the empty directory below it.
-func (d *Directory) Check(wasMounted bool) (mounted bool, err error) {
+func (d *Directory) Check(ctx context.Context, wasMounted bool) (mounted bool, err error) {
+	return watch(ctx, d, d.root, func() (bool, error) { return d.check(wasMounted) })
+}
+
+func (d *Directory) check(wasMounted bool) (mounted bool, err error) {
 	if _, err := d.statRoot(); err != nil {
 		return false, err
 	}
@@ -53,15 +75,20 @@ func (d *Directory) Check(wasMounted bool) (mounted bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	mounted = !d.SharesFileSystem(d.root + "/..") // filepath.Dir would not follow a link
+	mounted = !d.sharesFileSystem(d.root + "/..") // filepath.Dir would not follow a link
 	if wasMounted && !mounted && len(entries) == 0 {
 		return false, fmt.Errorf("nothing is mounted at %s any more; mount it, or put any file into it to use it as it is", d.root)
 	}
 	return mounted, nil
 }
 
-// SharesFileSystem reports whether the root is on the file system of another path.
-func (d *Directory) SharesFileSystem(path string) bool {
+// SharesFileSystem reports whether the root is known to be on the file system of another path.
+func (d *Directory) SharesFileSystem(ctx context.Context, path string) bool {
+	shares, err := watch(ctx, d, d.root, func() (bool, error) { return d.sharesFileSystem(path), nil })
+	return err == nil && shares
+}
+
+func (d *Directory) sharesFileSystem(path string) bool {
 	var first, second syscall.Stat_t
 	return syscall.Stat(d.root, &first) == nil && syscall.Stat(path, &second) == nil && first.Dev == second.Dev
 }
@@ -83,6 +110,14 @@ func share(path string, parent fs.FileInfo, mode fs.FileMode) {
 // Put implements Store. It never creates the root, and never replaces a file.
 func (d *Directory) Put(ctx context.Context, name string, content io.Reader) error {
 	path := filepath.Join(d.root, name)
+	_, err := stall.CallInSteps(ctx, &d.guard, path, d.timeout, func(ctx context.Context, allow func(time.Duration)) (none, error) {
+		return none{}, d.put(ctx, path, content, func(bytes int) { allow(d.timeout + uploadTime(bytes)) })
+	})
+	return err
+}
+
+// put calls progress before each step, with the bytes that the step may have to store.
+func (d *Directory) put(ctx context.Context, path string, content io.Reader, progress func(bytes int)) error {
 	folder := filepath.Dir(path)
 	root, err := d.statRoot()
 	if err != nil {
@@ -99,8 +134,11 @@ func (d *Directory) Put(ctx context.Context, name string, content io.Reader) err
 		return err
 	}
 	share(file.Name(), root, 0o640)
-	_, err = io.Copy(&sparingWriter{ctx: ctx, file: file, reserveBytes: d.reserveFor(name)}, content)
-	if err = errors.Join(err, file.Sync(), file.Close()); err == nil {
+	_, err = io.Copy(&sparingWriter{ctx: ctx, file: file, reserveBytes: d.reserveFor(path), progress: progress}, content)
+	err = errors.Join(err, file.Sync(), file.Close())
+	progress(0)
+	// After an abandoned call, another file may have taken the name.
+	if err = cmp.Or(err, ctx.Err()); err == nil {
 		err = os.Rename(file.Name(), path)
 	}
 	if err != nil {
@@ -157,6 +195,8 @@ type sparingWriter struct {
 	ctx          context.Context
 	file         *os.File
 	reserveBytes uint64
+	progress     func(bytes int)
+	unsynced     int // bytes
 }
 
 // Write implements io.Writer.
@@ -169,47 +209,23 @@ func (w *sparingWriter) Write(p []byte) (int, error) {
 	if free := disk.Bavail * uint64(disk.Bsize); disk.Blocks > 0 && free < w.reserveBytes+uint64(len(p)) {
 		return 0, fmt.Errorf("the disk of %s has only %d bytes free, and %d are reserved; free some space, or lower backup-keep", filepath.Dir(w.file.Name()), free, w.reserveBytes)
 	}
+	// One sync of a large file could not be told from a hang.
+	if w.unsynced >= partBytes {
+		if err := w.file.Sync(); err != nil {
+			return 0, err
+		}
+		w.unsynced = 0
+	}
+	w.unsynced += len(p)
+	w.progress(w.unsynced)
 	return w.file.Write(p)
-}
-
-// Get implements Store.
-func (d *Directory) Get(ctx context.Context, name string) (io.ReadCloser, error) {
-	if err := ctx.Err(); err != nil {
-		return nil, err
-	}
-	path := filepath.Join(d.root, name)
-	// NFS remembers that a file is missing, such as the next claim, until its folder is opened.
-	if folder, err := os.Open(filepath.Dir(path)); err == nil {
-		_ = folder.Close() // it was not used
-	}
-	return os.Open(path)
-}
-
-// List implements Store.
-func (d *Directory) List(_ context.Context, folder string) ([]File, error) {
-	entries, err := os.ReadDir(filepath.Join(d.root, folder))
-	if err != nil {
-		return nil, ignoreMissing(err)
-	}
-	var files []File
-	for _, entry := range entries {
-		info, err := entry.Info()
-		if ignoreMissing(err) != nil {
-			return nil, err
-		}
-		if err == nil {
-			files = append(files, File{Name: entry.Name(), Bytes: info.Size(), Stored: info.ModTime()})
-		}
-	}
-	return files, nil
 }
 
 // Delete implements Store.
 func (d *Directory) Delete(ctx context.Context, name string) error {
-	if err := ctx.Err(); err != nil {
-		return err
-	}
-	return ignoreMissing(os.Remove(filepath.Join(d.root, name)))
+	path := filepath.Join(d.root, name)
+	_, err := watch(ctx, d, path, func() (none, error) { return none{}, os.Remove(path) })
+	return ignoreMissing(err)
 }
 
 func ignoreMissing(err error) error {

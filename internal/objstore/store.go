@@ -6,11 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path/filepath"
 	"strings"
 	"time"
 )
 
 // Store is a directory or a bucket. Names have slashes. Its methods may be called concurrently.
+// They fail if they make no progress. Put and Delete may then still take effect.
 type Store interface {
 	// Put creates a file, which appears only when it is complete and durable. It may refuse a name
 	// that exists.
@@ -68,7 +70,39 @@ func Open(location string, access Access) (Store, error) {
 	case IsURL(location):
 		return nil, fmt.Errorf("an archive is a directory or %sBUCKET/PREFIX; put the URL of an S3 service into backup-endpoint", bucketScheme)
 	}
-	return &Directory{root: location, reserveBytes: access.ReserveBytes}, nil
+	return &Directory{root: location, reserveBytes: access.ReserveBytes, timeout: stallTimeout}, nil
+}
+
+// walker is a Store that can list a folder piece by piece.
+type walker interface {
+	walk(ctx context.Context, folder string, visit func(File)) error
+}
+
+// Walk is like List, but does not hold the whole list in memory. The files come in any order, and any
+// of those that are created meanwhile may be missing.
+func Walk(ctx context.Context, store Store, folder string, visit func(File)) error {
+	if w, ok := store.(walker); ok {
+		return w.walk(ctx, folder, visit)
+	}
+	files, err := store.List(ctx, folder)
+	for _, file := range files {
+		visit(file)
+	}
+	return err
+}
+
+// WalkNames is Walk for a caller that needs only the names.
+func WalkNames(ctx context.Context, store Store, folder string, visit func(name string)) error {
+	d, ok := store.(*Directory)
+	if !ok {
+		return Walk(ctx, store, folder, func(file File) { visit(file.Name) })
+	}
+	return d.readNames(ctx, filepath.Join(d.root, folder), func(names []string) error {
+		for _, name := range names {
+			visit(name)
+		}
+		return nil
+	})
 }
 
 // GetFrom opens a file after its first bytes.

@@ -44,11 +44,11 @@ func TestRequestsGoToTheNamedEndpoint(t *testing.T) {
 }
 
 func TestEmptyMountPointIsNoArchive(t *testing.T) {
-	d := &Directory{root: t.TempDir()}
-	if _, err := d.Check(true); err == nil || !strings.Contains(err.Error(), "nothing is mounted") {
+	d := &Directory{root: t.TempDir(), timeout: stallTimeout}
+	if _, err := d.Check(t.Context(), true); err == nil || !strings.Contains(err.Error(), "nothing is mounted") {
 		t.Errorf("got %v", err)
 	}
-	if mounted, err := d.Check(false); mounted || err != nil {
+	if mounted, err := d.Check(t.Context(), false); mounted || err != nil {
 		t.Errorf("got %t, %v", mounted, err)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -29,6 +30,8 @@ func open(t *testing.T, location string, access objstore.Access) objstore.Store 
 	return store
 }
 
+const testPrefix = "/a prefix/"
+
 func testBucket(t *testing.T) (*s3test.Bucket, objstore.Store) {
 	bucket := s3test.New(t.TempDir())
 	endpoint, err := bucket.Listen()
@@ -36,7 +39,7 @@ func testBucket(t *testing.T) (*s3test.Bucket, objstore.Store) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = bucket.Close() })
-	return bucket, open(t, s3test.Location+"/a prefix/", objstore.Access{Endpoint: endpoint, Keys: objstore.Keys{ID: "test", Secret: "test"}})
+	return bucket, open(t, s3test.Location+testPrefix, objstore.Access{Endpoint: endpoint, Keys: objstore.Keys{ID: "test", Secret: "test"}})
 }
 
 func must(t *testing.T, errs ...error) {
@@ -156,6 +159,32 @@ func TestBucketWithSeveralParts(t *testing.T) {
 	if count := bucket.Unfinished(); count > 0 {
 		t.Errorf("%d multipart uploads are left", count)
 	}
+}
+
+func TestListWithSeveralPages(t *testing.T) {
+	const count = 1100
+	root := t.TempDir()
+	dir := filepath.Join(root, testPrefix)
+	must(t, os.MkdirAll(dir, 0o700))
+	for i := range count {
+		must(t, os.WriteFile(filepath.Join(dir, strconv.Itoa(i)), nil, 0o600))
+	}
+	wantAll := func(store objstore.Store) {
+		t.Helper()
+		walked := map[string]bool{}
+		must(t, objstore.Walk(t.Context(), store, "", func(f objstore.File) { walked[f.Name] = true }))
+		if listed, err := store.List(t.Context(), ""); err != nil || len(listed) != count || len(walked) != count {
+			t.Errorf("%d files were listed and %d walked: %v", len(listed), len(walked), err)
+		}
+		must(t, objstore.WalkNames(t.Context(), store, "", func(name string) { delete(walked, name) }))
+		if len(walked) > 0 {
+			t.Errorf("%d names are missing", len(walked))
+		}
+	}
+	wantAll(open(t, dir, objstore.Access{}))
+	bucket, store := testBucket(t)
+	must(t, bucket.Replace(root))
+	wantAll(store)
 }
 
 // An empty list would make nodes begin an empty cluster.

@@ -14,6 +14,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sort"
 	"strings"
 	"sync"
 	"time"
@@ -52,12 +53,14 @@ type Bucket struct {
 	fault    Fault
 	changed  chan struct{} // closed when fault changes
 	requests map[Fault]int
-	uploads  map[string][]byte // unfinished multipart uploads, by ID
+	uploads  map[string][]byte        // unfinished multipart uploads, by ID
+	listings map[string][]fs.DirEntry // what the last first page has found, by prefix
 }
 
 // New returns a healthy bucket that keeps its objects in dir.
 func New(dir string) *Bucket {
 	b := &Bucket{dir: dir, fault: Healthy, changed: make(chan struct{}), requests: map[Fault]int{}, uploads: map[string][]byte{}}
+	b.listings = map[string][]fs.DirEntry{}
 	b.server.Handler = http.HandlerFunc(b.handle)
 	return b
 }
@@ -175,7 +178,7 @@ func (b *Bucket) do(r *http.Request, body []byte) (reply []byte, err error) {
 	case query.Has("location"):
 		return []byte("<LocationConstraint></LocationConstraint>"), nil
 	case query.Has("list-type"):
-		return b.list(query.Get("prefix"))
+		return b.list(query.Get("prefix"), query.Get("continuation-token"))
 	case query.Has("uploads") || query.Has("uploadId"):
 		return b.doMultipart(r.Method, query.Get("uploadId"), path, body)
 	case r.Method == http.MethodPut:
@@ -222,8 +225,28 @@ func (b *Bucket) write(path string, content []byte) error {
 	return errors.Join(os.Link(temporary, path), os.Remove(temporary))
 }
 
-// list returns the names in one folder that have the prefix, on one page.
-func (b *Bucket) list(prefix string) ([]byte, error) {
+// pageNames is the size of a listing's page, as in S3.
+const pageNames = 1000
+
+// filesAfter returns the files in one folder that have the prefix and follow a name. It reads the
+// folder only for a first page, because a folder can have hundreds of pages.
+func (b *Bucket) filesAfter(prefix, after string) ([]fs.DirEntry, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if after == "" {
+		folder, start := filepath.Split(prefix)
+		files, err := os.ReadDir(filepath.Join(b.dir, folder))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, err
+		}
+		b.listings[prefix] = slices.DeleteFunc(files, func(f fs.DirEntry) bool { return f.Name()[0] == '.' || !strings.HasPrefix(f.Name(), start) })
+	}
+	files := b.listings[prefix]
+	return files[sort.Search(len(files), func(i int) bool { return files[i].Name() > after }):], nil
+}
+
+// list returns the page that follows a name, or the first page for "".
+func (b *Bucket) list(prefix, after string) ([]byte, error) {
 	type entry struct {
 		Key, Prefix string `xml:",omitempty"`
 		Size        int64
@@ -231,13 +254,19 @@ func (b *Bucket) list(prefix string) ([]byte, error) {
 	var result struct {
 		XMLName                  xml.Name `xml:"ListBucketResult"`
 		Contents, CommonPrefixes []entry
+		IsTruncated              bool
+		NextContinuationToken    string `xml:",omitempty"`
 	}
-	folder, start := filepath.Split(prefix)
-	files, err := os.ReadDir(filepath.Join(b.dir, folder))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	files, err := b.filesAfter(prefix, after)
+	if err != nil {
 		return nil, err
 	}
-	for _, file := range slices.DeleteFunc(files, func(f fs.DirEntry) bool { return f.Name()[0] == '.' || !strings.HasPrefix(f.Name(), start) }) {
+	if len(files) > pageNames {
+		files = files[:pageNames]
+		result.IsTruncated, result.NextContinuationToken = true, files[pageNames-1].Name()
+	}
+	folder, _ := filepath.Split(prefix)
+	for _, file := range files {
 		if file.IsDir() {
 			result.CommonPrefixes = append(result.CommonPrefixes, entry{Prefix: folder + file.Name() + "/"})
 		} else if info, err := file.Info(); err == nil {

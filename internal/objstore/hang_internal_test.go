@@ -1,0 +1,72 @@
+package objstore
+
+import (
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"tally/internal/stall"
+)
+
+// A FIFO stands in for a share that hangs. Opening it waits for a writer, and reading it for data.
+func TestHungReadIsAnError(t *testing.T) {
+	d := &Directory{root: t.TempDir(), timeout: 20 * time.Millisecond}
+	fifo := filepath.Join(d.root, "fifo")
+	if err := syscall.Mkfifo(fifo, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	_, getErr := d.Get(t.Context(), "fifo")
+	_, listErr := d.List(t.Context(), "fifo")
+	walkErr := Walk(t.Context(), d, "fifo", func(File) {})
+
+	file, err := os.OpenFile(fifo, os.O_RDWR, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	_, readErr := io.ReadAll(&watchedFile{ctx: t.Context(), directory: d, file: file})
+	for call, err := range map[string]error{"get": getErr, "list": listErr, "walk": walkErr, "read": readErr} {
+		if !errors.Is(err, stall.ErrHung) {
+			t.Errorf("%s: got %v", call, err)
+		}
+	}
+}
+
+// slowContent has some bytes, and pauses before each of them and before its end.
+type slowContent struct {
+	bytes int
+	pause time.Duration
+}
+
+func (c *slowContent) Read([]byte) (int, error) {
+	time.Sleep(c.pause)
+	if c.bytes == 0 {
+		return 0, io.EOF
+	}
+	c.bytes--
+	return 1, nil
+}
+
+func TestOnlyUploadWithoutProgressFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, err := Open(t.TempDir(), Access{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := store.Put(t.Context(), "slow", &slowContent{bytes: 10, pause: stallTimeout / 2}); err != nil {
+			t.Error(err)
+		}
+		if err := store.Put(t.Context(), "hung", &slowContent{pause: 2 * stallTimeout}); !errors.Is(err, stall.ErrHung) {
+			t.Errorf("got %v", err)
+		}
+		time.Sleep(2 * stallTimeout) // the abandoned upload continues, and must leave nothing
+		if files, err := store.List(t.Context(), ""); err != nil || len(files) != 1 || files[0].Name != "slow" {
+			t.Errorf("got %v, %v", files, err)
+		}
+	})
+}
