@@ -76,8 +76,7 @@ func (b *bench) tallyWithBucket(ctx context.Context, name string, bucket *s3test
 	if err != nil {
 		return nil, err
 	}
-	// Nodes inherit the environment, and must not send the keys of this user.
-	if err := errors.Join(os.Setenv("AWS_ACCESS_KEY_ID", "bench"), os.Setenv("AWS_SECRET_ACCESS_KEY", "bench"), os.Unsetenv("AWS_SESSION_TOKEN")); err != nil {
+	if err := useBenchKeys(); err != nil {
 		return nil, err
 	}
 	s, err := b.tally(ctx, name, b.program, "--backup-to", s3test.Location, "--backup-endpoint", endpoint)
@@ -90,6 +89,12 @@ func (b *bench) tallyWithBucket(ctx context.Context, name string, bucket *s3test
 	}
 	defer bucket.Inject(fault)
 	return s, awaitBase(ctx, s.Nodes[leader])
+}
+
+// useBenchKeys replaces the keys for buckets. Nodes inherit the environment, and must not send the
+// keys of this user.
+func useBenchKeys() error {
+	return errors.Join(os.Setenv("AWS_ACCESS_KEY_ID", "bench"), os.Setenv("AWS_SECRET_ACCESS_KEY", "bench"), os.Unsetenv("AWS_SESSION_TOKEN"))
 }
 
 // awaitBase waits until a leader has begun its series.
