@@ -337,6 +337,15 @@ groups:
             The node keeps its old keys, rules and revocations, so a revoked token may still work. Its log
             names the file. Correct it, and reload the node again.
 
+      - alert: TallyLogLinesDropped
+        expr: increase(tally_log_lines_dropped_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has dropped lines of its log"
+          description: >-
+            The node's output is read too slowly or not at all, so audit lines may be missing. Check the
+            program or the disk that receives it.
+
       # The history
 
       - alert: TallyHistoryIncomplete

@@ -318,6 +318,15 @@ tests:
           - { labels: '{alertname="TallyReloadFailed"}', value: 1 }
       - { eval_time: 15m, expr: *firing }
 
+  - name: nobody reads the output of a node for a while
+    interval: 1m
+    input_series:
+      - { series: 'tally_log_lines_dropped_total{job="tally", instance="n1"}', values: 0x5 40x70 }
+    promql_expr_test:
+      - { eval_time: 5m, expr: *firing }
+      - { eval_time: 10m, expr: *firing, exp_samples: [{ labels: '{alertname="TallyLogLinesDropped"}', value: 1 }] }
+      - { eval_time: 70m, expr: *firing }
+
   - name: certificates are renewed in time, and later they are not
     interval: 1m
     input_series:
