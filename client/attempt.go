@@ -97,8 +97,8 @@ func (c *Client) attempt(ctx context.Context, to *endpoint, r *request) *failure
 	return c.attemptWithin(ctx, r.wait+limit, deadline, to, *r)
 }
 
-// exchange sends the request, and decodes the response. It copies the body to progress as it arrives.
-func (c *Client) exchange(ctx context.Context, to *endpoint, r *request, progress io.Writer) *failure {
+// exchange sends the request, and decodes the response. bodyOf, unless nil, wraps its body.
+func (c *Client) exchange(ctx context.Context, to *endpoint, r *request, bodyOf func(*http.Response) io.Reader) *failure {
 	response, times, failed := c.send(ctx, to, r)
 	if failed != nil {
 		return failed
@@ -107,7 +107,11 @@ func (c *Client) exchange(ctx context.Context, to *endpoint, r *request, progres
 	if delay := response.Header.Get("X-Tally-Delay"); delay != "" && r.delay != nil {
 		*r.delay, _ = time.ParseDuration(delay)
 	}
-	body, err := readBounded(io.TeeReader(response.Body, progress), replyBytesMax)
+	var from io.Reader = response.Body
+	if bodyOf != nil {
+		from = bodyOf(response)
+	}
+	body, err := readBounded(from, replyBytesMax)
 	if err != nil {
 		return &failure{err: fmt.Errorf("%s: reading the reply: %w", to.url, err), definite: !r.changes}
 	}

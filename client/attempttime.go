@@ -2,15 +2,18 @@ package client
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"io"
+	"net/http"
 	"time"
 )
 
 const (
 	// attemptTimeMin is the shortest time limit of an attempt. Shorter attempts would rarely succeed.
 	attemptTimeMin = 100 * time.Millisecond
-	// progressBytes of a response restart the time of its attempt. A mere trickle does not.
-	progressBytes = 16 << 10
+	// slowLinkTime is how long after a slow download the client expects another.
+	slowLinkTime = 10 * time.Minute
 	// uploadBytesPerSecond is the slowest upload that a retry allows for: an eighth of 1 Mbit/s.
 	uploadBytesPerSecond = 16 << 10
 )
@@ -36,71 +39,69 @@ func (c *Client) attemptTime(left time.Duration, r *request, timedOut bool) time
 	return min(limit, max(left/2, attemptTimeMin))
 }
 
-// A download is the context of an attempt whose time restarts while its response arrives.
-type download struct {
-	context.Context
-	deadline time.Time // without progress
-	limit    time.Duration
-	timer    *time.Timer
-	bytes    int // since the last restart
-}
-
-func newDownload(ctx context.Context, limit time.Duration) (*download, context.CancelFunc) {
-	deadline := time.Now().Add(limit)
-	outer, ok := ctx.Deadline()
-	if ok && outer.Before(deadline) {
-		deadline = outer
-	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	timer := time.AfterFunc(limit, func() { cancel(context.DeadlineExceeded) })
-	return &download{Context: ctx, deadline: deadline, limit: limit, timer: timer}, func() {
-		timer.Stop()
-		cancel(nil)
-	}
-}
-
-// Deadline returns when the attempt ends without progress. A custom transport that ignores
-// cancellation needs it to leave a frozen node.
-func (d *download) Deadline() (time.Time, bool) { return d.deadline, true }
-
-// Err reports a timeout as a context with a deadline does, because custom transports return it.
-func (d *download) Err() error {
-	err := d.Context.Err()
-	if err != nil && context.Cause(d.Context) == context.DeadlineExceeded {
-		return context.DeadlineExceeded
-	}
-	return err
-}
-
-// Write counts bytes of the response.
-func (d *download) Write(received []byte) (int, error) {
-	d.bytes += len(received)
-	if d.bytes >= progressBytes {
-		d.bytes = 0
-		d.timer.Reset(d.limit)
-	}
-	return len(received), nil
-}
-
 // attemptWithin is attempt with a given time limit. A read that makes progress can exceed it, but
 // not the deadline of its call.
 func (c *Client) attemptWithin(ctx context.Context, limit time.Duration, deadline time.Time, to *endpoint, r request) *failure {
 	if r.changes || r.probe || c.config.strictAttempts {
 		ctx, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
-		return c.exchange(ctx, to, &r, io.Discard)
+		return c.exchange(ctx, to, &r, nil)
 	}
 	if !deadline.IsZero() && !r.ofWatch {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithDeadline(ctx, deadline)
 		defer cancel()
 	}
-	if c.http.Timeout > 0 { // net/http ignores it, because a download reports an earlier deadline
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, c.http.Timeout)
-		defer cancel()
-	}
-	progress, cancel := newDownload(ctx, limit)
+	return c.attemptRead(ctx, limit, to, &r)
+}
+
+// attemptRead makes an attempt whose time restarts while its response arrives.
+func (c *Client) attemptRead(call context.Context, limit time.Duration, to *endpoint, r *request) *failure {
+	r.beginBy = time.Now().Add(limit)
+	ctx, restart, cancel := c.readContext(call, limit)
 	defer cancel()
-	return c.exchange(progress, to, &r, progress)
+
+	deadline, _ := call.Deadline()
+	progressed := false
+	failed := c.exchange(ctx, to, r, func(response *http.Response) io.Reader {
+		return newDownload(response, deadline, func() {
+			progressed = true
+			restart()
+		})
+	})
+	if progressed && time.Until(r.beginBy) <= 0 {
+		c.slowDownloadAt.Store(new(time.Now()))
+	}
+	// Not every transport returns the cause of a cancellation.
+	if failed != nil && errors.Is(failed.err, context.Canceled) && context.Cause(ctx) == context.DeadlineExceeded {
+		failed.err = fmt.Errorf("%s: %w", to.url, context.DeadlineExceeded)
+	}
+	return failed
+}
+
+// readContext returns a context that ends after limit. A deadline cannot move, so a timer cancels
+// it, and restart resets that timer. If the transport needs a deadline, restart does nothing.
+func (c *Client) readContext(call context.Context, limit time.Duration) (_ context.Context, restart, cancel func()) {
+	if c.transportNeedsDeadline() {
+		ctx, cancel := context.WithTimeout(call, limit)
+		return ctx, func() {}, cancel
+	}
+	ctx, end := context.WithCancelCause(call)
+	timer := time.AfterFunc(limit, func() { end(context.DeadlineExceeded) })
+	restart = func() { timer.Reset(limit) }
+	cancel = func() {
+		timer.Stop()
+		end(nil)
+	}
+	return ctx, restart, cancel
+}
+
+// transportNeedsDeadline is true for a custom transport, which may ignore a cancellation, and would
+// then stay with a frozen node. After a slow download, finishing the next one matters more.
+func (c *Client) transportNeedsDeadline() bool {
+	if _, standard := c.http.Transport.(*http.Transport); standard {
+		return false
+	}
+	at := c.slowDownloadAt.Load()
+	return at == nil || time.Since(*at) >= slowLinkTime
 }

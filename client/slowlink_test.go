@@ -45,6 +45,13 @@ func (l slowLink) RoundTrip(r *http.Request) (*http.Response, error) {
 	return response, err
 }
 
+// standard returns an *http.Transport that sends its requests over link.
+func standard(link http.RoundTripper) http.RoundTripper {
+	transport := &http.Transport{}
+	transport.RegisterProtocol("http", link)
+	return transport
+}
+
 type slowBody struct {
 	io.ReadCloser
 	ctx  context.Context
@@ -80,7 +87,7 @@ func TestDownloadContinuesWhileItMakesProgress(t *testing.T) {
 		"the call's timeout":  {[]http.HandlerFunc{large}, megabit, within(5 * time.Second), 5, context.DeadlineExceeded},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			c, began := dialTwo(t, slowLink{&script{steps: test.steps}, test.perSecond}, test.options...), time.Now()
+			c, began := dialTwo(t, standard(slowLink{&script{steps: test.steps}, test.perSecond}), test.options...), time.Now()
 			var got error
 			for _, err := range c.Groups(t.Context(), "") {
 				got = err
@@ -92,10 +99,103 @@ func TestDownloadContinuesWhileItMakesProgress(t *testing.T) {
 	}
 }
 
+// timeList returns the whole seconds that a successful list takes.
+func timeList(t *testing.T, c *client.Client) int {
+	t.Helper()
+	began := time.Now()
+	for _, err := range c.Groups(t.Context(), "") {
+		if err != nil {
+			t.Error(err)
+		}
+	}
+	return int(time.Since(began).Seconds())
+}
+
+func TestDownloadThatCannotFinishLeavesTimeForAnotherNode(t *testing.T) {
+	const megabits = 9
+	for name, test := range map[string]struct {
+		quickBytes         int64 // arrive at once
+		perSecond, seconds int
+		timeout            time.Duration
+	}{
+		"just in time":             {0, megabit, 9, 10 * time.Second},
+		"just too slow":            {0, megabit, 3, 8 * time.Second},
+		"a slow node":              {0, 12_000, 3, 10 * time.Second},
+		"a node that becomes slow": {7 * megabit, 12_000, 3, 10 * time.Second},
+		"a short call":             {0, 12_000, 2, 5 * time.Second},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := &script{steps: []http.HandlerFunc{listOfMegabits(megabits), listOfMegabits(megabits)}}
+			firstIsSlow := roundTripper(func(r *http.Request) (*http.Response, error) {
+				response, err := s.RoundTrip(r)
+				if err == nil && len(s.requests()) == 1 {
+					rest := slowBody{response.Body, r.Context(), slowLink{s, test.perSecond}}
+					response.Body = io.NopCloser(io.MultiReader(io.LimitReader(response.Body, test.quickBytes), rest))
+					response.ContentLength = megabits * megabit
+				}
+				return response, err
+			})
+			if got := timeList(t, dialTwo(t, standard(firstIsSlow), within(test.timeout)...)); got != test.seconds {
+				t.Errorf("%s: the list took %d s, want %d", name, got, test.seconds)
+			}
+		})
+	}
+}
+
+func TestCustomTransportRepeatsOnlyItsFirstSlowDownload(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &script{steps: slices.Repeat([]http.HandlerFunc{listOfMegabits(6)}, 5)}
+		c := dialTwo(t, slowLink{s, megabit})
+		first, second := timeList(t, c), timeList(t, c)
+		time.Sleep(10 * time.Minute)
+		if later := timeList(t, c); first != 9 || second != 6 || later != 9 {
+			t.Errorf("the lists took %d, %d and %d s, want 9, 6 and 9", first, second, later)
+		}
+	})
+}
+
+func TestTransportKeepsItsOwnTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &script{steps: []http.HandlerFunc{hang, listOfMegabits(8), listOfMegabits(8), listOfMegabits(0)}}
+		ends := make(chan string, len(s.steps))
+		limiting := roundTripper(func(r *http.Request) (*http.Response, error) {
+			began := time.Now()
+			ctx, cancel := context.WithTimeout(r.Context(), 5*time.Second)
+			context.AfterFunc(ctx, func() {
+				ends <- fmt.Sprint(time.Since(began), " ", ctx.Err())
+				cancel()
+			})
+			return slowLink{s, megabit}.RoundTrip(r.WithContext(ctx))
+		})
+		timeList(t, dialTwo(t, limiting, within(time.Minute)...))
+		for _, want := range []string{"3s", "3s", "5s"} {
+			if got := <-ends; got != want+" context deadline exceeded" {
+				t.Errorf("a request ended with %q, want a deadline after %s", got, want)
+			}
+		}
+	})
+}
+
+func TestReadOfFrozenNodesIsNotReportedAsCancelled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		frozen := roundTripper(func(r *http.Request) (*http.Response, error) {
+			if wait, err := time.ParseDuration(r.Header.Get("X-Tally-Timeout")); err != nil || wait > client.DefaultAttemptTimeout {
+				t.Errorf("the node may wait for %v: %v", wait, err)
+			}
+			<-r.Context().Done()
+			return nil, r.Context().Err()
+		})
+		_, err := dialTwo(t, standard(frozen)).Get(t.Context(), "room")
+		if !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
+			t.Errorf("got %v", err)
+		}
+	})
+}
+
 func TestHTTPClientTimeoutEndsADownload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		link := slowLink{&script{steps: []http.HandlerFunc{listOfMegabits(6), listOfMegabits(0)}}, megabit}
-		limited := &http.Client{Transport: link, Timeout: 4 * time.Second}
+		limited := &http.Client{Transport: standard(link), Timeout: 4 * time.Second}
 		c, err := client.New([]string{"a:1", "b:1"}, client.WithoutDiscovery(), client.WithHTTPClient(limited))
 		must(err)
 		defer func() { must(c.Close()) }()
@@ -131,7 +231,7 @@ func TestTransportThatOnlyKnowsDeadlinesLeavesAFrozenNode(t *testing.T) {
 func TestTimeoutDoesNotEndTheDownloadOfAWatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &script{steps: []http.HandlerFunc{polled(5), listOfMegabits(12), listOfMegabits(0)}}
-		for _, err := range dialTwo(t, slowLink{s, megabit}).WatchPrefix(t.Context(), "") {
+		for _, err := range dialTwo(t, standard(slowLink{s, megabit})).WatchPrefix(t.Context(), "") {
 			must(err)
 			break
 		}
