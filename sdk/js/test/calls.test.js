@@ -7,6 +7,7 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { Endpoints } from '../src/transport/endpoints.js'
 import { TIM } from '../src/index.js'
+import { Scope } from '../src/scope.js'
 import { send } from '../src/transport/request.js'
 import { FakeNode, json, problem, reset, silence } from './fakenode.js'
 
@@ -168,7 +169,7 @@ test('nodes that are not there have done nothing', async (t) => {
   const { current } = new Endpoints([node.url])
   node.stop()
   for (const mutates of [true, false]) {
-    await assert.rejects(send(current, { method: 'GET', path: '/', mutates, accepts: () => true }, {}, new AbortController().signal, 10_000), { reason: 'unreachable', code: 2800, definite: true })
+    await assert.rejects(send(current, { method: 'GET', path: '/', mutates, accepts: () => true }, {}, new Scope([], Infinity), 10_000), { reason: 'unreachable', code: 2800, definite: true })
   }
 })
 

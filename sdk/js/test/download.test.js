@@ -27,6 +27,26 @@ function trickle(text, totalMs, bytesMax = Infinity) {
 }
 
 /**
+ * Returns a response that names its length, and arrives in 100 pieces.
+ *
+ * @param {string} text
+ * @param {(piece: number) => number} delayMs
+ */
+function inPieces(text, delayMs) {
+  const bytes = Buffer.alloc(100_000, ' ')
+  bytes.write(text)
+  let piece = 0
+  return new Response(new ReadableStream({
+    async pull(controller) {
+      await new Promise((resolve) => setTimeout(resolve, delayMs(piece)))
+      controller.enqueue(bytes.subarray(1000 * piece, 1000 * (piece + 1)))
+      piece++
+      if (piece === 100) controller.close()
+    },
+  }), { headers: { 'Content-Length': String(bytes.length) } })
+}
+
+/**
  * Reads a group. Only the first node answers as the test says.
  *
  * @param {import('node:test').TestContext} t
@@ -55,6 +75,17 @@ test('a download that makes progress outlasts the time of an attempt', async (t)
 test('the timeout of the call ends a download', async (t) => {
   assert.deepEqual(await read(t, (text) => trickle(text, 30_000)), { result: 'timeout', attempts: 1, seconds: 15 })
 })
+
+for (const { name, quick, pieceMs, attempts, seconds } of [
+  { name: 'just in time is completed', quick: 0, pieceMs: 140, attempts: 1, seconds: 14 },
+  { name: 'just too slow leaves time for another node', quick: 0, pieceMs: 160, attempts: 2, seconds: 5 },
+  { name: 'slow after a quick start leaves time for another node', quick: 80, pieceMs: 1000, attempts: 2, seconds: 5 },
+]) {
+  test(`a download that is ${name}`, async (t) => {
+    const got = await read(t, (text) => inPieces(text, (piece) => (piece < quick ? 0 : pieceMs)))
+    assert.deepEqual(got, { result: 7, attempts, seconds })
+  })
+}
 
 test('an explicit attemptTimeout ends a download', async (t) => {
   const got = await read(t, (text) => trickle(text, 12_000), { attemptTimeout: 5000 })

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { tokenWith } from './fakenode.js'
-import { Simulation, down, refusal } from './simulation.js'
+import { Simulation, down, refusal, silent } from './simulation.js'
 import { withSockets } from './sockets.js'
 
 /** @param {import('node:test').TestContext} t */
@@ -112,6 +112,31 @@ for (const roundTripMs of [1500, 3000]) {
     assert.ok([...cluster.connections].every(({ init }) => init.headers.Upgrade), 'a stream is left')
   })
 }
+
+test('subscriptions are back after two attempts if the next two nodes are frozen', async (t) => {
+  const { cluster, network, start, current } = prepare(t)
+  start()
+  await current(500)
+  const [socket] = network.open
+  cluster.fail(cluster.hosts.filter((host) => host !== socket.host), silent)
+  socket.close()
+  assert.ok(await cluster.pass(5000, () => network.attempts === 2))
+  await current(11_000)
+
+  await cluster.pass(30_000)
+  await current(0)
+  assert.ok([...cluster.connections].every(({ init }) => init.headers.Upgrade), 'a stream is left')
+})
+
+test('a socket opens again after the link has become slow', async (t) => {
+  const { cluster, network, start, current } = prepare(t)
+  start()
+  await current(500)
+  cluster.tripMs = 6000
+  for (const socket of network.open) socket.close()
+  await current(30_000)
+  assert.deepEqual([network.attempts, network.open.size], [3, 1])
+})
 
 for (const attemptTimeout of [undefined, 5000]) {
   test(`a large first message ${attemptTimeout ? 'gets no more than an explicit attemptTimeout' : 'gets more time on the next socket'}`, async (t) => {

@@ -30,7 +30,7 @@ export interface ConnectOptions {
   timeout?: number
   /**
    * How long to wait for the reply of one node, in milliseconds. The default is 5,000. Only the default
-   * restarts while a reply keeps arriving, and grows for a socket if the last one was late.
+   * restarts while a reply arrives fast enough for `timeout`, and grows for a socket if the last one was late.
    */
   attemptTimeout?: number
   /**

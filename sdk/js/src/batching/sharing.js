@@ -79,20 +79,20 @@ export class Sharing {
     const support = this.#support
     const visit = this.#endpoints.visit(true)
     for (const attempt of attempts) attempt.visit = visit
-    const { signal, end } = whileAnyWaits(attempts)
+    const call = whileAnyWaits(attempts)
     try {
       const request = { ...bulkRequest(attempts), answered }
-      const { results } = await send(visit.endpoint, request, bulkHeaders(attempts), signal, attempts[0].timeoutMs)
+      const { results } = await send(visit.endpoint, request, bulkHeaders(attempts), call, attempts[0].timeoutMs)
       support.broken = 0
       return new Map(attempts.map((attempt, i) => [attempt, resultOf(attempt, results[i])]))
     } catch (error) {
       if (!(error instanceof TallyError)) return new Map(attempts.map((attempt) => [attempt, { error }]))
-      if (!signal.aborted) recordFailure(support, error)
+      if (!call.signal.aborted) recordFailure(support, error)
       // Another refusal may be about the size of the request.
       const alone = error.definite && (lacksBulks(error) || (isRefused(error) && error.status !== 401))
       return new Map(attempts.map((attempt) => [attempt, { error: error.at(undefined), alone }]))
     } finally {
-      end()
+      call.end()
     }
   }
 }
@@ -106,7 +106,13 @@ function whileAnyWaits(attempts) {
     if (waiting === 0) control.abort()
   }
   const stops = attempts.map(({ scope }) => scope.listen(leave))
-  return { signal: control.signal, end: () => stops.forEach((stop) => stop()) }
+  return {
+    signal: control.signal,
+    get remainingMs() {
+      return Math.max(...attempts.map(({ scope }) => scope.remainingMs))
+    },
+    end: () => stops.forEach((stop) => stop()),
+  }
 }
 
 /** @type {(error: TallyError) => boolean} reports whether the node is older, or a proxy does not pass the path */

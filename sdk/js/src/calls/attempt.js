@@ -43,5 +43,5 @@ export function sendAlone(attempt, endpoints, request = attempt.request) {
   attempt.visit = endpoints.visit(request.mutates)
   // Reads do not send the time limit, because browsers would need a preflight request for it.
   const all = request.mutates ? { ...headers, ...timeoutHeader(timeLeftMs(attempt)) } : headers
-  return send(attempt.visit.endpoint, request, all, scope.signal, timeoutMs)
+  return send(attempt.visit.endpoint, request, all, scope, timeoutMs)
 }

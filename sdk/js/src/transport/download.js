@@ -1,4 +1,4 @@
-import { textDecoderClass } from '../platform.js'
+import { monotonicMs, textDecoderClass } from '../platform.js'
 
 /** @typedef {import('./request.js').FetchResponse} FetchResponse */
 
@@ -7,28 +7,63 @@ const SMALL_BYTES = 4096
 
 /**
  * Returns the text of a response. Each chunk restarts the scope's time limit, so that a slow link
- * is not taken for a silent node.
+ * is not taken for a silent node. It does not if the response would end after its call, so that
+ * time is left for another node. client/download.go has the same rule.
  *
  * @param {FetchResponse} response
  * @param {import('../scope.js').Scope} scope
  * @param {number} silenceMs how long to wait for the next chunk
+ * @param {{remainingMs: number}} call
  */
-export async function download(response, scope, silenceMs) {
+export async function download(response, scope, silenceMs, call) {
   const Decoder = textDecoderClass()
   const chunks = Decoder && chunksOf(response)
   if (!chunks) return scope.wait(response.text())
   const decoder = new Decoder()
+  const progress = new Progress(Number(response.headers.get('Content-Length')) || 0)
   let text = ''
   try {
     for (;;) {
       const { done, value } = await scope.wait(chunks.read())
       if (done) return text + decoder.decode()
       text += decoder.decode(value, { stream: true })
-      scope.extend(silenceMs)
+      progress.add(value.length)
+      if (progress.neededMs <= call.remainingMs) {
+        progress.restart()
+        scope.extend(silenceMs)
+      }
     }
   } catch (error) {
     chunks.cancel().catch(() => {})
     throw error
+  }
+}
+
+/** Measures the recent speed of a download. The average would hide for too long that a node has become slow. */
+class Progress {
+  #missing
+  #bytes = 0
+  #sinceMs = monotonicMs()
+
+  /** @param {number} length of the body; 0 if it is unknown */
+  constructor(length) {
+    this.#missing = length
+  }
+
+  /** @param {number} bytes */
+  add(bytes) {
+    this.#bytes += bytes
+    this.#missing -= bytes
+  }
+
+  restart() {
+    this.#bytes = 0
+    this.#sinceMs = monotonicMs()
+  }
+
+  /** The time for the rest, at the speed since the restart; 0 if the length is unknown. */
+  get neededMs() {
+    return this.#missing > 0 ? (this.#missing / this.#bytes) * (monotonicMs() - this.#sinceMs) : 0
   }
 }
 

@@ -35,6 +35,8 @@ export class SocketFirst {
   #failures = 0
   /** True if a socket was late since one last answered. The link may be slow, so the next gets more time. */
   #late = false
+  /** @type {number | undefined} when the newest socket begins to use that extra time, by monotonicMs */
+  #overdueAtMs
   /** @type {number | undefined} when to try a socket in the background, by monotonicMs; missing while sockets are used */
   #probeAtMs
   #probes = 0
@@ -78,7 +80,11 @@ export class SocketFirst {
   async #trySocket(channel, identity, signal) {
     const socket = this.#socket(identity)
     const scope = new Scope([signal], Infinity)
-    const headStart = this.#worked ? undefined : setTimeout(() => socket.answered || scope.abort(), HEAD_START_MS)
+    const headStart = this.#afterHeadStart(() => {
+      if (socket.answered) return
+      if (this.#worked) this.#config.endpoints.failed(socket.endpoint)
+      scope.abort()
+    })
     try {
       await socket.receive(channel, scope.signal)
       return socket.answered || signal.aborted
@@ -91,6 +97,18 @@ export class SocketFirst {
       clearTimeout(headStart)
       scope.end()
     }
+  }
+
+  /**
+   * Sets the timer for trying HTTP beside a socket, whose node may be frozen. A second socket would
+   * not help, because browsers open one at a time to each address (RFC 6455, section 4.1).
+   *
+   * @param {() => void} tryHTTP
+   */
+  #afterHeadStart(tryHTTP) {
+    if (!this.#worked) return setTimeout(tryHTTP, HEAD_START_MS)
+    if (this.#overdueAtMs === undefined) return undefined
+    return setTimeout(tryHTTP, Math.max(0, this.#overdueAtMs - monotonicMs()))
   }
 
   /** @type {Receive} */
@@ -144,9 +162,12 @@ export class SocketFirst {
       this.#sockets.delete(socket)
       if (failed) this.#failures++
     }
+    const { attemptMs, slowAttemptMs } = this.#config
+    const firstMessageMs = this.#late ? slowAttemptMs : attemptMs
+    this.#overdueAtMs = firstMessageMs > attemptMs ? monotonicMs() + attemptMs : undefined
     const socket = new Socket({
       ...this.#config,
-      firstMessageMs: this.#late ? this.#config.slowAttemptMs : this.#config.attemptMs,
+      firstMessageMs,
       answered: () => this.#answered(),
       late: () => (this.#late = true),
       closed,

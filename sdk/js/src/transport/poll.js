@@ -23,7 +23,8 @@ export class LongPolls {
     // Nodes up to version 0.15 may wait a sixteenth longer.
     const timeoutMs = Math.min(waitMs + waitMs / 16 + attemptMs, TIMEOUT_MAX_MS)
     try {
-      const reply = await send(endpoint, { ...request, path }, { ...identity.headers, ...request.headers }, signal, timeoutMs)
+      const headers = { ...identity.headers, ...request.headers }
+      const reply = await send(endpoint, { ...request, path }, headers, { signal, remainingMs: Infinity }, timeoutMs)
       if (!signal.aborted) take(reply)
     } catch (error) {
       if (!signal.aborted && isEndpointFailure(error)) endpoints.failed(endpoint, error)

@@ -47,12 +47,12 @@ const probes = new WeakMap()
  * @param {Endpoint} endpoint
  * @param {Request} request
  * @param {Headers} headers
- * @param {AbortSignal} signal
+ * @param {{signal: AbortSignal, remainingMs: number}} call
  * @param {number} timeoutMs
  * @returns {Promise<any>}
  */
-export async function send(endpoint, request, headers, signal, timeoutMs) {
-  const scope = new Scope([signal], timeoutMs)
+export async function send(endpoint, request, headers, call, timeoutMs) {
+  const scope = new Scope([call.signal], timeoutMs)
   // With keepalive, a change is completed even if its page is closed.
   const size = request.body?.length ?? 0
   const keepalive = request.mutates && inPage() && keptAlive + size <= KEEPALIVE_CHARACTERS_MAX
@@ -60,7 +60,7 @@ export async function send(endpoint, request, headers, signal, timeoutMs) {
   try {
     const response = await open(endpoint, request, headers, scope, keepalive)
     try {
-      const text = endpoint.download?.(response, scope, timeoutMs) ?? scope.wait(response.text())
+      const text = endpoint.download?.(response, scope, timeoutMs, call) ?? scope.wait(response.text())
       const reply = JSON.parse(await text)
       if (request.accepts(reply)) {
         endpoint.succeeded()
