@@ -1,4 +1,4 @@
-import { monotonicMs, textDecoderClass } from '../platform.js'
+import { textDecoderClass } from '../platform.js'
 
 /** @typedef {import('./request.js').FetchResponse} FetchResponse */
 
@@ -43,7 +43,7 @@ export async function download(response, scope, silenceMs, call) {
 class Progress {
   #missing
   #bytes = 0
-  #sinceMs = monotonicMs()
+  #sinceMs = Date.now()
 
   /** @param {number} length of the body; 0 if it is unknown */
   constructor(length) {
@@ -58,12 +58,12 @@ class Progress {
 
   restart() {
     this.#bytes = 0
-    this.#sinceMs = monotonicMs()
+    this.#sinceMs = Date.now()
   }
 
   /** The time for the rest, at the speed since the restart; 0 if the length is unknown. */
   get neededMs() {
-    return this.#missing > 0 ? (this.#missing / this.#bytes) * (monotonicMs() - this.#sinceMs) : 0
+    return this.#missing > 0 ? (this.#missing / this.#bytes) * (Date.now() - this.#sinceMs) : 0
   }
 }
 
