@@ -58,18 +58,18 @@ func (c *Client) attemptWithin(ctx context.Context, limit time.Duration, deadlin
 // attemptRead makes an attempt whose time restarts while its response arrives.
 func (c *Client) attemptRead(call context.Context, limit time.Duration, to *endpoint, r *request) *failure {
 	r.beginBy = time.Now().Add(limit)
-	ctx, restart, cancel := c.readContext(call, limit)
+	ctx, extend, cancel := c.readContext(call, limit)
 	defer cancel()
 
 	deadline, _ := call.Deadline()
-	progressed := false
+	var expectedEnd time.Time
 	failed := c.exchange(ctx, to, r, func(response *http.Response) io.Reader {
-		return newDownload(response, deadline, func() {
-			progressed = true
-			restart()
+		return newDownload(response, deadline, func(end time.Time) {
+			expectedEnd = end
+			extend(end)
 		})
 	})
-	if progressed && time.Until(r.beginBy) <= 0 {
+	if !expectedEnd.IsZero() && (expectedEnd.After(r.beginBy) || time.Until(r.beginBy) <= 0) {
 		c.slowDownloadAt.Store(new(time.Now()))
 	}
 	// Not every transport returns the cause of a cancellation.
@@ -80,20 +80,31 @@ func (c *Client) attemptRead(call context.Context, limit time.Duration, to *endp
 }
 
 // readContext returns a context that ends after limit. A deadline cannot move, so a timer cancels
-// it, and restart resets that timer. If the transport needs a deadline, restart does nothing.
-func (c *Client) readContext(call context.Context, limit time.Duration) (_ context.Context, restart, cancel func()) {
-	if c.transportNeedsDeadline() {
-		ctx, cancel := context.WithTimeout(call, limit)
-		return ctx, func() {}, cancel
-	}
+// it, and extend resets that timer.
+//
+// If the transport needs a deadline, extend instead ends a download that will miss it. The next
+// attempt has no deadline, and nearly all of the call's time.
+func (c *Client) readContext(call context.Context, limit time.Duration) (_ context.Context, extend func(expectedEnd time.Time), cancel func()) {
 	ctx, end := context.WithCancelCause(call)
+	if c.transportNeedsDeadline() {
+		deadline := time.Now().Add(limit)
+		ctx, release := context.WithDeadline(ctx, deadline)
+		extend = func(expectedEnd time.Time) {
+			if expectedEnd.After(deadline) {
+				end(context.DeadlineExceeded)
+			}
+		}
+		return ctx, extend, func() {
+			release()
+			end(nil)
+		}
+	}
 	timer := time.AfterFunc(limit, func() { end(context.DeadlineExceeded) })
-	restart = func() { timer.Reset(limit) }
-	cancel = func() {
+	extend = func(time.Time) { timer.Reset(limit) }
+	return ctx, extend, func() {
 		timer.Stop()
 		end(nil)
 	}
-	return ctx, restart, cancel
 }
 
 // transportNeedsDeadline is true for a custom transport, which may ignore a cancellation, and would

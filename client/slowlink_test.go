@@ -154,6 +154,23 @@ func TestCustomTransportRepeatsOnlyItsFirstSlowDownload(t *testing.T) {
 	})
 }
 
+func TestCustomTransportLosesLittleTimeForADownloadOfKnownLength(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const megabits = 9 // of the ten that fit into a call
+		link := slowLink{&script{steps: slices.Repeat([]http.HandlerFunc{listOfMegabits(megabits)}, 2)}, megabit}
+		c := dialTwo(t, roundTripper(func(r *http.Request) (*http.Response, error) {
+			response, err := link.RoundTrip(r)
+			if err == nil {
+				response.ContentLength = megabits * megabit
+			}
+			return response, err
+		}))
+		if got := timeList(t, c); got != megabits {
+			t.Errorf("the list took %d s", got)
+		}
+	})
+}
+
 func TestTransportKeepsItsOwnTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &script{steps: []http.HandlerFunc{hang, listOfMegabits(8), listOfMegabits(8), listOfMegabits(0)}}
