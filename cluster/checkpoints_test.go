@@ -33,7 +33,7 @@ func TestIdleTrafficDoesNotGrowWithTheLog(t *testing.T) {
 		leader := c.WaitLeader()
 		from, to := c.Others(leader)[0], c.Others(leader)[1] // followers exchange only their status
 		idleBytes := func() float64 {
-			time.Sleep(noticed)
+			time.Sleep(statusKnown)
 			before := c.Traffic(from, to).Delivered
 			time.Sleep(10 * time.Second)
 			return float64(c.Traffic(from, to).Delivered - before)
@@ -70,10 +70,10 @@ func TestDivergedMemberIsFoundWhileItLags(t *testing.T) {
 	clustertest.Run(t, options, func(t *testing.T, c *clustertest.Cluster) {
 		ahead, behind := c.Node("n1"), c.Node("n3")
 		passCheckpoints(t, ahead, 1)
-		time.Sleep(noticed)
+		time.Sleep(statusKnown)
 		behind.Disk().Stall(time.Minute)
 		passCheckpoints(t, ahead, 5)
-		time.Sleep(noticed)
+		time.Sleep(statusKnown)
 		for judge, other := range map[string]string{"n1": "n3", "n3": "n1"} {
 			if metrictest.All(t, registries[judge])["tally_cluster_member_diverged "+other] != 1 {
 				t.Errorf("%s does not see that the data of %s differs", judge, other)

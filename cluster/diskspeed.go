@@ -22,7 +22,10 @@ const slowDiskCheck = "disk_speed"
 func (n *Node) watchForHangs(ctx context.Context) {
 	limit := n.raft.Deadlines.Disk()
 	for {
-		stall := n.config.Storage.Stall()
+		stall, ofLog := n.config.Storage.Stall()
+		if n.HasLeader() {
+			stall = ofLog // nobody waits for the records, and this node is storing no vote
+		}
 		switch hung := n.hang.Lasts(); {
 		case !hung && stall >= limit && n.exchange.LastView().StallsAlone(stall):
 			n.hang.Begin()
@@ -38,6 +41,12 @@ func (n *Node) watchForHangs(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// givesWay is rafttransport.Config.GivesWay. Raft syncs its own entries before it sends them, so a
+// leader can also hang while no follower waits.
+func (n *Node) givesWay(majorityWaits bool) bool {
+	return n.hang.Lasts() || majorityWaits && !n.exchange.LastView().OthersAreSplit()
 }
 
 // observeDiskSpeed compares this node's syncs since the last round with those of the others.
@@ -56,7 +65,8 @@ func (n *Node) observeDiskSpeed(view status.View) {
 // describeDisk is status.Exchange.DiskSpeed.
 func (n *Node) describeDisk() message.Disk {
 	speed := n.speed.Get()
-	return message.Disk{Sync: speed.Sync, Stall: n.config.Storage.Stall(), Slow: speed.Slow}
+	stall, _ := n.config.Storage.Stall()
+	return message.Disk{Sync: speed.Sync, Stall: stall, Slow: speed.Slow}
 }
 
 // withDiskChecks adds the failed checks of the disk's speed. A hang comes first, because it makes

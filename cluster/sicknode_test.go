@@ -26,7 +26,8 @@ func TestSlowLeaderHandsOverUntilItIsWell(t *testing.T) {
 				setSyncTime(100*time.Millisecond, preferred)
 				sendFor(t, preferred, sicknessNoticed)
 				term := termOf(preferred)
-				sendFor(t, preferred, sicknessNoticed)
+				time.Sleep(50 * time.Second) // a pause of the traffic shows no recovery
+				sendFor(t, preferred, statusKnown)
 				if c.Leader() == preferred || termOf(preferred) != term || !isReady(preferred) {
 					t.Fatal("the slow node must stay a ready follower")
 				}
@@ -86,7 +87,7 @@ func TestTransferAvoidsAFullDisk(t *testing.T) {
 		full, want := c.Others(leader)[0], c.Others(leader)[1]
 		full.Disk().SetFreeBytes(1)
 		c.Delay(want, leader, 20*time.Millisecond)
-		time.Sleep(noticed)
+		time.Sleep(statusKnown)
 		if reply := leader.TransferLeadership(""); !reply.OK() || leader.LeaderID() != want.ID {
 			t.Errorf("%s leads after %v", leader.LeaderID(), reply)
 		}
@@ -107,7 +108,7 @@ func TestTransferUnderTrafficAnswersEveryChange(t *testing.T) {
 			clustertest.Run(t, clustertest.Options{Nodes: test.nodes}, func(t *testing.T, c *clustertest.Cluster) {
 				leader := c.WaitLeader()
 				successor := c.Others(leader)[0]
-				time.Sleep(noticed)
+				time.Sleep(statusKnown)
 				setSyncTime(test.leaderSync, leader)
 				setSyncTime(test.othersSync, c.Others(leader)...)
 				for _, far := range c.Others(leader, successor) {
@@ -171,6 +172,10 @@ func TestNoFalseAlarms(t *testing.T) {
 			o.leader.Disk().Stall(500 * time.Millisecond)
 			mustIncrease(o.t, o.leader, 1)
 			time.Sleep(sicknessNoticed)
+		},
+		"only the records stall": func(o ordinary) {
+			o.leader.Disk().Inject(storage.OpSet, memdisk.Fault{Hang: true})
+			o.send()
 		},
 		"a snapshot slows the log": func(o ordinary) {
 			o.leader.Disk().Inject(storage.OpCloseSnapshot, memdisk.Fault{Delay: sicknessNoticed})

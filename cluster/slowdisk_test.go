@@ -18,6 +18,9 @@ import (
 // slowestSync is the sync time up to which the default settings must work.
 const slowestSync = 300 * time.Millisecond
 
+// statusKnown is the time in which the nodes learn of each other's status.
+const statusKnown = 3 * time.Second
+
 func setSyncTime(syncTime time.Duration, nodes ...*clustertest.Node) {
 	for _, n := range nodes {
 		n.Disk().SetSyncTime(syncTime)
@@ -110,6 +113,7 @@ func TestLeaderWhoseDiskHangsGivesWay(t *testing.T) {
 			clustertest.Run(t, clustertest.Options{Nodes: test.nodes}, func(t *testing.T, c *clustertest.Cluster) {
 				c.WaitAgree()
 				old := c.WaitLeader()
+				time.Sleep(statusKnown)
 				old.Disk().Stall(time.Hour)
 				stalled := time.Now()
 				go test.write(c, old)
@@ -127,12 +131,29 @@ func TestLeaderWhoseDiskHangsGivesWay(t *testing.T) {
 }
 
 func TestLeaderThatIsNeededWaitsForItsDisk(t *testing.T) {
-	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
-		leader := c.WaitLeader()
-		c.Others(leader)[0].Crash()
-		leader.Disk().Stall(4 * time.Second)
-		sendFor(t, leader, 5*time.Second)
-	})
+	for name, harm := range map[string]func(c *clustertest.Cluster, a, b *clustertest.Node){
+		"a follower is down": func(_ *clustertest.Cluster, a, _ *clustertest.Node) { a.Crash() },
+		"the followers are split": func(c *clustertest.Cluster, a, b *clustertest.Node) {
+			c.Cut(a, b)
+			time.Sleep(5 * time.Second)
+		},
+		"the followers stall one change later": func(_ *clustertest.Cluster, a, b *clustertest.Node) {
+			time.AfterFunc(50*time.Millisecond, func() {
+				a.Disk().Stall(4 * time.Second)
+				b.Disk().Stall(4 * time.Second)
+			})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+				leader := c.WaitLeader()
+				time.Sleep(statusKnown)
+				harm(c, c.Others(leader)[0], c.Others(leader)[1])
+				leader.Disk().Stall(4 * time.Second)
+				sendFor(t, leader, 5*time.Second)
+			})
+		})
+	}
 }
 
 func TestHungNodeHoldsNoCaller(t *testing.T) {
@@ -140,15 +161,16 @@ func TestHungNodeHoldsNoCaller(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 				leader := c.WaitLeader()
-				sendFor(t, leader, 2*time.Second)
+				sendFor(t, leader, statusKnown)
 				hung := leader
 				if !leads {
 					hung = c.Others(leader)[0]
 				}
-				watchEnded := make(chan bool, 1)
-				go func() {
-					watchEnded <- hung.Stream("/v1/groups/"+group+"/watch", "", func(clustertest.Message) bool { return true })
-				}()
+				const query = `{"reads":[{"group":"` + group + `"}]}`
+				watchEnded, takeAll := make(chan bool, 2), func(clustertest.Message) bool { return true }
+				go func() { watchEnded <- hung.Stream("/v1/groups/"+group+"/watch", "", takeAll) }()
+				go func() { watchEnded <- hung.StreamQuery(nil, "/v1/query", query, takeAll) }()
+				time.Sleep(100 * time.Millisecond)
 				hung.Disk().Stall(10 * time.Second)
 				stalled := time.Now()
 				leader.Increase(group, key, 1)
@@ -165,6 +187,7 @@ func TestHungNodeHoldsNoCaller(t *testing.T) {
 				if reply := hung.Increase(group, key, 1); reply.OK() == leads || leads && !reply.Definite {
 					t.Errorf("a change: %v", reply)
 				}
+				<-watchEnded
 				<-watchEnded
 				if held := time.Since(stalled); held > 2500*time.Millisecond {
 					t.Errorf("callers were held for %v", held)

@@ -50,7 +50,7 @@ func (n *Node) addSymptoms(symptoms *counter.Symptoms) {
 	symptoms.StepDowns = n.exchange.StepDowns.Count()
 	symptoms.BrokenLink = n.links.Voter()
 	symptoms.SlowSyncs = n.speed.Get().Noticeable
-	if stall := n.config.Storage.Stall(); stall >= n.raft.Deadlines.Disk() {
+	if stall, _ := n.config.Storage.Stall(); stall >= n.raft.Deadlines.Disk() {
 		symptoms.DiskStallSeconds = stall.Seconds()
 	}
 	symptoms.Lagging = n.lag.Lasts()

@@ -39,7 +39,7 @@ func (n *Node) newTransport(sent *compaction.SentSnapshots) *rafttransport.Trans
 
 		HeartbeatTimeout:   config.HeartbeatTimeout,
 		LeaderLeaseTimeout: config.LeaderLeaseTimeout,
-		IsHung:             n.hang.Lasts,
+		GivesWay:           n.givesWay,
 		Demotes:            n.membership.Peers != nil,
 	})
 }

@@ -27,6 +27,8 @@ type follower struct {
 	stalledTerm atomic.Uint64
 	// waitingSince is when the node's acknowledgement began to wait for this leader's sync, or nil.
 	waitingSince atomic.Pointer[time.Time]
+	// idleAt is when the node last answered a heartbeat without being busy with its disk, or nil.
+	idleAt atomic.Pointer[time.Time]
 	// matchedTerm is the term in which the node accepted the last request outside a pipeline, or 0 if
 	// Raft has asked for a pipeline since. See Transport.shouldPipeline.
 	matchedTerm atomic.Uint64

@@ -57,12 +57,13 @@ func confirmation(heartbeat *raft.AppendEntriesRequest) raft.RPCResponse {
 	return raft.RPCResponse{Response: &raft.AppendEntriesResponse{RPCHeader: header, Term: heartbeat.Term, Success: true}}
 }
 
+// isConfirmation tells a confirmation from Raft's own reply, which names the end of the log.
+func isConfirmation(reply *raft.AppendEntriesResponse) bool { return reply.LastLog == 0 }
+
 // giveWayIfDue ends all messages of a term if the others would do better without this leader's
 // disk. The leader then loses its lease, which needs no disk, and the others elect a new one.
 func (t *Transport) giveWayIfDue(term uint64) {
-	// Raft syncs its own entries before it sends them, so no follower waits for those.
-	isHung := t.config.IsHung != nil && t.config.IsHung()
-	if term != t.config.CurrentTerm() || !isHung && !t.majorityWaits() {
+	if t.config.GivesWay == nil || term != t.config.CurrentTerm() || !t.config.GivesWay(t.majorityWaits()) {
 		return
 	}
 	previous := t.abandonedTerm.Swap(term)
@@ -72,16 +73,20 @@ func (t *Transport) giveWayIfDue(term uint64) {
 }
 
 // majorityWaits reports whether a majority without this leader has stored entries, and has waited
-// too long for the leader's sync. If all disks stall, no follower waits.
+// too long for the leader's sync.
 func (t *Transport) majorityWaits() bool {
 	voters, waiting := t.config.Voters(), 0
 	for _, id := range voters {
-		since := t.follower(raft.ServerID(id)).waitingSince.Load()
-		if since != nil && time.Since(*since)/giveWayTimeouts > t.config.HeartbeatTimeout {
+		f := t.follower(raft.ServerID(id))
+		since, idleAt := f.waitingSince.Load(), f.idleAt.Load()
+		waits := since != nil && time.Since(*since)/giveWayTimeouts > t.config.HeartbeatTimeout
+		// If all disks stall, a follower may still have stored one entry more than the leader.
+		works := idleAt != nil && time.Since(*idleAt) < t.config.HeartbeatTimeout
+		if waits && works {
 			waiting++
 		}
 	}
-	return t.config.HeartbeatTimeout > 0 && waiting > len(voters)/2
+	return waiting > len(voters)/2
 }
 
 func (t *Transport) hasGivenWay(term uint64) bool { return term != 0 && t.abandonedTerm.Load() == term }

@@ -48,8 +48,9 @@ type Config struct {
 	HeartbeatTimeout time.Duration
 	// LeaderLeaseTimeout, if not 0, is Raft's lease. An idle pipeline sends often enough to keep it.
 	LeaderLeaseTimeout time.Duration
-	// IsHung, if not nil, reports whether this node's disk hangs while those of a majority work.
-	IsHung func() bool
+	// GivesWay, if not nil, reports whether this leader should fall silent for the rest of its term.
+	// majorityWaits means that a majority without it has waited too long for WaitSynced.
+	GivesWay func(majorityWaits bool) bool
 	// CurrentTerm returns Raft's current term.
 	CurrentTerm func() uint64
 	// CommitIndex returns Raft's commit index.

@@ -36,7 +36,11 @@ func (t *Transport) heartbeat(f *follower, target raft.ServerAddress, args *raft
 	if term := f.stalledTerm.Load(); term != 0 && term == args.Term {
 		return errStalled
 	}
-	return t.exchange(f, target, args, resp)
+	err := t.exchange(f, target, args, resp)
+	if err == nil && !isConfirmation(resp) {
+		f.idleAt.Store(new(time.Now()))
+	}
+	return err
 }
 
 // EncodePeer returns the name of a node in Raft's messages: its ID.

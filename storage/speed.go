@@ -9,11 +9,13 @@ import (
 // write is scaled down to this size, so that a node that catches up does not look slow.
 const smallWriteBytes = 256 << 10
 
-// Stall returns how long the oldest unfinished call has waited for the disk. It counts time as
-// Config.Timeout does, and never waits for the disk itself.
-func (s *Store) Stall() time.Duration {
-	_, ticks := s.guard.watchdog.longest()
-	return time.Duration(ticks) * s.guard.watchdog.interval
+// Stall returns how long the oldest unfinished call has waited for the disk. ofLog leaves out votes,
+// records and the identity. Stall counts time as Config.Timeout does, and never waits for the disk.
+func (s *Store) Stall() (longest, ofLog time.Duration) {
+	w := s.guard.watchdog
+	_, ticks := w.longest()
+	_, logTicks := w.longest(OpSet, OpSaveIdentity)
+	return time.Duration(ticks) * w.interval, time.Duration(logTicks) * w.interval
 }
 
 // TakeSyncTime returns the time of the quickest write to the log since its last call, or 0 if there

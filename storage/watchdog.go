@@ -3,6 +3,7 @@ package storage
 import (
 	"runtime"
 	runtimemetrics "runtime/metrics"
+	"slices"
 	"sync"
 	"time"
 )
@@ -123,11 +124,11 @@ func (w *watchdog) find() (Operation, bool) {
 
 // longest returns the call that is closest to its time limit, and for how many ticks it has run. A
 // call with a multiple of the timeout ages more slowly by that factor.
-func (w *watchdog) longest() (op Operation, ticks uint64) {
+func (w *watchdog) longest(except ...Operation) (op Operation, ticks uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, call := range w.calls {
-		if call.operation == "" || w.ticks < call.firstTick {
+		if call.operation == "" || w.ticks < call.firstTick || slices.Contains(except, call.operation) {
 			continue
 		}
 		if age := (w.ticks - call.firstTick) / call.operation.timeouts(); age > ticks {

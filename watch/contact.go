@@ -7,6 +7,7 @@ import "tally/counter"
 func (h *Hub) SetContact(current bool) {
 	if wasCutOff := h.cutOff.Swap(!current); !current && !wasCutOff {
 		h.waker.wakeAll()
+		h.live.LoseContact()
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 const (
 	// contactInterval is how often a node with viewers checks that its state is current.
 	contactInterval = time.Second
-	// contactTimeout is how long it may fail at that. An election takes less.
+	// contactTimeout is how long it may fail at that. With the default timeouts, an election takes less.
 	contactTimeout = 5 * time.Second
 )
 
@@ -29,10 +29,15 @@ func (e *Engine) watchContact() {
 			current = time.Now()
 		} else if time.Since(current) >= contactTimeout {
 			current = time.Now()
-			e.losses.Add(1)
-			e.WakeAll()
+			e.LoseContact()
 		}
 	}
+}
+
+// LoseContact ends the viewers that do not accept stale values.
+func (e *Engine) LoseContact() {
+	e.losses.Add(1)
+	e.WakeAll()
 }
 
 // isCurrent reports whether a linearizable read succeeds.

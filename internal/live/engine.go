@@ -69,7 +69,7 @@ type Engine struct {
 
 	work     chan struct{} // holds a value when a round may have something to do
 	everyone atomic.Bool   // the next round wakes all viewers
-	losses   atomic.Uint64 // how often watchContact has ended the viewers
+	losses   atomic.Uint64 // how often LoseContact has ended the viewers
 	ctx      context.Context
 	stop     context.CancelFunc
 	running  sync.WaitGroup

@@ -47,3 +47,22 @@ func (v View) lacksLinkTo(id string) bool {
 	}
 	return false
 }
+
+// OthersAreSplit reports whether the other voters are known to lack the links for a majority without
+// this node.
+func (v View) OthersAreSplit() bool {
+	for _, id := range v.Voters {
+		voter, answered := v.Answers[id]
+		votes := 1
+		for _, linked := range voter.Linked {
+			if linked != v.Self.ID && slices.Contains(v.Voters, linked) {
+				votes++
+			}
+		}
+		// Builds before 0.17.0 report no links.
+		if answered && (len(voter.Linked) == 0 || votes > len(v.Voters)/2) {
+			return false
+		}
+	}
+	return len(v.Answers) > 0
+}

@@ -16,7 +16,8 @@ const (
 	slowFactor = 4
 	// trendRounds is how many more rounds must speak for a judgement than against it.
 	trendRounds = 5
-	// idleRoundsMax is how long a judgement lasts without writes, which could show a recovery.
+	// idleRoundsMax is how long a node stays unready or reported without writes, which could show a
+	// recovery. It stays Slow, or its priority would return in each pause of the traffic.
 	idleRoundsMax = 30
 )
 
@@ -74,7 +75,7 @@ func (d *DiskSpeed) Observe(view View, sync time.Duration, besideSnapshot bool) 
 		d.verySlow.observe(sync >= unreadySync && othersAreQuick)
 	}
 	if d.idleRounds > idleRoundsMax {
-		d.noticeable, d.slow, d.verySlow = trend{}, trend{}, trend{}
+		d.noticeable, d.verySlow = trend{}, trend{}
 	}
 	othersAreWell := view.MajorityOfOthers(func(other message.NodeInfo) bool { return other.Serving && !other.Disk.Slow })
 	d.current.Store(Speed{

@@ -13,9 +13,9 @@ import (
 // can need several syncs, so equally slow disks differ by less.
 const hangFactor = 8
 
-// StallsAlone reports whether a majority's disks work while this node's disk stalls for the given time.
+// StallsAlone reports whether a majority can serve while this node's disk stalls for the given time.
 func (v View) StallsAlone(stall time.Duration) bool {
-	return v.MajorityOfOthers(func(other message.NodeInfo) bool {
+	return !v.OthersAreSplit() && v.MajorityOfOthers(func(other message.NodeInfo) bool {
 		return hangFactor*max(other.Disk.Stall, other.Disk.Sync) < stall
 	})
 }
