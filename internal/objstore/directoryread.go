@@ -92,15 +92,17 @@ func (d *Directory) walk(ctx context.Context, folder string, visit func(File)) e
 }
 
 // readNames passes the names in a folder to use, in batches. A missing folder has none.
+// After an error, the garbage collector closes the folder. Closing it here would make an abandoned
+// Readdirnames panic when it continues.
 func (d *Directory) readNames(ctx context.Context, path string, use func(names []string) error) error {
 	folder, err := watch(ctx, d, path, func() (*os.File, error) { return os.Open(path) })
 	if err != nil {
 		return ignoreMissing(err)
 	}
-	defer func() { _ = d.close(ctx, folder) }() // it was only read
 	for {
 		names, err := watch(ctx, d, path, func() ([]string, error) { return folder.Readdirnames(namesPerCall) })
 		if err == io.EOF {
+			_ = d.close(ctx, folder) // it was only read
 			return nil
 		}
 		if err != nil {

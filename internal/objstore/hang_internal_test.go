@@ -2,6 +2,7 @@ package objstore
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -69,4 +70,23 @@ func TestOnlyUploadWithoutProgressFails(t *testing.T) {
 			t.Errorf("got %v, %v", files, err)
 		}
 	})
+}
+
+// The timeouts are so short that some listings are abandoned while they read names. Such a read
+// panics if its folder is closed meanwhile.
+func TestAbandonedListingEndsSafely(t *testing.T) {
+	const count = 500
+	root := t.TempDir()
+	for i := range count {
+		if err := os.WriteFile(filepath.Join(root, fmt.Sprintf("%0200d", i)), nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for timeout := time.Microsecond; timeout < time.Millisecond; timeout += 10 * time.Microsecond {
+		names := 0
+		err := WalkNames(t.Context(), &Directory{root: root, timeout: timeout}, "", func(string) { names++ })
+		if !errors.Is(err, stall.ErrHung) && (err != nil || names != count) {
+			t.Fatalf("got %d names, %v", names, err)
+		}
+	}
 }
