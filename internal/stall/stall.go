@@ -15,6 +15,9 @@ const (
 	ReloadTimeout = 5 * time.Second
 	// cleanupTime is how long a cancelled call may take to return, such as to delete a temporary file.
 	cleanupTime = time.Second
+	// pauseMin is how late a timer must be to show that the process was paused. The call could not
+	// run either, so its timeout begins again.
+	pauseMin = time.Second
 	// abandonedMax limits the calls of a Guard that still hang. Each holds a thread.
 	abandonedMax = 64
 )
@@ -53,13 +56,18 @@ func CallInSteps[T any](ctx context.Context, g *Guard, name string, timeout time
 		defer close(done)
 		result, err = call(ctx, func(d time.Duration) { overdue.Reset(d) })
 	}()
-	select {
-	case <-done:
-		return result, err
-	case <-overdue.C:
-		g.abandon(done)
-		return zero, fmt.Errorf("%s: %w; check its disk or mount", name, ErrHung)
-	case <-ctx.Done():
+	for ctx.Err() == nil {
+		select {
+		case <-done:
+			return result, err
+		case due := <-overdue.C:
+			if time.Since(due) < pauseMin {
+				g.abandon(done)
+				return zero, fmt.Errorf("%s: %w; check its disk or mount", name, ErrHung)
+			}
+			overdue.Reset(timeout)
+		case <-ctx.Done():
+		}
 	}
 	select {
 	case <-done:

@@ -3,9 +3,12 @@ package stall
 import (
 	"context"
 	"errors"
+	"os/exec"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"tally/internal/testkit/need"
 )
 
 func TestHungCallsFailAndAreLimited(t *testing.T) {
@@ -63,5 +66,20 @@ func TestCancelledCallGetsTimeToCleanUp(t *testing.T) {
 			}
 			time.Sleep(needed)
 		})
+	}
+}
+
+func TestPausedProcessIsNoHang(t *testing.T) {
+	need.Slow(t)
+	began, resumed := time.Now(), make(chan struct{})
+	_, err := CallInSteps(t.Context(), new(Guard), "file", time.Hour, func(_ context.Context, allow func(time.Duration)) (int, error) {
+		defer close(resumed)
+		allow(time.Second / 2)
+		return 0, exec.CommandContext(t.Context(), "sh", "-c", "kill -STOP $PPID; sleep 2; kill -CONT $PPID; sleep 0.1").Run()
+	})
+	paused := time.Since(began) >= 2*time.Second // on a busy machine, the step can end before the pause
+	<-resumed
+	if err != nil && (paused || !errors.Is(err, ErrHung)) {
+		t.Error(err)
 	}
 }
