@@ -29,7 +29,7 @@ func (n *Node) watchForHangs(ctx context.Context) {
 		switch hung := n.hang.Lasts(); {
 		case !hung && stall >= limit && n.exchange.LastView().StallsAlone(stall):
 			n.hang.Begin()
-			n.logger.Error("the disk hangs, so this node sends its callers to the others; check the disk", "for", stall)
+			n.logger.Error("the disk hangs, so this node sends its callers to the others; check the disk", "for", stall.String())
 		case hung && stall < limit:
 			n.hang.End()
 			n.logger.Info("the disk works again")
@@ -56,7 +56,7 @@ func (n *Node) observeDiskSpeed(view status.View) {
 	n.speed.Observe(view, sync, besideSnapshot)
 	switch is := n.speed.Get(); {
 	case is.Noticeable && !was.Noticeable:
-		n.logger.Warn("syncs are slow; check the disk and the CPU", "sync", is.Sync.Round(time.Millisecond))
+		n.logger.Warn("syncs are slow; check the disk and the CPU", "sync", is.Sync.Round(time.Millisecond).String())
 	case was.Noticeable && !is.Noticeable:
 		n.logger.Info("no recent syncs were slow")
 	}

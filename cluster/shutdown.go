@@ -116,6 +116,9 @@ func (n *Node) stop(ctx context.Context) error {
 		select {
 		case <-ended.Done():
 		case <-ctx.Done():
+			if stall, _ := n.config.Storage.Stall(); stall >= n.raft.Deadlines.Disk() {
+				return fmt.Errorf("the disk hangs, so %w", ErrStillRunning)
+			}
 			return ErrStillRunning
 		}
 	}

@@ -190,8 +190,11 @@ func (n *Node) Ready(writes bool) []counter.Check {
 	return n.withDiskChecks(checks)
 }
 
-// unreachableLeader says which leader the others follow, if this node's link to it is broken.
+// unreachableLeader says why this node does not follow the leader of the others, or returns "".
 func (n *Node) unreachableLeader() string {
+	if n.hang.Lasts() {
+		return "this node cannot follow a leader without its disk"
+	}
 	view := n.exchange.LastView()
 	for _, answer := range view.Answers {
 		if slices.Contains(answer.Linked, answer.Leader) && answer.Leader != n.config.NodeID && !slices.Contains(view.Self.Linked, answer.Leader) {

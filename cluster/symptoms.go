@@ -49,7 +49,7 @@ func (n *Node) addSymptoms(symptoms *counter.Symptoms) {
 	symptoms.PeersMismatch = n.peersMismatch()
 	symptoms.StepDowns = n.exchange.StepDowns.Count()
 	symptoms.BrokenLink = n.links.Voter()
-	symptoms.SlowSyncs = n.speed.Get().Noticeable
+	symptoms.SlowSyncs = n.speed.Get().IsStillNoticeable()
 	if stall, _ := n.config.Storage.Stall(); stall >= n.raft.Deadlines.Disk() {
 		symptoms.DiskStallSeconds = stall.Seconds()
 	}

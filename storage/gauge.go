@@ -13,7 +13,7 @@ const gaugeWait = 100 * time.Millisecond
 type diskGauge struct {
 	query    func() (uint64, error)
 	querying atomic.Bool
-	last     atomic.Int64 // -1 if the query has failed
+	last     atomic.Value // a float64; -1 if the query has failed
 }
 
 func newDiskGauge(query func() (uint64, error)) *diskGauge {
@@ -25,10 +25,10 @@ func newDiskGauge(query func() (uint64, error)) *diskGauge {
 func (g *diskGauge) refresh() {
 	value, err := g.query()
 	if err != nil {
-		g.last.Store(-1)
+		g.last.Store(-1.0)
 		return
 	}
-	g.last.Store(int64(value))
+	g.last.Store(float64(value))
 }
 
 func (g *diskGauge) value() float64 {
@@ -45,5 +45,5 @@ func (g *diskGauge) value() float64 {
 		case <-time.After(gaugeWait):
 		}
 	}
-	return float64(g.last.Load())
+	return g.last.Load().(float64)
 }

@@ -61,7 +61,7 @@ Exit codes:
   0  OK        nothing fails; the line may have a notice, such as that memory or a disk is nearly full
   1  WARNING   the cluster works, but a member does not answer or is behind, requests are refused, keys
                are forgotten early, a peer certificate has expired, or the archive fails; with --strict
-               also for a notice, except those of late watchers, elections and timeouts
+               also for a notice, except those of slow disks, late watchers, elections and timeouts
   2  CRITICAL  no node answers, no leader, too few voters, a full state or disk, corrupt data, data that
                differs, two clusters, or a failed probe
   3  UNKNOWN   the check was not possible: wrong arguments, or no permission

@@ -11,15 +11,37 @@ const (
 	diskStalled = "disk_stalled"
 )
 
-// diskSpeed names the nodes whose syncs stall or are slow.
-func (j *judge) diskSpeed() {
+// stalls names the nodes that wait for their disks.
+func (j *judge) stalls() {
+	var stalled []string
+	working := j.figures.Answering
+	for _, m := range j.Cluster.Members {
+		stall := duration(j.Reports[m.ID].Symptoms.DiskStallSeconds)
+		if stall == 0 {
+			continue
+		}
+		stalled = append(stalled, fmt.Sprintf("%s has waited %v for its disk", m.ID, stall.Truncate(time.Second)))
+		if m.Voter {
+			working--
+		}
+	}
+	const next = "check the storage; a node continues when its disk answers, or exits after --storage-timeout"
+	switch text := strings.Join(stalled, ", and "); {
+	case text == "":
+	case working < j.figures.quorum():
+		j.critical(diskStalled, "changes have stopped: "+text, next)
+	default:
+		j.warning(diskStalled, text, next)
+	}
+}
+
+// slowSyncs names the nodes whose syncs are slow.
+func (j *judge) slowSyncs() {
 	var slow, others []string
 	for id, report := range j.reports {
 		sync := fmt.Sprintf("%.1f ms on %s", 1000*report.SyncSeconds, id)
-		switch stall := duration(report.Symptoms.DiskStallSeconds); {
-		case stall > 0:
-			j.warning(diskStalled, fmt.Sprintf("%s has waited %v for its disk", id, stall.Truncate(time.Second)),
-				"check its disk; the node continues when the disk answers, or exits after --storage-timeout")
+		switch {
+		case report.Symptoms.DiskStallSeconds > 0:
 		case report.Symptoms.SlowSyncs:
 			slow = append(slow, sync)
 		case report.SyncSeconds > 0:

@@ -59,7 +59,8 @@ func Judge(facts Facts, limits Limits) []counter.Finding {
 	j.data()
 	j.state()
 	j.disks()
-	j.diskSpeed()
+	j.stalls()
+	j.slowSyncs()
 	j.load()
 	j.archive()
 	if facts.ReportsError != "" {

@@ -26,12 +26,15 @@ func (j *judge) links() (ends []string) {
 	return ends
 }
 
-// missesOnlyTheLeader reports whether a broken link hides the leader from the node that has answered.
+// missesOnlyTheLeader reports whether a broken link or a hung disk hides the leader from the node
+// that has answered.
 func (j *judge) missesOnlyTheLeader() bool {
-	if j.Reports[j.Cluster.Node].Symptoms.BrokenLink == "" {
-		return false
+	another := func(role counter.Role) bool {
+		return slices.ContainsFunc(j.Cluster.Members, func(m counter.Member) bool { return m.ID != j.Cluster.Node && m.Voter && m.Role == role })
 	}
-	return slices.ContainsFunc(j.Cluster.Members, func(m counter.Member) bool {
-		return m.ID != j.Cluster.Node && m.Voter && m.Role == counter.RoleFollower // without a leader, it would be a candidate
-	})
+	symptoms := j.Reports[j.Cluster.Node].Symptoms
+	if symptoms.DiskStallSeconds > 0 {
+		return another(counter.RoleLeader)
+	}
+	return symptoms.BrokenLink != "" && another(counter.RoleFollower) // without a leader, it would be a candidate
 }

@@ -55,10 +55,22 @@ func TestSlowDisksAreNamed(t *testing.T) {
 
 func TestStalledDiskIsNamed(t *testing.T) {
 	playQuickly(t, func(s *scene) {
-		s.Node("n3").Disk().Stall(20 * time.Second)
-		s.increase(1)
+		time.Sleep(3 * time.Second)
+		hung := s.Node("n1")
+		hung.Disk().Stall(time.Minute)
+		go hung.Increase("traffic", "n", 1)
 		time.Sleep(15500 * time.Millisecond)
-		s.wantFinding("disk_stalled", "n3 has waited 15s for its disk")
+		finding := s.wantFinding("disk_stalled", "n1 has waited 15s for its disk")
+		own := hung.Process().Overview(s.t.Context()).Findings
+		if finding.Severity != counter.SeverityWarning || len(own) != 1 {
+			s.t.Errorf("got %+v, and from the hung node %+v", finding, own)
+		}
+
+		s.Node("n2").Disk().Stall(time.Minute)
+		s.Node("n2").Increase("traffic", "n", 1)
+		if worst := s.Node("n3").Process().Overview(s.t.Context()).Findings[0]; !strings.HasPrefix(worst.Text, "changes have stopped") {
+			s.t.Errorf("got %+v", worst)
+		}
 	})
 }
 

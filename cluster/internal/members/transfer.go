@@ -80,7 +80,7 @@ func (m *Membership) successor(ctx context.Context, candidates []string) (string
 		case <-headStart:
 			awaited = nil
 		case <-ctx.Done():
-			return "", counter.Errorf(counter.Overloaded, "leadership was not transferred: %s did not answer or lacks part of the log; start it and try again", strings.Join(candidates, " and "))
+			return "", counter.Errorf(counter.Overloaded, "leadership was not transferred: %s did not answer or lacks part of the log; see \"tally status\", and try again", strings.Join(candidates, " and "))
 		}
 		ranked := rank(view, slices.Concat(caughtUp, awaited))
 		if len(ranked) > 0 && slices.Contains(caughtUp, ranked[0]) {

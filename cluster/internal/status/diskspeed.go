@@ -44,6 +44,9 @@ type Speed struct {
 	Avoidable  bool          // it is a very slow follower, and a majority without it is well
 }
 
+// IsStillNoticeable is like Noticeable, but false as soon as the syncs are quick again.
+func (s Speed) IsStillNoticeable() bool { return s.Noticeable && s.Sync >= noticeableSync }
+
 // DiskSpeed compares this node's syncs with those of the voters, which write the same entries.
 type DiskSpeed struct {
 	current atomic.Value // of type Speed
