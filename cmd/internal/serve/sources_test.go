@@ -64,7 +64,7 @@ func TestPrecedence(t *testing.T) {
 		{"an empty list empties", nil, []string{"TALLY_REFUSE_GROUPS="}, "", refuseGroups, ""},
 		{"a repeated flag adds up", []string{"--refuse-groups=a", "--refuse-groups=b"}, []string{"TALLY_REFUSE_GROUPS=c"}, "", refuseGroups, "a b"},
 		{"document markers", nil, nil, "---\nstorage-timeout: 3s\n---\n", storageTimeout, 3 * time.Second},
-		{"only comments", nil, nil, "# storage-timeout: 3s", storageTimeout, 2 * time.Second},
+		{"only comments", nil, nil, "# storage-timeout: 3s", storageTimeout, 30 * time.Second},
 		{"numbers", nil, nil, "trailing-logs: 7", func(s settings) any { return s.Node.TrailingLogs }, uint64(7)},
 		{"a leading zero is not octal", nil, nil, "user-mutations-max: 010", func(s settings) any { return s.Node.UserMutationsMax }, 10},
 		{"leading zeros in a flag", []string{"--trailing-logs=0089"}, nil, "", func(s settings) any { return s.Node.TrailingLogs }, uint64(89)},
@@ -86,11 +86,11 @@ func TestPrecedence(t *testing.T) {
 			func(s settings) any { return (*memberList)(&s.Node.InitialCluster).String() }, "n1=h1:1,n2=h2:2"},
 		{"members in repeated flags", []string{"--node-id=n2", "--initial-cluster=n1=h1:1", "--initial-cluster=n2=h2:2"}, nil, "",
 			func(s settings) any { return (*memberList)(&s.Node.InitialCluster).String() }, "n1=h1:1,n2=h2:2"},
-		{"other programs' variables", nil, []string{"TALLYHO=1", "PATH=/bin"}, "", storageTimeout, 2 * time.Second},
-		{"the scripts' variables", nil, []string{"TALLY_HTTP_PORT=8300"}, "", storageTimeout, 2 * time.Second},
+		{"other programs' variables", nil, []string{"TALLYHO=1", "PATH=/bin"}, "", storageTimeout, 30 * time.Second},
+		{"the scripts' variables", nil, []string{"TALLY_HTTP_PORT=8300"}, "", storageTimeout, 30 * time.Second},
 		{"a Kubernetes service called tally", nil, []string{
 			"TALLY_SERVICE_HOST=10.0.0.1", "TALLY_SERVICE_PORT_HTTP=8101", "TALLY_PORT=tcp://10.0.0.1:8101", "TALLY_PORT_8101_TCP_ADDR=10.0.0.1",
-		}, "", storageTimeout, 2 * time.Second},
+		}, "", storageTimeout, 30 * time.Second},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			environ := test.environ
