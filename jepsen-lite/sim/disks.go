@@ -69,11 +69,13 @@ func slowDisk(f *fault) error {
 	n := f.pickWriter()
 	delay := between(f.random, 10*time.Millisecond, faultySyncMax)
 	f.begin(nodes{n}, "every sync takes %v", delay)
-	before := n.Disk().Calls(storage.OpStoreLogs)
+	// Terms count too, because a disk that is this slow can keep an election from ending.
+	writes := func() int { return n.Disk().Calls(storage.OpStoreLogs) + n.Disk().Calls(storage.OpSetUint64) }
+	before := writes()
 	f.slow(n, delay)
 	f.hold()
-	return f.await("a write to its log", func() bool {
-		slow := n.Disk().Calls(storage.OpStoreLogs) - before
+	return f.await("a write of entries or a term", func() bool {
+		slow := writes() - before
 		if slow > 0 {
 			f.prove("%d writes were slow", slow)
 		}
