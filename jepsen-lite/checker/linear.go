@@ -151,6 +151,11 @@ func partitionOf(o *history.Op) string {
 	if o.Parts[0].Kind == history.Stale || o.Parts[0].Rank != nil || slices.Contains(unchecked, workload) {
 		return ""
 	}
+	// Each change of a bulk request has one group. Checking the groups together would multiply their
+	// possible orders, and prove nothing more.
+	if workload == "bulk" {
+		return o.Parts[0].Group
+	}
 	name, _, _ := strings.Cut(o.Parts[0].Group, ".")
 	return name
 }
