@@ -97,8 +97,9 @@ func (c *Client) attempt(ctx context.Context, to *endpoint, r *request) *failure
 	return c.attemptWithin(ctx, r.wait+limit, deadline, to, *r)
 }
 
-// exchange sends the request, and decodes the response. bodyOf, unless nil, wraps its body.
-func (c *Client) exchange(ctx context.Context, to *endpoint, r *request, bodyOf func(*http.Response) io.Reader) *failure {
+// exchange sends the request, and decodes the response. progressed, unless nil, is called while a
+// large body arrives.
+func (c *Client) exchange(ctx context.Context, to *endpoint, r *request, progressed func(progress) error) *failure {
 	response, times, failed := c.send(ctx, to, r)
 	if failed != nil {
 		return failed
@@ -108,8 +109,8 @@ func (c *Client) exchange(ctx context.Context, to *endpoint, r *request, bodyOf 
 		*r.delay, _ = time.ParseDuration(delay)
 	}
 	var from io.Reader = response.Body
-	if bodyOf != nil {
-		from = bodyOf(response)
+	if progressed != nil {
+		from = newDownload(response, progressed)
 	}
 	body, err := readBounded(from, replyBytesMax)
 	if err != nil {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"time"
 )
@@ -12,8 +11,6 @@ import (
 const (
 	// attemptTimeMin is the shortest time limit of an attempt. Shorter attempts would rarely succeed.
 	attemptTimeMin = 100 * time.Millisecond
-	// slowLinkTime is how long after a slow download the client expects another.
-	slowLinkTime = 10 * time.Minute
 	// uploadBytesPerSecond is the slowest upload that a retry allows for: an eighth of 1 Mbit/s.
 	uploadBytesPerSecond = 16 << 10
 )
@@ -52,67 +49,61 @@ func (c *Client) attemptWithin(ctx context.Context, limit time.Duration, deadlin
 		ctx, cancel = context.WithDeadline(ctx, deadline)
 		defer cancel()
 	}
+	if c.transportNeedsDeadline() {
+		// A deadline cannot move, so a download that would miss it is requested again without one.
+		first, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
+		failed := c.exchange(first, to, &r, stopLongDownload(ctx, time.Now().Add(limit)))
+		if failed == nil || !errors.Is(failed.err, errLongDownload) {
+			return failed
+		}
+	}
 	return c.attemptRead(ctx, limit, to, &r)
 }
 
-// attemptRead makes an attempt whose time restarts while its response arrives.
+// transportNeedsDeadline is true for a custom transport, which may ignore a cancellation, and would
+// then stay with a frozen node.
+func (c *Client) transportNeedsDeadline() bool {
+	_, standard := c.http.Transport.(*http.Transport)
+	return !standard
+}
+
+var errLongDownload = errors.New("the download needs more time than its request has")
+
+// stopLongDownload returns a function that stops a download which may not end by the deadline of
+// its request. It returns nil if the call has no more time than that.
+func stopLongDownload(call context.Context, deadline time.Time) func(progress) error {
+	if end, limited := call.Deadline(); limited && !end.After(deadline) {
+		return nil
+	}
+	return func(p progress) error {
+		if p.mayMiss(deadline) {
+			return errLongDownload
+		}
+		return nil
+	}
+}
+
+// attemptRead makes an attempt whose time restarts while its response arrives. After its first
+// period, it gives up a response that will be too late, so that time is left for another node.
 func (c *Client) attemptRead(call context.Context, limit time.Duration, to *endpoint, r *request) *failure {
 	r.beginBy = time.Now().Add(limit)
-	ctx, extend, cancel := c.readContext(call, limit)
-	defer cancel()
+	ctx, cancel := context.WithCancelCause(call)
+	defer cancel(nil)
+	silence := time.AfterFunc(limit, func() { cancel(context.DeadlineExceeded) })
+	defer silence.Stop()
 
-	deadline, _ := call.Deadline()
-	var expectedEnd time.Time
-	failed := c.exchange(ctx, to, r, func(response *http.Response) io.Reader {
-		return newDownload(response, deadline, func(end time.Time) {
-			expectedEnd = end
-			extend(end)
-		})
+	deadline, limited := call.Deadline()
+	failed := c.exchange(ctx, to, r, func(p progress) error {
+		if limited && time.Now().After(r.beginBy) && p.isHopeless(deadline) {
+			return fmt.Errorf("it arrives too slowly; allow the call more time: %w", context.DeadlineExceeded)
+		}
+		silence.Reset(limit)
+		return nil
 	})
-	if !expectedEnd.IsZero() && (expectedEnd.After(r.beginBy) || time.Until(r.beginBy) <= 0) {
-		c.slowDownloadAt.Store(new(time.Now()))
-	}
 	// Not every transport returns the cause of a cancellation.
 	if failed != nil && errors.Is(failed.err, context.Canceled) && context.Cause(ctx) == context.DeadlineExceeded {
 		failed.err = fmt.Errorf("%s: %w", to.url, context.DeadlineExceeded)
 	}
 	return failed
-}
-
-// readContext returns a context that ends after limit. A deadline cannot move, so a timer cancels
-// it, and extend resets that timer.
-//
-// If the transport needs a deadline, extend instead ends a download that will miss it. The next
-// attempt has no deadline, and nearly all of the call's time.
-func (c *Client) readContext(call context.Context, limit time.Duration) (_ context.Context, extend func(expectedEnd time.Time), cancel func()) {
-	ctx, end := context.WithCancelCause(call)
-	if c.transportNeedsDeadline() {
-		deadline := time.Now().Add(limit)
-		ctx, release := context.WithDeadline(ctx, deadline)
-		extend = func(expectedEnd time.Time) {
-			if expectedEnd.After(deadline) {
-				end(context.DeadlineExceeded)
-			}
-		}
-		return ctx, extend, func() {
-			release()
-			end(nil)
-		}
-	}
-	timer := time.AfterFunc(limit, func() { end(context.DeadlineExceeded) })
-	extend = func(time.Time) { timer.Reset(limit) }
-	return ctx, extend, func() {
-		timer.Stop()
-		end(nil)
-	}
-}
-
-// transportNeedsDeadline is true for a custom transport, which may ignore a cancellation, and would
-// then stay with a frozen node. After a slow download, finishing the next one matters more.
-func (c *Client) transportNeedsDeadline() bool {
-	if _, standard := c.http.Transport.(*http.Transport); standard {
-		return false
-	}
-	at := c.slowDownloadAt.Load()
-	return at == nil || time.Since(*at) >= slowLinkTime
 }

@@ -48,9 +48,6 @@ type Client struct {
 
 	mu     sync.Mutex
 	closed bool
-
-	// slowDownloadAt is when a response that made progress last outlasted the time of its attempt.
-	slowDownloadAt atomic.Pointer[time.Time]
 }
 
 // New returns a client for the given endpoints. An endpoint is host:port, or a URL with http:// or

@@ -3,48 +3,67 @@ package client
 import (
 	"io"
 	"net/http"
+	"strconv"
 	"time"
 )
 
-// progressBytes of a response can restart the time of its attempt. A mere trickle does not.
-const progressBytes = 16 << 10
+const (
+	// progressBytes of a response restart the time of its attempt. A mere trickle does not.
+	progressBytes = 16 << 10
+	// speedupMax is how much faster a download may still become, as when a pause or other downloads
+	// on its link end. sdk/js/src/transport/download.js has the same rule.
+	speedupMax = 3
+)
 
-// A download is the body of a response. It reports progress as long as it can arrive in time.
-// sdk/js/src/transport/download.js has the same rule.
-type download struct {
-	body       io.Reader
-	missing    int64               // bytes; negative if the length is unknown
-	deadline   time.Time           // zero for none
-	progressed func(end time.Time) // gets the expected end
-
-	since time.Time // of the last report
-	bytes int       // since then
+// progress says how far a download is.
+type progress struct {
+	began    time.Time
+	received int64
+	length   int64 // not positive if it is unknown
 }
 
-func newDownload(response *http.Response, deadline time.Time, progressed func(time.Time)) *download {
-	return &download{
-		body: response.Body, missing: response.ContentLength,
-		deadline: deadline, progressed: progressed, since: time.Now(),
+// neededSeconds returns the time for the rest at the average speed, or 0 if the length is unknown.
+func (p progress) neededSeconds() float64 {
+	missing := max(p.length-p.received, 0)
+	return time.Since(p.began).Seconds() * float64(missing) / float64(p.received)
+}
+
+// isHopeless reports whether the download will miss the deadline, even if it becomes faster.
+func (p progress) isHopeless(deadline time.Time) bool {
+	return p.neededSeconds() > speedupMax*time.Until(deadline).Seconds()
+}
+
+// mayMiss reports whether the download is not known to end by the deadline. It is false for the
+// first tenth of the time, in which most downloads end, and TCP has not reached its speed.
+func (p progress) mayMiss(deadline time.Time) bool {
+	if time.Since(p.began) < deadline.Sub(p.began)/10 {
+		return false
 	}
+	return p.length <= 0 || p.neededSeconds() > time.Until(deadline).Seconds()
+}
+
+// A download is the body of a response that reports its progress.
+type download struct {
+	body       io.Reader
+	progress   progress
+	reported   int64                // bytes at the last report
+	progressed func(progress) error // an error ends the download
+}
+
+func newDownload(response *http.Response, progressed func(progress) error) *download {
+	length := response.ContentLength
+	if length <= 0 { // a proxy that compresses has removed it
+		length, _ = strconv.ParseInt(response.Header.Get("X-Tally-Length"), 10, 64)
+	}
+	return &download{body: response.Body, progress: progress{began: time.Now(), length: length}, progressed: progressed}
 }
 
 func (d *download) Read(into []byte) (int, error) {
 	n, err := d.body.Read(into)
-	d.bytes += n
-	d.missing -= int64(n)
-	if d.bytes < progressBytes {
+	d.progress.received += int64(n)
+	if err != nil || d.progress.received-d.reported < progressBytes {
 		return n, err
 	}
-	if end := d.expectedEnd(); d.deadline.IsZero() || !end.After(d.deadline) {
-		d.since, d.bytes = time.Now(), 0
-		d.progressed(end)
-	}
-	return n, err
-}
-
-// expectedEnd returns when the rest arrives at the speed since the last report, or now if its length
-// is unknown. The average speed would hide for too long that a node has become slow.
-func (d *download) expectedEnd() time.Time {
-	perByte := time.Since(d.since) / time.Duration(d.bytes)
-	return time.Now().Add(time.Duration(max(d.missing, 0)) * perByte)
+	d.reported = d.progress.received
+	return n, d.progressed(d.progress)
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -111,62 +112,84 @@ func timeList(t *testing.T, c *client.Client) int {
 	return int(time.Since(began).Seconds())
 }
 
-func TestDownloadThatCannotFinishLeavesTimeForAnotherNode(t *testing.T) {
-	const megabits = 9
+func TestDownloadIsLeftOnlyIfItCannotFinish(t *testing.T) {
+	const megabits, fast, slow = 7, 1000 * megabit, 12_000
 	for name, test := range map[string]struct {
-		quickBytes         int64 // arrive at once
-		perSecond, seconds int
-		timeout            time.Duration
+		firstBytes        int64
+		first, rest       int // bytes per second
+		seconds, requests int
 	}{
-		"just in time":             {0, megabit, 9, 10 * time.Second},
-		"just too slow":            {0, megabit, 3, 8 * time.Second},
-		"a slow node":              {0, 12_000, 3, 10 * time.Second},
-		"a node that becomes slow": {7 * megabit, 12_000, 3, 10 * time.Second},
-		"a short call":             {0, 12_000, 2, 5 * time.Second},
+		"just in time":             {0, fast, 90_000, 9, 1},
+		"a link that is shared":    {2 * megabit, megabit / 2, megabit, 9, 1},
+		"a pause":                  {1000, 600, megabit, 8, 1},
+		"too slow":                 {0, fast, megabit / 2, 8, 2},
+		"a slow node":              {0, fast, slow, 4, 2},
+		"a node that becomes slow": {2 * megabit, fast, slow, 7, 2},
+	} {
+		for _, compressed := range []bool{false, true} {
+			synctest.Test(t, func(t *testing.T) {
+				s := &script{steps: []http.HandlerFunc{listOfMegabits(megabits), listOfMegabits(megabits)}}
+				firstIsSlow := roundTripper(func(r *http.Request) (*http.Response, error) {
+					response, err := s.RoundTrip(r)
+					if err != nil || len(s.requests()) > 1 {
+						return response, err
+					}
+					first := slowBody{response.Body, r.Context(), slowLink{s, test.first}}
+					rest := slowBody{response.Body, r.Context(), slowLink{s, test.rest}}
+					response.Body = io.NopCloser(io.MultiReader(io.LimitReader(first, test.firstBytes), rest))
+					if compressed {
+						response.Header.Set("X-Tally-Length", strconv.Itoa(megabits*megabit))
+					} else {
+						response.ContentLength = megabits * megabit
+					}
+					return response, nil
+				})
+				seconds := timeList(t, dialTwo(t, standard(firstIsSlow)))
+				if seconds != test.seconds || len(s.requests()) != test.requests {
+					t.Errorf("%s: the list took %d s and %d requests", name, seconds, len(s.requests()))
+				}
+			})
+		}
+	}
+}
+
+func TestCustomTransportLosesLittleTimeForASlowDownload(t *testing.T) {
+	for _, test := range []struct {
+		megabits, requests int
+		length             int64
+	}{
+		{0, 1, -1},
+		{2, 1, 2 * megabit},
+		{9, 2, 9 * megabit}, // of the ten that fit into a call
+		{9, 2, -1},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s := &script{steps: []http.HandlerFunc{listOfMegabits(megabits), listOfMegabits(megabits)}}
-			firstIsSlow := roundTripper(func(r *http.Request) (*http.Response, error) {
-				response, err := s.RoundTrip(r)
-				if err == nil && len(s.requests()) == 1 {
-					rest := slowBody{response.Body, r.Context(), slowLink{s, test.perSecond}}
-					response.Body = io.NopCloser(io.MultiReader(io.LimitReader(response.Body, test.quickBytes), rest))
-					response.ContentLength = megabits * megabit
+			s := &script{steps: slices.Repeat([]http.HandlerFunc{listOfMegabits(test.megabits)}, 2)}
+			c := dialTwo(t, roundTripper(func(r *http.Request) (*http.Response, error) {
+				response, err := slowLink{s, megabit}.RoundTrip(r)
+				if err == nil {
+					response.ContentLength = test.length
 				}
 				return response, err
-			})
-			if got := timeList(t, dialTwo(t, standard(firstIsSlow), within(test.timeout)...)); got != test.seconds {
-				t.Errorf("%s: the list took %d s, want %d", name, got, test.seconds)
+			}))
+			if seconds := timeList(t, c); seconds != test.megabits || len(s.requests()) != test.requests {
+				t.Errorf("%+v: the list took %d s and %d requests", test, seconds, len(s.requests()))
 			}
 		})
 	}
 }
 
-func TestCustomTransportRepeatsOnlyItsFirstSlowDownload(t *testing.T) {
+func TestSlowDownloadDoesNotRemoveTheDeadlineOfLaterReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &script{steps: slices.Repeat([]http.HandlerFunc{listOfMegabits(6)}, 5)}
-		c := dialTwo(t, slowLink{s, megabit})
-		first, second := timeList(t, c), timeList(t, c)
-		time.Sleep(10 * time.Minute)
-		if later := timeList(t, c); first != 9 || second != 6 || later != 9 {
-			t.Errorf("the lists took %d, %d and %d s, want 9, 6 and 9", first, second, later)
-		}
-	})
-}
-
-func TestCustomTransportLosesLittleTimeForADownloadOfKnownLength(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const megabits = 9 // of the ten that fit into a call
-		link := slowLink{&script{steps: slices.Repeat([]http.HandlerFunc{listOfMegabits(megabits)}, 2)}, megabit}
+		link := slowLink{&script{steps: []http.HandlerFunc{listOfMegabits(6), listOfMegabits(6), hang, listOfMegabits(0)}}, megabit}
 		c := dialTwo(t, roundTripper(func(r *http.Request) (*http.Response, error) {
-			response, err := link.RoundTrip(r)
-			if err == nil {
-				response.ContentLength = megabits * megabit
-			}
-			return response, err
+			deadline, _ := r.Context().Deadline()
+			ctx, cancel := context.WithDeadline(context.WithoutCancel(r.Context()), deadline)
+			t.Cleanup(cancel)
+			return link.RoundTrip(r.WithContext(ctx))
 		}))
-		if got := timeList(t, c); got != megabits {
-			t.Errorf("the list took %d s", got)
+		if slow, frozen := timeList(t, c), timeList(t, c); slow != 6 || frozen != 3 {
+			t.Errorf("the lists took %d and %d s, want 6 and 3", slow, frozen)
 		}
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -61,6 +62,7 @@ func TestShippedProxies(t *testing.T) {
 			s.checkStream()
 			s.checkSocket()
 			s.checkScript()
+			s.checkLength()
 			s.checkLargeToken()
 			if name == "caddy" {
 				s.checkMetricsArePrivate()
@@ -234,6 +236,11 @@ func (s *site) want(reply *http.Response, status int, text string) {
 // increase increases a counter as a service. The key is a part of a path.
 func (s *site) increase(group, key string) *http.Response {
 	s.t.Helper()
+	return s.openAsService("POST", "/v1/groups/"+group+"/counters/"+key+"/increase")
+}
+
+func (s *site) openAsService(method, target string) *http.Response {
+	s.t.Helper()
 	secret, err := identity.ReadSecret(filepath.Join(s.dir, "secret"))
 	if err != nil {
 		s.t.Fatal(err)
@@ -242,7 +249,7 @@ func (s *site) increase(group, key string) *http.Response {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	return s.open(s.visitor("127.0.0.1"), "POST", "/v1/groups/"+group+"/counters/"+key+"/increase", "Authorization", "Bearer "+token)
+	return s.open(s.visitor("127.0.0.1"), method, target, "Authorization", "Bearer "+token)
 }
 
 // checkAddresses: each visitor has limits of its own, and cannot choose its address.
@@ -299,6 +306,19 @@ func (s *site) checkScript() {
 		s.t.Errorf("the script was compressed: %t, and has the headers %v", reply.Uncompressed, h)
 	}
 	s.want(reply, http.StatusOK, "tally-like")
+}
+
+// checkLength: a client learns the size of a large response, even if the proxy compresses it.
+func (s *site) checkLength() {
+	long := strings.Repeat("x", 100)
+	for i := range 80 {
+		s.want(s.increase("post:"+long+strconv.Itoa(i), long), http.StatusOK, "")
+	}
+	reply := s.openAsService("GET", "/v1/groups?counters=true")
+	body, err := io.ReadAll(reply.Body)
+	if length := reply.Header.Get("X-Tally-Length"); err != nil || length != strconv.Itoa(len(body)) {
+		s.t.Errorf("a response of %d bytes names the length %q: %v", len(body), length, err)
+	}
 }
 
 // checkLargeToken: it is the node that refuses a token of the greatest size.

@@ -17,6 +17,8 @@ info:
     The header `X-Tally-Timeout`, such as `500ms`, shortens how long the node waits for the cluster. A node that services keep
     busy answers them with `X-Tally-Delay`, such as `310ms`: how long it has had the request. See docs/using/other-clients.md.
 
+    Large responses, except for watches and backups, have their uncompressed size in `X-Tally-Length`.
+
     Responses name the node's cluster in `X-Tally-Cluster`. A request that names another cluster in this header gets `wrong_cluster`.
 
     Rules can allow reads and watches without a token. If such a GET has `consistency=stale`, its response has

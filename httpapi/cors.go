@@ -14,7 +14,7 @@ import (
 // CORS header values: what cross-origin pages may send and read (see the Fetch standard).
 const (
 	corsAllowHeaders  = "Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Last-Event-ID, Prefer, X-Request-Id, X-Tally-Cluster, X-Tally-Timeout, X-Tally-User"
-	corsExposeHeaders = "ETag, Retry-After, Idempotent-Replayed, RateLimit, RateLimit-Policy, X-Request-Id, X-Tally-Cluster"
+	corsExposeHeaders = "ETag, Retry-After, Idempotent-Replayed, RateLimit, RateLimit-Policy, X-Request-Id, X-Tally-Cluster, X-Tally-Length"
 	corsMaxAge        = "600" // seconds for which a browser may cache a preflight response
 )
 

@@ -56,7 +56,7 @@ func TestCrossOrigin(t *testing.T) {
 			write.ok()
 			for _, got := range []reply{write, preflight, read} {
 				if got.header.Get("Access-Control-Allow-Origin") != c.origin || got.header.Get("Vary") != "Origin" ||
-					got.header.Get("Access-Control-Expose-Headers") != "ETag, Retry-After, Idempotent-Replayed, RateLimit, RateLimit-Policy, X-Request-Id, X-Tally-Cluster" {
+					got.header.Get("Access-Control-Expose-Headers") != "ETag, Retry-After, Idempotent-Replayed, RateLimit, RateLimit-Policy, X-Request-Id, X-Tally-Cluster, X-Tally-Length" {
 					t.Errorf("headers %v", got.header)
 				}
 			}

@@ -38,6 +38,10 @@ func (c *call) reply(status int, contentType []string) *counter.Error {
 	return c.replyWith(status, contentType, c.out)
 }
 
+// largeReplyBytes is the size from which a response repeats its length in X-Tally-Length. Clients
+// need the length to leave a slow node, and a proxy that compresses removes Content-Length.
+const largeReplyBytes = 16 << 10
+
 // replyWith is like reply, but sends body.
 func (c *call) replyWith(status int, contentType []string, body []byte) *counter.Error {
 	header := c.w.Header()
@@ -53,6 +57,9 @@ func (c *call) replyWith(status int, contentType []string, body []byte) *counter
 	}
 	if contentType != nil && !c.serverAddsLength(body) {
 		header["Content-Length"] = []string{strconv.Itoa(len(body))}
+	}
+	if len(body) >= largeReplyBytes {
+		header["X-Tally-Length"] = []string{strconv.Itoa(len(body))}
 	}
 	if c.caller.UnderLimit() {
 		c.setBusy(false) // the client can block the write by not reading

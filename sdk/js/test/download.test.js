@@ -31,8 +31,9 @@ function trickle(text, totalMs, bytesMax = Infinity) {
  *
  * @param {string} text
  * @param {(piece: number) => number} delayMs
+ * @param {Record<string, string>} [headers]
  */
-function inPieces(text, delayMs) {
+function inPieces(text, delayMs, headers = { 'Content-Length': '100000' }) {
   const bytes = Buffer.alloc(100_000, ' ')
   bytes.write(text)
   let piece = 0
@@ -43,7 +44,7 @@ function inPieces(text, delayMs) {
       piece++
       if (piece === 100) controller.close()
     },
-  }), { headers: { 'Content-Length': String(bytes.length) } })
+  }), { headers })
 }
 
 /**
@@ -76,16 +77,25 @@ test('the timeout of the call ends a download', async (t) => {
   assert.deepEqual(await read(t, (text) => trickle(text, 30_000)), { result: 'timeout', attempts: 1, seconds: 15 })
 })
 
-for (const { name, quick, pieceMs, attempts, seconds } of [
-  { name: 'just in time is completed', quick: 0, pieceMs: 140, attempts: 1, seconds: 14 },
-  { name: 'just too slow leaves time for another node', quick: 0, pieceMs: 160, attempts: 2, seconds: 5 },
-  { name: 'slow after a quick start leaves time for another node', quick: 80, pieceMs: 1000, attempts: 2, seconds: 5 },
+for (const { name, pieces, firstMs, restMs, attempts, seconds } of [
+  { name: 'is just in time is completed', pieces: 0, firstMs: 0, restMs: 140, attempts: 1, seconds: 14 },
+  { name: 'shares its link at first is completed', pieces: 30, firstMs: 200, restMs: 100, attempts: 1, seconds: 13 },
+  { name: 'pauses is completed', pieces: 1, firstMs: 3100, restMs: 100, attempts: 1, seconds: 13 },
+  { name: 'is far too slow is left early', pieces: 0, firstMs: 0, restMs: 1000, attempts: 2, seconds: 5 },
+  { name: 'is too slow is left in time', pieces: 0, firstMs: 0, restMs: 210, attempts: 2, seconds: 12 },
+  { name: 'becomes slow is left in time', pieces: 40, firstMs: 0, restMs: 1000, attempts: 2, seconds: 12 },
 ]) {
-  test(`a download that is ${name}`, async (t) => {
-    const got = await read(t, (text) => inPieces(text, (piece) => (piece < quick ? 0 : pieceMs)))
+  test(`a download that ${name}`, async (t) => {
+    const got = await read(t, (text) => inPieces(text, (piece) => (piece < pieces ? firstMs : restMs)))
     assert.deepEqual(got, { result: 7, attempts, seconds })
   })
 }
+
+test('a slow node is left behind a proxy that compresses', async (t) => {
+  const headers = { 'Content-Length': '5000', 'X-Tally-Length': '100000' }
+  const got = await read(t, (text) => inPieces(text, () => 1000, headers))
+  assert.deepEqual(got, { result: 7, attempts: 2, seconds: 5 })
+})
 
 test('an explicit attemptTimeout ends a download', async (t) => {
   const got = await read(t, (text) => trickle(text, 12_000), { attemptTimeout: 5000 })

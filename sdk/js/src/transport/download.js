@@ -1,14 +1,17 @@
 import { textDecoderClass } from '../platform.js'
+import { TimeOver } from '../scope.js'
 
 /** @typedef {import('./request.js').FetchResponse} FetchResponse */
 
 // A body of this size arrives in a few packets, and text() reads it with less work.
 const SMALL_BYTES = 4096
+// How much faster a download may still become, as when a pause or other downloads on its link end.
+const SPEEDUP_MAX = 3
 
 /**
  * Returns the text of a response. Each chunk restarts the scope's time limit, so that a slow link
- * is not taken for a silent node. It does not if the response would end after its call, so that
- * time is left for another node. client/download.go has the same rule.
+ * is not taken for a silent node. After the first limit, a response that will be too late for its
+ * call is given up, so that time is left for another node. client/download.go has the same rule.
  *
  * @param {FetchResponse} response
  * @param {import('../scope.js').Scope} scope
@@ -20,18 +23,23 @@ export async function download(response, scope, silenceMs, call) {
   const chunks = Decoder && chunksOf(response)
   if (!chunks) return scope.wait(response.text())
   const decoder = new Decoder()
-  const progress = new Progress(Number(response.headers.get('Content-Length')) || 0)
+  const length = lengthOf(response)
+  const beganMs = Date.now()
+  const firstLimitMs = scope.remainingMs
+  let received = 0
   let text = ''
   try {
     for (;;) {
       const { done, value } = await scope.wait(chunks.read())
       if (done) return text + decoder.decode()
       text += decoder.decode(value, { stream: true })
-      progress.add(value.length)
-      if (progress.neededMs <= call.remainingMs) {
-        progress.restart()
-        scope.extend(silenceMs)
+      received += value.length
+      const elapsedMs = Date.now() - beganMs
+      const neededMs = (elapsedMs * (length - received)) / received
+      if (elapsedMs >= firstLimitMs && neededMs > SPEEDUP_MAX * call.remainingMs) {
+        scope.abort(new TimeOver('the response arrives too slowly'))
       }
+      scope.extend(silenceMs)
     }
   } catch (error) {
     chunks.cancel().catch(() => {})
@@ -39,32 +47,13 @@ export async function download(response, scope, silenceMs, call) {
   }
 }
 
-/** Measures the recent speed of a download. The average would hide for too long that a node has become slow. */
-class Progress {
-  #missing
-  #bytes = 0
-  #sinceMs = Date.now()
-
-  /** @param {number} length of the body; 0 if it is unknown */
-  constructor(length) {
-    this.#missing = length
-  }
-
-  /** @param {number} bytes */
-  add(bytes) {
-    this.#bytes += bytes
-    this.#missing -= bytes
-  }
-
-  restart() {
-    this.#bytes = 0
-    this.#sinceMs = Date.now()
-  }
-
-  /** The time for the rest, at the speed since the restart; 0 if the length is unknown. */
-  get neededMs() {
-    return this.#missing > 0 ? (this.#missing / this.#bytes) * (Date.now() - this.#sinceMs) : 0
-  }
+/**
+ * Returns the length of a body, or 0 if it is unknown. A proxy that compresses changes Content-Length.
+ *
+ * @param {FetchResponse} response
+ */
+function lengthOf({ headers }) {
+  return Number(headers.get('X-Tally-Length') ?? headers.get('Content-Length')) || 0
 }
 
 /**
