@@ -184,7 +184,7 @@ groups:
           description: >-
             More than a million keys arrive within ten minutes, and some are no UUIDv7. A later retry with
             such a key counts twice. Let clients send UUIDv7 keys, or deduplicate with once.
-            "tally top" shows the busiest callers.
+            "tally top --callers" shows the busiest callers.
 
       - alert: TallyOverloaded
         expr: sum by (job, instance) (rate(tally_admission_refused_total[2m])) > 1
@@ -193,8 +193,8 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refuses {{ $value | humanize }} requests per second"
           description: >-
-            If TallyLagRefusesReads fires too, begin there. If not, clients send more than the node can
-            answer in time. "tally top" shows the busiest. The label "queue" of
+            If TallyLagRefusesReads or TallySlowSyncs fires too, begin there. If not, clients send more than
+            the node can answer in time. "tally top --callers" shows the busiest. The label "queue" of
             tally_admission_refused_total says whose requests are refused. If it is "memory", add
             nodes, or add memory and restart the node. Otherwise add CPUs, or let the clients combine their calls.
 
