@@ -35,8 +35,12 @@ tier_quick() {
 }
 
 # Another system, processor or Go compiles all libraries again. In this tier, only race may do that.
+# The check slow includes the tests of unit.
 tier_all() {
-  tier_quick
+  run format vet
+  start processes 0 readme jepsen
+  run js_unit
+  finish processes
   start idle 19 modules shell workflow lint_js lint_python lint # they get the CPU that is left
   start simulating 0 simulation # it uses one core
   run newest_node builds
