@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -128,6 +130,46 @@ func TestLeaderWhoseDiskHangsGivesWay(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Raft syncs a configuration on its main goroutine, so this leader cannot step down and end its changes.
+func TestLeaderThatHangsInAChangeOfMembersReleasesForwardedChanges(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		c.WaitAgree()
+		old := c.WaitLeader()
+		time.Sleep(statusKnown)
+		old.Disk().Stall(10 * time.Second)
+		go old.RemoveMember(c.Others(old)[0].ID)
+
+		var acknowledged, unknown atomic.Int64
+		var callers sync.WaitGroup
+		for i := range 20 {
+			time.Sleep(100 * time.Millisecond)
+			header := map[string]string{}
+			keyed := i%2 == 0
+			if keyed {
+				header["Idempotency-Key"] = fmt.Sprint("change-", i)
+			}
+			callers.Go(func() {
+				began := time.Now()
+				reply := c.Others(old)[1].DoWith(header, http.MethodPost, "/v1/groups/"+group+"/counters/"+key+"/increase", "")
+				switch took := time.Since(began); {
+				case reply.OK():
+					acknowledged.Add(1)
+				case !keyed && reply.Code == counter.OutcomeUnknown && took < 2500*time.Millisecond:
+					unknown.Add(1)
+				default:
+					t.Errorf("change %d, after %v: %v", i, took, reply)
+				}
+			})
+		}
+		callers.Wait()
+		waitReady(t, c, old)
+		c.WaitAgree()
+		if extra := old.Read(group).Counters[key] - acknowledged.Load(); extra < 0 || extra > unknown.Load() {
+			t.Errorf("the counter is off by %d, with %d unknown outcomes", extra, unknown.Load())
+		}
+	})
 }
 
 func TestLeaderThatIsNeededWaitsForItsDisk(t *testing.T) {

@@ -145,10 +145,30 @@ func (q *Proposer) HandlePropose(call *peer.Call) {
 		call.Reply(message.AppendRefusal(nil, counter.Errorf(counter.InvalidRequest, "commands of type %d are not forwarded", command.Type)))
 		return
 	}
-	reply := func(p *proposal) { call.Reply(message.AppendApplied(nil, p.applied, p.err)) }
-	one := []proposal{{command: call.Payload, deadline: call.Deadline, done: reply}}
+	one := []proposal{{command: call.Payload, deadline: call.Deadline}}
+	p := &one[0]
 	if command.Type == fsm.TypeMutation {
-		one[0].mutation = &command.Mutation
+		p.mutation = &command.Mutation
+	}
+	stop := context.AfterFunc(q.Hang.Working(), func() { q.releaseCaller(call, p) })
+	p.done = func(p *proposal) {
+		stop()
+		call.Reply(message.AppendApplied(nil, p.applied, p.err))
 	}
 	q.submit(one)
+}
+
+// releaseCaller answers a forwarded proposal when the disk hangs. Raft cannot do that if it waits for
+// the disk itself, as in a change of members.
+func (q *Proposer) releaseCaller(call *peer.Call, p *proposal) {
+	var err *counter.Error
+	switch {
+	case p.state.CompareAndSwap(proposalQueued, proposalAbandoned):
+		err = counter.Errorf(counter.NoLeader, "the disk of %s hangs; try again", q.Raft.ID)
+	case p.state.Load() == proposalCompleted:
+		return
+	default:
+		err = counter.Errorf(counter.OutcomeUnknown, "the disk of %s hangs, and the change may still be committed; read before you repeat it", q.Raft.ID)
+	}
+	call.Reply(message.AppendRefusal(nil, err))
 }
