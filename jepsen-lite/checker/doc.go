@@ -16,7 +16,7 @@
 //	            acknowledged change is in the log, once, and no failed or invented one; nothing
 //	            expires late
 //	real time   the log order agrees with real time
-//	linear      porcupine finds an order for each group without using revisions; not for groups whose
+//	linear      porcupine finds an order for each group without trusting revisions; not for groups whose
 //	            counters expire or have holds or contributions
 //	bounds      a counter is between the sums of acknowledged and of sent changes
 //	tickets     numbers are unique, and later callers get greater ones

@@ -151,11 +151,6 @@ func partitionOf(o *history.Op) string {
 	if o.Parts[0].Kind == history.Stale || o.Parts[0].Rank != nil || slices.Contains(unchecked, workload) {
 		return ""
 	}
-	// Each change of a bulk request has one group. Checking the groups together would multiply their
-	// possible orders, and prove nothing more.
-	if workload == "bulk" {
-		return o.Parts[0].Group
-	}
 	name, _, _ := strings.Cut(o.Parts[0].Group, ".")
 	return name
 }
@@ -274,7 +269,7 @@ func checkLinear(r *replay, clusters []newCluster, timeout time.Duration) (Resul
 		workers.Go(func() {
 			for name := range names {
 				p := Partition{Name: name, Operations: byName[name]}
-				p.Result = porcupine.CheckOperationsTimeout(Model(), p.Operations, timeout)
+				p.Result = linearize(p.Operations, timeout)
 				if p.Result == porcupine.Ok {
 					continue
 				}

@@ -8,9 +8,9 @@ import (
 	"tally/jepsen-lite/history"
 )
 
-// Slow disks keep many changes in flight. If their groups were checked together, porcupine would try
-// every subset of the changes before it puts the read first.
-func TestConcurrentChangesOfIndependentGroupsAreDecided(t *testing.T) {
+// Slow disks keep many changes in flight. A full search would try every subset of them before it
+// puts the read first.
+func TestManyConcurrentChangesAreDecided(t *testing.T) {
 	w := newWorld(t)
 	w.populate()
 	var commits []func()
