@@ -8,6 +8,7 @@ import (
 
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/memdisk"
+	"tally/server"
 	"tally/storage"
 )
 
@@ -100,5 +101,33 @@ func TestNodeThatCannotSaveItsVoteEndsItself(t *testing.T) {
 			}
 		}
 		c.WaitAgree()
+	})
+}
+
+// The pipeline to a follower that catches up reads entries that the leader has not cached.
+func TestLeaderThatCannotReadForAPipelineEndsItself(t *testing.T) {
+	oneByOne := func(config *server.Config) { config.AppendEntriesMax = 1 }
+	clustertest.Run(t, clustertest.Options{Configure: oneByOne}, func(t *testing.T, c *clustertest.Cluster) {
+		c.WaitAgree()
+		leader := c.WaitLeader()
+		behind := c.Others(leader)[0]
+		behind.Crash()
+		for range 600 { // more than fit into a pipeline
+			mustIncrease(t, leader, 1)
+		}
+		for _, n := range c.Running() {
+			n.Crash()
+			n.Start()
+		}
+		leader = c.WaitLeader()
+		mustIncrease(t, leader, 1)
+
+		behind.Disk().SetSyncTime(200 * time.Millisecond)
+		behind.Start()
+		c.WaitFor("the first entries", func() bool { return behind.Process().Cluster().Raft().LastIndex() > 20 })
+		leader.Disk().Inject(storage.OpGetLog, memdisk.Fault{Err: errIO})
+		if err := leader.WaitFailure(); !errors.Is(err, errIO) {
+			t.Errorf("it ended itself with %v", err)
+		}
 	})
 }

@@ -135,11 +135,11 @@ func (p *process) close() error {
 const shutdownTimeout = 10 * time.Second
 
 // fatal is the node's Config.Fatal. The process is dead before fatal returns, and the calling
-// goroutine ends, as after os.Exit. The exception is a call from within server.Open, which returns
-// so that Open can clean up.
+// goroutine ends, as after os.Exit. It returns to the two callers that must clean up: server.Open,
+// and Raft's pipeline, whose second goroutine would otherwise never end.
 func (p *process) fatal(failure error) {
 	p.crash(failure)
-	if !within("tally/server.Open") {
+	if !within("tally/server.Open") && !within("github.com/hashicorp/raft.(*Raft).pipelineSend") {
 		runtime.Goexit()
 	}
 }
