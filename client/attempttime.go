@@ -53,7 +53,7 @@ func (c *Client) attemptWithin(ctx context.Context, limit time.Duration, deadlin
 		// A deadline cannot move, so a download that would miss it is requested again without one.
 		first, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
-		failed := c.exchange(first, to, &r, stopLongDownload(ctx, time.Now().Add(limit)))
+		failed := c.exchange(first, to, &r, stopLongDownload(ctx, &r, time.Now().Add(limit)))
 		if failed == nil || !errors.Is(failed.err, errLongDownload) {
 			return failed
 		}
@@ -72,12 +72,17 @@ var errLongDownload = errors.New("the download needs more time than its request 
 
 // stopLongDownload returns a function that stops a download which may not end by the deadline of
 // its request. It returns nil if the call has no more time than that.
-func stopLongDownload(call context.Context, deadline time.Time) func(progress) error {
+func stopLongDownload(call context.Context, r *request, deadline time.Time) func(progress) error {
 	if end, limited := call.Deadline(); limited && !end.After(deadline) {
 		return nil
 	}
+	// Most downloads end within this share of their time. Watches have no timeout, and can wait longer.
+	share := 0.1
+	if r.ofWatch || r.wait > 0 {
+		share = 0.5
+	}
 	return func(p progress) error {
-		if p.mayMiss(deadline) {
+		if p.hasUsed(share, deadline) && p.mayMiss(deadline) {
 			return errLongDownload
 		}
 		return nil

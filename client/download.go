@@ -33,12 +33,13 @@ func (p progress) isHopeless(deadline time.Time) bool {
 	return p.neededSeconds() > speedupMax*time.Until(deadline).Seconds()
 }
 
-// mayMiss reports whether the download is not known to end by the deadline. It is false for the
-// first tenth of the time, in which most downloads end, and TCP has not reached its speed.
+// hasUsed reports whether the download has taken a share of its time until the deadline.
+func (p progress) hasUsed(share float64, deadline time.Time) bool {
+	return time.Since(p.began).Seconds() >= share*deadline.Sub(p.began).Seconds()
+}
+
+// mayMiss reports whether the download is not known to end by the deadline.
 func (p progress) mayMiss(deadline time.Time) bool {
-	if time.Since(p.began) < deadline.Sub(p.began)/10 {
-		return false
-	}
 	return p.length <= 0 || p.neededSeconds() > time.Until(deadline).Seconds()
 }
 
