@@ -46,7 +46,7 @@ func figureIn(t *testing.T, file, phrase string) float64 {
 func TestPlannedMemoryRaisesNoAlert(t *testing.T) {
 	shareMax := figureIn(t, alertRules, "(tally_cluster_state_max_bytes > 0)) > %")
 	byRule := func(state float64) float64 {
-		factor := figureIn(t, tuningPage, "Give a container % times")
+		factor := figureIn(t, tuningPage, "Give a container over % times")
 		return factor*state + figureIn(t, tuningPage, "expect, plus % MiB")*mebibyte
 	}
 	largest := figureIn(t, tuningPage, "Above % MiB of state") * mebibyte
