@@ -146,6 +146,11 @@ func (p Plan) limitedTo(only []string) Plan {
 	} else {
 		p.throttle = throttle{}
 	}
+	if p.isThrottled() {
+		// These runs add no members. A smaller cluster would recover for most of the time, and serve too
+		// little to prove anything.
+		p.Nodes = max(p.Nodes, 3)
+	}
 	if p.Peers {
 		p.Operated, p.Nodes = false, 3
 	}
