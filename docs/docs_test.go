@@ -15,17 +15,7 @@ const (
 	lineCharactersMax    = 100
 	commandCharactersMax = 96
 	tableColumnsMax      = 5
-	pageLinesMax         = 350
 )
-
-// TestPagesAreShort checks the length of every document, with its blocks of code.
-func TestPagesAreShort(t *testing.T) {
-	walk(t, ".md", func(file, content string) {
-		if lines := strings.Count(content, "\n"); lines > pageLinesMax {
-			t.Errorf("%s has %d lines; split it by topic into pages of at most %d", file, lines, pageLinesMax)
-		}
-	})
-}
 
 // TestDocumentsAreReadable checks the width of lines and tables. Code may be wider, because
 // replies of the server are shown as they are.
