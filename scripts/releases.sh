@@ -16,6 +16,7 @@ releases=(
   0.15.0-a0248a819e60bfa2061944751cac16667ac7d61c
   0.16.0-0070b7b57dfe4157b477eba116d93caa0185da98
   0.17.0-1b4ae77278a720f1bec1d1b8e562d21661615bb0
+  0.18.0-53958c16ff408f301dfa13929ac06bf2dab69aa2
 )
 
 # The directories stay, because Go's build cache finds a package only under the same path.
