@@ -154,6 +154,8 @@ type Config struct {
 
 	Settings
 	Limits Limits
+	// PrefixBytesMax has the memory quotas of prefixes, as server.Config describes them. It may be nil.
+	PrefixBytesMax map[string]uint64
 
 	// Excluded is called about once a second. If this node has been removed or is refused by the
 	// other members, reason explains why. Otherwise reason is "".

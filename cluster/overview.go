@@ -54,6 +54,7 @@ func (n *Node) report() message.Report {
 		report.Node = n.config.Report()
 	}
 	n.addSymptoms(&report.Node.Symptoms)
+	n.addQuotas(&report.Node.Symptoms)
 	report.Node.VoterRoundTripSeconds = n.members.VoterRoundTrip().Seconds()
 	report.Node.SyncSeconds = n.speed.Get().Sync.Seconds()
 	report.Node.HeartbeatTimeoutSeconds = n.config.HeartbeatTimeout.Seconds()

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"strings"
 
 	"tally/counter"
 	"tally/internal/inspect"
@@ -15,5 +16,10 @@ func (n *Node) Usage(ctx context.Context, q inspect.UsageQuery) (inspect.UsagePa
 	}
 	page := n.machine.Usage(q)
 	page.State.BytesMax = int64(min(n.config.StateBytesMax, 1<<63-1))
+	for _, quota := range n.quotas.NearlyFull() {
+		if len(page.Quotas) < q.Limit && (strings.HasPrefix(quota.Prefix, q.Prefix) || strings.HasPrefix(q.Prefix, quota.Prefix)) {
+			page.Quotas = append(page.Quotas, quota)
+		}
+	}
 	return page, nil
 }

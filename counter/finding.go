@@ -63,6 +63,11 @@ type Symptoms struct {
 	SlowSyncs bool `json:"slowSyncs,omitempty"`
 	// DiskStallSeconds is how long it has been waiting for its disk, if that is seconds.
 	DiskStallSeconds float64 `json:"diskStallSeconds,omitempty"`
+	// NearlyFullPrefixes is how many prefixes use at least 80% of their memory quota. FullestPrefix
+	// is the fullest of them, and FullestPrefixShare is its usage divided by its quota.
+	NearlyFullPrefixes int     `json:"nearlyFullPrefixes,omitempty"`
+	FullestPrefix      string  `json:"fullestPrefix,omitempty"`
+	FullestPrefixShare float64 `json:"fullestPrefixShare,omitempty"`
 	// BrokenLink names a voter with which this voter has no link, although another node has one.
 	BrokenLink string `json:"brokenLink,omitempty"`
 }

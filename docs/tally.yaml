@@ -186,6 +186,11 @@ memory-bytes-max: 0
 # of that limit. docs/operating/tuning.md has the formula.
 # state-bytes-max: 1GiB
 
+# Memory quotas for the groups under a prefix, each written as PREFIX=SIZE. For example,
+# ["tenant:*:=100MiB", "tenant:acme:=500MiB"] allows 100 MiB for each tenant, and more for
+# one of them. Use the same list on all nodes (docs/operating/quotas.md).
+prefix-bytes-max: []
+
 # Maximum number of changes that wait for the log. More are refused with 503
 # overloaded. The default is 65536, or 16384 under a memory limit below 1 GiB.
 # proposals-max: 65536

@@ -39,37 +39,45 @@ func (m *Machine) Usage(q inspect.UsageQuery) inspect.UsagePage {
 }
 
 func (m *Machine) usageStep(q *inspect.UsageQuery) (page inspect.UsagePage) {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	s := m.state
-	holds, contributions := ledgerMeter{ledger: &s.holds}, ledgerMeter{ledger: &s.contributions}
-	var b keyBuffer
-	var last string
-	for key := range s.groups.IDs.From([]byte(max(q.Prefix, q.After))) {
-		id := string(key)
-		switch {
-		case id == q.After:
-			continue
-		case !strings.HasPrefix(id, q.Prefix):
-			return page
-		case page.Total.Groups == usageStepGroups:
-			page.Next = last
-			return page
-		}
-		g, name := s.groups.Get(groups.NameOf(id)), wire.AppendText(b[:0], id)
-		size := inspect.Size{Groups: 1, Counters: int64(g.Size()), Bytes: g.Bytes()}
-		holds.take(name, &size.Holds, &size.Bytes)
-		contributions.take(name, &size.Contributions, &size.Bytes)
-
-		part := id[:len(q.PartOf(key))]
+	page.Next = m.MeasureGroups(q.Prefix, q.After, func(id string, size inspect.Size) {
+		part := id[:len(q.PartOf([]byte(id)))]
 		if len(page.Parts) == 0 || page.Parts[len(page.Parts)-1].Prefix != part {
 			page.Parts = append(page.Parts, inspect.Part{Prefix: part})
 		}
 		page.Parts[len(page.Parts)-1].Add(size)
 		page.Total.Add(size)
-		last = id
-	}
+	})
 	return page
+}
+
+// MeasureGroups visits the next few groups whose IDs begin with prefix and follow after, in sorted
+// order. It returns the value of after for the next call, or "" at the end. It is for the packages of
+// this module. visit runs under the machine's lock, so it must not call the machine.
+func (m *Machine) MeasureGroups(prefix, after string, visit func(id string, size inspect.Size)) (next string) {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	s := m.state
+	holds, contributions := ledgerMeter{ledger: &s.holds}, ledgerMeter{ledger: &s.contributions}
+	var b keyBuffer
+	visited := 0
+	for key := range s.groups.IDs.From([]byte(max(prefix, after))) {
+		id := string(key)
+		switch {
+		case id == after:
+			continue
+		case !strings.HasPrefix(id, prefix):
+			return ""
+		case visited == usageStepGroups:
+			return next
+		}
+		g, name := s.groups.Get(groups.NameOf(id)), wire.AppendText(b[:0], id)
+		size := inspect.Size{Groups: 1, Counters: int64(g.Size()), Bytes: g.Bytes()}
+		holds.take(name, &size.Holds, &size.Bytes)
+		contributions.take(name, &size.Contributions, &size.Bytes)
+		visit(id, size)
+		visited, next = visited+1, id
+	}
+	return ""
 }
 
 // ledgerMeter measures the shares of consecutive groups. The keys of a ledger begin with the length

@@ -81,6 +81,9 @@ func inTermsOfRedis(failure *counter.Error) string {
 	case counter.OutOfBounds:
 		return fmt.Sprintf("the value is %d, and the change would cross a bound", failure.Value)
 	case counter.StateFull:
+		if strings.HasSuffix(failure.Detail, "--prefix-bytes-max") { // a quota's error suits Redis as it is
+			return failure.Detail
+		}
 		return "the memory of the cluster is full, and the command would add to it; find the largest prefixes with \"tally usage\" and delete keys, or raise --state-bytes-max"
 	case counter.Forbidden, counter.UnsupportedGroup:
 		return replaceTerms(failure.Detail)

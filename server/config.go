@@ -19,6 +19,7 @@ import (
 	"tally/httpapi"
 	"tally/identity"
 	"tally/internal/archive"
+	"tally/internal/quota"
 	"tally/peer"
 	"tally/ratelimit"
 	"tally/storage"
@@ -128,6 +129,10 @@ type Config struct {
 	// MemoryBytesMax is the memory limit of the process. Near it, the node refuses connections. 0 means
 	// no limit.
 	MemoryBytesMax uint64
+	// PrefixBytesMax limits the memory of the groups whose IDs begin with a prefix. A key is a prefix,
+	// or a pattern such as "tenant:*:", which gives each matching prefix its own quota. An exact prefix
+	// overrides a pattern, and 0 means no limit. The leader's value applies.
+	PrefixBytesMax map[string]uint64
 
 	// UserMutationsMax and UserReadsMax are the maximum numbers of changes and reads that a user
 	// may make in a UserCallsWindow. More are refused as rate_limited. The leader's values apply to
@@ -468,7 +473,7 @@ func (c *Config) validateLimits() error {
 	if w := c.UserCallsWindow; w < time.Second || w > ratelimit.WindowMax || w%time.Second != 0 {
 		return fmt.Errorf("user calls window %v is not valid; use whole seconds from 1s to %v", w, ratelimit.WindowMax)
 	}
-	return nil
+	return quota.Validate(c.PrefixBytesMax)
 }
 
 // isHostPort reports whether addr is host:port with a port from 0 to 65535. The host may be empty.

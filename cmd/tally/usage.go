@@ -28,7 +28,8 @@ IDs, which ends with one of the --separators. The largest part comes first. If n
 role must be admin.
 
 The columns are: prefix, groups, counters, contributions, holds, and estimated bytes. Rankings and
-deduplication IDs have no prefix, so they get rows of their own. Changes continue while the node measures.`,
+deduplication IDs have no prefix, so they get rows of their own. Changes continue while the node measures.
+Prefixes that use 80% or more of their quota (--prefix-bytes-max of the nodes) are listed below the table.`,
 		Example: `  tally usage
   tally usage --prefix tenant:
   tally usage --depth 3 --separators :-`,
@@ -89,7 +90,7 @@ func measure(ctx context.Context, calls *client.Client, q inspect.UsageQuery) (a
 func usageDocument(q inspect.UsageQuery, all *inspect.UsagePage) document {
 	parts := all.Largest(q.Limit)
 	d := document{
-		value:  map[string]any{"parts": parts, "total": all.Total, "state": all.State},
+		value:  map[string]any{"parts": parts, "total": all.Total, "state": all.State, "quotas": append([]inspect.Quota{}, all.Quotas...)},
 		header: []string{"PREFIX", "GROUPS", "COUNTERS", "CONTRIBUTIONS", "HOLDS", "BYTES"},
 		note:   usageNote(q, all, parts),
 	}
@@ -128,6 +129,9 @@ func usageNote(q inspect.UsageQuery, all *inspect.UsagePage, parts []inspect.Par
 	if ids := state.IDs; ids.Count > 0 {
 		lines = append(lines, fmt.Sprintf("Deduplication IDs: %d, in %s. The first expires at %s, about half by %s, nearly all by %s.", ids.Count, sizeText(ids.Bytes),
 			ids.FirstExpires.Format(time.RFC3339), ids.HalfExpire.Format(time.RFC3339), ids.AllExpire.Format(time.RFC3339)))
+	}
+	for _, quota := range all.Quotas {
+		lines = append(lines, fmt.Sprintf("The prefix %q uses %d%% of its quota of %s.", quota.Prefix, int(100*quota.Share()), sizeText(quota.BytesMax)))
 	}
 	switch {
 	case len(parts) > 0 && parts[0].Groups > 1:

@@ -58,6 +58,7 @@ func Judge(facts Facts, limits Limits) []counter.Finding {
 	j.credentials()
 	j.data()
 	j.state()
+	j.quotas()
 	j.disks()
 	j.stalls()
 	j.slowSyncs()

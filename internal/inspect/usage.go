@@ -87,6 +87,16 @@ type IDs struct {
 	AllExpire  time.Time `json:"allExpire,omitzero"`
 }
 
+// Quota is the memory of a prefix that --prefix-bytes-max limits, as a node last measured it.
+type Quota struct {
+	Prefix   string `json:"prefix"`
+	Bytes    int64  `json:"bytes"`
+	BytesMax int64  `json:"bytesMax"`
+}
+
+// Share returns how much of the quota is used. The prefix is full from 1 on.
+func (q Quota) Share() float64 { return float64(q.Bytes) / float64(q.BytesMax) }
+
 // UsagePage measures a range of groups.
 type UsagePage struct {
 	// Parts has the largest parts, sorted by prefix. It also has the first and the last part, because
@@ -95,6 +105,8 @@ type UsagePage struct {
 	Total Size   `json:"total"` // includes the parts that are left out
 	State State  `json:"state"`
 	Next  string `json:"next,omitempty"` // where the next page begins; "" after the last page
+	// Quotas has the nearly full prefixes that overlap the query's, the fullest first.
+	Quotas []Quota `json:"quotas,omitempty"`
 }
 
 // Trim leaves only the parts that UsagePage.Parts describes.
@@ -115,7 +127,7 @@ func (p *UsagePage) Extend(next UsagePage, limit int) {
 	}
 	p.Parts = append(p.Parts, next.Parts...)
 	p.Total.Add(next.Total)
-	p.State, p.Next = next.State, next.Next
+	p.State, p.Next, p.Quotas = next.State, next.Next, next.Quotas
 	if len(p.Parts) > 2*limit { // so that sorting is rare
 		p.Trim(limit)
 	}

@@ -31,6 +31,12 @@ type Hang interface {
 	Refusal() *counter.Error
 }
 
+// Quotas limits the memory of prefixes. See quota.Tracker.
+type Quotas interface {
+	Check(*counter.Mutation) *counter.Error
+	Note(applied *counter.Mutation)
+}
+
 // Config configures a proposer. cluster.Settings explains the limits.
 type Config struct {
 	ProposalsMax  int
@@ -42,6 +48,7 @@ type Config struct {
 	Limits   *limits.Calls
 	Disk     interface{ Refuse() *counter.Error } // returns why no mutation fits the disks, or nil
 	Hang     Hang
+	Quotas   Quotas
 	Transfer *raftnode.TransferGuard
 	Metrics  Metrics
 	Logger   hclog.Logger
@@ -344,6 +351,18 @@ func (q *Proposer) checkRoom(p *proposal, at *moment) *counter.Error {
 	return counter.Errorf(counter.StateFull, "the counters, holds and IDs of the cluster take more than %.1f MiB, and the change would add some; find the largest prefixes with \"tally usage\" and delete counters, or raise --state-bytes-max", float64(room)/(1<<20))
 }
 
+// checkQuotas refuses mutations that add data to a prefix that has reached its quota.
+func (q *Proposer) checkQuotas(p *proposal) *counter.Error {
+	if p.mutation == nil {
+		return nil
+	}
+	err := q.Quotas.Check(p.mutation)
+	if err != nil {
+		q.Metrics.StateFull.Inc()
+	}
+	return err
+}
+
 // admit checks the disk, the memory and the call limit, and writes the time into the command. It is
 // not called for retries of completed changes, which need neither space nor a timestamp.
 func (q *Proposer) admit(p *proposal, at *moment) *counter.Error {
@@ -353,7 +372,11 @@ func (q *Proposer) admit(p *proposal, at *moment) *counter.Error {
 		}
 	}
 	stampMs := at.stampMs
-	if err := q.checkRoom(p, at); err != nil {
+	err := q.checkRoom(p, at)
+	if err == nil {
+		err = q.checkQuotas(p)
+	}
+	if err != nil {
 		// The refusal counts as a call, or a user could keep the leader busy with refusals. It is not
 		// in the log, so the next leader does not know of it.
 		if p.verdict = q.Limits.AdmitMutation(p.mutation, stampMs); p.verdict != nil && !p.verdict.OK {
@@ -438,6 +461,9 @@ func (q *Proposer) complete(p *proposal, err error, latency time.Duration) {
 	q.Metrics.Applied.Inc()
 	q.Metrics.CommitSeconds.Observe(latency.Seconds())
 	applied := p.future.Response().(*fsm.Applied)
+	if p.mutation != nil {
+		q.Quotas.Note(p.mutation)
+	}
 	setQuota(applied, p.quota())
 	p.complete(applied, nil)
 }

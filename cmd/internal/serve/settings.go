@@ -123,6 +123,7 @@ func (s *settings) flagGroups() []flagGroup {
 			f.IntVar(&c.ConnectionsMax, "connections-max", c.ConnectionsMax, "maximum number of client connections; a new one then closes the longest idle one (0: limited by open files)")
 			f.Uint64Var(&c.MemoryBytesMax, "memory-bytes-max", c.MemoryBytesMax, "memory that the node may use; near it, new connections are refused (0: the limit of the container, if any)")
 			f.Uint64Var(&c.StateBytesMax, "state-bytes-max", c.StateBytesMax, "refuse new counters as state_full when all counters take this many bytes of memory (0: no limit); the default shrinks to fit into the memory limit of a container")
+			f.Var((*quotaList)(&c.PrefixBytesMax), "prefix-bytes-max", "memory quota as `prefix=size`, such as tenant:*:=100MiB for each tenant; new counters beyond it are refused as state_full; repeatable")
 			f.IntVar(&c.ProposalsMax, "proposals-max", c.ProposalsMax, "maximum number of changes that wait for the log; more are refused as overloaded; the default grows to 65536 unless the memory limit is below 1 GiB")
 		}),
 		group("Tokens of an identity provider (with --identity jwt)", func(f *pflag.FlagSet) {

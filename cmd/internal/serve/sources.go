@@ -203,6 +203,9 @@ func setFlag(flag *pflag.Flag, value any) error {
 		if list, ok := flag.Value.(pflag.SliceValue); ok {
 			return list.Replace(v)
 		}
+		if quotas, ok := flag.Value.(*quotaList); ok {
+			return quotas.add(v)
+		}
 		if _, ok := flag.Value.(*memberList); !ok {
 			return errors.New("takes one value, not a list")
 		}

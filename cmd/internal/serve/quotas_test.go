@@ -1,0 +1,56 @@
+package serve
+
+import (
+	"maps"
+	"strings"
+	"testing"
+)
+
+func TestQuotasFromEverySource(t *testing.T) {
+	want := map[string]uint64{"tenant:*:": 100 << 20, "a=b:": 2000, "tenant:free:": 0}
+	file := func(text string) []string { return []string{"--config=" + writeConfig(t, text)} }
+	for name, c := range map[string]struct{ args, environ []string }{
+		"flags":       {args: []string{"--prefix-bytes-max=tenant:*:=100MiB", "--prefix-bytes-max=a=b:=2kB,tenant:free:=0"}},
+		"environment": {environ: []string{"TALLY_PREFIX_BYTES_MAX=tenant:*:=100MiB,a=b:=2000,tenant:free:=0"}},
+		"file":        {args: file("prefix-bytes-max:\n- tenant:*:=100MiB\n- a=b:=2kB\n- tenant:free:=0")},
+	} {
+		if s, err := resolve(t, c.args, c.environ); err != nil || !maps.Equal(s.Node.PrefixBytesMax, want) {
+			t.Errorf("%s: got %v, %v", name, s.Node.PrefixBytesMax, err)
+		}
+	}
+}
+
+func TestBadQuotas(t *testing.T) {
+	for value, want := range map[string]string{
+		"100MiB":          "is not PREFIX=SIZE",
+		"a:=":             "is not PREFIX=SIZE",
+		"a:=2G":           "is not PREFIX=SIZE",
+		"a:=-1":           "is not PREFIX=SIZE",
+		"a:=1MiB,a:=2MiB": "has two quotas",
+		"a:=1MiB, b:=1MB": "remove the spaces",
+		"a:=100":          "too small",
+		"a:*=1MiB":        "add the separator",
+	} {
+		s, err := resolve(t, nil, []string{"TALLY_PREFIX_BYTES_MAX=" + value})
+		if err == nil {
+			s.Node.Fatal = func(error) {}
+			err = s.Node.Validate()
+		}
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want %q", value, err, want)
+		}
+	}
+}
+
+func FuzzQuotaList(f *testing.F) {
+	f.Add("tenant:*:=1.5MiB,a=b=0")
+	f.Fuzz(func(t *testing.T, text string) {
+		var first, second quotaList
+		if first.Set(text) != nil {
+			return
+		}
+		if err := second.Set(first.String()); err != nil || !maps.Equal(first, second) {
+			t.Errorf("%q is written as %q, and read again as %v, %v", text, first.String(), second, err)
+		}
+	})
+}
