@@ -94,6 +94,7 @@ func main() {
 		c.Flags().StringVar(&b.keep, "keep", "", "`directory` that keeps the filled data, so that later runs are faster")
 	}
 	root.AddCommand(peers, redis, scripts, failover, filled, start, pauses, ranks, entries, imports, audience, history, archive, surgeCommand(), roomCommand(), distanceCommand(),
+		b.quotasCommand(),
 		b.command("week", "What does an archive with a whole week cost a new leader and a restore?", b.week),
 		b.command("presence", "How many bytes does presence add to the archive?", b.presence),
 		b.command("watch", "How soon do changes reach 10,000 clients, and what do these clients cost?", b.watch),
