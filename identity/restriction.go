@@ -96,6 +96,17 @@ func (r *restriction) allows(verb Verb) bool {
 	return r == nil || r.may == nil || slices.Contains(r.may, verb)
 }
 
+// MayWrite reports whether the claims of the token allow a change of any group. Rules can still
+// forbid the change.
+func (p Principal) MayWrite() bool {
+	if p.only == nil {
+		return !p.IsAnonymous()
+	}
+	hasGroups := p.only.groups == nil || len(p.only.groups) > 0
+	isWrite := func(verb Verb) bool { return verb.action() == WriteCounters }
+	return hasGroups && (p.only.may == nil || slices.ContainsFunc(p.only.may, isWrite))
+}
+
 // CheckGroup returns counter.Forbidden if the caller may not apply verb to every counter of the
 // group, else nil.
 func (p Principal) CheckGroup(verb Verb, group string) *counter.Error {

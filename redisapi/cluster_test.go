@@ -411,6 +411,26 @@ func TestProgramsAreCheckedAgainstTheToken(t *testing.T) {
 
 		c.expect("AUTH "+mint(identity.Claims{Role: identity.RoleService, May: []identity.Verb{identity.Decrease}}), "OK")
 		c.expect("INCREX k BYINT -2 LBOUND 0 SATURATE\nINCREX k BYINT -2 LBOUND 0 SATURATE\nSET k 9", "[0 -1] | [0 0] | -NOPERM ...")
+
+		// Only a caller that may write can store a reply, and a user only a small one.
+		once := func(id string, echoed int, command ...string) string {
+			c.send([]string{"MULTI"}, []string{"ECHO", strings.Repeat("x", echoed)}, command)
+			return c.call("TALLY.ONCE", id, "EXEC")
+		}
+		for _, reader := range []identity.Claims{{Role: identity.RoleUser, May: []identity.Verb{identity.Read}}, {Role: identity.RoleService, Groups: []string{}}} {
+			c.expect("AUTH "+mint(reader), "OK")
+			id := newUUIDv7()
+			for _, command := range []string{"HRANDFIELD", "GETDEL", "HRANDFIELD"} { // a stored key would refuse another command
+				if got := once(id, 1, command, "none"); strings.Contains(got, "idempotency key") {
+					t.Errorf("%+v: got %s", reader, got)
+				}
+			}
+		}
+		c.expect("AUTH "+mint(identity.Claims{Role: identity.RoleUser}), "OK")
+		c.check(once(newUUIDv7(), 12_000, "INCR", "n"), `["xxx..." 1]`)
+		c.check(once(newUUIDv7(), 13_000, "INCR", "n"), "-EXECABORT ... this one may have 12800 bytes...")
+		c.expect("AUTH "+mint(identity.Claims{Role: identity.RoleService}), "OK")
+		c.check(once(newUUIDv7(), 60_000, "INCR", "n"), `["xxx..." 2]`)
 	})
 }
 

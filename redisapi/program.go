@@ -23,6 +23,11 @@ const (
 	// have at most onceReplyBytesMax.
 	onceReplyBytes    = 4 << 10
 	onceReplyBytesMax = 64 << 10
+	// For a rate-limited user, the reply may take no more of the idempotency table than the result of a
+	// batch: operationResultBytes for each operation that the user may send, but for at least
+	// userOperationsMin.
+	operationResultBytes = 32 * counter.GroupCountersMax
+	userOperationsMin    = 20
 )
 
 // program is a list of commands that the leader executes as one transaction. It is sent as:
@@ -118,14 +123,23 @@ func (e *Engine) Interpret(t *draft.Transaction) (draft.Program, *counter.Error)
 	if refusal != nil {
 		return nil, refusal
 	}
-	replyBytesMax := programReplyBytesMax
-	if t.IdempotencyKey != "" {
-		replyBytesMax = min(onceReplyBytesMax, onceReplyBytes+len(t.Program))
-	}
+	replyBytesMax := e.replyBytesMax(t, caller)
 	return func(ctx context.Context, d *draft.Draft) ([]byte, *counter.Error) {
 		v := &view{protocol: p.protocol, ctx: ctx, engine: e, draft: d, caller: caller, database: p.database}
 		return p.run(v, replyBytesMax)
 	}, nil
+}
+
+// replyBytesMax returns the limit for the reply to a transaction.
+func (e *Engine) replyBytesMax(t *draft.Transaction, caller *service.Caller) int {
+	if t.IdempotencyKey == "" {
+		return programReplyBytesMax
+	}
+	limit := min(onceReplyBytesMax, onceReplyBytes+len(t.Program))
+	if caller.UnderLimit() {
+		return min(limit, operationResultBytes*max(userOperationsMin, e.service.OperationsMax(caller)))
+	}
+	return limit
 }
 
 // identify verifies a forwarded token. The node that forwarded it has accepted it, so a refusal
@@ -158,16 +172,19 @@ func (p *program) run(v *view, replyBytesMax int) ([]byte, *counter.Error) {
 		if refusal := refusalOf(err); refusal != nil {
 			return nil, refusal
 		}
-		if err != nil && p.atomic {
+		aborted := err != nil && p.atomic
+		if aborted {
 			v.draft.RollBack(0)
-			return appendAbort(nil, err), nil
-		}
-		if err != nil {
+			v.out = appendAbort(nil, err)
+		} else if err != nil {
 			v.out = appendFailure(v.out, err)
 		}
 		if len(v.out) > replyBytesMax {
-			return nil, counter.Errorf(counter.InvalidRequest, "a reply may have at most %d MiB; with TALLY.ONCE at most %d KiB more than its commands, and %d KiB; nothing was changed",
-				programReplyBytesMax>>20, onceReplyBytes>>10, onceReplyBytesMax>>10)
+			return nil, counter.Errorf(counter.InvalidRequest, "a reply may have at most %d MiB; with TALLY.ONCE at most %d KiB more than its commands, and %d KiB; this one may have %d bytes; nothing was changed",
+				programReplyBytesMax>>20, onceReplyBytes>>10, onceReplyBytesMax>>10, replyBytesMax)
+		}
+		if aborted {
+			break
 		}
 	}
 	return v.out, nil

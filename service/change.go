@@ -30,7 +30,13 @@ func (s *Service) Change(ctx context.Context, c *Caller, m *counter.Mutation) (c
 // ownKey returns the idempotency key under which the change of a caller is remembered. Keys belong
 // to a name, and a user of the provider can have the name of a service. It must not use up the
 // keys that the service will send. A UUID of version 7 cannot be guessed, and its time is needed.
+//
+// A caller that may not write gets no key. Its requests are safe to repeat, and it must not be able to
+// fill the idempotency table.
 func (c *Caller) ownKey(key string) string {
+	if !c.Principal.MayWrite() {
+		return ""
+	}
 	if !c.Principal.OfProvider || key == "" {
 		return key
 	}

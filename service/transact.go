@@ -63,6 +63,9 @@ func (s *Service) Transact(ctx context.Context, c *Caller, t *draft.Transaction)
 		return nil, err
 	}
 	t.Caller, t.RequestID = c.counted(), c.RequestID
+	if !c.Principal.MayWrite() { // see ownKey
+		t.IdempotencyKey, t.Request = "", counter.Digest{}
+	}
 	return admitted(ctx, s, c, work{items: len(t.Program) / programBytesPerItem, change: true}, func(ctx context.Context) ([]byte, error) {
 		return s.node.Transact(ctx, t)
 	})
