@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"strconv"
 	"strings"
-	"sync"
 
 	"tally/counter"
 )
@@ -17,39 +16,7 @@ const (
 	// KEYS examines at most keysExaminedMax groups, and returns at most keysMax.
 	keysExaminedMax = 100_000
 	keysMax         = 10_000
-	// scansMax is how many cursors a node remembers. Each page of a scan has one.
-	scansMax = 10_000
 )
-
-// scans maps each SCAN cursor to the last key listed. A Redis cursor is a number, so it cannot hold
-// the key itself.
-type scans struct {
-	mu        sync.Mutex
-	last      uint64 // the most recently issued cursor
-	positions map[uint64]string
-}
-
-// add returns a cursor that resumes after key. It evicts the oldest cursor if there are too many.
-func (s *scans) add(key string) (cursor uint64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.positions == nil {
-		// With a random start, cursors of other nodes and of earlier processes are unknown here.
-		// They stay small, because some clients parse them as floating-point numbers.
-		s.last, s.positions = rand.Uint64N(1<<48), map[uint64]string{}
-	}
-	s.last++
-	s.positions[s.last] = key
-	delete(s.positions, s.last-scansMax)
-	return s.last
-}
-
-func (s *scans) find(cursor uint64) (key string, found bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	key, found = s.positions[cursor]
-	return key, found
-}
 
 // parseScan reads a cursor, MATCH, COUNT, and one more option with the given name.
 func parseScan(a []string, more string) (cursor uint64, o options, err error) {
@@ -76,7 +43,7 @@ func (p *pipeline) scan(a []string) error {
 	keys, last, err := p.listPage(&s, after)
 	next := uint64(0)
 	if last != "" {
-		next = p.server.scans.add(last)
+		next = p.server.scans.add(p.caller.Principal.User, last)
 	}
 	p.out = appendTexts(appendText(appendArray(p.out, 2), strconv.FormatUint(next, 10)), keys)
 	return err
