@@ -80,7 +80,9 @@ func (s *Service) Ranking(ctx context.Context, c *Caller, name string, q counter
 func CheckRanking(c *Caller, r *counter.Ranking, verbs ...identity.Verb) *counter.Error {
 	for _, verb := range append([]identity.Verb{identity.Read}, verbs...) {
 		if err := c.Principal.CheckPrefixKey(verb, r.Prefix, r.Key); err != nil {
-			if c.Principal.IsVisitor() { // the usual text would show the declaration to everyone
+			// The usual text would show the prefix and the key, which can belong to another tenant.
+			err.Detail = "the token is not for this ranking; it needs the permission " + string(verb) + " for all groups with the ranking's prefix"
+			if c.Principal.UnderRules() {
 				err.Detail = "no rule allows you to " + string(verb) + " this ranking; --user-rules-file needs one for its key in all groups with its prefix"
 			}
 			return err
