@@ -31,6 +31,17 @@ func (n *Node) Propose(ctx context.Context, m *counter.Mutation) (counter.Result
 // If there are several, one whose group has a backlog of expired shares is refused instead of
 // repeated, because it would delay the results of the others.
 func (n *Node) ProposeAll(ctx context.Context, mutations []*counter.Mutation) ([]counter.Result, []*counter.Error) {
+	return n.proposeAll(ctx, mutations, len(mutations) == 1)
+}
+
+// TryProposeAll is like [Node.ProposeAll], but never waits for a backlog of expired shares, even for a
+// single mutation. backlog reports whether a mutation was refused for that reason.
+func (n *Node) TryProposeAll(ctx context.Context, mutations []*counter.Mutation) (_ []counter.Result, _ []*counter.Error, backlog bool) {
+	results, errs := n.proposeAll(ctx, mutations, false)
+	return results, errs, slices.ContainsFunc(errs, func(err *counter.Error) bool { return err != nil && fsm.IsBacklog(err) })
+}
+
+func (n *Node) proposeAll(ctx context.Context, mutations []*counter.Mutation, awaitsBacklog bool) ([]counter.Result, []*counter.Error) {
 	changes := make([]change, len(mutations))
 	for i, m := range mutations {
 		changes[i].Mutation = m
@@ -41,7 +52,7 @@ func (n *Node) ProposeAll(ctx context.Context, mutations []*counter.Mutation) ([
 		for i := range changes {
 			if c := &changes[i]; !c.settled {
 				repeat := c.attempts.Judge(c.Err)
-				c.settled = !repeat || len(changes) > 1 && fsm.IsBacklog(c.Err)
+				c.settled = !repeat || !awaitsBacklog && fsm.IsBacklog(c.Err)
 				again = again || !c.settled
 			}
 		}

@@ -68,13 +68,16 @@ func (c *call) mayStay() bool {
 // isKnown reports whether the request is that of a service or a probe.
 func (c *call) isKnown() bool { return c.route.isUrgent() || c.caller.IsService() }
 
-// admitWatch refuses a watch or live query if the node has no memory for another one. The next long poll
-// on a connection only replaces the last one.
+// admitWatch refuses a watch or live query if the node has no memory or connection for another one. The next
+// long poll on a connection only replaces the last one.
 func (c *call) admitWatch() *counter.Error {
 	if c.conn == nil {
 		return nil
 	}
 	if err := service.CheckMemory(c.handler.service, &c.caller, !c.conn.watches); err != nil {
+		return err
+	}
+	if err := c.conn.pin(&c.caller); err != nil {
 		return err
 	}
 	c.conn.watches = true

@@ -6,8 +6,10 @@ import (
 	"net/http"
 	"time"
 
+	"tally/counter"
 	"tally/httpapi/internal/watching"
 	"tally/internal/connlimit"
+	"tally/service"
 )
 
 // connections tracks a server's open connections. When there are too many, it closes the least
@@ -60,7 +62,19 @@ func (c *connection) setBusy(busy bool) {
 		c.Rank.Store(connlimit.Busy)
 	} else {
 		c.Rank.Store(0)
+		c.set.Unpin(c.Conn)
 	}
+}
+
+// pin admits the connection for a watch, which keeps it busy for long. It counts until it is no longer busy.
+func (c *connection) pin(caller *service.Caller) *counter.Error {
+	fits := c.set.Pin(c.Conn, service.PoolClass(caller))
+	if fits {
+		return nil
+	}
+	err := counter.Errorf(counter.TooManyWatchers, "watches use as many connections as this node allows (--connections-max); try another node, or this one later")
+	err.RetryAfter = time.Second
+	return err
 }
 
 // opened is the http.Server.ConnContext of the server.

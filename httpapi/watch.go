@@ -50,7 +50,7 @@ func (c *call) watchCall() watching.Call {
 	}
 	if one := c.conn; one != nil {
 		request.Pacer, request.Socket, request.Hijacked = &one.pacer, nonblock.Under(one.Conn.Conn), one.remove
-		request.SetBusy = one.setBusy
+		request.SetBusy, request.Pin = one.setBusy, one.pin
 	}
 	return request
 }

@@ -19,6 +19,30 @@ func (c *Caller) class() admission.Class {
 	return admission.Services
 }
 
+// hasNoToken reports whether the caller names its user in a header, because the cluster uses no tokens.
+// No token makes an admin rate-limited.
+func (c *Caller) hasNoToken() bool {
+	return c.Principal.Role == identity.RoleAdmin && c.Principal.Limited
+}
+
+// PoolClass returns the class of the caller in an admission.Pool. Without tokens, callers could choose
+// their class, so a reserve would protect nobody, and all callers count as services.
+func PoolClass(c *Caller) admission.Class {
+	if c.hasNoToken() {
+		return admission.Services
+	}
+	return c.class()
+}
+
+// memoryClass returns the class of the caller near the memory limit. Without tokens there are no
+// visitors, so users need no reserve, and leave it to services.
+func (c *Caller) memoryClass() admission.Class {
+	if c.hasNoToken() {
+		return admission.Visitors
+	}
+	return c.class()
+}
+
 // IsService reports whether the caller uses the share of services.
 func (c *Caller) IsService() bool { return c.class() == admission.Services }
 
@@ -53,7 +77,7 @@ func (s *Service) begin(ctx context.Context, c *Caller, w work) (admission.Place
 func TakeTurn(s *Service, c *Caller) { s.config.Admission.Turn(c.class()) }
 
 // MayStay reports whether the node has memory for the caller to keep one more connection open.
-func MayStay(s *Service, c *Caller) bool { return s.config.Admission.MayStay(c.class()) }
+func MayStay(s *Service, c *Caller) bool { return s.config.Admission.MayStay(c.memoryClass()) }
 
 // CheckMemory refuses a connection that would stay open if the node has no memory for it. The protocol
 // must then close it. isNew means that the connection has not passed this check before.
@@ -61,13 +85,13 @@ func CheckMemory(s *Service, c *Caller, isNew bool) *counter.Error {
 	if !isNew {
 		return nil
 	}
-	return s.config.Admission.CheckMemory(c.class())
+	return s.config.Admission.CheckMemory(c.memoryClass())
 }
 
 // CheckSubscription refuses a subscription on an open socket if the node has no memory for it. open is
 // the number of subscriptions on all sockets.
 func CheckSubscription(s *Service, c *Caller, open int) *counter.Error {
-	return s.config.Admission.CheckSubscription(c.class(), open)
+	return s.config.Admission.CheckSubscription(c.memoryClass(), open)
 }
 
 // IsBusy reports whether the caller is a service, and its requests would be faster if services sent fewer.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"tally/counter"
+	"tally/internal/admission"
 )
 
 const (
@@ -53,18 +54,19 @@ func (c *Caller) owner() string {
 }
 
 // Budget divides a limited resource, such as memory, among callers. A rate-limited user gets at
-// most userMax, so that one user cannot exhaust the resource.
+// most userMax, so that one user cannot exhaust the resource. Users and services also have a reserve
+// that callers of a lower class cannot take.
 type Budget struct {
-	max, userMax int64 // 0: no limit
-	refusal      counter.Error
+	pool    *admission.Pool
+	userMax int64 // 0: no limit
+	refusal counter.Error
 
 	mu    sync.Mutex
-	taken int64
 	users map[string]int64 // amount reserved by each rate-limited owner
 }
 
 func newBudget(max, userMax int64, code counter.Code, detail string) *Budget {
-	return &Budget{max: max, userMax: userMax, refusal: counter.Error{Code: code, Detail: detail}, users: make(map[string]int64)}
+	return &Budget{pool: admission.NewPool(max), userMax: userMax, refusal: counter.Error{Code: code, Detail: detail}, users: make(map[string]int64)}
 }
 
 // Take reserves n units for the caller, or returns an error if that would exceed a limit.
@@ -72,10 +74,14 @@ func (b *Budget) Take(c *Caller, n int64) *counter.Error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	user := c.owner()
-	if b.max > 0 && b.taken+n > b.max || c.UnderLimit() && b.userMax > 0 && b.users[user]+n > b.userMax {
+	if c.UnderLimit() && b.userMax > 0 && b.users[user]+n > b.userMax {
 		return new(b.refusal)
 	}
-	if b.taken += n; c.UnderLimit() {
+	fits := b.pool.Take(PoolClass(c), n)
+	if !fits {
+		return new(b.refusal)
+	}
+	if c.UnderLimit() {
 		b.users[user] += n
 	}
 	return nil
@@ -85,7 +91,8 @@ func (b *Budget) Take(c *Caller, n int64) *counter.Error {
 func (b *Budget) Release(c *Caller, n int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.taken -= n; !c.UnderLimit() {
+	b.pool.Release(PoolClass(c), n)
+	if !c.UnderLimit() {
 		return
 	}
 	user := c.owner()
@@ -95,8 +102,4 @@ func (b *Budget) Release(c *Caller, n int64) {
 }
 
 // Total returns the amount reserved by all callers.
-func (b *Budget) Total() int64 {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.taken
-}
+func (b *Budget) Total() int64 { return b.pool.Taken(admission.Services) }

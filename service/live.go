@@ -78,7 +78,7 @@ func (s *Service) Live(ctx context.Context, c *Caller, r *LiveRequest) (*Live, *
 		return nil, nil, err
 	}
 	var failure error
-	if w.viewer, failure = s.config.Hub.Live().Join(s.node, r.Format, reads); failure != nil {
+	if w.viewer, failure = s.config.Hub.Live().Join(s.node, PoolClass(c), r.Format, reads); failure != nil {
 		w.admitted.budget.Release(c, w.admitted.taken)
 		return nil, nil, s.Classify(c, failure)
 	}
@@ -122,7 +122,7 @@ func (w *Live) enter(ctx context.Context, format live.Format, plan *livePlan) {
 			continue
 		}
 		p := presentPart{index: i, value: format.Value(&plan.parts[i], new(query.Result), 0)}
-		if p.Presence, plan.refusals[i] = s.config.Hub.Live().Present(s.node, c.counted(), o, w.isConnected); p.Presence != nil {
+		if p.Presence, plan.refusals[i] = s.config.Hub.Live().Present(s.node, s.sponsor(c), o, w.isConnected); p.Presence != nil {
 			w.presences = append(w.presences, p)
 		}
 	}
@@ -134,6 +134,20 @@ func (w *Live) enter(ctx context.Context, format live.Format, plan *livePlan) {
 			plan.refusals[p.index] = counter.Errorf(err.Code, "%s", err.Detail) // without the place in the node's batch
 		}
 	}
+}
+
+// sponsor returns the caller towards whose limits a presence counts.
+func (s *Service) sponsor(c *Caller) live.Sponsor {
+	sponsor := live.Sponsor{Class: PoolClass(c)}
+	if c.counted().UnderLimit() {
+		sponsor.User = c.Principal.User
+	}
+	if c.Principal.IsVisitor() {
+		// Renewals are batched, so an address may cause as many in a second as it may send requests in
+		// addressRequestsWindow. They have an allowance of their own, or a full room could not tap.
+		sponsor.Address, sponsor.AddressRenewalsMax = c.network(), s.config.AddressRequestsMax
+	}
+	return sponsor
 }
 
 // presentPart is a part that keeps the user present. value replaces an error once that has worked.

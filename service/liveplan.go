@@ -2,6 +2,7 @@ package service
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/cespare/xxhash/v2"
@@ -24,6 +25,9 @@ func (p *livePlan) hash() uint64 {
 	for i := range p.parts {
 		if id = p.parts[i].AppendID(id); p.refusals[i] != nil {
 			id = append(id, p.refusals[i].Code...)
+		}
+		if o := p.presence[i]; o != nil { // all fields, because a rule adds its options to each renewal
+			id = fmt.Appendf(id, "%#v", *o)
 		}
 	}
 	return xxhash.Sum64(id)

@@ -319,6 +319,15 @@ func TestBudgetIsDividedAmongUsers(t *testing.T) {
 	}
 }
 
+func TestCallersWithoutTokensHaveNoReserve(t *testing.T) {
+	s, _ := open(t, service.Config{})
+	for i := range 8 {
+		named := &service.Caller{Principal: identity.Principal{User: strings.Repeat("u", 1+i), Role: identity.RoleAdmin, Limited: true}}
+		wantCode(t, s.Bodies.Take(named, 8<<20), "")
+	}
+	wantCode(t, s.Bodies.Take(admin(), 1), counter.Overloaded)
+}
+
 func TestRefusedWatchesKeepNothing(t *testing.T) {
 	s, b := open(t, service.Config{UserWatchersMax: 1})
 	b.hub.Restored(1)

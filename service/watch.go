@@ -157,7 +157,7 @@ func (w *Watch) start(ctx context.Context, r *WatchRequest) *counter.Error {
 	ctx, cancel := s.limitTime(ctx, &w.Caller)
 	defer cancel()
 	var err error
-	if w.Watcher, err = s.config.Hub.Watch(ctx, after, r.Selections...); err != nil {
+	if w.Watcher, err = s.config.Hub.WatchAs(ctx, PoolClass(&w.Caller), after, r.Selections...); err != nil {
 		refusal := *s.Classify(&w.Caller, err)
 		refusal.Quota = w.Quota
 		return &refusal

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"tally/counter"
+	"tally/internal/admission"
 )
 
 // Top names the first entries of a ranking. All followers of the same Top share one feed.
@@ -68,7 +69,7 @@ type Follower struct {
 func (h *Hub) Follow(top Top, source Source) (*Follower, error) {
 	h.feeds.mu.Lock()
 	defer h.feeds.mu.Unlock()
-	if err := h.admit(1); err != nil { // under the lock, so that no feed starts after Close
+	if err := h.admit(admission.Services, 1); err != nil { // under the lock, so that no feed starts after Close
 		return nil, err
 	}
 	f := h.feeds.open[top]
@@ -148,7 +149,7 @@ func (w *Follower) Close() {
 	f.followers.leave(&w.watcher)
 	h.feeds.mu.Lock()
 	defer h.feeds.mu.Unlock()
-	h.watchers.Add(-1)
+	h.dismiss(admission.Services, 1)
 	if f.uses--; f.uses == 0 {
 		delete(h.feeds.open, f.top)
 		close(f.unused)

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"tally/counter"
+	"tally/internal/admission"
 	"tally/internal/live"
 )
 
@@ -30,7 +31,7 @@ type Config struct {
 	// immediately.
 	BytesMax int
 	// WatchersMax is how many groups can be watched, summed over all watchers. 0 means
-	// DefaultWatchersMax.
+	// DefaultWatchersMax. Users and services have a reserve on top of it; see [Hub.WatchAs].
 	WatchersMax int
 	// BatchEventsMax is a soft limit on the events in a Batch; a revision is never split. 0 means
 	// DefaultBatchEventsMax. It bounds the memory used by each watcher with a backlog, at about 80
@@ -72,10 +73,11 @@ type Hub struct {
 	// them or the ring dropped them first. A watcher with an older position needs a reset.
 	missing atomic.Uint64
 
-	all      *chain       // a run for each record, for watchers of a prefix
-	chains   sync.Map     // group ID -> *chain, if the group has runs or watchers
-	groups   atomic.Int64 // how many chains there are
-	watchers atomic.Int64 // how many groups are watched, over all watchers
+	all      *chain          // a run for each record, for watchers of a prefix
+	chains   sync.Map        // group ID -> *chain, if the group has runs or watchers
+	groups   atomic.Int64    // how many chains there are
+	watchers atomic.Int64    // how many groups are watched, over all watchers
+	pool     *admission.Pool // the same by class
 
 	counting sync.Mutex // held by Activity
 
@@ -97,6 +99,7 @@ func Open(config Config) *Hub {
 	config.WatchersMax = cmp.Or(config.WatchersMax, DefaultWatchersMax)
 	config.BatchEventsMax = cmp.Or(config.BatchEventsMax, DefaultBatchEventsMax)
 	h := &Hub{config: config, all: newChainOfAll(), index: index{chains: map[string]*chain{}}, waker: newWaker()}
+	h.pool = admission.NewPool(int64(config.WatchersMax))
 	h.feeds.open = make(map[Top]*feed)
 	h.metrics = newMetrics(config.Registerer, h)
 	h.live = live.Open(live.Config{
@@ -144,16 +147,23 @@ func (h *Hub) refusal() error {
 }
 
 // admit counts n more watched groups, or returns why this node cannot serve them.
-func (h *Hub) admit(n int64) error {
+func (h *Hub) admit(class admission.Class, n int64) error {
 	if err := h.refusal(); err != nil {
 		return err
 	}
-	if h.watchers.Add(n) > int64(h.config.WatchersMax) {
-		h.watchers.Add(-n)
+	fits := h.pool.Take(class, n)
+	if !fits {
 		h.metrics.refused.Inc()
 		return h.tooManyWatchers()
 	}
+	h.watchers.Add(n)
 	return nil
+}
+
+// dismiss undoes admit.
+func (h *Hub) dismiss(class admission.Class, n int64) {
+	h.watchers.Add(-n)
+	h.pool.Release(class, n)
 }
 
 // WakeAll wakes all watchers, followers and live queries, even if nothing has changed.

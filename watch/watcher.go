@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"tally/counter"
+	"tally/internal/admission"
 )
 
 // Now is the position of a watch that starts with the next event published here.
@@ -35,6 +36,7 @@ type Selection struct {
 // all of the groups. It is not safe for concurrent use.
 type Watcher struct {
 	hub            *Hub
+	class          admission.Class
 	ready          chan struct{}
 	position       uint64
 	subscriptions  []subscription
@@ -68,6 +70,12 @@ type subscription struct {
 //
 // Errors are counter.TooManyWatchers, counter.Overloaded, counter.ShuttingDown and counter.NoLeader.
 func (h *Hub) Watch(ctx context.Context, position uint64, selections ...Selection) (*Watcher, error) {
+	return h.WatchAs(ctx, admission.Services, position, selections...)
+}
+
+// WatchAs is like [Hub.Watch] for a caller of the given class. Watchers of a lower class cannot use up the
+// reserve of a higher one. It is for the packages of this module.
+func (h *Hub) WatchAs(ctx context.Context, class admission.Class, position uint64, selections ...Selection) (*Watcher, error) {
 	resuming := 0
 	for _, selection := range selections {
 		if !selection.Reset {
@@ -82,11 +90,11 @@ func (h *Hub) Watch(ctx context.Context, position uint64, selections ...Selectio
 	if resuming == 0 {
 		position = 0
 	}
-	if err := h.admit(int64(len(selections))); err != nil {
+	if err := h.admit(class, int64(len(selections))); err != nil {
 		return nil, err
 	}
 	h.completeIndex() // the writer indexes new records from now on, but not the backlog
-	w := &Watcher{hub: h, ready: make(chan struct{}, 1), position: position, subscriptions: make([]subscription, len(selections))}
+	w := &Watcher{hub: h, class: class, ready: make(chan struct{}, 1), position: position, subscriptions: make([]subscription, len(selections))}
 	w.batchEventsMax = h.config.BatchEventsMax
 	for i, selection := range selections {
 		w.batchEventsMax = max(w.batchEventsMax, selection.BatchEventsMax)
@@ -143,7 +151,7 @@ func (w *Watcher) Close() {
 		s.chain.leave(w)
 		w.hub.release(s.chain)
 	}
-	w.hub.watchers.Add(-int64(len(w.subscriptions)))
+	w.hub.dismiss(w.class, int64(len(w.subscriptions)))
 	w.subscriptions = nil
 }
 

@@ -38,7 +38,7 @@ func (s *sign) holds() bool {
 
 // loads shows whether requests are slow because they are many.
 type loads struct {
-	of         [classes]atomic.Int64
+	of         [Classes]atomic.Int64
 	services   struct{ large, full sign }
 	poll       time.Duration // moving average; Controller.mu guards it
 	shortOfCPU sign

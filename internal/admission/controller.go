@@ -3,7 +3,8 @@
 // Work waits in one of several queues (queue.go), which get their shares (shares.go) in short rounds
 // (rounds.go). The next round begins when the network has been served (poller.go). A request that needs
 // the leader also holds places while it runs (places.go). Clients are told when sending less would help
-// (busy.go). Near the memory limit, fewer connections stay (memory.go).
+// (busy.go). Near the memory limit, fewer connections stay (memory.go). What callers can keep for long is
+// divided among the same classes (pool.go).
 //
 // docs/decisions/0022-admission.md has the reasons.
 package admission
@@ -24,12 +25,12 @@ import (
 // Class is a sort of caller. Each has its own share.
 type Class int
 
-// The classes.
+// The classes, highest first.
 const (
 	Services Class = iota // and admins
 	Users
 	Visitors // guests, and callers without a valid token
-	classes
+	Classes  // the number of classes
 )
 
 // Config is what a Controller needs. All fields are optional.
@@ -68,7 +69,7 @@ type Controller struct {
 	metrics          metrics
 	addresses        knownAddresses
 	loads            loads
-	reserve, surplus pool // see findMemory
+	reserve, surplus slots // see findMemory
 	stopping         atomic.Bool
 
 	spareWaiters sync.Pool
@@ -79,9 +80,9 @@ type Controller struct {
 	crowdReplies     *queue
 	probes           *queue // see Listener
 	strangers, known entrance
-	changes, reads   [classes]*queue // apart, so that reads continue while a disk stalls
+	changes, reads   [Classes]*queue // apart, so that reads continue while a disk stalls
 	requests         []*queue        // all changes and reads
-	local, refusals  [classes]*queue
+	local, refusals  [Classes]*queue
 	all              []*queue
 	places           places
 	round            round
@@ -112,7 +113,7 @@ func New(config Config) *Controller {
 	}
 	c := &Controller{config: config, procs: runtime.GOMAXPROCS(0), places: places{least: placesMin, burst: burstTime}}
 	c.places.proposalsMax = max(queueProposalsMin, config.ProposalsMax/proposalsParts)
-	c.reserve, c.surplus = make(pool, reserveConnections), make(pool, reserveConnections)
+	c.reserve, c.surplus = make(slots, reserveConnections), make(slots, reserveConnections)
 	c.spareWaiters.New = func() any { return newWaiter() }
 	c.roundBegan.L = &c.mu
 	c.metrics = newMetrics(c)
@@ -120,7 +121,7 @@ func New(config Config) *Controller {
 	c.known, c.strangers = c.addEntrance("_known"), c.addEntrance("")
 	c.probes = c.addQueue("read_probe", requestsShare)
 	c.serviceReplies, c.crowdReplies = c.addQueue("reply", repliesShare), c.addQueue("reply", repliesShare)
-	for class, name := range [classes]string{"services", "users", "visitors"} {
+	for class, name := range [Classes]string{"services", "users", "visitors"} {
 		c.local[class] = c.addQueue(name+"_local", requestsShare)
 		c.changes[class], c.reads[class] = c.addRequestQueue(name), c.addRequestQueue(name)
 		c.refusals[class] = c.addQueue(name+"_refused", refusalsShare)

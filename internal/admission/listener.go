@@ -87,9 +87,9 @@ type conn struct {
 	probes     [][]byte
 	heard      atomic.Bool // it has received something
 	closed     atomic.Bool
-	known      atomic.Bool          // see SetKnown
-	pool       atomic.Pointer[pool] // nil unless it was accepted with full memory
-	waited     atomic.Int64         // in nanoseconds; see TakeReadWait
+	known      atomic.Bool           // see SetKnown
+	slots      atomic.Pointer[slots] // nil unless it was accepted with full memory
+	waited     atomic.Int64          // in nanoseconds; see TakeReadWait
 
 	// When idle clients all send at once, the controller has no spare waiters.
 	waiting sync.Mutex // guards waiter
@@ -134,7 +134,7 @@ func (c *conn) startsProbe(received []byte) bool {
 
 func (c *conn) Close() error {
 	c.closed.Store(true)
-	c.leavePool()
+	c.leaveSlot()
 	return c.Conn.Close()
 }
 

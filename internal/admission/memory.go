@@ -12,7 +12,8 @@ import (
 // The shares of the memory limit from which connections are refused. The rest is for garbage, the
 // program's code and the kernel's buffers.
 const (
-	nearlyFullAt = 0.70 // users and visitors can keep no more connections open
+	nearlyFullAt = 0.70 // visitors can keep no more connections open
+	usersFullAt  = 0.72 // nor can users
 	fullAt       = 0.75 // nor can services, and only a few new connections are open at a time; see reserve.go
 )
 
@@ -91,10 +92,7 @@ func (c *Controller) MayStay(class Class) bool {
 }
 
 func usageMax(class Class) float64 {
-	if class == Services {
-		return fullAt
-	}
-	return nearlyFullAt
+	return [Classes]float64{Services: fullAt, Users: usersFullAt, Visitors: nearlyFullAt}[class]
 }
 
 // CheckMemory returns a definite refusal unless MayStay holds.

@@ -15,7 +15,8 @@ func TestMemory(t *testing.T) {
 		userStays, useReserve bool
 	}{
 		{0.6, 10_000, 10_000, true, false},
-		{0.72, 10_000, 10_000, false, false},
+		{0.71, 10_000, 10_000, true, false},
+		{0.73, 10_000, 10_000, false, false},
 		{0.9, 10_000, 10_000, false, true},
 		{0.6, 10_000, 20_000, false, true},
 		{0.8, 10_000, 1000, true, false},
@@ -31,6 +32,9 @@ func TestMemory(t *testing.T) {
 		}
 		if c.MayStay(Users) != test.userStays || c.MayStay(Services) == test.useReserve {
 			t.Errorf("%+v: a user stays: %v; a service: %v", test, c.MayStay(Users), c.MayStay(Services))
+		}
+		if want := test.userStays && test.share != 0.71; c.MayStay(Visitors) != want {
+			t.Errorf("%+v: a visitor stays: %v", test, !want)
 		}
 	}
 }

@@ -64,11 +64,11 @@ func (w *world) submit() time.Duration {
 
 // offer lets calls arrive at random, for each class at a multiple of the capacity. The outcomes are
 // complete when all callers have ended.
-func (w *world) offer(duration time.Duration, load [classes]float64) *[classes]tally {
+func (w *world) offer(duration time.Duration, load [Classes]float64) *[Classes]tally {
 	const step = 10 * time.Millisecond
-	outcomes := new([classes]tally)
+	outcomes := new([Classes]tally)
 	for range duration / step {
-		for class := range classes {
+		for class := range Classes {
 			mean := load[class] * float64(w.capacity) * step.Seconds()
 			for range int(2*mean*w.random.Float64() + w.random.Float64()) {
 				outcomes[class].offered++
@@ -120,11 +120,11 @@ func wantAll(t *testing.T, what string, outcomes tally) {
 func TestSurge(t *testing.T) {
 	inWorlds(t, func(t *testing.T, w *world) {
 		const phase = 3 * time.Second
-		surge := [classes]float64{Services: 0.05, Users: 2, Visitors: 1}
+		surge := [Classes]float64{Services: 0.05, Users: 2, Visitors: 1}
 		w.offer(phase, surge)
 		during := w.offer(phase, surge)
-		w.offer(phase, [classes]float64{Users: 0.5})
-		after := w.offer(time.Second, [classes]float64{Users: 0.5})
+		w.offer(phase, [Classes]float64{Users: 0.5})
+		after := w.offer(time.Second, [Classes]float64{Users: 0.5})
 		w.callers.Wait()
 
 		wantAll(t, "gifts", during[Services])
@@ -144,8 +144,8 @@ func TestCallersThatLeaveEarly(t *testing.T) {
 	inWorlds(t, func(t *testing.T, w *world) {
 		const phase = 3 * time.Second
 		w.patience = time.Second
-		w.offer(phase, [classes]float64{Users: 2})
-		during := w.offer(phase, [classes]float64{Users: 2})
+		w.offer(phase, [Classes]float64{Users: 2})
+		during := w.offer(phase, [Classes]float64{Users: 2})
 		w.callers.Wait()
 		w.wantGoodput(t, "users", during[Users], phase, 0.85)
 	})
@@ -154,7 +154,7 @@ func TestCallersThatLeaveEarly(t *testing.T) {
 func TestBurstWaitsForAnElection(t *testing.T) {
 	inWorlds(t, func(t *testing.T, w *world) {
 		w.timeout, w.busyUntil = 5*time.Second, time.Now().Add(1500*time.Millisecond)
-		burst := w.offer(200*time.Millisecond, [classes]float64{Services: 10})
+		burst := w.offer(200*time.Millisecond, [Classes]float64{Services: 10})
 		w.callers.Wait()
 		wantAll(t, "the burst", burst[Services])
 	})
@@ -163,7 +163,7 @@ func TestBurstWaitsForAnElection(t *testing.T) {
 func TestDistantNodes(t *testing.T) {
 	inWorlds(t, func(t *testing.T, w *world) {
 		w.capacity, w.latency, w.timeout = 5000, 200*time.Millisecond, time.Second
-		calls := w.offer(2*time.Second, [classes]float64{Services: 0.6})
+		calls := w.offer(2*time.Second, [Classes]float64{Services: 0.6})
 		w.callers.Wait()
 		wantAll(t, "below the capacity", calls[Services])
 	})

@@ -17,8 +17,8 @@ const (
 	silenceMax = 500 * time.Millisecond
 )
 
-// A pool has a value for each of its connections.
-type pool chan struct{}
+// slots has a value for each connection that occupies a slot.
+type slots chan struct{}
 
 // findMemory reports whether a connection that was just accepted may be read. mayBeSurplus is for an
 // address such as a proxy's, which a crowd shares with gifts and probes.
@@ -48,18 +48,18 @@ func (c *conn) findMemory(mayBeSurplus bool) bool {
 	}
 }
 
-// join records that the connection has a value in a pool.
-func (c *conn) join(p *pool) {
-	c.pool.Store(p)
+// join records that the connection occupies one of the slots.
+func (c *conn) join(p *slots) {
+	c.slots.Store(p)
 	time.AfterFunc(silenceMax, func() {
-		if c.pool.Load() != nil && !c.heard.Load() {
+		if c.slots.Load() != nil && !c.heard.Load() {
 			_ = c.Close()
 		}
 	})
 }
 
-func (c *conn) leavePool() {
-	if p := c.pool.Swap(nil); p != nil {
+func (c *conn) leaveSlot() {
+	if p := c.slots.Swap(nil); p != nil {
 		<-*p
 	}
 }
@@ -67,7 +67,7 @@ func (c *conn) leavePool() {
 // Stay records that a connection stays open, so it no longer counts as new.
 func Stay(connection net.Conn) {
 	if c := connUnder(connection); c != nil {
-		c.leavePool()
+		c.leaveSlot()
 	}
 }
 
@@ -75,12 +75,12 @@ func Stay(connection net.Conn) {
 // was accepted before the memory was full always may, so that a gift need not connect among a crowd.
 func MayKeep(connection net.Conn) bool {
 	c := connUnder(connection)
-	return c == nil || c.pool.Load() == nil || c.controller.MayStay(Services)
+	return c == nil || c.slots.Load() == nil || c.controller.MayStay(Services)
 }
 
 // IsSurplus reports whether a connection is read only in case it has a service or a probe. The protocol
 // must refuse other callers at once.
 func IsSurplus(connection net.Conn) bool {
 	c := connUnder(connection)
-	return c != nil && c.pool.Load() == &c.controller.surplus
+	return c != nil && c.slots.Load() == &c.controller.surplus
 }

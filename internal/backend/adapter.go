@@ -95,6 +95,12 @@ func (a *adapter) ProposeAll(ctx context.Context, mutations []*counter.Mutation)
 	return results, errs
 }
 
+// TryProposeAll can wait for a backlog, because each change must pass the backend's own Propose.
+func (a *adapter) TryProposeAll(ctx context.Context, mutations []*counter.Mutation) (_ []counter.Result, _ []*counter.Error, backlog bool) {
+	results, errs := a.ProposeAll(ctx, mutations)
+	return results, errs, false
+}
+
 // noTransactions lacks Transact, which is called only if CanTransact has reported true.
 type noTransactions struct{ transactions }
 

@@ -17,6 +17,7 @@ import (
 type Node interface {
 	core
 	bulks
+	renewals
 	reads
 	groupReads
 	contributions
@@ -33,6 +34,9 @@ type (
 	}
 	bulks interface {
 		ProposeAll(ctx context.Context, mutations []*counter.Mutation) ([]counter.Result, []*counter.Error)
+	}
+	renewals interface {
+		TryProposeAll(ctx context.Context, mutations []*counter.Mutation) (_ []counter.Result, _ []*counter.Error, backlog bool)
 	}
 	reads interface {
 		Read(ctx context.Context, caller counter.Caller, group string, keys []string, stale bool) (counter.Reading, error)

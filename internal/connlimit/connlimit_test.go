@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"tally/internal/admission"
 	"tally/internal/connlimit"
 )
 
@@ -101,6 +102,28 @@ func TestTouchAndRemove(t *testing.T) {
 	conns = append(conns, add(set, 0)...)
 	if got := evicted(conns); !slices.Equal(got, []int{1}) || set.Len() != 2 {
 		t.Errorf("evicted %v and kept %d, want [1] and 2", got, set.Len())
+	}
+}
+
+func TestReservesFitTheirLimit(t *testing.T) {
+	budget := connlimit.NewBudget(100)
+	budget.LimitReserves(6)
+	set := budget.NewSet("evicted_total")
+	for _, test := range []struct {
+		class admission.Class
+		want  int
+	}{{admission.Visitors, 100}, {admission.Users, 2}, {admission.Services, 2}} {
+		pinned := 0
+		for range 200 {
+			c := add(set, 0)[0]
+			if set.Pin(c, test.class) {
+				c.Rank.Store(connlimit.Busy)
+				pinned++
+			}
+		}
+		if pinned != test.want || set.Len() != 106 {
+			t.Errorf("class %d has pinned %d of %d connections, want %d of 106", test.class, pinned, set.Len(), test.want)
+		}
 	}
 }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"tally/counter"
+	"tally/internal/admission"
 	"tally/internal/query"
 )
 
@@ -42,12 +43,12 @@ const (
 type Backend interface {
 	Query(ctx context.Context, caller counter.Caller, parts []query.Part, stale bool) (query.Reply, error)
 	RankingStamps() query.Stamps
-	Propose(ctx context.Context, m *counter.Mutation) (counter.Result, error)
+	TryProposeAll(ctx context.Context, mutations []*counter.Mutation) (_ []counter.Result, _ []*counter.Error, backlog bool)
 }
 
 // Config is what an Engine needs. Only Registerer may be nil.
 type Config struct {
-	// SharesMax limits the viewers. Each takes one share for every partsPerShare parts.
+	// SharesMax limits the viewers, as an admission.Pool. Each takes one share for every partsPerShare parts.
 	SharesMax int
 	// CPUs is how many CPUs the node has. 0 means GOMAXPROCS.
 	CPUs int
@@ -63,9 +64,11 @@ type Config struct {
 
 // Engine serves the live queries of a node. Its methods are safe for concurrent use.
 type Engine struct {
-	config   Config
-	topics   topics
-	presence presence
+	config Config
+	topics topics
+	shares *admission.Pool
+	// Each class has its own loop, so that no renewal waits behind those of a lower class.
+	presence [admission.Classes]presence
 
 	work     chan struct{} // holds a value when a round may have something to do
 	everyone atomic.Bool   // the next round wakes all viewers
@@ -85,15 +88,18 @@ type Engine struct {
 	parts   map[string]*part
 	viewers map[*Viewer]struct{} // those that have started
 	asking  []*Viewer            // to be woken by the next round
-	shares  int
 }
 
 // Open starts an engine.
 func Open(config Config) *Engine {
 	e := &Engine{config: config, work: make(chan struct{}, 1), parts: map[string]*part{}, viewers: map[*Viewer]struct{}{}}
+	e.shares = admission.NewPool(int64(config.SharesMax))
 	e.topics.init()
 	factory := promauto.With(config.Registerer)
-	e.presence.init(factory)
+	for class := range e.presence {
+		e.presence[class].init()
+	}
+	factory.NewGaugeFunc(prometheus.GaugeOpts{Name: "tally_live_presences", Help: "Contributions that this node keeps alive."}, e.countLeases)
 	e.delays = factory.NewHistogram(prometheus.HistogramOpts{Name: "tally_live_delay_seconds",
 		Help: "How long viewers wait for their turn after a part has changed.", Buckets: prometheus.ExponentialBuckets(0.001, 4, 7)})
 	e.lastLate = factory.NewGauge(prometheus.GaugeOpts{Name: "tally_live_last_late_time_seconds",
@@ -107,7 +113,9 @@ func Open(config Config) *Engine {
 	e.ctx, e.stop = context.WithCancel(context.Background())
 	e.running.Go(e.run)
 	e.running.Go(e.watchContact)
-	e.running.Go(func() { e.presence.run(e.ctx) })
+	for class := range e.presence {
+		e.running.Go(func() { e.presence[class].run(e.ctx) })
+	}
 	return e
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"tally/counter"
+	"tally/internal/admission"
 	"tally/internal/live"
 	"tally/internal/query"
 )
@@ -82,7 +83,7 @@ func (l *changeLog) show(t *testing.T, resumed bool, names ...string) *screen {
 			parts[i] = query.Part{Kind: query.Ranking, Ranking: name}
 		}
 	}
-	viewer, err := l.engine.Join(l, live.Format{Encode: func(*query.Part, *query.Result) []byte { return nil }}, parts)
+	viewer, err := l.engine.Join(l, admission.Users, live.Format{Encode: func(*query.Part, *query.Result) []byte { return nil }}, parts)
 	if err != nil {
 		t.Fatal(err)
 	}

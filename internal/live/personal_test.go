@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"tally/counter"
+	"tally/internal/admission"
 	"tally/internal/live"
 	"tally/internal/query"
 	"tally/internal/testkit/metrictest"
@@ -46,7 +47,7 @@ func TestPersonalPartsAreReadOnlyToBeSent(t *testing.T) {
 			defer r.engine.Close()
 			format := live.Format{Encode: func(*query.Part, *query.Result) []byte { return nil }}
 			for user := range viewers {
-				viewer, err := r.engine.Join(r, format, []query.Part{{Kind: query.Counters, Group: "g", User: fmt.Sprint(user)}})
+				viewer, err := r.engine.Join(r, admission.Users, format, []query.Part{{Kind: query.Counters, Group: "g", User: fmt.Sprint(user)}})
 				if err != nil {
 					t.Fatal(err)
 				}

@@ -2,23 +2,17 @@ package live
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promauto"
 	"golang.org/x/sync/errgroup"
 
 	"tally/counter"
 )
 
 const (
-	// UserPresencesMax is in how many counters a rate-limited user can be present on one node. It
-	// bounds the user's changes that the rate limit does not count.
-	UserPresencesMax = 20
 	// renewalsPerTTL lets a contribution survive a renewal that fails.
 	renewalsPerTTL = 3
 	// scanInterval is how often the node looks for contributions to renew.
@@ -42,7 +36,7 @@ type presenceID struct {
 // A lease is a contribution that the node renews. All fields after written are guarded by
 // presence.mu.
 type lease struct {
-	limited string        // the rate-limited user that it counts for, or ""
+	sponsor Sponsor       // of its first holder
 	written chan struct{} // closed after the first attempt
 
 	operation counter.Operation
@@ -61,17 +55,22 @@ type presence struct {
 	mu      sync.Mutex
 	backend Backend
 	leases  map[presenceID]*lease
-	fresh   []*lease       // not attempted yet
-	users   map[string]int // how many leases count for each rate-limited user
+	fresh   []*lease // not attempted yet
+	charges charges
 }
 
-func (p *presence) init(factory promauto.Factory) {
-	p.work, p.leases, p.users = make(chan struct{}, 1), map[presenceID]*lease{}, map[string]int{}
-	factory.NewGaugeFunc(prometheus.GaugeOpts{Name: "tally_live_presences", Help: "Contributions that this node keeps alive."}, func() float64 {
+func (p *presence) init() {
+	p.work, p.leases, p.charges = make(chan struct{}, 1), map[presenceID]*lease{}, newCharges()
+}
+
+func (e *Engine) countLeases() (count float64) {
+	for class := range e.presence {
+		p := &e.presence[class]
 		p.mu.Lock()
-		defer p.mu.Unlock()
-		return float64(len(p.leases))
-	})
+		count += float64(len(p.leases))
+		p.mu.Unlock()
+	}
+	return count
 }
 
 // Presence keeps a contribution alive until it is closed.
@@ -83,23 +82,17 @@ type Presence struct {
 
 // Present starts to keep a contribution alive. o sets it in one counter, with a duration as its
 // expiry. connected is asked before each renewal. The caller must close the presence.
-func (e *Engine) Present(backend Backend, caller counter.Caller, o *counter.Operation, connected func() bool) (*Presence, *counter.Error) {
-	p := &e.presence
+func (e *Engine) Present(backend Backend, sponsor Sponsor, o *counter.Operation, connected func() bool) (*Presence, *counter.Error) {
+	p := &e.presence[sponsor.Class]
 	id := presenceID{counter.Name{Group: o.Group, Key: o.Counters[0].Key}, o.Contributor, o.Expiry.Ms}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	l := p.leases[id]
 	if l == nil {
-		l = &lease{left: time.Now(), written: make(chan struct{}), holders: map[*Presence]struct{}{}}
-		if caller.UnderLimit() {
-			if p.users[caller.User] == UserPresencesMax {
-				err := counter.Errorf(counter.TooManyWatchers, "a user can be present in %d counters on one node; end other streams", UserPresencesMax)
-				err.RetryAfter = linger
-				return nil, err
-			}
-			l.limited = caller.User
-			p.users[l.limited]++
+		if err := p.charges.add(sponsor, id.ttlMs); err != nil {
+			return nil, err
 		}
+		l = &lease{sponsor: sponsor, left: time.Now(), written: make(chan struct{}), holders: map[*Presence]struct{}{}}
 		p.leases[id], p.fresh = l, append(p.fresh, l)
 		signal(p.work)
 	}
@@ -196,9 +189,7 @@ func (p *presence) scan(now time.Time) (due [2][]*lease, empty bool) {
 		case l.due.IsZero():
 		case len(l.holders) == 0 && now.Sub(l.left) >= linger:
 			delete(p.leases, id)
-			if p.users[l.limited]--; p.users[l.limited] <= 0 {
-				delete(p.users, l.limited)
-			}
+			p.charges.remove(l.sponsor, id.ttlMs)
 		case len(l.holders) == 0 || now.Before(l.due):
 		case l.noRoom:
 			due[1] = append(due[1], l)
@@ -218,42 +209,66 @@ func (p *presence) abandoned(l *lease) bool {
 	return !slices.ContainsFunc(holders, func(one *Presence) bool { return one.connected() })
 }
 
-// renewApart is like renew. If the state is full, it finds the contributions that no longer exist,
-// because they must not keep the others from being renewed.
+// renewApart renews a batch in one log entry. The leader can refuse the whole entry because of a single
+// group or contribution. renewApart then proposes smaller parts, so that the others are renewed, and do
+// not see another tenant's error. The parts share one round trip.
 func (p *presence) renewApart(ctx context.Context, batch []*lease) {
 	if len(batch) == 0 {
 		return
 	}
-	known := batch[0].noRoom
-	if p.renew(ctx, batch); known || !batch[0].noRoom || len(batch) == 1 {
-		return
+	began, parts := time.Now(), [][]*lease{batch}
+	results, errs, backlog := p.propose(ctx, parts)
+	switch noRoom := isStateFull(errs[0]); {
+	case noRoom && !batch[0].noRoom: // find the contributions that no longer exist
+		parts = slices.Collect(slices.Chunk(batch, 1))
+	case noRoom || backlog:
+		parts = p.byGroup(batch)
 	}
-	for _, l := range batch {
-		l.noRoom = false
+	if len(parts) > 1 {
+		results, errs, _ = p.propose(ctx, parts)
 	}
-	p.renewApart(ctx, batch[:len(batch)/2])
-	p.renewApart(ctx, batch[len(batch)/2:])
+	for i, part := range parts {
+		p.record(part, began, &results[i], errs[i])
+	}
 }
 
-// renew proposes one batch. Setting a contribution can be repeated, so after an error of the cluster
-// the next scan tries again.
-func (p *presence) renew(ctx context.Context, batch []*lease) {
-	// Limited keeps the room that is reserved for services. Without a user, no call is counted.
-	m := counter.Mutation{Independent: true, Batch: true, Caller: counter.Caller{Limited: true}, Operations: make([]counter.Operation, len(batch))}
+func isStateFull(err *counter.Error) bool { return err != nil && err.Code == counter.StateFull }
+
+func (p *presence) byGroup(batch []*lease) [][]*lease {
 	p.mu.Lock()
-	backend, began := p.backend, time.Now()
-	for i, l := range batch {
-		m.Operations[i] = l.operation
+	defer p.mu.Unlock()
+	groups := map[string][]*lease{}
+	for _, l := range batch {
+		groups[l.operation.Group] = append(groups[l.operation.Group], l)
+	}
+	return slices.Collect(maps.Values(groups))
+}
+
+// propose proposes one mutation for each part.
+func (p *presence) propose(ctx context.Context, parts [][]*lease) (_ []counter.Result, _ []*counter.Error, backlog bool) {
+	mutations := make([]*counter.Mutation, len(parts))
+	p.mu.Lock()
+	backend := p.backend
+	for i, part := range parts {
+		// Limited keeps the room that is reserved for services. Without a user, no call is counted.
+		mutations[i] = &counter.Mutation{Independent: true, Batch: true, Caller: counter.Caller{Limited: true}, Operations: make([]counter.Operation, len(part))}
+		for j, l := range part {
+			mutations[i].Operations[j] = l.operation
+		}
 	}
 	p.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, renewalTimeout)
 	defer cancel()
-	result, err := backend.Propose(ctx, &m)
-	failure, _ := errors.AsType[*counter.Error](err)
+	return backend.TryProposeAll(ctx, mutations)
+}
+
+// record schedules the next renewal of the leases in one mutation. Setting a contribution can be
+// repeated, so after an error of the cluster the next scan tries again.
+func (p *presence) record(part []*lease, began time.Time, result *counter.Result, err *counter.Error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for i, l := range batch {
-		l.due, l.refusal, l.noRoom = began, failure, errors.Is(err, counter.StateFull)
+	for i, l := range part {
+		l.due, l.refusal, l.noRoom = began, err, isStateFull(err)
 		if err == nil || l.noRoom {
 			l.due = began.Add(time.Duration(l.operation.Expiry.Ms) * time.Millisecond / renewalsPerTTL)
 		}

@@ -2,38 +2,131 @@ package live
 
 import (
 	"context"
+	"net/netip"
+	"slices"
 	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus/promauto"
-
 	"tally/counter"
+	"tally/internal/admission"
 )
 
-// distantLeader takes two round trips of 70 ms for a change.
-type distantLeader struct{ Backend }
+// roundTrip is how long a distantLeader takes for a change.
+const roundTrip = 140 * time.Millisecond
 
-func (distantLeader) Propose(_ context.Context, m *counter.Mutation) (counter.Result, error) {
-	time.Sleep(140 * time.Millisecond)
-	return counter.Result{Outcomes: make([]counter.Outcome, len(m.Operations))}, nil
+// distantLeader refuses the mutations with a group in refusals. The code Overloaded stands for a backlog.
+type distantLeader struct {
+	Backend
+	refusals map[string]counter.Code
+}
+
+func (l distantLeader) TryProposeAll(_ context.Context, mutations []*counter.Mutation) (results []counter.Result, errs []*counter.Error, backlog bool) {
+	time.Sleep(roundTrip)
+	for _, m := range mutations {
+		var err *counter.Error
+		if at := slices.IndexFunc(m.Operations, func(o counter.Operation) bool { return l.refusals[o.Group] != "" }); at >= 0 {
+			group := m.Operations[at].Group
+			err = counter.Errorf(l.refusals[group], "%s", group)
+			backlog = backlog || err.Code == counter.Overloaded
+		}
+		results, errs = append(results, counter.Result{Outcomes: make([]counter.Outcome, len(m.Operations))}), append(errs, err)
+	}
+	return results, errs, backlog
+}
+
+// room has an engine whose viewers stay present for 1 second after each renewal.
+type room struct {
+	*Engine
+	leader  distantLeader
+	viewers int
+}
+
+func openRoom(t *testing.T, refusals map[string]counter.Code) *room {
+	r := &room{Engine: Open(Config{Refusal: func() error { return nil }}), leader: distantLeader{refusals: refusals}}
+	t.Cleanup(r.Close)
+	return r
+}
+
+func (r *room) enter(sponsor Sponsor, group string) (*Presence, *counter.Error) {
+	r.viewers++
+	o := counter.Operation{Group: group, Contributor: strconv.Itoa(r.viewers), Counters: []counter.Counter{{Key: "viewers"}}, Expiry: counter.Expiry{Ms: 1000}}
+	return r.Present(r.leader, sponsor, &o, func() bool { return true })
+}
+
+func (r *room) mustEnter(t *testing.T, class admission.Class, group string) *Presence {
+	t.Helper()
+	p, err := r.enter(Sponsor{Class: class}, group)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return p
 }
 
 func TestPresencesShareRoundTrips(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var engine Engine
-		engine.presence.init(promauto.With(nil))
-		for viewer := range 9000 {
-			o := counter.Operation{Group: "room", Contributor: strconv.Itoa(viewer), Counters: []counter.Counter{{Key: "viewers"}}}
-			if _, err := engine.Present(distantLeader{}, counter.Caller{}, &o, nil); err != nil {
-				t.Fatal(err)
-			}
+		r := room{Engine: new(Engine)}
+		loop := &r.presence[admission.Users]
+		loop.init()
+		for range 9000 {
+			r.mustEnter(t, admission.Users, "room")
 		}
 		began := time.Now()
-		engine.presence.setFresh(t.Context())
-		if took, want := time.Since(began), 700*time.Millisecond; took != want {
+		loop.setFresh(t.Context())
+		if took, want := time.Since(began), 5*roundTrip; took != want {
 			t.Errorf("counting the viewers took %v, want %v", took, want)
+		}
+	})
+}
+
+func TestPresenceDoesNotWaitForALowerClass(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := openRoom(t, nil)
+		for range 5000 {
+			r.mustEnter(t, admission.Visitors, "room")
+		}
+		began := time.Now()
+		r.mustEnter(t, admission.Users, "room").Wait(t.Context())
+		if took := time.Since(began); took != roundTrip {
+			t.Errorf("counting the user took %v, want %v", took, roundTrip)
+		}
+	})
+}
+
+func TestRefusedGroupsDoNotAffectOthers(t *testing.T) {
+	for _, code := range []counter.Code{counter.Overloaded, counter.StateFull} {
+		synctest.Test(t, func(t *testing.T) {
+			r := openRoom(t, map[string]counter.Code{"acme": code, "globex": code})
+			groups := []string{"acme", "initech", "globex", "acme", "initech"}
+			var viewers []*Presence
+			for _, group := range groups {
+				viewers = append(viewers, r.mustEnter(t, admission.Users, group))
+			}
+			for _, wait := range []time.Duration{4*roundTrip + time.Millisecond, 5 * time.Second} {
+				time.Sleep(wait)
+				for i, group := range groups {
+					if err := viewers[i].Refusal(); (err == nil) != (group == "initech") || err != nil && err.Detail != group {
+						t.Errorf("%s: after %v, a viewer of %s has the error %v", code, wait, group, err)
+					}
+				}
+			}
+		})
+	}
+}
+
+func TestOnePageFitsAnyLimitOfItsAddress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := openRoom(t, nil)
+		sponsor := Sponsor{Class: admission.Visitors, Address: netip.MustParseAddr("192.0.2.1"), AddressRenewalsMax: 1}
+		for i := range UserPresencesMax + 1 {
+			if _, err := r.enter(sponsor, "room"); (err == nil) != (i < UserPresencesMax) {
+				t.Errorf("presence %d has the error %v", i, err)
+			}
+		}
+		sponsor.Address = sponsor.Address.Next()
+		if _, err := r.enter(sponsor, "room"); err != nil {
+			t.Errorf("another address is refused: %v", err)
 		}
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"tally/counter"
+	"tally/internal/admission"
 	"tally/internal/query"
 )
 
@@ -65,6 +66,7 @@ type Sink interface {
 // Viewer is one live query.
 type Viewer struct {
 	engine *Engine
+	class  admission.Class
 	parts  []*part
 	sink   Sink
 	floor  uint64
@@ -79,20 +81,21 @@ type Viewer struct {
 // Join adds a viewer of valid parts that read. From now on the engine notices their changes, so
 // the caller can read their first values itself. It must close the viewer. The errors are
 // counter.TooManyWatchers and those of Config.Refusal.
-func (e *Engine) Join(backend Backend, format Format, reads []query.Part) (*Viewer, error) {
+func (e *Engine) Join(backend Backend, class admission.Class, format Format, reads []query.Part) (*Viewer, error) {
 	if err := e.config.Refusal(); err != nil {
 		return nil, err
 	}
-	v := &Viewer{engine: e, losses: e.losses.Load(), parts: make([]*part, len(reads))}
+	v := &Viewer{engine: e, class: class, losses: e.losses.Load(), parts: make([]*part, len(reads))}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.shares+v.shares() > e.config.SharesMax {
+	fits := e.shares.Take(class, v.shares())
+	if !fits {
 		e.config.Refused.Inc()
 		err := counter.Errorf(counter.TooManyWatchers, "this node has as many live queries as it allows (--max-watchers); try another node, or this one later")
 		err.RetryAfter = time.Second
 		return nil, err
 	}
-	e.backend, e.shares = backend, e.shares+v.shares()
+	e.backend = backend
 	var id []byte
 	for i := range reads {
 		id = reads[i].AppendID(append(id[:0], format.Name))
@@ -109,7 +112,7 @@ func (e *Engine) Join(backend Backend, format Format, reads []query.Part) (*View
 	return v, nil
 }
 
-func (v *Viewer) shares() int { return max(1, (len(v.parts)+partsPerShare-1)/partsPerShare) }
+func (v *Viewer) shares() int64 { return int64(max(1, (len(v.parts)+partsPerShare-1)/partsPerShare)) }
 
 // Start makes the engine wake the sink, for the first time in the next round. A caller that has not
 // read the parts itself passes a floor: all of them then get a value of at least that revision.
@@ -162,7 +165,7 @@ func (v *Viewer) Close() {
 	defer e.mu.Unlock()
 	v.closed = true
 	delete(e.viewers, v)
-	e.shares -= v.shares()
+	e.shares.Release(v.class, v.shares())
 	for _, p := range v.parts {
 		if delete(p.viewers, v); len(p.viewers) == 0 && e.parts[p.id] == p { // a query can have a part twice
 			delete(e.parts, p.id)

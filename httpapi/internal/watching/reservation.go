@@ -1,6 +1,9 @@
 package watching
 
-import "tally/service"
+import (
+	"tally/counter"
+	"tally/service"
+)
 
 // A reservation is what a large message has taken of the budget of bodies. That of a small message is
 // the zero value.
@@ -8,6 +11,15 @@ type reservation struct {
 	budget *service.Budget
 	caller *service.Caller
 	bytes  int64
+}
+
+// grow takes more bytes from the budget.
+func (r *reservation) grow(bytes int64) *counter.Error {
+	err := r.budget.Take(r.caller, bytes)
+	if err == nil {
+		r.bytes += bytes
+	}
+	return err
 }
 
 // split moves up to so many bytes to a new reservation.

@@ -44,6 +44,7 @@ type socket struct {
 	cluster string         // the value of X-Tally-Cluster
 	quoted  bool
 	setBusy func(bool)
+	pin     func(*service.Caller) *counter.Error
 
 	state         socketState
 	session       *service.Session // nil before the first message; only the reader sets it
@@ -75,11 +76,12 @@ func (c *Call) OpenSocket() (Replier, *counter.Error) {
 	}
 	s := &socket{
 		header: c.R.Header, caller: *c.Caller, cluster: c.W.Header().Get("X-Tally-Cluster"), quoted: c.Quoted,
-		setBusy: c.SetBusy, subscriptions: map[int64]*subscription{}, wire: wire{server: c.Server, tcp: c.Socket, release: c.Hijacked},
+		setBusy: c.SetBusy, pin: c.Pin, subscriptions: map[int64]*subscription{}, wire: wire{server: c.Server, tcp: c.Socket, release: c.Hijacked},
 		requests: newSocketRequests(c.R, c.Gate),
 	}
 	if c.Hijacked == nil { // the server is not that of httpapi
 		s.setBusy, s.release = func(bool) {}, func() {}
+		s.pin = func(*service.Caller) *counter.Error { return nil }
 	}
 	s.owner, s.finished.L = s, &s.mu
 	return &handshake{socket: s, w: c.W, r: c.R}, nil

@@ -179,10 +179,13 @@ func (r *socketReader) serveText(header ws.Header) error {
 		if !header.Fin {
 			size = messageBytesMax
 		}
-		if refusal := r.server.Service.Bodies.Take(&caller, size); refusal != nil {
+		reserved = reservation{budget: r.server.Service.Bodies, caller: &caller}
+		var refusal *counter.Error
+		refusal, err = body.ReadLarge(&r.frames, size, reserved.grow)
+		if refusal != nil {
+			reserved.release()
 			return r.refuseLarge(body, refusal)
 		}
-		reserved = reservation{budget: r.server.Service.Bodies, caller: &caller, bytes: size}
 	}
 	if err == nil {
 		_, err = body.ReadFrom(&r.frames)
@@ -329,6 +332,9 @@ func (r *socketReader) subscribe(m *clientMessage, body *decode.Body, malformed 
 	defer r.mu.Unlock()
 	if err == nil {
 		err = r.checkMemoryLocked(caller)
+	}
+	if err == nil && len(r.subscriptions) == 0 {
+		err = r.pin(caller)
 	}
 	switch {
 	case r.state != socketOpen:

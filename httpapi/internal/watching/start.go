@@ -30,7 +30,9 @@ type Call struct {
 	Hijacked func()
 	// SetBusy says whether the connection is protected from eviction.
 	SetBusy func(bool)
-	Gate    Gate // only for a socket
+	// Pin admits the connection of a socket for its first subscription, until SetBusy(false).
+	Pin  func(*service.Caller) *counter.Error
+	Gate Gate // only for a socket
 
 	// The parameters of the path and the query.
 	Query
