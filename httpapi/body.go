@@ -1,8 +1,6 @@
 package httpapi
 
 import (
-	"bytes"
-
 	"tally/counter"
 	"tally/httpapi/internal/decode"
 )
@@ -71,12 +69,11 @@ func (c *call) readBytes(limit int64) *counter.Error {
 		return err
 	}
 	if c.exchange == nil { // a socket has reserved the memory before it read the message
-		if err := c.handler.service.Bodies.Take(&c.caller, length); err != nil {
+		if err := c.body.ReadLargeRequest(c.r.Body, length, c.chargeBody); err != nil {
+			c.releaseBody()
 			return err
 		}
-		c.bodyBytes = length
 	}
-	c.body.Grow(int(length) - c.body.Len() + bytes.MinRead) // avoids repeated growth in ReadFrom
 	// Reading one byte beyond the limit distinguishes a chunked body that is too long from one that
 	// just fits.
 	if err := c.body.ReadUpTo(c.r.Body, limit+1); err != nil {
@@ -86,6 +83,15 @@ func (c *call) readBytes(limit int64) *counter.Error {
 		return tooLarge(limit)
 	}
 	return nil
+}
+
+// chargeBody counts more bytes of a large body towards the budget.
+func (c *call) chargeBody(bytes int64) *counter.Error {
+	err := c.handler.service.Bodies.Take(&c.caller, bytes)
+	if err == nil {
+		c.bodyBytes += bytes
+	}
+	return err
 }
 
 // releaseBody lets other callers use the memory of a large body.

@@ -34,10 +34,10 @@ func (b blocked) Read(data []byte) (int, error) {
 	return b.Reader.Read(data)
 }
 
-// slowly sends a batch whose body pauses after 5 KB, until released is closed.
+// slowly sends a batch whose body pauses after 600 KB, until released is closed. It is charged 1 MiB then.
 func (a *api) slowly(user string, released <-chan struct{}) reply {
 	const batch = `{"operations":[{"op":"increase","group":"g","counters":{"a":1}}]}`
-	begin := strings.Repeat(" ", 5000)
+	begin := strings.Repeat(" ", 600_000)
 	r := httptest.NewRequest("POST", "/v1/batch", io.MultiReader(strings.NewReader(begin), blocked{strings.NewReader(batch), released}))
 	r.Header.Set("Content-Type", "application/json")
 	r.Header.Set(identity.UserHeader, user)
