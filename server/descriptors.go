@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"syscall"
 
+	"tally/internal/connlimit"
 	"tally/peer"
 )
 
@@ -12,6 +13,9 @@ const (
 	// cannot use. The node needs them for files and outgoing connections, for example to
 	// write a snapshot.
 	descriptorsReserved = 128
+	// descriptorsLent of those may be used for the connections of users and services while watches of a
+	// lower class take all others.
+	descriptorsLent = 48
 	// descriptorsMin is the smallest open file limit with which a node starts.
 	descriptorsMin = 256
 	// The peer port gets up to 1/peerPart of the descriptors that are not reserved.
@@ -20,7 +24,17 @@ const (
 
 // connectionLimits are the maximum numbers of connections that the ports accept. The ports for HTTP
 // and Redis share those of clients.
-type connectionLimits struct{ clients, peers int }
+type connectionLimits struct {
+	clients, peers int
+	spare          int // descriptors that are left for the reserves on top of clients
+}
+
+// clientBudget returns a budget for the ports of clients.
+func (l connectionLimits) clientBudget() *connlimit.Budget {
+	budget := connlimit.NewBudget(l.clients)
+	budget.LimitReserves(l.spare)
+	return budget
+}
 
 // connectionLimits divides the file descriptors of the process between the ports.
 func (c *Config) connectionLimits() (connectionLimits, error) {
@@ -43,5 +57,6 @@ func shareDescriptors(files uint64, clientsMax int) (connectionLimits, error) {
 	if clientsMax > 0 {
 		limits.clients = min(limits.clients, clientsMax)
 	}
+	limits.spare = left - limits.peers - limits.clients + descriptorsLent
 	return limits, nil
 }

@@ -12,12 +12,12 @@ func TestPortsLeaveFileDescriptorsForTheNode(t *testing.T) {
 		clientsMax int
 		want       connectionLimits
 	}{
-		{256, 0, connectionLimits{clients: 86, peers: 42}},
-		{300, 0, connectionLimits{clients: 115, peers: 57}},
-		{300, 50, connectionLimits{clients: 50, peers: 57}},
-		{300, 5000, connectionLimits{clients: 115, peers: 57}},
-		{1 << 20, 0, connectionLimits{clients: 1<<20 - descriptorsReserved - peer.DefaultConnectionsMax, peers: peer.DefaultConnectionsMax}},
-		{1<<64 - 1, 5000, connectionLimits{clients: 5000, peers: peer.DefaultConnectionsMax}}, // no limit
+		{256, 0, connectionLimits{clients: 86, peers: 42, spare: 48}},
+		{300, 0, connectionLimits{clients: 115, peers: 57, spare: 48}},
+		{300, 50, connectionLimits{clients: 50, peers: 57, spare: 113}},
+		{300, 5000, connectionLimits{clients: 115, peers: 57, spare: 48}},
+		{1 << 20, 0, connectionLimits{clients: 1<<20 - descriptorsReserved - peer.DefaultConnectionsMax, peers: peer.DefaultConnectionsMax, spare: 48}},
+		{1<<64 - 1, 5000, connectionLimits{clients: 5000, peers: peer.DefaultConnectionsMax, spare: 1<<30 - descriptorsReserved - peer.DefaultConnectionsMax - 5000 + 48}}, // no limit
 	} {
 		got, err := shareDescriptors(test.files, test.clientsMax)
 		if err != nil || got != test.want {

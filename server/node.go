@@ -96,7 +96,7 @@ func (n *Node) open() (err error) {
 	if n.accepts, err = n.config.connectionLimits(); err != nil {
 		return err
 	}
-	n.clients = connlimit.NewBudget(n.accepts.clients)
+	n.clients = n.accepts.clientBudget()
 	// Open the HTTP port first, so that a port conflict is reported before anything else starts.
 	// The address is also needed for the URL advertised to other nodes.
 	listener, err := n.listen(n.config.HTTPAddr, "http-addr")
