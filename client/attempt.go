@@ -49,6 +49,8 @@ type request struct {
 	token *string
 	// delay, unless nil, receives the time that a busy node has needed. It stays 0 if the node is not busy.
 	delay *time.Duration
+	// through, unless nil, replaces the client's http.Client.
+	through *http.Client
 	// probe means that the request belongs to no call.
 	probe bool
 	// ofWatch means that the client's timeout does not end a first attempt that makes progress.
@@ -97,24 +99,44 @@ func (c *Client) attempt(ctx context.Context, to *endpoint, r *request) *failure
 	return c.attemptWithin(ctx, r.wait+limit, deadline, to, *r)
 }
 
-// exchange sends the request, and decodes the response. progressed, unless nil, is called while a
-// large body arrives.
-func (c *Client) exchange(ctx context.Context, to *endpoint, r *request, progressed func(progress) error) *failure {
+// received is the response to an attempt, with any status.
+type received struct {
+	response *http.Response // nil if none has begun
+	body     []byte
+	times    int32    // how often net/http has transmitted the request
+	failed   *failure // why there is no whole response
+}
+
+// receive sends the request, and reads the response. progressed, unless nil, is called while a large
+// body arrives. receive does not write to the variables of a call, because it may outlast the call.
+func (c *Client) receive(ctx context.Context, to *endpoint, r *request, progressed func(progress) error) *received {
 	response, times, failed := c.send(ctx, to, r)
 	if failed != nil {
-		return failed
+		return &received{failed: failed}
 	}
 	defer func() { _ = response.Body.Close() }()
-	if delay := response.Header.Get("X-Tally-Delay"); delay != "" && r.delay != nil {
-		*r.delay, _ = time.ParseDuration(delay)
-	}
 	var from io.Reader = response.Body
 	if progressed != nil {
 		from = newDownload(response, progressed)
 	}
 	body, err := readBounded(from, replyBytesMax)
 	if err != nil {
-		return &failure{err: fmt.Errorf("%s: reading the reply: %w", to.url, err), definite: !r.changes}
+		failed = &failure{err: fmt.Errorf("%s: reading the reply: %w", to.url, err), definite: !r.changes}
+	}
+	return &received{response: response, body: body, times: times, failed: failed}
+}
+
+// decode passes the response on to the call. It returns nil on success.
+func (got *received) decode(to *endpoint, r *request) *failure {
+	response, body, times := got.response, got.body, got.times
+	if response == nil {
+		return got.failed
+	}
+	if delay := response.Header.Get("X-Tally-Delay"); delay != "" && r.delay != nil {
+		*r.delay, _ = time.ParseDuration(delay)
+	}
+	if got.failed != nil {
+		return got.failed
 	}
 	if response.StatusCode != http.StatusOK {
 		f := refused(to, r, response, body)
@@ -141,6 +163,8 @@ func (c *Client) send(ctx context.Context, to *endpoint, r *request) (_ *http.Re
 	do := c.http.Do
 	if r.probe {
 		do = c.prober.do
+	} else if r.through != nil {
+		do = r.through.Do
 	}
 	response, err := do(request)
 	if err != nil {

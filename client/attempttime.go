@@ -42,51 +42,14 @@ func (c *Client) attemptWithin(ctx context.Context, limit time.Duration, deadlin
 	if r.changes || r.probe || c.config.strictAttempts {
 		ctx, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
-		return c.exchange(ctx, to, &r, nil)
+		return c.receive(ctx, to, &r, nil).decode(to, &r)
 	}
 	if !deadline.IsZero() && !r.ofWatch {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithDeadline(ctx, deadline)
 		defer cancel()
 	}
-	if c.transportNeedsDeadline() {
-		// A deadline cannot move, so a download that would miss it is requested again without one.
-		first, cancel := context.WithTimeout(ctx, limit)
-		defer cancel()
-		failed := c.exchange(first, to, &r, stopLongDownload(ctx, &r, time.Now().Add(limit)))
-		if failed == nil || !errors.Is(failed.err, errLongDownload) {
-			return failed
-		}
-	}
 	return c.attemptRead(ctx, limit, to, &r)
-}
-
-// transportNeedsDeadline is true for a custom transport, which may ignore a cancellation, and would
-// then stay with a frozen node.
-func (c *Client) transportNeedsDeadline() bool {
-	_, standard := c.http.Transport.(*http.Transport)
-	return !standard
-}
-
-var errLongDownload = errors.New("the download needs more time than its request has")
-
-// stopLongDownload returns a function that stops a download which may not end by the deadline of
-// its request. It returns nil if the call has no more time than that.
-func stopLongDownload(call context.Context, r *request, deadline time.Time) func(progress) error {
-	if end, limited := call.Deadline(); limited && !end.After(deadline) {
-		return nil
-	}
-	// Most downloads end within this share of their time. Watches have no timeout, and can wait longer.
-	share := 0.1
-	if r.ofWatch || r.wait > 0 {
-		share = 0.5
-	}
-	return func(p progress) error {
-		if p.hasUsed(share, deadline) && p.mayMiss(deadline) {
-			return errLongDownload
-		}
-		return nil
-	}
 }
 
 // attemptRead makes an attempt whose time restarts while its response arrives. After its first
@@ -99,13 +62,18 @@ func (c *Client) attemptRead(call context.Context, limit time.Duration, to *endp
 	defer silence.Stop()
 
 	deadline, limited := call.Deadline()
-	failed := c.exchange(ctx, to, r, func(p progress) error {
+	progressed := func(p progress) error {
 		if limited && time.Now().After(r.beginBy) && p.isHopeless(deadline) {
 			return fmt.Errorf("it arrives too slowly; allow the call more time: %w", context.DeadlineExceeded)
 		}
 		silence.Reset(limit)
 		return nil
-	})
+	}
+	receive := c.receiveCustom
+	if _, standard := c.http.Transport.(*http.Transport); standard { // it always obeys a cancellation
+		receive = c.receive
+	}
+	failed := receive(ctx, to, r, progressed).decode(to, r)
 	// Not every transport returns the cause of a cancellation.
 	if failed != nil && errors.Is(failed.err, context.Canceled) && context.Cause(ctx) == context.DeadlineExceeded {
 		failed.err = fmt.Errorf("%s: %w", to.url, context.DeadlineExceeded)

@@ -78,6 +78,10 @@ func WithCAFile(path string) Option { return func(c *config) { c.caFile = path }
 // Timeout should be 0, because it would end watches. Redirects are never followed. If the client
 // has a Transport, WithCAFile cannot be used. A custom Transport turns automatic batching off: see
 // [WithSharing].
+//
+// The request of a read has the deadline of the whole call, and is cancelled if its node is silent.
+// If a Transport uses the deadline but ignores the cancellation, the client retries without waiting
+// for it, so the Transport must allow concurrent requests.
 func WithHTTPClient(client *http.Client) Option { return func(c *config) { c.http = client } }
 
 // WithCoalescing sends all additions by [Counter.Add] within the window as one atomic batch. This

@@ -153,69 +153,6 @@ func TestDownloadIsLeftOnlyIfItCannotFinish(t *testing.T) {
 	}
 }
 
-func TestCustomTransportLosesLittleTimeForASlowDownload(t *testing.T) {
-	for _, test := range []struct {
-		megabits, requests int
-		length             int64
-	}{
-		{0, 1, -1},
-		{2, 1, 2 * megabit},
-		{9, 2, 9 * megabit}, // of the ten that fit into a call
-		{9, 2, -1},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			s := &script{steps: slices.Repeat([]http.HandlerFunc{listOfMegabits(test.megabits)}, 2)}
-			c := dialTwo(t, roundTripper(func(r *http.Request) (*http.Response, error) {
-				response, err := slowLink{s, megabit}.RoundTrip(r)
-				if err == nil {
-					response.ContentLength = test.length
-				}
-				return response, err
-			}))
-			if seconds := timeList(t, c); seconds != test.megabits || len(s.requests()) != test.requests {
-				t.Errorf("%+v: the list took %d s and %d requests", test, seconds, len(s.requests()))
-			}
-		})
-	}
-}
-
-func TestSlowDownloadDoesNotRemoveTheDeadlineOfLaterReads(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		link := slowLink{&script{steps: []http.HandlerFunc{listOfMegabits(6), listOfMegabits(6), hang, listOfMegabits(0)}}, megabit}
-		c := dialTwo(t, roundTripper(func(r *http.Request) (*http.Response, error) {
-			deadline, _ := r.Context().Deadline()
-			ctx, cancel := context.WithDeadline(context.WithoutCancel(r.Context()), deadline)
-			t.Cleanup(cancel)
-			return link.RoundTrip(r.WithContext(ctx))
-		}))
-		if slow, frozen := timeList(t, c), timeList(t, c); slow != 6 || frozen != 3 {
-			t.Errorf("the lists took %d and %d s, want 6 and 3", slow, frozen)
-		}
-	})
-}
-
-func TestTransportKeepsItsOwnTimeout(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := &script{steps: []http.HandlerFunc{hang, listOfMegabits(8), listOfMegabits(8), listOfMegabits(0)}}
-		ends := make(chan string, len(s.steps))
-		limiting := roundTripper(func(r *http.Request) (*http.Response, error) {
-			began := time.Now()
-			ctx, cancel := context.WithTimeout(r.Context(), 5*time.Second)
-			context.AfterFunc(ctx, func() {
-				ends <- fmt.Sprint(time.Since(began), " ", ctx.Err())
-				cancel()
-			})
-			return slowLink{s, megabit}.RoundTrip(r.WithContext(ctx))
-		})
-		timeList(t, dialTwo(t, limiting, within(time.Minute)...))
-		for _, want := range []string{"3s", "3s", "5s"} {
-			if got := <-ends; got != want+" context deadline exceeded" {
-				t.Errorf("a request ended with %q, want a deadline after %s", got, want)
-			}
-		}
-	})
-}
-
 func TestReadOfFrozenNodesIsNotReportedAsCancelled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		frozen := roundTripper(func(r *http.Request) (*http.Response, error) {
@@ -245,25 +182,6 @@ func TestHTTPClientTimeoutEndsADownload(t *testing.T) {
 		}
 		if took := time.Since(began); took/time.Second != 4 {
 			t.Errorf("the second node answered after %v, want 4s", took)
-		}
-	})
-}
-
-// An adapter for another HTTP library may only pass on the deadline, and ignore a cancellation.
-func TestTransportThatOnlyKnowsDeadlinesLeavesAFrozenNode(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := &script{steps: []http.HandlerFunc{hang, listOfMegabits(0)}}
-		adapter := roundTripper(func(r *http.Request) (*http.Response, error) {
-			deadline, _ := r.Context().Deadline()
-			ctx, cancel := context.WithDeadline(context.WithoutCancel(r.Context()), deadline)
-			defer cancel()
-			return s.RoundTrip(r.WithContext(ctx))
-		})
-		began := time.Now()
-		for _, err := range dialTwo(t, adapter).Groups(t.Context(), "") {
-			if took := time.Since(began); err != nil || took/time.Second != 3 {
-				t.Errorf("got %v after %v", err, took)
-			}
 		}
 	})
 }
