@@ -4,24 +4,50 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
+	"slices"
 	"sort"
 	"strings"
 )
 
 // next returns the log object that continues farthest after an index, if there is one.
 func (s *series) next(after uint64) (best object, found bool) {
-	// Objects can overlap, but those before start are too short to reach the index.
-	start := sort.Search(len(s.logs), func(i int) bool { return s.logs[i].first+s.span > after })
-	for _, o := range s.logs[start:] {
-		s.steps++
-		if o.first > after+1 {
-			break
-		}
-		if o.last > max(after, best.last) && !s.rejected[o.id()] {
-			best, found = o, true
-		}
+	candidates := sort.Search(len(s.logs), func(i int) bool { return s.logs[i].first > after+1 })
+	best = s.farthestOf(candidates)
+	if best.last <= after {
+		return object{}, false
 	}
-	return best, found
+	return best, true
+}
+
+// farthestOf returns the object that ends last among the first count log objects, or the zero value.
+// It ignores rejected objects. The answers are kept, because objects overlap and differ greatly in
+// length: a search among the neighbors at each step of a chain would take quadratic time.
+func (s *series) farthestOf(count int) object {
+	for i := len(s.farthest); i < count; i++ {
+		s.steps++
+		best := s.farthestAt(i - 1)
+		if o := s.logs[i]; (best < 0 || o.last > s.logs[best].last) && !s.rejected[o.id()] {
+			best = i
+		}
+		s.farthest = append(s.farthest, best)
+	}
+	if best := s.farthestAt(count - 1); best >= 0 {
+		return s.logs[best]
+	}
+	return object{}
+}
+
+func (s *series) farthestAt(i int) int {
+	if i < 0 {
+		return -1
+	}
+	return s.farthest[i]
+}
+
+// forgetFarthest discards the answers of farthestOf that depend on a log object.
+func (s *series) forgetFarthest(o object) {
+	at, _ := slices.BinarySearchFunc(s.logs, o, byName)
+	s.farthest = s.farthest[:min(at, len(s.farthest))]
 }
 
 // chain yields the fewest log objects that continue after an index without a gap.

@@ -25,7 +25,16 @@ func TestWorkIsLinearInTheObjects(t *testing.T) {
 			files = append(files, objstore.File{Name: object{kind: kindBase, first: 100 * i, last: 100 * i}.name()})
 		}
 	}
+	// A burst leaves an object that is much longer than the others, and a merged object contains others.
+	burst := object{kind: kindLog, first: 100*logs + 101, last: 200 * logs}
+	merged := object{kind: kindLog, first: 101, last: 50 * logs}
+	files = append(files, objstore.File{Name: burst.name()}, objstore.File{Name: merged.name()})
 	for name, work := range map[string]func(*series){
+		"ranges without the merged object": func(s *series) {
+			s.ranges()
+			s.reject(merged)
+			s.ranges()
+		},
 		"ranges": func(s *series) { s.ranges() },
 		"the first step from each base": func(s *series) {
 			for _, base := range s.bases {
@@ -66,6 +75,33 @@ func TestRangesHaveExactlyTheRestorableStates(t *testing.T) {
 			want = slices.ContainsFunc(s.bases, has) || want && slices.ContainsFunc(s.logs, has)
 			if got := slices.ContainsFunc(ranges, func(r Range) bool { return r.From.Revision <= at && at <= r.To.Revision }); got != want {
 				t.Fatalf("revision %d: got %t from %v for %+v", at, got, ranges, s)
+			}
+		}
+	}
+}
+
+func TestNextFollowsChangesOfTheSeries(t *testing.T) {
+	random := rand.New(rand.NewPCG(3, 4))
+	for range 200 {
+		var s series
+		for range 40 {
+			switch first := 1 + random.Uint64N(40); {
+			case len(s.logs) == 0 || random.IntN(3) > 0:
+				s.add(object{kind: kindLog, first: first, last: first + random.Uint64N(12)})
+			case random.IntN(3) > 0:
+				s.reject(s.logs[random.IntN(len(s.logs))])
+			default:
+				s.dropRejected()
+			}
+			after := random.Uint64N(50)
+			var want object
+			for _, o := range s.logs {
+				if o.first <= after+1 && o.last > max(after, want.last) && !s.rejected[o.id()] {
+					want = o
+				}
+			}
+			if got, found := s.next(after); got != want || found != (want.last > 0) {
+				t.Fatalf("after %d: got %+v, want %+v of %+v", after, got, want, s)
 			}
 		}
 	}

@@ -70,13 +70,13 @@ func seriesNames(files []objstore.File) (names []string) {
 type series struct {
 	name        string   // the folder; "" if the store is the series itself
 	bases, logs []object // sorted by byName
-	span        uint64   // no log object ends more than this after its first entry
 	temporary   []string // the files that a crash has left, or that are being written
 	markers     []object
 	claims      []int // their numbers, sorted
 	storedMs    int64 // the newest time of a file, by the store's clock
 
 	rejected map[objectID]bool // see reject
+	farthest []int             // farthest[i] is the position of farthestOf(i+1), or -1; filled on demand, never shared
 	steps    int               // how many objects next has examined; tests limit this work
 }
 
@@ -133,7 +133,6 @@ func (s *series) addFile(file objstore.File) {
 		s.markers = append(s.markers, o)
 	default:
 		s.logs = append(s.logs, o)
-		s.span = max(s.span, o.last-o.first)
 	}
 }
 
@@ -168,7 +167,7 @@ func (s *series) objects() iter.Seq[object] {
 
 // snapshot returns a series with the same objects, without copying them.
 func (s *series) snapshot() *series {
-	return &series{name: s.name, bases: slices.Clip(s.bases), logs: slices.Clip(s.logs), span: s.span}
+	return &series{name: s.name, bases: slices.Clip(s.bases), logs: slices.Clip(s.logs)}
 }
 
 func (s *series) has(o object) bool {
@@ -196,8 +195,8 @@ func (s *series) add(o object) {
 		s.bases = inserted(s.bases, o)
 		return
 	}
+	s.forgetFarthest(o)
 	s.logs = inserted(s.logs, o)
-	s.span = max(s.span, o.last-o.first)
 }
 
 // inserted returns sorted objects with one more. It does not move the elements of its argument.
@@ -214,6 +213,7 @@ func (s *series) drop(unwanted func(object) bool) {
 	for _, objects := range []*[]object{&s.bases, &s.logs} {
 		if slices.ContainsFunc(*objects, unwanted) {
 			*objects = slices.DeleteFunc(slices.Clone(*objects), unwanted)
+			s.farthest = nil
 		}
 	}
 }
@@ -233,6 +233,9 @@ func (s *series) reject(o object) {
 		s.rejected = map[objectID]bool{}
 	}
 	s.rejected[o.id()] = true
+	if o.kind == kindLog {
+		s.forgetFarthest(o)
+	}
 }
 
 func (s *series) dropRejected() {
