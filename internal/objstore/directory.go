@@ -29,16 +29,29 @@ type Directory struct {
 	root         string
 	reserveBytes uint64
 	timeout      time.Duration // for a call that makes no progress
-	guard        stall.Guard
+
+	// Maintenance reads and deletes old files, of which any number may hang. Those calls have a guard
+	// of their own, so that they cannot use up the threads that uploads need.
+	uploads, stored stall.Guard
 }
 
 // none is the result of a call that returns only an error.
 type none struct{}
 
-// watch makes a call of the file system, and fails if it hangs.
+// watch makes a call for the root or a folder, and fails if it hangs.
 func watch[T any](ctx context.Context, d *Directory, path string, call func() (T, error)) (T, error) {
-	return stall.Call(ctx, &d.guard, path, d.timeout, call)
+	return stall.Call(ctx, &d.uploads, path, d.timeout, call)
 }
+
+// watchFile is watch for a stored file. A leader reads its claim before it uploads.
+func watchFile[T any](ctx context.Context, d *Directory, path string, call func() (T, error)) (T, error) {
+	if isClaim(path) {
+		return watch(ctx, d, path, call)
+	}
+	return stall.Call(ctx, &d.stored, path, d.timeout, call)
+}
+
+func isClaim(path string) bool { return strings.HasPrefix(filepath.Base(path), ClaimPrefix) }
 
 // Create creates the root if it is missing.
 func (d *Directory) Create(ctx context.Context) (created bool, err error) {
@@ -110,7 +123,7 @@ func share(path string, parent fs.FileInfo, mode fs.FileMode) {
 // Put implements Store. It never creates the root, and never replaces a file.
 func (d *Directory) Put(ctx context.Context, name string, content io.Reader) error {
 	path := filepath.Join(d.root, name)
-	_, err := stall.CallInSteps(ctx, &d.guard, path, d.timeout, func(ctx context.Context, allow func(time.Duration)) (none, error) {
+	_, err := stall.CallInSteps(ctx, &d.uploads, path, d.timeout, func(ctx context.Context, allow func(time.Duration)) (none, error) {
 		return none{}, d.put(ctx, path, content, func(bytes int) { allow(d.timeout + uploadTime(bytes)) })
 	})
 	return err
@@ -150,7 +163,7 @@ func (d *Directory) put(ctx context.Context, path string, content io.Reader, pro
 // reserveFor returns the space that a file must leave free. A claim may use the reserve, because a
 // leader needs one before it can prune.
 func (d *Directory) reserveFor(name string) uint64 {
-	if strings.HasPrefix(filepath.Base(name), ClaimPrefix) {
+	if isClaim(name) {
 		return 0
 	}
 	return d.reserveBytes
@@ -224,7 +237,7 @@ func (w *sparingWriter) Write(p []byte) (int, error) {
 // Delete implements Store.
 func (d *Directory) Delete(ctx context.Context, name string) error {
 	path := filepath.Join(d.root, name)
-	_, err := watch(ctx, d, path, func() (none, error) { return none{}, os.Remove(path) })
+	_, err := watchFile(ctx, d, path, func() (none, error) { return none{}, os.Remove(path) })
 	return ignoreMissing(err)
 }
 

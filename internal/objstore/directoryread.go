@@ -22,7 +22,7 @@ const (
 func (d *Directory) Get(ctx context.Context, name string) (io.ReadCloser, error) {
 	path := filepath.Join(d.root, name)
 	// If the file opens too late, the garbage collector closes it.
-	file, err := watch(ctx, d, path, func() (*os.File, error) {
+	file, err := watchFile(ctx, d, path, func() (*os.File, error) {
 		// NFS remembers that a file is missing, such as the next claim, until its folder is opened.
 		if folder, err := os.Open(filepath.Dir(path)); err == nil {
 			_ = folder.Close() // it was not used
@@ -51,7 +51,7 @@ func (f *watchedFile) Read(p []byte) (n int, _ error) {
 	}
 	size := min(len(p), readBytesMax)
 	f.buffer = slices.Grow(f.buffer[:0], size)[:size]
-	n, f.err = watch(f.ctx, f.directory, f.file.Name(), func() (int, error) { return f.file.Read(f.buffer) })
+	n, f.err = watchFile(f.ctx, f.directory, f.file.Name(), func() (int, error) { return f.file.Read(f.buffer) })
 	return copy(p, f.buffer[:n]), f.err
 }
 
@@ -60,7 +60,7 @@ func (f *watchedFile) Close() error { return f.directory.close(f.ctx, f.file) }
 
 // close closes a file that was only read, even if ctx has ended.
 func (d *Directory) close(ctx context.Context, file *os.File) error {
-	_, err := watch(context.WithoutCancel(ctx), d, file.Name(), func() (none, error) { return none{}, file.Close() })
+	_, err := watchFile(context.WithoutCancel(ctx), d, file.Name(), func() (none, error) { return none{}, file.Close() })
 	return err
 }
 
@@ -116,7 +116,7 @@ func (d *Directory) readNames(ctx context.Context, path string, use func(names [
 
 // describe returns the named files of a folder, except those that were deleted meanwhile.
 func (d *Directory) describe(ctx context.Context, path string, names []string) ([]File, error) {
-	return stall.CallInSteps(ctx, &d.guard, path, d.timeout, func(ctx context.Context, allow func(time.Duration)) ([]File, error) {
+	return stall.CallInSteps(ctx, &d.stored, path, d.timeout, func(ctx context.Context, allow func(time.Duration)) ([]File, error) {
 		files := make([]File, 0, len(names))
 		for _, name := range names {
 			allow(d.timeout)

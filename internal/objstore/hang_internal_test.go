@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -35,6 +36,41 @@ func TestHungReadIsAnError(t *testing.T) {
 		if !errors.Is(err, stall.ErrHung) {
 			t.Errorf("%s: got %v", call, err)
 		}
+	}
+}
+
+func TestHungFilesDoNotStopUploads(t *testing.T) {
+	for name, test := range map[string]struct {
+		files     int
+		otherRead error
+	}{
+		"one file":   {1, nil},
+		"many files": {1000, stall.ErrHung},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			d := &Directory{root: t.TempDir(), timeout: stallTimeout}
+			release := make(chan struct{})
+			defer close(release)
+			for i := range 1000 {
+				path := filepath.Join(d.root, fmt.Sprint("hung", i%test.files))
+				if _, err := watchFile(t.Context(), d, path, func() (none, error) { <-release; return none{}, nil }); !errors.Is(err, stall.ErrHung) {
+					t.Fatalf("%s: got %v", name, err)
+				}
+			}
+			for file, want := range map[string]error{ClaimPrefix + "1": nil, "log": test.otherRead} {
+				if err := d.Put(t.Context(), file, strings.NewReader("changes")); err != nil {
+					t.Fatalf("%s: %v", name, err)
+				}
+				content, err := d.Get(t.Context(), file)
+				if err == nil {
+					_, err = io.ReadAll(content)
+					err = errors.Join(err, content.Close())
+				}
+				if !errors.Is(err, want) {
+					t.Errorf("%s: reading %s gave %v, want %v", name, file, err, want)
+				}
+			}
+		})
 	}
 }
 

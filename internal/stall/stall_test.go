@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os/exec"
+	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,27 +13,39 @@ import (
 )
 
 func TestHungCallsFailAndAreLimited(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var g Guard
-		release, began := make(chan struct{}), time.Now()
-		read := func() (int, error) {
-			<-release
-			return 7, nil
-		}
-		for range 2 * abandonedMax {
-			if got, err := Call(t.Context(), &g, "file", time.Minute, read); got != 0 || !errors.Is(err, ErrHung) {
-				t.Errorf("got %d, %v", got, err)
+	for _, test := range []struct {
+		files, begun int
+		other        error
+	}{
+		{1, abandonedPerNameMax, nil},
+		{2, 2 * abandonedPerNameMax, nil},
+		{2 * abandonedMax, abandonedMax, ErrHung},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var g Guard
+			release, began := make(chan struct{}), time.Now()
+			read := func() (int, error) {
+				<-release
+				return 7, nil
 			}
-		}
-		if took := time.Since(began); took != abandonedMax*time.Minute {
-			t.Errorf("the calls took %v; only %d of them should have begun", took, abandonedMax)
-		}
-		close(release)
-		synctest.Wait()
-		if got, err := Call(t.Context(), &g, "file", time.Minute, read); got != 7 || err != nil {
-			t.Errorf("after the hang: got %d, %v", got, err)
-		}
-	})
+			for i := range 2 * abandonedMax {
+				if got, err := Call(t.Context(), &g, strconv.Itoa(i%test.files), time.Minute, read); got != 0 || !errors.Is(err, ErrHung) {
+					t.Errorf("got %d, %v", got, err)
+				}
+			}
+			if begun := int(time.Since(began).Minutes()); begun != test.begun {
+				t.Errorf("%d files: %d calls have begun, want %d", test.files, begun, test.begun)
+			}
+			if _, err := Call(t.Context(), &g, "other", time.Minute, func() (int, error) { return 0, nil }); !errors.Is(err, test.other) {
+				t.Errorf("%d files: another file got %v, want %v", test.files, err, test.other)
+			}
+			close(release)
+			synctest.Wait()
+			if got, err := Call(t.Context(), &g, "0", time.Minute, read); got != 7 || err != nil || len(g.byName) > 0 {
+				t.Errorf("after the hang: got %d, %v, and the counts %v", got, err, g.byName)
+			}
+		})
+	}
 }
 
 func TestEachStepHasItsOwnTimeout(t *testing.T) {
