@@ -25,6 +25,7 @@ import (
 
 type settings struct {
 	goroutines, groups     int
+	spread                 int
 	reads, unbatched       bool
 	coalescing             time.Duration
 	warmup, duration       time.Duration
@@ -38,6 +39,7 @@ func main() {
 	flag.BoolVar(&s.reads, "reads", false, "read instead of changing")
 	flag.BoolVar(&s.unbatched, "unbatched", false, "send a request for each call")
 	flag.DurationVar(&s.coalescing, "coalescing", 0, "call Counter.Add, with this window for coalescing")
+	flag.IntVar(&s.spread, "spread", 0, "call Counter.Add for one of so many counters in a group")
 	flag.DurationVar(&s.warmup, "warmup", time.Second, "length of the warm-up")
 	flag.DurationVar(&s.duration, "time", time.Second, "length of the turn")
 	flag.StringVar(&s.caFile, "ca-file", "", "CA of the nodes, if they use TLS")
@@ -94,13 +96,15 @@ func (s *settings) run(endpoints []string) (err error) {
 	return nil
 }
 
-// call returns the call of a random group. The IDs are those of groupID in bench/clients.
+// call returns the call of a random group. The IDs are those of groupID and spreadID in bench/clients.
 func (s *settings) call(c *client.Client) func(context.Context, int) error {
 	return func(ctx context.Context, _ int) (err error) {
 		group := string(strconv.AppendInt([]byte("group"), int64(1_000_000+rand.IntN(s.groups)), 10))
 		switch {
 		case s.reads:
 			_, err = c.Get(ctx, group)
+		case s.spread > 0:
+			_, err = c.Counter("spread-"+group, "likes"+strconv.Itoa(rand.IntN(s.spread))).Add(ctx, 1)
 		case s.coalescing > 0:
 			_, err = c.Counter(group, "likes").Add(ctx, 1)
 		default:

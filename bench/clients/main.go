@@ -87,7 +87,7 @@ func (b *bench) parse(arguments []string) (measure func(context.Context) error, 
 	default:
 		measure, b.duration = b.clients, 2*time.Second
 		listFlag(flags, "work", "only these `works`", workNames(), &b.works)
-		listFlag(flags, "mode", "in change-64, change-512 and hot-64, only these `modes`", []string{string(unbatched), string(batched), string(coalesced)}, &b.modes)
+		listFlag(flags, "mode", "in change-64, change-512 and hot-64, only these `modes`", []string{string(unbatched), string(batched), string(coalesced), string(spread)}, &b.modes)
 		flags.Usage = func() {
 			fmt.Fprintf(flags.Output(), "Works:\n%s\nModes:\n%s\nFlags:\n", describeWorks(), modesLegend)
 			flags.PrintDefaults()

@@ -54,7 +54,7 @@ func setups() []setup {
 			{name: "change-1", goroutines: 1},
 			{name: "change-64", goroutines: 64, modes: modes()},
 			{name: "change-512", goroutines: 512, modes: modes()},
-			{name: "hot-64", goroutines: 64, hot: true, modes: modes()},
+			{name: "hot-64", goroutines: 64, hot: true, modes: []mode{unbatched, batched, coalesced}},
 			{name: "read-64", goroutines: 64, reads: true},
 		}},
 		{title: ", each sync 2 ms longer", syncDelay: 2 * time.Millisecond, works: []work{{name: "slow-64", goroutines: 64}, {name: "slow-512", goroutines: 512}}},
@@ -116,7 +116,9 @@ func (b *bench) contenders(s setup) []*subject {
 		}
 		systems = append(systems, rivals()...)
 	}
-	return slices.DeleteFunc(systems, func(one *subject) bool { return slices.Contains(b.without, one.Name) })
+	return slices.DeleteFunc(systems, func(one *subject) bool {
+		return slices.Contains(b.without, one.Name) || one.Name == redisWithKeys && slices.Contains(b.without, "redis")
+	})
 }
 
 // measure starts the systems of a setup, and prints a table for each of its works.

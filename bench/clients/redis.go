@@ -27,9 +27,18 @@ func findRedis(ctx context.Context) (program, version string, err error) {
 
 // startRedis starts a primary with two replicas. A change waits until the primary and one replica
 // have synced it. Its reads ask no quorum.
-func startRedis(ctx context.Context, s *subject) (err error) {
+func startRedis(ctx context.Context, s *subject) error {
+	_, err := s.launchRedis(ctx, increases)
+	return err
+}
+
+// redisChanges returns a pipeline that increases a counter in each hash.
+type redisChanges func(ctx context.Context, c *redis.Client, hashes []string) redis.Pipeliner
+
+// launchRedis returns when both replicas sync the changes of the primary.
+func (s *subject) launchRedis(ctx context.Context, changes redisChanges) (_ *redis.Client, err error) {
 	if s.Nodes, err = s.rig.NewNodes(3); err != nil {
-		return err
+		return nil, err
 	}
 	host, primary, _ := net.SplitHostPort(s.Nodes[0].RedisAddr)
 	for _, n := range s.Nodes {
@@ -42,25 +51,30 @@ func startRedis(ctx context.Context, s *subject) (err error) {
 			command = append(command, "--replicaof", host, primary)
 		}
 		if err := os.Mkdir(n.DataDir, 0o700); err != nil {
-			return err
+			return nil, err
 		}
 		if err := s.rig.Launch(n, command...); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	c := s.connectGoRedis(s.Nodes[0].RedisAddr)
-	s.change = func(ctx context.Context, key string) error { return increaseInRedis(ctx, c, 1, false, key) }
-	s.loneChange = func(ctx context.Context, key string) error { return increaseInRedis(ctx, c, 1, true, key) }
-	s.changeAll = func(ctx context.Context, keys []string) error { return increaseInRedis(ctx, c, 1, true, keys...) }
-	return s.Until(ctx, func(ctx context.Context) error { return increaseInRedis(ctx, c, 2, true, groupID(0)) })
+	s.change = func(ctx context.Context, key string) error {
+		return execDurably(ctx, changes(ctx, c, []string{key}), 1, false)
+	}
+	s.changeAll = func(ctx context.Context, keys []string) error {
+		return execDurably(ctx, changes(ctx, c, keys), 1, true)
+	}
+	s.loneChange = func(ctx context.Context, key string) error { return s.changeAll(ctx, []string{key}) }
+	return c, s.Until(ctx, func(ctx context.Context) error {
+		return execDurably(ctx, increases(ctx, c, []string{groupID(0)}), 2, true)
+	})
 }
 
-// increaseInRedis sends HINCRBY for each key, and WAITAOF, in one pipeline.
+// execDurably adds WAITAOF to a pipeline, and sends it.
 //
 // A replica answers the primary's request for its offset before it syncs. It reports the sync at the
 // next request, or else once per second. So a lone caller sends WAIT first, to cause two requests.
-func increaseInRedis(ctx context.Context, c *redis.Client, replicas int, lone bool, keys ...string) error {
-	pipeline := increases(ctx, c, keys)
+func execDurably(ctx context.Context, pipeline redis.Pipeliner, replicas int, lone bool) error {
 	if lone {
 		pipeline.Do(ctx, "WAIT", replicas, 0)
 	}

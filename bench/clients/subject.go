@@ -53,6 +53,7 @@ func rivals() []*subject {
 		{System: rig.System{Name: "nats"}, start: startNATS, find: compiled("bench-nats", "github.com/nats-io/nats-server/v2")},
 		{System: rig.System{Name: "postgresql"}, start: startPostgreSQL, find: findPostgreSQL},
 		{System: rig.System{Name: "redis"}, start: startRedis, find: findRedis},
+		{System: rig.System{Name: redisWithKeys}, start: startRedisWithKeys, find: findRedis},
 	}
 }
 

@@ -47,8 +47,22 @@ func (s *subject) startTally(ctx context.Context, config rig.TallyConfig) error 
 		return err
 	}
 	s.close = func() { _ = c.Close() }
-	s.value = func(ctx context.Context, key string) (int64, error) { return c.Counter(key, "likes").Get(ctx) }
+	s.value = func(ctx context.Context, key string) (int64, error) { return sumOf(ctx, c, key, spreadID(key)) }
 	return fill(ctx, c, s.groups)
+}
+
+// sumOf adds up all counters of the groups.
+func sumOf(ctx context.Context, c *client.Client, groups ...string) (sum int64, _ error) {
+	for _, group := range groups {
+		reading, err := c.Get(ctx, group)
+		if err != nil {
+			return 0, err
+		}
+		for _, one := range reading.Counters {
+			sum += one.Value
+		}
+	}
+	return sum, nil
 }
 
 // fill creates groups of two counters.
@@ -76,8 +90,11 @@ func (e entrant) startCaller(ctx context.Context, w work, groups int, duration t
 		fmt.Sprint("--reads=", w.reads), fmt.Sprint("--unbatched=", e.mode == unbatched),
 		fmt.Sprint("--warmup=", warmup), fmt.Sprint("--time=", duration), "--profile=" + w.profile,
 	}
-	if e.mode == coalesced {
+	if e.mode == coalesced || e.mode == spread {
 		flags = append(flags, fmt.Sprint("--coalescing=", cmp.Or(w.window, time.Millisecond)))
+	}
+	if e.mode == spread {
+		flags = append(flags, fmt.Sprint("--spread=", spreadCounters))
 	}
 	child, err := rig.StartChild(ctx, slices.Concat(e.caller, flags, e.tally.URLs)...) // it finds the leader itself
 	if err != nil {
