@@ -112,10 +112,15 @@ func originAdvice(r *http.Request) string {
 func (c *call) options() *counter.Error {
 	header := c.w.Header()
 	header["Allow"] = []string{c.route.allow}
-	if c.r.Header.Get("Access-Control-Request-Method") != "" && header["Access-Control-Allow-Origin"] != nil {
-		header["Access-Control-Allow-Methods"] = []string{c.route.allow}
+	answerPreflight(header, c.r, c.route.allow)
+	return c.reply(http.StatusNoContent, nil)
+}
+
+// answerPreflight adds the headers for a preflight request whose origin admit has allowed.
+func answerPreflight(header http.Header, r *http.Request, methods string) {
+	if r.Header.Get("Access-Control-Request-Method") != "" && header["Access-Control-Allow-Origin"] != nil {
+		header["Access-Control-Allow-Methods"] = []string{methods}
 		header["Access-Control-Allow-Headers"] = []string{corsAllowHeaders}
 		header["Access-Control-Max-Age"] = []string{corsMaxAge}
 	}
-	return c.reply(http.StatusNoContent, nil)
 }

@@ -23,7 +23,7 @@ type admitter struct {
 func (n *Node) openAdmission() (_ *admitter, err error) {
 	a := new(admitter)
 	config := admission.Config{
-		HasLeader:    func() bool { return n.cluster.HasLeader() },
+		HasLeader:    n.gate.hasLeader,
 		Connections:  n.clients.Used,
 		ProposalsMax: n.config.ProposalsMax,
 	}

@@ -58,6 +58,7 @@ type Node struct {
 	service   *service.Service
 	traffic   *traffic.Table
 	handler   *httpapi.Handler
+	gate      *startGate
 	callers   atomic.Pointer[callers]
 	reloads   reloads
 	server    *httpapi.Server
@@ -71,8 +72,9 @@ type Node struct {
 	serving sync.WaitGroup // the goroutines that wait for the servers to end, and that of the provider
 }
 
-// Open starts a node. It returns when the node accepts connections. The node may not have
-// found its cluster yet; see WaitReady.
+// Open starts a node. It returns when the node has loaded its data and accepts requests. Until then,
+// the node answers /livez and refuses other requests. The node may not have found its cluster yet;
+// see WaitReady.
 func Open(config Config) (*Node, error) {
 	if err := config.Validate(); err != nil {
 		return nil, err
@@ -103,24 +105,23 @@ func (n *Node) open() (err error) {
 	if err != nil {
 		return err
 	}
-	undo = append(undo, listener.Close)
 	n.httpURL = n.config.httpURL(listener)
-
-	var redis net.Listener
-	if n.config.RedisAddr != "" {
-		if redis, err = n.listen(n.config.RedisAddr, "redis-addr"); err != nil {
-			return err
-		}
-		undo = append(undo, redis.Close)
-		n.redisAddr = n.config.redisAddr(redis, n.httpURL)
+	if err := n.openHTTP(listener); err != nil {
+		return errors.Join(err, listener.Close())
 	}
-	// Package cluster opens the peer port later, but check now that the port is free. Failing later
-	// would leave behind a data directory that is bound to this node ID.
-	peers, err := n.listen(n.config.PeerAddr, "peer-addr")
+	undo = append(undo, n.admitter.close, n.server.Close)
+
+	redis, err := n.reserveRedis()
 	if err != nil {
 		return err
 	}
-	if err := peers.Close(); err != nil {
+	undo = append(undo, func() error {
+		if redis == nil {
+			return nil
+		}
+		return redis.Close()
+	})
+	if err := n.checkPort(n.config.PeerAddr, "peer-addr"); err != nil { // package cluster opens it
 		return err
 	}
 
@@ -165,10 +166,6 @@ func (n *Node) open() (err error) {
 	if err := n.openArchive(); err != nil {
 		return err
 	}
-	if n.admitter, err = n.openAdmission(); err != nil {
-		return err
-	}
-	undo = append(undo, n.admitter.close)
 	if n.cluster, err = cluster.Open(n.clusterConfig()); err != nil {
 		return err
 	}
@@ -183,7 +180,40 @@ func (n *Node) open() (err error) {
 		undo = append(undo, func() error { n.archive.Close(context.Background()); return nil })
 	}
 
-	return n.serve(listener, redis)
+	if n.config.RedisAddr != "" && redis == nil {
+		if redis, err = n.listen(n.config.RedisAddr, "redis-addr"); err != nil {
+			return err
+		}
+	}
+	return n.serve(redis)
+}
+
+// openHTTP starts the HTTP server, behind a gate that serve opens.
+func (n *Node) openHTTP(listener net.Listener) (err error) {
+	var certificate *tlsfiles.Keyring
+	if files := n.config.httpTLS(); files.Enabled() {
+		if certificate, err = tlsfiles.Open(files, n.checkCertificate, n.config.Logger.Named("httpapi")); err != nil {
+			return fmt.Errorf("TLS for clients: %w", err)
+		}
+	}
+	n.reloads.certificate.Store(certificate)
+	if n.gate, err = newStartGate(n); err != nil {
+		return err
+	}
+	if n.admitter, err = n.openAdmission(); err != nil {
+		return err
+	}
+	n.server = httpapi.Open(httpapi.ServerConfig{
+		Handler:    n.gate,
+		Listener:   listener,
+		TLS:        certificate,
+		Budget:     n.clients,
+		Health:     n.gate,
+		Admission:  n.admitter.Controller,
+		Logger:     n.config.Logger.Named("httpapi"),
+		Registerer: n.config.Metrics,
+	})
+	return nil
 }
 
 // listen listens on addr. setting names the corresponding option in error messages.
@@ -288,8 +318,8 @@ func (n *Node) clusterConfig() cluster.Config {
 	return config
 }
 
-// serve starts the HTTP and Redis servers. redis is nil if the Redis API is disabled.
-func (n *Node) serve(listener, redis net.Listener) error {
+// serve begins to serve HTTP and Redis clients. redis is nil if the Redis API is disabled.
+func (n *Node) serve(redis net.Listener) error {
 	if err := n.openProvider(); err != nil {
 		return err
 	}
@@ -358,33 +388,17 @@ func (n *Node) serve(listener, redis net.Listener) error {
 	if err != nil {
 		return err
 	}
-	var certificate *tlsfiles.Keyring
-	if files := n.config.httpTLS(); files.Enabled() {
-		if certificate, err = tlsfiles.Open(files, n.checkCertificate, n.config.Logger.Named("httpapi")); err != nil {
-			return fmt.Errorf("TLS for clients: %w", err)
-		}
-	}
-	n.reloads.certificate.Store(certificate)
 	n.runProvider()
 	n.handler = handler
-	n.server = httpapi.Open(httpapi.ServerConfig{
-		Handler:    handler,
-		Listener:   listener,
-		TLS:        certificate,
-		Budget:     n.clients,
-		Health:     n.cluster,
-		Admission:  n.admitter.Controller,
-		Logger:     n.config.Logger.Named("httpapi"),
-		Registerer: n.config.Metrics,
-	})
+	n.gate.open()
 	n.serving.Go(func() {
 		if err := n.server.Err(); err != nil {
-			n.config.Fatal(fmt.Errorf("serving clients on %s failed: %w", listener.Addr(), err))
+			n.config.Fatal(fmt.Errorf("serving clients on %s failed: %w", n.server.Addr(), err))
 		}
 	})
 	n.logger.Info("serving", "node", n.config.NodeID, "url", n.httpURL)
 	if redis != nil {
-		n.openRedis(redis, certificate, engine)
+		n.openRedis(redis, n.reloads.certificate.Load(), engine)
 	}
 	return nil
 }

@@ -1,0 +1,90 @@
+package server
+
+import (
+	"net"
+	"net/http"
+	"time"
+
+	"tally/httpapi"
+)
+
+// startGrace is how long after the HTTP port opens a request waits for the node to start. Most starts
+// are shorter, and so refuse no request.
+const startGrace = time.Second
+
+// startGate is the handler of the HTTP server. The server runs before the node has loaded its data,
+// because that can take minutes, and clients must not wait for so long if other nodes can serve them.
+type startGate struct {
+	starting http.Handler
+	graceEnd time.Time
+
+	opened chan struct{}
+	node   *Node // use its parts only after opened is closed
+}
+
+func newStartGate(n *Node) (*startGate, error) {
+	starting, err := httpapi.NewStarting(n.config.CORSOrigins)
+	if err != nil {
+		return nil, err
+	}
+	return &startGate{starting: starting, graceEnd: time.Now().Add(startGrace), opened: make(chan struct{}), node: n}, nil
+}
+
+// open passes all further requests to the node's handler.
+func (g *startGate) open() { close(g.opened) }
+
+func (g *startGate) isOpen() bool {
+	select {
+	case <-g.opened:
+		return true
+	default:
+		return false
+	}
+}
+
+// ServeHTTP implements http.Handler.
+func (g *startGate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if !g.isOpen() {
+		select {
+		case <-g.opened:
+		case <-time.After(time.Until(g.graceEnd)):
+			g.starting.ServeHTTP(w, r)
+			return
+		}
+	}
+	g.node.handler.ServeHTTP(w, r)
+}
+
+// IsSick implements httpapi.ServerConfig.Health.
+func (g *startGate) IsSick() bool { return g.isOpen() && g.node.cluster.IsSick() }
+
+// hasLeader reports whether the node has started and knows a leader.
+func (g *startGate) hasLeader() bool { return g.isOpen() && g.node.cluster.HasLeader() }
+
+// checkPort reports whether the node can listen on an address that it opens later. Until then, the
+// system refuses connections, whereas an open port would accept them and stay silent. Failing only
+// later would leave behind a data directory that is bound to this node ID.
+func (n *Node) checkPort(addr, setting string) error {
+	listener, err := n.listen(addr, setting)
+	if err != nil {
+		return err
+	}
+	return listener.Close()
+}
+
+// reserveRedis sets the advertised Redis address. It returns a listener only if the system chooses the
+// port: no client knows that port yet, and another program could take it if it were closed.
+func (n *Node) reserveRedis() (net.Listener, error) {
+	if n.config.RedisAddr == "" {
+		return nil, nil
+	}
+	listener, err := n.listen(n.config.RedisAddr, "redis-addr")
+	if err != nil {
+		return nil, err
+	}
+	n.redisAddr = n.config.redisAddr(listener, n.httpURL)
+	if _, port, _ := net.SplitHostPort(n.config.RedisAddr); port == "0" || port == "" {
+		return listener, nil
+	}
+	return nil, listener.Close()
+}
