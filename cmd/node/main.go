@@ -8,6 +8,6 @@ import (
 )
 
 func main() {
-	program := serve.Program{Environ: os.Environ(), Stdout: os.Stdout, Stderr: os.Stderr, Exit: os.Exit, Configure: configure}
-	os.Exit(program.Run(process.UntilSignal(), os.Args[1:]))
+	program := serve.Program{Environ: os.Environ(), Stdout: os.Stdout, Stderr: os.Stderr, Exit: process.Exit, Configure: configure}
+	process.Exit(program.Run(process.UntilSignal(), os.Args[1:]))
 }

@@ -15,7 +15,7 @@ import (
 
 func main() {
 	p := &program{Environ: os.Environ(), Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr}
-	os.Exit(p.Run(process.UntilSignal(), os.Args[1:]))
+	process.Exit(p.Run(process.UntilSignal(), os.Args[1:]))
 }
 
 // program is what tally needs from its process. Tests replace it.

@@ -3,16 +3,16 @@ package main
 import (
 	"errors"
 	"fmt"
-	"os"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"tally/cmd/internal/process"
 	"tally/cmd/internal/serve"
 )
 
 func (p *program) serveCommand() *cobra.Command {
-	node := serve.Program{Environ: p.Environ, Stdout: p.Stdout, Stderr: p.Stderr, Exit: os.Exit}
+	node := serve.Program{Environ: p.Environ, Stdout: p.Stdout, Stderr: p.Stderr, Exit: process.Exit}
 	c := node.Command()
 	run := c.RunE
 	c.RunE = func(c *cobra.Command, args []string) error {
