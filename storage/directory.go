@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"math"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -353,12 +352,11 @@ func (d *directory) openSnapshots(logger hclog.Logger) error {
 	if err := removeTemporary(path, nil, logger); err != nil {
 		return err
 	}
-	const retainAll = math.MaxInt // see snapshotFiles.removeOld
-	inner, err := raft.NewFileSnapshotStoreWithLogger(d.path, retainAll, snapshotsLogger{logger.Named("snapshots")})
-	if err != nil {
+	d.snapshots = &snapshotFiles{path: path, logger: logger.Named("snapshots"), logInUse: func() bool { return false }, writing: map[string]bool{}}
+	// On a full disk, the node starts anyway, and tries again when it takes a snapshot.
+	if err := d.snapshots.openLibrary(); err != nil && !OpCreateSnapshot.harmless(err) {
 		return fmt.Errorf("%s: %w", snapshotsDir, err)
 	}
-	d.snapshots = &snapshotFiles{SnapshotStore: inner, path: path, writing: map[string]bool{}}
 	return d.snapshots.removeOld() // a crash may have interrupted the last removal
 }
 

@@ -19,6 +19,8 @@ type guard struct {
 
 	failure atomic.Pointer[error] // the first failure; set once, never cleared
 	closed  atomic.Bool
+	// wroteLog is set by the first write to the log, which marks the end of the node's start.
+	wroteLog atomic.Bool
 	// snapshotsStopped makes all further writes of snapshots fail.
 	snapshotsStopped atomic.Bool
 	// dispensable is the index of the last entry that the state machine has. If an entry up to it is
@@ -64,7 +66,10 @@ func (g *guard) do(op Operation, call func() error) error {
 // on a damaged page. It reads its file through mmap(2), so a bad sector causes a memory fault
 // rather than an I/O error.
 func (g *guard) watched(op Operation, call func() error) (err error) {
-	if op == OpWriteSnapshot || op == OpCloseSnapshot {
+	if op == OpStoreLogs {
+		g.wroteLog.Store(true)
+	}
+	if op == OpWriteSnapshot || op == OpCloseSnapshot || op == OpOpenSnapshot {
 		g.syncs.addSnapshotCalls(1)
 		defer g.syncs.addSnapshotCalls(-1)
 	}

@@ -20,3 +20,8 @@ func releaseCached(path string) {
 		_ = file.Close()
 	}
 }
+
+// disableReadahead makes the kernel read only the bytes of a file that the process asks for.
+func disableReadahead(file *os.File) {
+	_ = unix.Fadvise(int(file.Fd()), 0, 0, unix.FADV_RANDOM) // best effort
+}

@@ -3,13 +3,10 @@ package storage
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"hash/crc64"
 	"io"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"time"
 
@@ -71,24 +68,23 @@ func (s *Store) scrubSnapshot(index uint64, pace func(int) bool) {
 // scrub verifies the CRC-64 of a snapshot like Open, but slowly. It opens the file for each step, so
 // that a deleted snapshot does not keep its disk space.
 func (s *snapshotFiles) scrub(id string, pace func(int) bool) error {
-	var meta struct{ CRC []byte }
-	encoded, err := os.ReadFile(filepath.Join(s.path, id, snapshotMetaFile))
-	if err := errors.Join(err, json.Unmarshal(encoded, &meta)); err != nil {
+	meta, err := s.readMeta(id)
+	if err != nil {
 		return err
 	}
-	sum := crc64.New(crc64.MakeTable(crc64.ECMA))
+	sum, buffer := newContentChecksum(), make([]byte, snapshotReadBytes)
 	for offset := int64(0); pace(scrubStepBytes); offset += scrubStepBytes {
-		file, err := os.Open(filepath.Join(s.path, id, snapshotContentFile))
+		file, err := s.openContent(id)
 		if err != nil {
 			return err
 		}
-		n, err := io.Copy(sum, io.NewSectionReader(file, offset, scrubStepBytes))
+		n, err := io.CopyBuffer(sum, io.NewSectionReader(file, offset, scrubStepBytes), buffer)
 		switch err = errors.Join(err, file.Close()); {
 		case err != nil:
 			return err
 		case n == scrubStepBytes:
 		case !bytes.Equal(sum.Sum(nil), meta.CRC):
-			return errors.New("its CRC-64 is wrong")
+			return errContentChecksum
 		default:
 			return nil
 		}

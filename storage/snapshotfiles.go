@@ -4,11 +4,12 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -29,8 +30,11 @@ const (
 	snapshotSyncBytes = 1 << 20
 )
 
-// snapshotFiles works around five problems in raft.FileSnapshotStore:
+// snapshotFiles stores snapshots in the format of raft.FileSnapshotStore. It uses the library only to
+// write them, and works around these problems of the library:
 //
+//   - It creates a test file when it is opened, so a node could not start on a full disk.
+//   - It reads a snapshot as quickly as the disk allows, which delays the syncs of the log.
 //   - It does not delete the temporary directory of a snapshot that did not fit on the disk, so
 //     that each further attempt needs more space.
 //   - It does not sync the names of a snapshot's files.
@@ -40,41 +44,42 @@ const (
 //   - It removes an old snapshot by the ID in its meta.json. If damage makes that ID empty, it
 //     removes all snapshots.
 type snapshotFiles struct {
-	raft.SnapshotStore
-	path string
+	path   string
+	logger hclog.Logger
+	// logInUse reports whether the node has begun to write its log.
+	logInUse func() bool
 
 	mu      sync.Mutex
-	writing map[string]bool // the temporary directories of unfinished snapshots
+	library *raft.FileSnapshotStore // nil until openLibrary succeeds
+	writing map[string]bool         // the temporary directories of unfinished snapshots
+}
+
+// openLibrary opens the store that writes snapshots, unless it is open. The caller holds s.mu, or is
+// the only user of s.
+func (s *snapshotFiles) openLibrary() (err error) {
+	if s.library != nil {
+		return nil
+	}
+	const retainAll = math.MaxInt // see removeOld
+	s.library, err = raft.NewFileSnapshotStoreWithLogger(filepath.Dir(s.path), retainAll, snapshotsLogger{s.logger})
+	// The library reports only the text of the cause, but Operation.harmless needs its value.
+	for _, cause := range []error{syscall.ENOSPC, syscall.EDQUOT, syscall.EMFILE, syscall.ENFILE} {
+		if err != nil && strings.HasSuffix(err.Error(), cause.Error()) {
+			return fmt.Errorf("cannot create a file in %s: %w", s.path, cause)
+		}
+	}
+	return err
 }
 
 // snapshotsLogger is the logger of raft.FileSnapshotStore.
 type snapshotsLogger struct{ hclog.Logger }
 
-// Warn implements hclog.Logger. It drops what the library says whenever it lists the snapshots while
-// one is being written. removeTemporary deletes real leftovers.
+// Warn implements hclog.Logger. It drops what the library says whenever it completes a snapshot while
+// another one is being written. removeTemporary deletes real leftovers.
 func (l snapshotsLogger) Warn(message string, fields ...any) {
 	if message != "found temporary snapshot" {
 		l.Logger.Warn(message, fields...)
 	}
-}
-
-// List implements raft.SnapshotStore. It omits a snapshot whose meta.json is damaged, as the library
-// does if it cannot decode the file. With a wrong index, Raft would skip entries. With wrong members,
-// it would count a wrong majority.
-func (s *snapshotFiles) List() (list []*raft.SnapshotMeta, err error) {
-	all, err := s.SnapshotStore.List()
-	if errors.Is(err, os.ErrNotExist) { // somebody has deleted the directory
-		return nil, nil
-	}
-	for _, meta := range all {
-		switch err := s.verify(meta); {
-		case err == nil:
-			list = append(list, meta)
-		case !errors.Is(err, ErrDamaged):
-			return nil, err
-		}
-	}
-	return list, err
 }
 
 // verify compares a meta.json with the name of its snapshot and with its checksum.
@@ -104,24 +109,6 @@ func metaChecksum(configuration raft.Configuration, index uint64) []byte {
 	return fmt.Appendf(nil, "%08x\n", castagnoli(text))
 }
 
-// Open implements raft.SnapshotStore. It takes the size from the content, whose checksum the library
-// has verified. If a leader announced too few bytes, followers would store truncated snapshots.
-func (s *snapshotFiles) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
-	info, err := os.Stat(filepath.Join(s.path, id, snapshotContentFile))
-	if err != nil {
-		return nil, nil, err
-	}
-	meta, content, err := s.SnapshotStore.Open(id)
-	if err != nil {
-		return nil, nil, err
-	}
-	if err := s.verify(meta); err != nil {
-		return nil, nil, errors.Join(err, content.Close())
-	}
-	meta.Size = info.Size()
-	return meta, content, nil
-}
-
 // Create implements raft.SnapshotStore.
 func (s *snapshotFiles) Create(version raft.SnapshotVersion, index, term uint64,
 	configuration raft.Configuration, configurationIndex uint64, transport raft.Transport) (raft.SnapshotSink, error) {
@@ -135,7 +122,10 @@ func (s *snapshotFiles) Create(version raft.SnapshotVersion, index, term uint64,
 	if err := removeTemporary(s.path, s.writing, nil); err != nil {
 		return nil, err
 	}
-	sink, err := s.SnapshotStore.Create(version, index, term, configuration, configurationIndex, transport)
+	if err := s.openLibrary(); err != nil {
+		return nil, err
+	}
+	sink, err := s.library.Create(version, index, term, configuration, configurationIndex, transport)
 	if err != nil {
 		return nil, errors.Join(err, removeTemporary(s.path, s.writing, nil))
 	}
@@ -189,7 +179,7 @@ func (s *snapshotFiles) removeOld() error {
 	return nil
 }
 
-// remove deletes a complete snapshot. That takes long for a large one, and the library would warn
+// remove deletes a complete snapshot. That takes long for a large one, and List would warn
 // about its missing meta.json meanwhile. So the snapshot first gets a temporary name, if possible.
 func (s *snapshotFiles) remove(name string) error {
 	path := filepath.Join(s.path, name)

@@ -217,6 +217,7 @@ func assemble(b Backing, config Config) (*Store, error) {
 	}
 	g := newGuard(config, m)
 	if b.directory != nil {
+		b.directory.snapshots.logInUse = g.wroteLog.Load
 		for _, part := range b.directory.repaired {
 			m.foundCorruption(part)
 		}
@@ -271,8 +272,8 @@ func (s *Store) StopSnapshots() { s.guard.snapshotsStopped.Store(true) }
 // the watchdog calls Config.Fatal. Close waits for running calls; later ones return ErrClosed.
 func (s *Store) Close() error { return s.guard.close(s.backing.Close) }
 
-// FreeBytes returns the free space on the disk. The node refuses mutations while little is left,
-// and stops when a write fails.
+// FreeBytes returns the free space on the disk, or 0 if the disk has run out of inodes. The node
+// refuses mutations while little is left, and stops when a write fails.
 func (s *Store) FreeBytes() (uint64, error) {
 	if s.backing.FreeBytes == nil {
 		return 0, errors.New("storage: the free space is unknown")

@@ -79,7 +79,7 @@ func (j *judge) disks() {
 	}
 	for id, report := range j.reports {
 		if refusal == "" && report.DiskFreeBytes/diskReservesMin < report.DiskReserveBytes {
-			j.notice("disk_nearly_full", fmt.Sprintf("%s has %d MiB of disk left, and keeps a reserve of %d MiB", id, report.DiskFreeBytes>>20, report.DiskReserveBytes>>20), freeSpace)
+			j.notice("disk_nearly_full", id+describeDisk(report), freeSpace)
 		}
 		switch symptoms := report.Symptoms; {
 		case symptoms.Corrupt:
@@ -88,6 +88,13 @@ func (j *judge) disks() {
 			j.notice("disk_repaired", fmt.Sprintf("%s has found corruption at %s, and has repaired it", id, symptoms.CorruptionTime.Format(time.RFC3339)), "check its disk, and replace the disk if this happens again")
 		}
 	}
+}
+
+func describeDisk(r counter.NodeReport) string {
+	if r.DiskFreeBytes == 0 { // a disk without free inodes reports no free space
+		return " has no disk space or no inodes left"
+	}
+	return fmt.Sprintf(" has %d MiB of disk left, and keeps a reserve of %d MiB", r.DiskFreeBytes>>20, r.DiskReserveBytes>>20)
 }
 
 // refusesForLag reports whether a node refuses requests because its reads wait for the log.

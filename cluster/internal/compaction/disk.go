@@ -43,6 +43,9 @@ type otherDisks struct {
 
 // Refuse returns why this node, as the leader, does not accept mutations, or nil.
 func (d *DiskSpace) Refuse() *counter.Error {
+	if d.full.Load() && d.freeBytes.Load() == 0 { // see storage.Store.FreeBytes
+		return counter.Errorf(counter.DiskFull, "%s has no disk space or no inodes left; free space or add a bigger disk", d.NodeID)
+	}
 	if d.full.Load() {
 		return counter.Errorf(counter.DiskFull, "%s has less than %d MiB of disk left; free space or add a bigger disk", d.NodeID, d.ReserveBytes>>20)
 	}
