@@ -9,14 +9,12 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -147,9 +145,13 @@ func (s *site) localSettings(file string, replacements ...string) string {
 
 func (s *site) startNginx() { s.startNginxWith() }
 
-// startNginxWith starts an nginx without modules, as distributions install it.
 func (s *site) startNginxWith(replacements ...string) {
-	text := s.localSettings("nginx/nginx.conf", append(replacements, "include /etc/nginx/modules-enabled/*.conf;", "",
+	s.startNginxFrom("nginx/nginx.conf", replacements...)
+}
+
+// startNginxFrom starts an nginx without modules, as distributions install it.
+func (s *site) startNginxFrom(file string, replacements ...string) {
+	text := s.localSettings(file, append(replacements, "include /etc/nginx/modules-enabled/*.conf;", "",
 		"listen 80;", "listen "+s.address+";", "/var/cache", s.dir, "\nhttp {", "\nhttp { "+nginxPaths(s.dir))...)
 	s.start(nil, "nginx", "-g", "daemon off; master_process off; pid /dev/null; error_log stderr;", "-c", s.write("nginx.conf", text))
 }
@@ -333,36 +335,6 @@ func (s *site) checkMetricsArePrivate() {
 	}
 	for _, path := range []string{"/metrics", "/metrics?a", "/metrics/", "//metrics", "/%6Detrics", "/v1/../metrics"} {
 		s.want(s.open(s.visitor("127.0.0.3"), "GET", path), http.StatusNotFound, "")
-	}
-}
-
-// TestNginxRepeatsOnlyStreams: nginx may pass a stream to the next node, but never a change, whatever
-// its Accept says.
-func TestNginxRepeatsOnlyStreams(t *testing.T) {
-	need.Program(t, "nginx")
-	var attempts atomic.Int64
-	cutOff := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path != "/readyz" {
-			attempts.Add(1)
-			w.WriteHeader(http.StatusServiceUnavailable)
-			_, _ = io.WriteString(w, r.Method+" "+r.RequestURI)
-		}
-	}))
-	defer cutOff.Close()
-	s := siteWithoutNode(t)
-	s.node.HTTPAddr = cutOff.Listener.Addr().String()
-	s.startNginx()
-	s.awaitProxy()
-	for request, want := range map[string]int64{
-		"GET /v1/groups/a%2Fb/watch?after=1": 3, "POST /v1/query": 3, "POST /tally/v1/watch?int64=string": 3,
-		"POST /v1/batch": 1, "POST /v1/groups/query/increase": 1, "PUT /v1/groups/g/counters": 1, "DELETE /v1/groups/g/counters": 1,
-	} {
-		method, target, _ := strings.Cut(request, " ")
-		reply := s.open(s.visitor("127.0.0.1"), method, target, "Accept", "text/event-stream")
-		s.want(reply, http.StatusServiceUnavailable, strings.Replace(request, "/tally", "", 1))
-		if got := attempts.Swap(0); got != want {
-			t.Errorf("%s was sent %d times, want %d", request, got, want)
-		}
 	}
 }
 

@@ -1,0 +1,145 @@
+package deploy
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"tally/internal/testkit/need"
+)
+
+// fakeNodes are three servers behind the shipped nginx configuration. Each echoes a request, with the
+// status that the test has set for it.
+type fakeNodes struct {
+	*site
+	statuses [3]atomic.Int64 // 0 breaks the connection
+	attempts [3]atomic.Int64
+}
+
+func nginxWithFakeNodes(t *testing.T, statuses ...int64) *fakeNodes {
+	need.Program(t, "nginx")
+	f := &fakeNodes{site: siteWithoutNode(t)}
+	settings := read(t, "nginx/nginx.conf")
+	for i, status := range statuses {
+		f.statuses[i].Store(status)
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/readyz" {
+				return
+			}
+			body, _ := io.ReadAll(r.Body)
+			f.attempts[i].Add(1)
+			if f.statuses[i].Load() == 0 {
+				panic(http.ErrAbortHandler)
+			}
+			w.WriteHeader(int(f.statuses[i].Load()))
+			_, _ = fmt.Fprintf(w, "%s %s %s", r.Method, r.RequestURI, body)
+		}))
+		node.Config.SetKeepAlivesEnabled(false)
+		t.Cleanup(node.Close)
+		settings = strings.ReplaceAll(settings, fmt.Sprintf("10.0.0.%d:8101", i+1), node.Listener.Addr().String())
+	}
+	f.startNginxFrom(f.write("nodes.conf", settings))
+	f.awaitProxy()
+	return f
+}
+
+// send sends a request such as "POST /v1/query", and returns the response's status and how many nodes
+// have received the request. It checks that a node's response is about the unchanged request.
+func (f *fakeNodes) send(request, accept string) (status int, attempts int64) {
+	f.t.Helper()
+	method, target, _ := strings.Cut(request, " ")
+	body := ""
+	if method == http.MethodPost {
+		body = `{"a":1}`
+	}
+	r, err := http.NewRequestWithContext(f.ctx, method, f.url+target, strings.NewReader(body))
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	r.Header.Set("Accept", accept)
+	before := f.total()
+	response, err := f.visitor("127.0.0.1").Do(r)
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	defer func() { _ = response.Body.Close() }()
+	if response.StatusCode != http.StatusBadGateway {
+		f.want(response, response.StatusCode, strings.Replace(request, "/tally", "", 1)+" "+body)
+	}
+	return response.StatusCode, f.total() - before
+}
+
+func (f *fakeNodes) total() int64 {
+	return f.attempts[0].Load() + f.attempts[1].Load() + f.attempts[2].Load()
+}
+
+func readRequests() []string {
+	return []string{
+		"GET /v1/groups/a%2Fb/counters", "GET /tally/v1/groups/%2Fg/counters?key=a", "GET /v1/groups/g/counters?consistency=stale",
+		"GET /v1/groups/a%2Fb/watch?after=1", "POST /v1/query", "POST /tally/v1/watch?int64=string", "POST /v1/batch/check",
+	}
+}
+
+func writeRequests() []string {
+	return []string{
+		"POST /v1/batch", "POST /v1/bulk", "POST /v1/groups/query/increase", "POST /v1/query/../batch", "POST /v1/batch?a=/v1/query",
+		"PUT /v1/groups/g/counters", "DELETE /tally/v1/groups/g/counters", "POST /v4/group_open_http_svc/update_group_counter",
+	}
+}
+
+func TestNginxRetriesReadsOnAnotherNode(t *testing.T) {
+	for name, status := range map[string]int64{"refuses": http.StatusServiceUnavailable, "breaks off": 0} {
+		t.Run("a node "+name, func(t *testing.T) {
+			f := nginxWithFakeNodes(t, status, http.StatusOK, http.StatusOK)
+			for _, request := range readRequests() {
+				for range 9 { // so that each list of nodes has begun with each node
+					if got, _ := f.send(request, "*/*"); got != http.StatusOK {
+						t.Fatalf("%s: status %d", request, got)
+					}
+				}
+			}
+			if f.attempts[0].Load() == 0 {
+				t.Error("no request has reached the failing node")
+			}
+		})
+	}
+}
+
+// A write must reach only one node, whatever its Accept says. A read is sent three times at most.
+func TestNginxNeverRetriesWrites(t *testing.T) {
+	for nodes, want := range map[int64]int{http.StatusServiceUnavailable: http.StatusServiceUnavailable, 0: http.StatusBadGateway} {
+		f := nginxWithFakeNodes(t, nodes, nodes, nodes)
+		for _, accept := range []string{"*/*", "text/event-stream"} {
+			for _, request := range writeRequests() {
+				if status, attempts := f.send(request, accept); status != want || attempts != 1 {
+					t.Errorf("%s: status %d after %d attempts, want %d after 1", request, status, attempts, want)
+				}
+			}
+			for _, request := range readRequests() {
+				if status, attempts := f.send(request, accept); status != want || attempts != 3 {
+					t.Errorf("%s: status %d after %d attempts, want %d after 3", request, status, attempts, want)
+				}
+			}
+		}
+	}
+}
+
+// If nginx avoided a node after a refusal, one overloaded node would overload the others.
+func TestNginxKeepsUsingANodeThatRefusedARead(t *testing.T) {
+	f := nginxWithFakeNodes(t, http.StatusServiceUnavailable, http.StatusOK, http.StatusOK)
+	for range 6 {
+		f.send("GET /v1/groups/g/counters", "*/*")
+	}
+	f.statuses[0].Store(http.StatusOK)
+	before := f.attempts[0].Load()
+	for range 6 {
+		f.send("POST /v1/batch", "*/*")
+	}
+	if got := f.attempts[0].Load() - before; got != 2 {
+		t.Errorf("the node got %d of 6 requests, want 2", got)
+	}
+}
