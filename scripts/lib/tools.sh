@@ -36,6 +36,8 @@ debian_packages() { # $1: tool
     gcc) echo gcc libc6-dev ;;
     ip) echo iproute2 ;;
     mkfs.ext4) echo e2fsprogs ;;
+    mkfs.xfs) echo xfsprogs ;;
+    fsfreeze) echo util-linux ;;
     nft) echo nftables ;;
     nginx-stream) echo nginx libnginx-mod-stream ;;
     node) echo nodejs ;;
