@@ -28,11 +28,11 @@ func (b *bench) quotas(ctx context.Context, size int) error {
 	if size < tenants {
 		return fmt.Errorf("--size must be at least %d", tenants)
 	}
-	// Each tenant is a few times smaller than its quota, so that its writes keep causing measurements.
 	off, err := b.filledWithTenants(ctx, "without quotas", size)
 	if err != nil {
 		return err
 	}
+	// The quota is only a few times a tenant's size, so that writes keep causing measurements.
 	on, err := b.filledWithTenants(ctx, "with quotas", size, "--prefix-bytes-max", fmt.Sprintf("tenant:*:=%d", 4096+300*size/tenants))
 	if err != nil {
 		return err

@@ -7,16 +7,8 @@ import (
 	"tally/internal/inspect"
 )
 
-// A measurement holds the state's lock in short steps. After each step, it pauses for a multiple of
-// the step's duration, which limits its share of one core and of the lock.
-const (
-	sweepPause     = 49 // 2%
-	remeasurePause = 19 // 5%
-	// pauseMax keeps a step that was interrupted, for example by a frozen machine, from causing a long pause.
-	pauseMax = 50 * time.Millisecond
-	// sweepInterval is the time between the end of one sweep and the start of the next.
-	sweepInterval = time.Second
-)
+// sweepInterval is the time between the end of one sweep and the start of the next.
+const sweepInterval = time.Second
 
 // Sweep measures all prefixes again and again until ctx ends, so that this node can take over as the
 // leader. It waits while the state is unchanged, or is not current.
@@ -24,20 +16,21 @@ func (t *Tracker) Sweep(ctx context.Context, isCurrent func() bool) {
 	var sweptIndex uint64
 	for sleep(ctx, sweepInterval) {
 		if index := t.state.AppliedIndex(); index != sweptIndex && isCurrent() {
-			t.measureAll(ctx, sweepPause)
+			t.measureAll(ctx, &pacer{factor: sweepPause})
 			sweptIndex = index
 		}
 	}
 }
 
 // MeasureNow measures all prefixes once, without pauses.
-func (t *Tracker) MeasureNow(ctx context.Context) { t.measureAll(ctx, 0) }
+func (t *Tracker) MeasureNow(ctx context.Context) { t.measureAll(ctx, &pacer{}) }
 
 // HasMeasured reports whether all prefixes have been measured at least once.
 func (t *Tracker) HasMeasured() bool { return t.swept.Load() }
 
 // Remeasure measures the prefixes that become due, until ctx ends.
 func (t *Tracker) Remeasure(ctx context.Context) {
+	pace := &pacer{factor: remeasurePause}
 	for {
 		select {
 		case <-ctx.Done():
@@ -49,18 +42,18 @@ func (t *Tracker) Remeasure(ctx context.Context) {
 		t.due = map[string]int{}
 		t.mu.Unlock()
 		for prefix, rule := range due {
-			t.measure(ctx, rule, prefix, remeasurePause)
+			t.measure(ctx, rule, prefix, pace)
 		}
 	}
 }
 
-func (t *Tracker) measureAll(ctx context.Context, pause time.Duration) {
+func (t *Tracker) measureAll(ctx context.Context, pace *pacer) {
 	t.mu.Lock()
 	before := t.begun
 	t.mu.Unlock()
 	for i, r := range t.rules {
 		if r.bytesMax != 0 {
-			t.measure(ctx, i, r.head, pause)
+			t.measure(ctx, i, r.head, pace)
 		}
 	}
 	t.mu.Lock()
@@ -74,14 +67,15 @@ func (t *Tracker) measureAll(ctx context.Context, pause time.Duration) {
 }
 
 // measure walks the groups whose IDs begin with start, and records the prefixes that a rule limits.
-func (t *Tracker) measure(ctx context.Context, rule int, start string, pause time.Duration) {
+func (t *Tracker) measure(ctx context.Context, rule int, start string, pace *pacer) {
 	prefix := t.limited(rule, start) // not "" if start is a whole prefix, which may have no groups
 	a, m := t.begin(rule, prefix)
 	for after := ""; ; {
-		var began time.Time // excludes the wait for the state's lock
+		called := time.Now()
+		var found time.Time
 		after = t.state.MeasureGroups(start, after, func(id string, size inspect.Size) {
-			if began.IsZero() {
-				began = time.Now()
+			if found.IsZero() {
+				found = time.Now()
 			}
 			if next := t.limited(rule, id); next != prefix {
 				t.record(prefix, a, m)
@@ -93,7 +87,7 @@ func (t *Tracker) measure(ctx context.Context, rule int, start string, pause tim
 		if after == "" {
 			t.record(prefix, a, m)
 		}
-		if began.IsZero() || !sleep(ctx, min(pause*time.Since(began), pauseMax)) || after == "" {
+		if !pace.rest(ctx, called, found) || after == "" {
 			return
 		}
 	}
@@ -124,12 +118,4 @@ func (t *Tracker) record(prefix string, a *account, m measurement) {
 	if isIdle && m.bytes < t.rules[a.rule].bytesMax/2 {
 		delete(t.accounts, prefix)
 	}
-}
-
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err() == nil
 }
