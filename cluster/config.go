@@ -65,6 +65,10 @@ type Settings struct {
 	// RequestTimeout is the maximum duration of a request, except watches.
 	RequestTimeout time.Duration
 
+	// TolerateSlowDisk keeps this node ready and lets it lead, however slow its disk is. A disk that hangs
+	// is still detected.
+	TolerateSlowDisk bool
+
 	// SnapshotInterval is how often to check whether a snapshot is due.
 	SnapshotInterval time.Duration
 	// SnapshotThreshold is the number of new log entries that triggers a snapshot.

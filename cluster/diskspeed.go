@@ -2,21 +2,14 @@ package cluster
 
 import (
 	"context"
-	"fmt"
 	"time"
 
-	"tally/cluster/internal/message"
 	"tally/cluster/internal/raftnode"
 	"tally/cluster/internal/status"
-	"tally/counter"
 )
 
 // hangInterval is how often a stalled disk is checked.
 const hangInterval = 100 * time.Millisecond
-
-// slowDiskCheck names the readiness check that a follower with a slow disk fails. Such a node still
-// serves all requests.
-const slowDiskCheck = "disk_speed"
 
 // watchForHangs sends the callers away while only this node's disk hangs, until ctx ends.
 func (n *Node) watchForHangs(ctx context.Context) {
@@ -43,18 +36,20 @@ func (n *Node) watchForHangs(ctx context.Context) {
 	}
 }
 
-// givesWay is rafttransport.Config.GivesWay. Raft syncs its own entries before it sends them, so a
-// leader can also hang while no follower waits.
-func (n *Node) givesWay(majorityWaits bool) bool {
-	return n.hang.Lasts() || majorityWaits && !n.exchange.LastView().OthersAreSplit()
-}
-
 // observeDiskSpeed compares this node's syncs since the last round with those of the others.
 func (n *Node) observeDiskSpeed(view status.View) {
-	sync, besideSnapshot := n.config.Storage.TakeSyncTime()
+	var round status.DiskRound
+	round.Sync, round.BesideSnapshot = n.config.Storage.TakeSyncTime()
+	_, round.Stall = n.config.Storage.Stall()
+	if round.Sync > 0 {
+		n.backoff.ObserveSync(round.Sync)
+		n.backoff.ResetIfLed()
+	}
 	was := n.speed.Get()
-	n.speed.Observe(view, sync, besideSnapshot)
+	n.speed.Observe(view, round)
 	switch is := n.speed.Get(); {
+	case is.Stalls && !was.Stalls:
+		n.logger.Warn("the disk stalls repeatedly; check the disk and the CPU")
 	case is.Noticeable && !was.Noticeable:
 		n.logger.Warn("syncs are slow; check the disk and the CPU", "sync", is.Sync.Round(time.Millisecond).String())
 	case was.Noticeable && !is.Noticeable:
@@ -63,21 +58,7 @@ func (n *Node) observeDiskSpeed(view status.View) {
 }
 
 // describeDisk is status.Exchange.DiskSpeed.
-func (n *Node) describeDisk() message.Disk {
-	speed := n.speed.Get()
-	stall, _ := n.config.Storage.Stall()
-	return message.Disk{Sync: speed.Sync, Stall: stall, Slow: speed.Slow}
-}
-
-// withDiskChecks adds the failed checks of the disk's speed. A hang comes first, because it makes
-// the other checks fail. A slow disk comes last, because any other failure matters more.
-func (n *Node) withDiskChecks(checks []counter.Check) []counter.Check {
-	if refusal := n.hang.Refusal(); refusal != nil {
-		return append([]counter.Check{{Name: "disk_hang", Detail: refusal.Detail}}, checks...)
-	}
-	if speed := n.speed.Get(); speed.Avoidable {
-		detail := fmt.Sprintf("its syncs take %v, so other nodes answer sooner; check its disk and its CPU", speed.Sync.Round(time.Millisecond))
-		return append(checks, counter.Check{Name: slowDiskCheck, Detail: detail})
-	}
-	return checks
+func (n *Node) describeDisk() (sync, stall time.Duration) {
+	stall, _ = n.config.Storage.Stall()
+	return n.speed.Get().Sync, stall
 }

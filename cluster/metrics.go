@@ -19,6 +19,7 @@ type metrics struct {
 	proposals      *prometheus.CounterVec
 	leaderships    prometheus.Counter
 	stepDowns      prometheus.Counter
+	handovers      *prometheus.CounterVec
 	conflicts      prometheus.Counter
 	limited        *prometheus.CounterVec
 
@@ -37,6 +38,7 @@ func newMetrics() *metrics {
 		proposals:   set.Counters("tally_cluster_proposals_total", "Commands this node proposed as the leader, by what became of them.", "outcome"),
 		leaderships: set.Counter("tally_cluster_leaderships_total", "Terms that this node has opened as the leader."),
 		stepDowns:   set.Counter("tally_cluster_step_downs_total", "Leaderships that this node has lost without a transfer."),
+		handovers:   set.Counters("tally_cluster_handovers_total", "Leadership transfers that this node has begun by itself, by reason.", "reason"),
 		conflicts:   set.Counter("tally_cluster_transaction_conflicts_total", "Runs of transactions that the state machine refused, because what they had read had changed."),
 		limited:     set.Counters("tally_cluster_rate_limited_total", "Calls that this node refused because of a user's call limit, by what the limit counts. Mutations and reads are refused by the leader, stale reads where they arrive.", "limit"),
 		reachable:   set.Gauges("tally_cluster_member_reachable", "1 if the member answered this node's last status request, 0 if not.", "member"),
@@ -70,6 +72,10 @@ func (m *metrics) register(n *Node, registerer prometheus.Registerer) error {
 	m.GaugeFunc("tally_cluster_state_max_bytes", "The setting --state-bytes-max, for tally_fsm_bytes. 0 is no limit.", func() float64 { return float64(n.config.StateBytesMax) })
 	m.GaugeFunc("tally_cluster_reload_failed", "1 while this node cannot use a changed file, and keeps its old content.", func() float64 { return metric.OneIf(n.reloadFailed()) })
 	m.GaugeFunc("tally_cluster_ready", "1 while GET /readyz succeeds.", func() float64 { return metric.OneIf(n.IsReady()) })
+	for _, condition := range status.Conditions {
+		m.LabeledGaugeFunc("tally_cluster_condition", "1 for the current condition of this node, and 0 for the others.",
+			prometheus.Labels{"condition": string(condition)}, func() float64 { return metric.OneIf(n.condition() == condition) })
+	}
 	m.GaugeFunc("tally_cluster_caught_up", "1 while this node can serve linearizable reads.", func() float64 { return metric.OneIf(n.caughtUp.Load()) })
 	m.GaugeFunc("tally_cluster_lagging", "1 while the log keeps arriving more than a second late at this node.", func() float64 { return metric.OneIf(n.lag.Lasts()) })
 	return m.Register(registerer)

@@ -271,7 +271,7 @@ func (n *Node) connectParts() *members.Bootstrapper {
 		Members: n.members, Clock: n.clock, Wall: config.Clock, Disk: n.disk, Data: n.data, ClusterID: n.identity.ClusterID, Admit: n.admit,
 		History: config.History != nil,
 		Archive: n.describeArchive, ReloadFailed: n.reloadFailed,
-		LeaderPriority: config.LeaderPriority, Serving: n.serving, DiskSpeed: n.describeDisk,
+		LeaderPriority: config.LeaderPriority, Condition: n.condition, DiskSpeed: n.describeDisk,
 	}
 	n.readIndexes = reads.New(n.raft, n.port, n.leadership, n.hang, n.members, n.limits, config.ElectionTimeout)
 	n.membership = members.New(members.Config{
@@ -279,7 +279,7 @@ func (n *Node) connectParts() *members.Bootstrapper {
 
 		Logger: logger, Raft: n.raft, Port: n.port, Exchange: n.exchange, Members: n.members,
 		Leadership: n.leadership, Proposer: n.proposer, Guard: guard, Restored: config.Storage.Restored, Fatal: config.Fatal,
-		RefuseBootstrap: n.refuseBootstrap,
+		RefuseBootstrap: n.refuseBootstrap, Handovers: n.metrics.handovers,
 	})
 	if list := config.Peers; len(list.Addresses) > 0 {
 		n.membership.Peers = &members.Peers{

@@ -10,6 +10,7 @@ import (
 
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/memdisk"
+	"tally/server"
 	"tally/storage"
 )
 
@@ -39,6 +40,134 @@ func TestSlowLeaderHandsOverUntilItIsWell(t *testing.T) {
 			})
 		})
 	}
+}
+
+func metricsOf(n *clustertest.Node) string { return string(n.Do(http.MethodGet, "/metrics", "").Body) }
+
+// wantCondition checks that the metric shows one condition of a node, and no other.
+func wantCondition(t *testing.T, n *clustertest.Node, want string) {
+	t.Helper()
+	var got []string
+	for line := range strings.Lines(metricsOf(n)) {
+		if strings.HasPrefix(line, "tally_cluster_condition{") && strings.HasSuffix(line, " 1\n") {
+			got = append(got, line)
+		}
+	}
+	if len(got) != 1 || !strings.Contains(got[0], `"`+want+`"`) {
+		t.Errorf("%s reports %q; want the condition %s", n.ID, got, want)
+	}
+}
+
+func TestConditionFollowsTheNode(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		follower := c.Others(c.WaitLeader())[0]
+		waitReady(t, c, follower)
+		wantCondition(t, follower, "well")
+		c.Isolate(follower)
+		follower.Restart()
+		wantCondition(t, follower, "catching_up")
+		time.Sleep(sicknessNoticed)
+		wantCondition(t, follower, "cut_off")
+		c.Heal()
+		waitReady(t, c, follower)
+		time.Sleep(statusKnown)
+		wantCondition(t, follower, "well")
+		follower.Process().Cluster().AnnounceStop()
+		wantCondition(t, follower, "stopping")
+	})
+}
+
+func TestLeaderThatStallsRepeatedlyHandsOver(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		preferred := c.Others(c.WaitLeader())[0]
+		prefer(preferred, 1)
+		waitUntilLeads(c, preferred)
+		sendFor(t, preferred, statusKnown)
+		for range 3 {
+			preferred.Disk().Stall(1500 * time.Millisecond)
+			sendFor(t, preferred, 5*time.Second)
+		}
+		time.Sleep(time.Minute) // a pause of the traffic shows no recovery
+		if c.Leader() == preferred || !isReady(preferred) {
+			t.Fatal("the node must be a ready follower")
+		}
+		wantCondition(t, preferred, "slow")
+		if !strings.Contains(metricsOf(preferred), `tally_cluster_handovers_total{reason="slow_disk"} 1`) {
+			t.Error("the handover was not counted")
+		}
+		sendFor(t, preferred, 50*time.Second)
+		if c.Leader() != preferred {
+			t.Error("the priority has not returned")
+		}
+	})
+}
+
+func TestPriorityDoesNotReturnToASlowDiskWhenAVoterStops(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		preferred := c.Others(c.WaitLeader())[0]
+		prefer(preferred, 1)
+		waitUntilLeads(c, preferred)
+		setSyncTime(100*time.Millisecond, preferred)
+		sendFor(t, preferred, sicknessNoticed)
+		leader := c.WaitLeader()
+		term := termOf(leader)
+		c.Others(preferred, leader)[0].Crash()
+		sendFor(t, leader, 2*sicknessNoticed)
+		if leader == preferred || termOf(leader) != term {
+			t.Error("the slow node has led again")
+		}
+	})
+}
+
+func TestPreferredNodeThatStartsOnASlowDiskDoesNotLead(t *testing.T) {
+	// The nodes exchange their status once a second, each at its own time.
+	for _, phase := range []time.Duration{0, 250 * time.Millisecond, 500 * time.Millisecond, 750 * time.Millisecond} {
+		clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+			leader := c.WaitLeader()
+			preferred, term := c.Others(leader)[0], termOf(leader)
+			sendFor(t, leader, statusKnown)
+			time.Sleep(phase)
+			setSyncTime(100*time.Millisecond, preferred)
+			prefer(preferred, 1)
+			sendFor(t, leader, sicknessNoticed)
+			if termOf(leader) != term {
+				t.Errorf("the slow node has led, with a phase of %v", phase)
+			}
+		})
+	}
+}
+
+func TestSlowNonVoterStaysReady(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		replica := c.Add("n4")
+		replica.Configure(func(config *server.Config) { config.Join, config.NonVoter = []string{leader.ID + ":9101"}, true })
+		replica.Start()
+		waitReady(t, c, replica)
+		setSyncTime(slowestSync, replica)
+		sendFor(t, replica, sicknessNoticed)
+		wantCondition(t, replica, "slow")
+		if !isReady(replica) || replica.Process().Cluster().IsSick() {
+			t.Error("the replica sends its clients away")
+		}
+	})
+}
+
+func TestToleratedSlowDisksCauseNoReaction(t *testing.T) {
+	tolerate := func(config *server.Config) { config.TolerateSlowDisk = true }
+	clustertest.Run(t, clustertest.Options{Nodes: 5, Configure: tolerate}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		follower, term := c.Others(leader)[0], termOf(leader)
+		setSyncTime(slowestSync, leader, follower)
+		sendFor(t, leader, 2*sicknessNoticed)
+		if termOf(leader) != term || !isReady(follower) {
+			t.Fatal("the leader has changed, or the follower is not ready")
+		}
+		leader.Disk().Stall(10 * time.Second)
+		leader.Increase(group, key, 1)
+		wantCondition(t, leader, "hung")
+		c.WaitLeader(c.Others(leader)...)
+	})
 }
 
 func TestSlowFollowerIsNotReadyUnlessItIsNeeded(t *testing.T) {
@@ -172,6 +301,24 @@ func TestNoFalseAlarms(t *testing.T) {
 			o.leader.Disk().Stall(500 * time.Millisecond)
 			mustIncrease(o.t, o.leader, 1)
 			time.Sleep(sicknessNoticed)
+		},
+		"one stall of almost two seconds": func(o ordinary) {
+			o.leader.Disk().Stall(1900 * time.Millisecond)
+			o.send()
+		},
+		"a stall every minute": func(o ordinary) {
+			for range 3 {
+				o.leader.Disk().Stall(1500 * time.Millisecond)
+				sendFor(o.t, o.leader, time.Minute)
+			}
+		},
+		"all disks stall again and again": func(o ordinary) {
+			for range 4 {
+				for _, n := range o.Nodes() {
+					n.Disk().Stall(1500 * time.Millisecond)
+				}
+				sendFor(o.t, o.leader, 5*time.Second)
+			}
 		},
 		"only the records stall": func(o ordinary) {
 			o.leader.Disk().Inject(storage.OpSet, memdisk.Fault{Hang: true})

@@ -67,6 +67,51 @@ func TestSlowDisksBootstrapServeAndFailOver(t *testing.T) {
 	})
 }
 
+func TestClusterThatServesOnSlowDisksElectsAfterAStall(t *testing.T) {
+	for _, syncTime := range []time.Duration{550 * time.Millisecond, time.Second} {
+		t.Run(syncTime.String(), func(t *testing.T) {
+			clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+				leader := c.WaitLeader()
+				term := termOf(leader)
+				setSyncTime(syncTime, c.Nodes()...)
+				sendFor(t, leader, 8*time.Second)
+				leader.Disk().Stall(15 * time.Second)
+				leader.Increase(group, key, 1)
+				time.Sleep(3 * time.Minute) // each split vote costs up to 16 syncs
+				successor := c.WaitLeader()
+				if termOf(successor) == term {
+					t.Fatal("the stall has caused no election")
+				}
+				sendFor(t, successor, statusKnown)
+			})
+		})
+	}
+}
+
+func TestFirstElectionTimeoutFitsTheSyncs(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		follower := c.Others(leader)[0]
+		want := func(when string, timeout time.Duration) {
+			t.Helper()
+			if got := follower.Process().Cluster().Raft().ReloadableConfig().ElectionTimeout; got != timeout {
+				t.Errorf("%s, the election timeout is %v; want %v", when, got, timeout)
+			}
+		}
+		setSyncTime(slowestSync, c.Nodes()...)
+		sendFor(t, leader, 4*time.Second)
+		want("on slow disks", 8*slowestSync)
+
+		setSyncTime(0, c.Nodes()...)
+		sendFor(t, leader, 4*time.Second)
+		time.Sleep(statusKnown)
+		follower.Disk().Stall(1500 * time.Millisecond)
+		mustIncrease(t, leader, 1)
+		time.Sleep(statusKnown)
+		want("after one stall of a quick disk", server.Default().ElectionTimeout)
+	})
+}
+
 func TestStallOfAllDisksStopsNobody(t *testing.T) {
 	for _, nodes := range []int{1, 3} {
 		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
@@ -103,13 +148,12 @@ func TestLeaderWhoseDiskHangsGivesWay(t *testing.T) {
 	// Raft syncs a configuration before it sends it.
 	removal := func(c *clustertest.Cluster, leader *clustertest.Node) { leader.RemoveMember(c.Others(leader)[0].ID) }
 	for name, test := range map[string]struct {
-		nodes  int
-		write  func(*clustertest.Cluster, *clustertest.Node)
-		within time.Duration // until the followers know that it is gone
+		nodes int
+		write func(*clustertest.Cluster, *clustertest.Node)
 	}{
-		"three voters":    {3, change, 2 * time.Second},
-		"five voters":     {5, change, 2 * time.Second},
-		"a configuration": {3, removal, 4 * time.Second},
+		"three voters":    {3, change},
+		"five voters":     {5, change},
+		"a configuration": {3, removal},
 	} {
 		t.Run(name, func(t *testing.T) {
 			clustertest.Run(t, clustertest.Options{Nodes: test.nodes}, func(t *testing.T, c *clustertest.Cluster) {
@@ -119,7 +163,7 @@ func TestLeaderWhoseDiskHangsGivesWay(t *testing.T) {
 				old.Disk().Stall(time.Hour)
 				stalled := time.Now()
 				go test.write(c, old)
-				time.Sleep(test.within)
+				time.Sleep(3 * time.Second) // until the followers know that it is gone
 				for _, n := range c.Others(old) {
 					mustIncrease(t, n, 1)
 				}
@@ -215,11 +259,13 @@ func TestHungNodeHoldsNoCaller(t *testing.T) {
 				time.Sleep(100 * time.Millisecond)
 				hung.Disk().Stall(10 * time.Second)
 				stalled := time.Now()
-				leader.Increase(group, key, 1)
+				answered := make(chan clustertest.Reply, 1)
+				go func() { answered <- leader.Increase(group, key, 1) }()
 				time.Sleep(100 * time.Millisecond)
 				if len(watchEnded) > 0 {
 					t.Fatal("the watch has ended early")
 				}
+				<-answered
 				for range 2 { // one read waits already, and one comes later
 					if reply := hung.Read(group); reply.Code != counter.NoLeader || !strings.Contains(reply.Detail, "disk") {
 						t.Errorf("a read: %v", reply)
@@ -236,6 +282,10 @@ func TestHungNodeHoldsNoCaller(t *testing.T) {
 				}
 				if isReady(hung) || !hung.Process().Cluster().IsSick() || !hung.ReadStale(group).OK() {
 					t.Error("it must be unready and sick, and serve stale reads")
+				}
+				wantCondition(t, hung, "hung")
+				if _, master, _ := hung.Process().Cluster().RedisAddrs(); master != "" {
+					t.Errorf("it keeps its Redis clients, and names the master %s", master)
 				}
 				waitReady(t, c, hung)
 				mustIncrease(t, hung, 1)

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"tally/cluster/internal/message"
+	"tally/cluster/internal/status"
 	"tally/counter"
 	"tally/fsm"
 )
@@ -27,8 +28,6 @@ func (n *Node) ReloadTLS() { n.port.ReloadTLS() }
 func (n *Node) reloadFailed() bool {
 	return n.port.TLSBroken() || n.config.ReloadFailed != nil && n.config.ReloadFailed()
 }
-
-func (n *Node) serving() bool { return n.caughtUp.Load() && !n.stopping.Load() && !n.hang.Lasts() }
 
 // ClockSkew returns how far this node's wall clock is ahead of the median of the voters'
 // clocks, as of the last exchange with them.
@@ -104,8 +103,8 @@ func (n *Node) MemberURLs() []string {
 }
 
 // RedisAddrs returns where Redis clients reach this node, the leader, and each member, with whether
-// that member has answered recently. master is "" without a leader. It is this node if the leader has
-// not advertised an address, because every node forwards changes.
+// that member has answered recently. master is "" without a leader, and while this node is hung or cut
+// off. It is this node if the leader has not advertised an address, because every node forwards changes.
 func (n *Node) RedisAddrs() (self, master string, reachable map[string]bool) {
 	self, leader := n.config.RedisAddr, n.raft.LeaderID()
 	reachable = map[string]bool{self: true}
@@ -114,7 +113,7 @@ func (n *Node) RedisAddrs() (self, master string, reachable map[string]bool) {
 			reachable[member.RedisAddr] = reachable[member.RedisAddr] || member.Reachable()
 		}
 	}
-	if leader != "" {
+	if leader != "" && !n.condition().IsUnusable() {
 		master = cmp.Or(n.members.Get(leader).RedisAddr, self)
 	}
 	return self, master, reachable
@@ -184,15 +183,12 @@ func (n *Node) Ready(writes bool) []counter.Check {
 	if n.waitsForHistory() {
 		checks = append(checks, counter.Check{Name: "history", Detail: "this node is copying the history from other members"})
 	}
-	if n.stopping.Load() {
-		checks = append(checks, counter.Check{Name: "shutdown", Detail: "this node is about to stop"})
-	}
-	return n.withDiskChecks(checks)
+	return n.withCondition(checks)
 }
 
 // unreachableLeader says why this node does not follow the leader of the others, or returns "".
 func (n *Node) unreachableLeader() string {
-	if n.hang.Lasts() {
+	if n.condition() == status.Hung {
 		return "this node cannot follow a leader without its disk"
 	}
 	view := n.exchange.LastView()

@@ -3,10 +3,12 @@ package cluster
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/hashicorp/raft"
 
 	"tally/cluster/internal/compaction"
+	"tally/cluster/internal/status"
 	"tally/cluster/internal/writes"
 	"tally/rafttransport"
 )
@@ -39,7 +41,8 @@ func (n *Node) newTransport(sent *compaction.SentSnapshots) *rafttransport.Trans
 
 		HeartbeatTimeout:   config.HeartbeatTimeout,
 		LeaderLeaseTimeout: config.LeaderLeaseTimeout,
-		GivesWay:           n.givesWay,
+		GivesWay:           func(bool) bool { return n.condition() == status.Hung },
+		VoteTimeout:        func() time.Duration { <-r.Opened; return n.backoff.VoteTimeout() },
 		Demotes:            n.membership.Peers != nil,
 	})
 }

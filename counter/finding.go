@@ -61,6 +61,8 @@ type Symptoms struct {
 	Lagging bool `json:"lagging,omitempty"`
 	// SlowSyncs means that its syncs keep taking long enough for users to notice.
 	SlowSyncs bool `json:"slowSyncs,omitempty"`
+	// RepeatedStalls means that its disk has recently stalled more than once, while the others worked.
+	RepeatedStalls bool `json:"repeatedStalls,omitempty"`
 	// DiskStallSeconds is how long it has been waiting for its disk, if that is seconds.
 	DiskStallSeconds float64 `json:"diskStallSeconds,omitempty"`
 	// NearlyFullPrefixes is how many prefixes use at least 80% of their memory quota. FullestPrefix

@@ -3037,6 +3037,7 @@ components:
                   stepDowns: {description: Leaderships lost without a transfer within the last 30 minutes., type: integer}
                   lagging: {description: The log keeps arriving more than a second late., type: boolean}
                   slowSyncs: {description: Its syncs keep taking long enough for users to notice., type: boolean}
+                  repeatedStalls: {description: "Its disk has recently stalled more than once, while the others worked.", type: boolean}
                   diskStallSeconds: {description: "How long it has been waiting for its disk, if that is seconds.", type: number}
                   brokenLink: {description: "A voter with which this voter has no link, although another node has one.", type: string}
                   memoryFull: {description: Connections were just refused for lack of memory., type: boolean}

@@ -291,7 +291,9 @@ backup-instance-role: false
 # the network then causes needless elections. Use the same values on all nodes.
 
 # How long a follower waits for a leader before it starts an election, and how long
-# a candidate waits for votes before it starts another one.
+# a candidate waits for votes before it starts another one. A node doubles the
+# election timeout for each term without a leader, up to eight times this value. On
+# a slow disk it uses at least eight times the fsync latency.
 heartbeat-timeout: 350ms
 election-timeout: 350ms
 
@@ -302,6 +304,11 @@ leader-lease-timeout: 300ms
 # A leader hands over to a healthy voter with a higher priority. Unlike the timeouts,
 # it differs between nodes: raise it on those near the application.
 leader-priority: 0
+
+# A node whose disk is much slower than the others transfers its leadership, and a
+# very slow follower fails /readyz. true turns both reactions off for this node. A
+# disk that hangs is still detected.
+tolerate-slow-disk: false
 
 # How long followers may lag behind the last commit while no new changes arrive.
 commit-timeout: 5ms

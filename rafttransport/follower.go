@@ -6,7 +6,6 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -25,10 +24,6 @@ type follower struct {
 	// stalledTerm is the term in which a request timed out, or 0 if entries have arrived since. See
 	// Transport.heartbeat.
 	stalledTerm atomic.Uint64
-	// waitingSince is when the node's acknowledgement began to wait for this leader's sync, or nil.
-	waitingSince atomic.Pointer[time.Time]
-	// idleAt is when the node last answered a heartbeat without being busy with its disk, or nil.
-	idleAt atomic.Pointer[time.Time]
 	// matchedTerm is the term in which the node accepted the last request outside a pipeline, or 0 if
 	// Raft has asked for a pipeline since. See Transport.shouldPipeline.
 	matchedTerm atomic.Uint64

@@ -28,8 +28,8 @@ const (
 	// sends votes and leadership transfers one at a time.
 	idleConnectionsMax = 1
 
-	// snapshotWriteTimeout limits each network write of snapshot data. It is generous because a
-	// follower stops reading while it waits for its disk, for up to the storage timeout.
+	// snapshotWriteTimeout limits each network write of snapshot data. A follower stops reading while
+	// it waits for its disk. After a longer stall, the transfer begins again.
 	snapshotWriteTimeout = 15 * time.Second
 
 	// The receiver aborts a snapshot after several consecutive intervals without data.
@@ -63,7 +63,7 @@ func (d dialer) Dial(route raft.ServerAddress, _ time.Duration) (net.Conn, error
 	if err != nil {
 		return nil, err
 	}
-	return &sendingConn{Conn: conn}, nil
+	return &sendingConn{Conn: conn, voteTimeout: d.transport.config.VoteTimeout}, nil
 }
 
 // Accept waits for Close. If it returned earlier, the library would log an error.
@@ -90,11 +90,15 @@ func (a localAddr) String() string { return string(a) }
 // timeout, so that a snapshot can cross a thin link. A write takes at most snapshotWriteTimeout.
 type sendingConn struct {
 	net.Conn
-	timeout time.Duration // set by the library before each request
+	voteTimeout func() time.Duration // see Config.VoteTimeout
+	timeout     time.Duration        // set by the library before each request
 }
 
 func (c *sendingConn) SetDeadline(t time.Time) error {
 	c.timeout = time.Until(t)
+	if c.voteTimeout != nil {
+		c.timeout = max(c.timeout, c.voteTimeout())
+	}
 	return nil
 }
 

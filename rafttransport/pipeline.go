@@ -167,7 +167,7 @@ func (p *pipeline) receiveReply(m *message) error {
 	if err != nil {
 		return err
 	}
-	if err := p.transport.waitUntilCountable(p.conn.to, m.request, &m.response); err != nil {
+	if err := p.transport.waitUntilCountable(m.request, &m.response); err != nil {
 		return err
 	}
 	select {

@@ -2,7 +2,6 @@ package rafttransport
 
 import (
 	"errors"
-	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -34,7 +33,7 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 	if resp.Success {
 		f.matchedTerm.Store(args.Term)
 	}
-	return t.waitUntilCountable(f, args, resp)
+	return t.waitUntilCountable(args, resp)
 }
 
 // sendParts sends the parts of a request one after the other. If one fails, the whole request
@@ -69,12 +68,10 @@ func nextPart(args *raft.AppendEntriesRequest) (part, rest *raft.AppendEntriesRe
 }
 
 // waitUntilCountable holds back an acknowledgement until this node has synced the same entries.
-func (t *Transport) waitUntilCountable(f *follower, request *raft.AppendEntriesRequest, answer *raft.AppendEntriesResponse) error {
+func (t *Transport) waitUntilCountable(request *raft.AppendEntriesRequest, answer *raft.AppendEntriesResponse) error {
 	if !answer.Success || len(request.Entries) == 0 || t.config.WaitSynced == nil {
 		return nil
 	}
-	f.waitingSince.Store(new(time.Now()))
-	defer f.waitingSince.Store(nil)
 	index, _ := lastEntry(request)
 	return t.config.WaitSynced(index)
 }

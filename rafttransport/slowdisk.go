@@ -9,12 +9,8 @@ import (
 // The library mistakes a follower with a slow disk for a dead one, and keeps a leader whose disk
 // hangs (hashicorp/raft#503). This file corrects both.
 
-const (
-	// heartbeatWait is how long a heartbeat waits for a follower's Raft to finish storing entries.
-	heartbeatWait = 10 * time.Millisecond
-	// giveWayTimeouts is how many heartbeat timeouts a majority waits for its leader's sync.
-	giveWayTimeouts = 2
-)
+// heartbeatWait is how long a heartbeat waits for a follower's Raft to finish storing entries.
+const heartbeatWait = 10 * time.Millisecond
 
 // beginDelivery waits until Raft is free for the request. The caller must then call endDelivery.
 //
@@ -57,36 +53,16 @@ func confirmation(heartbeat *raft.AppendEntriesRequest) raft.RPCResponse {
 	return raft.RPCResponse{Response: &raft.AppendEntriesResponse{RPCHeader: header, Term: heartbeat.Term, Success: true}}
 }
 
-// isConfirmation tells a confirmation from Raft's own reply, which names the end of the log.
-func isConfirmation(reply *raft.AppendEntriesResponse) bool { return reply.LastLog == 0 }
-
 // giveWayIfDue ends all messages of a term if the others would do better without this leader's
 // disk. The leader then loses its lease, which needs no disk, and the others elect a new one.
 func (t *Transport) giveWayIfDue(term uint64) {
-	if t.config.GivesWay == nil || term != t.config.CurrentTerm() || !t.config.GivesWay(t.majorityWaits()) {
+	if t.config.GivesWay == nil || term != t.config.CurrentTerm() || !t.config.GivesWay(false) {
 		return
 	}
 	previous := t.abandonedTerm.Swap(term)
 	if previous != term {
-		t.config.Logger.Warn("giving up the leadership, because this node's disk stalls; check the disk", "term", term)
+		t.config.Logger.Warn("giving up the leadership, because this node's disk hangs; check the disk", "term", term)
 	}
-}
-
-// majorityWaits reports whether a majority without this leader has stored entries, and has waited
-// too long for the leader's sync.
-func (t *Transport) majorityWaits() bool {
-	voters, waiting := t.config.Voters(), 0
-	for _, id := range voters {
-		f := t.follower(raft.ServerID(id))
-		since, idleAt := f.waitingSince.Load(), f.idleAt.Load()
-		waits := since != nil && time.Since(*since)/giveWayTimeouts > t.config.HeartbeatTimeout
-		// If all disks stall, a follower may still have stored one entry more than the leader.
-		works := idleAt != nil && time.Since(*idleAt) < t.config.HeartbeatTimeout
-		if waits && works {
-			waiting++
-		}
-	}
-	return waiting > len(voters)/2
 }
 
 func (t *Transport) hasGivenWay(term uint64) bool { return term != 0 && t.abandonedTerm.Load() == term }

@@ -49,8 +49,11 @@ type Config struct {
 	// LeaderLeaseTimeout, if not 0, is Raft's lease. An idle pipeline sends often enough to keep it.
 	LeaderLeaseTimeout time.Duration
 	// GivesWay, if not nil, reports whether this leader should fall silent for the rest of its term.
-	// majorityWaits means that a majority without it has waited too long for WaitSynced.
-	GivesWay func(majorityWaits bool) bool
+	// Its argument is always false, and remains so that released programs compile.
+	GivesWay func(bool) bool
+	// VoteTimeout, if not nil, returns how long a request for a vote may take now. It can only extend
+	// RequestTimeout.
+	VoteTimeout func() time.Duration
 	// CurrentTerm returns Raft's current term.
 	CurrentTerm func() uint64
 	// CommitIndex returns Raft's commit index.

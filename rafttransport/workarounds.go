@@ -24,7 +24,7 @@ func (t *Transport) SetHeartbeatHandler(func(raft.RPC)) {}
 var errStalled = errors.New("the node did not confirm log entries in time; if it runs, check the network, including its MTU")
 
 // heartbeat sends a heartbeat, unless the last entries for this node have timed out in this term, or
-// the leader's own disk holds them up.
+// the leader's own disk hangs.
 //
 // The library keeps a leader as long as a majority answers its heartbeats. If the network loses
 // only large packets, that leader would commit nothing, and its heartbeats would prevent elections.
@@ -36,11 +36,7 @@ func (t *Transport) heartbeat(f *follower, target raft.ServerAddress, args *raft
 	if term := f.stalledTerm.Load(); term != 0 && term == args.Term {
 		return errStalled
 	}
-	err := t.exchange(f, target, args, resp)
-	if err == nil && !isConfirmation(resp) {
-		f.idleAt.Store(new(time.Now()))
-	}
-	return err
+	return t.exchange(f, target, args, resp)
 }
 
 // EncodePeer returns the name of a node in Raft's messages: its ID.

@@ -54,8 +54,8 @@ func (s *Server) nodes() (self, master string, reachable map[string]bool) {
 	return s.config.Nodes()
 }
 
-// isCutOff reports whether a command was refused because this node knows no leader. Its connection
-// then ends, because clients ask the Sentinels again only when they reconnect.
+// isCutOff reports whether a command was refused because this node can follow no leader. Its
+// connection then ends, because clients ask the Sentinels again only when they reconnect.
 func (s *Server) isCutOff(failure *counter.Error) bool {
 	if failure.Code != counter.NoLeader {
 		return false

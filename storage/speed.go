@@ -10,7 +10,7 @@ import (
 const smallWriteBytes = 256 << 10
 
 // Stall returns how long the oldest unfinished call has waited for the disk. ofLog leaves out votes,
-// records and the identity. Stall counts time as Config.Timeout does, and never waits for the disk.
+// records and the identity. Stall does not count a pause of the process, and never waits for the disk.
 func (s *Store) Stall() (longest, ofLog time.Duration) {
 	w := s.guard.watchdog
 	_, ticks := w.longest()

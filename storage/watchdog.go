@@ -15,17 +15,14 @@ const (
 	tickIntervalMax = 100 * time.Millisecond
 )
 
-// turnsBeforeOverdue is the number of times that the watchdog yields the processor before it
-// reports a call as hung. The I/O may have completed while the calling goroutine is still waiting
-// to be scheduled. This can happen after each of a call's up to four disk operations.
-//
-// Yielding delays detection by microseconds in an idle process, and by 2 s with 400 busy goroutines
-// on two processors.
-const turnsBeforeOverdue = 5
+// ticksPerTurn is after how many ticks the watchdog yields the processor. The I/O of a call may have
+// completed while its goroutine still waits to be scheduled, after each of up to four disk operations.
+// The watchdog waits in the same queue, so such a call does not look older than it is.
+const ticksPerTurn = 4
 
 // A process is overloaded while more than runnableMax goroutines per processor wait to run. A call
-// can then wait for seconds in the garbage collector. So the watchdog counts only one tick in
-// overloadFactor, which multiplies the timeout by that factor.
+// can then wait for seconds in the garbage collector. So only one tick in overloadFactor counts towards
+// the timeout, which multiplies it by that factor. Store.Stall counts all ticks.
 const (
 	overloadFactor = 10
 	runnableMax    = 2
@@ -50,14 +47,27 @@ type watchdog struct {
 	timeout    uint64          // in ticks
 
 	mu    sync.Mutex
-	ticks uint64
+	now   watchTime
 	calls []watchedCall // unused slots have an empty operation
 	free  []int         // unused slots in calls, reused to avoid allocation
 }
 
+// watchTime is a time or a duration, in the ticks of a watchdog.
+type watchTime struct {
+	ticks        uint64
+	timeoutTicks uint64 // those that count towards the timeout; see overloadFactor
+}
+
 type watchedCall struct {
 	operation Operation
-	firstTick uint64 // it may have come immediately, so it does not count
+	began     watchTime
+}
+
+// age returns how long the call has run. Its first tick may have come immediately, so it does not
+// count. A call with a multiple of the timeout ages more slowly by that factor.
+func (c watchedCall) age(now watchTime) watchTime {
+	since := func(began, now uint64) uint64 { return (max(now-began, 1) - 1) / c.operation.timeouts() }
+	return watchTime{since(c.began.ticks, now.ticks), since(c.began.timeoutTicks, now.timeoutTicks)}
 }
 
 // startWatchdog starts the goroutine; close ends it.
@@ -86,52 +96,47 @@ func (w *watchdog) run(ticks <-chan time.Time) {
 		case <-w.stop:
 			return
 		case <-ticks:
-			if n%overloadFactor != 0 && w.overloaded != nil && w.overloaded() {
-				continue
-			}
-			w.tick()
-			if op, found := w.hung(); found {
-				w.overdue(op)
-				return
-			}
+		}
+		if n%ticksPerTurn == 0 {
+			runtime.Gosched()
+		}
+		w.tick(n%overloadFactor == 0 || w.overloaded == nil || !w.overloaded())
+		if op, found := w.findOverdue(); found {
+			w.overdue(op)
+			return
 		}
 	}
 }
 
-// hung returns a call that is overdue, and is still overdue after the watchdog has yielded the
-// processor.
-func (w *watchdog) hung() (Operation, bool) {
-	for range turnsBeforeOverdue {
-		if _, found := w.find(); !found {
-			return "", false
-		}
-		runtime.Gosched()
-	}
-	return w.find()
-}
-
-func (w *watchdog) tick() {
+func (w *watchdog) tick(towardsTimeout bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.ticks++
+	w.now.ticks++
+	if towardsTimeout {
+		w.now.timeoutTicks++
+	}
 }
 
-// find returns a call that is overdue.
-func (w *watchdog) find() (Operation, bool) {
-	op, ticks := w.longest()
-	return op, ticks >= w.timeout
+func (w *watchdog) findOverdue() (Operation, bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, call := range w.calls {
+		if call.operation != "" && call.age(w.now).timeoutTicks >= w.timeout {
+			return call.operation, true
+		}
+	}
+	return "", false
 }
 
-// longest returns the call that is closest to its time limit, and for how many ticks it has run. A
-// call with a multiple of the timeout ages more slowly by that factor.
+// longest returns the oldest call, and for how many ticks it has run.
 func (w *watchdog) longest(except ...Operation) (op Operation, ticks uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, call := range w.calls {
-		if call.operation == "" || w.ticks < call.firstTick || slices.Contains(except, call.operation) {
+		if call.operation == "" || slices.Contains(except, call.operation) {
 			continue
 		}
-		if age := (w.ticks - call.firstTick) / call.operation.timeouts(); age > ticks {
+		if age := call.age(w.now).ticks; age > ticks {
 			op, ticks = call.operation, age
 		}
 	}
@@ -142,7 +147,7 @@ func (w *watchdog) longest(except ...Operation) (op Operation, ticks uint64) {
 func (w *watchdog) begin(op Operation) int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	call := watchedCall{operation: op, firstTick: w.ticks + 1}
+	call := watchedCall{operation: op, began: w.now}
 	if len(w.free) == 0 {
 		w.calls = append(w.calls, call)
 		return len(w.calls) - 1

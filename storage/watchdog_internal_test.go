@@ -81,6 +81,20 @@ func TestOverloadExtendsTheTimeout(t *testing.T) {
 	})
 }
 
+func TestOverloadDoesNotHideAStall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := startWatchdog(time.Minute, func() bool { return true }, func(op Operation) { t.Errorf("%s is overdue", op) })
+		defer w.close()
+		w.begin(OpStoreLogs)
+		time.Sleep(4*time.Second + w.interval)
+		synctest.Wait()
+		store := &Store{guard: &guard{watchdog: w}}
+		if stall, _ := store.Stall(); stall != 4*time.Second {
+			t.Errorf("the stall is reported as %v", stall)
+		}
+	})
+}
+
 func TestManyRunnableGoroutinesAreAnOverload(t *testing.T) {
 	var busy sync.WaitGroup
 	t.Cleanup(busy.Wait)

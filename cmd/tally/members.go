@@ -74,9 +74,10 @@ func (p *program) transferCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "transfer-leader [NODE]",
 		Short: "Transfer leadership to another member",
-		Long: `Transfer leadership to the given voter, or to any voter that has caught up.
+		Long: `Transfer leadership to the given voter, or to the healthiest voter that has caught up.
 
-The transfer does not last if a healthy voter has a higher --leader-priority.`,
+The transfer does not last if a healthy voter has a higher --leader-priority, or if the new leader's
+disk is much slower than the others.`,
 		Example: `  tally transfer-leader
   tally transfer-leader n2`,
 		Args:              arguments(0, 1, "[NODE]"),

@@ -26,15 +26,16 @@ groups:
             Its clients lose their connections each time. Unless you have restarted it, read its log, and ask
             its supervisor whether it ran out of memory.
 
+      # A follower that is only slow still serves. TallySlowSyncs reports it.
       - alert: TallyNodeNotReady
-        expr: tally_cluster_ready == 0
+        expr: tally_cluster_ready == 0 unless on (job, instance) tally_cluster_condition{condition="slow"} == 1
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} is not ready for clients"
           description: >-
-            Most often the node is cut off from the others, or still catches up. "tally status" with all
-            nodes in --endpoints says which. GET /readyz?verbose on this node names the check that fails.
+            Most often the node is cut off from the others, still catches up, or waits for its disk.
+            tally_cluster_condition says which. GET /readyz?verbose on this node names the check that fails.
 
       - alert: TallyNoLeader
         expr: sum by (job) (tally_cluster_leader) != 1
@@ -163,8 +164,9 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has syncs that take about {{ $value | humanizeDuration }}"
           description: >-
-            Changes wait for the fsync of the log, and long ones cause elections. Check whether the disk
-            is throttled, shared or failing. Give the data directory an SSD of its own.
+            Writes wait for the fsync of the log. A leader with a much slower disk than the others transfers
+            its leadership. Check whether the disk is throttled, shared or failing.
+            Give the data directory an SSD of its own.
 
       - alert: TallyStateNearlyFull
         expr: max by (job) (tally_fsm_bytes / (tally_cluster_state_max_bytes > 0)) > 0.8

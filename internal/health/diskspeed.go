@@ -42,6 +42,8 @@ func (j *judge) slowSyncs() {
 		sync := fmt.Sprintf("%.1f ms on %s", 1000*report.SyncSeconds, id)
 		switch {
 		case report.Symptoms.DiskStallSeconds > 0:
+		case report.Symptoms.RepeatedStalls:
+			slow = append(slow, "far longer at times on "+id)
 		case report.Symptoms.SlowSyncs:
 			slow = append(slow, sync)
 		case report.SyncSeconds > 0:

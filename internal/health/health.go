@@ -8,7 +8,8 @@
 //	check and status  call Judge themselves: they have limits of their own, see all
 //	                  --endpoints, and also work with nodes that do not judge
 //
-// The alerts in deploy/prometheus have the same limits. TestIncidents compares them.
+// The alerts in deploy/prometheus have the same limits, except for slow and stalled disks, which a
+// histogram shows less exactly. TestIncidents compares them.
 package health
 
 import (

@@ -53,6 +53,19 @@ func TestSlowDisksAreNamed(t *testing.T) {
 	})
 }
 
+func TestRepeatedStallsAreNamed(t *testing.T) {
+	playQuickly(t, func(s *scene) {
+		for _, n := range s.Nodes() {
+			n.Disk().SetSyncTime(time.Millisecond)
+		}
+		for range 3 {
+			s.Node("n3").Disk().Stall(1500 * time.Millisecond)
+			s.countFor(5 * time.Second)
+		}
+		s.wantFinding("disk_slow", "syncs take far longer at times on n3, but 1.0 ms on n1 and 1.0 ms on n2")
+	})
+}
+
 func TestStalledDiskIsNamed(t *testing.T) {
 	playQuickly(t, func(s *scene) {
 		time.Sleep(3 * time.Second)

@@ -34,7 +34,12 @@ func (s *Set) Histograms(name, help string, buckets []float64, labels ...string)
 
 // GaugeFunc adds a gauge that calls value at each scrape.
 func (s *Set) GaugeFunc(name, help string, value func() float64) {
-	add(s, prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, value))
+	s.LabeledGaugeFunc(name, help, nil, value)
+}
+
+// LabeledGaugeFunc is like GaugeFunc for one series of a gauge with labels.
+func (s *Set) LabeledGaugeFunc(name, help string, labels prometheus.Labels, value func() float64) {
+	add(s, prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help, ConstLabels: labels}, value))
 }
 
 // Register registers the metrics, unless registerer is nil.

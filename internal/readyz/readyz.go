@@ -24,7 +24,8 @@ const (
 )
 
 // Ask probes a node at path, which is Reads or Writes. It returns the node's checks, one per line,
-// and an error if one of them fails. The endpoint is host:port or a URL.
+// and an error if one of them fails. A follower that is only slow counts as ready, because it serves
+// all requests. The endpoint is host:port or a URL.
 func Ask(ctx context.Context, client *http.Client, endpoint, path string) (checks string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
@@ -43,10 +44,14 @@ func Ask(ctx context.Context, client *http.Client, endpoint, path string) (check
 	defer response.Body.Close()
 	text, err := io.ReadAll(io.LimitReader(response.Body, 1<<20))
 	checks = strings.TrimSpace(string(text))
-	if err == nil && response.StatusCode != http.StatusOK {
+	if err == nil && response.StatusCode != http.StatusOK && !isOnlySlow(checks) {
 		err = fmt.Errorf("%s is not ready:\n%s", endpoint, checks)
 	}
 	return checks, err
+}
+
+func isOnlySlow(checks string) bool {
+	return strings.Count(checks, "[-]") == 1 && strings.Contains(checks, "[-]disk_speed ")
 }
 
 // Wait asks until the node is ready, but no longer than timeout. It asks at least once

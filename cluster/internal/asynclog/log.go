@@ -83,7 +83,7 @@ func (l *Log) writeQueue() {
 
 func (l *Log) writeOnce() (more bool) {
 	l.mu.Lock()
-	entries := slices.Clip(l.queue)
+	entries := nextWrite(l.queue)
 	l.mu.Unlock()
 	err := errInterrupted // a store call may end this goroutine; see storage.Config.Fatal
 	defer func() {
@@ -97,6 +97,22 @@ func (l *Log) writeOnce() (more bool) {
 	}()
 	err = l.store.StoreLogs(entries)
 	return false
+}
+
+// writeBytesMax limits one write to what a follower stores at once. A larger write would look like a
+// stall of the leader's disk.
+const writeBytesMax = 1 << 20
+
+// nextWrite returns the first entries of a queue that fit into one write, and at least one.
+func nextWrite(queue []*raft.Log) []*raft.Log {
+	size := 0
+	for i, entry := range queue {
+		size += len(entry.Data)
+		if size > writeBytesMax && i > 0 {
+			return slices.Clip(queue[:i])
+		}
+	}
+	return slices.Clip(queue)
 }
 
 // Flush waits until the entries that are queued now are synced. It fails if a write has failed.

@@ -182,3 +182,23 @@ func TestRepliesWaitOnlyForTheirEntries(t *testing.T) {
 		}
 	})
 }
+
+func TestLargeQueueIsWrittenInParts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		for i, kibibytes := range []int{400, 400, 400, 2000, 1} {
+			entry := command(uint64(2 + i))
+			entry.Data = make([]byte, kibibytes<<10)
+			if err := f.StoreLog(entry); err != nil {
+				t.Fatal(err)
+			}
+		}
+		want := []int{1, 2, 1, 1, 1}
+		for range want {
+			f.store.finish(succeed)
+		}
+		if !slices.Equal(f.store.sizes, want) {
+			t.Errorf("the writes had %v entries; want %v", f.store.sizes, want)
+		}
+	})
+}

@@ -66,9 +66,11 @@ func (m *Membership) handOverIfDue(ctx context.Context, view status.View) {
 	}
 	slices.SortFunc(due, m.nearerFirst)
 	id := rank(view, due)[0]
-	m.Logger.Info("transferring leadership to a voter "+m.probations[id].reason.text, "to", id)
+	why := m.probations[id].reason
+	m.Logger.Info("transferring leadership to a voter "+why.text, "to", id)
 	// An attempt that fails counts too, because it may have paused the changes.
 	m.Exchange.Handovers.Add(id, m.Exchange.Wall())
+	m.Handovers.WithLabelValues(why.label).Inc()
 	clear(m.probations)
 	ctx, cancel := context.WithTimeout(ctx, m.RequestTimeout)
 	defer cancel()

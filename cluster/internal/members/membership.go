@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+	"github.com/prometheus/client_golang/prometheus"
 
 	"tally/cluster/internal/message"
 	"tally/cluster/internal/raftnode"
@@ -65,6 +66,7 @@ type Config struct {
 	Proposer   Proposer
 	Guard      *raftnode.TransferGuard
 	Restored   func() *raft.SnapshotMeta // the snapshot that was restored last, or nil
+	Handovers  *prometheus.CounterVec    // by reason
 	Fatal      func(error)
 }
 
@@ -84,6 +86,9 @@ type Membership struct {
 }
 
 func New(config Config) *Membership {
+	for _, why := range reasons {
+		config.Handovers.WithLabelValues(why.label) // Prometheus misses the first increase of a new series
+	}
 	return &Membership{Config: config, serving: make(chan struct{}, 1)}
 }
 

@@ -75,17 +75,20 @@ func rank(view status.View, candidates []string) []string {
 
 // A reason says why a leader should go. The zero value means that it should stay.
 type reason struct {
+	label     string        // in the metric; never rename one
 	text      string        // for the log; it describes the successor
 	probation time.Duration // how long the reason must last
 	isOutage  bool          // changes fail meanwhile
 }
 
 var (
-	noSpace        = reason{"that has the disk space for changes", 0, true}
-	unreachable    = reason{"to which most voters connect; check this node's address and firewall", 2 * time.Second, true}
-	slowDisk       = reason{"whose syncs are much quicker; check this node's disk and CPU", 2 * time.Second, false}
-	brokenLink     = reason{"that reaches more voters; check this node's network", 5 * time.Second, false}
-	higherPriority = reason{"with a higher priority", 5 * time.Second, false}
+	noSpace        = reason{"disk_full", "that has the disk space for changes", 0, true}
+	unreachable    = reason{"unreachable", "to which most voters connect; check this node's address and firewall", 2 * time.Second, true}
+	slowDisk       = reason{"slow_disk", "whose syncs are much quicker; check this node's disk and CPU", 2 * time.Second, false}
+	brokenLink     = reason{"broken_link", "that reaches more voters; check this node's network", 5 * time.Second, false}
+	higherPriority = reason{"priority", "with a higher priority", 5 * time.Second, false}
+
+	reasons = []reason{noSpace, unreachable, slowDisk, brokenLink, higherPriority}
 )
 
 // reasonToGo returns why this node, as the leader, should hand over to a voter.

@@ -101,7 +101,7 @@ type Disk struct {
 	Sync time.Duration `json:"syncNs,omitempty"`
 	// Stall is how long the oldest unfinished call has waited.
 	Stall time.Duration `json:"stallNs,omitempty"`
-	// Slow means that the node's syncs keep taking far longer than those of a majority.
+	// Slow means that the node's syncs keep taking far longer than those of a majority, or stall repeatedly.
 	Slow bool `json:"slow,omitempty"`
 }
 

@@ -48,9 +48,9 @@ func (v View) lacksLinkTo(id string) bool {
 	return false
 }
 
-// OthersAreSplit reports whether the other voters are known to lack the links for a majority without
+// othersAreSplit reports whether the other voters are known to lack the links for a majority without
 // this node.
-func (v View) OthersAreSplit() bool {
+func (v View) othersAreSplit() bool {
 	for _, id := range v.Voters {
 		voter, answered := v.Answers[id]
 		votes := 1

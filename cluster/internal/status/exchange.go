@@ -51,8 +51,8 @@ type Exchange struct {
 	Archive        func() *message.Archive
 	ReloadFailed   func() bool
 	LeaderPriority int
-	Serving        func() bool // see message.NodeInfo.Serving
-	DiskSpeed      func() message.Disk
+	Condition      func() Condition
+	DiskSpeed      func() (sync, stall time.Duration) // see message.Disk
 	Restarts       Recent
 	Handovers      Recent
 	Resignations   Recent
@@ -78,6 +78,8 @@ func (e *Exchange) Self() message.NodeInfo {
 	machine := e.Raft.Machine
 	hash := machine.StateHash()
 	members := e.Raft.MemberIDs()
+	condition := e.Condition()
+	sync, stall := e.DiskSpeed()
 	info := message.NodeInfo{
 		ID:           e.Raft.ID,
 		ClusterID:    e.ClusterID(),
@@ -92,7 +94,7 @@ func (e *Exchange) Self() message.NodeInfo {
 		Addresses:    e.Members.addresses(),
 		ClockMs:      e.Wall().UnixMilli(),
 		Members:      members,
-		Disk:         e.DiskSpeed(),
+		Disk:         message.Disk{Sync: sync, Stall: stall, Slow: condition == Slow},
 		DiskFull:     e.Disk.Full(),
 		Progress:     e.Data.Applied(),
 		RedisAddr:    e.RedisAddr,
@@ -102,7 +104,7 @@ func (e *Exchange) Self() message.NodeInfo {
 		Restarts:     e.Restarts.Times(),
 
 		LeaderPriority: e.LeaderPriority,
-		Serving:        e.Serving(),
+		Serving:        condition.Serves(),
 		Linked:         e.Members.linked(members),
 		Handovers:      e.Handovers.Times(),
 		Resignations:   e.Resignations.Times(),

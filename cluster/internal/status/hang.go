@@ -15,7 +15,7 @@ const hangFactor = 8
 
 // StallsAlone reports whether a majority can serve while this node's disk stalls for the given time.
 func (v View) StallsAlone(stall time.Duration) bool {
-	return !v.OthersAreSplit() && v.MajorityOfOthers(func(other message.NodeInfo) bool {
+	return !v.othersAreSplit() && v.MajorityOfOthers(func(other message.NodeInfo) bool {
 		return hangFactor*max(other.Disk.Stall, other.Disk.Sync) < stall
 	})
 }
@@ -56,7 +56,8 @@ func (h *Hang) Refusal() *counter.Error {
 	if !h.Lasts() {
 		return nil
 	}
-	err := counter.Errorf(counter.NoLeader, "the disk of %s hangs; ask another node", h.nodeID)
-	err.RetryAfter = time.Second
-	return err
+	return &counter.Error{Code: counter.NoLeader, Detail: h.Detail(), RetryAfter: time.Second}
 }
+
+// Detail explains a hang to clients.
+func (h *Hang) Detail() string { return "the disk of " + h.nodeID + " hangs; ask another node" }

@@ -173,6 +173,7 @@ func (s *settings) flagGroups() []flagGroup {
 			f.DurationVar(&c.ElectionTimeout, "election-timeout", c.ElectionTimeout, "how long a candidate waits for votes before it starts another election")
 			f.DurationVar(&c.LeaderLeaseTimeout, "leader-lease-timeout", c.LeaderLeaseTimeout, "how long a leader without a majority stays leader; less than --heartbeat-timeout")
 			f.IntVar(&c.LeaderPriority, "leader-priority", c.LeaderPriority, "a leader hands over to a healthy voter with a higher `number`; raise it on the nodes near the application")
+			f.BoolVar(&c.TolerateSlowDisk, "tolerate-slow-disk", c.TolerateSlowDisk, "stay ready and keep the leadership while this node's disk is slow; a disk that hangs is still detected")
 			f.DurationVar(&c.CommitTimeout, "commit-timeout", c.CommitTimeout, "how long followers may lag behind the last commit while no new changes arrive")
 			f.DurationVar(&c.StorageTimeout, "storage-timeout", c.StorageTimeout, "how long a disk operation may take before the node stops itself")
 			f.DurationVar(&c.DrainTime, "drain-time", c.DrainTime, "how long to report that the node is not ready before it stops, so that load balancers notice")
