@@ -48,7 +48,7 @@ func newMetrics() *metrics {
 		appliedBy:   map[string]uint64{},
 	}
 	m.CommitSeconds = set.Histograms("tally_cluster_commit_seconds", "From the proposal of a command to its result, on the leader.", []float64{.0005, .001, .002, .004, .008, .016, .032, .064, .128, .25, .5, 1, 2, 5}).WithLabelValues()
-	m.StateFull = set.Counter("tally_cluster_state_full_total", "Changes that this node refused as the leader because they would add counters and there is no room (--state-bytes-max).")
+	m.StateFull = set.Counter("tally_cluster_state_full_total", "Changes that this node refused as the leader because they would add counters and there is no room (--state-bytes-max or --prefix-bytes-max).")
 	m.Applied, m.Failed, m.Replayed = m.proposals.WithLabelValues("applied"), m.proposals.WithLabelValues("failed"), m.proposals.WithLabelValues("replayed")
 	return m
 }

@@ -3040,6 +3040,9 @@ components:
                   repeatedStalls: {description: "Its disk has recently stalled more than once, while the others worked.", type: boolean}
                   diskStallSeconds: {description: "How long it has been waiting for its disk, if that is seconds.", type: number}
                   brokenLink: {description: "A voter with which this voter has no link, although another node has one.", type: string}
+                  nearlyFullPrefixes: {description: How many prefixes use at least 80% of their memory quota., type: integer}
+                  fullestPrefix: {description: The fullest of these prefixes., type: string}
+                  fullestPrefixShare: {description: Its memory divided by its quota. The prefix is full from 1 on., type: number}
                   memoryFull: {description: Connections were just refused for lack of memory., type: boolean}
                   certificate: {description: "The most urgent certificate, if its renewal is due: `peer`, `CA` or `HTTP`.", type: string}
                   certificateSeconds: {description: The time that it has left; negative after its expiry., type: number}
@@ -3121,6 +3124,16 @@ components:
                 halfExpire: {description: Estimated from a sample., type: string, format: date-time}
                 allExpire: {description: Estimated from a sample., type: string, format: date-time}
         next: {description: The cursor of the next page. Absent on the last one., type: string}
+        quotas:
+          description: Up to `limit` prefixes that use at least 80% of their memory quota, the fullest first. Only prefixes that overlap the requested one are listed.
+          type: array
+          items:
+            type: object
+            required: [prefix, bytes, bytesMax]
+            properties:
+              prefix: {type: string}
+              bytes: {description: As the node last measured it., type: integer, format: int64, minimum: 0}
+              bytesMax: {type: integer, format: int64, minimum: 1}
     UsageSize:
       type: object
       required: [groups, counters, contributions, holds, bytes]

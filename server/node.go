@@ -297,6 +297,7 @@ func (n *Node) clusterConfig() cluster.Config {
 		LeaderPriority:     n.config.LeaderPriority,
 		Peers:              n.config.peerList(),
 		PeerAlias:          n.config.peerAlias(),
+		PrefixBytesMax:     n.config.PrefixBytesMax,
 		Settings:           between(n.config.Between.Settings, n.config.Settings),
 		Limits:             n.limits,
 		Excluded:           n.hub.Exclude,

@@ -1,0 +1,88 @@
+package cluster_test
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"tally/counter"
+	"tally/internal/testkit/clustertest"
+	"tally/server"
+)
+
+func withQuotas(t *testing.T, scenario func(*testing.T, *clustertest.Cluster)) {
+	t.Helper()
+	configure := func(config *server.Config) { config.PrefixBytesMax = map[string]uint64{"tenant:*:": 2048} }
+	clustertest.Run(t, clustertest.Options{Configure: configure}, scenario)
+}
+
+// overfill fills the quota of the tenant acme with a single batch.
+func overfill(t *testing.T, n *clustertest.Node, header map[string]string) clustertest.Reply {
+	t.Helper()
+	var operations []string
+	for i := range 100 {
+		operations = append(operations, fmt.Sprintf(`{"op":"increase","group":"tenant:acme:%d","counters":{"n":1}}`, i))
+	}
+	reply := n.DoWith(header, http.MethodPost, "/v1/batch", batchOf(operations))
+	if !reply.OK() {
+		t.Fatal(reply)
+	}
+	time.Sleep(time.Millisecond) // far less than the interval between sweeps
+	return reply
+}
+
+func wantQuotaHolds(t *testing.T, c *clustertest.Cluster) {
+	t.Helper()
+	for _, n := range c.Running() {
+		reply := n.Set("tenant:acme:new", "n", 1)
+		if reply.Code != counter.StateFull || !reply.Definite || !strings.Contains(reply.Detail, `"tenant:acme:"`) || !strings.Contains(reply.Detail, "--prefix-bytes-max") {
+			t.Errorf("a new group through %s: %v", n.ID, reply)
+		}
+		for _, group := range []string{"tenant:acme:0", "tenant:bolt:" + n.ID} {
+			if reply := n.Increase(group, "n", 1); !reply.OK() {
+				t.Errorf("%s through %s: %v", group, n.ID, reply)
+			}
+		}
+	}
+}
+
+func TestQuotaHoldsAfterFailoverAndRestart(t *testing.T) {
+	withQuotas(t, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		overfill(t, leader, nil)
+		wantQuotaHolds(t, c)
+
+		leader.Crash()
+		c.WaitLeader(c.Running()...)
+		wantQuotaHolds(t, c)
+
+		for _, n := range c.Running() {
+			n.Crash()
+		}
+		for _, n := range c.Nodes() {
+			n.Start()
+		}
+		c.WaitLeader()
+		wantQuotaHolds(t, c)
+		c.WaitAgree()
+	})
+}
+
+func TestRetryUnderAFullQuota(t *testing.T) {
+	withQuotas(t, func(t *testing.T, c *clustertest.Cluster) {
+		header := map[string]string{"Idempotency-Key": newKey(time.Now())}
+		overfill(t, c.WaitLeader(), header)
+		// Without this group, the batch would add data if it were no retry.
+		if reply := c.Node("n1").Do(http.MethodDelete, "/v1/groups/tenant:acme:1/counters", ""); !reply.OK() {
+			t.Fatal(reply)
+		}
+		for _, n := range c.Nodes() {
+			if reply := overfill(t, n, header); !reply.Replayed {
+				t.Errorf("through %s: %v", n.ID, reply)
+			}
+		}
+		wantQuotaHolds(t, c)
+	})
+}

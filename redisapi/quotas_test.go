@@ -1,0 +1,30 @@
+package redisapi_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"tally/internal/testkit/clustertest"
+	"tally/server"
+)
+
+func TestQuotaOfAPrefix(t *testing.T) {
+	configure := func(c *server.Config) { c.PrefixBytesMax = map[string]uint64{"t:*:": 1024} }
+	runCluster(t, clustertest.Options{Configure: configure}, func(t *testing.T, c *clustertest.Cluster) {
+		conn := connect(t, c, follower(c))
+		for i := range 30 {
+			conn.do(fmt.Sprint("INCR t:a:", i))
+		}
+		time.Sleep(time.Millisecond)
+		const full = `the prefix "t:a:" has reached its memory quota...--prefix-bytes-max`
+		conn.expect("INCR t:a:0\nINCR t:a:new\nINCR t:b:0", "2 | ...ERR "+full+" | 1")
+		conn.expect("HINCRBY t:a:new field 1", "..."+full)
+		conn.expect("MULTI\nINCR t:b:0\nINCR t:a:new\nEXEC", "...EXECABORT "+full)
+		conn.check(conn.call("EVAL", "return redis.call('INCR', KEYS[1])", "1", "t:a:new"), "..."+full)
+		conn.check(conn.call("EVAL", "return redis.call('INCR', KEYS[1])", "1", "t:a:0"), "3")
+		conn.expect("GET t:b:0", "...1...")
+		conn.expect("SELECT 1\nINCR t:a:0", "..."+full)
+		conn.expect("EXISTS t:a:0", "0")
+	})
+}
