@@ -235,6 +235,22 @@ func TestKeyTimes(t *testing.T) {
 	}
 }
 
+func TestKeyFromTheFutureNamesItsCause(t *testing.T) {
+	const now = 1_700_000_000_000
+	for want, keyTimeMs := range map[string]int64{
+		"correct the clock": now + 365*24*60*minute,
+		"wrong format":      now / 1000 << 12, // a draft of UUIDv7: 36 bits of seconds, then a fraction
+	} {
+		n := newNode(t, fsm.Config{})
+		n.apply(at(now, fsm.Command{Type: fsm.TypeTerm}))
+		got := n.apply(at(now, under(uuidv7(keyTimeMs, 7), mutation(increase("g", by("a", 1))))))
+		wantExpired(t, got, now)
+		if !strings.Contains(got.Err.Detail, want) {
+			t.Errorf("got %q, want %q", got.Err.Detail, want)
+		}
+	}
+}
+
 func wantExpired(t *testing.T, got *fsm.Applied, nowMs int64) {
 	t.Helper()
 	if got.Err == nil || !errors.Is(got.Err, counter.IdempotencyKeyExpired) {

@@ -244,8 +244,17 @@ func expired(keyTimeMs, watermarkMs, timeMs int64) *counter.Error {
 		counter.TimeText(keyTimeMs), counter.TimeText(watermarkMs))
 }
 
+// wrongClockMsMax is how far ahead a key can be for its error to blame the clock: 100 years. Early
+// drafts of UUIDv7 began with 36 bits of seconds, which read as milliseconds are about 170 years ahead.
+const wrongClockMsMax = 100 * 365 * 24 * 60 * 60 * 1000
+
 // ahead returns the refusal for a key whose timestamp is too far in the future.
 func ahead(keyTimeMs, timeMs int64) *counter.Error {
+	if keyTimeMs-timeMs > wrongClockMsMax {
+		return keyRefusal(counter.IdempotencyKeyExpired, timeMs,
+			"the idempotency key has the wrong format: as a UUIDv7, its timestamp would be %s; this attempt has changed nothing; make keys with a library that follows RFC 9562, not an early draft as the Python package uuid7 does",
+			counter.TimeText(keyTimeMs))
+	}
 	return keyRefusal(counter.IdempotencyKeyExpired, timeMs,
 		"the idempotency key was made at %s, but it is %s; this attempt has changed nothing; correct the clock and make a new key",
 		counter.TimeText(keyTimeMs), counter.TimeText(timeMs))
