@@ -9,7 +9,7 @@ info:
     `{group}` and `{key}` in a path are percent-decoded exactly once: `a%2Fb` is the key `a/b`, and `a%252Fb` is the
     key `a%2Fb`. Unknown query parameters and fields, duplicate names, data after the JSON object, and a body where
     none is expected are errors. HEAD works wherever GET does, and OPTIONS on every path. Later versions can add fields
-    to responses.
+    to responses, and new error codes. Where a body is optional, `null` and `[]` mean the same as no body.
 
     A name in a path can be `-`, with the name itself in the query, where proxies do not change it:
     `/v1/groups/-/counters/-?group=a%2Fb&key=..`.
@@ -1796,7 +1796,7 @@ components:
       name: If-None-Match
       in: header
       description: Change the group only if it has no counters. Otherwise the error is `revision_mismatch`.
-      schema: {type: string, const: "*"}
+      schema: {type: string, enum: ["*"]} # with const, openapi-python-client omits the operation
     IdempotencyKey:
       name: Idempotency-Key
       in: header
@@ -3150,6 +3150,52 @@ components:
       properties:
         seconds: {type: array, items: {type: number}}
         counts: {type: array, items: {type: integer, format: int64, minimum: 0}}
+    ProblemCode:
+      description: The error codes of this release.
+      type: string
+      enum:
+        - invalid_request
+        - invalid_value
+        - invalid_key
+        - invalid_group
+        - unauthenticated
+        - forbidden
+        - unsupported_group
+        - route_not_found
+        - counter_not_found
+        - hold_not_found
+        - ranking_not_found
+        - method_not_allowed
+        - wrong_host
+        - wrong_cluster
+        - body_too_large
+        - unsupported_media_type
+        - out_of_range
+        - out_of_bounds
+        - already_applied
+        - condition_failed
+        - too_many_counters
+        - too_many_contributors
+        - too_many_rankings
+        - state_full
+        - revision_mismatch
+        - position_too_old
+        - upgrade_needed
+        - idempotency_key_reused
+        - idempotency_key_expired
+        - rate_limited
+        - no_leader
+        - not_leader
+        - overloaded
+        - too_many_watchers
+        - ranking_not_ready
+        - shutting_down
+        - outcome_unknown
+        - disk_full
+        - internal
+    LaterProblemCode:
+      description: An error code that a later release has added.
+      type: string
     Problem:
       type: object
       required: [type, title, status, code, definite, requestId]
@@ -3167,48 +3213,11 @@ components:
           description: What happened and what to do next, for people.
           type: string
         code:
-          description: What programs should check.
-          type: string
-          enum:
-            - invalid_request
-            - invalid_value
-            - invalid_key
-            - invalid_group
-            - unauthenticated
-            - forbidden
-            - unsupported_group
-            - route_not_found
-            - counter_not_found
-            - hold_not_found
-            - ranking_not_found
-            - method_not_allowed
-            - wrong_host
-            - wrong_cluster
-            - body_too_large
-            - unsupported_media_type
-            - out_of_range
-            - out_of_bounds
-            - already_applied
-            - condition_failed
-            - too_many_counters
-            - too_many_contributors
-            - too_many_rankings
-            - state_full
-            - revision_mismatch
-            - position_too_old
-            - upgrade_needed
-            - idempotency_key_reused
-            - idempotency_key_expired
-            - rate_limited
-            - no_leader
-            - not_leader
-            - overloaded
-            - too_many_watchers
-            - ranking_not_ready
-            - shutting_down
-            - outcome_unknown
-            - disk_full
-            - internal
+          description: What programs should check. Later releases can add codes, so expect values that are not listed.
+          anyOf:
+            - $ref: "#/components/schemas/ProblemCode"
+            - $ref: "#/components/schemas/LaterProblemCode"
+          x-go-type: ProblemCode # a string with constants, instead of a union
         errorCode:
           description: The number that Tencent Cloud Chat's SDK uses for the same thing.
           type: integer

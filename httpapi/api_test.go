@@ -165,6 +165,9 @@ func checkAgainst(doc *openapi3.T, r *http.Request, body string, got reply) erro
 	// The original's server API replies 200 even to errors.
 	if got.status == http.StatusOK && !strings.HasPrefix(got.body, `{"ActionStatus":"FAIL"`) {
 		text, _ := textfile.Unicode([]byte(body)) // the validator knows no byte order marks
+		if compact := strings.Join(strings.Fields(string(text)), ""); compact == "[]" || compact == "null" {
+			text = nil // they stand for no body, which the description says only in its text
+		}
 		r.Body = io.NopCloser(strings.NewReader(string(text)))
 		if len(text) == 0 {
 			request.Request = r.Clone(r.Context())

@@ -37,6 +37,9 @@ func (c *call) readBody() *counter.Error {
 	case c.route.body == untypedBody:
 		return nil
 	}
+	if c.route.body == optionalBody && c.body.StandsForNone() {
+		c.body.Buffer.Reset()
+	}
 	return c.explainBody(decode.CheckContentType(c.r.Header))
 }
 
@@ -51,7 +54,7 @@ func (c *call) checkNoBody() *counter.Error {
 			return err
 		}
 	}
-	return counter.Errorf(counter.InvalidRequest, "this request takes no body, and would ignore it; GET /openapi.yaml lists its parameters")
+	return counter.Errorf(counter.InvalidRequest, "this request takes no body, and would ignore it; send it without a body, not even {}, [] or null; GET /openapi.yaml lists its parameters")
 }
 
 // readBytes reads a body of at most limit bytes into memory.

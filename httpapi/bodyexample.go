@@ -103,11 +103,14 @@ func (c *call) explainBody(err *counter.Error) *counter.Error {
 // decodeChange reads the body into an operation.
 func (c *call) decodeChange(o *counter.Operation) *counter.Error {
 	text, isBare := c.bareBody()
-	sent := c.body.Bytes()
+	sent, isEmpty := c.body.Bytes(), c.body.IsEmptyObject()
 	err := c.body.Change(o)
 	switch {
 	case err == nil:
 		return nil
+	case isEmpty && c.route.body == optionalBody:
+		// {} is not taken for no body, because an unset variable produces it, too.
+		err.Detail += withoutBodyAdvice(o.Kind)
 	case isBare:
 		return c.withBodyExample(err, text)
 	case err.Code == counter.InvalidRequest && err.Param == "idempotencyKey":
@@ -121,6 +124,14 @@ func (c *call) decodeChange(o *counter.Operation) *counter.Error {
 		}
 	}
 	return err
+}
+
+// withoutBodyAdvice says what an operation does if its optional body is left out.
+func withoutBodyAdvice(kind counter.Kind) string {
+	if kind == counter.Confirm {
+		return "; to confirm the whole hold, send no body, or null instead of {}"
+	}
+	return `; send a body such as {"value":1}; for an amount of 1, you can also send no body, or null instead of {}`
 }
 
 // explainQuery adds an example to the error about a query parameter that is meant as the amount.

@@ -34,7 +34,7 @@ func TestNullSuggestsLeavingOut(t *testing.T) {
 
 func TestOnlyNullFieldsSuggestLeavingOut(t *testing.T) {
 	a := newAPI(t)
-	for _, body := range []string{`null`, `{"value":1,"exclusive":[null]}`, `{"value":1,"ttl":true}`} {
+	for _, body := range []string{`[null]`, `{"value":1,"exclusive":[null]}`, `{"value":1,"ttl":true}`} {
 		if got := a.do("POST", "/v1/groups/g/counters/a/increase", body); got.status != http.StatusBadRequest || strings.Contains(got.body, "leave it out") {
 			t.Errorf("%s: got %d %s", body, got.status, got.body)
 		}

@@ -97,11 +97,29 @@ func TestCodesAreDescribed(t *testing.T) {
 	for _, info := range counter.Codes() {
 		want = append(want, string(info.Code))
 	}
-	for _, word := range loadDescription(t).Components.Schemas["Problem"].Value.Properties["code"].Value.Enum {
+	for _, word := range loadDescription(t).Components.Schemas["ProblemCode"].Value.Enum {
 		got = append(got, word.(string))
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("described %v\nexist %v", got, want)
+	}
+}
+
+// TestDescriptionSuitsGenerators has the forms that break openapi-python-client: it omits an operation
+// whose header has const, and raises an exception for a value that an enum lacks.
+func TestDescriptionSuitsGenerators(t *testing.T) {
+	doc := loadDescription(t)
+	for path, item := range doc.Paths.Map() {
+		for method, operation := range item.Operations() {
+			for _, p := range slices.Concat(item.Parameters, operation.Parameters) {
+				if p.Value.Schema.Value.Const != nil {
+					t.Errorf("%s %s: the parameter %s has const; use enum", method, path, p.Value.Name)
+				}
+			}
+		}
+	}
+	if err := doc.Components.Schemas["Problem"].Value.Properties["code"].Value.VisitJSON("of_a_later_release"); err != nil {
+		t.Errorf("an unknown error code does not fit the description: %v", err)
 	}
 }
 

@@ -113,7 +113,7 @@ func TestBothTransportsRespondAlike(t *testing.T) {
 		{403, "GET", "/v1/groups/secret/counters", "", nil},
 		{421, "POST", tapPath, "", []string{"X-Tally-Cluster", "another"}},
 		{400, "POST", tapPath, `{"detla":1}`, nil},
-		{400, "POST", tapPath, `[]`, nil},
+		{400, "POST", tapPath, `[1]`, nil},
 		{400, "POST", tapPath + "?delta=2", "", nil},
 		{400, "POST", tapPath, "", []string{"X-Tally-Timeout", "soon"}},
 		{400, "POST", tapPath, "", []string{"Idempotency-Key", strings.Repeat("k", 300)}},

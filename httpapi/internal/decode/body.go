@@ -14,6 +14,9 @@ import (
 	"tally/internal/textfile"
 )
 
+// whitespace is what JSON allows between tokens.
+const whitespace = " \t\r\n"
+
 // Body is the body of a request. It is read into memory first (ReadUpTo), then
 // decoded. It is reused for many requests.
 type Body struct {
@@ -50,6 +53,20 @@ func (b *Body) ToUTF8() *counter.Error {
 		b.Write(text)
 	}
 	return nil
+}
+
+// StandsForNone reports whether the body is what a library sends if the program passes no body:
+// [] from Laravel, or null from NSwag.
+func (b *Body) StandsForNone() bool {
+	return string(bytes.Trim(b.Bytes(), whitespace)) == "null" || b.isEmpty("[", "]")
+}
+
+// IsEmptyObject reports whether the body is {}. Call it before decoding, which consumes the body.
+func (b *Body) IsEmptyObject() bool { return b.isEmpty("{", "}") }
+
+func (b *Body) isEmpty(opening, closing string) bool {
+	rest, opened := bytes.CutPrefix(bytes.TrimLeft(b.Bytes(), whitespace), []byte(opening))
+	return opened && string(bytes.Trim(rest, whitespace)) == closing
 }
 
 // incomplete returns the error for a body that could not be read to its end.

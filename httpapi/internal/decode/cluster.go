@@ -26,6 +26,9 @@ func (b *Body) LeaderBody() (id string, err *counter.Error) {
 	if b.Len() == 0 {
 		return "", nil
 	}
+	if b.IsEmptyObject() { // an unset variable produces it, too
+		return "", counter.Errorf(counter.InvalidRequest, `the field "id" is missing; to transfer leadership to any other voter, send no body, or null instead of {}`).WithParam("id")
+	}
 	err = b.Record(Optional("id", &id, b.Text))
 	return id, cmp.Or(err, counter.CheckNodeID(id))
 }
