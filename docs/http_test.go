@@ -63,18 +63,6 @@ func TestCurlResendsChangesSilently(t *testing.T) {
 	}
 }
 
-func TestPythonSendsABulkRequest(t *testing.T) {
-	need.Program(t, "python3")
-	program := pythonProgram(t, []string{losingProxy(t, servertest.Start(t))}, `
-like = {"operations": [{"op": "increase", "group": "room", "counters": {"likes": 1}}]}
-keyed = {**like, "idempotencyKey": new_key()}
-post("/v1/bulk", {"changes": [like, like, keyed]})
-post("/v1/bulk", {"changes": [keyed]})
-print(next(watch("room"))["counters"])
-`)
-	wantOutput(t, "{'likes': 3}", "python3", "-c", program)
-}
-
 func TestReadAndReset(t *testing.T) {
 	need.Program(t, "curl")
 	api := servertest.Start(t).URL() + "/v1"

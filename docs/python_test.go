@@ -2,37 +2,63 @@ package docs_test
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
-	"io"
-	"net/http"
-	"net/http/httptest"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
+	"syscall"
 	"testing"
 	"time"
 
 	"tally/client"
-	"tally/counter"
 	"tally/internal/launch"
 	"tally/internal/testkit/manual"
 	"tally/internal/testkit/need"
 	"tally/internal/testkit/recipetest"
+	"tally/server/servertest"
 )
 
-const pythonPage = "using/other-clients.md"
+// These tests run the Python client against real nodes. Those with scripted nodes are in sdk/python/tests.
 
-// pythonProgram returns the manual's functions, set up for the nodes at urls, followed by code.
-func pythonProgram(t *testing.T, urls []string, code string) string {
-	functions := manual.Blocks(t, pythonPage, "", "python")[0]
-	return fmt.Sprintf("%s\nNODES = %q.split()\n%s", functions, strings.Join(urls, " "), code)
+const pythonPage = "../sdk/python/README.md"
+
+// python returns the arguments that run a program with the client of this checkout.
+func python(program string) []string {
+	return []string{"-B", "-u", "-c", "import sys; sys.path.insert(0, '../sdk/python')\n" + program}
 }
 
-func TestPythonCountsThroughAKilledLeader(t *testing.T) {
-	need.Program(t, "python3")
+func TestPythonExamples(t *testing.T) {
+	need.Program(t, "newest-python")
+	examples := strings.Join(manual.Blocks(t, pythonPage, "", "python"), "")
+	var want string
+	for _, comment := range regexp.MustCompile(`(?m)^print\(.*  # (.*)$`).FindAllStringSubmatch(examples, -1) {
+		want += comment[1] + "\n"
+	}
+	program := regexp.MustCompile(`http://127.0.0.1:810\d`).ReplaceAllString(examples, servertest.Start(t).URL()) + `
+from types import SimpleNamespace
+from django.conf import settings
+settings.configure()
+request = SimpleNamespace(headers={"X-Request-Id": "a"}, user=SimpleNamespace(username=".."))
+assert translate(request).status_code == 200
+assert tally.decrease("quota:..", "calls", 3) == -2
+tally.set("quota:..", "calls", 1000)
+request.headers["X-Request-Id"] = "b"
+assert translate(request).status_code == 429
+assert tally.increase("a/b", "..", 2**63 - 1) == 2**63 - 1
+assert [tally.delete("a/b", ".."), tally.delete("a/b", ".."), tally.get("a/b")] == [True, False, {}]
+`
+	output, err := exec.CommandContext(t.Context(), "newest-python", python(program)...).CombinedOutput()
+	if err != nil || string(output) != want {
+		t.Errorf("the examples printed (%v)\n%s\nand their comments say\n%s", err, output, want)
+	}
+}
+
+// TestPythonQuotaThroughFaults runs the page's quota with twelve threads. Its first endpoint is a
+// frozen follower, and later the leader is killed.
+func TestPythonQuotaThroughFaults(t *testing.T) {
+	need.Program(t, "newest-python")
 	nodes, err := launch.Nodes(t.TempDir(), 3, 0, need.Tally(t), "serve")
 	check(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
@@ -42,28 +68,77 @@ func TestPythonCountsThroughAKilledLeader(t *testing.T) {
 		t.Cleanup(func() { check(t, node.Kill()) })
 	}
 	leader := awaitLeader(ctx, t, nodes)
-	urls := []string{leader.URL(), nodes[0].URL(), nodes[1].URL(), nodes[2].URL()}
+	followers := slices.DeleteFunc(slices.Clone(nodes), func(node *launch.Node) bool { return node == leader })
+	check(t, followers[0].Process.Signal(syscall.SIGSTOP))
 
-	// The program counts until it gets a line, so the kill finds it at work.
-	program := pythonProgram(t, urls, manual.Blocks(t, pythonPage, "", "python")[1]+`
-import sys, threading
-killed = threading.Thread(target=lambda: "killed\n" in sys.stdin, daemon=True)
-killed.start()
-count, remaining = 1, 5
-while remaining:
-    remaining -= not killed.is_alive()
-    count += 1
-    assert post("/v1/batch", {"operations": [like]})["results"][0]["counters"] == {"likes": count}
-    assert next(events)["value"] == count
-print("exact")
-`)
-	ask := recipetest.Start(ctx, t, "python3", "-u", "-c", program)
-	if got := ask("") + " " + ask(""); got != "reset 1" {
-		t.Fatalf("the example printed %q", got)
+	program := fmt.Sprintf(`
+import collections, logging, threading
+from concurrent.futures import ThreadPoolExecutor
+from tally_sdk import Client
+frozen = %q
+tally = Client([frozen, %q, %q], timeout=120)
+%s
+lost = collections.Counter()
+class Losses(logging.Handler):
+    def emit(self, record):
+        lost[record.thread] += frozen in record.getMessage()
+logging.basicConfig(level=logging.INFO, handlers=[Losses()])
+threads = ThreadPoolExecutor(12)
+def admit_all(ids):
+    return threads.map(lambda n: admit("busy", str(n)), ids)
+
+input()
+print(sum(admit_all(range(200))), max(lost.values()))
+input()
+admitted = admit_all(range(200, 1100))
+print(next(admitted))
+input()
+print(201 + sum(admitted), tally.get("quota:busy"))
+`, followers[0].URL(), leader.URL(), followers[1].URL(), strings.Split(manual.Blocks(t, pythonPage, "Enforce a quota", "python")[0], "print(")[0])
+	ask := recipetest.Start(ctx, t, "newest-python", python(program)...)
+	if got := ask(""); got != "200 1" {
+		t.Fatalf("admitted calls, and the most attempts that a thread has lost: got %q, want 200 and 1", got)
 	}
+	check(t, followers[0].Process.Signal(syscall.SIGCONT))
+	ask("") // the threads are at work
 	check(t, leader.Kill())
-	if got := ask("killed"); got != "exact" {
-		t.Errorf("the program printed %q", got)
+	if got, want := ask(""), "1000 {'calls': 1000}"; got != want {
+		t.Errorf("admitted and counted calls: got %q, want %q", got, want)
+	}
+}
+
+func TestPythonWithTLS(t *testing.T) {
+	need.Program(t, "oldest-python")
+	need.Program(t, "newest-python")
+	dir, tally := t.TempDir(), need.Tally(t)
+	certs := filepath.Join(dir, "tls")
+	check(t, exec.CommandContext(t.Context(), tally, "certs", certs, "--nodes", "n1", "--host", "127.0.0.1").Run())
+	nodes, err := launch.Nodes(dir, 1, 0, tally, "serve",
+		"--http-tls-cert", filepath.Join(certs, "n1.crt"), "--http-tls-key", filepath.Join(certs, "n1.key"))
+	check(t, err)
+	node, ca := nodes[0], filepath.Join(certs, "ca.crt")
+	check(t, node.Start())
+	t.Cleanup(func() { check(t, node.Kill()) })
+	check(t, exec.CommandContext(t.Context(), tally, "wait", "--writable", "-e", "https://"+node.HTTPAddr, "--ca-file", ca).Run())
+
+	program := fmt.Sprintf(`
+import os, unittest
+from tally_sdk import Client, EndpointError
+node, plain, ca = %q, %q, %q
+os.environ.update(TALLY_ENDPOINTS=node, TALLY_CA_FILE=ca)
+Client.from_environment().increase("g", "k")
+for client, reason in [
+    (Client("https://" + node), "certificate verify failed"),
+    (Client("https://" + node.replace("127.0.0.1", "localhost"), ca_file=ca), "match"),
+    (Client("http://" + node), "write its URL with https://"),
+    (Client(plain.replace("http:", "https:")), "SSL"),
+]:
+    unittest.TestCase().assertRaisesRegex(EndpointError, reason, client.increase, "g", "k")
+`, node.HTTPAddr, servertest.Start(t).URL(), ca)
+	for _, interpreter := range []string{"oldest-python", "newest-python"} {
+		if output, err := exec.CommandContext(t.Context(), interpreter, python(program)...).CombinedOutput(); err != nil {
+			t.Errorf("%s: %v\n%s", interpreter, err, output)
+		}
 	}
 }
 
@@ -83,89 +158,6 @@ func awaitLeader(ctx context.Context, t *testing.T, nodes []*launch.Node) *launc
 			}
 		}
 	}
-}
-
-// TestPythonReportsOutcomes answers the attempts of one change from a script.
-func TestPythonReportsOutcomes(t *testing.T) {
-	need.Program(t, "python3")
-	success := func(w http.ResponseWriter) { _, _ = io.WriteString(w, `{"results":[]}`) }
-	truncated := func(w http.ResponseWriter) { _, _ = io.WriteString(w, `{"res`) }
-	lost := func(http.ResponseWriter) { panic(http.ErrAbortHandler) }
-	proxy := func(w http.ResponseWriter) {
-		w.Header().Set("Content-Type", "application/problem+json")
-		w.WriteHeader(http.StatusBadGateway)
-		_, _ = io.WriteString(w, `{"title":"Bad Gateway","status":502}`)
-	}
-	tooLate := func(w http.ResponseWriter) {
-		w.Header().Set("Retry-After", "3600")
-		problem(counter.Overloaded, 0)(w)
-	}
-	for name, test := range map[string]struct {
-		answers []answer
-		want    string
-	}{
-		"transient failures":    {[]answer{lost, truncated, proxy, problem(counter.RateLimited, 0), problem(counter.NoLeader, 0), success}, "applied"},
-		"duplicate":             {[]answer{problem(counter.AlreadyApplied, 7)}, "applied"},
-		"forbidden":             {[]answer{problem(counter.NoLeader, 0), problem(counter.Forbidden, 0)}, "refused"},
-		"forbidden after loss":  {[]answer{lost, problem(counter.Forbidden, 0)}, "outcome unknown"},
-		"bound after loss":      {[]answer{lost, problem(counter.OutOfBounds, 7)}, "refused"},
-		"expired key":           {[]answer{problem(counter.IdempotencyKeyExpired, 7)}, "refused"},
-		"expired after loss":    {[]answer{lost, problem(counter.IdempotencyKeyExpired, 7)}, "outcome unknown"},
-		"deadline":              {[]answer{tooLate}, "refused"},
-		"deadline when unknown": {[]answer{problem(counter.OutcomeUnknown, 0), tooLate}, "outcome unknown"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			program := pythonProgram(t, []string{scriptedNode(t, test.answers)}, `
-time.sleep = lambda seconds: None
-try:
-    post("/v1/batch", {})
-    print("applied")
-except RuntimeError as error:
-    print(error.args[0])
-`)
-			output, err := exec.CommandContext(t.Context(), "python3", "-c", program).CombinedOutput()
-			if got := strings.TrimSpace(string(output)); err != nil || got != test.want {
-				t.Errorf("got %q (%v), want %q", got, err, test.want)
-			}
-		})
-	}
-}
-
-type answer func(http.ResponseWriter)
-
-// problem returns an error of a node. The revision 0 means none.
-func problem(code counter.Code, revision int) answer {
-	return func(w http.ResponseWriter) {
-		info := code.Info()
-		body := map[string]any{"code": code, "status": info.Status, "definite": info.Definite}
-		if revision != 0 {
-			body["revision"] = revision
-		}
-		w.Header().Set("Content-Type", "application/problem+json")
-		w.WriteHeader(info.Status)
-		_ = json.NewEncoder(w).Encode(body)
-	}
-}
-
-// scriptedNode returns the URL of a server that expects one attempt for each answer, all with one UUIDv7.
-func scriptedNode(t *testing.T, answers []answer) string {
-	var mu sync.Mutex
-	var keys []string
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_, _ = io.Copy(io.Discard, r.Body)
-		mu.Lock()
-		defer mu.Unlock()
-		keys = append(keys, r.Header.Get("Idempotency-Key"))
-		answers[min(len(keys), len(answers))-1](w)
-	}))
-	t.Cleanup(func() {
-		server.Close()
-		uuidV7 := regexp.MustCompile(`^\w{8}-\w{4}-7\w{3}-[89ab]\w{3}-\w{12}$`)
-		if len(keys) != len(answers) || slices.Min(keys) != slices.Max(keys) || !uuidV7.MatchString(keys[0]) {
-			t.Errorf("the attempts had the keys %q, want one UUIDv7 %d times", keys, len(answers))
-		}
-	})
-	return server.URL
 }
 
 func check(t *testing.T, err error) {

@@ -6,9 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
-	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -87,18 +84,18 @@ func testSeats(ctx context.Context, t *testing.T, c *cluster) {
 }
 
 func testQuota(ctx context.Context, t *testing.T, c *cluster) {
-	need.Program(t, "python3")
+	needPython(t)
 	const quota = 1000
 	// The watcher begins on the leader, which is killed.
 	watching, stop := context.WithCancel(ctx)
 	defer stop()
-	watcher := recipetest.Start(watching, t, "python3", append([]string{"quota.py", "--watch", "/customer/42", c.leader(ctx).URL}, c.urls...)...)
+	watcher := recipetest.Start(watching, t, interpreter, append([]string{"quota.py", "--watch", "/customer/42", c.leader(ctx).URL}, c.urls...)...)
 	if first := watcher(""); first != "0" { // it ignores its input
 		t.Fatalf("the watcher begins with %q", first)
 	}
 	var calls, allowed atomic.Int64
 	inParallel(func() {
-		ask := recipetest.Start(ctx, t, "python3", append([]string{"quota.py"}, c.urls...)...)
+		ask := recipetest.Start(ctx, t, interpreter, append([]string{"quota.py"}, c.urls...)...)
 		if answer := ask("call .."); !strings.Contains(answer, "invalid_group") {
 			t.Errorf("the answer to a permanent error is %q", answer)
 		}
@@ -131,60 +128,26 @@ func testQuota(ctx context.Context, t *testing.T, c *cluster) {
 	c.restart(ctx)
 }
 
-// TestQuotaFollowsTheRules answers the attempts of one call of quota.py from a script.
-func TestQuotaFollowsTheRules(t *testing.T) {
-	need.Program(t, "python3")
-	const (
-		proxy     = "<h1>Bad Gateway</h1>"
-		forbidden = `{"code":"forbidden","definite":true}`
-		repeated  = `{"code":"already_applied","definite":true,"revision":7}`
-		full      = `{"code":"out_of_bounds","definite":true,"revision":7}`
-	)
-	for _, test := range []struct {
-		errors   []string // a success follows them
-		want     string
-		attempts int
-	}{
-		{[]string{forbidden}, "error: ('forbidden'", 1},
-		{[]string{proxy, forbidden}, "allowed", 3},
-		{[]string{proxy, full}, "refused", 2},
-		{[]string{proxy, repeated}, "allowed", 2},
-	} {
-		bodies := make(chan string, 10)
-		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			body, _ := io.ReadAll(r.Body)
-			bodies <- string(body)
-			if attempt := len(bodies); attempt <= len(test.errors) {
-				http.Error(w, test.errors[attempt-1], http.StatusBadGateway)
-			} else {
-				fmt.Fprint(w, `{"results":[]}`)
-			}
-		}))
-		output := runQuota(t, node.URL, "", "call acme\n") // it makes an ID itself
-		node.Close()
-		close(bodies)
-		if !strings.Contains(output, test.want) || len(bodies) != test.attempts {
-			t.Errorf("after %q and %d attempts: %s", test.errors, len(bodies), output)
-		}
-		first := <-bodies
-		for body := range bodies {
-			if body != first || !strings.Contains(body, `"op": "once"`) {
-				t.Errorf("after %q, the request %s follows %s", test.errors, body, first)
-			}
-		}
-	}
+// interpreter is a Python that has urllib3.
+const interpreter = "newest-python"
+
+// needPython lets the programs of a test import the client of this checkout.
+func needPython(t *testing.T) {
+	need.Program(t, interpreter)
+	t.Setenv("PYTHONPATH", "../sdk/python")
+	t.Setenv("PYTHONDONTWRITEBYTECODE", "1")
 }
 
 func TestQuotaNeedsURLs(t *testing.T) {
-	need.Program(t, "python3")
-	output, err := exec.CommandContext(t.Context(), "python3", "quota.py", "127.0.0.1:1").CombinedOutput()
+	needPython(t)
+	output, err := exec.CommandContext(t.Context(), interpreter, "quota.py", "127.0.0.1:1").CombinedOutput()
 	if err == nil || !strings.Contains(string(output), "as a URL") {
 		t.Errorf("%v: %s", err, output)
 	}
 }
 
 func TestQuotaWithAToken(t *testing.T) {
-	need.Program(t, "python3")
+	needPython(t)
 	dir, tally := t.TempDir(), need.Tally(t)
 	secret := filepath.Join(dir, "secret")
 	nodes, err := launch.Nodes(dir, 1, 0, tally, "serve", "--identity", "jwt", "--jwt-secret-file", secret)
@@ -207,7 +170,7 @@ func TestQuotaWithAToken(t *testing.T) {
 
 // runQuota returns what quota.py prints for the input.
 func runQuota(t *testing.T, url, token, input string) string {
-	cmd := exec.CommandContext(t.Context(), "python3", "quota.py", url)
+	cmd := exec.CommandContext(t.Context(), interpreter, "quota.py", url)
 	cmd.Env, cmd.Stdin = append(os.Environ(), "TALLY_TOKEN="+token), strings.NewReader(input)
 	output, err := cmd.CombinedOutput()
 	if err != nil {

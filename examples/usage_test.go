@@ -29,24 +29,24 @@ var seeds = flag.Uint64("seeds", 8, "how many schedules the recipe for usage get
 var months = []string{"2030-11", "2030-12", "2031-01"}
 
 func TestUsageInTheManual(t *testing.T) {
-	need.Program(t, "python3")
+	needPython(t)
 	recipetest.CheckQuotes(t, usagePage, "python", "quota.py")
-	recipetest.CheckDialogue(t, usagePage, recipetest.Start(t.Context(), t, "python3", "quota.py", servertest.Start(t).URL()))
+	recipetest.CheckDialogue(t, usagePage, recipetest.Start(t.Context(), t, interpreter, "quota.py", servertest.Start(t).URL()))
 }
 
 func TestUsageInEveryOrder(t *testing.T) {
-	need.Program(t, "python3")
+	needPython(t)
 	node := servertest.Start(t)
-	python := recipetest.Start(t.Context(), t, "python3", "quota.py", node.URL())
+	python := recipetest.Start(t.Context(), t, interpreter, "quota.py", node.URL())
 	compareUsage(t, node, python, nil)
 }
 
 // TestUsageInJavaScript reserves and bills with quota.js.
 func TestUsageInJavaScript(t *testing.T) {
-	need.Program(t, "python3")
+	needPython(t)
 	need.Program(t, "node")
 	node := servertest.Start(t)
-	python := recipetest.Start(t.Context(), t, "python3", "quota.py", node.URL())
+	python := recipetest.Start(t.Context(), t, interpreter, "quota.py", node.URL())
 	call := recipetest.Start(t.Context(), t, "node", "testdata/recipe.mjs", "quota.js", node.URL())
 	compareUsage(t, node, func(line string) string {
 		c := parseUsage(line)
@@ -59,10 +59,10 @@ func TestUsageInJavaScript(t *testing.T) {
 
 // TestUsageClosesWithoutRoom closes a month whose group, or the whole state, takes no more counters.
 func TestUsageClosesWithoutRoom(t *testing.T) {
-	need.Program(t, "python3")
+	needPython(t)
 	need.Program(t, "node")
 	node := servertest.Start(t, func(c *server.Config) { c.StateBytesMax = 1 << 20 })
-	python := recipetest.Start(t.Context(), t, "python3", "quota.py", node.URL())
+	python := recipetest.Start(t.Context(), t, interpreter, "quota.py", node.URL())
 	javaScript := recipetest.Start(t.Context(), t, "node", "testdata/recipe.mjs", "quota.js", node.URL())
 	python("bill crowded 2030-01 a 5 small")
 	python("bill python 2030-01 a 5 small")
@@ -79,14 +79,14 @@ func TestUsageClosesWithoutRoom(t *testing.T) {
 
 // TestUsageOfManyModels bills more models than a group has counters, in a month that 0.13.0 has begun.
 func TestUsageOfManyModels(t *testing.T) {
-	need.Program(t, "python3")
+	needPython(t)
 	node := servertest.Start(t)
 	want := map[string]int64{"m0:tokens": 5, "m0:micros": 10}
 	if _, err := node.Client().Increase(t.Context(), "usage:acme:2030-01", want); err != nil {
 		t.Fatal(err)
 	}
 	const program = `import quota; quota.PRICES = {f"m{i}": 2 for i in range(25)}; quota.main()`
-	python := recipetest.Start(t.Context(), t, "python3", "-B", "-c", program, node.URL())
+	python := recipetest.Start(t.Context(), t, interpreter, "-c", program, node.URL())
 	for i := range 25 {
 		if got := python(fmt.Sprintf("bill acme 2030-01 call-%d 5 m%d", i, i)); got != "billed" {
 			t.Fatalf("model %d: got %s", i, got)
@@ -266,13 +266,13 @@ func (m *usageModel) invoice(month string) string {
 
 // testUsage runs each job on two workers, while the leader is killed and the month is closed.
 func testUsage(ctx context.Context, t *testing.T, c *cluster) {
-	need.Program(t, "python3")
+	needPython(t)
 	const jobs, tokens = 90, 7
 	command := append([]string{"quota.py"}, c.urls...)
 	var deliveries atomic.Int64
 	var closed string
 	inParallel(func() {
-		ask := insist(t, recipetest.Start(ctx, t, "python3", command...))
+		ask := insist(t, recipetest.Start(ctx, t, interpreter, command...))
 		for n := deliveries.Add(1); n <= 2*jobs; n = deliveries.Add(1) {
 			call := fmt.Sprint("acme 2030-12 job-", (n+1)/2)
 			if ask("reserve "+call+" 1000") == "reserved" {
@@ -285,7 +285,7 @@ func testUsage(ctx context.Context, t *testing.T, c *cluster) {
 		}
 	})
 	c.restart(ctx)
-	ask := insist(t, recipetest.Start(ctx, t, "python3", command...))
+	ask := insist(t, recipetest.Start(ctx, t, interpreter, command...))
 	if now := ask("invoice acme 2030-12"); now != closed {
 		t.Errorf("the invoice was closed as %s, and is %s", closed, now)
 	}

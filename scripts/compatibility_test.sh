@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
 # Checks that this checkout offers everything that a release offers: see internal/compatibility. It
-# needs Go, Node.js, npm, and git's full history.
+# needs Go, Node.js, npm, git's full history, and newest-python of scripts/install-tools.sh.
 # Arguments go to go test: scripts/compatibility_test.sh -run TestTally
 # With -short, only the newest release is compiled, and programs run only on the checkout.
 
 set -eu
 unset CDPATH
 cd "$(dirname "$0")/.."
+. scripts/lib/tools.sh
 
 list=$(scripts/releases.sh)
 releases=()

@@ -11,6 +11,8 @@ unset CDPATH "${!TALLY_@}"
 checkout=$(cd "$(dirname "$0")/.." && pwd)
 # shellcheck source=scripts/lib/manual.sh
 . "$checkout/scripts/lib/manual.sh"
+# shellcheck source=scripts/lib/tools.sh
+. "$checkout/scripts/lib/tools.sh"
 version=0.9.0-test.1
 repository=git.example.org/team/tally.git # as in the manual
 
@@ -30,6 +32,29 @@ npm_install() { # $1: what
   ls node_modules/tally-sdk/dist/tally.{js,d.mts,react.mjs,react.d.mts} node_modules/tally-sdk/dist/miniprogram.{js,mjs} >/dev/null
   cmp "$checkout/sdk/js/README.md" node_modules/tally-sdk/README.md
 }
+
+step_pip_from_release() {
+  pip_install release "$release"/tally_sdk-*-py3-none-any.whl
+  [ -d release/tally_sdk-0.9.0.dev0+test.1.dist-info ] || fail "the package has another version"
+}
+
+# The wheel of a release is not made by the build backend, so this step also compares the two.
+step_pip_from_git() {
+  pip_install git "git+file://$work/tally#subdirectory=sdk/python"
+  step_pip_from_release
+  diff -r {git,release}/tally_sdk
+  diff <(python_metadata git) <(python_metadata release)
+}
+
+# newest-python has the build backend and urllib3, so pip needs no registry.
+pip_install() { # $1: folder, $2: what
+  newest-python -m pip install --quiet --root-user-action ignore --no-cache-dir --no-index --no-build-isolation \
+    --no-deps --no-compile --target "$1" "$2"
+  PYTHONPATH=$1 counts newest-python -B -c "import tally_sdk; print(tally_sdk.Client('$url').increase('room', 'likes'))"
+  ls "$1/tally_sdk/py.typed" >/dev/null
+}
+
+python_metadata() { grep -vE '^(Metadata-)?Version: |^Import-Name: |^$' "$1"/*.dist-info/METADATA | sort; }
 
 step_go_from_git() {
   local commit
@@ -109,7 +134,7 @@ trap '[ -z "${node:-}" ] || { kill "$node"; wait; }; rm -rf "$work"' EXIT
 trap 'exit 1' INT TERM HUP
 release=${1:-$work/release}
 steps=("${@:2}")
-[ $# -gt 1 ] || steps=(npm_from_release npm_from_git go_from_git generated_go generated_typescript)
+[ $# -gt 1 ] || steps=(npm_from_release npm_from_git pip_from_git go_from_git generated_go generated_typescript)
 # With the flags of a release, the libraries are not compiled again.
 export CGO_ENABLED=0 GOFLAGS="-trimpath -modcacherw -ldflags=-w" npm_config_{audit,fund}=false npm_config_prefer_offline=true
 

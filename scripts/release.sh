@@ -4,8 +4,9 @@
 #   scripts/release.sh 0.19.0 [DIRECTORY [PLATFORM...]]
 #
 # They go to dist/, or to DIRECTORY: archives for Linux and macOS, .deb, .rpm, an OCI image, the Helm
-# chart, the JavaScript client, and their SHA-256 sums. It needs a git clone, Go and npm. The same commit and
-# the same versions of these make the same bytes. No network is needed if their caches have the libraries.
+# chart, the clients for JavaScript and Python, and their SHA-256 sums. It needs a git clone, Go and npm.
+# The same commit and the same versions of these make the same bytes. No network is needed if their
+# caches have the libraries.
 # Platforms such as linux-amd64 limit what is built.
 #
 # A pre-release, such as 0.12.0-rc.1, may contain uncommitted changes.
@@ -57,6 +58,7 @@ share=$files/share
 mkdir -p "$share/man" "$share/completion"
 cp README.md docs/tally.yaml "$share"
 cp -RL deploy/helm/tally "$files/chart"
+cp -R sdk/python "$files/python"
 "$tally" man "$share/man"
 gzip -9n "$share"/man/*
 "$tally" completion bash >"$share/completion/tally.bash"

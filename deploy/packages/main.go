@@ -4,7 +4,8 @@
 //	go run . VERSION FILES RESULT PLATFORM...
 //
 // A platform is a system and a processor, such as linux-amd64. The directory FILES has a directory
-// for each platform with its binary, share/ with the common files, and chart/ with the Helm chart.
+// for each platform with its binary, share/ with the common files, chart/ with the Helm chart, and
+// python/ with the sources of the Python client.
 // The packages go to RESULT. All times in them are SOURCE_DATE_EPOCH, so equal files make equal
 // packages.
 //
@@ -70,6 +71,9 @@ func (r *release) make(platforms []string) error {
 	}
 	if err := r.chart(); err != nil {
 		return fmt.Errorf("chart: %w", err)
+	}
+	if err := r.wheel(); err != nil {
+		return fmt.Errorf("wheel: %w", err)
 	}
 	return r.sums()
 }

@@ -66,6 +66,8 @@ conda_package() { # $1: tool
     kubectl) echo kubectl kubernetes-client=1.34 ;;
     mypy) echo mypy mypy=2.3 ;;
     newest-node) echo node:newest-node nodejs=26 ;;
+    newest-python) echo python3:newest-python python=3.14 urllib3=2 django=6.0 flit-core pip ;;
+    oldest-python) echo python3:oldest-python python=3.10 urllib3=1.26 ;;
     redis-8.8) echo redis-server redis-server=8.8 ;;
     ruff) echo ruff ruff=0.16 ;;
     weed) echo weed seaweedfs=4 ;;

@@ -1,0 +1,77 @@
+"""What all calls of a client know about the cluster: its ID, its clock, and which node to use.
+
+There are no locks, because a lock can stay locked after a fork. If two threads update a field at
+once, either value will do.
+"""
+
+import math
+import secrets
+import time
+import uuid
+
+from ._node import Attempt, Node
+
+# How long a node that has kept a call waiting is avoided, in seconds.
+AVOID_SLOW_NODE = 60
+
+
+class Cluster:
+    def __init__(self, nodes: list[Node], attempt_timeout: float) -> None:
+        self.nodes = nodes
+        self.attempt_timeout = attempt_timeout
+        self._id = ""
+        self._foreign: dict[Node, str] = {}  # the nodes that last responded from another cluster
+        self._failed_at = dict.fromkeys(nodes, -math.inf)
+        self._slow_until = dict.fromkeys(nodes, -math.inf)
+        self._failing_since = math.inf  # no attempt has succeeded or been slow since then
+        self._clock_offset_ms = 0
+
+    def choose(self) -> Node:
+        """Returns the node whose last failure is oldest, so calls stay with a node while it works.
+
+        A slow node costs a whole attempt. It is only tried once the others have failed for that long.
+        """
+        now = time.monotonic()
+        avoid_slow = now < self._failing_since + self.attempt_timeout
+        return min(self.nodes, key=lambda node: (avoid_slow and now < self._slow_until[node], self._failed_at[node]))
+
+    def post(self, node: Node, path: str, body: bytes, headers: dict[str, str], timeout: float) -> Attempt:
+        """Makes an attempt, and learns from its result."""
+        if self._id and len(self.nodes) > 1:
+            headers = {**headers, "X-Tally-Cluster": self._id}
+        started = time.monotonic()
+        attempt = node.post(path, body, headers, timeout)
+        if len(self.nodes) > 1:  # with one endpoint, there is no other cluster to prefer
+            attempt = self._check_cluster(node, attempt)
+        now = time.monotonic()
+        if not attempt.temporary:
+            self._failing_since = math.inf
+            return attempt
+        self._failed_at[node] = now
+        self._failing_since = min(self._failing_since, now)
+        if now - started > self.attempt_timeout / 2:
+            self._slow_until[node] = now + AVOID_SLOW_NODE
+            self._failing_since = now
+        return attempt
+
+    def _check_cluster(self, node: Node, attempt: Attempt) -> Attempt:
+        if attempt.status < 500 and not self._id:
+            self._id = attempt.cluster
+        if not self._id or attempt.cluster in ("", self._id):
+            self._foreign.pop(node, None)
+            return attempt
+        detail = f"{node.url} belongs to cluster {attempt.cluster}, not to {self._id}; list the nodes of one cluster"
+        self._foreign[node] = attempt.cluster
+        if all(self._foreign.get(other) == attempt.cluster for other in self.nodes):
+            self._id = attempt.cluster  # our cluster has been replaced
+        # The other cluster may have applied the request, for example if a proxy dropped our header.
+        problem = {"code": "wrong_cluster", "status": 421, "detail": detail}
+        return Attempt(detail, problem, status=421, definite=attempt.definite)
+
+    def set_clock(self, server_time_ms: int) -> None:
+        self._clock_offset_ms = server_time_ms - time.time_ns() // 10**6
+
+    def new_key(self) -> str:
+        """Returns a UUIDv7 (RFC 9562, section 5.7) with the cluster's time, as far as it is known."""
+        ms = time.time_ns() // 10**6 + self._clock_offset_ms
+        return str(uuid.UUID(int=ms << 80 | 7 << 76 | secrets.randbits(12) << 64 | 2 << 62 | secrets.randbits(62)))

@@ -1,0 +1,171 @@
+"""Sends one attempt to one node, and works out whether a failed attempt may have been applied."""
+
+import contextlib
+import http.client
+import json
+import os
+import queue
+import re
+import ssl
+from collections import deque
+from dataclasses import dataclass
+from typing import Any
+
+import urllib3
+from urllib3.connection import HTTPConnection, HTTPSConnection
+
+from ._errors import JSON, EndpointError
+
+NETWORK_ERRORS = (OSError, http.client.HTTPException, urllib3.exceptions.HTTPError)
+
+
+@dataclass
+class Attempt:
+    """The result of one request. body is the response or the error if a node sent it."""
+
+    failure: str = ""  # for people; empty after a success
+    body: JSON | None = None
+    status: int = 0
+    definite: bool = False  # the attempt has certainly changed nothing
+    misconfigured: bool = False  # the URL or the certificate is wrong
+    retry_after: int = 0  # seconds
+    cluster: str = ""
+
+    @property
+    def temporary(self) -> bool:
+        """Whether an attempt at another time or on another node may succeed."""
+        return self.body is None or self.status >= 500 or self.status == 429 or self.body.get("code") == "wrong_cluster"
+
+
+class NotConnected(Exception):
+    """Connecting has failed. urllib3's own errors do not always say whether a request was sent."""
+
+
+class Connection(HTTPConnection):
+    def connect(self) -> None:
+        try:
+            super().connect()
+        except (*NETWORK_ERRORS, ValueError) as error:  # urllib3 raises ValueError for a wrong name
+            raise NotConnected(error) from error
+
+
+class TLSConnection(Connection, HTTPSConnection):
+    pass
+
+
+class IdleConnections:
+    """Replaces urllib3's queue, whose lock stays locked in a child if a thread held it at the fork.
+
+    It has no maximum size, so it keeps as many connections as there were concurrent calls.
+    """
+
+    def __init__(self, maxsize: int) -> None:
+        self._connections: deque[Any] = deque()
+
+    def put(self, connection: Any, block: bool = False) -> None:
+        self._connections.append(connection)
+
+    def get(self, block: bool = False, timeout: float | None = None) -> Any:
+        try:
+            return self._connections.pop()
+        except IndexError:
+            raise queue.Empty from None
+
+
+class Pool(urllib3.HTTPConnectionPool):
+    ConnectionCls: Any = Connection
+    QueueCls: Any = IdleConnections
+
+
+class TLSPool(urllib3.HTTPSConnectionPool):
+    ConnectionCls: Any = TLSConnection
+    QueueCls: Any = IdleConnections
+
+
+class Node:
+    """One endpoint and its connections."""
+
+    def __init__(self, url: str, ca_file: str | None) -> None:
+        self.url = url
+        self._address = parse_url(url)
+        self._ca_file = ca_file
+        self._pid, self._pool = os.getpid(), self._new_pool()
+
+    def _new_pool(self) -> urllib3.HTTPConnectionPool:
+        host, port = str(self._address.host), self._address.port
+        if self._address.scheme == "https":
+            return TLSPool(host, port or 443, cert_reqs="CERT_REQUIRED", ca_certs=self._ca_file)
+        return Pool(host, port or 80)
+
+    def close(self) -> None:
+        """Closes the idle connections. Calls in progress can still retry, with the new pool."""
+        pool, self._pool = self._pool, self._new_pool()
+        pool.close()
+
+    def post(self, path: str, body: bytes, headers: dict[str, str], timeout: float) -> Attempt:
+        if self._pid != os.getpid():  # on a shared connection, we could read the parent's response
+            self._pool = self._new_pool()
+            self._pid = os.getpid()
+        path = (self._address.path or "").rstrip("/") + path
+        try:
+            response = self._pool.urlopen(
+                "POST", path, body, headers, retries=False, redirect=False, timeout=urllib3.Timeout(total=timeout)
+            )
+        except NotConnected as error:
+            return Attempt(f"cannot connect to {self.url}: {error}", definite=True, misconfigured=is_bad_tls(error))
+        except NETWORK_ERRORS as error:
+            return Attempt(f"no response from {self.url}: {error}")
+        return self._interpret(response, "events" if "/v1/watch?" in path else "results")
+
+    def _interpret(self, response: "urllib3.BaseHTTPResponse", expected_field: str) -> Attempt:
+        attempt = Attempt(status=response.status)
+        attempt.cluster = response.headers.get("X-Tally-Cluster", "").partition(";")[0]
+        if re.fullmatch("[0-9]{1,9}", response.headers.get("Retry-After", "")):
+            attempt.retry_after = int(response.headers["Retry-After"])
+        body = parse_object(response.data)
+        if response.status == 200 and isinstance(body.get(expected_field), list):
+            attempt.body = body
+        elif response.status >= 400 and isinstance(body.get("code"), str) and isinstance(body.get("definite"), bool):
+            attempt.body, attempt.definite = body, body["definite"]
+            attempt.failure = f"{self.url} responded with {body['code']}: {body.get('detail', '')}"
+        elif b"HTTP request to an HTTPS server" in response.data:
+            # A node sends this without headers. A proxy adds some, and may have tried another node first.
+            attempt.definite, attempt.misconfigured = not response.headers, True
+            attempt.failure = f"{self.url} uses TLS; write its URL with https://"
+        else:
+            attempt.misconfigured = 300 <= response.status < 500 and response.status not in (408, 429)
+            attempt.failure = f"the response of {self.url} (status {response.status}) is not from a node; check the URL"
+        return attempt
+
+
+def parse_url(url: str) -> urllib3.util.Url:
+    if "@" in url:  # the message must not repeat a password
+        raise EndpointError("an endpoint contains a user name or a password; pass a token instead")
+    with contextlib.suppress(ValueError):
+        address = urllib3.util.parse_url(url)
+        if address.scheme in ("http", "https") and address.host and not re.search(r"[\s,?#]", url):
+            return address
+    raise EndpointError(f"{url!r} is not an endpoint; give each node as a URL, such as http://127.0.0.1:8101")
+
+
+def check_ca_file(ca_file: str) -> None:
+    try:
+        ssl.create_default_context(cafile=ca_file)
+    except OSError as error:
+        raise EndpointError(f"cannot read CA certificates from {ca_file}: {error}") from error
+
+
+def is_bad_tls(error: NotConnected) -> bool:
+    """Reports whether the handshake failed for a lasting reason, rather than a broken connection."""
+    cause = error.__cause__
+    lasting = ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE")  # the server does not use TLS
+    return isinstance(cause, ValueError) or isinstance(cause, ssl.SSLError) and getattr(cause, "reason", "") in lasting
+
+
+def parse_object(data: bytes) -> JSON:
+    """Returns an empty object for anything that is not a JSON object."""
+    try:
+        value = json.loads(data)
+    except (ValueError, RecursionError):
+        return {}
+    return value if isinstance(value, dict) else {}
