@@ -127,13 +127,15 @@ from tally_sdk import Client, EndpointError
 node, plain, ca = %q, %q, %q
 os.environ.update(TALLY_ENDPOINTS=node, TALLY_CA_FILE=ca)
 Client.from_environment().increase("g", "k")
+expect = unittest.TestCase().assertRaisesRegex
+# The node can reset the connection before its response is read, which would leave a write unknown.
+expect(EndpointError, "write its URL with https://", Client("http://" + node).get, "g")
 for client, reason in [
     (Client("https://" + node), "certificate verify failed"),
     (Client("https://" + node.replace("127.0.0.1", "localhost"), ca_file=ca), "match"),
-    (Client("http://" + node), "write its URL with https://"),
     (Client(plain.replace("http:", "https:")), "SSL"),
 ]:
-    unittest.TestCase().assertRaisesRegex(EndpointError, reason, client.increase, "g", "k")
+    expect(EndpointError, reason, client.increase, "g", "k")
 `, node.HTTPAddr, servertest.Start(t).URL(), ca)
 	for _, interpreter := range []string{"oldest-python", "newest-python"} {
 		if output, err := exec.CommandContext(t.Context(), interpreter, python(program)...).CombinedOutput(); err != nil {
