@@ -29,7 +29,7 @@ type leader struct {
 func newLeader(setting map[string]uint64) *leader {
 	l := &leader{Machine: fsm.NewMachine(fsm.Config{})}
 	l.tracker = quota.New(setting, l)
-	l.apply(&fsm.Command{Type: fsm.TypeTerm, ClusterID: "c", Level: fsm.HighestLevel})
+	_ = l.apply(&fsm.Command{Type: fsm.TypeTerm, ClusterID: "c", Level: fsm.HighestLevel})
 	return l
 }
 
