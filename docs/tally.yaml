@@ -174,6 +174,8 @@ request-timeout: 5s
 
 # Maximum number of HTTP and Redis connections together. A new one then closes an idle one.
 # 0 uses the limit of open files (ulimit -n) minus a reserve for the node itself.
+# With tokens, up to 75% more are accepted while watches of users or visitors fill the
+# limit, so that other callers are still served.
 connections-max: 0
 # The memory that the node may use. Near it, new connections are refused. 0: the limit of the
 # container, if any.
@@ -207,6 +209,8 @@ guest-second-secret-file: ""
 # Limits for the visitors of one address (IPv6: one /64) on this node; 0 is no limit.
 # Requests in 5 seconds. Watches and live queries, of which each counts once for every
 # 10 groups. New guests in an hour.
+# The guests at one address may also cause this many renewals of presence per second, and at
+# least 60.
 address-requests-max: 1000
 address-streams-max: 2048
 address-guests-max: 600
@@ -238,6 +242,7 @@ user-calls-window: 5s
 # Maximum number of watched groups, over all connections. More are refused with 503
 # too_many_watchers. A watcher of several groups counts once for each. Live queries have a
 # second budget of this size, and count once for each 10 parts.
+# With tokens, users and services each have a reserve of a quarter on top.
 max-watchers: 65536
 
 # Maximum number of groups that one named client with the role user can watch on this
