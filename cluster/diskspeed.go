@@ -43,8 +43,8 @@ func (n *Node) observeDiskSpeed(view status.View) {
 	_, round.Stall = n.config.Storage.Stall()
 	if round.Sync > 0 {
 		n.backoff.ObserveSync(round.Sync)
-		n.backoff.ResetIfLed()
 	}
+	n.backoff.ResetIfLed()
 	was := n.speed.Get()
 	n.speed.Observe(view, round)
 	switch is := n.speed.Get(); {

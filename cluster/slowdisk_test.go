@@ -112,6 +112,27 @@ func TestFirstElectionTimeoutFitsTheSyncs(t *testing.T) {
 	})
 }
 
+// No later write shows a quiet cluster that its disks have recovered.
+func TestPastStallsDoNotDelayTheElectionOfAQuietCluster(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		time.Sleep(statusKnown)
+		for range 2 {
+			for _, n := range c.Nodes() {
+				n.Disk().Stall(3 * time.Second)
+			}
+			leader.Increase(group, key, 1)
+			time.Sleep(10 * time.Second)
+		}
+		time.Sleep(30 * time.Second)
+		for _, n := range c.Nodes() {
+			if got := n.Process().Cluster().Raft().ReloadableConfig().ElectionTimeout; got != server.Default().ElectionTimeout {
+				t.Errorf("the election timeout of %s stays at %v", n.ID, got)
+			}
+		}
+	})
+}
+
 func TestStallOfAllDisksStopsNobody(t *testing.T) {
 	for _, nodes := range []int{1, 3} {
 		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {

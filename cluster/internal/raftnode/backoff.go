@@ -16,9 +16,12 @@ const (
 	// electionSyncs is how many syncs follow each other in an election: for a term and a vote, first on
 	// the candidate and then on a voter.
 	electionSyncs = 4 * stableWriteSyncs
+	// syncAgeMax is for how long measured syncs lengthen a follower's timeout. Without this limit, a
+	// cluster with few writes would keep a long timeout after its disks have recovered.
+	syncAgeMax = 30 * time.Second
 )
 
-// ElectionBackoff chooses the election timeout. The timeout is always long enough for an election on
+// ElectionBackoff chooses the election timeout. The timeout is long enough for an election on
 // disks like this node's. It also doubles for each term without a leader, because the voters' disks
 // may be slower.
 //
@@ -30,6 +33,7 @@ type ElectionBackoff struct {
 
 	mu                     sync.Mutex
 	lastSync, previousSync time.Duration // 0 if unknown
+	lastAt, previousAt     time.Time     // when they were measured
 }
 
 // ObserveSync records how long a sync of this node's disk has taken.
@@ -37,6 +41,14 @@ func (b *ElectionBackoff) ObserveSync(took time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.previousSync, b.lastSync = cmp.Or(b.lastSync, took), took
+	b.previousAt, b.lastAt = b.lastAt, time.Now()
+}
+
+// hasRecentSyncs reports whether both measurements still describe the disk.
+func (b *ElectionBackoff) hasRecentSyncs() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return time.Since(b.previousAt) <= syncAgeMax
 }
 
 // electionTime returns how long the syncs of an election take. It uses the quicker of two syncs,
@@ -64,8 +76,11 @@ func (b *ElectionBackoff) ResetIfLed() {
 	switch {
 	case b.Raft.Leads(): // the library also uses the timeout for leadership transfers; see TransferGuard
 		b.set(b.Timeout)
-	case b.Raft.LeaderID() != "":
+	case b.Raft.LeaderID() == "":
+	case b.hasRecentSyncs():
 		b.set(max(b.Timeout, b.electionTime()))
+	default:
+		b.set(b.Timeout)
 	}
 }
 
