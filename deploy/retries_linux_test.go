@@ -5,10 +5,12 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
 
+	"tally/internal/readyz"
 	"tally/internal/testkit/need"
 )
 
@@ -141,5 +143,18 @@ func TestNginxKeepsUsingANodeThatRefusedARead(t *testing.T) {
 	}
 	if got := f.attempts[0].Load() - before; got != 2 {
 		t.Errorf("the node got %d of 6 requests, want 2", got)
+	}
+}
+
+// A site that serves the nodes below /tally/ may have a /v1/ of its own.
+func TestNginxLeavesOtherPathsToTheSite(t *testing.T) {
+	need.Program(t, "nginx")
+	s := siteWithoutNode(t)
+	root := regexp.MustCompile(`(?s)location / \{.*?\n        \}`)
+	settings := root.ReplaceAllString(read(t, "nginx/nginx.conf"), `location / { return 200 "the site"; }`)
+	s.startNginxFrom(s.write("site.conf", settings))
+	s.awaitProxy()
+	if _, err := readyz.Ask(s.ctx, s.visitor("127.0.0.1"), s.url, "/v1/articles"); err != nil {
+		t.Errorf("the request has not reached the site: %v", err)
 	}
 }
