@@ -30,6 +30,7 @@ var pagesOnANode = [][]string{
 	{"../docs/using/once.md"},
 	{"../docs/using/queries.md"},
 	{"../docs/using/rankings.md"},
+	{"../docs/using/recipes-usage.md"},
 }
 
 // clusterPage shows addresses, indexes and terms, which differ on every real cluster.
