@@ -113,7 +113,7 @@ func TestRenewalsOfAnAddressAreLimited(t *testing.T) {
 		for _, c := range []struct {
 			ttl          string
 			guests, want int
-		}{{"1s", 20, 333}, {"10s", 100, 100 * parts}} {
+		}{{"1s", 70, 1333 + 3}, {"10s", 100, 100 * parts}} { // the last 3 guests are present once each
 			present := 0
 			for range c.guests {
 				present += enter(c.ttl)

@@ -23,9 +23,9 @@ const (
 	// have at most onceReplyBytesMax.
 	onceReplyBytes    = 4 << 10
 	onceReplyBytesMax = 64 << 10
-	// For a rate-limited user, the reply may take no more of the idempotency table than the result of a
+	// A rate-limited user's reply may always take as much of the idempotency table as the result of a
 	// batch: operationResultBytes for each operation that the user may send, but for at least
-	// userOperationsMin.
+	// userOperationsMin. The rest of a longer reply is charged to the user's allowance.
 	operationResultBytes = 32 * counter.GroupCountersMax
 	userOperationsMin    = 20
 )
@@ -104,6 +104,7 @@ type Engine struct {
 	scripts      script.Cache
 	runner       *script.Runner
 	unsupported  unsupported
+	allowances   allowances
 }
 
 // NewEngine returns an engine. authenticate is as in Config.
@@ -123,23 +124,27 @@ func (e *Engine) Interpret(t *draft.Transaction) (draft.Program, *counter.Error)
 	if refusal != nil {
 		return nil, refusal
 	}
-	replyBytesMax := e.replyBytesMax(t, caller)
+	replyBytesMax := programReplyBytesMax
+	if t.IdempotencyKey != "" {
+		replyBytesMax = min(onceReplyBytesMax, onceReplyBytes+len(t.Program))
+	}
+	covered := replyBytesMax // a longer reply needs the user's allowance
+	if t.IdempotencyKey != "" && caller.UnderLimit() {
+		covered = operationResultBytes * max(userOperationsMin, e.service.OperationsMax(caller))
+	}
 	return func(ctx context.Context, d *draft.Draft) ([]byte, *counter.Error) {
 		v := &view{protocol: p.protocol, ctx: ctx, engine: e, draft: d, caller: caller, database: p.database}
-		return p.run(v, replyBytesMax)
+		reply, refusal := p.run(v, replyBytesMax)
+		if len(reply) <= covered {
+			return reply, refusal
+		}
+		refusal = e.allowances.take(caller.Principal.User, len(reply)-covered)
+		if refusal != nil {
+			return nil, refusal
+		}
+		covered = len(reply) // the program runs again after a conflict, but only one reply is stored
+		return reply, nil
 	}, nil
-}
-
-// replyBytesMax returns the limit for the reply to a transaction.
-func (e *Engine) replyBytesMax(t *draft.Transaction, caller *service.Caller) int {
-	if t.IdempotencyKey == "" {
-		return programReplyBytesMax
-	}
-	limit := min(onceReplyBytesMax, onceReplyBytes+len(t.Program))
-	if caller.UnderLimit() {
-		return min(limit, operationResultBytes*max(userOperationsMin, e.service.OperationsMax(caller)))
-	}
-	return limit
 }
 
 // identify verifies a forwarded token. The node that forwarded it has accepted it, so a refusal
@@ -180,8 +185,8 @@ func (p *program) run(v *view, replyBytesMax int) ([]byte, *counter.Error) {
 			v.out = appendFailure(v.out, err)
 		}
 		if len(v.out) > replyBytesMax {
-			return nil, counter.Errorf(counter.InvalidRequest, "a reply may have at most %d MiB; with TALLY.ONCE at most %d KiB more than its commands, and %d KiB; this one may have %d bytes; nothing was changed",
-				programReplyBytesMax>>20, onceReplyBytes>>10, onceReplyBytesMax>>10, replyBytesMax)
+			return nil, counter.Errorf(counter.InvalidRequest, "a reply may have at most %d MiB; with TALLY.ONCE at most %d KiB more than its commands, and %d KiB; nothing was changed",
+				programReplyBytesMax>>20, onceReplyBytes>>10, onceReplyBytesMax>>10)
 		}
 		if aborted {
 			break

@@ -136,6 +136,10 @@ func (w *Live) enter(ctx context.Context, format live.Format, plan *livePlan) {
 	}
 }
 
+// renewalsPerRequest is the default size of a user's batch. An address may thus cause as many writes
+// through presence as through its requests.
+const renewalsPerRequest = 20
+
 // sponsor returns the caller towards whose limits a presence counts.
 func (s *Service) sponsor(c *Caller) live.Sponsor {
 	sponsor := live.Sponsor{Class: PoolClass(c)}
@@ -143,9 +147,9 @@ func (s *Service) sponsor(c *Caller) live.Sponsor {
 		sponsor.User = c.Principal.User
 	}
 	if c.Principal.IsVisitor() {
-		// Renewals are batched, so an address may cause as many in a second as it may send requests in
-		// addressRequestsWindow. They have an allowance of their own, or a full room could not tap.
-		sponsor.Address, sponsor.AddressRenewalsMax = c.network(), s.config.AddressRequestsMax
+		// Renewals have an allowance of their own, or a full room could not tap.
+		sponsor.Address = c.network()
+		sponsor.AddressRenewalsMax = s.config.AddressRequestsMax * (renewalsPerRequest / int(addressRequestsWindow/time.Second))
 	}
 	return sponsor
 }

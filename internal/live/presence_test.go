@@ -130,3 +130,19 @@ func TestOnePageFitsAnyLimitOfItsAddress(t *testing.T) {
 		}
 	})
 }
+
+func TestEveryGuestOfASchoolCanBePresentOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := openRoom(t, nil)
+		sponsor := Sponsor{Class: admission.Visitors, Address: netip.MustParseAddr("192.0.2.1"), AddressRenewalsMax: 4000}
+		for i := range 2048 {
+			sponsor.User = strconv.Itoa(i)
+			if _, err := r.enter(sponsor, "room"); err != nil {
+				t.Fatalf("guest %d is refused: %v", i, err)
+			}
+		}
+		if _, err := r.enter(sponsor, "another room"); err == nil {
+			t.Error("a second presence has exceeded the limit of the address")
+		}
+	})
+}

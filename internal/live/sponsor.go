@@ -23,7 +23,7 @@ type Sponsor struct {
 	// User is "" unless the caller has a rate limit.
 	User string
 	// AddressRenewalsMax is how many renewals per second all sponsors with this Address may cause
-	// together. 0 means no limit.
+	// together. 0 means no limit. The first presence of a User counts, but is never refused.
 	Address            netip.Addr
 	AddressRenewalsMax int
 }
@@ -44,11 +44,12 @@ func renewalsPerHour(ttlMs int64) int64 { return renewalsPerTTL * time.Hour.Mill
 func (c charges) add(s Sponsor, ttlMs int64) *counter.Error {
 	const secondsPerHour = 3600
 	renewalsMax := max(s.AddressRenewalsMax, userRenewalsMax)
+	isFirst := s.User != "" && c.leases[s.User] == 0 // the address's limit on streams bounds these
 	switch {
 	case s.User != "" && c.leases[s.User] == UserPresencesMax:
 		return tooManyLeases("a user can be present in %d counters on one node; end other streams", UserPresencesMax)
-	case s.AddressRenewalsMax > 0 && c.renewals[s.Address]+renewalsPerHour(ttlMs) > int64(renewalsMax)*secondsPerHour:
-		return tooManyLeases("the presence of the visitors at one address may need %d renewals per second on one node (--address-requests-max); use a longer ttl, or end other streams", renewalsMax)
+	case s.AddressRenewalsMax > 0 && !isFirst && c.renewals[s.Address]+renewalsPerHour(ttlMs) > int64(renewalsMax)*secondsPerHour:
+		return tooManyLeases("the presence of the visitors at one address may need %d renewals per second on one node; use a longer ttl, end other streams, or raise --address-requests-max", renewalsMax)
 	}
 	c.change(s, 1, renewalsPerHour(ttlMs))
 	return nil
