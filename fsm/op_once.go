@@ -14,13 +14,16 @@ import (
 
 // repeated returns the refusal for a mutation with an ID that is still remembered, or nil. It does
 // not modify the state.
-func (s *state) repeated(m *counter.Mutation) *refusal {
+func (s *state) repeated(m *counter.Mutation) *refusal { return s.repeatedAt(m, s.timeMs) }
+
+// repeatedAt is like repeated for a log time that may be later than that of the state.
+func (s *state) repeatedAt(m *counter.Mutation, timeMs int64) *refusal {
 	for i := range m.Operations {
 		o := &m.Operations[i]
 		if o.Kind != counter.Once {
 			continue
 		}
-		if deadlineMs := s.ids.deadline(o); deadlineMs > s.timeMs {
+		if deadlineMs := s.ids.deadline(o); deadlineMs > timeMs {
 			return &refusal{code: counter.AlreadyApplied, operation: i, found: deadlineMs}
 		}
 	}

@@ -229,8 +229,8 @@ func (s *state) bytes() int64 {
 }
 
 // hasAll reports whether m can be applied without creating a counter, a hold, a contribution or an ID.
-func (s *state) hasAll(m *counter.Mutation) bool {
-	if s.repeated(m) != nil {
+func (s *state) hasAll(m *counter.Mutation, timeMs int64) bool {
+	if s.repeatedAt(m, max(timeMs, s.timeMs)) != nil {
 		return true // its sender must learn that, also when the memory is full
 	}
 	for i := range m.Operations {

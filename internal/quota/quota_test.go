@@ -63,7 +63,7 @@ func (l *leader) apply(c *fsm.Command) *counter.Error {
 func (l *leader) write(operations ...counter.Operation) *counter.Error {
 	defer synctest.Wait()
 	m := counter.Mutation{Operations: operations, Batch: len(operations) > 1}
-	if err := l.tracker.Check(&m); err != nil {
+	if err := l.tracker.Check(&m, time.Now().UnixMilli()); err != nil {
 		return err
 	}
 	defer l.tracker.Note(&m)
@@ -171,6 +171,19 @@ func TestAFullPrefixRefusesOnlyAdditions(t *testing.T) {
 	}
 }
 
+func TestAnIDThatHasJustExpiredLetsNoAdditionPass(t *testing.T) {
+	run(t, map[string]uint64{"t:*:": 4096}, func(t *testing.T, l *leader) {
+		once := counter.Operation{Kind: counter.Once, Group: "t:a:0", ID: "payment", Expiry: inAnHour}
+		if err := l.write(once); err != nil || l.fill("t:a:") == nil {
+			t.Fatalf("the prefix is not full: %v", err)
+		}
+		time.Sleep(time.Hour) // no entry advances the time of the state
+		if err := l.write(once, increase("t:a:new", "n")); err == nil || err.Code != counter.StateFull {
+			t.Errorf("got %v, want %s", err, counter.StateFull)
+		}
+	})
+}
+
 func TestDeletesMakeRoomAtOnce(t *testing.T) {
 	run(t, map[string]uint64{"t:*:": 4096}, func(t *testing.T, l *leader) {
 		_ = l.fill("t:a:")
@@ -225,7 +238,7 @@ func TestMeasuresOnlyWhenNecessary(t *testing.T) {
 func TestPresenceOfSeveralTenantsNamesNoPrefix(t *testing.T) {
 	run(t, map[string]uint64{"t:*:": 1024}, func(t *testing.T, l *leader) {
 		_ = l.fill("t:secret:")
-		err := l.tracker.Check(&counter.Mutation{Caller: counter.Caller{Limited: true}, Operations: []counter.Operation{increase("t:b:0", "n"), increase("t:secret:new", "n")}})
+		err := l.tracker.Check(&counter.Mutation{Caller: counter.Caller{Limited: true}, Operations: []counter.Operation{increase("t:b:0", "n"), increase("t:secret:new", "n")}}, time.Now().UnixMilli())
 		if err == nil || strings.Contains(err.Detail, "secret") {
 			t.Errorf("got %v", err)
 		}

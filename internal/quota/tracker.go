@@ -31,7 +31,7 @@ const (
 // State is the part of fsm.Machine that a Tracker reads.
 type State interface {
 	AppliedIndex() uint64
-	HasAll(*counter.Mutation) bool
+	HasAllAt(m *counter.Mutation, timeMs int64) bool
 	MeasureGroups(prefix, after string, visit func(id string, size inspect.Size)) (next string)
 }
 
@@ -70,14 +70,15 @@ func New(setting map[string]uint64, state State) *Tracker {
 }
 
 // Check returns a definite error if m would add a counter, a hold or a contribution to a full prefix.
-func (t *Tracker) Check(m *counter.Mutation) *counter.Error {
+// timeMs is the log time at which m would be applied.
+func (t *Tracker) Check(m *counter.Mutation, timeMs int64) *counter.Error {
 	for rule := range t.rules {
 		for i := range m.Operations {
 			prefix := t.limited(rule, m.Operations[i].Group)
-			if prefix == "" || m.Operations[i].Kind == counter.Once || !t.isFull(prefix) || t.state.HasAll(&counter.Mutation{Operations: m.Operations[i : i+1]}) {
+			if prefix == "" || m.Operations[i].Kind == counter.Once || !t.isFull(prefix) || t.state.HasAllAt(&counter.Mutation{Operations: m.Operations[i : i+1]}, timeMs) {
 				continue
 			}
-			if t.state.HasAll(m) { // m repeats a deduplication ID, which its sender must learn
+			if t.state.HasAllAt(m, timeMs) { // m repeats a deduplication ID, which its sender must learn
 				return nil
 			}
 			t.charge(rule, prefix, 0) // something may have expired since the measurement

@@ -33,7 +33,7 @@ type Hang interface {
 
 // Quotas limits the memory of prefixes. See quota.Tracker.
 type Quotas interface {
-	Check(*counter.Mutation) *counter.Error
+	Check(m *counter.Mutation, timeMs int64) *counter.Error
 	Note(applied *counter.Mutation)
 }
 
@@ -340,7 +340,7 @@ func (q *Proposer) checkRoom(p *proposal, at *moment) *counter.Error {
 	if p.mutation.Limited { // also without a user: presence is that of many
 		room -= room / 10
 	}
-	if at.stateBytes < room || q.Raft.Machine.HasAll(p.mutation) {
+	if at.stateBytes < room || q.Raft.Machine.HasAllAt(p.mutation, at.stampMs) {
 		return nil
 	}
 	q.Metrics.StateFull.Inc()
@@ -352,11 +352,11 @@ func (q *Proposer) checkRoom(p *proposal, at *moment) *counter.Error {
 }
 
 // checkQuotas refuses mutations that add data to a prefix that has reached its quota.
-func (q *Proposer) checkQuotas(p *proposal) *counter.Error {
+func (q *Proposer) checkQuotas(p *proposal, at *moment) *counter.Error {
 	if p.mutation == nil {
 		return nil
 	}
-	err := q.Quotas.Check(p.mutation)
+	err := q.Quotas.Check(p.mutation, at.stampMs)
 	if err != nil {
 		q.Metrics.StateFull.Inc()
 	}
@@ -374,7 +374,7 @@ func (q *Proposer) admit(p *proposal, at *moment) *counter.Error {
 	stampMs := at.stampMs
 	err := q.checkRoom(p, at)
 	if err == nil {
-		err = q.checkQuotas(p)
+		err = q.checkQuotas(p, at)
 	}
 	if err != nil {
 		// The refusal counts as a call, or a user could keep the leader busy with refusals. It is not
