@@ -214,10 +214,28 @@ func (e entrant) startClient(ctx context.Context, w work, duration time.Duration
 		return call(ctx, groupID(number%groups))
 	}}
 	var err error
-	c.warmup, err = load.Run(ctx, config)
+	c.warmup, err = e.run(ctx, config)
 	config.Duration = duration
-	c.report = func() (load.Report, error) { return load.Run(ctx, config) }
+	c.report = func() (load.Report, error) { return e.run(ctx, config) }
 	return c, err
+}
+
+// run sends a load. From the end of its time until its last answer, it keeps flushing the system.
+func (s *subject) run(ctx context.Context, config load.Config) (load.Report, error) {
+	if s.flush == nil {
+		return load.Run(ctx, config)
+	}
+	running, stop := context.WithCancel(ctx)
+	defer stop()
+	flushing := time.AfterFunc(config.Duration, func() {
+		for running.Err() == nil {
+			if s.flush(running) != nil {
+				return // the calls of the load report the failure, too
+			}
+		}
+	})
+	defer flushing.Stop()
+	return load.Run(ctx, config)
 }
 
 // turn measures a system once. Its costs are the CPU time for each call, and the resident memory of

@@ -65,6 +65,13 @@ func (s *subject) launchRedis(ctx context.Context, changes redisChanges) (_ *red
 		return execDurably(ctx, changes(ctx, c, keys), 1, true)
 	}
 	s.loneChange = func(ctx context.Context, key string) error { return s.changeAll(ctx, []string{key}) }
+	// Without further requests, the last callers of a turn would wait up to a second for the replicas'
+	// report, and that time would lower the rate of the turn.
+	s.flush = func(ctx context.Context) error {
+		pipeline := c.Pipeline()
+		pipeline.Incr(ctx, "flushes")
+		return execDurably(ctx, pipeline, 1, true)
+	}
 	return c, s.Until(ctx, func(ctx context.Context) error {
 		return execDurably(ctx, increases(ctx, c, []string{groupID(0)}), 2, true)
 	})

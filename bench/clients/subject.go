@@ -32,6 +32,7 @@ type subject struct {
 	change     func(ctx context.Context, key string) error
 	loneChange func(ctx context.Context, key string) error // if not nil, replaces change for one goroutine
 	read       func(ctx context.Context, key string) error // linearizable, except in Redis; may be nil
+	flush      func(ctx context.Context) error             // if not nil, makes the system answer the last changes of a turn
 	close      func()
 	leader     func(ctx context.Context) (int, error) // returns an index in Nodes; only "disks" needs it
 
