@@ -106,21 +106,17 @@ func (n *Node) open() (err error) {
 		return err
 	}
 	n.httpURL = n.config.httpURL(listener)
+	var redis *waitingPort
+	if n.config.RedisAddr != "" {
+		if redis, err = n.reserveRedis(); err != nil {
+			return errors.Join(err, listener.Close())
+		}
+		undo = append(undo, redis.close)
+	}
 	if err := n.openHTTP(listener); err != nil {
 		return errors.Join(err, listener.Close())
 	}
 	undo = append(undo, n.admitter.close, n.server.Close)
-
-	redis, err := n.reserveRedis()
-	if err != nil {
-		return err
-	}
-	undo = append(undo, func() error {
-		if redis == nil {
-			return nil
-		}
-		return redis.Close()
-	})
 	if err := n.checkPort(n.config.PeerAddr, "peer-addr"); err != nil { // package cluster opens it
 		return err
 	}
@@ -180,12 +176,13 @@ func (n *Node) open() (err error) {
 		undo = append(undo, func() error { n.archive.Close(context.Background()); return nil })
 	}
 
-	if n.config.RedisAddr != "" && redis == nil {
-		if redis, err = n.listen(n.config.RedisAddr, "redis-addr"); err != nil {
+	var redisListener net.Listener
+	if redis != nil {
+		if redisListener, err = redis.take(); err != nil {
 			return err
 		}
 	}
-	return n.serve(redis)
+	return n.serve(redisListener)
 }
 
 // openHTTP starts the HTTP server, behind a gate that serve opens.

@@ -72,19 +72,59 @@ func (n *Node) checkPort(addr, setting string) error {
 	return listener.Close()
 }
 
-// reserveRedis sets the advertised Redis address. It returns a listener only if the system chooses the
-// port: no client knows that port yet, and another program could take it if it were closed.
-func (n *Node) reserveRedis() (net.Listener, error) {
-	if n.config.RedisAddr == "" {
-		return nil, nil
-	}
-	listener, err := n.listen(n.config.RedisAddr, "redis-addr")
+// waitingPort is the Redis port of a node that is starting. Like HTTP requests, its connections wait
+// during startGrace. It is then closed until the node serves, so that clients try other nodes.
+type waitingPort struct {
+	listener net.Listener
+	closer   *time.Timer // nil if the port stays open
+	closed   chan struct{}
+	reopen   func() (net.Listener, error)
+}
+
+// reserveRedis opens the Redis port, and sets its advertised address.
+func (n *Node) reserveRedis() (*waitingPort, error) {
+	listen := func() (net.Listener, error) { return n.listen(n.config.RedisAddr, "redis-addr") }
+	listener, err := listen()
 	if err != nil {
 		return nil, err
 	}
 	n.redisAddr = n.config.redisAddr(listener, n.httpURL)
-	if _, port, _ := net.SplitHostPort(n.config.RedisAddr); port == "0" || port == "" {
-		return listener, nil
+	p := &waitingPort{listener: listener, closed: make(chan struct{}), reopen: listen}
+	// No client knows a port that the system has chosen, and another program could take it if it were closed.
+	if _, port, _ := net.SplitHostPort(n.config.RedisAddr); port != "0" && port != "" {
+		p.closer = time.AfterFunc(startGrace, func() {
+			_ = listener.Close() // if the port stays open, take reports it
+			close(p.closed)
+		})
 	}
-	return nil, listener.Close()
+	return p, nil
+}
+
+// take ends the waiting, and returns the open port.
+func (p *waitingPort) take() (_ net.Listener, err error) {
+	wasClosed := p.stopCloser()
+	if wasClosed {
+		p.listener, err = p.reopen()
+	}
+	return p.listener, err
+}
+
+// close ends a start that has failed.
+func (p *waitingPort) close() error {
+	wasClosed := p.stopCloser()
+	if wasClosed || p.listener == nil {
+		return nil
+	}
+	return p.listener.Close()
+}
+
+// stopCloser keeps the port from being closed later, and reports whether it was closed already.
+func (p *waitingPort) stopCloser() (wasClosed bool) {
+	closer := p.closer
+	p.closer = nil
+	if closer == nil || closer.Stop() {
+		return false
+	}
+	<-p.closed
+	return true
 }

@@ -142,7 +142,17 @@ func TestQuickStartRefusesNoRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := startLoading(t)
 		time.AfterFunc(900*time.Millisecond, func() { l.loaded <- nil })
+		redis, err := l.client.Dial(t.Context(), "n1:6381")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer redis.Close()
 		l.want(l.ask(increase), " 200 OK", `"n":1`)
+		if _, err := io.WriteString(redis, "PING\r\n"); err != nil {
+			t.Fatal(err)
+		}
+		reply, _ := bufio.NewReader(redis).ReadString('\n')
+		l.want(reply, "+PONG")
 		if err := <-l.opened; err != nil {
 			t.Error(err)
 		}
