@@ -175,7 +175,8 @@ request-timeout: 5s
 # Maximum number of HTTP and Redis connections together. A new one then closes an idle one.
 # 0 uses the limit of open files (ulimit -n) minus a reserve for the node itself.
 # With tokens, up to 75% more are accepted while watches of users or visitors fill the
-# limit, so that other callers are still served.
+# limit, so that other callers are still served. These need open files too, so with 0 only
+# 48 more are accepted. For full reserves, set this to about half of the limit of open files.
 connections-max: 0
 # The memory that the node may use. Near it, new connections are refused. 0: the limit of the
 # container, if any.
@@ -209,8 +210,8 @@ guest-second-secret-file: ""
 # Limits for the visitors of one address (IPv6: one /64) on this node; 0 is no limit.
 # Requests in 5 seconds. Watches and live queries, of which each counts once for every
 # 10 groups. New guests in an hour.
-# The guests at one address may also cause this many renewals of presence per second, and at
-# least 60.
+# address-requests-max also limits presence: the guests at one address may cause four times
+# that many renewals per second (4000 by default), and at least 60.
 address-requests-max: 1000
 address-streams-max: 2048
 address-guests-max: 600
