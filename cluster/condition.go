@@ -77,5 +77,6 @@ func (n *Node) observeReadiness(view status.View) {
 		n.notReadyRounds.Add(1)
 	}
 	reachesLeader := view.Leader == view.Self.ID || slices.Contains(view.Self.Linked, view.Leader)
-	n.cutOff.Store(!reachesLeader && n.notReadyRounds.Load() >= cutOffRoundsMin)
+	lacksLink := !reachesLeader && !n.hang.Lasts() // a hung node follows no leader, whatever its links
+	n.cutOff.Store(lacksLink && n.notReadyRounds.Load() >= cutOffRoundsMin)
 }

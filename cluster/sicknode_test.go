@@ -137,6 +137,22 @@ func TestPreferredNodeThatStartsOnASlowDiskDoesNotLead(t *testing.T) {
 	}
 }
 
+func TestSlowVoterThatHasJustRestartedIsNoSuccessor(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		slow, want := c.Others(leader)[0], c.Others(leader)[1]
+		c.Delay(want, leader, 20*time.Millisecond) // among equals, the first to answer would win
+		setSyncTime(100*time.Millisecond, slow)
+		slow.Restart()
+		sendFor(t, leader, 3500*time.Millisecond)
+		time.Sleep(200 * time.Millisecond) // the slow voter has stored all entries
+		wantCondition(t, slow, "well")
+		if reply := leader.TransferLeadership(""); !reply.OK() || leader.LeaderID() != want.ID {
+			t.Errorf("%s leads after %v", leader.LeaderID(), reply)
+		}
+	})
+}
+
 func TestSlowNonVoterStaysReady(t *testing.T) {
 	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 		leader := c.WaitLeader()

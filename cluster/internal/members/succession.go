@@ -68,9 +68,16 @@ func rank(view status.View, candidates []string) []string {
 			cmp.Compare(fitnessOf(view, b), fitnessOf(view, a)),
 			cmp.Compare(view.Answers[b].LeaderPriority, view.Answers[a].LeaderPriority),
 			cmp.Compare(len(view.Answers[b].Linked), len(view.Answers[a].Linked)),
+			cmp.Compare(roughSync(view.Answers[a]), roughSync(view.Answers[b])),
 			cmp.Compare(suspectHandovers(view.Self, a), suspectHandovers(view.Self, b)),
 		)
 	})
+}
+
+// roughSync returns a voter's last sync time, without differences that users would not notice. A voter
+// that has just restarted needs several rounds before it calls itself slow.
+func roughSync(voter message.NodeInfo) time.Duration {
+	return voter.Disk.Sync.Truncate(status.NoticeableSync)
 }
 
 // A reason says why a leader should go. The zero value means that it should stay.

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// noticeableSync is the sync time from which users notice a leader's disk.
-	noticeableSync = 50 * time.Millisecond
+	// NoticeableSync is the sync time from which users notice a leader's disk.
+	NoticeableSync = 50 * time.Millisecond
 	// unreadySync is the sync time from which a follower's reads are better served elsewhere.
 	unreadySync = 150 * time.Millisecond
 	// slowFactor is how many times longer than those of a majority the syncs of a slow node take.
@@ -77,7 +77,7 @@ type Speed struct {
 }
 
 // IsStillNoticeable is like Noticeable, but false as soon as the syncs are quick again.
-func (s Speed) IsStillNoticeable() bool { return s.Noticeable && s.Sync >= noticeableSync }
+func (s Speed) IsStillNoticeable() bool { return s.Noticeable && s.Sync >= NoticeableSync }
 
 // DiskSpeed compares this node's syncs with those of the voters, which write the same entries.
 type DiskSpeed struct {
@@ -98,7 +98,7 @@ func (d *DiskSpeed) Get() Speed {
 // Observe records a round.
 func (d *DiskSpeed) Observe(view View, round DiskRound) {
 	d.idleRounds++
-	if round.Sync > 0 && (!round.BesideSnapshot || round.Sync < noticeableSync) {
+	if round.Sync > 0 && (!round.BesideSnapshot || round.Sync < NoticeableSync) {
 		d.idleRounds = 0
 		d.compareSync(view, round.Sync)
 	}
@@ -121,7 +121,7 @@ func (d *DiskSpeed) Observe(view View, round DiskRound) {
 }
 
 func (d *DiskSpeed) compareSync(view View, sync time.Duration) {
-	isNoticeable := sync >= noticeableSync
+	isNoticeable := sync >= NoticeableSync
 	othersAreKnown := view.MajorityOfOthers(func(other message.NodeInfo) bool { return other.Disk.Sync > 0 })
 	othersAreQuick := view.MajorityOfOthers(func(other message.NodeInfo) bool {
 		return other.Disk.Sync > 0 && slowFactor*max(other.Disk.Sync, other.Disk.Stall) <= sync
