@@ -3195,7 +3195,11 @@ components:
         - internal
     LaterProblemCode:
       description: An error code that a later release has added.
-      type: string
+      # This accepts any string that is not empty. For this form, openapi-typescript generates the type
+      # never, so Problem.code remains a union of the known codes, which exhaustive switches rely on.
+      type: [string]
+      oneOf: [{type: string, allOf: [{minLength: 1}]}]
+      x-go-type: string
     Problem:
       type: object
       required: [type, title, status, code, definite, requestId]

@@ -29,7 +29,7 @@ func TestRepliesSuitGeneratedClients(t *testing.T) {
 			t.Errorf("%s lacks format: int64", at)
 		}
 		for i, variant := range slices.Concat(s.OneOf, s.AnyOf) {
-			if variant.Ref == "" {
+			if variant.Ref == "" && !variant.Value.Type.Is("string") { // a string needs no type of its own
 				t.Errorf("variant %d of %s has no name; move it to the components", i, at)
 			}
 		}
