@@ -5,6 +5,7 @@ import os
 import random
 import time
 from collections.abc import Callable, Iterator, Sequence
+from pathlib import Path
 
 from ._call import BACKOFF_MAX, Call
 from ._cluster import Cluster
@@ -49,15 +50,16 @@ class Client:
 
     @classmethod
     def from_environment(cls, *, timeout: float = 15) -> "Client":
-        """Returns a client for TALLY_ENDPOINTS, with TALLY_TOKEN and TALLY_CA_FILE if they are set."""
+        """Returns a client for TALLY_ENDPOINTS, with TALLY_CA_FILE, and TALLY_TOKEN_FILE or TALLY_TOKEN."""
         endpoints = os.environ.get("TALLY_ENDPOINTS")
         if not endpoints:
             raise EndpointError("TALLY_ENDPOINTS is not set; set it to the URLs of the nodes, separated by commas")
-        token = os.environ.get("TALLY_TOKEN", "").strip()
+        token_file = os.environ.get("TALLY_TOKEN_FILE")
+        token = Path(token_file).read_text("utf-8-sig") if token_file else os.environ.get("TALLY_TOKEN", "")
         ca_file = os.environ.get("TALLY_CA_FILE") or None
         scheme = "https://" if ca_file else "http://"  # for HOST:PORT, as in the tally command
         urls = [url if "://" in url else scheme + url for url in endpoints.replace(",", " ").split()]
-        return cls(urls, token=token, ca_file=ca_file, timeout=timeout)
+        return cls(urls, token=token.strip(), ca_file=ca_file, timeout=timeout)
 
     def increase(self, group: str, key: str, value: int = 1, *, idempotency_key: str | None = None) -> int:
         """Adds value to a counter, and returns its new value. A missing counter starts at 0."""

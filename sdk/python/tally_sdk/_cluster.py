@@ -13,6 +13,8 @@ from ._node import Attempt, Node
 
 # How long a node that has kept a call waiting is avoided, in seconds.
 AVOID_SLOW_NODE = 60
+# How long our cluster must be down before one that was restored from it takes its place, in seconds.
+FOLLOW_RESTORE_AFTER = 5
 
 
 class Cluster:
@@ -24,6 +26,7 @@ class Cluster:
         self._failed_at = dict.fromkeys(nodes, -math.inf)
         self._slow_until = dict.fromkeys(nodes, -math.inf)
         self._failing_since = math.inf  # no attempt has succeeded or been slow since then
+        self._down_since = math.inf  # our cluster has served no attempt since this failure
         self._clock_offset_ms = 0
 
     def choose(self) -> Node:
@@ -44,6 +47,9 @@ class Cluster:
         if len(self.nodes) > 1:  # with one endpoint, there is no other cluster to prefer
             attempt = self._check_cluster(node, attempt)
         now = time.monotonic()
+        overloaded = attempt.body is not None and attempt.body.get("code") == "overloaded"
+        is_up = not attempt.temporary or attempt.status == 429 or overloaded
+        self._down_since = math.inf if is_up else min(self._down_since, now)
         if not attempt.temporary:
             self._failing_since = math.inf
             return attempt
@@ -62,11 +68,19 @@ class Cluster:
             return attempt
         detail = f"{node.url} belongs to cluster {attempt.cluster}, not to {self._id}; list the nodes of one cluster"
         self._foreign[node] = attempt.cluster
-        if all(self._foreign.get(other) == attempt.cluster for other in self.nodes):
-            self._id = attempt.cluster  # our cluster has been replaced
+        if self._is_replaced(attempt):
+            self._id, self._down_since = attempt.cluster, math.inf
         # The other cluster may have applied the request, for example if a proxy dropped our header.
         problem = {"code": "wrong_cluster", "status": 421, "detail": detail}
         return Attempt(detail, problem, status=421, definite=attempt.definite)
+
+    def _is_replaced(self, attempt: Attempt) -> bool:
+        """Reports whether the other cluster that has responded to attempt has taken the place of ours."""
+        others = [node for node in self.nodes if self._foreign.get(node) != attempt.cluster]
+        if attempt.restored_from != self._id:
+            return not others
+        # After a restore, the endpoints of lost machines never respond. But an election is no loss.
+        return all(self._failed_at[node] >= self._down_since + FOLLOW_RESTORE_AFTER for node in others)
 
     def set_clock(self, server_time_ms: int) -> None:
         self._clock_offset_ms = server_time_ms - time.time_ns() // 10**6

@@ -30,6 +30,7 @@ class Attempt:
     misconfigured: bool = False  # the URL or the certificate is wrong
     retry_after: int = 0  # seconds
     cluster: str = ""
+    restored_from: str = ""  # the cluster that the request named, if this one was restored from it
 
     @property
     def temporary(self) -> bool:
@@ -119,7 +120,8 @@ class Node:
 
     def _interpret(self, response: "urllib3.BaseHTTPResponse", expected_field: str) -> Attempt:
         attempt = Attempt(status=response.status)
-        attempt.cluster = response.headers.get("X-Tally-Cluster", "").partition(";")[0]
+        attempt.cluster, _, origin = response.headers.get("X-Tally-Cluster", "").partition(";")
+        attempt.restored_from = origin.partition("restored from ")[2]
         if re.fullmatch("[0-9]{1,9}", response.headers.get("Retry-After", "")):
             attempt.retry_after = int(response.headers["Retry-After"])
         body = parse_object(response.data)

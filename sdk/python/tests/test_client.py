@@ -3,6 +3,7 @@
 import itertools
 import os
 import pickle
+import tempfile
 import time
 import uuid
 import warnings
@@ -161,6 +162,28 @@ class Failover(ClientTest):
         self.assertEqual([outcome(client), outcome(client)], [1, 1])
         self.assertEqual(header(first, "X-Tally-Cluster"), [None, "a", "b"])
 
+    def test_the_client_follows_a_restore_although_an_endpoint_is_dead(self):
+        for lost in (self.closed_port(), self.node(NO_LEADER.of_cluster("a"))):
+            restored = self.node(SUCCESS.of_cluster("a"))
+            client = self.client(restored, lost)
+            outcome(client)
+            restored.requests = Restored(restored)
+            started = self.now
+            self.assertEqual(outcome(client), 1)
+            self.assertGreaterEqual(self.now - started, 5)
+            self.assertEqual(header(restored, "X-Tally-Cluster")[-1], "b")
+
+    def test_a_restored_copy_does_not_replace_a_cluster_that_works(self):
+        election = [NO_LEADER, NO_LEADER, SUCCESS]
+        for script in (election * 5, [problem("overloaded", 503)]):
+            ours = self.node(*(step.of_cluster("a") for step in [SUCCESS, *script]))
+            copy = self.node(WRONG_CLUSTER.of_cluster("b; restored from a"))
+            client = self.client(ours, copy)
+            for _ in range(6):
+                outcome(client)
+                self.sleep(3600)
+            self.assertEqual(set(header(copy, "X-Tally-Cluster")), {"a"})
+
     def test_a_child_opens_its_own_connection(self):
         node = self.node(SUCCESS)
         client = self.client(node)
@@ -188,6 +211,20 @@ class Delaying(list):
 
     def append(self, request):
         self.delay()
+        super().append(request)
+
+
+class Restored(list):
+    """A list of requests that makes its node respond as cluster b, which was restored from cluster a."""
+
+    def __init__(self, node):
+        self.script = node.script = [None]
+
+    def append(self, request):
+        if request.headers["X-Tally-Cluster"] == "b":
+            self.script[0] = SUCCESS.of_cluster("b; restored")
+        else:
+            self.script[0] = WRONG_CLUSTER.of_cluster("b; restored from a")
         super().append(request)
 
 
@@ -250,10 +287,20 @@ class Configuration(ClientTest):
     def test_the_environment_is_read_only_on_request(self):
         node = self.node(SUCCESS)
         endpoints = f"{self.closed_port()}, 127.0.0.1:{node.server_port}"
-        with mock.patch.dict(os.environ, TALLY_ENDPOINTS=endpoints, TALLY_TOKEN="a\n"):
+        with mock.patch.dict(os.environ, TALLY_ENDPOINTS=endpoints, TALLY_TOKEN="a\n", TALLY_TOKEN_FILE=""):
             client = Client.from_environment()
             self.addCleanup(client.close)
             self.assertEqual([outcome(client), outcome(self.client(node))], [1, 1])
         self.assertEqual(header(node, "Authorization"), ["Bearer a", None])
         with mock.patch.dict(os.environ, clear=True):
             self.assertRaisesRegex(EndpointError, "TALLY_ENDPOINTS", Client.from_environment)
+
+    def test_a_token_file_takes_precedence_as_in_the_command(self):
+        node = self.node(SUCCESS)
+        with tempfile.NamedTemporaryFile("w") as file:
+            print("from-file", file=file, flush=True)
+            with mock.patch.dict(os.environ, TALLY_ENDPOINTS=node.url, TALLY_TOKEN="a", TALLY_TOKEN_FILE=file.name):
+                client = Client.from_environment()
+        self.addCleanup(client.close)
+        outcome(client)
+        self.assertEqual(header(node, "Authorization"), ["Bearer from-file"])
