@@ -30,7 +30,7 @@ func Validate(setting map[string]uint64) error {
 		case strings.Count(pattern, "*") > 1:
 			problem = "a pattern can contain only one *"
 		case strings.HasSuffix(pattern, "*"):
-			problem = "add the separator that ends a tenant's name, as in tenant:*:, or remove the * for one shared quota"
+			problem = "remove the * to limit all groups under this prefix together; for one quota per tenant, add the separator that ends a tenant's name, as in tenant:*:"
 		case bytes != 0 && bytes < BytesMin:
 			problem = fmt.Sprintf("%d bytes is too small; use at least 1KiB, or 0 for no limit", bytes)
 		default:

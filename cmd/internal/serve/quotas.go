@@ -30,8 +30,11 @@ func (l *quotaList) add(entries []string) error {
 	ReadNumbers(size)
 	for _, entry := range entries {
 		at := strings.LastIndex(entry, "=")
-		if at < 0 || size.Set("bytes", entry[at+1:]) != nil {
+		if at < 0 {
 			return fmt.Errorf("%q is not PREFIX=SIZE; write it as in tenant:*:=100MiB", entry)
+		}
+		if size.Set("bytes", entry[at+1:]) != nil {
+			return fmt.Errorf("the size in %q is invalid; write it as in 512KiB, 10MB or 1GiB, or use 0 for no limit", entry)
 		}
 		if _, repeated := (*l)[entry[:at]]; repeated {
 			return fmt.Errorf("%q has two quotas; remove one", entry[:at])

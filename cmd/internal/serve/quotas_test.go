@@ -23,13 +23,13 @@ func TestQuotasFromEverySource(t *testing.T) {
 func TestBadQuotas(t *testing.T) {
 	for value, want := range map[string]string{
 		"100MiB":          "is not PREFIX=SIZE",
-		"a:=":             "is not PREFIX=SIZE",
-		"a:=2G":           "is not PREFIX=SIZE",
-		"a:=-1":           "is not PREFIX=SIZE",
+		"a:=":             "is invalid; write it as in 512KiB",
+		"a:=2G":           "is invalid; write it as in 512KiB",
+		"a:=-1":           "is invalid; write it as in 512KiB",
 		"a:=1MiB,a:=2MiB": "has two quotas",
 		"a:=1MiB, b:=1MB": "remove the spaces",
 		"a:=100":          "too small",
-		"a:*=1MiB":        "add the separator",
+		"a:*=1MiB":        ": remove the *",
 	} {
 		s, err := resolve(t, nil, []string{"TALLY_PREFIX_BYTES_MAX=" + value})
 		if err == nil {
@@ -38,6 +38,15 @@ func TestBadQuotas(t *testing.T) {
 		}
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", value, err, want)
+		}
+	}
+}
+
+func TestQuotasAsYAMLMapping(t *testing.T) {
+	for _, text := range []string{`prefix-bytes-max: {"tenant:*:": 1MiB}`, "prefix-bytes-max:\n- tenant:*: 1MiB"} {
+		_, err := resolve(t, []string{"--config=" + writeConfig(t, text)}, nil)
+		if err == nil || !strings.Contains(err.Error(), `["tenant:*:=100MiB"]`) {
+			t.Errorf("%s: got %v, want an example of the right form", text, err)
 		}
 	}
 }

@@ -155,7 +155,10 @@ func (s source) add(key string, node *yaml.Node) {
 	if node.Kind == yaml.AliasNode && node.Alias.Kind != yaml.MappingNode {
 		node = node.Alias
 	}
+	isMapping := func(n *yaml.Node) bool { return n.Kind == yaml.MappingNode }
 	switch {
+	case key == "prefix-bytes-max" && (isMapping(node) || slices.ContainsFunc(node.Content, isMapping)):
+		s.values[key] = errors.New(`takes a list of PREFIX=SIZE, not a mapping; write it as in ["tenant:*:=100MiB"]`)
 	case node.Kind == yaml.MappingNode && len(node.Content) > 0:
 		for i := 0; i < len(node.Content); i += 2 {
 			s.add(key+"."+node.Content[i].Value, node.Content[i+1])
