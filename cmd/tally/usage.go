@@ -133,6 +133,9 @@ func usageNote(q inspect.UsageQuery, all *inspect.UsagePage, parts []inspect.Par
 	for _, quota := range all.Quotas {
 		lines = append(lines, fmt.Sprintf("The prefix %q uses %d%% of its quota of %s.", quota.Prefix, int(100*quota.Share()), sizeText(quota.BytesMax)))
 	}
+	if len(all.Quotas) > 0 {
+		lines = append(lines, "Quota percentages come from the node's last background measurement, so they can be older than the table.")
+	}
 	switch {
 	case len(parts) > 0 && parts[0].Groups > 1:
 		lines = append(lines, "To look inside a prefix, pass it as --prefix. --depth shows several parts at once.")
