@@ -258,7 +258,7 @@ func retryLater(code counter.Code, format string, arguments ...any) error {
 
 func (h *Hub) tooManyWatchers() error {
 	return retryLater(counter.TooManyWatchers,
-		"%d groups are watched on this node, which is its limit; try another node, or this one later", h.config.WatchersMax)
+		"the watch would exceed this node's limit of watched groups (--max-watchers is %d); try another node, or this one later", h.config.WatchersMax)
 }
 
 // behind returns the error for a position that this node has not reached.
