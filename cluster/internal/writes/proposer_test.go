@@ -2,6 +2,7 @@ package writes
 
 import (
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 
@@ -28,6 +29,23 @@ func TestDrainSeesEveryAcceptedProposal(t *testing.T) {
 		both.Wait()
 		if refusal == nil && counted == 0 || refusal != nil && refusal.Code != counter.ShuttingDown {
 			t.Fatalf("the node counted %d proposals, and the refusal is %v", counted, refusal)
+		}
+	}
+}
+
+func TestErrorOfAWaitingWriteNamesAHang(t *testing.T) {
+	for state, want := range map[int32]counter.Code{proposalQueued: counter.Overloaded, proposalTaken: counter.OutcomeUnknown} {
+		for _, hangs := range []bool{false, true} {
+			hang := status.NewHang("n1")
+			if hangs {
+				hang.Begin()
+			}
+			var p proposal
+			p.state.Store(state)
+			_, err := New(Config{ProposalsMax: 1, Hang: hang, Raft: &raftnode.Node{ID: "n1"}}).outcome(&p)
+			if err.Code != want || strings.Contains(err.Detail, "the disk of n1 hangs") != hangs {
+				t.Errorf("state %d, hangs %v: got %v, want %s", state, hangs, err, want)
+			}
 		}
 	}
 }

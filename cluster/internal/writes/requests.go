@@ -35,7 +35,7 @@ func (q *Proposer) Propose(ctx context.Context, leader string, changes []*Change
 	q.await(ctx, q.start(ctx, proposals))
 	admission.Resume(ctx)
 	for i, c := range changes {
-		c.Result, c.Err = proposals[i].collect()
+		c.Result, c.Err = q.outcome(&proposals[i])
 	}
 }
 
@@ -44,7 +44,7 @@ func (q *Proposer) Propose(ctx context.Context, leader string, changes []*Change
 func (q *Proposer) ProposeCommand(ctx context.Context, command *fsm.Command, opensTerm bool) *counter.Error {
 	one := []proposal{{command: command.Append(nil), opensTerm: opensTerm}}
 	q.await(ctx, q.start(ctx, one))
-	_, err := one[0].collect()
+	_, err := q.outcome(&one[0])
 	return err
 }
 
@@ -55,7 +55,7 @@ func (q *Proposer) ProposeCopies(ctx context.Context, command *fsm.Command, coun
 		copies[i].command = command.Append(nil) // each gets its own timestamp
 	}
 	q.await(ctx, q.start(ctx, copies))
-	_, err := copies[0].collect()
+	_, err := q.outcome(&copies[0])
 	return err
 }
 
@@ -69,7 +69,7 @@ func (q *Proposer) Begin(ctx context.Context, command []byte, m *counter.Mutatio
 	}
 	return func() (*counter.Result, *counter.Error) {
 		q.await(ctx, completed)
-		return one[0].collect()
+		return q.outcome(&one[0])
 	}, nil
 }
 
@@ -97,6 +97,24 @@ func (q *Proposer) await(ctx context.Context, completed <-chan struct{}) {
 	case <-q.Hang.Working().Done():
 	case <-q.Raft.Stopped:
 	}
+}
+
+// outcome collects p after await. If the disk hangs, the error says so instead of blaming the deadline.
+// Its code stays the same.
+func (q *Proposer) outcome(p *proposal) (*counter.Result, *counter.Error) {
+	result, err := p.collect()
+	switch {
+	case err == nil || q.Hang.Working().Err() == nil:
+	case err.Code == counter.OutcomeUnknown:
+		err = q.errUnknownInHang()
+	case p.state.Load() == proposalAbandoned:
+		err = errBusy("the disk of %s hangs; try again", q.Raft.ID)
+	}
+	return result, err
+}
+
+func (q *Proposer) errUnknownInHang() *counter.Error {
+	return counter.Errorf(counter.OutcomeUnknown, "the disk of %s hangs, and the change may still be committed; read before you repeat it", q.Raft.ID)
 }
 
 // forward sends the commands to the leader together.
@@ -168,7 +186,7 @@ func (q *Proposer) releaseCaller(call *peer.Call, p *proposal) {
 	case p.state.Load() == proposalCompleted:
 		return
 	default:
-		err = counter.Errorf(counter.OutcomeUnknown, "the disk of %s hangs, and the change may still be committed; read before you repeat it", q.Raft.ID)
+		err = q.errUnknownInHang()
 	}
 	call.Reply(message.AppendRefusal(nil, err))
 }
