@@ -18,9 +18,9 @@ func TestQuotaOfAPrefix(t *testing.T) {
 		}
 		time.Sleep(time.Millisecond)
 		const full = `the prefix "t:a:" has reached its memory quota...--prefix-bytes-max`
-		conn.expect("INCR t:a:0\nINCR t:a:new\nINCR t:b:0", "2 | ...ERR "+full+" | 1")
+		conn.expect("INCR t:a:0\nINCR t:a:new\nINCR t:b:0", "2 | -ERR "+full+" | 1")
 		conn.expect("HINCRBY t:a:new field 1", "..."+full)
-		conn.expect("MULTI\nINCR t:b:0\nINCR t:a:new\nEXEC", "...EXECABORT "+full)
+		conn.expect("MULTI\nINCR t:b:0\nINCR t:a:new\nEXEC", "OK | QUEUED | QUEUED | -EXECABORT "+full)
 		conn.check(conn.call("EVAL", "return redis.call('INCR', KEYS[1])", "1", "t:a:new"), "..."+full)
 		conn.check(conn.call("EVAL", "return redis.call('INCR', KEYS[1])", "1", "t:a:0"), "3")
 		conn.expect("GET t:b:0", "...1...")
