@@ -48,17 +48,20 @@ class Call:
 
     def run(self, path: str, content: JSON, wait: float = 0) -> JSON:
         """Returns the response. wait is how many seconds the node may hold a long poll."""
-        body = json.dumps(content).encode()
+        try:
+            body = json.dumps(content, allow_nan=False).encode()
+        except (TypeError, ValueError) as error:
+            raise ValueError(f"cannot encode the request: {error}; pass amounts as int, and IDs as str") from error
         self._deadline += wait
         node = self._cluster.choose()
         while True:
             attempt = self._attempt(node, path, body, wait)
             if attempt.body is not None and not attempt.failure:
                 return attempt.body
-            log.info("an attempt has failed: %s", attempt.failure)
             self._last_failures.pop(node, None)  # keeps them in the order of time
             self._last_failures[node] = attempt
             self._raise_if_final(attempt)
+            log.info("an attempt has failed: %s", attempt.failure)
             self._back_off(node, attempt)
             node = self._await_node()
 

@@ -37,8 +37,8 @@ class Client:
         urls = [url.strip() for url in endpoints.split(",")] if isinstance(endpoints, str) else endpoints
         if not urls:
             raise EndpointError("there are no endpoints; give each node as a URL, such as http://127.0.0.1:8101")
-        if not 0 < timeout < math.inf:
-            raise ValueError(f"timeout is {timeout}; pass a number of seconds greater than 0")
+        if not isinstance(timeout, int | float) or not 0 < timeout < math.inf:
+            raise ValueError(f"timeout is {timeout!r}; pass a number of seconds greater than 0")
         ca_path = None if ca_file is None else os.path.abspath(ca_file)  # a daemon may change its directory
         if ca_path:
             check_ca_file(ca_path)

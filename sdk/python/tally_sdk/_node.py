@@ -17,6 +17,8 @@ from urllib3.connection import HTTPConnection, HTTPSConnection
 from ._errors import JSON, EndpointError
 
 NETWORK_ERRORS = (OSError, http.client.HTTPException, urllib3.exceptions.HTTPError)
+# The reasons of an SSLError when the server responds in plain text.
+NO_TLS_REASONS = ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE")
 
 
 @dataclass
@@ -43,6 +45,9 @@ class NotConnected(Exception):
 
 
 class Connection(HTTPConnection):
+    def __repr__(self) -> str:  # urllib3 puts this into its errors, and the default has a memory address
+        return f"{self.host}:{self.port}"
+
     def connect(self) -> None:
         try:
             super().connect()
@@ -113,7 +118,11 @@ class Node:
                 "POST", path, body, headers, retries=False, redirect=False, timeout=urllib3.Timeout(total=timeout)
             )
         except NotConnected as error:
-            return Attempt(f"cannot connect to {self.url}: {error}", definite=True, misconfigured=is_bad_tls(error))
+            lacks_tls = getattr(error.__cause__, "reason", "") in NO_TLS_REASONS
+            bad_certificate = isinstance(error.__cause__, ValueError)
+            hint = "; if the node does not use TLS, write its URL with http://" if lacks_tls else ""
+            failure = f"cannot connect to {self.url}: {error}{hint}"
+            return Attempt(failure, definite=True, misconfigured=lacks_tls or bad_certificate)
         except NETWORK_ERRORS as error:
             return Attempt(f"no response from {self.url}: {error}")
         return self._interpret(response, "events" if "/v1/watch?" in path else "results")
@@ -155,13 +164,6 @@ def check_ca_file(ca_file: str) -> None:
         ssl.create_default_context(cafile=ca_file)
     except OSError as error:
         raise EndpointError(f"cannot read CA certificates from {ca_file}: {error}") from error
-
-
-def is_bad_tls(error: NotConnected) -> bool:
-    """Reports whether the handshake failed for a lasting reason, rather than a broken connection."""
-    cause = error.__cause__
-    lasting = ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE")  # the server does not use TLS
-    return isinstance(cause, ValueError) or isinstance(cause, ssl.SSLError) and getattr(cause, "reason", "") in lasting
 
 
 def parse_object(data: bytes) -> JSON:

@@ -1,5 +1,6 @@
 """A server on loopback that answers each request with the next step of a script."""
 
+import contextlib
 import json
 import socket
 import threading
@@ -41,6 +42,14 @@ class Request:
 class Handler(BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
     disable_nagle_algorithm = True
+
+    def handle(self):
+        if self.rfile.peek(1)[:1] == b"\x16":  # a TLS handshake, which need not contain the end of a line
+            self.wfile.write(b"HTTP/1.1 400 Bad Request\r\n\r\n")
+            with contextlib.suppress(ConnectionError):
+                self.rfile.read()
+            return
+        super().handle()
 
     def do_POST(self):
         body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))

@@ -1,6 +1,7 @@
 """Tests the client against scripted nodes. Time is virtual: it passes only while the client sleeps."""
 
 import itertools
+import math
 import os
 import pickle
 import tempfile
@@ -122,6 +123,12 @@ class Failover(ClientTest):
         self.assertEqual([outcome(client) for _ in range(3)], [1, 1, 1])
         self.assertEqual((len(bad.requests), self.now), (1, 0))
         self.assertEqual(len({request.port for request in good.requests}), 1)
+
+    def test_a_failover_is_logged_but_a_final_refusal_is_not(self):
+        with self.assertLogs("tally_sdk", "INFO") as logs:
+            self.assertEqual(outcome(self.client(self.node(NO_LEADER, OUT_OF_BOUNDS))), "Refused out_of_bounds")
+        (line,) = logs.output
+        self.assertIn("no_leader", line)
 
     def test_a_rate_limit_delays_every_node(self):
         limited = problem("rate_limited", 429).with_header("Retry-After", "7")
@@ -265,6 +272,16 @@ class Configuration(ClientTest):
     def test_a_server_that_is_no_node(self):
         self.assertRaisesRegex(EndpointError, "check the URL", self.client(self.node(Response(404, b"?"))).get, "g")
 
+    def test_https_to_a_node_without_tls(self):
+        client = self.client(self.node(SUCCESS).url.replace("http:", "https:"))
+        self.assertRaisesRegex(EndpointError, "write its URL with http://", client.increase, "g", "k")
+
+    def test_a_message_has_no_memory_address(self):
+        for scheme in ("http:", "https:"):
+            with self.assertRaisesRegex(Refused, "cannot connect") as raised:
+                self.client(self.closed_port().replace("http:", scheme), timeout=1).get("g")
+            self.assertNotIn(" at 0x", str(raised.exception))
+
     def test_a_path_is_a_prefix(self):
         node = self.node(SUCCESS)
         outcome(self.client(node.url + "/tally/"))
@@ -275,7 +292,10 @@ class Configuration(ClientTest):
         self.assertRaises(TypeError, self.client(node).increase, "g", None)
         self.assertRaises(ValueError, self.client(node).increase, "g", "k", idempotency_key="")
         self.assertRaisesRegex(ValueError, "newline", self.client(node, token="a\n").get, "g")
-        self.assertRaisesRegex(ValueError, "timeout", self.client, node, timeout=0)
+        for timeout in (0, None, "5", math.nan, math.inf):
+            self.assertRaisesRegex(ValueError, "number of seconds", self.client, node, timeout=timeout)
+        for value in (math.nan, math.inf, uuid.uuid4()):
+            self.assertRaisesRegex(ValueError, "amounts as int", self.client(node).increase, "g", "k", value)
         self.assertEqual(node.requests, [])
 
     def test_each_attempt_asks_for_a_token(self):
