@@ -404,7 +404,8 @@ func unfinished(ctx context.Context, c *clustertest.Cluster, n *clustertest.Node
 	}
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	defer conn.Close()
-	_, _ = fmt.Fprintf(conn, "POST /v1/batch HTTP/1.1\r\nHost: localhost\r\nX-Tally-User: mallory\r\nContent-Type: application/json\r\nContent-Length: 1000000\r\n\r\n%5000s", "")
+	_, _ = fmt.Fprint(conn, "POST /v1/batch HTTP/1.1\r\nHost: localhost\r\nX-Tally-User: mallory\r\nContent-Type: application/json\r\nContent-Length: 1000000\r\n\r\n")
+	go func() { _, _ = conn.Write(make([]byte, 600_000)) }() // the node may refuse before it has read all
 	response, err := http.ReadResponse(bufio.NewReader(conn), nil)
 	if err != nil {
 		return ""

@@ -305,6 +305,10 @@ func TestHungNodeHoldsNoCaller(t *testing.T) {
 					t.Error("it must be unready and sick, and serve stale reads")
 				}
 				wantCondition(t, hung, "hung")
+				retries := map[string]string{"X-Tally-Proxy-Retries": "true"}
+				if reply := hung.DoWith(retries, http.MethodGet, "/v1/groups/"+group+"/counters", ""); reply.Status != http.StatusBadGateway {
+					t.Errorf("nginx would not retry %v", reply)
+				}
 				if _, master, _ := hung.Process().Cluster().RedisAddrs(); master != "" {
 					t.Errorf("it keeps its Redis clients, and names the master %s", master)
 				}

@@ -15,7 +15,7 @@ import (
 )
 
 // fakeNodes are three servers behind the shipped nginx configuration. Each echoes a request, with the
-// status that the test has set for it.
+// status that the test has set for it. Status 503 stands for the error no_leader.
 type fakeNodes struct {
 	*site
 	statuses [3]atomic.Int64 // 0 breaks the connection
@@ -37,7 +37,11 @@ func nginxWithFakeNodes(t *testing.T, statuses ...int64) *fakeNodes {
 			if f.statuses[i].Load() == 0 {
 				panic(http.ErrAbortHandler)
 			}
-			w.WriteHeader(int(f.statuses[i].Load()))
+			status := int(f.statuses[i].Load())
+			if status == http.StatusServiceUnavailable && r.Header.Get("X-Tally-Proxy-Retries") == "true" {
+				status = http.StatusBadGateway
+			}
+			w.WriteHeader(status)
 			_, _ = fmt.Fprintf(w, "%s %s %s", r.Method, r.RequestURI, body)
 		}))
 		node.Config.SetKeepAlivesEnabled(false)
@@ -130,7 +134,7 @@ func TestNginxNeverRetriesWrites(t *testing.T) {
 	}
 }
 
-// If nginx avoided a node after a refusal, one overloaded node would overload the others.
+// If nginx avoided a node after a refusal, it could avoid all nodes after an election.
 func TestNginxKeepsUsingANodeThatRefusedARead(t *testing.T) {
 	f := nginxWithFakeNodes(t, http.StatusServiceUnavailable, http.StatusOK, http.StatusOK)
 	for range 6 {

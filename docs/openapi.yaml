@@ -17,6 +17,9 @@ info:
     The header `X-Tally-Timeout`, such as `500ms`, shortens how long the node waits for the cluster. A node that services keep
     busy answers them with `X-Tally-Delay`, such as `310ms`: how long it has had the request. See docs/using/other-clients.md.
 
+    A proxy that retries a request on another node can send `X-Tally-Proxy-Retries: true`. The error `no_leader` then has
+    status 502 instead of 503, so that the proxy can tell it from `overloaded`.
+
     Large responses, except for watches and backups, have their uncompressed size in `X-Tally-Length`.
 
     Responses name the node's cluster in `X-Tally-Cluster`. A request that names another cluster in this header gets `wrong_cluster`.

@@ -115,5 +115,15 @@ func (c *call) replyError(e *counter.Error) {
 	if e.Code == counter.RateLimited && e.Quota != nil {
 		c.out = encode.WithCredentialsHash(c.out, c.r.Header.Get("Authorization"), c.r.Header.Get(identity.UserHeader))
 	}
-	_ = c.reply(info.Status, encode.ProblemType)
+	_ = c.reply(errorStatus(c.r, e.Code), encode.ProblemType)
+}
+
+// errorStatus returns the HTTP status of an error. A proxy that would retry the request on another node
+// can ask for 502 in place of the 503 of no_leader. nginx sees only the status, and must not retry the
+// 503 of an overloaded node, because that would multiply the load.
+func errorStatus(r *http.Request, code counter.Code) int {
+	if code == counter.NoLeader && r.Header.Get("X-Tally-Proxy-Retries") == "true" {
+		return http.StatusBadGateway
+	}
+	return code.Info().Status
 }

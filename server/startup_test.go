@@ -112,6 +112,7 @@ func TestLoadingNodeRefusesCallers(t *testing.T) {
 			l.want(l.ask(probe), " 503 ", "[-]started ", "not ready")
 		}
 		l.want(l.ask(increase), " 503 ", `"code":"no_leader"`, `"definite":true`, "Retry-After: 1", "Connection: close")
+		l.want(l.ask("GET /v1/groups/g/counters", "X-Tally-Proxy-Retries: true"), " 502 ", `"code":"no_leader"`)
 		l.want(l.ask("POST /v4/group_open_http_svc/update_group_counter"), " 200 OK", `"ActionStatus":"FAIL"`, `"ErrorCode":10002`)
 
 		const origin, allowed = "Origin: https://page.example", "Access-Control-Allow-Origin: https://page.example"

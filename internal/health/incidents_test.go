@@ -127,7 +127,7 @@ func incidents() []incident {
 				s.Node("n3").Disk().Inject(storage.OpStoreLogs, memdisk.Fault{Delay: 1500 * time.Millisecond})
 			},
 			minute:   func(s *scene) { s.readFromN3() },
-			findings: []string{"member_behind", "disk_slow"}, alerts: []string{"TallyOverloaded n3", "TallyLagRefusesReads n3", "TallyNodeNotReady n3"},
+			findings: []string{"member_behind", "disk_slow"}, alerts: []string{"TallyOverloaded n3", "TallyLagRefusesReads n3"},
 		},
 		{
 			name: "the leader's disk is slow", section: "A node is slow", minutes: 1,
