@@ -202,7 +202,8 @@ describe('behind a proxy', skipFor(missing ? `${missing} is missing` : missingFo
   })
 
   test('the client changes the right names although nginx decodes paths', async (t) => {
-    t.after(await start('nginx', (settings) => settings.replace('tally$tally_uri;', 'tally/;')))
+    // Reads have a location of their own, and must take the decoding one too.
+    t.after(await start('nginx', (settings) => settings.replace('tally$tally_uri;', 'tally/;').replace(/if \(\$tally_read\) \{[^}]*\}/g, '')))
     const mangled = await fetch(`${url}/tally/v1/groups/curl/counters/%2Fpricing/increase`, { method: 'POST' })
     assert.deepEqual(/** @type {any} */ (await mangled.json()).counters, { pricing: 1 })
 
