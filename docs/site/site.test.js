@@ -64,7 +64,6 @@ test('on a phone, without other hosts', async (t) => {
   t.after(() => browser.close())
   const width = 375
   const page = await browser.newPage({ viewport: { width, height: 700 } })
-  page.setDefaultTimeout(120_000)
   await page.route((address) => address.origin !== url, (route) => route.abort())
 
   const open = async (/** @type {string} */ file) => {

@@ -9,8 +9,6 @@ import { skipFor } from './cluster.js'
 import { startExample } from './example.js'
 import { record } from './recorder.js'
 
-const PATIENCE_MS = 60_000
-
 test('the blog loads with five requests, and counts each view and like once', skipFor(missingForBrowser()), async (t) => {
   const starting = startExample('blog', '--empty')
   t.after(async () => assert.deepEqual(await (await starting).stop(), [0, null]))
@@ -45,7 +43,6 @@ test('the blog loads with five requests, and counts each view and like once', sk
   async function visit(visitor, views) {
     recorder.requests.clear()
     const page = await visitor.newPage()
-    page.setDefaultTimeout(PATIENCE_MS)
     page.on('pageerror', (error) => assert.fail(error))
     await page.goto(example.url)
     await counted([page], 'views', POSTS.map(() => views))

@@ -14,6 +14,9 @@ const ignoreDefaultArgs = ['--disable-back-forward-cache']
 const options = { executablePath, args, ignoreDefaultArgs, chromiumSandbox: process.getuid?.() !== 0 }
 // The value of a content setting.
 const BLOCK = 2
+// How long a test waits for a page or an element. Playwright's 30 seconds are too few on a machine
+// that runs other clusters under load.
+const TIMEOUT_MS = 120_000
 
 /** Returns why a browser cannot call a cluster here, or undefined. */
 export function missingForBrowser() {
@@ -25,8 +28,10 @@ export function missingForBrowser() {
  *
  * @param {...string} flags
  */
-export function launch(...flags) {
-  return chromium.launch({ ...options, args: [...args, ...flags] })
+export async function launch(...flags) {
+  const browser = await chromium.launch({ ...options, args: [...args, ...flags] })
+  browser.on('context', (context) => context.setDefaultTimeout(TIMEOUT_MS))
+  return browser
 }
 
 /**
@@ -39,6 +44,7 @@ export async function launchWithoutStorage(t) {
   mkdirSync(path.join(directory, 'Default'))
   writeFileSync(path.join(directory, 'Default/Preferences'), JSON.stringify({ profile: { default_content_setting_values: { cookies: BLOCK } } }))
   const browser = await chromium.launchPersistentContext(directory, options)
+  browser.setDefaultTimeout(TIMEOUT_MS)
   t.after(async () => {
     await browser.close()
     rmSync(directory, { recursive: true, force: true, maxRetries: 10 })

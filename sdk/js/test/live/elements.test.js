@@ -22,7 +22,6 @@ async function startBrowser(t) {
   t.after(() => browser.close())
   return async () => {
     const page = await (await browser.newContext()).newPage()
-    page.setDefaultTimeout(60_000)
     page.on('pageerror', (error) => assert.fail(error))
     return page
   }

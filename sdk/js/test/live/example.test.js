@@ -79,7 +79,6 @@ test('the live stream counts each of three users once, while the leader is kille
   const sentOnSocket = new Set()
   const pages = await Promise.all(names.map(async (name, i) => {
     const page = await browser.newPage({ reducedMotion: 'reduce', viewport: { width: i === 2 ? 360 : 1000, height: 800 } })
-    page.setDefaultTimeout(PATIENCE_MS)
     page.on('pageerror', (error) => assert.fail(error))
     page.on('request', (request) => /\/v1\/(?!batch)/.test(request.url()) && request.postData() !== OUTAGE_CHECK && reads[i].add(request.postData() ?? request.url()))
     page.on('websocket', (socket) => socket.on('framesent', ({ payload }) => {

@@ -56,7 +56,6 @@ test('the like button of the manual', skipFor(missingForBrowser()), async (t) =>
   /** @param {import('playwright-core').BrowserContext} visitor */
   async function open(visitor) {
     const page = await visitor.newPage()
-    page.setDefaultTimeout(60_000)
     page.on('pageerror', (error) => assert.fail(error))
     /** @type {string[]} */
     const requests = []
@@ -101,7 +100,6 @@ test('the blog of the manual', skipFor(missingForBrowser()), async (t) => {
   const browser = await launch()
   t.after(() => browser.close())
   const page = await browser.newPage()
-  page.setDefaultTimeout(60_000)
   await page.goto(address)
 
   const post = page.getByRole('article').last()

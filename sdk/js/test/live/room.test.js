@@ -94,7 +94,6 @@ describe("a room written for Tencent's SDK", skipFor(missingForBrowser()), () =>
       server.close()
       assert.deepEqual(faults, [])
     })
-    page.setDefaultTimeout(TIMEOUT_MS)
     await page.addInitScript(fakeTencentCloud)
     await page.goto(`http://127.0.0.1:${/** @type {import('node:net').AddressInfo} */ (server.address()).port}/`)
     return page

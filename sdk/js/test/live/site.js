@@ -184,7 +184,7 @@ export class Tab {
   static async open(context, address) {
     const page = await context.newPage()
     const tab = new Tab(page, await context.newCDPSession(page))
-    await page.goto(address, { timeout: PATIENCE_MS })
+    await page.goto(address)
     await tab.until('window.shown?.().length > 0')
     return tab
   }

@@ -86,7 +86,6 @@ describe('the elements', skipFor(missingForBrowser()), () => {
   async function visit(t, body) {
     const page = await browser.newPage()
     t.after(() => page.close())
-    page.setDefaultTimeout(60_000)
     page.on('pageerror', (error) => assert.fail(error))
     await page.goto((await serve(t, { '/': body })).url)
     return page

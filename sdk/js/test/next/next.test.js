@@ -73,7 +73,6 @@ test('Next.js shows current values', skipFor(missingForBrowser()), async (t) => 
 
       const page = await browser.newPage()
       t.after(() => page.close())
-      page.setDefaultTimeout(60_000)
       page.on('pageerror', (error) => assert.fail(error)) // also those of hydration
       await page.goto(`http://localhost:${port}/`)
       await service.increase('post:1', 'likes')

@@ -88,7 +88,6 @@ describe('platforms', skipFor(missingForBrowser()), () => {
     await once(server.listen(0, '127.0.0.1'), 'listening')
     t.after(() => server.close())
     const page = await browser.newPage()
-    page.setDefaultTimeout(TIMEOUT_MS)
     await page.goto(`http://127.0.0.1:${server.address().port}/`)
     await page.addScriptTag({ content: script })
     return page
