@@ -15,8 +15,8 @@ const (
 	// DefaultTimeout limits a call with all its attempts if its context has no deadline.
 	DefaultTimeout = 10 * time.Second
 	// DefaultAttemptTimeout limits one attempt, so that there is time to try another node if
-	// one hangs. A read continues while its response can arrive in time; with a custom transport,
-	// it starts again for that. A large request that has timed out gets more time for its retries.
+	// one hangs. A read continues while its response can arrive in time. A large request that has
+	// timed out gets more time for its retries.
 	DefaultAttemptTimeout = 3 * time.Second
 )
 
