@@ -324,6 +324,10 @@ commit-timeout: 5ms
 # A node whose CPUs are overloaded waits up to ten times as long.
 storage-timeout: 30s
 
+# While a starting node loads its data, all requests wait. With true, the node answers
+# /livez and refuses other requests, so that clients try another node at once.
+refuse-while-loading: false
+
 # How long a node that gets SIGTERM works on while /readyz says that it is not
 # ready, so that load balancers send requests to other nodes first.
 drain-time: 0s

@@ -116,6 +116,9 @@ type Config struct {
 	// DrainTime is how long a node continues to work after it was told to stop. It reports that it
 	// is not ready, so that load balancers send requests to other nodes.
 	DrainTime time.Duration
+	// RefuseWhileLoading makes a starting node answer /livez and refuse other requests while it loads
+	// its data. Otherwise all requests wait until the data is loaded.
+	RefuseWhileLoading bool
 
 	// LogStore is the format of the log on disk. "" keeps the format of the data
 	// directory, or selects storage.LogStoreWAL for a new one. A log of another format

@@ -113,10 +113,16 @@ func (n *Node) open() (err error) {
 		}
 		undo = append(undo, redis.close)
 	}
-	if err := n.openHTTP(listener); err != nil {
+	if err := n.prepareHTTP(); err != nil {
 		return errors.Join(err, listener.Close())
 	}
-	undo = append(undo, n.admitter.close, n.server.Close)
+	undo = append(undo, n.admitter.close)
+	if n.config.RefuseWhileLoading {
+		n.startHTTP(listener)
+		undo = append(undo, n.server.Close)
+	} else {
+		undo = append(undo, listener.Close)
+	}
 	if err := n.checkPort(n.config.PeerAddr, "peer-addr"); err != nil { // package cluster opens it
 		return err
 	}
@@ -182,11 +188,11 @@ func (n *Node) open() (err error) {
 			return err
 		}
 	}
-	return n.serve(redisListener)
+	return n.serve(listener, redisListener)
 }
 
-// openHTTP starts the HTTP server, behind a gate that serve opens.
-func (n *Node) openHTTP(listener net.Listener) (err error) {
+// prepareHTTP creates the parts that the HTTP server needs.
+func (n *Node) prepareHTTP() (err error) {
 	var certificate *tlsfiles.Keyring
 	if files := n.config.httpTLS(); files.Enabled() {
 		if certificate, err = tlsfiles.Open(files, n.checkCertificate, n.config.Logger.Named("httpapi")); err != nil {
@@ -197,20 +203,22 @@ func (n *Node) openHTTP(listener net.Listener) (err error) {
 	if n.gate, err = newStartGate(n); err != nil {
 		return err
 	}
-	if n.admitter, err = n.openAdmission(); err != nil {
-		return err
-	}
+	n.admitter, err = n.openAdmission()
+	return err
+}
+
+// startHTTP starts the HTTP server, behind a gate that serve opens.
+func (n *Node) startHTTP(listener net.Listener) {
 	n.server = httpapi.Open(httpapi.ServerConfig{
 		Handler:    n.gate,
 		Listener:   listener,
-		TLS:        certificate,
+		TLS:        n.reloads.certificate.Load(),
 		Budget:     n.clients,
 		Health:     n.gate,
 		Admission:  n.admitter.Controller,
 		Logger:     n.config.Logger.Named("httpapi"),
 		Registerer: n.config.Metrics,
 	})
-	return nil
 }
 
 // listen listens on addr. setting names the corresponding option in error messages.
@@ -317,7 +325,7 @@ func (n *Node) clusterConfig() cluster.Config {
 }
 
 // serve begins to serve HTTP and Redis clients. redis is nil if the Redis API is disabled.
-func (n *Node) serve(redis net.Listener) error {
+func (n *Node) serve(listener, redis net.Listener) error {
 	if err := n.openProvider(); err != nil {
 		return err
 	}
@@ -389,6 +397,9 @@ func (n *Node) serve(redis net.Listener) error {
 	n.runProvider()
 	n.handler = handler
 	n.gate.open()
+	if !n.config.RefuseWhileLoading {
+		n.startHTTP(listener)
+	}
 	n.serving.Go(func() {
 		if err := n.server.Err(); err != nil {
 			n.config.Fatal(fmt.Errorf("serving clients on %s failed: %w", n.server.Addr(), err))

@@ -12,8 +12,9 @@ import (
 // are shorter, and so refuse no request.
 const startGrace = time.Second
 
-// startGate is the handler of the HTTP server. The server runs before the node has loaded its data,
-// because that can take minutes, and clients must not wait for so long if other nodes can serve them.
+// startGate is the handler of the HTTP server. With Config.RefuseWhileLoading, the server runs before
+// the node has loaded its data, because that can take minutes, and other nodes can serve the clients.
+// That is not the default, because scripts take an open port or /livez to mean that the data is loaded.
 type startGate struct {
 	starting http.Handler
 	graceEnd time.Time
@@ -72,8 +73,9 @@ func (n *Node) checkPort(addr, setting string) error {
 	return listener.Close()
 }
 
-// waitingPort is the Redis port of a node that is starting. Like HTTP requests, its connections wait
-// during startGrace. It is then closed until the node serves, so that clients try other nodes.
+// waitingPort is the Redis port of a node that is starting. Like HTTP requests, its connections wait.
+// With Config.RefuseWhileLoading, it is closed from the end of startGrace until the node serves, so
+// that clients try other nodes.
 type waitingPort struct {
 	listener net.Listener
 	closer   *time.Timer // nil if the port stays open
@@ -90,6 +92,9 @@ func (n *Node) reserveRedis() (*waitingPort, error) {
 	}
 	n.redisAddr = n.config.redisAddr(listener, n.httpURL)
 	p := &waitingPort{listener: listener, closed: make(chan struct{}), reopen: listen}
+	if !n.config.RefuseWhileLoading {
+		return p, nil
+	}
 	// No client knows a port that the system has chosen, and another program could take it if it were closed.
 	if _, port, _ := net.SplitHostPort(n.config.RedisAddr); port != "0" && port != "" {
 		p.closer = time.AfterFunc(startGrace, func() {

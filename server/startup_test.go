@@ -26,7 +26,11 @@ type loadingNode struct {
 	opened chan error // the result of server.Open
 }
 
-func startLoading(t *testing.T) *loadingNode {
+func refuseWhileLoading(c *server.Config) { c.RefuseWhileLoading = true }
+
+func keepDefaults(*server.Config) {}
+
+func startLoading(t *testing.T, configure func(*server.Config)) *loadingNode {
 	network := pipenet.New()
 	l := &loadingNode{t: t, client: network.Host("client"), loaded: make(chan error), opened: make(chan error, 1)}
 	config := server.Default()
@@ -40,6 +44,7 @@ func startLoading(t *testing.T) *loadingNode {
 		}
 		return storage.Assemble(memdisk.New().Open(), c)
 	}
+	configure(&config)
 	go func() {
 		n, err := server.Open(config)
 		if err == nil {
@@ -106,7 +111,7 @@ const increase = "POST /v1/groups/g/counters/n/increase"
 
 func TestLoadingNodeRefusesCallers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, began := startLoading(t), time.Now()
+		l, began := startLoading(t, refuseWhileLoading), time.Now()
 		l.want(l.ask("GET /livez"), " 200 OK", "\nok\n")
 		for _, probe := range []string{"GET /readyz", "GET /readyz/writes?verbose", "OPTIONS /readyz"} {
 			l.want(l.ask(probe), " 503 ", "[-]started ", "not ready")
@@ -140,14 +145,27 @@ func TestLoadingNodeRefusesCallers(t *testing.T) {
 }
 
 func TestQuickStartRefusesNoRequest(t *testing.T) {
+	wantRequestsToWait(t, refuseWhileLoading, 900*time.Millisecond)
+}
+
+func TestSlowStartRefusesNoRequestByDefault(t *testing.T) {
+	wantRequestsToWait(t, keepDefaults, 5*time.Minute)
+}
+
+// wantRequestsToWait acts like a script that takes an open port or /livez to mean that a node serves.
+func wantRequestsToWait(t *testing.T, configure func(*server.Config), loadTime time.Duration) {
 	synctest.Test(t, func(t *testing.T) {
-		l := startLoading(t)
-		time.AfterFunc(900*time.Millisecond, func() { l.loaded <- nil })
+		l, began := startLoading(t, configure), time.Now()
+		time.AfterFunc(loadTime, func() { l.loaded <- nil })
 		redis, err := l.client.Dial(t.Context(), "n1:6381")
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer redis.Close()
+		l.want(l.ask("GET /livez"), " 200 OK")
+		if waited := time.Since(began); waited < loadTime {
+			t.Errorf("/livez answered after %v, before the data was loaded", waited)
+		}
 		l.want(l.ask(increase), " 200 OK", `"n":1`)
 		if _, err := io.WriteString(redis, "PING\r\n"); err != nil {
 			t.Fatal(err)
@@ -161,12 +179,14 @@ func TestQuickStartRefusesNoRequest(t *testing.T) {
 }
 
 func TestFailedStartClosesThePorts(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l := startLoading(t)
-		l.loaded <- storage.ErrDamaged
-		if err := <-l.opened; err == nil || err.Error() != storage.ErrDamaged.Error() {
-			t.Errorf("got %v, want only the error of the storage", err)
-		}
-		l.wantRefused("n1:8101", "n1:6381", "n1:9101")
-	})
+	for _, configure := range []func(*server.Config){keepDefaults, refuseWhileLoading} {
+		synctest.Test(t, func(t *testing.T) {
+			l := startLoading(t, configure)
+			l.loaded <- storage.ErrDamaged
+			if err := <-l.opened; err == nil || err.Error() != storage.ErrDamaged.Error() {
+				t.Errorf("got %v, want only the error of the storage", err)
+			}
+			l.wantRefused("n1:8101", "n1:6381", "n1:9101")
+		})
+	}
 }

@@ -176,6 +176,7 @@ func (s *settings) flagGroups() []flagGroup {
 			f.BoolVar(&c.TolerateSlowDisk, "tolerate-slow-disk", c.TolerateSlowDisk, "stay ready and keep the leadership while this node's disk is slow; a disk that hangs is still detected")
 			f.DurationVar(&c.CommitTimeout, "commit-timeout", c.CommitTimeout, "how long followers may lag behind the last commit while no new changes arrive")
 			f.DurationVar(&c.StorageTimeout, "storage-timeout", c.StorageTimeout, "how long a disk operation may take before the node stops itself")
+			f.BoolVar(&c.RefuseWhileLoading, "refuse-while-loading", c.RefuseWhileLoading, "answer /livez and refuse other requests while the node loads its data, instead of letting them wait")
 			f.DurationVar(&c.DrainTime, "drain-time", c.DrainTime, "how long to report that the node is not ready before it stops, so that load balancers notice")
 			f.DurationVar(&c.ShutdownTimeout, "shutdown-timeout", c.ShutdownTimeout, "how long a clean shutdown may take")
 		}),

@@ -129,8 +129,7 @@ spec:
             {{- if .Values.redis }}
             - { name: redis, containerPort: 6379 }
             {{- end }}
-          # A node answers /livez while it loads its data, so a long start fails only the readiness
-          # probe. Versions before 0.19.0 answer only afterwards, and get 15 minutes for that.
+          # By default, a node answers after it has loaded its data, for which it gets 15 minutes.
           startupProbe:
             httpGet: { path: /livez, port: https, scheme: HTTPS }
             periodSeconds: 1
