@@ -17,6 +17,7 @@ releases=(
   0.16.0-0070b7b57dfe4157b477eba116d93caa0185da98
   0.17.0-1b4ae77278a720f1bec1d1b8e562d21661615bb0
   0.18.0-53958c16ff408f301dfa13929ac06bf2dab69aa2
+  0.19.0-481d085546f20921fe502b643b54eb52af15a59b
 )
 
 # The directories stay, because Go's build cache finds a package only under the same path.

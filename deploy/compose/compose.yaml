@@ -1,6 +1,6 @@
 # Three nodes on one machine, without TLS and tokens. Clients call localhost:8101 to 8103.
 #
-#   TALLY_IMAGE=tally:0.19.0 docker compose up
+#   TALLY_IMAGE=tally:0.20.0 docker compose up
 name: tally
 
 x-node: &node
