@@ -11,6 +11,7 @@ import (
 
 	"tally/fsm"
 	"tally/internal/archive"
+	"tally/internal/filemode"
 	"tally/internal/objstore"
 )
 
@@ -80,7 +81,7 @@ func (n *Node) openArchive() error {
 func (c *Config) openRestoreFrom(ctx context.Context) (io.ReadCloser, error) {
 	backup, err := c.openBackup(ctx)
 	if err != nil || c.BackupTo == "" {
-		return backup, err
+		return backup, filemode.Explain(err)
 	}
 	var beginning bytes.Buffer
 	if _, revision, err := fsm.Identify(io.TeeReader(backup, &beginning)); err == nil { // else the restore fails

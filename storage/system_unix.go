@@ -65,7 +65,7 @@ func checkUser(path string) error {
 	if found, err := user.LookupId(owner); err == nil {
 		owner = found.Username
 	}
-	return fmt.Errorf("%s belongs to the user %s; run the command as this user, for example with: runuser -u %[2]s -- tally ...; or change the owner of the whole directory with chown -R (in Kubernetes: set securityContext.runAsUser to %[3]d)", path, owner, stat.Uid)
+	return fmt.Errorf("%s belongs to the user %s; run the command as this user, for example with: runuser -u %[2]s -- tally ...; or change the owner of the whole directory with chown -R (in Docker or Compose: on the host, run chown -R %[4]d on the mounted directory; in Kubernetes: set securityContext.runAsUser to %[3]d)", path, owner, stat.Uid, os.Geteuid())
 }
 
 // writeHolder writes the process ID to the lock file. It writes before it truncates: truncating

@@ -51,7 +51,7 @@ func (f Files) stat() (files []fs.FileInfo, err error) {
 		}
 		info, err := os.Stat(path)
 		if err != nil {
-			return nil, err
+			return nil, filemode.Explain(err)
 		}
 		check := filemode.CheckWritable
 		if path == f.Key {

@@ -110,7 +110,7 @@ func TestQuickStartGivesUpOnBlockedOutput(t *testing.T) {
 		out := &stuckOutput{release: make(chan struct{})}
 		defer close(out.release)
 		p, began := &Program{Stdout: out}, time.Now()
-		p.printQuickStart("https://127.0.0.1", server.IdentityNone)
+		p.printQuickStart("https://127.0.0.1", server.Default())
 		if took := time.Since(began); took != outputTimeout {
 			t.Errorf("it took %v", took)
 		}

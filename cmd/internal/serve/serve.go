@@ -32,6 +32,16 @@ type Program struct {
 	Configure func(config *server.Config, environ []string) error
 }
 
+// getenv returns the value of an environment variable, or "".
+func (p *Program) getenv(name string) string {
+	for _, entry := range p.Environ {
+		if value, ok := strings.CutPrefix(entry, name+"="); ok {
+			return value
+		}
+	}
+	return ""
+}
+
 // serve runs a node until ctx ends or the node cannot continue.
 func (p *Program) serve(ctx context.Context, s settings) error {
 	// When the reader of the log exits, the node must continue.
@@ -81,7 +91,7 @@ func (p *Program) serve(ctx context.Context, s settings) error {
 		pacer.follow(n.Machine().Bytes)
 		debug.FreeOSMemory() // reading the log at the start leaves much garbage
 		if s.standsAlone() {
-			p.printQuickStart(n.HTTPURL(), config.Identity)
+			p.printQuickStart(n.HTTPURL(), config)
 		}
 	}
 	<-ctx.Done()
@@ -90,23 +100,4 @@ func (p *Program) serve(ctx context.Context, s settings) error {
 	n.AnnounceStop()
 	time.Sleep(config.DrainTime) // another signal ends the process
 	return closeNode(n, config.ShutdownTimeout)
-}
-
-// printQuickStart prints commands to try.
-func (p *Program) printQuickStart(url, identity string) {
-	token := ""
-	if identity == server.IdentityJWT {
-		token = `-H "Authorization: Bearer $TOKEN" `
-	}
-	text := fmt.Sprintf(`Tally is running. Try in another terminal:
-
-  curl -X POST %[2]s%[1]s/v1/groups/room/counters/likes/increase
-  curl %[2]s%[1]s/v1/groups/room/counters
-  curl %[2]s%[1]s/v1/cluster
-
-`, url, token)
-	if strings.HasPrefix(url, "https:") {
-		text += "If curl does not know the authority of the certificate, add --cacert FILE.\n\n"
-	}
-	fmt.Fprint(WithTimeout(p.Stdout), text)
 }

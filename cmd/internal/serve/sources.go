@@ -16,14 +16,15 @@ import (
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
 
+	"tally/internal/filemode"
 	"tally/internal/textfile"
 )
 
 const environPrefix = "TALLY_"
 
-// ignoredVariables start with TALLY_ but are not node settings. Client commands and scripts use
-// them, and a node may inherit them.
-var ignoredVariables = []string{"TALLY_TOKEN", "TALLY_TOKEN_FILE", "TALLY_ENDPOINTS", "TALLY_CA_FILE", "TALLY_USER", "TALLY_CLUSTER_DIR", "TALLY_HTTP_PORT", "TALLY_PEER_PORT", "TALLY_REDIS_PORT"}
+// ignoredVariables start with TALLY_ but are not node settings. Client commands, scripts and the
+// Compose file use them, and a node may inherit them.
+var ignoredVariables = []string{"TALLY_TOKEN", "TALLY_TOKEN_FILE", "TALLY_ENDPOINTS", "TALLY_CA_FILE", "TALLY_USER", "TALLY_CLUSTER_DIR", "TALLY_HTTP_PORT", "TALLY_PEER_PORT", "TALLY_REDIS_PORT", "TALLY_IMAGE"}
 
 // source holds the settings of the environment or of the configuration file.
 type source struct {
@@ -120,7 +121,7 @@ func readFile(path string) (source, error) {
 		err = textfile.ExplainSpaces(text, err)
 	}
 	if err != nil {
-		return source{}, fmt.Errorf("configuration file %s: %w", path, err)
+		return source{}, fmt.Errorf("configuration file %s: %w", path, filemode.Explain(err))
 	}
 	if _, found := settings["config"]; found {
 		return source{}, fmt.Errorf("configuration file %s: config: a configuration file cannot include another one", path)

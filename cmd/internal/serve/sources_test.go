@@ -88,6 +88,7 @@ func TestPrecedence(t *testing.T) {
 			func(s settings) any { return (*memberList)(&s.Node.InitialCluster).String() }, "n1=h1:1,n2=h2:2"},
 		{"other programs' variables", nil, []string{"TALLYHO=1", "PATH=/bin"}, "", storageTimeout, 30 * time.Second},
 		{"the scripts' variables", nil, []string{"TALLY_HTTP_PORT=8300"}, "", storageTimeout, 30 * time.Second},
+		{"the image for Compose", nil, []string{"TALLY_IMAGE=tally:0.20.0", "TALLY_LOG_BYTES_MAX=2Mi"}, "", logBytes, uint64(2 << 20)},
 		{"a Kubernetes service called tally", nil, []string{
 			"TALLY_SERVICE_HOST=10.0.0.1", "TALLY_SERVICE_PORT_HTTP=8101", "TALLY_PORT=tcp://10.0.0.1:8101", "TALLY_PORT_8101_TCP_ADDR=10.0.0.1",
 		}, "", storageTimeout, 30 * time.Second},
