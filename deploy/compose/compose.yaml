@@ -1,10 +1,12 @@
 # Three nodes on one machine, without TLS and tokens. Clients call localhost:8101 to 8103.
 #
 #   TALLY_IMAGE=tally:0.20.0 docker compose up
+#
+# The compose.yaml in the root of the checkout builds the image tally:local, and runs these nodes.
 name: tally
 
 x-node: &node
-  image: ${TALLY_IMAGE:?set TALLY_IMAGE to the name of the image}
+  image: ${TALLY_IMAGE:-tally:local}
   restart: unless-stopped
   read_only: true
   cap_drop: [ALL]

@@ -58,10 +58,10 @@ func (r *release) image(processors []string) error {
 	return errors.Join(addTree(archive, dir, ".", r.Time), archive.Close(), file.Close())
 }
 
-// imageFor returns the image for one processor. It has only the binary, root certificates, a user,
-// and a directory for the data.
+// imageFor returns the image for one processor. The Dockerfile in the root of the checkout
+// describes the same image.
 func (r *release) imageFor(processor string) (v1.Image, error) {
-	files, err := r.imageFiles(processor)
+	files, err := r.imageLayer(processor)
 	if err != nil {
 		return nil, err
 	}
@@ -81,39 +81,55 @@ func (r *release) imageFor(processor string) (v1.Image, error) {
 	}
 	file = file.DeepCopy()
 	file.OS, file.Architecture, file.Created = "linux", processor, v1.Time{Time: r.Time}
-	file.Config = v1.Config{
-		User:         fmt.Sprintf("%d:%[1]d", imageUser), // Kubernetes refuses names
-		Env:          []string{"PATH=/bin", "TALLY_DATA_DIR=/var/lib/tally"},
+	file.Config = imageConfig()
+	image, err = mutate.ConfigFile(image, file)
+	return mutate.ConfigMediaType(image, types.OCIConfigJSON), err
+}
+
+// imageConfig returns how a container of the image runs. It has no health check, because no single
+// command fits every port and certificate, and orchestrators stop or bypass an unhealthy container.
+func imageConfig() v1.Config {
+	return v1.Config{
+		User: fmt.Sprintf("%d:%[1]d", imageUser), // Kubernetes refuses names
+		// By default, commands such as "tally wait" would expect three nodes in the container.
+		Env:          []string{"PATH=/bin", "TALLY_DATA_DIR=/var/lib/tally", "TALLY_ENDPOINTS=127.0.0.1:8101"},
 		Entrypoint:   []string{"tally"},
 		Cmd:          []string{"serve"},
 		ExposedPorts: map[string]struct{}{"8101/tcp": {}, "9101/tcp": {}},
 		Volumes:      map[string]struct{}{"/var/lib/tally": {}},
 		StopSignal:   "SIGTERM",
 	}
-	image, err = mutate.ConfigFile(image, file)
-	return mutate.ConfigMediaType(image, types.OCIConfigJSON), err
 }
 
-// imageFiles returns the files of an image as a tar archive.
-func (r *release) imageFiles(processor string) ([]byte, error) {
+// imageFile is a file of the image, or a directory if its name ends with a slash.
+type imageFile struct {
+	name    string
+	mode    int64
+	owner   int
+	content []byte
+}
+
+// imageFiles returns everything that the image contains.
+func imageFiles(binary []byte) []imageFile {
+	return []imageFile{
+		{"bin/tally", 0o755, 0, binary},
+		{"etc/group", 0o644, 0, fmt.Appendf(nil, "tally:x:%d:\n", imageUser)},
+		{"etc/passwd", 0o644, 0, fmt.Appendf(nil, "tally:x:%d:%[1]d::/var/lib/tally:/sbin/nologin\n", imageUser)},
+		{"etc/ssl/certs/ca-certificates.crt", 0o644, 0, rootCertificates()},
+		{"tmp/", 0o1777, 0, nil}, // for "tally demo"
+		{"var/lib/tally/", 0o750, imageUser, nil},
+	}
+}
+
+// imageLayer returns the files of an image as a tar archive.
+func (r *release) imageLayer(processor string) ([]byte, error) {
 	binary, err := os.ReadFile(r.binary("linux-" + processor))
 	if err != nil {
 		return nil, err
 	}
 	var buffer bytes.Buffer
 	archive := tar.NewWriter(&buffer)
-	for _, file := range []struct {
-		name    string
-		mode    int64
-		owner   int
-		content []byte
-	}{
-		{"bin/tally", 0o755, 0, binary},
-		{"etc/group", 0o644, 0, fmt.Appendf(nil, "tally:x:%d:\n", imageUser)},
-		{"etc/passwd", 0o644, 0, fmt.Appendf(nil, "tally:x:%d:%[1]d::/var/lib/tally:/sbin/nologin\n", imageUser)},
-		{"etc/ssl/certs/ca-certificates.crt", 0o644, 0, rootCertificates()},
-		{"var/lib/tally/", 0o750, imageUser, nil},
-	} {
+	for _, file := range imageFiles(binary) {
 		header := &tar.Header{Name: file.name, Mode: file.mode, Uid: file.owner, Gid: file.owner, Size: int64(len(file.content)), ModTime: r.Time}
 		if err := archive.WriteHeader(header); err != nil {
 			return nil, err

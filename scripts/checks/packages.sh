@@ -3,4 +3,5 @@
 
 build_release
 go -C deploy/packages vet .
+go -C deploy/packages test -count 1 .
 scripts/package_test.sh "$release"
