@@ -74,7 +74,8 @@ func (p *program) transferCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "transfer-leader [NODE]",
 		Short: "Transfer leadership to another member",
-		Long: `Transfer leadership to the given voter, or to the healthiest voter that has caught up.
+		Long: `Transfer leadership to the given voter, or to the healthiest voter that has caught up. You can
+leave out the random suffix that --peers adds to the ID of a node.
 
 The transfer does not last if a healthy voter has a higher --leader-priority, or if the new leader's
 disk is much slower than the others.`,
@@ -90,7 +91,7 @@ disk is much slower than the others.`,
 				}
 			}
 			return p.changeCluster(statusDocument, func(calls *client.Client) (counter.Cluster, error) {
-				cluster, err := calls.TransferLeadership(c.Context(), id)
+				cluster, err := transferTo(c.Context(), calls, id)
 				fmt.Fprint(p.Stderr, describeHandover(cluster))
 				return cluster, err
 			})

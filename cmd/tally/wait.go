@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -31,7 +30,7 @@ because its disk is slow counts as ready, because it serves all requests.`,
   tally wait --endpoints 10.0.0.1:8101 --timeout 0`,
 		Args: arguments(0, 0, "[--node ID] [--ready | --writable]"),
 	}
-	nodes := c.Flags().StringSlice("node", nil, "`ID` of a member; repeatable")
+	nodes := c.Flags().StringSlice("node", nil, "`ID` of a member, with or without the suffix that --peers adds; repeatable")
 	ready := c.Flags().Bool("ready", true, "wait until the nodes know a leader and have caught up")
 	writable := c.Flags().Bool("writable", false, "also wait until changes are accepted; they are refused while disks are nearly full")
 	// This flag replaces the global one of the same name.
@@ -82,14 +81,14 @@ const memberInterval = 200 * time.Millisecond
 // errUnknownMember means that the cluster does not know the address of a node. It may be joining.
 var errUnknownMember = errors.New("is not a member of the cluster, or its address is not known yet; list the members with: tally members")
 
-// waitForMember is like readyz.Wait for the member with this ID. It looks up the URL before each
-// probe, because the member may still be starting, or may restart with another URL.
-func (p *program) waitForMember(ctx context.Context, asking *http.Client, id, path string, timeout time.Duration) error {
+// waitForMember is like readyz.Wait for the member with this ID or name. It looks up the URL
+// before each probe, because the member may still be starting, or may restart with another URL.
+func (p *program) waitForMember(ctx context.Context, asking *http.Client, name, path string, timeout time.Duration) error {
 	deadline := time.Now().Add(timeout)
 	for {
-		url, err := p.lookUp(ctx, id)
+		member, err := p.lookUp(ctx, name)
 		if err == nil {
-			err = readyz.WaitForMember(ctx, asking, url, path, id, 0) // asks once
+			err = readyz.WaitForMember(ctx, asking, member.URL, path, member.ID, 0) // asks once
 		} else if !errors.Is(err, errUnknownMember) && !errors.Is(err, client.ErrUnreachable) {
 			return err
 		}
@@ -104,15 +103,15 @@ func (p *program) waitForMember(ctx context.Context, asking *http.Client, id, pa
 	}
 }
 
-// lookUp asks the cluster once for the URL of a member.
-func (p *program) lookUp(ctx context.Context, id string) (url string, err error) {
+// lookUp asks the cluster once for a member that has a URL.
+func (p *program) lookUp(ctx context.Context, name string) (counter.Member, error) {
 	cluster, err := p.askCluster(ctx)
 	if err != nil {
-		return "", err
+		return counter.Member{}, err
 	}
-	i := slices.IndexFunc(cluster.Members, func(m counter.Member) bool { return m.ID == id && m.URL != "" })
-	if i < 0 {
-		return "", fmt.Errorf("%s %w", id, errUnknownMember)
+	member, found := memberNamed(cluster.Members, name)
+	if !found || member.URL == "" {
+		return counter.Member{}, fmt.Errorf("%s %w", name, errUnknownMember)
 	}
-	return cluster.Members[i].URL, nil
+	return member, nil
 }
