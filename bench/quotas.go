@@ -32,7 +32,6 @@ func (b *bench) quotas(ctx context.Context, size int) error {
 	if err != nil {
 		return err
 	}
-	// The quota is only a few times a tenant's size, so that writes keep causing measurements.
 	on, err := b.filledWithTenants(ctx, "with quotas", size, "--prefix-bytes-max", fmt.Sprintf("tenant:*:=%d", 4096+300*size/tenants))
 	if err != nil {
 		return err

@@ -34,8 +34,6 @@
 //	Scrub                 slowly checks the log and the newest snapshot on disk
 //	expire                removes expired counters and undoes expired holds while this node leads
 //	buildRankings         builds the entries of rankings in small steps
-//	Tracker.Sweep         with quotas, slowly measures all prefixes; a new leader also does so at once
-//	Tracker.Remeasure     with quotas, measures the prefixes that writes may have filled or freed
 //	checkReads            checks once a second whether the node can serve linearizable reads
 //	Joiner.Run            until the node has joined, or --join names its own cluster
 //	Bootstrapper.Run      until the node has a Raft configuration

@@ -70,6 +70,7 @@ func (m *metrics) register(n *Node, registerer prometheus.Registerer) error {
 		func() float64 { return float64(n.machine.TimeMs()-n.clock.AgreedMs()) / 1000 })
 	m.GaugeFunc("tally_cluster_disk_reserve_bytes", "The setting --disk-reserve-bytes, for tally_storage_free_bytes.", func() float64 { return float64(n.config.DiskReserveBytes) })
 	m.GaugeFunc("tally_cluster_state_max_bytes", "The setting --state-bytes-max, for tally_fsm_bytes. 0 is no limit.", func() float64 { return float64(n.config.StateBytesMax) })
+	m.GaugeFunc("tally_cluster_fullest_quota_ratio", "How much of its memory quota the fullest prefix uses. A prefix is full from 1 on.", n.fullestQuota)
 	m.GaugeFunc("tally_cluster_reload_failed", "1 while this node cannot use a changed file, and keeps its old content.", func() float64 { return metric.OneIf(n.reloadFailed()) })
 	m.GaugeFunc("tally_cluster_ready", "1 while GET /readyz succeeds.", func() float64 { return metric.OneIf(n.IsReady()) })
 	for _, condition := range status.Conditions {

@@ -26,7 +26,6 @@ import (
 	"tally/cluster/internal/writes"
 	"tally/fsm"
 	"tally/internal/deadline"
-	"tally/internal/quota"
 	"tally/peer"
 	"tally/storage"
 )
@@ -55,7 +54,6 @@ type Node struct {
 	speed          status.DiskSpeed
 	links          status.BrokenLinks
 	limits         *limits.Calls
-	quotas         *quota.Tracker
 	disk           *compaction.DiskSpace
 	compactor      *compaction.Compactor
 	proposer       *writes.Proposer
@@ -99,6 +97,7 @@ func Open(config Config) (_ *Node, err error) {
 	if err := n.openPort(); err != nil {
 		return nil, err
 	}
+	n.startQuotas()
 	bootstrapper := n.connectParts()
 	if err := n.openRaft(); err != nil {
 		return nil, errors.Join(err, n.port.Close())
@@ -260,9 +259,8 @@ func (n *Node) connectParts() *members.Bootstrapper {
 		SnapshotThreshold: config.SnapshotThreshold, ScaleWithState: config.ScaleWithState,
 		Raft: n.raft, Storage: config.Storage, Logger: logger, Unarchived: n.unarchived(),
 	}
-	n.quotas = quota.New(config.PrefixBytesMax, n.machine)
 	n.proposer = writes.New(writes.Config{
-		ProposalsMax: config.ProposalsMax, StateBytesMax: config.StateBytesMax, Quotas: n.quotas, Raft: n.raft, Port: n.port,
+		ProposalsMax: config.ProposalsMax, StateBytesMax: config.StateBytesMax, HasQuotas: len(config.PrefixBytesMax) > 0, Raft: n.raft, Port: n.port,
 		Clock: n.clock, Limits: n.limits, Disk: n.disk, Hang: n.hang, Transfer: guard, Metrics: n.metrics.Metrics, Logger: logger, Fatal: config.Fatal,
 	})
 	n.runner = transactions.New(transactions.Config{Raft: n.raft, Port: n.port, Proposer: n.proposer, Clock: n.clock, Conflicts: n.metrics.conflicts})
@@ -320,7 +318,6 @@ func (n *Node) start(bootstrapper *members.Bootstrapper) {
 	n.raft.Tasks.Start(func() { n.expire(ctx) })
 	n.raft.Tasks.Start(func() { n.buildRankings(ctx) })
 	n.raft.Tasks.Start(n.checkReads)
-	n.startQuotas(ctx)
 	if n.config.CopiesHistory != nil {
 		n.raft.Tasks.Start(func() { n.awaitHistory(ctx) })
 	}

@@ -1,56 +1,78 @@
 package cluster
 
 import (
-	"context"
-	"errors"
-	"time"
+	"fmt"
+	"slices"
+	"strings"
 
 	"tally/counter"
+	"tally/internal/inspect"
+	"tally/internal/quota"
 )
 
-// quotaWait is how long a new leader waits for a fresh measurement of the quotas if it has an older one.
-const quotaWait = 100 * time.Millisecond
+// loggedQuotasMax is how many quotas a log line lists. Log collectors cut very long lines.
+const loggedQuotasMax = 100
 
-// startQuotas starts the measurements for Config.PrefixBytesMax.
-func (n *Node) startQuotas(ctx context.Context) {
-	if len(n.config.PrefixBytesMax) > 0 {
-		n.raft.Tasks.Start(func() { n.quotas.Sweep(ctx, n.caughtUp.Load) })
-		n.raft.Tasks.Start(func() { n.quotas.Remeasure(ctx) })
+// setQuotas puts rules in force, and tells the operator what they are.
+func (n *Node) setQuotas(rules *quota.Rules) {
+	n.machine.SetQuotas(rules)
+	entries := rules.Entries()
+	if len(entries) == 0 {
+		return
+	}
+	var listed []string
+	for _, entry := range entries[:min(len(entries), loggedQuotasMax)] {
+		listed = append(listed, fmt.Sprintf("%s=%d", entry, rules.Size(entry)))
+	}
+	n.logger.Info("memory quotas are in force", "count", len(entries), "quotas", strings.Join(listed, ","))
+}
+
+func (n *Node) warnOfSlips(rules *quota.Rules) {
+	for _, slip := range rules.Slips() {
+		n.logger.Warn("a memory quota in prefix-bytes-max looks mistyped", "problem", slip)
 	}
 }
 
-// measureQuotas measures the prefixes before a new leader accepts writes. A large state must not
-// delay a failover, so the node waits to the end only if it has no measurement since its start.
-func (n *Node) measureQuotas() error {
-	if len(n.config.PrefixBytesMax) == 0 {
-		return nil
+// startQuotas must be called before the machine loads a snapshot.
+func (n *Node) startQuotas() {
+	rules := quota.NewRules(n.config.PrefixBytesMax)
+	n.setQuotas(rules)
+	n.warnOfSlips(rules)
+}
+
+// ReloadQuotas applies a new value of Config.PrefixBytesMax, as server.Node.ReloadQuotas describes.
+func (n *Node) ReloadQuotas(setting map[string]uint64) (needRestart []string) {
+	var current *quota.Rules
+	n.machine.ReadQuotas(func(s quota.State) { current = s.Totals().Rules() })
+	next, needRestart := current.Reload(setting)
+	if !next.Equal(current) {
+		n.setQuotas(next)
 	}
-	var enough <-chan time.Time
-	if n.quotas.HasMeasured() {
-		enough = time.After(quotaWait)
-	}
-	term := n.raft.CurrentTerm()
-	ctx, done := context.WithCancel(n.raft.Tasks.Ctx)
-	started := n.raft.Tasks.Start(func() {
-		defer done()
-		n.quotas.MeasureNow(ctx)
-	})
-	if !started {
-		done()
-	}
-	select {
-	case <-ctx.Done():
-	case <-enough:
-	}
-	if n.raft.CurrentTerm() != term {
-		return errors.New("the term has ended while the quotas were measured")
-	}
-	return nil
+	n.warnOfSlips(quota.NewRules(setting))
+	return needRestart
+}
+
+// nearlyFull returns the prefixes that use at least 80% of their quota, the fullest first.
+func (n *Node) nearlyFull() (quotas []inspect.Quota) {
+	n.machine.ReadQuotas(func(s quota.State) { quotas = s.Totals().NearlyFull() })
+	slices.SortFunc(quotas, quota.FullestFirst)
+	return quotas
+}
+
+// quotasOf returns the quotas that apply to every group whose ID begins with a text.
+func (n *Node) quotasOf(text string) (quotas []inspect.Quota) {
+	n.machine.ReadQuotas(func(s quota.State) { quotas = s.Totals().Of(text) })
+	return quotas
+}
+
+func (n *Node) fullestQuota() (share float64) {
+	n.machine.ReadQuotas(func(s quota.State) { share = s.Totals().Fullest() })
+	return share
 }
 
 // addQuotas reports the prefixes that are nearly full.
 func (n *Node) addQuotas(symptoms *counter.Symptoms) {
-	if quotas := n.quotas.NearlyFull(); len(quotas) > 0 {
+	if quotas := n.nearlyFull(); len(quotas) > 0 {
 		symptoms.NearlyFullPrefixes, symptoms.FullestPrefix, symptoms.FullestPrefixShare = len(quotas), quotas[0].Prefix, quotas[0].Share()
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -29,7 +30,6 @@ func overfill(t *testing.T, n *clustertest.Node, header map[string]string) clust
 	if !reply.OK() {
 		t.Fatal(reply)
 	}
-	time.Sleep(time.Millisecond) // far less than the interval between sweeps
 	return reply
 }
 
@@ -84,5 +84,34 @@ func TestRetryUnderAFullQuota(t *testing.T) {
 			}
 		}
 		wantQuotaHolds(t, c)
+	})
+}
+
+// TestConcurrentReplacementsKeepAFullPrefixFromGrowing sends writes that all delete
+// the same group, and each create another one.
+func TestConcurrentReplacementsKeepAFullPrefixFromGrowing(t *testing.T) {
+	withQuotas(t, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		overfill(t, leader, nil)
+		replies := make([]clustertest.Reply, 50)
+		var writers sync.WaitGroup
+		for i := range replies {
+			writers.Go(func() {
+				create := fmt.Sprintf(`{"op":"increase","group":"tenant:acme:new-%d","counters":{"n":1}}`, i)
+				replies[i] = leader.Do(http.MethodPost, "/v1/batch", batchOf([]string{`{"op":"delete","group":"tenant:acme:7","all":true}`, create}))
+			})
+		}
+		writers.Wait()
+		accepted := 0
+		for _, reply := range replies {
+			if reply.OK() {
+				accepted++
+			} else if !reply.Definite || reply.Code != counter.StateFull && reply.Code != counter.Overloaded {
+				t.Error(reply)
+			}
+		}
+		if accepted != 1 {
+			t.Errorf("%d writes replaced the same group", accepted)
+		}
 	})
 }

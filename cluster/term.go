@@ -73,9 +73,6 @@ func (n *Node) openTerm() error {
 	if err := propose(fsm.Command{Type: fsm.TypeMember, Member: self}); err != nil && !writes.IsFinal(err) {
 		return err
 	}
-	if err := n.measureQuotas(); err != nil {
-		return err
-	}
 	n.updateClock()
 	for _, member := range n.identity.Members() {
 		if _, recorded := n.machine.Member(member.ID); recorded {

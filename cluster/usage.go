@@ -16,7 +16,15 @@ func (n *Node) Usage(ctx context.Context, q inspect.UsageQuery) (inspect.UsagePa
 	}
 	page := n.machine.Usage(q)
 	page.State.BytesMax = int64(min(n.config.StateBytesMax, 1<<63-1))
-	for _, quota := range n.quotas.NearlyFull() {
+	page.PrefixQuotas = n.quotasOf(q.Prefix)
+	for i, part := range page.Parts {
+		for _, quota := range n.quotasOf(part.Prefix) {
+			if quota.Prefix == part.Prefix {
+				page.Parts[i].Quota = &quota
+			}
+		}
+	}
+	for _, quota := range n.nearlyFull() {
 		if len(page.Quotas) < q.Limit && (strings.HasPrefix(quota.Prefix, q.Prefix) || strings.HasPrefix(q.Prefix, quota.Prefix)) {
 			page.Quotas = append(page.Quotas, quota)
 		}

@@ -3130,13 +3130,19 @@ components:
         quotas:
           description: Up to `limit` prefixes that use at least 80% of their memory quota, the fullest first. Only prefixes that overlap the requested one are listed.
           type: array
-          items:
-            type: object
-            required: [prefix, bytes, bytesMax]
-            properties:
-              prefix: {type: string}
-              bytes: {description: As the node last measured it., type: integer, format: int64, minimum: 0}
-              bytesMax: {type: integer, format: int64, minimum: 1}
+          items: {$ref: "#/components/schemas/MemoryQuota"}
+        prefixQuotas:
+          description: The memory quotas that apply to all groups under the requested prefix, however full they are.
+          type: array
+          items: {$ref: "#/components/schemas/MemoryQuota"}
+    MemoryQuota:
+      description: The memory quota of a prefix. A part of the usage has one if the quota is for exactly that part.
+      type: object
+      required: [prefix, bytes, bytesMax]
+      properties:
+        prefix: {type: string}
+        bytes: {description: The charge of the data under the prefix., type: integer, format: int64, minimum: 0}
+        bytesMax: {type: integer, format: int64, minimum: 1}
     UsageSize:
       type: object
       required: [groups, counters, contributions, holds, bytes]
@@ -3147,6 +3153,7 @@ components:
         contributions: {type: integer, format: int64, minimum: 0}
         holds: {type: integer, format: int64, minimum: 0}
         bytes: {description: Estimated memory., type: integer, format: int64, minimum: 0}
+        quota: {$ref: "#/components/schemas/MemoryQuota"}
     Histogram:
       description: "`counts[i]` durations took at most `seconds[i]`. `counts` has one more number, the total."
       type: object

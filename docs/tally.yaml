@@ -191,7 +191,8 @@ memory-bytes-max: 0
 
 # Memory quotas for the groups under a prefix, each written as PREFIX=SIZE. For example,
 # ["tenant:*:=100MiB", "tenant:acme:=500MiB"] allows 100 MiB for each tenant, and more for
-# one of them. Use the same list on all nodes (docs/operating/quotas.md).
+# one of them. Use the same list on all nodes. A reload applies new sizes and exceptions
+# (docs/operating/quotas.md).
 prefix-bytes-max: []
 
 # Maximum number of changes that wait for the log. More are refused with 503

@@ -40,13 +40,22 @@ type ledger struct {
 	ranked                        bool // the shares are contributions
 	shares, deadlines, ranks, due sorted.Map
 	undo                          []ledgerUndo // the changes since the last call of keep
+	ledgerCharges
 }
 
 // ledgerUndo is a share that was replaced, or the shares of a counter that was removed.
 type ledgerUndo struct {
 	counter.Name
 	before, after share
-	dropped       *[3]sorted.Range
+	dropped       *dropped
+}
+
+// dropped has the shares of a counter that was removed.
+type dropped struct {
+	ranges      [3]sorted.Range // of namedMaps
+	hasDeadline bool
+	charge      int64 // see sharesCharge; 0 without a quota
+	isLarge     bool  // the charge was remembered
 }
 
 func newLedger(ranked bool) ledger {
@@ -134,33 +143,58 @@ func (l *ledger) remove(n counter.Name, id string) share {
 
 func (l *ledger) write(n counter.Name, before, after *share) {
 	var b keyBuffer
-	var value [4 * binary.MaxVarintLen64]byte
+	var value, old [4 * binary.MaxVarintLen64]byte
 	name := b.name(n)
-	if key := wire.AppendText(name, after.id); after.exists {
-		l.shares.Put(key, l.appendValue(value[:0], after))
-	} else {
-		l.shares.Delete(key)
+	isCharged := l.totals.Counts(n.Group)
+	insert := func(m *sorted.Map, key, value []byte) {
+		if isCharged {
+			l.chargeEntry(m, n, name, key, value, 1)
+		}
+		m.Put(key, value)
+	}
+	remove := func(m *sorted.Map, key, value []byte) {
+		m.Delete(key)
+		if isCharged {
+			l.chargeEntry(m, n, name, key, value, -1)
+		}
+	}
+	switch key := wire.AppendText(name, after.id); {
+	case !after.exists:
+		remove(&l.shares, key, l.appendValue(old[:0], before))
+	case !before.exists:
+		insert(&l.shares, key, l.appendValue(value[:0], after))
+	default:
+		encoded := l.appendValue(value[:0], after)
+		l.shares.Put(key, encoded)
+		if isCharged {
+			l.chargeShares(n.Group, name, int64(len(encoded)-len(l.appendValue(old[:0], before))))
+		}
 	}
 	if l.ranked && before.amount != after.amount {
 		if before.exists {
-			l.ranks.Delete(appendRankKey(name, before.amount, before.revision, before.tiebreak, before.id))
+			remove(&l.ranks, appendRankKey(name, before.amount, before.revision, before.tiebreak, before.id), nil)
 		}
 		if after.exists {
-			l.ranks.Put(appendRankKey(name, after.amount, after.revision, after.tiebreak, after.id), nil)
+			insert(&l.ranks, appendRankKey(name, after.amount, after.revision, after.tiebreak, after.id), nil)
 		}
 	}
-	if before.deadlineMs == after.deadlineMs {
-		return
+	if before.deadlineMs != after.deadlineMs {
+		fromMs, _ := l.earliest(name)
+		if before.deadlineMs != 0 {
+			remove(&l.deadlines, appendDeadlineKey(name, before), nil)
+		}
+		if after.deadlineMs != 0 {
+			insert(&l.deadlines, appendDeadlineKey(name, after), nil)
+		}
+		toMs, _ := l.earliest(name)
+		sorted.MoveDeadline(&l.due, name, fromMs, toMs)
+		if isCharged {
+			l.chargeDue(n.Group, name, fromMs, toMs)
+		}
 	}
-	fromMs, _ := l.earliest(name)
-	if before.deadlineMs != 0 {
-		l.deadlines.Delete(appendDeadlineKey(name, before))
+	if isCharged && before.exists != after.exists {
+		l.trackSize(n, name)
 	}
-	if after.deadlineMs != 0 {
-		l.deadlines.Put(appendDeadlineKey(name, after), nil)
-	}
-	toMs, _ := l.earliest(name)
-	sorted.MoveDeadline(&l.due, name, fromMs, toMs)
 }
 
 func appendDeadlineKey(name []byte, sh *share) []byte {
@@ -176,7 +210,15 @@ func (l *ledger) drop(n counter.Name) {
 	name := b.name(n)
 	deadlineMs, _ := l.earliest(name)
 	sorted.MoveDeadline(&l.due, name, deadlineMs, 0)
-	l.undo = append(l.undo, ledgerUndo{Name: n, dropped: &[3]sorted.Range{l.shares.Cut(name), l.deadlines.Cut(name), l.ranks.Cut(name)}})
+	d := &dropped{hasDeadline: deadlineMs != 0}
+	if l.totals.Counts(n.Group) {
+		d.charge, d.isLarge = l.sharesCharge(name), l.large[string(name)] != nil
+	}
+	for i, m := range l.namedMaps() {
+		d.ranges[i] = m.Cut(name)
+	}
+	l.chargeDropped(n, name, d, -1)
+	l.undo = append(l.undo, ledgerUndo{Name: n, dropped: d})
 }
 
 // rollBack undoes all changes since the last call of keep.
@@ -187,11 +229,12 @@ func (l *ledger) rollBack() {
 			l.write(u.Name, &u.after, &u.before)
 			continue
 		}
-		l.shares.Paste(u.dropped[0])
-		l.deadlines.Paste(u.dropped[1])
-		l.ranks.Paste(u.dropped[2])
 		var b keyBuffer
 		name := b.name(u.Name)
+		l.chargeDropped(u.Name, name, u.dropped, 1)
+		for i, m := range l.namedMaps() {
+			m.Paste(u.dropped.ranges[i])
+		}
 		deadlineMs, _ := l.earliest(name)
 		sorted.MoveDeadline(&l.due, name, 0, deadlineMs)
 	}

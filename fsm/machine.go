@@ -278,6 +278,7 @@ func (m *Machine) Restore(source io.ReadCloser) error {
 	if err != nil {
 		return err
 	}
+	restored.setQuotas(m.quotaRules()) // counts the state, without the lock
 	if err := m.replace(restored); err != nil {
 		return err
 	}
@@ -294,6 +295,7 @@ func (m *Machine) replace(restored *state) error {
 	if m.failed != nil {
 		return m.failed
 	}
+	restored.setQuotas(m.state.quotaRules()) // a reload may have changed them
 	m.state = restored
 	m.shareEpochs()
 	m.covered = m.bytes

@@ -7,6 +7,7 @@ import (
 	"tally/counter"
 	"tally/fsm/internal/groups"
 	"tally/fsm/internal/sorted"
+	"tally/internal/quota"
 )
 
 // state is a pure function of the applied commands. It is guarded by Machine.mu.
@@ -19,6 +20,10 @@ type state struct {
 
 	holds, contributions ledger
 	contributorsMax      int // counter.ContributorsMax except in tests
+
+	// totals is derived, and neither in snapshots nor in the hash. It is nil until setQuotas.
+	totals    *quota.Totals
+	hasQuotas bool // the rules of totals are not empty
 
 	scratch scratch
 }
@@ -216,8 +221,11 @@ func (s *state) setMembers(list members) {
 }
 
 // put replaces a group, or removes it if g does not exist. All changes to groups go through put,
-// which keeps the rankings up to date.
+// which keeps the rankings and the totals of quotas up to date.
 func (s *state) put(name groups.Name, old, g groups.Group) {
+	if s.hasQuotas {
+		s.chargeGroup(name.ID, old, g)
+	}
 	s.groups.Put(name, old, g)
 	s.rankings.update(name.ID, old, g)
 }

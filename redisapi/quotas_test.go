@@ -3,7 +3,6 @@ package redisapi_test
 import (
 	"fmt"
 	"testing"
-	"time"
 
 	"tally/internal/testkit/clustertest"
 	"tally/server"
@@ -16,13 +15,14 @@ func TestQuotaOfAPrefix(t *testing.T) {
 		for i := range 30 {
 			conn.do(fmt.Sprint("INCR t:a:", i))
 		}
-		time.Sleep(time.Millisecond)
 		const full = `the prefix "t:a:" has reached its memory quota...--prefix-bytes-max`
 		conn.expect("INCR t:a:0\nINCR t:a:new\nINCR t:b:0", "2 | -ERR "+full+" | 1")
 		conn.expect("HINCRBY t:a:new field 1", "..."+full)
 		conn.expect("MULTI\nINCR t:b:0\nINCR t:a:new\nEXEC", "OK | QUEUED | QUEUED | -EXECABORT "+full)
 		conn.check(conn.call("EVAL", "return redis.call('INCR', KEYS[1])", "1", "t:a:new"), "..."+full)
 		conn.check(conn.call("EVAL", "return redis.call('INCR', KEYS[1])", "1", "t:a:0"), "3")
+		conn.expect("RENAME t:a:1 t:a:renamed\nEXISTS t:a:renamed", "OK | 1")
+		conn.expect("COPY t:a:renamed t:a:copy", "..."+full)
 		conn.expect("GET t:b:0", "...1...")
 		conn.expect("SELECT 1\nINCR t:a:0", "..."+full)
 		conn.expect("EXISTS t:a:0", "0")

@@ -29,7 +29,8 @@ role must be admin.
 
 The columns are: prefix, groups, counters, contributions, holds, and estimated bytes. Rankings and
 deduplication IDs have no prefix, so they get rows of their own. Changes continue while the node measures.
-Prefixes that use 80% or more of their quota (--prefix-bytes-max of the nodes) are listed below the table.`,
+If the nodes have memory quotas (--prefix-bytes-max), the lines below the table show the charge and the
+quota of --prefix, of each row that has a quota, and of each prefix that uses 80% or more of its quota.`,
 		Example: `  tally usage
   tally usage --prefix tenant:
   tally usage --depth 3 --separators :-`,
@@ -90,7 +91,7 @@ func measure(ctx context.Context, calls *client.Client, q inspect.UsageQuery) (a
 func usageDocument(q inspect.UsageQuery, all *inspect.UsagePage) document {
 	parts := all.Largest(q.Limit)
 	d := document{
-		value:  map[string]any{"parts": parts, "total": all.Total, "state": all.State, "quotas": append([]inspect.Quota{}, all.Quotas...)},
+		value:  map[string]any{"parts": parts, "total": all.Total, "state": all.State, "quotas": append([]inspect.Quota{}, all.Quotas...), "prefixQuotas": append([]inspect.Quota{}, all.PrefixQuotas...)},
 		header: []string{"PREFIX", "GROUPS", "COUNTERS", "CONTRIBUTIONS", "HOLDS", "BYTES"},
 		note:   usageNote(q, all, parts),
 	}
@@ -130,11 +131,8 @@ func usageNote(q inspect.UsageQuery, all *inspect.UsagePage, parts []inspect.Par
 		lines = append(lines, fmt.Sprintf("Deduplication IDs: %d, in %s. The first expires at %s, about half by %s, nearly all by %s.", ids.Count, sizeText(ids.Bytes),
 			ids.FirstExpires.Format(time.RFC3339), ids.HalfExpire.Format(time.RFC3339), ids.AllExpire.Format(time.RFC3339)))
 	}
-	for _, quota := range all.Quotas {
-		lines = append(lines, fmt.Sprintf("The prefix %q uses %d%% of its quota of %s.", quota.Prefix, int(100*quota.Share()), sizeText(quota.BytesMax)))
-	}
-	if len(all.Quotas) > 0 {
-		lines = append(lines, "Quota percentages come from the node's last background measurement, so they can be older than the table.")
+	for _, quota := range shownQuotas(all, parts) {
+		lines = append(lines, fmt.Sprintf("The prefix %q uses %d%% of its quota of %s. Its charge is %s.", quota.Prefix, int(100*quota.Share()), sizeText(quota.BytesMax), sizeText(quota.Bytes)))
 	}
 	switch {
 	case len(parts) > 0 && parts[0].Groups > 1:
@@ -143,6 +141,22 @@ func usageNote(q inspect.UsageQuery, all *inspect.UsagePage, parts []inspect.Par
 		lines = append(lines, fmt.Sprintf("The largest row is a single group. If IDs have parts that do not end with one of %q, pass --separators.", q.Separators))
 	}
 	return strings.Join(lines, "\n")
+}
+
+// shownQuotas returns the nearly full prefixes, and then the other quotas of the query and its rows.
+func shownQuotas(all *inspect.UsagePage, parts []inspect.Part) (shown []inspect.Quota) {
+	quotas := slices.Concat(all.Quotas, all.PrefixQuotas)
+	for _, part := range parts {
+		if part.Quota != nil {
+			quotas = append(quotas, *part.Quota)
+		}
+	}
+	for _, quota := range quotas {
+		if !slices.ContainsFunc(shown, func(q inspect.Quota) bool { return q.Prefix == quota.Prefix }) {
+			shown = append(shown, quota)
+		}
+	}
+	return shown
 }
 
 // sizeText returns a number of bytes for people.

@@ -67,6 +67,7 @@ func (s *Size) Add(other Size) {
 type Part struct {
 	Prefix string `json:"prefix"`
 	Size
+	Quota *Quota `json:"quota,omitempty"` // nil unless exactly this prefix has a quota
 }
 
 // State is the memory of the whole state, and of what belongs to no prefix.
@@ -87,7 +88,7 @@ type IDs struct {
 	AllExpire  time.Time `json:"allExpire,omitzero"`
 }
 
-// Quota is the memory of a prefix that --prefix-bytes-max limits, as a node last measured it.
+// Quota is the charge of a prefix that --prefix-bytes-max limits, and its limit.
 type Quota struct {
 	Prefix   string `json:"prefix"`
 	Bytes    int64  `json:"bytes"`
@@ -107,6 +108,8 @@ type UsagePage struct {
 	Next  string `json:"next,omitempty"` // where the next page begins; "" after the last page
 	// Quotas has the nearly full prefixes that overlap the query's, the fullest first.
 	Quotas []Quota `json:"quotas,omitempty"`
+	// PrefixQuotas has the quotas that apply to all groups of the query, however full they are.
+	PrefixQuotas []Quota `json:"prefixQuotas,omitempty"`
 }
 
 // Trim leaves only the parts that UsagePage.Parts describes.
@@ -127,7 +130,7 @@ func (p *UsagePage) Extend(next UsagePage, limit int) {
 	}
 	p.Parts = append(p.Parts, next.Parts...)
 	p.Total.Add(next.Total)
-	p.State, p.Next, p.Quotas = next.State, next.Next, next.Quotas
+	p.State, p.Next, p.Quotas, p.PrefixQuotas = next.State, next.Next, next.Quotas, next.PrefixQuotas
 	if len(p.Parts) > 2*limit { // so that sorting is rare
 		p.Trim(limit)
 	}

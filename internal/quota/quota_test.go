@@ -1,13 +1,9 @@
 package quota_test
 
 import (
-	"context"
 	"fmt"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -21,52 +17,43 @@ import (
 // leader applies mutations as the proposer does.
 type leader struct {
 	*fsm.Machine
-	tracker *quota.Tracker
-	index   uint64
-	steps   atomic.Int64 // calls of MeasureGroups
+	guard       quota.Guard
+	index       uint64
+	timeMs      int64
+	isStateFull bool
 }
 
 func newLeader(setting map[string]uint64) *leader {
-	l := &leader{Machine: fsm.NewMachine(fsm.Config{})}
-	l.tracker = quota.New(setting, l)
+	l := &leader{Machine: fsm.NewMachine(fsm.Config{}), timeMs: 1_800_000_000_000}
+	l.SetQuotas(quota.NewRules(setting))
 	_ = l.apply(&fsm.Command{Type: fsm.TypeTerm, ClusterID: "c", Level: fsm.HighestLevel})
 	return l
 }
 
-// run runs the tracker's goroutines in virtual time.
-func run(t *testing.T, setting map[string]uint64, scenario func(*testing.T, *leader)) {
-	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
-		l := newLeader(setting)
-		ctx, cancel := context.WithCancel(t.Context())
-		var tasks sync.WaitGroup
-		defer tasks.Wait()
-		defer cancel()
-		tasks.Go(func() { l.tracker.Sweep(ctx, func() bool { return true }) })
-		tasks.Go(func() { l.tracker.Remeasure(ctx) })
-		scenario(t, l)
-	})
+func (l *leader) totals() (totals *quota.Totals) {
+	l.ReadQuotas(func(s quota.State) { totals = s.Totals() })
+	return totals
 }
 
-func (l *leader) MeasureGroups(prefix, after string, visit func(string, inspect.Size)) string {
-	l.steps.Add(1)
-	return l.Machine.MeasureGroups(prefix, after, visit)
+func (l *leader) admit(m *counter.Mutation) (claim quota.Claim, refusal *quota.Refusal) {
+	l.ReadQuotas(func(s quota.State) { claim, refusal = l.guard.Admit(s, m, l.timeMs, l.isStateFull) })
+	return claim, refusal
 }
 
 func (l *leader) apply(c *fsm.Command) *counter.Error {
 	l.index++
-	c.TimeMs = time.Now().UnixMilli()
+	c.TimeMs = l.timeMs
 	return l.Apply(&raft.Log{Index: l.index, Term: 1, Type: raft.LogCommand, Data: c.Append(nil)}).(*fsm.Applied).Err
 }
 
-// write applies the operations unless a quota refuses them, and waits for the measurements that follow.
+// write applies the operations unless they do not fit. The detail of that error is the full prefix.
 func (l *leader) write(operations ...counter.Operation) *counter.Error {
-	defer synctest.Wait()
 	m := counter.Mutation{Operations: operations, Batch: len(operations) > 1}
-	if err := l.tracker.Check(&m, time.Now().UnixMilli()); err != nil {
-		return err
+	claim, refusal := l.admit(&m)
+	if refusal != nil {
+		return counter.Errorf(counter.StateFull, "%q", refusal.Prefix)
 	}
-	defer l.tracker.Note(&m)
+	defer l.guard.Release(claim)
 	return l.apply(&fsm.Command{Type: fsm.TypeMutation, Mutation: m})
 }
 
@@ -80,6 +67,12 @@ func (l *leader) fill(prefix string) (err *counter.Error) {
 
 func (l *leader) bytes(prefix string) int64 {
 	return l.Usage(inspect.UsageQuery{Prefix: prefix}).Total.Bytes
+}
+
+// run calls scenario with a new leader.
+func run(t *testing.T, setting map[string]uint64, scenario func(*testing.T, *leader)) {
+	t.Helper()
+	scenario(t, newLeader(setting))
 }
 
 func increase(group, key string) counter.Operation {
@@ -99,7 +92,7 @@ func TestWhichQuotaApplies(t *testing.T) {
 		{"t:big:", "t:big:", 8192},
 		{"t:trial-1:", "t:trial-1:", 2048},
 		{"t:a:logs:", "t:a:logs:", 1024},
-		{"app/", "app/", 30_000}, // more groups than one step measures
+		{"app/", "app/", 30_000},
 		{"x:y::", "x:y::", 1024},
 		{"t:free:", "", 0},
 		{"t:no-separator", "", 0},
@@ -116,11 +109,9 @@ func TestWhichQuotaApplies(t *testing.T) {
 			if err == nil || err.Code != counter.StateFull || !strings.Contains(err.Detail, `"`+c.full+`"`) {
 				t.Fatalf("%s: got %v, want a refusal for %s", c.groups, err, c.full)
 			}
-			if got := l.bytes(c.full); got < c.bytesMax || got > c.bytesMax+200 {
-				t.Errorf("%s uses %d bytes, want at most one group more than %d", c.full, got, c.bytesMax)
-			}
-			if got, want := fmt.Sprint(l.tracker.NearlyFull()), fmt.Sprintf("[{%s %d %d}]", c.full, l.bytes(c.full), c.bytesMax); got != want {
-				t.Errorf("nearly full: %s, want %s", got, want)
+			full := l.totals().NearlyFull()
+			if len(full) != 1 || full[0].Prefix != c.full || full[0].BytesMax != c.bytesMax || full[0].Bytes < c.bytesMax || full[0].Bytes > c.bytesMax+100 {
+				t.Errorf("nearly full: %v, want %s with at most one group more than %d", full, c.full, c.bytesMax)
 			}
 		})
 	}
@@ -177,7 +168,7 @@ func TestAnIDThatHasJustExpiredLetsNoAdditionPass(t *testing.T) {
 		if err := l.write(once); err != nil || l.fill("t:a:") == nil {
 			t.Fatalf("the prefix is not full: %v", err)
 		}
-		time.Sleep(time.Hour) // no entry advances the time of the state
+		l.timeMs += inAnHour.Ms // no entry advances the time of the state
 		if err := l.write(once, increase("t:a:new", "n")); err == nil || err.Code != counter.StateFull {
 			t.Errorf("got %v, want %s", err, counter.StateFull)
 		}
@@ -195,83 +186,21 @@ func TestDeletesMakeRoomAtOnce(t *testing.T) {
 	})
 }
 
-// A follower notes no writes, and no node notes expiry.
-func TestSweepFindsWhatWasNotNoted(t *testing.T) {
-	run(t, map[string]uint64{"t:*:": 1024}, func(t *testing.T, l *leader) {
-		applyToAll := func(operation func(group string) counter.Operation) {
-			for i := range 600 {
-				m := counter.Mutation{Operations: []counter.Operation{operation(fmt.Sprintf("t:%d:%d", i%3, i))}}
-				if err := l.apply(&fsm.Command{Type: fsm.TypeMutation, Mutation: m}); err != nil {
-					t.Fatal(err)
-				}
-			}
-			time.Sleep(1500 * time.Millisecond)
-		}
-		applyToAll(func(group string) counter.Operation { return increase(group, "n") })
-		full := l.tracker.NearlyFull()
-		for _, q := range full {
-			if q.Bytes != l.bytes(q.Prefix) {
-				t.Errorf("%+v, but the prefix uses %d bytes", q, l.bytes(q.Prefix))
-			}
-		}
-		applyToAll(func(group string) counter.Operation {
-			return counter.Operation{Kind: counter.Delete, Group: group, All: true}
-		})
-		if left := l.tracker.NearlyFull(); len(full) != 3 || len(left) != 0 {
-			t.Errorf("nearly full: first %v, then %v", full, left)
-		}
-	})
-}
-
-func TestMeasuresOnlyWhenNecessary(t *testing.T) {
-	run(t, map[string]uint64{"t:*:": 1 << 20}, func(t *testing.T, l *leader) {
-		if err := l.fill("t:a:"); err != nil || l.steps.Load() != 0 {
-			t.Errorf("writes far below the quota caused %d steps, and the error %v", l.steps.Load(), err)
-		}
-		time.Sleep(time.Minute)
-		if got := l.steps.Load(); got != 4 {
-			t.Errorf("an idle minute took %d steps, want the 4 of one sweep", got)
-		}
-	})
-}
-
-func TestPresenceOfSeveralTenantsNamesNoPrefix(t *testing.T) {
-	run(t, map[string]uint64{"t:*:": 1024}, func(t *testing.T, l *leader) {
-		_ = l.fill("t:secret:")
-		err := l.tracker.Check(&counter.Mutation{Caller: counter.Caller{Limited: true}, Operations: []counter.Operation{increase("t:b:0", "n"), increase("t:secret:new", "n")}}, time.Now().UnixMilli())
-		if err == nil || strings.Contains(err.Detail, "secret") {
-			t.Errorf("got %v", err)
-		}
-	})
-}
-
-func TestValidate(t *testing.T) {
-	for pattern, want := range map[string]string{"": "empty", " a:": "spaces", "a:*:*:": "only one *", "a:*": "add the separator"} {
-		if err := quota.Validate(map[string]uint64{pattern: quota.BytesMin}); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%q: got %v, want %q", pattern, err, want)
+func TestFullestShare(t *testing.T) {
+	l := newLeader(map[string]uint64{"t:*:": 10_000, "t:free:": 0})
+	_ = l.fill("t:free:")
+	for i := 0; l.write(increase(fmt.Sprint("t:a:", i), "n"), increase(fmt.Sprint("t:b:", i/2), "n")) == nil; i++ {
+		if got, want := l.totals().Fullest(), l.totals().Of("t:a:")[0].Share(); got > want || got <= want-0.0101 {
+			t.Fatalf("the fullest share is %v, want %v", got, want)
 		}
 	}
-	for bytes, valid := range map[uint64]bool{0: true, quota.BytesMin - 1: false, quota.BytesMin: true, 1<<64 - 1: true} {
-		if err := quota.Validate(map[string]uint64{"a:*:": bytes}); (err == nil) != valid {
-			t.Errorf("%d bytes: %v", bytes, err)
-		}
+	if got := l.totals().Fullest(); got < 1 {
+		t.Errorf("the share of a full prefix is %v", got)
 	}
-}
-
-// BenchmarkMeasureAll measures three million groups of 10,000 tenants once.
-func BenchmarkMeasureAll(b *testing.B) {
-	const tenants, groups = 10_000, 3_000_000
-	l := newLeader(map[string]uint64{"tenant:*:": 1 << 20})
-	for first := 0; first < groups; first += counter.BatchOperationsMax {
-		m := counter.Mutation{Batch: true}
-		for i := first; i < first+counter.BatchOperationsMax; i++ {
-			m.Operations = append(m.Operations, increase(fmt.Sprintf("tenant:%d:post:%d", i%tenants, i/tenants), "likes"))
-		}
-		if err := l.apply(&fsm.Command{Type: fsm.TypeMutation, Mutation: m}); err != nil {
-			b.Fatal(err)
-		}
+	for i := range 1000 {
+		_ = l.write(deletion(fmt.Sprint("t:a:", i)), deletion(fmt.Sprint("t:b:", i)))
 	}
-	for b.Loop() {
-		l.tracker.MeasureNow(b.Context())
+	if got := l.totals().Fullest(); got != 0 {
+		t.Errorf("without data, the share is %v", got)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"tally/cluster/internal/limits"
 	"tally/counter"
 	"tally/fsm"
+	"tally/internal/quota"
 )
 
 // proposal is an encoded command for the leader to put into the log.
@@ -20,6 +21,8 @@ type proposal struct {
 	opensTerm bool
 	// verdict is the rate limiter's decision, or nil if the mutation is not subject to a limit.
 	verdict *limits.Verdict
+	// claim has the entries that the mutation replaces in a full prefix or a full state.
+	claim quota.Claim
 	// key is a copy for inFlightKeys, because the caller may reuse a mutation that is completed.
 	key scopedKey
 	// done is called once applied or err is set, unless the proposal was abandoned.

@@ -22,25 +22,17 @@ import (
 // proposalBytesMax limits the total size of all pending commands.
 const proposalBytesMax = 32 << 20
 
-// fullLogInterval is the time between two log lines about a full state.
-const fullLogInterval = time.Minute
-
 // Hang says whether this node's disk hangs. See status.Hang.
 type Hang interface {
 	Working() context.Context
 	Refusal() *counter.Error
 }
 
-// Quotas limits the memory of prefixes. See quota.Tracker.
-type Quotas interface {
-	Check(m *counter.Mutation, timeMs int64) *counter.Error
-	Note(applied *counter.Mutation)
-}
-
 // Config configures a proposer. cluster.Settings explains the limits.
 type Config struct {
 	ProposalsMax  int
 	StateBytesMax uint64
+	HasQuotas     bool // the machine was given the quotas of some prefixes
 
 	Raft     *raftnode.Node
 	Port     *peer.Port
@@ -48,7 +40,6 @@ type Config struct {
 	Limits   *limits.Calls
 	Disk     interface{ Refuse() *counter.Error } // returns why no mutation fits the disks, or nil
 	Hang     Hang
-	Quotas   Quotas
 	Transfer *raftnode.TransferGuard
 	Metrics  Metrics
 	Logger   hclog.Logger
@@ -72,13 +63,13 @@ type Metrics struct {
 type Proposer struct {
 	Config
 
-	queue      chan []*proposal   // large enough that submit never blocks
-	batches    chan proposedBatch // in flight, in the order of the log
-	completed  chan proposedBatch // sent by Answer, received by Run
-	keys       inFlightKeys       // only Run uses it
-	fence      fence
-	pauses     atomic.Int32 // see Pause
-	fullLogged time.Time    // when checkRoom last logged a refusal; only Run uses it
+	queue     chan []*proposal   // large enough that submit never blocks
+	batches   chan proposedBatch // in flight, in the order of the log
+	completed chan proposedBatch // sent by Answer, received by Run
+	keys      inFlightKeys       // only Run uses it
+	fence     fence
+	pauses    atomic.Int32 // see Pause
+	room      room
 	// Unanswered is the number of proposals that were submitted and not answered yet.
 	// unansweredBytes is the size of their commands.
 	Unanswered      atomic.Int64
@@ -163,6 +154,7 @@ func (q *Proposer) accept(p *proposal) *counter.Error {
 }
 
 func (q *Proposer) forget(p *proposal) {
+	q.room.guard.Release(p.claim)
 	q.Unanswered.Add(-1)
 	q.unansweredBytes.Add(-int64(len(p.command)))
 }
@@ -330,39 +322,6 @@ func (q *Proposer) check(p *proposal, at *moment) *counter.Error {
 	return q.checkPause(p)
 }
 
-// checkRoom refuses mutations that add counters, holds or IDs when the state is full. For users with a
-// call limit, the state is full at 90%. The rest is reserved for services.
-func (q *Proposer) checkRoom(p *proposal, at *moment) *counter.Error {
-	if q.StateBytesMax == 0 || p.mutation == nil {
-		return nil
-	}
-	room := q.StateBytesMax
-	if p.mutation.Limited { // also without a user: presence is that of many
-		room -= room / 10
-	}
-	if at.stateBytes < room || q.Raft.Machine.HasAllAt(p.mutation, at.stampMs) {
-		return nil
-	}
-	q.Metrics.StateFull.Inc()
-	if at.now.Sub(q.fullLogged) >= fullLogInterval {
-		q.fullLogged = at.now
-		q.Logger.Warn("the state is full, so new counters are refused; tally usage shows what fills it", "bytes", at.stateBytes, "state_bytes_max", q.StateBytesMax, "only_users", at.stateBytes < q.StateBytesMax)
-	}
-	return counter.Errorf(counter.StateFull, "the counters, holds and IDs of the cluster take more than %.1f MiB, and the change would add some; find the largest prefixes with \"tally usage\" and delete counters, or raise --state-bytes-max", float64(room)/(1<<20))
-}
-
-// checkQuotas refuses mutations that add data to a prefix that has reached its quota.
-func (q *Proposer) checkQuotas(p *proposal, at *moment) *counter.Error {
-	if p.mutation == nil {
-		return nil
-	}
-	err := q.Quotas.Check(p.mutation, at.stampMs)
-	if err != nil {
-		q.Metrics.StateFull.Inc()
-	}
-	return err
-}
-
 // admit checks the disk, the memory and the call limit, and writes the time into the command. It is
 // not called for retries of completed changes, which need neither space nor a timestamp.
 func (q *Proposer) admit(p *proposal, at *moment) *counter.Error {
@@ -372,11 +331,7 @@ func (q *Proposer) admit(p *proposal, at *moment) *counter.Error {
 		}
 	}
 	stampMs := at.stampMs
-	err := q.checkRoom(p, at)
-	if err == nil {
-		err = q.checkQuotas(p, at)
-	}
-	if err != nil {
+	if err := q.checkRoom(p, at); err != nil {
 		// The refusal counts as a call, or a user could keep the leader busy with refusals. It is not
 		// in the log, so the next leader does not know of it.
 		if p.verdict = q.Limits.AdmitMutation(p.mutation, stampMs); p.verdict != nil && !p.verdict.OK {
@@ -461,9 +416,6 @@ func (q *Proposer) complete(p *proposal, err error, latency time.Duration) {
 	q.Metrics.Applied.Inc()
 	q.Metrics.CommitSeconds.Observe(latency.Seconds())
 	applied := p.future.Response().(*fsm.Applied)
-	if p.mutation != nil {
-		q.Quotas.Note(p.mutation)
-	}
 	setQuota(applied, p.quota())
 	p.complete(applied, nil)
 }

@@ -6,7 +6,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/pflag"
+
+	"tally/server"
 )
 
 // quotaList is the flag value of --prefix-bytes-max. A repeated flag adds quotas.
@@ -53,3 +56,16 @@ func (l *quotaList) String() string {
 }
 
 func (l *quotaList) Type() string { return "quotas" }
+
+// reloadQuotas applies the quotas of the configuration file. An invalid quota does not stop the rest
+// of a reload, which may have to revoke a token.
+func reloadQuotas(n *server.Node, quotas map[string]uint64, logger hclog.Logger) {
+	needRestart, err := n.ReloadQuotas(quotas)
+	if err != nil {
+		n.MarkReloadFailed()
+		logger.Error("the memory quotas were not reloaded; correct the file and send SIGHUP again", "error", err)
+	}
+	if len(needRestart) > 0 {
+		logger.Warn("changed settings need a restart", "settings", []string{quotasFlag}, "added_or_removed", needRestart)
+	}
+}

@@ -3,7 +3,10 @@ package serve
 import (
 	"maps"
 	"strings"
+	"syscall"
 	"testing"
+
+	"tally/internal/testkit/await"
 )
 
 func TestQuotasFromEverySource(t *testing.T) {
@@ -62,4 +65,37 @@ func FuzzQuotaList(f *testing.F) {
 			t.Errorf("%q is written as %q, and read again as %v, %v", text, first.String(), second, err)
 		}
 	})
+}
+
+func TestReloadOfQuotas(t *testing.T) {
+	config := writeConfig(t, "prefix-bytes-max: ['t:*:=1KiB', 't:acme=1MiB']")
+	p := start(t, append(onFreePorts(t), "--config="+config)...)
+	base, _, _ := strings.Cut(p.urls[0], "/v1/")
+	reload := func(quotas, logged string) {
+		t.Helper()
+		write(t, config, "prefix-bytes-max: "+quotas)
+		if err := p.Signal(syscall.SIGHUP); err != nil {
+			t.Fatal(err)
+		}
+		await.True(t, logged, func() bool { return strings.Contains(p.output(t), logged) })
+	}
+	wantQuota := func(want string) {
+		t.Helper()
+		await.True(t, "a quota of "+want, func() bool {
+			return strings.Contains(get(t, base+"/v1/cluster/usage?prefix=t:acme:", nil), `{"prefix":"t:acme:","bytes":0,"bytesMax":`+want+"}")
+		})
+	}
+	wantQuota("1024")
+	for _, want := range []string{"t:*:=1024,t:acme=1048576", "is not an exception to the pattern"} {
+		await.True(t, want, func() bool { return strings.Contains(p.output(t), want) })
+	}
+	reload("['t:*:=1KiB', 't:acme=1MiB', 't:acme:=2KiB']", "t:acme:=2048")
+	wantQuota("2048")
+	reload("['t:*:=1KiB', 't:acme:=5']", "the memory quotas were not reloaded")
+	wantQuota("2048")
+	if strings.Contains(p.output(t), "need a restart") {
+		t.Errorf("nothing needs a restart yet: %s", p.output(t))
+	}
+	reload("['t:*:=3KiB', 'other:=1MiB']", "changed settings need a restart")
+	wantQuota("3072")
 }

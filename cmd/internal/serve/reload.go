@@ -12,11 +12,14 @@ import (
 	"tally/server"
 )
 
-// logLevelFlag is the only setting whose new value a reload applies. Certificates, keys and rules are
-// read again from the same files.
-const logLevelFlag = "log-level"
+// These are the only settings whose new values a reload applies. Certificates, keys and rules are read
+// again from the same files.
+const (
+	logLevelFlag = "log-level"
+	quotasFlag   = "prefix-bytes-max"
+)
 
-// reloadAt reloads the certificates, keys, rules and log level at each signal, until ctx
+// reloadAt reloads the certificates, keys, rules, quotas and log level at each signal, until ctx
 // ends. If a file cannot be used, or reading it hangs, nothing changes.
 func (s *settings) reloadAt(ctx context.Context, signals <-chan os.Signal, n *server.Node, logger hclog.Logger) {
 	var guard stall.Guard
@@ -37,6 +40,9 @@ func (s *settings) reloadAt(ctx context.Context, signals <-chan os.Signal, n *se
 		}
 		logger.Info("certificates, keys, rules, revoked tokens and log level were reloaded", "log_level", file.logLevel)
 		logger.SetLevel(hclog.LevelFromString(file.logLevel))
+		if !s.fixed[quotasFlag] {
+			reloadQuotas(n, file.quotas, logger)
+		}
 		if len(file.changed) > 0 {
 			logger.Warn("changed settings need a restart", "settings", file.changed)
 		}
@@ -46,6 +52,7 @@ func (s *settings) reloadAt(ctx context.Context, signals <-chan os.Signal, n *se
 // rereadFile is what a reload has found in the configuration file.
 type rereadFile struct {
 	logLevel string
+	quotas   map[string]uint64
 	changed  []string // the names of the other settings that have changed
 }
 
@@ -64,9 +71,9 @@ func (s *settings) reread() (rereadFile, error) {
 	current := flagSet(running.flagGroups())
 	var changed []string
 	flags.VisitAll(func(f *pflag.Flag) {
-		if f.Name != logLevelFlag && !s.fixed[f.Name] && f.Value.String() != current.Lookup(f.Name).Value.String() {
+		if f.Name != logLevelFlag && f.Name != quotasFlag && !s.fixed[f.Name] && f.Value.String() != current.Lookup(f.Name).Value.String() {
 			changed = append(changed, f.Name)
 		}
 	})
-	return rereadFile{logLevel: next.LogLevel, changed: changed}, next.checkLog()
+	return rereadFile{logLevel: next.LogLevel, quotas: next.Node.PrefixBytesMax, changed: changed}, next.checkLog()
 }
