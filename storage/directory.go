@@ -137,6 +137,9 @@ func openDirectory(config Config) (d *directory, err error) {
 	if err := d.takeLock(); err != nil {
 		return d, err
 	}
+	if err := d.checkInnerVolumes(); err != nil {
+		return d, err
+	}
 	// Create the identity before Raft's files. Finding Raft's files without an identity then proves
 	// that the identity was lost.
 	identity, err := loadOrCreateIdentity(d.identity, config, d.findData)
