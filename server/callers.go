@@ -235,7 +235,7 @@ func readSecrets(what, path, secondPath string) (identity.Key, error) {
 func readSecret(what, path string) (identity.Key, error) {
 	key, err := identity.ReadSecret(path)
 	if errors.Is(err, os.ErrNotExist) {
-		err = fmt.Errorf("%w; create it with: (umask 077; openssl rand -base64 48 >%s)", err, path)
+		err = fmt.Errorf("%w; if the cluster already has this secret, copy it there, because a new secret invalidates all tokens; otherwise create it with: (umask 077; openssl rand -base64 48 >%s)", err, path)
 	}
 	if err != nil {
 		return key, fmt.Errorf("%s: %w", what, err)

@@ -230,7 +230,21 @@ func (n *Node) listen(addr, setting string) (net.Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot listen on %s (%s): %w", addr, setting, err)
 	}
+	n.warnOfLoopbackName(addr, setting, listener.Addr())
 	return listener, nil
+}
+
+// warnOfLoopbackName logs a warning if the host name in addr has led to a loopback address. Debian
+// and cloud-init map a machine's own name to 127.0.1.1. This is not an error, because all nodes and
+// clients may run on this machine.
+func (n *Node) warnOfLoopbackName(addr, setting string, bound net.Addr) {
+	host, _, _ := net.SplitHostPort(addr)
+	ip, _, _ := net.SplitHostPort(bound.String())
+	if isLoopback(ip) && !isLoopback(host) && !strings.HasSuffix(host, ".localhost") {
+		n.logger.Warn("other machines cannot connect to this node, because its host name resolves to a loopback address here; "+
+			"correct the name in /etc/hosts, or listen on the machine's IP address and advertise the name",
+			"setting", setting, "address", addr, "resolves_to", ip)
+	}
 }
 
 // httpURL returns the URL at which clients reach the node. A host name in HTTPAddr is not resolved,

@@ -32,6 +32,8 @@ type Bootstrapper struct {
 	*Membership
 	InitialCluster []message.InitialMember
 	Identity       *olddata.Identity
+
+	fromBackup bool // the new cluster begins with the data of a backup
 }
 
 // writerOf returns the ID of the initial member that writes the first entry of the log.
@@ -146,6 +148,8 @@ func (b *Bootstrapper) check(answer initialAnswer) (waiting string, err error) {
 		waiting = fmt.Sprintf("waiting for the initial member %s at %s; start it", id, address)
 		if failed := new(net.OpError); !errors.As(answer.err, &failed) || failed.Op != "dial" {
 			waiting += ", or if it runs, check this address and the --peer-tls flags of both nodes"
+		} else {
+			waiting += ", or if it runs, check the firewall, and look in its log for a host name that resolves to a loopback address"
 		}
 		return waiting, nil
 	case answer.hello.NodeID != id:
@@ -189,7 +193,11 @@ func (b *Bootstrapper) create(ctx context.Context, incarnations map[string]strin
 	if err := begin(ctx, raft.Configuration{Servers: servers}); err != nil {
 		return "", fmt.Errorf("cannot bootstrap the cluster: %w", err)
 	}
-	b.Logger.Info("cluster bootstrapped", "node", b.Raft.ID, "cluster", plan.ClusterID, "members", plan.InitialCluster)
+	text := "bootstrapped a new, empty cluster; if you expected existing data, stop the node, and check --data-dir and that its disk is mounted"
+	if b.fromBackup {
+		text = "bootstrapped a new cluster from the backup in --restore-from"
+	}
+	b.Logger.Warn(text, "node", b.Raft.ID, "cluster", plan.ClusterID, "members", plan.InitialCluster)
 	return "", nil
 }
 

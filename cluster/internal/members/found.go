@@ -18,7 +18,7 @@ import (
 // found makes one attempt to found a cluster. All peers must be empty, including those that will
 // not vote. The voters are then the initial members, and Bootstrapper does the rest.
 func (p *Peers) found(ctx context.Context, answers []initialAnswer) (waiting string, err error) {
-	b := Bootstrapper{Membership: p.Membership, Identity: p.Identity}
+	b := Bootstrapper{Membership: p.Membership, Identity: p.Identity, fromBackup: p.Backup != nil}
 	incarnations := map[string]string{}
 	addVoter := func(id, incarnation, address string) {
 		if p.List.Votes(address) {
