@@ -26,7 +26,7 @@ func (p *program) serveCommand() *cobra.Command {
 			return ignored
 		}
 		err := run(c, args)
-		p.Stderr = serve.WithTimeout(p.Stderr) // for the error message
+		p.Stderr = serve.WithTimeout(node.ErrorOutput()) // for the error message
 		if err == nil || errors.As(err, new(serve.UsageError)) {
 			return err
 		}

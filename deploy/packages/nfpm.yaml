@@ -63,6 +63,9 @@ contents:
   - src: tally-backup.timer
     dst: /usr/share/tally/tally-backup.timer
     file_info: {mode: 0644}
+  - src: ../prometheus/alerts.yaml
+    dst: /usr/share/tally/alerts.yaml
+    file_info: {mode: 0644}
   - src: ../caddy/Caddyfile
     dst: /usr/share/tally/Caddyfile
     file_info: {mode: 0644}

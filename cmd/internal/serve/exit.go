@@ -19,7 +19,7 @@ const (
 )
 
 // UsageError is a mistake in flags, environment or configuration file.
-// Restarting without correcting it is useless.
+// A restart helps only after it is corrected, or after a missing file has arrived.
 type UsageError struct{ error }
 
 // Unwrap returns the underlying error.
@@ -33,7 +33,7 @@ func (p *Program) Run(ctx context.Context, args []string) int {
 	if err == nil {
 		return exitOK
 	}
-	fmt.Fprintf(WithTimeout(p.Stderr), "tally: %v\n", err)
+	fmt.Fprintf(WithTimeout(p.ErrorOutput()), "tally: %v\n", err)
 	if errors.As(err, new(UsageError)) {
 		return exitUsage
 	}
@@ -51,7 +51,7 @@ func (p *Program) failStop(err error, logs *logWriter) {
 	go func() {
 		defer close(written)
 		logs.Flush(finalFlushTimeout / 2)
-		fmt.Fprintf(p.Stderr, "tally: the node stopped itself: %v\n", err)
+		fmt.Fprintf(p.ErrorOutput(), "tally: the node stopped itself: %v\n", err)
 	}()
 	select {
 	case <-written:

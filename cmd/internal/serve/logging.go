@@ -18,10 +18,14 @@ func newLogger(s settings, out io.Writer, lines *logWriter) hclog.Logger {
 		Level:      hclog.LevelFromString(s.LogLevel),
 		JSONFormat: s.LogFormat == logFormatJSON || s.LogFormat == logFormatAuto && !isTerminal(out),
 		TimeFormat: "2006-01-02T15:04:05.000Z07:00",
-		Output:     out,
 	}
+	direct, queued := out, io.Writer(lines)
+	if s.logsToJournal {
+		direct, queued = journalWriter{direct}, journalWriter{queued}
+	}
+	options.Output = direct
 	lines.dropsLogger = hclog.New(&options)
-	options.Output = lines
+	options.Output = queued
 	return hclog.New(&options)
 }
 

@@ -2,7 +2,8 @@ package serve
 
 import (
 	"net"
-	"strings"
+	"os"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -14,18 +15,36 @@ const (
 	notifyStopping = "STOPPING=1"
 )
 
+// notifyVariable names the socket of the service manager.
+const notifyVariable = "NOTIFY_SOCKET"
+
 // notifyTimeout is how long the node waits for a service manager that does not read.
 const notifyTimeout = time.Second
 
 // notify tells the service manager the state of the node: see sd_notify(3). systemd sets
 // NOTIFY_SOCKET if the unit has Type=notify. Without it, notify does nothing.
 func (p *Program) notify(state string, logger hclog.Logger) {
-	for _, entry := range p.Environ {
-		if socket, ok := strings.CutPrefix(entry, "NOTIFY_SOCKET="); ok && socket != "" {
-			if err := sendDatagram(socket, state); err != nil {
-				logger.Warn("cannot notify the service manager", "state", state, "error", err)
-			}
-		}
+	socket := p.getenv(notifyVariable)
+	if socket == "" {
+		return
+	}
+	if err := sendDatagram(socket, state); err != nil {
+		logger.Warn("cannot notify the service manager", "state", state, "error", err)
+	}
+}
+
+// announceReady tells the service manager that the node is ready, and then requests a reload.
+// While a unit is starting, systemd merges "systemctl reload" into the start: it reports success
+// without sending the signal. The reload comes after the notification, so that no request can fall
+// between the two.
+func (p *Program) announceReady(reloads chan<- os.Signal, logger hclog.Logger) {
+	if p.getenv(notifyVariable) == "" {
+		return
+	}
+	p.notify(notifyReady, logger)
+	select {
+	case reloads <- syscall.SIGHUP:
+	default: // a reload is already waiting
 	}
 }
 

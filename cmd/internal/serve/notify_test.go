@@ -3,9 +3,14 @@ package serve
 import (
 	"context"
 	"net"
+	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
+
+	"tally/internal/testkit/await"
+	"tally/server"
 )
 
 // TestServiceManagerIsNotified: a node tells systemd when it is ready and when it stops.
@@ -50,4 +55,27 @@ func TestServiceManagerIsNotified(t *testing.T) {
 	if code := <-exited; code != exitOK {
 		t.Errorf("exit code %d", code)
 	}
+}
+
+// TestFilesAreReloadedWhenTheNodeIsReady: systemd reports success for a reload of a unit that is
+// still starting, but never sends the signal.
+func TestFilesAreReloadedWhenTheNodeIsReady(t *testing.T) {
+	dir := t.TempDir()
+	socket, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: filepath.Join(dir, "notify"), Net: "unixgram"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = socket.Close() })
+	config := filepath.Join(dir, "tally.yaml")
+	write(t, config, "log-level: info\n")
+	var log output
+	p := &Program{
+		Environ: []string{"NOTIFY_SOCKET=" + socket.LocalAddr().String()},
+		Stdout:  new(output), Stderr: &log,
+		Exit: func(code int) { t.Errorf("the process was ended at once with code %d", code) },
+		// The node has read the file by now, and is not ready yet.
+		Configure: func(*server.Config, []string) error { return os.WriteFile(config, []byte("log-level: warn\n"), 0o600) },
+	}
+	runInBackground(t, p, "--config", config)
+	await.True(t, "the new log level", func() bool { return strings.Contains(log.String(), `"log_level":"warn"`) })
 }

@@ -46,6 +46,7 @@ func (p *Program) getenv(name string) string {
 func (p *Program) serve(ctx context.Context, s settings) error {
 	// When the reader of the log exits, the node must continue.
 	signal.Ignore(syscall.SIGPIPE)
+	s.logsToJournal = p.writesToJournal()
 	logs := newLogWriter(p.Stderr)
 	logger := newLogger(s, p.Stderr, logs)
 	defer logs.Flush(finalFlushTimeout)
@@ -70,6 +71,10 @@ func (p *Program) serve(ctx context.Context, s settings) error {
 	if err := config.Validate(); err != nil {
 		return UsageError{err}
 	}
+	mounts, _ := os.ReadFile(mountsFile) // a system without this file has no systemd
+	if err := checkPrivateDirectories(config, string(mounts), logger); err != nil {
+		return UsageError{err}
+	}
 
 	// Catch SIGHUP before the node starts, because by default it ends the process.
 	hangup := make(chan os.Signal, 1)
@@ -87,7 +92,7 @@ func (p *Program) serve(ctx context.Context, s settings) error {
 	go s.reloadAt(ctx, hangup, n, logger) // a stop does not wait for a reload, whose files may hang
 	go raftMetrics.followMembers(ctx, n.Cluster().OtherMembers)
 	if n.WaitReady(ctx) == nil {
-		p.notify(notifyReady, logger)
+		p.announceReady(hangup, logger)
 		pacer.follow(n.Machine().Bytes)
 		debug.FreeOSMemory() // reading the log at the start leaves much garbage
 		if s.standsAlone() {

@@ -21,6 +21,8 @@ type settings struct {
 	fixed map[string]bool
 	// given also has those that the file has set.
 	given map[string]bool
+	// logsToJournal is true if systemd's journal receives the log.
+	logsToJournal bool
 }
 
 // The log formats.
