@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Makes packages, and installs, runs, upgrades and removes them with the commands in
-# docs/operating. It needs root on Debian, Python and restic.
+# docs/operating. It needs root on Debian, Python, restic, Prometheus and Alertmanager.
 #
 # It starts four machines with the addresses 10.0.0.1 to 10.0.0.4. Each is a container with the
 # files of this machine, and with its own processes and systemd. What is written there stays in
@@ -40,15 +40,20 @@ main() {
   documented 1 install.md Install 3
   printed "^likes.1$" "^n3.follower\|^n3.leader"
 
-  step "a node that waits for its peers does not hold up the boot"
+  step "a single node keeps its data, and comes up by itself"
   documented 4 install.md Install 1
+  boot_hazards 4
+
+  step "a node that waits for its peers does not hold up the boot"
   # shellcheck disable=SC2016 # for the machine
-  shell 4 'sed -i "s/^initial-cluster:.*/initial-cluster: [n1=127.0.0.1:9101, n2=127.0.0.1:9102]/" /etc/tally/tally.yaml
+  shell 4 'systemctl stop tally && rm -r /srv/disk/tally/*
+    sed -i "s/^initial-cluster:.*/initial-cluster: [n1=127.0.0.1:9101, n2=127.0.0.1:9102]/" /etc/tally/tally.yaml
     systemctl enable tally
     systemctl stop multi-user.target
     timeout 2m systemctl start multi-user.target
     until [ "$(systemctl is-active tally)" = activating ]; do sleep 0.1; done
-    apt purge tally'
+    apt purge tally
+    rm /etc/systemd/system/tally.service.d/disk.conf'
 
   step "the package is complete"
   quietly on 1 systemd-analyze --man=no verify tally.service
@@ -60,8 +65,12 @@ main() {
   on 1 test -s /usr/share/man/man1/tally-serve.1.gz || fail "there are no man pages"
   quietly on 1 bash -c 'source /usr/share/bash-completion/completions/tally && complete -p tally'
 
+  quietly on 1 systemctl show --property After tally
+  printed time-sync.target
+
+  await "the node reloads when it is ready" has_reloaded 1 1
   quietly on 1 systemctl reload tally
-  await "the node reloads" bash -c "nsenter --target ${processes[1]} --mount --pid --root journalctl --unit tally | grep -q 'were reloaded'"
+  await "the node reloads on request" has_reloaded 1 2
 
   step "nodes are upgraded one after the other"
   for n in 1 2 3; do
@@ -82,16 +91,17 @@ main() {
   quietly on 1 curl --silent --cacert tls/ca.crt https://10.0.0.2:8101/v1/cluster
   printed '"status":401'
 
+  step "the checklist leads from empty machines to production"
+  go_to_production
+
   step "the secret of the tokens is rotated"
   rotate_secret
 
   step "backups are made by hand and by a service"
   documented 1 backup.md "Backup and recovery" 1
-  shell 1 'export RESTIC_REPOSITORY=/srv/backups RESTIC_PASSWORD=test
-    restic init && chown -R tally /srv/backups
-    env | grep -E "^(RESTIC_|TALLY_ENDPOINTS|TALLY_CA_FILE|TALLY_TOKEN)" >/etc/tally/backup.env'
+  # shellcheck disable=SC2016 # for the machine
+  shell 1 'echo "TALLY_TOKEN=$TALLY_TOKEN" >>/etc/tally/backup.env' # the rotation has invalidated the old one
   documented 1 backup.md "Every night" 1
-  shell 1 'restic dump latest tally.backup | tally backup --check -'
 
   step "a backup is restored"
   shell 1 'tally increase room likes'
@@ -122,10 +132,16 @@ main() {
   documented 4 members.md "Replace a node" 2
   healthy 5 1 2 4
 
-  step "a purged package leaves nothing"
-  quietly on 3 apt purge tally
+  step "a purged package leaves only backups, and the user who owns them"
+  shell 3 'cp /usr/share/tally/tally-backup.* /etc/systemd/system/
+    systemctl enable --now tally-backup.timer
+    install -d -o tally /var/lib/tally-backup
+    apt purge tally'
   ! on 3 ls -d /var/lib/tally /etc/tally /usr/bin/tally 2>/dev/null || fail "files are left"
-  ! on 3 id tally 2>/dev/null || fail "the user is left"
+  ! on 3 systemctl --quiet is-enabled tally-backup.timer || fail "the timer is still enabled"
+  ! on 3 systemctl --quiet is-active tally-backup.timer || fail "the timer still runs"
+  quietly on 3 stat -c %U /var/lib/tally-backup
+  printed '^tally$'
 
   step "the .rpm can be installed, upgraded and removed"
   cp "$work"/old/*.rpm "$work/3/root/root/old.rpm"
@@ -151,6 +167,75 @@ main() {
   quietly on 1 tally -e 127.0.0.1:8101 increase room likes
   printed '^1$'
   [ "$(stat -c %u "$work/image/var/lib/tally/stable.bolt")" = 65532 ] || fail "the data belongs to another user"
+}
+
+# boot_hazards gives a single node a private directory, a disk that is not mounted, and a late secret.
+# shellcheck disable=SC2016 # for the machine
+boot_hazards() { # $1: number of the machine
+  shell "$1" 'sed -i "s|^data-dir:.*|data-dir: /var/tmp/tally|" /etc/tally/tally.yaml
+    if systemctl start tally; then exit 1; fi
+    sed -i "s|^data-dir:.*|data-dir: /var/lib/tally|" /etc/tally/tally.yaml
+    systemctl restart tally
+    tally -e 127.0.0.1:8101 increase room likes=500'
+  await "the journal has the refusal as an error" logged "$1" err '^tally: data-dir /var/tmp/tally is in a private'
+  await "the journal has a warning in JSON" logged "$1" warning '^{"@level":"warn","@message":"bootstrapped a new, empty'
+  ! logged "$1" warning '"@level":"info"' || fail "other lines count as warnings"
+
+  shell "$1" 'mkdir /disk
+    printf "%s\n" "[Mount]" What=/disk Where=/srv/disk Options=bind >/etc/systemd/system/srv-disk.mount
+    systemctl start srv-disk.mount'
+  documented "$1" install.md "Put the data on another disk" 1
+  shell "$1" 'systemctl stop tally srv-disk.mount
+    printf "%s\n" "identity: jwt" "jwt-secret-file: /etc/tally/secret" >>/etc/tally/tally.yaml
+    if systemctl start tally; then exit 1; fi
+    openssl rand -base64 48 | install -o tally -m 600 /dev/stdin /etc/tally/secret'
+  await "the node starts with the late secret" on "$1" systemctl --quiet is-active tally
+  shell "$1" 'TALLY_TOKEN=$(tally token --secret-file /etc/tally/secret --user root --role admin) \
+    tally -e 127.0.0.1:8101 get room likes'
+  printed '^500$'
+}
+
+logged() { # $1: number of the machine, $2: lowest priority, $3: pattern
+  on "$1" journalctl --unit tally --priority "$2" --output cat | grep -q -- "$3"
+}
+
+has_reloaded() { # $1: number of the machine, $2: how often
+  [ "$(on "$1" journalctl --unit tally | grep -c 'were reloaded')" -eq "$2" ]
+}
+
+# go_to_production replaces the cluster with that of the checklist, which the later steps then use.
+# A directory takes the place of the bucket, and no mail is sent.
+go_to_production() {
+  local n commands
+  for n in 1 2 3; do
+    shell "$n" 'systemctl disable --now tally && rm -rf /var/lib/tally/* /etc/tally/* tls'
+  done
+  together production.md "1. Install the package" 1
+  documented 1 production.md "2. Create the certificates and the secret" 1
+  for n in 1 2 3; do documented "$n" production.md "3. Start the nodes" 1; done
+  documented 1 production.md "4. Check the cluster" 1
+  printed leader follower
+
+  documented 1 production.md "6. Set up the alerts" 1 # before step 5, because Prometheus needs time to scrape
+  documented 4 production.md "6. Set up the alerts" 2
+
+  commands=$(block production.md "5. Back up every night" 1)
+  shell 1 "install -d -o tally /srv/backups; ${commands/s3:s3.example.org\/my-backups\/tally//srv/backups}"
+  documented 1 production.md "5. Back up every night" 2
+
+  await "Prometheus scrapes three nodes" prometheus_says 'query?query=sum(up)' ',"3"]'
+  await "Prometheus has the rules" prometheus_says rules TallyNodeDown
+  await "Prometheus knows Alertmanager" prometheus_says alertmanagers '"activeAlertmanagers":[{'
+  await "Alertmanager runs" on 4 curl --silent --fail 127.0.0.1:9093/-/ready
+  quietly on 4 systemctl stop prometheus prometheus-alertmanager
+
+  documented 1 production.md "7. Connect your application" 1
+  printed '^1$'
+  shell 1 'tally increase room likes=3' # the value that the earlier cluster had
+}
+
+prometheus_says() { # $1: path in its API, $2: text
+  on 4 curl --silent "127.0.0.1:9090/api/v1/$1" | grep -qF -- "$2"
 }
 
 # rotate_secret follows the manual, whose check must notice a node that still has the old secret.
@@ -211,7 +296,7 @@ declare -A processes # of systemd, for each machine
 
 # prepare creates the files of a machine.
 prepare() { # $1: number
-  local dir=$work/$1
+  local dir=$work/$1 unit
   mkdir -p "$dir/changes" "$dir/scratch" "$dir/root" "$work/cgroups/$group-$1"
   mount -t overlay -o "lowerdir=/,upperdir=$dir/changes,workdir=$dir/scratch" overlay "$dir/root"
   # Of this machine's services, start only the journal.
@@ -231,6 +316,12 @@ prepare() { # $1: number
   mkdir "$dir/root/etc/systemd/system/tally.service.d"
   printf '%s\n' '[Service]' Environment=TALLY_{{HEARTBEAT,ELECTION}_TIMEOUT=2s,LEADER_LEASE_TIMEOUT=1900ms,{STORAGE,REQUEST}_TIMEOUT=30s} \
     >"$dir/root/etc/systemd/system/tally.service.d/test.conf"
+  # A process below a chroot cannot create a user namespace.
+  for unit in prometheus prometheus-alertmanager; do
+    mkdir "$dir/root/etc/systemd/system/$unit.service.d"
+    printf '%s\n' '[Service]' PrivateUsers=no >"$dir/root/etc/systemd/system/$unit.service.d/test.conf"
+  done
+  rm -f "$dir/root"/etc/apt/sources.list "$dir/root"/etc/apt/sources.list.d/* # there is no network for apt update
   chmod +x "$dir"/root/usr/local/bin/{scp,tally}
   touch "$dir/root/root/variables" # for shell
 }
