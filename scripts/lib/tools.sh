@@ -29,6 +29,7 @@ debian_packages() { # $1: tool
   case $1 in
     caddy | chromium | curl | git | haproxy | mount | nginx | npm | openssl | postgresql) echo "$1" ;;
     python3 | restic | rpm | shellcheck | sqlite3 | strace) echo "$1" ;;
+    amtool) echo prometheus-alertmanager ;;
     etcd) echo etcd-server ;;
     firefox-esr) echo firefox-esr ;;
     WebKitWebDriver) echo webkit2gtk-driver ;;
