@@ -12,6 +12,8 @@ const PRICES = new Map([['small', 2], ['large', 15]])
  * @param {Call} call
  */
 function groupOf(kind, { customer, started }, monthsLater = 0) {
+  // Each worker would read a time without a zone as its own local time, and could choose another month.
+  if (/^\d{4}-\d\d-\d\d[T ][\d:.]+$/i.test(started)) throw new RangeError(`${started} needs a time zone, such as Z or +08:00`)
   const start = new Date(started)
   const month = new Date(Date.UTC(start.getUTCFullYear(), start.getUTCMonth() + monthsLater))
   return `${kind}:${customer}:${month.toISOString().slice(0, 7)}`

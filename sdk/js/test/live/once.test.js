@@ -178,4 +178,29 @@ describe('once', skipFor(missingForCluster()), () => {
       assert.deepEqual(counted, times.map((start) => [`${period}:acme:${start}`, { bytes: bytesOf(start) }]))
     }
   })
+
+  test('one moment is billed to one period, in whichever time zone it is written', async (t) => {
+    const service = client(t)
+    const { count } = recipe('recipes-usage.md', ['count'], service)
+    const [customer, times] = ['zones', ['2030-01-31T20:00:00Z', '2030-02-01T04:00:00+08:00', '2030-01-31T15:00:00-0500']]
+    for (const time of times) {
+      for (const id of [time, 'repeated']) {
+        await count({ id, customer, time, bytes: 1 })
+        await quota.bill(service, { id, customer, started: time }, 1)
+      }
+    }
+    for (const group of ['month:zones:2030-01', 'day:zones:2030-01-31', 'hour:zones:2030-01-31T20']) {
+      assert.deepEqual(await service.get(group), { bytes: 4 }, group)
+    }
+    assert.equal((await service.get('usage:zones:2030-01')).tokens, 4)
+  })
+
+  test('a time without a zone is refused, because each worker would read it in its own', async (t) => {
+    const service = client(t)
+    const { count } = recipe('recipes-usage.md', ['count'], service)
+    const [id, customer, time] = ['a', 'local', '2030-01-31T20:00:00']
+    await assert.rejects(count({ id, customer, time, bytes: 1 }), /time zone/)
+    await assert.rejects(quota.admit(service, { id, customer, started: time }, 1), /time zone/)
+    await assert.rejects(quota.bill(service, { id, customer, started: time }, 1), /time zone/)
+  })
 })
