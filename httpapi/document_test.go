@@ -23,18 +23,20 @@ var update = flag.Bool("update", false, "write the replies to the examples into 
 
 // pagesOnANode lists the pages whose examples run on a real node. Each list begins with an empty one.
 var pagesOnANode = [][]string{
-	{"../docs/using/counters.md", "../docs/using/watches.md"},
+	{"../docs/using/counters.md", "../docs/using/watches.md", "../docs/reference/watches.md"},
+	{"../docs/using/counters.md", "../docs/reference/operations.md"},
 	{"../docs/using/contributions.md"},
+	{"../docs/reference/contributions.md"},
 	{"../docs/using/holds.md"},
 	{"../docs/using/http.md"},
 	{"../docs/using/once.md"},
-	{"../docs/using/queries.md"},
+	{"../docs/using/queries.md", "../docs/reference/queries.md"},
 	{"../docs/using/rankings.md"},
-	{"../docs/using/recipes-usage.md"},
+	{"../docs/using/recipes-refunds.md"},
 }
 
 // clusterPage shows addresses, indexes and terms, which differ on every real cluster.
-const clusterPage = "../docs/reference/cluster-api.md"
+const clusterPage = "../docs/reference/http.md"
 
 // TestDocument runs the examples of the manual, and compares the replies. With -update the test
 // writes the replies.
@@ -114,7 +116,9 @@ func TestAllExamplesRun(t *testing.T) {
 		return path == runByScript || !strings.Contains(readPage(t, path), "```console\n$ curl")
 	})
 	listed := append(slices.Concat(pagesOnANode...), clusterPage)
-	if slices.Sort(listed); !slices.Equal(withExamples, listed) {
+	slices.Sort(listed)
+	listed = slices.Compact(listed) // two pages can continue the same one
+	if !slices.Equal(withExamples, listed) {
 		t.Errorf("the pages with examples are\n%v, but TestDocument runs\n%v", withExamples, listed)
 	}
 }

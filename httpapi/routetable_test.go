@@ -15,7 +15,7 @@ var routeRow = regexp.MustCompile("(?m)^\\| `([A-Z]+) (\\S+)` \\| (.*) \\|$")
 // with a link. The tests in docs check where the links lead.
 func TestManualListsAllRoutes(t *testing.T) {
 	const (
-		page        = "../docs/using/http.md"
+		page        = "../docs/reference/http.md"
 		counterPath = "/v1/groups/{group}/counters/{key}" // which the page can shorten to "..."
 	)
 	unlisted := make(map[string]bool)

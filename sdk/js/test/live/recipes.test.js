@@ -11,7 +11,7 @@ import { connect } from '../../src/index.js'
 import { Cluster, missingForCluster, skipFor } from './cluster.js'
 import { blocksIn } from './manual.js'
 
-const blocks = ['docs/using/recipes.md', 'docs/using/recipes-usage.md'].flatMap(blocksIn)
+const blocks = ['docs/using/recipes.md', 'docs/using/recipes-leaderboards.md', 'docs/using/recipes-usage.md'].flatMap(blocksIn)
 const codeOf = (/** @type {typeof blocks} */ list) => list.map((block) => block.code).join('')
 
 test('the recipes', skipFor(missingForCluster()), async (t) => {

@@ -32,7 +32,7 @@ const range = (/** @type {number} */ length) => [...Array(length).keys()]
  * @param {string} heading
  */
 function example(page, heading) {
-  return codeIn(`docs/using/${page}`, 'mjs', heading)[0]
+  return codeIn(`docs/${page}`, 'mjs', heading)[0]
 }
 
 /** Runs code with variables. @param {string} code @param {object} variables */
@@ -113,7 +113,7 @@ describe('visitors and services', skipFor(missingForCluster()), () => {
   })
 
   test('the example of polling', async (t) => {
-    const [group, ranking] = await new Promise((show) => run(example('javascript-pages.md', 'Polling through a cache'), { tally: client(t, {}), show }))
+    const [group, ranking] = await new Promise((show) => run(example('reference/javascript-browser.md', 'Polling through a cache'), { tally: client(t, {}), show }))
     assert.deepEqual([group.group, ranking.error.reason], ['post:1', 'ranking_not_found'])
   })
 
@@ -166,7 +166,7 @@ describe('visitors and services', skipFor(missingForCluster()), () => {
       response.writeHead(200, { 'Content-Type': 'text/html; charset=utf-8' }).end(`<button id="button"></button><script type="module">
         import { connect } from '/index.js'
         const urls = ${JSON.stringify(cluster.endpoints)}
-        ${example('javascript-pages.md', 'My contribution, live')}
+        ${example('using/javascript-pages.md', 'My contribution, live')}
         globalThis.tally = tally</script>`)
     }).listen(0, '127.0.0.1')
     await once(site, 'listening')
@@ -217,7 +217,7 @@ describe('visitors and services', skipFor(missingForCluster()), () => {
     await service.increase('usage:b', 'calls')
     const done = new Error('done')
     const db = { cursor: async () => cursor, save: async (/** @type {any[]} */ rows) => rows.length > 0 && assert.fail(Object.assign(done, { rows })) }
-    await assert.rejects(run(example('changes.md', 'In JavaScript'), { tally: service, db }), (/** @type {any} */ { rows: [row] }) => row.group === 'usage:b' && row.delta === 1 && row.time instanceof Date)
+    await assert.rejects(run(example('using/changes.md', 'In JavaScript'), { tally: service, db }), (/** @type {any} */ { rows: [row] }) => row.group === 'usage:b' && row.delta === 1 && row.time instanceof Date)
     await assert.rejects(service.changes('usage:', { cursor: '1-00000001', timeout: 1 }).next(), { reason: 'position_too_old' })
   })
 })
