@@ -99,44 +99,24 @@ func (c *Client) attempt(ctx context.Context, to *endpoint, r *request) *failure
 	return c.attemptWithin(ctx, r.wait+limit, deadline, to, *r)
 }
 
-// received is the response to an attempt, with any status.
-type received struct {
-	response *http.Response // nil if none has begun
-	body     []byte
-	times    int32    // how often net/http has transmitted the request
-	failed   *failure // why there is no whole response
-}
-
-// receive sends the request, and reads the response. progressed, unless nil, is called while a large
-// body arrives. receive does not write to the variables of a call, because it may outlast the call.
-func (c *Client) receive(ctx context.Context, to *endpoint, r *request, progressed func(progress) error) *received {
+// exchange sends the request, and decodes the response. progressed, unless nil, is called while a
+// large body arrives.
+func (c *Client) exchange(ctx context.Context, to *endpoint, r *request, progressed func(progress) error) *failure {
 	response, times, failed := c.send(ctx, to, r)
 	if failed != nil {
-		return &received{failed: failed}
+		return failed
 	}
 	defer func() { _ = response.Body.Close() }()
+	if delay := response.Header.Get("X-Tally-Delay"); delay != "" && r.delay != nil {
+		*r.delay, _ = time.ParseDuration(delay)
+	}
 	var from io.Reader = response.Body
 	if progressed != nil {
 		from = newDownload(response, progressed)
 	}
 	body, err := readBounded(from, replyBytesMax)
 	if err != nil {
-		failed = &failure{err: fmt.Errorf("%s: reading the reply: %w", to.url, err), definite: !r.changes}
-	}
-	return &received{response: response, body: body, times: times, failed: failed}
-}
-
-// decode passes the response on to the call. It returns nil on success.
-func (got *received) decode(to *endpoint, r *request) *failure {
-	response, body, times := got.response, got.body, got.times
-	if response == nil {
-		return got.failed
-	}
-	if delay := response.Header.Get("X-Tally-Delay"); delay != "" && r.delay != nil {
-		*r.delay, _ = time.ParseDuration(delay)
-	}
-	if got.failed != nil {
-		return got.failed
+		return &failure{err: fmt.Errorf("%s: reading the reply: %w", to.url, err), definite: !r.changes}
 	}
 	if response.StatusCode != http.StatusOK {
 		f := refused(to, r, response, body)

@@ -42,19 +42,23 @@ func (c *Client) attemptWithin(ctx context.Context, limit time.Duration, deadlin
 	if r.changes || r.probe || c.config.strictAttempts {
 		ctx, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
-		return c.receive(ctx, to, &r, nil).decode(to, &r)
+		return c.exchange(ctx, to, &r, nil)
 	}
 	if !deadline.IsZero() && !r.ofWatch {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithDeadline(ctx, deadline)
 		defer cancel()
 	}
-	return c.attemptRead(ctx, limit, to, &r)
+	if _, standard := c.http.Transport.(*http.Transport); !standard {
+		return c.attemptCustomRead(ctx, limit, to, &r)
+	}
+	return c.attemptRead(ctx, limit, to, &r, nil)
 }
 
 // attemptRead makes an attempt whose time restarts while its response arrives. After its first
 // period, it gives up a response that will be too late, so that time is left for another node.
-func (c *Client) attemptRead(call context.Context, limit time.Duration, to *endpoint, r *request) *failure {
+// If isLong is not nil and returns true, the attempt ends with errLongDownload.
+func (c *Client) attemptRead(call context.Context, limit time.Duration, to *endpoint, r *request, isLong func(progress) bool) *failure {
 	r.beginBy = time.Now().Add(limit)
 	ctx, cancel := context.WithCancelCause(call)
 	defer cancel(nil)
@@ -62,18 +66,16 @@ func (c *Client) attemptRead(call context.Context, limit time.Duration, to *endp
 	defer silence.Stop()
 
 	deadline, limited := call.Deadline()
-	progressed := func(p progress) error {
+	failed := c.exchange(ctx, to, r, func(p progress) error {
 		if limited && time.Now().After(r.beginBy) && p.isHopeless(deadline) {
 			return fmt.Errorf("it arrives too slowly; allow the call more time: %w", context.DeadlineExceeded)
 		}
+		if isLong != nil && isLong(p) {
+			return errLongDownload
+		}
 		silence.Reset(limit)
 		return nil
-	}
-	receive := c.receiveCustom
-	if _, standard := c.http.Transport.(*http.Transport); standard { // it always obeys a cancellation
-		receive = c.receive
-	}
-	failed := receive(ctx, to, r, progressed).decode(to, r)
+	})
 	// Not every transport returns the cause of a cancellation.
 	if failed != nil && errors.Is(failed.err, context.Canceled) && context.Cause(ctx) == context.DeadlineExceeded {
 		failed.err = fmt.Errorf("%s: %w", to.url, context.DeadlineExceeded)

@@ -2,109 +2,64 @@ package client
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"net/http"
-	"runtime"
-	"runtime/debug"
-	"sync"
 	"sync/atomic"
 	"time"
 )
 
-const (
-	// cancelGrace is how long a custom transport may take to return after a cancellation, before its
-	// request is abandoned.
-	cancelGrace = 100 * time.Millisecond
-	// watchDownloadTime is the deadline that a custom transport sees for the response to a watch, after
-	// the time of the attempt. Watches have no deadline, but some transports need one.
-	watchDownloadTime = 10 * time.Minute
-)
+// watchDownloadTime is the time that a custom transport has for a long download of a watch, on top of
+// the time of the attempt. Watches have no deadline, but some transports need one.
+const watchDownloadTime = 10 * time.Minute
 
-// A customRead is one attempt of a read through a program's own RoundTripper.
+var errLongDownload = errors.New("the download needs more time than its request has")
+
+// attemptCustomRead is attemptRead through a program's own RoundTripper.
 //
-// The time of such an attempt restarts while its response arrives. A deadline cannot move, so the
-// request has the deadline of the whole call, and the client cancels it if the node is silent. An
-// adapter for another HTTP library may only pass on the deadline, and ignore the cancellation. The
-// client therefore runs the transport on another goroutine, so that it can stop waiting.
+// The transport sees the deadline of the attempt, because it may plan with it, as a rate limiter does,
+// or obey nothing else. If it never asks for the deadline, the attempt simply continues while its
+// response arrives. A transport that asks may enforce the deadline, and a deadline cannot move. A
+// download that could miss it is therefore requested again, with the deadline of the call.
+func (c *Client) attemptCustomRead(call context.Context, limit time.Duration, to *endpoint, r *request) *failure {
+	first := &customRead{transport: c.http.Transport, deadline: time.Now().Add(limit)}
+	callDeadline, limited := call.Deadline()
+	hasMoreTime := !limited || callDeadline.After(first.deadline)
+	r.through = first.in(*c.http)
+	failed := c.attemptRead(call, limit, to, r, func(p progress) bool {
+		return hasMoreTime && first.asked.Load() && p.hasUsed(r.trialShare(), first.deadline) && p.mayMiss(first.deadline)
+	})
+	if failed == nil || !errors.Is(failed.err, errLongDownload) {
+		return failed
+	}
+	second := &customRead{transport: c.http.Transport, deadline: callDeadline}
+	if !limited {
+		second.deadline = time.Now().Add(limit + watchDownloadTime)
+	}
+	r.through = second.in(*c.http)
+	return c.attemptRead(call, limit, to, r, nil)
+}
+
+// trialShare returns the share of its time that a download may use before it is requested again. Most
+// downloads end within it. Watches have no timeout, and can wait longer.
+func (r *request) trialShare() float64 {
+	if r.ofWatch || r.wait > 0 {
+		return 0.5
+	}
+	return 0.1
+}
+
+// A customRead shows a deadline to a custom transport, without enforcing it. It wraps the transport
+// instead of the request's context, because http.Client and token sources ask for deadlines too.
 type customRead struct {
 	transport http.RoundTripper
-	beginBy   time.Time
-
-	// usesDeadline is closed when the transport asks for the deadline. Otherwise a request is never
-	// abandoned: a transport that ignores its context may be slow on every node, and still succeed.
-	usesDeadline chan struct{}
-	asked        sync.Once
-	abandoned    atomic.Bool
-
-	done     chan struct{} // closed when the fields below are set
-	received *received
-	panicked any
+	deadline  time.Time
+	asked     atomic.Bool // the transport has asked for the deadline
 }
 
-// receiveCustom is receive for a read through a custom transport.
-func (c *Client) receiveCustom(ctx context.Context, to *endpoint, r *request, progressed func(progress) error) *received {
-	read := &customRead{transport: c.http.Transport, beginBy: r.beginBy, usesDeadline: make(chan struct{}), done: make(chan struct{})}
-	through := *c.http
-	through.Transport = read
-	r.through = &through
-	go read.run(func() *received {
-		return c.receive(ctx, to, r, func(p progress) error {
-			if read.abandoned.Load() {
-				return ctx.Err()
-			}
-			return progressed(p)
-		})
-	})
-	if !read.await(ctx) {
-		read.abandoned.Store(true)
-		return &received{failed: &failure{err: fmt.Errorf("%s: %w", to.url, ctx.Err()), definite: true}}
-	}
-	// The caller sees a panic of the transport, or a test's t.Fatal, as it would without the goroutine.
-	if read.panicked != nil {
-		panic(read.panicked)
-	}
-	if read.received == nil {
-		runtime.Goexit()
-	}
-	return read.received
-}
-
-func (c *customRead) run(receive func() *received) {
-	defer close(c.done)
-	defer func() {
-		c.panicked = recover()
-		if fault, ok := c.panicked.(runtime.Error); ok {
-			c.panicked = transportFault{fault, debug.Stack()}
-		}
-	}()
-	c.received = receive()
-}
-
-// transportFault is a runtime.Error with its stack, which a panic on another goroutine would lose.
-type transportFault struct {
-	fault runtime.Error
-	stack []byte
-}
-
-func (f transportFault) Error() string { return fmt.Sprintf("%v\n\n%s", f.fault, f.stack) }
-func (f transportFault) Unwrap() error { return f.fault }
-func (f transportFault) RuntimeError() {}
-
-// await waits for the transport. It returns false if the request should be abandoned.
-func (c *customRead) await(ctx context.Context) bool {
-	for _, condition := range []<-chan struct{}{ctx.Done(), c.usesDeadline} {
-		select {
-		case <-c.done:
-			return true
-		case <-condition:
-		}
-	}
-	select {
-	case <-c.done:
-		return true
-	case <-time.After(cancelGrace):
-		return false
-	}
+// in returns a copy of client that sends its requests through c.
+func (c *customRead) in(client http.Client) *http.Client {
+	client.Transport = c
+	return &client
 }
 
 // RoundTrip implements http.RoundTripper.
@@ -118,13 +73,12 @@ type readContext struct {
 	read *customRead
 }
 
-// Deadline always returns a deadline, so that an abandoned request ends.
 func (c readContext) Deadline() (time.Time, bool) {
-	c.read.asked.Do(func() { close(c.read.usesDeadline) })
-	if deadline, ok := c.Context.Deadline(); ok {
+	c.read.asked.Store(true)
+	if deadline, ok := c.Context.Deadline(); ok && deadline.Before(c.read.deadline) {
 		return deadline, true
 	}
-	return c.read.beginBy.Add(watchDownloadTime), true
+	return c.read.deadline, true
 }
 
 // Err reports a silent node as a timeout, so that a transport can tell it from a caller that has left.

@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
-	"runtime"
 	"slices"
+	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -28,20 +28,100 @@ func onlyDeadline(t *testing.T, next http.RoundTripper) roundTripper {
 	}
 }
 
-func TestCustomTransportGetsOneRequestForASlowDownload(t *testing.T) {
-	for _, megabits := range []int{0, 2, 9} { // ten fit into a call
-		for _, cancellable := range []bool{true, false} {
-			synctest.Test(t, func(t *testing.T) {
-				s := &script{steps: slices.Repeat([]http.HandlerFunc{listOfMegabits(megabits)}, 2)}
-				var transport http.RoundTripper = slowLink{s, megabit}
-				if !cancellable {
-					transport = onlyDeadline(t, transport)
+func TestSlowDownloadIsRepeatedOnlyForATransportThatAsksForTheDeadline(t *testing.T) {
+	for _, test := range []struct {
+		asks               bool
+		megabits, requests int
+		length             int64
+	}{
+		{false, 0, 1, -1},
+		{false, 9, 1, -1}, // ten megabits fit into a call
+		{false, 9, 1, 9 * megabit},
+		{true, 0, 1, -1},
+		{true, 2, 1, 2 * megabit},
+		{true, 2, 2, -1},
+		{true, 9, 2, 9 * megabit},
+		{true, 9, 2, -1},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := &script{steps: slices.Repeat([]http.HandlerFunc{listOfMegabits(test.megabits)}, 2)}
+			transport := roundTripper(func(r *http.Request) (*http.Response, error) {
+				response, err := slowLink{s, megabit}.RoundTrip(r)
+				if err == nil {
+					response.ContentLength = test.length
 				}
-				if seconds := timeList(t, dialTwo(t, transport)); seconds != megabits || len(s.requests()) != 1 {
-					t.Errorf("%d megabits, cancellable: %t: the list took %d s and %d requests", megabits, cancellable, seconds, len(s.requests()))
-				}
+				return response, err
 			})
+			if test.asks {
+				transport = onlyDeadline(t, transport)
+			}
+			if seconds := timeList(t, dialTwo(t, transport)); seconds != test.megabits || len(s.requests()) != test.requests {
+				t.Errorf("%+v: the list took %d s and %d requests", test, seconds, len(s.requests()))
+			}
+		})
+	}
+}
+
+// paced returns a transport that sends one request per interval. Like golang.org/x/time/rate, it refuses
+// a request whose turn would come after its deadline, and a cancelled request loses its turn.
+func paced(interval time.Duration, next http.RoundTripper) roundTripper {
+	var mu sync.Mutex
+	var free time.Time
+	reserve := func(deadline time.Time) (time.Duration, bool) {
+		mu.Lock()
+		defer mu.Unlock()
+		wait := max(time.Until(free), 0)
+		if wait >= time.Until(deadline) {
+			return 0, false
 		}
+		free = time.Now().Add(wait + interval)
+		return wait, true
+	}
+	return func(r *http.Request) (*http.Response, error) {
+		deadline, _ := r.Context().Deadline()
+		wait, ok := reserve(deadline)
+		if !ok {
+			return nil, errors.New("the wait would exceed the deadline")
+		}
+		select {
+		case <-time.After(wait):
+			return next.RoundTrip(r)
+		case <-r.Context().Done():
+			return nil, r.Context().Err()
+		}
+	}
+}
+
+func TestTransportMayLimitItsRequestRate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const reads = 30
+		s := &script{steps: slices.Repeat([]http.HandlerFunc{listOfMegabits(0)}, reads)}
+		c := dialTwo(t, paced(time.Second/4, s), within(client.DefaultTimeout)...)
+		var running sync.WaitGroup
+		for range reads {
+			running.Go(func() { timeList(t, c) })
+		}
+		running.Wait()
+	})
+}
+
+func TestTransportMayAllowOneRequestAtATime(t *testing.T) {
+	for name, options := range map[string][]client.Option{
+		"by default":              nil,
+		"with an attempt timeout": {client.WithAttemptTimeout(3 * time.Second)},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			adapter := onlyDeadline(t, &script{steps: []http.HandlerFunc{hang, listOfMegabits(0)}})
+			handle := make(chan struct{}, 1)
+			serial := roundTripper(func(r *http.Request) (*http.Response, error) {
+				handle <- struct{}{}
+				defer func() { <-handle }()
+				return adapter(r)
+			})
+			if seconds := timeList(t, dialTwo(t, serial, options...)); seconds != 3 {
+				t.Errorf("%s: the list took %d s, want 3", name, seconds)
+			}
+		})
 	}
 }
 
@@ -62,43 +142,19 @@ func TestTransportThatOnlyKnowsDeadlinesSwitchesNodes(t *testing.T) {
 	}
 }
 
-func TestAbandonedDownloadStops(t *testing.T) {
+func TestSlowDownloadDoesNotExtendTheDeadlineOfLaterReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		late := func(w http.ResponseWriter, r *http.Request) {
-			time.Sleep(4 * time.Second)
-			listOfMegabits(6)(w, r)
-		}
-		s := &script{steps: []http.HandlerFunc{late, listOfMegabits(0)}}
-		closed := make(chan time.Time, len(s.steps))
-		link := roundTripper(func(r *http.Request) (*http.Response, error) {
-			response, err := slowLink{s, megabit}.RoundTrip(r)
-			if err == nil {
-				response.Body = closeReporter{response.Body, closed}
-			}
-			return response, err
-		})
-		began := time.Now()
-		timeList(t, dialTwo(t, onlyDeadline(t, link)))
-		<-closed
-		if took := (<-closed).Sub(began); took/time.Second != 4 {
-			t.Errorf("the late response was read until %v", took)
+		s := &script{steps: []http.HandlerFunc{listOfMegabits(6), listOfMegabits(6), hang, listOfMegabits(0)}}
+		c := dialTwo(t, onlyDeadline(t, slowLink{s, megabit}))
+		if slow, frozen := timeList(t, c), timeList(t, c); slow != 6 || frozen != 3 {
+			t.Errorf("the lists took %d and %d s, want 6 and 3", slow, frozen)
 		}
 	})
 }
 
-type closeReporter struct {
-	io.Reader
-	closed chan<- time.Time
-}
-
-func (c closeReporter) Close() error {
-	c.closed <- time.Now()
-	return nil
-}
-
 func TestWatchHasADeadlineForACustomTransport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &script{steps: []http.HandlerFunc{polled(5), listOfMegabits(12), listOfMegabits(0)}}
+		s := &script{steps: []http.HandlerFunc{polled(5), listOfMegabits(12), listOfMegabits(12), listOfMegabits(0)}}
 		for _, err := range dialTwo(t, onlyDeadline(t, slowLink{s, megabit})).WatchPrefix(t.Context(), "") {
 			must(err)
 			break
@@ -128,7 +184,7 @@ func TestTransportThatIgnoresItsContextMayBeLate(t *testing.T) {
 
 func TestTransportKeepsItsOwnTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &script{steps: []http.HandlerFunc{hang, listOfMegabits(8), listOfMegabits(0)}}
+		s := &script{steps: []http.HandlerFunc{hang, listOfMegabits(8), listOfMegabits(8), listOfMegabits(0)}}
 		ends := make(chan string, len(s.steps))
 		limiting := roundTripper(func(r *http.Request) (*http.Response, error) {
 			began := time.Now()
@@ -140,9 +196,10 @@ func TestTransportKeepsItsOwnTimeout(t *testing.T) {
 			return slowLink{s, megabit}.RoundTrip(r.WithContext(ctx))
 		})
 		timeList(t, dialTwo(t, limiting, within(time.Minute)...))
-		for _, want := range []string{"3s", "5s"} {
-			if got := <-ends; got != want+" context deadline exceeded" {
-				t.Errorf("a request ended with %q, want a deadline after %s", got, want)
+		// The client cancels the second request, to repeat it with more time.
+		for _, want := range []string{"3s context deadline exceeded", "context canceled", "5s context deadline exceeded"} {
+			if got := <-ends; !strings.HasSuffix(got, want) {
+				t.Errorf("a request ended with %q, want %q", got, want)
 			}
 		}
 	})
@@ -163,22 +220,4 @@ func TestCustomTransportCanTellASilentNodeFromACancelledCall(t *testing.T) {
 			t.Errorf("the transport saw %v, and the call %v", ends, err)
 		}
 	})
-}
-
-func TestCallerOfAReadSeesItsTransportPanicOrExit(t *testing.T) {
-	for want, leave := range map[any]func(){"broken": func() { panic("broken") }, nil: runtime.Goexit} {
-		c := dialTwo(t, roundTripper(func(*http.Request) (*http.Response, error) {
-			leave()
-			return nil, errors.New("unreachable")
-		}))
-		got := make(chan any)
-		go func() {
-			defer func() { got <- recover() }()
-			_, err := c.Get(t.Context(), "room")
-			t.Errorf("the call has returned %v", err)
-		}()
-		if got := <-got; got != want {
-			t.Errorf("got %v, want %v", got, want)
-		}
-	}
 }

@@ -79,9 +79,8 @@ func WithCAFile(path string) Option { return func(c *config) { c.caFile = path }
 // has a Transport, WithCAFile cannot be used. A custom Transport turns automatic batching off: see
 // [WithSharing].
 //
-// The request of a read has the deadline of the whole call, and is cancelled if its node is silent.
-// If a Transport uses the deadline but ignores the cancellation, the client retries without waiting
-// for it, so the Transport must allow concurrent requests.
+// Each request has the deadline of its attempt. If a custom Transport asks for that deadline, and a
+// download could miss it, the client repeats the request with the deadline of the whole call.
 func WithHTTPClient(client *http.Client) Option { return func(c *config) { c.http = client } }
 
 // WithCoalescing sends all additions by [Counter.Add] within the window as one atomic batch. This

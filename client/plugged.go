@@ -33,18 +33,17 @@ type inFlight struct{ of *Client }
 // isNested reports whether a transport makes a call for one of the client's requests. The call uses
 // the turn of that request, or each could wait for the other.
 func (c *Client) isNested(ctx context.Context) bool {
-	return c.config.hasTransport() && (ctx.Value(inFlight{c}) != nil || !c.plain && isCalledByTransport())
+	return c.config.hasTransport() && (ctx.Value(inFlight{c}) != nil || !c.plain && isCalledByFly())
 }
 
-// transportCallers are the functions from which a goroutine reaches the transport.
-var transportCallers = []uintptr{reflect.ValueOf((*Client).fly).Pointer(), reflect.ValueOf((*customRead).run).Pointer()}
+var flyEntry = reflect.ValueOf((*Client).fly).Pointer()
 
-// isCalledByTransport finds the calls of a transport that does not pass on its request's context.
-func isCalledByTransport() bool {
+// isCalledByFly finds the calls of a transport that does not pass on its request's context.
+func isCalledByFly() bool {
 	var stack [64]uintptr
 	return slices.ContainsFunc(stack[:runtime.Callers(0, stack[:])], func(pc uintptr) bool {
 		f := runtime.FuncForPC(pc - 1)
-		return f != nil && slices.Contains(transportCallers, f.Entry())
+		return f != nil && f.Entry() == flyEntry
 	})
 }
 
