@@ -115,7 +115,21 @@ func (c *call) replyError(e *counter.Error) {
 	if e.Code == counter.RateLimited && e.Quota != nil {
 		c.out = encode.WithCredentialsHash(c.out, c.r.Header.Get("Authorization"), c.r.Header.Get(identity.UserHeader))
 	}
-	_ = c.reply(errorStatus(c.r, e.Code), encode.ProblemType)
+	status := info.Status
+	if !c.hasUsedItsTime() {
+		status = errorStatus(c.r, e.Code)
+	}
+	_ = c.reply(status, encode.ProblemType)
+}
+
+// hasUsedItsTime reports whether a request has waited for nearly its whole timeout. A proxy must not
+// retry it, because the retry would have the same timeout again, and outlast the caller.
+func (c *call) hasUsedItsTime() bool {
+	timeout := c.handler.config.RequestTimeout
+	if c.caller.Timeout > 0 {
+		timeout = min(timeout, c.caller.Timeout)
+	}
+	return !c.received.IsZero() && time.Since(c.received) > timeout*9/10
 }
 
 // errorStatus returns the HTTP status of an error. A proxy that would retry the request on another node

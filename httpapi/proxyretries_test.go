@@ -1,0 +1,29 @@
+package httpapi_test
+
+import (
+	"net/http"
+	"testing"
+	"time"
+
+	"tally/counter"
+	"tally/internal/testkit/clustertest"
+)
+
+// A proxy retries a 502 with the whole timeout again, so the caller would give up before the response.
+func TestProxyIsNotAskedToRetryAReadThatHasUsedItsTime(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Nodes: 3}, func(t *testing.T, c *clustertest.Cluster) {
+		alone := c.Others(c.WaitLeader())[0]
+		c.Isolate(alone)
+		for _, timeout := range []string{"2s", "100ms", "1h", ""} {
+			header := map[string]string{"X-Tally-Proxy-Retries": "true"}
+			if timeout != "" {
+				header["X-Tally-Timeout"] = timeout
+			}
+			began := time.Now()
+			reply := alone.DoWith(header, http.MethodGet, "/v1/groups/g/counters", "")
+			if reply.Status != http.StatusServiceUnavailable || reply.Code != counter.NoLeader {
+				t.Errorf("timeout %q: got %v after %v", timeout, reply, time.Since(began))
+			}
+		}
+	})
+}
