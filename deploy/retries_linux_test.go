@@ -10,7 +10,6 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"tally/internal/readyz"
 	"tally/internal/testkit/need"
 )
 
@@ -20,9 +19,17 @@ type fakeNodes struct {
 	*site
 	statuses [3]atomic.Int64 // 0 breaks the connection
 	attempts [3]atomic.Int64
+	// keep503 makes the nodes ignore X-Tally-Proxy-Retries. So do nodes up to 0.18.0, overloaded nodes,
+	// and nodes at which a request has used up its time.
+	keep503 atomic.Bool
 }
 
 func nginxWithFakeNodes(t *testing.T, statuses ...int64) *fakeNodes {
+	return editedNginxWithFakeNodes(t, nil, statuses...)
+}
+
+// editedNginxWithFakeNodes makes replacements in the configuration, as localSettings does.
+func editedNginxWithFakeNodes(t *testing.T, replacements []string, statuses ...int64) *fakeNodes {
 	need.Program(t, "nginx")
 	f := &fakeNodes{site: siteWithoutNode(t)}
 	settings := read(t, "nginx/nginx.conf")
@@ -38,7 +45,7 @@ func nginxWithFakeNodes(t *testing.T, statuses ...int64) *fakeNodes {
 				panic(http.ErrAbortHandler)
 			}
 			status := int(f.statuses[i].Load())
-			if status == http.StatusServiceUnavailable && r.Header.Get("X-Tally-Proxy-Retries") == "true" {
+			if status == http.StatusServiceUnavailable && r.Header.Get("X-Tally-Proxy-Retries") == "true" && !f.keep503.Load() {
 				status = http.StatusBadGateway
 			}
 			w.WriteHeader(status)
@@ -48,7 +55,7 @@ func nginxWithFakeNodes(t *testing.T, statuses ...int64) *fakeNodes {
 		t.Cleanup(node.Close)
 		settings = strings.ReplaceAll(settings, fmt.Sprintf("10.0.0.%d:8101", i+1), node.Listener.Addr().String())
 	}
-	f.startNginxFrom(f.write("nodes.conf", settings))
+	f.startNginxFrom(f.write("nodes.conf", settings), replacements...)
 	f.awaitProxy()
 	return f
 }
@@ -73,7 +80,7 @@ func (f *fakeNodes) send(request, accept string) (status int, attempts int64) {
 		f.t.Fatal(err)
 	}
 	defer func() { _ = response.Body.Close() }()
-	if response.StatusCode != http.StatusBadGateway {
+	if response.Header.Get("Content-Type") != "text/html" { // nginx's own pages
 		f.want(response, response.StatusCode, strings.Replace(request, "/tally", "", 1)+" "+body)
 	}
 	return response.StatusCode, f.total() - before
@@ -100,22 +107,30 @@ func writeRequests() []string {
 func TestNginxRetriesReadsOnAnotherNode(t *testing.T) {
 	for name, status := range map[string]int64{"refuses": http.StatusServiceUnavailable, "breaks off": 0} {
 		t.Run("a node "+name, func(t *testing.T) {
-			f := nginxWithFakeNodes(t, status, http.StatusOK, http.StatusOK)
-			for _, request := range readRequests() {
-				for range 9 { // so that each list of nodes has begun with each node
-					if got, _ := f.send(request, "*/*"); got != http.StatusOK {
-						t.Fatalf("%s: status %d", request, got)
-					}
-				}
-			}
-			if f.attempts[0].Load() == 0 {
-				t.Error("no request has reached the failing node")
-			}
+			nginxWithFakeNodes(t, status, http.StatusOK, http.StatusOK).wantReadsServed()
 		})
 	}
 }
 
-// A write must reach only one node, whatever its Accept says. A read is sent three times at most.
+// wantReadsServed checks that reads succeed although the first node fails.
+func (f *fakeNodes) wantReadsServed() {
+	f.t.Helper()
+	for _, request := range readRequests() {
+		for _, accept := range []string{"*/*", "text/event-stream"} {
+			for range 9 { // so that each list of nodes has begun with each node
+				if got, _ := f.send(request, accept); got != http.StatusOK {
+					f.t.Fatalf("%s, %s: status %d", request, accept, got)
+				}
+			}
+		}
+	}
+	if f.attempts[0].Load() == 0 {
+		f.t.Error("no request has reached the failing node")
+	}
+}
+
+// A write must reach only one node, whatever its Accept says. A read is retried on each node, and
+// once more for the status that the caller expects.
 func TestNginxNeverRetriesWrites(t *testing.T) {
 	for nodes, want := range map[int64]int{http.StatusServiceUnavailable: http.StatusServiceUnavailable, 0: http.StatusBadGateway} {
 		f := nginxWithFakeNodes(t, nodes, nodes, nodes)
@@ -126,8 +141,37 @@ func TestNginxNeverRetriesWrites(t *testing.T) {
 				}
 			}
 			for _, request := range readRequests() {
-				if status, attempts := f.send(request, accept); status != want || attempts != 3 {
-					t.Errorf("%s: status %d after %d attempts, want %d after 3", request, status, attempts, want)
+				wantAttempts := int64(5)
+				if accept == "text/event-stream" && !strings.HasSuffix(request, "/check") {
+					wantAttempts = 3
+				}
+				if status, attempts := f.send(request, accept); status != want || attempts != wantAttempts {
+					t.Errorf("%s: status %d after %d attempts, want %d after %d", request, status, attempts, want, wantAttempts)
+				}
+			}
+		}
+	}
+}
+
+// After a 503, the caller's time may be used up, so nginx must not wait for a further node.
+func TestNginxPassesOnTheFirst503(t *testing.T) {
+	const refuses = http.StatusServiceUnavailable
+	for _, statuses := range [][]int64{{refuses, refuses, refuses}, {0, refuses, refuses}, {0, 0, refuses}} {
+		f := nginxWithFakeNodes(t, statuses...)
+		f.keep503.Store(true)
+		refusals := func() (sum int64) {
+			for i, status := range statuses {
+				if status == refuses {
+					sum += f.attempts[i].Load()
+				}
+			}
+			return sum
+		}
+		for _, request := range readRequests() {
+			for range 9 {
+				before := refusals()
+				if status, _ := f.send(request, "*/*"); status != refuses || refusals() != before+1 {
+					t.Fatalf("nodes %v, %s: status %d after %d refusals", statuses, request, status, refusals()-before)
 				}
 			}
 		}
@@ -158,7 +202,8 @@ func TestNginxLeavesOtherPathsToTheSite(t *testing.T) {
 	settings := root.ReplaceAllString(read(t, "nginx/nginx.conf"), `location / { return 200 "the site"; }`)
 	s.startNginxFrom(s.write("site.conf", settings))
 	s.awaitProxy()
-	if _, err := readyz.Ask(s.ctx, s.visitor("127.0.0.1"), s.url, "/v1/articles"); err != nil {
-		t.Errorf("the request has not reached the site: %v", err)
-	}
+	visitor := s.visitor("127.0.0.1")
+	s.want(s.open(visitor, "GET", "/v1/articles"), http.StatusOK, "the site")
+	s.want(s.open(visitor, "GET", "/v1/articles?consistency=stale"), http.StatusOK, "the site")
+	s.want(s.open(visitor, "GET", "/v1/articles", "Accept", "text/event-stream"), http.StatusOK, "the site")
 }

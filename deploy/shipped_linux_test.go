@@ -149,11 +149,19 @@ func (s *site) startNginxWith(replacements ...string) {
 	s.startNginxFrom("nginx/nginx.conf", replacements...)
 }
 
+// nginxProcess are the settings with which nginx runs as one process of a test.
+const nginxProcess = "daemon off; master_process off; pid /dev/null; error_log stderr warn;"
+
 // startNginxFrom starts an nginx without modules, as distributions install it.
 func (s *site) startNginxFrom(file string, replacements ...string) {
-	text := s.localSettings(file, append(replacements, "include /etc/nginx/modules-enabled/*.conf;", "",
+	text := s.localNginx(file, append(replacements, "include /etc/nginx/modules-enabled/*.conf;", "")...)
+	s.start(nil, "nginx", "-g", nginxProcess, "-c", s.write("nginx.conf", text))
+}
+
+// localNginx is localSettings with the site's own port and directory.
+func (s *site) localNginx(file string, replacements ...string) string {
+	return s.localSettings(file, append(replacements,
 		"listen 80;", "listen "+s.address+";", "/var/cache", s.dir, "\nhttp {", "\nhttp { "+nginxPaths(s.dir))...)
-	s.start(nil, "nginx", "-g", "daemon off; master_process off; pid /dev/null; error_log stderr;", "-c", s.write("nginx.conf", text))
 }
 
 func (s *site) startHAProxy() {
