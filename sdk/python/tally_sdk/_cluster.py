@@ -8,13 +8,17 @@ import math
 import secrets
 import time
 import uuid
+from collections.abc import Container
 
+from . import _clock
 from ._node import Attempt, Node
 
 # How long a node that has kept a call waiting is avoided, in seconds.
 AVOID_SLOW_NODE = 60
 # How long our cluster must be down before one that was restored from it takes its place, in seconds.
 FOLLOW_RESTORE_AFTER = 5
+# How often calls look for idle connections to close, in seconds.
+SWEEP_INTERVAL = 1
 
 
 class Cluster:
@@ -25,40 +29,60 @@ class Cluster:
         self._foreign: dict[Node, str] = {}  # the nodes that last responded from another cluster
         self._failed_at = dict.fromkeys(nodes, -math.inf)
         self._slow_until = dict.fromkeys(nodes, -math.inf)
+        self._unreachable_at = dict.fromkeys(nodes, -math.inf)
+        self._swept_at = -math.inf
         self._failing_since = math.inf  # no attempt has succeeded or been slow since then
         self._down_since = math.inf  # our cluster has served no attempt since this failure
         self._clock_offset_ms = 0
 
-    def choose(self) -> Node:
+    def choose(self, busy: Container[Node] = ()) -> Node:
         """Returns the node whose last failure is oldest, so calls stay with a node while it works.
 
-        A slow node costs a whole attempt. It is only tried once the others have failed for that long.
+        A slow node costs a whole attempt. It is only tried once the others have failed for that long,
+        or have all turned out to be down. busy are the nodes that have told this call to wait long.
         """
-        now = time.monotonic()
-        avoid_slow = now < self._failing_since + self.attempt_timeout
-        return min(self.nodes, key=lambda node: (avoid_slow and now < self._slow_until[node], self._failed_at[node]))
+        now = _clock.now()
+        slow = {node for node in self.nodes if now < self._slow_until[node]}
+        others_down = all(self._unreachable_at[node] >= self._failing_since for node in self.nodes if node not in slow)
+        avoid_slow = now < self._failing_since + self.attempt_timeout and not others_down
+        return min(self.nodes, key=lambda node: (avoid_slow and node in slow, node in busy, self._failed_at[node]))
 
-    def post(self, node: Node, path: str, body: bytes, headers: dict[str, str], timeout: float) -> Attempt:
-        """Makes an attempt, and learns from its result."""
-        if self._id and len(self.nodes) > 1:
-            headers = {**headers, "X-Tally-Cluster": self._id}
-        started = time.monotonic()
-        attempt = node.post(path, body, headers, timeout)
+    def headers(self) -> dict[str, str]:
+        """Returns the headers that keep a request in our cluster."""
+        return {"X-Tally-Cluster": self._id} if self._id and len(self.nodes) > 1 else {}
+
+    def learn(self, node: Node, attempt: Attempt, started: float, wait: float) -> Attempt:
+        """Records an attempt that the node was allowed to hold for wait seconds, and returns its result."""
         if len(self.nodes) > 1:  # with one endpoint, there is no other cluster to prefer
             attempt = self._check_cluster(node, attempt)
-        now = time.monotonic()
+        now = _clock.now()
         overloaded = attempt.body is not None and attempt.body.get("code") == "overloaded"
         is_up = not attempt.temporary or attempt.status == 429 or overloaded
         self._down_since = math.inf if is_up else min(self._down_since, now)
         if not attempt.temporary:
             self._failing_since = math.inf
+            self._slow_until[node] = -math.inf
+            # A request that was already in progress does not outweigh a failure. Otherwise its reads
+            # would keep a busy client on a node that fails every write.
+            if started > self._failed_at[node]:
+                self._failed_at[node] = -math.inf
             return attempt
         self._failed_at[node] = now
         self._failing_since = min(self._failing_since, now)
-        if now - started > self.attempt_timeout / 2:
+        if attempt.unreachable:
+            self._unreachable_at[node] = now
+        if now - started > wait + self.attempt_timeout / 2:
             self._slow_until[node] = now + AVOID_SLOW_NODE
             self._failing_since = now
         return attempt
+
+    def close_stale_connections(self) -> None:
+        """Covers all nodes, because calls do not return to a node that has restarted."""
+        if _clock.now() < self._swept_at + SWEEP_INTERVAL:
+            return
+        self._swept_at = _clock.now()
+        for node in self.nodes:
+            node.close_stale()
 
     def _check_cluster(self, node: Node, attempt: Attempt) -> Attempt:
         if attempt.status < 500 and not self._id:

@@ -5,8 +5,21 @@ from typing import Any
 JSON = dict[str, Any]
 
 
+def is_temporary(status: object, code: object) -> bool:
+    """Reports whether a request that got this error may succeed later, or on another node."""
+    return status == 429 or (isinstance(status, int) and status >= 500) or code == "wrong_cluster"
+
+
 class TallyError(Exception):
-    """The base class of the client's exceptions."""
+    """The base class of the client's exceptions.
+
+    temporary is True if the cause can go away by itself, as an outage or a rate limit does. It does
+    not say whether a write was applied, or whether it is safe to repeat.
+    """
+
+    def __init__(self, *args: object) -> None:
+        super().__init__(*args)
+        self.temporary = False
 
 
 class Refused(TallyError):
@@ -20,6 +33,7 @@ class Refused(TallyError):
         super().__init__(problem)
         self.code: str = problem["code"]
         self.problem = problem
+        self.temporary = is_temporary(problem.get("status", 0), self.code)
 
     def __str__(self) -> str:
         return f"{self.code}: {self.problem.get('detail', 'nothing was changed')}"
@@ -32,10 +46,11 @@ class OutcomeUnknown(TallyError):
     "idempotency_key_expired", the cluster can no longer tell.
     """
 
-    def __init__(self, code: str, idempotency_key: str, detail: str) -> None:
+    def __init__(self, code: str, idempotency_key: str, detail: str, *, temporary: bool = True) -> None:
         super().__init__(code, idempotency_key, detail)
         self.code = code
         self.idempotency_key = idempotency_key
+        self.temporary = temporary and code != "idempotency_key_expired"
 
     def __str__(self) -> str:
         return f"{self.code}: {self.args[2]}"

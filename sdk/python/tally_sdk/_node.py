@@ -1,22 +1,18 @@
 """Sends one attempt to one node, and works out whether a failed attempt may have been applied."""
 
 import contextlib
-import http.client
 import json
 import os
-import queue
 import re
-import ssl
-from collections import deque
 from dataclasses import dataclass
-from typing import Any
 
 import urllib3
-from urllib3.connection import HTTPConnection, HTTPSConnection
 
-from ._errors import JSON, EndpointError
+from ._errors import JSON, EndpointError, is_temporary
+from ._pool import NETWORK_ERRORS, IdleConnections, NotConnected, Pool, TLSPool
+from ._stop import Stop, current_stop
+from ._trust import Trust
 
-NETWORK_ERRORS = (OSError, http.client.HTTPException, urllib3.exceptions.HTTPError)
 # The reasons of an SSLError when the server responds in plain text.
 NO_TLS_REASONS = ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE")
 
@@ -37,70 +33,27 @@ class Attempt:
     @property
     def temporary(self) -> bool:
         """Whether an attempt at another time or on another node may succeed."""
-        return self.body is None or self.status >= 500 or self.status == 429 or self.body.get("code") == "wrong_cluster"
+        return self.body is None or is_temporary(self.status, self.body.get("code"))
 
-
-class NotConnected(Exception):
-    """Connecting has failed. urllib3's own errors do not always say whether a request was sent."""
-
-
-class Connection(HTTPConnection):
-    def __repr__(self) -> str:  # urllib3 puts this into its errors, and the default has a memory address
-        return f"{self.host}:{self.port}"
-
-    def connect(self) -> None:
-        try:
-            super().connect()
-        except (*NETWORK_ERRORS, ValueError) as error:  # urllib3 raises ValueError for a wrong name
-            raise NotConnected(error) from error
-
-
-class TLSConnection(Connection, HTTPSConnection):
-    pass
-
-
-class IdleConnections:
-    """Replaces urllib3's queue, whose lock stays locked in a child if a thread held it at the fork.
-
-    It has no maximum size, so it keeps as many connections as there were concurrent calls.
-    """
-
-    def __init__(self, maxsize: int) -> None:
-        self._connections: deque[Any] = deque()
-
-    def put(self, connection: Any, block: bool = False) -> None:
-        self._connections.append(connection)
-
-    def get(self, block: bool = False, timeout: float | None = None) -> Any:
-        try:
-            return self._connections.pop()
-        except IndexError:
-            raise queue.Empty from None
-
-
-class Pool(urllib3.HTTPConnectionPool):
-    ConnectionCls: Any = Connection
-    QueueCls: Any = IdleConnections
-
-
-class TLSPool(urllib3.HTTPSConnectionPool):
-    ConnectionCls: Any = TLSConnection
-    QueueCls: Any = IdleConnections
+    @property
+    def unreachable(self) -> bool:
+        """Whether connecting to the node has failed, for us or for a proxy."""
+        return self.body is None and (self.definite or self.status >= 500)
 
 
 class Node:
     """One endpoint and its connections."""
 
-    def __init__(self, url: str, ca_file: str | None) -> None:
+    def __init__(self, url: str, trust: Trust) -> None:
         self.url = url
         self._address = parse_url(url)
-        self._ca_file = ca_file
+        self._trust = trust
         self._pid, self._pool = os.getpid(), self._new_pool()
 
     def _new_pool(self) -> urllib3.HTTPConnectionPool:
         host, port = str(self._address.host), self._address.port
         if self._address.scheme == "https":
-            return TLSPool(host, port or 443, cert_reqs="CERT_REQUIRED", ca_certs=self._ca_file)
+            return TLSPool(host, port or 443, cert_reqs="CERT_REQUIRED", trust=self._trust)
         return Pool(host, port or 80)
 
     def close(self) -> None:
@@ -108,14 +61,36 @@ class Node:
         pool, self._pool = self._pool, self._new_pool()
         pool.close()
 
-    def post(self, path: str, body: bytes, headers: dict[str, str], timeout: float) -> Attempt:
+    def close_stale(self) -> None:
+        idle: object = self._own_pool().pool
+        if isinstance(idle, IdleConnections):  # a closed pool has none
+            idle.close_stale()
+
+    def _own_pool(self) -> urllib3.HTTPConnectionPool:
         if self._pid != os.getpid():  # on a shared connection, we could read the parent's response
             self._pool = self._new_pool()
             self._pid = os.getpid()
-        path = (self._address.path or "").rstrip("/") + path
+        return self._pool
+
+    def post(self, path: str, body: bytes, headers: dict[str, str], timeout: float, stop: Stop) -> Attempt:
+        previous = current_stop.set(stop)
         try:
-            response = self._pool.urlopen(
-                "POST", path, body, headers, retries=False, redirect=False, timeout=urllib3.Timeout(total=timeout)
+            attempt = self._post((self._address.path or "").rstrip("/") + path, body, headers, timeout)
+        except Exception:
+            stop.check()  # an interrupted TLS socket can raise errors of any kind
+            raise
+        finally:
+            current_stop.reset(previous)
+            stop.detach()
+        stop.check()
+        return attempt
+
+    def _post(self, path: str, body: bytes, headers: dict[str, str], timeout: float) -> Attempt:
+        limit = urllib3.Timeout(total=timeout)
+        try:
+            # OpenTelemetry's wrapper of urlopen needs the headers as a keyword argument.
+            response = self._own_pool().urlopen(
+                "POST", path, body=body, headers=headers, retries=False, redirect=False, timeout=limit
             )
         except NotConnected as error:
             lacks_tls = getattr(error.__cause__, "reason", "") in NO_TLS_REASONS
@@ -157,13 +132,6 @@ def parse_url(url: str) -> urllib3.util.Url:
         if address.scheme in ("http", "https") and address.host and not re.search(r"[\s,?#]", url):
             return address
     raise EndpointError(f"{url!r} is not an endpoint; give each node as a URL, such as http://127.0.0.1:8101")
-
-
-def check_ca_file(ca_file: str) -> None:
-    try:
-        ssl.create_default_context(cafile=ca_file)
-    except OSError as error:
-        raise EndpointError(f"cannot read CA certificates from {ca_file}: {error}") from error
 
 
 def parse_object(data: bytes) -> JSON:

@@ -2,11 +2,21 @@
 
 import contextlib
 import json
+import os
 import socket
+import ssl
 import threading
 import unittest
+import warnings
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from unittest import mock
+
+from tally_sdk import Client, OutcomeUnknown, Refused
+
+# How long a test waits for something that should happen at once, in seconds.
+PATIENCE = 30
 
 
 @dataclass
@@ -31,6 +41,19 @@ def problem(code, status, definite=True, **fields):
     return Response(status, {"code": code, "status": status, "definite": definite, **fields})
 
 
+def events(cursor, *values):
+    return Response(200, {"cursor": cursor, "events": [{"value": value} for value in values]})
+
+
+NO_LEADER = problem("no_leader", 503).with_header("Retry-After", "1")
+FORBIDDEN = problem("forbidden", 403)
+UNKNOWN = problem("outcome_unknown", 504, definite=False)
+OUT_OF_BOUNDS = problem("out_of_bounds", 409, revision=7, value=3)
+EXPIRED = problem("idempotency_key_expired", 422, revision=7, serverTimeMs=4_000_000_000_000)
+WRONG_CLUSTER = problem("wrong_cluster", 421)
+PROXY = Response(502, {"code": "bad_gateway"})
+
+
 @dataclass
 class Request:
     path: str
@@ -44,6 +67,7 @@ class Handler(BaseHTTPRequestHandler):
     disable_nagle_algorithm = True
 
     def handle(self):
+        self.server.connections.append(self.connection)
         if self.rfile.peek(1)[:1] == b"\x16":  # a TLS handshake, which need not contain the end of a line
             self.wfile.write(b"HTTP/1.1 400 Bad Request\r\n\r\n")
             with contextlib.suppress(ConnectionError):
@@ -56,8 +80,11 @@ class Handler(BaseHTTPRequestHandler):
         requests, script = self.server.requests, self.server.script
         requests.append(Request(self.path, dict(self.headers), body, self.client_address[1]))
         step = script[min(len(requests), len(script)) - 1]
+        if callable(step):
+            step = step()
         if step is HANG:
-            self.rfile.read()
+            with contextlib.suppress(OSError):
+                self.rfile.read()
         if step in (LOST, HANG):
             self.close_connection = True
             return
@@ -73,11 +100,16 @@ class Handler(BaseHTTPRequestHandler):
 
 
 class ScriptedTest(unittest.TestCase):
-    def node(self, *script):
-        """Returns a server with the attributes url and requests. It repeats its last step."""
+    def node(self, *script, tls: ssl.SSLContext | None = None):
+        """Returns a server with the attributes url, requests and connections. It repeats its last step.
+
+        A step can also be a function that returns a step.
+        """
         server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
-        server.script, server.requests = script, []
-        server.url = f"http://127.0.0.1:{server.server_port}"
+        server.script, server.requests, server.connections = script, [], []
+        server.url = f"{'https' if tls else 'http'}://127.0.0.1:{server.server_port}"
+        if tls:
+            server.socket = tls.wrap_socket(server.socket, server_side=True)
         threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
         self.addCleanup(server.server_close)
         self.addCleanup(server.shutdown)
@@ -89,3 +121,57 @@ class ScriptedTest(unittest.TestCase):
         self.addCleanup(bound.close)
         bound.bind(("127.0.0.1", 0))
         return f"http://127.0.0.1:{bound.getsockname()[1]}"
+
+    def silent_port(self) -> int:
+        """Returns a port that ignores attempts to connect, because its queue is full."""
+        listener = socket.create_server(("127.0.0.1", 0), backlog=0)
+        self.addCleanup(listener.close)
+        self.addCleanup(socket.create_connection(listener.getsockname()).close)
+        return listener.getsockname()[1]
+
+    def client(self, *nodes, **options):
+        client = Client([getattr(node, "url", node) for node in nodes], **options)
+        self.addCleanup(client.close)
+        return client
+
+    def patch(self, target: str, replacement: object) -> None:
+        patch = mock.patch(target, replacement)
+        patch.start()
+        self.addCleanup(patch.stop)
+
+
+class ClientTest(ScriptedTest):
+    """A test in virtual time, which passes only while something sleeps."""
+
+    def setUp(self):
+        self.now = 0.0
+        self.patch("tally_sdk._clock.now", lambda: self.now)
+        self.patch("tally_sdk._clock.sleep", self.sleep)
+
+    def sleep(self, seconds):
+        self.now += seconds
+
+
+def outcome(client, **options):
+    try:
+        return client.increase("g", "k", **options)
+    except (Refused, OutcomeUnknown) as error:
+        return f"{type(error).__name__} {error.code}"
+
+
+def header(node, name):
+    return [request.headers.get(name) for request in node.requests]
+
+
+def in_child(action: Callable[[], object]) -> None:
+    """Runs action in a forked process, and fails if it raises."""
+    with warnings.catch_warnings():
+        warnings.simplefilter("ignore", DeprecationWarning)  # about forking a process with threads
+        child = os.fork()
+    if child == 0:
+        try:
+            action()
+            os._exit(0)
+        finally:
+            os._exit(1)
+    assert os.waitpid(child, 0)[1] == 0, "the child has failed"

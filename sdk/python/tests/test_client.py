@@ -1,54 +1,33 @@
 """Tests the client against scripted nodes. Time is virtual: it passes only while the client sleeps."""
 
-import itertools
 import math
 import os
 import pickle
 import tempfile
-import time
 import uuid
-import warnings
+from datetime import datetime, timedelta, timezone
+from types import MappingProxyType
 from unittest import mock
 
-from scripted import HANG, LOST, SUCCESS, Response, ScriptedTest, problem
-from tally_sdk import Client, EndpointError, OutcomeUnknown, Refused
-
-NO_LEADER = problem("no_leader", 503).with_header("Retry-After", "1")
-FORBIDDEN = problem("forbidden", 403)
-UNKNOWN = problem("outcome_unknown", 504, definite=False)
-OUT_OF_BOUNDS = problem("out_of_bounds", 409, revision=7, value=3)
-EXPIRED = problem("idempotency_key_expired", 422, revision=7, serverTimeMs=4_000_000_000_000)
-WRONG_CLUSTER = problem("wrong_cluster", 421)
-PROXY = Response(502, {"code": "bad_gateway"})
-
-
-class ClientTest(ScriptedTest):
-    def setUp(self):
-        self.now = 0.0
-        clock = mock.Mock(monotonic=lambda: self.now, sleep=self.sleep, time_ns=time.time_ns)
-        for module in ("_call", "_client", "_cluster"):
-            patch = mock.patch(f"tally_sdk.{module}.time", clock)
-            patch.start()
-            self.addCleanup(patch.stop)
-
-    def sleep(self, seconds):
-        self.now += seconds
-
-    def client(self, *nodes, **options):
-        client = Client([getattr(node, "url", node) for node in nodes], **options)
-        self.addCleanup(client.close)
-        return client
-
-
-def outcome(client, **options):
-    try:
-        return client.increase("g", "k", **options)
-    except (Refused, OutcomeUnknown) as error:
-        return f"{type(error).__name__} {error.code}"
-
-
-def header(node, name):
-    return [request.headers.get(name) for request in node.requests]
+from scripted import (
+    EXPIRED,
+    FORBIDDEN,
+    HANG,
+    LOST,
+    NO_LEADER,
+    OUT_OF_BOUNDS,
+    PROXY,
+    SUCCESS,
+    UNKNOWN,
+    WRONG_CLUSTER,
+    ClientTest,
+    Response,
+    header,
+    in_child,
+    outcome,
+    problem,
+)
+from tally_sdk import Client, EndpointError, OutcomeUnknown, Refused, TallyError
 
 
 class Outcomes(ClientTest):
@@ -108,10 +87,31 @@ class Outcomes(ClientTest):
         self.assertEqual(outcome(self.client(node)), "Refused idempotency_key_expired")
         self.assertEqual(len(set(header(node, "Idempotency-Key"))), 3)
 
+    def test_an_exception_says_whether_its_cause_is_temporary(self) -> None:
+        expired_token = problem("unauthenticated", 401)
+        for script, want in [
+            ([NO_LEADER], (Refused, True)),
+            ([problem("rate_limited", 429)], (Refused, True)),
+            ([LOST], (OutcomeUnknown, True)),
+            ([LOST, expired_token, NO_LEADER], (OutcomeUnknown, True)),
+            ([expired_token], (Refused, False)),
+            ([OUT_OF_BOUNDS], (Refused, False)),
+            ([LOST, expired_token], (OutcomeUnknown, False)),
+            ([LOST, EXPIRED], (OutcomeUnknown, False)),
+            ([Response(404, b"?")], (OutcomeUnknown, False)),
+        ]:
+            with self.assertRaises(TallyError) as raised:
+                self.client(self.node(*script)).increase("g", "k")
+            self.assertEqual((type(raised.exception), raised.exception.temporary), want, script)
+        for endpoint, temporary in [(self.closed_port(), True), (self.node(Response(404, b"?")), False)]:
+            with self.assertRaises(TallyError) as raised:
+                self.client(endpoint).get("g")
+            self.assertIs(raised.exception.temporary, temporary)
+
     def test_exceptions_survive_pickling(self):
-        for response in (OUT_OF_BOUNDS, LOST):
+        for script in ([OUT_OF_BOUNDS], [LOST], [LOST, FORBIDDEN]):
             with self.assertRaises((Refused, OutcomeUnknown)) as raised:
-                self.client(self.node(response)).increase("g", "k")
+                self.client(self.node(*script)).increase("g", "k")
             copy = pickle.loads(pickle.dumps(raised.exception))
             self.assertEqual((vars(copy), str(copy)), (vars(raised.exception), str(raised.exception)))
 
@@ -195,19 +195,11 @@ class Failover(ClientTest):
         node = self.node(SUCCESS)
         client = self.client(node)
         outcome(client)
-        with warnings.catch_warnings():
-            warnings.simplefilter("ignore", DeprecationWarning)  # about forking a process with threads
-            child = os.fork()
-        if child == 0:
-            try:
-                outcome(client)
-            finally:
-                os._exit(0)
-        os.waitpid(child, 0)
+        in_child(lambda: outcome(client))
         outcome(client)
-        before, in_child, after = (request.port for request in node.requests)
+        before, child, after = (request.port for request in node.requests)
         self.assertEqual(before, after)
-        self.assertNotEqual(before, in_child)
+        self.assertNotEqual(before, child)
 
 
 class Delaying(list):
@@ -235,29 +227,53 @@ class Restored(list):
         super().append(request)
 
 
-def events(cursor, *values):
-    return Response(200, {"cursor": cursor, "events": [{"value": value} for value in values]})
+class Arguments(ClientTest):
+    def setUp(self) -> None:
+        super().setUp()
+        self.server = self.node(SUCCESS)
+        self.tally = self.client(self.server)
 
+    def sent(self) -> list[dict]:
+        return [operation for request in self.server.requests for operation in request.body["operations"]]
 
-class Watches(ClientTest):
-    def test_a_watch_resumes_after_a_long_outage(self):
-        node = self.node(events("a", 1, 2), events("b"), LOST, *[NO_LEADER] * 60, events("c", 3), FORBIDDEN)
-        watch = self.client(node).watch("g", cursor="start")
-        want = [{"value": 1}, {"value": 2, "cursor": "a"}, {"value": 3, "cursor": "c"}]
-        self.assertEqual(list(itertools.islice(watch, 3)), want)
-        self.assertRaisesRegex(Refused, "forbidden", next, watch)
-        self.assertEqual([request.body["cursor"] for request in node.requests], ["start", "a", *"b" * 62, "c"])
+    def test_bounds_and_expiry(self) -> None:
+        midnight = datetime(2030, 1, 2, tzinfo=timezone(timedelta(hours=8)))
+        self.tally.increase("g", "k")
+        self.tally.increase("g", "k", min=-1, max=0, ttl_if_none=timedelta(days=1, milliseconds=5))
+        self.tally.decrease("g", "k", min=0, max=9, ttl=midnight)
+        self.tally.decrease("g", "k", ttl_if_none="1h")
+        self.tally.set("g", "k", 1, ttl="none")
+        self.tally.set("g", "k", 1, ttl_if_none=midnight)
+        want = [
+            {"op": "increase"},
+            {"op": "increase", "min": -1, "max": 0, "ttlIfNone": "86400005ms"},
+            {"op": "decrease", "min": 0, "max": 9, "ttl": "2030-01-02T00:00:00+08:00"},
+            {"op": "decrease", "ttlIfNone": "1h"},
+            {"op": "set", "ttl": "none"},
+            {"op": "set", "ttlIfNone": "2030-01-02T00:00:00+08:00"},
+        ]
+        self.assertEqual(self.sent(), [{"group": "g", "counters": {"k": 1}, **fields} for fields in want])
 
-    def test_a_watch_reports_that_it_cannot_start(self):
-        self.assertRaisesRegex(Refused, "unreachable", next, self.client(self.closed_port()).watch("g"))
+    def test_a_batch_takes_any_mapping_and_leaves_it_unchanged(self) -> None:
+        operation = {"op": "set", "counters": MappingProxyType({"ttl": 1}), "ttl": timedelta(seconds=2)}
+        self.tally.batch(operation, MappingProxyType(operation))
+        self.assertEqual(self.sent(), [{"op": "set", "counters": {"ttl": 1}, "ttl": "2000ms"}] * 2)
+        self.assertEqual(operation["ttl"], timedelta(seconds=2))
 
-    def test_close_ends_a_watch(self):
-        client = self.client(self.node(events("a", 1)))
-        watch = client.watch("g")
-        next(watch)
-        client.close()
-        self.assertEqual(list(watch), [])
-        self.assertRaisesRegex(RuntimeError, "closed", client.get, "g")
+    def test_a_time_needs_a_zone_and_is_only_a_ttl(self) -> None:
+        aware = datetime(2030, 1, 2, tzinfo=timezone.utc)
+        naive = aware.replace(tzinfo=None)
+        self.assertRaisesRegex(ValueError, "no time zone", self.tally.increase, "g", "k", ttl=naive)
+        self.assertRaisesRegex(ValueError, "no time zone", self.tally.batch, {"ttlIfNone": naive})
+        self.assertRaisesRegex(ValueError, "IDs as str", self.tally.batch, {"op": "once", "id": aware})
+        self.assertEqual(self.sent(), [])
+
+    def test_a_with_statement_closes_the_client(self) -> None:
+        with self.assertRaises(KeyError), self.tally as tally:
+            self.assertEqual(tally.increase("g", "k"), 1)
+            raise KeyError
+        self.assertRaisesRegex(RuntimeError, "closed", self.tally.get, "g")
+        self.assertRaisesRegex(RuntimeError, "closed", next, self.tally.watch("g"))
 
 
 class Configuration(ClientTest):

@@ -1,0 +1,41 @@
+"""Turns the arguments of a call into the JSON of the HTTP API."""
+
+import json
+from collections.abc import Mapping
+from datetime import datetime, timedelta
+from typing import Any
+
+from ._errors import JSON
+
+TTL = str | timedelta | datetime
+TTL_FIELDS = ("ttl", "ttlIfNone")
+
+
+def encode(content: JSON) -> bytes:
+    try:
+        return json.dumps(content, allow_nan=False, default=as_dict).encode()
+    except (TypeError, ValueError) as error:
+        raise ValueError(f"cannot encode the request: {error}; pass amounts as int, and IDs as str") from error
+
+
+def as_dict(value: object) -> dict[Any, Any]:
+    if not isinstance(value, Mapping):
+        raise TypeError(f"Object of type {type(value).__name__} is not JSON serializable")
+    return dict(value)
+
+
+def with_ttl_as_text(operation: object) -> object:
+    """Returns a copy of an operation. Anything else is left for the cluster to refuse."""
+    if not isinstance(operation, Mapping):
+        return operation
+    return {name: ttl_text(value) if name in TTL_FIELDS else value for name, value in operation.items()}
+
+
+def ttl_text(ttl: object) -> object:
+    if isinstance(ttl, timedelta):
+        return f"{ttl // timedelta(milliseconds=1)}ms"
+    if not isinstance(ttl, datetime):
+        return ttl
+    if ttl.utcoffset() is None:
+        raise ValueError(f"the TTL {ttl} has no time zone; pass a datetime with tzinfo, such as timezone.utc")
+    return ttl.isoformat()

@@ -1,0 +1,171 @@
+"""Tests connecting, TLS and idle connections, and libraries that patch what the client relies on."""
+
+import os
+import shutil
+import socket
+import ssl
+import subprocess
+import tempfile
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any
+from unittest import mock
+
+import urllib3
+from scripted import (
+    HANG,
+    PATIENCE,
+    SUCCESS,
+    ClientTest,
+    Response,
+    ScriptedTest,
+    header,
+    in_child,
+    outcome,
+)
+from tally_sdk import Client, EndpointError, Refused, _pool, _trust
+
+THREADS = 4
+
+
+class Together:
+    """A step that responds once THREADS requests have arrived, so that each has its own connection."""
+
+    def __init__(self) -> None:
+        self._barrier = threading.Barrier(THREADS, timeout=PATIENCE)
+
+    def __call__(self) -> Response:
+        self._barrier.wait()
+        return SUCCESS
+
+
+def burst(client: Client) -> list[object]:
+    with ThreadPoolExecutor(THREADS) as threads:
+        return list(threads.map(outcome, [client] * THREADS))
+
+
+class Addresses(ScriptedTest):
+    def resolving_to(self, *ports: int, timeout: float) -> Client:
+        addresses = [(socket.AF_INET, socket.SOCK_STREAM, 0, "", ("127.0.0.1", port)) for port in ports]
+        self.patch("socket.getaddrinfo", lambda *_: addresses)
+        return self.client("http://localhost", timeout=timeout)
+
+    def test_a_later_address_is_used_in_the_same_attempt(self) -> None:
+        self.patch("tally_sdk._dial.HEAD_START_MAX", 0.01)
+        silent, closed, node = self.silent_port(), int(self.closed_port().split(":")[2]), self.node(SUCCESS)
+        for ports in [(silent, closed, silent, node.server_port), (node.server_port, silent)]:
+            node.requests.clear()
+            self.assertEqual((outcome(self.resolving_to(*ports, timeout=15)), len(node.requests)), (1, 1))
+
+    def test_a_write_is_refused_if_all_addresses_are_silent(self) -> None:
+        silent = self.silent_port()
+        self.assertEqual(outcome(self.resolving_to(silent, silent, timeout=0.1)), "Refused unreachable")
+
+
+class Idle(ClientTest):
+    def setUp(self) -> None:
+        super().setUp()
+        self.sockets: list[socket.socket] = []
+        dial = _pool.dial
+
+        def record(*arguments: Any) -> socket.socket:
+            sock = dial(*arguments)
+            self.sockets.append(sock)
+            return sock
+
+        self.patch("tally_sdk._pool.dial", record)
+
+    def open_sockets(self) -> int:
+        return sum(sock.fileno() >= 0 for sock in self.sockets)
+
+    def test_connections_that_a_node_has_closed_are_closed(self) -> None:
+        for after_restart in (SUCCESS, Response(502, b"")):  # calls stay with the node, or leave it
+            self.sockets.clear()
+            node = self.node(*[Together()] * THREADS, after_restart)
+            client = self.client(node, self.node(SUCCESS))
+            self.assertEqual(burst(client), [1] * THREADS)
+            self.assertEqual((outcome(client), self.open_sockets() >= THREADS), (1, True))
+            for connection in node.connections:
+                connection.shutdown(socket.SHUT_RDWR)
+            for sock in self.sockets[:THREADS]:
+                self.assertEqual(sock.recv(1), b"")  # waits until the client can know
+            self.sleep(1)
+            self.assertEqual((outcome(client), self.open_sockets()), (1, 1))
+
+    def test_connections_are_kept_for_a_limited_time(self) -> None:
+        client = self.client(self.node(*[Together()] * THREADS, SUCCESS))
+        self.assertEqual(burst(client), [1] * THREADS)
+        for seconds, want in [(_pool.IDLE_MAX, THREADS), (1, 1)]:
+            self.sleep(seconds)
+            self.assertEqual((outcome(client), self.open_sockets(), len(self.sockets)), (1, want, THREADS))
+
+
+class Certificates(ScriptedTest):
+    def setUp(self) -> None:
+        self.directory = Path(tempfile.mkdtemp())
+        self.addCleanup(shutil.rmtree, self.directory)
+        self.loads = mock.Mock(wraps=_trust.create_urllib3_context)
+        self.patch("tally_sdk._trust.create_urllib3_context", self.loads)
+
+    def certificate(self, name: str) -> ssl.SSLContext:
+        """Writes a self-signed certificate to the file name, and returns a server's context for it."""
+        certificate, key = self.directory / name, self.directory / "key"
+        command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=node"
+        command += " -addext subjectAltName=IP:127.0.0.1 -addext keyUsage=digitalSignature,keyCertSign"
+        subprocess.run([*command.split(), "-keyout", key, "-out", certificate], check=True, capture_output=True)
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.load_cert_chain(certificate, key)
+        return context
+
+    def test_the_cas_are_loaded_once_in_each_process(self) -> None:
+        tls, ca = self.certificate("ca"), str(self.directory / "ca")
+        for options, environment in [({"ca_file": ca}, {}), ({}, {"SSL_CERT_FILE": ca})]:
+            self.loads.reset_mock()
+            nodes = self.node(Response(502, b""), tls=tls), self.node(Together(), tls=tls)
+            client = self.client(*nodes, **options)
+
+            def check(client: Client = client, want: int = 2) -> None:
+                self.assertEqual((burst(client), self.loads.call_count), ([1] * THREADS, want))
+
+            with mock.patch.dict(os.environ, environment):
+                check(want=1)
+                in_child(check)
+
+    def test_a_new_connection_uses_a_replaced_ca_file(self) -> None:
+        step = SUCCESS.with_header("Connection", "close")
+        old, new = (self.node(step, tls=self.certificate(name)) for name in ("ca", "next"))
+        ca = self.directory / "ca"
+        to_old, to_new = self.client(old, ca_file=ca), self.client(new, ca_file=ca)
+        self.assertEqual(outcome(to_old), 1)
+        self.assertRaisesRegex(EndpointError, "certificate verify failed", outcome, to_new)
+        (self.directory / "next").replace(ca)
+        self.assertEqual(outcome(to_new), 1)
+        self.assertRaisesRegex(EndpointError, "certificate verify failed", outcome, to_old)
+
+    def test_a_write_is_refused_while_the_ca_file_is_missing(self) -> None:
+        client = self.client(self.node(SUCCESS, tls=self.certificate("ca")), ca_file=self.directory / "ca", timeout=0.01)
+        (self.directory / "ca").unlink()
+        self.assertEqual(outcome(client), "Refused unreachable")
+
+
+class Patched(ScriptedTest):
+    def test_a_tracer_can_add_a_header(self) -> None:
+        urlopen = urllib3.HTTPConnectionPool.urlopen
+
+        def traced(*arguments: Any, **options: Any) -> Any:  # passes headers by name, as OpenTelemetry does
+            return urlopen(*arguments, **{**options, "headers": {**options.get("headers", {}), "traceparent": "t"}})
+
+        self.patch("urllib3.HTTPConnectionPool.urlopen", traced)
+        node = self.node(SUCCESS)
+        self.assertEqual(outcome(self.client(node, token="a")), 1)
+        self.assertEqual(header(node, "traceparent") + header(node, "Authorization"), ["t", "Bearer a"])
+
+    def test_a_call_ends_although_the_clocks_are_frozen(self) -> None:
+        for name in ("time", "time_ns", "monotonic", "monotonic_ns", "perf_counter"):  # as freezegun does
+            self.patch(f"time.{name}", mock.Mock(return_value=getattr(time, name)()))
+        for endpoint in (self.closed_port(), self.node(HANG)):
+            attempts = mock.Mock(side_effect=["token"] * 20)  # raises if the call does not end
+            with self.assertRaisesRegex(Refused, "unreachable"):
+                self.client(endpoint, token=attempts, timeout=0.1).get("g")
