@@ -3,10 +3,12 @@ package docs_test
 import (
 	"context"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -22,16 +24,44 @@ import (
 
 // These tests run the Python client against real nodes. Those with scripted nodes are in sdk/python/tests.
 
-const pythonPage = "../sdk/python/README.md"
+const (
+	pythonPage      = "../sdk/python/README.md"
+	pythonReference = "reference/python-client.md"
+)
 
 // python returns the arguments that run a program with the client of this checkout.
 func python(program string) []string {
 	return []string{"-B", "-u", "-c", "import sys; sys.path.insert(0, '../sdk/python')\n" + program}
 }
 
+// pip upgrades an installation from Git only if the version in pyproject.toml has changed.
+func TestPythonVersionIsAheadOfReleases(t *testing.T) {
+	checkout := lastVersion(t, "../sdk/python/pyproject.toml", `(?m)^version = "(\d+)\.(\d+)\.(\d+)"$`)
+	released := lastVersion(t, "../scripts/releases.sh", `(?m)^ +(\d+)\.(\d+)\.(\d+)-[0-9a-f]{40}$`)
+	if slices.Compare(checkout, released) <= 0 {
+		t.Errorf("sdk/python/pyproject.toml has the version %v, but %v is released; set it to the next version", checkout, released)
+	}
+}
+
+// lastVersion returns the numbers that pattern captures in its last match in a file.
+func lastVersion(t *testing.T, file, pattern string) (version []int) {
+	content, err := os.ReadFile(file)
+	check(t, err)
+	matches := regexp.MustCompile(pattern).FindAllStringSubmatch(string(content), -1)
+	if matches == nil {
+		t.Fatalf("%s has no version that matches %s", file, pattern)
+	}
+	for _, text := range matches[len(matches)-1][1:] {
+		number, err := strconv.Atoi(text)
+		check(t, err)
+		version = append(version, number)
+	}
+	return version
+}
+
 func TestPythonExamples(t *testing.T) {
 	need.Program(t, "newest-python")
-	examples := strings.Join(manual.Blocks(t, pythonPage, "", "python"), "")
+	examples := strings.Join(slices.Concat(manual.Blocks(t, pythonPage, "", "python"), manual.Blocks(t, pythonReference, "", "python")), "")
 	var want string
 	for _, comment := range regexp.MustCompile(`(?m)^print\(.*  # (.*)$`).FindAllStringSubmatch(examples, -1) {
 		want += comment[1] + "\n"
@@ -48,6 +78,31 @@ request.headers["X-Request-Id"] = "b"
 assert translate(request).status_code == 429
 assert tally.increase("a/b", "..", 2**63 - 1) == 2**63 - 1
 assert [tally.delete("a/b", ".."), tally.delete("a/b", ".."), tally.get("a/b")] == [True, False, {}]
+
+import unittest
+from datetime import datetime, timezone
+from unittest import mock
+test = unittest.TestCase()
+with mock.patch.object(tally, "batch", side_effect=Refused({"code": "no_leader", "status": 503})), test.assertLogs():
+    assert translate(request).status_code == 503
+with mock.patch.object(tally, "batch", side_effect=Refused({"code": "unauthenticated", "status": 401})):
+    test.assertRaises(Refused, translate, request)
+
+async def first_event():
+    async for event in stream("post:1"):
+        return event
+assert asyncio.run(first_event())["type"] == "reset"
+
+def expiry():
+    return datetime.fromisoformat(tally.query({"group": "t"})["results"][0]["expires"]["k"])
+now = datetime.now(timezone(timedelta(hours=8))).replace(microsecond=123456)
+tally.set("t", "k", 1, ttl_if_none=timedelta(days=3000))
+assert abs(expiry() - now - timedelta(days=3000)) < timedelta(hours=1)
+assert tally.decrease("t", "k", min=0, ttl=now + timedelta(days=1), idempotency_key="mine") == 0
+assert expiry() == now + timedelta(days=1, microseconds=-456)
+test.assertRaisesRegex(Refused, "idempotency_key_reused", tally.decrease, "t", "k", idempotency_key="mine")
+test.assertRaisesRegex(Refused, "out_of_bounds", tally.decrease, "t", "k", min=0)
+test.assertRaisesRegex(Refused, "out_of_bounds", tally.increase, "t", "k", max=0)
 `
 	output, err := exec.CommandContext(t.Context(), "newest-python", python(program)...).CombinedOutput()
 	if err != nil || string(output) != want {
@@ -74,6 +129,7 @@ func TestPythonQuotaThroughFaults(t *testing.T) {
 	program := fmt.Sprintf(`
 import collections, logging, threading
 from concurrent.futures import ThreadPoolExecutor
+from datetime import timedelta
 from tally_sdk import Client
 frozen = %q
 tally = Client([frozen, %q, %q], timeout=120)

@@ -1,5 +1,5 @@
 # The Python client, with scripted nodes and under real faults.
-# Needs: linux oldest-python newest-python
+# Needs: linux oldest-python newest-python openssl
 
 export PYTHONPATH=$PWD/sdk/python PYTHONDONTWRITEBYTECODE=1
 for python in oldest-python newest-python; do
