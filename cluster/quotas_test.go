@@ -115,3 +115,35 @@ func TestConcurrentReplacementsKeepAFullPrefixFromGrowing(t *testing.T) {
 		}
 	})
 }
+
+func TestAFullStateAcceptsReplacementsUntilItIsOverfull(t *testing.T) {
+	const bytesMax = 64 << 10
+	small := func(config *server.Config) { config.StateBytesMax = bytesMax }
+	clustertest.Run(t, clustertest.Options{Nodes: 1, Configure: small}, func(t *testing.T, c *clustertest.Cluster) {
+		n := c.WaitLeader()
+		batch := func(number int, operations func(i int) string) clustertest.Reply {
+			var list []string
+			for i := range 400 {
+				list = append(list, operations(400*number+i))
+			}
+			return n.Do(http.MethodPost, "/v1/batch", batchOf(list))
+		}
+		like := func(i int) string {
+			return fmt.Sprintf(`{"op":"contribute","group":"post","user":"%d","counters":{"likes":1}}`, i)
+		}
+		replace := func(i int) string {
+			return fmt.Sprintf(`{"op":"withdraw","group":"post","user":"%d","keys":["likes"]},{"op":"set","group":"%0128[1]d","counters":{"%0128[1]d":1}}`, i)
+		}
+		filled, replaced := 0, 0
+		for batch(filled, like).OK() {
+			filled++
+		}
+		reply := batch(0, replace)
+		for ; reply.OK(); reply = batch(replaced, replace) {
+			replaced++
+		}
+		if got := n.Machine().Bytes(); reply.Code != counter.StateFull || replaced >= filled || got < bytesMax+1<<20 || got > bytesMax+1300<<10 {
+			t.Errorf("after %d of %d batches, the state has %d bytes: %v", replaced, filled, got, reply)
+		}
+	})
+}

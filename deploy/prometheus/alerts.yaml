@@ -178,6 +178,16 @@ groups:
             At the limit, new groups and counters are refused with state_full. "tally usage" shows what fills
             it. Delete counters, let them expire, or raise --state-bytes-max on all nodes if they have the memory.
 
+      - alert: TallyQuotaNearlyFull
+        expr: max by (job) (tally_cluster_fullest_quota_ratio) >= 0.8
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A prefix of {{ $labels.job }} uses {{ $value | humanizePercentage }} of its memory quota"
+          description: >-
+            At 100%, writes that add data under that prefix are refused with state_full. "tally usage" names
+            the prefix. Delete counters under it, or raise its prefix-bytes-max on all nodes and reload them.
+
       - alert: TallyKeysForgotten
         expr: max by (job) (tally_fsm_idempotency_early_eviction_age_seconds) > 0
         labels: { severity: warning }

@@ -199,6 +199,17 @@ tests:
           - { labels: '{alertname="TallyDiskNearlyFull"}', value: 1 }
           - { labels: '{alertname="TallyStateNearlyFull"}', value: 1 }
 
+  - name: a tenant fills its quota
+    interval: 1m
+    input_series:
+      - { series: 'tally_cluster_fullest_quota_ratio{job="tally", instance="n1"}', values: 0.79x10 0.8x10 1.2x10 0.1x10 }
+      - { series: 'tally_cluster_fullest_quota_ratio{job="tally", instance="n2"}', values: 0x43 }
+    promql_expr_test:
+      - { eval_time: 14m, expr: *firing }
+      - { eval_time: 20m, expr: *firing, exp_samples: [{ labels: '{alertname="TallyQuotaNearlyFull"}', value: 1 }] }
+      - { eval_time: 30m, expr: *firing, exp_samples: [{ labels: '{alertname="TallyQuotaNearlyFull"}', value: 1 }] }
+      - { eval_time: 40m, expr: *firing }
+
   - name: disks corrupt data
     interval: 1m
     input_series:

@@ -27,7 +27,7 @@ const closing = `Each setting is taken from the first of these that has it:
   3. the YAML file of --config      node-id: n1
 Unknown variables and keys are errors. A number of bytes can have a unit, as in 2GiB.
 
-SIGHUP reloads certificates, keys of tokens, rules, revoked tokens, and log-level in the
+SIGHUP reloads certificates, keys of tokens, rules, revoked tokens, and log-level and prefix-bytes-max in the
 file of --config.
 
 Exit codes:
