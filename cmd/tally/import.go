@@ -40,6 +40,7 @@ of a database, pass --names exact, or --names mysql for that of "mysql --batch".
 All rows are checked first. If one is wrong, nothing is changed. Values are set, not added, so an import
 can be repeated. Other counters stay as they are. A counter changes by as much as its contributions do,
 so if it already has the number of its likes, the file also needs a row with the total.
+Open holds stay, and their end changes the imported value, so the import and its dry run warn about them.
 
 --merge adds the file to what the cluster has, while clients keep counting. Plain counts are added. A user's
 contributions are added unless the user has newer ones in the group; --sums and --exclusive narrow that.
@@ -171,7 +172,11 @@ func checkImport(ctx context.Context, table *bulk.Table, calls *client.Client, s
 	if ctx.Err() == nil {
 		noteTotals(table.Size(), notes, err, status)
 	}
-	return table.Check(ctx, calls, status.step("groups checked"))
+	if err := table.Check(ctx, calls, status.step("groups checked")); err != nil {
+		return err
+	}
+	warnOfHolds(ctx, table, holdReader{calls}, status)
+	return nil
 }
 
 // noteTotals prints the result of CheckTotals. That is only advice, so its failure does not end the import.

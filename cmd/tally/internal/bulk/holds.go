@@ -1,0 +1,83 @@
+package bulk
+
+import (
+	"context"
+	"iter"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"tally/client"
+	"tally/counter"
+)
+
+// holdReadsInFlight is small, because each read of holds needs a connection of its own.
+const holdReadsInFlight = 16
+
+// HoldReader is what Held needs of a cluster.
+type HoldReader interface {
+	Query(ctx context.Context, parts ...client.Part) (client.QueryResult, error)
+	Holds(ctx context.Context, group string) iter.Seq2[counter.Hold, error]
+	// MayHaveHolds returns false only if no group with the prefix has a hold.
+	MayHaveHolds(ctx context.Context, prefix string) bool
+}
+
+// Held returns the counters that have open holds, and that the import would set to another value,
+// sorted by name. Such a hold stays, so its end changes the imported value. Held changes nothing.
+// After an error, counters may be missing.
+func (t *Table) Held(ctx context.Context, cluster HoldReader, progress Progress) (held []counter.Name, _ error) {
+	changed := map[string][]string{} // keys by group
+	err := readEach(ctx, cluster.Query, t.groups, partOfGroup, func(rows []Row, found *counter.Reading) {
+		for rows := range runs(rows, sameCounter) {
+			total := totalOf(rows) // contributions alone change a counter by a difference, which is safe
+			if total != nil && slices.ContainsFunc(found.Counters, func(c counter.Counter) bool { return c.Key == total.Key && c.Value != total.Value }) {
+				changed[total.Group] = append(changed[total.Group], total.Key)
+			}
+		}
+	})
+	// The holds of each group cost a request, which most large imports can avoid.
+	if err != nil || len(changed) > readAllGroupsMax && !cluster.MayHaveHolds(ctx, t.prefix()) {
+		return nil, err
+	}
+	var (
+		mu   sync.Mutex
+		done int
+	)
+	reads, running := errgroup.WithContext(ctx)
+	reads.SetLimit(holdReadsInFlight)
+	for group, keys := range changed {
+		if running.Err() != nil {
+			break
+		}
+		reads.Go(func() error {
+			names, err := heldAmong(cluster.Holds(running, group), group, keys)
+			mu.Lock()
+			defer mu.Unlock()
+			held = append(held, names...)
+			done++
+			progress(done, len(changed))
+			return err
+		})
+	}
+	err = reads.Wait()
+	slices.SortFunc(held, compareNames)
+	return held, err
+}
+
+// heldAmong returns those of a group's counters that have a hold. It overwrites keys.
+func heldAmong(holds iter.Seq2[counter.Hold, error], group string, keys []string) (held []counter.Name, _ error) {
+	for hold, err := range holds {
+		if err != nil {
+			return held, err
+		}
+		if at := slices.Index(keys, hold.Key); at >= 0 && hold.Amount != 0 {
+			held = append(held, counter.Name{Group: group, Key: hold.Key})
+			keys = slices.Delete(keys, at, at+1)
+		}
+		if len(keys) == 0 {
+			break
+		}
+	}
+	return held, nil
+}
