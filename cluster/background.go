@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"tally/cluster/internal/logtime"
 	"tally/cluster/internal/olddata"
 	"tally/cluster/internal/raftnode"
 	"tally/cluster/internal/status"
@@ -25,6 +26,7 @@ func (n *Node) exchangePeriodically() {
 	ctx := n.raft.Tasks.Ctx
 	save := n.startWorker(n.saveRecords)
 	lead := n.startWorker(func() { n.membership.Lead(ctx, n.exchange.LastView()) })
+	aheadLog := logtime.AheadLog{Clock: n.clock, Logger: n.logger}
 	ticker := time.NewTicker(status.ExchangeInterval)
 	defer ticker.Stop()
 	if n.data.Applied().Starts > 1 {
@@ -45,6 +47,9 @@ func (n *Node) exchangePeriodically() {
 			n.leadership.Notify()
 		}
 		n.updateClock()
+		if n.raft.Ready() {
+			aheadLog.Observe(n.machine.TimeMs())
+		}
 		n.observeReadiness(view)
 		n.hearArchive(view)
 		n.disk.Observe(view)

@@ -55,6 +55,7 @@ func (n *Node) report() message.Report {
 	}
 	n.addSymptoms(&report.Node.Symptoms)
 	n.addQuotas(&report.Node.Symptoms)
+	report.Node.Symptoms.LogTimeAheadSeconds = n.logTimeAhead().Seconds()
 	report.Node.VoterRoundTripSeconds = n.members.VoterRoundTrip().Seconds()
 	report.Node.SyncSeconds = n.speed.Get().Sync.Seconds()
 	report.Node.HeartbeatTimeoutSeconds = n.config.HeartbeatTimeout.Seconds()

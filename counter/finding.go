@@ -70,6 +70,9 @@ type Symptoms struct {
 	NearlyFullPrefixes int     `json:"nearlyFullPrefixes,omitempty"`
 	FullestPrefix      string  `json:"fullestPrefix,omitempty"`
 	FullestPrefixShare float64 `json:"fullestPrefixShare,omitempty"`
+	// LogTimeAheadSeconds is how far log time is ahead of the voters' clocks, if that is more than a
+	// minute. Only the leader reports it.
+	LogTimeAheadSeconds float64 `json:"logTimeAheadSeconds,omitempty"`
 	// BrokenLink names a voter with which this voter has no link, although another node has one.
 	BrokenLink string `json:"brokenLink,omitempty"`
 }

@@ -58,6 +58,7 @@ func Judge(facts Facts, limits Limits) []counter.Finding {
 	j.network()
 	j.credentials()
 	j.data()
+	j.logTime()
 	j.state()
 	j.quotas()
 	j.disks()

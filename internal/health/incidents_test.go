@@ -58,6 +58,12 @@ func incidents() []incident {
 			name: "a long backup interval", minutes: 12,
 			configure: func(c *server.Config) { c.BackupInterval = time.Hour },
 		},
+		{name: "one clock is 8 hours behind, and its node restarts", begin: func(s *scene) { s.restartWithClock(-8*time.Hour, "n3") }, alerts: []string{"TallyClockWrong n3"}},
+		{
+			name: "a single server's clock was 8 hours ahead", nodes: 1,
+			begin:    func(s *scene) { s.restartWithClock(8*time.Hour, "n1"); s.restartWithClock(0, "n1") },
+			findings: []string{"log_time_ahead"}, alerts: []string{"TallyLogTimeAhead"},
+		},
 		{name: "a new location of the archive", begin: func(s *scene) {
 			moved := s.t.TempDir()
 			for _, id := range []string{"n2", "n3", "n1"} {
