@@ -30,6 +30,9 @@ func (p *program) restoreCommand() *cobra.Command {
 An archive is the --backup-to of the nodes. Without --until, its newest state is restored. If it has the series of several
 clusters, add /SERIES to its location. "tally backup --check" lists them, and the times that can be restored.
 
+If "tally check" reports that log time is ahead of the clocks, --reset-time starts the new cluster at this machine's time, so check
+its clock first. Counters, holds and contributions then expire when they would have in the old cluster. Read docs/operating/clock.md.
+
 ` + nextSteps + `
 
 Run it as the user of the node. With "-" the backup is read from standard input.`,
@@ -37,14 +40,22 @@ Run it as the user of the node. With "-" the backup is read from standard input.
   tally serve --node-id n1 --data-dir /var/lib/tally --join 127.0.0.1:9102,127.0.0.1:9103
 
   # The state before a mistake
-  tally restore /mnt/archive --until 2030-01-01T14:02:00Z --node-id n1 --data-dir new1`,
+  tally restore /mnt/archive --until 2030-01-01T14:02:00Z --node-id n1 --data-dir new1
+
+  # After a clock was ahead
+  tally restore tally.backup --reset-time --node-id n1 --data-dir new1`,
 		Args: arguments(1, 1, "FILE|ARCHIVE --data-dir DIR"),
 	}
 	dir := dataDirFlag(c)
 	from := p.sourceFlags(c).withUntil(c)
 	nodeID := c.Flags().String("node-id", config.NodeID, "`ID` of the node")
 	c.Flags().StringVar((*string)(&config.LogStore), "log-store", string(config.LogStore), "format of its log on disk, as for tally serve")
+	reset := c.Flags().Bool("reset-time", false, "set log time back to this machine's time, after a clock was ahead")
+	keepDeadlines := c.Flags().Bool("keep-deadlines", false, "with --reset-time: change no deadline, so those set while the clock was ahead are late by as much")
 	c.RunE = func(c *cobra.Command, args []string) error {
+		if *keepDeadlines && !*reset {
+			return usagef("--keep-deadlines needs --reset-time; other restores always keep the deadlines")
+		}
 		if *dir == "" {
 			return usagef("set --data-dir to the data directory of the node")
 		}
@@ -59,10 +70,21 @@ Run it as the user of the node. With "-" the backup is read from standard input.
 			return err
 		}
 		defer func() { _ = file.Close() }() // it was only read
-		restored, err := server.Restore(file, *dir, *nodeID, config.LogStore)
+		backup, notes := file, []string(nil)
+		if *reset {
+			if backup, notes, err = resetTime(file, *keepDeadlines); err != nil {
+				return fmt.Errorf("cannot restore %s: %w", args[0], err)
+			}
+			defer func() { _ = backup.Close() }() // a pipe cannot fail to close
+		}
+		restored, err := server.Restore(backup, *dir, *nodeID, config.LogStore)
 		if err != nil {
 			return fmt.Errorf("cannot restore %s: %w", args[0], err)
 		}
+		for _, note := range notes {
+			fmt.Fprintln(p.Stderr, note)
+		}
+		p.warnOfFutureTime(restored)
 		value := newContents(restored)
 		return p.print(document{value: value, header: contentsHeader, rows: append(value.rows(), value.lastRows()...), note: nextSteps})
 	}
@@ -97,7 +119,13 @@ Members of the old cluster that return cannot disturb the new one: both refuse e
 	}
 	dir := dataDirFlag(c)
 	force := c.Flags().Bool("force", false, "continue although data is corrupt, or something answers at the address of another member")
+	// The history that a recovered node keeps is ordered by log time, which therefore cannot go back.
+	reset := c.Flags().Bool("reset-time", false, "refused, with advice")
+	c.Flags().Lookup("reset-time").Hidden = true
 	c.RunE = func(c *cobra.Command, _ []string) error {
+		if *reset {
+			return usagef("recover cannot reset the time; recover without --reset-time, start the node, make a backup, and restore that with --reset-time")
+		}
 		if *dir == "" {
 			return usagef("set --data-dir to the data directory of the node")
 		}
@@ -113,6 +141,7 @@ Members of the old cluster that return cannot disturb the new one: both refuse e
 		if err != nil {
 			return fmt.Errorf("cannot recover: %w", err)
 		}
+		p.warnOfFutureTime(r.Contents)
 		return p.print(recoveryDocument(r))
 	}
 	return c
