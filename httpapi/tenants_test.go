@@ -3,6 +3,7 @@ package httpapi_test
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"strings"
 	"testing"
 	"time"
@@ -90,38 +91,43 @@ func TestPresenceFollowsEveryOptionOfItsRule(t *testing.T) {
 	}
 }
 
-func TestRenewalsOfAnAddressAreLimited(t *testing.T) {
-	const parts = 20
+func TestGuestsAtACrowdedAddressAreCountedWithALongerTTL(t *testing.T) {
+	const rooms = 20
 	onSite(t, 1, func(*server.Config) {}, func(t *testing.T, s site) {
 		s.setRules(`[{who: [guests], groups: ["*"], may: [contribute], max: 1}]`)
-		enter := func(ttl string) (present int) {
+		granted := map[string]int{}
+		enter := func(ttl string) {
 			_, authorization := s.do("POST", "/v1/guests", "").guest()
 			var list []string
-			for i := range parts {
+			for i := range rooms {
 				list = append(list, fmt.Sprintf(`{"group":"g%d","present":"viewers","ttl":%q}`, i, ttl))
 			}
 			for _, result := range s.do("POST", "/v1/query?wait=0s", reads(list...), "Authorization", authorization).results() {
-				var part struct{ Error *struct{ Code counter.Code } }
-				if err := json.Unmarshal(result, &part); err != nil || part.Error != nil && part.Error.Code != counter.TooManyWatchers {
+				var part struct{ TTL string }
+				if err := json.Unmarshal(result, &part); err != nil || part.TTL == "" {
 					t.Fatalf("got %s", result)
-				} else if part.Error == nil {
-					present++
 				}
+				granted[part.TTL]++
 			}
-			return present
 		}
-		for _, c := range []struct {
-			ttl          string
-			guests, want int
-		}{{"1s", 70, 1333 + 3}, {"10s", 100, 100 * parts}} { // the last 3 guests are present once each
-			present := 0
-			for range c.guests {
-				present += enter(c.ttl)
+		wantViewers := func(want int) {
+			t.Helper()
+			got := s.get("/v1/groups/g19/counters", "Authorization", tenant(t, "g"))
+			if !strings.Contains(got.body, fmt.Sprintf(`"viewers":%d}`, want)) {
+				t.Errorf("got %s, want %d viewers", got.body, want)
 			}
-			if present != c.want {
-				t.Errorf("with a ttl of %s, %d presences fit, want %d", c.ttl, present, c.want)
-			}
-			time.Sleep(3 * time.Second) // the node forgets them
 		}
+		for range 75 {
+			enter("1s")
+		}
+		enter("30s")
+		if want := map[string]int{"1s": 1333, "10s": 75*rooms - 1333, "30s": rooms}; !maps.Equal(granted, want) {
+			t.Errorf("the presences have the ttls %v, want %v", granted, want)
+		}
+		wantViewers(76)
+		time.Sleep(5 * time.Second)
+		wantViewers(10)
+		time.Sleep(7 * time.Second)
+		wantViewers(1)
 	})
 }

@@ -114,17 +114,20 @@ func liveShare(parts []query.Part) int64 {
 }
 
 // enter makes the user present, and waits until that is committed, so that the first values count
-// the user. It adds refusals to the plan.
+// the user. It adds refusals to the plan, and the ttl that each presence has received.
 func (w *Live) enter(ctx context.Context, format live.Format, plan *livePlan) {
 	s, c := w.admitted.service, w.Caller()
 	for i, o := range plan.presence {
 		if o == nil {
 			continue
 		}
-		p := presentPart{index: i, value: format.Value(&plan.parts[i], new(query.Result), 0)}
-		if p.Presence, plan.refusals[i] = s.config.Hub.Live().Present(s.node, s.sponsor(c), o, w.isConnected); p.Presence != nil {
-			w.presences = append(w.presences, p)
+		presence, err := s.config.Hub.Live().Present(s.node, s.sponsor(c), o, w.isConnected)
+		if err != nil {
+			plan.refusals[i] = err
+			continue
 		}
+		plan.parts[i].TTL.Ms = presence.TTLMs()
+		w.presences = append(w.presences, presentPart{Presence: presence, index: i, value: format.Value(&plan.parts[i], new(query.Result), 0)})
 	}
 	ctx, cancel := s.limitTime(ctx, c)
 	defer cancel()

@@ -29,14 +29,15 @@ const (
 
 type presenceID struct {
 	counter.Name
-	user  string
-	ttlMs int64
+	user    string
+	askedMs int64 // the ttl that the holders have asked for
 }
 
 // A lease is a contribution that the node renews. All fields after written are guarded by
 // presence.mu.
 type lease struct {
 	sponsor Sponsor       // of its first holder
+	ttlMs   int64         // longer than the holders have asked for if the sponsor's address was crowded
 	written chan struct{} // closed after the first attempt
 
 	operation counter.Operation
@@ -89,17 +90,23 @@ func (e *Engine) Present(backend Backend, sponsor Sponsor, o *counter.Operation,
 	defer p.mu.Unlock()
 	l := p.leases[id]
 	if l == nil {
-		if err := p.charges.add(sponsor, id.ttlMs); err != nil {
+		ttlMs, err := p.charges.add(sponsor, id.askedMs)
+		if err != nil {
 			return nil, err
 		}
-		l = &lease{sponsor: sponsor, left: time.Now(), written: make(chan struct{}), holders: map[*Presence]struct{}{}}
+		l = &lease{sponsor: sponsor, ttlMs: ttlMs, left: time.Now(), written: make(chan struct{}), holders: map[*Presence]struct{}{}}
 		p.leases[id], p.fresh = l, append(p.fresh, l)
 		signal(p.work)
 	}
 	one := &Presence{all: p, lease: l, connected: connected}
 	p.backend, l.operation, l.holders[one] = backend, *o, struct{}{}
+	l.operation.Expiry.Ms = l.ttlMs
 	return one, nil
 }
+
+// TTLMs returns the ttl of the contribution. It is longer than the operation's if the sponsor's address
+// has used up its allowance of renewals.
+func (one *Presence) TTLMs() int64 { return one.lease.ttlMs }
 
 // Wait waits for the first attempt to set the contribution, or until ctx ends.
 func (one *Presence) Wait(ctx context.Context) {
@@ -189,7 +196,7 @@ func (p *presence) scan(now time.Time) (due [2][]*lease, empty bool) {
 		case l.due.IsZero():
 		case len(l.holders) == 0 && now.Sub(l.left) >= linger:
 			delete(p.leases, id)
-			p.charges.remove(l.sponsor, id.ttlMs)
+			p.charges.remove(l.sponsor, l.ttlMs)
 		case len(l.holders) == 0 || now.Before(l.due):
 		case l.noRoom:
 			due[1] = append(due[1], l)

@@ -115,34 +115,42 @@ func TestRefusedGroupsDoNotAffectOthers(t *testing.T) {
 	}
 }
 
-func TestOnePageFitsAnyLimitOfItsAddress(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := openRoom(t, nil)
-		sponsor := Sponsor{Class: admission.Visitors, Address: netip.MustParseAddr("192.0.2.1"), AddressRenewalsMax: 1}
-		for i := range UserPresencesMax + 1 {
-			if _, err := r.enter(sponsor, "room"); (err == nil) != (i < UserPresencesMax) {
-				t.Errorf("presence %d has the error %v", i, err)
-			}
-		}
-		sponsor.Address = sponsor.Address.Next()
-		if _, err := r.enter(sponsor, "room"); err != nil {
-			t.Errorf("another address is refused: %v", err)
-		}
-	})
+// wantTTL lets a guest enter, and checks the ttl of the presence.
+func (r *room) wantTTL(t *testing.T, sponsor Sponsor, want time.Duration) *Presence {
+	t.Helper()
+	p, err := r.enter(sponsor, "room")
+	if err != nil {
+		t.Fatalf("viewer %d is refused: %v", r.viewers, err)
+	}
+	if p.TTLMs() != want.Milliseconds() {
+		t.Fatalf("viewer %d has a ttl of %d ms, want %v", r.viewers, p.TTLMs(), want)
+	}
+	return p
 }
 
-func TestEveryGuestOfASchoolCanBePresentOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := openRoom(t, nil)
-		sponsor := Sponsor{Class: admission.Visitors, Address: netip.MustParseAddr("192.0.2.1"), AddressRenewalsMax: 4000}
-		for i := range 2048 {
-			sponsor.User = strconv.Itoa(i)
-			if _, err := r.enter(sponsor, "room"); err != nil {
-				t.Fatalf("guest %d is refused: %v", i, err)
+func TestPresenceBeyondTheAllowanceHasALongerTTL(t *testing.T) {
+	// One page fits any allowance.
+	for renewalsMax, fitting := range map[int]int{1: UserPresencesMax, 4000: 1333} {
+		synctest.Test(t, func(t *testing.T) {
+			r := openRoom(t, nil)
+			sponsor := Sponsor{Class: admission.Visitors, Address: netip.MustParseAddr("192.0.2.1"), AddressRenewalsMax: renewalsMax}
+			elsewhere := sponsor
+			elsewhere.Address = sponsor.Address.Next()
+			for range 2 { // the second audience finds the whole allowance again
+				var viewers []*Presence
+				for range fitting {
+					viewers = append(viewers, r.wantTTL(t, sponsor, time.Second))
+				}
+				for range 100 {
+					viewers = append(viewers, r.wantTTL(t, sponsor, crowdedTTL))
+				}
+				viewers = append(viewers, r.wantTTL(t, elsewhere, time.Second))
+				for _, p := range viewers {
+					p.Wait(t.Context())
+					p.Close()
+				}
+				time.Sleep(2 * linger)
 			}
-		}
-		if _, err := r.enter(sponsor, "another room"); err == nil {
-			t.Error("a second presence has exceeded the limit of the address")
-		}
-	})
+		})
+	}
 }

@@ -15,6 +15,9 @@ const (
 	// userRenewalsMax is how many renewals per second that can take. Each address may cause at least as
 	// many, so that a single page always works.
 	userRenewalsMax = int(UserPresencesMax * renewalsPerTTL * time.Second / counter.ExpiryMin)
+	// crowdedTTL is the shortest ttl of a presence beyond its address's allowance. The address's limit
+	// on streams bounds the number of such presences.
+	crowdedTTL = 10 * time.Second
 )
 
 // Sponsor is the caller towards whose limits a presence counts.
@@ -23,7 +26,7 @@ type Sponsor struct {
 	// User is "" unless the caller has a rate limit.
 	User string
 	// AddressRenewalsMax is how many renewals per second all sponsors with this Address may cause
-	// together. 0 means no limit. The first presence of a User counts, but is never refused.
+	// together. 0 means no limit. Beyond it, a new presence has a ttl of at least crowdedTTL.
 	Address            netip.Addr
 	AddressRenewalsMax int
 }
@@ -40,22 +43,25 @@ func newCharges() charges {
 
 func renewalsPerHour(ttlMs int64) int64 { return renewalsPerTTL * time.Hour.Milliseconds() / ttlMs }
 
-// add counts a new lease, or returns counter.TooManyWatchers.
-func (c charges) add(s Sponsor, ttlMs int64) *counter.Error {
+// add counts a new lease, and returns its ttl, which can be longer than askedMs. The error is
+// counter.TooManyWatchers.
+func (c charges) add(s Sponsor, askedMs int64) (ttlMs int64, _ *counter.Error) {
+	if s.User != "" && c.leases[s.User] == UserPresencesMax {
+		err := counter.Errorf(counter.TooManyWatchers, "a user can be present in %d counters on one node; end other streams", UserPresencesMax)
+		err.RetryAfter = linger
+		return 0, err
+	}
 	const secondsPerHour = 3600
-	renewalsMax := max(s.AddressRenewalsMax, userRenewalsMax)
-	isFirst := s.User != "" && c.leases[s.User] == 0 // the address's limit on streams bounds these
-	switch {
-	case s.User != "" && c.leases[s.User] == UserPresencesMax:
-		return tooManyLeases("a user can be present in %d counters on one node; end other streams", UserPresencesMax)
-	case s.AddressRenewalsMax > 0 && !isFirst && c.renewals[s.Address]+renewalsPerHour(ttlMs) > int64(renewalsMax)*secondsPerHour:
-		return tooManyLeases("the presence of the visitors at one address may need %d renewals per second on one node; use a longer ttl, end other streams, or raise --address-requests-max", renewalsMax)
+	allowance := int64(max(s.AddressRenewalsMax, userRenewalsMax)) * secondsPerHour
+	ttlMs = askedMs
+	if s.AddressRenewalsMax > 0 && c.renewals[s.Address]+renewalsPerHour(askedMs) > allowance {
+		ttlMs = max(askedMs, crowdedTTL.Milliseconds())
 	}
 	c.change(s, 1, renewalsPerHour(ttlMs))
-	return nil
+	return ttlMs, nil
 }
 
-// remove undoes add.
+// remove undoes add, which has returned ttlMs.
 func (c charges) remove(s Sponsor, ttlMs int64) { c.change(s, -1, -renewalsPerHour(ttlMs)) }
 
 func (c charges) change(s Sponsor, leases int, renewals int64) {
@@ -72,10 +78,4 @@ func addTo[K comparable, N int | int64](counts map[K]N, key K, n N) {
 	if counts[key] == 0 {
 		delete(counts, key)
 	}
-}
-
-func tooManyLeases(format string, limit int) *counter.Error {
-	err := counter.Errorf(counter.TooManyWatchers, format, limit)
-	err.RetryAfter = linger
-	return err
 }
