@@ -412,7 +412,7 @@ func TestProgramsAreCheckedAgainstTheToken(t *testing.T) {
 		c.expect("AUTH "+mint(identity.Claims{Role: identity.RoleService, May: []identity.Verb{identity.Decrease}}), "OK")
 		c.expect("INCREX k BYINT -2 LBOUND 0 SATURATE\nINCREX k BYINT -2 LBOUND 0 SATURATE\nSET k 9", "[0 -1] | [0 0] | -NOPERM ...")
 
-		// Only a caller that may write can store a reply, and a user only a few large ones.
+		// Only a caller that may write can store a reply, and a user only a limited number of large ones.
 		once := func(id string, echoed int, command ...string) string {
 			c.send([]string{"MULTI"}, []string{"ECHO", strings.Repeat("x", echoed)}, command)
 			return c.call("TALLY.ONCE", id, "EXEC")
@@ -429,12 +429,15 @@ func TestProgramsAreCheckedAgainstTheToken(t *testing.T) {
 		c.expect("AUTH "+mint(identity.Claims{Role: identity.RoleUser}), "OK")
 		first := newUUIDv7()
 		c.check(once(first, 60_000, "INCR", "n"), `["xxx..." 1]`)
-		c.check(once(newUUIDv7(), 60_000, "INCR", "n"), `["xxx..." 2]`)
+		for n := 2; n <= 25; n++ { // each takes about 52,200 bytes of the allowance
+			time.Sleep(400 * time.Millisecond) // for the rate limit
+			c.check(once(newUUIDv7(), 65_000, "INCR", "n"), fmt.Sprintf(`["xxx..." %d]`, n))
+		}
 		c.check(once(newUUIDv7(), 60_000, "INCR", "n"), "-... too many large replies to TALLY.ONCE; nothing was changed...")
 		c.check(once(first, 60_000, "INCR", "n"), `["xxx..." 1]`)
-		c.check(once(newUUIDv7(), 12_000, "INCR", "n"), `["xxx..." 3]`)
+		c.check(once(newUUIDv7(), 12_000, "INCR", "n"), `["xxx..." 26]`)
 		c.expect("AUTH "+mint(identity.Claims{Role: identity.RoleService}), "OK")
-		c.check(once(newUUIDv7(), 60_000, "INCR", "n"), `["xxx..." 4]`)
+		c.check(once(newUUIDv7(), 60_000, "INCR", "n"), `["xxx..." 27]`)
 	})
 }
 
