@@ -3,6 +3,7 @@ package cluster
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"tally/cluster/internal/status"
@@ -13,61 +14,84 @@ import (
 // unable to serve before it is cut off.
 const cutOffRoundsMin = 5
 
-// slowDiskCheck names the readiness check that a follower with a slow disk fails. It comes last, so
-// tally wait and the HAProxy settings can see that nothing else has failed.
-const slowDiskCheck = "disk_speed"
-
-// condition returns how well this node can serve. Readiness, the status for the other members, the
-// choice of a successor and the closing of connections all follow from it. It is cheap enough for each
-// request.
-func (n *Node) condition() status.Condition {
-	switch {
-	case n.hang.Lasts():
-		return status.Hung
-	case n.stopping.Load():
-		return status.Stopping
-	case n.cutOff.Load():
-		return status.CutOff
-	case !n.caughtUp.Load():
-		return status.CatchingUp
-	case n.speed.Get().Slow && !n.config.TolerateSlowDisk:
-		return status.Slow
+// cheapFacts returns the facts that are cheap enough for each request, and leaves the others false.
+func (n *Node) cheapFacts() status.Facts {
+	speed := n.speed.Get()
+	return status.Facts{
+		Hung:      n.hang.Lasts(),
+		Stopping:  n.stopping.Load(),
+		CutOff:    n.cutOff.Load(),
+		Behind:    !n.caughtUp.Load(),
+		SlowDisk:  speed.Slow && !n.config.TolerateSlowDisk,
+		Avoidable: speed.Avoidable,
 	}
-	return status.Well
 }
 
-// isAvoidable reports whether a node in this condition serves, but its clients would do better elsewhere.
-func (n *Node) isAvoidable(condition status.Condition) bool {
-	return condition == status.Slow && n.speed.Get().Avoidable
+// facts returns all facts, given the results of LeaderID and memberProblem.
+func (n *Node) facts(leader, memberProblem string) status.Facts {
+	f := n.cheapFacts()
+	f.NoLeader, f.Misplaced, f.CopiesHistory = leader == "", memberProblem != "", n.waitsForHistory()
+	return f
 }
 
-// withCondition adds the readiness check that this node's condition fails. A hang comes first, because
-// it makes the other checks fail.
-func (n *Node) withCondition(checks []counter.Check) []counter.Check {
-	switch condition := n.condition(); {
-	case condition == status.Hung:
-		return slices.Insert(checks, 0, counter.Check{Name: "disk_hang", Detail: n.hang.Detail()})
-	case condition == status.Stopping:
-		return append(checks, counter.Check{Name: "shutdown", Detail: "this node is about to stop"})
-	case n.isAvoidable(condition):
-		sync := n.speed.Get().Sync.Round(time.Millisecond)
-		detail := fmt.Sprintf("its syncs take %v, so other nodes answer sooner; check its disk and its CPU", sync)
-		return append(checks, counter.Check{Name: slowDiskCheck, Detail: detail})
+// condition returns how well this node can serve now.
+func (n *Node) condition() status.Assessment {
+	return status.Assess(n.facts(n.raft.LeaderID(), n.memberProblem()))
+}
+
+// Ready returns the results of the readiness checks for reads, and also for writes if writes is
+// true. The node is ready if all checks are OK.
+func (n *Node) Ready(writes bool) []counter.Check {
+	leader, memberProblem := n.raft.LeaderID(), n.memberProblem() // once, so that the details fit the results
+	var checks []counter.Check
+	for _, check := range status.Assess(n.facts(leader, memberProblem)).Checks {
+		check.Detail = n.describeCheck(check.Name, leader, memberProblem)
+		checks = append(checks, check)
+		if writes && check.Name == status.CheckClock {
+			checks = append(checks, n.disk.Readiness(n.raft.Leads()))
+		}
 	}
 	return checks
 }
 
-// CanServe is like IsReady, but also true for a follower that is only slow.
-func (n *Node) CanServe() bool {
-	return !slices.ContainsFunc(n.Ready(false), func(c counter.Check) bool { return !c.OK && c.Name != slowDiskCheck })
+// describeCheck returns the detail of a readiness check.
+func (n *Node) describeCheck(name, leader, memberProblem string) string {
+	switch name {
+	case status.CheckDiskHang:
+		return n.hang.Detail()
+	case status.CheckLeader:
+		if leader == "" {
+			return n.missingLeader()
+		}
+		return leader
+	case status.CheckCaughtUp:
+		return fmt.Sprintf("applied %d, committed %d", n.machine.AppliedIndex(), n.raft.CommitIndex())
+	case status.CheckMember:
+		if memberProblem != "" {
+			return memberProblem
+		}
+		return strings.TrimSuffix(n.config.NodeID+"; "+n.peersMismatch(), "; ")
+	case status.CheckClock:
+		return n.clock.Check().Detail
+	case status.CheckHistory:
+		return "this node is copying the history from other members"
+	case status.CheckShutdown:
+		return "this node is about to stop"
+	case status.CheckDiskSpeed:
+		return fmt.Sprintf("its syncs take %v, so other nodes answer sooner; check its disk and its CPU", n.speed.Get().Sync.Round(time.Millisecond))
+	}
+	return ""
 }
+
+// IsReady reports whether the node is ready for reads, as GET /readyz does.
+func (n *Node) IsReady() bool { return n.condition().Ready }
+
+// CanServe is like IsReady, but also true for a follower that is only slow.
+func (n *Node) CanServe() bool { return n.condition().CanServe }
 
 // IsSick reports whether this node is slow, hung or cut off, so that its clients should move to
 // other nodes. It is cheap enough for each request.
-func (n *Node) IsSick() bool {
-	condition := n.condition()
-	return condition.IsUnusable() || n.isAvoidable(condition)
-}
+func (n *Node) IsSick() bool { return n.cheapFacts().MayBeSick() && n.condition().Sick }
 
 // observeReadiness counts the status rounds in which this node could not serve.
 func (n *Node) observeReadiness(view status.View) {

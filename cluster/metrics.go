@@ -75,7 +75,7 @@ func (m *metrics) register(n *Node, registerer prometheus.Registerer) error {
 	m.GaugeFunc("tally_cluster_ready", "1 while GET /readyz succeeds.", func() float64 { return metric.OneIf(n.IsReady()) })
 	for _, condition := range status.Conditions {
 		m.LabeledGaugeFunc("tally_cluster_condition", "1 for the current condition of this node, and 0 for the others.",
-			prometheus.Labels{"condition": string(condition)}, func() float64 { return metric.OneIf(n.condition() == condition) })
+			prometheus.Labels{"condition": string(condition)}, func() float64 { return metric.OneIf(n.condition().Condition == condition) })
 	}
 	m.GaugeFunc("tally_cluster_caught_up", "1 while this node can serve linearizable reads.", func() float64 { return metric.OneIf(n.caughtUp.Load()) })
 	m.GaugeFunc("tally_cluster_lagging", "1 while the log keeps arriving more than a second late at this node.", func() float64 { return metric.OneIf(n.lag.Lasts()) })

@@ -113,7 +113,7 @@ func (n *Node) RedisAddrs() (self, master string, reachable map[string]bool) {
 			reachable[member.RedisAddr] = reachable[member.RedisAddr] || member.Reachable()
 		}
 	}
-	if leader != "" && !n.condition().IsUnusable() {
+	if leader != "" && !n.condition().Condition.IsUnusable() {
 		master = cmp.Or(n.members.Get(leader).RedisAddr, self)
 	}
 	return self, master, reachable
@@ -164,31 +164,18 @@ func (n *Node) Origin() (id string, restored bool) {
 	return n.ID(), last >= fsm.LogStartInterval
 }
 
-// Ready returns the results of the readiness checks for reads, and also for writes if writes is
-// true. The node is ready if all checks are OK.
-func (n *Node) Ready(writes bool) []counter.Check {
-	leader := counter.Check{Name: "leader", OK: true, Detail: n.raft.LeaderID()}
-	if leader.Detail == "" {
-		leader.OK = false
-		leader.Detail = cmp.Or(n.members.MissingQuorum(), n.unreachableLeader(), "an election is in progress")
-		if err := n.lookupError(); err != nil {
-			leader.Detail = fmt.Sprintf("a name does not resolve (%v); check DNS: %s", err, leader.Detail)
-		}
+// missingLeader says why this node knows no leader.
+func (n *Node) missingLeader() string {
+	reason := cmp.Or(n.members.MissingQuorum(), n.unreachableLeader(), "an election is in progress")
+	if err := n.lookupError(); err != nil {
+		return fmt.Sprintf("a name does not resolve (%v); check DNS: %s", err, reason)
 	}
-	caughtUp := counter.Check{Name: "caught_up", OK: n.caughtUp.Load(), Detail: fmt.Sprintf("applied %d, committed %d", n.machine.AppliedIndex(), n.raft.CommitIndex())}
-	checks := []counter.Check{leader, caughtUp, n.memberCheck(), n.clock.Check()}
-	if writes {
-		checks = append(checks, n.disk.Readiness(n.raft.Leads()))
-	}
-	if n.waitsForHistory() {
-		checks = append(checks, counter.Check{Name: "history", Detail: "this node is copying the history from other members"})
-	}
-	return n.withCondition(checks)
+	return reason
 }
 
 // unreachableLeader says why this node does not follow the leader of the others, or returns "".
 func (n *Node) unreachableLeader() string {
-	if n.condition() == status.Hung {
+	if n.hang.Lasts() {
 		return "this node cannot follow a leader without its disk"
 	}
 	view := n.exchange.LastView()
@@ -203,7 +190,7 @@ func (n *Node) unreachableLeader() string {
 // notReady returns the detail of the first failed check of readiness, or "". Later ones follow from it.
 func (n *Node) notReady() string {
 	for _, check := range n.Ready(false) {
-		if !check.OK && check.Name == "caught_up" {
+		if !check.OK && check.Name == status.CheckCaughtUp {
 			return "it is catching up: " + check.Detail
 		} else if !check.OK {
 			return check.Detail
@@ -225,29 +212,20 @@ func (n *Node) lookupError() error {
 	return n.port.LookupError(n.exchange.PeerAddr)
 }
 
-// IsReady reports whether the node is ready for reads, as GET /readyz does.
-func (n *Node) IsReady() bool {
-	return !slices.ContainsFunc(n.Ready(false), func(c counter.Check) bool { return !c.OK })
-}
-
-// memberCheck reports whether this node is a member that the other members can find.
-func (n *Node) memberCheck() counter.Check {
-	check := counter.Check{Name: "member", OK: true, Detail: n.config.NodeID}
+// memberProblem returns why this node is not a member that the other members can find, or "".
+func (n *Node) memberProblem() string {
+	if reason := n.members.Exclusion(); reason != "" {
+		return reason
+	}
 	server, isMember := n.raft.Server(n.config.NodeID)
 	if !isMember {
-		check.OK, check.Detail = false, n.members.Progress.String()
-	} else if recorded, current := string(server.Address), n.exchange.PeerAddr; recorded != current {
+		return cmp.Or(n.members.Progress.String(), n.config.NodeID+" is not a member yet")
+	}
+	if recorded, current := string(server.Address), n.exchange.PeerAddr; recorded != current {
 		// After a restart, other nodes would look for this node at the recorded address.
-		check.OK, check.Detail = false, fmt.Sprintf("the cluster still has %s at %s, not at %s; move no other node until it has", n.config.NodeID, recorded, current)
-	} else if problem := cmp.Or(n.wrongCluster(), n.unsettled()); problem != "" {
-		check.OK, check.Detail = false, problem
-	} else if mismatch := n.peersMismatch(); mismatch != "" {
-		check.Detail += "; " + mismatch
+		return fmt.Sprintf("the cluster still has %s at %s, not at %s; move no other node until it has", n.config.NodeID, recorded, current)
 	}
-	if reason := n.members.Exclusion(); reason != "" {
-		check.OK, check.Detail = false, reason
-	}
-	return check
+	return cmp.Or(n.wrongCluster(), n.unsettled())
 }
 
 // unsettled returns why this member does not have the vote that its settings ask for, or "".

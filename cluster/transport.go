@@ -8,7 +8,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"tally/cluster/internal/compaction"
-	"tally/cluster/internal/status"
 	"tally/cluster/internal/writes"
 	"tally/rafttransport"
 )
@@ -41,7 +40,7 @@ func (n *Node) newTransport(sent *compaction.SentSnapshots) *rafttransport.Trans
 
 		HeartbeatTimeout:   config.HeartbeatTimeout,
 		LeaderLeaseTimeout: config.LeaderLeaseTimeout,
-		GivesWay:           func(bool) bool { return n.condition() == status.Hung },
+		GivesWay:           func(bool) bool { return n.hang.Lasts() },
 		VoteTimeout:        func() time.Duration { <-r.Opened; return n.backoff.VoteTimeout() },
 		Demotes:            n.membership.Peers != nil,
 	})

@@ -26,7 +26,8 @@ groups:
             Its clients lose their connections each time. Unless you have restarted it, read its log, and ask
             its supervisor whether it ran out of memory.
 
-      # A follower that is only slow still serves. TallySlowSyncs reports it.
+      # A follower that is only slow still serves. TallySlowSyncs reports it. If it also fails another
+      # readiness check, its condition is not "slow".
       - alert: TallyNodeNotReady
         expr: tally_cluster_ready == 0 unless on (job, instance) tally_cluster_condition{condition="slow"} == 1
         for: 1m

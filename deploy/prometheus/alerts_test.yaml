@@ -47,6 +47,16 @@ tests:
       - { eval_time: 9m, expr: *firing }
       - { eval_time: 15m, expr: *firing, exp_samples: [{ labels: '{alertname="TallyNodeNotReady"}', value: 1 }] }
 
+  - name: a slow follower later fails another readiness check too
+    interval: 1m
+    input_series:
+      - { series: 'tally_cluster_ready{job="tally", instance="n2"}', values: 0x20 }
+      - { series: 'tally_cluster_condition{job="tally", instance="n2", condition="slow"}', values: 1x10 0x10 }
+      - { series: 'tally_cluster_condition{job="tally", instance="n2", condition="unready"}', values: 0x10 1x10 }
+    promql_expr_test:
+      - { eval_time: 9m, expr: *firing }
+      - { eval_time: 15m, expr: *firing, exp_samples: [{ labels: '{alertname="TallyNodeNotReady"}', value: 1 }] }
+
   - name: a node restarts twice, and then a third time
     interval: 1m
     input_series:

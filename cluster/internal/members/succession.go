@@ -18,7 +18,7 @@ type fitness int
 const (
 	silent     fitness = iota // it has not answered
 	unable                    // it would refuse changes, or most voters could not forward theirs
-	notServing                // it is catching up, hangs, or is about to stop
+	notServing                // it is not ready, for example because it is catching up
 	slow                      // its disk is
 	unknown                   // it has just started, or its build is older than 0.17.0
 	fit

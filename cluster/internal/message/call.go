@@ -68,7 +68,8 @@ type NodeInfo struct {
 	Restarts map[string][]int64 `json:"restarts,omitempty"`
 	// LeaderPriority is the node's setting. 0.16.0 neither sends nor reads it, nor the next four fields.
 	LeaderPriority int `json:"leaderPriority,omitempty"`
-	// Serving means that the node can serve linearizable reads, and is not about to stop.
+	// Serving means that the node is ready, or fails its readiness checks only because of an election or
+	// a slow disk. Nodes of 0.19.0 and older ignore the checks member and history.
 	Serving bool `json:"serving,omitempty"`
 	// Linked has the members with which the node's connections work in both directions.
 	Linked []string `json:"linked,omitempty"`

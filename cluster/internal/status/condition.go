@@ -7,6 +7,7 @@ type Condition string
 const (
 	Well       Condition = "well"
 	Slow       Condition = "slow"        // it serves, but its disk is much slower than those of a majority
+	Unready    Condition = "unready"     // it fails a readiness check for a reason that no other condition names
 	CatchingUp Condition = "catching_up" // its linearizable reads fail
 	CutOff     Condition = "cut_off"     // it has had no link to a leader for several seconds
 	Stopping   Condition = "stopping"    // it is about to stop
@@ -14,10 +15,7 @@ const (
 )
 
 // Conditions lists all of them.
-var Conditions = []Condition{Well, Slow, CatchingUp, CutOff, Stopping, Hung}
-
-// Serves reports whether the node answers linearizable reads, and will continue to.
-func (c Condition) Serves() bool { return c == Well || c == Slow }
+var Conditions = []Condition{Well, Slow, Unready, CatchingUp, CutOff, Stopping, Hung}
 
 // IsUnusable reports whether the node's clients must move to another node, because waiting is unlikely
 // to help.

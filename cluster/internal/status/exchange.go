@@ -51,7 +51,7 @@ type Exchange struct {
 	Archive        func() *message.Archive
 	ReloadFailed   func() bool
 	LeaderPriority int
-	Condition      func() Condition
+	Condition      func() Assessment
 	DiskSpeed      func() (sync, stall time.Duration) // see message.Disk
 	Restarts       Recent
 	Handovers      Recent
@@ -78,7 +78,7 @@ func (e *Exchange) Self() message.NodeInfo {
 	machine := e.Raft.Machine
 	hash := machine.StateHash()
 	members := e.Raft.MemberIDs()
-	condition := e.Condition()
+	assessment := e.Condition()
 	sync, stall := e.DiskSpeed()
 	info := message.NodeInfo{
 		ID:           e.Raft.ID,
@@ -94,7 +94,7 @@ func (e *Exchange) Self() message.NodeInfo {
 		Addresses:    e.Members.addresses(),
 		ClockMs:      e.Wall().UnixMilli(),
 		Members:      members,
-		Disk:         message.Disk{Sync: sync, Stall: stall, Slow: condition == Slow},
+		Disk:         message.Disk{Sync: sync, Stall: stall, Slow: assessment.Slow},
 		DiskFull:     e.Disk.Full(),
 		Progress:     e.Data.Applied(),
 		RedisAddr:    e.RedisAddr,
@@ -104,7 +104,7 @@ func (e *Exchange) Self() message.NodeInfo {
 		Restarts:     e.Restarts.Times(),
 
 		LeaderPriority: e.LeaderPriority,
-		Serving:        condition.Serves(),
+		Serving:        assessment.Serving,
 		Linked:         e.Members.linked(members),
 		Handovers:      e.Handovers.Times(),
 		Resignations:   e.Resignations.Times(),
