@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import signal
 import socket
 import ssl
 import threading
@@ -170,6 +171,7 @@ def in_child(action: Callable[[], object]) -> None:
         child = os.fork()
     if child == 0:
         try:
+            signal.alarm(PATIENCE)
             action()
             os._exit(0)
         finally:

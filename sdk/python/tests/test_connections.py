@@ -22,7 +22,6 @@ from scripted import (
     Response,
     ScriptedTest,
     header,
-    in_child,
     outcome,
 )
 from tally_sdk import Client, EndpointError, Refused, _pool, _trust
@@ -125,13 +124,10 @@ class Certificates(ScriptedTest):
             self.loads.reset_mock()
             nodes = self.node(Response(502, b""), tls=tls), self.node(Together(), tls=tls)
             client = self.client(*nodes, **options)
-
-            def check(client: Client = client, want: int = 2) -> None:
-                self.assertEqual((burst(client), self.loads.call_count), ([1] * THREADS, want))
-
-            with mock.patch.dict(os.environ, environment):
-                check(want=1)
-                in_child(check)
+            # A real fork could hang, because the servers' threads take OpenSSL's global locks.
+            for loads, pid in enumerate((os.getpid(), os.getpid() + 1), start=1):
+                with mock.patch.dict(os.environ, environment), mock.patch("os.getpid", return_value=pid):
+                    self.assertEqual((burst(client), self.loads.call_count), ([1] * THREADS, loads))
 
     def test_a_new_connection_uses_a_replaced_ca_file(self) -> None:
         step = SUCCESS.with_header("Connection", "close")
