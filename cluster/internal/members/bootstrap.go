@@ -148,8 +148,6 @@ func (b *Bootstrapper) check(answer initialAnswer) (waiting string, err error) {
 		waiting = fmt.Sprintf("waiting for the initial member %s at %s; start it", id, address)
 		if failed := new(net.OpError); !errors.As(answer.err, &failed) || failed.Op != "dial" {
 			waiting += ", or if it runs, check this address and the --peer-tls flags of both nodes"
-		} else {
-			waiting += ", or if it runs, check the firewall, and look in its log for a host name that resolves to a loopback address"
 		}
 		return waiting, nil
 	case answer.hello.NodeID != id:
