@@ -40,20 +40,9 @@ main() {
   documented 1 install.md Install 3
   printed "^likes.1$" "^n3.follower\|^n3.leader"
 
-  step "a single node keeps its data, and comes up by itself"
+  step "a single node refuses a private directory, and waits for its disk"
   documented 4 install.md Install 1
   boot_hazards 4
-
-  step "a node that waits for its peers does not hold up the boot"
-  # shellcheck disable=SC2016 # for the machine
-  shell 4 'systemctl stop tally && rm -r /srv/disk/tally/*
-    sed -i "s/^initial-cluster:.*/initial-cluster: [n1=127.0.0.1:9101, n2=127.0.0.1:9102]/" /etc/tally/tally.yaml
-    systemctl enable tally
-    systemctl stop multi-user.target
-    timeout 2m systemctl start multi-user.target
-    until [ "$(systemctl is-active tally)" = activating ]; do sleep 0.1; done
-    apt purge tally
-    rm /etc/systemd/system/tally.service.d/disk.conf'
 
   step "the package is complete"
   quietly on 1 systemd-analyze --man=no verify tally.service
@@ -82,6 +71,24 @@ main() {
     printed "v0.9.0-test.2"
   done
 
+  step "the single node has come up by itself, with its data"
+  await "the node starts with the late secret" on 4 systemctl --quiet is-active tally
+  # shellcheck disable=SC2016 # for the machine
+  shell 4 'TALLY_TOKEN=$(tally token --secret-file /etc/tally/secret --user root --role admin) \
+    tally -e 127.0.0.1:8101 get room likes'
+  printed '^500$'
+
+  step "a node that waits for its peers does not hold up the boot"
+  # shellcheck disable=SC2016 # for the machine
+  shell 4 'systemctl stop tally && rm -r /srv/disk/tally/*
+    sed -i "s/^initial-cluster:.*/initial-cluster: [n1=127.0.0.1:9101, n2=127.0.0.1:9102]/" /etc/tally/tally.yaml
+    systemctl enable tally
+    systemctl stop multi-user.target
+    timeout 2m systemctl start multi-user.target
+    until [ "$(systemctl is-active tally)" = activating ]; do sleep 0.1; done
+    apt purge tally
+    rm /etc/systemd/system/tally.service.d/disk.conf'
+
   step "a secured cluster needs TLS and tokens"
   documented 1 secure.md "TLS and tokens" 1
   together secure.md "TLS and tokens" 2
@@ -96,6 +103,13 @@ main() {
 
   step "the secret of the tokens is rotated"
   rotate_secret
+
+  step "the alerts of the checklist are in place"
+  await "Prometheus scrapes three nodes" prometheus_says 'query?query=sum(up)' ',"3"]'
+  await "Prometheus has the rules" prometheus_says rules TallyNodeDown
+  await "Prometheus knows Alertmanager" prometheus_says alertmanagers '"activeAlertmanagers":[{'
+  await "Alertmanager runs" on 4 curl --silent --fail 127.0.0.1:9093/-/ready
+  quietly on 4 systemctl stop prometheus prometheus-alertmanager
 
   step "backups are made by hand and by a service"
   documented 1 backup.md "Backup and recovery" 1
@@ -170,6 +184,7 @@ main() {
 }
 
 # boot_hazards gives a single node a private directory, a disk that is not mounted, and a late secret.
+# Other steps run while systemd waits to restart the node.
 # shellcheck disable=SC2016 # for the machine
 boot_hazards() { # $1: number of the machine
   shell "$1" 'sed -i "s|^data-dir:.*|data-dir: /var/tmp/tally|" /etc/tally/tally.yaml
@@ -189,10 +204,6 @@ boot_hazards() { # $1: number of the machine
     printf "%s\n" "identity: jwt" "jwt-secret-file: /etc/tally/secret" >>/etc/tally/tally.yaml
     if systemctl start tally; then exit 1; fi
     openssl rand -base64 48 | install -o tally -m 600 /dev/stdin /etc/tally/secret'
-  await "the node starts with the late secret" on "$1" systemctl --quiet is-active tally
-  shell "$1" 'TALLY_TOKEN=$(tally token --secret-file /etc/tally/secret --user root --role admin) \
-    tally -e 127.0.0.1:8101 get room likes'
-  printed '^500$'
 }
 
 logged() { # $1: number of the machine, $2: lowest priority, $3: pattern
@@ -216,18 +227,12 @@ go_to_production() {
   documented 1 production.md "4. Check the cluster" 1
   printed leader follower
 
-  documented 1 production.md "6. Set up the alerts" 1 # before step 5, because Prometheus needs time to scrape
+  documented 1 production.md "6. Set up the alerts" 1 # early, because Prometheus needs time to scrape
   documented 4 production.md "6. Set up the alerts" 2
 
   commands=$(block production.md "5. Back up every night" 1)
   shell 1 "install -d -o tally /srv/backups; ${commands/s3:s3.example.org\/my-backups\/tally//srv/backups}"
   documented 1 production.md "5. Back up every night" 2
-
-  await "Prometheus scrapes three nodes" prometheus_says 'query?query=sum(up)' ',"3"]'
-  await "Prometheus has the rules" prometheus_says rules TallyNodeDown
-  await "Prometheus knows Alertmanager" prometheus_says alertmanagers '"activeAlertmanagers":[{'
-  await "Alertmanager runs" on 4 curl --silent --fail 127.0.0.1:9093/-/ready
-  quietly on 4 systemctl stop prometheus prometheus-alertmanager
 
   documented 1 production.md "7. Connect your application" 1
   printed '^1$'
