@@ -212,7 +212,7 @@ func (l *ledger) drop(n counter.Name) {
 	sorted.MoveDeadline(&l.due, name, deadlineMs, 0)
 	d := &dropped{hasDeadline: deadlineMs != 0}
 	if l.totals.Counts(n.Group) {
-		d.charge, d.isLarge = l.sharesCharge(name), l.large[string(name)] != nil
+		d.charge, d.isLarge = l.sharesCharge(n), l.large[string(name)] != nil
 	}
 	for i, m := range l.namedMaps() {
 		d.ranges[i] = m.Cut(name)

@@ -83,7 +83,8 @@ func (l *ledger) chargeDue(group string, name []byte, fromMs, toMs int64) {
 }
 
 // sharesCharge returns the part "shares" of a counter.
-func (l *ledger) sharesCharge(name []byte) (sum int64) {
+func (l *ledger) sharesCharge(n counter.Name) (sum int64) {
+	name := new(keyBuffer).name(n) // the iterator would move a caller's buffer to the heap
 	if remembered := l.large[string(name)]; remembered != nil {
 		return *remembered
 	}
@@ -102,7 +103,7 @@ func (l *ledger) sharesCharge(name []byte) (sum int64) {
 func (l *ledger) trackSize(n counter.Name, name []byte) {
 	switch count, isLarge := l.count(n), l.large[string(name)] != nil; {
 	case count >= manyShares && !isLarge:
-		l.large[string(name)] = new(l.sharesCharge(name))
+		l.large[string(name)] = new(l.sharesCharge(n))
 	case count < manyShares/2 && isLarge:
 		delete(l.large, string(name))
 	}
