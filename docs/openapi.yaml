@@ -3042,6 +3042,7 @@ components:
                   slowSyncs: {description: Its syncs keep taking long enough for users to notice., type: boolean}
                   repeatedStalls: {description: "Its disk has recently stalled more than once, while the others worked.", type: boolean}
                   diskStallSeconds: {description: "How long it has been waiting for its disk, if that is seconds.", type: number}
+                  logTimeAheadSeconds: {description: "How far log time is ahead of the voters' clocks, if that is more than a minute. Only the leader reports it.", type: number}
                   brokenLink: {description: "A voter with which this voter has no link, although another node has one.", type: string}
                   nearlyFullPrefixes: {description: How many prefixes use at least 80% of their memory quota., type: integer}
                   fullestPrefix: {description: The fullest of these prefixes., type: string}
