@@ -3,7 +3,6 @@ package storage
 import (
 	"bytes"
 	"io"
-	"syscall"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -41,17 +40,4 @@ func TestSnapshotIsPacedOnlyBesideTheLog(t *testing.T) {
 	check(false)
 	must(t, store.Log.StoreLog(&raft.Log{Index: 8, Term: 1, Type: raft.LogNoop}))
 	check(true)
-}
-
-func TestDiskWithoutInodesHasNoSpace(t *testing.T) {
-	for _, test := range []struct{ inodes, freeInodes, want uint64 }{
-		{1000, inodesMin, 40960},
-		{1000, inodesMin - 1, 0},
-		{0, 0, 40960}, // no limit
-	} {
-		stat := syscall.Statfs_t{Bavail: 10, Bsize: 4096, Files: test.inodes, Ffree: test.freeInodes}
-		if got := usableBytes(&stat); got != test.want {
-			t.Errorf("%+v: got %d", test, got)
-		}
-	}
 }

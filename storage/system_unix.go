@@ -85,25 +85,3 @@ func readHolder(file *os.File) string {
 	}
 	return strings.TrimSpace(string(text))
 }
-
-// inodesMin is the number of free inodes below which a disk counts as full. It leaves room for a few
-// snapshots, which need four inodes each, and for new segments of the log.
-const inodesMin = 16
-
-// freeBytes returns the free space for this user on the file system of path.
-func freeBytes(path string) (uint64, error) {
-	var stat syscall.Statfs_t
-	if err := syscall.Statfs(path, &stat); err != nil {
-		return 0, fmt.Errorf("storage: free space of %s: %w", path, err)
-	}
-	return usableBytes(&stat), nil
-}
-
-// usableBytes returns 0 for a file system that has run out of inodes, because its space is useless
-// without new files. A file system that has no limit on inodes, such as Btrfs, reports a total of 0.
-func usableBytes(stat *syscall.Statfs_t) uint64 {
-	if stat.Files > 0 && stat.Ffree < inodesMin {
-		return 0
-	}
-	return uint64(stat.Bavail) * uint64(stat.Bsize)
-}
