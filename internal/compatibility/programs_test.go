@@ -17,6 +17,11 @@ import (
 // programTimeout is long, because it includes compiling on a busy machine.
 const programTimeout = 5 * time.Minute
 
+// nodeFlags are the further flags of the node on which the programs of a release run.
+var nodeFlags = map[string][]string{
+	"0.19.0": {"--prefix-bytes-max", "limited:*:=4KiB", "--prefix-bytes-max", "limited:exempt:=0", "--refuse-while-loading", "--tolerate-slow-disk"},
+}
+
 // TestPrograms compares behavior. testdata/programs has a folder for each release, with programs that
 // were right for it, and fail unless they get what they expect. Each runs with the clients and the node
 // of the checkout. Without -short, it first runs with those of its release, which proves that it was right.
@@ -30,9 +35,9 @@ func TestPrograms(t *testing.T) {
 			t.Fatalf("testdata/programs/%s has no programs", version)
 		}
 		if !testing.Short() {
-			t.Run("release", func(t *testing.T) { runPrograms(t, release, build(t, release), programs) })
+			t.Run("release", func(t *testing.T) { runPrograms(t, release, build(t, release), version, programs) })
 		}
-		t.Run("checkout", func(t *testing.T) { runPrograms(t, absolute(t, checkout), tally, programs) })
+		t.Run("checkout", func(t *testing.T) { runPrograms(t, absolute(t, checkout), tally, version, programs) })
 	})
 }
 
@@ -43,11 +48,12 @@ func build(t *testing.T, tree string) string {
 	return tally
 }
 
-func runPrograms(t *testing.T, tree, tally string, programs []string) {
-	environment := startNode(t, tree, tally)
+func runPrograms(t *testing.T, tree, tally, version string, programs []string) {
+	environment := startNode(t, tree, tally, nodeFlags[version])
 	interpreters := map[string][]string{
 		".go":  {"go", "-C", tree, "run", "-buildvcs=false"},
 		".mjs": {"node"},
+		".py":  {"newest-python", "-B"},
 		".sh":  {"bash", "-euxo", "pipefail"},
 	}
 	for _, program := range programs {
@@ -65,7 +71,7 @@ func runPrograms(t *testing.T, tree, tally string, programs []string) {
 }
 
 // startNode starts a node that requires tokens, and returns the environment of the programs.
-func startNode(t *testing.T, tree, tally string) []string {
+func startNode(t *testing.T, tree, tally string, flags []string) []string {
 	dir := t.TempDir()
 	secret := filepath.Join(dir, "secret")
 	if err := os.WriteFile(secret, []byte(strings.Repeat("secret", 10)), 0o600); err != nil {
@@ -77,6 +83,7 @@ func startNode(t *testing.T, tree, tally string) []string {
 	}
 	n := nodes[0]
 	n.Command = append(n.Command, "--identity", "jwt", "--jwt-secret-file", secret, "--redis-addr", n.RedisAddr)
+	n.Command = append(n.Command, flags...)
 	// On a busy machine, the last request of a burst waits for long.
 	n.Command = append(n.Command, "--request-timeout", "30s")
 	environment := os.Environ()
@@ -100,6 +107,7 @@ func startNode(t *testing.T, tree, tally string) []string {
 	return append(environment,
 		"PATH="+filepath.Dir(tally)+":"+os.Getenv("PATH"),
 		"SDK="+filepath.Join(tree, "sdk/js/src/index.js"),
+		"PYTHONPATH="+filepath.Join(tree, pythonClient),
 		"REDIS=redis://"+n.RedisAddr,
 		"TALLY_ENDPOINTS="+n.URL(),
 		"TALLY_TIMEOUT=1m",

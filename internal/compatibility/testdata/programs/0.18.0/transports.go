@@ -1,5 +1,5 @@
 // Services plug in transports that treat a request's context in different ways. With each of them, a
-// read succeeds although the first node that it tries is frozen or slow.
+// read succeeds although the first node that it tries is frozen or slow, or the transport limits its rate.
 package main
 
 import (
@@ -27,7 +27,59 @@ func main() {
 	running.Go(func() { list("only the deadline", onlyDeadline, frozen, healthy) })
 	running.Go(func() { list("a timeout of its own", ownTimeout, endless, healthy) })
 	running.Go(func() { list("no context", noContext, late, late) })
+	running.Go(func() { list("one request at a time", serial(), frozen, healthy) })
+	running.Go(burst)
 	running.Wait()
+}
+
+// serial is onlyDeadline for a library with one handle.
+func serial() transport {
+	var handle sync.Mutex
+	return func(r *http.Request) (*http.Response, error) {
+		handle.Lock()
+		defer handle.Unlock()
+		return onlyDeadline(r)
+	}
+}
+
+// paced sends one request per interval. Like golang.org/x/time/rate, it refuses a request whose turn
+// would come after its deadline, and a cancelled request loses its turn.
+func paced(interval time.Duration) transport {
+	var mu sync.Mutex
+	var free time.Time
+	reserve := func(deadline time.Time) (time.Duration, bool) {
+		mu.Lock()
+		defer mu.Unlock()
+		wait := max(time.Until(free), 0)
+		if wait >= time.Until(deadline) {
+			return 0, false
+		}
+		free = time.Now().Add(wait + interval)
+		return wait, true
+	}
+	return func(r *http.Request) (*http.Response, error) {
+		deadline, _ := r.Context().Deadline()
+		wait, ok := reserve(deadline)
+		if !ok {
+			return nil, errors.New("the wait would exceed the deadline")
+		}
+		select {
+		case <-time.After(wait):
+			return http.DefaultTransport.RoundTrip(r)
+		case <-r.Context().Done():
+			return nil, r.Context().Err()
+		}
+	}
+}
+
+// burst makes more reads than the rate limit of its transport allows in the time of two attempts.
+func burst() {
+	calls := dial(paced(time.Second/4), healthy, healthy)
+	var reads sync.WaitGroup
+	for range 30 {
+		reads.Go(func() { read("a rate limit", calls) })
+	}
+	reads.Wait()
 }
 
 // onlyDeadline is an adapter for a library that needs a deadline, and cannot be cancelled.
@@ -72,8 +124,12 @@ func endless(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// list reads from two nodes. The node that receives the first request behaves as first.
 func list(name string, through transport, first, second http.HandlerFunc) {
+	read(name, dial(through, first, second))
+}
+
+// dial returns a client of two nodes. The node that receives the first request behaves as first.
+func dial(through transport, first, second http.HandlerFunc) *client.Client {
 	var firstHost string
 	var once sync.Once
 	node := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -89,6 +145,10 @@ func list(name string, through transport, first, second http.HandlerFunc) {
 	if err != nil {
 		log.Fatal(err)
 	}
+	return calls
+}
+
+func read(name string, calls *client.Client) {
 	for _, err := range calls.Groups(context.Background(), "") {
 		if err != nil {
 			log.Fatalf("a transport with %s: %v", name, err)
