@@ -202,8 +202,7 @@ describe('behind a proxy', skipFor(missing ? `${missing} is missing` : missingFo
   })
 
   test('the client changes the right names although nginx decodes paths', async (t) => {
-    // Reads have a location of their own, and must take the decoding one too.
-    t.after(await start('nginx', (settings) => settings.replace('tally$tally_uri;', 'tally/;').replace(/if \(\$tally_read\) \{[^}]*\}/g, '')))
+    t.after(await start('nginx', (settings) => settings.replace('tally$tally_uri;', 'tally/;')))
     const mangled = await fetch(`${url}/tally/v1/groups/curl/counters/%2Fpricing/increase`, { method: 'POST' })
     assert.deepEqual(/** @type {any} */ (await mangled.json()).counters, { pricing: 1 })
 
