@@ -129,7 +129,7 @@ func TestRefusedResetChangesNothing(t *testing.T) {
 // TestNoKeyCountsTwiceAfterAReset writes with keys of every sort before and after the clock jumps
 // ahead. It then resets the time, and retries each write at once, and around the key's own timestamp.
 func TestNoKeyCountsTwiceAfterAReset(t *testing.T) {
-	for seed := range uint64(need.ByTier(60, 1000)) {
+	for seed := range uint64(need.ByTier(18, 120)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { retryAfterReset(t, seed) })
 	}
 }

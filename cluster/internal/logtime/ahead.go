@@ -47,6 +47,6 @@ func (l *AheadLog) Observe(logTimeMs int64) {
 		l.warned = time.Now()
 		l.Logger.Warn("log time is ahead of the clocks, so counters can expire early and new idempotency keys can be refused; "+
 			"if the clocks are behind, correct them; if they are right, wait for twice the difference, or restore a new backup with \"tally restore --reset-time\" (docs/operating/clock.md)",
-			"ahead", ahead, "clocks", counter.TimeText(l.Clock.AgreedMs()))
+			"ahead", ahead.String(), "clocks", counter.TimeText(l.Clock.AgreedMs()))
 	}
 }
