@@ -19,6 +19,7 @@ info:
 
     A proxy that retries a request on another node can send `X-Tally-Proxy-Retries: true`. The error `no_leader` then has
     status 502 instead of 503, so that the proxy can tell it from `overloaded`.
+    The status stays 503 if the request has used more than 90% of its timeout.
 
     Large responses, except for watches and backups, have their uncompressed size in `X-Tally-Length`.
 
@@ -2448,7 +2449,7 @@ components:
         groups: {description: Only these groups of the ranking., type: array, maxItems: 1000, items: {type: string}}
         hold: {description: The ID of a hold of the group. A missing hold is the error `hold_not_found` of this part., type: string}
         present: {description: The key of the counter., type: string}
-        ttl: {description: How long the user stays present after the stream. A rule overrides it., type: string, examples: [30s]}
+        ttl: {description: "How long the user stays present after the stream. A rule overrides it, and a guest at a crowded address can get a longer one.", type: string, examples: [30s]}
     QueryResults:
       type: object
       required: [revision, results]

@@ -54,7 +54,7 @@ non-voter: false
 
 # In place of the three settings above: the peer addresses of all nodes, the same list
 # on each. The nodes then bootstrap the cluster, join it and replace lost members by
-# themselves. node-id is only a name. See docs/operating/members.md.
+# themselves. node-id is only a name. See docs/operating/peers.md.
 #   [tally-0.tally:9101, tally-1.tally:9101, tally-2.tally:9101]
 peers: []
 
@@ -212,7 +212,8 @@ guest-second-secret-file: ""
 # Requests in 5 seconds. Watches and live queries, of which each counts once for every
 # 10 groups. New guests in an hour.
 # address-requests-max also limits presence: the guests at one address may cause four times
-# that many renewals per second (4000 by default), and at least 60.
+# that many renewals per second (4000 by default), and at least 60. Further presences get
+# a ttl of at least 10s.
 address-requests-max: 1000
 address-streams-max: 2048
 address-guests-max: 600

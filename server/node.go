@@ -73,8 +73,8 @@ type Node struct {
 }
 
 // Open starts a node. It returns when the node has loaded its data and accepts requests. Until then,
-// the node answers /livez and refuses other requests. The node may not have found its cluster yet;
-// see WaitReady.
+// requests wait. With Config.RefuseWhileLoading, the node answers /livez and refuses other requests
+// instead. The node may not have found its cluster yet; see WaitReady.
 func Open(config Config) (*Node, error) {
 	if err := config.Validate(); err != nil {
 		return nil, err

@@ -414,4 +414,5 @@ groups:
           description: >-
             The clocks of most nodes were ahead. Log time never goes back, so it runs slowly until the clocks
             have caught up, and counters expire early. Find out what changed the clocks, and correct those
-            that are still wrong.
+            that are still wrong. If you cannot wait for the clocks, set log time back with
+            "tally restore --reset-time".
