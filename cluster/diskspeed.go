@@ -22,7 +22,7 @@ func (n *Node) watchForHangs(ctx context.Context) {
 		switch hung := n.hang.Lasts(); {
 		case !hung && stall >= limit && n.exchange.LastView().StallsAlone(stall):
 			n.hang.Begin()
-			n.logger.Error("the disk hangs, so this node sends its callers to the others; check the disk", "for", stall.String())
+			n.logger.Error("the disk hangs, so this node refuses requests, and clients must use other nodes; check the disk", "for", stall.String())
 		case hung && stall < limit:
 			n.hang.End()
 			n.logger.Info("the disk works again")
@@ -51,9 +51,9 @@ func (n *Node) observeDiskSpeed(view status.View) {
 	case is.Stalls && !was.Stalls:
 		n.logger.Warn("the disk stalls repeatedly; check the disk and the CPU")
 	case is.Noticeable && !was.Noticeable:
-		n.logger.Warn("syncs are slow; check the disk and the CPU", "sync", is.Sync.Round(time.Millisecond).String())
+		n.logger.Warn("fsync is slow on this node; check whether its disk or CPU is throttled or busy", "sync", is.Sync.Round(time.Millisecond).String())
 	case was.Noticeable && !is.Noticeable:
-		n.logger.Info("no recent syncs were slow")
+		n.logger.Info("fsync is no longer slow on this node")
 	}
 }
 

@@ -48,7 +48,7 @@ func (n *Node) awaitHistory(ctx context.Context) {
 			waited += time.Second
 		}
 	}
-	n.logger.Warn("ready without the whole history; replace no other node until tally_history_fetching is 0", "waited", historyWaitMax)
+	n.logger.Warn("this node is ready, but has not copied the whole history from the other nodes yet; do not replace another node until the metric tally_history_fetching is 0", "waited", historyWaitMax)
 }
 
 // AskHistory sends a request to the Config.History of a member. The reply is nil if it has none.

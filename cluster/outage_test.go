@@ -101,7 +101,7 @@ func TestFullStateIsLoggedOnceAMinute(t *testing.T) {
 			}
 			time.Sleep(10 * time.Second) // virtual
 		}
-		if lines := strings.Count(c.Log(), "the state is full"); lines != 2 {
+		if lines := strings.Count(c.Log(), "the memory for counters is full"); lines != 2 {
 			t.Errorf("%d lines in 80 s", lines)
 		}
 	})

@@ -37,7 +37,7 @@ func (n *Node) AnnounceStop() { n.stopping.Store(true) }
 func (n *Node) Close(ctx context.Context) error {
 	n.AnnounceStop()
 	if !n.drain(ctx) {
-		n.logger.Warn("stopping with requests in flight", "proposed", n.proposer.Unanswered.Load(), "forwarded", n.proposer.Forwarded.Load(), "reads", n.reading.Load())
+		n.logger.Warn("stopping before all requests have finished; their clients may get outcome_unknown", "proposed", n.proposer.Unanswered.Load(), "forwarded", n.proposer.Forwarded.Load(), "reads", n.reading.Load())
 	}
 	n.resign(ctx)
 	n.raft.Tasks.Cancel()

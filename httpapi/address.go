@@ -110,14 +110,14 @@ func parseHop(hop string) netip.Addr {
 // so only a connection from a local network counts.
 func (l *locator) warnUntrusted(address netip.Addr, r *http.Request) {
 	if (address.IsPrivate() || address.IsLoopback()) && address == connectionOf(r).remoteAddress(r) && l.untrusted.allows() {
-		l.logger.Warn("X-Forwarded-For is ignored, so all visitors behind this proxy share the limits of one address; add it to --trusted-proxy",
+		l.logger.Warn("X-Forwarded-For is ignored, so all visitors behind this proxy share the limits of one IP address; if this is your proxy, add it to --trusted-proxy",
 			"proxy", address.String())
 	}
 }
 
 func (l *locator) warnMalformed(proxy netip.Addr, hop string) {
 	if l.malformed.allows() {
-		l.logger.Warn("X-Forwarded-For has no IP address, so all visitors behind this proxy share the limits of one address; let it append the visitor's address",
+		l.logger.Warn("X-Forwarded-For has no IP address, so all visitors behind this proxy share the limits of one IP address; configure the proxy to append the visitor's address",
 			"proxy", proxy.String(), "value", fmt.Sprintf("%.64q", strings.TrimSpace(hop)))
 	}
 }

@@ -179,7 +179,7 @@ func (c *call) panicked(fault any) {
 	if fault == http.ErrAbortHandler {
 		panic(fault)
 	}
-	c.handler.config.Logger.Error("handler panicked", "route", c.route.name, "request_id", c.caller.RequestID, "panic", fault, "stack", string(debug.Stack()))
+	c.handler.config.Logger.Error("an HTTP handler panicked; this is a bug, so please report it", "route", c.route.name, "request_id", c.caller.RequestID, "panic", fault, "stack", string(debug.Stack()))
 	if c.status != 0 {
 		panic(http.ErrAbortHandler) // closes the connection, so that half a reply does not look complete
 	}

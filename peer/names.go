@@ -145,7 +145,7 @@ func (n *names) lookUp(host string, e *name) {
 	e.err, e.running, e.changed = err, nil, time.Now()
 	n.mu.Unlock()
 	if lost {
-		n.port.logger.Warn("a name no longer resolves; using its last good address", "name", host, "error", err)
+		n.port.logger.Warn("the host name of a peer no longer resolves; using its last known address; check DNS", "name", host, "error", err)
 	}
 }
 

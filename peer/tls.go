@@ -112,7 +112,7 @@ func (p *Port) closeUntrusted() {
 	// Without a chain, verify has yet to run and will use the new CA.
 	for _, c := range p.connsWith(func(c *conn) bool { return c.chain != nil }) {
 		if _, err := p.keyring.Current().Verify(c.chain, c.remoteUsage); err != nil {
-			p.logger.Warn("a connection is closed because its certificate is no longer trusted",
+			p.logger.Warn("closing a connection to another node, because that node's certificate is no longer trusted; check that both nodes have certificates from the same CA",
 				"address", c.RemoteAddr(), "certificate", describeNames(c.chain[0]), "error", err)
 			_ = c.Close()
 		}

@@ -60,7 +60,7 @@ func (o *outageLog) failed(kind requestKind, err error) {
 	if current == nil {
 		current = &outage{began: now, logged: now}
 		o.current = current
-		o.logger.Warn("a node does not respond", "error", err)
+		o.logger.Warn("a node does not respond; check that it is running and reachable", "error", err)
 	}
 	current.failures++
 	current.lastFailed = now

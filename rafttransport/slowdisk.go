@@ -61,7 +61,7 @@ func (t *Transport) giveWayIfDue(term uint64) {
 	}
 	previous := t.abandonedTerm.Swap(term)
 	if previous != term {
-		t.config.Logger.Warn("giving up the leadership, because this node's disk hangs; check the disk", "term", term)
+		t.config.Logger.Warn("stepping down as leader, because this node's disk hangs; check the disk", "term", term)
 	}
 }
 

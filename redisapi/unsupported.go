@@ -60,6 +60,6 @@ func (e *Engine) record(name string, err error) {
 	u.series[labels] = true
 	u.mu.Unlock()
 	if u.total.WithLabelValues(labels[:]...).Inc(); first {
-		u.logger.Warn("refused an unsupported Redis command; tally_redis_unsupported_total counts the next ones", "command", labels[0], "reason", reason)
+		u.logger.Warn("refused an unsupported Redis command; repeats are not logged, but counted in the metric tally_redis_unsupported_total", "command", labels[0], "reason", reason)
 	}
 }

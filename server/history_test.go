@@ -356,7 +356,7 @@ func TestHistoryYieldsToAFullDisk(t *testing.T) {
 		n.Disk().SetFreeBytes(2*server.Default().DiskReserveBytes - 1)
 		f.WaitFor("a deletion", func() bool { return f.metric(n, "problems_total disk_full") > 0 })
 		f.write(1)
-		if left := n.Disk().HistoryFiles(); len(left) == 0 || left[0] != files[1] || !strings.Contains(f.Log(), "deleting the oldest events early") {
+		if left := n.Disk().HistoryFiles(); len(left) == 0 || left[0] != files[1] || !strings.Contains(f.Log(), "deleting the oldest changes from the history") {
 			t.Fatalf("of %v, %v are left", files, left)
 		}
 		f.expect(n, c, "", "")
@@ -504,7 +504,7 @@ func TestReadinessWaitsForABoundedTime(t *testing.T) {
 		time.Sleep(14 * time.Minute)
 		early := late.IsReady()
 		time.Sleep(2 * time.Minute)
-		if early || !late.IsReady() || !strings.Contains(f.Log(), "ready without the whole history") {
+		if early || !late.IsReady() || !strings.Contains(f.Log(), "has not copied the whole history") {
 			t.Errorf("ready after 14 minutes: %v, after 16: %v", early, late.IsReady())
 		}
 	})

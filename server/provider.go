@@ -38,11 +38,11 @@ func (n *Node) openProvider() (err error) {
 		failing.Set(metric.OneIf(err != nil))
 		switch {
 		case err != nil && changed:
-			logger.Warn("the provider has withdrawn its last key; its tokens are refused", "issuer", n.config.OIDCIssuer, "error", err)
+			logger.Warn("the identity provider publishes no usable signing key any more, so its tokens are refused; check the provider", "issuer", n.config.OIDCIssuer, "error", err)
 		case err != nil:
-			logger.Warn("cannot fetch the keys of the provider; the keys in use stay as they are", "issuer", n.config.OIDCIssuer, "error", err)
+			logger.Warn("cannot fetch the keys of the identity provider; the node keeps its current keys; check --oidc-issuer and the network", "issuer", n.config.OIDCIssuer, "error", err)
 		case changed:
-			logger.Info("the provider has new keys", "issuer", n.config.OIDCIssuer)
+			logger.Info("loaded new signing keys from the identity provider", "issuer", n.config.OIDCIssuer)
 		}
 		if changed {
 			n.service.KeysChanged()

@@ -98,7 +98,7 @@ func (n *Node) reload() error {
 	}
 	n.callers.Store(callers)
 	if n.config.RevokedTokensFile != "" {
-		n.logger.Info("tokens are revoked", "users", callers.revoked)
+		n.logger.Info("loaded the list of revoked tokens", "users", callers.revoked)
 	}
 	n.service.KeysChanged()
 	if n.redis != nil {

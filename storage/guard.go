@@ -97,7 +97,7 @@ func (g *guard) fail(op Operation, err error) error {
 // overdue is called by the watchdog. It stops the node because op has not returned in time.
 func (g *guard) overdue(op Operation) {
 	g.metrics.failed(op)
-	_ = g.stopFor(fmt.Errorf("storage: %s in %s has not returned within the storage timeout of %v: %w",
+	_ = g.stopFor(fmt.Errorf("storage: %s in %s has not finished within the storage timeout of %v: %w",
 		op, g.path(op), g.config.Timeout*time.Duration(op.timeouts()), ErrTimeout))
 }
 

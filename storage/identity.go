@@ -46,7 +46,7 @@ func loadOrCreateIdentity(store IdentityStore, config Config, findData func() (s
 	}
 	switch {
 	case ok && identity.Level > config.HighestLevel:
-		return Identity{}, fmt.Errorf("%w: it is of a cluster of level %d, and this build knows levels up to %d; upgrade this node first",
+		return Identity{}, fmt.Errorf("%w: its cluster uses cluster level %d, and this version supports levels up to %d; upgrade this node first",
 			ErrHigherLevel, identity.Level, config.HighestLevel)
 	case ok && identity.Unusable != "" && !config.salvage:
 		return Identity{}, fmt.Errorf("%w: %s", ErrDamaged, identity.Unusable)
@@ -60,7 +60,7 @@ func loadOrCreateIdentity(store IdentityStore, config Config, findData func() (s
 		return Identity{}, err
 	}
 	if found != "" {
-		return Identity{}, damaged("there is %s but no %s, so these votes and entries may be of another node", found, identityFile)
+		return Identity{}, damaged("%s exists but %s is missing, so the stored votes and log entries may belong to another node", found, identityFile)
 	}
 	identity = newIdentity(config.NodeID)
 	if config.GenerateID {
@@ -103,7 +103,7 @@ func damaged(format string, arguments ...any) error {
 	return fmt.Errorf("%w: %s%s", ErrDamaged, fmt.Sprintf(format, arguments...), damagedAdvice)
 }
 
-const damagedAdvice = "; the node must not vote again under this ID: if a majority runs, remove it from the cluster, then join it under a new ID with an empty data directory; otherwise keep all data directories, and run tally recover"
+const damagedAdvice = "; the node must not vote again under this ID: if a quorum of the voters is running, remove it from the cluster, then join it under a new ID with an empty data directory; otherwise keep all data directories, and run tally recover"
 
 // identityStore wraps an IdentityStore, so that every call goes through the guard.
 type identityStore struct {

@@ -37,7 +37,7 @@ func (d *directory) convertLog(identity Identity, config Config) error {
 	if copied {
 		steps = append([]func() error{c.checkCopy}, c.finishingSteps()...)
 	}
-	config.Logger.Info("converting the log", "from", from, "to", c.to)
+	config.Logger.Info("converting the Raft log to another log store", "from", from, "to", c.to)
 	for _, step := range steps {
 		if err := step(); err != nil {
 			return fmt.Errorf("converting the log from %s to %s: %w", from, c.to, err)

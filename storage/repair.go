@@ -7,7 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-const repairedMessage = "the log was corrupt; it is repaired, and no change is lost; check the disk"
+const repairedMessage = "the Raft log was corrupt and has been repaired; no write is lost; check the disk"
 
 // covered returns the index of the newest snapshot that is intact, or 0. It reads the whole snapshot.
 func (d *directory) covered() uint64 {

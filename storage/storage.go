@@ -63,12 +63,12 @@ var (
 	ErrOtherNode = errors.New("the data directory belongs to another node")
 	// ErrHigherLevel means that the data directory belongs to a cluster whose level this build does
 	// not support.
-	ErrHigherLevel = errors.New("the build is too old for the data directory")
+	ErrHigherLevel = errors.New("this version of Tally is too old for the data directory")
 	// ErrOtherLogStore means that the data directory has logs of both formats, and that they differ.
 	ErrOtherLogStore = errors.New("the data directory has another log store")
 	// ErrDamaged means that data is missing, unreadable or inconsistent. The node may have
 	// forgotten votes or acknowledged entries, so it must not start under its old ID.
-	ErrDamaged = errors.New("the data directory is damaged")
+	ErrDamaged = errors.New("the data directory is corrupt")
 	// ErrTimeout means that a store call took too long.
 	ErrTimeout = errors.New("the disk hangs or is too slow")
 	// ErrClosed is returned by every call after Close.

@@ -68,7 +68,7 @@ func checkOldTail(tail segment, data []byte) error {
 		}
 	}
 	if unread > 1 || tail.lost == unknownIndex {
-		return damaged("the segment %s is damaged after byte %d", tail.name(), tail.end)
+		return damaged("the segment %s is corrupt after byte %d", tail.name(), tail.end)
 	}
 	return nil
 }
@@ -82,7 +82,7 @@ var errReadOnly = errors.New("an old log can only be read")
 func (l oldWAL) GetLog(index uint64, entry *raft.Log) error {
 	err := l.walLog.GetLog(index, entry)
 	if s, _ := l.find(index); err != nil && s.MinIndex <= index && index <= s.lost {
-		return damaged("the segment %s is damaged after byte %d: the CRC-32C of a batch is wrong", s.name(), s.intactBytes)
+		return damaged("the segment %s is corrupt after byte %d: the CRC-32C of a batch is wrong", s.name(), s.intactBytes)
 	}
 	return err
 }

@@ -15,7 +15,7 @@ func TestStatusDoesNotCallAnArchiveCompleteAfterALoss(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	got := describeFindings(health.Judge(health.Facts{Cluster: cluster}, health.DefaultLimits()))
-	if want := "WARNING: archive: at 1970-01-01T00:00:00Z: files were deleted\n"; !strings.Contains(got, want) {
+	if want := "WARNING: continuous backup found data missing from the archive at 1970-01-01T00:00:00Z: files were deleted\n"; !strings.Contains(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -19,7 +19,7 @@ func TestFindingsOfOlderNodes(t *testing.T) {
 	const nearlyFull = `{"nodes":{"n1":{"stateBytes":891290,"stateBytesMax":1048576}}}`
 	const late = `{"nodes":{"n1":{"symptoms":{"watchersLate":true}}}}`
 	const far = `{"nodes":{"n1":{"voterRoundTripSeconds":0.2,"symptoms":{"stepDowns":6}}}}`
-	const problem = "the state is full (100% of 1.0 MiB), so new counters are refused"
+	const problem = "the memory for counters is full (100% of 1.0 MiB), so writes that add data are refused"
 	for _, c := range []struct {
 		line           string
 		status         int // of the overview
@@ -34,12 +34,12 @@ func TestFindingsOfOlderNodes(t *testing.T) {
 		{"status -o yaml", 200, `{}`, exitOK, "\nfindings: []\n", ""},
 		{"check", 404, `{"code":"route_not_found","status":404,"definite":true}`, checkOK, "TALLY OK - n1 leads", ""},
 		{"check", 403, `{"code":"forbidden","status":403,"definite":true}`, checkOK, "are not checked: forbidden", ""},
-		{"check", 200, nearlyFull, checkOK, "TALLY OK - the state is nearly full (85% ", ""},
+		{"check", 200, nearlyFull, checkOK, "TALLY OK - the memory for counters is nearly full (85% ", ""},
 		{"check --strict", 200, far, checkOK, "; 6 elections in 30 minutes", ""},
-		{"check --strict", 200, late, checkOK, "TALLY OK - n1 is seconds late", ""},
-		{"status -o table", 200, late, exitOK, "\nNOTICE: n1 is seconds late", ""},
-		{"check --strict", 200, nearlyFull, checkWarning, "TALLY WARNING - the state is nearly full (85% ", ""},
-		{"status -o table", 200, nearlyFull, exitOK, "\nNOTICE: the state is nearly full (85% ", ""},
+		{"check --strict", 200, late, checkOK, "TALLY OK - n1 delivers updates", ""},
+		{"status -o table", 200, late, exitOK, "\nNOTICE: n1 delivers updates", ""},
+		{"check --strict", 200, nearlyFull, checkWarning, "TALLY WARNING - the memory for counters is nearly full (85% ", ""},
+		{"status -o table", 200, nearlyFull, exitOK, "\nNOTICE: the memory for counters is nearly full (85% ", ""},
 	} {
 		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path == "/v1/cluster" {

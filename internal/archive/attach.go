@@ -98,7 +98,7 @@ func (w *Writer) createDirectory(ctx context.Context) error {
 	}
 	created, err := d.Create(ctx)
 	if created && d.SharesFileSystem(ctx, w.config.DataDir) {
-		w.config.Logger.Warn("created the archive on the file system of the data directory, so one failure can destroy both; is a share not mounted?", "archive", w.config.Location)
+		w.config.Logger.Warn("created the archive on the file system of the data directory, so one disk failure can destroy both; check that the volume for --backup-to is mounted", "archive", w.config.Location)
 	}
 	return err
 }
@@ -114,19 +114,19 @@ func (w *Writer) reportSurprise(c candidate, expected string, promised uint64) {
 		if c.afterGap {
 			w.metrics.gaps.Inc()
 		}
-		w.reportLoss(fmt.Sprintf("beginning a new series, %s, without the earlier states; the cluster was rolled back or copied, or has run for long without its archive", s.name))
+		w.reportLoss(fmt.Sprintf("beginning a new series (a new folder in the archive), %s, from which earlier states cannot be restored; the cluster was rolled back or copied, or could not upload for a long time", s.name))
 	case c.isNew && time.Now().Before(w.moveEnd):
-		w.config.Logger.Info("beginning the archive in its new location", "earlier", w.loaded.Location)
+		w.config.Logger.Info("--backup-to has changed, so continuous backup starts again in the new location", "earlier", w.loaded.Location)
 	case strings.HasPrefix(expected, w.config.Machine.ClusterID()) && s.end() < promised:
 		lost := "all earlier states"
 		if s.end() > 0 {
 			lost = fmt.Sprintf("the revisions %d to %d", s.end()+1, promised)
 		}
 		w.metrics.failures.Inc()
-		w.reportLoss(fmt.Sprintf("the leader did not find %s in the series %s; files were deleted, or the nodes do not share one archive", lost, expected))
+		w.reportLoss(fmt.Sprintf("the leader did not find %s in the cluster's folder of the archive (series %s); files were deleted, or the nodes do not share one archive", lost, expected))
 	case past != "": // a base was on its way when the rest vanished
 		w.metrics.failures.Inc()
-		w.reportLoss(fmt.Sprintf("files of the series %s were deleted; %s", s.name, past))
+		w.reportLoss(fmt.Sprintf("files were deleted from the cluster's folder of the archive (series %s); %s", s.name, past))
 	default:
 		return
 	}
@@ -148,7 +148,7 @@ func (w *Writer) take(ctx context.Context, c candidate) (attachment, error) {
 	if c.owner != "" && c.owner != run {
 		// Version 0.12.0 reads no claims, but stops without this file. A bucket may have locked it.
 		if err := w.config.Store.Delete(ctx, c.series.path(ownerFile)); err != nil {
-			w.config.Logger.Info("cannot delete the file that names the earlier owner of the series", "error", err)
+			w.config.Logger.Info("cannot delete a marker file that version 0.12.0 left in the archive; continuous backup continues", "error", err)
 		}
 	}
 	// Another retention needs no new claim. A full store would refuse it, and so never be pruned.

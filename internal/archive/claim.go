@@ -35,7 +35,7 @@ const (
 )
 
 // errTaken means that the series is no longer as this leader has left it.
-var errTaken = errors.New("another cluster has taken the series, or files were deleted")
+var errTaken = errors.New("another cluster has taken over this cluster's folder in the archive, or files were deleted")
 
 // claim is the content of a file claim-NUMBER. A corrupt one has only its number.
 type claim struct {

@@ -114,7 +114,7 @@ func (t *tenure) answer(ctx context.Context, number int) error {
 		return err
 	}
 	t.hold.claim = answer
-	t.config.Logger.Warn("a copy of this cluster has claimed its series in the archive; give the copy another --backup-to", "series", t.name)
+	t.config.Logger.Warn("a copy of this cluster has tried to write to this cluster's folder in the archive; give the copy a different --backup-to", "series", t.name)
 	return nil
 }
 

@@ -131,7 +131,7 @@ func (m *maintainer) deleteBefore(ctx context.Context, s *series, kept object) e
 		}
 	}
 	if deleted > 0 {
-		m.config.Logger.Info("archive pruned", "series", s.name, "files", deleted, "oldest", kept.end().String())
+		m.config.Logger.Info("deleted files from the archive that --backup-keep no longer needs", "series", s.name, "files", deleted, "oldest", kept.end().String())
 	}
 	return nil
 }

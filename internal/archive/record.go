@@ -58,7 +58,7 @@ func (w *Writer) keepRecord(ctx context.Context, saved record) {
 			err = w.config.Records.Set([]byte(recordKey), data)
 		}
 		if err != nil {
-			w.config.Logger.Warn("cannot store the status of the archive", "error", err)
+			w.config.Logger.Warn("cannot save the status of continuous backup in the data directory; check the disk", "error", err)
 			return
 		}
 		saved = current

@@ -52,7 +52,7 @@ func TestDamageIsRepairedWithinARound(t *testing.T) {
 		"a deleted base":       {"base-", remove, "was deleted; states from revision 1 to 5 were lost"},
 		"a corrupt log object": {"log-0000000000000004", flip, "states from revision 4 to 5 were lost"},
 		"a deleted log object": {"log-0000000000000002", remove, "states from revision 2 to 5 were lost"},
-		"no objects":           {".zst", remove, "4 objects of the series"},
+		"no objects":           {".zst", remove, "4 objects were deleted"},
 		"no series":            {"", remove, "did not find all earlier states"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -57,7 +57,7 @@ func (w *Writer) lead(ctx context.Context) error {
 		queue: make(chan chunk, backlogChunksMax), backlog: semaphore.NewWeighted(backlogBytesMax),
 		drained: make(chan struct{}), wake: make(chan struct{}, 1),
 	}
-	w.config.Logger.Info("writing the archive", "archive", w.config.Location, "series", t.name, "from", next)
+	w.config.Logger.Info("this node now uploads the continuous backup to the archive", "archive", w.config.Location, "series", t.name, "from", next)
 	group, ctx := errgroup.WithContext(ctx)
 	background, finish := context.WithCancel(ctx)
 	defer finish()
@@ -229,7 +229,7 @@ func (t *tenure) uploadBase(ctx context.Context) error {
 	}
 	t.metrics.uploaded(base)
 	t.inventory.add(base)
-	t.config.Logger.Info("base uploaded", "series", t.name, "revision", base.last, "bytes", base.bytes)
+	t.config.Logger.Info("uploaded a base backup to the archive", "series", t.name, "revision", base.last, "bytes", base.bytes)
 	return nil
 }
 

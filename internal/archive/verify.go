@@ -119,7 +119,7 @@ func (m *maintainer) noteMissing(ctx context.Context, missing []object, oldest o
 	case 1:
 		return m.discard(ctx, fmt.Sprintf("%s/%s was deleted", m.name, lost[0].name()), lost...)
 	}
-	return m.discard(ctx, fmt.Sprintf("%d objects of the series %s were deleted", len(lost), m.name), lost...)
+	return m.discard(ctx, fmt.Sprintf("%d objects were deleted from the cluster's folder of the archive (series %s)", len(lost), m.name), lost...)
 }
 
 // findLost returns the objects that cannot be downloaded. A listing proves no loss, because it can lag.

@@ -165,7 +165,7 @@ func (w *Writer) run(ctx context.Context) {
 				return // everything is uploaded
 			}
 			if !errors.Is(err, errDeposed) && ctx.Err() == nil {
-				w.config.Logger.Info("looking at the archive again", "reason", err)
+				w.config.Logger.Info("continuous backup was interrupted; reading the archive again to find where to continue", "reason", err)
 				w.pause(ctx, time.Second)
 			}
 		} else {
@@ -231,8 +231,8 @@ type task string
 
 const (
 	taskOpen     task = "open the archive"
-	taskLog      task = "upload changes"
-	taskBase     task = "upload a base"
+	taskLog      task = "upload changes to the archive"
+	taskBase     task = "upload a base backup"
 	taskRead     task = "read the archive"
 	taskMaintain task = "verify or prune the archive"
 )

@@ -78,7 +78,7 @@ func Classify(logger hclog.Logger, requestID string, err error) *counter.Error {
 	if known, ok := errors.AsType[*counter.Error](err); err == nil || ok && known != nil {
 		return known
 	}
-	logger.Error("backend returned an unknown error", "request_id", requestID, "error", err)
+	logger.Error("a request failed with an unexpected internal error; this is a bug, so please report it", "request_id", requestID, "error", err)
 	return Bug(requestID)
 }
 

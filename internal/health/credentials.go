@@ -12,7 +12,7 @@ type Refusal struct{ Endpoint, Reason string }
 func (j *judge) credentials() {
 	for _, refusal := range j.Refusals {
 		j.warning("endpoint_refuses", "this client cannot use "+refusal.Endpoint+": "+refusal.Reason,
-			"give that node the same secrets and keys as the others, and a valid certificate for this address; then reload it")
+			"give that node the same token secrets and keys as the other nodes, and a valid certificate for this address; then reload it")
 	}
 	for id, report := range j.reports {
 		name, left := report.Symptoms.Certificate, time.Duration(report.Symptoms.CertificateSeconds)*time.Second
@@ -26,7 +26,7 @@ func (j *judge) credentials() {
 		case left <= 0 && name == "HTTP": // many load balancers do not verify it, and then nothing fails
 			j.notice("certificate_expired", subject+" has expired, so clients that verify it cannot connect", next)
 		case left <= 0:
-			j.warning("certificate_expired", subject+" has expired, so new connections fail", next+"; restart no node before that")
+			j.warning("certificate_expired", subject+" has expired, so new connections fail", next+"; do not restart any node before that")
 		default:
 			j.notice("certificate_expires", subject+" expires in "+describeTimeLeft(left), next)
 		}

@@ -29,7 +29,7 @@ func (j *judge) stalls() {
 	switch text := strings.Join(stalled, ", and "); {
 	case text == "":
 	case working < j.figures.quorum():
-		j.critical(diskStalled, "changes have stopped: "+text, next)
+		j.critical(diskStalled, "writes have stopped: "+text, next)
 	default:
 		j.warning(diskStalled, text, next)
 	}
@@ -43,7 +43,7 @@ func (j *judge) slowSyncs() {
 		switch {
 		case report.Symptoms.DiskStallSeconds > 0:
 		case report.Symptoms.RepeatedStalls:
-			slow = append(slow, "far longer at times on "+id)
+			slow = append(slow, "far longer than usual at times on "+id)
 		case report.Symptoms.SlowSyncs:
 			slow = append(slow, sync)
 		case report.SyncSeconds > 0:
@@ -53,7 +53,7 @@ func (j *judge) slowSyncs() {
 	if len(slow) == 0 {
 		return
 	}
-	text := "slow disk, or too little CPU: syncs take " + strings.Join(slow, " and ")
+	text := "slow disk, or too little CPU: fsync takes " + strings.Join(slow, " and ")
 	if len(others) > 0 {
 		text += ", but " + strings.Join(others, " and ")
 	}

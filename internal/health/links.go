@@ -21,7 +21,7 @@ func (j *judge) links() (ends []string) {
 		reported[pair] = true
 		ends = append(ends, id, other)
 		members := slices.DeleteFunc(slices.Clone(j.Cluster.Members), func(m counter.Member) bool { return m.ID != id && m.ID != other })
-		j.warning(linkBroken, fmt.Sprintf("the link between %s and %s is broken, although both run", pair[0], pair[1]), checkNetwork(members))
+		j.warning(linkBroken, fmt.Sprintf("the network link between %s and %s is broken, although both nodes are running", pair[0], pair[1]), checkNetwork(members))
 	}
 	return ends
 }

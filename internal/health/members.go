@@ -25,7 +25,7 @@ func DifferentClusters(views []View) string {
 }
 
 // CompareClusters is the next step after DifferentClusters.
-const CompareClusters = "compare them with: tally status --endpoints ADDRESS"
+const CompareClusters = "find out which one has your data by running this for each: tally status --endpoints ADDRESS"
 
 func (j *judge) clusters() {
 	if text := DifferentClusters(j.Views); text != "" {
@@ -52,12 +52,12 @@ func (j *judge) members() {
 	switch {
 	case !slices.ContainsFunc(cluster.Members, func(m counter.Member) bool { return m.ID == cluster.Node }):
 		// The members refuse a removed node, so its view says nothing about them.
-		j.critical("not_a_member", cluster.Node+" has answered, but is not a member", "ask a member with --endpoints")
+		j.critical("not_a_member", cluster.Node+" has answered, but is not a member of the cluster", "pass the address of a member in --endpoints")
 		return
 	case !hasQuorum:
 		j.noQuorum(silent, cutOff)
 	case cluster.Leader == nil && !j.missesOnlyTheLeader():
-		j.critical("no_leader", "there is no leader", "repeat this in a few seconds; if the election does not end, read the logs of the nodes")
+		j.critical("no_leader", "there is no leader, so writes wait or fail", "run the command again in a few seconds; if the election does not end, read the logs of the nodes")
 	}
 	if hasQuorum && len(silent) > 0 {
 		j.warning("member_unreachable", "no answer from "+ids(silent), j.downOrCutOff(silent))
@@ -75,7 +75,7 @@ func (j *judge) members() {
 	}
 	for id, report := range j.reports {
 		if mismatch := report.Symptoms.PeersMismatch; mismatch != "" {
-			j.notice("peers_differ", id+" disagrees about the peers: "+mismatch, "give all nodes the same --peers and --voters, and start those listed")
+			j.notice("peers_differ", id+" disagrees about the peers: "+mismatch, "give all nodes the same --peers and --voters, and start every node that --peers lists")
 			break // the other nodes report the same difference
 		}
 	}
@@ -91,19 +91,19 @@ func (j *judge) answersClients(m counter.Member) bool {
 // noQuorum blames no member, because the node that has answered may be the one that is cut off.
 func (j *judge) noQuorum(silent, cutOff []counter.Member) {
 	node := j.Cluster.Node
-	text := fmt.Sprintf("too few voters answer: %s reaches %d of %d", node, j.figures.Answering, j.figures.Voters)
+	text := fmt.Sprintf("there is no quorum: %s reaches only %d of %d voters", node, j.figures.Answering, j.figures.Voters)
 	if len(silent) == 0 {
-		j.critical("no_quorum", text+", although all answer clients", checkNetwork(cutOff))
+		j.critical("no_quorum", text+", although clients can reach all nodes", checkNetwork(cutOff))
 		return
 	}
-	j.critical("no_quorum", fmt.Sprintf("%s, so it is cut off, or nodes are down", text), j.downOrCutOff(silent))
+	j.critical("no_quorum", fmt.Sprintf("%s, so either it is cut off, or other nodes are down", text), j.downOrCutOff(silent))
 }
 
 // downOrCutOff returns the next step for members that do not answer.
 func (j *judge) downOrCutOff(silent []counter.Member) string {
-	next := "if " + strings.ReplaceAll(ids(silent), ", ", " or ") + " does not run, read its log and start it"
+	next := "if " + strings.ReplaceAll(ids(silent), ", ", " or ") + " is not running, read its log and start it"
 	if j.Asked >= len(j.Cluster.Members) {
-		return next + "; otherwise check whether it hangs, and its network"
+		return next + "; otherwise check whether it hangs or is paused, and check its network"
 	}
 	var urls []string
 	for _, m := range j.Cluster.Members {
@@ -111,7 +111,7 @@ func (j *judge) downOrCutOff(silent []counter.Member) string {
 			urls = append(urls, m.URL)
 		}
 	}
-	return next + "; to find a node that is cut off, ask all: tally status --endpoints " + strings.Join(urls, ",")
+	return next + "; to tell whether a node is only cut off, ask all nodes: tally status --endpoints " + strings.Join(urls, ",")
 }
 
 func checkNetwork(members []counter.Member) string {
@@ -125,7 +125,7 @@ func checkNetwork(members []counter.Member) string {
 // member judges a member that answers.
 func (j *judge) member(m counter.Member) {
 	behind := j.figures.Behind(m)
-	text, next := fmt.Sprintf("%s is %d entries behind", m.ID, behind), "if it does not catch up, compare its disk, CPU and network with those of the others"
+	text, next := fmt.Sprintf("%s is %d Raft log entries behind", m.ID, behind), "if it does not catch up, compare its disk, CPU and network with those of the others"
 	symptoms := j.Reports[m.ID].Symptoms
 	if refusesForLag(symptoms) {
 		text = fmt.Sprintf("%s is behind the leader, and so refuses %.0f requests per second", m.ID, symptoms.OverloadRate)
@@ -142,10 +142,10 @@ func (j *judge) member(m counter.Member) {
 	// Only a notice, because an operator may have restarted it.
 	if restarts := symptoms.Restarts; restarts > 0 {
 		j.notice("member_restarts", fmt.Sprintf("%s has restarted at least %d times in 30 minutes", m.ID, restarts),
-			"unless you have restarted it, read its log, and ask its supervisor whether it ran out of memory")
+			"unless you have restarted it, read its log, and check whether it was killed for running out of memory")
 	}
 	if m.ReloadFailed {
-		j.warning("reload_failed", "a reload has failed on "+m.ID, "correct the file that its log names, and reload the node again")
+		j.warning("reload_failed", m.ID+" could not reload its configuration or credentials", "correct the file that its log names, and reload the node again")
 	}
 }
 
@@ -156,7 +156,7 @@ func (j *judge) data() {
 		return !slices.ContainsFunc(members, func(other counter.Member) bool { return differ(m.StateHash, other.StateHash) })
 	})
 	if len(diverged) > 0 {
-		j.critical("data_differs", "the data of members differs at the same index: "+ids(diverged), "stop the cluster, keep the data directories, and report it")
+		j.critical("data_differs", "replicas have different data at the same Raft log index: "+ids(diverged), "stop the cluster, keep the data directories, and report this as a bug")
 	}
 }
 

@@ -44,11 +44,11 @@ func (j *judge) network() {
 	next := "check the network, the disks and the CPUs for stalls; if they remain, " + setTimeouts(2*heartbeat)
 	if hasty != "" {
 		next = setTimeouts(max(heartbeat, advisedHeartbeat(farthest)))
-		const format = "the timeouts of %s are too short for a round trip of %v between voters"
+		const format = "the election timeouts of %s are too short for the round-trip time of %v between voters"
 		j.notice(timeoutsTooShort, fmt.Sprintf(format, hasty, farthest.Round(time.Millisecond)), next)
 	}
 	if stepDowns > usualStepDownsMax {
-		const format = "%d elections in 30 minutes began although the leader was running"
+		const format = "%d elections in 30 minutes began because a running leader lost contact with the other voters"
 		j.notice(repeatedElections, fmt.Sprintf(format, stepDowns), next)
 	}
 }

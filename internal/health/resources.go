@@ -40,7 +40,7 @@ func (j *judge) ofLeader() counter.NodeReport {
 // state judges the memory for counters. Only the leader's limit refuses changes, but any voter can
 // become the leader.
 func (j *judge) state() {
-	const next = `"tally usage" shows what fills it, with --depth 2 if IDs begin alike; delete counters, or raise --state-bytes-max on all nodes`
+	const next = `"tally usage" shows which prefixes use the memory (add --depth 2 to split them further); delete counters, or raise --state-bytes-max on all nodes`
 	leader := j.ofLeader()
 	fullest := leader
 	for _, report := range j.reports {
@@ -50,13 +50,13 @@ func (j *judge) state() {
 	}
 	switch {
 	case stateShare(leader) >= 1:
-		j.critical("state_full", "the state is full ("+describeState(leader)+"), so new counters are refused", next)
+		j.critical("state_full", "the memory for counters is full ("+describeState(leader)+"), so writes that add data are refused", next)
 	case stateShare(leader) >= stateFullForUsers:
-		j.warning("state_nearly_full", "the state is nearly full ("+describeState(leader)+"), so new counters of users with a rate limit are refused", next)
+		j.warning("state_nearly_full", "the memory for counters is nearly full ("+describeState(leader)+"), so end users with a rate limit cannot add data", next)
 	case stateShare(fullest) >= 1:
-		j.notice("state_nearly_full", "the state is full for a node that does not lead ("+describeState(fullest)+")", next)
+		j.notice("state_nearly_full", "the memory for counters is full on a follower ("+describeState(fullest)+"), which would refuse new data as the leader", next)
 	case stateShare(fullest) > stateNearlyFull:
-		j.notice("state_nearly_full", "the state is nearly full ("+describeState(fullest)+")", next)
+		j.notice("state_nearly_full", "the memory for counters is nearly full ("+describeState(fullest)+")", next)
 	}
 }
 
@@ -72,10 +72,10 @@ func describeState(r counter.NodeReport) string {
 }
 
 func (j *judge) disks() {
-	const freeSpace = "free space on the disk, or use a bigger one; delete no files of the data directory"
+	const freeSpace = "free space on the disk, or use a bigger disk; do not delete files in the data directory"
 	refusal := j.ofLeader().Symptoms.DiskRefusal
 	if refusal != "" {
-		j.critical("disk_full", "changes are refused: "+refusal, freeSpace)
+		j.critical("disk_full", "writes are refused: "+refusal, freeSpace)
 	}
 	for id, report := range j.reports {
 		if refusal == "" && report.DiskFreeBytes/diskReservesMin < report.DiskReserveBytes {
@@ -83,7 +83,7 @@ func (j *judge) disks() {
 		}
 		switch symptoms := report.Symptoms; {
 		case symptoms.Corrupt:
-			j.critical("disk_corrupt", id+" has corrupt or missing data that is not repaired, and may not start again", "read its log, and make a backup before you restart it")
+			j.critical("disk_corrupt", id+" has corrupt or missing data that it has not been able to repair, and may fail to restart", "read its log, and make a backup before you restart it")
 		case !symptoms.CorruptionTime.IsZero():
 			j.notice("disk_repaired", fmt.Sprintf("%s has found corruption at %s, and has repaired it", id, symptoms.CorruptionTime.Format(time.RFC3339)), "check its disk, and replace the disk if this happens again")
 		}
@@ -94,7 +94,7 @@ func describeDisk(r counter.NodeReport) string {
 	if r.DiskFreeBytes == 0 { // a disk without free inodes reports no free space
 		return " has no disk space or no inodes left"
 	}
-	return fmt.Sprintf(" has %d MiB of disk left, and keeps a reserve of %d MiB", r.DiskFreeBytes>>20, r.DiskReserveBytes>>20)
+	return fmt.Sprintf(" has only %d MiB of free disk space; its disk counts as full below %d MiB", r.DiskFreeBytes>>20, r.DiskReserveBytes>>20)
 }
 
 // refusesForLag reports whether a node refuses requests because its reads wait for the log.
@@ -114,18 +114,18 @@ func (j *judge) load() {
 			j.warning("overloaded", fmt.Sprintf("%s %s, and refuses %.0f requests per second", id, cause, rate), next)
 		}
 		if report.Symptoms.WatchersSkipped {
-			j.notice("watchers_skipped", id+" cannot send every event to its watchers, so users get resets instead",
-				"show numbers with live queries, or with conflate: true for Tencent's event; or add nodes")
+			j.notice("watchers_skipped", id+" cannot send every change to its watchers, so end users receive only the current values (reset events)",
+				"add nodes, or display values with live queries instead of watches (in the Tencent Cloud Chat adapter, set conflate: true)")
 		}
 		if report.Symptoms.WatchersLate {
-			j.notice(watchersLate, id+" is seconds late with its live queries or watches",
-				"add nodes or CPUs; replace watches of busy groups with live queries, and give those fewer personal parts")
+			j.notice(watchersLate, id+" delivers updates to live queries or watches several seconds late",
+				"add nodes or CPUs; replace watches of busy groups with live queries, and use fewer personal (per-user) parts in live queries")
 		}
 		keyAge = max(keyAge, report.Symptoms.KeyAgeSeconds)
 	}
 	if keyAge > 0 {
-		j.warning("keys_forgotten", fmt.Sprintf("idempotency keys are forgotten after %.0f s, so a later retry counts twice unless its key is a UUIDv7", keyAge),
-			`let clients send UUIDv7 keys, or deduplicate with once; "tally top --callers" shows the busiest callers`)
+		j.warning("keys_forgotten", fmt.Sprintf("idempotency keys are forgotten after %.0f s, so a later retry is applied twice unless its key is a UUIDv7", keyAge),
+			`make clients send UUIDv7 keys, or use deduplication (once); "tally top --callers" shows the busiest callers`)
 	}
 }
 
@@ -134,19 +134,19 @@ func (j *judge) archive() {
 	if a == nil {
 		return
 	}
-	const checkStore = "check the bucket or the directory, its keys, and that all nodes run with --backup-to"
+	const checkStore = "check the archive's bucket or directory, its access keys, and that all nodes run with --backup-to"
 	// Only a leader uploads. Version 0.12.0 does not report its interval, which may be long.
 	if j.Cluster.Leader != nil && a.IntervalSeconds > 0 && a.LagSeconds > j.limits.ArchiveLagSeconds(a) {
-		j.warning("archive_behind", fmt.Sprintf("the archive is %v behind", time.Duration(a.LagSeconds)*time.Second), checkStore)
+		j.warning("archive_behind", fmt.Sprintf("continuous backup is behind: the archive lacks the writes of the last %v", time.Duration(a.LagSeconds)*time.Second), checkStore)
 	}
 	if a.Error != "" {
-		j.warning("archive_failing", "archive: "+a.Error, checkStore)
+		j.warning("archive_failing", "continuous backup is failing: "+a.Error, checkStore)
 	}
 	if a.MaintenanceError != "" {
-		j.warning("archive_maintenance", "archive: "+a.MaintenanceError, "let the keys list, read and delete; a retention lock must not be longer than --backup-keep")
+		j.warning("archive_maintenance", "the maintenance of continuous backup is failing: "+a.MaintenanceError, "allow the bucket's access keys to list, read and delete objects; a retention lock must not be longer than --backup-keep")
 	}
 	if a.Loss != "" {
-		j.warning("archive_loss", fmt.Sprintf("archive: at %s: %s", a.LossTime.Format(time.RFC3339), a.Loss), `"tally backup --check" lists what can be restored; look for a lifecycle rule, a failing disk or a copy of the cluster`)
+		j.warning("archive_loss", fmt.Sprintf("continuous backup found data missing from the archive at %s: %s", a.LossTime.Format(time.RFC3339), a.Loss), `"tally backup --check" lists what can be restored; look for a lifecycle rule, a failing disk or a copy of the cluster`)
 	}
 }
 

@@ -62,7 +62,7 @@ func TestRepeatedStallsAreNamed(t *testing.T) {
 			s.Node("n3").Disk().Stall(1500 * time.Millisecond)
 			s.countFor(5 * time.Second)
 		}
-		s.wantFinding("disk_slow", "syncs take far longer at times on n3, but 1.0 ms on n1 and 1.0 ms on n2")
+		s.wantFinding("disk_slow", "fsync takes far longer than usual at times on n3, but 1.0 ms on n1 and 1.0 ms on n2")
 	})
 }
 
@@ -81,7 +81,7 @@ func TestStalledDiskIsNamed(t *testing.T) {
 
 		s.Node("n2").Disk().Stall(time.Minute)
 		s.Node("n2").Increase("traffic", "n", 1)
-		if worst := s.Node("n3").Process().Overview(s.t.Context()).Findings[0]; !strings.HasPrefix(worst.Text, "changes have stopped") {
+		if worst := s.Node("n3").Process().Overview(s.t.Context()).Findings[0]; !strings.HasPrefix(worst.Text, "writes have stopped") {
 			s.t.Errorf("got %+v", worst)
 		}
 	})
@@ -92,7 +92,7 @@ func TestBrokenLinkIsNamed(t *testing.T) {
 		playQuickly(t, func(s *scene) {
 			s.breakLink(end, "n3")
 			time.Sleep(15 * time.Second)
-			finding := s.wantFinding("link_broken", "between "+end+" and n3 is broken, although both run")
+			finding := s.wantFinding("link_broken", "between "+end+" and n3 is broken, although both nodes are running")
 			summary := health.Summary(s.Leader().Status(), []counter.Finding{finding})
 			if finding.Severity != counter.SeverityWarning || strings.Contains(summary, "1 can be lost") {
 				s.t.Errorf("%+v: %s", finding, summary)

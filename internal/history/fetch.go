@@ -75,7 +75,7 @@ func (h *History) Answer(request []byte) []byte {
 func (h *History) readChunk(s *segment, offset, size int64) []byte {
 	content, err := h.config.Files.Read(s.file, 0, s.size)
 	if err != nil || s.verify(content) != nil {
-		h.report(problemDisk, "cannot read a file", h.repair(s))
+		h.report(problemDisk, "cannot read a history file; check the disk", h.repair(s))
 		return nil
 	}
 	return content[min(offset, s.size):min(offset+size, s.size)]
@@ -90,7 +90,7 @@ func (h *History) lendBlock(s *segment, a axis, position uint64) block {
 	if isLoss(err) {
 		err = h.repair(s)
 	}
-	h.report(problemDisk, "cannot read a file", err)
+	h.report(problemDisk, "cannot read a history file; check the disk", err)
 	return block{}
 }
 

@@ -86,14 +86,14 @@ func Open(config Config) (*History, error) {
 		return nil, err
 	}
 	sizes, err := config.Files.List()
-	h.report(problemDisk, "cannot list the files", err)
+	h.report(problemDisk, "cannot list the history files; check the disk", err)
 	for _, name := range slices.Sorted(maps.Keys(sizes)) {
 		s := &segment{size: sizes[name], file: name}
 		_, err := fmt.Sscanf(name, nameFormat, &s.from[revision], &s.to[revision], &s.from[timeMs], &s.to[timeMs], new(string))
 		if err == nil && s.name(config.ClusterID) == name {
 			h.add(s)
 		} else { // unfinished, or of another cluster
-			h.report(problemDisk, "cannot delete a file", config.Files.Remove(name))
+			h.report(problemDisk, "cannot delete a history file; check the disk", config.Files.Remove(name))
 		}
 	}
 	h.beginTail(mark{})

@@ -69,7 +69,7 @@ func (h *History) read(a axis, position uint64, wanted func(*counter.Event) bool
 		err = h.repair(s)
 	}
 	if err != nil {
-		h.report(problemDisk, "cannot read a file", err)
+		h.report(problemDisk, "cannot read a history file; check the disk", err)
 		return nil, mark{}, retryLater("this node cannot read its history (%v)", err)
 	}
 	return h.read(a, position, wanted)

@@ -35,10 +35,10 @@ func (h *History) repair(s *segment) error {
 	}
 	// If s is no longer listed, it has just expired, or another reader was first.
 	if loss != nil && h.replace(s, slices.DeleteFunc(parts, func(part *segment) bool { return part.blocks == nil })...) {
-		h.report(problemCorrupt, "deleting the corrupt part of a file, to fetch its events from other nodes", fmt.Errorf("%s: %w", s.file, loss))
+		h.report(problemCorrupt, "deleting the corrupt part of a history file, to fetch its changes from other nodes; check the disk", fmt.Errorf("%s: %w", s.file, loss))
 		h.metrics.fetching.Set(1)
 		h.Sync(h.life)
-		h.report(problemDisk, "cannot delete a file", h.config.Files.Remove(s.file))
+		h.report(problemDisk, "cannot delete a history file; check the disk", h.config.Files.Remove(s.file))
 	}
 	return nil
 }

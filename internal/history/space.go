@@ -40,9 +40,9 @@ func (h *History) trim(segments []*segment, diskRoom int64) []*segment {
 		switch {
 		case h.expired(segments[0].to):
 		case total > h.config.BytesMax:
-			h.report(problemSize, "deleting the oldest events early", fmt.Errorf("the history exceeds %d MiB; raise --history-bytes-max, or lower --history", h.config.BytesMax>>20))
+			h.report(problemSize, "deleting the oldest changes from the history earlier than --history asks", fmt.Errorf("the history exceeds %d MiB; raise --history-bytes-max, or lower --history", h.config.BytesMax>>20))
 		case total > diskRoom:
-			h.report(problemFull, "deleting the oldest events early", h.diskIsFull())
+			h.report(problemFull, "deleting the oldest changes from the history earlier than --history asks", h.diskIsFull())
 		default:
 			return segments
 		}

@@ -29,7 +29,7 @@ func (h *History) Sync(ctx context.Context) {
 	case <-ctx.Done():
 	}
 	if <-ctx.Done(); ctx.Err() == context.DeadlineExceeded {
-		h.report(problemDisk, "stopped waiting for the disk", ctx.Err())
+		h.report(problemDisk, "stopped waiting for the disk to write the newest changes to the history; check the disk", ctx.Err())
 	}
 }
 
@@ -63,13 +63,13 @@ func (h *History) flush(seal bool) {
 	segments := slices.Clone(h.segments)
 	h.mu.Unlock()
 	if h.dropped.Swap(false) {
-		h.report(problemDisk, "dropping events that could not be written", fmt.Errorf("more than %d MiB wait for the disk", unwrittenBytesMax>>20))
+		h.report(problemDisk, "dropping changes from this node's history, because they could not be written; check the disk", fmt.Errorf("more than %d MiB wait for the disk", unwrittenBytesMax>>20))
 	}
 	room, helps := h.diskRoom()
 	segments = h.trim(segments, room)
 	if !helps { // what is left of the disk is for the log
 		if seal {
-			h.report(problemFull, "keeping new events only in memory", h.diskIsFull())
+			h.report(problemFull, "keeping new changes only in memory, because the disk has no space for the history", h.diskIsFull())
 		}
 		return
 	}
@@ -84,7 +84,7 @@ func (h *History) flush(seal bool) {
 func (h *History) store(s *segment, content []byte) error {
 	stored := &segment{from: s.from, to: s.to, size: int64(len(content)), file: s.name(h.cluster.ID())}
 	err := h.config.Files.Write(stored.file, content)
-	if h.report(problemDisk, "cannot write a file", err); err == nil {
+	if h.report(problemDisk, "cannot write a history file; check the disk", err); err == nil {
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		h.drop(s)
@@ -96,7 +96,7 @@ func (h *History) store(s *segment, content []byte) error {
 // remove deletes a segment and its file.
 func (h *History) remove(s *segment) {
 	if h.replace(s) && s.file != "" {
-		h.report(problemDisk, "cannot delete a file", h.config.Files.Remove(s.file))
+		h.report(problemDisk, "cannot delete a history file; check the disk", h.config.Files.Remove(s.file))
 	}
 }
 

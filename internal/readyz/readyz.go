@@ -67,7 +67,7 @@ func WaitForMember(ctx context.Context, client *http.Client, endpoint, path, id 
 	for {
 		checks, err := Ask(ctx, client, endpoint, path)
 		if err == nil && id != "" && !strings.Contains(checks, "[+]member "+id+"\n") {
-			err = fmt.Errorf("another node than %s answers at %s; name its own address with --endpoints instead of --node", id, endpoint)
+			err = fmt.Errorf("the node at %s is not %s; pass the address of %[2]s in --endpoints, and leave out --node", endpoint, id)
 		}
 		if err == nil || time.Now().Add(interval).After(deadline) {
 			return err

@@ -73,9 +73,9 @@ func (c *Compactor) BoundLogSize(ctx context.Context) {
 		}
 		fitting := float64(index-lastIndex) * float64(limit) / float64(grown)
 		trailing := min(max(1, uint64(fitting)), c.trailingMax(pending))
-		c.Logger.Info("the log is long; taking a snapshot", "node", c.Raft.ID, "index", index, "bytes", grown, "bytes_kept", limit, "trailing_logs", trailing)
+		c.Logger.Info("the log is long; taking a snapshot so that Raft can truncate it", "node", c.Raft.ID, "index", index, "bytes", grown, "bytes_kept", limit, "trailing_logs", trailing)
 		if err := truncateLog(ctx, c.Raft, trailing, c.TrailingLogs); err != nil {
-			c.Logger.Warn("cannot truncate the log", "error", err)
+			c.Logger.Warn("cannot truncate the Raft log, so it keeps growing; if this repeats, check the disk and its free space", "error", err)
 			raftnode.Sleep(ctx, min(c.SnapshotInterval, snapshotRetryMax))
 			continue
 		}

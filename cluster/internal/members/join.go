@@ -78,7 +78,7 @@ func (j *Joiner) join(ctx context.Context) {
 			}
 			j.Members.Progress.Set(fmt.Sprintf("%s did not let this node join yet: %v", address, err))
 			if attempt%joinLogEvery == 0 {
-				j.Logger.Info("cannot join yet", "address", address, "error", err)
+				j.Logger.Info("cannot join yet through the member at this address; trying again", "address", address, "error", err)
 			}
 		}
 		if !raftnode.Sleep(ctx, joinRetry) {

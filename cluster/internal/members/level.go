@@ -82,7 +82,7 @@ func (m *Membership) raiseLevelIfDue(ctx context.Context) {
 	}
 	if m.pendingSince.IsZero() || level != m.pendingLevel {
 		m.pendingLevel, m.pendingSince = level, time.Now()
-		m.Logger.Info("all members know a higher level", "level", level, "active", active, "raised in", levelDelay)
+		m.Logger.Info("all members support a higher cluster level, so the leader will raise the level; after that, nodes cannot be downgraded to a version that lacks it", "level", level, "active", active, "raised in", levelDelay)
 	}
 	if time.Since(m.pendingSince) < levelDelay {
 		return
@@ -92,6 +92,6 @@ func (m *Membership) raiseLevelIfDue(ctx context.Context) {
 	// An operator may hold the level while this request is queued. In that case
 	// actionRaiseUnheldLevel does nothing.
 	if err := m.Serve(ctx, Request{Action: actionRaiseUnheldLevel}); err != nil {
-		m.Logger.Warn("cannot raise the level", "level", level, "error", err)
+		m.Logger.Warn("cannot raise the cluster level; trying again", "level", level, "error", err)
 	}
 }

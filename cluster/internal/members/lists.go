@@ -105,7 +105,7 @@ func (p *Peers) Observe(answers map[string]message.NodeInfo) {
 	if mismatch := p.Mismatch(); mismatch != p.mismatch {
 		p.mismatch, p.mismatchSince = mismatch, time.Now()
 	} else if mismatch != "" && !p.mismatchSince.IsZero() && time.Since(p.mismatchSince) >= mismatchLogDelay {
-		p.Logger.Warn("the nodes disagree about the peers", "node", p.Raft.ID, "reason", mismatch)
+		p.Logger.Warn("the nodes disagree about the peers; give all nodes the same --peers and --voters", "node", p.Raft.ID, "reason", mismatch)
 		p.mismatchSince = time.Time{}
 	}
 }

@@ -106,9 +106,9 @@ func (p *Peers) shrink(ctx context.Context) {
 			if !found {
 				return nil
 			}
-			change, done := p.Raft.RemoveServer, "retired a member that is down and no longer in --peers"
+			change, done := p.Raft.RemoveServer, "removed a member that is down and no longer in --peers"
 			if server.Suffrage == raft.Voter {
-				change, done = p.Raft.DemoteVoter, "took the vote from a member that is down and no longer among the voters"
+				change, done = p.Raft.DemoteVoter, "demoted a member to a non-voter, because it is down and no longer among the voters in --peers"
 			}
 			if err := p.withdraw(ctx, string(server.ID), change); err != nil {
 				return err
@@ -117,7 +117,7 @@ func (p *Peers) shrink(ctx context.Context) {
 		}
 	})
 	if err != nil {
-		p.Logger.Warn("cannot shrink the cluster yet", "error", err)
+		p.Logger.Warn("cannot yet remove or demote a member to match --peers and --voters; trying again", "error", err)
 	}
 }
 

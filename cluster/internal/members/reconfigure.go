@@ -95,7 +95,7 @@ func (m *Membership) recordAddress(ctx context.Context, id, address string) *cou
 	case hello.NodeID != id:
 		return counter.Errorf(counter.InvalidRequest, "the node at %s is %s, not %s", address, hello.NodeID, id)
 	}
-	m.Logger.Info("member has moved", "node", id, "address", address)
+	m.Logger.Info("a member has moved to a new peer address", "node", id, "address", address)
 	if err := m.freeAddress(ctx, address, id); err != nil {
 		return err
 	}

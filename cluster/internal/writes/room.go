@@ -65,7 +65,7 @@ func (q *Proposer) stateFull(bytesMax uint64, at *moment) *counter.Error {
 	q.Metrics.StateFull.Inc()
 	if at.now.Sub(q.room.stateLogged) >= fullLogInterval {
 		q.room.stateLogged = at.now
-		q.Logger.Warn("the state is full, so new counters are refused; tally usage shows what fills it", "bytes", at.stateBytes, "state_bytes_max", q.StateBytesMax, "only_users", at.stateBytes < q.StateBytesMax)
+		q.Logger.Warn("the memory for counters is full or nearly full, so writes that add data are refused; find the largest prefixes with tally usage, and delete counters or raise --state-bytes-max", "bytes", at.stateBytes, "state_bytes_max", q.StateBytesMax, "only_users", at.stateBytes < q.StateBytesMax)
 	}
 	return counter.Errorf(counter.StateFull, "the counters, holds and IDs of the cluster take more than %.1f MiB, and the change would add some; find the largest prefixes with \"tally usage\" and delete counters, or raise --state-bytes-max", float64(bytesMax)/(1<<20))
 }

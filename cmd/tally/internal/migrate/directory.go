@@ -34,7 +34,7 @@ func readDirectory(dir string) (d directory, err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if reason := recover(); reason != nil {
-			err = fmt.Errorf("the log or stable.bolt is damaged: %v", reason)
+			err = fmt.Errorf("the log or stable.bolt is corrupt: %v", reason)
 		}
 	}()
 	identity, err := readIdentity(dir)
@@ -129,7 +129,7 @@ func (s snapshots) meta(id string) (meta *raft.SnapshotMeta, err error) {
 	meta = new(raft.SnapshotMeta)
 	data, err := os.ReadFile(filepath.Join(s.dir, id, "meta.json"))
 	if err == nil && (json.Unmarshal(data, meta) != nil || !strings.HasPrefix(id, fmt.Sprintf("%d-%d-", meta.Term, meta.Index))) {
-		err = errors.New("its meta.json is damaged")
+		err = errors.New("its meta.json is corrupt")
 	}
 	return meta, err
 }
