@@ -63,7 +63,7 @@ func TestJudge(t *testing.T) {
 	noLeader := func(f *health.Facts) { f.Cluster.Leader = nil }
 	overdue := archive(counter.Archive{IntervalSeconds: 3600, LagSeconds: 3901})
 
-	manual, err := os.ReadFile("../../docs/operating/troubleshooting.md")
+	manual, err := os.ReadFile("../../docs/reference/findings.md")
 	if err != nil {
 		t.Fatal(err)
 	}
