@@ -41,7 +41,7 @@ main() {
   printed "^likes.1$" "^n3.follower\|^n3.leader"
 
   step "a single node refuses a private directory, and waits for its disk"
-  documented 4 install.md Install 1
+  documented 4 production.md "1. Install the package" 1
   boot_hazards 4
 
   step "the package is complete"
@@ -215,13 +215,12 @@ has_reloaded() { # $1: number of the machine, $2: how often
 }
 
 # go_to_production replaces the cluster with that of the checklist, which the later steps then use.
-# A directory takes the place of the bucket, and no mail is sent.
+# Step 1 has already run on machine 4. A directory replaces the bucket, and no mail is sent.
 go_to_production() {
   local n commands
   for n in 1 2 3; do
     shell "$n" 'systemctl disable --now tally && rm -rf /var/lib/tally/* /etc/tally/* tls'
   done
-  together production.md "1. Install the package" 1
   documented 1 production.md "2. Create the certificates and the secret" 1
   for n in 1 2 3; do documented "$n" production.md "3. Start the nodes" 1; done
   documented 1 production.md "4. Check the cluster" 1
