@@ -162,7 +162,7 @@ func cachingProxy(ctx context.Context, t *testing.T) (node, proxy string, bearer
 	settings = regexp.MustCompile(`10\.0\.0\.\d:8101`).ReplaceAllString(settings, n.HTTPAddr)
 	settings = strings.NewReplacer("listen 80", "listen "+address, "/var/cache", dir, "\nhttp {", "\nhttp { proxy_bind 127.0.0.2;"+nginxPaths(dir)).Replace(settings)
 	proxy = "http://" + address
-	startBehindNginx(ctx, t, n, file("nginx.conf", "daemon off; master_process off; pid /dev/null; events {}"+settings), proxy)
+	startBehindNginx(ctx, t, n, file("nginx.conf", "daemon off; master_process off; pid "+dir+"/nginx.pid; events {}"+settings), proxy)
 
 	key, err := identity.ReadSecret(secret)
 	if err != nil {

@@ -76,11 +76,11 @@ func decodingProxy(ctx context.Context, t *testing.T) string {
 	}
 	n, settings := nodes[0], filepath.Join(dir, "nginx.conf")
 	address := n.RedisAddr // reserved, and unused
-	text := fmt.Sprintf(`daemon off; master_process off; pid /dev/null; events {}
+	text := fmt.Sprintf(`daemon off; master_process off; pid %s/nginx.pid; events {}
 		http {
 			%s
 			server { listen %s; location /tally/ { proxy_pass %s/; proxy_buffering off; } }
-		}`, nginxPaths(dir), address, n.URL())
+		}`, dir, nginxPaths(dir), address, n.URL())
 	if err := os.WriteFile(settings, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -149,13 +149,16 @@ func (s *site) startNginxWith(replacements ...string) {
 	s.startNginxFrom("nginx/nginx.conf", replacements...)
 }
 
-// nginxProcess are the settings with which nginx runs as one process of a test.
-const nginxProcess = "daemon off; master_process off; pid /dev/null; error_log stderr warn;"
+// nginxProcess returns the settings with which nginx runs as one process of a test. nginx deletes its
+// pid file when it exits, so that file must not be the null device.
+func (s *site) nginxProcess() string {
+	return "daemon off; master_process off; pid " + s.dir + "/nginx.pid; error_log stderr warn;"
+}
 
 // startNginxFrom starts an nginx without modules, as distributions install it.
 func (s *site) startNginxFrom(file string, replacements ...string) {
 	text := s.localNginx(file, append(replacements, "include /etc/nginx/modules-enabled/*.conf;", "")...)
-	s.start(nil, "nginx", "-g", nginxProcess, "-c", s.write("nginx.conf", text))
+	s.start(nil, "nginx", "-g", s.nginxProcess(), "-c", s.write("nginx.conf", text))
 }
 
 // localNginx is localSettings with the site's own port and directory.

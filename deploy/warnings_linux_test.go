@@ -22,7 +22,7 @@ func TestNginxAcceptsTheShippedFilesWithoutWarnings(t *testing.T) {
 	s.write("redis.conf", s.localSettings("nginx/redis.conf", "listen 6379;", "listen "+s.node.PeerAddr+";"))
 	settings := s.write("nginx.conf", s.localNginx("nginx/nginx.conf", "#include redis.conf;", "include redis.conf;"))
 	// With -q, nginx prints only warnings and errors.
-	output, err := exec.CommandContext(t.Context(), "nginx", "-t", "-q", "-e", "stderr", "-g", nginxProcess, "-c", settings).CombinedOutput()
+	output, err := exec.CommandContext(t.Context(), "nginx", "-t", "-q", "-e", "stderr", "-g", s.nginxProcess(), "-c", settings).CombinedOutput()
 	if err != nil || strings.TrimSpace(string(output)) != "" {
 		t.Errorf("%v\n%s", err, output)
 	}

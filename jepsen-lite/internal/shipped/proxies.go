@@ -44,7 +44,7 @@ func startProxy(ctx context.Context, config Config, program string, number int) 
 	switch program {
 	case Nginx:
 		file = nginxSettings
-		args = []string{"-g", "daemon off; master_process off; pid /dev/null; error_log stderr warn;", "-c"}
+		args = []string{"-g", "daemon off; master_process off; pid " + dir + "/nginx.pid; error_log stderr warn;", "-c"}
 		replacements = []string{"listen 80;", "listen " + host + ":8100;", "/var/cache", dir, "\nhttp {", "\nhttp { " + nginxPaths(dir)}
 	case HAProxy:
 		file = haproxySettings

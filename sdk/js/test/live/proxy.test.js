@@ -22,9 +22,9 @@ const proxies = {
   nginx: {
     file: 'nginx/nginx.conf',
     timeout: /proxy_read_timeout (\d+)s/,
-    options: ['-g', 'daemon off; master_process off; pid /dev/null;', '-c'],
+    options: ['-g', 'daemon off; master_process off;', '-c'],
     local: (settings, directory) => settings
-      .replace(/worker_rlimit_nofile.*/, '')
+      .replace(/worker_rlimit_nofile.*/, `pid ${directory}/nginx.pid;`)
       .replace('#include redis.conf;', () => readFileSync(path.join(root, 'deploy/nginx/redis.conf'), 'utf8'))
       .replace('/var/cache', directory)
       .replace('http {', `http { access_log off; ${['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${directory};`).join(' ')}`),
