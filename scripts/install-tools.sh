@@ -2,15 +2,24 @@
 # Installs the tools that the checks of scripts/test.sh need and this machine lacks. It needs root on
 # Debian, Node.js 20 or newer, and micromamba for the programs of conda-forge. Those go to
 # ~/.cache/tally/tools.
+#
+#   scripts/install-tools.sh         all tools except the large ones that only the tier long uses
+#   scripts/install-tools.sh long    those too: Podman, systemd-nspawn and a Debian system to boot
 
 set -u
 unset CDPATH
 cd "$(dirname "$0")/.." || exit 1
 . scripts/lib/tools.sh
 
+case $* in
+  "") wanted=$(grep -h '^# Needs: ' scripts/checks/*.sh | tools_of) ;;
+  long) wanted=$(tools_of scripts/checks/*.sh) ;;
+  *) echo "usage: scripts/install-tools.sh [long]" >&2; exit 2 ;;
+esac
+
 missing_tools() {
   local tool
-  for tool in $(tools_of scripts/checks/*.sh | tr ' ' '\n' | sort -u); do
+  for tool in $(echo "$wanted" | tr ' ' '\n' | sort -u); do
     have "$tool" || echo "$tool"
   done
 }
@@ -50,6 +59,12 @@ install_from_conda() { # tools
   done
 }
 
+install_debian_system() {
+  rm -rf "$debian_system.new"
+  debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus,curl,procps bookworm "$debian_system.new" &&
+    mv "$debian_system.new" "$debian_system"
+}
+
 [ "$(git rev-parse --is-shallow-repository 2>/dev/null)" != true ] || git fetch --quiet --unshallow
 
 missing=$(missing_tools)
@@ -59,6 +74,7 @@ missing=$(missing_tools)
   install_from_conda $missing
   wait
 }
+[[ $missing != *debian-system* ]] || persist install_debian_system
 
 hash -r
 missing=$(missing_tools | tr '\n' ' ')

@@ -3,13 +3,13 @@
 #
 #   scripts/test.sh           the checks to run before each commit; they need bash and Go
 #   scripts/test.sh all       also the linters, the race detector, browsers, proxies and upgrades
-#   scripts/test.sh long      all planted bugs, upgrades and races; other systems; fuzzing; long faults
+#   scripts/test.sh long      all planted bugs, upgrades and races; other systems; containers; fuzzing; long faults
 #   scripts/test.sh NAME...   some of the checks in scripts/checks: scripts/test.sh format unit
 #
 # A tier prints a line for each check, and the output of those that fail. Named checks print everything.
 #
 # A check whose tools are missing does not run, and that is a failure. scripts/install-tools.sh
-# installs them.
+# installs them; for the tier long, run scripts/install-tools.sh long.
 #
 # Seeds are fixed, except that long draws one and prints it. The variable TEST_SEED repeats it.
 
@@ -62,6 +62,7 @@ tier_long() {
   start releases 0 upgrade_long
   run compatibility_long arm64
   finish releases
+  run compose systemd
 }
 
 # Nodes that tests start would read TALLY_... as their settings. Only this one is for tests.

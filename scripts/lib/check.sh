@@ -67,6 +67,17 @@ build_release() {
   [ -e "$release/SHA256SUMS" ] || scripts/release.sh 0.9.0-test.1 "$release" "$(go env GOHOSTOS)-$(go env GOHOSTARCH)"
 }
 
+# build_last_release does the same for the newest released commit, with a version that is lower than
+# that of build_release. It names the folder in last_release.
+build_last_release() {
+  local sources
+  last_release=$TEST_WORK/last-release
+  [ ! -e "$last_release/SHA256SUMS" ] || return 0
+  sources=$(scripts/releases.sh | tail -n 1)
+  SOURCE_DATE_EPOCH=$(git log -1 --format=%ct) \
+    "$sources/scripts/release.sh" 0.9.0-test.0 "$last_release" "$(go env GOHOSTOS)-$(go env GOHOSTARCH)"
+}
+
 # until_decided runs jepsen-lite. Its exit code is 2 if the run shows nothing, because a fault had no
 # effect or a busy machine answered too few requests. Then another seed is tried.
 until_decided() { # $1: first seed, then a command that takes --seed

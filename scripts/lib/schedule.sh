@@ -116,7 +116,7 @@ report() {
     fi
   done <"$TEST_WORK/results"
   [ -z "$again" ] || echo "to run these again: ${TEST_SEED:+TEST_SEED=$TEST_SEED }scripts/test.sh$again"
-  ! grep -q '^NOT RUN' "$TEST_WORK/results" || echo "scripts/install-tools.sh installs the tools, as root on Debian."
+  ! grep -q '^NOT RUN' "$TEST_WORK/results" || echo "scripts/install-tools.sh installs the tools, as root on Debian. For the tier long, add the argument long."
   passed=$(grep -c '^passed' "$TEST_WORK/results")
   failed=$(grep -cE '^(FAILED|NOT RUN)' "$TEST_WORK/results")
   echo "$passed passed, $failed failed"

@@ -5,8 +5,11 @@
 tools_directory=${XDG_CACHE_HOME:-$HOME/.cache}/tally/tools
 PATH=$tools_directory/bin:$PATH
 
-# tools_of prints the tools that checks name in their lines "# Needs:".
-tools_of() { sed -n 's/^# Needs: //p' "$@"; }
+# The tool debian-system is a directory with a minimal Debian that can boot.
+debian_system=$tools_directory/debian-system
+
+# tools_of prints the tools that checks name in their lines "# Needs:" and "# Needs for long:".
+tools_of() { sed -n -E 's/^# Needs( for long)?: //p' "$@"; }
 
 # have reports whether this machine has a tool. Most tools are commands.
 have() { # $1: tool
@@ -20,6 +23,8 @@ have() { # $1: tool
     predis) php -r 'exit(stream_resolve_include_path("Predis/Autoloader.php") ? 0 : 1);' ;;
     redis-8.8) redis-server --version | grep -F ' v=8.8.' ;;
     django) django-admin --version | grep -vE '^[1-3]\.' ;;
+    podman) command -v podman && command -v runc && command -v iptables && [ -e /usr/lib/podman/aardvark-dns ] ;;
+    debian-system) [ -d "$debian_system" ] ;;
     *) command -v "$1" ;;
   esac >/dev/null 2>&1
 }
@@ -28,8 +33,9 @@ have() { # $1: tool
 debian_packages() { # $1: tool
   case $1 in
     caddy | chromium | curl | git | haproxy | mount | nginx | npm | openssl | postgresql) echo "$1" ;;
-    python3 | restic | rpm | shellcheck | sqlite3 | strace) echo "$1" ;;
+    python3 | restic | rpm | shellcheck | skopeo | sqlite3 | strace) echo "$1" ;;
     amtool) echo prometheus-alertmanager ;;
+    debian-system) echo debootstrap ;;
     etcd) echo etcd-server ;;
     firefox-esr) echo firefox-esr ;;
     WebKitWebDriver) echo webkit2gtk-driver ;;
@@ -43,12 +49,14 @@ debian_packages() { # $1: tool
     nginx-stream) echo nginx libnginx-mod-stream ;;
     node) echo nodejs ;;
     pgrep) echo procps ;;
+    podman) echo podman runc netavark aardvark-dns iptables ;;
     predis) echo php-cli php-predis ;;
     promtool) echo prometheus ;;
     pytest) echo python3-pytest ;;
     qemu-aarch64) echo qemu-user ;;
     redis-cli) echo redis-tools ;;
     systemctl) echo systemd ;;
+    systemd-nspawn) echo systemd-container ;;
   esac
 }
 

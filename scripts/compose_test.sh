@@ -1,0 +1,208 @@
+#!/usr/bin/env bash
+# Builds the Dockerfile in a copy of this checkout, and runs the commands of
+# docs/operating/containers.md there. It needs root. Docker Compose talks to Podman's engine, and
+# Podman also stands in for the docker command. Nothing is pulled, because there is no network.
+#
+#   scripts/compose_test.sh RELEASE LAST    with the packages of this checkout and of the last release
+
+set -eu
+unset CDPATH "${!TALLY_@}" "${!COMPOSE_@}" "${!DOCKER_@}" "${!CONTAINER_@}"
+cd "$(dirname "$0")/.."
+. scripts/lib/tools.sh
+. scripts/lib/manual.sh
+. scripts/lib/isolate.sh
+. scripts/lib/steps.sh
+. scripts/lib/counting.sh
+[ -e "${2:-}/SHA256SUMS" ] || { echo "run scripts/test.sh compose" >&2; exit 1; }
+release=$1 last_release=$2
+
+main() {
+  mkdir "$work/clone"
+  git ls-files -z --cached --others --exclude-standard | tar -c --null -T - | tar -x -C "$work/clone"
+  cd "$work/clone"
+  start_engine
+  make_go_image
+
+  step "one command builds the image and starts three nodes"
+  documented "Three nodes" 1
+  printed '"likes":1}' '^n3-'
+
+  step "the README's requests work unchanged"
+  quietly bash -ec "$(code_in README.md Walk-through console 2 | sed -n -e 's/^\$ //p' -e '/^  /p')"
+  printed '"modRevision":[0-9]*,"counters":{"likes":11}'
+
+  step "the image equals that of a release"
+  mkdir dist
+  cp "$release"/*_image.tar dist/tally_0.20.0_image.tar
+  quietly docker compose down
+  documented "The image of a release" 1
+  quietly diff <(describe_image tally:0.20.0) <(describe_image tally:local)
+  quietly docker compose exec n2 tally get room likes
+  printed '^11$'
+  quietly docker compose down --volumes
+
+  count_through_faults
+  back_up_and_restore
+  run_application
+  require_tokens
+  quietly docker compose down --volumes
+  run_single_containers
+}
+
+count_through_faults() {
+  step "the Compose file runs the last release"
+  quietly skopeo copy "oci-archive:$(echo "$last_release"/*_image.tar)" docker-daemon:tally:last
+  quietly env TALLY_IMAGE=tally:last docker compose --file deploy/compose/compose.yaml up --detach --wait
+  start_counting "$release" 127.0.0.1:8101,127.0.0.1:8102,127.0.0.1:8103
+  counting_continues
+
+  step "the count is exact through an upgrade, a killed leader and a restart of all nodes"
+  documented "Three nodes" 2
+  quietly docker compose ps --format '{{.Image}}'
+  [ "$(grep -c tally:local "$work/out")" -eq 3 ] || fail "not all nodes were upgraded"
+  await "n1 leads" docker compose exec n2 tally transfer-leader n1
+  quietly docker compose kill n1
+  counting_continues
+  quietly docker compose start n1
+  quietly docker compose kill
+  quietly docker compose up --detach --wait
+  stop_counting
+}
+
+back_up_and_restore() {
+  step "a backup is restored, and a corrupt one deletes nothing"
+  documented "Back up and restore" 1
+  mv tally.backup good.backup
+  head -c -1 good.backup >tally.backup
+  ! bash -c "$(block "Back up and restore" 2)" >"$work/out" 2>&1 || fail "a corrupt backup was restored"
+  all_nodes_have_total
+  mv good.backup tally.backup
+  quietly docker compose exec n1 tally increase load writes
+  documented "Back up and restore" 2
+  all_nodes_have_total
+}
+
+# The tally command is the application, because it uses the Go client and reads TALLY_ENDPOINTS.
+run_application() {
+  step "an application in a fourth container fails over"
+  quietly docker tag tally:local docker.io/library/my-app
+  block "An application beside the nodes" 1 >compose.override.yaml
+  quietly docker compose run --rm -T app --timeout 2m increase room visits
+  quietly docker compose kill n1
+  quietly docker compose run --rm -T --no-deps app --timeout 2m increase room visits
+  printed '^2$'
+  rm compose.override.yaml
+}
+
+require_tokens() {
+  step "the nodes read a secret"
+  block Secrets 1 >compose.override.yaml
+  documented Secrets 2
+  printed '^n3-'
+  quietly curl --silent http://127.0.0.1:8102/v1/groups/room/counters
+  printed '"status":401'
+
+  step "a refused backup does not replace the last one"
+  ! bash -c "$(block "Back up and restore" 1)" >"$work/out" 2>&1 || fail "a backup needs no token"
+  quietly "$work/tally" backup --check tally.backup
+}
+
+run_single_containers() {
+  local variables
+  step "one container serves the host"
+  documented "One container" 1
+  quietly curl --silent -X POST http://localhost:8101/v1/groups/room/counters/likes/increase
+  printed '"likes":1}'
+  quietly docker rm --force tally
+
+  step "the service of a CI job answers under its name"
+  variables=$(block "A service in a CI job" 1 | sed -n 's/^ *\(TALLY_[A-Z_]*\): "\?\([^"]*\)"\?$/\1=\2/p')
+  quietly docker network create job
+  quietly docker run --detach --name tally --network job --env-file <(echo "$variables") tally:0.20.0
+  quietly docker exec tally tally wait
+  quietly docker run --rm --network job tally:0.20.0 -e tally:8101 --timeout 2m increase room likes
+  printed '^1$'
+
+  step "the demo runs in the image"
+  quietly docker run --rm --interactive tally:local demo --no-keys <<<$'wait 1s\nquit'
+}
+
+# describe_image prints how an image runs, and the owners and modes of its files.
+describe_image() { # $1: image
+  local root
+  docker image inspect --format '{{with .Config}}{{json .User}} {{json .Env}} {{json .Entrypoint}} {{json .Cmd}}
+    {{json .WorkingDir}} {{json .ExposedPorts}} {{json .Volumes}} {{json .StopSignal}}{{end}}' "$1"
+  root=$(docker image mount "$1")
+  find "$root" -mindepth 1 -printf '%P %y %m %U:%G\n' | sort
+}
+
+block() { # $1: heading, $2: number of the block
+  code_in docs/operating/containers.md "$1" any "$2" || fail "containers.md has no block $2 below $1"
+}
+
+documented() { # the arguments of block
+  local commands
+  commands=$(block "$@")
+  quietly bash -euc "$commands"
+}
+
+print_logs() { docker compose logs --tail 15; }
+
+# --- The engine --------------------------------------------------------------
+
+start_engine() {
+  mkdir "$work"/{bin,tmp,docker}
+  echo "{}" >"$work/docker/config.json"
+  export PATH=$work/bin:$PATH TMPDIR=$work/tmp DOCKER_CONFIG=$work/docker DOCKER_HOST=unix:///run/docker.sock
+  export DOCKER_BUILDKIT=0 # Podman has a builder of its own
+  export CONTAINERS_CONF=$work/engine.conf CONTAINERS_STORAGE_CONF=$work/storage.conf
+  # shellcheck disable=SC2016 # for the script
+  printf '%s\n' '#!/bin/sh' '[ "$1" = compose ] || exec podman "$@"' 'shift' 'exec docker-compose "$@"' >"$work/bin/docker"
+  printf '%s\n' '#!/bin/sh' 'exec "$@"' >"$work/bin/sudo"
+  chmod +x "$work"/bin/*
+
+  mount -t tmpfs tmpfs /var/lib # Podman keeps caches there, wherever its storage is
+  printf '%s\n' '[storage]' 'driver = "overlay"' 'graphroot = "/var/lib/containers/storage"' \
+    'runroot = "/run/containers/storage"' >"$CONTAINERS_STORAGE_CONF"
+  # The test may itself run in a container, where it can neither set nor raise limits.
+  cat >"$CONTAINERS_CONF" <<END
+containers.pids_limit = 0
+containers.default_ulimits = ["nofile=$(ulimit -Hn):$(ulimit -Hn)", "nproc=$(ulimit -Hu | sed s/unlimited/-1/):$(ulimit -Hu | sed s/unlimited/-1/)"]
+containers.log_driver = "k8s-file"
+network.network_backend = "netavark"
+network.network_config_dir = "$work/networks"
+engine.runtime = "runc"
+engine.cgroup_manager = "cgroupfs"
+engine.events_logger = "file"
+engine.image_copy_tmp_dir = "$TMPDIR"
+END
+  podman system service --time 0 "$DOCKER_HOST" >"$work/engine.log" 2>&1 &
+  await "the engine listens" test -S /run/docker.sock
+  check_health >/dev/null 2>&1 &
+}
+
+# check_health runs the containers' health checks, for which Podman would otherwise need systemd.
+check_health() {
+  while sleep 1; do
+    podman ps --quiet --filter health=starting --filter health=unhealthy | xargs -r -n 1 podman healthcheck run || true
+  done
+}
+
+# make_go_image stands in for the official image of Go, which is Debian with Go and root certificates.
+# The Dockerfile's caches become those of this machine, so its build downloads and compiles little.
+make_go_image() {
+  tar -c -C "$debian_system/" --exclude={usr/share,./var,'./dev/*',src/cmd,testdata,'*_test.go'} . \
+    -C "$(go env GOROOT)" --transform 's,^[^.],usr/local/go/&,S' VERSION go.env bin lib pkg src \
+    -C / ./etc/ssl/certs/ca-certificates.crt |
+    quietly podman import --change 'ENV PATH=/usr/local/go/bin:/usr/bin' --change 'ENV GOPATH=/go' \
+      --change 'ENV GOTOOLCHAIN=local' - "docker.io/library/$(sed -n 's/^FROM \(golang:[^ ]*\).*/\1/p' Dockerfile)"
+  share_cache GOMODCACHE /go/pkg/mod
+  share_cache GOCACHE /root/.cache/go-build
+}
+
+share_cache() { # $1: variable of Go, $2: the target of a cache in the Dockerfile
+  mount --bind --mkdir "$(go env "$1")" "$TMPDIR/buildah-cache$2"
+}
+
+isolate "$@"
+main
