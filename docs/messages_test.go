@@ -60,7 +60,7 @@ func TestComparedTextsStay(t *testing.T) {
 		{"the Redis port", "counter/limits.go", `^the key is empty`},
 		{"all clients", "httpapi/onecluster.go", `^; restored$`},
 		{"all clients", "httpapi/onecluster.go", `^ from $`},
-		{"HAProxy and internal/readyz", "cluster/condition.go", `^disk_speed$`},
+		{"HAProxy and internal/readyz", "cluster/internal/status/assess.go", `^disk_speed$`},
 		{"tally watch", "client/changes.go", `may still have the changes`},
 		{"tally watch", "client/changes.go", continuation},
 		{"tally watch", "internal/history/read.go", continuation},
