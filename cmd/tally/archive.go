@@ -37,7 +37,7 @@ func (p *program) sourceFlags(c *cobra.Command) *source {
 
 // withUntil adds the flag --until.
 func (s *source) withUntil(c *cobra.Command) *source {
-	c.Flags().Var(&s.until, "until", "with an archive: the last `time` or revision to include, such as 2030-01-01T14:02:00Z, or 90m for that long ago (default: everything)")
+	c.Flags().Var(&s.until, "until", "point-in-time recovery from an archive: the last `time` or revision to include, such as 2030-01-01T14:02:00Z, or 90m for that long ago (default: everything)")
 	return s
 }
 
@@ -83,7 +83,7 @@ func (s *source) open(ctx context.Context, location string) (io.ReadCloser, erro
 	if !archive.IsArchive(location) {
 		file, err := s.program.openBackup(ctx, location)
 		if err == nil && s.until.text != "" {
-			return nil, errors.Join(usagef("--until needs an archive, and %s is a backup file with one state", location), file.Close())
+			return nil, errors.Join(usagef("--until needs an archive, and %s is a backup file, which contains only one point in time", location), file.Close())
 		}
 		return file, err
 	}
@@ -167,7 +167,7 @@ func (s *source) check(ctx context.Context, location string, maxAge time.Duratio
 	}
 	newest := slices.MaxFunc(reports, func(a, b archive.Report) int { return a.CompleteAt.Compare(b.CompleteAt) })
 	if err = checkAge(location, newest.CompleteAt, began, maxAge); err != nil {
-		err = fmt.Errorf("%w\n\"tally status\" shows whether uploads fail. An idle cluster renews its archive once an hour, so allow 2h", err)
+		err = fmt.Errorf("%w\n\"tally status\" shows whether uploads fail. An idle cluster updates its archive only once per hour, so set --max-age to at least 2h", err)
 	}
 	if len(problems) > 0 {
 		return errors.Join(fmt.Errorf("%s is incomplete; only the listed times can be restored\n%s", location, strings.Join(problems, "\n")), err)

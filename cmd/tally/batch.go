@@ -22,7 +22,7 @@ import (
 func (p *program) batchCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "batch",
-		Short: "Apply changes to many groups at once, all or none",
+		Short: "Apply changes to many groups in one atomic batch",
 		Long: `Read changes as JSON from standard input or --file, and apply all of them or none.
 The format is that of POST /v1/batch, {"operations": [...]}, or only the array.
 

@@ -40,8 +40,8 @@ func (p *program) benchCommand() *cobra.Command {
 Without --rate it measures the maximum throughput: each of --concurrency workers sends its next request when
 the last one is answered (a closed loop).
 
-With --rate it measures the latency that clients see at that rate: requests become due whether or not earlier
-ones are answered, and latency counts from when they are due (an open loop). Pauses of the cluster are then
+With --rate it measures the latency that clients see at that rate: requests are scheduled whether or not earlier
+ones are answered, and latency is measured from the scheduled time (an open loop). Pauses of the cluster are then
 part of the result.
 
 Changes are retried like those of any client, and the retries are part of the latency. The groups begin with
@@ -55,7 +55,7 @@ Changes are retried like those of any client, and the retries are part of the la
 	var b benchFlags
 	f := c.Flags()
 	f.StringVar(&b.work, "work", "increase", "kind of `request`: increase, read, stale or batch")
-	f.Float64Var(&b.rate, "rate", 0, "`number` of requests that become due per second (default: a closed loop)")
+	f.Float64Var(&b.rate, "rate", 0, "`number` of requests to schedule per second (default: as many as the cluster can answer)")
 	f.IntVar(&b.concurrency, "concurrency", 0, "maximum `number` of requests in flight (default: 32, or 1024 with --rate)")
 	f.DurationVar(&b.duration, "time", 10*time.Second, "duration of the measurement")
 	f.DurationVar(&b.warmup, "warmup", 2*time.Second, "how long to send requests before the measurement")

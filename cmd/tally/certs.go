@@ -14,8 +14,8 @@ func (p *program) certsCommand() *cobra.Command {
 		Use:   "certs DIR",
 		Short: "Create TLS certificates for the nodes",
 		Long: `Create a certificate for each node, with which nodes authenticate each other and serve clients. The certificate
-authority is in DIR and is created if there is none. Run the command again for new nodes, and to renew certificates: they are
-valid for two years, the authority for ten.
+authority (CA) is kept in DIR, and is created if there is none. Run the command again for new nodes, and to renew
+certificates. Node certificates are valid for two years, and the CA for ten.
 
 Copy ca.crt, ID.crt and ID.key to each node. Keep ca.key secret: it can sign certificates for any node.`,
 		Example: `  tally certs tls --nodes n1,n2,n3
@@ -34,7 +34,7 @@ Copy ca.crt, ID.crt and ID.key to each node. Keep ca.key secret: it can sign cer
 		dir := args[0]
 		note := "Certificate authority for all nodes: " + certs.CAFile(dir)
 		if _, err := os.Stat(certs.CAFile(dir)); err != nil {
-			note = "Created the certificate authority " + certs.CAFile(dir) + ". Nodes that use another one refuse these certificates."
+			note = "Created the certificate authority " + certs.CAFile(dir) + ". Nodes that trust a different CA refuse these certificates."
 		}
 		if err := certs.Make(dir, *nodes, *hosts); err != nil {
 			return usageError{err}
@@ -50,7 +50,7 @@ func (p *program) printCertificates(dir string, nodes []string, note string) err
 		return err
 	}
 	d := document{header: []string{"NODE", "CERTIFICATE", "KEY", "EXPIRES"}}
-	d.note = note + "\nThe authority expires on " + caExpires.Format(time.DateOnly) + ". Its certificates do not work after that."
+	d.note = note + "\nThe CA expires on " + caExpires.Format(time.DateOnly) + ". Its certificates do not work after that."
 	var files []map[string]any
 	for _, id := range nodes {
 		cert, key := certs.CertFile(dir, id), certs.KeyFile(dir, id)

@@ -54,16 +54,18 @@ func (p *program) checkCommand() *cobra.Command {
 		Long: `Check the cluster and print one line with performance data, for Nagios, Icinga, Checkmk, Zabbix or
 a shell script.
 
-The line has the findings of "tally status", each with its next step. Name all nodes in --endpoints, to
-find one that refuses the token or has a wrong certificate.
+The line contains the findings of "tally status", each with its next step. List all nodes in --endpoints, so
+that the check also notices a node that refuses the token or has a wrong certificate.
 
 Exit codes:
   0  OK        nothing fails; the line may have a notice, such as that memory or a disk is nearly full
-  1  WARNING   the cluster works, but a member does not answer or is behind, requests are refused, keys
-               are forgotten early, a peer certificate has expired, or the archive fails; with --strict
-               also for a notice, except those of slow disks, late watchers, elections and timeouts
-  2  CRITICAL  no node answers, no leader, too few voters, a full state or disk, corrupt data, data that
-               differs, two clusters, or a failed probe
+  1  WARNING   the cluster works, but a member does not answer or lags behind, requests are refused,
+               idempotency keys are forgotten early, a peer certificate has expired, log time is ahead of
+               the clocks, or the continuous backup fails; with --strict also for a notice, except notices
+               about slow disks, late watchers, elections and timeouts
+  2  CRITICAL  no node answers, there is no leader, too few voters answer for a quorum, --state-bytes-max
+               is reached, a disk is full, data is corrupt or differs between nodes, the nodes belong to two
+               clusters, log time is 10 minutes or more ahead of the clocks, or the probe failed
   3  UNKNOWN   the check was not possible: wrong arguments, or no permission
 
 --probe also makes a change and reads it back: it increases the counter "probe" of the given group.`,
@@ -74,12 +76,12 @@ Exit codes:
 	}
 	var flags checkFlags
 	defaults := health.DefaultLimits()
-	c.Flags().Uint64Var(&flags.limits.WarnLag, "warn-lag", defaults.WarnLag, "warn if a member is more `entries` behind")
-	c.Flags().Uint64Var(&flags.limits.CriticalLag, "critical-lag", defaults.CriticalLag, "critical if a member is more `entries` behind")
-	c.Flags().BoolVar(&flags.strict, "strict", false, "also warn of notices, before anything fails")
-	c.Flags().StringVar(&flags.probe, "probe", "", "also change and read a counter of this `group`")
-	c.Flags().DurationVar(&flags.warnProbe, "warn-probe", time.Second, "warn if the probe takes longer")
-	c.Flags().DurationVar(&flags.limits.ArchiveOverdue, "warn-archive-lag", defaults.ArchiveOverdue, "warn if an upload to the archive is overdue for longer")
+	c.Flags().Uint64Var(&flags.limits.WarnLag, "warn-lag", defaults.WarnLag, "warn if a member lags by more than this many log `entries`")
+	c.Flags().Uint64Var(&flags.limits.CriticalLag, "critical-lag", defaults.CriticalLag, "report critical if a member lags by more than this many log `entries`")
+	c.Flags().BoolVar(&flags.strict, "strict", false, "treat most notices as warnings, to be alerted before anything fails")
+	c.Flags().StringVar(&flags.probe, "probe", "", "also write and read back a counter in this `group`")
+	c.Flags().DurationVar(&flags.warnProbe, "warn-probe", time.Second, "warn if the probe takes longer than this")
+	c.Flags().DurationVar(&flags.limits.ArchiveOverdue, "warn-archive-lag", defaults.ArchiveOverdue, "warn if an upload to the archive is overdue for longer than this")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if c.Flags().Changed("probe") && flags.probe == "" { // perhaps an unset shell variable
 			return usagef("--probe is empty; name a group, or leave the flag out")

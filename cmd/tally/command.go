@@ -17,7 +17,7 @@ import (
 
 const intro = `tally runs and uses Tally, a replicated store for group counters.
 
-"tally serve" runs a node. "tally demo" runs three on this machine, for you to break.`
+"tally serve" runs a node. "tally demo" runs three nodes on this machine, so that you can try out failures.`
 
 const rootExamples = `  # One node
   tally serve
@@ -202,9 +202,9 @@ type settings struct {
 const defaultEndpoints = "127.0.0.1:8101,127.0.0.1:8102,127.0.0.1:8103"
 
 func (s *settings) addFlags(f *pflag.FlagSet) {
-	f.StringSliceVarP(&s.Endpoints, "endpoints", "e", nil, "`nodes` to call, as host:port or URL; one is enough without tokens or with the role service or admin (TALLY_ENDPOINTS; default "+defaultEndpoints+")")
+	f.StringSliceVarP(&s.Endpoints, "endpoints", "e", nil, "`nodes` to call, as host:port or URL; the other nodes are discovered if the cluster requires no tokens, or if your role is service or admin (TALLY_ENDPOINTS; default "+defaultEndpoints+")")
 	f.StringVar(&s.TokenFile, "token-file", "", "`file` with a bearer token (TALLY_TOKEN_FILE, or TALLY_TOKEN for the token itself)")
-	f.StringVar(&s.CAFile, "ca-file", "", "PEM `file` with the authority of the nodes' certificates; endpoints without a scheme are https then (TALLY_CA_FILE)")
+	f.StringVar(&s.CAFile, "ca-file", "", "PEM `file` with the CA of the nodes' certificates; endpoints without a scheme then use https (TALLY_CA_FILE)")
 	f.StringVar(&s.User, "user", "", "your user `name`, for nodes that require no tokens (TALLY_USER)")
 	f.DurationVar(&s.Timeout, "timeout", 5*time.Second, "maximum duration of a call, including retries")
 	f.StringVarP(&s.Output, "output", "o", "", "output `format`: table, plain, json or yaml (default: table on a terminal, otherwise plain)")

@@ -15,9 +15,10 @@ import (
 func (p *program) contributeCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "contribute GROUP USER KEY[=VALUE]...",
-		Short: "Set what a user has given to counters, to 1 or to the given values",
-		Long: `Set what a user has given to counters of a group, all or none. Each counter changes by the difference,
-so the user counts once. --min and --max limit the counters, and --ttl undoes the contribution.
+		Short: "Set a user's contributions to counters, to 1 or to the given values",
+		Long: `Set a user's contributions, such as a like or a vote, to counters of a group in one atomic write. Each
+counter changes by the difference from the user's previous contribution, so the user is counted only once.
+--min and --max limit the counters. With --ttl, the contribution is withdrawn when it expires.
 
 With --keep, only a better value replaces the user's contribution. A value of 0 then changes nothing.
 
@@ -34,15 +35,15 @@ With --keep, only a better value replaces the user's contribution. A value of 0 
 func (p *program) increaseContributionCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:     "increase-contribution GROUP USER KEY[=BY]...",
-		Short:   "Increase what a user has given to counters, by 1 or by the given values",
-		Long:    "Increase what a user has given to counters of a group, and the counters, all or none.\n\n" + contributionColumns,
+		Short:   "Increase a user's contributions to counters, by 1 or by the given values",
+		Long:    "Increase a user's contributions to counters of a group, and the counters with them, in one atomic write.\n\n" + contributionColumns,
 		Example: "  tally increase-contribution room ann gifts=50",
 	}
 	p.completeContribution(c, "GROUP USER KEY[=BY]...", new(keep), (*client.Client).IncreaseContribution)
 	return c
 }
 
-const contributionColumns = "Each counter has a line: key, the user's contribution, value of the counter, number of contributors, and expiry."
+const contributionColumns = "The output has one line per counter: key, the user's contribution, value of the counter, number of contributors, and expiry."
 
 // completeContribution sets up the arguments, flags and action shared by contribute and
 // increase-contribution.
@@ -74,8 +75,8 @@ func (p *program) completeContribution(c *cobra.Command, form string, best *keep
 func (p *program) withdrawCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "withdraw GROUP USER KEY... | --all USER",
-		Short: "Remove what a user has given to counters",
-		Long: `Remove what a user has given to counters of a group, and subtract it from the counters.
+		Short: "Remove a user's contributions to counters",
+		Long: `Remove a user's contributions to counters of a group, and subtract them from the counters.
 
 With --all, remove the user's contributions to all counters of all groups. This takes several steps. If it
 fails, some may have been removed: run it again to remove the rest.`,
@@ -132,8 +133,8 @@ func (p *program) changeContributions(user string, best keep, call func(*client.
 func (p *program) contributionsCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "contributions GROUP USER [KEY...]",
-		Short: "Read counters of a group, with what a user has given to them",
-		Long:  "Read some or all counters of a group, with what a user has given to them.\n\n" + contributionColumns,
+		Short: "Read counters of a group, with a user's contributions to them",
+		Long:  "Read some or all counters of a group, with a user's contributions to them.\n\n" + contributionColumns,
 		Example: `  tally contributions room ann
   tally contributions room ann likes -o json`,
 		Args:              arguments(2, -1, "GROUP USER [KEY...]"),

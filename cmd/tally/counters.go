@@ -24,8 +24,8 @@ func (p *program) getCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "get GROUP [KEY...]",
 		Short: "Read counters of a group",
-		Long: `Read some or all counters of a group. The result includes every change that was acknowledged before, on
-any node.
+		Long: `Read some or all counters of a group. The read is linearizable: it includes every write that any node
+acknowledged before the command started.
 
 In the plain format, a single named counter is printed as its value alone, others as lines of key and value.`,
 		Example: `  tally get room
@@ -101,8 +101,8 @@ func (p *program) setCommand() *cobra.Command {
 		Args:              arguments(2, -1, "GROUP KEY=VALUE..."),
 		ValidArgsFunction: p.completeGroupAndKeys,
 	}
-	revision := c.Flags().Uint64("if-revision", 0, "only if the group still has this modRevision `number`")
-	absent := c.Flags().Bool("if-absent", false, "only if the group has no counters")
+	revision := c.Flags().Uint64("if-revision", 0, "compare-and-set: write only if the group's modRevision is still this `number`")
+	absent := c.Flags().Bool("if-absent", false, "write only if the group has no counters")
 	life, best := expiryFlags(c, "counters"), keepFlag(c)
 	once := repeatFlags(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
@@ -136,10 +136,10 @@ func (p *program) increaseCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "increase GROUP KEY[=BY]...",
 		Short: "Increase counters of a group, by 1 or by the given values",
-		Long: `Increase counters of a group, all or none. A counter that does not exist starts at 0.
+		Long: `Increase counters of a group in one atomic write. A counter that does not exist starts at 0.
 The change is retried until it is acknowledged, and applied once.
 
-With --max, a counter that would become greater is not changed, and the exit code is 6.`,
+If a counter would rise above --max, nothing is changed, and the exit code is 6.`,
 		Example: `  tally increase room likes
   tally increase room likes=5 gifts=2
   if tally increase customer calls --max 1000 --ttl-if-none 24h; then echo allowed; fi`,
@@ -152,10 +152,10 @@ func (p *program) decreaseCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "decrease GROUP KEY[=BY]...",
 		Short: "Decrease counters of a group, by 1 or by the given values",
-		Long: `Decrease counters of a group, all or none. A counter that does not exist starts at 0.
+		Long: `Decrease counters of a group in one atomic write. A counter that does not exist starts at 0.
 The change is retried until it is acknowledged, and applied once.
 
-With --min, a counter that would become less is not changed, and the exit code is 6.`,
+If a counter would fall below --min, nothing is changed, and the exit code is 6.`,
 		Example: `  tally decrease room seats
   tally decrease room seats=2
   if tally decrease stock shirts --min 0; then echo sold; fi
@@ -170,8 +170,8 @@ func (p *program) completeAddition(c *cobra.Command, call func(*client.Client, c
 	c.Args = arguments(2, -1, "GROUP KEY[=BY]...")
 	c.ValidArgsFunction = p.completeGroupAndKeys
 	limits, life := boundsFlags(c), expiryFlags(c, "counters")
-	c.Flags().StringVar(&life.hold, "hold", "", "undo the change after --ttl, unless the hold with this `ID` is renewed, confirmed or released before")
-	c.Flags().Lookup("ttl").Usage += "; with --hold, when the hold is undone instead"
+	c.Flags().StringVar(&life.hold, "hold", "", "make the change a hold with this `ID`, which is undone after --ttl unless it is renewed, confirmed or released first")
+	c.Flags().Lookup("ttl").Usage += "; with --hold, this is when the hold expires instead"
 	once := repeatFlags(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		p.noteCommaLists(args[1:])
@@ -217,7 +217,7 @@ func boundsFlags(c *cobra.Command) *bounds {
 	b := &bounds{flags: c.Flags()}
 	b.flags.Var(&b.min, "min", "lower no counter below this `value`; otherwise nothing is changed, and the exit code is 6")
 	b.flags.Var(&b.max, "max", "raise no counter above this `value`; otherwise nothing is changed, and the exit code is 6")
-	b.flags.BoolVar(&b.clamp, "clamp", false, "apply as much as --min and --max allow")
+	b.flags.BoolVar(&b.clamp, "clamp", false, "apply as much of the change as --min and --max allow, instead of failing")
 	return b
 }
 
@@ -250,7 +250,7 @@ func (k *keep) Set(text string) error {
 
 func keepFlag(c *cobra.Command) *keep {
 	k := new(keep)
-	c.Flags().Var(k, "keep", "`which` value stays, the old or the new one: highest or lowest")
+	c.Flags().Var(k, "keep", "`which` of the old and the new value to keep: highest or lowest")
 	return k
 }
 
@@ -269,7 +269,7 @@ func (k *keep) note(result *counter.Result) string {
 	if *k == 0 || result.Outcomes[0].Changed {
 		return ""
 	}
-	return "No value was better, so nothing was changed."
+	return "No new value was better than the current one (--keep), so nothing was changed."
 }
 
 // expiry holds the flags that say whether counters may be created, and when they or contributions
@@ -284,8 +284,8 @@ type expiry struct {
 func expiryFlags(c *cobra.Command, what string) *expiry {
 	e := &expiry{command: c}
 	c.Flags().StringVar(&e.always, "ttl", "", "`when` the "+what+" expire: a duration such as 24h, a time such as 2099-01-01T00:00:00Z, or none")
-	c.Flags().StringVar(&e.ifNone, "ttl-if-none", "", "`when` those of the "+what+" expire that have no expiry yet")
-	c.Flags().BoolVar(&e.existing, "existing", false, "only if the counters exist")
+	c.Flags().StringVar(&e.ifNone, "ttl-if-none", "", "like --ttl, but sets `when` the "+what+" expire only if they have no expiry time yet")
+	c.Flags().BoolVar(&e.existing, "existing", false, "write only if the counters already exist")
 	return e
 }
 

@@ -38,8 +38,8 @@ const exitCodes = `Exit codes:
   4    no node answers, or there is no leader; nothing was changed
   5    success, but the result could not be written to standard output
   6    --min, --max or the held amount does not allow the change; nothing was changed
-  7    a change with the ID of --once was made before; nothing was changed now
-  8    an operation "require" of a batch is not met; nothing was changed
+  7    a change with the same --once ID was already applied; nothing was changed now
+  8    a condition ("require") in a batch is not met; nothing was changed
   64   wrong arguments or settings
   130  interrupted by Ctrl-C
 "tally check" and "tally serve" have exit codes of their own, see their help pages.
@@ -95,7 +95,7 @@ func explain(err error, interrupted bool) explanation {
 	case errors.Is(err, counter.IdempotencyKeyExpired):
 		return explanation{text, "Read the counters first. If the change was not made, repeat it without that key.", exitUnknown}
 	case errors.Is(err, server.ErrUnfinished):
-		return explanation{text, "Fix the cause and start the node, which moves the rest. Then check its members: tally status", exitUnknown}
+		return explanation{text, "Fix the cause and start the node, which then finishes moving the files into place. Then check its members: tally status", exitUnknown}
 	case errors.As(err, new(outputError)):
 		return explanation{"the command succeeded, but its result could not be written: " + text, "", exitOutput}
 	case interrupted && errors.Is(err, context.Canceled):
@@ -103,7 +103,7 @@ func explain(err error, interrupted bool) explanation {
 	case errors.As(err, new(usageError)), errors.As(err, new(serve.UsageError)):
 		return explanation{text, "", exitUsage}
 	case errors.As(err, new(x509.UnknownAuthorityError)):
-		return explanation{text, "If the nodes have certificates of your own authority, name its certificate with --ca-file or TALLY_CA_FILE.", exitUnreachable}
+		return explanation{text, "If the nodes' certificates come from your own CA, pass the CA certificate with --ca-file or TALLY_CA_FILE.", exitUnreachable}
 	case errors.Is(err, client.ErrUnreachable) && errors.As(err, &refusal): // a node answers, but knows no members
 		return explanation{refusal.Detail, "To wait until the cluster has formed: tally wait", exitUnreachable}
 	case errors.Is(err, client.ErrUnreachable) && errors.Is(err, context.DeadlineExceeded):
@@ -145,7 +145,7 @@ func explainCode(err error, text string) explanation {
 	case errors.Is(err, counter.RankingNotReady):
 		e.next = "Repeat the command later, or with a longer --timeout."
 	case errors.Is(err, counter.RateLimited):
-		e.next = "The limit applies to each user. Tokens with the role service have none."
+		e.next = "The rate limit applies to each user. Tokens with the role service have no rate limit."
 	case errors.Is(err, context.DeadlineExceeded):
 		e.next = "It took longer than --timeout. Find out which members are missing: tally status"
 	}

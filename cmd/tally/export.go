@@ -32,7 +32,7 @@ With --contributions, each counter is followed by a row for each user, in the or
 An export leaves out holds, rankings of groups, revisions and idempotency keys. The value of a counter
 includes what holds and contributions have added. For a complete copy, use "tally backup".
 
-The command reads a backup. So it needs the role admin, and as much memory as a node.
+The command downloads a backup, so it needs the role admin, and as much memory as a node.
 
 With --from, it needs no cluster. --until then selects an earlier state. --deleted selects the groups that
 were deleted, each as it was at that moment and with its contributions, for "tally import --merge".`,
@@ -44,10 +44,10 @@ were deleted, each as it was at that moment and with its contributions, for "tal
 		Args: arguments(0, 1, "[FILE]"),
 	}
 	prefix := c.Flags().String("prefix", "", "only groups whose IDs begin with `text`")
-	users := c.Flags().Bool("contributions", false, "also write what each user has given, with the column user")
+	users := c.Flags().Bool("contributions", false, "also write each user's contributions, with an additional column named user")
 	format := c.Flags().String("format", "", "`csv` or jsonl (default: jsonl if FILE ends with .jsonl, .ndjson or .json, otherwise csv)")
 	location := c.Flags().String("from", "", "read this `archive` or backup file instead of the cluster")
-	deleted := c.Flags().String("deleted", "", "with an archive: the groups that were deleted at these `revisions`, such as 81234 or 81234-81290")
+	deleted := c.Flags().String("deleted", "", "with an archive: export the groups that were deleted at these `revisions`, such as 81234 or 81234-81290")
 	from := p.sourceFlags(c).withUntil(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		name := append(args, "-")[0]
@@ -116,7 +116,7 @@ func exportDeleted(ctx context.Context, from *source, location, prefix, revision
 		return nil, err
 	}
 	if !archive.IsArchive(location) {
-		return nil, usagef("--deleted needs an archive, and %s is none; name the --backup-to of the nodes", location)
+		return nil, usagef("--deleted needs an archive, and %s is not one; set --from to the nodes' --backup-to location", location)
 	}
 	store, err := from.store(location)
 	if err != nil {

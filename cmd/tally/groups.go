@@ -14,7 +14,8 @@ func (p *program) groupsCommand() *cobra.Command {
 		Short: "List groups that have counters",
 		Long: `List groups that have counters, sorted by ID. If nodes require tokens, the role must be service or admin.
 
-With --counters, each counter has a line: group, counter, value, and the revision at which the group has changed.`,
+With --counters, the output has one line per counter: group, counter, value, and the revision at which the
+group last changed.`,
 		Example: `  tally groups
   tally groups --prefix room: --limit 20
   tally groups --prefix room: --counters

@@ -17,8 +17,8 @@ func (p *program) holdsCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "holds GROUP [HOLD]",
 		Short: "List the holds of a group, or read one",
-		Long: `List the holds of a group: changes that are undone when their time is up. "tally increase" and
-"tally decrease" begin a hold with --hold and --ttl.
+		Long: `List the holds of a group. A hold is a reservation: a change that is undone unless it is confirmed before
+it expires. To create a hold, pass --hold and --ttl to "tally increase" or "tally decrease".
 
 With HOLD, show only that hold. If it does not exist, the exit code is 1.`,
 		Example: `  tally holds show
@@ -77,7 +77,7 @@ func (p *program) confirmCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "confirm GROUP HOLD [KEY=USED...]",
 		Short: "End a hold and keep its change",
-		Long: `End a hold, and keep its change. This fails if the time of the hold was up, because its change is undone.
+		Long: `End a hold, and keep its change. This fails if the hold has expired, because its change is then undone.
 
 With KEY=USED, only that much of the hold on the counter is kept, and the rest is undone. On other
 counters, all of it is kept. If more was used than is held, nothing is changed, and the exit code is 6.`,

@@ -26,11 +26,11 @@ func (p *program) levelCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "level [raise|hold]",
 		Short: "Show, raise or hold the cluster level",
-		Long: `Show the cluster level, and the highest level that each member's build knows. The level says which
-formats and rules all members use.
+		Long: `Show the cluster level, and the highest level that each member's version supports. The level determines
+which data formats and features the cluster uses.
 
-Ten minutes after all members know a higher level, the cluster raises its level. Until then, each member can
-return to its older build. After that, older builds cannot start any more.
+Ten minutes after all members support a higher level, the cluster raises its level. Until then, you can roll
+each member back to its older version. After that, versions that do not support the level cannot start.
 
   raise  raise the level now
   hold   keep the level until you raise it`,
@@ -64,7 +64,7 @@ func levelDocument(cluster counter.Cluster) document {
 	d.note = fmt.Sprintf("\nThe cluster uses level %d", cluster.Level)
 	active := []string{"cluster level", fmt.Sprint(cluster.Level)}
 	if cluster.LevelHeld {
-		d.note += " and keeps it"
+		d.note += ", which is held until you run \"tally cluster level raise\""
 		active = append(active, "held")
 	}
 	d.note += "."

@@ -62,7 +62,7 @@ func (p *program) merge(ctx context.Context, calls *client.Client, merge bulk.Me
 	if incomplete, ok := errors.AsType[*bulk.Incomplete](err); ok {
 		editing := fmt.Sprintf("If you edit the file, add --merge-id %q.", merge.ID)
 		if merge.IDs == bulk.BatchIDs {
-			editing = "Do not edit the file, because of --low-memory."
+			editing = "Do not edit the file: with --low-memory, the rows of an edited file can count twice."
 		}
 		cause := explain(incomplete.Cause, true).text
 		if ctx.Err() != nil {
@@ -79,7 +79,7 @@ func (p *program) merge(ctx context.Context, calls *client.Client, merge bulk.Me
 	if merged.Superseded > 0 {
 		note := fmt.Sprintf("note: rows of users who already have a contribution in the group are left out: %d", merged.Superseded)
 		if unnamed != "" {
-			note += "; if they are gifts, claps or scores that --sums did not name, contribute them yourself from the file"
+			note += "; if they are gifts, claps or scores that --sums did not name, add them from the file with tally increase-contribution"
 		}
 		status.println(note)
 	}

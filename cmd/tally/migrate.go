@@ -15,7 +15,7 @@ import (
 )
 
 // chooseNode tells the user which node of a cluster to migrate.
-const chooseNode = `Of a cluster, migrate only one node. Stop all nodes, run the command with --dry-run for each, and compare the rows
+const chooseNode = `In a cluster, migrate only one node. Stop all nodes, run the command with --dry-run for each, and compare the rows
 "last entry". Choose the node with the highest term there, or with the highest index if the terms are equal. Another
 node may lack acknowledged changes.`
 
@@ -40,7 +40,7 @@ The old files move to the directory ` + migrate.OldFilesDir + ` inside the data 
 	var options migrate.Options
 	c.Flags().BoolVar(&options.DryRun, "dry-run", false, "check the old data and say what it contains, but convert nothing")
 	c.Flags().BoolVar(&options.Force, "force", false, "continue although something answers at the address of another member")
-	c.Flags().StringVar(&options.NodeID, "node-id", "", "`ID` of the node in the new cluster, if it is not to keep its old one")
+	c.Flags().StringVar(&options.NodeID, "node-id", "", "`ID` of the node in the new cluster (default: its old ID)")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if *dir == "" {
 			return usagef("set --data-dir to the data directory of the node")

@@ -20,6 +20,6 @@ func describeHandover(cluster counter.Cluster) string {
 	if !leader.Reachable || preferred.LeaderPriority <= leader.LeaderPriority {
 		return ""
 	}
-	const format = "this will not last: %s has a higher --leader-priority than %s, and the leadership moves to the highest healthy one\n"
+	const format = "this will not last: %s has a higher --leader-priority than %s, and leadership moves to the healthy voter with the highest priority\n"
 	return fmt.Sprintf(format, preferred.ID, leader.ID)
 }

@@ -21,17 +21,17 @@ import (
 func (p *program) queryCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "query [GROUP...]",
-		Short: "Read many groups and rankings at once, or keep them live",
+		Short: "Read many groups and rankings at once, or run a live query",
 		Long: `Read many groups and rankings with one request, all at one revision. The parts of the query are each
 GROUP, followed by its --contributors, --hold and --present, and then each --ranking. For other queries, --file
 takes the JSON of POST /v1/query, {"reads": [...]}, or only the array.
 
-Each value has a line: index of the part, type (counter, contribution, contributor, ranking, hold, present,
+The output has one line per value: index of the part, type (counter, contribution, contributor, ranking, hold, present,
 empty or error), group, key, user or hold, value, and rank. If a part is refused, or a hold does not exist,
 the others are printed. Without --live, the exit code is then 1.
 
-With --live, the parts that change are printed again, followed by an empty line. Each line of the json
-format has all results, and the indexes of the changed ones.`,
+With --live, the parts that change are printed again, followed by an empty line. With -o json, each
+line contains all results, and the indexes of the parts that changed.`,
 		Example: `  tally query post:1 post:2 --key likes --for ann
   tally query live:1 --contributors gifts --ranking busiest --limit 5 --live
   echo '[{"group":"live:1","contributors":"gifts","users":["ann","bob"]}]' | tally query --file -`,
@@ -39,13 +39,13 @@ format has all results, and the indexes of the changed ones.`,
 	}
 	var f queryFlags
 	c.Flags().StringArrayVar(&f.keys, "key", nil, "read only this `counter` of each group; repeatable")
-	c.Flags().StringVar(&f.user, "for", "", "add the contributions of this `user`; --present also counts this user")
-	c.Flags().StringArrayVar(&f.contributors, "contributors", nil, "add the top contributors of this `counter` of each group; repeatable")
-	c.Flags().StringArrayVar(&f.holds, "hold", nil, "add the hold with this `ID` of each group; repeatable")
-	c.Flags().StringArrayVar(&f.rankings, "ranking", nil, "add the top of the ranking with this `name`; repeatable")
-	c.Flags().IntVar(&f.limit, "limit", 10, "maximum `number` of entries in each top")
-	c.Flags().StringVar(&f.present, "present", "", "with --live, count as a viewer in this `counter` of each group")
-	c.Flags().DurationVar(&f.ttl, "ttl", time.Minute, "how long --present lasts after the end, unless a rule says it")
+	c.Flags().StringVar(&f.user, "for", "", "also read the contributions of this `user`; with --present, count this user as online")
+	c.Flags().StringArrayVar(&f.contributors, "contributors", nil, "also read the top contributors to this `counter` in each group; repeatable")
+	c.Flags().StringArrayVar(&f.holds, "hold", nil, "also read the hold with this `ID` in each group; repeatable")
+	c.Flags().StringArrayVar(&f.rankings, "ranking", nil, "also read the first entries of the ranking with this `name`; repeatable")
+	c.Flags().IntVar(&f.limit, "limit", 10, "maximum `number` of entries in each ranking and each list of contributors")
+	c.Flags().StringVar(&f.present, "present", "", "with --live: presence, which counts the user as online in this `counter` of each group")
+	c.Flags().DurationVar(&f.ttl, "ttl", time.Minute, "with --present: how long the user may stay counted after the query ends, unless a rule sets this time")
 	c.Flags().StringVarP(&f.file, "file", "f", "", "`file` with the query as JSON, - for standard input")
 	c.Flags().BoolVar(&f.stale, "stale", false, "read the data of one node, which is faster but may be out of date")
 	c.Flags().BoolVar(&f.live, "live", false, "show the newest values whenever they change, until Ctrl-C")

@@ -12,9 +12,9 @@ import (
 	"tally/counter"
 )
 
-const rankColumns = `Equal values share a rank, and the one that was reached first comes first. Each entry has a line: rank,
-name, and value. With --watch, each page of the plain format ends with an empty line, and each page of the json
-format is a line.`
+const rankColumns = `Equal values share a rank, and the entry that reached the value first is listed first. The output has one
+line per entry: rank, name, and value. With --watch, each update ends with an empty line in the plain format,
+and is a single line in the json format.`
 
 func (p *program) contributorsCommand() *cobra.Command {
 	c := &cobra.Command{
@@ -66,8 +66,8 @@ func newRankFlags(c *cobra.Command, entry string) *rankFlags {
 	c.Flags().StringVar(&f.query.Around, "around", "", "show this `"+entry+"` with its neighbours")
 	c.Flags().StringVar(&f.query.After, "cursor", "", "continue with this `cursor`, which is \"next\" in the previous page")
 	c.Flags().BoolVar(&f.stale, "stale", false, "read the data of one node, which is faster but may be out of date")
-	c.Flags().BoolVar(&f.watch, "watch", false, "show the top again whenever it changes, until Ctrl-C")
-	c.Flags().IntVar(&f.count, "count", 0, "with --watch, exit after this `number` of pages (default: never)")
+	c.Flags().BoolVar(&f.watch, "watch", false, "show the first entries again whenever they change, until Ctrl-C")
+	c.Flags().IntVar(&f.count, "count", 0, "with --watch, exit after this `number` of updates (default: never)")
 	return f
 }
 
@@ -171,7 +171,7 @@ func (p *program) rankingsCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "rankings",
 		Short: "List, declare or delete rankings of groups",
-		Long: `List the rankings of groups. Each has a line: name, prefix, key, number of groups, and whether the node
+		Long: `List the rankings of groups, one per line: name, prefix, key, number of groups, and whether the node
 that answers has finished building it.`,
 		Example: `  tally rankings
   tally rankings declare busiest --prefix live: --key viewers`,

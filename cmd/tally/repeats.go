@@ -22,9 +22,9 @@ type repeats struct {
 
 func repeatFlags(c *cobra.Command) *repeats {
 	r := &repeats{flags: c.Flags()}
-	c.Flags().StringVar(&r.key, "idempotency-key", "", "`key` of an earlier attempt of this command, which is then applied only once (default: a new key)")
-	c.Flags().StringVar(&r.id, "once", "", "change nothing, and exit with 7, if the group has seen this `ID` before")
-	c.Flags().DurationVar(&r.onceTTL, "once-ttl", onceTTLDefault, "how long the group remembers the ID of --once")
+	c.Flags().StringVar(&r.key, "idempotency-key", "", "idempotency `key` of an earlier attempt of this command, so that a retry is applied only once (default: a new key)")
+	c.Flags().StringVar(&r.id, "once", "", "deduplication `ID`: if the group has already seen it, change nothing and exit with code 7")
+	c.Flags().DurationVar(&r.onceTTL, "once-ttl", onceTTLDefault, "how long the group remembers the --once ID")
 	c.PreRunE = func(*cobra.Command, []string) error {
 		if r.flags.Changed("once-ttl") && !r.flags.Changed("once") {
 			return usagef("--once-ttl needs --once with the ID to remember")

@@ -97,11 +97,11 @@ In production, the service that authenticates your users should create the token
 	// This flag replaces the global one of the same name.
 	c.Flags().StringVar(&flags.user, "user", "", "`name` of the user; required")
 	c.Flags().StringVar(&flags.role, "role", string(identity.RoleUser), "user, service or admin")
-	c.Flags().StringSliceVar(&flags.groups, "groups", nil, "`patterns` of the groups that the token is for, in which * is any text and {sub} the user; repeatable (default: all)")
+	c.Flags().StringSliceVar(&flags.groups, "groups", nil, "`patterns` of the groups that the token may access, in which * matches any text and {sub} is the user's name; repeatable (default: all)")
 	c.Flags().StringSliceVar(&flags.may, "may", nil, "`permissions`: some of "+strings.Join(tokenVerbs(), ", ")+" (default: all that the role has)")
 	c.Flags().DurationVar(&flags.lifetime, "lifetime", time.Hour, "how long the token is valid")
-	c.Flags().StringVar(&flags.issuer, "issuer", "", "the claim iss, if nodes require one")
-	c.Flags().StringVar(&flags.audience, "audience", "", "the claim aud, if nodes require one")
+	c.Flags().StringVar(&flags.issuer, "issuer", "", "issuer (iss) of the token, if the nodes set --jwt-issuer")
+	c.Flags().StringVar(&flags.audience, "audience", "", "audience (aud) of the token, if the nodes set --jwt-audience")
 	file := c.Flags().String("to-file", "", "write the token to this `file`, which only you can read, instead of printing it")
 	c.RunE = func(*cobra.Command, []string) error {
 		token, err := flags.token(time.Now())

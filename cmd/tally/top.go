@@ -15,15 +15,15 @@ import (
 func (p *program) topCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "top",
-		Short: "Show live which groups change most, and who makes the load",
-		Long: `Show live which groups change most, who leads, and how far members are behind. Rates are averages over
+		Short: "Show the busiest groups and callers, updated live",
+		Long: `Show the groups with the most writes, the leader, and the lag of each member. Rates are averages over
 the last --interval. The 1,000 most active groups are watched. If nodes require tokens, the role must be admin.
 
-It also shows the busiest callers of the last minute on all nodes, whatever --prefix says: their calls,
-the time that those took, and their commonest refusal. A caller without a name appears by address.
+It also shows the busiest callers of the last minute on all nodes, regardless of --prefix: their number of
+calls, the time that those calls took, and their most frequent error. A caller without a name appears by address.
 
 Without a terminal, or with --once, it watches for --interval, prints the result once, and exits. The
-format plain has only the groups. With --callers, it prints only the callers, at once.`,
+plain format contains only the groups. With --callers, it immediately prints only the callers.`,
 		Example: `  tally top
   tally top --callers
   tally top --prefix room: --interval 500ms

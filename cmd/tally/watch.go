@@ -40,19 +40,20 @@ func (p *program) watchCommand() *cobra.Command {
 If the connection or the node fails, the watch continues at the same position through another node. If it
 was interrupted for longer than nodes keep events, it shows the current counters again.
 
-With --prefix, it shows all groups that begin with the text, also new ones. A reset without a group comes
-first: forget all groups, because their counters follow.
+With --prefix, it shows all groups that begin with the text, including new ones. The first event is a reset
+without a group. It tells a consumer to discard its copy of all groups, because their current counters follow.
 
-With --prefix and one of --cursor-file, --since, --confirms and --once, it never skips changes: if no node has them
-any more, it fails. Nodes keep old changes if they run with --history. --cursor-file stores the position
-after the changes are printed. The next run continues there, whatever --since and --after say. After a
+With --prefix and any of --cursor-file, --since, --confirms and --once, the command reads the change feed,
+which never skips changes: if no node has them any more, the command fails. Nodes keep old changes if they
+run with --history. --cursor-file stores the position after the changes are printed. The next run continues
+there, regardless of --since and --after. After a
 crash, the last changes can be printed again.
 
-With --confirms, there is also the type confirm. The plain format has neither its amount nor its hold, so
-use -o json to tell sales from reservations.
+With --confirms, each confirmed hold appears as an event of the type confirm. The plain format omits its
+amount and its hold ID, so use -o json to distinguish sales from reservations.
 
-With --once, the type once shows the ID of each change that has one, before that change and with its
-revision. The plain format has the ID in place of the key. To exit after one event, use --count 1.
+With --once, each change that has a deduplication ID is preceded by an event of the type once, with that ID
+and the same revision. The plain format shows the ID in place of the key. To exit after one event, use --count 1.
 
 In the plain format, each line has these fields, separated by tabs: revision, type (` + strings.Join(eventTypes(), ", ") + `),
 group, key, value, delta, user, and time in Unix milliseconds. A reset has one line for
@@ -77,8 +78,8 @@ A cursor that ends with +N counts events, so use it only with the same groups, p
 	c.Flags().IntVar(&w.count, "count", 0, "exit after this `number` of events (default: never)")
 	c.Flags().StringVar(&w.cursorFile, "cursor-file", "", "with --prefix: store the position in this `file`, and continue from it")
 	c.Flags().StringVar(&w.since, "since", "", "with --prefix: start at this `time` (RFC 3339, or a local date), or this long ago, such as 90m or 3d")
-	c.Flags().BoolVar(&w.confirms, "confirms", false, "with --prefix: also show confirmed holds, as the type confirm")
-	c.Flags().BoolVar(&w.onceIDs, "once", false, "with --prefix: also show the IDs of changes, as the type once")
+	c.Flags().BoolVar(&w.confirms, "confirms", false, "with --prefix: also show confirmed holds, as events of the type confirm")
+	c.Flags().BoolVar(&w.onceIDs, "once", false, "with --prefix: also show deduplication IDs, as events of the type once")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		w.all = c.Flags().Changed("prefix")
 		if w.all == (len(args) > 0) {

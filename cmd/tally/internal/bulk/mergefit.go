@@ -47,7 +47,7 @@ func (m Merge) Fit(ctx context.Context, memory Memory) (_ Merge, notes []string,
 	need, fits, err := m.measure(ctx, memory)
 	if err == nil && !fits && m.IDs == AllIDs {
 		m.IDs = fewIDs
-		notes = append(notes, "to save memory, this merge stores fewer IDs; a later run of an edited file adds no counters to these groups, and can bring back withdrawn likes")
+		notes = append(notes, "to save memory, this merge stores fewer deduplication IDs; if you merge an edited file later, it adds no counters to these groups, and can bring back withdrawn likes")
 		need, fits, err = m.measure(ctx, memory)
 	}
 	if err != nil {
@@ -57,7 +57,7 @@ func (m Merge) Fit(ctx context.Context, memory Memory) (_ Merge, notes []string,
 		return m, nil, fmt.Errorf("nothing was merged, because the rows need at least %s; %s", memory.describe(need), m.remedy(ctx, memory, need))
 	}
 	if need > 0 && memory.crowdsOutUsers(need) {
-		notes = append(notes, "the rows need up to "+memory.describe(need)+"; users can add nothing from 90% on, and the merge stops only at 100%; "+memory.adviseLimit(need))
+		notes = append(notes, "the rows need up to "+memory.describe(need)+"; from 90% of that limit on, users cannot add data, but the merge continues up to 100%; "+memory.adviseLimit(need))
 	}
 	return m, notes, ctx.Err()
 }
