@@ -99,7 +99,12 @@ func (s shop) refund(ctx context.Context, order string, seats int64) (status, er
 		return "", errSeats
 	}
 	err := s.refundUndecided(ctx, order, seats)
-	if failedCondition(err) == "paid" {
+	isPaid := failedCondition(err) == "paid"
+	if errors.Is(err, counter.StateFull) { // a full cluster refuses before it tests the condition
+		state, readErr := s.stateAfter(ctx, order, nil)
+		isPaid = readErr == nil && state == paid
+	}
+	if isPaid {
 		_, err = s.tally.Batch(ctx, []counter.Operation{
 			client.OpRequire(s.show, amounts{"paid": seats}, client.OfUser(order)),
 			client.OpWithdraw(s.show, order, "paid"),
@@ -134,6 +139,8 @@ func (s shop) resize(ctx context.Context, version, capacity int64) (status, erro
 			client.OpRequire(s.show, amounts{"capacity": old}),
 			client.OpIncrease(s.show, amounts{"seats": capacity - old}, client.Min(0)),
 			client.OpSet(s.show, amounts{"capacity": capacity, "version": version}),
+			// A payment then only replaces a hold by a contribution, which a full cluster allows.
+			client.OpIncrease(s.show, amounts{"paid": 0, "refunded": 0}),
 		})
 		switch {
 		case err == nil, failedCondition(err) == "version":

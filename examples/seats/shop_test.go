@@ -13,6 +13,7 @@ import (
 
 	"tally/internal/testkit/need"
 	"tally/internal/testkit/recipetest"
+	"tally/server"
 	"tally/server/servertest"
 )
 
@@ -28,6 +29,22 @@ func TestReservationExpires(t *testing.T) {
 	node.Advance(checkoutTime)
 	if after := s.answer(t.Context(), "state ann"); before != "held" || after != "none" {
 		t.Errorf("the order was %s, and is %s", before, after)
+	}
+}
+
+func TestBuyersCanPayWhileTheQuotaIsFull(t *testing.T) {
+	node := servertest.Start(t, func(c *server.Config) { c.PrefixBytesMax = map[string]uint64{"show": 1024} })
+	s := shop{tally: node.Client(), show: "show"}
+	s.answer(t.Context(), "capacity 1 1000")
+	for i := 0; s.answer(t.Context(), fmt.Sprintf("reserve order-%d 2", i)) == "held"; i++ {
+		if i == 400 {
+			t.Fatal("the quota refuses nothing")
+		}
+	}
+	for _, step := range [][2]string{{"pay order-0 2", "paid"}, {"refund order-1 2", "refunded"}, {"refund order-0 2", "refunded"}} {
+		if got := s.answer(t.Context(), step[0]); got != step[1] {
+			t.Errorf("%s: %s", step[0], got)
+		}
 	}
 }
 

@@ -155,9 +155,11 @@ func (r *Rules) Reload(setting map[string]uint64) (next *Rules, needRestart []st
 			needRestart = append(needRestart, entry)
 		}
 	}
-	wanted := NewRules(usable)
+	// An entry that needs a restart may be a mistyped exception, or several that were read as one.
+	// Removing those exceptions would refuse the writes of their tenants.
+	isDoubtful, wanted := len(needRestart) > 0, NewRules(usable)
 	for entry, bytes := range r.setting {
-		if !wanted.counted.covers(parse(entry)) {
+		if _, stays := setting[entry]; !stays && (isDoubtful || !wanted.counted.covers(parse(entry))) {
 			usable[entry] = bytes
 			needRestart = append(needRestart, entry)
 		}

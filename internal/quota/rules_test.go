@@ -54,11 +54,15 @@ func TestReload(t *testing.T) {
 		given, inForce setting // inForce is nil if it equals given
 		needRestart    []string
 	}{
-		"new sizes":           {given: setting{"t:*:": 2048, "t:big:": 0, "t:free:": 1024, "logs/": 1024}},
-		"other exceptions":    {given: setting{"t:*:": 1024, "t:a:": 8192, "t:trial-*:": 2048, "logs/": 2048}},
-		"a new prefix":        {setting{"t:*:": 2048, "logs/": 2048, "t:a:logs:": 1024}, setting{"t:*:": 2048, "logs/": 2048}, []string{"t:a:logs:"}},
-		"a pattern is gone":   {setting{"t:big:": 8192, "logs/": 2048}, setting{"t:*:": 1024, "t:big:": 8192, "t:free:": 0, "logs/": 2048}, []string{"t:*:", "t:free:"}},
-		"a prefix is covered": {setting{"t:*:": 1024, "*/": 1024}, setting{"t:*:": 1024, "logs/": 2048}, []string{"*/", "logs/"}},
+		"new sizes":        {given: setting{"t:*:": 2048, "t:big:": 0, "t:free:": 1024, "logs/": 1024}},
+		"other exceptions": {given: setting{"t:*:": 1024, "t:a:": 8192, "t:trial-*:": 2048, "logs/": 2048}},
+		"a new prefix": {
+			setting{"t:*:": 2048, "t:big:": 4096, "t:free:": 0, "logs/": 2048, "t:a:logs:": 1024},
+			setting{"t:*:": 2048, "t:big:": 4096, "t:free:": 0, "logs/": 2048}, []string{"t:a:logs:"},
+		},
+		"a pattern is gone":    {setting{"t:big:": 8192, "logs/": 2048}, setting{"t:*:": 1024, "t:big:": 8192, "t:free:": 0, "logs/": 2048}, []string{"t:*:", "t:free:"}},
+		"a prefix is covered":  {setting{"t:*:": 1024, "t:big:": 4096, "t:free:": 0, "*/": 1024}, before, []string{"*/", "logs/"}},
+		"a mistyped exception": {setting{"t:*:": 1024, "t:big:=4096 - t:free:": 0, "logs/": 2048}, before, []string{"t:big:", "t:big:=4096 - t:free:", "t:free:"}},
 	} {
 		if c.inForce == nil {
 			c.inForce = c.given
