@@ -91,7 +91,7 @@ func (n *Node) startWorker(work func()) (wake func()) {
 // saveRecords saves the identities and the progress of the members.
 func (n *Node) saveRecords() {
 	if err := n.identity.Follow(); err != nil {
-		n.logger.Warn("cannot save the identities of the members; trying again", "error", err)
+		n.logger.Warn("cannot save the members' identities in the data directory; trying again; if this repeats, check the disk", "error", err)
 	}
 	if err := n.data.SaveRecords(olddata.RecordsInterval); err != nil {
 		n.config.Fatal(err)
@@ -121,9 +121,9 @@ func (n *Node) checkReads() {
 		caughtUp := refusal == nil && (n.caughtUp.Load() || n.identity.Follow() == nil || n.identity.SavedClusterID() != "")
 		switch was := n.caughtUp.Swap(caughtUp); {
 		case caughtUp && !was:
-			n.logger.Info("caught up", "node", n.config.NodeID, "index", n.machine.AppliedIndex())
+			n.logger.Info("caught up with the cluster's log", "node", n.config.NodeID, "index", n.machine.AppliedIndex())
 		case was && !caughtUp:
-			n.logger.Warn("not ready: a linearizable read failed", "node", n.config.NodeID, "error", refusal)
+			n.logger.Warn("this node is no longer ready, because a linearizable read failed; if this lasts, check with tally status that it reaches a quorum", "node", n.config.NodeID, "error", refusal)
 		}
 		pause := catchUpRetry
 		if caughtUp {

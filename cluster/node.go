@@ -187,7 +187,7 @@ func (n *Node) openRaft() (err error) {
 	return nil
 }
 
-const damagedAdvice = "; the node must not vote again under this ID: if a majority runs, remove it from the cluster, then join it under a new ID with an empty data directory; otherwise keep all data directories, and run tally recover"
+const damagedAdvice = "; the node must not vote again under this ID: if a quorum of the voters is running, remove it from the cluster, then join it under a new ID with an empty data directory; otherwise keep all data directories, and run tally recover"
 
 // recoverDamage turns a panic of raft.NewRaft into an error that says what to do. The library
 // panics if a required log entry is missing. This happens if the newest snapshot cannot be read,

@@ -43,7 +43,7 @@ func (n *Node) watchLeadership() {
 				retry = time.After(status.LeaderRetry)
 			} else {
 				n.metrics.leaderships.Inc()
-				n.logger.Info("leading", "node", n.config.NodeID, "term", n.raft.CurrentTerm())
+				n.logger.Info("this node is now the leader", "node", n.config.NodeID, "term", n.raft.CurrentTerm())
 			}
 			n.leadership.Notify()
 		}

@@ -57,7 +57,7 @@ tags:
     description: |
       Read many groups and rankings at one revision; see docs/using/queries.md.
 
-      A query, and the read of a group, can be live; see docs/using/queries.md. A request with `wait` or `version` is a long
+      A query, and the read of a group, can be live; see docs/reference/queries.md. A request with `wait` or `version` is a long
       poll. With `Accept: text/event-stream` the response is a stream of server-sent events. The first has the response as data. For a
       query, later ones have `{"changed":{"<index>":<result>}}`, and for a group the response again. Messages of the types
       `progress`, `expired` and `error` are as for rankings.

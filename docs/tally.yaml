@@ -4,8 +4,9 @@
 #
 # A key is the name of the flag. Flags (--node-id n1) and environment variables
 # (TALLY_NODE_ID=n1) override the file. Unknown keys are errors. Lists may also be
-# written as text with commas. Numbers are decimal, also 010. Sizes are bytes, or have
-# a unit: KiB, MiB, GiB and TiB are powers of 1024, and kB, MB, GB and TB of 1000.
+# written as text with commas. Numbers are always decimal, so 010 means 10. Sizes are
+# bytes, or have a unit: KiB, MiB, GiB and TiB are powers of 1024, and kB, MB, GB and
+# TB of 1000.
 
 # --- This node ---------------------------------------------------------------
 
@@ -16,28 +17,29 @@ node-id: n1
 # Directory for all data of the node.
 data-dir: tally-data
 
-# Where to listen for clients, and the URL at which clients reach the node, if it
-# is another one, for example behind a proxy.
+# Where to listen for clients, and the URL at which clients reach the node if that
+# differs, for example behind a proxy.
 http-addr: 127.0.0.1:8101
 advertise-http-url: ""
 
 # Where to listen for Redis clients, for example 127.0.0.1:6381, and the address
-# at which clients in Sentinel mode reach this node, if that is another.
+# at which clients in Sentinel mode reach this node if that differs.
 redis-addr: ""
 advertise-redis-addr: ""
 
 # The master names that the node lists as a Sentinel. redis-py finds only these.
 redis-master-name: [mymaster]
 
-# Where to listen for other nodes, and the address at which they reach this node,
-# if it is another one.
+# Where to listen for other nodes, and the address at which they reach this node
+# if that differs.
 peer-addr: 127.0.0.1:9101
 advertise-peer-addr: ""
 
 # --- Cluster -----------------------------------------------------------------
-# How a node with an empty data directory begins. Without initial-cluster and join it
-# bootstraps a cluster of its own. A node with data uses them to find members that
-# have moved, and to notice that they name another cluster. See also non-voter.
+# These settings say how a node with an empty data directory finds its cluster. Without
+# initial-cluster and join, it bootstraps a cluster of one. A node with data stays in its
+# cluster. It uses the addresses to find members that have moved, and to notice if the
+# addresses belong to another cluster. See also non-voter.
 
 # All initial members, the same list on each of them:
 #   [n1=10.0.0.1:9101, n2=10.0.0.2:9101, n3=10.0.0.3:9101]
@@ -48,7 +50,7 @@ initial-cluster: []
 join: []
 
 # Join without a vote. A non-voter has all data and serves clients, but does not
-# count for a majority. "tally join" makes it a voter later. Keep this setting while
+# count towards the quorum. "tally join" makes it a voter later. Keep this setting while
 # join is set: otherwise the node becomes a voter at its next start.
 non-voter: false
 
@@ -58,11 +60,12 @@ non-voter: false
 #   [tally-0.tally:9101, tally-1.tally:9101, tally-2.tally:9101]
 peers: []
 
-# How many of the peers vote, from the first on. 0 means all.
+# Number of voters. The first nodes in peers vote, and the others are non-voters. With 0,
+# all nodes vote.
 voters: 0
 
-# A backup file or an archive with which the cluster begins if all peers are empty.
-# Otherwise it is ignored.
+# A backup file or an archive to restore when the cluster is bootstrapped. It is ignored
+# if any node in peers has data.
 restore-from: ""
 
 # --- TLS between nodes -------------------------------------------------------
@@ -83,7 +86,7 @@ peer-tls-key: ""
 http-tls-cert: ""
 http-tls-key: ""
 
-# Clients reach the node through a proxy that does TLS, at advertise-http-url.
+# Clients reach the node through a proxy that terminates TLS, at advertise-http-url.
 tls-terminated: false
 
 # --- Clients -----------------------------------------------------------------
@@ -104,7 +107,7 @@ jwt-secret-file: ""
 # A second secret, accepted during a rotation (docs/operating/rotate.md).
 jwt-second-secret-file: ""
 
-# Public keys of tokens (RSA, EC or Ed25519), as PEM, certificates or JWKS.
+# Public keys that verify tokens (RSA, EC or Ed25519), as PEM, certificates or JWKS.
 jwt-key-file: []
 
 # Required issuer (iss) and audience (aud) of tokens. Without an audience here,
@@ -113,14 +116,16 @@ jwt-issuer: ""
 jwt-audience: ""
 
 # What callers with the role user may do (docs/using/rules.md). Everything else is refused.
-# Without a file, Tally's own tokens decide, and the users of a provider may do nothing.
+# Without this file, a user may do whatever their token allows, but the users of an identity
+# provider may do nothing.
 user-rules-file: ""
 
 # Users whose older tokens are refused (docs/operating/audit.md). SIGHUP reloads the file.
 revoked-tokens-file: ""
 
 # The application's identity provider (docs/operating/providers.md): its URL exactly as
-# in the claim iss, and the required audience. Without a URL of the keys, discovery finds it.
+# in the iss claim, the required audience, and the URL of its public keys. If oidc-keys-url
+# is empty, the node finds the keys by OpenID Connect discovery.
 oidc-issuer: ""
 oidc-audience: ""
 oidc-keys-url: ""
@@ -128,13 +133,15 @@ oidc-keys-url: ""
 # The claim that has the audience, if it is not aud.
 oidc-audience-claim: ""
 
-# Values that the claims of its tokens must have, such as [aal=aal2].
+# Claims that the provider's tokens must contain, such as [aal=aal2].
 oidc-require: []
 
-# Text before the sub of its tokens, so that its users differ from those of your own tokens.
+# Text to put before the user name (sub) in the provider's tokens, so that these names
+# cannot collide with the users of your own tokens.
 oidc-user-prefix: ""
 
-# The claims of its tokens that replace role, groups and may. By default none does.
+# The claims in the provider's tokens that contain the role, the group patterns and the
+# permissions. By default, every token has the role user and may do what the rules allow.
 oidc-role-claim: ""
 oidc-groups-claim: ""
 oidc-may-claim: ""
@@ -172,14 +179,16 @@ redis-allow-flush-db0: false
 # Maximum duration of a request, except watches.
 request-timeout: 5s
 
-# Maximum number of HTTP and Redis connections together. A new one then closes an idle one.
+# Maximum number of HTTP and Redis connections together. At the limit, the node closes an
+# idle connection to accept a new one.
 # 0 uses the limit of open files (ulimit -n) minus a reserve for the node itself.
 # With tokens, up to 75% more are accepted while watches of users or visitors fill the
 # limit, so that other callers are still served. These need open files too, so with 0 only
 # 48 more are accepted. For full reserves, set this to about half of the limit of open files.
 connections-max: 0
-# The memory that the node may use. Near it, new connections are refused. 0: the limit of the
-# container, if any.
+
+# The memory that the node may use. Close to this limit, the node refuses new connections.
+# 0 uses the memory limit of the container, if there is one.
 memory-bytes-max: 0
 
 # Memory for all counters in bytes; 0 is no limit. When it is full, changes that add
@@ -195,7 +204,7 @@ memory-bytes-max: 0
 # (docs/operating/quotas.md).
 prefix-bytes-max: []
 
-# Maximum number of changes that wait for the log. More are refused with 503
+# Maximum number of writes that are waiting for the Raft log. More are refused with 503
 # overloaded. The default is 65536, or 16384 under a memory limit below 1 GiB.
 # proposals-max: 65536
 
@@ -208,9 +217,10 @@ guest-secret-file: ""
 # A second secret, accepted during a rotation (docs/operating/rotate.md).
 guest-second-secret-file: ""
 
-# Limits for the visitors of one address (IPv6: one /64) on this node; 0 is no limit.
-# Requests in 5 seconds. Watches and live queries, of which each counts once for every
-# 10 groups. New guests in an hour.
+# Limits for the visitors at one IP address (IPv6: one /64) on this node; 0 is no limit.
+#   address-requests-max  requests per 5 seconds
+#   address-streams-max   watches and live queries; each counts once for every 10 groups
+#   address-guests-max    new guests per hour
 # address-requests-max also limits presence: the guests at one address may cause four times
 # that many renewals per second (4000 by default), and at least 60. Further presences get
 # a ttl of at least 10s.
@@ -222,7 +232,7 @@ address-guests-max: 600
 # Otherwise all visitors behind a proxy share the limits of its address.
 trusted-proxy: []
 
-# How long caches may keep the reply to a stale read without a token, in whole seconds.
+# How long caches may keep the response to a stale read without a token, in whole seconds.
 # 0s forbids it.
 public-max-age: 1s
 
@@ -230,7 +240,7 @@ public-max-age: 1s
 # Applies to named clients with the role user. More calls are refused with 429
 # rate_limited. The leader counts for all nodes, so use the same values on each.
 
-# Maximum number of changes and of reads in a window; 0 is no limit.
+# Maximum number of writes and of reads per user-calls-window; 0 is no limit.
 user-mutations-max: 20
 user-reads-max: 20
 
@@ -245,7 +255,8 @@ user-calls-window: 5s
 # Maximum number of watched groups, over all connections. More are refused with 503
 # too_many_watchers. A watcher of several groups counts once for each. Live queries have a
 # second budget of this size, and count once for each 10 parts.
-# With tokens, users and services each have a reserve of a quarter on top.
+# If the node requires tokens, users and services each have an additional reserve of 25%
+# (docs/reference/shared-resources.md).
 max-watchers: 65536
 
 # Maximum number of groups that one named client with the role user can watch on this
@@ -253,12 +264,12 @@ max-watchers: 65536
 # query counts as a group.
 user-watchers-max: 2048
 
-# Let pages read and change counters on their WebSocket. A proxy cannot filter or
+# Let browsers read and update counters over their WebSocket. A proxy cannot filter or
 # limit those requests.
 socket-requests: false
 
-# Minimum time between replies to a busy watcher; changes in between are sent
-# together. After a quiet time, up to ten replies may follow at once.
+# Minimum time between responses to a busy watcher; changes in between are sent
+# together. After a quiet period, up to ten responses may follow at once.
 watch-interval: 20ms
 
 # Number of recent events to keep for watchers that reconnect, and the maximum
@@ -266,8 +277,8 @@ watch-interval: 20ms
 watch-events-max: 131072
 watch-bytes-max: 64MiB
 
-# Keep the events of this time on disk, such as 72h, so that watchers of a prefix can
-# resume after days and after restarts. 0s keeps none. Set it on all nodes.
+# How long to keep events on disk, such as 72h, so that consumers of the change feed can
+# resume after a long pause or a restart. 0s keeps none. Set it on all nodes.
 history: 0s
 
 # Maximum disk space of the history. The oldest events are deleted first.
@@ -279,19 +290,21 @@ history-bytes-max: 10GiB
 # The archive: s3://bucket/prefix, or a directory that all nodes share.
 backup-to: ""
 
-# How often changes are uploaded, and how far back a state can be restored.
+# How often new writes are uploaded, and how far back point-in-time recovery can go.
 backup-interval: 10s
 backup-keep: 168h
 
-# The URL of the S3 service, which a bucket needs. Without a region, the service is asked.
+# The URL of the S3 service, which is required for a bucket. If the region is empty, the
+# node looks it up from the service.
 backup-endpoint: ""
 backup-region: ""
 
-# Where a URL has the name of the bucket: auto, path or host.
+# Where the bucket name goes in S3 URLs: auto, path or host.
 backup-url-style: auto
 
-# The keys are AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment. Without
-# them, this allows asking the cloud's metadata service for keys.
+# The S3 credentials come from the environment variables AWS_ACCESS_KEY_ID and
+# AWS_SECRET_ACCESS_KEY. If these are not set, true lets the node get credentials from
+# the cloud's metadata service.
 backup-instance-role: false
 
 # --- Failover ----------------------------------------------------------------
@@ -305,12 +318,12 @@ backup-instance-role: false
 heartbeat-timeout: 350ms
 election-timeout: 350ms
 
-# How long a leader without a majority stays leader. It must be shorter than
+# How long a leader waits for a quorum before it steps down. It must be shorter than
 # heartbeat-timeout, so that an old leader steps down before a new one is elected.
 leader-lease-timeout: 300ms
 
-# A leader hands over to a healthy voter with a higher priority. Unlike the timeouts,
-# it differs between nodes: raise it on those near the application.
+# The leader transfers leadership to a healthy voter with a higher priority. Unlike the
+# timeouts, the priority differs between nodes: raise it on those near the application.
 leader-priority: 0
 
 # A node whose disk is much slower than the others transfers its leadership, and a
@@ -318,10 +331,11 @@ leader-priority: 0
 # disk that hangs is still detected.
 tolerate-slow-disk: false
 
-# How long followers may lag behind the last commit while no new changes arrive.
+# How long the leader may wait before it tells followers about the last commit, if no
+# new writes arrive.
 commit-timeout: 5ms
 
-# How long a disk operation may take. Then the node stops itself with exit code 70.
+# How long a disk operation such as fsync may take before the node exits with code 70.
 # The others replace a leader whose disk hangs much sooner.
 # A node whose CPUs are overloaded waits up to ten times as long.
 storage-timeout: 30s
@@ -330,7 +344,7 @@ storage-timeout: 30s
 # /livez and refuses other requests, so that clients try another node at once.
 refuse-while-loading: false
 
-# How long a node that gets SIGTERM works on while /readyz says that it is not
+# How long a node that gets SIGTERM keeps serving while /readyz says that it is not
 # ready, so that load balancers send requests to other nodes first.
 drain-time: 0s
 
@@ -340,16 +354,16 @@ shutdown-timeout: 10s
 # --- Log and snapshots -------------------------------------------------------
 
 # Format of the log on disk: wal (the directory log.wal) or boltdb (the file log.bolt,
-# which needs twice as many syncs). A log of the other format is converted at the
-# start. Without this setting, a node uses the format that its data directory has, or
+# which needs twice as many fsync calls). A log in the other format is converted at
+# startup. Without this setting, a node uses the format that its data directory has, or
 # wal for a new one. The nodes of a cluster may use different ones.
 log-store: ""
 
 # How often to check whether a snapshot is due (the node waits up to twice as long),
 # and how many log entries since the last snapshot make one due. After a restart the
 # node applies the entries since its last snapshot again.
-# Unless you set one of these two or trailing-logs, both numbers of entries grow with
-# the size of the state, within log-bytes-max.
+# Unless you set one of these two or trailing-logs, snapshot-threshold and trailing-logs
+# grow with the amount of data, within log-bytes-max.
 # snapshot-interval: 10s
 # snapshot-threshold: 65536
 
@@ -357,11 +371,11 @@ log-store: ""
 # needs the whole snapshot.
 # trailing-logs: 102400
 
-# The same in bytes: take a snapshot after this much log, and keep no more after it.
-# 0 is no limit.
+# Take a snapshot after this many bytes of new log entries, and keep at most this much
+# log after a snapshot. 0 is no limit.
 log-bytes-max: 256MiB
 
-# Refuse changes with 507 disk_full when fewer bytes are free on the disk; 0 is never.
+# Refuse writes with 507 disk_full when fewer bytes are free on the disk; 0 is never.
 disk-reserve-bytes: 128MiB
 
 # --- Diagnostics -------------------------------------------------------------

@@ -221,7 +221,7 @@ func (m *Machine) fail(err error) *Applied {
 	err = m.failed
 	m.mu.Unlock()
 	if first {
-		m.logger.Error("cannot apply the log", "error", err)
+		m.logger.Error("cannot apply a Raft log entry, so this node cannot continue; keep its data directory", "error", err)
 		m.fatal(err)
 	}
 	if errors.Is(err, errStopped) {

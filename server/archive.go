@@ -86,7 +86,7 @@ func (c *Config) openRestoreFrom(ctx context.Context) (io.ReadCloser, error) {
 	var beginning bytes.Buffer
 	if _, revision, err := fsm.Identify(io.TeeReader(backup, &beginning)); err == nil { // else the restore fails
 		if err := c.warnOfNewerArchive(ctx, revision); err != nil {
-			c.Logger.Warn("cannot see whether the archive is newer than --restore-from", "archive", c.BackupTo, "error", err)
+			c.Logger.Warn("cannot check whether the archive in --backup-to has newer data than --restore-from", "archive", c.BackupTo, "error", err)
 		}
 	}
 	return struct {
@@ -103,7 +103,7 @@ func (c *Config) warnOfNewerArchive(ctx context.Context, restored uint64) error 
 	}
 	series, end, err := archive.Newest(ctx, store)
 	if end.Revision > restored {
-		c.Logger.Warn("restoring an older state than the archive has; unless you mean that, stop the nodes, empty their data directories, and set --restore-from to the newer series",
+		c.Logger.Warn("restoring an older state than the archive has; if you did not intend that, stop the nodes, empty their data directories, and set --restore-from to the archive's newer folder (series)",
 			"restore-from", c.RestoreFrom, "revision", restored, "newer", c.BackupTo+"/"+series, "until", end.String())
 	}
 	return err

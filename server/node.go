@@ -435,7 +435,7 @@ func (n *Node) checkCertificate(c *tlsfiles.Credentials) error {
 		return err
 	}
 	if err := c.Certificate.Leaf.VerifyHostname(u.Hostname()); err != nil {
-		n.logger.Warn("clients will refuse the certificate, unless they use a proxy", "url", n.httpURL, "error", err)
+		n.logger.Warn("the HTTP certificate is not valid for this node's advertised URL, so clients that connect directly will reject it; check http-tls-cert and advertise-http-url", "url", n.httpURL, "error", err)
 	}
 	return nil
 }

@@ -342,7 +342,7 @@ func checkIncarnation(file keyValueStore, name string, identity Identity, firstS
 	case err != nil:
 		return fmt.Errorf("%s: %w", name, err)
 	case string(found) != identity.Incarnation:
-		return damaged("%s belongs to the incarnation %.8s, but %s to %.8s", name, found, identityFile, identity.Incarnation)
+		return damaged("%s belongs to the incarnation %.8s, but %s to %.8s, so these files come from different data directories", name, found, identityFile, identity.Incarnation)
 	}
 	return nil
 }
@@ -379,7 +379,7 @@ func (d *directory) checkUnlistedSnapshots() error {
 	last = max(last, listed)
 	for name, index := range indexes {
 		if index > last {
-			return damaged("the meta.json of snapshot %s is missing or damaged, and the other data ends at entry %d", name, last)
+			return damaged("the meta.json of snapshot %s is missing or corrupt, and the other data ends at entry %d", name, last)
 		}
 		if index > listed {
 			d.repaired = append(d.repaired, partSnapshot)

@@ -28,27 +28,28 @@ func (p *program) backupCommand() *cobra.Command {
 before the command was started. Any node can be called, and the cluster continues to work.
 
 The file appears under its name only when it is complete. With "-" it is written to standard output; a
-program that reads it there must look at the exit code. If FILE has a backup of another cluster, that
-is kept under another name.
+program that reads it there must check the exit code. If FILE contains a backup of another cluster, that
+backup is kept under another name.
 
---check also takes the archive of "tally serve --backup-to". It replays all of it, and prints the times that can
-be restored. It fails if an object is corrupt, or if there is a gap. With --max-age, it also fails if uploads
-have stopped. The age of a backup file is that of its last change.`,
+--check verifies a backup file, or the archive of a continuous backup ("tally serve --backup-to"). It replays
+the whole archive, and prints the times that can be restored. It fails if an object is corrupt, or if there is
+a gap. With --max-age, it also fails if uploads have stopped. The age of a backup file is measured from the
+last write in it.`,
 		Example: `  tally backup tally.backup
   tally backup --check tally.backup
   tally backup --check /mnt/archive --max-age 2h
 
-  # Without a majority: what one node has
+  # Without a quorum: save the data of one node
   tally -e 10.0.0.1:8101 backup --stale stale.backup
 
   # To another machine, under a new name, so that a failure does not replace the last backup
   tally backup - | ssh backup@10.0.0.9 'cat > tally-$(date +%s).backup'`,
 		Args: arguments(1, 1, "FILE"),
 	}
-	stale := c.Flags().Bool("stale", false, "write what one node has, without asking the others; recent changes may be missing")
+	stale := c.Flags().Bool("stale", false, "back up the data of one node, which needs no quorum; recent writes may be missing")
 	check := c.Flags().Bool("check", false, "read the file, verify all of it, and say what it contains; needs no cluster, but as much memory as a node")
 	keep := c.Flags().Int("keep", 1, "`number` of backups to keep; the earlier ones become FILE.1, FILE.2 and so on")
-	maxAge := c.Flags().Duration("max-age", 0, "with --check: fail if the backup or the archive is older, such as 2h")
+	maxAge := c.Flags().Duration("max-age", 0, "with --check: fail if the backup or the archive is older than this, such as 2h")
 	from := p.sourceFlags(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if err := exclusive(c, "stale", "check"); err != nil {
@@ -78,7 +79,7 @@ have stopped. The age of a backup file is that of its last change.`,
 			}
 			err := p.writeBackup(c.Context(), args[0], *keep, write)
 			if !*stale && (errors.Is(err, counter.NoLeader) || errors.Is(err, client.ErrUnreachable)) {
-				err = fmt.Errorf("%w\nWithout a majority, use --stale to save what one node has", err)
+				err = fmt.Errorf("%w\nIf the cluster has no quorum, use --stale to save the data of one node", err)
 			}
 			if errors.Is(err, io.ErrUnexpectedEOF) {
 				err = fmt.Errorf("%w\nThe node has stopped, or the connection was interrupted. Repeat the command", err)

@@ -25,9 +25,10 @@ func (p *program) demoCommand() *cobra.Command {
 		Long: `Run three nodes on this machine, with a light load, and see what they survive. Their files are in a
 temporary directory that is removed at the end.
 
-On a terminal, keys kill, pause and start nodes. Otherwise, or with --no-keys, commands do: kill, pause,
-resume, start or lead with n1, n2, n3 or "leader"; check; wait 2s; quit. Each node is a process: "kill"
-sends it SIGKILL, "pause" SIGSTOP.
+On a terminal, you press keys to kill, pause and start nodes. Otherwise, or with --no-keys, the demo reads
+commands from standard input. The commands kill, pause, resume, start and lead take n1, n2, n3 or "leader".
+The other commands are "check", "wait 2s" and "quit". Each node is a process: "kill" sends it SIGKILL, and
+"pause" sends it SIGSTOP.
 
 The load comes from four writers. Each increases its own counter in the group "demo" by one and repeats
 each change until it is acknowledged, so the answers must be 1, 2, 3 and so on. At the end, the counters on

@@ -33,7 +33,7 @@ func TestFindingsOfOlderNodes(t *testing.T) {
 		{"status -o json", 200, full, exitOK, `"code": "state_full"`, ""},
 		{"status -o yaml", 200, `{}`, exitOK, "\nfindings: []\n", ""},
 		{"check", 404, `{"code":"route_not_found","status":404,"definite":true}`, checkOK, "TALLY OK - n1 leads", ""},
-		{"check", 403, `{"code":"forbidden","status":403,"definite":true}`, checkOK, "are not checked: forbidden", ""},
+		{"check", 403, `{"code":"forbidden","status":403,"definite":true}`, checkOK, "could not be checked: forbidden", ""},
 		{"check", 200, nearlyFull, checkOK, "TALLY OK - the memory for counters is nearly full (85% ", ""},
 		{"check --strict", 200, far, checkOK, "; 6 elections in 30 minutes", ""},
 		{"check --strict", 200, late, checkOK, "TALLY OK - n1 delivers updates", ""},

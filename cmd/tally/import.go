@@ -31,28 +31,31 @@ func (p *program) importCommand() *cobra.Command {
 		Short: "Set counters and contributions from CSV, JSON Lines or a Redis server",
 		Long: `Set counters to the values in a file, or in standard input for "-". The file is CSV with the columns
 group, key, value and optionally expires, or JSON Lines with these fields. With a column user, a row sets
-that user's contribution, and equal ones are ranked in the order of their rows. A row with an empty user
-sets the counter itself.
+that user's contribution, and equal contributions are ranked in the order of their rows. A row with an empty
+user sets the counter itself.
 
-In CSV, names lose the spaces around them, and the apostrophes that "tally export" adds. For the output
-of a database, pass --names exact, or --names mysql for that of "mysql --batch".
+In CSV, the import removes spaces around names, and the apostrophes that "tally export" adds. To prevent that
+for the output of a database, pass --names exact, or --names mysql for the output of "mysql --batch".
 
 All rows are checked first. If one is wrong, nothing is changed. Values are set, not added, so an import
-can be repeated. Other counters stay as they are. A counter changes by as much as its contributions do,
-so if it already has the number of its likes, the file also needs a row with the total.
-Open holds stay, and their end changes the imported value, so the import and its dry run warn about them.
+can be repeated. Other counters stay as they are. Imported contributions are added to their counter, so
+if the counter already includes them, the file also needs a row with the total. Open holds stay, and change
+the imported value when they are released or expire, so the import and its dry run warn about them.
 
---merge adds the file to what the cluster has, while clients keep counting. Plain counts are added. A user's
-contributions are added unless the user has newer ones in the group; --sums and --exclusive narrow that.
-For 7 days, merging the same file again changes nothing more.
-It needs cluster level 7, and a token that allows read, increase, contribute and
-contributors. Add delete if counters have expires, and decrease if plain counts are negative.
+--merge adds the file to the current values, while clients keep writing. By default, a user's rows are skipped
+if that user already has a contribution in the group, so list the keys that add up in --sums, and each
+independent choice in --exclusive.
+
+Merging the same file again within 7 days adds nothing twice. A merge needs cluster
+level 7, and a token that allows read, increase, contribute and contributors. The token must also allow delete
+if counters have expiry times, and decrease if plain counts are negative. Read docs/operating/merge.md.
 
 --from-redis copies integer keys and hashes with their expiry, under the names that the Redis port uses.
 It lists the keys that it skips. The password can be in REDISCLI_AUTH.
 
 If nodes require tokens, use one with the role service. It must allow read, set for counters,
-contribute for contributions, and delete if counters have expires. If these have contributions, add increase.`,
+contribute for contributions, and delete if counters have expiry times. If counters with expiry times have
+contributions, it must also allow increase.`,
 		Example: `  tally import counters.csv
   tally import --dry-run counters.csv
   tally import --names exact likes.csv
@@ -62,17 +65,17 @@ contribute for contributions, and delete if counters have expires. If these have
 	}
 	var source redisSource
 	c.Flags().StringVar(&source.address, "from-redis", "", "copy from the Redis server at this `URL` instead of a file")
-	c.Flags().StringVar(&source.match, "match", "*", "with --from-redis: only keys that match this `pattern` of SCAN")
+	c.Flags().StringVar(&source.match, "match", "*", "with --from-redis: only keys that match this `pattern`, as in SCAN MATCH")
 	c.Flags().StringVar(&source.caFile, "redis-ca-file", "", "with --from-redis: PEM `file` with the CA of the server's certificate")
 	names := c.Flags().String("names", string(bulk.Spreadsheet), "`way` to read names in CSV: spreadsheet, exact, or mysql for mysql --batch")
-	users := c.Flags().Bool("contributions", false, "require the column user, or with =false ignore it (default: use it if the file has it)")
+	users := c.Flags().Bool("contributions", false, "require a column named user; --contributions=false ignores that column (default: use it if the file has it)")
 	dryRun := c.Flags().Bool("dry-run", false, "check the rows and the permissions, and count the values to overwrite, but change nothing")
-	totals := c.Flags().Bool("totals", false, "let a row with an empty user set its counter, whatever its contributions add up to")
-	merge := c.Flags().Bool("merge", false, "add the rows to what the cluster has, instead of setting values")
-	mergeID := c.Flags().String("merge-id", "", "with --merge: runs with the same `name` add each row once (default: a hash of the file)")
+	totals := c.Flags().Bool("totals", false, "let a row with an empty user set the counter's total, even if that differs from the sum of its contributions")
+	merge := c.Flags().Bool("merge", false, "add the rows to the current values, instead of overwriting them")
+	mergeID := c.Flags().String("merge-id", "", "with --merge: `name` of the merge; all runs with the same name add each row only once (default: a hash of the file)")
 	sums := c.Flags().StringSlice("sums", nil, "with --merge: `keys` whose old and new contributions are added, such as gifts,claps")
-	choices := c.Flags().StringArray("exclusive", nil, "with --merge: `keys` that exclude only each other, such as yes,no; repeatable")
-	lowMemory := c.Flags().Bool("low-memory", false, "with --merge: store no ID for each row; the same file still counts once, but an edited one can count twice")
+	choices := c.Flags().StringArray("exclusive", nil, "with --merge: `keys` that are the options of one choice, such as yes,no; repeatable")
+	lowMemory := c.Flags().Bool("low-memory", false, "with --merge: do not store a deduplication ID per row; repeating the same file is still safe, but an edited file can be counted twice")
 	c.Args = func(c *cobra.Command, args []string) error {
 		if len(*sums)+len(*choices) > 0 && !*merge {
 			return usagef("--sums and --exclusive need --merge")

@@ -36,9 +36,10 @@ func (p *program) statusCommand() *cobra.Command {
 		Use:   "status",
 		Short: "Show the leader, the state of each member, and what is wrong",
 		Long: `Show the leader, how far each member is behind, and the findings: what is wrong, and the next step.
-The format plain has only the members, and writes the findings to standard error.
+With -o plain, standard output contains only the members, and the findings go to standard error.
 
-With all nodes in --endpoints, it tells a node that is cut off from one that is down.`,
+If you list all nodes in --endpoints, the command can distinguish a node that is down from a node that is
+running but cut off from the others.`,
 		Example: `  tally status
   tally status -o yaml`,
 		Args: arguments(0, 0, ""),
@@ -110,7 +111,7 @@ Nodes that were started with "tally serve --join" do not need this, except to ma
   tally join n5 10.0.0.5:9101 --non-voter`,
 		Args: arguments(2, 2, "NODE PEER-ADDRESS"),
 	}
-	nonVoter := c.Flags().Bool("non-voter", false, "add it without a vote")
+	nonVoter := c.Flags().Bool("non-voter", false, "add the node as a non-voter")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		member := counter.NewMember{ID: args[0], PeerAddr: args[1], Voter: !*nonVoter}
 		return p.changeCluster(membersDocument, func(calls *client.Client) (counter.Cluster, error) { return calls.AddMember(c.Context(), member) })
@@ -121,8 +122,8 @@ Nodes that were started with "tally serve --join" do not need this, except to ma
 func (p *program) removeCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "remove NODE",
-		Short: "Remove a member from the cluster for good",
-		Long: `Remove a member from the cluster for good. Its data and its ID cannot be used again, so a replacement
+		Short: "Permanently remove a member from the cluster",
+		Long: `Permanently remove a member from the cluster. Its data and its ID cannot be used again, so a replacement
 needs another ID. Repeating the command is safe.`,
 		Example:           `  tally remove n3`,
 		Args:              arguments(1, 1, "NODE"),

@@ -30,7 +30,7 @@ func (p *program) merge(ctx context.Context, calls *client.Client, merge bulk.Me
 		return usagef("--sums: %v; correct it, or name these keys in --sums or --exclusive", err)
 	}
 	if unnamed != "" {
-		status.println("note: a newer contribution of its user replaces one to " + unnamed + "; name gifts, claps and scores in --sums")
+		status.println("note: if a user already has a contribution in the group, the merge can skip that user's rows for " + unnamed + "; list keys that add up, such as gifts, in --sums")
 	}
 	err = merge.Check(ctx)
 	if err == nil {

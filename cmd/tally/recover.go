@@ -27,8 +27,9 @@ func (p *program) restoreCommand() *cobra.Command {
 		Short: "Create the data directory of a new cluster from a backup or an archive",
 		Long: `Create the data directory of a node with the content of a backup. The node must not have been started yet.
 
-An archive is the --backup-to of the nodes. Without --until, its newest state is restored. If it has the series of several
-clusters, add /SERIES to its location. "tally backup --check" lists them, and the times that can be restored.
+An archive is the nodes' --backup-to location. Its newest state is restored, unless --until selects an earlier point in time.
+Each cluster writes to its own folder in the archive, called a series. If there are several, add /SERIES to the location.
+"tally backup --check" lists the series, and the times that can be restored.
 
 If "tally check" reports that log time is ahead of the clocks, --reset-time starts the new cluster at this machine's time, so check
 its clock first. Counters, holds and contributions then expire when they would have in the old cluster. Read docs/operating/clock.md.
@@ -51,7 +52,7 @@ Run it as the user of the node. With "-" the backup is read from standard input.
 	nodeID := c.Flags().String("node-id", config.NodeID, "`ID` of the node")
 	c.Flags().StringVar((*string)(&config.LogStore), "log-store", string(config.LogStore), "format of its log on disk, as for tally serve")
 	reset := c.Flags().Bool("reset-time", false, "set log time back to this machine's time, after a clock was ahead")
-	keepDeadlines := c.Flags().Bool("keep-deadlines", false, "with --reset-time: change no deadline, so those set while the clock was ahead are late by as much")
+	keepDeadlines := c.Flags().Bool("keep-deadlines", false, "with --reset-time: leave all expiry times unchanged, so anything that got its TTL while the clock was ahead expires that much later")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if *keepDeadlines && !*reset {
 			return usagef("--keep-deadlines needs --reset-time; other restores always keep the deadlines")
@@ -98,9 +99,9 @@ func dataDirFlag(c *cobra.Command) *string {
 func (p *program) recoverCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "recover",
-		Short: "Continue with one node after a majority was lost for good",
+		Short: "Start a new cluster from one node after the quorum is permanently lost",
 		Long: `Make a node a new cluster of its own, with everything that is in its data directory. Do this only if so many
-members are lost for good that the others have no majority. Changes that this node had not received are lost, and the
+voters are permanently lost that the others cannot form a quorum. Writes that this node had not received are lost, and the
 command says what it knows about them.
 
 If several nodes are left, run it for each, and compare the rows "last entry". Start only the node with the highest
@@ -112,7 +113,7 @@ If the data is corrupt, the command says what it can keep and what it would drop
 
 ` + nextSteps + `
 
-Members of the old cluster that return cannot disturb the new one: both refuse each other.`,
+Members of the old cluster that return cannot disturb the new one: the two clusters refuse each other's nodes.`,
 		Example: `  tally recover --data-dir /var/lib/tally
   tally serve --node-id n1 --data-dir /var/lib/tally`,
 		Args: arguments(0, 0, "--data-dir DIR"),
@@ -131,12 +132,12 @@ Members of the old cluster that return cannot disturb the new one: both refuse e
 		}
 		r, err := server.Recover(c.Context(), *dir, *force)
 		if errors.Is(err, server.ErrMembersRun) {
-			err = fmt.Errorf("%w\nIf a majority can run, nothing is lost: start this node again instead. Otherwise stop the others first.\nIf something else has these addresses now, add --force", err)
+			err = fmt.Errorf("%w\nIf a quorum of the voters can run, nothing is lost: start this node again instead. Otherwise stop the others first.\nIf something else has these addresses now, add --force", err)
 		}
 		if errors.Is(err, server.ErrCorrupt) {
 			err = fmt.Errorf("%w\n%s", err, corruptionAdvice(r))
 		} else if errors.Is(err, server.ErrDamaged) {
-			err = fmt.Errorf("%w\nA node can be replaced only while a majority runs. Without one, keep this directory: it may be the last copy.\nRecover another node, or run tally restore with a backup or with the newest snapshots/*/state.bin that is intact", err)
+			err = fmt.Errorf("%w\nA node can be replaced only while the cluster has a quorum. Without a quorum, keep this directory: it may be the last copy.\nRecover another node, or run tally restore with a backup or with the newest snapshots/*/state.bin that is intact", err)
 		}
 		if err != nil {
 			return fmt.Errorf("cannot recover: %w", err)
@@ -152,7 +153,7 @@ func corruptionAdvice(r server.Recovery) string {
 	lines := append(slices.Clone(r.Corruption),
 		fmt.Sprintf("It can keep everything up to its last intact entry: term %d, index %d, %s.", r.Survivor.LastTerm, r.Survivor.LastIndex, lastChange(r)),
 		"It would drop "+dropped(r)+".",
-		"If a majority can run, replace this node instead. If another node has a later entry, recover that one.",
+		"If a quorum of the voters can run, replace this node instead. If another node has a later entry, recover that one.",
 		"Otherwise copy the data directory, and add --force")
 	return strings.Join(lines, "\n")
 }

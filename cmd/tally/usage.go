@@ -23,8 +23,8 @@ func (p *program) usageCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "usage",
 		Short: "Show which prefixes fill the memory",
-		Long: `Show which prefixes fill the memory, as du does for a disk. Groups are added up by the next part of their
-IDs, which ends with one of the --separators. The largest part comes first. If nodes require tokens, the
+		Long: `Show which prefixes fill the memory, as du does for a disk. Each row adds up the groups whose IDs are
+the same up to the next of the --separators. The largest row comes first. If nodes require tokens, the
 role must be admin.
 
 The columns are: prefix, groups, counters, contributions, holds, and estimated bytes. Rankings and
@@ -39,7 +39,7 @@ quota of --prefix, of each row that has a quota, and of each prefix that uses 80
 	var q inspect.UsageQuery
 	c.Flags().StringVar(&q.Prefix, "prefix", "", "only groups whose IDs begin with `text`")
 	c.Flags().StringVar(&q.Separators, "separators", inspect.DefaultSeparators, "the `characters` that end a part of an ID")
-	c.Flags().IntVar(&q.Depth, "depth", 1, "`number` of parts after the prefix that a row names")
+	c.Flags().IntVar(&q.Depth, "depth", 1, "`number` of ID parts after --prefix by which to split the rows")
 	c.Flags().IntVar(&q.Limit, "limit", inspect.DefaultParts, "maximum `number` of prefixes")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		switch {

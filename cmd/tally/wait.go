@@ -21,7 +21,7 @@ func (p *program) waitCommand() *cobra.Command {
 		Use:   "wait",
 		Short: "Wait until nodes are ready for clients",
 		Long: `Wait until the members named by --node, or else all of --endpoints, are ready for clients.
-Exit with 1 and the reasons if one is not ready in time. A follower that fails /readyz only
+If a node is not ready in time, print the reason and exit with 1. A follower that fails /readyz only
 because its disk is slow counts as ready, because it serves all requests.`,
 		Example: `  tally wait --node n2 --ready
   tally wait --writable --timeout 10s

@@ -45,7 +45,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has {{ $value }} leaders instead of one"
           description: >-
-            Without a leader, the cluster accepts no changes. Start the nodes that are down: a majority of
+            Without a leader, the cluster accepts no writes. Start the nodes that are down: a quorum (majority) of
             the voters must run and reach each other. If all run, Prometheus may not reach the leader.
             If two leaders persist, two clusters are running: stop the nodes of the one that was
             replaced by "tally recover" or "tally restore".
@@ -88,7 +88,7 @@ groups:
         annotations:
           summary: "{{ $labels.member }} of {{ $labels.job }} is {{ $value }} log entries behind"
           description: >-
-            Its reads wait, and the cluster depends more on the other nodes. Compare its disk, processor and
+            Its reads wait, and the cluster depends more on the other nodes. Compare its disk, CPU and
             network with those of the others.
 
       # A removed node that still runs is not ready.
@@ -110,7 +110,7 @@ groups:
           summary: "The nodes of {{ $labels.job }} disagree about the peers"
           description: >-
             A list has a typo, or scaling has not finished. GET /readyz?verbose on each node names the
-            setting and the node. Give all nodes the same --peers and --voters, and start those listed.
+            setting and the node. Give all nodes the same --peers and --voters, and start every listed node.
 
       - alert: TallyDataDiffers
         expr: max by (job) (tally_cluster_member_diverged) == 1
@@ -130,7 +130,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has found corruption in its {{ $labels.part }}"
           description: >-
-            The node repairs this by itself, and no change is lost. Check its disk, and replace the disk if
+            The node repairs this by itself, and no write is lost. Check its disk, and replace the disk if
             this happens again.
 
       - alert: TallyDataStaysCorrupt
@@ -152,7 +152,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk left"
           description: >-
-            Changes are refused when half of the voters have less than --disk-reserve-bytes. Free space on
+            Writes are refused when half of the voters have less than --disk-reserve-bytes. Free space on
             the disk of the data directory, or use a bigger disk. Do not delete files of the data directory.
 
       # Both limits are bounds of buckets. Within a bucket, Prometheus can only guess a sync's time.
@@ -163,7 +163,7 @@ groups:
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} has syncs that take about {{ $value | humanizeDuration }}"
+          summary: "{{ $labels.instance }} has an fsync latency of about {{ $value | humanizeDuration }}"
           description: >-
             Writes wait for the fsync of the log. A leader with a much slower disk than the others transfers
             its leadership. Check whether the disk is throttled, shared or failing.
@@ -195,8 +195,8 @@ groups:
         annotations:
           summary: "{{ $labels.job }} forgets idempotency keys after {{ $value | humanizeDuration }}"
           description: >-
-            More than a million keys arrive within ten minutes, and some are no UUIDv7. A later retry with
-            such a key counts twice. Let clients send UUIDv7 keys, or deduplicate with once.
+            More than a million keys arrive within ten minutes, and some are not UUIDv7 keys. A later retry with
+            such a key is applied twice. Make clients send UUIDv7 keys, or use deduplication (once).
             "tally top --callers" shows the busiest callers.
 
       - alert: TallyOverloaded
@@ -310,7 +310,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has left a gap in the archive"
           description: >-
-            The log was compacted before its upload, so some times cannot be restored. A new base follows by
+            The log was compacted before its upload, so some times cannot be restored. A new base backup follows by
             itself. "tally backup --check" lists the times that can be restored.
 
       # Certificates
@@ -327,7 +327,7 @@ groups:
           summary: "A certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
           description: >-
             After that, nodes refuse each other, or clients refuse the node. Renew it with "tally certs tls",
-            or with your own authority. If the label certificate is "ca", replace the authority. Nodes use
+            or with your own CA. If the label certificate is "ca", replace the CA. Nodes use
             new files without a restart.
 
       - alert: TallyCertificateBroken
@@ -402,7 +402,7 @@ groups:
         annotations:
           summary: "The clock of {{ $labels.instance }} is {{ $value | humanizeDuration }} off"
           description: >-
-            One wrong clock of three does no harm, two do. Check the time synchronisation (NTP) of this
+            One wrong clock among three voters is harmless, but two are not. Check the time synchronisation (NTP) of this
             machine.
 
       - alert: TallyLogTimeAhead
@@ -410,7 +410,7 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "The time in the log of {{ $labels.job }} is {{ $value | humanizeDuration }} ahead"
+          summary: "The log time of {{ $labels.job }} is {{ $value | humanizeDuration }} ahead"
           description: >-
             The clocks of most nodes were ahead. Log time never goes back, so it runs slowly until the clocks
             have caught up, and counters expire early. Find out what changed the clocks, and correct those

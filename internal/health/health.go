@@ -67,7 +67,7 @@ func Judge(facts Facts, limits Limits) []counter.Finding {
 	j.load()
 	j.archive()
 	if facts.ReportsError != "" {
-		j.notice("no_overview", "memory, disks and load are not checked: "+facts.ReportsError, "repeat this, and check that GET /v1/cluster/overview reaches the node")
+		j.notice("no_overview", "memory, disks and load could not be checked: "+facts.ReportsError, "run the command again, and check that GET /v1/cluster/overview reaches the node")
 	}
 	slices.SortStableFunc(j.findings, func(a, b counter.Finding) int { return cmp.Compare(rank(a), rank(b)) })
 	return j.findings
@@ -147,12 +147,12 @@ func Summary(cluster counter.Cluster, findings []counter.Finding) string {
 	text += fmt.Sprintf("; %d of %d voters answer", f.Answering, f.Voters)
 	switch spare := f.Answering - f.quorum(); {
 	case spare < 0:
-		return text + fmt.Sprintf(", but changes need %d", f.quorum())
+		return text + fmt.Sprintf(", but writes need a quorum of %d", f.quorum())
 	case spare == 0:
-		return text + ", and none can be lost"
+		return text + ", so the next failure of a voter would stop the cluster"
 	case slices.ContainsFunc(findings, func(f counter.Finding) bool { return f.Code == linkBroken || f.Code == diskStalled }):
 		return text
 	default:
-		return text + fmt.Sprintf(", and %d can be lost", spare)
+		return text + fmt.Sprintf(", so the cluster can survive the failure of %d", spare)
 	}
 }

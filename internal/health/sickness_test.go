@@ -94,7 +94,7 @@ func TestBrokenLinkIsNamed(t *testing.T) {
 			time.Sleep(15 * time.Second)
 			finding := s.wantFinding("link_broken", "between "+end+" and n3 is broken, although both nodes are running")
 			summary := health.Summary(s.Leader().Status(), []counter.Finding{finding})
-			if finding.Severity != counter.SeverityWarning || strings.Contains(summary, "1 can be lost") {
+			if finding.Severity != counter.SeverityWarning || strings.Contains(summary, "can survive") {
 				s.t.Errorf("%+v: %s", finding, summary)
 			}
 		})

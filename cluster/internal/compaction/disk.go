@@ -119,8 +119,8 @@ func (d *DiskSpace) check() {
 	full := free < d.ReserveBytes
 	switch was := d.full.Swap(full); {
 	case full && !was:
-		d.Logger.Error("disk is nearly full; mutations are refused", "free_bytes", free, "reserve_bytes", d.ReserveBytes)
+		d.Logger.Error("the disk has less free space than --disk-reserve-bytes, so this node refuses writes if it is the leader; free space, but delete no files in the data directory", "free_bytes", free, "reserve_bytes", d.ReserveBytes)
 	case was && !full:
-		d.Logger.Info("disk has room again", "free_bytes", free)
+		d.Logger.Info("the disk has enough free space again", "free_bytes", free)
 	}
 }

@@ -102,7 +102,11 @@ func (c *Clock) Update(voters []string, logTimeMs int64) {
 	c.setMedian(voters, logTimeMs)
 	skew := c.OwnSkew()
 	if isOff := skew.Abs() > clockSkewMax; isOff != (before.Abs() > clockSkewMax) {
-		c.logger.Warn("this node's clock", "ahead_of_median", skew, "wrong", isOff)
+		text := "this node's clock agrees with the voters' clocks again"
+		if isOff {
+			text = "this node's clock differs from the median of the voters' clocks; check the time synchronization (NTP)"
+		}
+		c.logger.Warn(text, "ahead_of_median", skew, "wrong", isOff)
 	}
 }
 

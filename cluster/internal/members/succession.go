@@ -89,9 +89,9 @@ type reason struct {
 }
 
 var (
-	noSpace        = reason{"disk_full", "that has the disk space for changes", 0, true}
-	unreachable    = reason{"unreachable", "to which most voters connect; check this node's address and firewall", 2 * time.Second, true}
-	slowDisk       = reason{"slow_disk", "whose syncs are much quicker; check this node's disk and CPU", 2 * time.Second, false}
+	noSpace        = reason{"disk_full", "that has enough disk space for writes; free space on this node's disk", 0, true}
+	unreachable    = reason{"unreachable", "that a quorum can connect to; check this node's peer address and firewall", 2 * time.Second, true}
+	slowDisk       = reason{"slow_disk", "whose fsync is much faster; check this node's disk and CPU", 2 * time.Second, false}
 	brokenLink     = reason{"broken_link", "that reaches more voters; check this node's network", 5 * time.Second, false}
 	higherPriority = reason{"priority", "with a higher priority", 5 * time.Second, false}
 

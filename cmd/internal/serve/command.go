@@ -27,16 +27,16 @@ const closing = `Each setting is taken from the first of these that has it:
   3. the YAML file of --config      node-id: n1
 Unknown variables and keys are errors. A number of bytes can have a unit, as in 2GiB.
 
-SIGHUP reloads certificates, keys of tokens, rules, revoked tokens, and log-level and prefix-bytes-max in the
-file of --config.
+SIGHUP reloads the certificates, the keys that verify tokens, the rules and the revoked tokens. From the
+--config file, it reloads only log-level and prefix-bytes-max.
 
 Exit codes:
   0    stopped cleanly after SIGINT or SIGTERM
   1    could not start, or could not stop cleanly
   2    crashed because of a bug; please report the output
   64   wrong flags, environment or configuration file; correct them before a restart
-  70   the node stopped itself: its disk failed, its log is damaged, or the
-       cluster has lost changes
+  70   the node stopped itself: its disk failed, its log is corrupt, or the
+       cluster has lost writes
 `
 
 // Command returns the command that runs a node.

@@ -28,7 +28,7 @@ func awaitNames(ctx context.Context, lookUp func(context.Context, string) ([]str
 				break
 			}
 			if first {
-				logger.Warn("waiting for this node's own name to resolve", "name", host, "at_most", ownNameWait.String(), "error", err)
+				logger.Warn("waiting for this node's own host name to resolve; if this lasts, check DNS", "name", host, "at_most", ownNameWait.String(), "error", err)
 			}
 			select {
 			case <-ctx.Done():

@@ -86,13 +86,13 @@ func (s *settings) stateBytesMax(memoryBytes uint64, logger hclog.Logger) uint64
 	fitting := max(beside/4, spare/8, leastBytes)
 	if !s.given["state-bytes-max"] {
 		bytes = min(bytes, fitting)
-		logger.Info("memory is limited", "limit_bytes", memoryBytes, "state_bytes_max", bytes)
+		logger.Info("found a memory limit, and chose --state-bytes-max to fit it", "limit_bytes", memoryBytes, "state_bytes_max", bytes)
 	} else if bytes == 0 || bytes > max(beside/2, fitting) {
-		logger.Warn("the node can be killed before its state is full; lower --state-bytes-max or raise the memory limit, and restart it",
+		logger.Warn("the node may run out of memory before it reaches --state-bytes-max; lower that flag or raise the memory limit, and restart the node",
 			"limit_bytes", memoryBytes, "state_bytes_max", bytes, "recommended", fitting)
 	}
 	if beside < 2*fitting {
-		logger.Warn("the node can be killed if clients fill the table of idempotency keys; raise the memory limit to 512 MiB, and restart it", "limit_bytes", memoryBytes)
+		logger.Warn("the node may run out of memory if clients fill the idempotency table; raise the memory limit to 512 MiB, and restart the node", "limit_bytes", memoryBytes)
 	}
 	return bytes
 }
