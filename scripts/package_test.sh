@@ -13,6 +13,7 @@ set -eu
 unset CDPATH "${!TALLY_@}"
 cd "$(dirname "$0")/.."
 . scripts/lib/manual.sh
+. scripts/lib/steps.sh
 
 main() {
   local processor container n
@@ -405,31 +406,9 @@ END
 
 # --- Helpers -----------------------------------------------------------------
 
-step() { echo "  $*"; }
-
-fail() {
-  echo "FAIL: $*" >&2
-  cat "$work/out" >&2
-  for n in "${!processes[@]}"; do on "$n" journalctl --no-pager --lines 15 --unit 'tally*' >&2 || true; done
-  exit 1
-}
-
-# quietly runs a command and shows its output only if it fails.
-quietly() { "$@" >"$work/out" 2>&1 || fail "$*"; }
-
-# printed checks what the last command printed.
-printed() { # patterns
-  local pattern
-  for pattern in "$@"; do grep -q -- "$pattern" "$work/out" || fail "it did not print $pattern"; done
-}
-
-await() { # $1: what, then a command
-  local deadline=$((SECONDS + 180))
-  while [ $SECONDS -lt $deadline ]; do
-    "${@:2}" >/dev/null 2>&1 && return
-    sleep 0.1
-  done
-  fail "waited three minutes for: $1"
+print_logs() {
+  local n
+  for n in "${!processes[@]}"; do on "$n" journalctl --no-pager --lines 15 --unit 'tally*'; done
 }
 
 # --- Namespaces --------------------------------------------------------------
