@@ -187,10 +187,7 @@ func (l *ledger) write(n counter.Name, before, after *share) {
 			insert(&l.deadlines, appendDeadlineKey(name, after), nil)
 		}
 		toMs, _ := l.earliest(name)
-		sorted.MoveDeadline(&l.due, name, fromMs, toMs)
-		if isCharged {
-			l.chargeDue(n.Group, name, fromMs, toMs)
-		}
+		l.moveDue(n, name, fromMs, toMs)
 	}
 	if isCharged && before.exists != after.exists {
 		l.trackSize(n, name)
@@ -209,7 +206,7 @@ func (l *ledger) drop(n counter.Name) {
 	var b keyBuffer
 	name := b.name(n)
 	deadlineMs, _ := l.earliest(name)
-	sorted.MoveDeadline(&l.due, name, deadlineMs, 0)
+	l.moveDue(n, name, deadlineMs, 0)
 	d := &dropped{hasDeadline: deadlineMs != 0}
 	if l.totals.Counts(n.Group) {
 		d.charge, d.isLarge = l.sharesCharge(n), l.large[string(name)] != nil
@@ -236,7 +233,7 @@ func (l *ledger) rollBack() {
 			m.Paste(u.dropped.ranges[i])
 		}
 		deadlineMs, _ := l.earliest(name)
-		sorted.MoveDeadline(&l.due, name, 0, deadlineMs)
+		l.moveDue(u.Name, name, 0, deadlineMs)
 	}
 	l.keep()
 }

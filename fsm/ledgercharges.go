@@ -32,14 +32,13 @@ type ledgerCharges struct {
 }
 
 // entryCharge returns the part "shares" for an entry whose key begins with a name of nameBytes. Each
-// entry has a header of 3 bytes, and pays about a hundredth of a page's overhead and first key.
+// entry has a header of 3 bytes, and pays its part of a page's overhead and first key.
 func entryCharge(e sorted.Coded, nameBytes int) int64 {
-	return int64(3 + len(e.Key) - max(e.Shared, nameBytes) + len(e.Value) + (112+len(e.Key))/100)
+	return int64(3 + len(e.Key) - max(e.Shared, nameBytes) + len(e.Value) + (112+len(e.Key))/72)
 }
 
-// dueCharge returns the part "due". That map is sorted by time, so neighbors may belong to other
-// prefixes, and the charge is simply more than half of the whole key.
-func dueCharge(name []byte) int64 { return int64(3+sorted.TimeBytes+len(name)) * 5 / 8 }
+// dueBytes is the charge for a key in ledger.due, apart from its name. Most of its time is shared.
+const dueBytes = 4
 
 func (l *ledger) namedMaps() [3]*sorted.Map {
 	return [...]*sorted.Map{&l.shares, &l.deadlines, &l.ranks}
@@ -72,14 +71,27 @@ func (l *ledger) chargeName(n counter.Name, name []byte, shared, sign int) {
 	}
 }
 
-// chargeDue updates the part "due" for a counter whose earliest deadline has moved.
-func (l *ledger) chargeDue(group string, name []byte, fromMs, toMs int64) {
-	switch {
-	case fromMs == 0 && toMs != 0:
-		l.totals.Add(group, dueCharge(name))
-	case fromMs != 0 && toMs == 0:
-		l.totals.Add(group, -dueCharge(name))
+// moveDue moves a counter in ledger.due from one earliest deadline to another. 0 means none.
+func (l *ledger) moveDue(n counter.Name, name []byte, fromMs, toMs int64) {
+	if fromMs == toMs || !l.totals.Counts(n.Group) {
+		sorted.MoveDeadline(&l.due, name, fromMs, toMs)
+		return
 	}
+	var b keyBuffer
+	if fromMs != 0 {
+		sorted.MoveDeadline(&l.due, name, fromMs, 0)
+		l.chargeDue(n, name, l.due.Shared(append(sorted.AppendTime(b[:0], fromMs), name...)), -1)
+	}
+	if toMs != 0 {
+		l.chargeDue(n, name, l.due.Shared(append(sorted.AppendTime(b[:0], toMs), name...)), 1)
+		sorted.MoveDeadline(&l.due, name, 0, toMs)
+	}
+}
+
+// chargeDue charges or refunds the part "due", for a key that shares some bytes with another one.
+func (l *ledger) chargeDue(n counter.Name, name []byte, shared, sign int) {
+	l.totals.Add(n.Group, int64(sign*dueBytes))
+	l.chargeName(n, name, shared-sorted.TimeBytes, sign)
 }
 
 // sharesCharge returns the part "shares" of a counter.
@@ -122,9 +134,6 @@ func (l *ledger) chargeDropped(n counter.Name, name []byte, d *dropped, sign int
 		}
 		l.chargeName(n, name, m.Shared(name), sign)
 	}
-	if d.hasDeadline {
-		l.totals.Add(n.Group, int64(sign)*dueCharge(name))
-	}
 	switch {
 	case sign < 0:
 		delete(l.large, string(name))
@@ -146,10 +155,10 @@ func (l *ledger) startCharging(totals *quota.Totals) {
 			}
 			l.chargeShares(r.Group, r.name, r.charge)
 			l.chargeName(r.Name, r.name, r.shared, 1)
-			if m == &l.deadlines {
-				totals.Add(r.Group, dueCharge(r.name))
-			}
 		}
+	}
+	for e := range l.due.CodedFrom(nil) {
+		l.chargeDue(dueName(e.Key), e.Key[sorted.TimeBytes:], e.Shared, 1)
 	}
 }
 

@@ -45,7 +45,12 @@ func TestChargesFollowTheMemory(t *testing.T) {
 		}},
 		"holds":                  {true, func(i int) counter.Operation { return hold("t:a:1", "seats", fmt.Sprint("order-", i)) }},
 		"one hold for each item": {true, func(i int) counter.Operation { return hold(numbered(i), "stock", "cart") }},
+		"weeks of many tenants": {true, func(i int) counter.Operation {
+			return increase(fmt.Sprintf("t:%c:week:%d", 'a'+i%20, i/140), fmt.Sprint("2027-day-", i/20))
+		}},
+		"holds on long items":    {true, func(i int) counter.Operation { return hold(fmt.Sprintf("t:a:%036d:item:%d", 1, i), "stock", "cart") }},
 		"short keys that differ": {false, func(i int) counter.Operation { return increase(fmt.Sprint("t:a:", i), random(3)) }},
+		"keys of two groups":     {false, func(i int) counter.Operation { return increase(fmt.Sprint("t:a:", i), fmt.Sprintf("%0120d", i/2)) }},
 		"long keys that differ":  {false, func(i int) counter.Operation { return increase(fmt.Sprint("t:a:", i/20), random(128)) }},
 		"long users":             {false, func(int) counter.Operation { return timed(contribution("t:a:1", "n", random(128), 1+r.Int64N(1<<40))) }},
 		"long names in common": {false, func(i int) counter.Operation {
@@ -72,6 +77,24 @@ func TestChargesFollowTheMemory(t *testing.T) {
 				l.restore(t, l.backup(t))
 			}
 		}
+	}
+}
+
+// Withdrawals leave the pages of the maps as empty as they can be.
+func TestChargeAfterMostContributionsAreWithdrawn(t *testing.T) {
+	l := newLeader(map[string]uint64{"t:*:": 1 << 30})
+	for _, value := range []int64{1, 0} {
+		l.load(t, 50, func(batch int) (list operations) {
+			for i := 128 * batch; i < 128*(batch+1); i++ {
+				if value == 1 || i%4 != 0 {
+					list = append(list, contribution("t:a:"+strings.Repeat("g", 124), strings.Repeat("k", 128), fmt.Sprintf("%05d", i), value))
+				}
+			}
+			return list
+		})
+	}
+	if used, charge := l.bytes("t:a:"), l.totals().Of("t:a:")[0].Bytes; used >= 2*charge {
+		t.Errorf("%d bytes are charged as %d", used, charge)
 	}
 }
 

@@ -23,10 +23,15 @@ type groupDraft struct {
 }
 
 type counterDraft struct {
-	isStored bool           // the state has this counter, with the shares that changed does not name
+	isStored bool           // the state has this counter
 	changed  map[Share]bool // whether a share exists
-	claimed  map[Share]bool // shares that writes in flight remove
+	claimed  map[part]int   // what writes in flight remove
 	added    int            // shares created minus shares removed
+}
+
+// keepsShares reports whether the counter has the shares that the state has for it.
+func (c *counterDraft) keepsShares() bool {
+	return c.isStored && c.claimed[part{isAllShares: true}] == 0
 }
 
 func forecast(s State, claimed claims, m *counter.Mutation) (p prediction) {
@@ -50,10 +55,16 @@ func forecast(s State, claimed claims, m *counter.Mutation) (p prediction) {
 	return p
 }
 
-// removed returns the entries of the state that the mutation removes.
+// removed returns the entries of the state that the mutation removes, and does not create again.
 func (p *prediction) removed() (claim Claim) {
 	for _, g := range p.groups {
-		claim = append(claim, g.removed...)
+		for _, e := range g.removed {
+			isCounter := e.part == part{}
+			e.isAllShares = isCounter && g.counters[e.Key] != nil
+			if isCounter || !g.hasShare(e.Key, e.Share) {
+				claim = append(claim, e)
+			}
+		}
 	}
 	return claim
 }
@@ -63,10 +74,10 @@ func cannotFail(o *counter.Operation) bool {
 	return !o.Condition.Checked && (o.Kind == counter.Delete || o.Kind == counter.Release || o.Kind == counter.Withdraw || replacesGroup)
 }
 
-func newGroupDraft(s State, id string, claimed map[string]map[Share]bool) *groupDraft {
+func newGroupDraft(s State, id string, claimed map[string]map[part]int) *groupDraft {
 	g := &groupDraft{state: s, id: id, counters: map[string]*counterDraft{}}
 	for _, key := range s.Keys(id) {
-		if !claimed[key][Share{}] {
+		if claimed[key][part{}] == 0 {
 			g.counters[key] = &counterDraft{isStored: true, claimed: claimed[key]}
 		}
 	}
@@ -130,9 +141,11 @@ func (g *groupDraft) removeCounter(key string) {
 		return
 	}
 	shares := c.added
-	if c.isStored {
+	if c.keepsShares() {
 		// A claimed share may have left the state already, so this can count too few.
 		shares += max(0, g.state.CountShares(g.name(key))-len(c.claimed))
+	}
+	if c.isStored {
 		g.claim(key, Share{})
 	}
 	g.growth -= 1 + shares
@@ -164,7 +177,7 @@ func (g *groupDraft) hasShare(key string, share Share) bool {
 	if exists, isChanged := c.changed[share]; isChanged {
 		return exists
 	}
-	return c.isStored && !c.claimed[share] && g.state.HasShare(g.name(key), share)
+	return c.keepsShares() && c.claimed[part{Share: share}] == 0 && g.state.HasShare(g.name(key), share)
 }
 
 func (g *groupDraft) setShare(key string, share Share, change int) {
@@ -180,7 +193,7 @@ func (g *groupDraft) setShare(key string, share Share, change int) {
 // claim copies the names, because a claim outlasts the lock of the state and the caller's mutation.
 func (g *groupDraft) claim(key string, share Share) {
 	name := counter.Name{Group: strings.Clone(g.id), Key: strings.Clone(key)}
-	g.removed = append(g.removed, entry{name, Share{strings.Clone(share.Hold), strings.Clone(share.Contributor)}})
+	g.removed = append(g.removed, entry{name, part{Share: Share{strings.Clone(share.Hold), strings.Clone(share.Contributor)}}})
 }
 
 func (g *groupDraft) name(key string) counter.Name { return counter.Name{Group: g.id, Key: key} }

@@ -22,10 +22,26 @@ type State interface {
 // Share names a hold or a contribution of a counter. One of its fields is set.
 type Share struct{ Hold, Contributor string }
 
-// entry names a share, or with the zero Share, a counter together with all its shares.
+// entry names a part of a counter.
 type entry struct {
 	counter.Name
+	part
+}
+
+// part is one share, all shares of a counter, or with its zero value, the counter and all its shares.
+type part struct {
 	Share
+	isAllShares bool
+}
+
+// overfullBytesMin is how far any limit may be exceeded before IsOverfull.
+const overfullBytesMin = 1 << 20
+
+// IsOverfull reports whether a prefix or the state is so far beyond its limit that entries may no
+// longer be replaced. A new entry can be a hundred times as large as the old one, so replacements
+// could otherwise exhaust the memory of the nodes.
+func IsOverfull(bytes, bytesMax uint64) bool {
+	return bytes > bytesMax && bytes-bytesMax >= max(bytesMax/2, overfullBytesMin)
 }
 
 // Claim has the entries that a write in flight removes in order to create others.
@@ -51,8 +67,8 @@ type Guard struct {
 	claimed claims
 }
 
-// claims has the claimed entries by group and key.
-type claims map[string]map[string]map[Share]bool
+// claims counts the claims of each part, by group and key.
+type claims map[string]map[string]map[part]int
 
 // Admit returns why m does not fit at log time timeMs, or a claim, which may be empty. Release the
 // claim when m has been applied or has failed. isStateFull says that no group has room.
@@ -79,12 +95,12 @@ func (g *Guard) claim(e entry) {
 		g.claimed = claims{}
 	}
 	if g.claimed[e.Group] == nil {
-		g.claimed[e.Group] = map[string]map[Share]bool{}
+		g.claimed[e.Group] = map[string]map[part]int{}
 	}
 	if g.claimed[e.Group][e.Key] == nil {
-		g.claimed[e.Group][e.Key] = map[Share]bool{}
+		g.claimed[e.Group][e.Key] = map[part]int{}
 	}
-	g.claimed[e.Group][e.Key][e.Share] = true
+	g.claimed[e.Group][e.Key][e.part]++
 }
 
 // Release ends a claim.
@@ -96,7 +112,10 @@ func (g *Guard) Release(claim Claim) {
 	defer g.mu.Unlock()
 	for _, e := range claim {
 		group := g.claimed[e.Group]
-		delete(group[e.Key], e.Share)
+		group[e.Key][e.part]--
+		if group[e.Key][e.part] == 0 {
+			delete(group[e.Key], e.part)
+		}
 		if len(group[e.Key]) == 0 {
 			delete(group, e.Key)
 		}
@@ -117,6 +136,9 @@ type write struct {
 func (w *write) judge(claimed claims) (Claim, *Refusal) {
 	if !w.mayCreate(claimed) || w.repeatsID() {
 		return nil, nil
+	}
+	if refusal := w.addsToOverfull(); refusal != nil {
+		return nil, refusal
 	}
 	totals, p := w.state.Totals(), forecast(w.state, claimed, w.mutation)
 	total, growth := p.ids, map[string]int{}
@@ -154,6 +176,22 @@ func (w *write) mayCreate(claimed claims) bool {
 		}
 	}
 	return false
+}
+
+// addsToOverfull refuses a write that creates anything under a prefix that is overfull.
+func (w *write) addsToOverfull() *Refusal {
+	var b prefixBuffer
+	totals := w.state.Totals()
+	for i := range w.mutation.Operations {
+		o := &w.mutation.Operations[i]
+		for _, prefix := range totals.full(b[:0], o.Group) {
+			a := totals.nearlyFull[prefix]
+			if IsOverfull(uint64(a.bytes), uint64(a.bytesMax)) && o.Kind != counter.Once && !w.hasAll(i) {
+				return &Refusal{Prefix: prefix, BytesMax: a.bytesMax}
+			}
+		}
+	}
+	return nil
 }
 
 // repeatsID reports whether the write repeats a deduplication ID. It then changes nothing, and its

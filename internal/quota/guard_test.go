@@ -180,3 +180,29 @@ func TestAFullPrefixGainsNoEntries(t *testing.T) {
 		t.Errorf("only %d entries were replaced: the test does not test", replaced)
 	}
 }
+
+func TestACounterThatIsCreatedAgainKeepsCounting(t *testing.T) {
+	l := fullShop(t, false)
+	rotation := operations{deletion("t:a:0"), increase("t:a:old", "n"), increase("t:a:0", "n"), deletion("t:a:1")}
+	for _, write := range []operations{rotation, {increase("t:a:0", "n")}, {deletion("t:a:0"), increase("t:a:0", "n")}, {increase("t:a:0", "n")}} {
+		if _, refusal := l.admit(&counter.Mutation{Operations: write}); refusal != nil {
+			t.Errorf("%+v: %+v", write, refusal)
+		}
+	}
+}
+
+func TestReplacementsEndWhenAPrefixIsOverfull(t *testing.T) {
+	const bytesMax, likes = 64 << 10, 5000
+	l := newLeader(map[string]uint64{"t:*:": bytesMax})
+	l.load(t, likes, func(i int) operations { return operations{contribution("t:a:post", "likes", fmt.Sprint(i), 1)} })
+	replaced := 0
+	for replaced < likes && l.write(contribution("t:a:post", "likes", fmt.Sprint(replaced), 0), increase(fmt.Sprintf("t:a:%0124d", replaced), fmt.Sprintf("%0128d", replaced))) == nil {
+		replaced++
+	}
+	if charge := l.totals().Of("t:a:")[0].Bytes; charge < bytesMax+1<<20 || charge > bytesMax+1<<20+500 {
+		t.Errorf("after %d replacements, the charge is %d", replaced, charge)
+	}
+	if err := l.write(deletion("t:a:post")); err != nil {
+		t.Error(err)
+	}
+}

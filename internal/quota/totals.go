@@ -20,20 +20,16 @@ type Totals struct {
 	// either in nearlyFull, or counted in byPercent.
 	nearlyFull map[string]*account
 	byPercent  [nearlyFullPercent]int
-	keyLists   map[keyList]int // how many groups use each key list, apart from account.keys
+	keyLists   map[string]listUsers
+	byNumber   []*account
+	free       []uint32 // unused positions in byNumber
 }
 
 type account struct {
+	prefix   string
 	bytes    int64
-	bytesMax int64 // 0: no limit
-	// Most prefixes have only one key list, so the account counts the groups of the first one itself.
-	keys   string
-	groups int
-}
-
-type keyList struct {
-	*account
-	keys string
+	bytesMax int64  // 0: no limit
+	number   uint32 // position in Totals.byNumber
 }
 
 // percent returns how much of its quota the account uses, up to nearlyFullPercent, or -1 if it has no
@@ -47,7 +43,7 @@ func (a *account) percent() int {
 
 // NewTotals returns the totals of an empty state.
 func NewTotals(rules *Rules) *Totals {
-	return &Totals{rules: rules, accounts: map[string]*account{}, nearlyFull: map[string]*account{}, keyLists: map[keyList]int{}}
+	return &Totals{rules: rules, accounts: map[string]*account{}, nearlyFull: map[string]*account{}, keyLists: map[string]listUsers{}}
 }
 
 // Rules returns the rules in force.
@@ -62,7 +58,7 @@ func (t *Totals) SetRules(rules *Rules) {
 	for prefix, a := range t.accounts {
 		before := a.percent()
 		a.bytesMax = rules.bytesMax(prefix)
-		t.regrade(prefix, a, before)
+		t.regrade(a, before)
 	}
 }
 
@@ -79,20 +75,7 @@ func (t *Totals) Counts(group string) bool {
 func (t *Totals) Add(group string, bytes int64) {
 	var b prefixBuffer
 	for _, prefix := range t.rules.prefixes(b[:0], group) {
-		t.add(prefix, t.account(prefix), bytes)
-	}
-}
-
-// AddGroup is like Add for a group that appears (sign 1) or disappears (sign -1). Groups with the
-// same keys share one list of them, so a prefix is charged keyBytes only for the first such group.
-func (t *Totals) AddGroup(group string, sign int, bytes int64, keys string, keyBytes int64) {
-	var b prefixBuffer
-	for _, prefix := range t.rules.prefixes(b[:0], group) {
-		a, charge := t.account(prefix), bytes
-		if groups := t.countKeyList(a, keys, sign); groups == 0 || groups == sign {
-			charge += keyBytes
-		}
-		t.add(prefix, a, int64(sign)*charge)
+		t.add(t.account(prefix), bytes)
 	}
 }
 
@@ -106,62 +89,49 @@ func (t *Totals) AddID(group string, sign, shared int) {
 		if shared < len(prefix) {
 			bytes = len(group) - len(prefix)/2
 		}
-		t.add(prefix, t.account(prefix), int64(sign*bytes))
+		t.add(t.account(prefix), int64(sign*bytes))
 	}
-}
-
-// countKeyList changes and returns the number of an account's groups that have a key list.
-func (t *Totals) countKeyList(a *account, keys string, change int) int {
-	list := keyList{a, keys}
-	if a.groups == 0 && t.keyLists[list] == 0 {
-		a.keys = keys
-	}
-	if a.keys == keys {
-		a.groups += change
-		return a.groups
-	}
-	groups := t.keyLists[list] + change
-	if groups == 0 {
-		delete(t.keyLists, list)
-	} else {
-		t.keyLists[list] = groups
-	}
-	return groups
 }
 
 // account returns the account of a prefix, and creates it if necessary. The caller must call add next.
 func (t *Totals) account(prefix string) *account {
-	a := t.accounts[prefix]
-	if a == nil {
-		a = &account{bytesMax: t.rules.bytesMax(prefix)}
-		t.accounts[strings.Clone(prefix)] = a
+	if a := t.accounts[prefix]; a != nil {
+		return a
 	}
+	a := &account{prefix: strings.Clone(prefix), bytesMax: t.rules.bytesMax(prefix), number: uint32(len(t.byNumber))}
+	if last := len(t.free) - 1; last >= 0 {
+		a.number, t.free = t.free[last], t.free[:last]
+	} else {
+		t.byNumber = append(t.byNumber, nil)
+	}
+	t.accounts[a.prefix], t.byNumber[a.number] = a, a
 	return a
 }
 
-func (t *Totals) add(prefix string, a *account, bytes int64) {
+func (t *Totals) add(a *account, bytes int64) {
 	before := a.percent()
 	a.bytes += bytes
-	t.regrade(prefix, a, before)
+	t.regrade(a, before)
 	if a.bytes == 0 {
-		delete(t.accounts, prefix)
+		delete(t.accounts, a.prefix)
+		t.byNumber[a.number], t.free = nil, append(t.free, a.number)
 	}
 }
 
 // regrade updates nearlyFull and byPercent for an account whose percent was before.
-func (t *Totals) regrade(prefix string, a *account, before int) {
+func (t *Totals) regrade(a *account, before int) {
 	after := a.percent()
 	switch {
 	case before == after:
 		return
 	case before == nearlyFullPercent:
-		delete(t.nearlyFull, prefix)
+		delete(t.nearlyFull, a.prefix)
 	case before >= 0:
 		t.byPercent[before]--
 	}
 	switch {
 	case after == nearlyFullPercent:
-		t.nearlyFull[strings.Clone(prefix)] = a
+		t.nearlyFull[a.prefix] = a
 	case after >= 0:
 		t.byPercent[after]++
 	}

@@ -12,9 +12,6 @@ import (
 // fullLogInterval is the time between two log lines about a full state, or about full prefixes.
 const fullLogInterval = time.Minute
 
-// overfullBytesMin is how far any state may exceed its limit before it is overfull.
-const overfullBytesMin = 1 << 20
-
 // room is the proposer's state for the limits on memory.
 type room struct {
 	guard quota.Guard
@@ -36,7 +33,7 @@ func (q *Proposer) checkRoom(p *proposal, at *moment) *counter.Error {
 	if !isStateFull && !q.HasQuotas {
 		return nil
 	}
-	if isStateFull && q.isOverfull(at) && !q.Raft.Machine.HasAllAt(p.mutation, at.stampMs) {
+	if isStateFull && quota.IsOverfull(at.stateBytes, q.StateBytesMax) && !q.Raft.Machine.HasAllAt(p.mutation, at.stampMs) {
 		return q.stateFull(bytesMax, at)
 	}
 	var refusal *quota.Refusal
@@ -52,13 +49,6 @@ func (q *Proposer) checkRoom(p *proposal, at *moment) *counter.Error {
 		return q.stateFull(bytesMax, at)
 	}
 	return q.prefixFull(p.mutation, refusal, at)
-}
-
-// isOverfull reports whether the state is so far beyond its limit that entries may no longer be
-// replaced. A new entry can be thirty times as large as the old one, so replacements could otherwise
-// exhaust the memory of the nodes.
-func (q *Proposer) isOverfull(at *moment) bool {
-	return at.stateBytes > q.StateBytesMax && at.stateBytes-q.StateBytesMax >= max(q.StateBytesMax/2, overfullBytesMin)
 }
 
 func (q *Proposer) stateFull(bytesMax uint64, at *moment) *counter.Error {

@@ -1,0 +1,58 @@
+package quota
+
+// listUsers describes the groups that share one list of keys. A tenant pays for a list only if no other
+// tenant uses it, because an application that gives all its tenants the same keys stores them once.
+//
+// There can be a list for every group, so it does not name the groups' accounts. It only adds up their
+// numbers, and the squares of those.
+type listUsers struct{ groups, sum, squares uint64 }
+
+// owner returns the number of the account that has all the groups, if there is one. The numbers are all
+// equal exactly if their variance is zero.
+func (u listUsers) owner() (number uint64, found bool) {
+	if u.groups == 0 {
+		return 0, false
+	}
+	mean := u.sum / u.groups
+	return mean, u.sum == u.groups*mean && u.squares == u.groups*mean*mean
+}
+
+// AddGroup is like Add for a group that appears (sign 1) or disappears (sign -1). keyBytes is the
+// charge for its list of keys.
+func (t *Totals) AddGroup(group string, sign int, bytes int64, keys string, keyBytes int64) {
+	var b prefixBuffer
+	var buffer [len(b)]*account
+	accounts := buffer[:0]
+	var tenant *account // of the longest prefix
+	for _, prefix := range t.rules.prefixes(b[:0], group) {
+		a := t.account(prefix)
+		accounts = append(accounts, a)
+		if tenant == nil || len(prefix) > len(tenant.prefix) {
+			tenant = a
+		}
+	}
+	if tenant == nil {
+		return
+	}
+	t.useKeyList(tenant, sign, keys, keyBytes) // first, because the account ends with its last group
+	for _, a := range accounts {
+		t.add(a, int64(sign)*bytes)
+	}
+}
+
+func (t *Totals) useKeyList(tenant *account, sign int, keys string, keyBytes int64) {
+	users, change, number := t.keyLists[keys], uint64(sign), uint64(tenant.number)
+	before, wasOwned := users.owner()
+	users = listUsers{users.groups + change, users.sum + change*number, users.squares + change*number*number}
+	if users.groups == 0 {
+		delete(t.keyLists, keys)
+	} else {
+		t.keyLists[keys] = users
+	}
+	switch after, isOwned := users.owner(); {
+	case isOwned && !wasOwned:
+		t.Add(t.byNumber[after].prefix, keyBytes)
+	case wasOwned && !isOwned:
+		t.Add(t.byNumber[before].prefix, -keyBytes)
+	}
+}
