@@ -3,9 +3,10 @@
 import os
 import selectors
 import socket
+from collections.abc import Sequence
 from typing import Any
 
-from urllib3.util.connection import allowed_gai_family
+from urllib3.util import connection
 
 from . import _clock
 from ._stop import CHECK_INTERVAL, Stop
@@ -14,9 +15,14 @@ from ._stop import CHECK_INTERVAL, Stop
 HEAD_START_MAX = 0.25
 
 
-def dial(host: str, port: int, timeout: float, stop: Stop) -> socket.socket:
+def is_connect_replaced() -> bool:
+    """Reports whether the program has replaced urllib3's function, as recipes for DNS and firewalls do."""
+    return getattr(connection.create_connection, "__globals__", None) is not vars(connection)
+
+
+def dial(host: str, port: int, timeout: float, options: Sequence[Any], stop: Stop) -> socket.socket:
     """Returns the first connection that succeeds. urllib3 would spend all the time on one address."""
-    addresses = socket.getaddrinfo(host.strip("[]"), port, allowed_gai_family(), socket.SOCK_STREAM)
+    addresses = socket.getaddrinfo(host.strip("[]"), port, connection.allowed_gai_family(), socket.SOCK_STREAM)
     failure = OSError(f"{host} has no address")
     head_start = min(HEAD_START_MAX, timeout / 2 / max(len(addresses), 1))
     untried = list(reversed(addresses))
@@ -27,7 +33,7 @@ def dial(host: str, port: int, timeout: float, stop: Stop) -> socket.socket:
                 stop.check()
                 try:
                     if untried:
-                        pending.register(start_connecting(untried.pop()), selectors.EVENT_WRITE)
+                        pending.register(start_connecting(untried.pop(), options), selectors.EVENT_WRITE)
                     wait = min(head_start if untried else CHECK_INTERVAL, deadline - _clock.now())
                     for key, _ in pending.select(wait):
                         return finish_connecting(pending.unregister(key.fileobj).fileobj, timeout)
@@ -43,11 +49,12 @@ def dial(host: str, port: int, timeout: float, stop: Stop) -> socket.socket:
                 sock.close()
 
 
-def start_connecting(address: tuple[Any, ...]) -> socket.socket:
+def start_connecting(address: tuple[Any, ...], options: Sequence[Any]) -> socket.socket:
     family, kind, protocol, _, target = address
     sock = socket.socket(family, kind, protocol)
     try:
-        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        for option in options:
+            sock.setsockopt(*option)
         sock.setblocking(False)
         sock.connect(target)
     except BlockingIOError:

@@ -12,7 +12,7 @@ from urllib3.connection import HTTPConnection, HTTPSConnection
 from urllib3.util.connection import is_connection_dropped
 
 from . import _clock
-from ._dial import dial
+from ._dial import dial, is_connect_replaced
 from ._stop import current_stop
 from ._trust import Trust
 
@@ -36,7 +36,9 @@ class Connection(HTTPConnection):
             raise NotConnected(error) from error
 
     def _new_conn(self) -> socket.socket:
-        return dial(self._dns_host, self.port, self.timeout, current_stop.get())
+        if is_connect_replaced():
+            return super()._new_conn()
+        return dial(self._dns_host, self.port, self.timeout, self.socket_options or [], current_stop.get())
 
     def getresponse(self) -> Any:
         if self.sock:

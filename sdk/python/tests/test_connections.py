@@ -58,6 +58,25 @@ class Addresses(ScriptedTest):
             node.requests.clear()
             self.assertEqual((outcome(self.resolving_to(*ports, timeout=15)), len(node.requests)), (1, 1))
 
+    def test_a_replaced_create_connection_is_used(self) -> None:
+        node = self.node(SUCCESS)
+
+        def redirect(*_: object, **__: object) -> socket.socket:
+            return socket.create_connection(("127.0.0.1", node.server_port))
+
+        self.patch("urllib3.util.connection.create_connection", redirect)
+        self.assertEqual(outcome(self.client(self.closed_port())), 1)
+
+    def test_the_socket_options_of_urllib3_are_set(self) -> None:
+        keep_alive = (socket.SOL_SOCKET, socket.SO_KEEPALIVE)
+        options = _pool.HTTPConnection.default_socket_options
+        options.append((*keep_alive, 1))
+        self.addCleanup(options.pop)
+        connection = _pool.Connection("127.0.0.1", self.node().server_port, timeout=15)
+        self.addCleanup(connection.close)
+        connection.connect()
+        self.assertTrue(connection.sock.getsockopt(*keep_alive))
+
     def test_a_write_is_refused_if_all_addresses_are_silent(self) -> None:
         silent = self.silent_port()
         self.assertEqual(outcome(self.resolving_to(silent, silent, timeout=0.1)), "Refused unreachable")

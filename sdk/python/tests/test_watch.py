@@ -138,9 +138,9 @@ class Closing(ScriptedTest):
     def test_while_connecting(self) -> None:
         start_connecting = _dial.start_connecting
 
-        def announce(address: tuple) -> socket.socket:
+        def announce(address: tuple, options: list) -> socket.socket:
             self.waiting.set()
-            return start_connecting(address)
+            return start_connecting(address, options)
 
         self.patch("tally_sdk._dial.start_connecting", announce)
         watch = self.client(f"http://127.0.0.1:{self.silent_port()}", timeout=3600).watch("g")
