@@ -136,7 +136,7 @@ contributions, it must also allow increase.`,
 				}
 				return p.merge(ctx, calls, plan, result, status)
 			}
-			err := checkImport(ctx, table, calls, status)
+			err := checkImport(ctx, table, calls, *dryRun, status)
 			if err == nil && !*dryRun {
 				err = table.Write(ctx, calls, status.step(rowsWord(size)+" set"))
 			}
@@ -157,7 +157,7 @@ contributions, it must also allow increase.`,
 }
 
 // checkImport compares a table with the cluster, and changes nothing.
-func checkImport(ctx context.Context, table *bulk.Table, calls *client.Client, status *progress) error {
+func checkImport(ctx context.Context, table *bulk.Table, calls *client.Client, dryRun bool, status *progress) error {
 	err := table.Permitted(ctx, calls, status.step(rowsWord(table.Size())+" checked"))
 	if errors.Is(err, counter.RouteNotFound) {
 		status.println("note: permissions are not checked in advance, because a node has version 0.9.0")
@@ -178,7 +178,7 @@ func checkImport(ctx context.Context, table *bulk.Table, calls *client.Client, s
 	if err := table.Check(ctx, calls, status.step("groups checked")); err != nil {
 		return err
 	}
-	warnOfHolds(ctx, table, holdReader{calls}, status)
+	warnOfHolds(ctx, table, holdReader{calls}, dryRun, status)
 	return nil
 }
 

@@ -84,9 +84,10 @@ func TestLargeImportListsHoldsOnlyIfThereAreAny(t *testing.T) {
 		t.Fatal(err)
 	}
 	reader := holdReader{node.Client()}
+	dryRun := true
 	check := func(cluster bulk.HoldReader) string {
 		var out strings.Builder
-		warnOfHolds(t.Context(), table, cluster, newProgress(&out))
+		warnOfHolds(t.Context(), table, cluster, dryRun, newProgress(&out))
 		return out.String()
 	}
 	if got := check(refusedHolds{reader}); got != "" {
@@ -100,5 +101,9 @@ func TestLargeImportListsHoldsOnlyIfThereAreAny(t *testing.T) {
 	}
 	if got := check(refusedHolds{reader}); !strings.Contains(got, "the check for open holds has failed") {
 		t.Errorf("with a hold that cannot be listed: %q", got)
+	}
+	dryRun = false
+	if got := check(reader); !strings.Contains(got, "only 1000 of the 1001 overwritten groups were checked") {
+		t.Errorf("without --dry-run: %q", got)
 	}
 }

@@ -3,6 +3,7 @@ package bulk
 import (
 	"context"
 	"iter"
+	"maps"
 	"slices"
 	"sync"
 
@@ -26,7 +27,9 @@ type HoldReader interface {
 // Held returns the counters that have open holds, and that the import would set to another value,
 // sorted by name. Such a hold stays, so its end changes the imported value. Held changes nothing.
 // After an error, counters may be missing.
-func (t *Table) Held(ctx context.Context, cluster HoldReader, progress Progress) (held []counter.Name, _ error) {
+//
+// Each group costs a request, so Held checks at most groupsMax, and returns how many it has left out.
+func (t *Table) Held(ctx context.Context, cluster HoldReader, groupsMax int, progress Progress) (held []counter.Name, unchecked int, _ error) {
 	changed := map[string][]string{} // keys by group
 	err := readEach(ctx, cluster.Query, t.groups, partOfGroup, func(rows []Row, found *counter.Reading) {
 		for rows := range runs(rows, sameCounter) {
@@ -38,31 +41,33 @@ func (t *Table) Held(ctx context.Context, cluster HoldReader, progress Progress)
 	})
 	// The holds of each group cost a request, which most large imports can avoid.
 	if err != nil || len(changed) > readAllGroupsMax && !cluster.MayHaveHolds(ctx, t.prefix()) {
-		return nil, err
+		return nil, 0, err
 	}
+	groups := slices.Sorted(maps.Keys(changed))
+	groups = groups[:min(len(groups), groupsMax)]
 	var (
 		mu   sync.Mutex
 		done int
 	)
 	reads, running := errgroup.WithContext(ctx)
 	reads.SetLimit(holdReadsInFlight)
-	for group, keys := range changed {
+	for _, group := range groups {
 		if running.Err() != nil {
 			break
 		}
 		reads.Go(func() error {
-			names, err := heldAmong(cluster.Holds(running, group), group, keys)
+			names, err := heldAmong(cluster.Holds(running, group), group, changed[group])
 			mu.Lock()
 			defer mu.Unlock()
 			held = append(held, names...)
 			done++
-			progress(done, len(changed))
+			progress(done, len(groups))
 			return err
 		})
 	}
 	err = reads.Wait()
 	slices.SortFunc(held, compareNames)
-	return held, err
+	return held, len(changed) - len(groups), err
 }
 
 // heldAmong returns those of a group's counters that have a hold. It overwrites keys.
