@@ -93,6 +93,9 @@ func (n *Node) CanServe() bool { return n.condition().CanServe }
 // other nodes. It is cheap enough for each request.
 func (n *Node) IsSick() bool { return n.cheapFacts().MayBeSick() && n.condition().Sick }
 
+// IsCutOff reports whether this node's condition is cut_off. It is cheap enough for each request.
+func (n *Node) IsCutOff() bool { return n.cutOff.Load() && n.condition().Condition == status.CutOff }
+
 // observeReadiness counts the status rounds in which this node could not serve.
 func (n *Node) observeReadiness(view status.View) {
 	if n.CanServe() {

@@ -75,21 +75,41 @@ func TestNginxAuthenticatesEveryRequestAndRetriesReads(t *testing.T) {
 	}
 }
 
-// Clients need a node's own error, to know whether a write was applied. A browser that opens the console
-// needs the site's login page.
-func TestNginxUsesErrorPagesOfTheSiteOnlyOutsideTheAPI(t *testing.T) {
-	for place, replacements := range rulePlaces("error_page 401 = @login;", `location @login { return 200 "log in"; }`) {
+// Clients need a node's own error, to know whether a write was applied.
+func TestNginxNeverReplacesTheErrorOfANode(t *testing.T) {
+	const page, limit = "error_page 404 = @site;", "limit_except GET { allow all; }"
+	places := rulePlaces(page, `location @site { return 200 "the site"; }`)
+	places["the server, with limit_except"] = slices.Concat(places["the server"], []string{"location / {", "location / { " + limit})
+	for place, replacements := range places {
 		t.Run(place, func(t *testing.T) {
-			f := editedNginxWithFakeNodes(t, replacements, http.StatusUnauthorized, http.StatusUnauthorized, http.StatusUnauthorized)
-			for _, request := range slices.Concat(readRequests(), writeRequests()) {
+			f := editedNginxWithFakeNodes(t, replacements, http.StatusNotFound, http.StatusNotFound, http.StatusNotFound)
+			for _, request := range slices.Concat(readRequests(), writeRequests(), []string{"GET /metrics"}) {
 				for _, accept := range []string{"*/*", "text/event-stream"} {
-					if status, _ := f.send(request, accept); status != http.StatusUnauthorized {
-						t.Errorf("%s: status %d", request, status)
+					if status, attempts := f.send(request, accept); status != http.StatusNotFound || attempts != 1 {
+						t.Errorf("%s: status %d after %d attempts", request, status, attempts)
 					}
 				}
 			}
+		})
+	}
+}
+
+// A browser that opens the console needs the site's login page.
+func TestNginxUsesErrorPagesOfTheSiteForItsOwnRefusals(t *testing.T) {
+	for place, replacements := range rulePlaces("deny all; error_page 403 = @login;", `location @login { allow all; return 200 "log in"; }`) {
+		t.Run(place, func(t *testing.T) {
+			f := editedNginxWithFakeNodes(t, replacements, http.StatusOK, http.StatusOK, http.StatusOK)
 			f.want(f.open(f.visitor("127.0.0.1"), "GET", "/console/"), http.StatusOK, "log in")
 		})
+	}
+}
+
+func TestNginxAllowsARewriteInALocation(t *testing.T) {
+	replacements := []string{"location / {", "location / { rewrite ^/counters(/.*)$ $1 break; rewrite ^(/v1/.*)$ $1 break;"}
+	f := editedNginxWithFakeNodes(t, replacements, http.StatusOK, http.StatusOK, http.StatusOK)
+	for _, request := range []string{"GET /counters/v1/backup", "POST /counters/v1/batch", "GET /v1/backup"} {
+		method, target, _ := strings.Cut(request, " ")
+		f.want(f.open(f.visitor("127.0.0.1"), method, target), http.StatusOK, strings.Replace(request, "/counters", "", 1))
 	}
 }
 

@@ -45,8 +45,11 @@ func editedNginxWithFakeNodes(t *testing.T, replacements []string, statuses ...i
 				panic(http.ErrAbortHandler)
 			}
 			status := int(f.statuses[i].Load())
-			if status == http.StatusServiceUnavailable && r.Header.Get("X-Tally-Proxy-Retries") == "true" && !f.keep503.Load() {
+			if retries := r.Header.Get("X-Tally-Proxy-Retries"); status == http.StatusServiceUnavailable && retries != "" && !f.keep503.Load() {
 				status = http.StatusBadGateway
+				if retries == "redirect" {
+					w.Header().Set("X-Accel-Redirect", "@retry")
+				}
 			}
 			w.WriteHeader(status)
 			_, _ = fmt.Fprintf(w, "%s %s %s", r.Method, r.RequestURI, body)
@@ -142,6 +145,9 @@ func TestNginxNeverRetriesWrites(t *testing.T) {
 			}
 			for _, request := range readRequests() {
 				wantAttempts := int64(5)
+				if nodes == 0 { // the last attempt looks for a node that answers
+					wantAttempts = 7
+				}
 				if accept == "text/event-stream" && !strings.HasSuffix(request, "/check") {
 					wantAttempts = 3
 				}
@@ -173,6 +179,17 @@ func TestNginxPassesOnTheFirst503(t *testing.T) {
 				if status, _ := f.send(request, "*/*"); status != refuses || refusals() != before+1 {
 					t.Fatalf("nodes %v, %s: status %d after %d refusals", statuses, request, status, refusals()-before)
 				}
+			}
+		}
+	}
+}
+
+func TestNginxReportsTheRefusalOfTheOnlyNodeThatRuns(t *testing.T) {
+	f := nginxWithFakeNodes(t, 0, 0, http.StatusServiceUnavailable)
+	for _, request := range readRequests() {
+		for range 9 {
+			if status, _ := f.send(request, "*/*"); status != http.StatusServiceUnavailable {
+				t.Fatalf("%s: status %d", request, status)
 			}
 		}
 	}

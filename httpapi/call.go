@@ -39,7 +39,8 @@ type call struct {
 	bodyBytes      int64 // bytes taken from Service.Bodies for a large body
 	items          int   // operations or parts in the body; 0 for a simple request
 
-	received time.Time // when the whole request had arrived; zero until it is read
+	received  time.Time // when the whole request had arrived; zero until it is read
+	isHurried bool      // see hurryIfCutOff
 
 	// The reply.
 	out          []byte

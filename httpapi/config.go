@@ -88,6 +88,8 @@ type Config struct {
 	Origin func() (id string, restored bool)
 	// Removed reports whether the node was removed from its cluster. Nil means that it never is.
 	Removed func() bool
+	// IsCutOff reports whether the node has had no link to a leader for some seconds. Nil means never.
+	IsCutOff func() bool
 	// Overview returns the reply of GET /v1/cluster/overview. Nil means that it is empty.
 	Overview func(context.Context) counter.Overview
 	// Inspector replaces Overview, and measures groups. It is for the packages of this module.

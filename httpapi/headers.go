@@ -26,6 +26,7 @@ func (c *call) decodeHeaders() *counter.Error {
 	if err := c.decodeTimeout(); err != nil {
 		return err
 	}
+	c.hurryIfCutOff()
 	return c.decodeIdempotencyKey()
 }
 

@@ -14,7 +14,7 @@ func TestProxyIsNotAskedToRetryAReadThatHasUsedItsTime(t *testing.T) {
 	clustertest.Run(t, clustertest.Options{Nodes: 3}, func(t *testing.T, c *clustertest.Cluster) {
 		alone := c.Others(c.WaitLeader())[0]
 		c.Isolate(alone)
-		for _, timeout := range []string{"2s", "100ms", "1h", ""} {
+		for _, timeout := range []string{"", "2s", "100ms", "1h"} {
 			header := map[string]string{"X-Tally-Proxy-Retries": "true"}
 			if timeout != "" {
 				header["X-Tally-Timeout"] = timeout
@@ -23,6 +23,25 @@ func TestProxyIsNotAskedToRetryAReadThatHasUsedItsTime(t *testing.T) {
 			reply := alone.DoWith(header, http.MethodGet, "/v1/groups/g/counters", "")
 			if reply.Status != http.StatusServiceUnavailable || reply.Code != counter.NoLeader {
 				t.Errorf("timeout %q: got %v after %v", timeout, reply, time.Since(began))
+			}
+		}
+	})
+}
+
+func TestANodeThatIsCutOffLetsAProxyRetryAtOnce(t *testing.T) {
+	clustertest.Run(t, clustertest.Options{Nodes: 3}, func(t *testing.T, c *clustertest.Cluster) {
+		alone := c.Others(c.WaitLeader())[0]
+		c.WaitAgree()
+		c.Isolate(alone)
+		time.Sleep(20 * time.Second)
+		for value, redirect := range map[string]string{"true": "", "redirect": "@retry"} {
+			header, began := map[string]string{"X-Tally-Proxy-Retries": value}, time.Now()
+			reply := alone.DoWith(header, http.MethodGet, "/v1/groups/g/counters", "")
+			if reply.Status != http.StatusBadGateway || reply.Header.Get("X-Accel-Redirect") != redirect || time.Since(began) > time.Second {
+				t.Errorf("%s: got %v with %v after %v", value, reply, reply.Header, time.Since(began))
+			}
+			if stale := alone.DoWith(header, http.MethodGet, "/v1/groups/g/counters?consistency=stale", ""); !stale.OK() {
+				t.Errorf("%s: a stale read: %v", value, stale)
 			}
 		}
 	})

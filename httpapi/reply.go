@@ -117,27 +117,7 @@ func (c *call) replyError(e *counter.Error) {
 	}
 	status := info.Status
 	if !c.hasUsedItsTime() {
-		status = errorStatus(c.r, e.Code)
+		status = errorStatus(c.r, header, e.Code)
 	}
 	_ = c.reply(status, encode.ProblemType)
-}
-
-// hasUsedItsTime reports whether a request has waited for nearly its whole timeout. A proxy must not
-// retry it, because the retry would have the same timeout again, and outlast the caller.
-func (c *call) hasUsedItsTime() bool {
-	timeout := c.handler.config.RequestTimeout
-	if c.caller.Timeout > 0 {
-		timeout = min(timeout, c.caller.Timeout)
-	}
-	return !c.received.IsZero() && time.Since(c.received) > timeout*9/10
-}
-
-// errorStatus returns the HTTP status of an error. A proxy that would retry the request on another node
-// can ask for 502 in place of the 503 of no_leader. nginx sees only the status, and must not retry the
-// 503 of an overloaded node, because that would multiply the load.
-func errorStatus(r *http.Request, code counter.Code) int {
-	if code == counter.NoLeader && r.Header.Get("X-Tally-Proxy-Retries") == "true" {
-		return http.StatusBadGateway
-	}
-	return code.Info().Status
 }

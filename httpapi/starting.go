@@ -57,6 +57,6 @@ func (s starting) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case strings.HasPrefix(path, "/v4/"): // Tencent Cloud Chat reports errors with status 200
 		reply(http.StatusOK, encode.JSONType, original.AppendError(nil, refusal, new(decode.Body), r.URL))
 	default:
-		reply(errorStatus(r, refusal.Code), encode.ProblemType, encode.AppendProblem(nil, refusal, true, false, ""))
+		reply(errorStatus(r, w.Header(), refusal.Code), encode.ProblemType, encode.AppendProblem(nil, refusal, true, false, ""))
 	}
 }

@@ -396,6 +396,7 @@ func (n *Node) serve(listener, redis net.Listener) error {
 		ClusterID:      n.cluster.ID,
 		Origin:         n.cluster.Origin,
 		Removed:        n.cluster.Removed,
+		IsCutOff:       n.cluster.IsCutOff,
 		Inspector:      inspector{n},
 		NodeID:         n.config.NodeID,
 		Version:        n.config.Version,
