@@ -3,9 +3,10 @@
 
 FROM golang:1.26 AS build
 WORKDIR /src
+COPY go.mod go.sum ./
+RUN go mod download
 COPY . .
-RUN --mount=type=cache,target=/go/pkg/mod --mount=type=cache,target=/root/.cache/go-build \
-    CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags "-s -w" -o /tally ./cmd/tally
+RUN CGO_ENABLED=0 go build -trimpath -buildvcs=false -ldflags "-s -w" -o /tally ./cmd/tally
 
 WORKDIR /image
 RUN echo 'tally:x:65532:' >/group && \
@@ -22,7 +23,7 @@ COPY --from=build /image/ /
 USER 65532:65532
 ENV PATH=/bin
 ENV TALLY_DATA_DIR=/var/lib/tally
-ENV TALLY_ENDPOINTS=127.0.0.1:8101
+ENV TALLY_WAIT_ENDPOINTS=127.0.0.1:8101
 EXPOSE 8101/tcp 9101/tcp
 VOLUME /var/lib/tally
 STOPSIGNAL SIGTERM

@@ -189,19 +189,20 @@ check_health() {
 }
 
 # make_go_image stands in for the official image of Go, which is Debian with Go and root certificates.
-# The Dockerfile's caches become those of this machine, so its build downloads and compiles little.
+# It also has the modules that the build downloads, as a proxy in a directory.
 make_go_image() {
+  local downloads
+  downloads=$(go env GOMODCACHE)/cache/download
+  mkdir -p "$work/modules/proxy"
+  {
+    go mod download -json | sed -n 's,^\t"\(Info\|GoMod\|Zip\)": "'"$downloads"'/\([^"]*\)".*,\2,p'
+    (cd "$downloads" && find . -name '*.mod')
+  } | tar -c -C "$downloads" -T - | tar -x -C "$work/modules/proxy"
   tar -c -C "$debian_system/" --exclude={usr/share,./var,'./dev/*',src/cmd,testdata,'*_test.go'} . \
     -C "$(go env GOROOT)" --transform 's,^[^.],usr/local/go/&,S' VERSION go.env bin lib pkg src \
-    -C / ./etc/ssl/certs/ca-certificates.crt |
+    -C / ./etc/ssl/certs/ca-certificates.crt -C "$work/modules" ./proxy |
     quietly podman import --change 'ENV PATH=/usr/local/go/bin:/usr/bin' --change 'ENV GOPATH=/go' \
-      --change 'ENV GOTOOLCHAIN=local' - "docker.io/library/$(sed -n 's/^FROM \(golang:[^ ]*\).*/\1/p' Dockerfile)"
-  share_cache GOMODCACHE /go/pkg/mod
-  share_cache GOCACHE /root/.cache/go-build
-}
-
-share_cache() { # $1: variable of Go, $2: the target of a cache in the Dockerfile
-  mount --bind --mkdir "$(go env "$1")" "$TMPDIR/buildah-cache$2"
+      --change 'ENV GOPROXY=file:///proxy' --change 'ENV GOTOOLCHAIN=local' - "docker.io/library/$(sed -n 's/^FROM \(golang:[^ ]*\).*/\1/p' Dockerfile)"
 }
 
 isolate "$@"

@@ -416,44 +416,44 @@ func (c *Config) validateTimeouts() error {
 		value   time.Duration
 		minimum time.Duration
 	}{
-		{"heartbeat timeout", c.HeartbeatTimeout, 5 * time.Millisecond},
-		{"election timeout", c.ElectionTimeout, 5 * time.Millisecond},
-		{"leader lease timeout", c.LeaderLeaseTimeout, 5 * time.Millisecond},
-		{"commit timeout", c.CommitTimeout, time.Millisecond},
-		{"storage timeout", c.StorageTimeout, 10 * time.Millisecond},
-		{"request timeout", c.RequestTimeout, time.Millisecond},
-		{"shutdown timeout", c.ShutdownTimeout, time.Millisecond},
-		{"snapshot interval", c.SnapshotInterval, 5 * time.Millisecond},
-		{"watch interval", c.WatchInterval, time.Millisecond},
-		{"drain time", c.DrainTime, 0},
+		{"heartbeat-timeout", c.HeartbeatTimeout, 5 * time.Millisecond},
+		{"election-timeout", c.ElectionTimeout, 5 * time.Millisecond},
+		{"leader-lease-timeout", c.LeaderLeaseTimeout, 5 * time.Millisecond},
+		{"commit-timeout", c.CommitTimeout, time.Millisecond},
+		{"storage-timeout", c.StorageTimeout, 10 * time.Millisecond},
+		{"request-timeout", c.RequestTimeout, time.Millisecond},
+		{"shutdown-timeout", c.ShutdownTimeout, time.Millisecond},
+		{"snapshot-interval", c.SnapshotInterval, 5 * time.Millisecond},
+		{"watch-interval", c.WatchInterval, time.Millisecond},
+		{"drain-time", c.DrainTime, 0},
 	} {
 		if d.value < d.minimum {
 			return fmt.Errorf("%s %v is too short; use at least %v", d.name, d.value, d.minimum)
 		}
 	}
 	if c.LeaderLeaseTimeout >= c.HeartbeatTimeout {
-		return fmt.Errorf("leader lease timeout %v must be less than heartbeat timeout %v, so that an old leader steps down before a new one is elected", c.LeaderLeaseTimeout, c.HeartbeatTimeout)
+		return fmt.Errorf("leader-lease-timeout %v must be less than heartbeat-timeout %v, so that an old leader steps down before a new one is elected", c.LeaderLeaseTimeout, c.HeartbeatTimeout)
 	}
 	if c.ElectionTimeout < c.HeartbeatTimeout {
-		return fmt.Errorf("election timeout %v must be at least the heartbeat timeout %v", c.ElectionTimeout, c.HeartbeatTimeout)
+		return fmt.Errorf("election-timeout %v must be at least the heartbeat-timeout %v", c.ElectionTimeout, c.HeartbeatTimeout)
 	}
 	if c.ConnectionsMax < 0 {
-		return fmt.Errorf("connections max %d is negative; use 0 for the limit of open files", c.ConnectionsMax)
+		return fmt.Errorf("connections-max %d is negative; use 0 for the limit of open files", c.ConnectionsMax)
 	}
 	if c.SnapshotThreshold == 0 || c.TrailingLogs == 0 || c.ProposalsMax <= 0 {
-		return errors.New("snapshot threshold, trailing logs and proposals max must be at least 1")
+		return errors.New("snapshot-threshold, trailing-logs and proposals-max must be at least 1")
 	}
 	if c.ProposalsMax > ProposalsMaxMax {
-		return fmt.Errorf("proposals max %d is more than %d", c.ProposalsMax, ProposalsMaxMax)
+		return fmt.Errorf("proposals-max %d is more than %d", c.ProposalsMax, ProposalsMaxMax)
 	}
 	if c.MemoryBytesMax != 0 && c.MemoryBytesMax < memoryBytesMaxMin {
-		return fmt.Errorf("memory bytes max %d is too small; it counts bytes, so use %d for 512 MiB", c.MemoryBytesMax, 512<<20)
+		return fmt.Errorf("memory-bytes-max %d is too small; it counts bytes, so use %d for 512 MiB", c.MemoryBytesMax, 512<<20)
 	}
 	if c.LogBytesMax != 0 && c.LogBytesMax < LogBytesMaxMin {
-		return fmt.Errorf("log bytes max %d is too small; use at least %d, or 0 for no limit", c.LogBytesMax, LogBytesMaxMin)
+		return fmt.Errorf("log-bytes-max %d is too small; use at least %d, or 0 for no limit", c.LogBytesMax, LogBytesMaxMin)
 	}
 	if c.WatchEventsMax <= 0 || c.WatchBytesMax <= 0 || c.MaxWatchers <= 0 {
-		return errors.New("watch events max, watch bytes max and max watchers must be at least 1")
+		return errors.New("watch-events-max, watch-bytes-max and max-watchers must be at least 1")
 	}
 	return nil
 }
@@ -462,7 +462,7 @@ func (c *Config) validateLimits() error {
 	for _, limit := range []struct {
 		name  string
 		value int
-	}{{"user mutations max", c.UserMutationsMax}, {"user reads max", c.UserReadsMax}} {
+	}{{"user-mutations-max", c.UserMutationsMax}, {"user-reads-max", c.UserReadsMax}} {
 		if limit.value < 0 || limit.value > ratelimit.CallsMaxMax {
 			return fmt.Errorf("%s %d is out of range; use 1 to %d, or 0 for no limit", limit.name, limit.value, ratelimit.CallsMaxMax)
 		}
@@ -471,10 +471,10 @@ func (c *Config) validateLimits() error {
 		return errors.New("CPUs must not be negative; use 0 for GOMAXPROCS")
 	}
 	if c.UserOperationsMax < 0 || c.UserWatchersMax < 0 {
-		return errors.New("user operations max and user watchers max must not be negative; use 0 for no limit")
+		return errors.New("user-operations-max and user-watchers-max must not be negative; use 0 for no limit")
 	}
 	if w := c.UserCallsWindow; w < time.Second || w > ratelimit.WindowMax || w%time.Second != 0 {
-		return fmt.Errorf("user calls window %v is not valid; use whole seconds from 1s to %v", w, ratelimit.WindowMax)
+		return fmt.Errorf("user-calls-window %v is not valid; use whole seconds from 1s to %v", w, ratelimit.WindowMax)
 	}
 	return quota.Validate(c.PrefixBytesMax)
 }

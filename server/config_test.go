@@ -22,12 +22,12 @@ func TestCallLimitsMustMakeSense(t *testing.T) {
 		{20, 20, 5 * time.Second, ""},
 		{0, 0, 5 * time.Second, ""},
 		{1, 10_000, time.Hour, ""},
-		{-1, 20, 5 * time.Second, "user mutations max"},
-		{10_001, 20, 5 * time.Second, "user mutations max"},
-		{20, 10_001, 5 * time.Second, "user reads max"},
-		{20, 20, 0, "user calls window"},
-		{20, 20, 1500 * time.Millisecond, "user calls window"},
-		{20, 20, time.Hour + time.Second, "user calls window"},
+		{-1, 20, 5 * time.Second, "user-mutations-max"},
+		{10_001, 20, 5 * time.Second, "user-mutations-max"},
+		{20, 10_001, 5 * time.Second, "user-reads-max"},
+		{20, 20, 0, "user-calls-window"},
+		{20, 20, 1500 * time.Millisecond, "user-calls-window"},
+		{20, 20, time.Hour + time.Second, "user-calls-window"},
 	} {
 		config := server.Default()
 		config.Fatal = func(error) {}
@@ -42,10 +42,10 @@ func TestCallLimitsMustMakeSense(t *testing.T) {
 // TestWatchLimitsMustMakeSense: a node needs room for at least one watcher and event.
 func TestWatchLimitsMustMakeSense(t *testing.T) {
 	for name, change := range map[string]func(*server.Config){
-		"max watchers":     func(c *server.Config) { c.MaxWatchers = 0 },
-		"watch events max": func(c *server.Config) { c.WatchEventsMax = -1 },
-		"watch bytes max":  func(c *server.Config) { c.WatchBytesMax = 0 },
-		"watch interval":   func(c *server.Config) { c.WatchInterval = time.Microsecond },
+		"max-watchers":     func(c *server.Config) { c.MaxWatchers = 0 },
+		"watch-events-max": func(c *server.Config) { c.WatchEventsMax = -1 },
+		"watch-bytes-max":  func(c *server.Config) { c.WatchBytesMax = 0 },
+		"watch-interval":   func(c *server.Config) { c.WatchInterval = time.Microsecond },
 	} {
 		config := server.Default()
 		config.Fatal = func(error) {}

@@ -195,6 +195,8 @@ type settings struct {
 	Output    string
 
 	token string // see findToken
+
+	hasDefaultEndpoints bool
 }
 
 // defaultEndpoints are the nodes of scripts/cluster.sh and "tally demo". The first is
@@ -210,6 +212,17 @@ func (s *settings) addFlags(f *pflag.FlagSet) {
 	f.StringVarP(&s.Output, "output", "o", "", "output `format`: table, plain, json or yaml (default: table on a terminal, otherwise plain)")
 }
 
+// withSchemes trims endpoints, and makes them use TLS if there is a CA. It overwrites its argument.
+func (s *settings) withSchemes(endpoints []string) []string {
+	for i, endpoint := range endpoints {
+		endpoints[i] = strings.TrimSpace(endpoint)
+		if s.CAFile != "" && !strings.Contains(endpoint, "://") {
+			endpoints[i] = "https://" + endpoints[i]
+		}
+	}
+	return endpoints
+}
+
 // resolve completes the settings from the environment and checks them.
 func (s *settings) resolve(p *program) error {
 	for _, arg := range p.args {
@@ -220,16 +233,12 @@ func (s *settings) resolve(p *program) error {
 	if s.Endpoints != nil && len(s.Endpoints) == 0 { // perhaps an unset shell variable
 		return usagef("--endpoints is empty; name a node, or leave the flag out")
 	}
+	s.hasDefaultEndpoints = s.Endpoints == nil && p.getenv("TALLY_ENDPOINTS") == ""
 	if s.Endpoints == nil {
 		s.Endpoints = strings.Split(cmp.Or(p.getenv("TALLY_ENDPOINTS"), defaultEndpoints), ",")
 	}
 	s.CAFile = cmp.Or(s.CAFile, p.getenv("TALLY_CA_FILE"))
-	for i, endpoint := range s.Endpoints {
-		s.Endpoints[i] = strings.TrimSpace(endpoint)
-		if s.CAFile != "" && !strings.Contains(endpoint, "://") {
-			s.Endpoints[i] = "https://" + s.Endpoints[i]
-		}
-	}
+	s.Endpoints = s.withSchemes(s.Endpoints)
 	s.User = cmp.Or(s.User, p.getenv("TALLY_USER"))
 	s.TokenFile = cmp.Or(s.TokenFile, p.getenv("TALLY_TOKEN_FILE"))
 	if s.Output != "" && !slices.Contains(outputForms(), s.Output) {

@@ -117,7 +117,8 @@ func explain(err error, interrupted bool) explanation {
 }
 
 const startOne = `Set the address of a node with --endpoints host:port or TALLY_ENDPOINTS.
-To start a cluster on this machine, run "tally demo" or "scripts/cluster.sh up".`
+If the nodes use TLS with your own CA, also pass --ca-file or set TALLY_CA_FILE.
+To try Tally without a cluster, run "tally demo".`
 
 // explainCode adds advice for the API error code of err.
 func explainCode(err error, text string) explanation {
@@ -125,9 +126,10 @@ func explainCode(err error, text string) explanation {
 	switch {
 	case errors.Is(err, counter.Unauthenticated):
 		e.next = "The cluster requires a valid token. Pass it in a file with --token-file, or in TALLY_TOKEN.\n" +
-			"Create one for development with: tally token --secret-file FILE --user NAME > token"
+			"Create one with: tally token --secret-file FILE --user NAME --role ROLE > token\n" +
+			"Commands about the cluster, such as status and backup, need the role admin."
 	case errors.Is(err, counter.Forbidden):
-		e.next = "Use a token that allows it. To create one for development, see: tally token --help"
+		e.next = "Use a token that allows it. To create one, see: tally token --help"
 	case errors.Is(err, counter.NoLeader), errors.Is(err, counter.NotLeader):
 		e.code = exitUnreachable
 		e.next = "Find out which members are missing: tally status"

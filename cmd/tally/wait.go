@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -22,7 +23,10 @@ func (p *program) waitCommand() *cobra.Command {
 		Short: "Wait until nodes are ready for clients",
 		Long: `Wait until the members named by --node, or else all of --endpoints, are ready for clients.
 If a node is not ready in time, print the reason and exit with 1. A follower that fails /readyz only
-because its disk is slow counts as ready, because it serves all requests.`,
+because its disk is slow counts as ready, because it serves all requests.
+
+Without --endpoints and TALLY_ENDPOINTS, TALLY_WAIT_ENDPOINTS replaces the default endpoints. Tally's
+container image sets it to the container's own node.`,
 		Example: `  tally wait --node n2 --ready
   tally wait --writable --timeout 10s
 
@@ -41,6 +45,9 @@ because its disk is slow counts as ready, because it serves all requests.`,
 		}
 		if c.Flags().Changed("node") && len(*nodes) == 0 { // perhaps an unset shell variable
 			return usagef("--node is empty; name a member, or leave the flag out")
+		}
+		if only := p.getenv("TALLY_WAIT_ENDPOINTS"); only != "" && p.settings.hasDefaultEndpoints && len(*nodes) == 0 {
+			p.settings.Endpoints = p.settings.withSchemes(strings.Split(only, ","))
 		}
 		checked, err := client.New(p.settings.Endpoints) // only checks the endpoints
 		if err != nil {

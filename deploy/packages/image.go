@@ -91,8 +91,8 @@ func (r *release) imageFor(processor string) (v1.Image, error) {
 func imageConfig() v1.Config {
 	return v1.Config{
 		User: fmt.Sprintf("%d:%[1]d", imageUser), // Kubernetes refuses names
-		// By default, commands such as "tally wait" would expect three nodes in the container.
-		Env:          []string{"PATH=/bin", "TALLY_DATA_DIR=/var/lib/tally", "TALLY_ENDPOINTS=127.0.0.1:8101"},
+		// By default, "tally wait" would expect three nodes in the container.
+		Env:          []string{"PATH=/bin", "TALLY_DATA_DIR=/var/lib/tally", "TALLY_WAIT_ENDPOINTS=127.0.0.1:8101"},
 		Entrypoint:   []string{"tally"},
 		Cmd:          []string{"serve"},
 		ExposedPorts: map[string]struct{}{"8101/tcp": {}, "9101/tcp": {}},

@@ -12,8 +12,9 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer"
           description: >-
-            If the process has ended or keeps restarting, its output says why. Exit code 70 means that its
-            disk failed or hung, or that the cluster has lost changes. In the second case, keep its data.
+            If the node is not running, read its log (journalctl -u tally) to see why, and start it.
+            Exit code 70 means that its disk failed or hung, or that the cluster has lost changes. In the
+            second case, keep its data.
             If the process runs, check the network between it and Prometheus.
 
       # An upgrade and its rollback take two restarts.

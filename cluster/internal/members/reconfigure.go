@@ -80,7 +80,7 @@ func (m *Membership) recordAddresses(ctx context.Context, answers map[string]mes
 			continue
 		}
 		if err := m.recordAddress(ctx, id, address); err != nil {
-			m.Logger.Warn("cannot record the member's new address", "node", id, "address", address, "error", err)
+			m.Logger.Warn("cannot record a member's new peer address yet, so the leader will try again; if this repeats, check that the member is reachable at that address", "node", id, "address", address, "error", err)
 		}
 	}
 }

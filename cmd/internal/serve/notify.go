@@ -29,19 +29,24 @@ func (p *Program) notify(state string, logger hclog.Logger) {
 		return
 	}
 	if err := sendDatagram(socket, state); err != nil {
-		logger.Warn("cannot notify the service manager", "state", state, "error", err)
+		logger.Warn("cannot report this node's state to systemd, which may keep waiting for it; check NOTIFY_SOCKET and the unit's Type", "state", state, "error", err)
 	}
 }
 
-// announceReady tells the service manager that the node is ready, and then requests a reload.
+// announceReady tells the service manager that the node is ready, and then requests a reload if a
+// file has changed since the start.
+//
 // While a unit is starting, systemd merges "systemctl reload" into the start: it reports success
 // without sending the signal. The reload comes after the notification, so that no request can fall
 // between the two.
-func (p *Program) announceReady(reloads chan<- os.Signal, logger hclog.Logger) {
+func (p *Program) announceReady(files fileVersions, reloads chan<- os.Signal, logger hclog.Logger) {
 	if p.getenv(notifyVariable) == "" {
 		return
 	}
 	p.notify(notifyReady, logger)
+	if !files.haveChanged() {
+		return
+	}
 	select {
 	case reloads <- syscall.SIGHUP:
 	default: // a reload is already waiting

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -74,8 +75,31 @@ func TestFilesAreReloadedWhenTheNodeIsReady(t *testing.T) {
 		Stdout:  new(output), Stderr: &log,
 		Exit: func(code int) { t.Errorf("the process was ended at once with code %d", code) },
 		// The node has read the file by now, and is not ready yet.
-		Configure: func(*server.Config, []string) error { return os.WriteFile(config, []byte("log-level: warn\n"), 0o600) },
+		Configure: func(*server.Config, []string) error { return os.WriteFile(config, []byte("log-level:  warn\n"), 0o600) },
 	}
 	runInBackground(t, p, "--config", config)
 	await.True(t, "the new log level", func() bool { return strings.Contains(log.String(), `"log_level":"warn"`) })
+}
+
+// A wrapper may pass the configuration through a pipe, or delete it after the start.
+func TestOnlyChangedRegularFilesAreReloadedWhenTheNodeIsReady(t *testing.T) {
+	dir := t.TempDir()
+	s := defaultSettings()
+	s.ConfigFile, s.Node.JWTSecretFile, s.Node.RevokedTokensFile = filepath.Join(dir, "pipe"), filepath.Join(dir, "secret"), filepath.Join(dir, "revoked")
+	if err := syscall.Mkfifo(s.ConfigFile, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	write(t, s.Node.JWTSecretFile, "secret")
+	write(t, s.Node.RevokedTokensFile, "")
+	files := s.reloadedFiles()
+	if err := os.Remove(s.Node.JWTSecretFile); err != nil {
+		t.Fatal(err)
+	}
+	if len(files) != 2 || files.haveChanged() {
+		t.Errorf("nothing has changed yet, but %v say so", files)
+	}
+	write(t, s.Node.RevokedTokensFile, "ann: 9999-01-01T00:00:00Z")
+	if !files.haveChanged() {
+		t.Error("a replaced file was not noticed")
+	}
 }

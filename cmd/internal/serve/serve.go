@@ -57,6 +57,7 @@ func (p *Program) serve(ctx context.Context, s settings) error {
 		return fmt.Errorf("set up metrics: %w", err)
 	}
 	config := s.Node
+	files := s.reloadedFiles()
 	config.Logger = logger
 	config.Metrics = registry
 	config.Version = process.Version()
@@ -92,7 +93,7 @@ func (p *Program) serve(ctx context.Context, s settings) error {
 	go s.reloadAt(ctx, hangup, n, logger) // a stop does not wait for a reload, whose files may hang
 	go raftMetrics.followMembers(ctx, n.Cluster().OtherMembers)
 	if n.WaitReady(ctx) == nil {
-		p.announceReady(hangup, logger)
+		p.announceReady(files, hangup, logger)
 		pacer.follow(n.Machine().Bytes)
 		debug.FreeOSMemory() // reading the log at the start leaves much garbage
 		if s.standsAlone() {

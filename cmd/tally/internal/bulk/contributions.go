@@ -164,7 +164,7 @@ func (t *Table) CheckMeaning(ctx context.Context, query func(context.Context, ..
 		}
 		reply, err := query(ctx, parts...)
 		if errors.Is(err, counter.RouteNotFound) {
-			return errors.New("nothing was imported, because the nodes are too old to show what the column user would change; " + chooseUsers)
+			return errors.New("nothing was imported, because the file has a column named \"user\", and the nodes are too old to show how it would change the values; " + chooseUsers)
 		} else if err != nil {
 			return err
 		}
