@@ -1,6 +1,9 @@
 package fsm
 
 import (
+	"iter"
+	"runtime"
+
 	"tally/counter"
 	"tally/fsm/internal/groups"
 	"tally/internal/quota"
@@ -45,13 +48,28 @@ func (s *state) setQuotas(rules *quota.Rules) {
 	case len(rules.Entries()) == 0:
 		s.totals = quota.NewTotals(rules)
 	default:
-		s.totals, s.hasQuotas = quota.NewTotals(rules), true
-		for g := range s.groups.All {
-			s.addCharge(g.ID(), g, 1)
-		}
+		s.totals, s.hasQuotas = s.countGroups(rules), true
 		s.holds.startCharging(s.totals)
 		s.contributions.startCharging(s.totals)
 	}
+}
+
+// countingPartsMax limits the goroutines of countGroups, because each may need memory for all prefixes.
+const countingPartsMax = 4
+
+func (s *state) countGroups(rules *quota.Rules) *quota.Totals {
+	parts := make([]iter.Seq[quota.Group], min(runtime.GOMAXPROCS(0), countingPartsMax))
+	for i := range parts {
+		parts[i] = func(yield func(quota.Group) bool) {
+			s.groups.Part(i, len(parts), func(g groups.Group) bool { return yield(charged(g.ID(), g)) })
+		}
+	}
+	return quota.CountGroups(rules, parts)
+}
+
+func charged(id string, g groups.Group) quota.Group {
+	bytes, keyBytes := g.Charge()
+	return quota.Group{ID: id, Bytes: bytes, Keys: g.KeyList(), KeyBytes: keyBytes}
 }
 
 // chargeGroup updates the totals for a group that is replaced. Either version may be missing.
@@ -73,8 +91,7 @@ func (s *state) chargeGroup(id string, old, g groups.Group) {
 
 func (s *state) addCharge(id string, g groups.Group, sign int) {
 	if g.Exists() {
-		bytes, keyBytes := g.Charge()
-		s.totals.AddGroup(id, sign, bytes, g.KeyList(), keyBytes)
+		s.totals.AddGroup(charged(id, g), sign)
 	}
 }
 

@@ -7,6 +7,16 @@ package quota
 // numbers, and the squares of those.
 type listUsers struct{ groups, sum, squares uint64 }
 
+// oneUser returns the change for a group of an account that appears (sign 1) or disappears (sign -1).
+func oneUser(account uint32, sign int) listUsers {
+	change, number := uint64(sign), uint64(account)
+	return listUsers{change, change * number, change * number * number}
+}
+
+func (u listUsers) plus(other listUsers) listUsers {
+	return listUsers{u.groups + other.groups, u.sum + other.sum, u.squares + other.squares}
+}
+
 // owner returns the number of the account that has all the groups, if there is one. The numbers are all
 // equal exactly if their variance is zero.
 func (u listUsers) owner() (number uint64, found bool) {
@@ -17,14 +27,13 @@ func (u listUsers) owner() (number uint64, found bool) {
 	return mean, u.sum == u.groups*mean && u.squares == u.groups*mean*mean
 }
 
-// AddGroup is like Add for a group that appears (sign 1) or disappears (sign -1). keyBytes is the
-// charge for its list of keys.
-func (t *Totals) AddGroup(group string, sign int, bytes int64, keys string, keyBytes int64) {
+// AddGroup is like Add for a group that appears (sign 1) or disappears (sign -1).
+func (t *Totals) AddGroup(g Group, sign int) {
 	var b prefixBuffer
 	var buffer [len(b)]*account
 	accounts := buffer[:0]
 	var tenant *account // of the longest prefix
-	for _, prefix := range t.rules.prefixes(b[:0], group) {
+	for _, prefix := range t.rules.prefixes(b[:0], g.ID) {
 		a := t.account(prefix)
 		accounts = append(accounts, a)
 		if tenant == nil || len(prefix) > len(tenant.prefix) {
@@ -34,16 +43,16 @@ func (t *Totals) AddGroup(group string, sign int, bytes int64, keys string, keyB
 	if tenant == nil {
 		return
 	}
-	t.useKeyList(tenant, sign, keys, keyBytes) // first, because the account ends with its last group
+	t.useKeyList(tenant, sign, g.Keys, g.KeyBytes) // first, because the account ends with its last group
 	for _, a := range accounts {
-		t.add(a, int64(sign)*bytes)
+		t.add(a, int64(sign)*g.Bytes)
 	}
 }
 
 func (t *Totals) useKeyList(tenant *account, sign int, keys string, keyBytes int64) {
-	users, change, number := t.keyLists[keys], uint64(sign), uint64(tenant.number)
+	users := t.keyLists[keys]
 	before, wasOwned := users.owner()
-	users = listUsers{users.groups + change, users.sum + change*number, users.squares + change*number*number}
+	users = users.plus(oneUser(tenant.number, sign))
 	if users.groups == 0 {
 		delete(t.keyLists, keys)
 	} else {

@@ -177,9 +177,12 @@ func (s *Store) load(shard int, groups []Group) {
 
 // All yields every group, in an order that differs between nodes. The caller may replace groups
 // meanwhile.
-func (s *Store) All(yield func(Group) bool) {
+func (s *Store) All(yield func(Group) bool) { s.Part(0, 1, yield) }
+
+// Part is like All for one of several parts of the groups.
+func (s *Store) Part(number, parts int, yield func(Group) bool) {
 	var groups []Group
-	for i := range s.shards {
+	for i := number; i < shardCount; i += parts {
 		groups = s.shards[i].appendAll(groups[:0], s.shapes.byNumber)
 		for _, g := range groups {
 			if !yield(g) {
