@@ -10,13 +10,18 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// writesToJournal reports whether Stderr is connected to systemd's journal: see JOURNAL_STREAM in
-// systemd.exec(5). The variable alone proves nothing, because a process with a redirected output
-// inherits it too.
+// prioritiesVariable turns on journalWriter. The packaged unit sets it. It is not a default, because
+// the prefixes would stay in the text under a unit with SyslogLevelPrefix=no. It is not a setting,
+// because errors in the settings need a priority too.
+const prioritiesVariable = "TALLY_JOURNAL_PRIORITIES"
+
+// writesToJournal reports whether priorities are wanted, and Stderr is connected to systemd's journal:
+// see JOURNAL_STREAM in systemd.exec(5). That variable alone proves nothing, because a process with a
+// redirected output inherits it too.
 func (p *Program) writesToJournal() bool {
 	file, ok := p.Stderr.(*os.File)
 	stream := p.getenv("JOURNAL_STREAM")
-	if !ok || stream == "" {
+	if !ok || stream == "" || p.getenv(prioritiesVariable) != "true" {
 		return false
 	}
 	info, err := file.Stat()

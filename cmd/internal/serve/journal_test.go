@@ -30,7 +30,7 @@ func journal(t *testing.T, connected bool) (*Program, func() string) {
 		stat.Ino++
 	}
 	p := &Program{
-		Environ: []string{fmt.Sprintf("JOURNAL_STREAM=%d:%d", stat.Dev, stat.Ino)}, Stdout: new(output), Stderr: file,
+		Environ: []string{"TALLY_JOURNAL_PRIORITIES=true", fmt.Sprintf("JOURNAL_STREAM=%d:%d", stat.Dev, stat.Ino)}, Stdout: new(output), Stderr: file,
 		Exit: func(code int) { t.Errorf("the process was ended at once with code %d", code) },
 	}
 	return p, func() string {
@@ -82,5 +82,14 @@ func TestJournalStoresEachLineOfTheLastMessageAsAnError(t *testing.T) {
 	p.Run(t.Context(), []string{"--port=5"})
 	if want := "<3>tally: unknown flag: --port\n<3>All settings: tally serve --help\n"; written() != want {
 		t.Errorf("got %q, want %q", written(), want)
+	}
+}
+
+func TestAUnitThatDoesNotAskGetsNoPriorities(t *testing.T) {
+	p, written := journal(t, true)
+	p.Environ = p.Environ[1:]
+	p.Run(t.Context(), []string{"--port=5"})
+	if !strings.HasPrefix(written(), "tally: unknown flag") {
+		t.Errorf("got %q", written())
 	}
 }

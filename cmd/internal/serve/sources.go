@@ -24,7 +24,7 @@ const environPrefix = "TALLY_"
 
 // ignoredVariables start with TALLY_ but are not node settings. Client commands, scripts and the
 // Compose file use them, and a node may inherit them.
-var ignoredVariables = []string{"TALLY_TOKEN", "TALLY_TOKEN_FILE", "TALLY_ENDPOINTS", "TALLY_WAIT_ENDPOINTS", "TALLY_CA_FILE", "TALLY_USER", "TALLY_CLUSTER_DIR", "TALLY_HTTP_PORT", "TALLY_PEER_PORT", "TALLY_REDIS_PORT", "TALLY_IMAGE"}
+var ignoredVariables = []string{"TALLY_TOKEN", "TALLY_TOKEN_FILE", "TALLY_ENDPOINTS", "TALLY_WAIT_ENDPOINTS", "TALLY_CA_FILE", "TALLY_USER", "TALLY_CLUSTER_DIR", "TALLY_HTTP_PORT", "TALLY_PEER_PORT", "TALLY_REDIS_PORT", "TALLY_IMAGE", prioritiesVariable}
 
 // source holds the settings of the environment or of the configuration file.
 type source struct {
