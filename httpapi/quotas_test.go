@@ -14,6 +14,7 @@ func onNodeWithFullTenants(t *testing.T, scenario func(t *testing.T, c *clustert
 	t.Helper()
 	configure := func(c *server.Config) { c.PrefixBytesMax = map[string]uint64{"tenant:*:": 1024} }
 	onOneNode(t, configure, func(t *testing.T, c *clustertest.Cluster, n *clustertest.Node, a *api) {
+		n.Set("tenant:other:1", "n", 1) // a list of keys that tenants share is free, so bolt will make no room
 		for _, tenant := range []string{"acme", "bolt"} {
 			for i := 0; n.Set(fmt.Sprintf("tenant:%s:post:%d", tenant, i), "n", 1).OK(); i++ {
 				if i == 1000 {

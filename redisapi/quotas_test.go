@@ -12,6 +12,7 @@ func TestQuotaOfAPrefix(t *testing.T) {
 	configure := func(c *server.Config) { c.PrefixBytesMax = map[string]uint64{"t:*:": 1024} }
 	runCluster(t, clustertest.Options{Configure: configure}, func(t *testing.T, c *clustertest.Cluster) {
 		conn := connect(t, c, follower(c))
+		conn.do("INCR t:c:0") // a list of keys that tenants share is free, so t:b:0 will make no room
 		for i := range 30 {
 			conn.do(fmt.Sprint("INCR t:a:", i))
 		}

@@ -72,10 +72,15 @@ class Addresses(ScriptedTest):
         options = _pool.HTTPConnection.default_socket_options
         options.append((*keep_alive, 1))
         self.addCleanup(options.pop)
-        connection = _pool.Connection("127.0.0.1", self.node().server_port, timeout=15)
-        self.addCleanup(connection.close)
-        connection.connect()
-        self.assertTrue(connection.sock.getsockopt(*keep_alive))
+        dial, found = _pool.dial, []
+
+        def record(*arguments: object) -> socket.socket:
+            sock = dial(*arguments)
+            found.append(bool(sock.getsockopt(*keep_alive)))
+            return sock
+
+        self.patch("tally_sdk._pool.dial", record)
+        self.assertEqual((outcome(self.client(self.node(SUCCESS))), found), (1, [True]))
 
     def test_a_write_is_refused_if_all_addresses_are_silent(self) -> None:
         silent = self.silent_port()
