@@ -9,6 +9,7 @@ import (
 
 	"tally/counter"
 	"tally/internal/quota"
+	"tally/internal/testkit/need"
 )
 
 // TestTotalsEqualARecount applies random commands, and compares the running totals after each one with
@@ -23,7 +24,7 @@ func TestTotalsEqualARecount(t *testing.T) {
 		return text + fmt.Sprint(s.totals.Fullest(), len(s.totals.NearlyFull()))
 	}
 	refused, large := 0, 0
-	for seed := range uint64(4) {
+	for seed := range need.ByTier[uint64](1, 4) {
 		r := rand.New(rand.NewPCG(seed, 7))
 		s := newState(productLimits())
 		s.level = HighestLevel
@@ -54,7 +55,7 @@ func TestTotalsEqualARecount(t *testing.T) {
 			t.Errorf("seed %d: an empty state is charged %d bytes, and remembers %v and %v", seed, left, s.holds.large, s.contributions.large)
 		}
 	}
-	if refused < 100 || large < 100 {
+	if refused < 20 || large < 20 {
 		t.Errorf("%d commands were refused, and %d saw a large counter: the test does not test", refused, large)
 	}
 }

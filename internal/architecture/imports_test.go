@@ -83,13 +83,13 @@ func rules() []rule {
 		{"internal/tallyjs/bundle", "modules"},
 		{"internal/tallyjs", "modules"},
 		{"httpapi", "counter identity watch service internal/admission internal/bucket internal/backend docs console internal/tallyjs echo modules internal/opjson internal/query internal/live internal/nonblock internal/hint internal/tlsfiles internal/connlimit internal/metric internal/textfile internal/timetext internal/inspect internal/traffic"},
-		{"redisapi", "counter identity service internal/admission internal/backend modules internal/arithmetic internal/connlimit internal/draft internal/hint internal/wire internal/traffic"},
+		{"redisapi", "counter identity service internal/admission internal/backend modules internal/arithmetic internal/connlimit internal/draft internal/hint internal/wire internal/traffic internal/bucket"},
 		{"server/servertest", "server client counter"},
-		{"server", parts + " internal/health raft modules internal/deadline internal/nonblock internal/admission internal/cpushare internal/backend internal/archive internal/objstore internal/stall internal/history internal/metric internal/tlsfiles internal/connlimit internal/inspect internal/traffic internal/quota"},
+		{"server", parts + " internal/health raft modules internal/deadline internal/nonblock internal/admission internal/cpushare internal/backend internal/archive internal/objstore internal/stall internal/history internal/metric internal/tlsfiles internal/connlimit internal/inspect internal/filemode internal/traffic internal/quota"},
 		{"client", "counter modules internal/opjson internal/textfile internal/inspect"},
 		{"cmd/tally/internal/migrate", "counter fsm storage cluster server internal/wire raft modules"},
 		{"cmd/tally/internal/bulk", "counter fsm client raft modules internal/opjson internal/textfile internal/hint internal/timetext"},
-		{"cmd", "counter fsm client internal/health internal/opjson identity server internal/archive internal/objstore internal/stall internal/certs internal/launch internal/load internal/readyz internal/tlsfiles modules internal/textfile internal/hint internal/timetext internal/inspect"},
+		{"cmd", "counter fsm client internal/health internal/opjson identity server internal/archive internal/objstore internal/stall internal/certs internal/launch internal/load internal/readyz internal/tlsfiles modules internal/textfile internal/hint internal/timetext internal/inspect internal/filemode"},
 
 		// Not in the node.
 		{"internal/certs", "counter"},

@@ -98,7 +98,7 @@ func TestNewLeaderReadsTheArchiveBack(t *testing.T) {
 
 func TestLostPastIsReportedEvenIfTheNewestStateIsIntact(t *testing.T) {
 	for loss, damage := range map[string]func(*memory){
-		"were deleted; states from revision 1 to 2 were lost": func(store *memory) {
+		"files were deleted from the cluster's folder of the archive (series " + strings.Repeat("a", 32) + "); states from revision 1 to 2 were lost": func(store *memory) {
 			for _, name := range store.names("") {
 				store.damage(name, remove)
 			}

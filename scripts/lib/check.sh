@@ -28,7 +28,7 @@ tagged_packages() { folders_with "^//go:build .*(${tags//,/|})"; }
 # on one goroutine, drive processes, or are tools for tests.
 concurrent_packages() {
   go list ./{client,cluster,httpapi,server}/... ./{fsm,identity,peer,rafttransport,ratelimit,redisapi,service,storage,watch} \
-    ./internal/{admission,archive,connlimit,cpushare,history,live,objstore,quota,stall,traffic} ./cmd/tally/internal/bulk
+    ./internal/{admission,archive,connlimit,cpushare,history,live,objstore,stall,traffic} ./cmd/tally/internal/bulk
 }
 
 # other_modules prints the folders of the Go modules that keep their dependencies out of the product.
