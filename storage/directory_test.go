@@ -123,12 +123,12 @@ func TestOpenRefuses(t *testing.T) {
 		}, storage.ErrDamaged, "node.json"},
 		{"no identity", func(t *testing.T, dir string) {
 			mustRemove(t, filepath.Join(dir, "node.json"))
-		}, storage.ErrDamaged, "there is log.bolt but no node.json"},
+		}, storage.ErrDamaged, "log.bolt exists but node.json is missing"},
 		{"no identity but snapshots", func(t *testing.T, dir string) {
 			mustRemove(t, filepath.Join(dir, "node.json"))
 			mustRemove(t, filepath.Join(dir, "log.bolt"))
 			mustRemove(t, filepath.Join(dir, "stable.bolt"))
-		}, storage.ErrDamaged, "there is snapshots but no node.json"},
+		}, storage.ErrDamaged, "snapshots exists but node.json is missing"},
 		{"no log", func(t *testing.T, dir string) {
 			mustRemove(t, filepath.Join(dir, "log.bolt"))
 		}, storage.ErrDamaged, "log.bolt is missing"},

@@ -96,6 +96,6 @@ func TestReloadOfQuotas(t *testing.T) {
 	if strings.Contains(p.output(t), "need a restart") {
 		t.Errorf("nothing needs a restart yet: %s", p.output(t))
 	}
-	reload("['t:*:=3KiB', 'other:=1MiB']", "changed settings need a restart")
+	reload("['t:*:=1KiB', 't:acme:=3KiB', 'other:=1MiB']", "changed settings need a restart")
 	wantQuota("3072")
 }
