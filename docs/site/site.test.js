@@ -96,7 +96,7 @@ test('on a phone, without other hosts', async (t) => {
   })
 
   await t.test('the menu is the index', async () => {
-    await open('docs/using/counters.html')
+    await open('docs/using/contributions.html')
     await page.getByRole('button', { name: 'Menu' }).click()
     await page.locator('aside').getByRole('link', { name: 'Holds' }).click()
     await page.getByRole('heading', { level: 1, name: 'Holds' }).waitFor()
