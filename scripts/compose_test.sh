@@ -195,7 +195,8 @@ make_go_image() {
   downloads=$(go env GOMODCACHE)/cache/download
   mkdir -p "$work/modules/proxy"
   {
-    go mod download -json | sed -n 's,^\t"\(Info\|GoMod\|Zip\)": "'"$downloads"'/\([^"]*\)".*,\2,p'
+    go list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}}{{end}}{{end}}' ./cmd/tally | sort -u |
+      xargs go mod download -json | sed -n 's,^\t"\(Info\|GoMod\|Zip\)": "'"$downloads"'/\([^"]*\)".*,\2,p'
     (cd "$downloads" && find . -name '*.mod')
   } | tar -c -C "$downloads" -T - | tar -x -C "$work/modules/proxy"
   tar -c -C "$debian_system/" --exclude={usr/share,./var,'./dev/*',src/cmd,testdata,'*_test.go'} . \
