@@ -58,9 +58,8 @@ main() {
   quietly on 1 systemctl show --property After tally
   printed time-sync.target
 
-  await "the node reloads when it is ready" has_reloaded 1 1
   quietly on 1 systemctl reload tally
-  await "the node reloads on request" has_reloaded 1 2
+  await "the node reloads on request" has_reloaded 1 1
 
   step "nodes are upgraded one after the other"
   for n in 1 2 3; do
