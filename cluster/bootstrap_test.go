@@ -324,7 +324,7 @@ func TestBootstrapperThatLostItsDisk(t *testing.T) {
 		for _, n := range []*clustertest.Node{n2, n3} {
 			c.WaitFor("the remedy for "+n.ID, func() bool {
 				_, detail := n1.Ready("member")
-				return strings.Contains(detail, n.ID+" has confirmed a bootstrap by an earlier data directory of n1; restart it with an empty one")
+				return strings.Contains(detail, n.ID+" has confirmed a bootstrap by an earlier data directory of n1; restart "+n.ID+" with an empty data directory")
 			})
 			n.Wipe()
 			n.Start()

@@ -59,7 +59,7 @@ func TestDeadPeerIsReportedOnce(t *testing.T) {
 		follower.Start()
 		c.WaitAgree()
 		time.Sleep(time.Second)
-		want := []string{"a node does not respond; check that it is running and reachable", "a node still does not respond", "a node responds again"}
+		want := []string{"a node does not respond; check that it is running and reachable", "a node still does not respond; check that it is running and reachable", "a node responds again"}
 		if got := lines[leader.ID].take(); !slices.Equal(got, want) {
 			t.Errorf("the leader has logged %q, want %q", got, want)
 		}

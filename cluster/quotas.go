@@ -29,7 +29,7 @@ func (n *Node) setQuotas(rules *quota.Rules) {
 
 func (n *Node) warnOfSlips(rules *quota.Rules) {
 	for _, slip := range rules.Slips() {
-		n.logger.Warn("a memory quota in prefix-bytes-max looks mistyped", "problem", slip)
+		n.logger.Warn("a memory quota in prefix-bytes-max looks mistyped, so it may not limit what you intended; check that entry", "problem", slip)
 	}
 }
 

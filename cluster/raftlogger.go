@@ -92,6 +92,8 @@ func raftLogLevel(message string, given hclog.Level) hclog.Level {
 		return hclog.Debug // every election, rejection and outage ends a pipeline
 	case "appendEntries rejected, sending older logs", "failed to get previous log":
 		return hclog.Info // this is how a leader finds the end of a follower's log
+	case "failed to get log":
+		return hclog.Info // the leader sends a snapshot instead; package storage reports disk failures
 	case "peer has newer term, stopping replication":
 		return hclog.Info // this is how a leadership transfer ends
 	}

@@ -82,7 +82,7 @@ func (n *Node) resign(ctx context.Context) {
 			n.exchange.Resignations.Add(n.config.NodeID, n.exchange.Wall())
 		}
 		if err := n.membership.Transfer(ctx, ""); err != nil {
-			n.logger.Warn("cannot transfer leadership", "error", err)
+			n.logger.Warn("cannot transfer leadership before stopping; writes may pause until the other voters elect a leader; check with tally status that they have done so", "error", err)
 			continue
 		}
 		n.logger.Info("leadership transferred")

@@ -221,7 +221,7 @@ func (m *Machine) fail(err error) *Applied {
 	err = m.failed
 	m.mu.Unlock()
 	if first {
-		m.logger.Error("cannot apply a Raft log entry, so this node cannot continue; keep its data directory", "error", err)
+		m.logger.Error("cannot apply a Raft log entry, so this node cannot continue; keep its data directory; upgrade the node if the error says so, and otherwise report the error", "error", err)
 		m.fatal(err)
 	}
 	if errors.Is(err, errStopped) {

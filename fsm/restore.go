@@ -296,8 +296,10 @@ func (s *sectionReader) read(length int64, what string) ([]byte, error) {
 	n, err := io.CopyN(&s.content, s.source, length)
 	s.at += n
 	switch {
+	case errors.Is(err, io.EOF) && s.at == 0:
+		return nil, errors.New("it is empty (0 bytes)")
 	case errors.Is(err, io.EOF):
-		return nil, fmt.Errorf("it ends at byte %d, within %s", s.at, what)
+		return nil, fmt.Errorf("it is incomplete: it ends at byte %d, within %s", s.at, what)
 	case err != nil:
 		return nil, fmt.Errorf("cannot read %s at byte %d: %w", what, s.at, err)
 	}
@@ -307,7 +309,7 @@ func (s *sectionReader) read(length int64, what string) ([]byte, error) {
 // header checks the magic, and returns the level. It does so before any checksum, so that a
 // snapshot of a higher level is not reported as damaged.
 func (s *sectionReader) header(highest Level) (Level, error) {
-	magic, err := s.read(int64(len(snapshotMagic)), "the magic")
+	magic, err := s.read(int64(len(snapshotMagic)), "the file header")
 	if err != nil {
 		return 0, err
 	}
@@ -315,7 +317,7 @@ func (s *sectionReader) header(highest Level) (Level, error) {
 		return 0, fmt.Errorf("it begins with %q instead of %q: it is not a snapshot of Tally", magic, snapshotMagic)
 	}
 	s.sum.Write(magic)
-	level, err := s.read(4, "the level")
+	level, err := s.read(4, "the file header")
 	if err != nil {
 		return 0, err
 	}
@@ -346,7 +348,7 @@ func (s *sectionReader) next() (sectionKind, string, error) {
 	}
 	s.sum.Write(content)
 	if sectionChecksum(header[:5], content) != binary.BigEndian.Uint32(header[5:]) {
-		return 0, "", fmt.Errorf("the section of kind %d at byte %d has a wrong CRC-32C", header[0], start)
+		return 0, "", fmt.Errorf("the section of kind %d at byte %d has a wrong CRC-32C checksum, so it is corrupt", header[0], start)
 	}
 	return sectionKind(header[0]), string(content), nil
 }

@@ -23,7 +23,7 @@ const (
 // accept accepts connections until the port is closed. It runs in its own goroutine.
 func (p *Port) accept() {
 	if err := connlimit.Accept(p.listener, p.ctx.Done(), p.logger.Error, p.accepted); err != nil {
-		p.logger.Error("cannot accept a connection on the peer port", "error", err)
+		p.logger.Error("cannot accept a connection on the peer port, so other nodes can no longer connect to this node; restart it", "error", err)
 	}
 }
 

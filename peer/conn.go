@@ -235,7 +235,7 @@ func (p *Port) handshakeFailed(direction string, c *conn, err error) {
 	}
 	p.metrics.refused.WithLabelValues(direction, string(failed.class)).Inc()
 	if skipped, ok := p.logLimit.allow(direction + " " + string(failed.class)); ok {
-		p.logger.Warn("a connection between nodes was refused during its handshake; if the address is one of your nodes, check its certificate, node ID and cluster; otherwise find out what else calls the peer port", "direction", direction, "reason", string(failed.class),
+		p.logger.Warn("a connection between nodes was refused during its handshake; if the address is one of your nodes, check its certificate, node ID and cluster; otherwise find out what else calls the peer port (docs/operating/troubleshooting.md explains the reasons)", "direction", direction, "reason", string(failed.class),
 			"address", c.RemoteAddr(), "error", err, "skipped", skipped)
 	}
 }

@@ -75,7 +75,7 @@ func (p *Port) serveStream(c *conn, remote Hello, kind StreamKind) {
 		return
 	}
 	if skipped, ok := p.logLimit.allow("stream"); ok {
-		p.logger.Warn("a connection from another node was closed after an error", "node", remote.NodeID, "kind", p.streams[kind].name,
+		p.logger.Warn("a connection from another node was closed after an error; this is expected if that node has just stopped; if it repeats, check the network and the log of that node", "node", remote.NodeID, "kind", p.streams[kind].name,
 			"address", c.RemoteAddr(), "error", err, "skipped", skipped)
 	}
 }

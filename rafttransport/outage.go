@@ -67,7 +67,7 @@ func (o *outageLog) failed(kind requestKind, err error) {
 	current.entriesFail = current.entriesFail || kind == entriesRequest
 	if now.Sub(current.logged) >= outageSummaryInterval {
 		current.logged = now
-		o.logger.Warn("a node still does not respond", "for", current.duration(), "failed_requests", current.failures, "error", err)
+		o.logger.Warn("a node still does not respond; check that it is running and reachable", "for", current.duration(), "failed_requests", current.failures, "error", err)
 	}
 }
 

@@ -86,7 +86,7 @@ func (c *Config) openRestoreFrom(ctx context.Context) (io.ReadCloser, error) {
 	var beginning bytes.Buffer
 	if _, revision, err := fsm.Identify(io.TeeReader(backup, &beginning)); err == nil { // else the restore fails
 		if err := c.warnOfNewerArchive(ctx, revision); err != nil {
-			c.Logger.Warn("cannot check whether the archive in --backup-to has newer data than --restore-from", "archive", c.BackupTo, "error", err)
+			c.Logger.Warn("cannot check whether the archive in --backup-to has newer data than --restore-from; the restore continues, so make sure that --restore-from names the backup that you want", "archive", c.BackupTo, "error", err)
 		}
 	}
 	return struct {

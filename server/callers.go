@@ -109,7 +109,7 @@ func (c *Config) httpTLS() tlsfiles.Files {
 func (c *Config) validatePeerTLS() error {
 	f := c.peerTLS()
 	if host, _, _ := net.SplitHostPort(c.PeerAddr); !f.Enabled() && !c.Insecure && !isLoopback(host) {
-		return fmt.Errorf("without TLS, everyone who can reach the peer address %s can write to the log; set peer-tls-ca, peer-tls-cert and peer-tls-key (\"tally certs\" creates the files), listen on 127.0.0.1, or set insecure", c.PeerAddr)
+		return fmt.Errorf("without TLS, everyone who can reach the peer address %s can write to the Raft log, and so change any data; set peer-tls-ca, peer-tls-cert and peer-tls-key (\"tally certs\" creates the files), listen on 127.0.0.1, or set insecure", c.PeerAddr)
 	}
 	if f.Enabled() && (f.CA == "" || f.Cert == "" || f.Key == "") {
 		return errors.New("peer TLS needs all of peer-tls-ca, peer-tls-cert and peer-tls-key")

@@ -378,7 +378,7 @@ func (c *Config) validateNames() error {
 
 func (c *Config) validateMembers() error {
 	if len(c.InitialCluster) > 0 && len(c.Join) > 0 {
-		return errors.New("initial-cluster and join exclude each other; initial members use the first, nodes that join later the second")
+		return errors.New("initial-cluster and join exclude each other; use initial-cluster on the nodes that bootstrap a new cluster, and join on a node that you add later")
 	}
 	if c.LeaderPriority < 0 {
 		return fmt.Errorf("leader priority %d is negative; use 0 here, and a higher one on the nodes that should lead", c.LeaderPriority)

@@ -254,7 +254,7 @@ func removeTemporary(dir string, writing map[string]bool, logger hclog.Logger) e
 			return err
 		}
 		if logger != nil {
-			logger.Info("removed an unfinished file", "path", filepath.Join(dir, entry.Name()))
+			logger.Info("removed an unfinished file that an interrupted operation left behind; no action is needed", "path", filepath.Join(dir, entry.Name()))
 		}
 	}
 	return nil

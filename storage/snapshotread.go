@@ -65,7 +65,7 @@ func (s *snapshotFiles) List() (list []*raft.SnapshotMeta, err error) {
 		if err == nil {
 			err = s.verify(&meta.SnapshotMeta)
 		} else if !outOfDescriptors(err) {
-			s.logger.Warn("cannot read the metadata of a snapshot", "name", entry.Name(), "error", err)
+			s.logger.Warn("cannot read the metadata of a snapshot, so that snapshot is ignored; check the disk", "name", entry.Name(), "error", err)
 		}
 		if outOfDescriptors(err) {
 			return nil, err

@@ -60,7 +60,7 @@ func (r *reader) readState(ctx context.Context, until Until) (*State, error) {
 	case len(r.problems) > 0:
 		err = errors.Join(r.problems...)
 	case until == Until{}:
-		err = fmt.Errorf("the series ends at %v, but it has a gap before that, and no later base", head.end())
+		err = fmt.Errorf("the series ends at %v, but it has a gap before that, and no later base backup", head.end())
 	case until.includes(head.last, head.timeMs):
 		err = errors.New("the archive does not have that state; if the cluster is running, try again after its next upload (--backup-interval)")
 	default:

@@ -201,7 +201,7 @@ func outgrowSnapshot(c *clustertest.Cluster, leader *clustertest.Node) {
 	for range 24 {
 		leader.Do("POST", "/v1/batch", batch)
 	}
-	c.WaitFor("a snapshot", func() bool { return strings.Contains(c.Log(), "the log is long") })
+	c.WaitFor("a snapshot", func() bool { return strings.Contains(c.Log(), "taking a routine snapshot") })
 	time.Sleep(2 * time.Second)
 }
 

@@ -98,7 +98,7 @@ func (k *Keyring) loadChanges(ctx context.Context) bool {
 		k.broken.Store(true)
 		if text := err.Error(); text != k.lastErr {
 			k.lastErr = text
-			k.logger.Error("the changed TLS files cannot be used; the node keeps the old certificates", "error", err, "expires", k.Current().Expires())
+			k.logger.Error("the changed TLS files cannot be used; the node keeps the old certificates; correct the files before the old certificates expire, and the node will load them automatically", "error", err, "expires", k.Current().Expires())
 		}
 		return false
 	}

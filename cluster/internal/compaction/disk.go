@@ -112,7 +112,7 @@ func (d *DiskSpace) others() otherDisks {
 func (d *DiskSpace) check() {
 	free, err := d.Measure()
 	if err != nil {
-		d.Logger.Warn("cannot measure free disk space", "error", err)
+		d.Logger.Warn("cannot measure free disk space, so this node may not notice a full disk; if this repeats, check the disk of the data directory", "error", err)
 		return
 	}
 	d.freeBytes.Store(free)

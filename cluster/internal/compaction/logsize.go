@@ -73,7 +73,7 @@ func (c *Compactor) BoundLogSize(ctx context.Context) {
 		}
 		fitting := float64(index-lastIndex) * float64(limit) / float64(grown)
 		trailing := min(max(1, uint64(fitting)), c.trailingMax(pending))
-		c.Logger.Info("the log is long; taking a snapshot so that Raft can truncate it", "node", c.Raft.ID, "index", index, "bytes", grown, "bytes_kept", limit, "trailing_logs", trailing)
+		c.Logger.Info("taking a routine snapshot, so that old entries can be deleted from the Raft log; no action is needed", "node", c.Raft.ID, "index", index, "bytes", grown, "bytes_kept", limit, "trailing_logs", trailing)
 		if err := truncateLog(ctx, c.Raft, trailing, c.TrailingLogs); err != nil {
 			c.Logger.Warn("cannot truncate the Raft log, so it keeps growing; if this repeats, check the disk and its free space", "error", err)
 			raftnode.Sleep(ctx, min(c.SnapshotInterval, snapshotRetryMax))
@@ -95,7 +95,7 @@ func (c *Compactor) outgrown() uint64 {
 	}
 	list, err := c.Storage.Snapshots.List()
 	if err != nil {
-		c.Logger.Warn("cannot read the size of the last snapshot", "error", err)
+		c.Logger.Warn("cannot read the size of the last snapshot, so the next snapshot may be delayed; if this repeats, check the disk", "error", err)
 		return 0
 	}
 	size := uint64(replayBytesMin)

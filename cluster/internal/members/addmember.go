@@ -121,7 +121,7 @@ func (m *Membership) checkNewMember(ctx context.Context, request Request) (peer.
 		// Clients must not learn whether a port is open at this address, neither from the text of
 		// the error nor from the response time.
 		<-ctx.Done()
-		m.Logger.Warn("the new node cannot join", "node", request.ID, "address", request.PeerAddr, "error", err)
+		m.Logger.Warn("the new node cannot join, because the leader cannot connect to its peer address; check that the new node was started with --join, and check the address, the firewall and the certificates", "node", request.ID, "address", request.PeerAddr, "error", err)
 		return hello, counter.Errorf(counter.InvalidRequest, "no node that could join answers at %s; start it with --join, or find the reason in the log of %s", request.PeerAddr, m.Raft.ID).WithParam(paramPeerAddr)
 	}
 	// A non-member can legitimately have this cluster's log: an earlier leader may have added it

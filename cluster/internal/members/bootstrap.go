@@ -141,7 +141,7 @@ func (b *Bootstrapper) check(answer initialAnswer) (waiting string, err error) {
 	var refused *peer.RefusedError
 	switch {
 	case errors.As(answer.err, &refused) && refused.ByRemote:
-		return "", fmt.Errorf("the node at %s refuses it: %s", address, refused.Reason)
+		return "", fmt.Errorf("the node at %s refuses this node: %s", address, refused.Reason)
 	case refused != nil: // this node refused the peer; wait until the peer is fixed
 		return refused.Reason, nil
 	case answer.err != nil:
@@ -153,13 +153,13 @@ func (b *Bootstrapper) check(answer initialAnswer) (waiting string, err error) {
 	case answer.hello.NodeID != id:
 		return "", fmt.Errorf("the node at %s is %s, not %s; correct the initial cluster", address, answer.hello.NodeID, id)
 	case slices.Contains(answer.info.Members, self):
-		return fmt.Sprintf("waiting for the log of the cluster of %s", id), nil
+		return fmt.Sprintf("waiting for the log of the cluster of %s, which already lists this node as a member; the leader sends the log automatically", id), nil
 	case len(answer.info.Members) > 0:
 		return "", fmt.Errorf("%s already has a cluster without %s (members: %s); start %s with --join %s instead of --initial-cluster",
 			id, self, strings.Join(answer.info.Members, ", "), self, address)
 	}
 	if answer.hello.ClusterID != "" && b.Identity.ClusterID() == "" && writerOf(b.InitialCluster) == self {
-		return fmt.Sprintf("%s has confirmed a bootstrap by an earlier data directory of %s; restart it with an empty one", id, self), nil
+		return fmt.Sprintf("%s has confirmed a bootstrap by an earlier data directory of %s; restart %s with an empty data directory", id, self, id), nil
 	}
 	if own := message.ListOf(b.InitialCluster); !slices.Equal(answer.info.InitialCluster, own) {
 		return fmt.Sprintf("%s was started with another initial cluster (%s) than %s (%s); correct one of them and restart that node",

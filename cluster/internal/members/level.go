@@ -92,6 +92,6 @@ func (m *Membership) raiseLevelIfDue(ctx context.Context) {
 	// An operator may hold the level while this request is queued. In that case
 	// actionRaiseUnheldLevel does nothing.
 	if err := m.Serve(ctx, Request{Action: actionRaiseUnheldLevel}); err != nil {
-		m.Logger.Warn("cannot raise the cluster level; trying again", "level", level, "error", err)
+		m.Logger.Warn("cannot raise the cluster level; trying again; if this repeats, check with tally status that all members answer", "level", level, "error", err)
 	}
 }
