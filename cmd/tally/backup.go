@@ -59,7 +59,7 @@ last write in it.`,
 		case *keep < 1 || *keep > keepMax:
 			return usagef("--keep %d is out of range; use 1 to %d", *keep, keepMax)
 		case *keep > 1 && (*check || args[0] == "-"):
-			return usagef("--keep is for writing a file; leave it out")
+			return usagef("--keep is for writing a file; leave it out when you check a backup or write to standard output")
 		case c.Flags().Changed("max-age") && (!*check || *maxAge <= 0):
 			return usagef("--max-age needs --check and a positive duration, such as 2h")
 		case *check && archive.IsArchive(args[0]):
@@ -137,7 +137,7 @@ func (p *program) keepOtherCluster(name, written string) error {
 	if err := os.Rename(name, kept); err != nil {
 		return err
 	}
-	fmt.Fprintf(p.Stderr, "warning: %s had a backup of another cluster, which is now %s; if the cluster has lost its data, restore that file\n", name, kept)
+	fmt.Fprintf(p.Stderr, "warning: %s had a backup of another cluster, which is now %s; if the running cluster has lost its data and started again empty, restore that file\n", name, kept)
 	return nil
 }
 

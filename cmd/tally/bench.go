@@ -54,7 +54,7 @@ Changes are retried like those of any client, and the retries are part of the la
 	}
 	var b benchFlags
 	f := c.Flags()
-	f.StringVar(&b.work, "work", "increase", "kind of `request`: increase, read, stale or batch")
+	f.StringVar(&b.work, "work", "increase", "kind of `request`: increase, read, stale (a read of one node's own data) or batch")
 	f.Float64Var(&b.rate, "rate", 0, "`number` of requests to schedule per second (default: as many as the cluster can answer)")
 	f.IntVar(&b.concurrency, "concurrency", 0, "maximum `number` of requests in flight (default: 32, or 1024 with --rate)")
 	f.DurationVar(&b.duration, "time", 10*time.Second, "duration of the measurement")

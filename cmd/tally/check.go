@@ -68,6 +68,8 @@ Exit codes:
                clusters, log time is 10 minutes or more ahead of the clocks, or the probe failed
   3  UNKNOWN   the check was not possible: wrong arguments, or no permission
 
+Log time is the cluster's own clock, which decides when data expires.
+
 --probe also makes a change and reads it back: it increases the counter "probe" of the given group.`,
 		Example: `  tally check
   tally check --strict --probe monitoring --warn-probe 500ms
@@ -78,10 +80,10 @@ Exit codes:
 	defaults := health.DefaultLimits()
 	c.Flags().Uint64Var(&flags.limits.WarnLag, "warn-lag", defaults.WarnLag, "warn if a member lags by more than this many log `entries`")
 	c.Flags().Uint64Var(&flags.limits.CriticalLag, "critical-lag", defaults.CriticalLag, "report critical if a member lags by more than this many log `entries`")
-	c.Flags().BoolVar(&flags.strict, "strict", false, "treat most notices as warnings, to be alerted before anything fails")
+	c.Flags().BoolVar(&flags.strict, "strict", false, "treat most notices, such as a nearly full disk, as warnings, to be alerted before anything fails")
 	c.Flags().StringVar(&flags.probe, "probe", "", "also write and read back a counter in this `group`")
 	c.Flags().DurationVar(&flags.warnProbe, "warn-probe", time.Second, "warn if the probe takes longer than this")
-	c.Flags().DurationVar(&flags.limits.ArchiveOverdue, "warn-archive-lag", defaults.ArchiveOverdue, "warn if an upload to the archive is overdue for longer than this")
+	c.Flags().DurationVar(&flags.limits.ArchiveOverdue, "warn-archive-lag", defaults.ArchiveOverdue, "warn if an upload to the archive of the continuous backup is overdue for longer than this")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if c.Flags().Changed("probe") && flags.probe == "" { // perhaps an unset shell variable
 			return usagef("--probe is empty; name a group, or leave the flag out")

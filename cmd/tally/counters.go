@@ -101,7 +101,7 @@ func (p *program) setCommand() *cobra.Command {
 		Args:              arguments(2, -1, "GROUP KEY=VALUE..."),
 		ValidArgsFunction: p.completeGroupAndKeys,
 	}
-	revision := c.Flags().Uint64("if-revision", 0, "compare-and-set: write only if the group's modRevision is still this `number`")
+	revision := c.Flags().Uint64("if-revision", 0, "compare-and-set: write only if the group's modRevision, which tally get -o json shows, is still this `number`")
 	absent := c.Flags().Bool("if-absent", false, "write only if the group has no counters")
 	life, best := expiryFlags(c, "counters"), keepFlag(c)
 	once := repeatFlags(c)
@@ -170,7 +170,7 @@ func (p *program) completeAddition(c *cobra.Command, call func(*client.Client, c
 	c.Args = arguments(2, -1, "GROUP KEY[=BY]...")
 	c.ValidArgsFunction = p.completeGroupAndKeys
 	limits, life := boundsFlags(c), expiryFlags(c, "counters")
-	c.Flags().StringVar(&life.hold, "hold", "", "make the change a hold with this `ID`, which is undone after --ttl unless it is renewed, confirmed or released first")
+	c.Flags().StringVar(&life.hold, "hold", "", "make the change a hold (a reservation) with this `ID`, which is undone after --ttl unless it is renewed, confirmed or released first")
 	c.Flags().Lookup("ttl").Usage += "; with --hold, this is when the hold expires instead"
 	once := repeatFlags(c)
 	c.RunE = func(c *cobra.Command, args []string) error {

@@ -35,7 +35,7 @@ const exitCodes = `Exit codes:
   1    refused or failed; nothing was changed
   2    crashed because of a bug; please report the output
   3    the change may or may not have been made; the message says how to find out
-  4    no node answers, or there is no leader; nothing was changed
+  4    no node answers, a proxy blocks the request, or there is no leader; nothing was changed
   5    success, but the result could not be written to standard output
   6    --min, --max or the held amount does not allow the change; nothing was changed
   7    a change with the same --once ID was already applied; nothing was changed now
@@ -85,7 +85,7 @@ func explain(err error, interrupted bool) explanation {
 	case errors.As(err, &code):
 		return explanation{code: int(code)}
 	case errors.Is(err, counter.OutcomeUnknown) && errors.As(err, new(clusterError)):
-		return explanation{text, "Find out whether it was made: tally status", exitUnknown}
+		return explanation{text, "Find out whether the change to the cluster was made: tally status", exitUnknown}
 	case errors.Is(err, counter.OutcomeUnknown) && errors.As(err, &refusal) && refusal.Param != "": // the key has expired, and the text says what to do
 		return explanation{text, "", exitUnknown}
 	case errors.Is(err, counter.OutcomeUnknown) && !errors.As(err, new(keyedError)):
@@ -95,7 +95,7 @@ func explain(err error, interrupted bool) explanation {
 	case errors.Is(err, counter.IdempotencyKeyExpired):
 		return explanation{text, "Read the counters first. If the change was not made, repeat it without that key.", exitUnknown}
 	case errors.Is(err, server.ErrUnfinished):
-		return explanation{text, "Fix the cause and start the node, which then finishes moving the files into place. Then check its members: tally status", exitUnknown}
+		return explanation{text, "Fix the cause and start the node, which then finishes moving the files into place in its data directory. Then check its members: tally status", exitUnknown}
 	case errors.As(err, new(outputError)):
 		return explanation{"the command succeeded, but its result could not be written: " + text, "", exitOutput}
 	case interrupted && errors.Is(err, context.Canceled):
@@ -116,7 +116,7 @@ func explain(err error, interrupted bool) explanation {
 	return explainCode(err, text)
 }
 
-const startOne = `Set the address of a node with --endpoints host:port or TALLY_ENDPOINTS.
+const startOne = `Set the address of a node with --endpoints host:port or TALLY_ENDPOINTS. If a proxy answered instead, such as with status 403, the nodes may be running: check the proxy.
 If the nodes use TLS with your own CA, also pass --ca-file or set TALLY_CA_FILE.
 To try Tally without a cluster, run "tally demo".`
 
@@ -129,12 +129,12 @@ func explainCode(err error, text string) explanation {
 			"Create one with: tally token --secret-file FILE --user NAME --role ROLE > token\n" +
 			"Commands about the cluster, such as status and backup, need the role admin."
 	case errors.Is(err, counter.Forbidden):
-		e.next = "Use a token that allows it. To create one, see: tally token --help"
+		e.next = "Use a token whose role and permissions allow this command. To create one, see: tally token --help"
 	case errors.Is(err, counter.NoLeader), errors.Is(err, counter.NotLeader):
 		e.code = exitUnreachable
 		e.next = "Find out which members are missing: tally status"
 		if refusal, ok := errors.AsType[*counter.Error](err); ok && refusal.Removed {
-			e.next = "Stop that node, and name a member with --endpoints."
+			e.next = "Stop the removed node, and pass the address of a current member to --endpoints."
 		}
 	case errors.Is(err, counter.OutOfBounds):
 		e.code = exitOutOfBounds
@@ -149,7 +149,7 @@ func explainCode(err error, text string) explanation {
 	case errors.Is(err, counter.RateLimited):
 		e.next = "The rate limit applies to each user. Tokens with the role service have no rate limit."
 	case errors.Is(err, context.DeadlineExceeded):
-		e.next = "It took longer than --timeout. Find out which members are missing: tally status"
+		e.next = "The request took longer than --timeout. Find out which members are missing: tally status"
 	}
 	return e
 }

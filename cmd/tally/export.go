@@ -93,7 +93,7 @@ func (p *program) exportCluster(ctx context.Context, prefix string, users bool) 
 		return err
 	})
 	if errors.Is(err, counter.Forbidden) {
-		err = fmt.Errorf("%w\nAn export reads a backup, so that all counters are of one revision", err)
+		err = fmt.Errorf("%w\nAn export reads a backup, so that all counters are from the same point in time", err)
 	}
 	return export, err
 }

@@ -74,7 +74,7 @@ func TestCommandsSeePastANodeThatIsCutOff(t *testing.T) {
 	}
 	for line, want := range map[string]string{
 		"status":        "WARNING: cut off: clients reach n3, but n1 does not\n",
-		"top --callers": "note: the calls to n3 are missing, because it does not answer n1\nbilling\t-\t7\t",
+		"top --callers": "note: the calls to n3 are missing, because it does not answer n1; to find out why, run: tally status\nbilling\t-\t7\t",
 	} {
 		var out strings.Builder
 		p := &program{Stdout: &out, Stderr: &out}

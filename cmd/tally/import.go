@@ -84,7 +84,7 @@ contributions, it must also allow increase.`,
 			return usagef("--low-memory needs --merge")
 		}
 		if c.Flags().Changed("merge-id") && (!*merge || *mergeID == "") {
-			return usagef("--merge-id needs a name, and --merge")
+			return usagef("--merge-id needs a name, and works only with --merge")
 		}
 		if c.Flags().Changed("from-redis") {
 			return cmp.Or(exclusive(c, "from-redis", "names"), exclusive(c, "from-redis", "contributions"),
@@ -192,7 +192,7 @@ func noteTotals(size bulk.Size, notes []string, err error, status *progress) {
 		return // plain counters cannot count twice, so their import needs no access to contributions
 	}
 	if err != nil {
-		status.println("note: the check for double counts has failed, so compare the totals afterwards: " + explain(err, false).text)
+		status.println("note: the check for double counts has failed, so contributions that a counter already includes may be added again; compare the totals afterwards: " + explain(err, false).text)
 	}
 }
 

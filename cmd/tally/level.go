@@ -43,7 +43,7 @@ each member back to its older version. After that, versions that do not support 
 				return p.showCluster(c.Context(), levelDocument)
 			}
 			if args[0] != "raise" && args[0] != "hold" {
-				return usagef("%q is not raise or hold", args[0])
+				return usagef("%q is not raise or hold; use one of them, or no argument to show the level", args[0])
 			}
 			return p.changeCluster(levelDocument, func(calls *client.Client) (counter.Cluster, error) {
 				return calls.ChangeLevel(c.Context(), args[0] == "hold")

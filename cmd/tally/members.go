@@ -88,7 +88,7 @@ disk is much slower than the others.`,
 			id := ""
 			if len(args) == 1 {
 				if id = args[0]; id == "" { // perhaps an unset shell variable
-					return usagef("NODE is empty; name a voter, or leave it out for any")
+					return usagef("NODE is empty; name a voter, or leave it out to let the cluster choose the new leader")
 				}
 			}
 			return p.changeCluster(statusDocument, func(calls *client.Client) (counter.Cluster, error) {

@@ -55,7 +55,7 @@ The old files move to the directory ` + migrate.OldFilesDir + ` inside the data 
 		case errors.Is(err, migrate.ErrNotNeeded):
 			return p.print(migrationDocument(*dir, nil, false))
 		case errors.Is(err, server.ErrMembersRun):
-			err = fmt.Errorf("%w\nStop all nodes first. If one is already migrated, let this one join it with an empty data directory.\nIf something else has these addresses now, add --force", err)
+			err = fmt.Errorf("%w\nStop all nodes first. If one is already migrated, let this one join it with an empty data directory.\nIf these addresses now belong to something other than this cluster's nodes, add --force", err)
 		case errors.Is(err, migrate.ErrUnreadable):
 			err = fmt.Errorf("%w\nNothing was changed. Keep this directory, and migrate another node of the cluster", err)
 		}

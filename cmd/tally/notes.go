@@ -43,6 +43,6 @@ func (p *program) noteCommaLists(args []string) {
 // notePastDeadline prints a note if an expiry is a time in the past. It is valid, and deletes data.
 func notePastDeadline(stderr io.Writer, expiry counter.Expiry) {
 	if expiry.Rule == counter.ExpireAt && expiry.Ms <= time.Now().UnixMilli() {
-		fmt.Fprintf(stderr, "note: %s is in the past, so everything with this deadline expires at once\n", expiry)
+		fmt.Fprintf(stderr, "note: %s is in the past, so everything with this expiry time expires at once\n", expiry)
 	}
 }

@@ -44,7 +44,7 @@ line contains all results, and the indexes of the parts that changed.`,
 	c.Flags().StringArrayVar(&f.holds, "hold", nil, "also read the hold with this `ID` in each group; repeatable")
 	c.Flags().StringArrayVar(&f.rankings, "ranking", nil, "also read the first entries of the ranking with this `name`; repeatable")
 	c.Flags().IntVar(&f.limit, "limit", 10, "maximum `number` of entries in each ranking and each list of contributors")
-	c.Flags().StringVar(&f.present, "present", "", "with --live: presence, which counts the user as online in this `counter` of each group")
+	c.Flags().StringVar(&f.present, "present", "", "with --live: count the user as online in this `counter` of each group while the query runs")
 	c.Flags().DurationVar(&f.ttl, "ttl", time.Minute, "with --present: how long the user may stay counted after the query ends, unless a rule sets this time")
 	c.Flags().StringVarP(&f.file, "file", "f", "", "`file` with the query as JSON, - for standard input")
 	c.Flags().BoolVar(&f.stale, "stale", false, "read the data of one node, which is faster but may be out of date")

@@ -18,7 +18,7 @@ const nextSteps = `The node is a new cluster of its own.
 Start it with --join and the peer addresses of the other nodes, if any, instead of --initial-cluster.
 Then start the others with empty data directories, and with --join and the peer address of this node.
 With --peers, keep the settings instead, and empty the data directories of all others before any node starts.
-Outside loopback, a node needs TLS and tokens, or --insecure.`
+To listen on an address other than loopback, a node needs TLS and tokens, or --insecure.`
 
 func (p *program) restoreCommand() *cobra.Command {
 	config := server.Default()
@@ -50,8 +50,8 @@ Run it as the user of the node. With "-" the backup is read from standard input.
 	dir := dataDirFlag(c)
 	from := p.sourceFlags(c).withUntil(c)
 	nodeID := c.Flags().String("node-id", config.NodeID, "`ID` of the node")
-	c.Flags().StringVar((*string)(&config.LogStore), "log-store", string(config.LogStore), "format of its log on disk, as for tally serve")
-	reset := c.Flags().Bool("reset-time", false, "set log time back to this machine's time, after a clock was ahead")
+	c.Flags().StringVar((*string)(&config.LogStore), "log-store", string(config.LogStore), "format of the node's Raft log on disk: wal or boltdb, as for tally serve")
+	reset := c.Flags().Bool("reset-time", false, "set log time (the cluster's own clock) back to this machine's time, after a node's clock was ahead")
 	keepDeadlines := c.Flags().Bool("keep-deadlines", false, "with --reset-time: leave all expiry times unchanged, so anything that got its TTL while the clock was ahead expires that much later")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if *keepDeadlines && !*reset {
@@ -132,7 +132,7 @@ Members of the old cluster that return cannot disturb the new one: the two clust
 		}
 		r, err := server.Recover(c.Context(), *dir, *force)
 		if errors.Is(err, server.ErrMembersRun) {
-			err = fmt.Errorf("%w\nIf a quorum of the voters can run, nothing is lost: start this node again instead. Otherwise stop the others first.\nIf something else has these addresses now, add --force", err)
+			err = fmt.Errorf("%w\nIf a quorum of the voters can run, nothing is lost: start this node again instead. Otherwise stop the other nodes first.\nIf these addresses now belong to something other than this cluster's nodes, add --force", err)
 		}
 		if errors.Is(err, server.ErrCorrupt) {
 			err = fmt.Errorf("%w\n%s", err, corruptionAdvice(r))

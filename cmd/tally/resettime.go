@@ -27,7 +27,7 @@ func resetTime(backup io.Reader, keepDeadlines bool) (_ io.ReadCloser, notes []s
 	}
 	notes = append(notes, fmt.Sprintf("note: log time was set back from %s to %s", counter.TimeText(fromMs), counter.TimeText(now.UnixMilli())))
 	if watermarkMs > now.UnixMilli() {
-		notes = append(notes, fmt.Sprintf("note: UUIDv7 keys made before %s are refused, so start the clients after that time", counter.TimeText(watermarkMs)))
+		notes = append(notes, fmt.Sprintf("note: writes whose idempotency keys are UUIDv7 keys made before %s are refused, so start the clients after that time", counter.TimeText(watermarkMs)))
 	}
 	if unguardedMs != 0 {
 		notes = append(notes, fmt.Sprintf("warning: the old cluster had already evicted idempotency keys with times up to %s; "+

@@ -95,7 +95,7 @@ func (p *program) topCallers(ctx context.Context, limit int) error {
 	}
 	for _, m := range best.cluster.Members {
 		if _, reported := overview.Nodes[m.ID]; !reported {
-			fmt.Fprintf(p.Stderr, "note: the calls to %s are missing, because it does not answer %s\n", m.ID, best.cluster.Node)
+			fmt.Fprintf(p.Stderr, "note: the calls to %s are missing, because it does not answer %s; to find out why, run: tally status\n", m.ID, best.cluster.Node)
 		}
 	}
 	callers := overview.Callers[:min(limit, len(overview.Callers))]

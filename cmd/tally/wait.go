@@ -41,7 +41,7 @@ container image sets it to the container's own node.`,
 	timeout := c.Flags().Duration("timeout", 2*time.Minute, "maximum time to wait; 0 asks once")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if !*ready {
-			return usagef("--ready cannot be turned off")
+			return usagef("--ready cannot be turned off, because the command always waits until the nodes are ready; leave the flag out")
 		}
 		if c.Flags().Changed("node") && len(*nodes) == 0 { // perhaps an unset shell variable
 			return usagef("--node is empty; name a member, or leave the flag out")

@@ -35,7 +35,7 @@ Exit codes:
   1    could not start, or could not stop cleanly
   2    crashed because of a bug; please report the output
   64   wrong flags, environment or configuration file; correct them before a restart
-  70   the node stopped itself: its disk failed, its log is corrupt, or the
+  70   the node stopped itself: its disk failed, its Raft log is corrupt, or the
        cluster has lost writes
 `
 

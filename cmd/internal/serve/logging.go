@@ -102,7 +102,7 @@ func (w *logWriter) run(out io.Writer) {
 		}
 		_, _ = out.Write(item.line) // there is nowhere to report a failure
 		if dropped := w.Dropped(); dropped != reported && w.dropsLogger != nil {
-			w.dropsLogger.Warn("log lines dropped because the output is too slow", "lines", dropped-reported)
+			w.dropsLogger.Warn("log lines dropped because the output is too slow; check the program or disk that receives the log, such as journald", "lines", dropped-reported)
 			reported = dropped
 		}
 	}

@@ -66,6 +66,6 @@ func reloadQuotas(n *server.Node, quotas map[string]uint64, logger hclog.Logger)
 		logger.Error("the memory quotas were not reloaded; correct the file and send SIGHUP again", "error", err)
 	}
 	if len(needRestart) > 0 {
-		logger.Warn("changed settings need a restart", "settings", []string{quotasFlag}, "added_or_removed", needRestart)
+		logger.Warn("changed settings need a restart; adding or removing a memory quota takes effect only when you restart the node", "settings", []string{quotasFlag}, "added_or_removed", needRestart)
 	}
 }

@@ -44,7 +44,7 @@ func (s *settings) reloadAt(ctx context.Context, signals <-chan os.Signal, n *se
 			reloadQuotas(n, file.quotas, logger)
 		}
 		if len(file.changed) > 0 {
-			logger.Warn("changed settings need a restart", "settings", file.changed)
+			logger.Warn("changed settings need a restart; the node uses their old values until you restart it", "settings", file.changed)
 		}
 	}
 }

@@ -28,7 +28,7 @@ const (
 func (s *settings) fitIntoLimits(config *server.Config, logger hclog.Logger) {
 	limits, err := process.ReadLimits()
 	if err != nil {
-		logger.Warn("cannot read the memory limit; if there is one, set --memory-bytes-max", "error", err)
+		logger.Warn("cannot read the memory limit; if the node's container or systemd unit has one, set --memory-bytes-max to that limit", "error", err)
 	}
 	limits.MemoryBytes = cmp.Or(s.Node.MemoryBytesMax, limits.MemoryBytes)
 	config.CPUs = cpus(runtime.NumCPU(), runtime.GOMAXPROCS(0), limits.Processors)

@@ -88,7 +88,7 @@ func (s *settings) flagGroups() []flagGroup {
 		group("Automatic membership (with the same settings, nodes bootstrap, join and replace lost members)", func(f *pflag.FlagSet) {
 			f.StringSliceVar(&c.Peers, "peers", c.Peers, "peer addresses `host:port,...` of all nodes; a node with a new data directory then adds a random suffix to its --node-id")
 			f.IntVar(&c.Voters, "voters", c.Voters, "number of voters; the first nodes in --peers vote, and the others are non-voters (0: all vote)")
-			f.StringVar(&c.RestoreFrom, "restore-from", c.RestoreFrom, "backup `file` or archive to restore when the cluster is bootstrapped; ignored if any node in --peers has data")
+			f.StringVar(&c.RestoreFrom, "restore-from", c.RestoreFrom, "backup `file`, or archive of a continuous backup, to restore when the cluster is bootstrapped; ignored if any node in --peers has data")
 		}),
 		group("TLS between nodes (set all three or none; the node reloads files that change)", func(f *pflag.FlagSet) {
 			f.StringVar(&c.PeerTLSCA, "peer-tls-ca", c.PeerTLSCA, "PEM `file` with the trusted CA certificates")
@@ -111,14 +111,14 @@ func (s *settings) flagGroups() []flagGroup {
 			f.StringVar(&c.RevokedTokensFile, "revoked-tokens-file", c.RevokedTokensFile, "YAML `file` that lists users whose older tokens are revoked, each with a cutoff time; SIGHUP reloads it")
 			f.StringVar(&c.MetricsFor, "metrics-for", c.MetricsFor, "who may read /metrics: anyone, admin or nobody")
 			f.BoolVar(&c.Insecure, "insecure", c.Insecure, "allow clients without tokens or TLS, and nodes without TLS, on addresses other than loopback")
-			f.StringVar(&c.UserSigKeyFile, "usersig-key-file", c.UserSigKeyFile, "`file` with the key of UserSigs, for the API compatible with Tencent Cloud Chat; needs --sdkappid")
+			f.StringVar(&c.UserSigKeyFile, "usersig-key-file", c.UserSigKeyFile, "`file` with the key that verifies UserSigs, the credentials of the API compatible with Tencent Cloud Chat; needs --sdkappid")
 			f.StringVar(&c.UserSigSecondKeyFile, "usersig-second-key-file", c.UserSigSecondKeyFile, "`file` with a second key of UserSigs, which is also accepted during a rotation")
 			f.Uint64Var(&c.SDKAppID, "sdkappid", c.SDKAppID, "application ID (SDKAppID) that UserSigs must contain")
 			f.StringSliceVar(&c.UserSigAdmins, "usersig-admins", c.UserSigAdmins, "`user` who may call the API compatible with Tencent Cloud Chat; repeatable")
 			f.BoolVar(&c.UserSigUsers, "usersig-users", c.UserSigUsers, "with --identity jwt: accept every valid UserSig as a token with the role user")
 			f.StringSliceVar(&c.AllowedHosts, "allowed-host", c.AllowedHosts, "with --identity none: host `name` under which clients may call the node, besides localhost, IP addresses and the host of --advertise-http-url; repeatable")
 			f.StringSliceVar(&c.CORSOrigins, "cors-origin", c.CORSOrigins, "`origin` of web pages that may call the node, such as https://example.org or http://localhost:*; repeatable")
-			f.StringSliceVar(&c.RedisMasterNames, "redis-master-name", c.RedisMasterNames, "master `name` that the node lists as a Sentinel, which redis-py needs; repeatable")
+			f.StringSliceVar(&c.RedisMasterNames, "redis-master-name", c.RedisMasterNames, "master `name` that the node lists when a client uses it as a Redis Sentinel; redis-py finds only these names; repeatable")
 			f.StringSliceVar(&c.RefuseGroups, "refuse-groups", c.RefuseGroups, "`pattern` of group IDs to refuse, in which * matches any text; repeatable")
 			f.BoolVar(&c.RedisAllowFlushDB0, "redis-allow-flush-db0", c.RedisAllowFlushDB0, "let FLUSHDB and FLUSHALL delete Redis database 0, which holds all groups of the HTTP API")
 			f.DurationVar(&c.RequestTimeout, "request-timeout", c.RequestTimeout, "maximum duration of a request, except watches")
@@ -136,17 +136,17 @@ func (s *settings) flagGroups() []flagGroup {
 			f.StringVar(&c.OIDCKeysURL, "oidc-keys-url", c.OIDCKeysURL, "`URL` of the provider's public keys, as JWKS (default: found by OpenID Connect discovery)")
 			f.StringVar(&c.OIDCUserPrefix, "oidc-user-prefix", c.OIDCUserPrefix, "`text` to put before the user name (sub) in the provider's tokens, so that these names cannot collide with the users of your own tokens")
 			f.StringVar(&c.OIDCRoleClaim, "oidc-role-claim", c.OIDCRoleClaim, "`claim` with the role, such as app_metadata.tally_role (default: every token has the role user)")
-			f.StringVar(&c.OIDCGroupsClaim, "oidc-groups-claim", c.OIDCGroupsClaim, "`claim` with the patterns of the groups that a token is for (default: all that the rules allow)")
+			f.StringVar(&c.OIDCGroupsClaim, "oidc-groups-claim", c.OIDCGroupsClaim, "`claim` with the patterns of the counter groups that a token may access (default: all that the rules allow)")
 			f.StringVar(&c.OIDCMayClaim, "oidc-may-claim", c.OIDCMayClaim, "`claim` with the permissions of a token, such as scope (default: all that the rules allow)")
 		}),
 		group("Visitors without accounts (with --identity jwt and --user-rules-file)", func(f *pflag.FlagSet) {
-			f.StringVar(&c.GuestSecretFile, "guest-secret-file", c.GuestSecretFile, "`file` with the secret of guests' tokens, the same on all nodes (default: no guests)")
+			f.StringVar(&c.GuestSecretFile, "guest-secret-file", c.GuestSecretFile, "`file` with the secret that signs the tokens of guests (visitors without accounts), the same on all nodes (default: no guests)")
 			f.StringVar(&c.GuestSecondSecretFile, "guest-second-secret-file", c.GuestSecondSecretFile, "`file` with a second secret of guests' tokens, which is also accepted during a rotation")
 			f.IntVar(&c.AddressRequestsMax, "address-requests-max", c.AddressRequestsMax, "maximum number of requests per 5 seconds from the visitors at one IP address, on this node (0: no limit)")
 			f.IntVar(&c.AddressStreamsMax, "address-streams-max", c.AddressStreamsMax, "maximum number of watches and live queries of the visitors at one IP address; each counts once for every 10 groups (0: no limit)")
 			f.IntVar(&c.AddressGuestsMax, "address-guests-max", c.AddressGuestsMax, "maximum number of new guests per hour from one IP address, on this node (0: no limit)")
 			f.StringSliceVar(&c.TrustedProxies, "trusted-proxy", c.TrustedProxies, "IP `address` or network of a proxy whose X-Forwarded-For names the client; repeatable")
-			f.DurationVar(&c.PublicMaxAge, "public-max-age", c.PublicMaxAge, "how long caches may keep the response to a stale read without a token, in whole seconds (0: not at all)")
+			f.DurationVar(&c.PublicMaxAge, "public-max-age", c.PublicMaxAge, "how long caches may keep the response to a stale read (a read of one node's own data) without a token, in whole seconds (0: not at all)")
 		}),
 		group("Rate limit of each user", func(f *pflag.FlagSet) {
 			f.IntVar(&c.UserMutationsMax, "user-mutations-max", c.UserMutationsMax, "maximum number of writes per --user-calls-window, across all nodes; more are refused as rate_limited (0: no limit)")
@@ -162,7 +162,7 @@ func (s *settings) flagGroups() []flagGroup {
 			f.IntVar(&c.WatchEventsMax, "watch-events-max", c.WatchEventsMax, "number of recent events kept for watchers that reconnect")
 			f.IntVar(&c.WatchBytesMax, "watch-bytes-max", c.WatchBytesMax, "maximum memory for the recent events that are kept for watchers")
 			f.DurationVar(&c.History, "history", c.History, "how long to keep events on disk, such as 72h, so that consumers of the change feed can resume after a long pause or a restart (0: off)")
-			f.Uint64Var(&c.HistoryBytesMax, "history-bytes-max", c.HistoryBytesMax, "maximum disk space of the history; the oldest events are deleted first")
+			f.Uint64Var(&c.HistoryBytesMax, "history-bytes-max", c.HistoryBytesMax, "maximum disk space for the events that --history keeps; the oldest events are deleted first")
 		}),
 		group("Continuous backup (the same on all nodes)", func(f *pflag.FlagSet) {
 			f.StringVar(&c.BackupTo, "backup-to", c.BackupTo, "`archive` to upload to: s3://bucket/prefix, or a directory that all nodes share (default: none)")

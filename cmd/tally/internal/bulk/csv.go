@@ -153,7 +153,7 @@ func (t *Table) checkHeader(h *header) error {
 		return errors.New(`"user" is missing; give that name to the column with the users`)
 	}
 	if h.separator != '\t' && t.options.Names == MySQL {
-		return errors.New("names have no tabs between them, unlike those of mysql --batch; use --names exact")
+		return errors.New("the column names have no tabs between them, unlike those of mysql --batch; use --names exact")
 	}
 	h.ignored = map[int]bool{}
 	for at, name := range h.names {

@@ -54,7 +54,7 @@ func (d *Deleted) add(group string, e *Export, revision uint64) {
 		d.groups = map[string]*Export{}
 	}
 	if d.groups[group] != nil && d.twice == nil {
-		d.twice = fmt.Errorf("the group %s was deleted again at revision %d; undo the revisions from there on first, and then those before it",
+		d.twice = fmt.Errorf("the group %s was deleted again at revision %d; undo the revisions from there on first, and then those before it, with a separate --deleted range for each export",
 			hint.Shorten(group), revision)
 	}
 	d.groups[group] = e

@@ -51,7 +51,7 @@ func (m Merge) Fit(ctx context.Context, memory Memory) (_ Merge, notes []string,
 		need, fits, err = m.measure(ctx, memory)
 	}
 	if err != nil {
-		return m, nil, fmt.Errorf("nothing was merged, because memory is short, and the backup for measuring it has failed: %w", err)
+		return m, nil, fmt.Errorf("nothing was merged, because memory is short, and the backup that is needed to check whether the rows fit has failed: %w", err)
 	}
 	if !fits {
 		return m, nil, fmt.Errorf("nothing was merged, because the rows need at least %s; %s", memory.describe(need), m.remedy(ctx, memory, need))
