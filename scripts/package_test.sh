@@ -16,7 +16,7 @@ cd "$(dirname "$0")/.."
 . scripts/lib/steps.sh
 
 main() {
-  local processor container n
+  local processor container commands n
   processor=$(go env GOHOSTARCH)
   mkdir "$work/copy"
   git ls-files -z --cached --others --exclude-standard | tar -c --null -T - | tar -x -C "$work/copy"
@@ -142,8 +142,11 @@ main() {
   step "a node is replaced"
   quietly on 3 systemctl disable --now tally
   documented 4 install.md Install 1
-  documented 1 members.md "Replace a node" 1
-  documented 4 members.md "Replace a node" 2
+  # The manual's new machine is 10.0.0.5. Here, machine 4 takes its place.
+  commands=$(block members.md "Replace a node" 1)
+  shell 1 "${commands//10.0.0.5/10.0.0.4}"
+  commands=$(block members.md "Replace a node" 2)
+  shell 4 "${commands//10.0.0.5/10.0.0.4}"
   healthy 5 1 2 4
 
   step "a purged package leaves only backups, and the user who owns them"
