@@ -2,8 +2,10 @@
 // the output is an answer with the request's ID. nodejs.go has their fields.
 
 import { AsyncLocalStorage } from 'node:async_hooks'
+import { performance } from 'node:perf_hooks'
 import process from 'node:process'
 import { createInterface } from 'node:readline'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { URL, pathToFileURL } from 'node:url'
 import { Relays } from './relay.mjs'
 
@@ -47,6 +49,22 @@ async function connectThroughRelays(endpoints, group) {
   return tally
 }
 
+// All clients share this thread. On a slow machine, their bursts would queue up without limit, and the
+// run would blame the clients for the lag. The wait is short compared to the limit for that lag.
+const IDLE_WAIT_MAX_MS = 3000
+const SAMPLE_MS = 100
+const BUSY_UTILIZATION = 0.8
+
+/** @type {() => Promise<void>} waits until the event loop has time to spare, or for IDLE_WAIT_MAX_MS */
+async function awaitIdle() {
+  const endMs = performance.now() + IDLE_WAIT_MAX_MS
+  while (performance.now() < endMs) {
+    const before = performance.eventLoopUtilization()
+    await sleep(SAMPLE_MS)
+    if (performance.eventLoopUtilization(before).utilization < BUSY_UTILIZATION) return
+  }
+}
+
 const calls = {
   async connect(_, { id, endpoints, transport, group }) {
     // With a fetch of its own, a client uses no socket.
@@ -58,6 +76,11 @@ const calls = {
     }
     const tally = transport === 'cut' ? await connectThroughRelays(endpoints, group) : connect(endpoints, options[transport])
     clients.set(id, tally)
+    answer(id, {})
+  },
+
+  async idle(_, { id }) {
+    await awaitIdle()
     answer(id, {})
   },
 

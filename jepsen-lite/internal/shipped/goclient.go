@@ -21,6 +21,9 @@ func newGoClient(endpoints []string, options ...client.Option) (library, error) 
 
 func (c goClient) close() error { return c.Close() }
 
+// awaitIdle returns at once, because the Go clients need little CPU time and can use all cores.
+func (goClient) awaitIdle(context.Context) {}
+
 func (c goClient) increase(ctx context.Context, group string, change *history.ReportedChange) {
 	var options []client.CallOption
 	if change.Excessive {

@@ -66,6 +66,10 @@ func (c *jsClient) ask(ctx context.Context, r request) (answer, error) {
 	return c.follow(ctx, r, func(answer) bool { return false })
 }
 
+func (c *jsClient) awaitIdle(ctx context.Context) {
+	_, _ = c.ask(ctx, request{Call: "idle"}) // if the process has ended, the calls of the burst report it
+}
+
 func (c *jsClient) increase(ctx context.Context, group string, change *history.ReportedChange) {
 	a, err := c.ask(ctx, request{Call: "increase", Group: group, Key: change.Key, Delta: change.Delta, Excessive: change.Excessive, Tenant: change.Tenant})
 	if err == nil {

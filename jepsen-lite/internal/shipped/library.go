@@ -19,5 +19,7 @@ type library interface {
 	// consume passes on the pages after a cursor, or the state and then the pages if cursor is "".
 	// It returns nil when receive returns false.
 	consume(ctx context.Context, prefix, cursor string, receive func(history.ReportedPage) bool) error
+	// awaitIdle delays a burst of calls while the client's process is overloaded.
+	awaitIdle(ctx context.Context)
 	close() error
 }

@@ -62,12 +62,19 @@ const (
 	groupSize = 16
 )
 
+// awaitBurst waits until the next burst of calls is due, and reports whether the run continues.
+func (t *task) awaitBurst(ctx context.Context) bool {
+	t.rest(ctx, callRest)
+	t.library.awaitIdle(ctx)
+	return ctx.Err() == nil
+}
+
 // change makes bursts of changes. A burst does not wait for the one before it, just as the requests
 // of an application's users do not.
 func (t *task) change(ctx context.Context) {
 	var calls sync.WaitGroup
 	defer calls.Wait()
-	for t.rest(ctx, callRest) {
+	for t.awaitBurst(ctx) {
 		for range 1 + t.random.IntN(burstMax) {
 			excessive := t.random.IntN(8) == 0
 			calls.Go(func() { t.changeOnce(context.WithoutCancel(ctx), excessive) })
@@ -95,7 +102,7 @@ func (t *task) advance(to time.Duration) { raise(&t.current, to) }
 func (t *task) read(ctx context.Context) {
 	var calls sync.WaitGroup
 	defer calls.Wait()
-	for t.rest(ctx, callRest) {
+	for t.awaitBurst(ctx) {
 		calls.Go(func() { t.suite.beats.send(ctx) })
 		for range 1 + t.random.IntN(burstMax) {
 			calls.Go(func() {
