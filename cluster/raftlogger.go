@@ -1,11 +1,13 @@
 package cluster
 
 import (
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 )
 
 // electionSummaryInterval is the time between two equal log lines while elections fail.
@@ -40,7 +42,7 @@ func (l *raftLogger) Warn(message string, fields ...any) { l.write(hclog.Warn, m
 func (l *raftLogger) Error(message string, fields ...any) { l.write(hclog.Error, message, fields) }
 
 func (l *raftLogger) write(level hclog.Level, message string, fields []any) {
-	level = raftLogLevel(message, level)
+	level = raftLogLevel(message, level, fields)
 	switch times := l.count(message); {
 	case times == 0:
 		level = hclog.Debug
@@ -84,7 +86,7 @@ func repeatsWithElections(message string) bool {
 	return strings.HasPrefix(message, "rejecting pre-vote request") || strings.HasPrefix(message, "rejecting vote request")
 }
 
-func raftLogLevel(message string, given hclog.Level) hclog.Level {
+func raftLogLevel(message string, given hclog.Level, fields []any) hclog.Level {
 	switch message {
 	case "failed to heartbeat to", "failed to appendEntries to", "failed to make requestVote RPC", "failed to contact":
 		return hclog.Debug // package rafttransport reports the node once, and then summarizes
@@ -93,7 +95,9 @@ func raftLogLevel(message string, given hclog.Level) hclog.Level {
 	case "appendEntries rejected, sending older logs", "failed to get previous log":
 		return hclog.Info // this is how a leader finds the end of a follower's log
 	case "failed to get log":
-		return hclog.Info // the leader sends a snapshot instead; package storage reports disk failures
+		if slices.Contains(fields, any(raft.ErrLogNotFound)) {
+			return hclog.Info // the leader sends a snapshot instead
+		}
 	case "peer has newer term, stopping replication":
 		return hclog.Info // this is how a leadership transfer ends
 	}
