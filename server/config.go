@@ -444,7 +444,7 @@ func (c *Config) validateTimeouts() error {
 		return errors.New("snapshot-threshold, trailing-logs and proposals-max must be at least 1")
 	}
 	if c.ProposalsMax > ProposalsMaxMax {
-		return fmt.Errorf("proposals-max %d is more than %d", c.ProposalsMax, ProposalsMaxMax)
+		return fmt.Errorf("proposals-max %d is too large; use at most %d", c.ProposalsMax, ProposalsMaxMax)
 	}
 	if c.MemoryBytesMax != 0 && c.MemoryBytesMax < memoryBytesMaxMin {
 		return fmt.Errorf("memory-bytes-max %d is too small; it counts bytes, so use %d for 512 MiB", c.MemoryBytesMax, 512<<20)

@@ -16,7 +16,7 @@ func (s *Store) NoticeDeletions(snapshotIndex uint64) {
 		return
 	}
 	if snapshotIndex > 0 && d.lacksSnapshot(snapshotIndex) {
-		s.guard.foundCorruptSnapshot(fmt.Errorf("the snapshot that ends at entry %d was deleted", snapshotIndex))
+		s.guard.foundCorruptSnapshot(fmt.Errorf("the snapshot that ends at entry %d was deleted from the data directory by something other than this node", snapshotIndex))
 	}
 	name := d.missingFile()
 	if known := s.guard.metrics.fileMissing.Swap(name != ""); name != "" && !known {

@@ -62,9 +62,9 @@ func (r *reader) readState(ctx context.Context, until Until) (*State, error) {
 	case until == Until{}:
 		err = fmt.Errorf("the series ends at %v, but it has a gap before that, and no later base backup", head.end())
 	case until.includes(head.last, head.timeMs):
-		err = errors.New("the archive does not have that state; if the cluster is running, try again after its next upload (--backup-interval)")
+		err = errors.New("the archive does not have the state at that time or revision; if the cluster is running, try again after its next upload (--backup-interval)")
 	default:
-		err = errors.New("the archive does not have that state")
+		err = errors.New("the archive does not have the state at that time or revision")
 	}
 	r.series.dropRejected()
 	return nil, fmt.Errorf("%w\nWith --until, you can restore:%s", err, r.series.describeRanges())

@@ -47,9 +47,9 @@ func TestEveryStateCanBeRestored(t *testing.T) {
 	}
 	last := moments[len(moments)-1]
 	end := fmt.Sprintf("(revision %d)", last.hash.Index)
-	wantRefusal(t, series, archive.Until{Revision: last.hash.Index + 1}, "does not have that state; if the cluster is running, try again", end)
-	wantRefusal(t, series, archive.Until{Revision: 1}, "does not have that state\n", end)
-	wantRefusal(t, series, archive.Until{Time: last.at.Add(-time.Hour)}, "does not have that state", end)
+	wantRefusal(t, series, archive.Until{Revision: last.hash.Index + 1}, "does not have the state at that time or revision; if the cluster is running, try again", end)
+	wantRefusal(t, series, archive.Until{Revision: 1}, "does not have the state at that time or revision\n", end)
+	wantRefusal(t, series, archive.Until{Time: last.at.Add(-time.Hour)}, "does not have the state at that time or revision", end)
 	wantRefusal(t, newMemory(), archive.Until{}, "there is no archive")
 }
 

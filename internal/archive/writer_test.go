@@ -164,7 +164,7 @@ func TestLogIsCompactedWhileTheBucketIsAway(t *testing.T) {
 			t.Errorf("got %+v", report)
 		}
 		wantNewest(t, store, leader)
-		wantRefusal(t, store, archive.Until{Revision: lost}, "does not have that state", "(revision "+strconv.FormatUint(before, 10)+")\n  from ")
+		wantRefusal(t, store, archive.Until{Revision: lost}, "does not have the state at that time or revision", "(revision "+strconv.FormatUint(before, 10)+")\n  from ")
 		if got := likesOf(restore(t, store, archive.Until{Revision: before})); got != 1 {
 			t.Errorf("%d likes before the gap, want 1", got)
 		}
