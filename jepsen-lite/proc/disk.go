@@ -160,7 +160,7 @@ func (d *Disk) Drain() error {
 	if err := os.Remove(d.ballast()); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	return nil
+	return run("sync", "-f", d.mount) // otherwise a later power cut would bring the file back
 }
 
 func (d *Disk) ballast() string { return filepath.Join(d.mount, "ballast") }

@@ -3,10 +3,12 @@
 package proc
 
 import (
+	"errors"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -138,6 +140,31 @@ func TestDisksOfEndedRunsAreRemoved(t *testing.T) {
 		if _, err := os.Stat(filepath.Join(dir, "disks")); (err == nil) != want {
 			t.Errorf("%s still has disks: %v, want %v", dir, err == nil, want)
 		}
+	}
+}
+
+// TestDrainedDiskStaysEmpty: a fault that follows disk-full must not bring the ballast back.
+func TestDrainedDiskStaysEmpty(t *testing.T) {
+	need.Slow(t)
+	need.Program(t, "mkfs.ext4")
+	runtime.LockOSThread() // the thread ends with the test, and so does its mount namespace
+	if err := syscall.Unshare(syscall.CLONE_NEWNS); err != nil {
+		need.Missing(t, "a mount namespace needs root: %v", err)
+	}
+	if err := syscall.Mount("", "/", "", syscall.MS_REC|syscall.MS_PRIVATE, ""); err != nil {
+		t.Fatal(err)
+	}
+	const size = 32 << 20
+	d, err := openDisk(t.TempDir(), "m1", size)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = d.close() }()
+	if err := errors.Join(d.Fill(1<<20), run("sync", "-f", d.Root()), d.Drain(), d.Lose(), d.Unmount(), d.Mount()); err != nil {
+		t.Fatal(err)
+	}
+	if free, err := d.Free(); err != nil || free < size/2 {
+		t.Errorf("after a power cut, %d of %d bytes are free (%v), want at least half", free, size, err)
 	}
 }
 
