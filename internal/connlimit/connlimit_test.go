@@ -161,6 +161,17 @@ func TestAcceptBacksOff(t *testing.T) {
 	})
 }
 
+// A node that exits shuts down its listeners. Errors about that would hide the reason for the exit.
+func TestAcceptIsSilentAfterAShutdown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		listener := &results{errs: []error{&net.OpError{Op: "accept", Err: syscall.EINVAL}, net.ErrClosed}}
+		log := func(message string, _ ...any) { t.Errorf("logged %q", message) }
+		if err := connlimit.Accept(listener, nil, log, nil); !errors.Is(err, net.ErrClosed) {
+			t.Errorf("got %v, want net.ErrClosed", err)
+		}
+	})
+}
+
 func TestAcceptEndsWhenThePortCloses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		closing := make(chan struct{})
