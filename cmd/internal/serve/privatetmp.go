@@ -23,23 +23,24 @@ const (
 // PrivateTmp=yes. The name consists of the boot ID, the unit and a random suffix.
 var privateDirectory = regexp.MustCompile(`/systemd-private-[0-9a-f]{32}-([^/]+)-[^/-]+/tmp(/|$)`)
 
-// checkPrivateDirectories returns an error if systemd would delete the data or the archive when the
-// packaged unit stops. mounts is the text of mountsFile.
+// checkPrivateDirectories returns an error if systemd would delete the data when the packaged unit
+// stops. mounts is the text of mountsFile.
 //
 // In another unit it only warns, because that unit may be a CI agent whose tests start short-lived
-// nodes in /tmp.
+// nodes in /tmp. It also only warns about the archive, because such a node keeps its counters, and
+// an upgrade must not stop it.
 func checkPrivateDirectories(config server.Config, mounts string, logger hclog.Logger) error {
-	for _, place := range []struct{ setting, path, advice string }{
-		{"data-dir", config.DataDir, "use /var/lib/tally"},
-		{"backup-to", config.BackupTo, "use a bucket, or a directory outside /tmp and /var/tmp"},
+	for _, place := range []struct{ setting, path string }{
+		{"data-dir", config.DataDir},
+		{"backup-to", config.BackupTo},
 	} {
 		if place.path == "" || place.setting == "backup-to" && objstore.IsURL(place.path) {
 			continue
 		}
-		switch unit := unitThatDeletes(realPath(place.path), mounts); unit {
-		case "":
-		case packagedUnit:
-			return fmt.Errorf("%s %s is in a private temporary directory of %s, which systemd deletes each time the node stops; %s", place.setting, place.path, unit, place.advice)
+		switch unit := unitThatDeletes(realPath(place.path), mounts); {
+		case unit == "":
+		case unit == packagedUnit && place.setting == "data-dir":
+			return fmt.Errorf("data-dir %s is in a private temporary directory of %s, which systemd deletes each time the node stops; use /var/lib/tally", place.path, unit)
 		default:
 			logger.Warn("systemd deletes this directory when the unit stops; to keep the data, choose a directory outside /tmp and /var/tmp",
 				"setting", place.setting, "directory", place.path, "unit", unit)

@@ -31,7 +31,7 @@ func TestDataInPrivateDirectoryOfTheUnit(t *testing.T) {
 		"data":                       {mounts: packaged, data: "tmp/tally", refusal: "data-dir tmp/tally is in a private"},
 		"the directory itself":       {mounts: packaged, data: root + "/tmp", refusal: "data-dir"},
 		"data behind a link":         {mounts: packaged, data: "link/new/tally", refusal: "data-dir"},
-		"an archive":                 {mounts: packaged, data: "lib", archive: "tmp/archive", refusal: "backup-to"},
+		"an archive":                 {mounts: packaged, data: "lib", archive: "tmp/archive", warning: "setting=backup-to"},
 		"a bucket":                   {mounts: packaged, data: "lib", archive: "s3://bucket/../../tmp/a"},
 		"a similar name":             {mounts: packaged, data: "tmp2"},
 		"a disk inside it":           {mounts: packaged, data: "tmp/my disk/tally"},
