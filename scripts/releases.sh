@@ -18,6 +18,7 @@ releases=(
   0.17.0-1b4ae77278a720f1bec1d1b8e562d21661615bb0
   0.18.0-53958c16ff408f301dfa13929ac06bf2dab69aa2
   0.19.0-481d085546f20921fe502b643b54eb52af15a59b
+  0.20.0-bb91fd4ca29f434902ec27cb34089b48944f13fb
 )
 
 # The directories stay, because Go's build cache finds a package only under the same path.

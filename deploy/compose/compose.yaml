@@ -1,6 +1,6 @@
 # Three nodes on one machine, without TLS and tokens. Clients call localhost:8101 to 8103.
 #
-#   TALLY_IMAGE=tally:0.20.0 docker compose --file deploy/compose/compose.yaml up
+#   TALLY_IMAGE=tally:0.21.0 docker compose --file deploy/compose/compose.yaml up
 #
 # The compose.yaml in the root of the checkout builds the image tally:local, and runs these nodes.
 name: tally
