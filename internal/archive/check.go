@@ -18,8 +18,8 @@ type Report struct {
 	Problems []string `json:"problems"`
 }
 
-// Check replays every series of an archive, and reports them in the order of their last changes. An
-// error means that the store cannot be read.
+// Check replays every series of an archive, and reports them with the newest last. An error means
+// that the store cannot be read.
 func Check(ctx context.Context, store Store, progress Progress) ([]Report, error) {
 	store = &retrying{Store: store}
 	all, err := findSeries(ctx, store)

@@ -46,7 +46,7 @@ func (r *reader) readState(ctx context.Context, until Until) (*State, error) {
 		for _, s := range all {
 			text += "\n" + s.name + s.describeRanges()
 		}
-		return nil, fmt.Errorf("the archive has %d series; choose one by adding /SERIES to its location:%s", len(all), text)
+		return nil, fmt.Errorf("the archive has %d series; choose one by adding /SERIES to its location (the newest is listed last):%s", len(all), text)
 	}
 	r.series = all[0]
 	until, warning := until.resolve(r.series, time.Now())
@@ -70,7 +70,7 @@ func (r *reader) readState(ctx context.Context, until Until) (*State, error) {
 	return nil, fmt.Errorf("%w\nWith --until, you can restore:%s", err, r.series.describeRanges())
 }
 
-// Newest returns the series with the latest change, and its end. It reads only the names of objects.
+// Newest returns the newest series, and its end. It reads only the names of objects.
 // The result is the zero value if there is no archive.
 func Newest(ctx context.Context, store Store) (series string, end Point, err error) {
 	all, err := findSeries(ctx, store)

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"tally/fsm"
 	"tally/internal/objstore"
 )
 
@@ -255,7 +256,7 @@ func newest(objects []object) (last object) {
 // head returns the object with the newest entry of the series, or the zero value.
 func (s *series) head() object { return newest([]object{newest(s.bases), newest(s.logs)}) }
 
-// findSeries lists all series of a store, which is an archive or one of its series.
+// findSeries lists all series of a store, which is an archive or one of its series. The newest is last.
 func findSeries(ctx context.Context, store Store) ([]*series, error) {
 	files, err := store.List(ctx, "")
 	if err != nil {
@@ -272,6 +273,26 @@ func findSeries(ctx context.Context, store Store) ([]*series, error) {
 	if all = slices.DeleteFunc(all, func(s *series) bool { return s.head().last == 0 }); len(all) == 0 {
 		return nil, errEmpty
 	}
-	slices.SortStableFunc(all, func(a, b *series) int { return cmp.Compare(a.head().timeMs, b.head().timeMs) })
+	sortSeries(all)
 	return all, nil
+}
+
+// sortSeries puts the newest series last. A restore can set log time back, but it always moves the
+// revisions forward, so those order the restored clusters. Revisions say nothing about series with the
+// same cluster ID, or about clusters that began empty. Those are ordered by their last changes.
+func sortSeries(all []*series) {
+	restored := map[string]uint64{} // the highest revision of each restored cluster
+	for _, s := range all {
+		if last := s.head().last; last >= fsm.LogStartInterval {
+			restored[s.clusterID()] = max(restored[s.clusterID()], last)
+		}
+	}
+	slices.SortStableFunc(all, func(a, b *series) int {
+		return cmp.Or(cmp.Compare(restored[a.clusterID()], restored[b.clusterID()]), cmp.Compare(a.head().timeMs, b.head().timeMs))
+	})
+}
+
+func (s *series) clusterID() string {
+	id, _, _ := strings.Cut(s.name, "-")
+	return id
 }
