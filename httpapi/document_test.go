@@ -32,6 +32,7 @@ var pagesOnANode = [][]string{
 	{"../docs/using/once.md"},
 	{"../docs/using/queries.md", "../docs/reference/queries.md"},
 	{"../docs/using/rankings.md"},
+	{"../docs/using/rate-limits.md"},
 	{"../docs/using/recipes-refunds.md"},
 }
 
