@@ -1,4 +1,4 @@
-// The HTML elements in Chromium: on the README's cluster, and on the server of docs/using/one-server.md.
+// The HTML elements in Chromium: on a local cluster, and on the server of docs/using/one-server.md.
 
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -29,13 +29,13 @@ async function startBrowser(t) {
 
 const button = (page, name, pressed) => page.getByRole('button', { name, pressed, exact: true })
 
-test('the like button of the README', skipFor(missingForBrowser()), async (t) => {
+test('the like button on a local cluster', skipFor(missingForBrowser()), async (t) => {
   const cluster = await Cluster.start('--nodes', '1')
   t.after(() => cluster.end())
   const set = (group, counters) => fetch(`${cluster.nodes.n1}/v1/groups/${group}/counters`,
     { method: 'PUT', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify({ counters }) })
   await set('room', { likes: 13, views: 12345 })
-  const [html] = codeIn('README.md', 'html').map((code) => code.replace('http://127.0.0.1:8102', cluster.nodes.n1))
+  const [html] = codeIn('docs/using/elements.md', 'html', 'Try it on your machine').map((code) => code.replace('http://127.0.0.1:8102', cluster.nodes.n1))
   const site = await serve(t, { '/': `${html}<tally-count group="room" key="views"></tally-count><tally-like group="new" label="Clap"></tally-like><tally-count group="my post" counter="views"></tally-count>` })
   const newVisitor = await startBrowser(t)
   const [ann, bob] = [await newVisitor(), await newVisitor()]
