@@ -2,7 +2,6 @@ package peer
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"net"
 	"net/netip"
@@ -100,7 +99,7 @@ func (e *name) failure(host string) error {
 	if e.err != nil {
 		return e.err
 	}
-	return fmt.Errorf("lookup %s: no answer yet", host)
+	return &net.DNSError{Name: host, Err: "no answer yet"}
 }
 
 // refreshLocked returns the entry of a host, and begins a lookup if one is due.
