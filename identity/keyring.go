@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	jsonv2 "github.com/go-json-experiment/json"
 	"github.com/golang-jwt/jwt/v5"
 
 	"tally/counter"
@@ -38,15 +39,34 @@ func newKeyring(keys []Key) *keyring {
 	}
 }
 
-// parse verifies the signature of a token and decodes its claims. The error does not include that
-// of the library, which may quote the token.
-func (k *keyring) parse(token string, claims jwt.Claims) *counter.Error {
-	var err error
+// parse verifies the signature of a token and decodes its claims. The error may quote the token, so
+// callers must replace it with the result of wrongType or refusal.
+func (k *keyring) parse(token string, claims jwt.Claims) (err error) {
 	onOwnStack(func() { _, err = k.parser.ParseWithClaims(token, claims, k.candidates) })
-	switch {
-	case err == nil:
+	return err
+}
+
+// wrongType names the claim whose type has caused err, an error of the parser. It returns nil if err
+// has another cause, or if none of the keys has signed the token.
+func (k *keyring) wrongType(token string, err error) *counter.Error {
+	mismatch, ok := errors.AsType[*jsonv2.SemanticError](err)
+	// The parser decodes the claims first, so it has not checked the signature yet.
+	if !ok || mismatch.JSONPointer == "" || k.parse(token, jwt.MapClaims{}) != nil {
 		return nil
-	case errors.Is(err, jwt.ErrTokenMalformed):
+	}
+	claim, want := mismatch.JSONPointer.LastToken(), "a string"
+	switch claim {
+	case "exp", "nbf", "iat":
+		want = "a number of seconds since 1970"
+	case "aud":
+		want = "a string or a list of strings"
+	}
+	return refuse("a claim of the token (%s) has the wrong type; its issuer must write it as %s", claim, want)
+}
+
+// refusal returns what a caller may learn about an error of parse.
+func (k *keyring) refusal(err error) *counter.Error {
+	if errors.Is(err, jwt.ErrTokenMalformed) {
 		return errMalformed()
 	}
 	return refuse("the token is not signed with an accepted key (%s); get a new one from the right issuer", k.algorithms)

@@ -79,6 +79,10 @@ func (p *Provider) verify(token string, sum [sha256.Size]byte, now time.Time) (_
 	// for a token that would be refused anyway.
 	var c providerClaims
 	unverified, _, err := ring.parser.ParseUnverified(token, &c)
+	// Decoding ends at a claim of the wrong type, which can come before iss.
+	if refusal := ring.wrongType(token, err); refusal != nil {
+		return Principal{}, true, refusal
+	}
 	if c.Issuer != p.config.Issuer {
 		return Principal{}, false, nil
 	}
@@ -88,18 +92,19 @@ func (p *Provider) verify(token string, sum [sha256.Size]byte, now time.Time) (_
 	if err := p.checkClaims(c, now); err != nil {
 		return Principal{}, true, err
 	}
-	refusal := ring.parse(token, &c)
-	if id, _ := unverified.Header["kid"].(string); refusal != nil && (id == "" || !slices.ContainsFunc(ring.keys, func(k Key) bool { return k.id == id })) {
+	err = ring.parse(token, &c)
+	if id, _ := unverified.Header["kid"].(string); err != nil && (id == "" || !slices.ContainsFunc(ring.keys, func(k Key) bool { return k.id == id })) {
 		ring = p.keys.await(ring)
-		refusal = ring.parse(token, &c)
+		err = ring.parse(token, &c)
 	}
 	if len(ring.keys) == 0 {
 		// The token may be valid, so the client should try another node and not sign in again.
-		refusal = counter.Errorf(counter.Overloaded, "this node has no keys of the identity provider, and its log says why; try again later, or try another node")
+		refusal := counter.Errorf(counter.Overloaded, "this node has no keys of the identity provider, and its log says why; try again later, or try another node")
 		refusal.RetryAfter = time.Second
-	}
-	if refusal != nil {
 		return Principal{}, true, refusal
+	}
+	if err != nil {
+		return Principal{}, true, ring.refusal(err)
 	}
 	principal, err := p.principal(&c)
 	if err != nil {

@@ -289,6 +289,21 @@ func TestAudienceInAnotherClaim(t *testing.T) {
 	wantRefused(t, s.start(t, identity.ProviderConfig{}), access, "this audience (aud)")
 }
 
+func TestClaimsOfTheWrongTypeWithAProvider(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		key, other := ecPair(t), ed25519Pair(t)
+		s := &issuer{name: testIssuer, keys: []jose.JSONWebKey{webKey("a", "ES256", key)}}
+		v := s.start(t, identity.ProviderConfig{})
+		synctest.Wait()
+		// In these tokens, exp comes before iss, and sub after it.
+		wantRefused(t, v, issued(t, "a", key, jwt.MapClaims{"sub": 7}), "(sub) has the wrong type")
+		wantRefused(t, v, issued(t, "a", key, jwt.MapClaims{"exp": "soon"}), "(exp) has the wrong type")
+		wantRefused(t, v, hs256(t, claims(jwt.MapClaims{"sub": 7})), "(sub) has the wrong type")
+		wantRefused(t, v, issued(t, "a", other, jwt.MapClaims{"sub": 7}), unreadable)
+		wantRefused(t, v, issued(t, "a", other, jwt.MapClaims{"exp": "soon"}), "not valid with a key of this cluster")
+	})
+}
+
 func TestAlgorithmsOfAProvider(t *testing.T) {
 	rsa, ec, ed := rsaPair(t), ecPair(t), ed25519Pair(t)
 	s := &issuer{name: testIssuer, keys: []jose.JSONWebKey{

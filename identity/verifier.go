@@ -154,10 +154,13 @@ func (v *Verifier) verify(token string) (Principal, error) {
 	}
 	var c claims
 	if err := v.parse(token, &c); err != nil {
+		if refusal := v.wrongType(token, err); refusal != nil {
+			return Principal{}, refusal
+		}
 		if v.config.Provider != nil {
 			return Principal{}, refuse("the token is not from the issuer %s (iss), and not valid with a key of this cluster; get a new one", v.config.Provider.config.Issuer)
 		}
-		return Principal{}, err
+		return Principal{}, v.refusal(err)
 	}
 	if err := checkRegistered(&c.RegisteredClaims, v.config.Issuer, v.config.Audience, now); err != nil {
 		return Principal{}, err
