@@ -38,9 +38,12 @@ func (t *Table) dropRepeated(rows []Row, likes bool) []Row {
 		case t.options.Users != IgnoreUsers && likes && row.ignored.users != first.ignored.users:
 			t.problems.addf(&row, "%s is also set in %s, by a row that differs only in an ignored column, so only one would count; "+
 				`name the column with the users "user", add the rows up, or pass --contributions=false if they only repeat the total`, row.what(), first.place())
+		case t.options.Users != IgnoreUsers && (row.Value == 1 || row.Value == -1):
+			t.remark("rows that have no user and repeat a counter", "it is set once, so if these rows are likes or votes, they are lost; "+
+				`put their users into the column "user", or add the rows up`, row.Group, row.Line)
 		case row.Value == 1:
 			t.remark("rows that repeat a counter with the value 1", "it is set once, so add them up first if each should count", row.Group, row.Line)
-		case row.Value != 0 && t.options.Users != IgnoreUsers && (row.Value == -1 || row.ignored != first.ignored):
+		case row.Value != 0 && t.options.Users != IgnoreUsers && row.ignored != first.ignored:
 			t.remark("rows that repeat a counter with its value", "it is set once, so add them up first if each should count", row.Group, row.Line)
 		}
 	}

@@ -93,6 +93,24 @@ func TestRowsThatMayBeGiftsGetANote(t *testing.T) {
 	}
 }
 
+func TestLikesWithoutUsersGetANote(t *testing.T) {
+	const want = `rows that have no user and repeat a counter: 7, such as "g"`
+	for _, text := range []string{
+		"group,key,user,value\n" + strings.Repeat("g,k,,1\n", 8),
+		"group,key,value\n" + strings.Repeat("g,k,1\n", 8),
+		"group,key,value\n" + strings.Repeat("g,k,-1\n", 8),
+		strings.Repeat(`{"group":"g","key":"k","value":1}`+"\n", 8),
+	} {
+		if table := parse(t, text); table.Size().Rows != 1 || !strings.Contains(fmt.Sprint(table.Notes), want) {
+			t.Errorf("%q has %+v and the notes %q", text, table.Size(), table.Notes)
+		}
+	}
+	table, err := Parse([]byte("group,key,user,value\ng,k,ann,1\ng,k,bob,1"), now, Options{Users: IgnoreUsers})
+	if err != nil || strings.Contains(fmt.Sprint(table.Notes), "no user") {
+		t.Errorf("with ignored users: got %+v, %v", table, err)
+	}
+}
+
 func TestMeaningOfTheColumnUser(t *testing.T) {
 	for _, test := range []struct {
 		text      string

@@ -127,7 +127,7 @@ func (t *Table) findHeader(text string) (*header, *csvReader, error) {
 				t.checkTitle(h, all[:len(all)-len(text)])
 			}
 			if err := t.checkHeader(h); err != nil {
-				return nil, nil, fmt.Errorf("line %d: the column %w", line, err)
+				return nil, nil, fmt.Errorf("line %d: %w", line, err)
 			}
 			return h, in, nil
 		}
@@ -150,7 +150,7 @@ func missingColumn(column, line int) error {
 
 func (t *Table) checkHeader(h *header) error {
 	if h.at[userColumn] < 0 && t.options.Users == RequireUsers {
-		return errors.New(`"user" is missing; give that name to the column with the users`)
+		return errors.New(`the column "user" is missing; give that name to the column with the users`)
 	}
 	if h.separator != '\t' && t.options.Names == MySQL {
 		return errors.New("the column names have no tabs between them, unlike those of mysql --batch; use --names exact")
@@ -159,11 +159,11 @@ func (t *Table) checkHeader(h *header) error {
 	for at, name := range h.names {
 		switch column := t.options.columnOf(name); {
 		case column >= 0 && h.at[column] != at:
-			return fmt.Errorf("%s is there twice; remove one", hint.Shorten(name))
+			return fmt.Errorf("the column %s is there twice; remove one", hint.Shorten(name))
 		case column >= 0, name == "":
 		default:
 			if err := checkIgnored(name); err != nil && h.at[expiresColumn] < 0 {
-				return err
+				return fmt.Errorf("the column %w", err)
 			}
 			t.noteIgnored("column", name)
 			h.ignored[at] = likeUser.MatchString(name)

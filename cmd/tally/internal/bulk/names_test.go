@@ -95,7 +95,7 @@ func TestOutputOfMySQL(t *testing.T) {
 	if got := usersOf(table.rows); !slices.Equal(got, want) || table.Notes != nil {
 		t.Errorf("got %q with the notes %q", got, table.Notes)
 	}
-	for text, cause := range map[string]string{"group\tkey\tvalue\na\\nb\tk\t1": "control character", "group,key,value\n": "no tabs"} {
+	for text, cause := range map[string]string{"group\tkey\tvalue\na\\nb\tk\t1": "control character", "group,key,value\n": "line 1: the column names have no tabs"} {
 		if _, err := Parse([]byte(text), now, Options{Names: MySQL}); !strings.Contains(fmt.Sprint(err), cause) {
 			t.Errorf("%q: got %v", text, err)
 		}
