@@ -136,8 +136,8 @@ oidc-audience-claim: ""
 # Claims that the provider's tokens must contain, such as [aal=aal2].
 oidc-require: []
 
-# Text to put before the user name (sub) in the provider's tokens, so that these names
-# cannot collide with the users of your own tokens.
+# Text to put before the user name (sub) in the provider's tokens, to distinguish these
+# names from the users of your own tokens.
 oidc-user-prefix: ""
 
 # The claims in the provider's tokens that contain the role, the group patterns and the

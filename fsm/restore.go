@@ -192,7 +192,7 @@ func (l *loader) requests(r *reader) {
 			return
 		}
 		if err := l.checkEntry(record); err != nil {
-			r.Fail(err)
+			r.Fail(fmt.Errorf("the idempotency table is corrupt: %w", err))
 			return
 		}
 		key, value := record[:entryKeyBytes], record[entryKeyBytes:]
@@ -222,27 +222,27 @@ func (l *loader) rankings(r *reader) {
 // be decoded without the original request.
 func (l *loader) checkEntry(record []byte) error {
 	if len(record) < entryKeyBytes+entryResultAt {
-		return fmt.Errorf("a request of %d bytes", len(record))
+		return fmt.Errorf("a record has only %d bytes", len(record))
 	}
 	if bytes.Compare(record[:entryKeyBytes], l.lastRequest) <= 0 {
-		return fmt.Errorf("request %x is out of order", record[:entryKeyBytes])
+		return fmt.Errorf("the record %x is out of order", record[:entryKeyBytes])
 	}
 	e := parseEntry(record[:entryKeyBytes], record[entryKeyBytes:])
 	if unknown := record[entryKeyBytes+entryFlagsAt] &^ (flagUntimed | flagRefused | flagExpires); unknown != 0 {
-		return fmt.Errorf("request %x has the unknown flags %#x", e.key, unknown)
+		return fmt.Errorf("the record %x has the unknown flags %#x", e.key, unknown)
 	}
 	var aheadMaxMs int64
 	if !e.untimed {
 		aheadMaxMs = l.state.idempotency.limits.aheadMaxMs
 	}
 	if e.timeMs < 0 || e.timeMs-l.state.timeMs > aheadMaxMs {
-		return fmt.Errorf("request %x is of %d, and log time is %d", e.key, e.timeMs, l.state.timeMs)
+		return fmt.Errorf("the record %x has the time %d, and log time is %d", e.key, e.timeMs, l.state.timeMs)
 	}
 	if _, twice := l.state.idempotency.keyTimes[e.key]; e.untimed && twice {
-		return fmt.Errorf("request %x is there twice", e.key)
+		return fmt.Errorf("the record %x is there twice", e.key)
 	}
 	if e.revision == 0 || e.revision > l.state.appliedIndex {
-		return fmt.Errorf("request %x has revision %d, and the applied index is %d", e.key, e.revision, l.state.appliedIndex)
+		return fmt.Errorf("the record %x has revision %d, and the applied index is %d", e.key, e.revision, l.state.appliedIndex)
 	}
 	return nil
 }
@@ -299,7 +299,7 @@ func (s *sectionReader) read(length int64, what string) ([]byte, error) {
 	case errors.Is(err, io.EOF) && s.at == 0:
 		return nil, errors.New("it is empty (0 bytes)")
 	case errors.Is(err, io.EOF):
-		return nil, fmt.Errorf("it is incomplete: it ends at byte %d, within %s", s.at, what)
+		return nil, fmt.Errorf("it is incomplete or corrupt: it ends at byte %d, within %s", s.at, what)
 	case err != nil:
 		return nil, fmt.Errorf("cannot read %s at byte %d: %w", what, s.at, err)
 	}

@@ -32,7 +32,7 @@ func (c *call) backup() *counter.Error {
 		return nil
 	}
 	if err := write(pacedWriter{c}); err != nil {
-		c.handler.config.Logger.Warn("a backup was interrupted, so its client did not receive a complete file; the cluster's data is not affected; run the backup again", "request_id", c.caller.RequestID, "error", err)
+		c.handler.config.Logger.Warn("a backup was interrupted, so its client did not receive a complete file; run the backup again", "request_id", c.caller.RequestID, "error", err)
 		panic(http.ErrAbortHandler)
 	}
 	c.handler.metrics.backedUp.SetToCurrentTime()

@@ -342,7 +342,7 @@ func checkIncarnation(file keyValueStore, name string, identity Identity, firstS
 	case err != nil:
 		return fmt.Errorf("%s: %w", name, err)
 	case string(found) != identity.Incarnation:
-		return damaged("%s belongs to the incarnation %.8s, but %s to %.8s, so these files come from different data directories", name, found, identityFile, identity.Incarnation)
+		return damaged("%s belongs to the incarnation %.8s, but %s to %.8s, so one of these files is corrupt, or they come from different data directories", name, found, identityFile, identity.Incarnation)
 	}
 	return nil
 }

@@ -216,7 +216,7 @@ func (l *walLog) dropUnfinished(remains []byte, logger hclog.Logger) error {
 	if err := errors.Join(writeSynced(filepath.Join(l.dir, name), remains), syncPath(l.dir)); err != nil {
 		return err
 	}
-	logger.Warn("dropped an unfinished write at the end of the log; this is normal after a crash, and loses no acknowledged write", "index", tail.next(), "bytes", len(remains), "copy", filepath.Join(l.dir, name))
+	logger.Warn("dropped an unfinished write at the end of the log; this is normal after a crash, but it could also be an acknowledged write that the disk has corrupted, so a copy is kept", "index", tail.next(), "bytes", len(remains), "copy", filepath.Join(l.dir, name))
 	defer l.reserveSpare()
 	_, err := l.file.WriteAt(make([]byte, len(remains)), int64(tail.end))
 	return errors.Join(err, l.createSpare())

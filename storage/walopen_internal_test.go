@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
 	"tally/internal/testkit/need"
@@ -188,6 +189,26 @@ func TestPowerCutDuringAWrite(t *testing.T) {
 				t.Errorf("sectors %b: %d bytes were copied, want %d", kept, len(copied), len(remains))
 			}
 		}
+	}
+}
+
+// With an outdated mark, an acknowledged batch that is corrupt looks like an unfinished one.
+func TestDroppedWriteIsNotCalledHarmless(t *testing.T) {
+	dir := t.TempDir()
+	log := mustOpenWAL(t, dir)
+	want := storeBatches(t, log, 2)
+	before, name := readFiles(t, dir), log.tail().name()
+	must(t, log.StoreLogs(batchOf(uint64(len(want)+1), 1, 1, 200)))
+	written, end := readFiles(t, dir)[name], log.tail().end
+	must(t, log.Close())
+	before.with(name, flipped(written, end-20)).write(t, dir)
+
+	var lines bytes.Buffer
+	log, err := openWAL(dir, len(written), func() uint64 { return 0 }, hclog.New(&hclog.LoggerOptions{Output: &lines}))
+	must(t, err)
+	must(t, errors.Join(compareLog(log, want), log.Close()))
+	if !strings.Contains(lines.String(), "could also be an acknowledged write") {
+		t.Errorf("the log has %q", &lines)
 	}
 }
 

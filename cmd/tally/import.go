@@ -72,10 +72,10 @@ contributions, it must also allow increase.`,
 	dryRun := c.Flags().Bool("dry-run", false, "check the rows and the permissions, and count the values to overwrite, but change nothing")
 	totals := c.Flags().Bool("totals", false, "let a row with an empty user set the counter's total, even if that differs from the sum of its contributions")
 	merge := c.Flags().Bool("merge", false, "add the rows to the current values, instead of overwriting them")
-	mergeID := c.Flags().String("merge-id", "", "with --merge: `name` of the merge; all runs with the same name add each row only once (default: a hash of the file)")
+	mergeID := c.Flags().String("merge-id", "", "with --merge: `name` of the merge; runs with the same name within 7 days add each row only once (default: a hash of the file)")
 	sums := c.Flags().StringSlice("sums", nil, "with --merge: `keys` whose old and new contributions are added, such as gifts,claps")
 	choices := c.Flags().StringArray("exclusive", nil, "with --merge: `keys` that are the options of one choice, such as yes,no; repeatable")
-	lowMemory := c.Flags().Bool("low-memory", false, "with --merge: do not store a deduplication ID per row; repeating the same file is still safe, but an edited file can be counted twice")
+	lowMemory := c.Flags().Bool("low-memory", false, "with --merge: do not store a deduplication ID per row; repeating the same file within 7 days still adds nothing twice, but an edited file can be counted twice")
 	c.Args = func(c *cobra.Command, args []string) error {
 		if len(*sums)+len(*choices) > 0 && !*merge {
 			return usagef("--sums and --exclusive need --merge")

@@ -132,7 +132,7 @@ Members of the old cluster that return cannot disturb the new one: the two clust
 		}
 		r, err := server.Recover(c.Context(), *dir, *force)
 		if errors.Is(err, server.ErrMembersRun) {
-			err = fmt.Errorf("%w\nIf a quorum of the voters can run, nothing is lost: start this node again instead. Otherwise stop the other nodes first.\nIf these addresses now belong to something other than this cluster's nodes, add --force", err)
+			err = fmt.Errorf("%w\nIf a quorum of the voters can run, do not recover: start this node again instead. Otherwise stop the other nodes first.\nIf these addresses now belong to something other than this cluster's nodes, add --force", err)
 		}
 		if errors.Is(err, server.ErrCorrupt) {
 			err = fmt.Errorf("%w\n%s", err, corruptionAdvice(r))

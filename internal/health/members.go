@@ -91,7 +91,7 @@ func (j *judge) answersClients(m counter.Member) bool {
 // noQuorum blames no member, because the node that has answered may be the one that is cut off.
 func (j *judge) noQuorum(silent, cutOff []counter.Member) {
 	node := j.Cluster.Node
-	text := fmt.Sprintf("there is no quorum: %s reaches only %d of %d voters", node, j.figures.Answering, j.figures.Voters)
+	text := fmt.Sprintf("%s has no quorum: it reaches only %d of %d voters", node, j.figures.Answering, j.figures.Voters)
 	if len(silent) == 0 {
 		j.critical("no_quorum", text+", although clients can reach all nodes", checkNetwork(cutOff))
 		return

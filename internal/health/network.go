@@ -48,7 +48,7 @@ func (j *judge) network() {
 		j.notice(timeoutsTooShort, fmt.Sprintf(format, hasty, farthest.Round(time.Millisecond)), next)
 	}
 	if stepDowns > usualStepDownsMax {
-		const format = "%d elections in 30 minutes began because a running leader lost contact with the other voters"
+		const format = "%d elections in 30 minutes began although the leader was running"
 		j.notice(repeatedElections, fmt.Sprintf(format, stepDowns), next)
 	}
 }

@@ -52,7 +52,7 @@ func (j *judge) state() {
 	case stateShare(leader) >= 1:
 		j.critical("state_full", "the memory for counters is full ("+describeState(leader)+"), so writes that add data are refused", next)
 	case stateShare(leader) >= stateFullForUsers:
-		j.warning("state_nearly_full", "the memory for counters is nearly full ("+describeState(leader)+"), so users with a rate limit cannot add data, although services and admins still can", next)
+		j.warning("state_nearly_full", "the memory for counters is nearly full ("+describeState(leader)+"), so users with a rate limit cannot add data; at 100%, services and admins cannot either", next)
 	case stateShare(fullest) >= 1:
 		j.notice("state_nearly_full", "the memory for counters is full on a follower ("+describeState(fullest)+"), which would refuse new data as the leader", next)
 	case stateShare(fullest) > stateNearlyFull:

@@ -26,7 +26,7 @@ func (c *Compactor) repair(ctx context.Context) {
 	index, _ := c.Raft.SnapshotEnd()
 	c.Storage.NoticeDeletions(index)
 	if err := errors.Join(c.replaceUnreadableSnapshot(ctx), c.dropCorruptEntries(ctx)); err != nil {
-		c.Logger.Warn("cannot repair a corrupt snapshot or Raft log entry; check the disk and its free space, and take a backup before you restart this node", "error", err)
+		c.Logger.Warn("cannot repair a corrupt or missing snapshot or Raft log entry; check the disk and its free space, and take a backup before you restart this node", "error", err)
 		raftnode.Sleep(ctx, min(c.SnapshotInterval, snapshotRetryMax))
 	}
 }

@@ -156,7 +156,7 @@ func (b *Bootstrapper) check(answer initialAnswer) (waiting string, err error) {
 	case answer.hello.NodeID != id:
 		return "", fmt.Errorf("the node at %s is %s, not %s; correct the initial cluster", address, answer.hello.NodeID, id)
 	case slices.Contains(answer.info.Members, self):
-		return fmt.Sprintf("waiting for the log of the cluster of %s, which already lists this node as a member; the leader sends the log automatically", id), nil
+		return fmt.Sprintf("waiting for the log of the cluster of %s, which already lists this node as a member; if this lasts, check with tally status that the cluster has a leader", id), nil
 	case len(answer.info.Members) > 0:
 		return "", fmt.Errorf("%s already has a cluster without %s (members: %s); start %s with --join %s instead of --initial-cluster",
 			id, self, strings.Join(answer.info.Members, ", "), self, address)

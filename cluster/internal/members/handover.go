@@ -75,7 +75,7 @@ func (m *Membership) handOverIfDue(ctx context.Context, view status.View) {
 	ctx, cancel := context.WithTimeout(ctx, m.RequestTimeout)
 	defer cancel()
 	if err := m.Serve(ctx, Request{Action: ActionTransfer, ID: id}); err != nil {
-		m.Logger.Warn("cannot transfer leadership to a better suited voter; no action is needed unless this repeats; in that case, check that voter with tally status", "to", id, "error", err)
+		m.Logger.Warn("cannot transfer leadership to a better suited voter; check both nodes with tally status", "to", id, "error", err)
 	}
 }
 

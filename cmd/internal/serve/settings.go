@@ -124,7 +124,7 @@ func (s *settings) flagGroups() []flagGroup {
 			f.DurationVar(&c.RequestTimeout, "request-timeout", c.RequestTimeout, "maximum duration of a request, except watches")
 			f.IntVar(&c.ConnectionsMax, "connections-max", c.ConnectionsMax, "maximum number of client connections; at the limit, the node closes the longest idle connection to accept a new one (0: derived from the limit of open files)")
 			f.Uint64Var(&c.MemoryBytesMax, "memory-bytes-max", c.MemoryBytesMax, "memory that the node may use; close to this limit, it refuses new connections (0: the memory limit of the container, if any)")
-			f.Uint64Var(&c.StateBytesMax, "state-bytes-max", c.StateBytesMax, "maximum memory for all data; at the limit, writes that add data are refused as state_full (0: no limit); the default shrinks to fit into the memory limit of a container")
+			f.Uint64Var(&c.StateBytesMax, "state-bytes-max", c.StateBytesMax, "maximum memory for counters, contributions, holds, rankings and deduplication IDs, which is only part of the node's memory; at the limit, writes that add data are refused as state_full (0: no limit); the default shrinks to fit into the memory limit of a container")
 			f.Var((*quotaList)(&c.PrefixBytesMax), "prefix-bytes-max", "memory quota as `prefix=size`, such as tenant:*:=100MiB for each tenant; new counters beyond it are refused as state_full; repeatable")
 			f.IntVar(&c.ProposalsMax, "proposals-max", c.ProposalsMax, "maximum number of writes that are waiting for the Raft log; more are refused as overloaded; the default grows to 65536 unless the memory limit is below 1 GiB")
 		}),
@@ -134,7 +134,7 @@ func (s *settings) flagGroups() []flagGroup {
 			f.StringVar(&c.OIDCAudienceClaim, "oidc-audience-claim", c.OIDCAudienceClaim, "`claim` with the audience, such as client_id (default: aud)")
 			f.StringSliceVar(&c.OIDCRequire, "oidc-require", c.OIDCRequire, "`claim=value` that the provider's tokens must contain, such as aal=aal2; repeatable; if you give several values for a claim, one must match")
 			f.StringVar(&c.OIDCKeysURL, "oidc-keys-url", c.OIDCKeysURL, "`URL` of the provider's public keys, as JWKS (default: found by OpenID Connect discovery)")
-			f.StringVar(&c.OIDCUserPrefix, "oidc-user-prefix", c.OIDCUserPrefix, "`text` to put before the user name (sub) in the provider's tokens, so that these names cannot collide with the users of your own tokens")
+			f.StringVar(&c.OIDCUserPrefix, "oidc-user-prefix", c.OIDCUserPrefix, "`text` to put before the user name (sub) in the provider's tokens, to distinguish these names from the users of your own tokens")
 			f.StringVar(&c.OIDCRoleClaim, "oidc-role-claim", c.OIDCRoleClaim, "`claim` with the role, such as app_metadata.tally_role (default: every token has the role user)")
 			f.StringVar(&c.OIDCGroupsClaim, "oidc-groups-claim", c.OIDCGroupsClaim, "`claim` with the patterns of the counter groups that a token may access (default: all that the rules allow)")
 			f.StringVar(&c.OIDCMayClaim, "oidc-may-claim", c.OIDCMayClaim, "`claim` with the permissions of a token, such as scope (default: all that the rules allow)")
@@ -149,8 +149,8 @@ func (s *settings) flagGroups() []flagGroup {
 			f.DurationVar(&c.PublicMaxAge, "public-max-age", c.PublicMaxAge, "how long caches may keep the response to a stale read (a read of one node's own data) without a token, in whole seconds (0: not at all)")
 		}),
 		group("Rate limit of each user", func(f *pflag.FlagSet) {
-			f.IntVar(&c.UserMutationsMax, "user-mutations-max", c.UserMutationsMax, "maximum number of writes per --user-calls-window, across all nodes; more are refused as rate_limited (0: no limit)")
-			f.IntVar(&c.UserReadsMax, "user-reads-max", c.UserReadsMax, "maximum number of reads per --user-calls-window (0: no limit)")
+			f.IntVar(&c.UserMutationsMax, "user-mutations-max", c.UserMutationsMax, "maximum number of writes for each user per --user-calls-window, across all nodes; more are refused as rate_limited (0: no limit)")
+			f.IntVar(&c.UserReadsMax, "user-reads-max", c.UserReadsMax, "maximum number of reads for each user per --user-calls-window (0: no limit)")
 			f.IntVar(&c.UserOperationsMax, "user-operations-max", c.UserOperationsMax, "maximum number of operations in a batch (0: no limit)")
 			f.DurationVar(&c.UserCallsWindow, "user-calls-window", c.UserCallsWindow, "length of the rate limit's window, in whole seconds from 1s to 1h")
 		}),
@@ -166,7 +166,7 @@ func (s *settings) flagGroups() []flagGroup {
 		}),
 		group("Continuous backup (the same on all nodes)", func(f *pflag.FlagSet) {
 			f.StringVar(&c.BackupTo, "backup-to", c.BackupTo, "`archive` to upload to: s3://bucket/prefix, or a directory that all nodes share (default: none)")
-			f.DurationVar(&c.BackupInterval, "backup-interval", c.BackupInterval, "how often new writes are uploaded; if all nodes are lost, about this period of writes is lost")
+			f.DurationVar(&c.BackupInterval, "backup-interval", c.BackupInterval, "how often new writes are uploaded; if all nodes are lost, the writes since the last successful upload are lost")
 			f.DurationVar(&c.BackupKeep, "backup-keep", c.BackupKeep, "retention of the archive: how far back point-in-time recovery can go")
 			BucketFlags(f, c)
 		}),
@@ -187,7 +187,7 @@ func (s *settings) flagGroups() []flagGroup {
 			f.DurationVar(&c.SnapshotInterval, "snapshot-interval", c.SnapshotInterval, "how often to check whether a snapshot is due")
 			f.Uint64Var(&c.SnapshotThreshold, "snapshot-threshold", c.SnapshotThreshold, "take a snapshot after this many log entries; the default grows with the amount of data")
 			f.Uint64Var(&c.TrailingLogs, "trailing-logs", c.TrailingLogs, "number of log entries to keep after a snapshot, for followers that lag behind; the default grows with the amount of data")
-			f.Uint64Var(&c.LogBytesMax, "log-bytes-max", c.LogBytesMax, "take a snapshot after this many bytes of new log entries, and keep at most this much log after a snapshot (0: no limit)")
+			f.Uint64Var(&c.LogBytesMax, "log-bytes-max", c.LogBytesMax, "take a snapshot after this many bytes of new log entries, and keep up to about this much log after a snapshot (0: no limit)")
 			f.Uint64Var(&c.DiskReserveBytes, "disk-reserve-bytes", c.DiskReserveBytes, "refuse writes as disk_full when the disk has less free space than this (0: never)")
 		}),
 		group("Diagnostics", func(f *pflag.FlagSet) {
