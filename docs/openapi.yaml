@@ -1373,12 +1373,23 @@ paths:
           in: query
           description: For how long the CPU is profiled. Without it, 30 seconds.
           schema: {type: integer, minimum: 1, maximum: 300}
+        - name: debug
+          in: query
+          description: With 1, the profile is text. With 2, `goroutine` lists the stack and state of each goroutine. The CPU profile ignores it.
+          schema: {type: integer, minimum: 0}
+        - name: gc
+          in: query
+          description: With 1, the node runs a garbage collection first, so that `heap` is up to date. The CPU profile ignores it.
+          schema: {type: integer, minimum: 0}
       responses:
         "200":
-          description: The profile.
+          description: The profile. With `debug`, it is text.
           content:
             application/octet-stream:
               schema: {type: string, format: binary}
+          x-tally-other-content:
+            text/plain:
+              schema: {type: string}
         default: {$ref: "#/components/responses/ProblemReply"}
 
   /v4/group_open_http_svc/update_group_counter:

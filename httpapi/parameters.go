@@ -19,7 +19,6 @@ type parameters struct {
 	stale   bool     // consistency=stale
 	quoted  bool     // int64=string
 	verbose bool
-	seconds int     // of a profile; 0 if there is none
 	prefix  *string // nil if there is none
 	limit   int     // 0 if there is none
 	cursor  *string // not decoded, because each route has its own format; nil if there is none
@@ -33,6 +32,10 @@ type parameters struct {
 
 	separators string // "" if there are none
 	depth      int    // 0 if there is none
+
+	seconds int // of a profile; 0 if there is none
+	debug   int // above 0, a profile is text
+	gc      int // above 0, a garbage collection precedes a profile
 
 	watch watching.Query
 }
@@ -94,6 +97,10 @@ func (q *parameters) set(name, value string) *counter.Error {
 		return nil
 	case "seconds":
 		return q.setSeconds(value)
+	case "debug":
+		return setProfileOption(&q.debug, value)
+	case "gc":
+		return setProfileOption(&q.gc, value)
 	case "limit":
 		return q.setLimit(value)
 	case "separators":

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"runtime"
 	"runtime/pprof"
 	"strconv"
 	"time"
@@ -22,6 +23,8 @@ const (
 )
 
 // profile replies with one of Go's profiles, at the path where "go tool pprof" expects it.
+// It does not use net/http/pprof, whose import would add unprotected routes to http.DefaultServeMux
+// in every program that embeds a node.
 func (c *call) profile() *counter.Error {
 	var out bytes.Buffer
 	audit := service.BeginAudit(c.handler.service, &c.caller, "profile", "name", hint.Printable(c.name))
@@ -34,6 +37,9 @@ func (c *call) profile() *counter.Error {
 	if err != nil {
 		return err
 	}
+	if c.query.debug > 0 && c.name != "profile" { // the CPU profile has no text form
+		return c.replyWith(http.StatusOK, encode.TextType, out.Bytes())
+	}
 	return c.replyWith(http.StatusOK, encode.BinaryType, out.Bytes())
 }
 
@@ -43,9 +49,12 @@ func (c *call) writeProfile(out *bytes.Buffer) error {
 		return profileCPU(c.r.Context(), out, time.Duration(cmp.Or(c.query.seconds, profileSecondsDefault))*time.Second)
 	case "heap", "allocs", "goroutine":
 		if c.query.seconds != 0 {
-			return counter.Errorf(counter.InvalidRequest, "only the CPU profile takes a time; leave it out").WithParam("seconds")
+			return counter.Errorf(counter.InvalidRequest, "only the CPU profile takes a time; to see what changes, download this profile twice and compare the files with go tool pprof -diff_base").WithParam("seconds")
 		}
-		return pprof.Lookup(c.name).WriteTo(out, 0)
+		if c.query.gc > 0 {
+			runtime.GC()
+		}
+		return pprof.Lookup(c.name).WriteTo(out, c.query.debug)
 	}
 	return counter.Errorf(counter.RouteNotFound, "there is no profile %s; use profile, heap, allocs or goroutine", hint.Shorten(c.name))
 }
@@ -69,5 +78,14 @@ func (q *parameters) setSeconds(text string) *counter.Error {
 		return counter.Errorf(counter.InvalidRequest, "%s is not a whole number from 1 to %d", hint.Shorten(text), profileSecondsMax)
 	}
 	q.seconds = seconds
+	return nil
+}
+
+func setProfileOption(option *int, text string) *counter.Error {
+	number, err := strconv.Atoi(text)
+	if err != nil || number < 0 {
+		return counter.Errorf(counter.InvalidRequest, "%s is not a whole number of 0 or more; send 1 to turn the option on", hint.Shorten(text))
+	}
+	*option = number
 	return nil
 }

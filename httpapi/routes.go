@@ -125,7 +125,7 @@ func routes() []route {
 		{name: "openSocket", method: GET, path: "/v1/socket", action: anyone, class: reads, watches: true, query: q("int64"), handle: (*call).openSocket},
 
 		{name: "backup", method: GET, path: "/v1/backup", action: identity.Backup, class: reads, query: q("consistency"), handle: (*call).backup},
-		{name: "profile", method: GET, path: "/debug/pprof/:name", action: identity.Profile, class: reads, query: q("seconds"), handle: (*call).profile},
+		{name: "profile", method: GET, path: "/debug/pprof/:name", action: identity.Profile, class: reads, query: q("seconds", "debug", "gc"), handle: (*call).profile},
 		{name: "listNodes", method: GET, path: "/v1/nodes", action: identity.FindNodes, class: reads, handle: (*call).listNodes},
 		{name: "readCluster", method: GET, path: "/v1/cluster", action: identity.SeeCluster, class: reads, handle: (*call).readCluster},
 		{name: "readOverview", method: GET, path: "/v1/cluster/overview", action: identity.SeeCluster, class: reads, query: q("prefix", "limit"), handle: (*call).readOverview},
