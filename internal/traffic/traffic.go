@@ -158,15 +158,22 @@ func (s *shard) appendSince(found []counter.ActiveCaller, oldest int64) []counte
 
 // Merge adds up the elements that are about the same caller, and returns up to limit callers, the one
 // with most calls first. The result is not nil.
+//
+// An address is one caller even if only some of its calls have a role. On a node that requires no
+// tokens, everyone is an admin, but calls that skip authentication have no role. Examples are the
+// console's files and the handshake of a WebSocket.
 func Merge(list []counter.ActiveCaller, limit int) []counter.ActiveCaller {
 	merged := []counter.ActiveCaller{}
 	positions := map[[3]string]int{}
 	for _, one := range list {
 		key := [3]string{one.Name, one.Role, one.Address}
+		if one.Name == "" {
+			key = [3]string{"", "", one.Address}
+		}
 		at, found := positions[key]
 		if !found {
 			at, positions[key] = len(merged), len(merged)
-			merged = append(merged, counter.ActiveCaller{Name: one.Name, Role: one.Role, Address: one.Address})
+			merged = append(merged, counter.ActiveCaller{Name: one.Name, Address: one.Address})
 		}
 		add(&merged[at], one)
 	}
@@ -177,6 +184,7 @@ func Merge(list []counter.ActiveCaller, limit int) []counter.ActiveCaller {
 }
 
 func add(sum *counter.ActiveCaller, one counter.ActiveCaller) {
+	sum.Role = cmp.Or(sum.Role, one.Role)
 	sum.Calls += one.Calls
 	sum.Seconds += one.Seconds
 	for code, count := range one.Refusals {

@@ -39,6 +39,27 @@ func TestCallsAreKeptForAMinute(t *testing.T) {
 	})
 }
 
+func TestAnAddressIsListedOnce(t *testing.T) {
+	type list = []counter.ActiveCaller
+	got := Merge(list{
+		{Address: "192.0.2.7", Calls: 1},
+		{Address: "192.0.2.7", Role: "admin", Calls: 4},
+		{Address: "192.0.2.7", Calls: 2},
+		{Address: "192.0.2.8", Calls: 3},
+		{Name: "ann", Role: "service", Calls: 2},
+		{Name: "ann", Role: "user", Calls: 1},
+	}, 10)
+	want := list{
+		{Address: "192.0.2.7", Role: "admin", Calls: 7},
+		{Address: "192.0.2.8", Calls: 3},
+		{Name: "ann", Role: "service", Calls: 2},
+		{Name: "ann", Role: "user", Calls: 1},
+	}
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
 func TestACrowdHidesNoBusyCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const workers, rounds = 4, 250
