@@ -22,9 +22,9 @@ export class TrafficView {
   /** @param {AbortSignal} signal */
   constructor(signal) {
     this.#charts = [
-      ['#rate', { title: 'Changes a second', series: [''], format: formatRate }],
+      ['#rate', { title: 'Changes per second', series: [''], format: formatRate }],
       ['#latency', { title: 'Latency, 99th percentile', series: ['HTTP', 'commit'], format: formatMs }],
-      ['#errors', { title: 'Errors a second', series: ['refused', 'failed'], format: formatRate }],
+      ['#errors', { title: 'Errors per second', series: ['refused', 'failed'], format: formatRate }],
     ].map(([selector, options]) => {
       const [chart, history] = [new Chart($(selector), { ...options, signal }), new History(options.series.length)]
       return (...values) => {

@@ -169,7 +169,8 @@ describe('the console', skipFor(missingForBrowser()), () => {
 
       await page.locator('#active li:first-child', { hasText: '!21234' }).waitFor()
       await page.locator('#total', { hasText: /12,00\d/ }).waitFor()
-      await page.locator('#memory', { hasText: /iB0% of \d+ ?.iB/ }).waitFor()
+      await page.locator('#memory', { hasText: /^Data size.*iB0% of \d+ ?.iB/ }).waitFor()
+      await page.locator('#cluster td[data-label=Data]', { hasText: /iB$/ }).first().waitFor()
       await page.locator('#viewers', { hasText: /^Viewers\d+/ }).waitFor()
       await page.locator('#disk', { hasText: /iBon n\d/ }).waitFor()
       await page.locator('#archive', { hasText: /(up to date|\d s behind)up to revision \d+/ }).waitFor()
