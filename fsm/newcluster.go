@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"slices"
 	"time"
 
 	"tally/fsm/internal/groups"
@@ -56,20 +57,42 @@ func (m *Machine) beginCluster(id string, member Member, start uint64) (index, t
 	return s.appliedIndex, s.appliedTerm
 }
 
-// setRevisions sets the revision of all groups. From level 4 on, the counters keep theirs, which
-// only order the equal values in rankings.
+// setRevisions sets the revision of all groups, and before level 4 that of all counters.
+//
+// From level 4 on, the counters' revisions only order the equal values in rankings. A group stores how
+// far each of them is behind its own, which would now take 8 bytes. So they are renumbered without
+// gaps, in the same order, and end at revision.
 func (s *state) setRevisions(revision uint64) {
-	cells := &s.scratch.cells
+	cells, used := &s.scratch.cells, s.counterRevisions()
 	for old := range s.groups.All {
 		cells.Unpack(old)
 		for at := range cells.List() {
-			if s.level < 4 {
-				cells.At(at).ModRevision = revision
+			c, behind := cells.At(at), 0
+			if s.level >= 4 {
+				position, _ := slices.BinarySearch(used, c.ModRevision)
+				behind = len(used) - 1 - position
 			}
+			c.ModRevision = revision - uint64(behind)
 		}
 		name := groups.NameOf(old.ID())
 		s.put(name, old, s.groups.Pack(name, old, cells, revision))
 	}
+}
+
+// counterRevisions returns the distinct revisions of all counters, sorted.
+func (s *state) counterRevisions() []uint64 {
+	cells, revisions := &s.scratch.cells, make([]uint64, 0, s.groups.Count)
+	for g := range s.groups.All {
+		cells.Unpack(g)
+		first := len(revisions)
+		for _, c := range cells.List() {
+			if !slices.Contains(revisions[first:], c.ModRevision) { // saves memory if they were written together
+				revisions = append(revisions, c.ModRevision)
+			}
+		}
+	}
+	slices.Sort(revisions)
+	return slices.Compact(revisions)
 }
 
 // Contents summarizes the state of a machine or a backup.

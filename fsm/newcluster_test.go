@@ -2,10 +2,14 @@ package fsm_test
 
 import (
 	"bytes"
+	"fmt"
 	"io"
+	"math/rand/v2"
+	"reflect"
 	"testing"
 	"time"
 
+	"tally/counter"
 	"tally/fsm"
 )
 
@@ -79,6 +83,100 @@ func TestRestoresOfTheSameDataDiffer(t *testing.T) {
 		_, second := restore(now.Add(time.Second))
 		if first < source+1e9 || second != first+1e6 || second >= 1<<53 {
 			t.Errorf("%s: the source began at %d, and its restores at %d and %d", name, source, first, second)
+		}
+	}
+}
+
+// writtenOver returns a cluster whose groups were each written once, in random order, and evenly over a
+// log of that many entries.
+func writtenOver(t testing.TB, groups, counters int, entries uint64) *node {
+	n := newestNode(t, fsm.Config{})
+	for _, i := range rand.New(rand.NewPCG(1, 2)).Perm(groups) {
+		n.index += entries/uint64(groups) - 1
+		n.mutate(set(fmt.Sprint("post:", i), twentyCounters()[:counters]...))
+	}
+	return n
+}
+
+// restoredAgain returns the node of a new cluster that begins a day after the last write of n.
+func restoredAgain(n *node) *node {
+	next := newNode(n.t, fsm.Config{})
+	if err := restore(next.Machine, persist(n.t, n.Machine)); err != nil {
+		n.t.Fatal(err)
+	}
+	next.time = n.time + 24*time.Hour.Milliseconds()
+	next.index, next.term = next.BeginClusterAt("new", fsm.Member{ID: "n1", Incarnation: "new"}, time.UnixMilli(next.time))
+	if err := restore(next.Machine, persist(n.t, next.Machine)); err != nil {
+		n.t.Fatal(err)
+	}
+	return next
+}
+
+// The size of a restored state must not depend on the length of the old log, or on jumps in it.
+func TestRestoreAddsFewBytes(t *testing.T) {
+	const groups, counters = 1000, 10
+	migrated := writtenOver(t, groups, counters, groups)
+	migrated.index += 1 << 50 // "tally migrate" keeps the old revisions below the new log
+	migrated.mutate(set("post:0", by("ka", 1)))
+	for name, n := range map[string]*node{
+		"young": writtenOver(t, groups, counters, groups), "a billion entries": writtenOver(t, groups, counters, 1e9), "migrated": migrated,
+	} {
+		first := restoredAgain(n)
+		if added := int64(first.Bytes()-n.Bytes()) / groups; added > 7+counters {
+			t.Errorf("%s: a restore adds %d bytes to each group", name, added)
+		}
+		if second := restoredAgain(first); second.Bytes() != first.Bytes() {
+			t.Errorf("%s: a second restore turns %d bytes into %d", name, first.Bytes(), second.Bytes())
+		}
+	}
+}
+
+func TestRestoreKeepsTheOrderOfTies(t *testing.T) {
+	n := writtenOver(t, 300, 2, 1e9)
+	n.apply(declare("top", "post:", "kb"))
+	ranked := func(n *node) []counter.RankEntry {
+		for n.BuildRankings() {
+		}
+		page, err := n.Ranking("top", counter.RankQuery{Limit: 1000})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return page.Entries
+	}
+	for round := range 3 {
+		// These arrive last, although their IDs sort first and in another order.
+		n.mutate(set(fmt.Sprint("post:", -round-1), by("kb", 1)))
+		n.mutate(increase("post:7", by("ka", 1))) // does not move its counter kb
+		want := ranked(n)
+		if last := want[len(want)-1].ID; last != fmt.Sprint("post:", -round-1) {
+			t.Fatalf("after %d restores, the last of the ties is %s", round, last)
+		}
+		n = restoredAgain(n)
+		if got := ranked(n); !reflect.DeepEqual(got, want) {
+			t.Fatalf("restore %d: got %v, want %v", round+1, got, want)
+		}
+	}
+}
+
+// BenchmarkRestoreGrowth reports the figures of docs/reference/sizing.md.
+func BenchmarkRestoreGrowth(b *testing.B) {
+	const groups = 1_000_000
+	for _, entries := range []uint64{groups, 1e9} {
+		for _, counters := range []int{1, 10, 20} {
+			b.Run(fmt.Sprintf("entries=%d/counters=%d", entries, counters), func(b *testing.B) {
+				before := writtenOver(b, groups, counters, entries)
+				var after *node
+				for b.Loop() {
+					after = restoredAgain(before)
+				}
+				for name, n := range map[string]*node{"before": before, "after": after} {
+					b.ReportMetric(float64(n.Bytes())/groups, "B/group-"+name)
+					n.apply(declare("top", "post:", "ka"))
+					for n.BuildRankings() {
+					}
+					b.ReportMetric(float64(n.Bytes())/groups, "B/ranked-group-"+name)
+				}
+			})
 		}
 	}
 }
