@@ -10,6 +10,8 @@ import { startExample } from './example.js'
 
 const SECONDS = 66 // for which the charts have values
 const GROUPS = 70_000
+const WRITERS = 30 // for each node
+const VIEWERS = 240
 
 const browser = await launch()
 const viewport = { width: 1240, height: 700 }
@@ -58,23 +60,31 @@ async function dashboard() {
 
   const page = await browser.newPage({ viewport, colorScheme: 'light' })
   await page.goto(`${cluster.nodes.n1}/console/`)
+  const viewers = Array.from({ length: VIEWERS }, (_, i) => {
+    const viewer = connect([...cluster.endpoints.slice(i % 3), ...cluster.endpoints.slice(0, i % 3)])
+    viewer.live([{ group: `live:${10_000 + i}` }], () => {})
+    return viewer
+  })
   const end = performance.now() + SECONDS * 1000
   const load = cluster.endpoints.map(async (_, i) => {
     const client = connect([...cluster.endpoints.slice(i), ...cluster.endpoints.slice(0, i)])
+    await Promise.all(Array.from({ length: WRITERS }, () => write(client)))
+    await client.destroy()
+  })
+  async function write(/** @type {typeof tally} */ client) {
     while (performance.now() < end) {
       const operations = [{ op: /** @type {const} */ ('increase'), groupID: `live:${10_000 + 2113 * some(30)}`, counters: { likes: 1 }, ...(Math.random() < 0.02 && { max: -1 }) }]
       await client.batchGroupCounters({ operations }).catch(() => {}) // a few are out of bounds
       await sleep(50 + 30 * Math.sin(performance.now() / 6000))
     }
-    await client.destroy()
-  })
+  }
   await sleep((SECONDS * 1000) / 2)
   const killed = await cluster.killLeader()
   await sleep(5000)
   await cluster.run('start', killed)
   await Promise.all(load)
   await save(page, 'console')
-  await tally.destroy()
+  await Promise.all([tally, ...viewers].map((client) => client.destroy()))
   cluster.end()
 }
 
