@@ -3,6 +3,7 @@
 import { execFileSync } from 'node:child_process'
 
 const FLAG = /^ +((?:-\w, )?--[\w-]+(?: \S+)?) {2,}(.*)$/gm
+const WRAPPED = /\n {7,}/g // a flag itself is indented by at most six spaces
 const COMMAND = /^ {2}([a-z-]+) +[A-Z]/gm
 
 /**
@@ -20,8 +21,11 @@ export function helpPages(program, command = []) {
   for (const [, title, text] of rest.matchAll(/^([A-Z].*):\n((?: .*\n|\n)*)/gm)) {
     if (title === 'Usage' || title === 'Examples') {
       blocks.push(code(text, title === 'Usage' ? 'text' : 'sh'))
-    } else if (title === 'Flags') {
-      const flags = [...text.matchAll(FLAG)].filter(([, flag]) => flag !== '-h, --help')
+    } else if (title !== 'Global Flags' && /^ +-/.test(text)) {
+      // The many flags of "tally serve" are in groups, whose titles can end with a remark.
+      const [, group, remark] = /^(.*?)(?: \((.*)\))?$/.exec(title)
+      if (group !== 'Flags') blocks.push(`#### ${escape(group)}`, remark && `(${escape(remark)})`)
+      const flags = [...text.replace(WRAPPED, ' ').matchAll(FLAG)].filter(([, flag]) => flag !== '-h, --help')
       blocks.push(flags.map(([, flag, meaning]) => `- \`${flag}\`: ${escape(meaning)}`).join('\n'))
     } else {
       below.push(...[...text.matchAll(COMMAND)].map(([, name]) => helpPages(program, [...command, name])))
