@@ -17,7 +17,7 @@ export function sidebar(index, api) {
   const all = groups(index, '##')
   const reference = all.flatMap((group) => group.items).find((item) => item.link === `/${pageOf('docs/openapi.yaml')}`)
   reference.items = topics(api).map(({ title, file }) => ({ text: title, link: `/docs/${file}` }))
-  return all.map((group) => ({ ...group, collapsed: true }))
+  return all.map((group, i) => ({ ...group, collapsed: i > 0 })) // a new reader begins with the first group
 }
 
 /** @param {string} text @param {string} level @returns {Item[]} */

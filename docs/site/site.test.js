@@ -5,10 +5,12 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSy
 import os from 'node:os'
 import path from 'node:path'
 import { test } from 'node:test'
+import MiniSearch from 'minisearch'
 import { parse } from 'yaml'
 import { launch } from '../../sdk/js/test/live/chromium.js'
 import { writePages } from './pages.js'
 import { slugify } from './reference.js'
+import { search } from './search.js'
 import { dist, serve } from './serve.js'
 
 const built = (/** @type {string} */ file) => readFileSync(path.join(dist, file), 'utf8')
@@ -50,6 +52,76 @@ test('the HTTP reference has every operation', () => {
 test('the page of the command line has the help', () => {
   const page = built('docs/reference/cli.html')
   for (const text of ['id="tally-rankings-declare"', '>-e, --endpoints nodes<', '>--cursor-file file<']) assert.ok(page.includes(text), text)
+  assert.match(page, />--node-id ID<.*cannot be used again/) // in a group of flags, and on two lines
+})
+
+test('the first hit of the search', async (t) => {
+  const chunks = path.join(dist, 'assets/chunks')
+  const { default: json } = await import(path.join(chunks, readdirSync(chunks).find((name) => name.startsWith('@localSearchIndex'))))
+  const { options, searchOptions } = search('').miniSearch
+  const index = MiniSearch.loadJSON(json, { ...options, searchOptions })
+  const firstHit = (/** @type {string} */ query) => index.search(query)[0]?.id ?? ''
+  const misses = (/** @type {string[]} */ queries, /** @type {(hit: string, query: string) => boolean} */ isRight) => {
+    assert.notEqual(queries.length, 0)
+    return queries.filter((query) => !isRight(firstHit(query), query)).map((query) => `"${query}" leads to ${firstHit(query)}`)
+  }
+
+  await t.test('for a topic is its page', () => {
+    const pages = {
+      'using/counters': ['increment', 'bounds', 'expiry', 'batch'],
+      'using/retries': ['idempotency key', 'retry'],
+      'using/queries': ['live query', 'presence'],
+      'using/holds': ['hold', 'cart'],
+      'using/contributions': ['contribution', 'GDPR'],
+      'using/rankings': ['ranking'],
+      'using/once': ['deduplication'],
+      'using/rate-limits': ['rate limit', 'rate limiting', 'sliding window'],
+      'using/watches': ['watch', 'long poll'],
+      'using/changes': ['change feed'],
+      'using/permissions': ['permissions'],
+      'using/rules': ['rules'],
+      'using/visitors': ['guest'],
+      'using/recipes': ['wallet'],
+      'using/go': ['Go client'],
+      'using/react': ['React'],
+      'using/redis': ['Redis'],
+      'using/socket': ['WebSocket'],
+      'using/original-api': ['userSig', 'Tencent'],
+      'operating/archive': ['point-in-time', 'S3'],
+      'operating/backup': ['backup', 'restore'],
+      'operating/containers': ['Docker'],
+      'operating/history': ['history'],
+      'operating/import': ['import'],
+      'operating/kubernetes': ['Kubernetes', 'Helm'],
+      'operating/members': ['How do I replace a dead node?', 'add a node'],
+      'operating/monitoring': ['monitoring', 'alerts'],
+      'operating/proxies': ['nginx'],
+      'operating/quotas': ['memory quota'],
+      'operating/secure': ['TLS'],
+      'operating/upgrading': ['upgrade'],
+      // These topics have no guide.
+      'reference/cli': ['exit code'],
+      'reference/operations': ['compare-and-set'],
+    }
+    const wrong = Object.entries(pages).flatMap(([page, topics]) => misses(topics, (hit) => hit.startsWith(`/docs/${page}.html#`)))
+    assert.deepEqual(wrong, [])
+  })
+
+  await t.test('for an error code is the table of codes', () => {
+    const table = readFileSync(new URL('../reference/errors.md', import.meta.url), 'utf8') // a Go test keeps it complete
+    const codes = [...table.matchAll(/^\| `(\w+)` \| \d{3} /gm)].map(([, code]) => code)
+    assert.deepEqual(misses(codes, (hit) => hit === '/docs/reference/errors.html#codes'), [])
+  })
+
+  await t.test('for a flag is a section that defines it', () => {
+    const definitions = (/** @type {string} */ html) => [...html.matchAll(/<(?:li|td)><code>(?:-\w, )?(--[\w-]+)/g)].map(([, flag]) => flag)
+    const flags = new Set(definitions(built('docs/reference/cli.html')))
+    assert.deepEqual(misses([...flags], (hit, flag) => {
+      const [file, anchor] = hit.split('#')
+      const section = file.endsWith('.html') && built(file).split(/<h\d /).find((text) => text.startsWith(`id="${anchor}"`))
+      return definitions(section || '').includes(flag)
+    }), [])
+  })
 })
 
 test('CommonJS is highlighted', () => {
@@ -80,18 +152,38 @@ test('on a phone, without other hosts', async (t) => {
     await page.locator('main').getByRole('heading', { name: /point-in-time/i }).first().waitFor()
   })
 
-  await t.test('the search takes a whole question', async () => {
+  await t.test('the search finds questions, codes and flags', async () => {
     await open('')
     await page.getByRole('button', { name: 'Search' }).click()
-    await page.locator('#localsearch-input').fill('How do I replace a dead node?')
-    await page.locator('.results li:first-child a[href*="/operating/members.html"]').waitFor()
+    const hits = { 'How do I replace a dead node?': 'operating/members', 'not_leader': 'reference/errors', '--data-dir': 'reference/cli' }
+    for (const [query, file] of Object.entries(hits)) {
+      await page.locator('#localsearch-input').fill(query)
+      await page.locator(`.results li:first-child a[href*="/${file}.html"]`).waitFor()
+    }
   })
 
-  await t.test('the search knows the usual words', async () => {
-    const pages = { increment: 'counters', userSig: 'original-api', cart: 'holds', wallet: 'recipes', GDPR: 'contributions' }
-    for (const [word, file] of Object.entries(pages)) {
-      await page.locator('#localsearch-input').fill(word)
-      await page.locator(`.results li:first-child a[href*="/using/${file}.html"]`).waitFor()
+  await t.test('only "Start here" is open in the menu', async () => {
+    await open('')
+    assert.deepEqual(await page.locator('.VPSidebarItem.level-0:not(.collapsed) h2').allTextContents(), ['Start here'])
+  })
+
+  await t.test('JSON does not break inside a word', async () => {
+    for (const file of ['counters', 'queries', 'holds']) {
+      await open(`docs/using/${file}.html`)
+      const broken = await page.locator('main pre', { hasText: '":' }).evaluateAll((blocks) => blocks.flatMap((block) => {
+        const texts = block.ownerDocument.createTreeWalker(block, 4) // NodeFilter.SHOW_TEXT
+        const range = block.ownerDocument.createRange()
+        const words = []
+        while (texts.nextNode()) {
+          for (const { 0: word, index } of texts.currentNode.textContent.matchAll(/\b\w{2,20}\b/g)) { // a cursor can be longer than a line
+            range.setStart(texts.currentNode, index)
+            range.setEnd(texts.currentNode, index + word.length)
+            if (range.getClientRects().length > 1) words.push(word)
+          }
+        }
+        return words
+      }))
+      assert.deepEqual(broken, [], file)
     }
   })
 

@@ -3,19 +3,12 @@ import path from 'node:path'
 import { defineConfig } from 'vitepress'
 import { parse } from 'yaml'
 import { slugify } from '../reference.js'
+import { search } from '../search.js'
 import { markSessions } from '../sessions.js'
 import { sidebar } from '../sidebar.js'
+import { wrapJSON } from '../wrap.js'
 
 const read = (/** @type {string} */ file) => readFileSync(path.join(import.meta.dirname, '../..', file), 'utf8')
-
-// VitePress sends these functions to the browser as text, so they can use nothing outside themselves.
-const searchOptions = {
-  // The filler words of a question would rank the longest sections first.
-  processTerm: (/** @type {string} */ term) =>
-    /^(a|an|and|are|can|do|does|for|how|i|in|is|it|my|of|on|the|to|what|which)$/i.test(term) ? null : term.toLowerCase(),
-  // Guides come before long listings and the pages for maintainers.
-  boostDocument: (/** @type {string} */ id) => /internals|decisions|ARCHITECTURE|CHANGELOG|tally-yaml/.test(id) ? 0.3 : 1,
-}
 
 export default defineConfig({
   title: 'Tally',
@@ -32,12 +25,13 @@ export default defineConfig({
       // Vue would evaluate {{ }} in inline code.
       markdown.renderer.rules.code_inline = (tokens, i) => `<code v-pre>${markdown.utils.escapeHtml(tokens[i].content)}</code>`
       markSessions(markdown)
+      wrapJSON(markdown)
     },
   },
   themeConfig: {
     nav: [{ text: 'Manual', link: '/docs/' }, { text: 'HTTP reference', link: '/docs/openapi-yaml' }],
     sidebar: sidebar(read('README.md'), parse(read('openapi.yaml'))),
     outline: [2, 3],
-    search: { provider: 'local', options: { detailedView: true, miniSearch: { searchOptions } } },
+    search: { provider: 'local', options: search(read('README.md')) },
   },
 })
