@@ -20,6 +20,7 @@ const programTimeout = 5 * time.Minute
 // nodeFlags are the further flags of the node on which the programs of a release run.
 var nodeFlags = map[string][]string{
 	"0.19.0": {"--prefix-bytes-max", "limited:*:=4KiB", "--prefix-bytes-max", "limited:exempt:=0", "--refuse-while-loading", "--tolerate-slow-disk"},
+	"0.20.0": {"--prefix-bytes-max", "limited:*:=4KiB"},
 }
 
 // TestPrograms compares behavior. testdata/programs has a folder for each release, with programs that
