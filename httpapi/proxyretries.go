@@ -25,9 +25,9 @@ func proxyRetries(r *http.Request) bool {
 	return value == retriesByStatus || value == retriesByRedirect
 }
 
-// hurryIfCutOff shortens the wait of a read that another node can serve. After the whole wait, it would
-// be too late for a retry. A caller that sends a timeout is left alone, because the short attempts
-// would add to its time, and Tally's clients choose another node themselves.
+// hurryIfCutOff shortens the wait of a read that another node can serve. A caller that sends a timeout
+// is left alone, because the short attempts would add to its time, and Tally's clients choose another
+// node themselves.
 func (c *call) hurryIfCutOff() {
 	isCutOff := c.handler.config.IsCutOff
 	if c.route.class == reads && c.caller.Timeout == 0 && isCutOff != nil && isCutOff() && proxyRetries(c.r) {
@@ -35,14 +35,14 @@ func (c *call) hurryIfCutOff() {
 	}
 }
 
-// hasUsedItsTime reports whether a request has waited for nearly its whole timeout. A proxy must not
-// retry it, because the retry would have the same timeout again, and outlast the caller.
+// hasUsedItsTime reports whether the caller has sent a timeout, and the request has waited nearly as
+// long as it may. A proxy must not retry it, because the retry would have the same timeout again, and
+// outlast the caller. A caller without a timeout is still waiting, so another node can serve it.
 func (c *call) hasUsedItsTime() bool {
-	timeout := c.handler.config.RequestTimeout
-	if c.caller.Timeout > 0 && !c.isHurried {
-		timeout = min(timeout, c.caller.Timeout)
+	if c.caller.Timeout == 0 || c.isHurried || c.received.IsZero() {
+		return false
 	}
-	return !c.received.IsZero() && time.Since(c.received) > timeout*9/10
+	return time.Since(c.received) > min(c.handler.config.RequestTimeout, c.caller.Timeout)*9/10
 }
 
 // errorStatus returns the HTTP status of an error, and may add to the response's header. A proxy that
