@@ -17,8 +17,10 @@ import (
 // status that the test has set for it. Status 503 stands for the error no_leader.
 type fakeNodes struct {
 	*site
-	statuses [3]atomic.Int64 // 0 breaks the connection
-	attempts [3]atomic.Int64
+	addresses [3]string
+	statuses  [3]atomic.Int64 // 0 breaks the connection
+	attempts  [3]atomic.Int64
+	isPublic  atomic.Bool // nginx may cache the responses
 	// keep503 makes the nodes ignore X-Tally-Proxy-Retries. So do nodes up to 0.18.0, overloaded nodes,
 	// and nodes at which a request has used up its time.
 	keep503 atomic.Bool
@@ -30,6 +32,14 @@ func nginxWithFakeNodes(t *testing.T, statuses ...int64) *fakeNodes {
 
 // editedNginxWithFakeNodes makes replacements in the configuration, as localSettings does.
 func editedNginxWithFakeNodes(t *testing.T, replacements []string, statuses ...int64) *fakeNodes {
+	f, settings := startFakeNodes(t, statuses...)
+	f.startNginxFrom(f.write("nodes.conf", settings), replacements...)
+	f.awaitProxy()
+	return f
+}
+
+// startFakeNodes also returns the shipped configuration with the nodes' addresses. It does not start nginx.
+func startFakeNodes(t *testing.T, statuses ...int64) (*fakeNodes, string) {
 	need.Program(t, "nginx")
 	f := &fakeNodes{site: siteWithoutNode(t)}
 	settings := read(t, "nginx/nginx.conf")
@@ -51,16 +61,18 @@ func editedNginxWithFakeNodes(t *testing.T, replacements []string, statuses ...i
 					w.Header().Set("X-Accel-Redirect", "@retry")
 				}
 			}
+			if f.isPublic.Load() {
+				w.Header().Set("Cache-Control", "public, max-age=60")
+			}
 			w.WriteHeader(status)
 			_, _ = fmt.Fprintf(w, "%s %s %s", r.Method, r.RequestURI, body)
 		}))
 		node.Config.SetKeepAlivesEnabled(false)
 		t.Cleanup(node.Close)
-		settings = strings.ReplaceAll(settings, fmt.Sprintf("10.0.0.%d:8101", i+1), node.Listener.Addr().String())
+		f.addresses[i] = node.Listener.Addr().String()
+		settings = strings.ReplaceAll(settings, fmt.Sprintf("10.0.0.%d:8101", i+1), f.addresses[i])
 	}
-	f.startNginxFrom(f.write("nodes.conf", settings), replacements...)
-	f.awaitProxy()
-	return f
+	return f, settings
 }
 
 // send sends a request such as "POST /v1/query", and returns the response's status and how many nodes
