@@ -18,7 +18,8 @@ var errLongDownload = errors.New("the download needs more time than its request 
 //
 // The transport sees the deadline of the attempt, because it may plan with it, as a rate limiter does,
 // or obey nothing else. If it never asks for the deadline, the attempt simply continues while its
-// response arrives. A transport that asks may enforce the deadline, and a deadline cannot move. A
+// response arrives. The same holds if it passes the context on to net/http, which obeys only the
+// cancellation. Any other transport that asks may enforce the deadline, and a deadline cannot move. A
 // download that could miss it is therefore requested again, with the deadline of the call.
 func (c *Client) attemptCustomRead(call context.Context, limit time.Duration, to *endpoint, r *request) *failure {
 	first := &customRead{transport: c.http.Transport, deadline: time.Now().Add(limit)}
@@ -53,7 +54,7 @@ func (r *request) trialShare() float64 {
 type customRead struct {
 	transport http.RoundTripper
 	deadline  time.Time
-	asked     atomic.Bool // the transport has asked for the deadline
+	asked     atomic.Bool // the transport has asked for the deadline, and may enforce it
 }
 
 // in returns a copy of client that sends its requests through c.
@@ -64,7 +65,14 @@ func (c *customRead) in(client http.Client) *http.Client {
 
 // RoundTrip implements http.RoundTripper.
 func (c *customRead) RoundTrip(r *http.Request) (*http.Response, error) {
-	return c.transport.RoundTrip(r.WithContext(readContext{Context: r.Context(), read: c}))
+	var seen trace
+	ctx := readContext{Context: seen.in(r.Context()), read: c}
+	response, err := c.transport.RoundTrip(r.WithContext(ctx))
+	// An adapter for another library may also name our request in its response, but it reports no connection.
+	if response != nil && response.Request != nil && response.Request.Context().Done() == ctx.Done() && seen.connected.Load() {
+		c.asked.Store(false)
+	}
+	return response, err
 }
 
 // readContext is the context that the transport of a customRead sees.

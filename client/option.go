@@ -79,7 +79,7 @@ func WithCAFile(path string) Option { return func(c *config) { c.caFile = path }
 // has a Transport, WithCAFile cannot be used. A custom Transport turns automatic batching off: see
 // [WithSharing].
 //
-// Each request has the deadline of its attempt. If a custom Transport asks for that deadline, and a
+// Each request has the deadline of its attempt. If a custom Transport may enforce that deadline, and a
 // download could miss it, the client repeats the request with the deadline of the whole call.
 func WithHTTPClient(client *http.Client) Option { return func(c *config) { c.http = client } }
 

@@ -1,0 +1,156 @@
+package client_test
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"tally/client"
+	"tally/internal/testkit/pipenet"
+)
+
+// slowNodes are the nodes of dialTwo on a network in memory, for tests that need the real net/http.
+type slowNodes struct {
+	host     *pipenet.Host
+	requests atomic.Int64
+}
+
+// startSlowNodes starts nodes that need the given time to send a list.
+func startSlowNodes(t *testing.T, download time.Duration) *slowNodes {
+	const page, parts, partBytes = `{"revision":5,"groups":[]}`, 10, 20 << 10
+	network := pipenet.New()
+	nodes := &slowNodes{host: network.Host("client")}
+	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		nodes.requests.Add(1)
+		w.Header().Set("Content-Length", strconv.Itoa(parts*partBytes+len(page)))
+		for range parts {
+			_, _ = io.WriteString(w, strings.Repeat(" ", partBytes))
+			_ = http.NewResponseController(w).Flush()
+			select {
+			case <-time.After(download / parts):
+			case <-r.Context().Done():
+				return
+			}
+		}
+		_, _ = io.WriteString(w, page)
+	})}
+	t.Cleanup(func() { _ = server.Close() })
+	for _, name := range []string{"a", "b"} {
+		listener, err := network.Host(name).Listen(name + ":1")
+		must(err)
+		go func() { _ = server.Serve(listener) }()
+	}
+	return nodes
+}
+
+func (n *slowNodes) netHTTP() http.RoundTripper {
+	return &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, address string) (net.Conn, error) {
+		return n.host.Dial(ctx, address)
+	}}
+}
+
+// rawSockets returns an adapter that sets the deadline on its socket, and cannot be cancelled.
+func (n *slowNodes) rawSockets() roundTripper {
+	return func(r *http.Request) (*http.Response, error) {
+		conn, err := n.host.Dial(r.Context(), r.URL.Host)
+		if err != nil {
+			return nil, err
+		}
+		deadline, _ := r.Context().Deadline()
+		must(conn.SetDeadline(deadline))
+		must(r.Write(conn))
+		response, err := http.ReadResponse(bufio.NewReader(conn), r)
+		if err != nil {
+			_ = conn.Close()
+			return nil, err
+		}
+		response.Body = struct {
+			io.Reader
+			io.Closer
+		}{response.Body, conn}
+		return response, nil
+	}
+}
+
+// listAtOnce makes concurrent lists, and returns how many of them have failed.
+func listAtOnce(t *testing.T, c *client.Client, lists int) int64 {
+	var failed atomic.Int64
+	var running sync.WaitGroup
+	for range lists {
+		running.Go(func() {
+			for _, err := range c.Groups(t.Context(), "") {
+				if err != nil {
+					failed.Add(1)
+				}
+			}
+		})
+	}
+	running.Wait()
+	return failed.Load()
+}
+
+// The limiter asks for the deadline, but net/http does not enforce it. A second request would lose its turn.
+func TestDownloadsBehindARateLimiterAreNotRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const lists = 20
+		nodes := startSlowNodes(t, 2*time.Second)
+		c := dialTwo(t, paced(time.Second/4, nodes.netHTTP()))
+		if failed := listAtOnce(t, c, lists); failed != 0 || nodes.requests.Load() != lists {
+			t.Errorf("%d of %d lists failed, after %d requests", failed, lists, nodes.requests.Load())
+		}
+	})
+}
+
+// The adapter's response names our request too, but its socket enforces the deadline of the attempt.
+func TestSlowDownloadIsRepeatedForAnAdapterWithRawSockets(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := startSlowNodes(t, 5*time.Second)
+		if failed := listAtOnce(t, dialTwo(t, nodes.rawSockets()), 1); failed != 0 || nodes.requests.Load() != 2 {
+			t.Errorf("%d lists failed after %d requests, want 0 after 2", failed, nodes.requests.Load())
+		}
+	})
+}
+
+// buffered returns a transport that reads the whole response before it returns.
+func buffered(next http.RoundTripper) roundTripper {
+	return func(r *http.Request) (*http.Response, error) {
+		response, err := next.RoundTrip(r)
+		if err != nil {
+			return nil, err
+		}
+		body, err := io.ReadAll(response.Body)
+		if err := errors.Join(err, response.Body.Close()); err != nil {
+			return nil, err
+		}
+		response.Body = io.NopCloser(bytes.NewReader(body))
+		return response, nil
+	}
+}
+
+// docs/reference/limits.md recommends these timeouts under its known issues.
+func TestLongerTimeoutsServeTransportsThatEnforceTheDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := startSlowNodes(t, 5*time.Second)
+		for name, transport := range map[string]http.RoundTripper{
+			"a limiter":                    paced(time.Second/4, onlyDeadline(t, nodes.netHTTP())),
+			"a limiter before raw sockets": paced(time.Second/4, nodes.rawSockets()),
+			"raw sockets with a buffer":    buffered(nodes.rawSockets()),
+		} {
+			c := dialTwo(t, transport, client.WithAttemptTimeout(15*time.Second), client.WithTimeout(30*time.Second))
+			if failed := listAtOnce(t, c, 20); failed != 0 {
+				t.Errorf("%s: %d lists failed", name, failed)
+			}
+		}
+	})
+}
