@@ -16,8 +16,12 @@ HEAD_START_MAX = 0.25
 
 
 def is_connect_replaced() -> bool:
-    """Reports whether the program has replaced urllib3's function, as recipes for DNS and firewalls do."""
-    return getattr(connection.create_connection, "__globals__", None) is not vars(connection)
+    """Reports whether the program has replaced urllib3's function, as recipes for DNS and firewalls do.
+
+    Mocks such as HTTPretty replace the socket class instead, with one that can only block.
+    """
+    is_mocked = not hasattr(socket.socket, "setblocking")
+    return is_mocked or getattr(connection.create_connection, "__globals__", None) is not vars(connection)
 
 
 def dial(host: str, port: int, timeout: float, options: Sequence[Any], stop: Stop) -> socket.socket:

@@ -41,8 +41,9 @@ class Connection(HTTPConnection):
         return dial(self._dns_host, self.port, self.timeout, self.socket_options or [], current_stop.get())
 
     def getresponse(self) -> Any:
-        if self.sock:
-            current_stop.get().attach(self.sock)
+        if hasattr(type(self.sock), "shutdown"):  # a mock's socket has nothing to interrupt
+            # pyOpenSSL's wrapper shuts down only TLS, which wakes no call, so use the socket inside it.
+            current_stop.get().attach(getattr(self.sock, "socket", self.sock))
         return super().getresponse()
 
 
@@ -62,8 +63,9 @@ class TLSConnection(Connection, HTTPSConnection):
 
     def _new_conn(self) -> socket.socket:
         sock = super()._new_conn()
-        # The handshake takes over sock, so only a duplicate can interrupt it.
-        current_stop.get().attach(self._handshake.enter_context(sock.dup()))
+        # The handshake takes over sock, so only a duplicate can interrupt it. A mock's socket has none.
+        if hasattr(type(sock), "dup"):
+            current_stop.get().attach(self._handshake.enter_context(sock.dup()))
         return sock
 
 

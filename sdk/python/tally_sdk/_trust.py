@@ -33,7 +33,8 @@ class Trust:
         versions = [file_version(path) for path in paths if path]
         loaded = self._by_process.setdefault(os.getpid(), Loaded())
         with loaded.lock:
-            if loaded.context is None or loaded.versions != versions:
+            # pyOpenSSL forbids changing a context after its first use, and urllib3 changes it for each connection.
+            if not isinstance(loaded.context, ssl.SSLContext) or loaded.versions != versions:
                 loaded.context, loaded.versions = self._load(), versions
             return loaded.context
 
@@ -41,8 +42,10 @@ class Trust:
         context = create_urllib3_context()
         if self._ca_file:
             context.load_verify_locations(self._ca_file)
-        else:
+        elif hasattr(context, "load_default_certs"):
             context.load_default_certs()
+        else:  # pyOpenSSL
+            context.set_default_verify_paths()
         return context
 
 

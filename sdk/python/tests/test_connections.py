@@ -1,5 +1,6 @@
 """Tests connecting, TLS and idle connections, and libraries that patch what the client relies on."""
 
+import json
 import os
 import shutil
 import socket
@@ -8,23 +9,28 @@ import subprocess
 import tempfile
 import threading
 import time
+import unittest
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 from unittest import mock
 
+import httpretty
 import urllib3
 from scripted import (
     HANG,
+    LOST,
     PATIENCE,
     SUCCESS,
     ClientTest,
     Response,
     ScriptedTest,
+    events,
     header,
     outcome,
 )
 from tally_sdk import Client, EndpointError, Refused, _pool, _trust
+from urllib3.contrib import pyopenssl
 
 THREADS = 4
 
@@ -125,12 +131,10 @@ class Idle(ClientTest):
             self.assertEqual((outcome(client), self.open_sockets(), len(self.sockets)), (1, want, THREADS))
 
 
-class Certificates(ScriptedTest):
+class TLSTest(ScriptedTest):
     def setUp(self) -> None:
         self.directory = Path(tempfile.mkdtemp())
         self.addCleanup(shutil.rmtree, self.directory)
-        self.loads = mock.Mock(wraps=_trust.create_urllib3_context)
-        self.patch("tally_sdk._trust.create_urllib3_context", self.loads)
 
     def certificate(self, name: str) -> ssl.SSLContext:
         """Writes a self-signed certificate to the file name, and returns a server's context for it."""
@@ -141,6 +145,13 @@ class Certificates(ScriptedTest):
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(certificate, key)
         return context
+
+
+class Certificates(TLSTest):
+    def setUp(self) -> None:
+        super().setUp()
+        self.loads = mock.Mock(wraps=_trust.create_urllib3_context)
+        self.patch("tally_sdk._trust.create_urllib3_context", self.loads)
 
     def test_the_cas_are_loaded_once_in_each_process(self) -> None:
         tls, ca = self.certificate("ca"), str(self.directory / "ca")
@@ -168,6 +179,67 @@ class Certificates(ScriptedTest):
         client = self.client(self.node(SUCCESS, tls=self.certificate("ca")), ca_file=self.directory / "ca", timeout=0.01)
         (self.directory / "ca").unlink()
         self.assertEqual(outcome(client), "Refused unreachable")
+
+
+class UnderPyOpenSSL(TLSTest):
+    def setUp(self) -> None:
+        super().setUp()
+        pyopenssl.inject_into_urllib3()
+        self.addCleanup(pyopenssl.extract_from_urllib3)
+        self.tls, self.ca = self.certificate("ca"), str(self.directory / "ca")
+
+    def test_a_client_connects_more_than_once(self) -> None:
+        nodes = self.node(Response(502, b""), tls=self.tls), self.node(SUCCESS, tls=self.tls)
+        for options, environment in [({"ca_file": self.ca}, {}), ({}, {"SSL_CERT_FILE": self.ca})]:
+            with self.subTest(options), mock.patch.dict(os.environ, environment):
+                self.assertEqual(outcome(self.client(*nodes, **options)), 1)
+
+    def test_an_unknown_ca_is_rejected(self) -> None:
+        node = self.node(SUCCESS, tls=self.tls)
+        self.assertEqual((outcome(self.client(node, timeout=0.3)), node.requests), ("Refused unreachable", []))
+
+    def test_closing_the_client_ends_a_waiting_watch(self) -> None:
+        waiting, ended = threading.Event(), threading.Event()
+
+        def hang() -> str:  # does not read, so that it cannot react to the client
+            waiting.set()
+            ended.wait()
+            return LOST
+
+        client = self.client(self.node(hang, tls=self.tls), ca_file=self.ca, timeout=3600)
+        with ThreadPoolExecutor(1) as thread:
+            values = thread.submit(list, client.watch("g"))
+            try:
+                self.assertTrue(waiting.wait(PATIENCE))
+                client.close()
+                self.assertEqual(values.result(PATIENCE), [])
+            finally:
+                ended.set()
+
+
+@unittest.skipUnless(urllib3.__version__.startswith("1."), "HTTPretty does not support current versions of urllib3")
+class UnderHTTPretty(ScriptedTest):
+    def setUp(self) -> None:
+        httpretty.enable(allow_net_connect=False)
+        self.addCleanup(httpretty.reset)
+        self.addCleanup(httpretty.disable)
+
+    def test_calls_receive_the_faked_response(self) -> None:
+        for url in ("http://127.0.0.1:8101", "https://localhost"):
+            with self.subTest(url):
+                httpretty.register_uri("POST", url + "/v1/batch", json.dumps(SUCCESS.body))
+                client = self.client(url)
+                self.assertEqual([outcome(client), outcome(client)], [1, 1])
+
+    def test_a_client_can_be_closed_during_a_watch(self) -> None:
+        client = self.client("http://127.0.0.1:8101")
+
+        def close(_request: object, _url: str, headers: dict) -> tuple[int, dict, str]:
+            client.close()
+            return 200, headers, json.dumps(events("a").body)
+
+        httpretty.register_uri("POST", "http://127.0.0.1:8101/v1/watch", close)
+        self.assertEqual(list(client.watch("g")), [])
 
 
 class Patched(ScriptedTest):
