@@ -106,7 +106,7 @@ func TestConcurrentReplacementsKeepAFullPrefixFromGrowing(t *testing.T) {
 		for _, reply := range replies {
 			if reply.OK() {
 				accepted++
-			} else if !reply.Definite || reply.Code != counter.StateFull && reply.Code != counter.Overloaded {
+			} else if !reply.Definite || reply.Code != counter.StateFull {
 				t.Error(reply)
 			}
 		}
