@@ -62,8 +62,7 @@ func countPart(rules *Rules, part iter.Seq[Group], accountOf func(prefix string)
 	sums, lists := map[string]*partSum{}, map[string]*partList{}
 	var b prefixBuffer
 	for g := range part {
-		var tenant *partSum
-		longest := 0
+		tenant, longest := uint32(outside), 0
 		for _, prefix := range rules.prefixes(b[:0], g.ID) {
 			sum := sums[prefix]
 			if sum == nil {
@@ -73,18 +72,15 @@ func countPart(rules *Rules, part iter.Seq[Group], accountOf func(prefix string)
 			}
 			sum.bytes += g.Bytes
 			if len(prefix) > longest {
-				tenant, longest = sum, len(prefix)
+				tenant, longest = sum.number, len(prefix)
 			}
-		}
-		if tenant == nil {
-			continue
 		}
 		list := lists[g.Keys]
 		if list == nil {
 			list = &partList{keyBytes: g.KeyBytes}
 			lists[g.Keys] = list
 		}
-		list.listUsers = list.plus(oneUser(tenant.number, 1))
+		list.listUsers = list.plus(oneUser(tenant, 1))
 	}
 	return sums, lists
 }

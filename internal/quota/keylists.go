@@ -7,6 +7,10 @@ package quota
 // numbers, and the squares of those.
 type listUsers struct{ groups, sum, squares uint64 }
 
+// outside is the number of the account for all groups that no rule matches. They share lists of keys
+// like any tenant, but its prefix is empty, so Add charges nobody for its lists.
+const outside = 0
+
 // oneUser returns the change for a group of an account that appears (sign 1) or disappears (sign -1).
 func oneUser(account uint32, sign int) listUsers {
 	change, number := uint64(sign), uint64(account)
@@ -32,16 +36,13 @@ func (t *Totals) AddGroup(g Group, sign int) {
 	var b prefixBuffer
 	var buffer [len(b)]*account
 	accounts := buffer[:0]
-	var tenant *account // of the longest prefix
+	tenant := t.byNumber[outside] // or the account of the longest prefix
 	for _, prefix := range t.rules.prefixes(b[:0], g.ID) {
 		a := t.account(prefix)
 		accounts = append(accounts, a)
-		if tenant == nil || len(prefix) > len(tenant.prefix) {
+		if len(prefix) > len(tenant.prefix) {
 			tenant = a
 		}
-	}
-	if tenant == nil {
-		return
 	}
 	t.useKeyList(tenant, sign, g.Keys, g.KeyBytes) // first, because the account ends with its last group
 	for _, a := range accounts {

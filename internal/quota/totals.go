@@ -43,7 +43,7 @@ func (a *account) percent() int {
 
 // NewTotals returns the totals of an empty state.
 func NewTotals(rules *Rules) *Totals {
-	return &Totals{rules: rules, accounts: map[string]*account{}, nearlyFull: map[string]*account{}, keyLists: map[string]listUsers{}}
+	return &Totals{rules: rules, accounts: map[string]*account{}, nearlyFull: map[string]*account{}, keyLists: map[string]listUsers{}, byNumber: []*account{outside: {}}}
 }
 
 // Rules returns the rules in force.
