@@ -16,7 +16,7 @@ import (
 // those of a state that was loaded from a snapshot. Some counters have more than manyShares.
 func TestTotalsEqualARecount(t *testing.T) {
 	rules := quota.NewRules(map[string]uint64{"t:*:": 4096, "t:": 1 << 20, "t:a:1": 1024})
-	ids := []string{"t:a:1", "t:a:2", "t:a:10", "t:b:1", "t:bb:", "t:x", "other", "t:b:" + strings.Repeat("long", 31)}
+	ids := []string{"t:a:1", "t:a:2", "t:a:10", "t:b:1", "t:bb:", "t:x", "other", "t:b:" + strings.Repeat("long", 31), counter.GroupOfKey(0, "t:b:"+strings.Repeat("long", 250))}
 	describe := func(s *state) (text string) {
 		for _, id := range ids {
 			text += fmt.Sprintln(s.totals.Of(id))

@@ -48,7 +48,13 @@ func TestChargesFollowTheMemory(t *testing.T) {
 		"weeks of many tenants": {true, func(i int) counter.Operation {
 			return increase(fmt.Sprintf("t:%c:week:%d", 'a'+i%20, i/140), fmt.Sprint("2027-day-", i/20))
 		}},
-		"holds on long items":    {true, func(i int) counter.Operation { return hold(fmt.Sprintf("t:a:%036d:item:%d", 1, i), "stock", "cart") }},
+		"holds on long items": {true, func(i int) counter.Operation { return hold(fmt.Sprintf("t:a:%036d:item:%d", 1, i), "stock", "cart") }},
+		"likes on a long Redis key": {true, func(i int) counter.Operation {
+			return contribution(counter.GroupOfKey(0, long+strings.Repeat("g", 250)), "value", fmt.Sprint("user-", i), 1)
+		}},
+		"weeks of tenants without quotas": {true, func(i int) counter.Operation {
+			return increase(fmt.Sprintf("%c:a:week:%d", 't'-i%10, i/70), fmt.Sprint("2027-day-", i/10))
+		}},
 		"short keys that differ": {false, func(i int) counter.Operation { return increase(fmt.Sprint("t:a:", i), random(3)) }},
 		"keys of two groups":     {false, func(i int) counter.Operation { return increase(fmt.Sprint("t:a:", i), fmt.Sprintf("%0120d", i/2)) }},
 		"long keys that differ":  {false, func(i int) counter.Operation { return increase(fmt.Sprint("t:a:", i/20), random(128)) }},
