@@ -116,6 +116,31 @@ func TestConcurrentReplacementsKeepAFullPrefixFromGrowing(t *testing.T) {
 	})
 }
 
+func TestAnOverfullPrefixSaysWhyItRefusesAPayment(t *testing.T) {
+	withQuotas(t, func(t *testing.T, c *clustertest.Cluster) {
+		leader := c.WaitLeader()
+		batch := func(operations ...string) clustertest.Reply {
+			return leader.Do(http.MethodPost, "/v1/batch", batchOf(operations))
+		}
+		const hold = `{"op":"increase","group":"tenant:acme:show","counters":{"seats":1},"hold":"%s","ttl":"10m"}`
+		operations := []string{fmt.Sprintf(hold, "ann"), fmt.Sprintf(hold, "bob")}
+		for i := range 150 { // long Redis keys that expire are charged twice, so these exceed 1 MiB
+			operations = append(operations, fmt.Sprintf(`{"op":"increase","group":"tenant:acme:%04000d\u001e0","counters":{"n":1},"ttl":"1h"}`, i))
+		}
+		if reply := batch(operations...); !reply.OK() {
+			t.Fatal(reply)
+		}
+		const release = `{"op":"release","group":"tenant:acme:show","hold":"ann"}`
+		reply := batch(release, `{"op":"contribute","group":"tenant:acme:show","user":"ann","counters":{"seats":1}}`)
+		if reply.Code != counter.StateFull || !strings.Contains(reply.Detail, "even if it removes others") {
+			t.Errorf("a payment: %v", reply)
+		}
+		if reply := batch(release, `{"op":"confirm","group":"tenant:acme:show","hold":"bob"}`); !reply.OK() {
+			t.Errorf("ending holds: %v", reply)
+		}
+	})
+}
+
 func TestAFullStateAcceptsReplacementsUntilItIsOverfull(t *testing.T) {
 	const bytesMax = 64 << 10
 	small := func(config *server.Config) { config.StateBytesMax = bytesMax }
@@ -142,7 +167,7 @@ func TestAFullStateAcceptsReplacementsUntilItIsOverfull(t *testing.T) {
 		for ; reply.OK(); reply = batch(replaced, replace) {
 			replaced++
 		}
-		if got := n.Machine().Bytes(); reply.Code != counter.StateFull || replaced >= filled || got < bytesMax+1<<20 || got > bytesMax+1300<<10 {
+		if got := n.Machine().Bytes(); reply.Code != counter.StateFull || !strings.Contains(reply.Detail, "even if it removes others") || replaced >= filled || got < bytesMax+1<<20 || got > bytesMax+1300<<10 {
 			t.Errorf("after %d of %d batches, the state has %d bytes: %v", replaced, filled, got, reply)
 		}
 	})
