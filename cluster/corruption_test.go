@@ -158,6 +158,7 @@ func TestCoveredCorruptionOnAllNodes(t *testing.T) {
 // A snapshot that is corrupt itself covers nothing, even if its CRC-64 is right. The node must keep
 // the entries before the corrupt one.
 func TestOnlyAnIntactSnapshotCovers(t *testing.T) {
+	need.Slow(t)
 	for name, corrupt := range map[string]func(*testing.T, disks, *clustertest.Node){
 		"on disk": func(t *testing.T, d disks, n *clustertest.Node) { d.flipInSnapshots(t, n, "state.bin") },
 		"as received": func(t *testing.T, d disks, n *clustertest.Node) {

@@ -304,6 +304,7 @@ func TestRestartedLeaderReplacesItsSnapshot(t *testing.T) {
 // A node knows the latest configuration only from the snapshot that it received. It must still be
 // able to change the members after that snapshot is deleted.
 func TestMembersChangeAfterSnapshotsWereDeleted(t *testing.T) {
+	need.Slow(t)
 	dir := t.TempDir()
 	clustertest.Run(t, clustertest.Options{Nodes: 5, Configure: smallLogOnFiles(dir)}, func(t *testing.T, c *clustertest.Cluster) {
 		leader := c.WaitLeader()

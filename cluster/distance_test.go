@@ -45,6 +45,7 @@ func inRegions(t *testing.T, scenario func(r *regions)) {
 }
 
 func TestEverythingWorksAtADistance(t *testing.T) {
+	need.Slow(t)
 	inRegions(t, func(r *regions) {
 		r.bootstrap()
 		r.transferToEach()

@@ -117,6 +117,7 @@ func TestOldMembersReturn(t *testing.T) {
 // The lost members return with their old data while the new cluster waits for others to join. Load
 // balancers must not stop sending clients to it.
 func TestReturningMembersLeaveTheNewClusterReady(t *testing.T) {
+	need.Slow(t)
 	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 		n1, n2, n3 := c.Node("n1"), c.Node("n2"), c.Node("n3")
 		mustIncrease(t, n1, 1)

@@ -13,6 +13,7 @@ import (
 	"tally/cluster"
 	"tally/counter"
 	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/need"
 	"tally/server"
 )
 
@@ -39,6 +40,7 @@ func (l *outageLines) take() []string {
 }
 
 func TestDeadPeerIsReportedOnce(t *testing.T) {
+	need.Slow(t)
 	lines := map[string]*outageLines{"n1": {}, "n2": {}, "n3": {}}
 	collect := func(config *server.Config) {
 		logger := hclog.NewInterceptLogger(&hclog.LoggerOptions{Output: io.Discard})

@@ -21,6 +21,7 @@ const noticed = 10 * time.Second
 // A node returns with an earlier copy of its data. All others refuse it, even those that
 // have restarted since. Its next start fails without them.
 func TestOldDataDirectoryIsRefused(t *testing.T) {
+	need.Slow(t)
 	for _, test := range []struct {
 		name       string
 		sinceCopy  func(t *testing.T, c *clustertest.Cluster, n *clustertest.Node)
@@ -105,6 +106,7 @@ func TestOldDataOfANewMember(t *testing.T) {
 // The copy was made while the node was the only member, so it needs no vote to lead. It must still
 // wait for a heartbeat timeout, because the others reach and refuse it only in that time.
 func TestOldDataOfTheFounder(t *testing.T) {
+	need.Slow(t)
 	clustertest.Run(t, clustertest.Options{Nodes: 1}, func(t *testing.T, c *clustertest.Cluster) {
 		n := c.WaitLeader()
 		mustIncrease(t, n, 1)
@@ -274,6 +276,7 @@ func TestLostChangesAreReported(t *testing.T) {
 // must not continue to answer reads with changes that the other nodes lack. A snapshot of the
 // leader must not replace them either.
 func TestLostChangesAreReportedWithAShortLog(t *testing.T) {
+	need.Slow(t)
 	for name, since := range map[string]func(*clustertest.Cluster, *clustertest.Node){
 		"the leader has its whole log": func(*clustertest.Cluster, *clustertest.Node) {},
 		"the leader has a snapshot":    func(c *clustertest.Cluster, leader *clustertest.Node) { increaseUntil(c, leader, 50) },

@@ -71,6 +71,7 @@ func TestPeersJoinNoClusterWithAnotherList(t *testing.T) {
 }
 
 func TestPeerAtANewAddressReplacesOneThatIsDown(t *testing.T) {
+	need.Slow(t)
 	withRunningPods(t, 3, func(p *pods) {
 		p.all[0].Crash()
 		nodes := p.all[1:4]
@@ -232,6 +233,7 @@ func TestOneWrongListIsReportedAndTakesNoVote(t *testing.T) {
 }
 
 func TestMisspelledPeerKeepsItsVoteWhileOthersRestart(t *testing.T) {
+	need.Slow(t)
 	withRunningPods(t, 3, func(p *pods) {
 		before := p.wantMembers(3, 3)
 		p.all[1].Crash()
@@ -248,6 +250,7 @@ func TestMisspelledPeerKeepsItsVoteWhileOthersRestart(t *testing.T) {
 }
 
 func TestPeerKeepsItsOwnVoteIfItsListHasATypo(t *testing.T) {
+	need.Slow(t)
 	withRunningPods(t, 3, func(p *pods) {
 		before := p.wantMembers(3, 3)
 		p.voters = 3
@@ -274,6 +277,7 @@ func TestPeersBootstrapOnlyIfAllOrNoneRestore(t *testing.T) {
 }
 
 func TestAdviceNamesTheSurvivorWithTheNewestLog(t *testing.T) {
+	need.Slow(t)
 	withRunningPods(t, 5, func(p *pods) {
 		behind, newest := p.all[0], p.all[1]
 		behind.Crash()

@@ -169,6 +169,7 @@ func TestPeersFoundOnlyIfAllAreEmptyAndAgree(t *testing.T) {
 }
 
 func TestPeersStayMembersWhileTheyAreDown(t *testing.T) {
+	need.Slow(t)
 	withRunningPods(t, 3, func(p *pods) {
 		before := p.wantMembers(3, 3)
 		p.roll(p.all[:3]...)
@@ -205,6 +206,7 @@ func TestEmptyPeerReplacesTheMemberAtItsAddress(t *testing.T) {
 }
 
 func TestTwoOfFivePeersAreReplacedAtOnce(t *testing.T) {
+	need.Slow(t)
 	withRunningPods(t, 5, func(p *pods) {
 		p.wipe(p.all[:2]...)
 		p.start(p.all[:2]...)
@@ -229,6 +231,7 @@ func TestReplacementWaitsForAMajorityOfTheOthers(t *testing.T) {
 }
 
 func TestPeersThatLostAMajorityPointToRecover(t *testing.T) {
+	need.Slow(t)
 	withRunningPods(t, 3, func(p *pods) {
 		p.WaitAgree()
 		p.wipe(p.all[:2]...)
@@ -245,8 +248,9 @@ func TestPeersThatLostAMajorityPointToRecover(t *testing.T) {
 }
 
 func TestPeersScale(t *testing.T) {
+	need.Slow(t)
 	for _, keep := range []bool{true, false} {
-		for _, deleteFirst := range need.ByTier([]bool{keep}, []bool{true, false}) {
+		for _, deleteFirst := range []bool{true, false} {
 			t.Run(fmt.Sprintf("keep volumes %t, delete first %t", keep, deleteFirst), func(t *testing.T) {
 				withRunningPods(t, 3, func(p *pods) { scale(p, keep, deleteFirst) })
 			})
@@ -291,6 +295,7 @@ func scale(p *pods, keep, deleteFirst bool) {
 }
 
 func TestOlderListRemovesNoNewcomer(t *testing.T) {
+	need.Slow(t)
 	withRunningPods(t, 3, func(p *pods) {
 		p.replicas = 5
 		p.start(p.all[3:]...)
@@ -306,6 +311,7 @@ func TestOlderListRemovesNoNewcomer(t *testing.T) {
 }
 
 func TestRetiredPeerWithOlderDataIsRefused(t *testing.T) {
+	need.Slow(t)
 	withRunningPods(t, 4, func(p *pods) {
 		last := p.all[3]
 		earlier := last.Disk().Copy()
@@ -371,6 +377,7 @@ func TestMembersKeepTheirIDsWhenTheyGetPeers(t *testing.T) {
 }
 
 func TestPeersBeginWithABackup(t *testing.T) {
+	need.Slow(t)
 	file := filepath.Join(t.TempDir(), "backup")
 	var backup []byte
 	withRunningPods(t, 1, func(p *pods) { backup = p.all[0].Do(http.MethodGet, "/v1/backup", "").Body })
@@ -437,6 +444,7 @@ func TestCertificatesOfPeers(t *testing.T) {
 }
 
 func TestNoVoteWhileTheDisplacedMemberVotes(t *testing.T) {
+	need.Slow(t)
 	small := func(config *server.Config) { config.AppendEntriesMax = 16 }
 	clustertest.Run(t, clustertest.Options{Configure: small}, func(t *testing.T, c *clustertest.Cluster) {
 		p := &pods{Cluster: c, t: t}

@@ -79,6 +79,7 @@ func TestEqualPrioritiesAndNonVotersMoveNothing(t *testing.T) {
 }
 
 func TestUnfitPreferredNodeWaits(t *testing.T) {
+	need.Slow(t)
 	type scene struct {
 		*clustertest.Cluster
 		preferred, third *clustertest.Node
@@ -128,6 +129,7 @@ func TestUnfitPreferredNodeWaits(t *testing.T) {
 
 // The other nodes share their count, so the wait grows whichever of them leads.
 func TestPreferredNodeThatCrashesAsTheLeaderWaitsLonger(t *testing.T) {
+	need.Slow(t)
 	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 		preferred := c.Others(c.WaitLeader())[0]
 		others := c.Others(preferred)
@@ -170,6 +172,7 @@ func TestCleanRestartsDoNotLengthenTheWait(t *testing.T) {
 }
 
 func TestStoppingLeaderChoosesByPriority(t *testing.T) {
+	need.Slow(t)
 	for name, crashed := range map[string]bool{"it answers last": false, "it has just crashed": true} {
 		t.Run(name, func(t *testing.T) {
 			clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {

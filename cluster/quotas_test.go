@@ -10,6 +10,7 @@ import (
 
 	"tally/counter"
 	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/need"
 	"tally/server"
 )
 
@@ -142,6 +143,7 @@ func TestAnOverfullPrefixSaysWhyItRefusesAPayment(t *testing.T) {
 }
 
 func TestAFullStateAcceptsReplacementsUntilItIsOverfull(t *testing.T) {
+	need.Slow(t)
 	const bytesMax = 64 << 10
 	small := func(config *server.Config) { config.StateBytesMax = bytesMax }
 	clustertest.Run(t, clustertest.Options{Nodes: 1, Configure: small}, func(t *testing.T, c *clustertest.Cluster) {

@@ -58,6 +58,7 @@ func TestRemovalOutlastsARestartOfAllNodes(t *testing.T) {
 // While the leader records the new address of one member, another member that has also
 // moved is removed.
 func TestRemovedMemberIsNotBroughtBackByItsNewAddress(t *testing.T) {
+	need.Slow(t)
 	skipLibraryRace(t)
 	clustertest.Run(t, clustertest.Options{Nodes: 5}, func(t *testing.T, c *clustertest.Cluster) {
 		leader := c.WaitLeader()
@@ -279,6 +280,7 @@ func TestNodeRemovedWhileItWasDownSaysSoAtOnce(t *testing.T) {
 // Two nodes are removed while they are cut off together. Neither learns of it from its log, so they
 // still accept each other.
 func TestNodesRemovedTogetherSaySo(t *testing.T) {
+	need.Slow(t)
 	clustertest.Run(t, clustertest.Options{Nodes: 5}, func(t *testing.T, c *clustertest.Cluster) {
 		leader := c.WaitLeader()
 		c.WaitAgree()

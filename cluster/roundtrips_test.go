@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/need"
 	"tally/server"
 )
 
@@ -50,6 +51,7 @@ func medianRoundTrips(t *testing.T, call func() clustertest.Reply) float64 {
 }
 
 func TestRoundTripsOfEachCall(t *testing.T) {
+	need.Slow(t)
 	for voters, followerRead := range map[int]float64{3: 1, 5: 2} {
 		t.Run(fmt.Sprint(voters, " voters"), func(t *testing.T) {
 			options := clustertest.Options{Nodes: voters, Configure: withDefaultCommitTimeout}
@@ -114,6 +116,7 @@ func TestCutOffLeaderRefusesWaitingChangesDefinitely(t *testing.T) {
 
 // Each of the nodes restarts, so earlier connections to it are of no use.
 func TestDistantLeaderKeepsItsFirstLease(t *testing.T) {
+	need.Slow(t)
 	clustertest.Run(t, clustertest.Options{TLS: true}, func(t *testing.T, c *clustertest.Cluster) {
 		time.Sleep(time.Second)
 		moveApart(c, 100*time.Millisecond)
@@ -132,6 +135,7 @@ func TestDistantLeaderKeepsItsFirstLease(t *testing.T) {
 }
 
 func TestMassExpiryKeepsItsPaceAtADistance(t *testing.T) {
+	need.Slow(t)
 	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 		leader := c.WaitLeader()
 		setExpiring(t, leader, time.Second, 20_000)

@@ -10,6 +10,7 @@ import (
 
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/memdisk"
+	"tally/internal/testkit/need"
 	"tally/server"
 	"tally/storage"
 )
@@ -18,6 +19,7 @@ import (
 const sicknessNoticed = 15 * time.Second
 
 func TestSlowLeaderHandsOverUntilItIsWell(t *testing.T) {
+	need.Slow(t)
 	for _, nodes := range []int{3, 5} {
 		t.Run(fmt.Sprint(nodes, " voters"), func(t *testing.T) {
 			clustertest.Run(t, clustertest.Options{Nodes: nodes}, func(t *testing.T, c *clustertest.Cluster) {
@@ -78,6 +80,7 @@ func TestConditionFollowsTheNode(t *testing.T) {
 }
 
 func TestLeaderThatStallsRepeatedlyHandsOver(t *testing.T) {
+	need.Slow(t)
 	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 		preferred := c.Others(c.WaitLeader())[0]
 		prefer(preferred, 1)
@@ -103,6 +106,7 @@ func TestLeaderThatStallsRepeatedlyHandsOver(t *testing.T) {
 }
 
 func TestPriorityDoesNotReturnToASlowDiskWhenAVoterStops(t *testing.T) {
+	need.Slow(t)
 	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 		preferred := c.Others(c.WaitLeader())[0]
 		prefer(preferred, 1)
@@ -120,6 +124,7 @@ func TestPriorityDoesNotReturnToASlowDiskWhenAVoterStops(t *testing.T) {
 }
 
 func TestPreferredNodeThatStartsOnASlowDiskDoesNotLead(t *testing.T) {
+	need.Slow(t)
 	// The nodes exchange their status once a second, each at its own time.
 	for _, phase := range []time.Duration{0, 250 * time.Millisecond, 500 * time.Millisecond, 750 * time.Millisecond} {
 		clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
@@ -154,6 +159,7 @@ func TestSlowVoterThatHasJustRestartedIsNoSuccessor(t *testing.T) {
 }
 
 func TestSlowNonVoterStaysReady(t *testing.T) {
+	need.Slow(t)
 	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 		leader := c.WaitLeader()
 		replica := c.Add("n4")
@@ -170,6 +176,7 @@ func TestSlowNonVoterStaysReady(t *testing.T) {
 }
 
 func TestToleratedSlowDisksCauseNoReaction(t *testing.T) {
+	need.Slow(t)
 	tolerate := func(config *server.Config) { config.TolerateSlowDisk = true }
 	clustertest.Run(t, clustertest.Options{Nodes: 5, Configure: tolerate}, func(t *testing.T, c *clustertest.Cluster) {
 		leader := c.WaitLeader()
@@ -212,6 +219,7 @@ func TestSlowFollowerIsNotReadyUnlessItIsNeeded(t *testing.T) {
 }
 
 func TestVoterThatReachesAllTakesOver(t *testing.T) {
+	need.Slow(t)
 	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 		c.WaitAgree()
 		old := c.WaitLeader()
@@ -297,6 +305,7 @@ func (o ordinary) writeMegabytes(count int) {
 }
 
 func TestNoFalseAlarms(t *testing.T) {
+	need.Slow(t)
 	for name, play := range map[string]func(ordinary){
 		"equally slow disks": func(o ordinary) {
 			setSyncTime(200*time.Millisecond, o.Nodes()...)

@@ -15,6 +15,7 @@ import (
 	"tally/counter"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/memdisk"
+	"tally/internal/testkit/need"
 	"tally/internal/testkit/pipenet"
 	"tally/server"
 	"tally/storage"
@@ -55,6 +56,7 @@ func longTimeouts(config *server.Config) {
 // The timeouts were raised, because the disks stall for seconds. The entries that accumulate
 // meanwhile need several messages.
 func TestLongTimeoutsAllowSlowDisks(t *testing.T) {
+	need.Slow(t)
 	const stall = 4500 * time.Millisecond
 	clustertest.Run(t, clustertest.Options{Configure: longTimeouts}, func(t *testing.T, c *clustertest.Cluster) {
 		leader := c.WaitLeader()

@@ -13,6 +13,7 @@ import (
 	"tally/cluster"
 	"tally/counter"
 	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/need"
 	"tally/server"
 	"tally/storage"
 )
@@ -68,6 +69,7 @@ func TestSlowDisksBootstrapServeAndFailOver(t *testing.T) {
 }
 
 func TestClusterThatServesOnSlowDisksElectsAfterAStall(t *testing.T) {
+	need.Slow(t)
 	for _, syncTime := range []time.Duration{550 * time.Millisecond, time.Second} {
 		t.Run(syncTime.String(), func(t *testing.T) {
 			clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {

@@ -8,6 +8,7 @@ import (
 
 	"tally/counter"
 	"tally/fsm"
+	"tally/internal/testkit/need"
 )
 
 func newestNode(t testing.TB, config fsm.Config) *node {
@@ -168,6 +169,7 @@ func TestFindContributions(t *testing.T) {
 // TestRemovingACounterDoesNotVisitItsShares counts work in allocations. Ten times the shares must
 // not need more of them.
 func TestRemovingACounterDoesNotVisitItsShares(t *testing.T) {
+	need.Slow(t)
 	for name, end := range map[string]fsm.Command{"delete": mutation(remove("g")), "expiry": expireUpTo(1)} {
 		n := newestNode(t, fsm.Config{})
 		for i := range 10_000 {

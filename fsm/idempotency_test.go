@@ -10,6 +10,7 @@ import (
 
 	"tally/counter"
 	"tally/fsm"
+	"tally/internal/testkit/need"
 )
 
 const (
@@ -383,6 +384,7 @@ func TestForgetting(t *testing.T) {
 // counter that its request names, 30 with clamp and an expiry, and one for each operation. It also
 // takes a snapshot with them and replays them.
 func TestResultsAreSmall(t *testing.T) {
+	need.Slow(t)
 	n := newNode(t, fsm.Config{})
 	var grow, erase, clamp []counter.Operation
 	for i := range counter.BatchOperationsMax {

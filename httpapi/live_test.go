@@ -14,6 +14,7 @@ import (
 	"tally/counter"
 	"tally/identity"
 	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/need"
 	"tally/server"
 )
 
@@ -279,6 +280,7 @@ func TestLiveQueryFollowsTheRules(t *testing.T) {
 }
 
 func TestPresence(t *testing.T) {
+	need.Slow(t)
 	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
 		leader := c.WaitLeader()
 		near, far := c.Others(leader)[0], c.Others(leader)[1]

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"tally/counter"
+	"tally/internal/testkit/need"
 )
 
 // pollReply is a long poll in progress.
@@ -67,6 +68,7 @@ func TestPollWaits(t *testing.T) {
 }
 
 func TestPreferEvents(t *testing.T) {
+	need.Slow(t)
 	a := newAPI(t)
 	operation := `{"op":"increase","group":"g","counters":{"x":1}}`
 	for range 50 {

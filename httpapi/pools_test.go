@@ -18,6 +18,7 @@ import (
 
 	"tally/httpapi"
 	"tally/identity"
+	"tally/internal/testkit/need"
 	"tally/server"
 )
 
@@ -122,6 +123,7 @@ func onSharedNode(t *testing.T, configure func(*server.Config), connectionsMax i
 // TestHigherClassesKeepAReserve fills each pool as visitors, then as users, and then as services. The first
 // class gets the whole limit, and each later one still gets a quarter of it.
 func TestHigherClassesKeepAReserve(t *testing.T) {
+	need.Slow(t)
 	const visitor = identity.Role("")
 	defaults := func(*server.Config) {}
 	fewWatchers := func(c *server.Config) { c.MaxWatchers = 8 }

@@ -18,6 +18,7 @@ import (
 	"tally/identity"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/manual"
+	"tally/internal/testkit/need"
 	"tally/server"
 )
 
@@ -336,6 +337,7 @@ func (s *stage) tryRedis(c *clustertest.Cluster, token string) {
 // TestUserChangesOnlyItsOwn plays a signed-in user who tries every route against the rules in the
 // manual. Her token has every claim that could widen them.
 func TestUserChangesOnlyItsOwn(t *testing.T) {
+	need.Slow(t)
 	rules := manual.Blocks(t, "../docs/using/rules.md", "Rules for users", "yaml")[0]
 	// Contributions may also create counters here, which gives the user more to try.
 	rules = regexp.MustCompile(`(contribute\].*), existing: true`).ReplaceAllString(rules, "$1")

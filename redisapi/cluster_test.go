@@ -21,6 +21,7 @@ import (
 	"tally/internal/draft"
 	"tally/internal/testkit/clustertest"
 	"tally/internal/testkit/metrictest"
+	"tally/internal/testkit/need"
 	"tally/server"
 )
 
@@ -130,6 +131,7 @@ func TestCommandsOfACluster(t *testing.T) {
 }
 
 func TestListsOfKeysAreBounded(t *testing.T) {
+	need.Slow(t)
 	backend := newMemory()
 	for batch := range 101 {
 		var m counter.Mutation

@@ -10,11 +10,13 @@ import (
 
 	"tally/internal/archive"
 	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/need"
 	"tally/server"
 )
 
 // A copy of an idle cluster looks like a restart. It has a shorter retention here.
 func TestCopyLeavesThePastOfTheOriginal(t *testing.T) {
+	need.Slow(t)
 	for _, original := range []string{"runs", "is stopped", "is cut off from the bucket"} {
 		t.Run("the original "+original, func(t *testing.T) {
 			store := newMemory()

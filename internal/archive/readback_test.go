@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"tally/internal/archive"
+	"tally/internal/testkit/need"
 )
 
 // breaking is a slow Store whose first downloads of log objects end early.
@@ -32,6 +33,7 @@ func (s *breaking) Get(ctx context.Context, name string) (io.ReadCloser, error) 
 }
 
 func TestBrokenDownloadLeavesNoWarning(t *testing.T) {
+	need.Slow(t)
 	for name, store := range map[string]*breaking{
 		"once":             {broken: 1, end: io.ErrUnexpectedEOF},
 		"without an error": {broken: 1, end: io.EOF},

@@ -17,6 +17,7 @@ import (
 	"tally/internal/archive"
 	"tally/internal/objstore"
 	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/need"
 	"tally/server"
 )
 
@@ -125,6 +126,7 @@ func TestLostPastIsReportedEvenIfTheNewestStateIsIntact(t *testing.T) {
 }
 
 func TestNodesThatShareNoArchiveSaySo(t *testing.T) {
+	need.Slow(t)
 	own := func(c *server.Config) { options(0, newMemory()).Configure(c) }
 	clustertest.Run(t, options(3, nil, own), func(t *testing.T, c *clustertest.Cluster) {
 		settle(c)
@@ -289,6 +291,7 @@ func TestLateListingIsNoLoss(t *testing.T) {
 }
 
 func TestNewLocationIsNoLoss(t *testing.T) {
+	need.Slow(t)
 	clustertest.Run(t, options(3, newMemory()), func(t *testing.T, c *clustertest.Cluster) {
 		settle(c)
 		moved, leader := newMemory(), c.WaitLeader()

@@ -13,6 +13,7 @@ import (
 
 	"tally/internal/archive"
 	"tally/internal/testkit/clustertest"
+	"tally/internal/testkit/need"
 	"tally/server"
 )
 
@@ -60,6 +61,7 @@ func TestCleanStopUploadsTheRest(t *testing.T) {
 }
 
 func TestStoppedUploadsShowOnEveryNode(t *testing.T) {
+	need.Slow(t)
 	store := newMemory()
 	clustertest.Run(t, options(3, store), func(t *testing.T, c *clustertest.Cluster) {
 		settle(c)
@@ -206,6 +208,7 @@ func outgrowSnapshot(c *clustertest.Cluster, leader *clustertest.Node) {
 }
 
 func TestRestartKeepsWhatTheArchiveLacks(t *testing.T) {
+	need.Slow(t)
 	store := newMemory()
 	scaling := func(c *server.Config) { c.ScaleWithState = true }
 	clustertest.Run(t, options(1, store, shortLog, scaling), func(t *testing.T, c *clustertest.Cluster) {

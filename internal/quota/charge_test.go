@@ -10,11 +10,13 @@ import (
 
 	"tally/counter"
 	"tally/fsm"
+	"tally/internal/testkit/need"
 )
 
 // TestChargesFollowTheMemory compares the charge with the bytes that tally usage shows. No data may
 // use twice its charge, and ordinary data must not be charged more than it uses.
 func TestChargesFollowTheMemory(t *testing.T) {
+	need.Slow(t)
 	var r *rand.Rand
 	random := func(length int) string {
 		text := make([]byte, length)

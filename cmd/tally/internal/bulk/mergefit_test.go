@@ -141,6 +141,7 @@ var ample, short = Memory{}, Memory{Bytes: 95 << 20, BytesMax: 100 << 20}
 
 // Each file overlaps earlier ones, but has other batches.
 func TestMergeCountsOnceIfTheMemoryChanges(t *testing.T) {
+	need.Slow(t)
 	calls := servertest.Start(t).Client()
 	for _, run := range []struct {
 		first, end int
