@@ -37,6 +37,13 @@ test('every link leads to a page and a heading', () => {
   assert.deepEqual(dead, [])
 })
 
+test('a link for a term leads to its definition', () => {
+  for (const file of readdirSync(dist, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.html'))) {
+    // The text of a link to the whole page is its title, which begins with a capital.
+    assert.equal(/href="[^"]*\/model\.html">[a-z][^<]*/.exec(built(file))?.[0], undefined, file)
+  }
+})
+
 test('the HTTP reference has every operation', () => {
   const { paths } = parse(readFileSync(new URL('../openapi.yaml', import.meta.url), 'utf8'))
   const index = built('docs/openapi-yaml.html')
