@@ -25,6 +25,10 @@ const (
 	historyDir   = "history"
 	snapshotsDir = "snapshots" // the name is fixed in raft.FileSnapshotStore
 
+	// setAsideDir is where an operator keeps the old data during a restore. It is inside the data
+	// directory, because a mount point cannot be renamed, and no other disk may have room.
+	setAsideDir = "old"
+
 	// temporarySuffix marks files and directories that are still being written.
 	temporarySuffix = ".tmp"
 )
@@ -197,7 +201,7 @@ func (d *directory) check() error {
 		switch entry.Name() {
 		case identityFile, boltLogFile, walLogDir, stableFile, snapshotsDir:
 			return nil
-		case lockFile, identityFile + temporarySuffix, replacementDir, replacementDir + temporarySuffix, lostAndFound:
+		case lockFile, identityFile + temporarySuffix, replacementDir, replacementDir + temporarySuffix, lostAndFound, setAsideDir:
 		default:
 			other = cmp.Or(other, entry.Name())
 		}

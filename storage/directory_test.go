@@ -367,6 +367,7 @@ func TestOtherDirectoriesAreLeftAlone(t *testing.T) {
 	}{
 		"empty":                {nil, 0o755, ""},
 		"a new file system":    {[]string{"lost+found"}, 0o755, ""},
+		"data set aside":       {[]string{"lost+found", "old"}, 0o755, ""},
 		"an interrupted start": {[]string{"LOCK", "node.json.tmp"}, 0o755, ""},
 		"files of others":      {[]string{"lost+found", "passwd", "passwd.tmp"}, 0o755, "such as passwd; choose a new or an empty directory"},
 		"one name of a node":   {[]string{"passwd", "replacement"}, 0o755, "such as passwd"},
