@@ -13,7 +13,7 @@ import (
 
 var (
 	codeSpan = regexp.MustCompile("`([^`]+)`")
-	command  = regexp.MustCompile(`^(tally|journalctl|kill|df|ulimit|--[a-z-]+) `)
+	command  = regexp.MustCompile(`^(tally|journalctl|systemctl|date|kill|df|ulimit|--[a-z-]+) `)
 	// exampleValue is a node ID or a duration, which a message receives as an argument.
 	exampleValue = regexp.MustCompile(`\bn\d\b|\b\d+s\b`)
 )

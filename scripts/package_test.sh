@@ -113,21 +113,19 @@ main() {
 
   step "backups are made by hand and by a service"
   documented 1 backup.md "Backup and recovery" 1
-  # shellcheck disable=SC2016 # for the machine
-  shell 1 'echo "TALLY_TOKEN=$TALLY_TOKEN" >>/etc/tally/backup.env' # the rotation has invalidated the old one
-  documented 1 backup.md "Every night" 1
+  documented 1 backup.md "Update the nightly backup" 1 # the rotation has invalidated its token
 
   step "a backup is restored"
   shell 1 'tally increase room likes'
-  for n in 1 2 3; do quietly on "$n" systemctl stop tally; done
-  documented 1 backup.md "From a backup" 1
+  for n in 1 2 3; do documented "$n" backup.md "Set the old data aside" 1; done
+  documented 1 backup.md "From a backup" 3
   start_new_cluster
   healthy 4 1 2 3
 
   step "the last node is recovered"
   shell 1 'tally increase room likes'
   healthy 5 1
-  for n in 2 3; do quietly on "$n" systemctl stop tally; done
+  for n in 2 3; do documented "$n" backup.md "Set the old data aside" 1; done
   documented 1 backup.md "A majority is lost for good" 1
   start_new_cluster
   healthy 5 1 2 3
@@ -145,8 +143,9 @@ main() {
   # The manual's new machine is 10.0.0.5. Here, machine 4 takes its place.
   commands=$(block members.md "Replace a node" 1)
   shell 1 "${commands//10.0.0.5/10.0.0.4}"
-  commands=$(block members.md "Replace a node" 2)
-  shell 4 "${commands//10.0.0.5/10.0.0.4}"
+  documented 1 members.md "Replace a node" 2
+  documented 1 members.md "Replace a node" 3
+  documented 4 members.md "Replace a node" 4
   healthy 5 1 2 4
 
   step "a purged package leaves only backups, and the user who owns them"
@@ -233,7 +232,7 @@ go_to_production() {
   documented 4 production.md "6. Set up the alerts" 2
 
   commands=$(block production.md "5. Back up every night" 1)
-  shell 1 "install -d -o tally /srv/backups; ${commands/s3:s3.example.org\/my-backups\/tally//srv/backups}"
+  shell 1 "install -d -o tally /srv/backups; ${commands/s3:s3.example.org\/my-backups\/nightly//srv/backups}"
   documented 1 production.md "5. Back up every night" 2
 
   documented 1 production.md "7. Connect your application" 1
@@ -249,25 +248,23 @@ prometheus_says() { # $1: path in its API, $2: text
 # shellcheck disable=SC2016 # for the machines
 rotate_secret() {
   local n
-  shell 1 'openssl rand -base64 48 >tls/secret
-    cp tls/secret tls/second-secret
-    for i in 1 2 3; do scp tls/second-secret 10.0.0.$i:/etc/tally/; done'
+  documented 1 rotate.md Secrets 1
   for n in 1 2 3; do
-    documented "$n" rotate.md Secrets 1
-    documented "$n" rotate.md Secrets 1 # as at a second rotation
+    documented "$n" rotate.md Secrets 2
+    documented "$n" rotate.md Secrets 2 # as at a second rotation
     quietly on "$n" systemctl restart tally
   done
-  for n in 1 2 3; do documented "$n" rotate.md Secrets 2; done
-  shell 1 'TALLY_TOKEN=$(tally token --secret-file tls/secret --user root --role admin)'
+  for n in 1 2 3; do documented "$n" rotate.md Secrets 3; done
+  shell 1 'TALLY_TOKEN=$(tally token --secret-file /etc/tally/secret --user root --role admin)'
   for n in 1 2 3; do
-    documented "$n" rotate.md Secrets 3
+    documented "$n" rotate.md Secrets 4
     await "$n nodes refuse the old token" old_token_is_refused_by "$n"
   done
   healthy 4 1 2 3
 }
 
 old_token_is_refused_by() { # $1: number of nodes
-  on 1 bash -c "source variables; $(block rotate.md Secrets 4)" >"$work/out" 2>&1
+  on 1 bash -c "source variables; $(block rotate.md Secrets 5)" >"$work/out" 2>&1
   [ "$(grep -c unauthenticated "$work/out")" -eq "$1" ]
 }
 
@@ -359,10 +356,10 @@ on() { # $1: number, then the command
     env -i --chdir=/root HOME=/root PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin DEBIAN_FRONTEND=noninteractive "${@:2}" </dev/null
 }
 
-# shell runs commands on a machine, and keeps exported variables for the next call. It limits the
+# shell runs commands on a machine, and keeps their variables for the next call. It limits the
 # time, because systemctl waits forever for a node that does not become ready.
 shell() { # $1: number of the machine, $2: commands
-  quietly on "$1" timeout 10m bash -euc "source variables; $2"$'\n''export -p >~/variables'
+  quietly on "$1" timeout 10m bash -euc "source variables; set -a; trap 'export -p >~/variables' EXIT; $2"
 }
 
 # block prints a block of code from a document.

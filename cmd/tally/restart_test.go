@@ -40,10 +40,10 @@ func supervise(ctx context.Context, n *launch.Node, pidFile string) error {
 	}
 }
 
-// ssh stands for "ssh NODE sudo systemctl restart tally" on this machine.
+// ssh stands for "ssh root@10.0.0.N systemctl restart tally" on this machine.
 const ssh = `#!/bin/sh
-[ "$2 $3 $4 $5" = "sudo systemctl restart tally" ] || exit 1
-pid=$(cat "$PIDS/$1.pid")
+[ "$2 $3 $4" = "systemctl restart tally" ] || exit 1
+pid=$(cat "$PIDS/n${1##*.}.pid")
 kill -TERM "$pid"
 while kill -0 "$pid" 2>/dev/null; do sleep 0.02; done
 `

@@ -2,8 +2,7 @@
 #
 #   TALLY_IMAGE=tally:0.21.0 docker compose --file deploy/compose/compose.yaml up
 #
-# With --file, Compose ignores compose.override.yaml, so tokens that you have turned on there are off.
-# The compose.yaml in the root of the checkout runs these nodes, and is combined with that file.
+# The compose.yaml in the root of the checkout builds the image tally:local, and runs these nodes.
 name: tally
 
 x-node: &node

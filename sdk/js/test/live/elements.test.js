@@ -73,7 +73,7 @@ test('from an empty server to likes, and back from its backup', skipFor(missingF
   const token = await server.run(start)
   await server.run(backUp)
   const settings = await server.run('cat /etc/tally/backup.env')
-  await server.run(backUp.replace('restic init && ', ''))
+  await server.run(backUp)
   assert.equal(await server.run('cat /etc/tally/backup.env'), settings, 'repeating the step has replaced the password')
   server.write('public/index.html', pages['/all'])
   await server.run(`TALLY_TOKEN=${token}\n${build}`)
