@@ -60,8 +60,8 @@ install_from_conda() { # tools
 }
 
 install_debian_system() {
-  rm -rf "$debian_system.new"
-  debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus,curl,procps bookworm "$debian_system.new" &&
+  rm -rf "$debian_system" "$debian_system.new"
+  debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus,curl,procps,openssh-server,openssl,restic bookworm "$debian_system.new" &&
     mv "$debian_system.new" "$debian_system"
 }
 

@@ -13,13 +13,13 @@ cd "$(dirname "$0")/.."
 . scripts/lib/isolate.sh
 . scripts/lib/steps.sh
 . scripts/lib/counting.sh
+. scripts/lib/machines.sh
 [ -e "${2:-}/SHA256SUMS" ] || { echo "run scripts/test.sh systemd" >&2; exit 1; }
 release=$1 last_release=$2
 
 main() {
   local n
-  ip link add machines up type bridge
-  ip address add 10.0.0.254/24 dev machines
+  create_network
   for n in 1 2 3; do prepare "$n"; done
   boot 1 2 3
 
@@ -80,6 +80,14 @@ run_single_node() {
     tally increase room likes=500'
   await "the journal has the error" on 1 journalctl --unit tally --priority err --grep /var/tmp/tally
 
+  step "the journal has the report of a crash as an error, but nothing of a healthy start"
+  # shellcheck disable=SC2016 # for the machine
+  shell 1 'journalctl --quiet --priority err _SYSTEMD_INVOCATION_ID="$(systemctl show --value --property InvocationID tally)"'
+  [ ! -s "$work/out" ] || fail "a healthy start has logged errors"
+  shell 1 'systemctl kill --signal ABRT tally'
+  await "the journal has the report" on 1 journalctl --unit tally --priority err --grep '^goroutine '
+  shell 1 'systemctl restart tally'
+
   step "a boot waits for a late disk"
   # The disk appears when the file /run/disk does.
   shell 1 'mkdir /disk /srv/disk
@@ -117,82 +125,10 @@ run_single_node() {
   [ ! -s "$work/out" ] || fail "units of the package have started"
 }
 
-# --- Machines ----------------------------------------------------------------
-
-declare -A machines # the process of systemd-nspawn, for each machine
-
-# prepare creates the files and the network of a machine, which outlast its reboots.
-prepare() { # $1: number
-  local dir=$work/$1
-  mkdir -p "$dir"/{changes,scratch,root} "/sys/fs/cgroup/machine$1"
-  mount -t overlay -o "lowerdir=$debian_system,upperdir=$dir/changes,workdir=$dir/scratch" overlay "$dir/root"
-  echo "machine$1" >"$dir/root/etc/hostname"
-  tr -d - </proc/sys/kernel/random/uuid >"$dir/root/etc/machine-id"
-  : >"$dir/root/etc/apt/sources.list"
-  echo 'APT::Get::Assume-Yes "true";' >"$dir/root/etc/apt/apt.conf.d/test"
-  # Longer timeouts for commands, because a busy host stalls them.
-  printf '%s\n' '#!/bin/sh' 'exec /usr/bin/tally --timeout 2m "$@"' >"$dir/root/usr/local/bin/tally"
-  chmod +x "$dir/root/usr/local/bin/tally"
-
-  ip netns add "machine$1"
-  ip link add "machine$1" up master machines type veth peer eth0 netns "machine$1"
-  ip -netns "machine$1" address add "10.0.0.$1/24" dev eth0
-  ip -netns "machine$1" link set eth0 up
-  ip -netns "machine$1" link set lo up
-}
-
-boot() { # numbers of machines
-  local n
-  for n in "$@"; do
-    (
-      # The previous boot has left control groups below this one.
-      await "machine $n has stopped" find "/sys/fs/cgroup/machine$n" -mindepth 1 -depth -type d -delete
-      echo "$BASHPID" >"/sys/fs/cgroup/machine$n/cgroup.procs"
-      exec systemd-nspawn --boot --directory "$work/$n/root" --machine "machine$n" --network-namespace-path "/run/netns/machine$n" \
-        --keep-unit --register no --console passive --link-journal no --resolv-conf off --timezone off >>"$work/$n/log" 2>&1
-    ) &
-    machines[$n]=$!
-  done
-  for n in "$@"; do await "machine $n has booted" on "$n" systemctl is-active multi-user.target; done
-}
-
-reboot() { # $1: number
-  on "$1" systemctl reboot || true # the shutdown can end the command
-  wait "${machines[$1]}" || [ $? -eq 133 ] || fail "machine $1 did not ask for a reboot"
-  boot "$1"
-}
-
-init_of() { pgrep --exact --parent "${machines[$1]}" systemd; }
-
-on() { # $1: number of the machine, then a command
-  local init
-  init=$(init_of "$1") || return
-  nsenter --target "$init" --all --root env -i --chdir=/root HOME=/root PATH=/usr/local/bin:/usr/sbin:/usr/bin \
-    DEBIAN_FRONTEND=noninteractive "${@:2}" </dev/null
-}
-
-# shell limits the time, because systemctl waits forever for a node that does not become ready.
-shell() { # $1: number of the machine, $2: commands
-  quietly on "$1" timeout 10m bash -euc "$2"
-}
-
 documented() { # $1: number of the machine, $2: page, $3: heading, $4: number of the block
   local commands
-  commands=$(code_in "docs/operating/$2" "$3" any "$4") || fail "$2 has no block $4 below $3"
+  commands=$(block "${@:2}")
   shell "$1" "${commands/i=1/i=$1}"
-}
-
-# copy_package gives a machine the package of a release, under the name that the manual uses.
-copy_package() { # $1: number of the machine, $2: release
-  cp "$2"/*.deb "$work/$1/root/root/tally_0.21.0_amd64.deb"
-}
-
-print_logs() {
-  local n
-  for n in "${!machines[@]}"; do
-    tail -n 5 "$work/$n/log"
-    on "$n" journalctl --no-pager --lines 15 --unit 'tally*'
-  done
 }
 
 isolate "$@"

@@ -4,17 +4,23 @@
 
 start_counting() { # $1: a release, $2: the endpoints, with commas
   tar -x -f "$1"/tally_*_linux_*.tar.gz -C "$work" --wildcards --strip-components 1 --no-recursion '*/tally'
-  counted_endpoints=$2
+  count_at "$2"
   : >"$work/responses"
   count &
   counting=$!
+}
+
+# count_at gives the client new endpoints, also while it runs.
+count_at() { # $1: the endpoints, with commas
+  counted_endpoints=$1
+  echo "$1" >"$work/endpoints"
 }
 
 count() {
   local number=0 response
   until [ -e "$work/enough" ]; do
     number=$((number + 1))
-    until response=$("$work/tally" -e "$counted_endpoints" increase load writes --idempotency-key "write-$number" 2>"$work/refusal"); do
+    until response=$("$work/tally" -e "$(<"$work/endpoints")" increase load writes --idempotency-key "write-$number" 2>"$work/refusal"); do
       sleep 0.1
     done
     echo "$response" >>"$work/responses"

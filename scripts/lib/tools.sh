@@ -25,7 +25,7 @@ have() { # $1: tool
     django) django-admin --version | grep -vE '^[1-3]\.' ;;
     oldest-python | newest-python) "$1" -c 'import httpretty, OpenSSL' ;;
     podman) command -v podman && command -v runc && command -v iptables && [ -e /usr/lib/podman/aardvark-dns ] ;;
-    debian-system) [ -d "$debian_system" ] ;;
+    debian-system) [ -e "$debian_system/usr/sbin/sshd" ] ;;
     *) command -v "$1" ;;
   esac >/dev/null 2>&1
 }
@@ -56,6 +56,7 @@ debian_packages() { # $1: tool
     pytest) echo python3-pytest ;;
     qemu-aarch64) echo qemu-user ;;
     redis-cli) echo redis-tools ;;
+    ssh-keygen) echo openssh-client ;;
     systemctl) echo systemd ;;
     systemd-nspawn) echo systemd-container ;;
   esac
