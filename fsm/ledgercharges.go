@@ -33,13 +33,11 @@ type ledgerCharges struct {
 
 // entryCharge returns the part "shares" for an entry whose key begins with a name of nameBytes. Each
 // entry has a header of 3 bytes, and pays its part of a page's overhead and first key.
-//
-// The longer the keys, the fewer entries share a page. A key of 4 KiB fills a page alone. With keys
-// near 1.5 KiB, two pages are too large to be joined, so removals can leave a single entry in each.
-// The estimate therefore falls from 72 entries at 480 bytes to one entry at about 1,200 bytes.
+// A page has 72 entries on average, but about half as many after removals. That matters only for keys
+// of more than 512 bytes, which therefore pay a larger part.
 func entryCharge(e sorted.Coded, nameBytes int) int64 {
-	entriesInPage := min(max((1200-len(e.Key))/10, 1), 72)
-	return int64(3 + len(e.Key) - max(e.Shared, nameBytes) + len(e.Value) + (112+len(e.Key))/entriesInPage)
+	overhead := 112 + len(e.Key) + max(0, len(e.Key)-512)
+	return int64(3 + len(e.Key) - max(e.Shared, nameBytes) + len(e.Value) + overhead/72)
 }
 
 // dueBytes is the charge for a key in ledger.due, apart from its name. Most of its time is shared.

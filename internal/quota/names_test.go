@@ -83,15 +83,16 @@ func (d *dataset) entry(number int) (add, remove counter.Operation) {
 	return add, remove
 }
 
-// TestNamesOfEveryLengthAreCharged checks that the memory of a prefix stays below twice its charge.
-// The pages of the sorted maps are emptiest after removals, so it also removes most entries.
+// TestNamesOfEveryLengthAreCharged checks that the memory of a prefix and its charge differ by less
+// than a factor of two. The pages of the sorted maps are emptiest after removals, so it also removes
+// most entries.
 func TestNamesOfEveryLengthAreCharged(t *testing.T) {
 	const batches, batchSize = 8, 50
 	for seed := range need.ByTier[uint64](12, 100) {
 		r := rand.New(rand.NewPCG(seed, 3))
 		d, l := drawDataset(r), newLeader(map[string]uint64{"t:*:": 1 << 30})
 		check := func(when string) {
-			if used, charge := l.bytes("t:a:"), l.totals().Of("t:a:")[0].Bytes; used >= 2*charge {
+			if used, charge := l.bytes("t:a:"), l.totals().Of("t:a:")[0].Bytes; used >= 2*charge || charge >= 2*used {
 				t.Errorf("seed %d, %s: %d bytes are charged as %d: %+v", seed, when, used, charge, d)
 			}
 		}

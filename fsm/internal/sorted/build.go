@@ -14,7 +14,7 @@ func NewBuilder(options Options) *Builder { return &Builder{writer: pageWriter{O
 // Add adds an entry whose key is greater than all others.
 func (b *Builder) Add(key, value []byte) {
 	b.writer.add(key, value)
-	if b.writer.count >= pageEntriesMax*3/4 || len(b.writer.data) >= pageBytesMax*3/4 { // leaves room for Put
+	if b.writer.count >= pageEntriesMax*3/4 || len(b.writer.data) >= b.writer.bytesMax()*3/4 { // leaves room for Put
 		b.flush()
 	}
 }

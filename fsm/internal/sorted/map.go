@@ -156,7 +156,7 @@ func (m *Map) Put(key, value []byte) {
 		}
 	}
 	m.edit(c, p, place.at, to, change, removed)
-	if page.count > pageEntriesMax || len(page.data) > pageBytesMax && page.count > 1 {
+	if page.count > pageEntriesMax || len(page.data) > page.bytesMax() && page.count > 1 {
 		m.splitPage(c, p, page.count/2)
 		if len(m.chunks[c].pages) > chunkPagesMax {
 			m.splitChunk(c, len(m.chunks[c].pages)/2)

@@ -11,7 +11,7 @@ import (
 
 // A page is split when it exceeds one of these. A search scans half a page on average.
 const (
-	pageBytesMax   = 4 << 10
+	pageBytesMax   = 4 << 10 // more for long keys; see bytesMax
 	pageEntriesMax = 128
 )
 
@@ -80,6 +80,13 @@ func appendEntry(dst []byte, common int, key, value []byte) []byte {
 func (p *page) first() (key, value []byte) {
 	_, restAt, valueAt, end := header(p.data, 0)
 	return p.data[restAt:valueAt], p.data[valueAt:end]
+}
+
+// bytesMax returns the size at which a page is split. It grows with the first key, which is stored
+// whole. Otherwise a long key would fill its page alone, and no entry could share its bytes.
+func (p *page) bytesMax() int {
+	key, _ := p.first()
+	return max(pageBytesMax, 8*len(key))
 }
 
 func (p *page) setHead() {
@@ -160,7 +167,7 @@ func (p *page) replace(from, to int, with []byte, generation uint64) {
 
 // fits reports whether two pages can be joined without being split again soon.
 func fits(a, b *page) bool {
-	return a.count+b.count <= pageEntriesMax*3/4 && len(a.data)+len(b.data) <= pageBytesMax*3/4
+	return a.count+b.count <= pageEntriesMax*3/4 && len(a.data)+len(b.data) <= a.bytesMax()*3/4
 }
 
 // pageReader reads the entries of a page in order.
