@@ -19,8 +19,8 @@ info:
 
     A proxy that retries a request on another node can send `X-Tally-Proxy-Retries: true`. The error `no_leader` then has
     status 502 instead of 503, so that the proxy can tell it from `overloaded`.
-    The status stays 503 if the request has used more than 90% of its timeout. With the value `redirect`, the 502 also has
-    the header `X-Accel-Redirect: @retry`, for nginx.
+    The status stays 503 if the request has `X-Tally-Timeout` and has used more than 90% of its timeout. With the value
+    `redirect`, the 502 also has the header `X-Accel-Redirect: @retry`, for nginx.
 
     Large responses, except for watches and backups, have their uncompressed size in `X-Tally-Length`.
 

@@ -84,7 +84,7 @@ func inTermsOfRedis(failure *counter.Error) string {
 		if strings.HasSuffix(failure.Detail, "--prefix-bytes-max") { // a quota's error suits Redis as it is
 			return failure.Detail
 		}
-		return "the memory of the cluster is full, and the command would add to it; find the largest prefixes with \"tally usage\" and delete keys, or raise --state-bytes-max"
+		return "the memory of the cluster is full, and the command would create new data; find the largest prefixes with \"tally usage\" and delete keys, or raise --state-bytes-max"
 	case counter.Forbidden, counter.UnsupportedGroup:
 		return replaceTerms(failure.Detail)
 	}

@@ -1,4 +1,4 @@
-# The first tier of tests, and the linters. .ci/run has all checks, and needs root on Debian.
+# The first tier of tests, the tools' tests, and the linters. .ci/run has all checks, and needs root on Debian.
 name: test
 
 on:
@@ -22,6 +22,7 @@ jobs:
         with:
           node-version: 20
       - run: scripts/test.sh
+      - run: go test ./bench/... ./examples/... ./jepsen-lite/... ./internal/testkit/... ./internal/tallyjs/...
 
   lint:
     runs-on: ubuntu-latest
@@ -36,4 +37,4 @@ jobs:
           node-version: 20
       - run: pipx install 'ruff==0.16.*' && pipx install 'mypy==2.3.*'
       - run: go install github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
-      - run: scripts/test.sh modules shell workflow lint lint_js lint_python
+      - run: scripts/test.sh vet modules shell workflow lint lint_js lint_python

@@ -188,7 +188,8 @@ groups:
           summary: "A prefix of {{ $labels.job }} uses {{ $value | humanizePercentage }} of its memory quota"
           description: >-
             At 100%, writes that add data under that prefix are refused with state_full. "tally usage" names
-            the prefix. Delete counters under it, or raise its prefix-bytes-max on all nodes and reload them.
+            the prefix. Delete counters under it, or raise its prefix-bytes-max in all nodes' configuration
+            files and reload them.
 
       - alert: TallyKeysForgotten
         expr: max by (job) (tally_fsm_idempotency_early_eviction_age_seconds) > 0

@@ -127,7 +127,7 @@ func (c *collector) skip(ctx context.Context) error {
 	}
 	next := max(c.next+1, c.config.Machine.AppliedIndex())
 	c.metrics.gaps.Inc()
-	c.reportLoss(fmt.Sprintf("the archive has a gap from revision %d to %d, because the log was compacted before its upload; these revisions cannot be restored, but a new base backup follows automatically; check why uploads were slow or failing", c.next, next-1))
+	c.reportLoss(fmt.Sprintf("the archive has a gap from revision %d to %d, because the log was compacted before its upload; these revisions cannot be restored, and later ones only after a new base backup has been uploaded; check why uploads were slow or failing", c.next, next-1))
 	c.next, c.lastCut = next, time.Time{}
 	return nil
 }

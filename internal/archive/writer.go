@@ -165,7 +165,7 @@ func (w *Writer) run(ctx context.Context) {
 				return // everything is uploaded
 			}
 			if !errors.Is(err, errDeposed) && ctx.Err() == nil {
-				w.config.Logger.Info("continuous backup was interrupted; reading the archive again to find where to continue; no action is needed unless this repeats", "reason", err)
+				w.config.Logger.Info("continuous backup was interrupted; reading the archive again to find where to continue", "reason", err)
 				w.pause(ctx, time.Second)
 			}
 		} else {

@@ -16,5 +16,5 @@ func (j *judge) quotas() {
 	if s.NearlyFullPrefixes > 1 {
 		text += fmt.Sprintf("; %d prefixes are full or nearly full", s.NearlyFullPrefixes)
 	}
-	j.notice(code, text, `"tally usage" lists these prefixes; delete counters, or raise prefix-bytes-max on all nodes and reload them`)
+	j.notice(code, text, `"tally usage" lists these prefixes; delete counters, or raise prefix-bytes-max in all nodes' configuration files and reload them`)
 }

@@ -1,4 +1,4 @@
-# Clusters and data of every release are upgraded.
+# Clusters and data of the newest releases, and of each cluster level, are upgraded.
 # Needs: git-history node
 
 TEST_TIER=all scripts/upgrade_test.sh -short
