@@ -2,7 +2,7 @@
 #
 #   docker compose up
 #
-# To run an existing image instead, use deploy/compose/compose.yaml, which defines the nodes.
+# To run an existing image instead, tag it as tally:local. Compose builds only if that is missing.
 name: tally
 
 x-local: &local

@@ -34,9 +34,12 @@ main() {
   step "the image equals that of a release"
   mkdir dist
   cp "$release"/*_image.tar dist/tally_0.21.0_image.tar
-  quietly docker compose down
-  documented "The image of a release" 1
+  quietly skopeo copy oci-archive:dist/tally_0.21.0_image.tar docker-daemon:tally:0.21.0
   quietly diff <(describe_image tally:0.21.0) <(describe_image tally:local)
+
+  step "the image of a release takes over the data, without an override file"
+  documented "The image of a release" 1
+  all_nodes_run_the_release
   quietly docker compose exec n2 tally get room likes
   printed '^11$'
   quietly docker compose down --volumes
@@ -45,6 +48,7 @@ main() {
   back_up_and_restore
   run_application
   require_tokens
+  keep_tokens
   quietly docker compose down --volumes
   run_single_containers
 }
@@ -60,6 +64,7 @@ count_through_faults() {
   documented "Three nodes" 2
   quietly docker compose ps --format '{{.Image}}'
   [ "$(grep -c tally:local "$work/out")" -eq 3 ] || fail "not all nodes were upgraded"
+  ! runs_the_release n1 || fail "the build has not replaced the image of the release"
   await "n1 leads" docker compose exec n2 tally transfer-leader n1
   quietly docker compose kill n1
   counting_continues
@@ -95,16 +100,49 @@ run_application() {
 }
 
 require_tokens() {
-  step "the nodes read a secret"
+  step "the nodes keep running if sudo fails"
   block Secrets 1 >compose.override.yaml
+  ! bash -c "sudo() { false; }; $(block Secrets 2)" >"$work/out" 2>&1 || fail "the failure is hidden"
+  await "n2 is ready" curl --silent --fail http://127.0.0.1:8102/readyz
+
+  step "the nodes read a secret"
   documented Secrets 2
+  documented Secrets 3
   printed '^n3-'
-  quietly curl --silent http://127.0.0.1:8102/v1/groups/room/counters
-  printed '"status":401'
+  all_nodes_require_tokens
 
   step "a refused backup does not replace the last one"
   ! bash -c "$(block "Back up and restore" 1)" >"$work/out" 2>&1 || fail "a backup needs no token"
   quietly "$work/tally" backup --check tally.backup
+}
+
+keep_tokens() {
+  step "the image of a release keeps the tokens on, and later commands keep both"
+  documented "The image of a release" 1
+  all_nodes_run_the_release
+  all_nodes_require_tokens
+  quietly docker compose down
+  quietly docker compose up --detach --wait
+  all_nodes_run_the_release
+  all_nodes_require_tokens
+}
+
+all_nodes_require_tokens() {
+  local port
+  for port in 8101 8102 8103; do
+    quietly curl --silent "http://127.0.0.1:$port/v1/groups/room/counters"
+    printed '"status":401'
+  done
+}
+
+all_nodes_run_the_release() {
+  local node
+  for node in n1 n2 n3; do runs_the_release $node || fail "$node does not run the release"; done
+}
+
+runs_the_release() { # $1: node
+  quietly docker compose exec "$1" tally version
+  grep -qF "$(basename "$release"/*_image.tar | cut -d _ -f 2)" "$work/out"
 }
 
 run_single_containers() {

@@ -2,7 +2,8 @@
 #
 #   TALLY_IMAGE=tally:0.21.0 docker compose --file deploy/compose/compose.yaml up
 #
-# The compose.yaml in the root of the checkout builds the image tally:local, and runs these nodes.
+# With --file, Compose ignores compose.override.yaml, so tokens that you have turned on there are off.
+# The compose.yaml in the root of the checkout runs these nodes, and is combined with that file.
 name: tally
 
 x-node: &node
