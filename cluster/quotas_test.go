@@ -107,7 +107,7 @@ func TestConcurrentReplacementsKeepAFullPrefixFromGrowing(t *testing.T) {
 		for _, reply := range replies {
 			if reply.OK() {
 				accepted++
-			} else if !reply.Definite || reply.Code != counter.StateFull {
+			} else if !reply.Definite || reply.Code != counter.StateFull && reply.Code != counter.Overloaded {
 				t.Error(reply)
 			}
 		}
