@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"strconv"
 	"strings"
 	"sync"
@@ -117,6 +118,22 @@ func TestSlowDownloadIsRepeatedForAnAdapterWithRawSockets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := startSlowNodes(t, 5*time.Second)
 		if failed := listAtOnce(t, dialTwo(t, nodes.rawSockets()), 1); failed != 0 || nodes.requests.Load() != 2 {
+			t.Errorf("%d lists failed after %d requests, want 0 after 2", failed, nodes.requests.Load())
+		}
+	})
+}
+
+// The context reaches net/http as it does behind a limiter, but the deadline also reaches the socket.
+func TestDownloadThatBreaksOffAtItsDeadlineIsRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := startSlowNodes(t, 5*time.Second)
+		next := nodes.netHTTP()
+		transport := roundTripper(func(r *http.Request) (*http.Response, error) {
+			deadline, _ := r.Context().Deadline()
+			trace := &httptrace.ClientTrace{GotConn: func(info httptrace.GotConnInfo) { must(info.Conn.SetDeadline(deadline)) }}
+			return next.RoundTrip(r.WithContext(httptrace.WithClientTrace(r.Context(), trace)))
+		})
+		if failed := listAtOnce(t, dialTwo(t, transport), 1); failed != 0 || nodes.requests.Load() != 2 {
 			t.Errorf("%d lists failed after %d requests, want 0 after 2", failed, nodes.requests.Load())
 		}
 	})

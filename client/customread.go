@@ -18,18 +18,22 @@ var errLongDownload = errors.New("the download needs more time than its request 
 //
 // The transport sees the deadline of the attempt, because it may plan with it, as a rate limiter does,
 // or obey nothing else. If it never asks for the deadline, the attempt simply continues while its
-// response arrives. The same holds if it passes the context on to net/http, which obeys only the
-// cancellation. Any other transport that asks may enforce the deadline, and a deadline cannot move. A
-// download that could miss it is therefore requested again, with the deadline of the call.
+// response arrives. A transport that asks may enforce the deadline, and a deadline cannot move. A
+// download that could miss it is therefore requested again, with the deadline of the call. If the
+// transport has passed the context on to net/http, it probably enforces nothing, so the second request
+// follows only if the download really breaks off at the deadline.
 func (c *Client) attemptCustomRead(call context.Context, limit time.Duration, to *endpoint, r *request) *failure {
 	first := &customRead{transport: c.http.Transport, deadline: time.Now().Add(limit)}
 	callDeadline, limited := call.Deadline()
 	hasMoreTime := !limited || callDeadline.After(first.deadline)
 	r.through = first.in(*c.http)
+	isLong := false
 	failed := c.attemptRead(call, limit, to, r, func(p progress) bool {
-		return hasMoreTime && first.asked.Load() && p.hasUsed(r.trialShare(), first.deadline) && p.mayMiss(first.deadline)
+		isLong = isLong || hasMoreTime && first.asked.Load() && p.hasUsed(r.trialShare(), first.deadline) && p.mayMiss(first.deadline)
+		return isLong && !first.passedOn
 	})
-	if failed == nil || !errors.Is(failed.err, errLongDownload) {
+	brokeOff := isLong && time.Since(first.deadline).Abs() < limit/10
+	if failed == nil || !brokeOff && !errors.Is(failed.err, errLongDownload) {
 		return failed
 	}
 	second := &customRead{transport: c.http.Transport, deadline: callDeadline}
@@ -54,7 +58,8 @@ func (r *request) trialShare() float64 {
 type customRead struct {
 	transport http.RoundTripper
 	deadline  time.Time
-	asked     atomic.Bool // the transport has asked for the deadline, and may enforce it
+	asked     atomic.Bool // the transport has asked for the deadline
+	passedOn  bool        // the context has reached net/http, which obeys only its cancellation
 }
 
 // in returns a copy of client that sends its requests through c.
@@ -69,9 +74,7 @@ func (c *customRead) RoundTrip(r *http.Request) (*http.Response, error) {
 	ctx := readContext{Context: seen.in(r.Context()), read: c}
 	response, err := c.transport.RoundTrip(r.WithContext(ctx))
 	// An adapter for another library may also name our request in its response, but it reports no connection.
-	if response != nil && response.Request != nil && response.Request.Context().Done() == ctx.Done() && seen.connected.Load() {
-		c.asked.Store(false)
-	}
+	c.passedOn = response != nil && response.Request != nil && response.Request.Context().Done() == ctx.Done() && seen.connected.Load()
 	return response, err
 }
 
