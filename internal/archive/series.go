@@ -12,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"tally/fsm"
 	"tally/internal/objstore"
 )
 
@@ -273,26 +272,12 @@ func findSeries(ctx context.Context, store Store) ([]*series, error) {
 	if all = slices.DeleteFunc(all, func(s *series) bool { return s.head().last == 0 }); len(all) == 0 {
 		return nil, errEmpty
 	}
-	sortSeries(all)
-	return all, nil
-}
-
-// sortSeries puts the newest series last. A restore can set log time back, but it always moves the
-// revisions forward, so those order the restored clusters. Revisions say nothing about series with the
-// same cluster ID, or about clusters that began empty. Those are ordered by their last changes.
-func sortSeries(all []*series) {
-	restored := map[string]uint64{} // the highest revision of each restored cluster
-	for _, s := range all {
-		if last := s.head().last; last >= fsm.LogStartInterval {
-			restored[s.clusterID()] = max(restored[s.clusterID()], last)
-		}
+	// Log time that was ahead of the store's clock does not count, because the series that a reset of
+	// the time abandons would otherwise end after the live one.
+	endMs := func(s *series) int64 {
+		head := s.head()
+		return head.pastMs(head.storedMs)
 	}
-	slices.SortStableFunc(all, func(a, b *series) int {
-		return cmp.Or(cmp.Compare(restored[a.clusterID()], restored[b.clusterID()]), cmp.Compare(a.head().timeMs, b.head().timeMs))
-	})
-}
-
-func (s *series) clusterID() string {
-	id, _, _ := strings.Cut(s.name, "-")
-	return id
+	slices.SortStableFunc(all, func(a, b *series) int { return cmp.Compare(endMs(a), endMs(b)) })
+	return all, nil
 }
