@@ -101,9 +101,6 @@ main() {
   step "the checklist leads from empty machines to production"
   go_to_production
 
-  step "the secret of the tokens is rotated"
-  rotate_secret
-
   step "the alerts of the checklist are in place"
   await "Prometheus scrapes three nodes" prometheus_says 'query?query=sum(up)' ',"3"]'
   await "Prometheus has the rules" prometheus_says rules TallyNodeDown
@@ -113,7 +110,7 @@ main() {
 
   step "backups are made by hand and by a service"
   documented 1 backup.md "Backup and recovery" 1
-  documented 1 backup.md "Update the nightly backup" 1 # the rotation has invalidated its token
+  documented 1 backup.md "Update the nightly backup" 1
 
   step "a backup is restored"
   shell 1 'tally increase room likes'
@@ -242,30 +239,6 @@ go_to_production() {
 
 prometheus_says() { # $1: path in its API, $2: text
   on 4 curl --silent "127.0.0.1:9090/api/v1/$1" | grep -qF -- "$2"
-}
-
-# rotate_secret follows the manual, whose check must notice a node that still has the old secret.
-# shellcheck disable=SC2016 # for the machines
-rotate_secret() {
-  local n
-  documented 1 rotate.md Secrets 1
-  for n in 1 2 3; do
-    documented "$n" rotate.md Secrets 2
-    documented "$n" rotate.md Secrets 2 # as at a second rotation
-    quietly on "$n" systemctl restart tally
-  done
-  for n in 1 2 3; do documented "$n" rotate.md Secrets 3; done
-  shell 1 'TALLY_TOKEN=$(tally token --secret-file /etc/tally/secret --user root --role admin)'
-  for n in 1 2 3; do
-    documented "$n" rotate.md Secrets 4
-    await "$n nodes refuse the old token" old_token_is_refused_by "$n"
-  done
-  healthy 4 1 2 3
-}
-
-old_token_is_refused_by() { # $1: number of nodes
-  on 1 bash -c "source variables; $(block rotate.md Secrets 5)" >"$work/out" 2>&1
-  [ "$(grep -c unauthenticated "$work/out")" -eq "$1" ]
 }
 
 # share_archive lets a single node write to a setgid directory, under the unit's system call filter.

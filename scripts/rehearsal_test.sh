@@ -204,16 +204,19 @@ renew_secret() {
   local first=${members[0]} n
   become_admin
   stops "$first" rotate.md Secrets 3 # too early, so it must leave the secret alone
-  documented "$first" rotate.md Secrets 1
-  for n in "${members[@]}"; do documented "$n" rotate.md Secrets 2; done
+  for _ in once twice; do
+    documented "$first" rotate.md Secrets 1
+    for n in "${members[@]}"; do documented "$n" rotate.md Secrets 2; done
+  done
   documented "$first" upgrading.md "Restart all nodes" 1
 
-  for n in "${members[@]}"; do documented "$n" rotate.md Secrets 3; done
+  for _ in once twice; do documented "$first" rotate.md Secrets 3; done
   become_admin
   documented "$first" backup.md "Update the nightly backup" 1
   connect_application
 
-  for n in "${members[@]}"; do documented "$n" rotate.md Secrets 4; done
+  ! old_token_is_refused || fail "the check cannot tell whether the old secret still works"
+  documented "$first" rotate.md Secrets 4
   await "all nodes refuse the old token" old_token_is_refused
   documented "$first" rotate.md Secrets 6
   update_safe_copy

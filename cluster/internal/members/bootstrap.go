@@ -146,7 +146,7 @@ func (b *Bootstrapper) check(answer initialAnswer) (waiting string, err error) {
 		return refused.Reason, nil
 	case errors.As(answer.err, new(*net.DNSError)):
 		// The error is left out because its UDP port changes, and Run logs every new reason.
-		return fmt.Sprintf("waiting for the initial member %s at %s, whose host name does not resolve; check DNS, which may list a container only while it runs", id, address), nil
+		return fmt.Sprintf("waiting for the initial member %s at %s, whose host name does not resolve; check the name and DNS (the name of a container may resolve only while it runs)", id, address), nil
 	case answer.err != nil:
 		waiting = fmt.Sprintf("waiting for the initial member %s at %s; start it", id, address)
 		if failed := new(net.OpError); !errors.As(answer.err, &failed) || failed.Op != "dial" {
