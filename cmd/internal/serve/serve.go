@@ -96,7 +96,8 @@ func (p *Program) serve(ctx context.Context, s settings) error {
 		p.announceReady(files, hangup, logger)
 		pacer.follow(n.Machine().Bytes)
 		debug.FreeOSMemory() // reading the log at the start leaves much garbage
-		if s.standsAlone() && !p.writesToJournal() { // the journal would store the tips as errors
+		// The journal would store the tips as errors.
+		if s.standsAlone() && !p.writesToJournal() {
 			p.printQuickStart(n.HTTPURL(), config)
 		}
 	}
