@@ -41,7 +41,7 @@ func (d failingDNS) LookupHost(ctx context.Context, host string) ([]string, erro
 }
 
 func TestInitialMembersWhoseNamesDoNotResolve(t *testing.T) {
-	const advice = "n2 at n2:9101, whose host name does not resolve; check DNS"
+	const advice = "n2 at n2:9101, whose host name does not resolve; check the name and DNS"
 	for _, hangs := range []bool{false, true} {
 		configure := func(config *server.Config) { config.Network = failingDNS{config.Network, hangs} }
 		clustertest.Run(t, clustertest.Options{Stopped: true, Configure: configure}, func(t *testing.T, c *clustertest.Cluster) {

@@ -2,6 +2,7 @@ package identity
 
 import (
 	"errors"
+	"fmt"
 	"iter"
 	"slices"
 	"strings"
@@ -44,6 +45,15 @@ func newKeyring(keys []Key) *keyring {
 func (k *keyring) parse(token string, claims jwt.Claims) (err error) {
 	onOwnStack(func() { _, err = k.parser.ParseWithClaims(token, claims, k.candidates) })
 	return err
+}
+
+// decodeClaims decodes strictly. It wraps the error, because from Go 1.27 on, encoding/json would
+// replace a bare SemanticError, which wrongType needs.
+func decodeClaims(data []byte, claims any) error {
+	if err := jsonv2.Unmarshal(data, claims); err != nil {
+		return fmt.Errorf("claims: %w", err)
+	}
+	return nil
 }
 
 // wrongType names the claim whose type has caused err, an error of the parser. It returns nil if err

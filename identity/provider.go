@@ -142,7 +142,7 @@ type providerClaims struct {
 // UnmarshalJSON decodes strictly.
 func (c *providerClaims) UnmarshalJSON(data []byte) error {
 	c.all = slices.Clone(data)
-	return jsonv2.Unmarshal(data, &c.RegisteredClaims)
+	return decodeClaims(data, &c.RegisteredClaims)
 }
 
 // principal returns the caller with these claims. A named claim that is missing allows nothing,

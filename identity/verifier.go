@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	jsonv2 "github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 	"github.com/golang-jwt/jwt/v5"
 
@@ -234,7 +233,7 @@ type claims struct {
 // UnmarshalJSON decodes strictly.
 func (c *claims) UnmarshalJSON(data []byte) error {
 	type plain claims
-	return jsonv2.Unmarshal(data, (*plain)(c))
+	return decodeClaims(data, (*plain)(c))
 }
 
 var _ json.Unmarshaler = (*claims)(nil)

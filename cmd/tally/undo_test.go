@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -82,7 +83,7 @@ func TestUndoUnderTraffic(t *testing.T) {
 	if len(steps) < 2 {
 		t.Fatalf("the delete took %d steps", len(steps))
 	}
-	recipe := manual.Blocks(t, "../../docs/operating/undo.md", "Undo a mistake", "sh")[0]
+	recipe := strings.Join(manual.Blocks(t, "../../docs/operating/undo.md", "Undo a mistake", "sh"), "")
 	shell(fmt.Sprintf("FIRST=%s LAST=%s\n%s%[3]s", steps[0][1], steps[len(steps)-1][1], recipe))
 	stop()
 
