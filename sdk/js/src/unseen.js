@@ -18,7 +18,7 @@ export class Unseen {
   #queued = []
   /** @type {bigint | undefined} */
   #value
-  /** When the value arrived, by Date.now. */
+  /** When the value first arrived, by Date.now. */
   #valueMs = -Infinity
   #amountOf
   #read
@@ -62,8 +62,8 @@ export class Unseen {
   takeValue(value) {
     if (this.#value !== undefined) this.#credit(value - this.#value)
     else for (const change of this.#rests.keys()) if (!change.item.unsent) this.#rests.set(change, ZERO)
+    if (value !== this.#value) this.#valueMs = Date.now()
     this.#value = value
-    this.#valueMs = Date.now()
   }
 
   /** @param {bigint} rise */
@@ -106,7 +106,8 @@ export class Unseen {
 
   /** @param {bigint} rise of an applied change, which was credited to the changes that it has overtaken */
   #takeBack(rise) {
-    for (const [change, rest] of this.#rests) {
+    // The newest were credited last. The value may have had the older ones before this rise.
+    for (const [change, rest] of [...this.#rests].reverse()) {
       const credit = overlap(this.#amountOf(change) - rest, rise)
       this.#rests.set(change, rest + credit)
       rise -= credit

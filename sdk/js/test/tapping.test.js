@@ -143,6 +143,16 @@ test('a rise that was credited to a refused increase passes to the one that has 
   assert.equal(unseen.sum, 8n)
 })
 
+test("another tab's increase is shown, although the same value has arrived again since it was made", (t) => {
+  const now = t.mock.method(Date, 'now', () => 0)
+  const unseen = new Unseen(() => 3n, async () => {}, () => {})
+  unseen.takeValue(10n)
+  now.mock.mockImplementation(() => 2)
+  unseen.takeValue(10n)
+  unseen.takeQueue([{ item: { operations: [], madeMs: 1 }, isLeftover: false }])
+  assert.equal(unseen.sum, 3n)
+})
+
 const OVERTAKERS = /** @type {const} */ ([
   ['stays shown when a later one has succeeded', true, 3n],
   ['is not shown twice when a later one may have been refused', false, 0n],
@@ -164,6 +174,23 @@ for (const [name, succeeded, sum] of OVERTAKERS) {
     assert.equal(unseen.sum, 0n)
   })
 }
+
+inBrowser('an increase that the value already had is not shown twice when later ones overtake each other', async (browser) => {
+  const tab = await browser.open('ann')
+  const item = { operations: [], madeMs: Infinity }
+  const [included, stalled, later] = [false, false, true].map((succeeded) => ({ item, isLeftover: false, succeeded }))
+  const unseen = new Unseen(() => 3n, async () => {}, () => {})
+  unseen.takeQueue([included])
+  unseen.takeValue(10n)
+  unseen.takeQueue([included, stalled, later])
+  unseen.takeValue(13n)
+  await browser.within(tab, () => unseen.takeQueue([included, stalled]))
+  await browser.pass(2000)
+  assert.equal(unseen.sum, 3n)
+  await browser.within(tab, () => unseen.takeQueue([included])) // the stalled one has failed
+  await browser.pass(2000)
+  assert.equal(unseen.sum, 0n)
+})
 
 for (const refused of [false, true]) {
   inBrowser(`all tabs show the right sum when an overtaking increase is ${refused ? 'refused' : 'applied'}`, async (browser) => {
@@ -187,3 +214,20 @@ for (const refused of [false, true]) {
     assert.deepEqual([...browser.items.keys()], [])
   })
 }
+
+inBrowser("a tab shows an increase that it sends again after another tab's has overtaken it", async (browser) => {
+  const [tab, other] = [await browser.open('ann'), await browser.open('ann')]
+  const unseen = new Unseen(() => 1n, async () => unseen.takeValue(11n), () => {})
+  unseen.takeValue(10n)
+  tab.tally[QUEUED].subscribe(unseen.takeQueue.bind(unseen))
+  browser.fate = () => ({ answer: { ...problem('rate_limited', 429), headers: { 'Retry-After': '1' } } })
+  await browser.within(tab, () => void record(tab.tally.increase('room', 'n'), []))
+  await browser.pass(800)
+  browser.fate = () => ({})
+  await browser.within(other, () => void record(other.tally.increase('room', 'n'), []))
+  await browser.pass(100)
+  browser.fate = () => ({ delayMs: 4000 })
+  await browser.pass(2000)
+  assert.equal(browser.cluster.log.length, 1)
+  assert.equal(unseen.sum, 1n)
+})

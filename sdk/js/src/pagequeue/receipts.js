@@ -20,7 +20,7 @@ export class Receipts {
     if (done.length === 0) return
     this.#finished = [...this.#finished, ...done.filter(({ gone }) => gone)].slice(-FINISHED_MAX)
     const ids = done.filter(({ succeeded, gone }) => succeeded && !gone).map(({ item }) => item.id)
-    const hasOvertaken = changes.some(({ isShown, item }) => isShown && !item.unsent)
+    const hasOvertaken = changes.some(({ isShown }) => isShown)
     if (ids.length === 0 || !hasOvertaken) return
     store.set(ITEM, ids.join(' '))
     store.remove(ITEM)
