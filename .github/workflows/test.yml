@@ -22,6 +22,7 @@ jobs:
         with:
           node-version: 20
       - run: scripts/test.sh
+      - run: scripts/test.sh js_unit
       - run: go test ./bench/... ./examples/... ./jepsen-lite/... ./internal/testkit/... ./internal/tallyjs/...
 
   lint:
