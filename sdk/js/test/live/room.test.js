@@ -145,10 +145,13 @@ describe("a room written for Tencent's SDK", skipFor(missingForBrowser()), () =>
   })
 
   test('animates only new gifts, as the manual shows', async (t) => {
-    const backend = TIM.create({ endpoints: cluster.endpoints, timeout: TIMEOUT_MS, token: sign(SECRET, 'operator', 'admin') })
-    t.after(() => backend.destroy())
+    const backends = cluster.endpoints.map((url) => TIM.create({ endpoints: [url], timeout: TIMEOUT_MS, token: sign(SECRET, 'operator', 'admin') }))
+    t.after(() => Promise.all(backends.map((client) => client.destroy())))
+    const [backend] = backends
     const group = 'gifts:@TGS#aGifts'
     await backend.increase(group, 'roses', { value: 5 })
+    // A watch starts from its node's own state, which can lag. A read waits until its node has caught up.
+    await Promise.all(backends.map((client) => client.get(group)))
     const viewer = await logIn(t, 'hal')
     const animate = t.mock.fn()
     new Function('tally', 'groupID', 'animate', codeIn(REFERENCE, 'mjs', 'A large room')[0])(viewer, '@TGS#aGifts', animate)
