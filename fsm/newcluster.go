@@ -62,6 +62,9 @@ func (m *Machine) beginCluster(id string, member Member, start uint64) (index, t
 // From level 4 on, the counters' revisions only order the equal values in rankings. A group stores how
 // far each of them is behind its own, which would now take 8 bytes. So they are renumbered without
 // gaps, in the same order, and end at revision.
+//
+// Counters with a ranked key keep their revisions, because clients hold cursors that contain them. That
+// includes those outside the ranking's prefix, which a later ranking may compare with those inside.
 func (s *state) setRevisions(revision uint64) {
 	cells, used := &s.scratch.cells, s.counterRevisions()
 	for old := range s.groups.All {
@@ -69,6 +72,9 @@ func (s *state) setRevisions(revision uint64) {
 		for at := range cells.List() {
 			c, behind := cells.At(at), 0
 			if s.level >= 4 {
+				if s.rankings.hasKey(c.Key) {
+					continue
+				}
 				position, _ := slices.BinarySearch(used, c.ModRevision)
 				behind = len(used) - 1 - position
 			}

@@ -134,15 +134,7 @@ func TestRestoreAddsFewBytes(t *testing.T) {
 func TestRestoreKeepsTheOrderOfTies(t *testing.T) {
 	n := writtenOver(t, 300, 2, 1e9)
 	n.apply(declare("top", "post:", "kb"))
-	ranked := func(n *node) []counter.RankEntry {
-		for n.BuildRankings() {
-		}
-		page, err := n.Ranking("top", counter.RankQuery{Limit: 1000})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return page.Entries
-	}
+	ranked := func(n *node) []counter.RankEntry { return pageOfTop(n, counter.RankQuery{Limit: 1000}).Entries }
 	for round := range 3 {
 		// These arrive last, although their IDs sort first and in another order.
 		n.mutate(set(fmt.Sprint("post:", -round-1), by("kb", 1)))
@@ -156,6 +148,43 @@ func TestRestoreKeepsTheOrderOfTies(t *testing.T) {
 			t.Fatalf("restore %d: got %v, want %v", round+1, got, want)
 		}
 	}
+}
+
+func TestRestoreKeepsRankingCursors(t *testing.T) {
+	n := writtenOver(t, 30, 2, 1e9)
+	n.apply(declare("top", "post:", "kb"))
+	for _, ascending := range []bool{false, true} {
+		query := counter.RankQuery{Limit: 10, Ascending: ascending}
+		query.After = pageOfTop(n, query).Cursor
+		want := pageOfTop(n, query).Entries
+		if got := pageOfTop(restoredAgain(restoredAgain(n)), query).Entries; len(got) != 10 || !reflect.DeepEqual(got, want) {
+			t.Errorf("ascending=%v: got %v, want %v", ascending, got, want)
+		}
+	}
+}
+
+func TestRestoreKeepsTheOrderOfTiesForLaterRankings(t *testing.T) {
+	n := writtenOver(t, 300, 2, 1e9)
+	n.apply(declare("some", "post:1", "kb"))
+	for _, key := range []string{"ka", "kb"} {
+		next := restoredAgain(n)
+		n.apply(declare("top", "post:", key))
+		next.apply(declare("top", "post:", key))
+		query := counter.RankQuery{Limit: 1000}
+		if got, want := pageOfTop(next, query).Entries, pageOfTop(n, query).Entries; len(got) != 300 || !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: got %v, want %v", key, got, want)
+		}
+	}
+}
+
+func pageOfTop(n *node, query counter.RankQuery) counter.RankPage {
+	for n.BuildRankings() {
+	}
+	page, err := n.Ranking("top", query)
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	return page
 }
 
 // BenchmarkRestoreGrowth reports the figures of docs/reference/sizing.md.

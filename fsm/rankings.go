@@ -46,6 +46,10 @@ func (r *rankings) find(name string) (at int, found bool) {
 	return slices.BinarySearchFunc(r.list, name, func(one *ranking, name string) int { return strings.Compare(one.Name, name) })
 }
 
+func (r *rankings) hasKey(key string) bool {
+	return slices.ContainsFunc(r.list, func(one *ranking) bool { return one.Key == key })
+}
+
 func (r *rankings) declarations() []counter.Ranking {
 	list := make([]counter.Ranking, len(r.list))
 	for i, one := range r.list {
