@@ -19,6 +19,7 @@ releases=(
   0.18.0-53958c16ff408f301dfa13929ac06bf2dab69aa2
   0.19.0-481d085546f20921fe502b643b54eb52af15a59b
   0.20.0-bb91fd4ca29f434902ec27cb34089b48944f13fb
+  0.21.0-a0eea60f6701f63fd352c4188236f69da5674b4c
 )
 
 # The directories stay, because Go's build cache finds a package only under the same path.

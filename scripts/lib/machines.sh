@@ -82,7 +82,7 @@ block() { # $1: page, $2: heading, $3: number of the block
 
 # copy_package gives a machine the package of a release, under the name that the manual uses.
 copy_package() { # $1: number of the machine, $2: release
-  cp "$2"/*.deb "$work/$1/root/root/tally_0.21.0_amd64.deb"
+  cp "$2"/*.deb "$work/$1/root/root/tally_0.22.0_amd64.deb"
 }
 
 print_logs() {
