@@ -25,10 +25,6 @@ const (
 	historyDir   = "history"
 	snapshotsDir = "snapshots" // the name is fixed in raft.FileSnapshotStore
 
-	// setAsideDir is where an operator keeps the old data during a restore. It is inside the data
-	// directory, because a mount point cannot be renamed, and no other disk may have room.
-	setAsideDir = "old"
-
 	// temporarySuffix marks files and directories that are still being written.
 	temporarySuffix = ".tmp"
 )
@@ -113,6 +109,9 @@ func (d *directory) takeLock() (err error) {
 	if d.lock, err = lock(path); err != nil {
 		return err
 	}
+	if err := checkMoved(d.path); err != nil { // SetAside may have had the lock, and been killed
+		return err
+	}
 	if err := d.syncLeftovers(); err != nil {
 		return err
 	}
@@ -179,11 +178,14 @@ const lostAndFound = "lost+found"
 
 var errOtherFiles = errors.New("it is not the data directory of a node, because it has other files")
 
-// check returns an error if the directory is world-writable, has the old format, or contains only
-// files unrelated to Tally. It changes nothing.
+// check returns an error if the directory is world-writable, is partly set aside, has the old format,
+// or contains only files unrelated to Tally. It changes nothing.
 func (d *directory) check() error {
 	info, err := os.Stat(d.path)
 	if err != nil {
+		return err
+	}
+	if err := checkMoved(d.path); err != nil {
 		return err
 	}
 	if err := filemode.CheckWritable(d.path, info); err != nil {
@@ -192,6 +194,11 @@ func (d *directory) check() error {
 	if _, _, err := (&identityFileStore{dir: d.path}).Load(); errors.Is(err, ErrOldFormat) {
 		return fmt.Errorf("%w; convert it with: tally migrate --data-dir %s (for a cluster, first read tally migrate --help; if another node is already migrated, move this directory away instead, and use --join)", err, d.path)
 	}
+	return d.checkNames()
+}
+
+// checkNames returns errOtherFiles if the directory contains only files unrelated to Tally.
+func (d *directory) checkNames() error {
 	entries, err := os.ReadDir(d.path)
 	if err != nil {
 		return err
@@ -407,6 +414,9 @@ func (d *directory) backing() Backing {
 		LogBytes:  func() (uint64, error) { return bytesUnder(filepath.Join(d.path, d.logStore.name())) },
 		FreeBytes: func() (uint64, error) { return freeBytes(d.path) },
 		Close:     d.close,
+
+		IsSetAside: func() bool { return isSetAside(d.path) },
+
 		directory: d,
 	}
 }

@@ -27,8 +27,12 @@ var ErrUnfinished = errors.New("the new data is complete, but could not be moved
 var errNoData = errors.New("there is no data of a node; choose the data directory of a node")
 
 // Create creates the data directory of a node with the data that fill writes. If it fails or is
-// interrupted, the directory has all of the data or none; see replacementDir.
+// interrupted, the directory has all of the data or none; see replacementDir. The directory may have
+// the files of a node that has only waited for its cluster.
 func Create(config Config, fill func(*Store) error) (err error) {
+	if config, err = config.withDefaults(); err != nil {
+		return err
+	}
 	d := newDirectory(config)
 	defer func() { err = inDirectory(config, errors.Join(err, d.close())) }()
 	// A node can use a directory of another user, as in a volume of Kubernetes. But it could not open
@@ -49,12 +53,31 @@ func Create(config Config, fill func(*Store) error) (err error) {
 	switch {
 	case err != nil:
 		return err
-	case exists:
-		return fmt.Errorf("%w: it holds the data of %s; choose a new or an empty directory", ErrNotEmpty, identity.NodeID)
-	case found != "":
-		return fmt.Errorf("%w: it has %s; choose a new or an empty directory", ErrNotEmpty, found)
+	case exists && !d.hasOnlyWaited(identity):
+		return fmt.Errorf("%w: it holds the data of %s; %s; if it is already restored, just start the node", ErrNotEmpty, identity.NodeID, notEmptyAdvice)
+	case !exists && found != "":
+		return fmt.Errorf("%w: it has %s; %s", ErrNotEmpty, found, notEmptyAdvice)
 	}
 	return replace(config, fill)
+}
+
+const notEmptyAdvice = `choose a new or an empty directory, or run "tally set-aside" on every machine first`
+
+// hasOnlyWaited reports whether the node has never entered a cluster or confirmed a bootstrap, so that
+// nothing is lost with its files.
+func (d *directory) hasOnlyWaited(identity Identity) bool {
+	if identity.ClusterID != "" || d.openSnapshots(d.config.Logger) != nil {
+		return false
+	}
+	if snapshots, err := d.snapshots.indexes(); err != nil || len(snapshots) > 0 {
+		return false
+	}
+	if d.openFiles(identity, d.config.Logger) != nil {
+		return false
+	}
+	last, logErr := d.log.LastIndex()
+	term, termErr := d.stable.GetUint64([]byte("CurrentTerm"))
+	return logErr == nil && last == 0 && term == 0 && (termErr == nil || errors.Is(termErr, ErrKeyNotFound))
 }
 
 // Owner returns the ID of the node that a data directory belongs to, and the kind of its log. It
@@ -65,6 +88,9 @@ func Owner(dir string) (nodeID string, logStore LogStore, err error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return "", "", filemode.Explain(err)
+	}
+	if err := checkMoved(dir); err != nil {
+		return "", "", err
 	}
 	// Leave no lock file where there is no data. If root owned it, no node could start there.
 	if !slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() == identityFile || e.Name() == replacementDir }) {

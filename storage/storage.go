@@ -167,6 +167,8 @@ type Backing struct {
 	LogBytes func() (uint64, error)
 	// FreeBytes returns the free space on the disk.
 	FreeBytes func() (uint64, error)
+	// IsSetAside is Store.IsSetAside.
+	IsSetAside func() bool
 	// Close closes the stores.
 	Close func() error
 

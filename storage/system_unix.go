@@ -29,6 +29,13 @@ func lock(path string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := lockOpenFile(file); err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	return file, nil
+}
+
+func lockOpenFile(file *os.File) (err error) {
 	for waited := time.Duration(0); ; waited += lockRetry {
 		err = syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 		if !errors.Is(err, syscall.EWOULDBLOCK) || waited >= lockWait {
@@ -41,10 +48,12 @@ func lock(path string) (*os.File, error) {
 	} else if errors.Is(err, syscall.EWOULDBLOCK) {
 		err = fmt.Errorf("%w by the process %s; stop it first, or choose another directory", ErrInUse, readHolder(file))
 	}
-	if err != nil {
-		return nil, errors.Join(err, file.Close())
-	}
-	return file, nil
+	return err
+}
+
+func ownerOf(info fs.FileInfo) (uid, gid int) {
+	stat := info.Sys().(*syscall.Stat_t)
+	return int(stat.Uid), int(stat.Gid)
 }
 
 // checkUser returns an error if path exists and belongs to another user. If root created files

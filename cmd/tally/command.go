@@ -81,7 +81,7 @@ func newCommand(p *program) *cobra.Command {
 	add(rankingsGroup, p.contributeCommand(), p.increaseContributionCommand(), p.withdrawCommand(), p.contributionsCommand(),
 		p.contributorsCommand(), p.rankingCommand(), p.rankingsCommand())
 	add(clusterGroup, p.waitCommand(), p.statusCommand(), p.membersCommand(), p.transferCommand(), p.joinCommand(), p.removeCommand(), p.clusterCommand(),
-		p.topCommand(), p.usageCommand(), p.checkCommand(), p.backupCommand(), p.restoreCommand(), p.recoverCommand(), p.migrateCommand())
+		p.topCommand(), p.usageCommand(), p.checkCommand(), p.backupCommand(), p.setAsideCommand(), p.restoreCommand(), p.recoverCommand(), p.migrateCommand())
 	add(toolsGroup, p.benchCommand(), p.tokenCommand(), p.certsCommand(), p.versionCommand(), p.manCommand())
 	root.SetCompletionCommandGroupID(toolsGroup)
 	root.SetHelpCommandGroupID(toolsGroup)

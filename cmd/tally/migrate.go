@@ -36,7 +36,7 @@ The old files move to the directory ` + migrate.OldFilesDir + ` inside the data 
   tally serve --node-id n1 --data-dir /var/lib/tally --join 127.0.0.1:9102,127.0.0.1:9103`,
 		Args: arguments(0, 0, "--data-dir DIR"),
 	}
-	dir := dataDirFlag(c)
+	dir := c.Flags().String("data-dir", "", "data `directory` of the node; required")
 	var options migrate.Options
 	c.Flags().BoolVar(&options.DryRun, "dry-run", false, "check the old data and say what it contains, but convert nothing")
 	c.Flags().BoolVar(&options.Force, "force", false, "continue although something answers at the address of another member")

@@ -15,9 +15,8 @@ import (
 
 // nextSteps tells the user how to proceed after restore, recover or migrate. Each line is complete.
 const nextSteps = `The node is a new cluster of its own.
-Start it with --join and the peer addresses of the other nodes, if any, instead of --initial-cluster.
-Then start the others with empty data directories, and with --join and the peer address of this node.
-With --peers, keep the settings instead, and empty the data directories of all others before any node starts.
+On each of the other machines, stop the node and run "tally set-aside", unless you have done that already.
+Then start this node, and then the others, all with the settings that they had.
 To listen on an address other than loopback, a node needs TLS and tokens, or --insecure.`
 
 func (p *program) restoreCommand() *cobra.Command {
@@ -25,7 +24,8 @@ func (p *program) restoreCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "restore FILE|ARCHIVE",
 		Short: "Create the data directory of a new cluster from a backup or an archive",
-		Long: `Create the data directory of a node with the content of a backup. The node must not have been started yet.
+		Long: `Create the data directory of a node with the content of a backup. The node must be stopped, and have no data.
+If it has data, first run "tally set-aside".
 
 An archive is the nodes' --backup-to location. Its newest state is restored, unless --until selects an earlier point in time.
 Each cluster writes to its own folder in the archive, called a series. If there are several, add /SERIES to the location.
@@ -37,8 +37,8 @@ its clock first. Counters, holds and contributions then expire when they would h
 ` + nextSteps + `
 
 Run it as the user of the node. With "-" the backup is read from standard input.`,
-		Example: `  tally restore tally.backup --node-id n1 --data-dir /var/lib/tally
-  tally serve --node-id n1 --data-dir /var/lib/tally --join 127.0.0.1:9102,127.0.0.1:9103
+		Example: `  tally restore tally.backup --config /etc/tally/tally.yaml
+  tally restore tally.backup --node-id n1 --data-dir /var/lib/tally
 
   # The state before a mistake
   tally restore /mnt/archive --until 2030-01-01T14:02:00Z --node-id n1 --data-dir new1
@@ -47,9 +47,9 @@ Run it as the user of the node. With "-" the backup is read from standard input.
   tally restore tally.backup --reset-time --node-id n1 --data-dir new1`,
 		Args: arguments(1, 1, "FILE|ARCHIVE --data-dir DIR"),
 	}
-	dir := dataDirFlag(c)
+	nodeFlags(c, &config)
 	from := p.sourceFlags(c).withUntil(c)
-	nodeID := c.Flags().String("node-id", config.NodeID, "`ID` of the node")
+	c.Flags().StringVar(&config.NodeID, "node-id", config.NodeID, "`ID` of the node")
 	c.Flags().StringVar((*string)(&config.LogStore), "log-store", string(config.LogStore), "format of the node's Raft log on disk: wal or boltdb, as for tally serve")
 	reset := c.Flags().Bool("reset-time", false, "set log time (the cluster's own clock) back to this machine's time, after a node's clock was ahead")
 	keepDeadlines := c.Flags().Bool("keep-deadlines", false, "with --reset-time: leave all expiry times unchanged, so anything that got its TTL while the clock was ahead expires that much later")
@@ -57,10 +57,10 @@ Run it as the user of the node. With "-" the backup is read from standard input.
 		if *keepDeadlines && !*reset {
 			return usagef("--keep-deadlines needs --reset-time; other restores always keep the deadlines")
 		}
-		if *dir == "" {
-			return usagef("set --data-dir to the data directory of the node")
+		if err := p.readNodeConfig(c, &config); err != nil {
+			return err
 		}
-		if err := counter.CheckNodeID(*nodeID); err != nil {
+		if err := counter.CheckNodeID(config.NodeID); err != nil {
 			return usagef("--node-id: %w", err)
 		}
 		if err := config.LogStore.Check(); err != nil {
@@ -78,7 +78,7 @@ Run it as the user of the node. With "-" the backup is read from standard input.
 			}
 			defer func() { _ = backup.Close() }() // a pipe cannot fail to close
 		}
-		restored, err := server.Restore(backup, *dir, *nodeID, config.LogStore)
+		restored, err := server.Restore(backup, config.DataDir, config.NodeID, config.LogStore)
 		if err != nil {
 			return fmt.Errorf("cannot restore %s: %w", args[0], err)
 		}
@@ -90,10 +90,6 @@ Run it as the user of the node. With "-" the backup is read from standard input.
 		return p.print(document{value: value, header: contentsHeader, rows: append(value.rows(), value.lastRows()...), note: nextSteps})
 	}
 	return c
-}
-
-func dataDirFlag(c *cobra.Command) *string {
-	return c.Flags().String("data-dir", "", "data `directory` of the node; required")
 }
 
 func (p *program) recoverCommand() *cobra.Command {
@@ -114,11 +110,12 @@ If the data is corrupt, the command says what it can keep and what it would drop
 ` + nextSteps + `
 
 Members of the old cluster that return cannot disturb the new one: the two clusters refuse each other's nodes.`,
-		Example: `  tally recover --data-dir /var/lib/tally
-  tally serve --node-id n1 --data-dir /var/lib/tally`,
+		Example: `  tally recover --config /etc/tally/tally.yaml
+  tally recover --data-dir /var/lib/tally`,
 		Args: arguments(0, 0, "--data-dir DIR"),
 	}
-	dir := dataDirFlag(c)
+	var config server.Config
+	nodeFlags(c, &config)
 	force := c.Flags().Bool("force", false, "continue although data is corrupt, or something answers at the address of another member")
 	// The history that a recovered node keeps is ordered by log time, which therefore cannot go back.
 	reset := c.Flags().Bool("reset-time", false, "refused, with advice")
@@ -127,10 +124,10 @@ Members of the old cluster that return cannot disturb the new one: the two clust
 		if *reset {
 			return usagef("recover cannot reset the time; recover without --reset-time, start the node, make a backup, and restore that with --reset-time")
 		}
-		if *dir == "" {
-			return usagef("set --data-dir to the data directory of the node")
+		if err := p.readNodeConfig(c, &config); err != nil {
+			return err
 		}
-		r, err := server.Recover(c.Context(), *dir, *force)
+		r, err := server.Recover(c.Context(), config.DataDir, *force)
 		if errors.Is(err, server.ErrMembersRun) {
 			err = fmt.Errorf("%w\nIf a quorum of the voters can run, do not recover: start this node again instead. Otherwise stop the other nodes first.\nIf these addresses now belong to something other than this cluster's nodes, add --force", err)
 		}

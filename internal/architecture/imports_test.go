@@ -89,7 +89,7 @@ func rules() []rule {
 		{"client", "counter modules internal/opjson internal/textfile internal/inspect"},
 		{"cmd/tally/internal/migrate", "counter fsm storage cluster server internal/wire raft modules"},
 		{"cmd/tally/internal/bulk", "counter fsm client raft modules internal/opjson internal/textfile internal/hint internal/timetext"},
-		{"cmd", "counter fsm client internal/health internal/opjson identity server internal/archive internal/objstore internal/stall internal/certs internal/launch internal/load internal/readyz internal/tlsfiles modules internal/textfile internal/hint internal/timetext internal/inspect internal/filemode"},
+		{"cmd", "counter fsm storage client internal/health internal/opjson identity server internal/archive internal/objstore internal/stall internal/certs internal/launch internal/load internal/readyz internal/tlsfiles modules internal/textfile internal/hint internal/timetext internal/inspect internal/filemode"},
 
 		// Not in the node.
 		{"internal/certs", "counter"},

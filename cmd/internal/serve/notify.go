@@ -1,18 +1,24 @@
 package serve
 
 import (
+	"context"
 	"net"
 	"os"
+	"strings"
 	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+
+	"tally/counter"
+	"tally/server"
 )
 
 // The states that notify sends.
 const (
 	notifyReady    = "READY=1"
 	notifyStopping = "STOPPING=1"
+	notifyStatus   = "STATUS=" // and a text
 )
 
 // notifyVariable names the socket of the service manager.
@@ -31,6 +37,42 @@ func (p *Program) notify(state string, logger hclog.Logger) {
 	if err := sendDatagram(socket, state); err != nil {
 		logger.Warn("cannot report this node's state to systemd, which may keep waiting for it; check NOTIFY_SOCKET and the unit's Type", "state", state, "error", err)
 	}
+}
+
+// statusInterval is how often a node that is not ready yet updates its reason in "systemctl status".
+const statusInterval = time.Second
+
+// awaitReady waits until the node is ready or ctx ends, and meanwhile tells the service manager why.
+func (p *Program) awaitReady(ctx context.Context, n *server.Node, logger hclog.Logger) error {
+	shown := ""
+	for {
+		interval, cancel := context.WithTimeout(ctx, statusInterval)
+		err := n.WaitReady(interval)
+		cancel()
+		reason := ""
+		if err != nil && ctx.Err() == nil {
+			reason = waitingReason(n.Cluster().Ready(false))
+		}
+		if reason != shown {
+			p.notify(notifyStatus+reason, logger)
+			shown = reason
+		}
+		if err == nil || ctx.Err() != nil {
+			return err
+		}
+	}
+}
+
+// waitingReason returns the detail of a failed check as one line, because each line is a state of its
+// own for systemd. It prefers the check "member", which explains why others fail.
+func waitingReason(checks []counter.Check) string {
+	reason := ""
+	for _, check := range checks {
+		if !check.OK && (reason == "" || check.Name == "member") {
+			reason = "not ready: " + check.Detail
+		}
+	}
+	return strings.Join(strings.Fields(reason), " ")
 }
 
 // announceReady tells the service manager that the node is ready, and then requests a reload if a

@@ -10,8 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"tally/counter"
 	"tally/internal/testkit/await"
 	"tally/server"
+	"tally/storage"
 )
 
 // TestServiceManagerIsNotified: a node tells systemd when it is ready and when it stops.
@@ -27,12 +29,15 @@ func TestServiceManagerIsNotified(t *testing.T) {
 		if err := socket.SetReadDeadline(time.Now().Add(time.Minute)); err != nil {
 			t.Fatal(err)
 		}
-		message := make([]byte, 100)
-		n, err := socket.Read(message)
-		if err != nil {
-			t.Fatal(err)
+		for message := make([]byte, 100); ; {
+			n, err := socket.Read(message)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if state := string(message[:n]); !strings.HasPrefix(state, notifyStatus) { // a slow start has a status
+				return state
+			}
 		}
-		return string(message[:n])
 	}
 
 	ctx, stop := context.WithCancel(t.Context())
@@ -55,6 +60,57 @@ func TestServiceManagerIsNotified(t *testing.T) {
 	}
 	if code := <-exited; code != exitOK {
 		t.Errorf("exit code %d", code)
+	}
+}
+
+// "systemctl status" says what a node waits for, and stops saying it when the node is ready.
+func TestServiceManagerShowsWhyTheNodeWaits(t *testing.T) {
+	dir := t.TempDir()
+	socket, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: filepath.Join(dir, "notify"), Net: "unixgram"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = socket.Close() })
+	if err := socket.SetReadDeadline(time.Now().Add(time.Minute)); err != nil {
+		t.Fatal(err)
+	}
+	receiveUntil := func(text string) (before string) {
+		t.Helper()
+		for message := make([]byte, 2000); ; {
+			n, err := socket.Read(message)
+			if err != nil {
+				t.Fatalf("no message with %q after %q: %v", text, before, err)
+			}
+			if strings.Contains(string(message[:n]), text) {
+				return before
+			}
+			before = string(message[:n])
+		}
+	}
+	data := t.TempDir()
+	if _, err := storage.SetAside(data); err != nil {
+		t.Fatal(err)
+	}
+	p := &Program{
+		Environ: []string{"NOTIFY_SOCKET=" + socket.LocalAddr().String()},
+		Stdout:  new(output), Stderr: new(output),
+		Exit: func(code int) { t.Errorf("the process was ended at once with code %d", code) },
+	}
+	runInBackground(t, p, "--data-dir", data)
+	receiveUntil("the data of this node was set aside")
+	if err := os.RemoveAll(filepath.Join(data, "old")); err != nil {
+		t.Fatal(err)
+	}
+	if last := receiveUntil(notifyReady); last != notifyStatus {
+		t.Errorf("the ready node still has the status %q", last)
+	}
+}
+
+// Another node's text must not become a state of its own.
+func TestStatusIsOneLine(t *testing.T) {
+	got := waitingReason([]counter.Check{{Name: "leader", Detail: "none"}, {Name: "member", Detail: "refused\nREADY=1"}})
+	if want := "not ready: refused READY=1"; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 

@@ -92,7 +92,7 @@ func (p *Program) serve(ctx context.Context, s settings) error {
 	}
 	go s.reloadAt(ctx, hangup, n, logger) // a stop does not wait for a reload, whose files may hang
 	go raftMetrics.followMembers(ctx, n.Cluster().OtherMembers)
-	if n.WaitReady(ctx) == nil {
+	if p.awaitReady(ctx, n, logger) == nil {
 		p.announceReady(files, hangup, logger)
 		pacer.follow(n.Machine().Bytes)
 		debug.FreeOSMemory() // reading the log at the start leaves much garbage

@@ -18,6 +18,7 @@ import (
 
 	"tally/internal/filemode"
 	"tally/internal/textfile"
+	"tally/server"
 )
 
 const environPrefix = "TALLY_"
@@ -59,6 +60,20 @@ func (s *settings) resolve(flags *pflag.FlagSet, environ []string) error {
 		return errors.New("--oidc-require or TALLY_OIDC_REQUIRE is empty; give it CLAIM=VALUE, or leave it out")
 	}
 	return s.checkLog()
+}
+
+// ReadConfig returns the settings that "tally serve" would have with these flags, which are given by
+// name, and with this environment.
+func ReadConfig(given map[string]string, environ []string) (server.Config, error) {
+	s := defaultSettings()
+	flags := flagSet(s.flagGroups())
+	for name, value := range given {
+		if err := flags.Set(name, value); err != nil {
+			return server.Config{}, err
+		}
+	}
+	err := s.resolve(flags, environ)
+	return s.Node, err
 }
 
 // applyFile is source.apply for the configuration file, if there is one.

@@ -1,0 +1,79 @@
+package main
+
+import (
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"tally/server"
+	"tally/storage"
+)
+
+func (p *program) setAsideCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "set-aside",
+		Short: "Move the data of a stopped node aside, before a restore",
+		Long: `Move everything in the data directory into a new folder below its folder "old". Nothing is deleted, so the
+disk needs room for both the old and the new data. Run the command as root or as the user of the node. If it is
+interrupted, the node refuses to start until you have run the command again.
+
+A restore has three steps, and changes no settings:
+  1. On every machine, stop the node and run this command.
+  2. On one machine, run "tally restore", and start the node if that has succeeded.
+  3. On the other machines, run this command with --check, and start the node if that has succeeded.
+
+Until you remove the folder "old", the node joins a cluster or uses --restore-from, but bootstraps no empty cluster.`,
+		Example: `  tally set-aside --config /etc/tally/tally.yaml
+  tally set-aside --data-dir /var/lib/tally --check`,
+		Args: arguments(0, 0, "--config FILE"),
+	}
+	var config server.Config
+	nodeFlags(c, &config)
+	check := c.Flags().Bool("check", false, "change nothing, but fail if the data was not set aside, or if the node has entered a cluster since")
+	c.RunE = func(c *cobra.Command, _ []string) error {
+		if err := p.readNodeConfig(c, &config); err != nil {
+			return err
+		}
+		if *check {
+			return storage.CheckSetAside(config.DataDir)
+		}
+		folder, err := storage.SetAside(config.DataDir)
+		if err != nil {
+			return fmt.Errorf("cannot set the data aside: %w", err)
+		}
+		return p.print(setAsideDocument(config.DataDir, folder))
+	}
+	return c
+}
+
+func setAsideDocument(dir, folder string) document {
+	value := struct {
+		DataDir string `json:"dataDir"`
+		MovedTo string `json:"movedTo,omitempty"`
+	}{dir, folder}
+	rows := [][]string{{"data directory", dir}}
+	if folder == "" {
+		rows = append(rows, []string{"moved", "nothing, because it has no data; if you expected some, check the path and that its disk is mounted"})
+	} else { // as rows, because the plain format has no notes
+		rows = append(rows, []string{"moved to", folder},
+			[]string{"to go back", "stop the node, set any newer data aside, and run: mv -n " + shellWord(folder) + "/* " + shellWord(filepath.Clean(dir)) + "/"},
+			[]string{"then", `if a restored cluster has run meanwhile, use "tally recover", so that revisions do not go back`})
+	}
+	return document{value: value, header: []string{"SET ASIDE", ""}, rows: rows}
+}
+
+var plainShellWord = regexp.MustCompile(`^[\w/.][\w/.:@+-]*$`)
+
+// shellWord quotes a path for a command that the user may paste.
+func shellWord(path string) string {
+	if strings.HasPrefix(path, "-") {
+		path = "./" + path
+	}
+	if plainShellWord.MatchString(path) {
+		return path
+	}
+	return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
+}
