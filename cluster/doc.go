@@ -36,8 +36,9 @@
 //	buildRankings         builds the entries of rankings in small steps
 //	checkReads            checks once a second whether the node can serve linearizable reads
 //	Joiner.Run            until the node has joined, or --join names its own cluster
-//	Bootstrapper.Run      until the node has a Raft configuration
+//	Bootstrapper.Run      until the node has a Raft configuration, or a vote in a restored cluster
 //	Peers.Run             in place of these two with --peers: founds, joins and shrinks the cluster
+//	watchOldCluster       on a restored node, until the old cluster no longer answers
 //
 // The package never calls raft.Barrier, raft.VerifyLeader or raft.Restore. The log entries of
 // raft.Barrier and raft.Restore do not reach the state machine, so waiting for their index would

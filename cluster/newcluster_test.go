@@ -76,8 +76,10 @@ func TestOldMembersReturn(t *testing.T) {
 		mustIncrease(t, n1, 1)
 		c.WaitAgree()
 		n1.Recover()
+		c.Isolate(n1)
 		n1.Start()
-		c.WaitLeader(n1)
+		waitReady(t, c, n1)
+		c.Heal()
 		c.WaitLeader(n2, n3)
 		term := n1.Status().Term
 		for range 3 {
@@ -125,7 +127,7 @@ func TestReturningMembersLeaveTheNewClusterReady(t *testing.T) {
 		n2.Crash()
 		n3.Crash()
 		n1.Recover()
-		n1.Configure(func(config *server.Config) { config.Join = []string{"n2:9101", "n3:9101"} })
+		joinThrough(n1, "n2:9101", "n3:9101")
 		n1.Start()
 		waitReady(t, c, n1)
 		n2.Start()
@@ -334,6 +336,6 @@ func waitReady(t *testing.T, c *clustertest.Cluster, n *clustertest.Node) {
 }
 
 // joinThrough makes a node join a cluster from its next start on.
-func joinThrough(n *clustertest.Node, address string) {
-	n.Configure(func(config *server.Config) { config.InitialCluster, config.Join = nil, []string{address} })
+func joinThrough(n *clustertest.Node, addresses ...string) {
+	n.Configure(func(config *server.Config) { config.InitialCluster, config.Join = nil, addresses })
 }

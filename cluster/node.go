@@ -261,7 +261,7 @@ func (n *Node) connectParts() *members.Bootstrapper {
 	}
 	n.proposer = writes.New(writes.Config{
 		ProposalsMax: config.ProposalsMax, StateBytesMax: config.StateBytesMax, HasQuotas: len(config.PrefixBytesMax) > 0, Raft: n.raft, Port: n.port,
-		Clock: n.clock, Limits: n.limits, Disk: n.disk, Hang: n.hang, Transfer: guard, Metrics: n.metrics.Metrics, Logger: logger, Fatal: config.Fatal,
+		Clock: n.clock, Limits: n.limits, Refuse: n.refuseMutations, Hang: n.hang, Transfer: guard, Metrics: n.metrics.Metrics, Logger: logger, Fatal: config.Fatal,
 	})
 	n.runner = transactions.New(transactions.Config{Raft: n.raft, Port: n.port, Proposer: n.proposer, Clock: n.clock, Conflicts: n.metrics.conflicts})
 	n.exchange = &status.Exchange{
@@ -277,7 +277,7 @@ func (n *Node) connectParts() *members.Bootstrapper {
 
 		Logger: logger, Raft: n.raft, Port: n.port, Exchange: n.exchange, Members: n.members,
 		Leadership: n.leadership, Proposer: n.proposer, Guard: guard, Restored: config.Storage.Restored, Fatal: config.Fatal,
-		RefuseBootstrap: n.refuseBootstrap, Handovers: n.metrics.handovers,
+		RefuseBootstrap: n.refuseBootstrap, Handovers: n.metrics.handovers, IsSetAside: config.Storage.IsSetAside,
 	})
 	if list := config.Peers; len(list.Addresses) > 0 {
 		n.membership.Peers = &members.Peers{
@@ -287,10 +287,13 @@ func (n *Node) connectParts() *members.Bootstrapper {
 		n.exchange.Peers = n.membership.Peers.Describe
 	}
 	n.joiner = &members.Joiner{Membership: n.membership, Join: config.Join, NonVoter: config.NonVoter, StartID: n.data.Found.StartID}
-	return &members.Bootstrapper{Membership: n.membership, InitialCluster: initial, Identity: n.identity}
+	return &members.Bootstrapper{Membership: n.membership, InitialCluster: initial, Identity: n.identity, Stable: config.Storage.Stable}
 }
 
 func (n *Node) start(bootstrapper *members.Bootstrapper) {
+	// Both must precede the first request.
+	n.membership.ReadSetAside()
+	n.membership.AwaitOldCluster()
 	n.port.Handle(message.MethodPropose, n.proposer.HandlePropose)
 	n.port.Handle(message.MethodTransact, n.runner.Handle)
 	n.port.Handle(message.MethodReadIndex, n.readIndexes.HandleReadIndex)
@@ -327,7 +330,7 @@ func (n *Node) start(bootstrapper *members.Bootstrapper) {
 		n.raft.Tasks.Start(func() { n.membership.Peers.Run(ctx) })
 	case len(n.config.Join) > 0:
 		n.raft.Tasks.Start(func() { n.joiner.Run(ctx) })
-	case !n.raft.Bootstrapped():
+	default:
 		n.raft.Tasks.Start(func() { bootstrapper.Run(ctx) })
 	}
 }

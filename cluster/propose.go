@@ -105,6 +105,14 @@ func (n *Node) attempt(ctx context.Context, changes []change) {
 	n.proposer.Propose(ctx, leader, encode(accepted))
 }
 
+// refuseMutations is writes.Config.Refuse.
+func (n *Node) refuseMutations() *counter.Error {
+	if problem := n.membership.OldCluster(); problem != "" {
+		return counter.Errorf(counter.NoLeader, "%s", problem)
+	}
+	return n.disk.Refuse()
+}
+
 func errNoLeader() *counter.Error {
 	return counter.Errorf(counter.NoLeader, "no leader is known; try again, and if this lasts, check that a majority of the nodes is running")
 }

@@ -13,7 +13,6 @@ import (
 	"tally/cluster/internal/message"
 	"tally/cluster/internal/status"
 	"tally/counter"
-	"tally/fsm"
 )
 
 // Leader returns the leader that this node knows, or nil.
@@ -157,11 +156,10 @@ func (n *Node) Removed() bool { return n.members.Removed() }
 // Origin returns the ID of the cluster, and whether the cluster began with the data of another one;
 // see BeginCluster. The ID is "" until the node has data of the cluster.
 func (n *Node) Origin() (id string, restored bool) {
-	last := n.raft.LastIndex()
-	if last == 0 {
+	if n.raft.LastIndex() == 0 {
 		return "", false
 	}
-	return n.ID(), last >= fsm.LogStartInterval
+	return n.ID(), n.raft.IsRestored()
 }
 
 // missingLeader says why this node knows no leader.
@@ -214,7 +212,7 @@ func (n *Node) lookupError() error {
 
 // memberProblem returns why this node is not a member that the other members can find, or "".
 func (n *Node) memberProblem() string {
-	if reason := n.members.Exclusion(); reason != "" {
+	if reason := cmp.Or(n.members.Exclusion(), n.membership.OldCluster()); reason != "" {
 		return reason
 	}
 	server, isMember := n.raft.Server(n.config.NodeID)
@@ -250,6 +248,9 @@ func (n *Node) peersMismatch() string {
 // wrongCluster returns an error message if --join or --initial-cluster describes a different
 // cluster than this node belongs to, and "" otherwise. The initial cluster may list former members.
 func (n *Node) wrongCluster() string {
+	if n.raft.IsRestored() { // its settings still describe the old cluster
+		return ""
+	}
 	if problem := n.joiner.OtherCluster.Load(); problem != nil {
 		return *problem
 	}

@@ -163,7 +163,8 @@ func (h *handshake) check(remote Hello) error {
 			remote.NodeID, describeNames(h.tls.ConnectionState().PeerCertificates[0]), wanted))
 	case h.self.ClusterID != "" && remote.ClusterID != "" && h.self.ClusterID != remote.ClusterID:
 		return h.refuse(refusedCluster, remote.NodeID, fmt.Sprintf(
-			"%s belongs to cluster %s and %s to cluster %s; check the peer addresses, or start the one in the wrong cluster with an empty data directory",
+			"%s belongs to cluster %s and %s to cluster %s; check the peer addresses, or start the one in the wrong cluster with an empty data directory; "+
+				"after a restore, stop the node of the old cluster, and run tally set-aside for it",
 			h.self.NodeID, h.self.ClusterID, remote.NodeID, remote.ClusterID))
 	case config.Admit == nil:
 		return nil

@@ -33,7 +33,7 @@ func (w *Writer) RefuseBootstrap(ctx context.Context) string {
 		w.guard.refusal = fmt.Sprintf("cannot see whether %s has the archive of an earlier cluster (%v); correct the settings, or start without --backup-to", location, err)
 	} else if names := seriesNames(files); len(names) > 0 {
 		w.guard.refusal = fmt.Sprintf(`this node is empty, but %[1]s has the archive of an earlier cluster (%[2]s); `+
-			`to get its data back, stop the nodes and run "tally restore %[1]s --node-id ID --data-dir DIR" with a new directory, `+
+			`to get its data back, stop the nodes and run "tally restore %[1]s --node-id ID --data-dir DIR" on one of them, `+
 			`or with --peers add --restore-from %[1]s; `+
 			`to start anew, give --backup-to another prefix or directory`, location, strings.Join(names, ", "))
 	}

@@ -296,10 +296,16 @@ func (m *Machine) BeginCluster(ctx context.Context, command string, backup []byt
 	m.cluster.mu.Lock()
 	m.cluster.starts = append(m.cluster.starts, start)
 	m.cluster.mu.Unlock()
+	// The nodes keep their settings. But --initial-cluster may name none of them once some were replaced.
+	replaced := slices.ContainsFunc(m.cluster.machines, func(other *Machine) bool {
+		other.mu.Lock()
+		defer other.mu.Unlock()
+		return other.join
+	})
 	var errs []error
 	for _, other := range m.cluster.machines {
 		other.mu.Lock()
-		other.join = true
+		other.join = replaced
 		other.mu.Unlock()
 		if other != m {
 			errs = append(errs, other.Disk.Wipe())

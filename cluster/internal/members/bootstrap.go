@@ -32,7 +32,9 @@ type Bootstrapper struct {
 	*Membership
 	InitialCluster []message.InitialMember
 	Identity       *olddata.Identity
+	Stable         raft.StableStore
 
+	joining    bool // see joiningKey
 	fromBackup bool // the new cluster begins with the data of a backup
 }
 
@@ -41,18 +43,24 @@ func writerOf(members []message.InitialMember) string {
 	return slices.MinFunc(members, func(a, b message.InitialMember) int { return strings.Compare(a.ID, b.ID) }).ID
 }
 
-// Run polls the other initial members until this node has a Raft configuration.
+// Run polls the other initial members until this node has a Raft configuration. If one of them was
+// restored, Run joins its cluster instead, and polls until this node is a voter.
 func (b *Bootstrapper) Run(ctx context.Context) {
+	if err := b.loadJoining(); err != nil {
+		b.Fatal(err)
+		return
+	}
 	logged := ""
-	for !b.Raft.Bootstrapped() {
+	for !b.isDone() {
 		reason, err := b.try(ctx)
 		switch {
-		case ctx.Err() != nil || b.Raft.Bootstrapped():
+		case ctx.Err() != nil || b.isDone():
 			return
 		case err != nil:
 			b.Fatal(err)
 			return
 		}
+		reason = b.explain(reason)
 		b.Members.Progress.Set(reason)
 		if reason != logged {
 			b.Logger.Info("not in a cluster yet", "node", b.Raft.ID, "reason", reason)
@@ -64,20 +72,34 @@ func (b *Bootstrapper) Run(ctx context.Context) {
 	}
 }
 
+func (b *Bootstrapper) isDone() bool {
+	return b.Raft.Bootstrapped() && (!b.joining || b.Members.Removed())
+}
+
 // try makes one attempt to bootstrap. It returns a description of what this node is still waiting
 // for, or an error if the failure is permanent.
 func (b *Bootstrapper) try(ctx context.Context) (waiting string, err error) {
+	if b.Raft.Bootstrapped() && b.Route(ctx, b.voterRequest()) == nil { // the listed nodes may be gone by now
+		return "", b.setJoining(false)
+	}
 	answers := b.identify(ctx, b.InitialCluster)
+	if restored := b.restoredAmong(answers); len(restored) > 0 {
+		return b.joinRestored(ctx, restored)
+	}
+	if b.Raft.Bootstrapped() {
+		return "waiting for a leader that makes this node a voter", nil
+	}
 	incarnations := map[string]string{b.Raft.ID: b.Identity.Incarnation()}
 	level := uint8(b.Raft.Machine.HighestLevel())
 	var reasons []string
 	for _, answer := range answers {
 		reason, err := b.check(answer)
-		if err != nil && b.Identity.ClusterID() == "" {
+		if err != nil && b.Identity.ClusterID() == "" && !b.Exchange.SetAside.Load() {
 			return "", fmt.Errorf("%w: %w", olddata.ErrNotAdmitted, err)
 		}
 		// A node that has confirmed a plan already belongs to a cluster, so the error is not fatal.
 		// The leader will contact this node, regardless of what now runs at the listed addresses.
+		// After a set-aside, the answer may come from an old node that has not been stopped yet.
 		if err != nil {
 			reason = err.Error()
 		}
@@ -90,7 +112,7 @@ func (b *Bootstrapper) try(ctx context.Context) (waiting string, err error) {
 	if len(reasons) > 0 {
 		return strings.Join(reasons, "; "), nil
 	}
-	if refusal := b.RefuseBootstrap(ctx); refusal != "" {
+	if refusal := b.refuseEmptyCluster(ctx, answers); refusal != "" {
 		return refusal, nil
 	}
 	if writer := writerOf(b.InitialCluster); writer != b.Raft.ID {
@@ -246,6 +268,8 @@ func (b *Bootstrapper) confirm(call *peer.Call) error {
 	// A nonzero term means that this node has voted in a cluster, even if its log is empty.
 	case b.Raft.Bootstrapped() || b.Raft.CurrentTerm() > 0:
 		return fmt.Errorf("%s has data", b.Raft.ID)
+	case b.Exchange.SetAside.Load() && (b.Peers == nil || b.Peers.Backup == nil): // 0.21.0 sends its plan anyway
+		return errors.New(awaitsRestore(b.Raft.ID))
 	case b.Peers != nil && !b.Peers.hasVoters(plan):
 		return fmt.Errorf("%s was started with other --peers or --voters", b.Raft.ID)
 	case b.Peers == nil && !slices.Equal(plan.InitialCluster, message.ListOf(b.InitialCluster)):

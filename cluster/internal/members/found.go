@@ -46,7 +46,7 @@ func (p *Peers) found(ctx context.Context, answers []initialAnswer) (waiting str
 		return "a cluster still has a member at this address; give this node the --peers of that cluster, or stop its nodes to begin a new one", nil
 	}
 	if p.Backup == nil {
-		if refusal := p.RefuseBootstrap(ctx); refusal != "" {
+		if refusal := p.refuseEmptyCluster(ctx, answers); refusal != "" {
 			return refusal, nil
 		}
 	}

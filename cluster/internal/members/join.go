@@ -39,11 +39,12 @@ type Joiner struct {
 
 // Run joins the cluster. If this node already is a member, it only checks --join.
 func (j *Joiner) Run(ctx context.Context) {
-	if j.inConfiguration() {
+	switch {
+	case !j.inConfiguration():
+		j.join(ctx)
+	case !j.Raft.IsRestored(): // after a restore, --join may name nodes of the old cluster
 		j.checkAddresses(ctx)
-		return
 	}
-	j.join(ctx)
 }
 
 // inConfiguration reports whether the latest Raft configuration has this node, with a vote if it
@@ -58,7 +59,7 @@ func (j *Joiner) join(ctx context.Context) {
 	request := Request{Action: ActionAdd, ID: j.Raft.ID, PeerAddr: j.Exchange.PeerAddr, Voter: !j.NonVoter}
 	for attempt := 0; ; attempt++ {
 		for _, address := range j.Join {
-			j.Members.Progress.Set("asking " + address + " to let this node join")
+			j.Members.Progress.Set(j.explain("asking " + address + " to let this node join"))
 			err := j.ask(ctx, address, request)
 			if err == nil {
 				j.Logger.Info("joined the cluster", "node", j.Raft.ID)
@@ -76,9 +77,9 @@ func (j *Joiner) join(ctx context.Context) {
 				j.Fatal(fmt.Errorf("%w: %s does not let it join: %w", olddata.ErrNotAdmitted, address, err))
 				return
 			}
-			j.Members.Progress.Set(fmt.Sprintf("%s did not let this node join yet: %v", address, err))
+			j.Members.Progress.Set(j.explain(fmt.Sprintf("%s did not let this node join yet: %v", address, err)))
 			if attempt%joinLogEvery == 0 {
-				j.Logger.Info("cannot join yet through the member at this address; trying again", "address", address, "error", err)
+				j.Logger.Info("cannot join yet through the member at this address; trying again", "address", address, "error", j.explain(err.Error()))
 			}
 		}
 		if !raftnode.Sleep(ctx, joinRetry) {
@@ -130,8 +131,7 @@ func (j *Joiner) checkAddresses(ctx context.Context) {
 			// Only a refusal by the peer indicates a different cluster. A refusal by this node
 			// means that the peer is a former member.
 			if errors.As(err, &refused) && refused.ByRemote {
-				problem := fmt.Sprintf("%s has data of a cluster and cannot join that of %s: %s; if %[1]s was recovered or restored, keep its data and stop the old nodes",
-					j.Raft.ID, address, refused.Reason)
+				problem := fmt.Sprintf("%s has data of a cluster and cannot join that of %s: %s", j.Raft.ID, address, refused.Reason)
 				j.OtherCluster.Store(&problem)
 			}
 		}

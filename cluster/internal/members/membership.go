@@ -4,6 +4,7 @@ package members
 import (
 	"context"
 	"encoding/json"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -54,6 +55,8 @@ type Proposer interface {
 type Config struct {
 	// RefuseBootstrap returns why empty nodes must not begin an empty cluster, or "".
 	RefuseBootstrap func(context.Context) string
+	// IsSetAside is storage.Store.IsSetAside.
+	IsSetAside func() bool
 
 	RequestTimeout time.Duration
 
@@ -76,6 +79,8 @@ type Membership struct {
 	Config
 	Peers   *Peers        // nil without --peers
 	serving chan struct{} // semaphore of capacity 1; see exclusively
+
+	awaitsOldCluster atomic.Bool // see AwaitOldCluster
 
 	// Only handOverIfDue uses probations.
 	probations probations

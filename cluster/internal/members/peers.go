@@ -64,6 +64,7 @@ func (p *Peers) Run(ctx context.Context) {
 			p.Fatal(fmt.Errorf("%w: %w", olddata.ErrNotAdmitted, err))
 			return
 		}
+		waiting = p.explain(waiting)
 		p.Members.Progress.Set(waiting)
 		if waiting != "" && time.Since(logged) >= peersLogInterval {
 			logged = time.Now()
@@ -116,6 +117,9 @@ func (p *Peers) placed() bool {
 
 // step returns what this node waits for, or an error if the failure is permanent.
 func (p *Peers) step(ctx context.Context) (waiting string, err error) {
+	if p.OldCluster() != "" { // checkUnknownVoters would remember the old nodes after they have stopped
+		return "", nil
+	}
 	if p.placed() && p.Raft.LeaderID() != "" {
 		p.Members.Lost.Store(nil)
 		p.shrink(ctx)

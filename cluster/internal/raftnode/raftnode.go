@@ -108,6 +108,9 @@ func (r *Node) MemberIDs() (ids []string) {
 // Bootstrapped reports whether this node has a Raft configuration.
 func (r *Node) Bootstrapped() bool { return len(r.configuration()) > 0 }
 
+// IsRestored reports whether this node has data of a cluster that began with a restore or a recovery.
+func (r *Node) IsRestored() bool { return r.LastIndex() >= fsm.LogStartInterval }
+
 // Servers returns the members in the latest Raft configuration, ordered by ID.
 func (r *Node) Servers() []raft.Server {
 	servers := slices.Clone(r.configuration())

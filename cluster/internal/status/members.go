@@ -26,7 +26,9 @@ type Members struct {
 	raft     *raftnode.Node
 	Progress progress
 	Lost     atomic.Pointer[string] // see message.NodeInfo.Lost
-	httpURL  string                 // this node's URL
+	// OldCluster, if not nil, names the old nodes because of which this restored node refuses writes.
+	OldCluster atomic.Pointer[string]
+	httpURL    string // this node's URL
 
 	mu   sync.Mutex
 	byID map[string]Member
@@ -248,8 +250,8 @@ func (m *Members) MissingQuorum() string {
 	if reason := m.Exclusion(); reason != "" {
 		return reason
 	}
-	if lost := m.Lost.Load(); lost != nil {
-		return *lost
+	if reason := cmp.Or(m.Lost.Load(), m.OldCluster.Load()); reason != nil {
+		return *reason
 	}
 	voters := m.raft.Voters()
 	if len(voters) == 0 {

@@ -38,7 +38,7 @@ type Config struct {
 	Port     *peer.Port
 	Clock    *logtime.Clock
 	Limits   *limits.Calls
-	Disk     interface{ Refuse() *counter.Error } // returns why no mutation fits the disks, or nil
+	Refuse   func() *counter.Error // returns why this node, as the leader, accepts no mutation, or nil
 	Hang     Hang
 	Transfer *raftnode.TransferGuard
 	Metrics  Metrics
@@ -326,7 +326,7 @@ func (q *Proposer) check(p *proposal, at *moment) *counter.Error {
 // not called for retries of completed changes, which need neither space nor a timestamp.
 func (q *Proposer) admit(p *proposal, at *moment) *counter.Error {
 	if p.mutation != nil { // membership changes stay allowed, because they may fix a full disk
-		if err := q.Disk.Refuse(); err != nil {
+		if err := q.Refuse(); err != nil {
 			return err
 		}
 	}

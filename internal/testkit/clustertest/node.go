@@ -175,6 +175,14 @@ func (n *Node) Wipe() {
 	n.disk = n.cluster.options.newDisk()
 }
 
+// SetAside is Wipe with the mark of "tally set-aside". It returns the old disk.
+func (n *Node) SetAside() *memdisk.Disk {
+	old := n.Disk()
+	n.Wipe()
+	n.Disk().SetAside.Store(true)
+	return old
+}
+
 // PutBack crashes the node and replaces its disk with an earlier copy, like restoring a backup.
 func (n *Node) PutBack(earlier *memdisk.Disk) {
 	n.Crash()
@@ -193,7 +201,7 @@ func (n *Node) CopyOf(original *Node) {
 }
 
 // Recover crashes the node and converts its data into a new single-node cluster, like "tally
-// recover". It also clears InitialCluster for later starts.
+// recover".
 func (n *Node) Recover() cluster.Survivor {
 	t := n.cluster.t
 	t.Helper()
@@ -215,7 +223,6 @@ func (n *Node) Recover() cluster.Survivor {
 	}
 	disk.Kill()
 	n.PutBack(disk)
-	n.Configure(func(config *server.Config) { config.InitialCluster = nil })
 	return survivor
 }
 

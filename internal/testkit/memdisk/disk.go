@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -22,6 +23,9 @@ type Disk struct {
 	calls   map[storage.Operation]int
 	free    uint64
 	created int // number of snapshots so far, for their IDs
+
+	// SetAside imitates the mark that storage.SetAside leaves.
+	SetAside atomic.Bool
 
 	syncTime      time.Duration
 	stallEnd      time.Time

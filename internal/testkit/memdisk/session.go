@@ -47,6 +47,8 @@ func (s *session) backing() storage.Backing {
 		History:   &historyFiles{s},
 		LogBytes:  s.logBytes,
 		FreeBytes: s.freeBytes,
+
+		IsSetAside: s.disk.SetAside.Load,
 	}
 }
 
