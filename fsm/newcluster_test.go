@@ -5,12 +5,18 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"os"
 	"reflect"
+	"regexp"
+	"runtime"
+	"strconv"
 	"testing"
 	"time"
 
 	"tally/counter"
 	"tally/fsm"
+	"tally/internal/quota"
+	"tally/internal/testkit/need"
 )
 
 // A new cluster has the counters of the old one, with revisions that the old one never had.
@@ -127,6 +133,66 @@ func TestRestoreAddsFewBytes(t *testing.T) {
 		}
 		if second := restoredAgain(first); second.Bytes() != first.Bytes() {
 			t.Errorf("%s: a second restore turns %d bytes into %d", name, first.Bytes(), second.Bytes())
+		}
+	}
+}
+
+// writeOneByOne gives each counter of some new groups a revision of its own, as increments do.
+func writeOneByOne(n *node, prefix string, groups, counters int) {
+	list := twentyCounters()[:counters]
+	for i := range groups {
+		for _, c := range list {
+			n.mutate(set(fmt.Sprint(prefix, i), c))
+		}
+	}
+}
+
+func TestRestoreAllocatesLittleForEachRevision(t *testing.T) {
+	const groups, counters = 2000, 20
+	allocated := func(n *node) int64 {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		n.BeginClusterAt("new", fsm.Member{ID: "n1", Incarnation: "new"}, time.UnixMilli(n.time))
+		runtime.ReadMemStats(&after)
+		return int64(after.TotalAlloc - before.TotalAlloc)
+	}
+	oneByOne := newestNode(t, fsm.Config{})
+	writeOneByOne(oneByOne, "post:", groups, counters)
+	added := allocated(oneByOne) - allocated(writtenOver(t, groups, counters, groups))
+	// A revision needs 8 bytes in the sorted list, and a few in its group.
+	if each := added / (groups * counters); each > 16 {
+		t.Errorf("a restore allocates %d bytes for each revision", each)
+	}
+}
+
+// The manual's advice must hold for the groups that grow most. Those have short IDs and two ranked keys,
+// and were written before all others. Beyond two million revisions, each counter needs another byte.
+func TestRoomForARestore(t *testing.T) {
+	page, err := os.ReadFile("../docs/operating/planning.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	advice := regexp.MustCompile(`(?s)up to five counters.*?(\d+)%.*?With more counters.*?(\d+)%`).FindSubmatch(page)
+	if advice == nil {
+		t.Fatal("the advice has changed")
+	}
+	n := newestNode(t, fsm.Config{})
+	writeOneByOne(n, "t:5:", 100, 5)
+	writeOneByOne(n, "t:20:", 100, 20)
+	writeOneByOne(n, "other:", need.ByTier(1000, 110_000), 20)
+	n.apply(declare("a", "t:", "ka"))
+	n.apply(declare("b", "t:", "kb"))
+	restored := restoredAgain(n)
+
+	charge := func(n *node, tenant string) (charged float64) {
+		n.SetQuotas(quota.NewRules(map[string]uint64{"t:*:": 1 << 30}))
+		n.ReadQuotas(func(s quota.State) { charged = float64(s.Totals().Of(tenant)[0].Bytes) })
+		return charged
+	}
+	for i, tenant := range []string{"t:5:", "t:20:"} {
+		percent, _ := strconv.ParseFloat(string(advice[i+1]), 64)
+		if after := percent * charge(restored, tenant) / charge(n, tenant); after >= 100 {
+			t.Errorf("%s uses %.0f%% of its quota before a restore, and %.0f%% after it", tenant, percent, after)
 		}
 	}
 }
