@@ -335,11 +335,6 @@ shell() { # $1: number of the machine, $2: commands
   quietly on "$1" timeout 10m bash -euc "source variables; set -a; trap 'export -p >~/variables' EXIT; $2"
 }
 
-# block prints a block of code from a document.
-block() { # $1: document, $2: heading, $3: number of the block
-  code_in "docs/operating/$1" "$2" any "$3" | grep . || fail "$1 has no block $3 below $2"
-}
-
 # documented runs a block of commands from a document on a machine.
 documented() { # $1: number of the machine, then the arguments of block
   local commands

@@ -4,7 +4,8 @@
 # root.
 #
 # The commands come from the manual. As a reader would, the test changes only their placeholders and
-# the addresses of replaced machines, and begins each procedure in a new shell.
+# the addresses of replaced machines, begins each procedure in a new shell, and answers yes to the
+# questions of apt and SSH. It must give the commands no other help.
 #
 #   scripts/rehearsal_test.sh RELEASE NODE    with the packages, and a node that obeys JEPSEN_CLOCK
 
@@ -27,7 +28,6 @@ members=(1 2 3) # the machines that the manual calls the first, the second and t
 main() {
   create_network
   start_bucket
-  ssh-keygen -q -t ed25519 -N '' -f "$work/ssh-key"
 
   rehearse "the checklist, and a continuous backup" go_to_production
   rehearse "restore last night's backup, after a second backup" restore_last_night
@@ -48,9 +48,9 @@ main() {
 # the nightly backup must work. A procedure that loses writes sets "kept" to the least and the
 # greatest count that may survive it.
 rehearse() { # $1: title, $2: function
-  local kept="" n
+  local kept=""
   step "$1"
-  for n in "${!machines[@]}"; do : >"$work/$n/root/root/variables"; done
+  open_new_shells
   "$2"
 
   count_at "$(endpoints "${members[@]}")"
@@ -68,6 +68,7 @@ rehearse() { # $1: title, $2: function
 go_to_production() {
   local n password
   for n in 1 2 3; do new_machine "$n"; done
+  allow_ssh 1 2 3
   documented 1 production.md "2. Create the certificates and the secret" 1
   for n in 1 2 3; do documented "$n" production.md "3. Start the nodes" 1 i=1 "i=$n"; done
   become_admin
@@ -96,7 +97,9 @@ restore_last_night() {
   kept="$least $(($(last_count) + 1))"
   counting_continues
   shell 1 'tally set shop credit=0; systemctl start tally-backup.service'
+  leave_restic_lock 1 # must stop neither the restore nor the next backup
 
+  open_new_shells
   documented 1 backup.md "From a backup" 1
   snapshot=$(grep -oE '^[0-9a-f]{8} ' "$work/out" | tail -n 2 | head -n 1)
   documented 1 backup.md "From a backup" 2 SNAPSHOT_ID "$snapshot"
@@ -114,6 +117,7 @@ restore_last_night() {
     documented "$n" backup.md "Set the old data aside" 1
     documented "$n" backup.md "Start the new cluster" 2
   done
+  become_admin
   shell 1 'tally get shop credit'
   printed '^777$'
 }
@@ -130,6 +134,7 @@ restore_point_in_time() {
   counting_continues
   shell "$first" 'tally delete shop --all'
 
+  open_new_shells
   documented "$first" archive.md "Commands that read the archive" 1
   await "the archive has that time" archive_reaches "$time"
   series=$(tail -n 1 "$work/series" | cut -f 1)
@@ -153,6 +158,7 @@ recover_from_survivor() {
   await "n1 leads" try 1 'tally transfer-leader n1'
   discard 2
   discard 3
+  open_new_shells
   documented 1 backup.md "A majority is lost for good" 1
   documented 1 backup.md "Start the new cluster" 1
   counting_continues
@@ -169,6 +175,7 @@ replace_third() {
 
 replace_first() {
   discard 1
+  allow_ssh 2 5
   cp -a "$work/safe/tls" "$work/2/root/root/"
   cp -a "$work/safe/backup.env" "$work/2/root/etc/tally/"
   documented 2 backup.md "Every night" 1
@@ -187,6 +194,7 @@ replace_first() {
 
 renew_certificates() {
   local n
+  become_admin
   for n in "${members[@]}"; do served_certificate "$n" >"$work/old-$n.crt"; done
   # Without its CA, "tally certs" would create a new one, which no node trusts.
   shell "${members[0]}" 'mv tls hidden'
@@ -207,7 +215,10 @@ renew_secret() {
   for _ in once twice; do
     documented "$first" rotate.md Secrets 1
     for n in "${members[@]}"; do documented "$n" rotate.md Secrets 2; done
+    shell "$first" 'cat /etc/tally/second-secret >>offered-secrets'
   done
+  shell "$first" 'sort -u offered-secrets | wc -l'
+  printed '^2$' # the secret of an abandoned rotation may have been stolen
   documented "$first" upgrading.md "Restart all nodes" 1
 
   for _ in once twice; do documented "$first" rotate.md Secrets 3; done
@@ -215,15 +226,20 @@ renew_secret() {
   documented "$first" backup.md "Update the nightly backup" 1
   connect_application
 
+  # If the new secret is stolen now, another rotation must not pretend to replace it.
+  stops "$first" rotate.md Secrets 1
+  printed 'previous rotation'
+
   ! old_token_is_refused || fail "the check cannot tell whether the old secret still works"
   documented "$first" rotate.md Secrets 4
   await "all nodes refuse the old token" old_token_is_refused
+  stops "$first" rotate.md Secrets 1 # the last step is still missing
   documented "$first" rotate.md Secrets 6
   update_safe_copy
 }
 
 old_token_is_refused() {
-  [ "$(try "${members[0]}" "set +e; $(adapted rotate.md Secrets 5)" 2>&1 | grep -c unauthenticated)" -eq 3 ]
+  [ "$(try "${members[0]}" "$(adapted rotate.md Secrets 5)" 2>&1 | grep -c unauthenticated)" -eq 3 ]
 }
 
 # The client does not stop, although the page says so. It must lose only the writes after the backup.
@@ -304,6 +320,7 @@ lose_everything() {
 
   members=(1 2 3)
   for n in 1 2 3; do new_machine "$n"; done
+  allow_ssh 1 2 3
   cp -a "$work/safe/tls" "$work/1/root/root/"
   documented 1 production.md "2. Create the certificates and the secret" 1
   for n in 1 2 3; do
@@ -353,6 +370,7 @@ start_new_cluster() {
 add_machine() { # $1: its number, $2: ID of its node, $3: ID to remove or "", then the machines that remain
   local first=$4 steps=(members.md "Replace a node")
   new_machine "$1"
+  allow_ssh "$first" "$1"
   documented "$first" "${steps[@]}" 1 'id=n4 address=10.0.0.5' "id=$2 address=10.0.0.$1" \
     10.0.0.1:8101,10.0.0.2:8101 "$(endpoints "${@:4}")"
   [ -z "$3" ] || documented "$first" "${steps[@]}" 2 n3 "$3"
@@ -403,7 +421,7 @@ endpoints() { printf '10.0.0.%s:8101\n' "$@" | paste -s -d ,; }
 # of the three nodes by the present ones.
 adapted() { # $1: page, $2: heading, $3: number of the block, then pairs of a text and its replacement
   local commands i id
-  commands=$(block "${@:1:3}")
+  commands=$(block "${@:1:3}") || exit # a command substitution does not inherit set -e
   shift 3
   if [ $# -eq 0 ]; then
     for i in 2 1 0; do # from the last, because a machine only ever moves to an earlier place
@@ -420,38 +438,42 @@ adapted() { # $1: page, $2: heading, $3: number of the block, then pairs of a te
   echo "$commands"
 }
 
-# try runs commands in the operator's shell on a machine, which keeps its variables.
+# try runs commands in the operator's shell on a machine. Like a terminal, that shell goes on after a
+# command fails, exports only what it is told to, and keeps its variables, options and directory.
 try() { # $1: number of the machine, $2: commands
-  on "$1" timeout 5m bash -ec "source variables; set -a; trap 'export -p >~/variables' EXIT; $2"
+  local save='declare -p | grep -E "^declare -(x |- [a-z])"; set +o; umask -p; echo "cd $PWD"'
+  on "$1" timeout 5m bash -c "source .session; trap '{ $save; } >~/.session' EXIT; $2"
 }
 
+open_new_shells() {
+  local n
+  for n in "${!machines[@]}"; do : >"$work/$n/root/root/.session"; done
+}
+
+# documented expects every command of a block to succeed, and not only the last.
 documented() { # $1: number of the machine, then the arguments of adapted
   local commands
   commands=$(adapted "${@:2}")
-  quietly try "$1" "$commands"
+  quietly try "$1" "trap FAILED=1 ERR; $commands"$'\n''exit $(($? || FAILED))'
 }
 
-# stops expects a block to fail. Like a terminal, its shell goes on after a command that fails.
+# stops expects a block to fail.
 stops() { # $1: number of the machine, then the arguments of adapted
   local commands
   commands=$(adapted "${@:2}")
-  ! try "$1" "set +e; $commands" >"$work/out" 2>&1 || fail "this should have failed: $commands"
+  ! try "$1" "$commands" >"$work/out" 2>&1 || fail "this should have failed: $commands"
 }
 
 # shell replaces the function of machines.sh, so that the test's own commands get the operator's
 # variables. They cannot change them.
-shell() { quietly try "$1" "($2)"; }
+shell() { quietly try "$1" "(set -e; $2)"; }
 
 # --- The machines and the bucket -------------------------------------------------
 
-# new_machine does what the checklist asks for before it begins, and its first step.
+# new_machine mounts the data disk that the checklist asks for, and follows its first step.
 new_machine() { # $1: number
-  local root=$work/$1/root
   prepare "$1"
-  : >"$root/root/variables"
-  install -D -m 600 "$work/ssh-key" "$root/root/.ssh/id_ed25519"
-  cp "$work/ssh-key.pub" "$root/root/.ssh/authorized_keys"
-  echo 'StrictHostKeyChecking accept-new' >"$root/root/.ssh/config"
+  : >"$work/$1/root/root/.session"
   copy_package "$1" "$release"
   boot "$1"
   mount_disk "$1" /var/lib/tally
@@ -463,6 +485,15 @@ new_machine() { # $1: number
       echo "SHA256: $(sha256sum <restic.deb | cut -c -64)"; } >Packages
     echo "deb [trusted=yes] file:/srv/packages ./" >/etc/apt/sources.list'
   documented "$1" production.md "1. Install the package" 1
+}
+
+# allow_ssh gives the first machine the access that the checklist asks for. No other machine has a key.
+allow_ssh() { # $1: number of the first machine, then those of the others
+  local n ssh=$work/$1/root/root/.ssh
+  mkdir -p "$ssh"
+  [ -e "$ssh/id_ed25519" ] || ssh-keygen -q -t ed25519 -N '' -f "$ssh/id_ed25519"
+  echo 'StrictHostKeyChecking accept-new' >"$ssh/config"
+  for n in "$@"; do install -D -m 600 "$ssh/id_ed25519.pub" "$work/$n/root/root/.ssh/authorized_keys"; done
 }
 
 # mount_disk imitates a new ext4 volume, which belongs to root.

@@ -20,7 +20,11 @@ release=$1 last_release=$2
 main() {
   local n
   create_network
-  for n in 1 2 3; do prepare "$n"; done
+  for n in 1 2 3; do
+    prepare "$n"
+    # This test sends commands to machines that are still booting, so they need a longer timeout.
+    printf '%s\n' '#!/bin/sh' 'exec /usr/bin/tally --timeout 2m "$@"' | install /dev/stdin "$work/$n/root/usr/local/bin/tally"
+  done
   boot 1 2 3
 
   count_through_faults
@@ -70,6 +74,7 @@ count_through_faults() {
 
 # run_single_node uses one node, because only a node without peers would bootstrap an empty cluster.
 run_single_node() {
+  local commands
   step "a node refuses the unit's private /var/tmp, and the journal has that as an error"
   documented 1 install.md Install 1
   shell 1 'sed -i "s|^data-dir:.*|data-dir: /var/tmp/tally|" /etc/tally/tally.yaml
@@ -115,6 +120,16 @@ run_single_node() {
   # shellcheck disable=SC2016 # for the machine
   shell 1 'TALLY_TOKEN=$(tally token --secret-file /run/secret --user root --role admin) tally get room likes'
   printed '^507$'
+
+  step "the lock of an interrupted backup stops neither the single server's job nor its restore"
+  shell 1 'cp /run/secret /etc/tally/secret; touch /etc/tally/guest-secret'
+  commands=$(block ../using/one-server.md "3. Back up every night" 1)
+  shell 1 "${commands/sftp:backup@backup.example.org:tally//srv/backups}"
+  leave_restic_lock 1
+  shell 1 /etc/cron.daily/tally-backup
+  leave_restic_lock 1
+  commands=$(block ../using/one-server.md "If the server is lost" 1)
+  shell 1 "systemctl stop tally; rm /var/backups/tally.backup; . /etc/tally/backup.env; $commands"
 
   step "after a purge, a boot starts neither the node nor its backups"
   shell 1 'cp /usr/share/tally/tally-backup.* /etc/systemd/system/

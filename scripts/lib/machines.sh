@@ -18,9 +18,6 @@ prepare() { # $1: number
   tr -d - </proc/sys/kernel/random/uuid >"$dir/root/etc/machine-id"
   : >"$dir/root/etc/apt/sources.list"
   echo 'APT::Get::Assume-Yes "true";' >"$dir/root/etc/apt/apt.conf.d/test"
-  # Longer timeouts for commands, because a busy host stalls them.
-  printf '%s\n' '#!/bin/sh' 'exec /usr/bin/tally --timeout 2m "$@"' >"$dir/root/usr/local/bin/tally"
-  chmod +x "$dir/root/usr/local/bin/tally"
 
   ip netns add "machine$1"
   ip link add "machine$1" up master machines type veth peer eth0 netns "machine$1"
@@ -76,8 +73,19 @@ shell() { # $1: number of the machine, $2: commands
   quietly on "$1" timeout 10m bash -euc "$2"
 }
 
-block() { # $1: page, $2: heading, $3: number of the block
-  code_in "docs/operating/$1" "$2" any "$3" || fail "$1 has no block $3 below $2"
+# leave_restic_lock kills restic while it has the exclusive lock that "restic forget" also takes.
+# "key passwd" takes that lock before it opens its file, so a named pipe tells when to kill it.
+leave_restic_lock() { # $1: number of the machine
+  # shellcheck disable=SC2016 # for the machine
+  shell "$1" 'set -a; . /etc/tally/backup.env
+    mkfifo /run/password
+    restic key passwd --new-password-file /run/password &
+    exec 3>/run/password
+    kill -KILL $!
+    wait
+    rm /run/password
+    restic list locks --no-lock'
+  printed '^[0-9a-f]\{64\}$'
 }
 
 # copy_package gives a machine the package of a release, under the name that the manual uses.

@@ -19,3 +19,10 @@ code_in() { # $1: page, $2: heading, $3: language or "any", $4: number of the on
     wanted { found = 1; print substr($0, indent) }
     END { exit !found }' "$1"
 }
+
+# block prints a block by its position in a section, which must be listed in sections.txt. It needs
+# steps.sh.
+block() { # $1: page, relative to docs/operating, $2: heading, $3: number of the block
+  cut -d ' ' -f 2- scripts/lib/sections.txt | grep -qFx "$1 $2" || fail "add $1 $2 to scripts/lib/sections.txt"
+  code_in "docs/operating/$1" "$2" any "$3" || fail "$1 has no block $3 below $2"
+}
