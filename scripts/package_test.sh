@@ -114,17 +114,17 @@ main() {
 
   step "a backup is restored"
   shell 1 'tally increase room likes'
-  for n in 1 2 3; do documented "$n" backup.md "Set the old data aside" 1; done
-  documented 1 backup.md "From a backup" 3
-  start_new_cluster
+  for n in 1 2 3; do documented "$n" backup.md "1. Set the old data aside" 1; done
+  documented 1 backup.md "2. Restore one node" 1
+  for n in 2 3; do documented "$n" backup.md "3. Start the other nodes" 1; done
   healthy 4 1 2 3
 
   step "the last node is recovered"
   shell 1 'tally increase room likes'
   healthy 5 1
-  for n in 2 3; do documented "$n" backup.md "Set the old data aside" 1; done
+  for n in 2 3; do documented "$n" backup.md "1. Set the old data aside" 1; done
   documented 1 backup.md "A majority is lost for good" 1
-  start_new_cluster
+  for n in 2 3; do documented "$n" backup.md "3. Start the other nodes" 1; done
   healthy 5 1 2 3
 
   step "a removed package leaves the data"
@@ -249,12 +249,6 @@ share_archive() { # $1: number of the machine
     systemctl daemon-reload
     systemctl restart tally'
   await "the group can read a base backup" on "$1" sh -c 'find /srv/archive -name "base-*.zst" -perm -040 | grep .'
-}
-
-start_new_cluster() {
-  documented 1 backup.md "Start the new cluster" 1
-  documented 2 backup.md "Start the new cluster" 2
-  documented 3 backup.md "Start the new cluster" 2
 }
 
 # healthy waits for three voters, and checks the counter on some machines.

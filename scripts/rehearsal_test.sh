@@ -19,11 +19,15 @@ cd "$(dirname "$0")/.."
 . scripts/lib/steps.sh
 . scripts/lib/counting.sh
 . scripts/lib/machines.sh
+. scripts/lib/mistakes.sh
 [ -x "${2:-}" ] || { echo "run scripts/test.sh rehearsals" >&2; exit 1; }
 release=$1 skewed_node=$2
 
 bucket_url=http://10.0.0.254:8333
 members=(1 2 3) # the machines that the manual calls the first, the second and the third
+step1=(backup.md "1. Set the old data aside" 1)
+step2=(backup.md "2. Restore one node" 1)
+step3=(backup.md "3. Start the other nodes" 1)
 
 main() {
   create_network
@@ -32,8 +36,15 @@ main() {
   rehearse "the checklist, and a continuous backup" go_to_production
   rehearse "restore last night's backup, after a second backup" restore_last_night
   rehearse "restore from the archive to a point in time" restore_point_in_time
+  rehearse "skip step 1 on one machine" skip_set_aside 3
+  rehearse "skip step 1 on two machines" skip_set_aside 2 3
+  rehearse "skip step 1 on the restored machine and another" skip_first_set_aside
+  rehearse "skip step 2" skip_restore
+  rehearse "run step 2 on two machines, and skip step 3" repeat_restore
+  rehearse "go back to the old data after a wrong restore" go_back
   rehearse "recover after two machines are lost" recover_from_survivor
   rehearse "replace the third machine" replace_third
+  rehearse "replace a corrupt node on the same machine" replace_corrupt
   rehearse "replace the first machine, with its nightly backup" replace_first
   rehearse "renew the certificates" renew_certificates
   rehearse "renew the secret" renew_secret
@@ -46,12 +57,12 @@ main() {
 
 # rehearse runs a procedure. Afterwards one cluster must serve, the count must be as promised, and
 # the nightly backup must work. A procedure that loses writes sets "kept" to the least and the
-# greatest count that may survive it.
-rehearse() { # $1: title, $2: function
-  local kept=""
+# greatest count that may survive it. All data that was set aside must still be there.
+rehearse() { # $1: title, then a function with its arguments
+  local kept="" n
   step "$1"
   open_new_shells
-  "$2"
+  "${@:2}"
 
   count_at "$(endpoints "${members[@]}")"
   counting_continues
@@ -61,6 +72,7 @@ rehearse() { # $1: title, $2: function
   await "tally check says OK" try "${members[0]}" 'tally check'
   printed '^TALLY OK .* 3 of 3 voters answer'
   check_nightly_backup
+  for n in "${members[@]}"; do check_old_data "$n"; done
 }
 
 # --- Procedures ----------------------------------------------------------------
@@ -100,24 +112,14 @@ restore_last_night() {
   leave_restic_lock 1 # must stop neither the restore nor the next backup
 
   open_new_shells
-  documented 1 backup.md "From a backup" 1
+  documented 1 backup.md "Fetch a backup" 1
   snapshot=$(grep -oE '^[0-9a-f]{8} ' "$work/out" | tail -n 2 | head -n 1)
-  documented 1 backup.md "From a backup" 2 SNAPSHOT_ID "$snapshot"
-  stops 1 backup.md "From a backup" 2 # with a wrong ID, it must keep the file
+  documented 1 backup.md "Fetch a backup" 2 SNAPSHOT_ID "$snapshot"
+  stops 1 backup.md "Fetch a backup" 2 # with a wrong ID, it must keep the file
 
-  # The operator forgets the other machines at first.
-  documented 1 backup.md "Set the old data aside" 1
-  shell 2 'systemctl stop tally'
-  shell 3 'systemctl stop tally'
-  documented 1 backup.md "From a backup" 3
-  documented 1 backup.md "Start the new cluster" 1
-  for n in 2 3; do
-    stops "$n" backup.md "Start the new cluster" 2
-    ! on "$n" pgrep tally >/dev/null || fail "a node of the old cluster runs"
-    documented "$n" backup.md "Set the old data aside" 1
-    documented "$n" backup.md "Start the new cluster" 2
-  done
-  become_admin
+  set_aside 1 2 3 1 # and once more
+  documented 1 "${step2[@]}"
+  start_others 2 3
   shell 1 'tally get shop credit'
   printed '^777$'
 }
@@ -138,9 +140,9 @@ restore_point_in_time() {
   documented "$first" archive.md "Commands that read the archive" 1
   await "the archive has that time" archive_reaches "$time"
   series=$(tail -n 1 "$work/series" | cut -f 1)
-  set_old_data_aside
+  set_aside "${members[@]}"
   documented "$first" archive.md "Restore the cluster" 1 SERIES "$series" 2030-01-01T14:02:00Z "$(date -u -d "@$time" +%FT%TZ)"
-  start_new_cluster
+  start_others "${members[@]:1}"
   shell "$first" 'tally get shop credit'
   printed '^888$'
 }
@@ -160,7 +162,6 @@ recover_from_survivor() {
   discard 3
   open_new_shells
   documented 1 backup.md "A majority is lost for good" 1
-  documented 1 backup.md "Start the new cluster" 1
   counting_continues
   add_machine 2 n2 "" 1
   add_machine 3 n3 "" 1 2
@@ -170,6 +171,14 @@ replace_third() {
   discard 3
   add_machine 5 n4 n3 1 2
   members=(1 2 5)
+  update_safe_copy
+}
+
+replace_corrupt() {
+  shell 5 'systemctl stop tally; rm /var/lib/tally/stable.bolt; systemctl start --no-block tally'
+  await "the node exits" on 5 sh -c 'journalctl -u tally | grep "data directory is corrupt"'
+  set_aside 5
+  add_node 5 n6 n4 1 2
   update_safe_copy
 }
 
@@ -257,9 +266,9 @@ reset_time() {
   documented "$first" clock.md "Reset the time" 1
   kept="$least $(($(last_count) + 1))"
   counting_continues
-  set_old_data_aside
+  set_aside "${members[@]}"
   documented "$first" clock.md "Reset the time" 2
-  start_new_cluster
+  start_others "${members[@]:1}"
 }
 
 # set_clocks changes the time of the nodes alone, because all machines share one kernel.
@@ -324,15 +333,15 @@ lose_everything() {
   cp -a "$work/safe/tls" "$work/1/root/root/"
   documented 1 production.md "2. Create the certificates and the secret" 1
   for n in 1 2 3; do
-    documented "$n" production.md "3. Start the nodes" 1 i=1 "i=$n" 'systemctl enable --now --no-block tally' ''
+    documented "$n" production.md "3. Start the nodes" 1 i=1 "i=$n" 'systemctl enable --now --no-block tally' 'chown tally /var/lib/tally'
     set_up_archive "$n"
   done
   cp -a "$work/safe/backup.env" "$work/1/root/etc/tally/"
 
-  documented 1 backup.md "From a backup" 2 SNAPSHOT_ID latest
-  set_old_data_aside
-  documented 1 backup.md "From a backup" 3
-  start_new_cluster
+  documented 1 backup.md "Fetch a backup" 2 SNAPSHOT_ID latest
+  set_aside 1 2 3
+  documented 1 "${step2[@]}"
+  start_others "${members[@]:1}"
   documented 1 backup.md "Every night" 1
   documented 1 backup.md "Update the nightly backup" 1
 }
@@ -355,22 +364,30 @@ update_safe_copy() {
   cp -a "$work/${members[0]}/root"/{root/tls,etc/tally/backup.env} "$work/safe/"
 }
 
-set_old_data_aside() {
-  local n
-  for n in "${members[@]}"; do documented "$n" backup.md "Set the old data aside" 1; done
+# set_aside runs step 1, and notes the checksums of the old data.
+set_aside() { # numbers of machines
+  local n folder
+  for n in "$@"; do
+    documented "$n" "${step1[@]}"
+    folder=$(sed -n 's/^moved to\t//p' "$work/out")
+    [ -z "$folder" ] || shell "$n" "find $folder -type f -exec cksum {} + >>old-checksums; echo $folder >last-folder"
+  done
 }
 
-start_new_cluster() {
-  documented "${members[0]}" backup.md "Start the new cluster" 1
-  documented "${members[1]}" backup.md "Start the new cluster" 2
-  documented "${members[2]}" backup.md "Start the new cluster" 2
+start_others() { # numbers of machines
+  local n
+  for n in "$@"; do documented "$n" "${step3[@]}"; done
   become_admin
 }
 
 add_machine() { # $1: its number, $2: ID of its node, $3: ID to remove or "", then the machines that remain
-  local first=$4 steps=(members.md "Replace a node")
   new_machine "$1"
-  allow_ssh "$first" "$1"
+  allow_ssh "$4" "$1"
+  add_node "$@"
+}
+
+add_node() { # the arguments of add_machine
+  local first=$4 steps=(members.md "Replace a node")
   documented "$first" "${steps[@]}" 1 'id=n4 address=10.0.0.5' "id=$2 address=10.0.0.$1" \
     10.0.0.1:8101,10.0.0.2:8101 "$(endpoints "${@:4}")"
   [ -z "$3" ] || documented "$first" "${steps[@]}" 2 n3 "$3"
@@ -399,6 +416,13 @@ check_count() { # $1: least, $2: greatest
   elif ! [[ $resumed =~ ^[0-9]+$ ]] || ((resumed < $1 || resumed > $2)); then
     fail "the count should have gone back once, to between $1 and $2, but has gone to: $resumed"
   fi
+}
+
+# check_old_data also deletes the old data, as the manual says to do after the check of the cluster.
+check_old_data() { # $1: number of the machine
+  shell "$1" 'touch old-checksums
+    cut -d " " -f 3- old-checksums | xargs -r cksum | diff old-checksums -
+    rm -rf old-checksums /var/lib/tally/old /srv/disk/tally/old'
 }
 
 check_nightly_backup() {

@@ -1,0 +1,149 @@
+# The procedures of scripts/rehearsal_test.sh in which the operator makes a mistake during a restore.
+# The next command or the node's status must say so. The client knows all three machines, so its count
+# would jump more than once if two clusters acknowledged writes.
+# shellcheck shell=bash disable=SC2016,SC2034,SC2154
+
+# The forgotten nodes keep running, and two of them are still a quorum.
+skip_set_aside() { # numbers of the forgotten machines
+  local n restore
+  take_backup
+  set_aside 1
+  [ $# -eq 2 ] || set_aside 2
+  paste_and_leave 1 "${step2[@]}"
+  restore=$!
+  for n in "$@"; do
+    await "the restored node names n$n" status_says 1 "stop the old nodes .*n$n at 10.0.0.$n:9101"
+    stops "$n" "${step3[@]}"
+    printed "holds the data of n$n"
+  done
+  refuses_writes 1 'stop the old nodes'
+  [ $# -eq 1 ] || counting_continues
+
+  set_aside "$@"
+  wait "$restore" || fail "step 2 did not succeed after the old nodes had stopped"
+  start_others 2 3
+}
+
+# The forgotten nodes are down, so the restored node cannot see them.
+skip_first_set_aside() {
+  take_backup
+  set_aside 2
+  stops 1 "${step2[@]}"
+  printed 'in use by the process'
+  shell 1 'systemctl stop tally'
+  shell 3 'systemctl stop tally'
+  stops 1 "${step2[@]}"
+  printed 'run "tally set-aside" on every machine'
+
+  set_aside 1
+  documented 1 "${step2[@]}"
+  stops 3 "${step3[@]}"
+  printed 'holds the data of n3'
+  shell 3 'systemctl start --no-block tally' # as after a reboot
+  await "the old node says what to do" status_says 3 'run tally set-aside'
+  counting_continues
+  set_aside 3
+  start_others 2 3
+}
+
+# The operator runs step 3 on one machine, on two, and finally on all.
+skip_restore() {
+  local n starts=()
+  take_backup
+  set_aside 1 2 3
+  for n in 3 2 1; do
+    paste_and_leave "$n" "${step3[@]}"
+    starts+=($!)
+    await "n$n says to restore" status_says "$n" 'was set aside.*tally restore'
+  done
+  await "all nodes have found each other" status_says 1 'no node in the settings has data'
+  refuses_writes 1 'was set aside'
+
+  stops 1 "${step2[@]}"
+  printed 'stop it first'
+  shell 1 'systemctl stop tally'
+  documented 1 "${step2[@]}"
+  wait "${starts[0]}" && wait "${starts[1]}" || fail "step 3 did not succeed after the restore"
+}
+
+repeat_restore() {
+  take_backup
+  set_aside 1 2 3
+  documented 1 "${step2[@]}"
+  counting_continues
+  stops 1 "${step2[@]}"
+  cp "$work/1/root/root/tally.backup" "$work/2/root/root/"
+  paste_and_leave 2 "${step2[@]}"
+  await "the second restored node names the first" status_says 2 'n1 at 10.0.0.1:9101.*do that for this node instead'
+  refuses_writes 2 'n1 at'
+  set_aside 2
+
+  # Without its timeout, the check of the cluster prints the same after two minutes.
+  shell 1 '! tally wait --writable --timeout 0'
+  printed 10.0.0.2:8101 10.0.0.3:8101
+  documented 2 "${step3[@]}"
+  shell 1 '! tally wait --writable --timeout 0'
+  printed 10.0.0.3:8101
+  start_others 3
+}
+
+# The client is kept away from the wrong cluster, so it must lose no write.
+go_back() {
+  local n revision best
+  become_admin
+  documented 1 backup.md "Backup and recovery" 1
+  shell 1 'tally set shop credit=999'
+  counting_continues
+  set_aside 1 2 3
+  count_at 10.0.0.254:1
+  for n in 1 2 3; do shell "$n" 'mv last-folder right-folder; rm old-checksums'; done
+  documented 1 "${step2[@]}"
+  start_others 2 3
+  revision=$(revision_of_shop)
+
+  set_aside 1 2 3
+  : >"$work/last-entries"
+  for n in 1 2 3; do
+    documented "$n" backup.md "Go back to the old data" 1 FOLDER "$(basename "$(<"$work/$n/root/root/right-folder")")"
+    documented "$n" backup.md "A majority is lost for good" 2
+    sed -n -E "s/^last entry\tterm ([0-9]+), index ([0-9]+)$/\1 \2 $n/p" "$work/out" >>"$work/last-entries"
+  done
+  best=$(sort -n -k 1,1 -k 2,2 "$work/last-entries" | tail -n 1 | cut -d ' ' -f 3)
+  for n in 1 2 3; do [ "$n" = "$best" ] || set_aside "$n"; done
+  shell "$best" 'systemctl enable --now tally'
+  for n in 1 2 3; do [ "$n" = "$best" ] || documented "$n" "${step3[@]}"; done
+  shell 1 'tally get shop credit'
+  printed '^999$'
+  [ "$(revision_of_shop)" -gt "$revision" ] || fail "the revisions have gone back"
+}
+
+revision_of_shop() { try 1 'tally get shop -o json' | grep -oE '"revision": ?[0-9]+' | grep -oE '[0-9]+' | head -n 1; }
+
+# take_backup saves tally.backup on the first machine, and lets the count move on, so that it must go back.
+take_backup() {
+  local least
+  become_admin
+  least=$(last_count)
+  documented 1 backup.md "Backup and recovery" 1
+  kept="$least $(($(last_count) + 1))"
+  counting_continues
+}
+
+# paste_and_leave runs a block that does not return yet, in a terminal of its own.
+paste_and_leave() { # $1: number of the machine, then the arguments of adapted
+  local commands
+  commands=$(adapted "${@:2}")
+  on "$1" timeout 5m bash -c "$commands" >/dev/null 2>&1 &
+}
+
+# status_says looks for a text in the line of "systemctl status" that the node writes, and in the log.
+status_says() { # $1: number of the machine, $2: pattern
+  on "$1" systemctl status --full tally | grep -- "Status: .*$2" &&
+    on "$1" sh -c 'journalctl "_SYSTEMD_INVOCATION_ID=$(systemctl show --value -p InvocationID tally)"' | grep -q -- "$2"
+}
+
+refuses_writes() { # $1: number of the machine, $2: pattern of the reason
+  quietly curl --silent --cacert "$TALLY_CA_FILE" --header "Authorization: Bearer $(<"$TALLY_TOKEN_FILE")" \
+    --request POST "https://10.0.0.$1:8101/v1/groups/probe/counters/writes/increase"
+  printed '"code": *"no_leader"' '"definite": *true' "$2"
+}
