@@ -27,6 +27,8 @@
 //	idempotency.go  the table of completed requests, and which of them are evicted
 //	limits.go       the limits of that table; limits_jepsen.go has smaller ones for tests
 //	ledger.go       shares of counters, which can be undone; readshares.go reads them
+//	quotas.go       the totals of memory quotas; ledgercharges.go charges for shares
+//	usage.go        the memory of the groups under a prefix
 //	deadlines.go    when the next counter or share expires, and what happens then
 //	overdue.go      how mutations avoid shares that have expired and are not undone yet
 //	rankings.go     rankings of groups
@@ -42,6 +44,7 @@
 //	restore.go      reading and verifying them, with restoreshares.go
 //	frozen.go       what an archive needs: a state with its index, and the time of an entry
 //	newcluster.go   the state of a new cluster that begins with an old one
+//	resettime.go    setting log time back for a restore
 //	waiters.go      callers that wait until an index is applied
 //	wire.go         what the encodings share
 //	metrics.go      Prometheus metrics
