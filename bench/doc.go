@@ -9,6 +9,8 @@
 // Systems that are compared run at the same time and are measured in turns (A B A B). So other load
 // on the machine affects all of them. Only ratios within one run mean anything.
 //
+// README.md describes the methods of the larger measurements.
+//
 // Where to look: each measurement has a file with its name. tally.go, etcd.go and redis.go define
 // each system's requests, and connection.go sends them. board.go fills nodes with a leaderboard.
 // stream.go reads all subscriptions, which door.go, socket.go and poll.go open.

@@ -281,7 +281,7 @@ read_plan() {
   read -r nodes http_port peer_port redis_port _ <"$plan"
   if [[ "$nodes $http_port $peer_port $redis_port" =~ ^[1-9](\ [1-9][0-9]*){2}\ $ ]]; then
     die "this cluster is from before 0.9.0. The data of each node is in $dir/ID/data, and is unchanged.
-Convert it with tally migrate: see \"With scripts/cluster.sh\" in docs/operating/migrate.md"
+Convert it with tally migrate: see \"With scripts/cluster.sh\" in OLD-VERSIONS.md"
   fi
   # Arithmetic would run a command that somebody wrote in place of a number.
   [[ "$nodes $http_port $peer_port $redis_port" =~ ^[1-9](\ [1-9][0-9]*){3}$ ]] || die "$plan is damaged; remove $dir to begin anew"

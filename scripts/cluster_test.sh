@@ -56,7 +56,7 @@ main() {
   echo "3 8101 9101" >"$TALLY_CLUSTER_DIR/plan"
   for command in up status clean; do
     refuses "from before 0.9.0" "$cluster" $command
-    printed "cluster/ID/data" "tally migrate" docs/operating/migrate.md
+    printed "cluster/ID/data" "tally migrate" OLD-VERSIONS.md
   done
   [ -d "$TALLY_CLUSTER_DIR/n1/data" ] || fail "its data is gone"
   rm -r "$TALLY_CLUSTER_DIR"

@@ -90,10 +90,10 @@ main() {
     rm /etc/systemd/system/tally.service.d/disk.conf'
 
   step "a secured cluster needs TLS and tokens"
-  documented 1 secure.md "TLS and tokens" 1
+  documented 1 production.md "2. Create the certificates and the secret" 1
+  together secure.md "TLS and tokens" 1
   together secure.md "TLS and tokens" 2
-  together secure.md "TLS and tokens" 3
-  documented 1 secure.md "TLS and tokens" 4
+  documented 1 production.md "4. Check the cluster" 1
   healthy 4 1 2 3
   quietly on 1 curl --silent --cacert tls/ca.crt https://10.0.0.2:8101/v1/cluster
   printed '"status":401'

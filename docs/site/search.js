@@ -103,6 +103,6 @@ function processTerm(term) {
  */
 function boostDocument(id, term) {
   if (term.startsWith('§')) return 100
-  if (/internals|decisions|ARCHITECTURE|CHANGELOG|CONTRIBUTING|tally-yaml|^\/docs\/#/.test(id)) return 0.3
+  if (/internals|decisions|ARCHITECTURE|CHANGELOG|CONTRIBUTING|OLD-VERSIONS|^\/bench\/|tally-yaml|^\/docs\/#/.test(id)) return 0.3
   return /\/(reference|http)\//.test(id) ? 0.4 : 1
 }
