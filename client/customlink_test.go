@@ -139,6 +139,39 @@ func TestDownloadThatBreaksOffAtItsDeadlineIsRepeated(t *testing.T) {
 	})
 }
 
+// behindGateway returns a transport that tells a gateway its deadline in whole seconds. The gateway ends the
+// response at that time, which is up to a second before the deadline.
+func behindGateway(next http.RoundTripper) roundTripper {
+	return func(r *http.Request) (*http.Response, error) {
+		deadline, _ := r.Context().Deadline()
+		end := time.Now().Add((time.Until(deadline) - time.Millisecond).Truncate(time.Second))
+		trace := &httptrace.ClientTrace{GotConn: func(info httptrace.GotConnInfo) { must(info.Conn.SetDeadline(end)) }}
+		return next.RoundTrip(r.WithContext(httptrace.WithClientTrace(r.Context(), trace)))
+	}
+}
+
+func TestDownloadsBehindAGatewayThatRoundsTheDeadlineDown(t *testing.T) {
+	// docs/reference/limits.md recommends the options of the last two cases under its known issues.
+	for _, test := range []struct {
+		download time.Duration
+		options  []client.Option
+		requests int64
+	}{
+		{4 * time.Second, nil, 2},
+		{6 * time.Second, nil, 2},
+		{9 * time.Second, within(13 * time.Second), 2},
+		{2500 * time.Millisecond, []client.Option{client.WithAttemptTimeout(15 * time.Second), client.WithTimeout(30 * time.Second)}, 1},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			nodes := startSlowNodes(t, test.download)
+			failed := listAtOnce(t, dialTwo(t, behindGateway(nodes.netHTTP()), test.options...), 1)
+			if requests := nodes.requests.Load(); failed != 0 || requests != test.requests {
+				t.Errorf("a download of %v: %d lists failed after %d requests, want 0 after %d", test.download, failed, requests, test.requests)
+			}
+		})
+	}
+}
+
 // buffered returns a transport that reads the whole response before it returns.
 func buffered(next http.RoundTripper) roundTripper {
 	return func(r *http.Request) (*http.Response, error) {
