@@ -14,7 +14,7 @@
 //
 // Errors from nodes are *[counter.Error], and errors.Is matches their codes:
 //
-//	if errors.Is(err, counter.OutOfRange) { ... }
+//	if errors.Is(err, counter.OutOfBounds) { ... } // for example, sold out
 //
 // A context without a deadline gets the client's timeout (see [WithTimeout]). Watches last as long
 // as their context.
