@@ -23,7 +23,7 @@ have() { # $1: tool
     predis) php -r 'exit(stream_resolve_include_path("Predis/Autoloader.php") ? 0 : 1);' ;;
     redis-8.8) redis-server --version | grep -F ' v=8.8.' ;;
     django) django-admin --version | grep -vE '^[1-3]\.' ;;
-    oldest-python | newest-python) "$1" -c 'import httpretty, OpenSSL' ;;
+    oldest-python | newest-python) "$1" -c 'import httpretty, OpenSSL, eventlet, gevent' ;;
     podman) command -v podman && command -v runc && command -v iptables && [ -e /usr/lib/podman/aardvark-dns ] ;;
     debian-system) [ -e "$debian_system/usr/sbin/sshd" ] ;;
     *) command -v "$1" ;;
@@ -77,8 +77,8 @@ conda_package() { # $1: tool
     kubectl) echo kubectl kubernetes-client=1.34 ;;
     mypy) echo mypy mypy=2.3 ;;
     newest-node) echo node:newest-node nodejs=26 ;;
-    newest-python) echo python3:newest-python python=3.14 urllib3=2 django=6.0 flit-core pip httpretty pyopenssl=26 ;;
-    oldest-python) echo python3:oldest-python python=3.10 urllib3=1.26 httpretty pyopenssl=26 ;;
+    newest-python) echo python3:newest-python python=3.14 urllib3=2 django=6.0 flit-core pip httpretty pyopenssl=26 eventlet gevent ;;
+    oldest-python) echo python3:oldest-python python=3.10 urllib3=1.26 httpretty pyopenssl=26 eventlet gevent ;;
     redis-8.8) echo redis-server redis-server=8.8 ;;
     ruff) echo ruff ruff=0.16 ;;
     weed) echo weed seaweedfs=4 ;;

@@ -51,9 +51,12 @@ class Call:
             raise ValueError("idempotency_key must consist of visible ASCII characters; pass that of OutcomeUnknown")
         return self.run("/v1/batch", content)
 
-    def run(self, path: str, content: JSON, wait: float = 0) -> JSON:
-        """Returns the response. wait is how many seconds the node may hold a poll of a running watch."""
-        body = encode(content)
+    def run(self, path: str, content: JSON | None, wait: float = 0) -> JSON:
+        """Returns the response to a POST of content, or to a GET if content is None.
+
+        wait is how many seconds the node may hold a poll of a running watch.
+        """
+        body = None if content is None else encode(content)
         self._cluster.close_stale_connections()
         self._deadline += wait
         node = self._cluster.choose()
@@ -79,7 +82,7 @@ class Call:
         if attempt.body is not None and attempt.temporary:
             self._last_refusal = {**attempt.body, "retryAfter": attempt.retry_after}
 
-    def _attempt(self, node: Node, path: str, body: bytes, wait: float) -> Attempt:
+    def _attempt(self, node: Node, path: str, body: bytes | None, wait: float) -> Attempt:
         self._stop.check()
         try:
             headers = self._headers()
@@ -92,7 +95,7 @@ class Call:
         # A node without a leader must say so before we give up, or the outcome would be unknown.
         headers["X-Tally-Timeout"] = f"{int(timeout * 900)}ms"
         started = _clock.now()
-        attempt = node.post(path, body, headers, timeout, self._stop)
+        attempt = node.send(path, body, headers, timeout, self._stop)
         return self._cluster.learn(node, attempt, started, wait)
 
     def _headers(self) -> dict[str, str]:

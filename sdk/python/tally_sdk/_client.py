@@ -1,4 +1,4 @@
-"""The client's public calls. All names travel in bodies, because libraries and proxies alter paths."""
+"""The client's public calls. No name travels in a path, because libraries and proxies alter paths."""
 
 import contextlib
 import math
@@ -7,6 +7,7 @@ import random
 from collections.abc import Callable, Generator, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
+from urllib.parse import quote, urlencode
 
 from ._call import BACKOFF_MAX, Call, log
 from ._cluster import Cluster
@@ -24,6 +25,8 @@ if TYPE_CHECKING:  # type checkers include this module; Python has Self only sin
 ATTEMPT_TIMEOUT_MAX = 5.0
 # The range of a long poll's wait. It varies, so that watchers do not all return at once.
 WAIT_MS = (5_000, 10_000)
+# The most holds that a node returns in one response.
+HOLDS_PAGE_MAX = 1000
 
 
 class Client:
@@ -147,6 +150,24 @@ class Client:
     def query(self, *reads: Mapping[str, Any]) -> JSON:
         """Makes several reads at one revision, and returns the response of POST /v1/query."""
         return self._call().run("/v1/query", {"reads": reads})
+
+    def holds(self, group: str, *, limit: int | None = None) -> list[JSON]:
+        """Returns the open holds of a group, or the first limit of them, in the order of the HTTP API.
+
+        Each is a dictionary with hold, key, value and expires. A long list needs several calls to the
+        cluster, each with its own timeout, so a hold that begins or ends meanwhile can be missing.
+        """
+        if not isinstance(group, str):  # the URL would turn None into the group "None"
+            raise TypeError(f"a group's ID must be a string, not {group!r}")
+        holds: list[JSON] = []
+        query: JSON = {"group": group}
+        while True:
+            query["limit"] = HOLDS_PAGE_MAX if limit is None else min(limit - len(holds), HOLDS_PAGE_MAX)
+            page = self._call().run("/v1/groups/-/holds?" + urlencode(query, quote_via=quote), None)
+            holds += page["holds"]
+            if "next" not in page or len(holds) == limit:
+                return holds
+            query["cursor"] = page["next"]
 
     def watch(self, *groups: str, cursor: str | None = None) -> Generator[JSON, None, None]:
         """Yields the events of groups in order, and resumes on another node if one fails.

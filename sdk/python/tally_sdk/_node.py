@@ -15,6 +15,8 @@ from ._trust import Trust
 
 # The reasons of an SSLError when the server responds in plain text.
 NO_TLS_REASONS = ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE")
+# The list in each route's response. It tells a node's response from that of another web server.
+LIST_FIELDS = {"/v1/batch": "results", "/v1/query": "results", "/v1/watch": "events", "/v1/groups/-/holds": "holds"}
 
 
 @dataclass
@@ -72,10 +74,10 @@ class Node:
             self._pid = os.getpid()
         return self._pool
 
-    def post(self, path: str, body: bytes, headers: dict[str, str], timeout: float, stop: Stop) -> Attempt:
+    def send(self, path: str, body: bytes | None, headers: dict[str, str], timeout: float, stop: Stop) -> Attempt:
         previous = current_stop.set(stop)
         try:
-            attempt = self._post((self._address.path or "").rstrip("/") + path, body, headers, timeout)
+            attempt = self._send(path, body, headers, timeout)
         except Exception:
             stop.check()  # an interrupted TLS socket can raise errors of any kind
             raise
@@ -85,12 +87,14 @@ class Node:
         stop.check()
         return attempt
 
-    def _post(self, path: str, body: bytes, headers: dict[str, str], timeout: float) -> Attempt:
+    def _send(self, path: str, body: bytes | None, headers: dict[str, str], timeout: float) -> Attempt:
+        method = "GET" if body is None else "POST"
+        url = (self._address.path or "").rstrip("/") + path
         limit = urllib3.Timeout(total=timeout)
         try:
             # OpenTelemetry's wrapper of urlopen needs the headers as a keyword argument.
             response = self._own_pool().urlopen(
-                "POST", path, body=body, headers=headers, retries=False, redirect=False, timeout=limit
+                method, url, body=body, headers=headers, retries=False, redirect=False, timeout=limit
             )
         except NotConnected as error:
             lacks_tls = getattr(error.__cause__, "reason", "") in NO_TLS_REASONS
@@ -100,7 +104,7 @@ class Node:
             return Attempt(failure, definite=True, misconfigured=lacks_tls or bad_certificate)
         except NETWORK_ERRORS as error:
             return Attempt(f"no response from {self.url}: {error}")
-        return self._interpret(response, "events" if "/v1/watch?" in path else "results")
+        return self._interpret(response, LIST_FIELDS[path.partition("?")[0]])
 
     def _interpret(self, response: "urllib3.BaseHTTPResponse", expected_field: str) -> Attempt:
         attempt = Attempt(status=response.status)

@@ -77,7 +77,12 @@ class Handler(BaseHTTPRequestHandler):
         super().handle()
 
     def do_POST(self):
-        body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        self.respond(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
+
+    def do_GET(self) -> None:
+        self.respond({})
+
+    def respond(self, body: dict) -> None:
         requests, script = self.server.requests, self.server.script
         requests.append(Request(self.path, dict(self.headers), body, self.client_address[1]))
         step = script[min(len(requests), len(script)) - 1]

@@ -6,6 +6,7 @@ import shutil
 import socket
 import ssl
 import subprocess
+import sys
 import tempfile
 import threading
 import time
@@ -146,6 +147,30 @@ class TLSTest(ScriptedTest):
         context.load_cert_chain(certificate, key)
         return context
 
+    def check_closing_a_watch(self, tls: ssl.SSLContext) -> None:
+        waiting, ended = threading.Event(), threading.Event()
+
+        def hang() -> str:  # does not read, so that it cannot react to the client
+            waiting.set()
+            ended.wait()
+            return LOST
+
+        self.patch("tally_sdk._client.ATTEMPT_TIMEOUT_MAX", 3600)
+        client = self.client(self.node(hang, tls=tls), ca_file=self.directory / "ca", timeout=3600)
+        with ThreadPoolExecutor(1) as thread:
+            values = thread.submit(list, client.watch("g"))
+            try:
+                self.assertTrue(waiting.wait(PATIENCE))
+                client.close()
+                self.assertEqual(values.result(PATIENCE), [])
+            finally:
+                ended.set()
+
+
+class OverTLS(TLSTest):
+    def test_closing_the_client_ends_a_waiting_watch(self) -> None:
+        self.check_closing_a_watch(self.certificate("ca"))
+
 
 class Certificates(TLSTest):
     def setUp(self) -> None:
@@ -199,22 +224,7 @@ class UnderPyOpenSSL(TLSTest):
         self.assertEqual((outcome(self.client(node, timeout=0.3)), node.requests), ("Refused unreachable", []))
 
     def test_closing_the_client_ends_a_waiting_watch(self) -> None:
-        waiting, ended = threading.Event(), threading.Event()
-
-        def hang() -> str:  # does not read, so that it cannot react to the client
-            waiting.set()
-            ended.wait()
-            return LOST
-
-        client = self.client(self.node(hang, tls=self.tls), ca_file=self.ca, timeout=3600)
-        with ThreadPoolExecutor(1) as thread:
-            values = thread.submit(list, client.watch("g"))
-            try:
-                self.assertTrue(waiting.wait(PATIENCE))
-                client.close()
-                self.assertEqual(values.result(PATIENCE), [])
-            finally:
-                ended.set()
+        self.check_closing_a_watch(self.tls)
 
 
 @unittest.skipUnless(urllib3.__version__.startswith("1."), "HTTPretty does not support current versions of urllib3")
@@ -240,6 +250,24 @@ class UnderHTTPretty(ScriptedTest):
 
         httpretty.register_uri("POST", "http://127.0.0.1:8101/v1/watch", close)
         self.assertEqual(list(client.watch("g")), [])
+
+
+class UnderGreenThreads(unittest.TestCase):
+    """Repeats the tests of connections in another process, because these libraries cannot undo their patches."""
+
+    def repeat_after(self, patch: str) -> None:
+        names = [f"test_connections.{case.__name__}" for case in (Addresses, Idle, OverTLS, Certificates)]
+        program = f"{patch}; import unittest; unittest.main(None)"
+        environment = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
+        command = [sys.executable, "-c", program, *names, "test_watch.Closing"]
+        result = subprocess.run(command, env=environment, capture_output=True, text=True, timeout=10 * PATIENCE, check=False)
+        self.assertEqual(result.returncode, 0, result.stderr)
+
+    def test_eventlet(self) -> None:
+        self.repeat_after("import eventlet; eventlet.monkey_patch()")
+
+    def test_gevent(self) -> None:
+        self.repeat_after("from gevent import monkey; monkey.patch_all()")
 
 
 class Patched(ScriptedTest):

@@ -28,14 +28,14 @@ class Scenarios(ClientTest):
         self.tried = ""  # the name of the node of each attempt
         self.wait = 0.0  # of the current request, if it is a long poll
 
-        def post(node: Node, path: str, body: bytes, headers: dict[str, str], timeout: float) -> Attempt:
+        def send(node: Node, path: str, body: bytes, headers: dict[str, str], timeout: float) -> Attempt:
             name, behavior = node.url[-1], self.nodes[node.url[-1]]
             self.tried += name
             self.wait = int("0" + "".join(re.findall(r"wait=(\d+)ms", path))) / 1000
             self.sleep(LATENCY)
             return behavior(timeout, int(headers["X-Tally-Timeout"].removesuffix("ms")) / 1000)
 
-        self.patch("tally_sdk._node.Node._post", post)
+        self.patch("tally_sdk._node.Node._send", send)
 
     def cluster(self, *behaviors: Behavior, timeout: float = 15) -> Client:
         """Returns a client of nodes with the names a, b and c."""

@@ -24,7 +24,7 @@ from scripted import (
     outcome,
     problem,
 )
-from tally_sdk import EndpointError, Refused, _dial
+from tally_sdk import EndpointError, Refused, _clock, _dial
 
 logging.getLogger("tally_sdk").addHandler(logging.NullHandler())  # or warnings would be printed
 
@@ -126,7 +126,13 @@ class Closing(ScriptedTest):
         self.assertEqual(values(), [1])
 
     def test_between_attempts(self) -> None:
-        self.patch("tally_sdk._clock.sleep", lambda seconds: self.waiting.set())
+        sleep = _clock.sleep
+
+        def announce(seconds: float) -> None:
+            self.waiting.set()
+            sleep(seconds)
+
+        self.patch("tally_sdk._clock.sleep", announce)
         for seconds in ("999999999", "3000"):  # beyond the call's deadline, and before it
             self.waiting.clear()
             watch = self.client(self.node(events("a", 1), NO_LEADER.with_header("Retry-After", seconds))).watch("g")

@@ -27,5 +27,9 @@ def watch(tally: Client) -> Iterator[dict[str, Any]]:
     return tally.watch("g")
 
 
+def first_hold(tally: Client) -> dict[str, Any]:
+    return tally.holds("g", limit=1)[0]
+
+
 def is_temporary(error: TallyError) -> bool:
     return error.temporary
