@@ -103,6 +103,15 @@ assert expiry() == now + timedelta(days=1, microseconds=-456)
 test.assertRaisesRegex(Refused, "idempotency_key_reused", tally.decrease, "t", "k", idempotency_key="mine")
 test.assertRaisesRegex(Refused, "out_of_bounds", tally.decrease, "t", "k", min=0)
 test.assertRaisesRegex(Refused, "out_of_bounds", tally.increase, "t", "k", max=0)
+
+group, ids = "a/b c+%2F&é", [f"{n:04}" for n in range(1200)]
+assert tally.holds(group) == []
+for part in ids[:600], ids[600:]:
+    tally.batch(*[{"op": "decrease", "group": group, "counters": {"k": 2}, "hold": id, "ttl": "1h"} for id in part])
+assert [hold["hold"] for hold in tally.holds(group)] == ids
+assert tally.holds(group, limit=1) == [{"hold": "0000", "key": "k", "value": -2, "expires": mock.ANY}]
+test.assertRaisesRegex(Refused, "invalid_request", tally.holds, group, limit=0)
+test.assertRaisesRegex(Refused, "invalid_group", tally.holds, "..")
 `
 	output, err := exec.CommandContext(t.Context(), "newest-python", python(program)...).CombinedOutput()
 	if err != nil || string(output) != want {
