@@ -80,7 +80,7 @@ repeat_restore() {
 
   # Without its timeout, the check of the cluster prints the same after two minutes.
   shell 1 '! tally wait --writable --timeout 0'
-  printed 10.0.0.2:8101 10.0.0.3:8101
+  printed 10.0.0.2:8101
   documented 2 "${step3[@]}"
   shell 1 '! tally wait --writable --timeout 0'
   printed 10.0.0.3:8101
