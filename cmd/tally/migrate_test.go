@@ -19,7 +19,7 @@ func TestMigrationDocument(t *testing.T) {
 		if _, found := rows["cluster"]; found == dryRun || rows["old cluster"] != "old" {
 			t.Errorf("dry run %t: want the old cluster, and a new one only if it was made; got %q", dryRun, rows)
 		}
-		if strings.Contains(rows["next"], "--join") == dryRun {
+		if strings.Contains(rows["next"], "tally set-aside") == dryRun {
 			t.Errorf("dry run %t: want the next steps only after a migration; got %q", dryRun, rows)
 		}
 	}
