@@ -94,8 +94,9 @@ go_back() {
   documented 1 backup.md "Backup and recovery" 1
   shell 1 'tally set shop credit=999'
   counting_continues
-  set_aside 1 2 3
   count_at 10.0.0.254:1
+  await "the client has left" grep 10.0.0.254:1 "$work/refusal"
+  set_aside 1 2 3
   for n in 1 2 3; do shell "$n" 'mv last-folder right-folder; rm old-checksums'; done
   documented 1 "${step2[@]}"
   start_others 2 3
