@@ -159,8 +159,8 @@ func TestRestoreAllocatesLittleForEachRevision(t *testing.T) {
 	oneByOne := newestNode(t, fsm.Config{})
 	writeOneByOne(oneByOne, "post:", groups, counters)
 	added := allocated(oneByOne) - allocated(writtenOver(t, groups, counters, groups))
-	// A revision needs 8 bytes in the sorted list, and a few in its group.
-	if each := added / (groups * counters); each > 16 {
+	// A revision needs 4 bytes in the sorted list, and a few in its group.
+	if each := added / (groups * counters); each > 5 {
 		t.Errorf("a restore allocates %d bytes for each revision", each)
 	}
 }
@@ -230,7 +230,7 @@ func TestRestoreKeepsRankingCursors(t *testing.T) {
 }
 
 func TestRestoreKeepsTheOrderOfTiesForLaterRankings(t *testing.T) {
-	n := writtenOver(t, 300, 2, 1e9)
+	n := writtenOver(t, 300, 2, 1e11) // the revisions also differ in their upper 32 bits
 	n.apply(declare("some", "post:1", "kb"))
 	for _, key := range []string{"ka", "kb"} {
 		next := restoredAgain(n)
