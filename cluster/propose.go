@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -105,12 +106,9 @@ func (n *Node) attempt(ctx context.Context, changes []change) {
 	n.proposer.Propose(ctx, leader, encode(accepted))
 }
 
-// refuseMutations is writes.Config.Refuse.
+// refuseMutations returns why this node, as the leader, accepts no mutation, or nil.
 func (n *Node) refuseMutations() *counter.Error {
-	if problem := n.membership.OldCluster(); problem != "" {
-		return counter.Errorf(counter.NoLeader, "%s", problem)
-	}
-	return n.disk.Refuse()
+	return cmp.Or(n.membership.RefuseWrite(), n.disk.Refuse())
 }
 
 func errNoLeader() *counter.Error {

@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
@@ -136,10 +137,14 @@ func TestRestoredNodeWaitsForTheOldCluster(t *testing.T) {
 			d.wantReason(restored, old[0].ID+" at "+old[0].ID+":9101", old[1].ID+" at "+old[1].ID+":9101")
 		}
 		mustIncrease(d.t, old[0], 100)
+		if err := restored.Process().Cluster().DeclareRanking(d.t.Context(), counter.Ranking{Name: "top", Key: key}); !errors.Is(err, counter.NoLeader) {
+			d.t.Errorf("declaring a ranking: %v", err)
+		}
 
-		// Neither a short interruption nor the end of one old node is enough.
+		// Neither a network that comes up late nor the end of one old node is enough.
 		d.Isolate(restored)
-		d.pause(time.Second)
+		restored.Restart()
+		time.Sleep(2 * time.Second)
 		d.Heal()
 		old[0].SetAside()
 		time.Sleep(noticed)
@@ -168,6 +173,26 @@ func TestEmptyNodeDoesNotEndTheWaitForTheOldCluster(t *testing.T) {
 	}, "initial-cluster", "peers")
 }
 
+// With --join, a node is admitted beside one old node, as in 0.21.0, but not beside two.
+func TestJoinDoesNotEndTheWaitBesideAnOldQuorum(t *testing.T) {
+	need.Slow(t)
+	onBadDays(t, func(d badDay) {
+		n1, n4 := d.Node("n1"), d.Add("n4")
+		n1.Recover()
+		joinThrough(n4, "n1:9101")
+		d.start(n1, n4)
+		time.Sleep(noticed)
+		d.wantNoWrite(n1, "stop the old nodes")
+
+		// n2 first asks the old n3, which refuses it.
+		n2 := d.Node("n2")
+		n2.SetAside()
+		joinThrough(n2, "n3:9101", "n1:9101")
+		n2.Start()
+		d.wantWhole(7, n1, n2, n4)
+	}, "initial-cluster", "join")
+}
+
 func TestOldNodesThatReturnDoNotStopWrites(t *testing.T) {
 	need.Slow(t)
 	onBadDays(t, func(d badDay) {
@@ -187,10 +212,7 @@ func TestOldNodesThatReturnDoNotStopWrites(t *testing.T) {
 		if len(restored.Status().Members) != 1 {
 			d.t.Error("an old node has entered the new cluster")
 		}
-		// With --peers, a node that finds another cluster at most of its addresses is never ready.
-		if !strings.Contains(d.t.Name(), "peers") {
-			d.wantWhole(9, restored)
-		}
+		d.wantWhole(9, restored)
 	})
 }
 
@@ -344,7 +366,7 @@ func TestRestoreAfterANodeWasReplaced(t *testing.T) {
 			d.start(n1, n2, n4)
 			d.wantWhole(7, n4)
 			for _, n := range []*clustertest.Node{n1, n2} {
-				d.wantReason(n, "that the settings of this one do not name, start this one with --join")
+				d.wantReason(n, "do not name it, set join to its peer address")
 			}
 			joinThrough(n1, "n4:9101")
 			n1.Restart()

@@ -141,7 +141,7 @@ restore_point_in_time() {
   await "the archive has that time" archive_reaches "$time"
   series=$(tail -n 1 "$work/series" | cut -f 1)
   set_aside "${members[@]}"
-  documented "$first" archive.md "Restore the cluster" 1 SERIES "$series" 2030-01-01T14:02:00Z "$(date -u -d "@$time" +%FT%TZ)"
+  documented "$first" archive.md "Restore the cluster" 1 SERIES "$series" TIME "$(date -u -d "@$time" +%FT%TZ)"
   start_others "${members[@]:1}"
   shell "$first" 'tally get shop credit'
   printed '^888$'

@@ -194,29 +194,34 @@ func (d *directory) check() error {
 	if _, _, err := (&identityFileStore{dir: d.path}).Load(); errors.Is(err, ErrOldFormat) {
 		return fmt.Errorf("%w; convert it with: tally migrate --data-dir %s (for a cluster, first read tally migrate --help; if another node is already migrated, move this directory away instead, and use --join)", err, d.path)
 	}
-	return d.checkNames()
-}
-
-// checkNames returns errOtherFiles if the directory contains only files unrelated to Tally.
-func (d *directory) checkNames() error {
 	entries, err := os.ReadDir(d.path)
 	if err != nil {
 		return err
 	}
 	other := ""
 	for _, entry := range entries {
-		switch entry.Name() {
+		switch name := entry.Name(); name {
 		case identityFile, boltLogFile, walLogDir, stableFile, snapshotsDir:
 			return nil
-		case lockFile, identityFile + temporarySuffix, replacementDir, replacementDir + temporarySuffix, lostAndFound, setAsideDir:
 		default:
-			other = cmp.Or(other, entry.Name())
+			if !isLeftover(name) {
+				other = cmp.Or(other, name)
+			}
 		}
 	}
 	if other != "" {
 		return fmt.Errorf("%w, such as %s; choose a new or an empty directory, such as %s", errOtherFiles, other, filepath.Join(d.path, "data"))
 	}
 	return nil
+}
+
+// isLeftover reports whether a data directory may contain this name although it has no data.
+func isLeftover(name string) bool {
+	switch name {
+	case lockFile, identityFile + temporarySuffix, replacementDir, replacementDir + temporarySuffix, lostAndFound, setAsideDir:
+		return true
+	}
+	return false
 }
 
 // findData returns the name of one of Raft's files in the directory, or "" if there is

@@ -94,6 +94,9 @@ func Owner(dir string) (nodeID string, logStore LogStore, err error) {
 	}
 	// Leave no lock file where there is no data. If root owned it, no node could start there.
 	if !slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() == identityFile || e.Name() == replacementDir }) {
+		if isSetAside(dir) {
+			return "", "", fmt.Errorf("its data was set aside; first move it back from the folder %s", setAsideDir)
+		}
 		return "", "", errNoData
 	}
 	d := newDirectory(config)

@@ -1,6 +1,8 @@
 package storage
 
 import (
+	"cmp"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -32,7 +34,12 @@ var errMoving = errors.New(`"tally set-aside" was interrupted, and has moved onl
 //
 // The caller must be root or the node's user. What root creates belongs to the node's user.
 func SetAside(dir string) (folder string, err error) {
-	defer func() { err = inDirectory(Config{Dir: dir}, filemode.Explain(err)) }()
+	defer func() {
+		if errors.Is(err, syscall.ENOSPC) {
+			err = fmt.Errorf("%w; nothing is lost; free a little space or enlarge the disk, and try again", err)
+		}
+		err = inDirectory(Config{Dir: dir}, filemode.Explain(err))
+	}()
 	a, err := openAside(dir)
 	if err != nil {
 		return "", err
@@ -54,16 +61,17 @@ func SetAside(dir string) (folder string, err error) {
 // entered a cluster since. It changes nothing, so the node may be running.
 func CheckSetAside(dir string) (err error) {
 	defer func() { err = inDirectory(Config{Dir: dir}, filemode.Explain(err)) }()
-	d := newDirectory(Config{Dir: dir})
-	if err := d.check(); err != nil {
+	if err := cmp.Or(checkMoved(dir), checkMovable(dir)); err != nil {
 		return err
 	}
-	identity, _, err := d.identity.Load()
+	identity, _, err := (&identityFileStore{dir: dir}).Load()
 	switch {
+	case errors.Is(err, ErrDamaged), errors.Is(err, ErrOldFormat):
+		return errors.New(`it holds data that this version cannot use; run "tally set-aside"`)
 	case err != nil:
 		return err
 	case identity.ClusterID != "":
-		return fmt.Errorf(`it holds the data of %s in cluster %s; if that is the old cluster, stop the node and run "tally set-aside"; if it is the new one, just start the node`,
+		return fmt.Errorf(`it holds the data of %s in cluster %s; stop the node and run "tally set-aside", unless this is the one node that you have restored, or it has already joined that one`,
 			identity.NodeID, identity.ClusterID)
 	case !isSetAside(dir):
 		return errors.New(`its data was not set aside; stop the node and run "tally set-aside"`)
@@ -99,10 +107,30 @@ type aside struct {
 	uid, gid int      // of the node's user
 }
 
+// checkMovable returns an error if dir has other files, and none that only a node would have made.
+// Unlike a node, which would merely refuse to start, SetAside would empty a directory that was named by
+// mistake. So a name as common as "snapshots" is not enough.
+func checkMovable(dir string) error {
+	entries, err := os.ReadDir(dir)
+	if err != nil || checkMoved(dir) != nil { // after an interruption, only the history may be left
+		return err
+	}
+	isOwn := func(e fs.DirEntry) bool {
+		return slices.Contains([]string{identityFile, boltLogFile, walLogDir, stableFile}, e.Name())
+	}
+	isOther := func(e fs.DirEntry) bool { return e.Name() != snapshotsDir && !isLeftover(e.Name()) }
+	if i := slices.IndexFunc(entries, isOther); i >= 0 && !slices.ContainsFunc(entries, isOwn) {
+		return fmt.Errorf("%w, such as %s; check the path", errOtherFiles, entries[i].Name())
+	}
+	if info, err := os.Lstat(filepath.Join(dir, setAsideDir)); err == nil && !info.IsDir() {
+		return fmt.Errorf("%s must be a real directory, because the data cannot move to another disk; rename it, and try again", setAsideDir)
+	}
+	return nil
+}
+
 func openAside(dir string) (_ *aside, err error) {
-	// After an interruption, only files such as the history may be left.
-	if err := newDirectory(Config{Dir: dir}).checkNames(); errors.Is(err, errOtherFiles) && checkMoved(dir) == nil {
-		return nil, fmt.Errorf("%w; check the path", errOtherFiles)
+	if err := checkMovable(dir); err != nil {
+		return nil, err
 	}
 	a := &aside{}
 	if a.root, err = os.OpenRoot(dir); err != nil {
@@ -115,7 +143,7 @@ func openAside(dir string) (_ *aside, err error) {
 	}()
 	// The directory itself may belong to root, as a volume of Kubernetes does.
 	used := false
-	for _, name := range []string{".", identityFile, lockFile} {
+	for _, name := range []string{".", lockFile, identityFile} {
 		if info, err := a.root.Stat(name); err == nil {
 			a.uid, a.gid = ownerOf(info)
 			used = name != "."
@@ -142,8 +170,14 @@ func (a *aside) plan(now time.Time) (steps []func() error, folder string, err er
 	if err != nil {
 		return nil, "", err
 	}
-	// Any user may search "old", because the owner of an empty directory may not be the node's user yet.
-	steps = append(steps, func() error { return a.makeDir(setAsideDir, 0o755) }, a.mark)
+	info, err := a.root.Stat(".")
+	if err != nil {
+		return nil, "", err
+	}
+	// The owner of an empty directory may not be the node's user. So any user may search "old", and the
+	// group keeps the rights that it has in the data directory.
+	mode := 0o755 | info.Mode()&(fs.ModeSetgid|0o020)
+	steps = append(steps, func() error { return a.makeDir(setAsideDir, mode) }, a.mark)
 	if len(names) == 0 && checkMoved(a.root.Name()) == nil {
 		return steps, "", nil
 	}
@@ -151,7 +185,7 @@ func (a *aside) plan(now time.Time) (steps []func() error, folder string, err er
 	for _, name := range names {
 		steps = append(steps, func() error { return a.move(name, filepath.Join(movingDir, name)) })
 	}
-	final := a.freeName(filepath.Join(setAsideDir, now.Format("2006-01-02-150405")))
+	final := a.freeName(filepath.Join(setAsideDir, now.Format("2006-01-02-150405")+a.clusterSuffix()))
 	steps = append(steps, func() error { return a.move(movingDir, final) })
 	return steps, filepath.Join(a.root.Name(), final), nil
 }
@@ -172,6 +206,18 @@ func (a *aside) dataNames() (names []string, err error) {
 	return names, err
 }
 
+// clusterSuffix returns the end of the folder's name, which is the same on all machines of a cluster. It is
+// "" if the cluster is unknown.
+func (a *aside) clusterSuffix() string {
+	for _, dir := range []string{".", movingDir} {
+		identity, _, _ := (&identityFileStore{dir: filepath.Join(a.root.Name(), dir)}).Load() // it may be corrupt
+		if id, err := hex.DecodeString(identity.ClusterID); err == nil && len(id) > 0 {
+			return fmt.Sprintf("-cluster-%.4x", id)
+		}
+	}
+	return ""
+}
+
 // freeName returns name, with a number if that is needed to make it unused.
 func (a *aside) freeName(name string) string {
 	free := name
@@ -187,7 +233,7 @@ func (a *aside) has(name string) bool {
 }
 
 func (a *aside) makeDir(name string, mode fs.FileMode) error {
-	err := a.root.Mkdir(name, mode)
+	err := a.root.Mkdir(name, mode.Perm())
 	if err == nil {
 		err = a.root.Chmod(name, mode) // regardless of the umask
 	}

@@ -107,6 +107,7 @@ func TestSetAsideRefuses(t *testing.T) {
 
 	home := t.TempDir()
 	must(t, os.WriteFile(filepath.Join(home, "letter"), nil, 0o600))
+	must(t, os.Mkdir(filepath.Join(home, snapshotsDir), 0o700))
 	if _, err := SetAside(home); !errors.Is(err, errOtherFiles) || len(filesIn(t, home)) != 1 {
 		t.Errorf("with other files: %v", err)
 	}
@@ -114,10 +115,22 @@ func TestSetAsideRefuses(t *testing.T) {
 		t.Errorf("without a directory: %v", err)
 	}
 
-	// Root must not follow a link that the node's user has made.
 	must(t, os.Symlink(home, filepath.Join(config.Dir, setAsideDir)))
 	if _, err := SetAside(config.Dir); err == nil || len(filesIn(t, home)) != 1 {
 		t.Errorf("with a link: %v", err)
+	}
+}
+
+// In a volume of Kubernetes, the node's user can write only through the group.
+func TestOldKeepsTheRightsOfTheGroup(t *testing.T) {
+	dir := t.TempDir()
+	must(t, os.Chmod(dir, 0o770))
+	_, err := SetAside(dir)
+	must(t, err)
+	info, err := os.Stat(filepath.Join(dir, setAsideDir))
+	must(t, err)
+	if info.Mode().Perm() != 0o775 {
+		t.Errorf("old has the mode %v", info.Mode())
 	}
 }
 

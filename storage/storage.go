@@ -167,7 +167,7 @@ type Backing struct {
 	LogBytes func() (uint64, error)
 	// FreeBytes returns the free space on the disk.
 	FreeBytes func() (uint64, error)
-	// IsSetAside is Store.IsSetAside.
+	// IsSetAside reports whether SetAside has left its mark.
 	IsSetAside func() bool
 	// Close closes the stores.
 	Close func() error

@@ -22,6 +22,9 @@ func (p *program) readNodeConfig(c *cobra.Command, config *server.Config) (err e
 			given[name] = flag.Value.String()
 		}
 	}
+	if c.Flags().Lookup("node-id") == nil { // the command needs no ID, so the file may lack it
+		given["node-id"] = server.Default().NodeID
+	}
 	if given["config"] != "" {
 		if *config, err = serve.ReadConfig(given, p.Environ); err != nil {
 			return usageError{err}

@@ -14,7 +14,7 @@ import (
 )
 
 // nextSteps tells the user how to proceed after restore, recover or migrate. Each line is complete.
-const nextSteps = `The node is a new cluster of its own.
+const nextSteps = `The result is a new cluster that has only this node.
 On each of the other machines, stop the node and run "tally set-aside", unless you have done that already.
 Then start this node, and then the others, all with the settings that they had.
 To listen on an address other than loopback, a node needs TLS and tokens, or --insecure.`
@@ -109,7 +109,7 @@ If the data is corrupt, the command says what it can keep and what it would drop
 
 ` + nextSteps + `
 
-Members of the old cluster that return cannot disturb the new one: the two clusters refuse each other's nodes.`,
+Make sure that the lost nodes stay stopped. They cannot enter the new cluster, but a majority of them would accept writes beside it.`,
 		Example: `  tally recover --config /etc/tally/tally.yaml
   tally recover --data-dir /var/lib/tally`,
 		Args: arguments(0, 0, "--data-dir DIR"),

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -25,7 +26,8 @@ A restore has three steps, and changes no settings:
   2. On one machine, run "tally restore", and start the node if that has succeeded.
   3. On the other machines, run this command with --check, and start the node if that has succeeded.
 
-Until you remove the folder "old", the node joins a cluster or uses --restore-from, but bootstraps no empty cluster.`,
+Until you remove the folder "old", the node does not start an empty cluster. It can still join a cluster, or use
+--restore-from.`,
 		Example: `  tally set-aside --config /etc/tally/tally.yaml
   tally set-aside --data-dir /var/lib/tally --check`,
 		Args: arguments(0, 0, "--config FILE"),
@@ -40,6 +42,9 @@ Until you remove the folder "old", the node joins a cluster or uses --restore-fr
 		if *check {
 			return storage.CheckSetAside(config.DataDir)
 		}
+		if file := c.Flag("config").Value.String(); file != "" && isSameFile(filepath.Dir(file), config.DataDir) {
+			return usagef("%s is inside the data directory, so it would be moved too; move it elsewhere first", file)
+		}
 		folder, err := storage.SetAside(config.DataDir)
 		if err != nil {
 			return fmt.Errorf("cannot set the data aside: %w", err)
@@ -47,6 +52,12 @@ Until you remove the folder "old", the node joins a cluster or uses --restore-fr
 		return p.print(setAsideDocument(config.DataDir, folder))
 	}
 	return c
+}
+
+func isSameFile(a, b string) bool {
+	first, firstErr := os.Stat(a)
+	second, secondErr := os.Stat(b)
+	return firstErr == nil && secondErr == nil && os.SameFile(first, second)
 }
 
 func setAsideDocument(dir, folder string) document {

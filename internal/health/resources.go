@@ -72,7 +72,7 @@ func describeState(r counter.NodeReport) string {
 }
 
 func (j *judge) disks() {
-	const freeSpace = "free space on the disk, or use a bigger disk; do not delete files in the data directory, except its folder old once you no longer need that"
+	const freeSpace = "free space on the disk, or use a bigger disk; do not delete files in the data directory, except the folder old, if you no longer need the data in it"
 	refusal := j.ofLeader().Symptoms.DiskRefusal
 	if refusal != "" {
 		j.critical("disk_full", "writes are refused: "+refusal, freeSpace)

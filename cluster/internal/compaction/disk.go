@@ -119,7 +119,7 @@ func (d *DiskSpace) check() {
 	full := free < d.ReserveBytes
 	switch was := d.full.Swap(full); {
 	case full && !was:
-		d.Logger.Error("the disk has less free space than --disk-reserve-bytes, so writes are refused while this node is the leader or is needed for a quorum; enlarge the disk or remove other data from it, but delete nothing in the data directory, except its folder old once you no longer need that", "free_bytes", free, "reserve_bytes", d.ReserveBytes)
+		d.Logger.Error("the disk has less free space than --disk-reserve-bytes, so writes are refused while this node is the leader or is needed for a quorum; enlarge the disk or remove other data from it, but delete nothing in the data directory, except the folder old, if you no longer need the data in it", "free_bytes", free, "reserve_bytes", d.ReserveBytes)
 	case was && !full:
 		d.Logger.Info("the disk has enough free space again", "free_bytes", free)
 	}

@@ -1,6 +1,7 @@
 package members
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,7 +23,7 @@ const paramPeerAddr = "peerAddr"
 // add makes a node a member. It records the node's incarnation and adds the node as a non-voter.
 // If the request asks for a voter, Serve then calls promote.
 func (m *Membership) add(ctx context.Context, request Request) *counter.Error {
-	if err := counter.CheckNodeID(request.ID); err != nil {
+	if err := cmp.Or(counter.CheckNodeID(request.ID), m.refuseNewMember()); err != nil {
 		return err
 	}
 	server, isMember := m.Raft.Server(request.ID)

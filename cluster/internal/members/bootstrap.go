@@ -60,7 +60,6 @@ func (b *Bootstrapper) Run(ctx context.Context) {
 			b.Fatal(err)
 			return
 		}
-		reason = b.explain(reason)
 		b.Members.Progress.Set(reason)
 		if reason != logged {
 			b.Logger.Info("not in a cluster yet", "node", b.Raft.ID, "reason", reason)
@@ -82,6 +81,7 @@ func (b *Bootstrapper) try(ctx context.Context) (waiting string, err error) {
 	if b.Raft.Bootstrapped() && b.Route(ctx, b.voterRequest()) == nil { // the listed nodes may be gone by now
 		return "", b.setJoining(false)
 	}
+	b.ReadSetAside()
 	answers := b.identify(ctx, b.InitialCluster)
 	if restored := b.restoredAmong(answers); len(restored) > 0 {
 		return b.joinRestored(ctx, restored)
@@ -93,6 +93,9 @@ func (b *Bootstrapper) try(ctx context.Context) (waiting string, err error) {
 	level := uint8(b.Raft.Machine.HighestLevel())
 	var reasons []string
 	for _, answer := range answers {
+		if refused, ok := errors.AsType[*peer.RefusedError](answer.err); ok && refused.ByRemote && b.Exchange.SetAside.Load() {
+			return explainRefusal(answer.member.PeerAddr, refused), nil
+		}
 		reason, err := b.check(answer)
 		if err != nil && b.Identity.ClusterID() == "" && !b.Exchange.SetAside.Load() {
 			return "", fmt.Errorf("%w: %w", olddata.ErrNotAdmitted, err)
@@ -110,10 +113,10 @@ func (b *Bootstrapper) try(ctx context.Context) (waiting string, err error) {
 		level = min(level, answer.hello.HighestLevel)
 	}
 	if len(reasons) > 0 {
-		return strings.Join(reasons, "; "), nil
+		return b.explain(strings.Join(reasons, "; ")), nil
 	}
 	if refusal := b.refuseEmptyCluster(ctx, answers); refusal != "" {
-		return refusal, nil
+		return b.explain(refusal), nil
 	}
 	if writer := writerOf(b.InitialCluster); writer != b.Raft.ID {
 		return fmt.Sprintf("waiting for %s to bootstrap the cluster", writer), nil
@@ -268,7 +271,8 @@ func (b *Bootstrapper) confirm(call *peer.Call) error {
 	// A nonzero term means that this node has voted in a cluster, even if its log is empty.
 	case b.Raft.Bootstrapped() || b.Raft.CurrentTerm() > 0:
 		return fmt.Errorf("%s has data", b.Raft.ID)
-	case b.Exchange.SetAside.Load() && (b.Peers == nil || b.Peers.Backup == nil): // 0.21.0 sends its plan anyway
+	case b.Exchange.SetAside.Load() && (b.Peers == nil || b.Peers.Backup == nil):
+		// Version 0.21.0 ignores NodeInfo.SetAside, so it may still send a plan.
 		return errors.New(awaitsRestore(b.Raft.ID))
 	case b.Peers != nil && !b.Peers.hasVoters(plan):
 		return fmt.Errorf("%s was started with other --peers or --voters", b.Raft.ID)

@@ -59,6 +59,7 @@ func (j *Joiner) join(ctx context.Context) {
 	request := Request{Action: ActionAdd, ID: j.Raft.ID, PeerAddr: j.Exchange.PeerAddr, Voter: !j.NonVoter}
 	for attempt := 0; ; attempt++ {
 		for _, address := range j.Join {
+			j.ReadSetAside()
 			j.Members.Progress.Set(j.explain("asking " + address + " to let this node join"))
 			err := j.ask(ctx, address, request)
 			if err == nil {
@@ -73,13 +74,19 @@ func (j *Joiner) join(ctx context.Context) {
 			// A refusal by this node is not fatal: it means that the peer was removed from the
 			// cluster while this node was joining. Another member may still add this node.
 			refuses := errors.As(err, &refused) && !refused.ByRemote && j.Raft.Bootstrapped()
-			if refused != nil && !refuses || errors.Is(err, counter.InvalidRequest) && !isUnreachable(err) {
+			// After a set-aside, the refusal may come from an old node that has not been stopped yet.
+			mayBeOld := refused != nil && refused.ByRemote && j.Exchange.SetAside.Load()
+			if refused != nil && !refuses && !mayBeOld || errors.Is(err, counter.InvalidRequest) && !isUnreachable(err) {
 				j.Fatal(fmt.Errorf("%w: %s does not let it join: %w", olddata.ErrNotAdmitted, address, err))
 				return
 			}
-			j.Members.Progress.Set(j.explain(fmt.Sprintf("%s did not let this node join yet: %v", address, err)))
+			reason := j.explain(err.Error())
+			if mayBeOld {
+				reason = explainRefusal(address, refused)
+			}
+			j.Members.Progress.Set(fmt.Sprintf("%s did not let this node join yet: %s", address, reason))
 			if attempt%joinLogEvery == 0 {
-				j.Logger.Info("cannot join yet through the member at this address; trying again", "address", address, "error", j.explain(err.Error()))
+				j.Logger.Info("cannot join yet through the member at this address; trying again", "address", address, "error", reason)
 			}
 		}
 		if !raftnode.Sleep(ctx, joinRetry) {

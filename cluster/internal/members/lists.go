@@ -123,6 +123,9 @@ func (p *Peers) checkUnknownVoters(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, p.Raft.Deadlines.Exchange())
 	defer cancel()
 	addresses := p.unknownVoters(&p.List)
+	if p.Raft.IsRestored() && len(p.Raft.Servers()) == 1 {
+		addresses = nil // AwaitOldCluster looks for the old nodes, and those that return must not stop this one
+	}
 	hellos := make([]peer.Hello, len(addresses))
 	var asked sync.WaitGroup
 	for i, address := range addresses {

@@ -55,7 +55,7 @@ type Proposer interface {
 type Config struct {
 	// RefuseBootstrap returns why empty nodes must not begin an empty cluster, or "".
 	RefuseBootstrap func(context.Context) string
-	// IsSetAside is storage.Store.IsSetAside.
+	// IsSetAside reports whether "tally set-aside" has left its mark in the data directory.
 	IsSetAside func() bool
 
 	RequestTimeout time.Duration
@@ -80,7 +80,8 @@ type Membership struct {
 	Peers   *Peers        // nil without --peers
 	serving chan struct{} // semaphore of capacity 1; see exclusively
 
-	awaitsOldCluster atomic.Bool // see AwaitOldCluster
+	awaitsOldCluster atomic.Bool  // see AwaitOldCluster
+	oldNodes         atomic.Int32 // how many have answered in the last round in which any did
 
 	// Only handOverIfDue uses probations.
 	probations probations

@@ -64,7 +64,6 @@ func (p *Peers) Run(ctx context.Context) {
 			p.Fatal(fmt.Errorf("%w: %w", olddata.ErrNotAdmitted, err))
 			return
 		}
-		waiting = p.explain(waiting)
 		p.Members.Progress.Set(waiting)
 		if waiting != "" && time.Since(logged) >= peersLogInterval {
 			logged = time.Now()
@@ -117,9 +116,6 @@ func (p *Peers) placed() bool {
 
 // step returns what this node waits for, or an error if the failure is permanent.
 func (p *Peers) step(ctx context.Context) (waiting string, err error) {
-	if p.OldCluster() != "" { // checkUnknownVoters would remember the old nodes after they have stopped
-		return "", nil
-	}
 	if p.placed() && p.Raft.LeaderID() != "" {
 		p.Members.Lost.Store(nil)
 		p.shrink(ctx)
@@ -147,7 +143,12 @@ func (p *Peers) step(ctx context.Context) (waiting string, err error) {
 	if p.Raft.Bootstrapped() {
 		return "no peer knows a leader", nil
 	}
-	return p.found(ctx, answers)
+	p.ReadSetAside()
+	waiting, err = p.found(ctx, answers)
+	if hasData := func(a initialAnswer) bool { return len(a.info.Members) > 0 }; p.Backup == nil && !slices.ContainsFunc(answers, hasData) {
+		waiting = p.explain(waiting)
+	}
+	return waiting, err
 }
 
 // askPeers asks the other nodes at the addresses. A name may lead to an IP address that has passed

@@ -11,12 +11,15 @@ import (
 	"tally/storage"
 )
 
-// This file has what an empty node does around a restore: it bootstraps no empty cluster if its data was
-// set aside, and it joins an initial member that was restored. oldcluster.go has that member's part.
+// This file contains what an empty node does around a restore: it bootstraps no empty cluster if its data
+// was set aside, and it joins an initial member that was restored. See oldcluster.go for that member.
 
-const setAsideAdvice = `the data of this node was set aside, so it joins a restored cluster, but bootstraps no empty one; ` +
-	`stop one node and run "tally restore" for it; if you have restored a node that the settings of this one do not name, start this one with --join and that node's address; ` +
-	`for a fresh start, remove the folder old from the data directory`
+const (
+	setAsideAdvice = `The data of this node was set aside, so it waits for a restored node. If you have restored one, start it%s. ` +
+		`If you have not, stop one node and run "tally restore" for it. ` +
+		`To give up the old data and start an empty cluster, remove the folder old from the data directory`
+	joinAdvice = `; if this node's settings do not name it, set join to its peer address, and remove initial-cluster`
+)
 
 // ReadSetAside looks up whether this node is empty because its data was set aside. The answer is kept
 // in Exchange.SetAside, because the status must never wait for the disk.
@@ -26,11 +29,19 @@ func (m *Membership) ReadSetAside() {
 
 // explain adds advice to what a node waits for, if its data was set aside.
 func (m *Membership) explain(waiting string) string {
-	m.ReadSetAside()
 	if waiting == "" || !m.Exchange.SetAside.Load() {
 		return waiting
 	}
-	return waiting + "; " + setAsideAdvice
+	if m.Peers != nil {
+		return waiting + ". " + fmt.Sprintf(setAsideAdvice, "")
+	}
+	return waiting + ". " + fmt.Sprintf(setAsideAdvice, joinAdvice)
+}
+
+// explainRefusal says what to do if a running cluster refuses this node after a set-aside.
+func explainRefusal(address string, refusal error) string {
+	return fmt.Sprintf("the data of this node was set aside, but the cluster at %s still runs. If that is the old cluster, stop all of its nodes. "+
+		"If it is the current one, stop this node and move its data back from the folder old, or do what the refusal says: %v", address, refusal)
 }
 
 // refuseEmptyCluster returns why this node and the empty nodes that have answered must not bootstrap a
@@ -46,7 +57,7 @@ func (m *Membership) refuseEmptyCluster(ctx context.Context, answers []initialAn
 }
 
 func awaitsRestore(id string) string {
-	return fmt.Sprintf("the data of %s was set aside; restore one node, or for a fresh start, remove the folder old from the data directory of %[1]s", id)
+	return fmt.Sprintf("the data of %s was set aside; restore one node, or to give up the old data and start an empty cluster, remove the folder old from the data directory of %[1]s", id)
 }
 
 // restoredAmong returns the answers from members of a restored cluster. A node with another ID than the
@@ -89,9 +100,9 @@ func (b *Bootstrapper) voterRequest() Request {
 	return Request{Action: ActionAdd, ID: b.Raft.ID, PeerAddr: b.Exchange.PeerAddr, Voter: true}
 }
 
-// joiningKey is 1 in the stable store from before a node asks a restored cluster for a vote until it has
-// one. After a crash, nothing else tells it from a non-voter that must stay one, and that was given
-// --initial-cluster to find members that have moved.
+// joiningKey is 1 in the stable store from before a node asks to become a voter of a restored cluster
+// until it is one. After a crash, nothing else distinguishes it from a non-voter that must stay one, and
+// that was given --initial-cluster to find members that have moved.
 var joiningKey = []byte("Joining")
 
 func (b *Bootstrapper) loadJoining() error {

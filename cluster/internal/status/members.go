@@ -26,7 +26,7 @@ type Members struct {
 	raft     *raftnode.Node
 	Progress progress
 	Lost     atomic.Pointer[string] // see message.NodeInfo.Lost
-	// OldCluster, if not nil, names the old nodes because of which this restored node refuses writes.
+	// OldCluster, if not nil, says why this restored node refuses writes.
 	OldCluster atomic.Pointer[string]
 	httpURL    string // this node's URL
 

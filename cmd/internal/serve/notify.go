@@ -18,7 +18,7 @@ import (
 const (
 	notifyReady    = "READY=1"
 	notifyStopping = "STOPPING=1"
-	notifyStatus   = "STATUS=" // and a text
+	notifyStatus   = "STATUS=" // the text for "systemctl status" follows
 )
 
 // notifyVariable names the socket of the service manager.

@@ -97,7 +97,7 @@ func TestServiceManagerShowsWhyTheNodeWaits(t *testing.T) {
 		Exit: func(code int) { t.Errorf("the process was ended at once with code %d", code) },
 	}
 	runInBackground(t, p, "--data-dir", data)
-	receiveUntil("the data of this node was set aside")
+	receiveUntil("data of this node was set aside")
 	if err := os.RemoveAll(filepath.Join(data, "old")); err != nil {
 		t.Fatal(err)
 	}
