@@ -142,20 +142,32 @@ func (c *installation) install(flags ...string) {
 	if !strings.Contains(printed, "tally-2-") {
 		c.Fatalf("the commands in\n%s\nprint\n%s", notes, printed)
 	}
+	c.connect()
+	c.expectRefused("")
+}
+
+// connect makes the client use the current key for tokens, and trust the current ca.crt.
+func (c *installation) connect() {
+	c.Helper()
 	token := c.exec("tally-0", "tally", "token", "--secret-file", "/etc/tally/tokens/secret", "--user", "load", "--role", "admin")
 	c.service = serviceCaller(c.T, c.kubelet, strings.TrimSpace(token))
+}
+
+// expectRefused waits until a call with the token gets the status 401.
+func (c *installation) expectRefused(token string) {
+	c.Helper()
 	stranger := c.service
-	stranger.token = ""
+	stranger.token = token
 	until(c.T, func() error {
 		if err := stranger.call("GET", "/v1/cluster", "", nil); err == nil || !strings.Contains(err.Error(), "401") {
-			return errors.Join(errors.New("a call without a token is not refused"), err)
+			return errors.Join(fmt.Errorf("a call with the token %q is not refused", token), err)
 		}
 		return nil
 	})
 }
 
 // upgrade returns the command for an upgrade. It leaves the validation to the API server, which
-// saves seconds.
+// saves seconds. Earlier manuals had --reuse-values, so that flag must keep working.
 func (c *installation) upgrade(flags ...string) []string {
 	return append([]string{"helm", "upgrade", "tally", packaged(c.T, "tally-[0-9]*.tgz"), "--reuse-values", "--disable-openapi-validation"}, flags...)
 }

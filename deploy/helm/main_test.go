@@ -2,7 +2,7 @@
 
 // Package helm tests the chart with the real Helm, API server, controllers and CoreDNS. There is no
 // container engine, so kubelet_test.go stands in for the scheduler and the kubelet. Run it with
-// "scripts/test.sh kubernetes".
+// "scripts/test.sh kubernetes kubernetes_long".
 package helm
 
 import (

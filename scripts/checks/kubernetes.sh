@@ -3,4 +3,4 @@
 # Needs: kube-apiserver kube-controller-manager kubectl helm coredns docker-compose
 
 build_release
-TEST_TIER=all go test -vet=off -tags kubernetes -count 1 -v ./deploy/helm -release "$release"
+TEST_TIER=all go test -vet=off -tags kubernetes -count 1 -v -skip '^TestManual$' ./deploy/helm -release "$release"

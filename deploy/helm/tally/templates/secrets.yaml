@@ -32,10 +32,13 @@ spec:
 {{- $old := lookup "v1" "Secret" .Release.Namespace $name }}
 {{- $data := dig "data" dict $old }}
 {{- if ne (dig "metadata" "annotations" "tally/names" "" $old) $names }}
-{{- /* Other names need another certificate, from the same authority. */}}
+{{- /* Other names need another certificate, from the same CA, because pods and clients trust only
+  that one. The manual's rotation of the CA gets here by removing the annotation. */}}
 {{- $ca := "" }}
 {{- if hasKey $data "ca.key" }}
 {{- $ca = buildCustomCert (get $data "ca.crt") (get $data "ca.key") }}
+{{- else if hasKey $data "ca.crt" }}
+{{- fail (printf "the chart must issue a new certificate, but the Secret %s has no ca.key; put the CA's key back, or supply your own Secret with tls.secretName" $name) }}
 {{- else }}
 {{- $ca = genCAWithKey (printf "%s authority" (include "tally.name" .)) 3650 (genPrivateKey "ecdsa") }}
 {{- end }}
