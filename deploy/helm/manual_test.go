@@ -149,6 +149,7 @@ func (o *operator) rotateTokenKey() {
 func (o *operator) rotateCA() {
 	oldClient := serviceCaller(o.T, o.kubelet, o.service.token)
 	o.follow(addCA)
+	newCA := run(o.T, "cat", work+"/new-ca/ca.crt")
 	o.follow(restartPods)
 	o.restartClients()
 	for _, step := range []block{issueCertificate, removeCA} {
@@ -158,7 +159,12 @@ func (o *operator) rotateCA() {
 	}
 	// Other names need a certificate from the new CA, so the Secret must have that CA's key.
 	o.finishRotation("--set tls.extraNames={tally.example.org}")
-	must(o.T, expect(o.credentials()["ca.crt"], "cat", work+"/new-ca/ca.crt"))
+	if got := o.credentials()["ca.crt"]; got != newCA {
+		o.Errorf("the Secret's ca.crt is\n%s\nwant only\n%s", got, newCA)
+	}
+	if _, err := os.Stat(work + "/new-ca"); err == nil {
+		o.Error("the directory new-ca remains, so the next rotation would reuse its CA")
+	}
 	o.restartClients()
 	until(o.T, func() error {
 		if err := oldClient.call("GET", "/v1/cluster", "", nil); !strings.Contains(fmt.Sprint(err), "unknown authority") {
