@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
@@ -67,14 +68,15 @@ func (l rateLimit) retryAfter(ctx context.Context, c *client.Client, caller stri
 // A rateLimiter is HTTP middleware that limits callers by their IP address.
 type rateLimiter struct {
 	tally    *client.Client
-	limits   []rateLimit
-	failOpen bool // allow calls that cannot be checked
+	limits   []rateLimit // the longest first, because Retry-After is that of the first limit that refuses
+	failOpen bool        // allow calls that cannot be checked
 	log      *slog.Logger
 	next     http.Handler
 }
 
 func (l *rateLimiter) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	wait, err := l.check(r.Context(), callerOf(r))
+	// Behind a proxy, pass the address that the proxy reports instead of RemoteAddr.
+	wait, err := l.check(r.Context(), callerOf(r.RemoteAddr))
 	if err != nil { // for example, an outage, a full cluster or an expired token
 		l.log.Error("cannot check the rate limit", "error", err)
 	}
@@ -112,10 +114,16 @@ func (l *rateLimiter) check(ctx context.Context, caller string) (time.Duration, 
 }
 
 // callerOf names an IPv6 caller by its /64 network, because one caller can use all addresses in it.
-// Behind a proxy, use the address that the proxy reports instead of RemoteAddr.
-func callerOf(r *http.Request) string {
-	remote, _ := netip.ParseAddrPort(r.RemoteAddr) // on a Unix socket, all callers share one name
-	ip := remote.Addr().Unmap()
+// The address may have a port.
+func callerOf(address string) string {
+	if host, _, err := net.SplitHostPort(address); err == nil {
+		address = host
+	}
+	ip, err := netip.ParseAddr(address)
+	if err != nil {
+		return address // on a Unix socket, all callers share one name
+	}
+	ip = ip.Unmap()
 	if ip.Is6() {
 		return netip.PrefixFrom(ip, 64).Masked().String()
 	}
@@ -138,11 +146,11 @@ func Example_rateLimit() {
 		next:     http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusOK) }),
 	}
 
-	for _, address := range []string{"[2001:db8::1]:80", "[2001:db8::2]:80", "[2001:db8::3]:80", "192.0.2.1:80"} {
+	for _, address := range []string{"[2001:db8::1]:80", "[2001:db8::2]:80", "2001:db8::3", "192.0.2.1"} {
 		request, response := httptest.NewRequest(http.MethodGet, "/", nil), httptest.NewRecorder()
 		request.RemoteAddr = address
 		limiter.ServeHTTP(response, request)
-		fmt.Println(callerOf(request), response.Code)
+		fmt.Println(callerOf(address), response.Code)
 	}
 	// Output:
 	// 2001:db8::/64 200

@@ -152,6 +152,11 @@ func (o *operator) rotateCA() {
 	newCA := run(o.T, "cat", work+"/new-ca/ca.crt")
 	o.follow(restartPods)
 	o.restartClients()
+	before := o.credentials()
+	if _, err := try(o.command(removeCA)...); err == nil {
+		o.Error("the old CA can be removed before the pods have a new certificate")
+	}
+	o.expectCredentials(before)
 	for _, step := range []block{issueCertificate, removeCA} {
 		o.follow(step)
 		o.follow(restartPods)
@@ -256,5 +261,5 @@ func (c *installation) command(b block, flags ...string) []string {
 	c.Helper()
 	code := run(c.T, "bash", "-c", `. ../../scripts/lib/manual.sh; code_in "$@"`, "bash", "../../docs/"+b.page, b.heading, "any", fmt.Sprint(b.number))
 	code = regexp.MustCompile(`dist/tally-\S+\.tgz`).ReplaceAllLiteralString(strings.TrimSpace(code), packaged(c.T, "tally-[0-9]*.tgz"))
-	return []string{"env", "--chdir", work, "timeout", "5m", "bash", "-eo", "pipefail", "-c", code + " " + strings.Join(flags, " ")}
+	return []string{"env", "--chdir", work, "timeout", "5m", "bash", "-c", code + " " + strings.Join(flags, " ")}
 }

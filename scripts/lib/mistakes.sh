@@ -63,7 +63,7 @@ skip_restore() {
   printed 'stop it first'
   shell 1 'systemctl stop tally'
   documented 1 "${step2[@]}"
-  wait "${starts[0]}" && wait "${starts[1]}" || fail "step 3 did not succeed after the restore"
+  for n in 0 1; do wait "${starts[n]}" || fail "step 3 did not succeed after the restore"; done
 }
 
 repeat_restore() {
