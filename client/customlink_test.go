@@ -29,17 +29,23 @@ type slowNodes struct {
 
 // startSlowNodes starts nodes that need the given time to send a list.
 func startSlowNodes(t *testing.T, download time.Duration) *slowNodes {
-	const page, parts, partBytes = `{"revision":5,"groups":[]}`, 10, 20 << 10
+	const parts = 10
+	return startPausingNodes(t, parts, func(int64, int) time.Duration { return download / parts })
+}
+
+// startPausingNodes starts nodes that send a list in parts, and pause after each. Requests count from 1.
+func startPausingNodes(t *testing.T, parts int, pause func(request int64, part int) time.Duration) *slowNodes {
+	const page, partBytes = `{"revision":5,"groups":[]}`, 20 << 10
 	network := pipenet.New()
 	nodes := &slowNodes{host: network.Host("client")}
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		nodes.requests.Add(1)
+		request := nodes.requests.Add(1)
 		w.Header().Set("Content-Length", strconv.Itoa(parts*partBytes+len(page)))
-		for range parts {
+		for part := range parts {
 			_, _ = io.WriteString(w, strings.Repeat(" ", partBytes))
 			_ = http.NewResponseController(w).Flush()
 			select {
-			case <-time.After(download / parts):
+			case <-time.After(pause(request, part)):
 			case <-r.Context().Done():
 				return
 			}
@@ -137,6 +143,35 @@ func TestDownloadThatBreaksOffAtItsDeadlineIsRepeated(t *testing.T) {
 			t.Errorf("%d lists failed after %d requests, want 0 after 2", failed, nodes.requests.Load())
 		}
 	})
+}
+
+// A download that the client itself has given up is not repeated on the same node.
+func TestLongDownloadFailsOverFromANodeThatIsTooSlow(t *testing.T) {
+	for name, pause := range map[string]func(part int) time.Duration{
+		"slow": func(int) time.Duration { return 600 * time.Millisecond },
+		"frozen": func(part int) time.Duration {
+			return []time.Duration{80 * time.Millisecond, time.Hour}[min(part/15, 1)]
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			nodes := startPausingNodes(t, 100, func(request int64, part int) time.Duration {
+				if request == 1 {
+					return pause(part)
+				}
+				return 0
+			})
+			var hosts []string
+			next := nodes.netHTTP()
+			recording := roundTripper(func(r *http.Request) (*http.Response, error) {
+				hosts = append(hosts, r.URL.Host)
+				return next.RoundTrip(r)
+			})
+			failed := listAtOnce(t, dialTwo(t, paced(time.Millisecond, recording)), 1)
+			if failed != 0 || len(hosts) != 2 || hosts[0] == hosts[1] {
+				t.Errorf("%s: %d lists failed after requests to %v, want one request to each node", name, failed, hosts)
+			}
+		})
+	}
 }
 
 // behindGateway returns a transport that tells a gateway its deadline in whole seconds. The gateway ends the

@@ -32,9 +32,9 @@ func TestReadmeNamesNoVersion(t *testing.T) {
 // every system of the benchmark, and the figures of the same two columns.
 func TestReadmeHasTheBenchmarksFigures(t *testing.T) {
 	namesInBenchmarks := map[string]string{
-		"Tally over HTTP, with idempotency keys": "Tally",
-		"Redis 8.8, with idempotency keys":       "Redis 8.8 with idempotency keys",
-		"Tally over the Redis protocol":          "Tally through go-redis",
+		"Tally over HTTP, with idempotency keys":        "Tally",
+		"Redis 8.8, with a script for idempotency keys": "Redis 8.8 with idempotency keys",
+		"Tally over the Redis protocol":                 "Tally through go-redis",
 	}
 	got := map[string][2]string{}
 	for system, figures := range speeds(t, "../README.md") {

@@ -149,7 +149,12 @@ func (o *operator) rotateTokenKey() {
 func (o *operator) rotateCA() {
 	oldClient := serviceCaller(o.T, o.kubelet, o.service.token)
 	o.follow(addCA)
+	abandoned := run(o.T, "cat", work+"/new-ca/ca.crt")
+	o.follow(addCA)
 	newCA := run(o.T, "cat", work+"/new-ca/ca.crt")
+	if newCA == abandoned {
+		o.Error("a rotation that starts again keeps its CA, which may have been stolen")
+	}
 	o.follow(restartPods)
 	o.restartClients()
 	before := o.credentials()
@@ -168,7 +173,7 @@ func (o *operator) rotateCA() {
 		o.Errorf("the Secret's ca.crt is\n%s\nwant only\n%s", got, newCA)
 	}
 	if _, err := os.Stat(work + "/new-ca"); err == nil {
-		o.Error("the directory new-ca remains, so the next rotation would reuse its CA")
+		o.Error("the directory new-ca remains, with the key of the CA")
 	}
 	o.restartClients()
 	until(o.T, func() error {
