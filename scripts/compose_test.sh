@@ -161,6 +161,14 @@ run_single_containers() {
   quietly docker run --rm --network job tally:0.22.0 -e tally:8101 --timeout 2m increase room likes
   printed '^1$'
 
+  step "the image, which has no shell, sets the data of a volume aside"
+  local offline=(docker run --rm --interactive --volume aside:/var/lib/tally tally:0.22.0)
+  for _ in once twice; do
+    quietly "${offline[@]}" restore - --data-dir /var/lib/tally <tally.backup
+    quietly "${offline[@]}" set-aside --data-dir /var/lib/tally
+    printed '^moved to./var/lib/tally/old/'
+  done
+
   step "the demo runs in the image"
   quietly docker run --rm --interactive tally:local demo --no-keys <<<$'wait 1s\nquit'
 }
