@@ -54,7 +54,9 @@ func TestInterruptedSetAside(t *testing.T) {
 		must(t, a.close())
 		steps = len(plan)
 
-		if left := filesIn(t, config.Dir); left[identityFile] == "" {
+		left := filesIn(t, config.Dir)
+		delete(left, setAsideMark)
+		if left[identityFile] == "" {
 			_, openErr := Open(config)
 			_, _, ownerErr := Owner(config.Dir)
 			for _, err := range []error{openErr, ownerErr, CheckSetAside(config.Dir), Create(config, nil)} {
@@ -62,7 +64,7 @@ func TestInterruptedSetAside(t *testing.T) {
 					t.Errorf("after %d of %d steps: got %v, want %v", done, steps, err, errMoving)
 				}
 			}
-		} else if delete(left, setAsideMark); !maps.Equal(left, want) {
+		} else if !maps.Equal(left, want) {
 			t.Errorf("after %d of %d steps, node.json is in place, but other files are not", done, steps)
 		}
 		folder, err := SetAside(config.Dir)
