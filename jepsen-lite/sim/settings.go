@@ -66,11 +66,19 @@ func (w *world) disagreeAtFirst() {
 			config.RestoreFrom = "backup"
 		}
 	})
-	time.Sleep(mistakeTime)
-	for _, member := range w.nodes() {
-		w.wantWaiting(member, setting)
+	// On slow disks, the first starts take so long that a node can make its plan before the mistake.
+	if !slices.ContainsFunc(w.nodes(), hasClusterID) {
+		time.Sleep(mistakeTime)
+		for _, member := range w.nodes() {
+			w.wantWaiting(member, setting)
+		}
 	}
 	w.correct(n)
+}
+
+func hasClusterID(n *clustertest.Node) bool {
+	process := n.Process()
+	return process != nil && process.Cluster().ID() != ""
 }
 
 // mistypeList restarts a node with a list that misspells or lacks another node. That one then reboots,
