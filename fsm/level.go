@@ -17,10 +17,11 @@ import "tally/counter"
 //	5  2026-12-27  keep; tiebreaks; settled holds; mutations see no overdue shares; the idempotency table has one limit of bytes
 //	6  2026-12-28  once; epochs
 //	7  2026-12-28  require; events of once
+//	8  2027-01-05  stricter rules for holds, set and keep
 type Level uint8
 
 // HighestLevel is the newest level that this build supports.
-const HighestLevel Level = 7
+const HighestLevel Level = 8
 
 // LevelOf returns the lowest level that supports every feature that m uses.
 func LevelOf(m *counter.Mutation) Level {
