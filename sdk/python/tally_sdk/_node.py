@@ -55,7 +55,8 @@ class Node:
     def _new_pool(self) -> urllib3.HTTPConnectionPool:
         host, port = str(self._address.host), self._address.port
         if self._address.scheme == "https":
-            return TLSPool(host, port or 443, cert_reqs="CERT_REQUIRED", trust=self._trust)
+            # In Debian's urllib3, ca_certs defaults to the system's CAs, which each connection would add to ours.
+            return TLSPool(host, port or 443, cert_reqs="CERT_REQUIRED", ca_certs=None, trust=self._trust)
         return Pool(host, port or 80)
 
     def close(self) -> None:

@@ -1,5 +1,6 @@
 """Tests connecting, TLS and idle connections, and libraries that patch what the client relies on."""
 
+import functools
 import json
 import os
 import shutil
@@ -199,6 +200,14 @@ class Certificates(TLSTest):
         (self.directory / "next").replace(ca)
         self.assertEqual(outcome(to_new), 1)
         self.assertRaisesRegex(EndpointError, "certificate verify failed", outcome, to_old)
+
+    def test_only_the_ca_file_is_trusted_although_urllib3_has_default_cas(self) -> None:
+        node = self.node(SUCCESS, tls=self.certificate("system"))
+        self.certificate("ca")
+        as_in_debian = functools.partialmethod(urllib3.HTTPSConnectionPool.__init__, ca_certs=str(self.directory / "system"))
+        self.patch("urllib3.HTTPSConnectionPool.__init__", as_in_debian)
+        client = self.client(node, ca_file=self.directory / "ca")
+        self.assertRaisesRegex(EndpointError, "certificate verify failed", outcome, client)
 
     def test_a_write_is_refused_while_the_ca_file_is_missing(self) -> None:
         client = self.client(self.node(SUCCESS, tls=self.certificate("ca")), ca_file=self.directory / "ca", timeout=0.01)
