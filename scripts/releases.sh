@@ -20,6 +20,7 @@ releases=(
   0.19.0-481d085546f20921fe502b643b54eb52af15a59b
   0.20.0-bb91fd4ca29f434902ec27cb34089b48944f13fb
   0.21.0-a0eea60f6701f63fd352c4188236f69da5674b4c
+  0.22.0-aeb5fd76aa7bfd715fca0c2b8c474547ffb861b9
 )
 
 # The directories stay, because Go's build cache finds a package only under the same path.
