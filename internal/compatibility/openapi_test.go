@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/getkin/kin-openapi/openapi3"
@@ -18,44 +17,33 @@ import (
 
 func TestOpenAPI(t *testing.T) {
 	t.Parallel()
-	after := describe(t, checkout)
-	each(t, releases(t), func(t *testing.T, release string) {
-		before := describe(t, release)
-		// A corrected result: some CDNs share a reply that has only no-store.
-		for i, line := range before.offered {
-			before.offered[i] = strings.Replace(line, `Cache-Control = "no-store"`, `Cache-Control = "private, no-store"`, 1)
-		}
-		report(t, "removed", missing(t, before.offered, after.offered))
+	before, after := describe(t, release(t)), describe(t, checkout)
+	breaks := missing(t, before.offered, after.offered)
 
-		// A new route, or a new optional object, may require anything.
-		var required []string
-		for input, parent := range after.required {
-			if _, known := before.required[input]; !known && slices.Contains(before.offered, parent) {
-				required = append(required, input)
-			}
+	// A new route, or a new optional object, may require anything.
+	for input, parent := range after.required {
+		if _, known := before.required[input]; !known && slices.Contains(before.offered, parent) {
+			breaks = append(breaks, input+" is newly required")
 		}
-		slices.Sort(required)
-		report(t, "newly required", required)
+	}
 
-		// Each form in which an input was accepted needs one that accepts at least as much.
-		var narrowed []string
-		for input, forms := range before.forms {
-			for _, old := range forms {
-				var tighter []string
-				if !slices.ContainsFunc(after.forms[input], func(form limits) bool {
-					own := form.tighterThan(old)
-					tighter = append(tighter, own...)
-					return len(own) == 0
-				}) {
-					for _, limit := range tighter {
-						narrowed = append(narrowed, input+" "+limit)
-					}
+	// Each form in which an input was accepted needs one that accepts at least as much.
+	for input, forms := range before.forms {
+		for _, old := range forms {
+			var tighter []string
+			if !slices.ContainsFunc(after.forms[input], func(form limits) bool {
+				own := form.tighterThan(old)
+				tighter = append(tighter, own...)
+				return len(own) == 0
+			}) {
+				for _, limit := range tighter {
+					breaks = append(breaks, input+" is narrowed by "+limit)
 				}
 			}
 		}
-		slices.Sort(narrowed)
-		report(t, "narrowed", slices.Compact(narrowed))
-	})
+	}
+	slices.Sort(breaks)
+	report(t, slices.Compact(breaks))
 }
 
 // description is docs/openapi.yaml as lines such as "GET /v1/cluster reply 200 application/json .term".

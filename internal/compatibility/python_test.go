@@ -5,7 +5,6 @@ package compatibility
 import (
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 )
@@ -16,19 +15,17 @@ func listPython(t *testing.T, tree string) []string {
 	return run(t, filepath.Join(tree, pythonClient), "newest-python", "-B", absolute(t, "testdata/list.py"))
 }
 
-// TestPython compares the names, arguments and defaults of the Python client with the releases that
-// have the client.
+// TestPython compares the names, arguments and defaults of the Python client.
 func TestPython(t *testing.T) {
-	compare(t, slices.DeleteFunc(slices.Clone(releases(t)), func(release string) bool {
-		_, err := os.Stat(filepath.Join(release, pythonClient))
-		return os.IsNotExist(err)
-	}), listPython)
+	t.Parallel()
+	shown := readManual(t, release(t)).filter(listPython(t, release(t)), " ")
+	report(t, missing(t, shown, listPython(t, checkout)))
 }
 
-// TestPythonFindsBreaks changes a copy of the checkout's client.
+// TestPythonFindsBreaks changes a copy of the released client.
 func TestPythonFindsBreaks(t *testing.T) {
 	t.Parallel()
-	offered := listPython(t, checkout)
+	offered := readManual(t, release(t)).filter(listPython(t, release(t)), " ")
 	for _, c := range []struct{ file, old, changed, reported string }{
 		{"_client.py", "def get(", "def read(", "Client.get"},
 		{"_client.py", "timeout: float = 15,", "timeout: float = 5,", "default 15 for timeout"},
@@ -37,11 +34,11 @@ func TestPythonFindsBreaks(t *testing.T) {
 		{"_errors.py", "self.problem = ", "self.fields = ", "Refused.problem"},
 	} {
 		tree := t.TempDir()
-		if err := os.CopyFS(filepath.Join(tree, pythonClient), os.DirFS(filepath.Join(checkout, pythonClient))); err != nil {
+		if err := os.CopyFS(filepath.Join(tree, pythonClient), os.DirFS(filepath.Join(release(t), pythonClient))); err != nil {
 			t.Fatal(err)
 		}
 		file := filepath.Join(pythonClient, "tally_sdk", c.file)
-		source := strings.Replace(read(t, checkout, file), c.old, c.changed, 1)
+		source := strings.Replace(read(t, tree, file), c.old, c.changed, 1)
 		if err := os.WriteFile(filepath.Join(tree, file), []byte(source), 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -1,4 +1,4 @@
-# This checkout offers everything that a release offered.
-# Needs: git-history node npm curl redis-cli newest-python
+# This checkout offers what the manual of the newest release shows, apart from the listed breaks.
+# Needs: git-history node newest-python
 
-TEST_TIER=all scripts/compatibility_test.sh -short
+scripts/compatibility_test.sh

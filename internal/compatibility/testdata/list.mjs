@@ -1,6 +1,6 @@
 // Lists what the JavaScript client exports. The working directory is the root of a source tree.
 
-import { existsSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { pathToFileURL } from 'node:url'
 
 const read = (file) => readFileSync(`sdk/js/${file}`, 'utf8')
@@ -64,8 +64,6 @@ for (const [path, conditions] of Object.entries(JSON.parse(read('package.json'))
 }
 for (const file of ['index.d.ts', 'require.d.cts', 'script.d.ts']) listDeclarations(file)
 
-// The hooks, from 0.11.0 on. They import React, which is not installed, so their source is only read.
-if (existsSync('sdk/js/types/react.d.ts')) {
-  listDeclarations('react.d.ts')
-  for (const [, name] of read('src/react/index.js').matchAll(/^export (?:function|const) (\w+)/gm)) console.log(`react: export ${name}`)
-}
+// The hooks import React, which is not installed, so their source is only read.
+listDeclarations('react.d.ts')
+for (const [, name] of read('src/react/index.js').matchAll(/^export (?:function|const) (\w+)/gm)) console.log(`react: export ${name}`)

@@ -2,8 +2,6 @@
 
 import inspect
 import sys
-import typing
-from collections.abc import Generator, Iterator
 
 sys.path.insert(0, ".")
 import tally_sdk
@@ -18,8 +16,6 @@ def describe(name, function):
     required = [p.name for p in signature.parameters.values() if p.default is p.empty]
     print(name, "requires", required)
     print(name, "returns", signature.return_annotation)
-    if typing.get_origin(signature.return_annotation) is Generator:  # which is a kind of iterator
-        print(name, "returns", Iterator[typing.get_args(signature.return_annotation)[0]])
     for position, p in enumerate(signature.parameters.values()):
         if p.kind in (p.POSITIONAL_OR_KEYWORD, p.KEYWORD_ONLY):
             print(name, "takes the keyword", p.name)
