@@ -138,7 +138,7 @@ func TestFullState(t *testing.T) {
 			}
 			mustIncrease(t, n, 1)
 		}
-		if reply := c.Node("n2").Do(http.MethodDelete, "/v1/groups/g0/counters", ""); !reply.OK() {
+		if reply := c.Node("n2").Do(http.MethodDelete, "/v1/groups/g0/counters?all=true", ""); !reply.OK() {
 			t.Errorf("a delete: %v", reply)
 		}
 		if reply := add(c.Node("n3"), added); !reply.OK() {
@@ -194,7 +194,7 @@ func TestRetryOnAFullState(t *testing.T) {
 		if !first.OK() {
 			t.Fatal(first)
 		}
-		if reply := c.Node("n1").Do(http.MethodDelete, "/v1/groups/"+group+"/counters", ""); !reply.OK() {
+		if reply := c.Node("n1").Do(http.MethodDelete, "/v1/groups/"+group+"/counters?all=true", ""); !reply.OK() {
 			t.Fatal(reply)
 		}
 		if reply := c.Node("n1").Set("last", "a", 1); !reply.OK() {

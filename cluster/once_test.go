@@ -342,7 +342,7 @@ func TestKeyOfAnotherRequestIsRefused(t *testing.T) {
 					return n.DoWith(mine, http.MethodPost, "/v1/batch", `{"operations":[{"op":"increase","group":"live:1","counters":{"likes":1}}]}`)
 				},
 				"a delete": func(n *clustertest.Node) clustertest.Reply {
-					return n.DoWith(mine, http.MethodDelete, "/v1/groups/live:1/counters", "")
+					return n.DoWith(mine, http.MethodDelete, "/v1/groups/live:1/counters?all=true", "")
 				},
 			} {
 				t.Log(name)

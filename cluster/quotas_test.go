@@ -76,7 +76,7 @@ func TestRetryUnderAFullQuota(t *testing.T) {
 		header := map[string]string{"Idempotency-Key": newKey(time.Now())}
 		overfill(t, c.WaitLeader(), header)
 		// Without this group, the batch would add data if it were no retry.
-		if reply := c.Node("n1").Do(http.MethodDelete, "/v1/groups/tenant:acme:1/counters", ""); !reply.OK() {
+		if reply := c.Node("n1").Do(http.MethodDelete, "/v1/groups/tenant:acme:1/counters?all=true", ""); !reply.OK() {
 			t.Fatal(reply)
 		}
 		for _, n := range c.Nodes() {

@@ -273,7 +273,7 @@ func (o *Operation) checkKeys() *Error {
 	case o.All && len(o.Keys) > 0:
 		return Errorf(InvalidRequest, "%s takes either \"keys\" or \"all\", not both", o.Kind)
 	case !o.All && len(o.Keys) == 0:
-		return Errorf(InvalidRequest, "%s needs \"keys\", or \"all\": true for every counter of the group; if your list is empty, leave the operation out", o.Kind)
+		return Errorf(InvalidRequest, "%s needs \"keys\", or \"all\": true for every counter of the group (in a URL: key=NAME, or all=true); if your list is empty, leave the operation out", o.Kind)
 	case len(o.Keys) > DeleteKeysMax:
 		return Errorf(InvalidRequest, "%d keys are named; at most %d are allowed", len(o.Keys), DeleteKeysMax)
 	}

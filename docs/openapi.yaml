@@ -143,12 +143,13 @@ paths:
       tags: [counters]
       summary: Delete some or all counters of a group
       description: |
-        Without `key` all counters are deleted. Keys that do not exist are no error, but an empty `key=` is.
-
-        **An empty list of keys deletes the whole group**, because HTTP libraries and generated clients send no parameter for it.
-        For a list of keys, use the `delete` operation of `POST /v1/batch`, which refuses an empty list.
+        Send either `key` or `all=true`. Keys that do not exist are no error, but an empty `key=` is.
       parameters:
         - $ref: "#/components/parameters/KeysParameter"
+        - name: all
+          in: query
+          description: Delete every counter of the group, instead of some keys.
+          schema: {type: boolean, default: false}
         - $ref: "#/components/parameters/Int64Parameter"
         - $ref: "#/components/parameters/IdempotencyKey"
       responses:
@@ -1744,7 +1745,7 @@ components:
     KeysParameter:
       name: key
       in: query
-      description: A key. Repeat the parameter for several. Without it, all counters.
+      description: A key. Repeat the parameter for several. A read without it has all counters.
       style: form
       explode: true
       schema:

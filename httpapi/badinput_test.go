@@ -69,7 +69,7 @@ func TestBadInput(t *testing.T) {
 		{"group of 129 bytes", "GET", "/v1/groups/" + long + "/counters", "", nil, counter.InvalidGroup, "group"},
 		{"group not UTF-8", "PUT", "/v1/groups/%FF/counters", set(`"a":1`), nil, counter.InvalidGroup, "group"},
 		{"NUL in a group", "PUT", "/v1/groups/a%00/counters", set(`"a":1`), nil, counter.InvalidGroup, "group"},
-		{"control character in a group", "DELETE", "/v1/groups/a%1F/counters", "", nil, counter.InvalidGroup, "group"},
+		{"control character in a group", "DELETE", "/v1/groups/a%1F/counters?all=true", "", nil, counter.InvalidGroup, "group"},
 		{"group .", "GET", "/v1/groups/./counters", "", nil, counter.InvalidGroup, "group"},
 		{"group ..", "PUT", "/v1/groups/../counters", set(`"a":1`), nil, counter.InvalidGroup, "group"},
 		{"group .. escaped", "PUT", "/v1/groups/%2E%2E/counters", set(`"a":1`), nil, counter.InvalidGroup, "group"},

@@ -79,7 +79,7 @@ func changeGroup(kind counter.Kind) func(*call) *counter.Error {
 		case kind.Info().TakesKeys && namesKey:
 			o.Keys = []string{c.key}
 		case kind.Info().TakesKeys:
-			o.Keys, o.All = c.query.keys, c.query.keys == nil
+			o.Keys, o.All = c.query.keys, c.query.all
 		case namesKey:
 			o.Counters = []counter.Counter{{Key: c.key, Value: 1}}
 		}

@@ -2,6 +2,7 @@ package httpapi_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"tally/counter"
@@ -29,11 +30,31 @@ func TestCounters(t *testing.T) {
 		{"POST", "/v1/batch", `{"operations":[{"op":"increase","group":"g","counters":{"a":1}},{"op":"set","group":"h","counters":{"x":1,"y":-1}},
 			{"op":"delete","group":"h","keys":["y"]},{"op":"decrease","group":"h","counters":{"x":1}},{"op":"delete","group":"g","all":true}]}`,
 			`{"revision":112,"results":[{"group":"g","counters":{"a":11}},{"group":"h","counters":{"x":1,"y":-1}},{"group":"h","deleted":["y"]},{"group":"h","counters":{"x":0}},{"group":"g","deletedCount":1}]}`},
-		{"DELETE", "/v1/groups/h/counters", "", `{"group":"h","revision":113,"deletedCount":1}`},
+		{"DELETE", "/v1/groups/h/counters?all=true", "", `{"group":"h","revision":113,"deletedCount":1}`},
 		{"GET", "/v1/groups/h/counters", "", `{"group":"h","revision":113,"modRevision":0,"counters":{}}`},
 	} {
 		a.do(step.method, step.target, step.body).is(200, step.want+"\n")
 	}
+}
+
+// HTTP libraries send no parameter for an empty list.
+func TestDeleteWithoutKeysDeletesNothing(t *testing.T) {
+	a := newAPI(t)
+	const counters = "/v1/groups/g/counters"
+	a.do("PUT", counters, `{"counters":{"a":1,"b":2}}`).ok()
+	for _, query := range []string{"", "?", "?int64=string", "?all=false", "?all=true&key=a"} {
+		if p := a.do("DELETE", counters+query, "").problem(counter.InvalidRequest); !strings.Contains(p.Detail, `"all"`) {
+			t.Errorf("%q: %s", query, p.Detail)
+		}
+	}
+	for _, keys := range []string{"", `,"keys":[]`, `,"keys":[],"all":false`} {
+		batch := `{"operations":[{"op":"delete","group":"g"` + keys + `}]}`
+		a.do("POST", "/v1/batch", batch).problem(counter.InvalidRequest)
+		if got := a.do("POST", "/v1/bulk", `{"changes":[`+batch+`]}`).body; !strings.Contains(got, "invalid_request") {
+			t.Errorf("%s in a bulk request: %s", batch, got)
+		}
+	}
+	a.do("DELETE", counters+"?all=true", "").is(200, `{"group":"g","revision":102,"deletedCount":2}`+"\n")
 }
 
 func TestValuesKeepEveryDigit(t *testing.T) {

@@ -38,6 +38,9 @@ func TestKindsHaveRoutes(t *testing.T) {
 		a := newAPI(t)
 		for _, route := range slices.Sorted(maps.Keys(bodies)) {
 			method, path := describedRoute(t, route)
+			if route == "deleteCounters" {
+				path += "?key=a"
+			}
 			a.backend.give("g", map[string]int64{"a": 1})
 			if info.EndsHold {
 				a.do("POST", "/v1/groups/g/increase", `{"counters":{"a":1},"hold":"h","ttl":"1h"}`).ok()

@@ -151,7 +151,7 @@ func TestLiveQueryIsPacedAndShared(t *testing.T) {
 		if got := metricOf(a, "tally_live_reads_total"); got > 5*33 {
 			t.Errorf("%d reads of five parts in three seconds", got)
 		}
-		a.do("DELETE", "/v1/groups/post:9/counters", "").ok()
+		a.do("DELETE", "/v1/groups/post:9/counters?all=true", "").ok()
 		v.shows(t, atOnce, 9, `"counters":{}`)
 		for _, v := range viewers {
 			v.leave(c)

@@ -49,7 +49,7 @@ func TestEveryRouteChecksGroupsAndVerbs(t *testing.T) {
 	}{
 		{"readCounters", "GET", "/v1/groups/room:1/counters", "", []identity.Verb{identity.Read}},
 		{"setCounters", "PUT", "/v1/groups/room:1/counters", `{"counters":{"a":-1}}`, []identity.Verb{identity.Set}},
-		{"deleteCounters", "DELETE", "/v1/groups/room:1/counters", "", []identity.Verb{identity.Delete}},
+		{"deleteCounters", "DELETE", "/v1/groups/room:1/counters?all=true", "", []identity.Verb{identity.Delete}},
 		{"increaseCounters", "POST", "/v1/groups/room:1/increase", `{"counters":{"a":1}}`, []identity.Verb{identity.Increase}},
 		{"increaseCounters", "POST", "/v1/groups/room:1/increase", `{"counters":{"a":1,"b":-1}}`, []identity.Verb{identity.Increase, identity.Decrease}},
 		{"decreaseCounters", "POST", "/v1/groups/room:1/decrease", `{"counters":{"a":1}}`, []identity.Verb{identity.Decrease}},

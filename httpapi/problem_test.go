@@ -46,7 +46,7 @@ func TestBackendErrors(t *testing.T) {
 				a.do("DELETE", "/v1/cluster/members/n2", ""),
 				a.do("POST", "/v1/cluster/leader", ""),
 				a.do("POST", "/v1/batch", `{"operations":[{"op":"delete","group":"g","all":true}]}`),
-				a.do("DELETE", "/v1/groups/g/counters", ""),
+				a.do("DELETE", "/v1/groups/g/counters?all=true", ""),
 				a.do("PUT", "/v1/groups/g/counters", `{"counters":{"a":1}}`),
 			} {
 				got.problem(info.Code)

@@ -82,7 +82,7 @@ func routes() []route {
 	return []route{
 		{name: "readCounters", method: GET, path: counters, action: identity.ReadCounters, class: reads, query: q("key", "user", "wait", "version", "consistency", "int64"), handle: (*call).readCounters},
 		{name: "setCounters", method: PUT, path: counters, action: identity.WriteCounters, class: mutates, body: jsonBody, query: q("int64"), conditional: true, handle: changeGroup(counter.Set)},
-		{name: "deleteCounters", method: DELETE, path: counters, action: identity.WriteCounters, class: mutates, query: q("key", "int64"), handle: changeGroup(counter.Delete)},
+		{name: "deleteCounters", method: DELETE, path: counters, action: identity.WriteCounters, class: mutates, query: q("key", "all", "int64"), handle: changeGroup(counter.Delete)},
 		{name: "increaseCounters", method: POST, path: group + "/increase", action: identity.WriteCounters, class: mutates, body: jsonBody, query: q("int64"), handle: changeGroup(counter.Increase)},
 		{name: "decreaseCounters", method: POST, path: group + "/decrease", action: identity.WriteCounters, class: mutates, body: jsonBody, query: q("int64"), handle: changeGroup(counter.Decrease)},
 

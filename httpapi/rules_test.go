@@ -70,7 +70,7 @@ func attempts() map[string][]string {
 	all := map[string][]string{
 		"GET " + group + "/counters":    {"", "?key={key}", "?user={user}", "?user={user}&key={key}", "?consistency=stale", "?wait=0s&user={user}"},
 		"PUT " + group + "/counters":    several(expiries),
-		"DELETE " + group + "/counters": {"", "?key={key}"},
+		"DELETE " + group + "/counters": {"?all=true", "?key={key}"},
 		"POST " + group + "/increase":   several(expiries, bounds, holds),
 		"POST " + group + "/decrease":   several(expiries, bounds, holds),
 

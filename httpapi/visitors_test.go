@@ -363,7 +363,7 @@ func TestPublicReplies(t *testing.T) {
 		const empty = "/v1/groups/live:2/counters"
 		ofEmpty := s.get(empty + stale).header.Get("ETag")
 		s.admin("POST", empty+"/likes/increase", "")
-		s.admin("DELETE", empty, "")
+		s.admin("DELETE", empty+"?all=true", "")
 		s.get(empty+stale, "If-None-Match", ofEmpty).ok()
 		for i, private := range []reply{
 			s.get(group + stale + "&wait=0s"), s.get(group + "/missing" + stale), s.get("/v1/groups/other/counters" + stale),

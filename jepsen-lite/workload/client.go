@@ -215,6 +215,9 @@ func route(op *history.Op) (method, path string, body []byte) {
 		query.Set("consistency", "stale")
 	case history.Delete:
 		method = http.MethodDelete
+		if part.All {
+			query.Set("all", "true")
+		}
 	case history.Set:
 		return http.MethodPut, group + "/counters", countersBody(&part)
 	case history.Confirm:

@@ -78,6 +78,7 @@ func (s scenario) run(t *testing.T, older, newer string) {
 	first := map[string]reply{}
 	send := func(prefix string) {
 		for _, r := range requests(prefix) {
+			r.path = strings.TrimSuffix(r.path, "?all=true") // the old program has no such parameter
 			first[r.key] = r.send(t, nodes[1])
 		}
 	}
@@ -160,7 +161,7 @@ func requests(prefix string) []request {
 		{"POST", "groups/@-room/decrease", `{"counters":{"views":2,"likes":1}}`, "@-decrease"},
 		{"PUT", "groups/@-room/counters/shares", `{"value":3}`, "@-set"},
 		{"DELETE", "groups/@-hall/counters?key=none&key=b", "", "@-delete"},
-		{"DELETE", "groups/@-attic/counters", "", "@-clear"},
+		{"DELETE", "groups/@-attic/counters?all=true", "", "@-clear"},
 		{"POST", "batch", `{"operations":[{"op":"increase","group":"@-room","counters":{"views":300}},{"op":"delete","group":"@-cellar","all":true},
 			{"op":"decrease","group":"@-room","counters":{"likes":2}}]}`, "@-mixed"},
 		{"POST", "groups/@-hall/counters/max/increase", "", "@-overflow"},

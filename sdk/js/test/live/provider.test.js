@@ -89,7 +89,7 @@ test('users of oidc-provider count under the rules, while its keys rotate and wh
     assert.equal(await clap(token), 200, algorithm)
   }
   assert.equal(await call(token, 'GET', '/v1/cluster'), 403)
-  assert.equal(await call(token, 'DELETE', '/v1/groups/live:1/counters'), 403)
+  assert.equal(await call(token, 'DELETE', '/v1/groups/live:1/counters?all=true'), 403)
 
   handle = provider(issuer)
   const [first, second] = [await signIn(issuer, 'bob', 'ES256'), await signIn(issuer, 'eve', 'RS256')]
