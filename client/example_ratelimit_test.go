@@ -44,23 +44,17 @@ func (l rateLimit) count(c *client.Client, caller string) []counter.Operation {
 	}
 }
 
-// retryAfter returns the time until the limit has room again. If a read fails, it returns the whole window.
-func (l rateLimit) retryAfter(ctx context.Context, c *client.Client, caller string) time.Duration {
-	var expiresMs int64
+// retryAfter returns the time until the limit has room again. A fixed window has room when its counter
+// expires, and a sliding window as soon as its oldest hold does.
+func (l rateLimit) retryAfter(ctx context.Context, c *client.Client, caller string, refusal *counter.Error) time.Duration {
+	expiresMs := refusal.ExpiresMs
 	if l.sliding {
 		for oldest, err := range c.Holds(ctx, l.group(caller)) {
-			if err != nil {
-				return l.window
+			if err == nil {
+				expiresMs = oldest.ExpiresMs
 			}
-			expiresMs = oldest.ExpiresMs
 			break
 		}
-	} else {
-		reading, err := c.Get(ctx, l.group(caller))
-		if err != nil {
-			return l.window
-		}
-		expiresMs = reading.Expires["calls"]
 	}
 	return max(time.Until(time.UnixMilli(expiresMs)), time.Second)
 }
@@ -108,7 +102,7 @@ func (l *rateLimiter) check(ctx context.Context, caller string) (time.Duration, 
 	}
 	_, err := l.tally.Batch(ctx, operations)
 	if refusal, ok := errors.AsType[*counter.Error](err); ok && refusal.Code == counter.OutOfBounds {
-		return limitOf[*refusal.Operation].retryAfter(ctx, l.tally, caller), nil
+		return limitOf[*refusal.Operation].retryAfter(ctx, l.tally, caller, refusal), nil
 	}
 	return 0, err
 }

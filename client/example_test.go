@@ -92,8 +92,8 @@ func ExampleTTLIfNone() {
 
 	for range 3 {
 		result, err := c.Increase(context.Background(), "customer-42", map[string]int64{"calls": 1}, client.Max(2), client.TTLIfNone(24*time.Hour))
-		if errors.Is(err, counter.OutOfBounds) {
-			fmt.Println("try again tomorrow")
+		if refusal, ok := errors.AsType[*counter.Error](err); ok && refusal.Code == counter.OutOfBounds {
+			fmt.Println("try again in", time.Until(time.UnixMilli(refusal.ExpiresMs)).Round(time.Hour))
 			continue
 		}
 		expires := time.UnixMilli(result.Outcomes[0].Expires["calls"])
@@ -102,7 +102,7 @@ func ExampleTTLIfNone() {
 	// Output:
 	// allowed; the quota ends in 24h0m0s
 	// allowed; the quota ends in 24h0m0s
-	// try again tomorrow
+	// try again in 24h0m0s
 }
 
 // Seats are held while the customer pays.

@@ -21,6 +21,7 @@ type problem struct {
 	Operation    *int            `json:"operation"`
 	Key          string          `json:"key"`
 	Value        int64           `json:"value"`
+	Expires      time.Time       `json:"expires"`
 	Revision     uint64          `json:"revision"`
 	ServerTimeMs int64           `json:"serverTimeMs"`
 	Leader       *counter.Leader `json:"leader"`
@@ -39,8 +40,12 @@ func decodeProblem(header http.Header, body []byte) (_ *counter.Error, definite 
 	if p.Definite == nil { // errors of proxies can have a code, too
 		return nil, false, errors.New(`the field "definite" is missing`)
 	}
+	var expiresMs int64
+	if !p.Expires.IsZero() {
+		expiresMs = p.Expires.UnixMilli()
+	}
 	return &counter.Error{
-		Code: p.Code, Detail: p.Detail, Param: p.Param, Operation: p.Operation, Key: p.Key, Value: p.Value,
+		Code: p.Code, Detail: p.Detail, Param: p.Param, Operation: p.Operation, Key: p.Key, Value: p.Value, ExpiresMs: expiresMs,
 		Revision: p.Revision, ServerTimeMs: p.ServerTimeMs, Leader: p.Leader, Removed: p.Removed,
 		RetryAfter: retryAfter(header),
 		Replayed:   header.Get("Idempotent-Replayed") == "true",

@@ -145,6 +145,9 @@ type Error struct {
 	// other errors, Key is "". CounterNotFound also sets Value; see Expiry.Existing.
 	Key   string
 	Value int64
+	// ExpiresMs is when the counter that would have crossed a bound expires, in Unix milliseconds. It is
+	// 0 if that counter is missing or never expires, for other errors, and below cluster level 8.
+	ExpiresMs int64
 	// Revision is the log index at which the state machine refused the request. It is 0
 	// if the request did not reach the state machine.
 	Revision uint64

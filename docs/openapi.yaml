@@ -3259,6 +3259,12 @@ components:
         value:
           description: The current value of that counter or contribution, or the modRevision that has failed a condition.
           $ref: "#/components/schemas/Value"
+        expires:
+          description: >-
+            With `out_of_bounds`, when the counter that would cross `min` or `max` expires. Absent if
+            it never does, and below cluster level 8.
+          type: string
+          format: date-time
         revision:
           description: The log index at which the state machine refused the change.
           $ref: "#/components/schemas/Revision"

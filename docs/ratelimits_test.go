@@ -74,23 +74,22 @@ def during_outage(function, *arguments):
 		node.Advance(time.Duration(seconds) * time.Second)
 		ask(fmt.Sprintf("ahead.append(%d)", seconds))
 	}
-	for recipe, afterWaiting := range map[string]string{"fixed": "[true, true, false]", "sliding": "[true, false, false]"} {
-		call, retryAfter := recipe+`_window("a/b", 2, 600)`, recipe+`_retry_after("a/b", 600)`
-		expect(call, "true")
+	// The fixed window ends 600 s after its first call, and the sliding one is empty 600 s after its last.
+	for recipe, want := range map[string]int{"fixed": 400, "sliding": 600} {
+		call := recipe + `_window("a/b", 2, 600)`
+		expect(call, "0")
 		advance(200)
-		expect("["+call+", "+call+"]", "[true, false]")
+		expect(call, "0")
 		var seconds int
-		check(t, json.Unmarshal([]byte(ask(retryAfter)), &seconds))
-		if seconds <= 300 || seconds > 401 {
-			t.Fatalf("%s is %d, want about 400", retryAfter, seconds)
+		check(t, json.Unmarshal([]byte(ask(call)), &seconds))
+		if seconds <= want-100 || seconds > want+1 {
+			t.Fatalf("%s is %d, want about %d", call, seconds, want)
 		}
 		advance(seconds)
-		expect("["+call+" for _ in range(3)]", afterWaiting)
+		expect("["+call+" == 0 for _ in range(3)]", "[true, true, false]")
 
 		advance(600)
 		expect(`tally.get("`+recipe+`:a/b")`, "{}")
-		expect(retryAfter, "1")
-		expect(`during_outage(`+recipe+`_retry_after, "a/b", 600)`, "600")
 	}
 	expect(`[during_outage(check, "dan", fail_open)[0] for fail_open in (True, False)]`, "[200, 503]")
 
@@ -118,16 +117,16 @@ both = count_call("day:al", 3, 86400), count_call("hour:al", 2, 3600)
 	node.Advance(time.Hour)
 	expect(`[reached(*both) for _ in range(2)]`, "[null, 0]")
 
-	expect(`sum(fixed_window(name_of_address(f"2001:db8:0:1:{n}::{n}"), 5, 3600) for n in range(50))`, "5")
+	expect(`sum(fixed_window(name_of_address(f"2001:db8:0:1:{n}::{n}"), 5, 3600) == 0 for n in range(50))`, "5")
 	expect(`[name_of_address(a) for a in ("2001:db8:0:2::1", "fe80::1%eth0", "192.0.2.1", "::ffff:192.0.2.2")]`,
 		`["2001:db8:0:2::/64", "fe80::/64", "192.0.2.1", "192.0.2.2"]`)
 
 	// Under a new name, a lower limit and a shorter window apply at once.
 	for _, window := range []string{"fixed_window", "sliding_window"} {
-		expect(`[`+window+`("api:al", 3, 86400) for _ in range(4)]`, "[true, true, true, false]")
-		expect(`[`+window+`("api-v2:al", 1, 600) for _ in range(2)]`, "[true, false]")
+		expect(`[`+window+`("api:al", 3, 86400) == 0 for _ in range(4)]`, "[true, true, true, false]")
+		expect(`[`+window+`("api-v2:al", 1, 600) == 0 for _ in range(2)]`, "[true, false]")
 		node.Advance(600 * time.Second)
-		expect(`[`+window+`(name, 1, 600) for name in ("api:al", "api-v2:al")]`, "[false, true]")
+		expect(`[`+window+`(name, 1, 600) == 0 for name in ("api:al", "api-v2:al")]`, "[false, true]")
 	}
 }
 

@@ -103,3 +103,31 @@ func TestBoundsInABatch(t *testing.T) {
 		t.Errorf("applied = %+v, want %v", applied, want)
 	}
 }
+
+// TestRefusalHasTheExpiry: a limiter learns from its refusal when the window ends, also in a retry after
+// a restore. Below level 8, older nodes could not store that time.
+func TestRefusalHasTheExpiry(t *testing.T) {
+	for level, wantMs := range map[fsm.Level]int64{7: 0, 8: 1000 + minute} {
+		n := newNode(t, fsm.Config{})
+		n.apply(at(500, raise(level)))
+		n.apply(at(1000, mutation(expiring(minute, set("g", by("calls", 1))), set("g", by("total", 1)))))
+		call := under("call", mutation(atMost(1, increase("g", by("calls", 1)))))
+		first := n.apply(at(2000, call))
+		if first.Err == nil || first.Err.ExpiresMs != wantMs {
+			t.Fatalf("level %d: the refusal is %+v, want the expiry %d", level, first.Err, wantMs)
+		}
+		if level == 8 {
+			golden(t, "snapshot-v8-refusal", persist(t, n.Machine))
+		}
+		for _, key := range []string{"total", "missing"} {
+			if err := n.apply(at(2000, mutation(atMost(0, increase("g", by(key, 1)))))).Err; err == nil || err.ExpiresMs != 0 {
+				t.Errorf("level %d: the refusal for %s is %+v, want no expiry", level, key, err)
+			}
+		}
+		restored := newNode(t, fsm.Config{})
+		restoreFrom(t, restored, n)
+		restored.index = n.index
+		restored.apply(at(3000, raise(8)))
+		wantApplied(t, "a retry after the window", restored.apply(at(2*minute, call)), replayOf(first))
+	}
+}

@@ -27,6 +27,8 @@ type model struct {
 	timeMs   int64
 	groups   map[string]modelGroup
 	ids      map[[2]string]int64 // deadlines by group and ID; never removed
+
+	refusedExpiresMs int64 // the expiry that the refusal of the last operation reports
 }
 
 type modelGroup struct {
@@ -166,6 +168,7 @@ func (m *model) apply(mutation counter.Mutation) (outcomes []counter.Outcome, co
 }
 
 func (m *model) applyOperation(groups map[string]modelGroup, o counter.Operation) (counter.Outcome, counter.Code) {
+	m.refusedExpiresMs = 0
 	g, known := groups[o.Group]
 	if !known {
 		g.counters, g.expires, g.holds = map[string]*big.Int{}, map[string]int64{}, map[modelHoldName]modelHold{}
@@ -243,7 +246,7 @@ func (m *model) applyOperation(groups map[string]modelGroup, o counter.Operation
 		}
 		if bounded := within(o.Bounds, old, value); o.Kind != counter.Set && bounded.Cmp(value) != 0 {
 			if !o.Bounds.Clamp {
-				return outcome, counter.OutOfBounds
+				return outcome, m.outOfBounds(g, c.Key)
 			}
 			value = bounded
 		}
@@ -290,6 +293,13 @@ func (m *model) applyOperation(groups map[string]modelGroup, o counter.Operation
 		delete(groups, o.Group)
 	}
 	return outcome, ""
+}
+
+func (m *model) outOfBounds(g modelGroup, key string) counter.Code {
+	if m.level >= 8 {
+		m.refusedExpiresMs = g.expires[key]
+	}
+	return counter.OutOfBounds
 }
 
 func (g modelGroup) require(o counter.Operation) counter.Code {
@@ -368,9 +378,10 @@ func (m *model) contribute(g modelGroup, o counter.Operation, outcome *counter.O
 			continue
 		case amount.BitLen() > 63 || difference.BitLen() > 63:
 			return false, counter.OutOfRange
-		case o.ContributionMax != 0 && within(counter.Bounds{HasMin: true, HasMax: true, Max: o.ContributionMax}, before, amount).Cmp(amount) != 0,
-			value.Cmp(wanted) != 0 && !o.Bounds.Clamp:
+		case o.ContributionMax != 0 && within(counter.Bounds{HasMin: true, HasMax: true, Max: o.ContributionMax}, before, amount).Cmp(amount) != 0:
 			return false, counter.OutOfBounds
+		case value.Cmp(wanted) != 0 && !o.Bounds.Clamp:
+			return false, m.outOfBounds(g, c.Key)
 		case !value.IsInt64():
 			return false, counter.OutOfRange
 		case difference.Sign() != 0:
@@ -617,6 +628,8 @@ func TestAgainstTheModel(t *testing.T) {
 			switch {
 			case code != "" && (got.Err == nil || !errors.Is(got.Err, code) || mutation.Batch && *got.Err.Operation != operation):
 				rt.Fatalf("applied = %+v, want %s of operation %d", got, code, operation)
+			case code == counter.OutOfBounds && got.Err.ExpiresMs != m.refusedExpiresMs:
+				rt.Fatalf("the refusal has the expiry %d, want %d", got.Err.ExpiresMs, m.refusedExpiresMs)
 			case code == "" && (got.Err != nil || !equalOutcomes(got.Result.Outcomes, outcomes)):
 				rt.Fatalf("applied = %+v, %v, want %+v", got.Result, got.Err, outcomes)
 			}

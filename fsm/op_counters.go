@@ -106,7 +106,11 @@ func (s step) change(o *counter.Operation, given counter.Counter) (changed *grou
 	if o.Bounds.HasMin || o.Bounds.HasMax {
 		if limit, crossed := crosses(o, old, given.Value, value, fits); crossed {
 			if !o.Bounds.Clamp {
-				return nil, 0, &refusal{code: counter.OutOfBounds, found: old}
+				refused := &refusal{code: counter.OutOfBounds, found: old}
+				if found && s.level >= 8 {
+					refused.expiresMs = c.At(at).ExpiresMs
+				}
+				return nil, 0, refused
 			}
 			value, applied, fits = limit, distance(o.Kind, old, limit), true
 		}

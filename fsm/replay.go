@@ -35,6 +35,7 @@ import (
 //	                     counter_not_found: how many counters the group had;
 //	                     of a once: the deadline of the ID; condition_failed: the value that was tested
 //	key text             only for condition_failed, because a require of all counters names none
+//	expiry uvarint       level 8, only with flagExpires: when the counter that was out of bounds expires
 
 // refusal is the reason why the state refused a mutation. It has no text, so that storing it
 // takes only a few bytes.
@@ -44,6 +45,7 @@ type refusal struct {
 	counter   int    // position in the operation; not for revision_mismatch, hold_not_found and a once
 	found     int64  // depends on code; see the format above
 	key       string // only for condition_failed
+	expiresMs int64  // of the counter that would have crossed a bound; 0 for never
 }
 
 // explain converts r into the error that is returned to the sender of m. It never advises another
@@ -72,7 +74,7 @@ func (r *refusal) explainOperation(o *counter.Operation) *counter.Error {
 // outOfBounds returns the error OutOfBounds, with the refused counter of o and the value that was found.
 func (r *refusal) outOfBounds(o *counter.Operation, format string, arguments ...any) *counter.Error {
 	err := counter.Errorf(counter.OutOfBounds, format, arguments...)
-	err.Key, err.Value = o.Counters[r.counter].Key, r.found
+	err.Key, err.Value, err.ExpiresMs = o.Counters[r.counter].Key, r.found, r.expiresMs
 	return err
 }
 
@@ -98,6 +100,9 @@ func (r *refusal) append(dst []byte) []byte {
 	dst = binary.AppendVarint(dst, r.found)
 	if r.code == counter.ConditionFailed {
 		dst = wire.AppendText(dst, r.key)
+	}
+	if r.expiresMs != 0 {
+		dst = binary.AppendUvarint(dst, uint64(r.expiresMs))
 	}
 	return dst
 }
@@ -154,7 +159,10 @@ func (e *entry) replay(m *counter.Mutation) *Applied {
 	} else {
 		outcomes = r.outcomes(m)
 	}
-	if e.expires {
+	switch {
+	case e.expires && e.refused:
+		refusal.expiresMs = int64(r.Uvarint())
+	case e.expires:
 		r.expiries(outcomes)
 	}
 	err := r.End()

@@ -26,6 +26,7 @@ func FuzzReplay(f *testing.F) {
 	}
 	for _, result := range []string{"\x01\x01\x01\x0c", "\x02\x00\x00\x00", "\x03\x03\x00\x0c", "\x03\x04\x00\x0c", "\x04\x00\x00\x00", "\x01\x02\x00\x00", "\x01\x01\x02\x00", "\x05\x05\x00\x00"} {
 		f.Add([]byte(result), true, false)
+		f.Add([]byte(result+"\x07"), true, true)
 	}
 	for code := range refusalCodes {
 		for operation := range m.Operations {
@@ -33,7 +34,7 @@ func FuzzReplay(f *testing.F) {
 		}
 	}
 	f.Fuzz(func(t *testing.T, result []byte, refused, expires bool) {
-		e := entry{revision: 7, refused: refused, expires: expires && !refused, result: result}
+		e := entry{revision: 7, refused: refused, expires: expires, result: result}
 		applied := e.replay(&m)
 		if applied.Err != nil && errors.Is(applied.Err, counter.Internal) {
 			return
@@ -44,7 +45,10 @@ func FuzzReplay(f *testing.F) {
 		if refused {
 			r := newReader(string(result))
 			refusal := r.refusal(&m)
-			if again := (&entry{revision: 7, refused: true, result: refusal.append(nil)}).replay(&m); !reflect.DeepEqual(again, applied) {
+			if expires {
+				refusal.expiresMs = int64(r.Uvarint())
+			}
+			if again := (&entry{revision: 7, refused: true, expires: refusal.expiresMs != 0, result: refusal.append(nil)}).replay(&m); !reflect.DeepEqual(again, applied) {
 				t.Fatalf("%x: packed again it says %+v, was %+v", result, again.Err, applied.Err)
 			}
 			return
@@ -66,6 +70,7 @@ func TestUnreadableResult(t *testing.T) {
 		"another operation":   {refused: true, result: []byte{1, 1, 0, 0}},
 		"another counter":     {refused: true, result: []byte{1, 0, 1, 0}},
 		"a missing hold":      {refused: true, result: []byte{5, 0, 0, 0}},
+		"no expiry":           {refused: true, expires: true, result: []byte{4, 0, 0, 0}},
 		"half a refusal":      {refused: true, result: []byte{1, 0}},
 		"more than a refusal": {refused: true, result: []byte{1, 0, 0, 0, 0}},
 	} {

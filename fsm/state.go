@@ -128,7 +128,7 @@ func (s *state) mutateOnce(m *counter.Mutation, events *[]counter.Event) *Applie
 	outcomes, refusal := s.mutate(m, events)
 	e := entry{revision: s.appliedIndex, refused: refusal != nil}
 	if e.refused {
-		e.result = refusal.append(s.scratch.bytes[:0])
+		e.result, e.expires = refusal.append(s.scratch.bytes[:0]), refusal.expiresMs != 0
 	} else {
 		e.result = appendOutcomes(s.scratch.bytes[:0], m, outcomes)
 		e.result, e.expires = appendExpiries(e.result, outcomes)

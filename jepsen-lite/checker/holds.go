@@ -78,7 +78,7 @@ func (d *draft) endHold() (code string) {
 			settled++
 			switch held := max(h.amount, -h.amount); {
 			case used.Value > held:
-				d.refused = []history.Counter{{Key: h.key, Value: held}}
+				d.refused.Counters = []history.Counter{{Key: h.key, Value: held}}
 				return outOfBounds
 			case h.amount < 0:
 				h.amount += used.Value

@@ -103,8 +103,8 @@ type draft struct {
 	now     stamp
 	changed bool
 	outcome history.Outcome
-	events  []history.Event   // without revision, user and time
-	refused []history.Counter // the counter whose change was out of bounds, with its value
+	events  []history.Event // without revision, user and time
+	refused history.Outcome // the counter whose change was out of bounds, with its value and expiry
 }
 
 // change returns the group after one operation, and either its outcome and events, or the code of a
@@ -140,7 +140,7 @@ func (g group) change(p *history.Part, now stamp) (after group, outcome history.
 	}
 	switch {
 	case code == outOfBounds:
-		return g, history.Outcome{Counters: d.refused}, nil, code
+		return g, d.refused, nil, code
 	case code != "":
 		return g, history.Outcome{}, nil, code
 	case len(d.counters) == 0:
@@ -249,7 +249,10 @@ func (d *draft) compute(given history.Counter) (value, applied int64, code strin
 	case !found && d.part.Existing:
 		return 0, 0, counterNotFound
 	case code != "":
-		d.refused = []history.Counter{{Key: given.Key, Value: old}}
+		d.refused.Counters = []history.Counter{{Key: given.Key, Value: old}}
+		if d.now.level >= 8 {
+			d.refused.Expires = selected(d.expires, []string{given.Key})
+		}
 		return 0, 0, code
 	case !found && len(d.counters) == groupCountersMax:
 		return 0, 0, tooManyCounters

@@ -171,6 +171,9 @@ func (w *world) reply(process int, id uint64, applied *fsm.Applied) {
 		reply := history.Reply{Status: info.Status, Code: string(info.Code), Definite: info.Definite, Revision: refusal.Revision}
 		if refusal.Key != "" {
 			reply.Outcomes = []history.Outcome{{Counters: []history.Counter{by(refusal.Key, refusal.Value)}}}
+			if refusal.ExpiresMs != 0 {
+				reply.Outcomes[0].Expires = []history.Counter{by(refusal.Key, refusal.ExpiresMs)}
+			}
 		}
 		w.recorder.Complete(process, id, history.TypeFail, reply)
 		return

@@ -140,8 +140,29 @@ func (c *content) decode(status int, body []byte, op *history.Op) error {
 		return decodePage(body, c)
 	case status < 300 && op.Kind == history.Read && op.Parts[0].Hold != "":
 		return decodeHold(body, c)
+	case status >= 300:
+		return decodeProblem(body, c)
 	}
 	return json.Unmarshal(body, c)
+}
+
+// decodeProblem decodes an error, whose "expires" is a single time.
+func decodeProblem(body []byte, c *content) error {
+	var problem struct {
+		Revision uint64    `json:"revision"`
+		Key      string    `json:"key"`
+		Value    int64     `json:"value"`
+		Expires  time.Time `json:"expires"`
+		Code     string    `json:"code"`
+		Definite bool      `json:"definite"`
+		Detail   string    `json:"detail"`
+	}
+	err := json.Unmarshal(body, &problem)
+	*c = content{Revision: problem.Revision, Key: problem.Key, Value: problem.Value, Code: problem.Code, Definite: problem.Definite, Detail: problem.Detail}
+	if !problem.Expires.IsZero() {
+		c.Expires = map[string]time.Time{c.Key: problem.Expires}
+	}
+	return err
 }
 
 // readReply decodes a reply. It returns an error if the reply is malformed.
@@ -163,6 +184,9 @@ func readReply(response *http.Response, body []byte, op *history.Op) (history.Re
 		reply.Code, reply.Definite, reply.Error = c.Code, c.Definite, c.Detail
 		if c.Key != "" || c.Code == "condition_failed" {
 			reply.Outcomes = []history.Outcome{{Counters: []history.Counter{{Key: c.Key, Value: c.Value}}}}
+		}
+		for key, at := range c.Expires {
+			reply.Outcomes[0].Expires = []history.Counter{{Key: key, Value: at.UnixMilli()}}
 		}
 		return reply, nil
 	}

@@ -29,6 +29,9 @@ func AppendProblem(out []byte, e *counter.Error, definite, quoted bool, requestI
 	} else if e.Code == counter.ConditionFailed {
 		out = opjson.AppendValue(append(out, `,"value":`...), e.Value, quoted)
 	}
+	if e.ExpiresMs != 0 {
+		out = opjson.AppendStringField(out, "expires", counter.TimeText(e.ExpiresMs))
+	}
 	if e.Revision != 0 {
 		out = opjson.AppendNumberField(out, "revision", e.Revision)
 	}

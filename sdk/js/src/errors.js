@@ -27,6 +27,7 @@ const NUMBERS = new Map([
  * @property {number} [revision] present if the state machine refused the change
  * @property {string} [key] the counter that would be out of bounds
  * @property {number | bigint} [value] its current value
+ * @property {string} [expires] when it expires
  * @property {number} [serverTimeMs]
  * @property {string} [param]
  * @property {number} [operation]
@@ -48,7 +49,7 @@ export class TallyError extends Error {
    * @param {Details} [details]
    */
   constructor(reason, message, details = {}) {
-    const { cause, code, definite = true, status, revision, key, value, serverTimeMs, param, operation, requestId, idempotencyKey, retryAfterMs } = details
+    const { cause, code, definite = true, status, revision, key, value, expires, serverTimeMs, param, operation, requestId, idempotencyKey, retryAfterMs } = details
     super(message, cause === undefined ? undefined : { cause })
     // Engines before ES2022 ignore the option.
     if (cause !== undefined) this.cause = cause
@@ -61,6 +62,7 @@ export class TallyError extends Error {
     if (revision !== undefined) this.revision = revision
     if (key !== undefined) this.key = key
     if (value !== undefined) this.value = value
+    if (expires !== undefined) this.expires = expires
     if (serverTimeMs !== undefined) this.serverTimeMs = serverTimeMs
     if (param !== undefined) this.param = param
     if (operation !== undefined) this.operation = operation

@@ -142,8 +142,8 @@ async function all(list) {
 }
 
 test('a change out of bounds says which counter it was', async (t) => {
-  const node = await FakeNode.start(t, [], problem('out_of_bounds', { status: 409, revision: 9, key: 'a', value: '1' }))
-  await assert.rejects(client(t, node).decrease('g', 'a', { value: 2, min: 0 }), { reason: 'out_of_bounds', definite: true, key: 'a', value: 1 })
+  const node = await FakeNode.start(t, [], problem('out_of_bounds', { status: 409, revision: 9, key: 'a', value: '1', expires: '2030-01-01T00:00:00.000Z' }))
+  await assert.rejects(client(t, node).decrease('g', 'a', { value: 2, min: 0 }), { reason: 'out_of_bounds', definite: true, key: 'a', value: 1, expires: '2030-01-01T00:00:00.000Z' })
 })
 
 test('a watch has the state at once, and then once for each message', async (t) => {

@@ -897,6 +897,8 @@ export interface TallyError extends Error {
   /** With `out_of_bounds`: the counter, and its current value. */
   key?: string
   value?: Int64
+  /** With `out_of_bounds`: when that counter expires, such as `'2027-01-01T00:00:00.000Z'`. */
+  expires?: string
   serverTimeMs?: number
   /** The parameter, header or field that is wrong. */
   param?: string

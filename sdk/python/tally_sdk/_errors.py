@@ -26,13 +26,14 @@ class Refused(TallyError):
     """The call has changed nothing, and never will.
 
     code is an error code of the HTTP API, or "unreachable" if no node responded. problem contains
-    all fields of the error.
+    all fields of the error. After out_of_bounds, expires is the time at which the counter expires, or None.
     """
 
     def __init__(self, problem: JSON) -> None:
         super().__init__(problem)
         self.code: str = problem["code"]
         self.problem = problem
+        self.expires: str | None = problem.get("expires")
         self.temporary = is_temporary(problem.get("status", 0), self.code)
 
     def __str__(self) -> str:

@@ -326,12 +326,12 @@ export function parseProblem(text, retryAfterMs) {
  * @param {number} [retryAfterMs]
  */
 export function decodeProblem(problem, retryAfterMs) {
-  const { type, code, detail, title, status, errorCode, definite, revision, key, value, serverTimeMs, param, operation, requestId } = problem ?? {}
+  const { type, code, detail, title, status, errorCode, definite, revision, key, value, expires, serverTimeMs, param, operation, requestId } = problem ?? {}
   if (typeof code !== 'string' || type !== `urn:tally:error:${code}` || typeof status !== 'number') return undefined
   // A refusal stays definite, even if the engine cannot represent its value.
   const hasValue = value !== undefined && (HAS_BIGINT || Number.isSafeInteger(Number(value)))
   const error = new TallyError(code, detail ?? title ?? code, {
-    code: errorCode, status, definite: definite === true, revision, key, serverTimeMs, param, operation, requestId, retryAfterMs,
+    code: errorCode, status, definite: definite === true, revision, key, expires, serverTimeMs, param, operation, requestId, retryAfterMs,
     value: hasValue ? decodeInt64(value) : undefined,
   })
   // It is not enumerable, so that it stays out of logs.
