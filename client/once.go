@@ -40,7 +40,7 @@ func (c *Client) conditionalSetOnce(ctx context.Context, o *callOptions) (counte
 	if o.keyed {
 		options = append(options, IdempotencyKey(o.key))
 	}
-	condition := OpRequireRevision(o.operation.Group, o.condition.ModRevision)
+	condition := OpRequireRevision(o.operation.Group, o.condition.ModRevision())
 	result, err := c.Batch(ctx, []counter.Operation{condition, *o.operation, *o.once}, options...)
 	if err == nil {
 		result.Outcomes = result.Outcomes[1:2]

@@ -85,7 +85,7 @@ func OpRequireAll(group string, options ...CallOption) counter.Operation {
 // OpRequireRevision is like [OpRequire] for the ModRevision of the group, which is 0 if it has no
 // counters. Put it before the changes of the group.
 func OpRequireRevision(group string, modRevision uint64) counter.Operation {
-	return counter.Operation{Kind: counter.Require, Group: group, Condition: counter.Condition{Checked: true, ModRevision: modRevision}}
+	return counter.Operation{Kind: counter.Require, Group: group, Condition: counter.AtModRevision(modRevision)}
 }
 
 // OfUser makes a condition test the contributions of a user instead of the counters.
@@ -113,8 +113,6 @@ func withOptions(operation counter.Operation, options []CallOption) counter.Oper
 		o.mistake = "an operation takes neither IfRevision nor IfAbsent; put OpRequireRevision before it"
 	case o.held && operation.Hold == "":
 		o.mistake = counter.CheckHold("").Detail
-	default:
-		o.mistake = ignoredValue(&operation)
 	}
 	if o.mistake != "" {
 		return counter.Operation{Group: operation.Group, ID: o.mistake}
@@ -122,13 +120,16 @@ func withOptions(operation counter.Operation, options []CallOption) counter.Oper
 	return operation
 }
 
-// mistakeOf returns what withOptions has found wrong with o, or the ignored value of a condition.
+// mistakeOf returns what withOptions has found wrong with o, or else describes a field of o that a
+// request would leave out. It returns "" if there is no mistake.
 func mistakeOf(o *counter.Operation) string {
-	switch o.Kind {
-	case 0:
+	switch {
+	case o.Kind == 0:
 		return o.ID
-	case counter.Require:
-		return ignoredValue(o)
+	case o.Expiry.Ms != 0 && o.Expiry.Rule < counter.ExpireAfter:
+		return "Expiry.Ms has no effect without the Rule ExpireAfter or ExpireAt; use the option client.TTL"
+	case o.Expiry.IfNone && o.Expiry.Rule == counter.KeepExpiry:
+		return "Expiry.IfNone has no effect without a Rule; use the option client.TTLIfNone"
 	}
 	return ""
 }

@@ -1,9 +1,8 @@
 package client_test
 
 import (
-	"bytes"
 	"errors"
-	"log"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -108,8 +107,8 @@ func TestMistakesInOperationsAreRefused(t *testing.T) {
 		`"counters" is empty`:   client.OpRequire("g", nil),
 		`takes no "clamp"`:      client.OpRequireAll("g", client.Min(0), client.Clamp()),
 		"tests nothing":         {Kind: counter.Require, Group: "g"},
-		"without Checked":       {Kind: counter.Require, Group: "g", Condition: counter.Condition{ModRevision: 7}},
-		"without HasMin":        {Kind: counter.Decrease, Group: "g", Bounds: counter.Bounds{Min: 5}},
+		"client.TTL":            {Kind: counter.Increase, Group: "g", Counters: []counter.Counter{{Key: "a"}}, Expiry: counter.Expiry{Ms: 60000}},
+		"client.TTLIfNone":      {Kind: counter.Increase, Group: "g", Counters: []counter.Counter{{Key: "a"}}, Expiry: counter.Expiry{IfNone: true}},
 	} {
 		_, err := c.Batch(t.Context(), []counter.Operation{client.OpDeleteAll("g"), o})
 		if refusal, _ := errors.AsType[*counter.Error](err); !errors.Is(err, counter.InvalidRequest) || !strings.Contains(err.Error(), want) || *refusal.Operation != 1 {
@@ -118,17 +117,24 @@ func TestMistakesInOperationsAreRefused(t *testing.T) {
 	}
 }
 
-// TestIgnoredValueIsLogged: released programs may switch a value off with its flag field.
-func TestIgnoredValueIsLogged(t *testing.T) {
+func TestExpiryWithoutItsRuleIsRefused(t *testing.T) {
 	c := servertest.Start(t).Client()
-	var logged bytes.Buffer
-	before := log.Writer()
-	log.SetOutput(&logged)
-	literal := client.OpIncrease("g", amounts{"a": 1})
-	literal.Expiry = counter.Expiry{Ms: 60000}
-	result, err := c.Batch(t.Context(), []counter.Operation{literal, literal})
-	log.SetOutput(before)
-	if err != nil || result.Outcomes[0].Expires != nil || strings.Count(logged.String(), "Expiry.Ms has no effect") != 1 {
-		t.Errorf("got %+v, %v, and the log %q", result, err, &logged)
+	_, err := c.Increase(t.Context(), "g", amounts{"a": 1}, client.Expire(counter.Expiry{Ms: 60000}))
+	if refusal, _ := errors.AsType[*counter.Error](err); !errors.Is(err, counter.InvalidRequest) || !strings.Contains(err.Error(), "client.TTL") || refusal.Operation != nil {
+		t.Errorf("got %v, want advice, and no index of an operation", err)
+	}
+	if value, err := c.Counter("g", "a").Get(t.Context()); !errors.Is(err, counter.CounterNotFound) {
+		t.Errorf("the counter is %d (%v), want none", value, err)
+	}
+}
+
+// A literal such as Bounds{Min: 0} must not compile, because nothing can tell it from Bounds{}.
+func TestLiteralsCannotSetALimit(t *testing.T) {
+	for _, literal := range []reflect.Type{reflect.TypeFor[counter.Bounds](), reflect.TypeFor[counter.Condition]()} {
+		for field := range literal.Fields() {
+			if field.IsExported() && field.Type.Kind() != reflect.Bool {
+				t.Errorf("%s{%s: 0} compiles, and has no effect", literal, field.Name)
+			}
+		}
 	}
 }

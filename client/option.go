@@ -127,7 +127,7 @@ type callOptions struct {
 // IfRevision makes Set conditional: the group must still have this ModRevision, which comes from an
 // earlier [counter.Reading]. Otherwise Set changes nothing and returns counter.RevisionMismatch.
 func IfRevision(modRevision uint64) CallOption {
-	return func(o *callOptions) { o.condition = counter.Condition{Checked: true, ModRevision: modRevision} }
+	return func(o *callOptions) { o.condition = counter.AtModRevision(modRevision) }
 }
 
 // IfAbsent makes Set conditional: the group must have no counters.
@@ -136,13 +136,13 @@ func IfAbsent() CallOption { return IfRevision(0) }
 // Min makes the whole Increase or Decrease fail with counter.OutOfBounds if it would lower a
 // counter below limit. The error has the key and its value. A missing counter counts as 0.
 func Min(limit int64) CallOption {
-	return func(o *callOptions) { o.operation.Bounds.Min, o.operation.Bounds.HasMin = limit, true }
+	return func(o *callOptions) { o.operation.Bounds = o.operation.Bounds.WithMin(limit) }
 }
 
 // Max makes the whole Increase or Decrease fail with counter.OutOfBounds if it would raise a
 // counter above limit.
 func Max(limit int64) CallOption {
-	return func(o *callOptions) { o.operation.Bounds.Max, o.operation.Bounds.HasMax = limit, true }
+	return func(o *callOptions) { o.operation.Bounds = o.operation.Bounds.WithMax(limit) }
 }
 
 // Clamp applies as much of a change as [Min] and [Max] allow, instead of refusing it. The outcome's

@@ -15,7 +15,7 @@ func TestBoundsNeedTheirLevel(t *testing.T) {
 		newClusterOf(c, 2, 1, 2)
 		n1, n2, n3 := c.Node("n1"), c.Node("n2"), c.Node("n3")
 		sell := func(n *clustertest.Node) error {
-			seats := counter.Operation{Kind: counter.Decrease, Group: "show", Counters: []counter.Counter{{Key: "seats", Value: 1}}, Bounds: counter.Bounds{Min: -1, HasMin: true}}
+			seats := counter.Operation{Kind: counter.Decrease, Group: "show", Counters: []counter.Counter{{Key: "seats", Value: 1}}, Bounds: counter.Bounds{}.WithMin(-1)}
 			_, err := n.Process().Cluster().Propose(t.Context(), &counter.Mutation{Operations: []counter.Operation{seats}})
 			return err
 		}

@@ -30,7 +30,7 @@ func TestEachOfManyChangesNeedsItsLevel(t *testing.T) {
 	clustertest.Run(t, stopped, func(t *testing.T, c *clustertest.Cluster) {
 		newClusterOf(c, 2, 1, 2)
 		bounded := increaseOf("g")
-		bounded.Operations[0].Bounds = counter.Bounds{Max: 9, HasMax: true}
+		bounded.Operations[0].Bounds = counter.Bounds{}.WithMax(9)
 		for i, n := range c.Nodes() {
 			results, errs := n.Process().Cluster().ProposeAll(t.Context(), []*counter.Mutation{bounded, increaseOf("g")})
 			if errs[0] == nil || errs[0].Code != counter.UpgradeNeeded || errs[1] != nil || results[1].Outcomes[0].Counters[0].Value != int64(i+1) {

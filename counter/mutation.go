@@ -13,7 +13,7 @@ type Counter struct {
 }
 
 // Operation changes or tests one group. Package client has functions that return operations, such as
-// OpDecrease. Prefer them to literals, in which a value such as Bounds.Min needs its flag field.
+// OpDecrease.
 //
 // Require tests that Counters have their values, or that the counters in Keys, or All that the group
 // has, lie within Bounds. With a Contributor, it tests that user's contributions instead. What is
@@ -100,26 +100,51 @@ func ParseKeep(word string) (Keep, *Error) {
 
 // Bounds limit the new value of each counter that an operation changes. The zero value imposes no
 // limits. A counter that is already out of bounds can still move towards them.
-//
-// Bounds{Min: 0} is the zero value, too. Set HasMin, or use the option Min of package client.
 type Bounds struct {
-	Min, Max int64
-	// HasMin enables Min, which is checked if the change lowers the value. HasMax enables Max,
-	// which is checked if it raises the value.
+	// The limits are unexported, because a literal that sets one to 0 would be the zero value.
+	min, max int64
+	// HasMin says that there is a minimum, which is checked if the change lowers the value. HasMax
+	// says that there is a maximum, which is checked if it raises the value.
 	HasMin, HasMax bool
 	// Clamp applies as much of the change as fits. Without it, the whole mutation is refused with
 	// OutOfBounds.
 	Clamp bool
 }
 
+// WithMin returns b with this minimum.
+func (b Bounds) WithMin(limit int64) Bounds {
+	b.min, b.HasMin = limit, true
+	return b
+}
+
+// WithMax returns b with this maximum.
+func (b Bounds) WithMax(limit int64) Bounds {
+	b.max, b.HasMax = limit, true
+	return b
+}
+
+// Min returns the minimum, which applies only if HasMin is set.
+func (b Bounds) Min() int64 { return b.min }
+
+// Max returns the maximum, which applies only if HasMax is set.
+func (b Bounds) Max() int64 { return b.max }
+
 // Condition makes an operation depend on the group's modRevision. The zero value is always true.
 type Condition struct {
 	// Checked enables the condition.
 	Checked bool
-	// ModRevision is the required modRevision of the group. 0 means that the group must
-	// have no counters.
-	ModRevision uint64
+	// modRevision is unexported, because a literal that sets it to 0 would be the zero value.
+	modRevision uint64
 }
+
+// AtModRevision returns the condition that the group has this modRevision. 0 means that the group
+// must have no counters.
+func AtModRevision(modRevision uint64) Condition {
+	return Condition{Checked: true, modRevision: modRevision}
+}
+
+// ModRevision returns the required modRevision, which applies only if Checked is set.
+func (c Condition) ModRevision() uint64 { return c.modRevision }
 
 // Caller identifies the user who sent a request.
 type Caller struct {
@@ -258,12 +283,10 @@ func (o *Operation) checkHold() *Error {
 func (b *Bounds) check() *Error {
 	switch {
 	case *b == Bounds{}:
-	case !b.HasMin && !b.HasMax && (b.Min != 0 || b.Max != 0):
-		return Errorf(InvalidRequest, "Bounds.Min and Bounds.Max have no effect without HasMin and HasMax; use the options client.Min and client.Max")
 	case !b.HasMin && !b.HasMax:
 		return Errorf(InvalidRequest, "\"clamp\" has no effect without \"min\" or \"max\"; add one of them").WithParam("clamp")
-	case b.HasMin && b.HasMax && b.Min > b.Max:
-		return Errorf(InvalidRequest, "\"min\" is %d, which is more than \"max\", %d", b.Min, b.Max).WithParam("min")
+	case b.HasMin && b.HasMax && b.min > b.max:
+		return Errorf(InvalidRequest, "\"min\" is %d, which is more than \"max\", %d", b.min, b.max).WithParam("min")
 	}
 	return nil
 }

@@ -15,7 +15,7 @@ func optionsOf(o *Operation, all bool) (list []option) {
 // option of its own.
 func TestEveryFieldHasAnOption(t *testing.T) {
 	// These fields are no options, or only the values of other fields.
-	without := []string{"Kind", "Group", "Condition.ModRevision", "Bounds.Min", "Bounds.Max", "Expiry.Ms"}
+	without := []string{"Kind", "Group", "Condition.modRevision", "Bounds.min", "Bounds.max", "Expiry.Ms"}
 	var o Operation
 	fieldOf := map[string]string{"modRevision": "Condition.Checked"} // only of Require
 	var visit func(v reflect.Value, prefix string)

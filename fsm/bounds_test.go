@@ -10,12 +10,12 @@ import (
 )
 
 func atLeast(limit int64, o counter.Operation) counter.Operation {
-	o.Bounds.Min, o.Bounds.HasMin = limit, true
+	o.Bounds = o.Bounds.WithMin(limit)
 	return o
 }
 
 func atMost(limit int64, o counter.Operation) counter.Operation {
-	o.Bounds.Max, o.Bounds.HasMax = limit, true
+	o.Bounds = o.Bounds.WithMax(limit)
 	return o
 }
 

@@ -29,7 +29,7 @@ func commands() map[string]fsm.Command {
 			Batch: true, Caller: counter.Caller{User: "ada"}, RequestID: "r-1", IdempotencyKey: "0198c5f0-0000-7000-8000-000000000001",
 			Operations: []counter.Operation{
 				{Kind: counter.Set, Group: "room:1", Counters: []counter.Counter{by("likes", math.MaxInt64), by("emoji 😀", -1)},
-					Condition: counter.Condition{Checked: true, ModRevision: 1 << 40}},
+					Condition: counter.AtModRevision(1 << 40)},
 				{Kind: counter.Increase, Group: "room:1", Counters: []counter.Counter{by("likes", 0)}},
 				{Kind: counter.Decrease, Group: "room:2", Counters: []counter.Counter{by("a/b", math.MinInt64)}},
 				{Kind: counter.Delete, Group: "room:3", Keys: []string{"x", "y"}},
@@ -40,8 +40,8 @@ func commands() map[string]fsm.Command {
 		"limited": {Type: fsm.TypeMutation, TimeMs: 1, Mutation: counter.Mutation{Caller: counter.Caller{User: "ada", Limited: true},
 			Operations: []counter.Operation{{Kind: counter.Increase, Group: "g", Counters: []counter.Counter{by("a", 1)}}}}},
 		"bounds": {Type: fsm.TypeMutation, TimeMs: 1, Mutation: counter.Mutation{Batch: true, Operations: []counter.Operation{
-			{Kind: counter.Increase, Group: "g", Counters: []counter.Counter{by("a", 1)}, Bounds: counter.Bounds{Max: 1000, HasMax: true}},
-			{Kind: counter.Decrease, Group: "g", Counters: []counter.Counter{by("a", 1)}, Bounds: counter.Bounds{Min: -1, HasMin: true, Max: math.MaxInt64, HasMax: true, Clamp: true}},
+			{Kind: counter.Increase, Group: "g", Counters: []counter.Counter{by("a", 1)}, Bounds: counter.Bounds{}.WithMax(1000)},
+			{Kind: counter.Decrease, Group: "g", Counters: []counter.Counter{by("a", 1)}, Bounds: counter.Bounds{Clamp: true}.WithMin(-1).WithMax(math.MaxInt64)},
 		}}},
 		"expiry": {Type: fsm.TypeMutation, TimeMs: 1, Mutation: counter.Mutation{Batch: true, Operations: []counter.Operation{
 			{Kind: counter.Increase, Group: "g", Counters: []counter.Counter{by("a", 1)}, Expiry: counter.Expiry{Rule: counter.ExpireAfter, Ms: 86_400_000, IfNone: true}},
@@ -141,7 +141,7 @@ func TestNoFieldIsForgotten(t *testing.T) {
 	operation := &full.Mutation.Operations[0]
 	operation.Keys, operation.All = []string{"x"}, true
 	operation.Expiry, operation.Hold = counter.Expiry{Rule: counter.ExpireAfter, IfNone: true, Existing: true, Ms: 1}, "h"
-	operation.Bounds = counter.Bounds{Min: 1, HasMin: true, Max: 2, HasMax: true, Clamp: true}
+	operation.Bounds = counter.Bounds{Clamp: true}.WithMin(1).WithMax(2)
 	operation.Existing, operation.Contributor, operation.Exclusive, operation.ContributionMax = true, "ann", []string{"y"}, 1
 	operation.Tiebreak, operation.ID = 1, "i"
 	operation.Inherit, operation.Whole, full.Mutation.Decision = true, true, commands()["decision"].Mutation.Decision

@@ -209,7 +209,7 @@ func appendOperation(dst []byte, o *counter.Operation) []byte {
 	options, more := optionFlags(o), moreFlags(o)
 	dst = append(dst, byte(o.Kind)|flag(more != 0, flagMore), flag(o.All, flagAll)|flag(o.Condition.Checked, flagChecked)|options)
 	dst = wire.AppendText(dst, o.Group)
-	dst = binary.AppendUvarint(dst, o.Condition.ModRevision)
+	dst = binary.AppendUvarint(dst, o.Condition.ModRevision())
 	dst = binary.AppendUvarint(dst, uint64(len(o.Counters)))
 	for _, c := range o.Counters {
 		dst = wire.AppendText(dst, c.Key)
@@ -235,10 +235,10 @@ func optionFlags(o *counter.Operation) byte {
 func appendOptions(dst []byte, o *counter.Operation) []byte {
 	b, e := &o.Bounds, &o.Expiry
 	if b.HasMin {
-		dst = binary.AppendVarint(dst, b.Min)
+		dst = binary.AppendVarint(dst, b.Min())
 	}
 	if b.HasMax {
-		dst = binary.AppendVarint(dst, b.Max)
+		dst = binary.AppendVarint(dst, b.Max())
 	}
 	if e.Rule != counter.KeepExpiry {
 		dst = append(dst, byte(e.Rule)|flag(e.Existing, flagExisting))
@@ -447,9 +447,9 @@ func (r *reader) operation(o *counter.Operation, l *lists) {
 	}
 	flags := r.Byte()
 	o.All = flags&flagAll != 0
-	o.Condition.Checked = flags&flagChecked != 0
 	o.Group = r.Text()
-	o.Condition.ModRevision = r.Uvarint()
+	o.Condition = counter.AtModRevision(r.Uvarint())
+	o.Condition.Checked = flags&flagChecked != 0
 	start := len(l.counters)
 	for range r.Count(counterBytesMin) {
 		l.counters = append(l.counters, counter.Counter{Key: r.Text(), Value: r.Varint()})
@@ -505,10 +505,10 @@ func (r *reader) ranking() counter.Ranking {
 func (r *reader) options(o *counter.Operation, flags byte) {
 	o.Bounds = counter.Bounds{HasMin: flags&flagMin != 0, HasMax: flags&flagMax != 0, Clamp: flags&flagClamp != 0}
 	if o.Bounds.HasMin {
-		o.Bounds.Min = r.Varint()
+		o.Bounds = o.Bounds.WithMin(r.Varint())
 	}
 	if o.Bounds.HasMax {
-		o.Bounds.Max = r.Varint()
+		o.Bounds = o.Bounds.WithMax(r.Varint())
 	}
 	o.Expiry = counter.Expiry{IfNone: flags&flagIfNone != 0}
 	if flags&flagExpiry != 0 {

@@ -66,7 +66,7 @@ func TestContributions(t *testing.T) {
 		{give("ann", "g", by("gifts", 6)), "gifts 10 10 1;"},
 		{upTo5(give("ann", "g", by("gifts", -1))), "gifts 9 9 1;"},
 		{atLeast(7, contribute("ann", "g", by("gifts", 1))), "out_of_bounds"},
-		{with(give("bob", "g", by("gifts", 5)), func(o *counter.Operation) { o.Bounds = counter.Bounds{Max: 11, HasMax: true, Clamp: true} }), "gifts 2 11 2;"},
+		{with(give("bob", "g", by("gifts", 5)), func(o *counter.Operation) { o.Bounds = counter.Bounds{Clamp: true}.WithMax(11) }), "gifts 2 11 2;"},
 		{give("ann", "g", by("gifts", math.MaxInt64)), "out_of_range"},
 		{contribute("cy", "g", by("gifts", math.MinInt64)), "out_of_range"},
 		{give("ann", "g", by("gifts", -9)), "gifts 0 2 1;"},
@@ -74,7 +74,7 @@ func TestContributions(t *testing.T) {
 		{vote("ann", "yes"), "yes 1 1 1;no 0 0 0;"},
 		{vote("bob", "yes"), "yes 1 2 2;no 0 0 0;"},
 		{vote("ann", "no"), "no 1 1 1;yes 0 1 1;"},
-		{with(vote("bob", "no"), func(o *counter.Operation) { o.Bounds = counter.Bounds{Max: 1, HasMax: true} }), "out_of_bounds"},
+		{with(vote("bob", "no"), func(o *counter.Operation) { o.Bounds = counter.Bounds{}.WithMax(1) }), "out_of_bounds"},
 		{vote("cy", "no"), "no 1 2 2;yes 0 1 1;"},
 	} {
 		for range 2 {

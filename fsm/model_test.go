@@ -177,7 +177,7 @@ func (m *model) applyOperation(groups map[string]modelGroup, o counter.Operation
 	if o.Kind == counter.Require {
 		return outcome, g.require(o)
 	}
-	if o.Condition.Checked && o.Condition.ModRevision != g.modRevision {
+	if o.Condition.Checked && o.Condition.ModRevision() != g.modRevision {
 		return outcome, counter.RevisionMismatch
 	}
 	changed := false
@@ -309,7 +309,7 @@ func (g modelGroup) require(o counter.Operation) counter.Code {
 		}
 		return cmp.Or(g.counters[key], new(big.Int)).Int64()
 	}
-	met := !o.Condition.Checked || o.Condition.ModRevision == g.modRevision
+	met := !o.Condition.Checked || o.Condition.ModRevision() == g.modRevision
 	for _, c := range o.Counters {
 		met = met && value(c.Key) == c.Value
 	}
@@ -317,7 +317,7 @@ func (g modelGroup) require(o counter.Operation) counter.Code {
 		o.Keys = slices.Collect(maps.Keys(g.counters))
 	}
 	for _, key := range o.Keys {
-		met = met && (!o.Bounds.HasMin || value(key) >= o.Bounds.Min) && (!o.Bounds.HasMax || value(key) <= o.Bounds.Max)
+		met = met && (!o.Bounds.HasMin || value(key) >= o.Bounds.Min()) && (!o.Bounds.HasMax || value(key) <= o.Bounds.Max())
 	}
 	if !met {
 		return counter.ConditionFailed
@@ -378,7 +378,7 @@ func (m *model) contribute(g modelGroup, o counter.Operation, outcome *counter.O
 			continue
 		case amount.BitLen() > 63 || difference.BitLen() > 63:
 			return false, counter.OutOfRange
-		case o.ContributionMax != 0 && within(counter.Bounds{HasMin: true, HasMax: true, Max: o.ContributionMax}, before, amount).Cmp(amount) != 0:
+		case o.ContributionMax != 0 && within(counter.Bounds{HasMin: true}.WithMax(o.ContributionMax), before, amount).Cmp(amount) != 0:
 			return false, counter.OutOfBounds
 		case value.Cmp(wanted) != 0 && !o.Bounds.Clamp:
 			return false, m.outOfBounds(g, c.Key)
@@ -434,13 +434,13 @@ func sign(kind counter.Kind) int64 {
 // within returns the value nearest to value that a change from old can reach.
 func within(b counter.Bounds, old, value *big.Int) *big.Int {
 	nearest := value
-	if top := big.NewInt(b.Max); b.HasMax && value.Cmp(old) > 0 && value.Cmp(top) > 0 {
+	if top := big.NewInt(b.Max()); b.HasMax && value.Cmp(old) > 0 && value.Cmp(top) > 0 {
 		nearest = top
 		if old.Cmp(top) > 0 {
 			nearest = old
 		}
 	}
-	if bottom := big.NewInt(b.Min); b.HasMin && value.Cmp(old) < 0 && value.Cmp(bottom) < 0 {
+	if bottom := big.NewInt(b.Min()); b.HasMin && value.Cmp(old) < 0 && value.Cmp(bottom) < 0 {
 		nearest = bottom
 		if old.Cmp(bottom) < 0 {
 			nearest = old
@@ -481,7 +481,7 @@ func operations(revision uint64) *rapid.Generator[counter.Operation] {
 		o := counter.Operation{Kind: info.Kind, Group: groupIDs.Draw(t, "group")}
 		o.Condition.Checked = rapid.IntRange(0, 4).Draw(t, "checked") == 0
 		if o.Condition.Checked {
-			o.Condition.ModRevision = rapid.SampledFrom([]uint64{0, revision, revision + 1, max(revision, 1) - 1}).Draw(t, "modRevision")
+			o.Condition = counter.AtModRevision(rapid.SampledFrom([]uint64{0, revision, revision + 1, max(revision, 1) - 1}).Draw(t, "modRevision"))
 		}
 		if o.Kind == counter.Once {
 			o.ID, o.Expiry = holdIDs.Draw(t, "ID"), counter.Expiry{Rule: counter.ExpireAfter, Ms: rapid.Int64Range(1, 50).Draw(t, "ms")}
@@ -503,10 +503,10 @@ func operations(revision uint64) *rapid.Generator[counter.Operation] {
 		if (info.HasDelta || info.Contributes && !info.TakesKeys) && rapid.Bool().Draw(t, "bounded") {
 			o.Bounds = counter.Bounds{HasMin: rapid.Bool().Draw(t, "hasMin"), HasMax: rapid.Bool().Draw(t, "hasMax"), Clamp: rapid.Bool().Draw(t, "clamp")}
 			if o.Bounds.HasMin {
-				o.Bounds.Min = values.Draw(t, "min")
+				o.Bounds = o.Bounds.WithMin(values.Draw(t, "min"))
 			}
 			if o.Bounds.HasMax {
-				o.Bounds.Max = values.Draw(t, "max")
+				o.Bounds = o.Bounds.WithMax(values.Draw(t, "max"))
 			}
 		}
 		if info.EndsHold {
@@ -554,10 +554,10 @@ func withTest(t *rapid.T, o counter.Operation) counter.Operation {
 		o.All = true
 	}
 	if rapid.Bool().Draw(t, "hasMin") {
-		o.Bounds.HasMin, o.Bounds.Min = true, small.Draw(t, "min")
+		o.Bounds = o.Bounds.WithMin(small.Draw(t, "min"))
 	}
 	if rapid.Bool().Draw(t, "hasMax") {
-		o.Bounds.HasMax, o.Bounds.Max = true, small.Draw(t, "max")
+		o.Bounds = o.Bounds.WithMax(small.Draw(t, "max"))
 	}
 	return o
 }

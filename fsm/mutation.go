@@ -124,7 +124,7 @@ type step struct {
 func (s step) apply(o *counter.Operation, outcome *counter.Outcome) (refused *refusal) {
 	name := groups.NameOf(o.Group)
 	old := s.groups.Get(name)
-	if found := old.ModRevision(); o.Condition.Checked && o.Condition.ModRevision != found {
+	if found := old.ModRevision(); o.Condition.Checked && o.Condition.ModRevision() != found {
 		return &refusal{code: counter.RevisionMismatch, found: int64(found)}
 	}
 	outcome.Group = o.Group

@@ -152,9 +152,9 @@ func crosses(o *counter.Operation, old, operand, value int64, fits bool) (limit 
 	case operand == 0:
 		return 0, false
 	case raises(o.Kind, operand):
-		return max(old, b.Max), b.HasMax && (!fits || value > b.Max)
+		return max(old, b.Max()), b.HasMax && (!fits || value > b.Max())
 	default:
-		return min(old, b.Min), b.HasMin && (!fits || value < b.Min)
+		return min(old, b.Min()), b.HasMin && (!fits || value < b.Min())
 	}
 }
 
@@ -306,9 +306,9 @@ func (r *refusal) explainCounter(o *counter.Operation) *counter.Error {
 func explainBound(o *counter.Operation, operand int64) string {
 	switch b := &o.Bounds; {
 	case isHeld(o) && b.HasMin && b.HasMax:
-		return fmt.Sprintf("%d or %d", b.Min, b.Max)
+		return fmt.Sprintf("%d or %d", b.Min(), b.Max())
 	case b.HasMax && (raises(o.Kind, operand) || !b.HasMin):
-		return strconv.FormatInt(b.Max, 10)
+		return strconv.FormatInt(b.Max(), 10)
 	}
-	return strconv.FormatInt(o.Bounds.Min, 10)
+	return strconv.FormatInt(o.Bounds.Min(), 10)
 }

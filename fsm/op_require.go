@@ -15,7 +15,7 @@ import (
 func (s step) require(o *counter.Operation, outcome *counter.Outcome) (changed bool, _ *refusal) {
 	outcome.Counters = nil
 	for _, c := range o.Counters {
-		if refused := s.requireWithin(o, c.Key, counter.Bounds{Min: c.Value, Max: c.Value, HasMin: true, HasMax: true}); refused != nil {
+		if refused := s.requireWithin(o, c.Key, counter.Bounds{}.WithMin(c.Value).WithMax(c.Value)); refused != nil {
 			return false, refused
 		}
 	}
@@ -40,7 +40,7 @@ func (s step) requireWithin(o *counter.Operation, key string, b counter.Bounds) 
 	if o.Contributor != "" {
 		value = s.contributions.get(counter.Name{Group: o.Group, Key: key}, o.Contributor).amount
 	}
-	if b.HasMin && value < b.Min || b.HasMax && value > b.Max {
+	if b.HasMin && value < b.Min() || b.HasMax && value > b.Max() {
 		return &refusal{code: counter.ConditionFailed, key: strings.Clone(key), found: value}
 	}
 	return nil
@@ -62,15 +62,15 @@ func (r *refusal) explainRequire(o *counter.Operation) *counter.Error {
 // required describes the value that o would have accepted.
 func (r *refusal) required(o *counter.Operation) string {
 	if r.code == counter.RevisionMismatch {
-		return fmt.Sprint(o.Condition.ModRevision)
+		return fmt.Sprint(o.Condition.ModRevision())
 	}
 	for _, c := range o.Counters {
 		if c.Key == r.key {
 			return fmt.Sprint(c.Value)
 		}
 	}
-	if o.Bounds.HasMin && r.found < o.Bounds.Min {
-		return fmt.Sprint("at least ", o.Bounds.Min)
+	if o.Bounds.HasMin && r.found < o.Bounds.Min() {
+		return fmt.Sprint("at least ", o.Bounds.Min())
 	}
-	return fmt.Sprint("at most ", o.Bounds.Max)
+	return fmt.Sprint("at most ", o.Bounds.Max())
 }

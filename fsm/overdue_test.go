@@ -11,7 +11,7 @@ import (
 // TestChangesAtADeadline applies each change just before and at the deadline of a hold of 2 and a
 // contribution of 5, which no TypeExpire command has undone. Level 4 keeps its rules.
 func TestChangesAtADeadline(t *testing.T) {
-	atMost8 := with(increase("g", by("a", 8)), func(o *counter.Operation) { o.Bounds = counter.Bounds{HasMax: true, Max: 8} })
+	atMost8 := with(increase("g", by("a", 8)), func(o *counter.Operation) { o.Bounds = counter.Bounds{}.WithMax(8) })
 	for name, test := range map[string]struct {
 		change        counter.Operation
 		before, after string // the refusal, and the counter when all deadlines have passed

@@ -59,7 +59,7 @@ func (r *refusal) explain(m *counter.Mutation) *counter.Error {
 }
 
 func (r *refusal) explainOperation(o *counter.Operation) *counter.Error {
-	switch asked := o.Condition.ModRevision; {
+	switch asked := o.Condition.ModRevision(); {
 	case r.code != counter.RevisionMismatch, o.Kind == counter.Require: // it reports a mismatch as its own failure
 		return families[o.Kind].explain(r, o)
 	case r.found == 0:

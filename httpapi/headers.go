@@ -69,7 +69,7 @@ func (c *call) decodeCondition() *counter.Error {
 	if !ok {
 		return counter.Errorf(counter.InvalidRequest, "If-Match takes one ETag of this group, such as \"42\" with its quotation marks").WithParam("If-Match")
 	}
-	c.condition = counter.Condition{Checked: true, ModRevision: revision}
+	c.condition = counter.AtModRevision(revision)
 	return nil
 }
 

@@ -38,7 +38,7 @@ func increx(c change, a []string) (change, error) {
 	}
 	c.operations = operationOn(counter.Increase, a[0], o.by)
 	operation := &c.operations[0]
-	operation.Bounds = counter.Bounds{Min: o.lower, HasMin: true, Max: o.upper, HasMax: true, Clamp: o.saturate}
+	operation.Bounds = counter.Bounds{Clamp: o.saturate}.WithMin(o.lower).WithMax(o.upper)
 	operation.Expiry, operation.Expiry.IfNone = o.expiry, o.enx
 	c.unmet = func(out []byte, value int64) []byte { return appendInt(appendInt(appendArray(out, 2), value), 0) }
 	c.reply = func(out []byte, outcomes []counter.Outcome) []byte {
@@ -62,7 +62,7 @@ func staysInBounds(found counter.Reading, o *counter.Operation) bool {
 	} else if !fits {
 		value = math.MinInt64
 	}
-	bounded := min(max(value, o.Bounds.Min), o.Bounds.Max)
+	bounded := min(max(value, o.Bounds.Min()), o.Bounds.Max())
 	if o.Counters[0].Value = bounded - old; bounded == old && by < 0 {
 		o.Kind = counter.Decrease // an increase would need another permission
 	}

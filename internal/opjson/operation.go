@@ -45,11 +45,13 @@ func (d *Decoder) Change(o *counter.Operation) *counter.Error {
 func (d *Decoder) option(o *counter.Operation, name []byte, others ...string) (err *counter.Error) {
 	switch string(name) {
 	case "min":
-		o.Bounds.HasMin = true
-		o.Bounds.Min, err = d.Value("min")
+		var limit int64
+		limit, err = d.Value("min")
+		o.Bounds = o.Bounds.WithMin(limit)
 	case "max":
-		o.Bounds.HasMax = true
-		o.Bounds.Max, err = d.Value("max")
+		var limit int64
+		limit, err = d.Value("max")
+		o.Bounds = o.Bounds.WithMax(limit)
 	case "clamp":
 		o.Bounds.Clamp, err = d.Boolean("clamp")
 	case "ttl", "ttlIfNone":
@@ -180,7 +182,7 @@ func (d *Decoder) modRevision() (counter.Condition, *counter.Error) {
 	if err != nil || revision < 0 {
 		return counter.Condition{}, counter.Errorf(counter.InvalidRequest, `"modRevision" must be the number from a read of the group, or 0 for a group without counters; send that, or leave it out`).WithParam("modRevision")
 	}
-	return counter.Condition{Checked: true, ModRevision: uint64(revision)}, nil
+	return counter.AtModRevision(uint64(revision)), nil
 }
 
 // OperationOf is Operation for a text that is one JSON value.
@@ -213,11 +215,11 @@ func AppendChangeFields(out []byte, o *counter.Operation) []byte {
 	out = AppendStringField(out, "user", o.Contributor)
 	out = AppendStringField(out, "id", o.ID)
 	if o.Kind == counter.Require && o.Condition.Checked {
-		out = AppendNumberField(out, "modRevision", o.Condition.ModRevision)
+		out = AppendNumberField(out, "modRevision", o.Condition.ModRevision())
 	}
 	out = appendIf(o.Tiebreak != 0, out, "tiebreak", appendNumber, o.Tiebreak)
-	out = appendIf(o.Bounds.HasMin, out, "min", appendNumber, o.Bounds.Min)
-	out = appendIf(o.Bounds.HasMax, out, "max", appendNumber, o.Bounds.Max)
+	out = appendIf(o.Bounds.HasMin, out, "min", appendNumber, o.Bounds.Min())
+	out = appendIf(o.Bounds.HasMax, out, "max", appendNumber, o.Bounds.Max())
 	out = appendIf(o.Bounds.Clamp, out, "clamp", strconv.AppendBool, true)
 	if o.Expiry.IfNone {
 		out = AppendStringField(out, "ttlIfNone", o.Expiry.String())

@@ -191,17 +191,17 @@ func (c *cluster) write(through *client.Client, group string) []change {
 		{operations: []counter.Operation{
 			{Kind: counter.Set, Group: group, Counters: []counter.Counter{{Key: "min", Value: math.MinInt64}, {Key: "größte", Value: math.MaxInt64}}},
 			{Kind: counter.Set, Group: group, Counters: one("expiring", 5), Expiry: day},
-			{Kind: counter.Increase, Group: group, Counters: one("bounded", 15), Bounds: counter.Bounds{HasMax: true, Max: 10, Clamp: true}},
+			{Kind: counter.Increase, Group: group, Counters: one("bounded", 15), Bounds: counter.Bounds{Clamp: true}.WithMax(10)},
 			{Kind: counter.Set, Group: options, Counters: []counter.Counter{{Key: "at"}, {Key: "never"}}, Expiry: tomorrow},
 			{Kind: counter.Increase, Group: options, Counters: one("never", 1), Expiry: counter.Expiry{Rule: counter.ExpireNever}},
 			{Kind: counter.Increase, Group: options, Counters: one("at", 1), Expiry: counter.Expiry{Rule: counter.ExpireAfter, Ms: 2 * day.Ms, IfNone: true}},
 		}},
 		{refusal: counter.OutOfBounds, operations: []counter.Operation{
-			{Kind: counter.Increase, Group: group, Counters: one("bounded", 1), Bounds: counter.Bounds{HasMax: true, Max: 10}},
+			{Kind: counter.Increase, Group: group, Counters: one("bounded", 1), Bounds: counter.Bounds{}.WithMax(10)},
 		}},
 		// After this, only the stored answer can refuse a retry of the previous change.
 		{operations: []counter.Operation{
-			{Kind: counter.Decrease, Group: group, Counters: one("bounded", 15), Bounds: counter.Bounds{HasMin: true, Min: 3, Clamp: true}},
+			{Kind: counter.Decrease, Group: group, Counters: one("bounded", 15), Bounds: counter.Bounds{Clamp: true}.WithMin(3)},
 		}},
 		{operations: []counter.Operation{
 			{Kind: counter.Increase, Group: group, Counters: one("seats", 1), Hold: "confirmed", Expiry: day},
@@ -235,7 +235,7 @@ func (c *cluster) write(through *client.Client, group string) []change {
 	}
 	// The second of these finds the revision of the first.
 	for _, refusal := range []error{nil, counter.RevisionMismatch} {
-		condition := counter.Condition{Checked: true, ModRevision: changes[1].result.Revision}
+		condition := counter.AtModRevision(changes[1].result.Revision)
 		changes = append(changes, change{refusal: refusal, operations: []counter.Operation{
 			{Kind: counter.Set, Group: options, Counters: one("conditional", int64(len(changes))), Condition: condition},
 		}})
@@ -248,7 +248,7 @@ func (c *cluster) send(through *client.Client, change change) (result counter.Re
 	c.t.Helper()
 	var err error
 	if o, key := change.operations[0], client.IdempotencyKey(change.key); o.Condition.Checked {
-		result, err = through.Set(c.t.Context(), o.Group, map[string]int64{o.Counters[0].Key: o.Counters[0].Value}, key, client.IfRevision(o.Condition.ModRevision))
+		result, err = through.Set(c.t.Context(), o.Group, map[string]int64{o.Counters[0].Key: o.Counters[0].Value}, key, client.IfRevision(o.Condition.ModRevision()))
 	} else {
 		result, err = through.Batch(c.t.Context(), change.operations, key)
 	}

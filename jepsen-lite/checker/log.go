@@ -260,16 +260,16 @@ func partsOf(operations []counter.Operation) []history.Part {
 			Clamp: o.Bounds.Clamp, TTL: o.Expiry.String(), IfNone: o.Expiry.IfNone, Hold: o.Hold, ID: o.ID, Keep: o.Keep.String(),
 			Existing: o.Existing || o.Whole && o.Expiry.Existing, Inherit: o.Inherit, Whole: o.Whole, Contributor: o.Contributor, Exclusive: o.Exclusive}
 		if o.Bounds.HasMin {
-			parts[i].Min = &o.Bounds.Min
+			parts[i].Min = new(o.Bounds.Min())
 		}
 		if o.Bounds.HasMax {
-			parts[i].Max = &o.Bounds.Max
+			parts[i].Max = new(o.Bounds.Max())
 		}
 		for _, c := range o.Counters {
 			parts[i].Counters = append(parts[i].Counters, history.Counter{Key: c.Key, Value: c.Value})
 		}
 		if o.Condition.Checked {
-			parts[i].IfRevision = &o.Condition.ModRevision
+			parts[i].IfRevision = new(o.Condition.ModRevision())
 		}
 	}
 	return parts

@@ -144,10 +144,10 @@ func (w *world) commit(id uint64, op history.Op) *fsm.Applied {
 		o := counter.Operation{Kind: kind, Group: p.Group, Keys: p.Keys, All: p.All, Hold: p.Hold, ID: p.ID,
 			Existing: p.Existing, Inherit: p.Inherit, Whole: p.Whole, Contributor: p.Contributor, Exclusive: p.Exclusive}
 		if o.Bounds.Clamp = p.Clamp; p.Min != nil {
-			o.Bounds.HasMin, o.Bounds.Min = true, *p.Min
+			o.Bounds = o.Bounds.WithMin(*p.Min)
 		}
 		if p.Max != nil {
-			o.Bounds.HasMax, o.Bounds.Max = true, *p.Max
+			o.Bounds = o.Bounds.WithMax(*p.Max)
 		}
 		if p.TTL != "" {
 			o.Expiry, _ = counter.ParseExpiry(p.TTL) // the only error is that the time is too short
@@ -157,7 +157,7 @@ func (w *world) commit(id uint64, op history.Op) *fsm.Applied {
 			o.Counters = append(o.Counters, counter.Counter{Key: c.Key, Value: c.Value})
 		}
 		if p.IfRevision != nil {
-			o.Condition = counter.Condition{Checked: true, ModRevision: *p.IfRevision}
+			o.Condition = counter.AtModRevision(*p.IfRevision)
 		}
 		m.Operations = append(m.Operations, o)
 	}

@@ -92,7 +92,7 @@ func (m Merge) checkLevel(ctx context.Context) error {
 	if len(m.Table.rows) == 0 {
 		return nil
 	}
-	anyValue := counter.Bounds{HasMin: true, Min: math.MinInt64}
+	anyValue := counter.Bounds{}.WithMin(math.MinInt64)
 	_, err := m.Cluster.Batch(ctx, []counter.Operation{{Kind: counter.Require, Group: m.Table.rows[0].Group, All: true, Bounds: anyValue}})
 	return err
 }
