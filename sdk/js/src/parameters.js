@@ -234,17 +234,18 @@ export function encodeCounters(counters) {
 
 /**
  * Encodes the conditions of a change, such as min and ttl. Unknown names are sent, too, so that the
- * node refuses them. Otherwise a typing error in min would remove the bound.
+ * node refuses them. Otherwise a typing error in min would remove the bound. For the same reason,
+ * `min: undefined` is refused.
  *
  * @param {import('../types/index.d.ts').Conditions} conditions
  */
-export function encodeConditions({ min, max, ...rest }) {
+export function encodeConditions(conditions) {
   // Without the hold, ttl would be that of the counter.
-  if ('hold' in rest && typeof rest.hold !== 'string') throw TallyError.refused('invalid_request', 'hold is not a string')
+  if ('hold' in conditions && typeof conditions.hold !== 'string') throw TallyError.refused('invalid_request', 'hold is not a string')
   return {
-    ...rest,
-    ...(min !== undefined && { min: encodeInt64(min, 'min') }),
-    ...(max !== undefined && { max: encodeInt64(max, 'max') }),
+    ...conditions,
+    ...('min' in conditions && { min: encodeInt64(conditions.min, 'min') }),
+    ...('max' in conditions && { max: encodeInt64(conditions.max, 'max') }),
   }
 }
 

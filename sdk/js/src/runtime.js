@@ -8,6 +8,12 @@ export function inWorkers() {
   return globalThis.navigator?.userAgent === 'Cloudflare-Workers'
 }
 
+/** Reports whether the runtime is one for servers. Electron contains Node.js, but runs an app. */
+export function inServerRuntime() {
+  const { process, Deno, EdgeRuntime } = /** @type {any} */ (globalThis)
+  return Boolean(Deno || EdgeRuntime || inWorkers() || (process?.versions?.node && !process.versions.electron))
+}
+
 /** Reports whether Next.js has replaced the global fetch by one that caches replies. */
 export function inNextServer() {
   return Symbol.for('next-patch') in globalThis || '__nextPatched' in (globalThis.fetch ?? {})

@@ -72,10 +72,30 @@ test('options that are no object are refused', async () => {
     await assert.rejects(call, { reason: 'invalid_request', definite: true, message: /options/ })
   }
   await assert.rejects(tally.confirmHold('g', 'h', 1200), { reason: 'invalid_request', message: /counters/ })
-  await assert.rejects(tally.contribute('g', 'ms', { user: 'ann', value: undefined, keep: 'lowest' }), { reason: 'invalid_request', message: /keep needs a value/ })
+  await assert.rejects(tally.contribute('g', 'ms', { user: 'ann', keep: 'lowest' }), { reason: 'invalid_request', message: /keep needs a value/ })
   assert.throws(() => tally.watch('g'), /callback/)
   assert.throws(() => tally.watchPrefix('g'), /callback/)
   assert.throws(() => tally.watchPrefix(undefined, () => {}), { reason: 'invalid_group' })
+})
+
+test('an undefined amount or bound is refused, and a call without an amount means 1', async (t) => {
+  const node = await FakeNode.start(t, [], problem('forbidden', { status: 403 }))
+  const tally = /** @type {any} */ (client(t, node))
+  const one = { groupID: 'g', key: 'a', value: 1 }
+  for (const name of ['value', 'min', 'max']) {
+    const unset = { [name]: undefined }
+    const many = { groupID: 'g', ...(name === 'value' ? { counters: { a: undefined } } : { counters: { a: 1 }, ...unset }) }
+    const calls = [
+      ...['increase', 'decrease', 'contribute', 'increaseContribution'].flatMap((op) => [() => tally[op]('g', 'a', unset), () => tally.batch([{ op, group: 'g', key: 'a', ...unset }])]),
+      ...['increase', 'decrease'].flatMap((op) => [() => tally[`${op}GroupCounter`]({ ...one, ...unset }), () => tally[`${op}GroupCounters`](many)]),
+      ...['increase', 'decrease', 'contribute', 'increase-contribution'].map((op) => () => tally.batchGroupCounters({ operations: [{ op, ...many }] })),
+      () => new Promise((_, failed) => tally.keepContribution('g', 'a', { ...unset, failed })),
+    ]
+    for (const call of calls) await assert.rejects(call, { reason: 'invalid_value', definite: true, message: new RegExp(`${name}.* is undefined`) })
+  }
+  await assert.rejects(tally.set('g', 'a', undefined), { reason: 'invalid_value' })
+  await assert.rejects(tally.increase('g', 'a', { ttl: undefined }), { reason: 'forbidden' })
+  assert.deepEqual(node.received.map(({ body }) => body), [{ counters: { a: '1' } }])
 })
 
 test('events that do not exist are refused, with those that do', () => {

@@ -5,6 +5,7 @@ import { describe, test } from 'node:test'
 import { connect } from '../src/index.js'
 import { remainingMs } from '../src/identity/token.js'
 import { FakeNode, json, problem, reset, silence, stream, tokenWith, until } from './fakenode.js'
+import { inApp } from './page.js'
 
 /**
  * @typedef {import('../types/index.d.ts').Chat} Chat
@@ -176,6 +177,7 @@ describe('a guest', () => {
 
   /** Starts a node with guests. The token of g1 is g1.0, and g1.1 after a renewal. @param {import('node:test').TestContext} t */
   function startNode(t, forgotten = new Set()) {
+    inApp(t)
     let guests = 0
     return FakeNode.start(t, [], (request, response) => {
       const [user, renewals] = request.headers.authorization?.slice('Bearer '.length).split('.') ?? []
@@ -238,7 +240,26 @@ describe('a guest', () => {
     assert.deepEqual(node.received.slice(1).map(({ body }) => body.operations[0].user), ['g1', 'ann'])
   })
 
+  test('reads on a server, but does not write there, even if it is stored', async (t) => {
+    const items = withStorage(t)
+    const node = await startNode(t)
+    delete process.versions.electron
+    const refusal = { reason: 'invalid_user', definite: true, message: /on a server/ }
+    /** @type {string | undefined} */
+    let token
+    const tally = client(t, node, { guest: true, token: () => token })
+    assert.deepEqual(await tally.get('g'), { a: 6 })
+    await assert.rejects(tally.contribute('g', 'a'), refusal)
+    await assert.rejects(tally.increaseGroupCounter({ groupID: 'g', key: 'a', value: 1 }), refusal)
+    items.set(`tally-guest ${node.url}`, JSON.stringify({ user: 'g7', token: 'g7.0', dueMs: Date.now() + 3_600_000 }))
+    await assert.rejects(client(t, node, { guest: true }).batch([{ op: 'increase', group: 'g', key: 'a' }]), refusal)
+    token = tokenWith({ sub: 'ann' })
+    await tally.contribute('g', 'a')
+    assert.deepEqual(node.received.map(({ body }) => body?.operations[0].user), [undefined, 'ann'])
+  })
+
   test('that cannot be had ends the change, and the error says why', async (t) => {
+    inApp(t)
     const node = await FakeNode.start(t, [problem('route_not_found', { status: 404 }), problem('rate_limited', { status: 429, retryAfter: 600 })])
     const tally = client(t, node, { guest: true })
     await assert.rejects(tally.increase('g', 'a'), { definite: true, message: /--guest-secret-file/ })

@@ -1,4 +1,14 @@
-// The globals of a web page, for tests in Node.js.
+// The globals of a web page or an app, for tests in Node.js.
+
+/**
+ * Makes the process an app, which has one visitor, but no document.
+ *
+ * @param {import('node:test').TestContext} t
+ */
+export function inApp(t) {
+  process.versions.electron = '30.0.0'
+  t.after(() => delete process.versions.electron)
+}
 
 /**
  * Gives the process a document, a localStorage and the events of a page.

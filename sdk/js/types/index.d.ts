@@ -20,7 +20,7 @@ export interface ConnectOptions {
   token?: string | TokenFunction
   /**
    * Without a token, become a guest at the first change. All tabs and later visits share the guest
-   * through `localStorage`. The nodes need `--guest-secret-file`.
+   * through `localStorage`. The nodes need `--guest-secret-file`. On a server, a guest's changes are refused.
    */
   guest?: boolean
   /**

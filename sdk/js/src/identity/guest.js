@@ -1,5 +1,5 @@
 import { TallyError } from '../errors.js'
-import { isHidden, onPageEvent, storage, tabLocks } from '../platform.js'
+import { inPage, inServerRuntime, isHidden, onPageEvent, storage, tabLocks } from '../platform.js'
 import { Scope } from '../scope.js'
 import { remainingMs } from './token.js'
 
@@ -91,6 +91,7 @@ export class Guest {
    * @param {boolean} create waits for a new guest if there is none
    */
   async prepare(create) {
+    if (create && !inPage() && inServerRuntime()) throw TallyError.refused('invalid_user', 'on a server, all visitors would be one guest; write from the browser, or connect with a token')
     this.load()
     if (Date.now() >= (this.dueMs ?? Infinity)) {
       this.#retryMs = Date.now() + RETRY_MS

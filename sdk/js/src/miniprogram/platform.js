@@ -18,6 +18,7 @@ export const resolveURL = (/** @type {string} */ text) => text
 // It has none of these.
 export const inWorkers = () => false
 export const inNextServer = () => false
+export const inServerRuntime = () => false
 export const fetchCanStream = () => false
 export const textDecoderClass = () => undefined
 export const newAsyncContext = () => undefined

@@ -15,11 +15,13 @@ import { encodeRequirement } from './require.js'
  * @param {string} op
  * @param {number} [usual] the value if the call has none
  */
-const withValue = (op, usual) => (/** @type {any} */ { key, value, ...options }) => {
+const withValue = (op, usual) => (/** @type {any} */ call) => {
+  // `value: undefined` is refused later, or a gift without a price would cost 1.
+  const { key, value, ...options } = { value: usual, ...call }
   checkKey(key)
   // A time of 1 could never be beaten.
-  if (value === undefined && options.keep !== undefined) throw TallyError.refused('invalid_request', 'keep needs a value')
-  return { ...options, op, counters: Object.fromEntries([[key, value === undefined ? usual : value]]) }
+  if (!('value' in call) && options.keep !== undefined) throw TallyError.refused('invalid_request', 'keep needs a value')
+  return { ...options, op, counters: Object.fromEntries([[key, value]]) }
 }
 
 const withKey = (/** @type {string} */ op) => (/** @type {any} */ { key, ...options }) => {

@@ -10,6 +10,7 @@ import { after, before, describe, test } from 'node:test'
 import { sign } from '../../../../examples/token.js'
 import { connect } from '../../src/index.js'
 import { until } from '../fakenode.js'
+import { inApp } from '../page.js'
 import { launch, missingForBrowser } from './chromium.js'
 import { Cluster, missingForCluster, skipFor } from './cluster.js'
 import { codeIn } from './manual.js'
@@ -74,6 +75,7 @@ describe('visitors and services', skipFor(missingForCluster()), () => {
   }
 
   test('thirty claps and the views of 50 posts count, each once', async (t) => {
+    inApp(t)
     const posts = range(50).map((i) => `post:busy-${i}`)
     await Promise.all([{ guest: true }, { token: sign(SECRET, 'ann') }].map(async (options) => {
       const tally = client(t, options)
@@ -84,6 +86,7 @@ describe('visitors and services', skipFor(missingForCluster()), () => {
   })
 
   test('a guest reads 50 contributions with one request, and a service lists them', async (t) => {
+    inApp(t)
     let requests = 0
     const tally = client(t, { guest: true, attemptTimeout: 30_000, fetch: (url, init) => (requests++, fetch(url, init)) })
     await tally.contribute('post:mine-7', 'likes')
