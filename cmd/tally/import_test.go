@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -10,6 +11,7 @@ import (
 	"tally/client"
 	"tally/cmd/tally/internal/bulk"
 	"tally/counter"
+	"tally/server/servertest"
 )
 
 func TestInputHasALimit(t *testing.T) {
@@ -75,5 +77,26 @@ func TestProgressIsShownOnceASecond(t *testing.T) {
 				t.Errorf("got %q, want %q", out.String(), want)
 			}
 		})
+	}
+}
+
+func TestImportReadsOnlyTheEncodingThatIsNamed(t *testing.T) {
+	const file = "group,key,value\n\xA3\xF3d\x9F,likes,5\n" // Windows-1250
+	node := servertest.Start(t)
+	mustFail(t, "line 2 is in another encoding.*--encoding", file, "-e", node.URL(), "import", "-")
+	mustFail(t, "line 2 is in another encoding", file, "-e", node.URL(), "import", "--encoding", "shift_jis", "-")
+	mustFail(t, `"excel" is unknown`, file, "-e", node.URL(), "import", "--encoding", "excel", "-")
+	mustRun(t, file, "-e", node.URL(), "import", "--encoding", "windows-1250", "-")
+	mustRun(t, "\uFEFFgroup,key,value\nŁódź,views,7\n", "-e", node.URL(), "import", "--encoding", "windows-1250", "-")
+	if got := mustRun(t, "", "-e", node.URL(), "export"); !strings.Contains(got, "expires\nŁódź,likes,5,\nŁódź,views,7,\nexported") {
+		t.Errorf("got %q", got)
+	}
+}
+
+// mustFail runs a command that must change nothing, and print what the pattern matches.
+func mustFail(t *testing.T, pattern, stdin string, args ...string) {
+	t.Helper()
+	if code, output := runWith(t, stdin, args...); code != exitFailure && code != exitUsage || !regexp.MustCompile("(?s)"+pattern).MatchString(output) {
+		t.Errorf("tally %v: exit code %d with %q, want a refusal with %q", args, code, output, pattern)
 	}
 }

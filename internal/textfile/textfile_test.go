@@ -1,6 +1,7 @@
 package textfile_test
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -9,42 +10,34 @@ import (
 )
 
 func TestDecode(t *testing.T) {
-	for _, test := range []struct {
-		name, data, want string
-		legacy           bool
-	}{
-		{"empty", "", "", false},
-		{"UTF-8", "aü€\r\n", "aü€\r\n", false},
-		{"a mark", "\uFEFFaü", "aü", false},
-		{"two marks", "\uFEFF\uFEFFa\uFEFF", "a\uFEFF", false},
-		{"UTF-16LE", "\xFF\xFEa\x00\xFC\x00\x3D\xD8\x00\xDE", "aü😀", false},
-		{"UTF-16BE", "\xFE\xFF\x00a\x00\xFC", "aü", false},
-		{"UTF-16LE without a mark", "a\x00b\x00\xFC\x00", "abü", false},
-		{"UTF-16BE without a mark", "\x00a\x00b\x00\xFC", "abü", false},
-		{"UTF-16 with a replacement character", "\xFF\xFE\xFD\xFF", "\uFFFD", false},
-		{"UTF-32LE", "\xFF\xFE\x00\x00\xFC\x00\x00\x00", "ü", false},
-		{"UTF-32BE", "\x00\x00\xFE\xFF\x00\x00\x00\xFC", "ü", false},
-		{"Windows-1252", "Gr\xFC\xDFe \x80", "Grüße €", true},
+	for _, test := range []struct{ name, data, want string }{
+		{"empty", "", ""},
+		{"UTF-8", "aü€\r\n", "aü€\r\n"},
+		{"a mark", "\uFEFFaü", "aü"},
+		{"two marks", "\uFEFF\uFEFFa\uFEFF", "a\uFEFF"},
+		{"a replacement character", "\uFEFFa\uFFFD", "a\uFFFD"},
+		{"UTF-16LE", "\xFF\xFEa\x00\xFC\x00\x3D\xD8\x00\xDE", "aü😀"},
+		{"UTF-16BE", "\xFE\xFF\x00a\x00\xFC", "aü"},
 	} {
-		text, legacy, err := textfile.Decode([]byte(test.data))
-		if string(text) != test.want || legacy != test.legacy || err != nil {
-			t.Errorf("%s: got %q, %v, %v; want %q, %v", test.name, text, legacy, err, test.want, test.legacy)
+		if text, err := textfile.Decode([]byte(test.data)); string(text) != test.want || err != nil {
+			t.Errorf("%s: got %q, %v; want %q", test.name, text, err, test.want)
 		}
 	}
 }
 
 func TestDecodeDoesNotGuess(t *testing.T) {
 	for _, test := range []struct{ name, data, want string }{
-		{"two encodings", "ü\n\xFC\n", "line 2 is not UTF-8"},
-		{"a mark before Windows-1252", "\uFEFFa\n\n\xFC", "line 3 is not UTF-8"},
-		{"GBK", "a\n\xB7\xBF\xBC\xE4", "line 2 is neither"},
-		{"Windows-1251", "\xEB\xE0\xE9\xEA", "line 1 is neither"},
-		{"a byte that Windows-1252 lacks", "f\x81r", "line 1 is neither"},
-		{"half a character", "\xFF\xFEa\x00b", "UTF-16, but is cut short"},
-		{"half a surrogate pair", "\xFF\xFE\x3D\xD8a\x00", "UTF-16, but is cut short or damaged"},
-		{"a workbook", "PK\x03\x04\x14\x00\x00\x00", "not text"},
+		{"Windows-1252", "a\r\nGr\xFC\xDFe", "line 2 "},
+		{"an old Mac's file", "a\rb\rf\x9Fr", "line 3 "},
+		{"two encodings", "ü\n\xFC\n", "line 2 "},
+		{"a mark before Windows-1252", "\uFEFFa\n\n\xFC", "line 3 "},
+		{"GBK", "a\n\xB7\xBF\xBC\xE4", "line 2 "},
+		{"UTF-16 without a mark", "a\x00b\x00", "line 1 "},
+		{"UTF-32", "\xFF\xFE\x00\x00a\x00\x00\x00", "line 1 "},
+		{"half a character", "\xFF\xFEa\x00\n\x00b", "line 2 "},
+		{"half a surrogate pair", "\xFF\xFE\x3D\xD8a\x00", "line 1 "},
 	} {
-		if text, _, err := textfile.Decode([]byte(test.data)); err == nil || !strings.Contains(err.Error(), test.want) {
+		if text, err := textfile.Decode([]byte(test.data)); !errors.Is(err, textfile.ErrEncoding) || !strings.HasPrefix(err.Error(), test.want) {
 			t.Errorf("%s: got %q, %v; want an error with %q", test.name, text, err, test.want)
 		}
 	}
@@ -55,11 +48,11 @@ func FuzzDecode(f *testing.F) {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		text, _, err := textfile.Decode(data)
+		text, err := textfile.Decode(data)
 		if err != nil {
 			return
 		}
-		if again, _, err := textfile.Decode(text); !utf8.Valid(text) || err != nil || string(again) != string(text) {
+		if again, err := textfile.Decode(text); !utf8.Valid(text) || err != nil || string(again) != string(text) {
 			t.Errorf("%q became %q, and then %q, %v", data, text, again, err)
 		}
 	})
