@@ -30,7 +30,8 @@ var errMoving = errors.New(`"tally set-aside" was interrupted, and has moved onl
 
 // SetAside moves everything in the data directory of a stopped node into a new folder below "old", and
 // returns that folder, or "" if there was nothing to move. It deletes nothing, and also accepts corrupt
-// data. If it is interrupted, Open fails until SetAside has been repeated.
+// data. If it is interrupted, Open fails until SetAside has been repeated. If a file cannot be moved,
+// the others are moved back.
 //
 // The caller must be root or the node's user. What root creates belongs to the node's user.
 func SetAside(dir string) (folder string, err error) {
@@ -49,8 +50,13 @@ func SetAside(dir string) (folder string, err error) {
 	if err != nil {
 		return "", err
 	}
+	wasMarked := a.has(setAsideMark)
 	for _, step := range steps {
-		if err := step(); err != nil {
+		err := step()
+		if _, isRename := errors.AsType[*os.LinkError](err); isRename { // repeating would fail again
+			return "", a.giveUp(err, wasMarked)
+		}
+		if err != nil {
 			return "", err
 		}
 	}
@@ -61,7 +67,7 @@ func SetAside(dir string) (folder string, err error) {
 // entered a cluster since. It changes nothing, so the node may be running.
 func CheckSetAside(dir string) (err error) {
 	defer func() { err = inDirectory(Config{Dir: dir}, filemode.Explain(err)) }()
-	if err := cmp.Or(checkMoved(dir), checkMovable(dir)); err != nil {
+	if err := cmp.Or(checkMoved(dir), CheckMovable(dir)); err != nil {
 		return err
 	}
 	identity, _, err := (&identityFileStore{dir: dir}).Load()
@@ -107,10 +113,10 @@ type aside struct {
 	uid, gid int      // of the node's user
 }
 
-// checkMovable returns an error if dir has other files, and none that only a node would have made.
+// CheckMovable returns an error if dir has other files, and none that only a node would have made.
 // Unlike a node, which would merely refuse to start, SetAside would empty a directory that was named by
 // mistake. So a name as common as "snapshots" is not enough.
-func checkMovable(dir string) error {
+func CheckMovable(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil || checkMoved(dir) != nil { // after an interruption, only the history may be left
 		return err
@@ -129,7 +135,7 @@ func checkMovable(dir string) error {
 }
 
 func openAside(dir string) (_ *aside, err error) {
-	if err := checkMovable(dir); err != nil {
+	if err := CheckMovable(dir); err != nil {
 		return nil, err
 	}
 	a := &aside{}
@@ -166,7 +172,7 @@ func openAside(dir string) (_ *aside, err error) {
 
 // plan returns the steps of SetAside, and the path of the folder that they fill.
 func (a *aside) plan(now time.Time) (steps []func() error, folder string, err error) {
-	names, err := a.dataNames()
+	names, err := a.dataNames(".")
 	if err != nil {
 		return nil, "", err
 	}
@@ -190,10 +196,39 @@ func (a *aside) plan(now time.Time) (steps []func() error, folder string, err er
 	return steps, filepath.Join(a.root.Name(), final), nil
 }
 
-// dataNames returns what must be moved. node.json comes first, because without it no build uses the
-// other files, even if movingDir is lost.
-func (a *aside) dataNames() (names []string, err error) {
-	entries, err := fs.ReadDir(a.root.FS(), ".")
+// giveUp moves the files back after a rename has failed, and returns the error to report.
+func (a *aside) giveUp(cause error, keepMark bool) error {
+	if err := a.undo(keepMark); err != nil {
+		return fmt.Errorf("%w; moving the other files back from %s has failed too: %w", cause, movingDir, err)
+	}
+	if errors.Is(cause, syscall.EBUSY) || errors.Is(cause, syscall.EXDEV) {
+		return fmt.Errorf("%w; nothing was moved, because files cannot move across a mount point; unmount it, and try again", cause)
+	}
+	return fmt.Errorf("%w; nothing was moved", cause)
+}
+
+// undo reverses the steps of plan. node.json comes last, for the reason given at dataNames.
+func (a *aside) undo(keepMark bool) error {
+	names, err := a.dataNames(movingDir)
+	if err != nil {
+		return err
+	}
+	for _, name := range slices.Backward(names) {
+		if err := a.move(filepath.Join(movingDir, name), name); err != nil {
+			return err
+		}
+	}
+	err = a.root.Remove(movingDir)
+	if err == nil && !keepMark {
+		err = a.root.Remove(setAsideMark)
+	}
+	return errors.Join(err, a.syncParent(movingDir))
+}
+
+// dataNames returns what must be moved out of dir. node.json comes first, because without it no build
+// uses the other files, even if movingDir is lost.
+func (a *aside) dataNames(dir string) (names []string, err error) {
+	entries, err := fs.ReadDir(a.root.FS(), dir)
 	for _, entry := range entries {
 		switch name := entry.Name(); name {
 		case setAsideDir, lostAndFound, lockFile:

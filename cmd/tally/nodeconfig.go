@@ -17,7 +17,7 @@ func nodeFlags(c *cobra.Command, config *server.Config) {
 // scripts that run in a node's container rely on the defaults.
 func (p *program) readNodeConfig(c *cobra.Command, config *server.Config) (err error) {
 	given := map[string]string{}
-	for _, name := range []string{"config", "data-dir", "node-id", "log-store"} {
+	for _, name := range []string{"config", "data-dir", "node-id", "log-store", "backup-endpoint", "backup-region", "backup-url-style", "backup-instance-role"} {
 		if flag := c.Flags().Lookup(name); flag != nil && flag.Changed {
 			given[name] = flag.Value.String()
 		}

@@ -60,6 +60,9 @@ Run it as the user of the node. With "-" the backup is read from standard input.
 		if err := p.readNodeConfig(c, &config); err != nil {
 			return err
 		}
+		if c.Flag("config").Value.String() != "" {
+			from.config = config
+		}
 		if err := counter.CheckNodeID(config.NodeID); err != nil {
 			return usagef("--node-id: %w", err)
 		}

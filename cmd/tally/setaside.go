@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"tally/internal/archive"
 	"tally/server"
 	"tally/storage"
 )
@@ -45,6 +47,9 @@ Until you remove the folder "old", the node does not start an empty cluster. It 
 		if file := c.Flag("config").Value.String(); file != "" && isSameFile(filepath.Dir(file), config.DataDir) {
 			return usagef("%s is inside the data directory, so it would be moved too; move it elsewhere first", file)
 		}
+		if found := findArchive(config.DataDir); found != "" {
+			return usagef("the archive %s is inside the data directory, so it would be moved too; move it elsewhere first, and change backup-to in the settings", found)
+		}
 		folder, err := storage.SetAside(config.DataDir)
 		if err != nil {
 			return fmt.Errorf("cannot set the data aside: %w", err)
@@ -52,6 +57,25 @@ Until you remove the folder "old", the node does not start an empty cluster. It 
 		return p.print(setAsideDocument(config.DataDir, folder))
 	}
 	return c
+}
+
+// findArchive returns the path of an archive among the files that would be moved, or "". It looks at the
+// files, because the node's backup-to may be a flag, which this command cannot see.
+func findArchive(dataDir string) (found string) {
+	if storage.CheckMovable(dataDir) != nil { // a wrong path could have millions of files
+		return ""
+	}
+	_ = fs.WalkDir(os.DirFS(dataDir), ".", func(name string, _ fs.DirEntry, _ error) error { // SetAside reports errors
+		if name == "old" {
+			return fs.SkipDir
+		}
+		if archive.IsObject(filepath.Base(name)) {
+			found = filepath.Join(dataDir, name, "../..") // above the folder of the series
+			return fs.SkipAll
+		}
+		return nil
+	})
+	return found
 }
 
 func isSameFile(a, b string) bool {

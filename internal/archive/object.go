@@ -159,6 +159,12 @@ func parseName(text string) (o object, rest string, ok bool) {
 	return o, rest, err == nil && 0 < o.first && o.first <= o.last
 }
 
+// IsObject reports whether a file name is that of a base backup or a log object.
+func IsObject(name string) bool {
+	o, rest, ok := parseName(name)
+	return ok && rest == "" && o.kind != kindIdle
+}
+
 // markOf identifies an entry. Its index and term are not enough: they repeat after a rollback.
 func markOf(entry *raft.Log) uint64 { return xxhash.Sum64(appendEntry(nil, entry)) }
 
