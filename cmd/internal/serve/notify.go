@@ -24,17 +24,18 @@ const (
 // notifyVariable names the socket of the service manager.
 const notifyVariable = "NOTIFY_SOCKET"
 
-// notifyTimeout is how long the node waits for a service manager that does not read.
+// notifyTimeout is how long a stopping node waits for a service manager that does not read.
 const notifyTimeout = time.Second
 
 // notify tells the service manager the state of the node: see sd_notify(3). systemd sets
-// NOTIFY_SOCKET if the unit has Type=notify. Without it, notify does nothing.
-func (p *Program) notify(state string, logger hclog.Logger) {
+// NOTIFY_SOCKET if the unit has Type=notify. Without it, notify does nothing. While the manager's queue
+// is full, notify waits until ctx ends, because a unit that misses READY=1 is starting for ever.
+func (p *Program) notify(ctx context.Context, state string, logger hclog.Logger) {
 	socket := p.getenv(notifyVariable)
 	if socket == "" {
 		return
 	}
-	if err := sendDatagram(socket, state); err != nil {
+	if err := sendDatagram(ctx, socket, state); err != nil {
 		logger.Warn("cannot report this node's state to systemd, which may keep waiting for it; check NOTIFY_SOCKET and the unit's Type", "state", state, "error", err)
 	}
 }
@@ -54,7 +55,7 @@ func (p *Program) awaitReady(ctx context.Context, n *server.Node, logger hclog.L
 			reason = waitingReason(n.Cluster().Ready(false))
 		}
 		if reason != shown {
-			p.notify(notifyStatus+reason, logger)
+			p.notify(ctx, notifyStatus+reason, logger)
 			shown = reason
 		}
 		if err == nil || ctx.Err() != nil {
@@ -81,11 +82,11 @@ func waitingReason(checks []counter.Check) string {
 // While a unit is starting, systemd merges "systemctl reload" into the start: it reports success
 // without sending the signal. The reload comes after the notification, so that no request can fall
 // between the two.
-func (p *Program) announceReady(files fileVersions, reloads chan<- os.Signal, logger hclog.Logger) {
+func (p *Program) announceReady(ctx context.Context, files fileVersions, reloads chan<- os.Signal, logger hclog.Logger) {
 	if p.getenv(notifyVariable) == "" {
 		return
 	}
-	p.notify(notifyReady, logger)
+	p.notify(ctx, notifyReady, logger)
 	if !files.haveChanged() {
 		return
 	}
@@ -95,15 +96,20 @@ func (p *Program) announceReady(files fileVersions, reloads chan<- os.Signal, lo
 	}
 }
 
-func sendDatagram(socket, message string) error {
+func (p *Program) announceStop(logger hclog.Logger) {
+	ctx, cancel := context.WithTimeout(context.Background(), notifyTimeout)
+	defer cancel()
+	p.notify(ctx, notifyStopping, logger)
+}
+
+func sendDatagram(ctx context.Context, socket, message string) error {
 	conn, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: socket, Net: "unixgram"})
 	if err != nil {
 		return err
 	}
 	defer func() { _ = conn.Close() }()
-	if err := conn.SetWriteDeadline(time.Now().Add(notifyTimeout)); err != nil {
-		return err
-	}
+	stop := context.AfterFunc(ctx, func() { _ = conn.Close() }) // this ends a blocked write
+	defer stop()
 	_, err = conn.Write([]byte(message))
 	return err
 }

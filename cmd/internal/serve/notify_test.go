@@ -10,8 +10,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"tally/counter"
 	"tally/internal/testkit/await"
+	"tally/internal/testkit/need"
 	"tally/server"
 	"tally/storage"
 )
@@ -61,6 +64,40 @@ func TestServiceManagerIsNotified(t *testing.T) {
 	if code := <-exited; code != exitOK {
 		t.Errorf("exit code %d", code)
 	}
+}
+
+func TestReadyWaitsForABusyServiceManager(t *testing.T) {
+	need.Slow(t)
+	address := &net.UnixAddr{Name: filepath.Join(t.TempDir(), "notify"), Net: "unixgram"}
+	socket, err := net.ListenUnixgram("unixgram", address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = socket.Close() }()
+	for err == nil { // until the queue has been full for a while
+		ctx, cancel := context.WithTimeout(t.Context(), notifyTimeout)
+		err = sendDatagram(ctx, address.Name, "other")
+		cancel()
+	}
+	announced := make(chan struct{})
+	go func() {
+		defer close(announced)
+		p := &Program{Environ: []string{"NOTIFY_SOCKET=" + address.Name}}
+		p.announceReady(t.Context(), nil, nil, hclog.NewNullLogger())
+	}()
+	select {
+	case <-announced:
+	case <-time.After(2 * notifyTimeout):
+	}
+	if err := socket.SetReadDeadline(time.Now().Add(time.Minute)); err != nil {
+		t.Fatal(err)
+	}
+	for message := make([]byte, 100); !strings.HasPrefix(string(message), notifyReady); {
+		if _, err := socket.Read(message); err != nil {
+			t.Fatal(err)
+		}
+	}
+	<-announced
 }
 
 // "systemctl status" says what a node waits for, and stops saying it when the node is ready.

@@ -93,8 +93,8 @@ func (p *Program) serve(ctx context.Context, s settings) error {
 	go s.reloadAt(ctx, hangup, n, logger) // a stop does not wait for a reload, whose files may hang
 	go raftMetrics.followMembers(ctx, n.Cluster().OtherMembers)
 	if p.awaitReady(ctx, n, logger) == nil {
-		p.announceReady(files, hangup, logger)
 		pacer.follow(n.Machine().Bytes)
+		p.announceReady(ctx, files, hangup, logger)
 		debug.FreeOSMemory() // reading the log at the start leaves much garbage
 		// The journal would store the tips as errors.
 		if s.standsAlone() && !p.writesToJournal() {
@@ -102,7 +102,7 @@ func (p *Program) serve(ctx context.Context, s settings) error {
 		}
 	}
 	<-ctx.Done()
-	p.notify(notifyStopping, logger)
+	p.announceStop(logger)
 	logger.Info("stopping", "node", n.ID(), "reason", context.Cause(ctx))
 	n.AnnounceStop()
 	time.Sleep(config.DrainTime) // another signal ends the process
