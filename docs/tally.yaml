@@ -302,6 +302,10 @@ backup-region: ""
 # Where the bucket name goes in S3 URLs: auto, path or host.
 backup-url-style: auto
 
+# The server-side encryption that uploads request, if the bucket's policy requires it:
+# AES256, aws:kms or aws:kms:KEY. If it is empty, the bucket's default applies.
+backup-encryption: ""
+
 # The S3 credentials come from the environment variables AWS_ACCESS_KEY_ID and
 # AWS_SECRET_ACCESS_KEY. If these are not set, true lets the node get credentials from
 # the cloud's metadata service.

@@ -48,6 +48,7 @@ func (c *Config) validateArchive() error {
 func (c *Config) openStore(location string) (archive.Store, error) {
 	store, err := objstore.Open(location, objstore.Access{
 		Endpoint: c.BackupEndpoint, Region: c.BackupRegion, URLStyle: c.BackupURLStyle, Keys: objstore.Keys(c.BucketKeys), InstanceRole: c.BackupInstanceRole,
+		Encryption: c.BackupEncryption,
 		// An archive on the node's own disk must stop growing before the node refuses changes.
 		ReserveBytes: 2 * min(cmp.Or(c.DiskReserveBytes, Default().DiskReserveBytes), 1<<60),
 	})

@@ -2,6 +2,7 @@ package objstore
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/md5"
 	"crypto/sha256"
@@ -13,6 +14,7 @@ import (
 	"io/fs"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"path"
 	"strings"
@@ -20,6 +22,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/encrypt"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 )
 
@@ -39,6 +42,7 @@ const (
 type bucket struct {
 	client       minio.Core
 	name, prefix string
+	encryption   encrypt.ServerSide // nil leaves it to the bucket
 }
 
 // openBucket uses the library's transport if transport is nil.
@@ -65,6 +69,10 @@ func openBucket(location string, access Access, transport http.RoundTripper) (St
 	if err != nil {
 		return nil, err
 	}
+	encryption, err := serverSideEncryption(access.Encryption)
+	if err != nil {
+		return nil, err
+	}
 	client, err := minio.New(endpoint.Host, &minio.Options{
 		Creds: keys, Secure: endpoint.Scheme == "https", Region: access.Region, BucketLookup: lookup, Transport: transport, MaxRetries: 3,
 	})
@@ -73,7 +81,22 @@ func openBucket(location string, access Access, transport http.RoundTripper) (St
 	}
 	// The library prefers Amazon's dual-stack hosts, which a firewall or a private network may lack.
 	client.SetS3EnableDualstack(strings.Contains(endpoint.Host, ".dualstack."))
-	return &bucket{client: minio.Core{Client: client}, name: name, prefix: strings.Trim(prefix, "/")}, nil
+	return &bucket{client: minio.Core{Client: client}, name: name, prefix: strings.Trim(prefix, "/"), encryption: encryption}, nil
+}
+
+func serverSideEncryption(setting string) (encrypt.ServerSide, error) {
+	key, hasKey := strings.CutPrefix(setting, "aws:kms:")
+	switch {
+	case setting == "":
+		return nil, nil
+	case setting == "AES256":
+		return encrypt.NewSSE(), nil
+	case setting == "aws:kms":
+		return encrypt.NewSSEKMS("", nil)
+	case hasKey && key != "":
+		return encrypt.NewSSEKMS(key, nil)
+	}
+	return nil, fmt.Errorf("backup-encryption %q is unknown; use AES256, aws:kms or aws:kms:KEY", setting)
 }
 
 func bucketLookup(style, host string) (minio.BucketLookupType, error) {
@@ -121,7 +144,10 @@ func (b *bucket) Put(ctx context.Context, name string, content io.Reader) error 
 	defer cancel()
 	md5Sum, sha256Sum := checksums(part.Bytes())
 	_, err := b.client.PutObject(ctx, b.name, b.key(name), bytes.NewReader(part.Bytes()), int64(part.Len()), md5Sum, sha256Sum,
-		minio.PutObjectOptions{DisableContentSha256: true}) // this turns off only the chunked signature
+		minio.PutObjectOptions{
+			DisableContentSha256: true, // this turns off only the chunked signature
+			ServerSideEncryption: b.encryption,
+		})
 	return err
 }
 
@@ -129,7 +155,7 @@ func (b *bucket) Put(ctx context.Context, name string, content io.Reader) error 
 func (b *bucket) putParts(ctx context.Context, key string, part *bytes.Buffer, rest io.Reader) (err error) {
 	begin, cancel := withUploadTimeout(ctx, 0)
 	defer cancel()
-	id, err := b.client.NewMultipartUpload(begin, b.name, key, minio.PutObjectOptions{})
+	id, err := b.client.NewMultipartUpload(begin, b.name, key, minio.PutObjectOptions{ServerSideEncryption: b.encryption})
 	if err != nil {
 		return err
 	}
@@ -242,13 +268,15 @@ func (b *bucket) List(ctx context.Context, folder string) ([]File, error) {
 func (b *bucket) walk(ctx context.Context, folder string, visit func(File)) error {
 	ctx, dog := newWatchdog(ctx)
 	defer dog.stop()
+	// Each page is progress. It can be empty while a versioned bucket skips its delete markers.
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotFirstResponseByte: dog.feed})
 	prefix := b.key(folder)
 	if prefix != "" {
 		prefix += "/"
 	}
 	for info := range b.client.ListObjectsIter(ctx, b.name, minio.ListObjectsOptions{Prefix: prefix}) {
 		if info.Err != nil {
-			return info.Err
+			return cmp.Or(context.Cause(ctx), info.Err) // after a stall, the library says only "context canceled"
 		}
 		dog.feed()
 		stored := info.LastModified

@@ -42,7 +42,9 @@ type Access struct {
 	Region string
 	// URLStyle says where a URL has the name of the bucket: "path", "host", or "auto" like "".
 	URLStyle string
-	Keys     Keys
+	// Encryption is the server-side encryption that uploads request: "AES256", "aws:kms", "aws:kms:KEY" or "".
+	Encryption string
+	Keys       Keys
 	// InstanceRole allows asking the cloud's metadata service for credentials, if Keys is empty.
 	InstanceRole bool
 	// ReserveBytes is the free space that is left on the disk of a directory.

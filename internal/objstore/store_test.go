@@ -212,6 +212,7 @@ func TestWrongSettings(t *testing.T) {
 		{"s3:///prefix", objstore.Access{Endpoint: endpoint, Keys: keys}, "want s3://BUCKET/PREFIX"},
 		{"s3://id:secret@bucket/prefix", objstore.Access{Endpoint: endpoint, Keys: keys}, "without keys"},
 		{"s3://id:secret/rest@bucket/prefix", objstore.Access{Endpoint: endpoint, Keys: keys}, "without keys"},
+		{"s3://bucket", objstore.Access{Endpoint: endpoint, Keys: keys, Encryption: "true"}, "use AES256, aws:kms or aws:kms:KEY"},
 		{"s3://bucket", objstore.Access{Endpoint: endpoint, Keys: keys, URLStyle: "dns"}, "use auto, path or host"},
 		{"s3://bucket", objstore.Access{Endpoint: endpoint, Keys: keys, URLStyle: "host"}, "not an IP address"},
 		{"s3://bucket", objstore.Access{Keys: keys}, "needs backup-endpoint"},
