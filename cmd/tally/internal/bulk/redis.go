@@ -56,6 +56,7 @@ type redisReader struct {
 	err      error
 	database int
 	table    *Table
+	seen     map[string]bool // SCAN can return a key twice
 	// Redis has PEXPIRETIME from version 7.0 on, and fields that expire from 7.4 on.
 	hasExpireTime, hasFieldExpiry bool
 }
@@ -70,54 +71,77 @@ type redisKey struct {
 	gone       bool     // it was deleted or replaced while it was read
 }
 
-// ReadRedis reads integer keys and hashes. It sends no command that changes anything.
+// ReadRedis reads integer keys and hashes, from all masters if the server belongs to a Redis Cluster.
+// It sends no command that changes anything.
 func ReadRedis(ctx context.Context, source Redis) (*Table, error) {
-	options := []redis.DialOption{
-		redis.DialConnectTimeout(source.Timeout), redis.DialTLSHandshakeTimeout(source.Timeout),
-		redis.DialReadTimeout(source.Timeout), redis.DialWriteTimeout(source.Timeout), redis.DialPassword(source.Password),
-		redis.DialTLSConfig(&tls.Config{RootCAs: source.CAs, MinVersion: tls.VersionTLS12}),
-	}
-	u := *source.URL
-	if _, has := u.User.Password(); u.User != nil && !has && source.Password != "" {
-		u.User = url.UserPassword(u.User.Username(), source.Password)
-	}
-	conn, err := redis.DialURLContext(ctx, u.String(), options...)
-	if errors.As(err, new(x509.UnknownAuthorityError)) {
-		return nil, fmt.Errorf("%w; name the certificate of the server's CA with --redis-ca-file", err)
-	} else if err != nil {
+	conn, err := source.dial(ctx, source.URL.Host)
+	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = conn.Close() }()
-	r := &redisReader{Redis: source, conn: conn, table: new(Table)}
-	r.database, _ = strconv.Atoi(u.Path[1:])
-	r.hasExpireTime, r.hasFieldExpiry = r.knows("PEXPIRETIME"), r.knows("HPEXPIRETIME")
+	r := &redisReader{Redis: source, table: new(Table), seen: map[string]bool{}}
+	r.database, _ = strconv.Atoi(source.URL.Path[1:])
+	info, _ := redis.String(conn.Do("INFO")) // the user may lack the permission
+	clustered := isClustered(conn, info)
 	if err := conn.Err(); err != nil { // later commands would only say that the connection is closed
 		return nil, fmt.Errorf("the server does not answer like Redis; check the port, and whether it needs rediss:// (%w)", err)
 	}
-	r.noteOtherKeys()
-	seen := map[string]bool{} // SCAN can return a key twice
+	r.noteOtherDatabases(info)
+	if clustered {
+		err = r.scanCluster(ctx)
+	} else {
+		err = r.scan(ctx, conn)
+	}
+	if err != nil {
+		return nil, err
+	}
+	r.table.finish(time.Now().UnixMilli())
+	return r.table, r.table.problems.err()
+}
+
+// dial connects to an address, with the scheme, the user and the database of the URL.
+func (source Redis) dial(ctx context.Context, address string) (redis.Conn, error) {
+	u := *source.URL
+	u.Host = address
+	if _, has := u.User.Password(); u.User != nil && !has && source.Password != "" {
+		u.User = url.UserPassword(u.User.Username(), source.Password)
+	}
+	conn, err := redis.DialURLContext(ctx, u.String(),
+		redis.DialConnectTimeout(source.Timeout), redis.DialTLSHandshakeTimeout(source.Timeout),
+		redis.DialReadTimeout(source.Timeout), redis.DialWriteTimeout(source.Timeout), redis.DialPassword(source.Password),
+		redis.DialTLSConfig(&tls.Config{RootCAs: source.CAs, MinVersion: tls.VersionTLS12}))
+	if errors.As(err, new(x509.UnknownAuthorityError)) {
+		return nil, fmt.Errorf("%w; name the certificate of the server's CA with --redis-ca-file", err)
+	}
+	return conn, err
+}
+
+// scan adds the keys of one server to the table.
+func (r *redisReader) scan(ctx context.Context, conn redis.Conn) error {
+	r.conn = conn
+	r.hasExpireTime, r.hasFieldExpiry = r.knows("PEXPIRETIME"), r.knows("HPEXPIRETIME")
 	for cursor := "0"; ; {
 		var names []string
-		page, err := redis.Values(conn.Do("SCAN", cursor, "MATCH", source.Match, "COUNT", 1000))
+		page, err := redis.Values(conn.Do("SCAN", cursor, "MATCH", r.Match, "COUNT", 1000))
 		if err == nil {
 			_, err = redis.Scan(page, &cursor, &names)
 		}
 		var keys []*redisKey
 		for _, name := range names {
-			if !seen[name] {
-				seen[name], keys = true, append(keys, &redisKey{name: name})
+			if !r.seen[name] {
+				r.seen[name], keys = true, append(keys, &redisKey{name: name})
 			}
 		}
 		r.read(keys)
 		if err := errors.Join(err, r.err, ctx.Err()); err != nil {
-			return nil, err
+			return err
 		}
 		for _, key := range keys {
 			r.add(key)
 		}
-		if source.Progress(len(seen), 0); cursor == "0" {
-			r.table.finish(time.Now().UnixMilli())
-			return r.table, r.table.problems.err()
+		r.Progress(len(r.seen), 0)
+		if cursor == "0" {
+			return nil
 		}
 	}
 }
@@ -130,12 +154,8 @@ func (r *redisReader) knows(command string) bool {
 
 var databaseWithKeys = regexp.MustCompile(`(?m)^db(\d+):keys=(\d+)`)
 
-// noteOtherKeys tells the user of keys that the URL does not reach.
-func (r *redisReader) noteOtherKeys() {
-	info, _ := redis.String(r.conn.Do("INFO")) // the user may lack the permission
-	if strings.Contains(info, "cluster_enabled:1") {
-		r.table.notef("this is one node of a Redis Cluster; import from each of its masters")
-	}
+// noteOtherDatabases tells the user of keys that the URL does not reach. info is the reply to INFO.
+func (r *redisReader) noteOtherDatabases(info string) {
 	for _, match := range databaseWithKeys.FindAllStringSubmatch(info, -1) {
 		if match[1] != strconv.Itoa(r.database) {
 			r.table.notef("database %s also has keys (%s); to copy them, end the URL with /%[1]s", match[1], match[2])

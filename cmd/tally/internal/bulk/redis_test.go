@@ -133,6 +133,62 @@ func TestReadOldRedisWithAUserThatMayOnlyRead(t *testing.T) {
 	}
 }
 
+func TestReadRedisCluster(t *testing.T) {
+	const keys = 90
+	var (
+		addresses []string
+		sends     []func(string, ...any) error
+	)
+	buses, err := launch.Nodes(t.TempDir(), 2, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer runtime.KeepAlive(buses) // they reserve the ports
+	for i, bus := range buses {
+		_, busPort, _ := net.SplitHostPort(bus.PeerAddr)
+		address, send := startRedis(t, "--cluster-enabled", "yes", "--cluster-port", busPort)
+		addresses, sends = append(addresses, address), append(sends, send)
+		_ = send("CLUSTER", "ADDSLOTSRANGE", i*redisSlots/2, (i+1)*redisSlots/2-1)
+		_ = send("ACL", "SETUSER", "reader", "on", ">secret", "~*", "+@read")
+		_ = send("ACL", "SETUSER", "mover", "on", ">secret", "~*", "+@read", "+cluster|slots")
+		if i == 0 {
+			if _, _, err := readRedis(t, address, "", "*"); !strings.Contains(fmt.Sprint(err), "only 8192 of the 16384 slots") {
+				t.Errorf("with half of the slots: %v", err)
+			}
+			continue
+		}
+		host, port, _ := net.SplitHostPort(address)
+		_ = sends[0]("CLUSTER", "MEET", host, port, busPort)
+	}
+	for _, address := range addresses {
+		conn, err := redis.Dial("tcp", address)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = conn.Close() })
+		await.True(t, "the Redis Cluster", func() bool {
+			info, _ := redis.String(conn.Do("CLUSTER", "INFO"))
+			return strings.Contains(info, "cluster_state:ok")
+		})
+		for i := range keys {
+			_, _ = conn.Do("SET", fmt.Sprint("visits:", i), i) // each master refuses the keys of the other
+		}
+	}
+
+	for _, url := range []string{addresses[0], "redis://mover:secret@" + addresses[1]} {
+		if table, _, err := readRedis(t, url, "", "*"); err != nil || len(table.rows) != keys {
+			t.Errorf("%s: got %+v, %v; want %d keys", url, table, err, keys)
+		}
+	}
+	if _, _, err := readRedis(t, "redis://reader:secret@"+addresses[0], "", "*"); !strings.Contains(fmt.Sprint(err), "allow the user to run CLUSTER SLOTS") {
+		t.Errorf("without the permission to list the masters: %v", err)
+	}
+	_ = sends[1]("ACL", "DELUSER", "mover")
+	if _, _, err := readRedis(t, "redis://mover:secret@"+addresses[0], "", "*"); !strings.Contains(fmt.Sprint(err), "the master "+addresses[1]) {
+		t.Errorf("with a master that cannot be read: %v", err)
+	}
+}
+
 func TestReadRedisFromAPortForHTTP(t *testing.T) {
 	server := httptest.NewServer(nil)
 	defer server.Close()
