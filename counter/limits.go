@@ -74,6 +74,15 @@ func CheckGroup(group string) *Error {
 	return nil
 }
 
+// CheckPrefix returns an error if a prefix of group IDs ends with "*". Rules and tokens use such
+// patterns, but as a prefix, it would silently select nothing. Stored rankings are not checked.
+func CheckPrefix(prefix string) *Error {
+	if strings.HasSuffix(prefix, "*") {
+		return Errorf(InvalidRequest, "a prefix is plain text, not a pattern; remove the * from the end of %s", quote(prefix)).WithParam("prefix")
+	}
+	return nil
+}
+
 // isPlain reports whether text is printable ASCII. Most names are, and this check is much faster
 // than the Unicode checks.
 func isPlain(text string) bool {

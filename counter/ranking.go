@@ -26,6 +26,9 @@ func (r *Ranking) Check() *Error {
 	if !isName(r.Prefix) {
 		return Errorf(InvalidRequest, "the prefix must be at most %d bytes of UTF-8 without control characters", GroupBytesMax).WithParam("prefix")
 	}
+	if err := CheckPrefix(r.Prefix); err != nil {
+		return err
+	}
 	if err := CheckKey(r.Key); err != nil {
 		return err.WithParam("key")
 	}

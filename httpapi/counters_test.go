@@ -57,6 +57,23 @@ func TestDeleteWithoutKeysDeletesNothing(t *testing.T) {
 	a.do("DELETE", counters+"?all=true", "").is(200, `{"group":"g","revision":102,"deletedCount":2}`+"\n")
 }
 
+func TestPrefixMustNotEndLikeAPattern(t *testing.T) {
+	a := newAPI(t)
+	a.do("POST", "/v1/groups/a*b/counters/n/increase", "").ok()
+	for _, refused := range []reply{
+		a.get("/v1/groups?prefix=a*"), a.get("/v1/groups?prefix=*"), a.do("DELETE", "/v1/groups?prefix=a*", ""),
+		a.get("/v1/watch?prefix=a*&wait=0s"), a.get("/v1/cluster/usage?prefix=a*"), a.get("/v1/cluster/overview?prefix=a*"),
+		a.do("PUT", "/v1/rankings/top", `{"prefix":"a*","key":"n"}`),
+	} {
+		if p := refused.problem(counter.InvalidRequest); p.Param != "prefix" || !strings.Contains(p.Detail, "not a pattern") {
+			t.Errorf("got %+v", p)
+		}
+	}
+	if got := a.get("/v1/groups?prefix=a*b").body; !strings.Contains(got, `"a*b"`) {
+		t.Errorf("a star within a prefix: %s", got)
+	}
+}
+
 func TestValuesKeepEveryDigit(t *testing.T) {
 	a := newAPI(t)
 	a.do("PUT", "/v1/groups/g/counters", `{"counters":{"max":9223372036854775807,"min":"-9223372036854775808"}}`).

@@ -158,7 +158,7 @@ func (q *parameters) setPrefix(prefix string) *counter.Error {
 		return counter.Errorf(counter.InvalidRequest, "no group ID can have this prefix; send at most %d bytes of UTF-8", counter.GroupBytesMax)
 	}
 	q.prefix = &prefix
-	return nil
+	return counter.CheckPrefix(prefix)
 }
 
 func (q *parameters) setLimit(text string) *counter.Error {

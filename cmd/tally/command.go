@@ -13,6 +13,7 @@ import (
 
 	"tally/client"
 	"tally/cmd/internal/serve"
+	"tally/counter"
 )
 
 const intro = `tally runs and uses Tally, a replicated store for group counters.
@@ -60,7 +61,15 @@ func newCommand(p *program) *cobra.Command {
 	root.SetErr(p.Stderr)
 	root.SetFlagErrorFunc(explainFlagError)
 	p.settings.addFlags(root.PersistentFlags())
-	root.PersistentPreRunE = func(*cobra.Command, []string) error { return p.settings.resolve(p) }
+	root.PersistentPreRunE = func(c *cobra.Command, _ []string) error {
+		// An export never sends its prefix to a node, and older nodes accept a pattern.
+		if prefix := c.Flags().Lookup("prefix"); prefix != nil {
+			if err := counter.CheckPrefix(prefix.Value.String()); err != nil {
+				return usagef("--prefix: %s", err.Detail)
+			}
+		}
+		return p.settings.resolve(p)
+	}
 	root.AddGroup(
 		&cobra.Group{ID: startGroup, Title: "Run nodes:"},
 		&cobra.Group{ID: countersGroup, Title: "Counters:"},

@@ -11,7 +11,6 @@ import (
 // deleteGroups deletes the groups with a prefix, every group if it is "".
 func (p *program) deleteGroups(ctx context.Context, prefix string) error {
 	return p.with(func(calls *client.Client) (err error) {
-		p.notePattern(ctx, calls, prefix)
 		deleted := 0
 		if prefix == "" {
 			deleted, err = calls.DeleteAllGroups(ctx)
@@ -31,7 +30,6 @@ func (p *program) deleteGroups(ctx context.Context, prefix string) error {
 // previewDelete prints what deleteGroups would delete now.
 func (p *program) previewDelete(ctx context.Context, prefix string) error {
 	return p.with(func(calls *client.Client) error {
-		p.notePattern(ctx, calls, prefix)
 		result := struct {
 			Groups   int    `json:"groups"`
 			Counters int    `json:"counters"`

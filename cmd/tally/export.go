@@ -30,7 +30,8 @@ of more than 15 digits, as text in a spreadsheet.
 
 With --contributions, each counter is followed by a row for each user, in the order of its ranking.
 An export leaves out holds, rankings of groups, revisions and idempotency keys. The value of a counter
-includes what holds and contributions have added. For a complete copy, use "tally backup".
+includes its contributions, and is written as if its holds were released. For a complete copy, use
+"tally backup".
 
 The command downloads a backup, so it needs the role admin, and as much memory as a node.
 
@@ -170,13 +171,13 @@ func (p *program) describeExport(e *bulk.Export, prefix string) {
 	}
 	fmt.Fprintf(p.Stderr, "exported as of revision %d: counters %d, groups %d%s\n", c.Index, size.Counters, size.Groups, contributions)
 	if prefix != "" && size.Groups == 0 {
-		p.noteNoGroup(prefix)
+		fmt.Fprintf(p.Stderr, "note: no group begins with %q\n", prefix)
 	}
 	if !e.Users && e.Contributions > 0 {
 		fmt.Fprintf(p.Stderr, "note: the export leaves out contributions (%d); --contributions writes them\n", e.Contributions)
 	}
 	if e.Holds > 0 {
-		fmt.Fprintf(p.Stderr, "note: the export leaves out holds (%d), but the values include their changes; tally backup keeps them\n", e.Holds)
+		fmt.Fprintf(p.Stderr, "note: the export leaves out holds (%d), and writes each value as if they were released; tally backup keeps them\n", e.Holds)
 	}
 	if prefix == "" && c.Rankings > 0 {
 		fmt.Fprintf(p.Stderr, "note: the export leaves out rankings of groups (%d); tally backup keeps them\n", c.Rankings)

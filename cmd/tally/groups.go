@@ -30,7 +30,6 @@ group last changed.`,
 			return usagef("--limit must not be negative")
 		}
 		return p.with(func(calls *client.Client) error {
-			p.notePattern(c.Context(), calls, *prefix)
 			type element struct {
 				Group       string           `json:"group"`
 				Size        int              `json:"size"`

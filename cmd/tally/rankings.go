@@ -229,7 +229,6 @@ func (p *program) declareRankingCommand() *cobra.Command {
 			return usagef("a ranking needs --prefix and --key; --prefix \"\" ranks every group")
 		}
 		return p.with(func(calls *client.Client) error {
-			p.notePattern(c.Context(), calls, r.Prefix)
 			if err := calls.DeclareRanking(c.Context(), r); err != nil {
 				return err
 			}

@@ -50,7 +50,6 @@ plain format contains only the groups. With --callers, it immediately prints onl
 			if _, err := calls.Cluster(c.Context()); err != nil {
 				return err
 			}
-			p.notePattern(c.Context(), calls, *prefix)
 			m := top.Open(top.Config{Client: calls, Prefix: *prefix})
 			defer m.Close()
 			if *once || p.settings.Output != "" || !isTerminal(p.Stdin) || !isTerminal(p.Stdout) {

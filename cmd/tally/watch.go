@@ -46,8 +46,8 @@ without a group. It tells a consumer to discard its copy of all groups, because 
 With --prefix and any of --cursor-file, --since, --confirms and --once, the command reads the change feed,
 which never skips changes: if no node has them any more, the command fails. Nodes keep old changes if they
 run with --history. --cursor-file stores the position after the changes are printed. The next run continues
-there, regardless of --since and --after. After a
-crash, the last changes can be printed again.
+there, regardless of --since and --after. After a crash, the last changes can be printed again. A lock on
+FILE.lock refuses a second command with the same file.
 
 With --confirms, each confirmed hold appears as an event of the type confirm. The plain format omits its
 amount and its hold ID, so use -o json to distinguish sales from reservations.
@@ -101,12 +101,25 @@ A cursor that ends with +N counts events, so use it only with the same groups, p
 					return err
 				}
 			}
+			if w.cursorFile != "" {
+				lock, err := lockCursor(w.cursorFile)
+				if err != nil {
+					return err
+				}
+				defer lock.Close()
+				stored, err := loadCursor(w.cursorFile)
+				if err != nil {
+					return err
+				}
+				if stored != "" { // it overrides --after and --since, so one command line starts a consumer and continues it
+					feed = append(feed, client.From(stored))
+				}
+			}
 			// A watch retries forever, so read once first to report wrong endpoints. Ignore
 			// Forbidden, because a token may allow watching but not reading.
 			if err := w.read(ctx, calls, args); err != nil && !errors.Is(err, counter.Forbidden) && ctx.Err() == nil {
 				return err
 			}
-			p.notePattern(ctx, calls, w.prefix)
 			if w.consumes() {
 				return p.showChanges(ctx, calls, &w, feed)
 			}

@@ -20,7 +20,8 @@ const (
 	JSONLines Format = "jsonl"
 )
 
-// Export has counters as of one revision.
+// Export has counters as of one revision, with the values that they would have if their holds were
+// released.
 type Export struct {
 	// Rows are sorted by group and key. The contributions follow their counter, in the order of their
 	// ranking.
@@ -94,7 +95,14 @@ func exportOf(ctx context.Context, machine *fsm.Machine, contents fsm.Contents, 
 }
 
 func (e *Export) addGroup(machine *fsm.Machine, g counter.GroupSummary) {
+	holds := machine.Holds(g.Group, "", math.MaxInt32).Holds
+	e.Holds += len(holds)
 	for _, c := range g.Counters {
+		for _, hold := range holds {
+			if hold.Key == c.Key { // the file has no holds, so nothing could release this one later
+				c.Value, _ = add(c.Value, -hold.Amount)
+			}
+		}
 		e.Rows = append(e.Rows, Row{Group: g.Group, Key: c.Key, Value: c.Value, Expiry: expiryAt(g.Expires[c.Key])})
 		name := counter.Name{Group: g.Group, Key: c.Key}
 		e.Contributions += machine.Contributors(name, counter.RankQuery{Limit: 1}).Count
@@ -102,7 +110,6 @@ func (e *Export) addGroup(machine *fsm.Machine, g counter.GroupSummary) {
 			e.addContributions(machine, name)
 		}
 	}
-	e.Holds += len(machine.Holds(g.Group, "", math.MaxInt32).Holds)
 }
 
 func (e *Export) addContributions(machine *fsm.Machine, n counter.Name) {
