@@ -99,7 +99,8 @@ func ParseKeep(word string) (Keep, *Error) {
 }
 
 // Bounds limit the new value of each counter that an operation changes. The zero value imposes no
-// limits. A counter that is already out of bounds can still move towards them.
+// limits. A counter that is already out of bounds can still move towards them. An operation with
+// bounds and a negative amount needs the bound towards which that amount moves the counter.
 type Bounds struct {
 	// The limits are unexported, because a literal that sets one to 0 would be the zero value.
 	min, max int64
@@ -218,7 +219,7 @@ func (o *Operation) check() *Error {
 	if info.Word == "" {
 		return Errorf(InvalidRequest, "operation kind %d is unknown; use one of %s", o.Kind, strings.Join(KindWords(), ", "))
 	}
-	if err := cmp.Or(CheckGroup(o.Group), o.checkOptions(), o.checkContribution(), o.checkHold(), o.Bounds.check(), o.Expiry.check()); err != nil {
+	if err := cmp.Or(CheckGroup(o.Group), o.checkOptions(), o.checkContribution(), o.checkHold(), o.Bounds.check(), o.checkSigns(), o.Expiry.check()); err != nil {
 		return err
 	}
 	switch {
@@ -287,6 +288,25 @@ func (b *Bounds) check() *Error {
 		return Errorf(InvalidRequest, "\"clamp\" has no effect without \"min\" or \"max\"; add one of them").WithParam("clamp")
 	case b.HasMin && b.HasMax && b.min > b.max:
 		return Errorf(InvalidRequest, "\"min\" is %d, which is more than \"max\", %d", b.min, b.max).WithParam("min")
+	}
+	return nil
+}
+
+// checkSigns refuses a negative amount that would move its counter away from the only bound. Such an
+// amount usually comes from a user, and would turn an order into a refund that nothing limits.
+func (o *Operation) checkSigns() *Error {
+	has, lacks, unbounded := "max", "min", o.Bounds.HasMax && !o.Bounds.HasMin
+	if o.Kind == Decrease {
+		has, lacks, unbounded = "min", "max", o.Bounds.HasMin && !o.Bounds.HasMax
+	}
+	if !unbounded || o.Kind == Require {
+		return nil
+	}
+	for _, c := range o.Counters {
+		if c.Value < 0 {
+			return Errorf(InvalidRequest, "the amount %d for %s is negative, so %q does not limit it; nothing was changed; if negative amounts are intended, also send %q",
+				c.Value, quote(c.Key), has, lacks).WithParam(lacks)
+		}
 	}
 	return nil
 }

@@ -138,3 +138,23 @@ func TestMutationCheckAsAWhole(t *testing.T) {
 		wantCode(t, c.name, c.mutation.Check(), c.code)
 	}
 }
+
+func TestNegativeAmountNeedsItsBound(t *testing.T) {
+	for kind, needed := range map[counter.Kind]string{
+		counter.Increase: "min", counter.Decrease: "max", counter.Contribute: "min", counter.IncreaseContribution: "min",
+	} {
+		for name, bounds := range map[string]counter.Bounds{"none": {}, "min": {HasMin: true}, "max": {HasMax: true}, "both": {HasMin: true, HasMax: true}} {
+			for _, amount := range []int64{-1, 0, 1} {
+				o := counter.Operation{Kind: kind, Group: "g", Counters: []counter.Counter{{Key: "a", Value: 1}, {Key: "b", Value: amount}}, Bounds: bounds}
+				if kind.Info().Contributes {
+					o.Contributor = "ann"
+				}
+				err := (&counter.Mutation{Operations: []counter.Operation{o}}).Check()
+				refused := amount < 0 && name != needed && bounds.HasMin != bounds.HasMax
+				if (err != nil) != refused || refused && (err.Code != counter.InvalidRequest || err.Param != needed) {
+					t.Errorf("%s by %d with the bounds %s: %v", kind, amount, name, err)
+				}
+			}
+		}
+	}
+}

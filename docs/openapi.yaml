@@ -2236,10 +2236,10 @@ components:
       description: |
         When the counters expire: a duration from 1 second to 10 years, such as `30s` or `24h`; a time in UTC or with an offset,
         in RFC 3339 or another common format; or `none`.
-        A time in the past deletes them at once. Without it, and without `ttlIfNone`, the expiry stays as it is.
+        A time in the past deletes them at once, but with `min` or `max`, a time more than 15 seconds ago is refused. Without it, and without `ttlIfNone`, the expiry stays as it is.
       type: string
     TTLIfNone:
-      description: The same, but only for those of the counters that have no expiry yet. It excludes `ttl`.
+      description: The same, but only for those of the counters that have no expiry yet. It excludes `ttl`. A time more than 15 seconds ago is refused.
       type: string
     Expires:
       description: When the counters expire. Those without an expiry are absent.
@@ -2250,10 +2250,12 @@ components:
     Min:
       description: |
         Not for `set`: if the change would lower a counter below this, the error is `out_of_bounds`.
+        A decrease by a negative amount that has `min` also needs `max`.
       $ref: "#/components/schemas/InputValue"
     Max:
       description: |
         Not for `set`: if the change would raise a counter above this, the error is `out_of_bounds`.
+        An increase or a contribution of a negative amount that has `max` also needs `min`.
       $ref: "#/components/schemas/InputValue"
     Clamp:
       description: Apply as much of the change as `min` and `max` allow, instead of refusing it.

@@ -1,6 +1,7 @@
 package fsm_test
 
 import (
+	"fmt"
 	"maps"
 	"math"
 	"testing"
@@ -129,5 +130,46 @@ func TestRefusalHasTheExpiry(t *testing.T) {
 		restored.index = n.index
 		restored.apply(at(3000, raise(8)))
 		wantApplied(t, "a retry after the window", restored.apply(at(2*minute, call)), replayOf(first))
+	}
+}
+
+// TestStaleDeadline: with a deadline that has long passed, a limit would admit every call.
+func TestStaleDeadline(t *testing.T) {
+	const nowMs = hour
+	until := func(ageMs int64, ifNone bool, o counter.Operation) counter.Operation {
+		o.Expiry = counter.Expiry{Rule: counter.ExpireAt, Ms: nowMs - ageMs, IfNone: ifNone}
+		return o
+	}
+	call := increase("g", by("calls", 1))
+	for _, c := range []struct {
+		name      string
+		operation counter.Operation
+		want      counter.Code
+	}{
+		{"15 s old", until(15_000, true, atMost(9, call)), ""},
+		{"ttlIfNone", until(15_001, true, call), counter.InvalidRequest},
+		{"ttlIfNone of a set", until(15_001, true, set("g", by("calls", 1))), counter.InvalidRequest},
+		{"max", until(15_001, false, atMost(9, call)), counter.InvalidRequest},
+		{"min", until(15_001, false, atLeast(0, call)), counter.InvalidRequest},
+		{"a hold", until(15_001, false, held("h", 1, atMost(9, call))), counter.InvalidRequest},
+		{"a contribution", until(15_001, false, atMost(9, give("ann", "g", by("calls", 1)))), counter.InvalidRequest},
+		{"no bound", until(minute, false, call), ""},
+	} {
+		for level, want := range map[fsm.Level]counter.Code{7: "", 8: c.want} {
+			n := newNode(t, fsm.Config{})
+			n.apply(at(500, raise(level)))
+			n.apply(at(1000, mutation(set("g", by("calls", 7)))))
+			request := under("k", mutation(c.operation))
+			first := n.apply(at(nowMs, request))
+			wantCode(t, fmt.Sprint(c.name, " at level ", level), first, want)
+			if want != "" {
+				wantReading(t, n, "g", 2, by("calls", 7))
+			}
+			if want != "" && c.name == "max" {
+				golden(t, "snapshot-v8-stale-deadline", persist(t, n.Machine))
+			}
+			n.apply(at(nowMs, raise(8)))
+			wantApplied(t, c.name+", a minute later", n.apply(at(nowMs+minute, request)), replayOf(first))
+		}
 	}
 }

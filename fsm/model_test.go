@@ -180,6 +180,10 @@ func (m *model) applyOperation(groups map[string]modelGroup, o counter.Operation
 	if o.Condition.Checked && o.Condition.ModRevision() != g.modRevision {
 		return outcome, counter.RevisionMismatch
 	}
+	limited := o.Bounds.HasMin && o.Bounds.Min() > math.MinInt64 || o.Bounds.HasMax && o.Bounds.Max() < math.MaxInt64
+	if m.level >= 8 && o.Expiry.Rule == counter.ExpireAt && m.timeMs-o.Expiry.Ms > 15_000 && (o.Expiry.IfNone || limited) {
+		return outcome, counter.InvalidRequest
+	}
 	changed := false
 	switch {
 	case o.Kind.Info().Contributes:
@@ -595,6 +599,9 @@ func TestAgainstTheModel(t *testing.T) {
 			}
 			m.revision++
 			m.timeMs += rapid.Int64Range(0, 5).Draw(rt, "time")
+			if rapid.IntRange(0, 19).Draw(rt, "pause") == 19 { // some of the absolute deadlines become stale
+				m.timeMs = max(m.timeMs, 15_050)
+			}
 			if next := n.NextDeadline(); next != math.MaxInt64 && rapid.Bool().Draw(rt, "aim") {
 				m.timeMs = max(m.timeMs, next+rapid.Int64Range(-1, 1).Draw(rt, "beside the deadline"))
 				mutation.Operations[0] = rapid.SampledFrom(timed).Draw(rt, "again")

@@ -5,6 +5,7 @@ import (
 
 	"tally/counter"
 	"tally/fsm/internal/groups"
+	"tally/internal/arithmetic"
 )
 
 // scratch is memory that mutations reuse.
@@ -126,6 +127,9 @@ func (s step) apply(o *counter.Operation, outcome *counter.Outcome) (refused *re
 	old := s.groups.Get(name)
 	if found := old.ModRevision(); o.Condition.Checked && o.Condition.ModRevision() != found {
 		return &refusal{code: counter.RevisionMismatch, found: int64(found)}
+	}
+	if s.level >= 8 && arithmetic.HasStaleDeadline(o, s.timeMs) {
+		return &refusal{code: staleDeadline, found: s.timeMs}
 	}
 	outcome.Group = o.Group
 	s.scratch.cells.Unpack(old)

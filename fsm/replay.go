@@ -7,6 +7,7 @@ import (
 
 	"tally/counter"
 	"tally/fsm/internal/groups"
+	"tally/internal/arithmetic"
 	"tally/internal/wire"
 )
 
@@ -26,14 +27,16 @@ import (
 //	code byte            1 out_of_range, 2 too_many_counters, 3 revision_mismatch, 4 out_of_bounds,
 //	                     5 hold_not_found, 6 counter_not_found, 7 too_many_contributors,
 //	                     8 out_of_bounds of a contribution; level 6: 9 already_applied,
-//	                     10 invalid_request of a once whose time has passed; level 7: 11 condition_failed
+//	                     10 invalid_request of a once whose time has passed; level 7: 11 condition_failed;
+//	                     level 8: 12 invalid_request of a stale deadline
 //	operation uvarint    index of the refused operation
 //	counter uvarint      index of the refused counter in the operation
 //	found varint         out_of_range, out_of_bounds: the value that the counter or contribution had,
 //	                     or for a confirm how much was held;
 //	                     revision_mismatch: the group's modRevision;
 //	                     counter_not_found: how many counters the group had;
-//	                     of a once: the deadline of the ID; condition_failed: the value that was tested
+//	                     of a once: the deadline of the ID; condition_failed: the value that was tested;
+//	                     of a stale deadline: log time
 //	key text             only for condition_failed, because a require of all counters names none
 //	expiry uvarint       level 8, only with flagExpires: when the counter that was out of bounds expires
 
@@ -60,6 +63,8 @@ func (r *refusal) explain(m *counter.Mutation) *counter.Error {
 
 func (r *refusal) explainOperation(o *counter.Operation) *counter.Error {
 	switch asked := o.Condition.ModRevision(); {
+	case r.code == staleDeadline:
+		return arithmetic.StaleDeadline(o, r.found)
 	case r.code != counter.RevisionMismatch, o.Kind == counter.Require: // it reports a mismatch as its own failure
 		return families[o.Kind].explain(r, o)
 	case r.found == 0:
@@ -78,6 +83,9 @@ func (r *refusal) outOfBounds(o *counter.Operation, format string, arguments ...
 	return err
 }
 
+// staleDeadline is the refusal for arithmetic.HasStaleDeadline. Callers get InvalidRequest.
+const staleDeadline counter.Code = "stale_deadline"
+
 // refusalCodes has the codes by their numbers in a result. Never reorder or reuse them.
 var refusalCodes = [...]counter.Code{
 	1:  counter.OutOfRange,
@@ -91,6 +99,7 @@ var refusalCodes = [...]counter.Code{
 	9:  counter.AlreadyApplied,
 	10: counter.InvalidRequest,
 	11: counter.ConditionFailed,
+	12: staleDeadline,
 }
 
 func (r *refusal) append(dst []byte) []byte {

@@ -105,7 +105,7 @@ func TestCommandsOfACluster(t *testing.T) {
 			{"MULTI\nHINCRBY h a 1\nEXPIRE h 60\nEXEC\nHINCRBY h b 1\nHDEL h a\nTTL h", "... | [1 1] | 1 | 1 | 60"},
 			{"MULTI\nHGETALL h\nDEL h\nEXEC", `... | [["b" "1"] 1]`},
 			{"HINCRBY h a 1\nSET h 1\nHGETALL h\nTYPE h", `1 | OK | ["value" "1"] | string`},
-			{"SET k 20\nINCREX k BYINT -1 UBOUND 10\nINCREX new LBOUND 10 SATURATE", "OK | [20 0] | [10 10]"},
+			{"SET k 20\nINCREX k BYINT -1 LBOUND 0 UBOUND 10\nINCREX new LBOUND 10 SATURATE", "OK | [20 0] | [10 10]"},
 			{"HSET g a 1\nGETDEL g\nGETSET g 1\nHLEN g", "1 | -WRONGTYPE ... | -WRONGTYPE ... | 1"},
 			{"MULTI\nSET x 1\nRENAME none y\nEXEC\nEXISTS x", "... | -EXECABORT no such key | 0"},
 			{"SET k 1 PX 9007199254740991\nPEXPIRETIME k", "OK | 253402300799999"},

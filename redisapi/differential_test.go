@@ -120,17 +120,17 @@ type generator struct {
 // for random arguments.
 var templates = strings.Split(`GET k,MGET k k k,STRLEN k,INCR k,DECR k,INCRBY k n,DECRBY k n,SETNX k n,GETSET k n,GETDEL k,`+
 	`SET k n NX|XX|| GET| expiry|KEEPTTL|,SETEX k s n,PSETEX k ms n,MSET k n k n,MSETNX k n k n,GETEX k expiry|PERSIST|,`+
-	`INCREX k by| lower| upper| SATURATE| expiry|PERSIST||,INCREX k by lower| upper| SATURATE| expiry ENX,`+
+	`INCREX k by| lower|lowest upper| SATURATE| expiry|PERSIST||,INCREX k by lower|lowest upper| SATURATE| expiry ENX,INCREX k by lower|,INCREX k upper,`+
 	`HGET h f,HMGET h f f f,HEXISTS h f,HLEN h,HINCRBY h f n,HSET h f n f n,HMSET h f n,HSETNX h f n,HDEL h f f,`+
 	`INCRBYFLOAT k n|float,HINCRBYFLOAT h f n|float,HSTRLEN h f,HGETDEL h FIELDS 2 f f,TOUCH k h k,HRANDFIELD h 0,`+
-	`COPY k k9 REPLACE|,COPY h h9 REPLACE|,COPY k0 k1 DB 0|1 REPLACE|,GET|TTL k9,HGET h9 f,INCREX k by EXAT 1 ENX|,GETEX k EXAT 1,SET k n PXAT 1 GET|,`+
+	`COPY k k9 REPLACE|,COPY h h9 REPLACE|,COPY k0 k1 DB 0|1 REPLACE|,GET|TTL k9,HGET h9 f,INCREX k by EXAT 1,GETEX k EXAT 1,SET k n PXAT 1 GET|,`+
 	`SET k n NX|,SET k n NX| EX soon,EXPIRE k|h soon,EXPIRE h soon,`+
 	`EXISTS k h k,TYPE k|h,DEL k|h k|h,UNLINK k|h,PERSIST k|h,TTL k|h,PTTL k|h,EXPIRETIME k|h,PEXPIRETIME k|h,`+
-	`EXPIRE k|h s|s|s|0|-1 NX|XX|GT|LT|,PEXPIRE k|h ms XX GT|LT,EXPIREAT k|h at|at|1 NX|XX|GT|LT|,PEXPIREAT k|h atms|1,PING,ECHO n`, ",")
+	`EXPIRE k|h s|s|s|0|-1 NX|XX|GT|LT|,PEXPIRE k|h ms XX GT|LT,EXPIREAT k|h at NX,EXPIREAT k|h at|at|1 XX|GT|LT|,PEXPIREAT k|h atms|1,PING,ECHO n`, ",")
 
 // risky are commands that can fail.
 var risky = strings.Split(`RENAME k k,RENAME h h,SET big huge,INCRBY|DECRBY big huge,HINCRBY bigh f huge,GET big,`+
-	`INCREX big BYINT huge LBOUND huge SATURATE|,INCREX big BYINT huge UBOUND huge SATURATE|,INCRBY k 1.5|x|01|+1|-0,`+
+	`INCREX big BYINT huge LBOUND huge SATURATE|,INCREX big BYINT huge lowest UBOUND huge SATURATE|,INCRBY k 1.5|x|01|+1|-0,`+
 	`RENAMENX k k,RENAMENX h h,COPY k k DB 0|1|16|x REPLACE|,COPY h h,COPY k k NONE|DB,MOVE k|h 0|1|15|-1,INCRBYFLOAT k x|inf|nan|1p3|1e|1_0,`+
 	`HGETDEL h FIELDS|NONE 0|1|2|x f,HRANDFIELD h x,HRANDFIELD h 1 NONE,FLUSHDB|FLUSHALL NONE,`+
 	`SET k 1 NX XX,SET k 1 EX|PX|EXAT 0|-1|x|9223372036854775807 KEEPTTL,SETEX k 0|-1 1,EXPIRE k 9223372036854775807,EXPIRE k s NX|GT LT,`+
@@ -181,6 +181,8 @@ func (g *generator) command(template string) (words []string) {
 			words = append(words, g.command("BYINT n")...)
 		case "lower":
 			words = append(words, "LBOUND", strconv.Itoa(g.IntN(10)-5))
+		case "lowest": // Tally refuses a negative amount with UBOUND alone
+			words = append(words, "LBOUND", "-9223372036854775808")
 		case "upper":
 			words = append(words, "UBOUND", strconv.Itoa(g.IntN(10)+4))
 		case "expiry":

@@ -18,6 +18,7 @@ func expire(unit timeUnit) parser {
 		case nx && (xx || gt || lt), gt && lt:
 			err = errors.New("NX and XX, GT or LT, or GT and LT options at the same time are not compatible")
 		case len(a) > 2:
+			c.operations[0].Expiry.IfNone = nx
 			c.plain, c.when = never, func(found counter.Reading, o *counter.Operation) bool {
 				oldMs, has := cmp.Or(expiryOf(&found), math.MaxInt64), hasExpiry(found, o)
 				return isPresent(found, o) && !(nx && has || xx && !has || gt && o.Expiry.Ms <= oldMs || lt && o.Expiry.Ms >= oldMs)

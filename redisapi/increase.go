@@ -35,6 +35,8 @@ func increx(c change, a []string) (change, error) {
 		err = errors.New("ENX needs one of EX, PX, EXAT and PXAT")
 	case o.lower > o.upper:
 		err = errors.New("LBOUND can't be greater than UBOUND")
+	case !hasBoundForSign(&o):
+		err = errors.New("BYINT is negative, so UBOUND does not limit it; nothing was changed; if negative amounts are intended, also send LBOUND")
 	}
 	c.operations = operationOn(counter.Increase, a[0], o.by)
 	operation := &c.operations[0]
@@ -49,6 +51,17 @@ func increx(c change, a []string) (change, error) {
 		return appendInt(replyValue(appendArray(out, 2), outcomes), applied)
 	}
 	return c, err
+}
+
+// hasBoundForSign applies the rule for negative amounts to the bounds that INCREX names. Its operation
+// always has both, and must stay so, because TALLY.ONCE recognises a retry by the operation.
+func hasBoundForSign(o *options) bool {
+	if o.by >= 0 {
+		return true
+	}
+	named := counter.Mutation{Operations: operationOn(counter.Increase, plainKey, o.by)}
+	named.Operations[0].Bounds = counter.Bounds{HasMin: o.hasLower, HasMax: o.hasUpper}
+	return named.Check() == nil
 }
 
 // staysInBounds is the condition of INCREX. Unlike the state machine, Redis applies both bounds in

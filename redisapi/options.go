@@ -49,6 +49,8 @@ func parseDatabase(text string) (int, error) {
 type options struct {
 	nx, xx, gt, lt, get, keepTTL, saturate, enx, noValues, replace bool
 
+	hasLower, hasUpper bool
+
 	by, lower, upper, count int64
 	pattern, keyType        string
 	database                int // -1 if none is named
@@ -105,8 +107,10 @@ func (o *options) setValue(name, text string) (err error) {
 	case "BYINT":
 		o.by, err = parseInt(text)
 	case "LBOUND":
+		o.hasLower = true
 		o.lower, err = parseInt(text)
 	case "UBOUND":
+		o.hasUpper = true
 		o.upper, err = parseInt(text)
 	default:
 		if o.expiry, err = timeUnit(name).parse(text); err == nil && o.expiry.Ms <= 0 {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"tally/counter"
+	"tally/internal/arithmetic"
 	"tally/internal/draft"
 	"tally/redisapi/internal/script"
 	"tally/service"
@@ -102,6 +103,9 @@ func (v *view) change(c *change, a []string) error {
 		found, err := v.intend(&c.operations[i], c.whole)
 		if err != nil {
 			return err
+		}
+		if arithmetic.HasStaleDeadline(&c.operations[i], v.nowMs()) {
+			return arithmetic.StaleDeadline(&c.operations[i], v.nowMs())
 		}
 		old, _ = valueOf(&found, plainKey)
 		met = c.when(found, &c.operations[i]) && met

@@ -59,3 +59,31 @@ func TestOutOfBoundsHasTheExpiry(t *testing.T) {
 		}
 	})
 }
+
+func TestNegativeAmountNeedsItsBound(t *testing.T) {
+	inEachForm(t, func(send func(key, op string, amount int, fields string, want ...string)) {
+		const refused = `"code":"invalid_request"`
+		send("stock", "increase", 3, `"min":0`, `"counters":{"n":3}`)
+		send("order", "decrease", -5, `"min":0`, refused, `"param":"max"`)
+		send("hold", "decrease", -5, `"min":0,"hold":"h","ttl":"10m"`, refused)
+		send("call", "increase", -5, `"max":9,"clamp":true`, refused, `"param":"min"`)
+		send("signed", "increase", -1, `"min":0`, `"counters":{"n":2}`)
+		send("both", "decrease", -5, `"min":0,"max":9`, `"counters":{"n":7}`)
+	})
+}
+
+func TestStaleDeadlineIsRefused(t *testing.T) {
+	inEachForm(t, func(send func(key, op string, amount int, fields string, want ...string)) {
+		const refused = `"code":"invalid_request"`
+		send("count", "increase", 7, `"min":0`, `"counters":{"n":7}`)
+		send("if-none", "increase", 1, `"ttlIfNone":`+in(-20*time.Second), refused, `"param":"ttlIfNone"`)
+		send("bound", "increase", 1, `"max":9,"ttl":`+in(-20*time.Second), refused, `"param":"ttl"`)
+		send("hold", "increase", 1, `"max":9,"hold":"h","ttl":`+in(-20*time.Second), refused)
+		send("end", "increase", 0, `"ttl":`+in(-time.Hour), `"counters":{"n":7}`)
+		late := `"max":9,"ttlIfNone":` + in(-time.Second)
+		for range 2 {
+			send("late", "increase", 1, late, `"counters":{"n":1}`)
+			time.Sleep(time.Minute)
+		}
+	})
+}

@@ -45,6 +45,32 @@ func ExpiryTime(e *counter.Expiry, timeMs int64) int64 {
 	return 0
 }
 
+// lateMaxMs is how long after its deadline a limit still accepts a call. It is the longest default
+// timeout of the clients. A minute would be too long to notice the start of the current minute.
+const lateMaxMs = 15 * 1000
+
+// HasStaleDeadline reports whether o counts towards a period that ended long before timeMs. Its counter
+// would expire at once, so a limit would admit every call. A past time without IfNone or a bound is
+// the way to end a counter, and is never stale.
+func HasStaleDeadline(o *counter.Operation, timeMs int64) bool {
+	if o.Expiry.Rule != counter.ExpireAt || o.Expiry.Ms >= timeMs-lateMaxMs {
+		return false
+	}
+	b := &o.Bounds // INCREX fills in the limits of an int64 for the bounds that it lacks
+	return o.Expiry.IfNone || b.HasMin && b.Min() != math.MinInt64 || b.HasMax && b.Max() != math.MaxInt64
+}
+
+// StaleDeadline returns the error for an operation for which HasStaleDeadline was true at timeMs.
+func StaleDeadline(o *counter.Operation, timeMs int64) *counter.Error {
+	param := "ttl"
+	if o.Expiry.IfNone {
+		param = "ttlIfNone"
+	}
+	return counter.Errorf(counter.InvalidRequest,
+		"the deadline %s is more than %d seconds before the cluster's time, %s, so the count would be lost at once; nothing was changed; send the end of the current period, or a duration",
+		counter.TimeText(o.Expiry.Ms), lateMaxMs/1000, counter.TimeText(timeMs)).WithParam(param)
+}
+
 // SharedExpiry returns the time at which all counters of a group expire, or 0 if they have no such
 // time. A new counter inherits it.
 func SharedExpiry[C any](counters []C, expiryOf func(C) int64) (expiresMs int64) {

@@ -21,6 +21,14 @@ func deadlineOf(ttl string, timeMs int64) int64 {
 	return max(1, at.UnixMilli())
 }
 
+// hasStaleDeadline reports whether a part is refused because its deadline is more than 15 seconds old.
+func hasStaleDeadline(p *history.Part, now stamp) bool {
+	if now.level < 8 || p.TTL == "" || p.TTL == "none" {
+		return false
+	}
+	return (p.IfNone || p.Min != nil || p.Max != nil) && now.timeMs-deadlineOf(p.TTL, now.timeMs) > 15_000
+}
+
 // at returns the group as a read at this log time shows it: without expired counters.
 func (g group) at(timeMs int64) group {
 	if !g.hasExpired(timeMs) {

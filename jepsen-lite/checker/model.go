@@ -22,6 +22,7 @@ const (
 	counterNotFound  = "counter_not_found"
 	alreadyApplied   = "already_applied"
 	conditionFailed  = "condition_failed"
+	invalidRequest   = "invalid_request"
 	keyReused        = "idempotency_key_reused"
 	keyExpired       = "idempotency_key_expired"
 )
@@ -117,6 +118,9 @@ func (g group) change(p *history.Part, now stamp) (after group, outcome history.
 	}
 	if p.IfRevision != nil && *p.IfRevision != g.modRevision {
 		return g, outcome, nil, revisionMismatch
+	}
+	if hasStaleDeadline(p, now) {
+		return g, outcome, nil, invalidRequest
 	}
 	d := draft{group: g.clone(), part: p, now: now, outcome: history.Outcome{Group: p.Group}}
 	switch {

@@ -357,7 +357,7 @@ func (r *replay) isOf(e *entry, o *history.Operation) bool {
 
 // decided reports whether a code is a refusal by the state machine, which is in the log.
 func decided(code string) bool {
-	return slices.Contains([]string{outOfRange, outOfBounds, tooManyCounters, revisionMismatch, holdNotFound, counterNotFound, alreadyApplied, conditionFailed}, code)
+	return slices.Contains([]string{outOfRange, outOfBounds, tooManyCounters, revisionMismatch, holdNotFound, counterNotFound, alreadyApplied, conditionFailed, invalidRequest}, code)
 }
 
 // checkFailed checks that a request that failed has changed nothing.

@@ -106,6 +106,9 @@ func boundedChange(random *rand.Rand, group string) history.Part {
 	if part.Min == nil || random.IntN(4) > 0 {
 		part.Max = new(int64(boundedMax - random.IntN(3)))
 	}
+	if change[0].Value < 0 { // it needs the bound in the other direction
+		part.Min, part.Max = new(int64), new(int64(boundedMax))
+	}
 	part.Clamp = random.IntN(2) == 0
 	return part
 }
@@ -136,11 +139,14 @@ func expiringChange(random *rand.Rand, group string) history.Part {
 }
 
 // ttl returns an expiry in 1 to 4 seconds. Sometimes it is an absolute time instead, which can
-// already have passed.
+// already have passed, even by more than the 15 seconds that a limit accepts.
 func ttl(random *rand.Rand) string {
 	d := time.Second + time.Duration(random.IntN(3000))*time.Millisecond
-	if random.IntN(5) == 0 {
+	switch random.IntN(20) {
+	case 0, 1, 2, 3:
 		return timeText(time.Now().Add(d - 2*time.Second))
+	case 4:
+		return timeText(time.Now().Add(d - 18*time.Second))
 	}
 	return d.String()
 }
@@ -166,7 +172,7 @@ func heldChange(random *rand.Rand, group string) history.Part {
 	case 7, 8, 9, 10:
 		part.Kind, part.Counters = history.Increase, []history.Counter{{Key: "viewers", Value: 1}}
 	case 11, 12, 13:
-		part.Min, part.Clamp = new(int64(-5)), random.IntN(2) == 0
+		part.Min, part.Max, part.Clamp = new(int64(-5)), new(int64(boundedMax)), random.IntN(2) == 0
 	}
 	part.TTL = ttl(random)
 	return part
