@@ -217,10 +217,10 @@ describe('visitors and services', skipFor(missingForCluster()), () => {
     await writing
     assert.deepEqual(seen, [...range(10).flatMap((i) => [`increase 2 ${102 + 3 * i}`, `increase 1 ${103 + 3 * i}`]), 'increase 7 7', 'confirm 7 7'])
 
-    await service.increase('usage:b', 'calls')
+    await service.batch([{ op: 'increase', group: 'usage:b', key: 'tokens', value: 4000, hold: 'call', ttl: '1m' }, { op: 'confirmHold', group: 'usage:b', hold: 'call', counters: { tokens: 1200 } }])
     const done = new Error('done')
     const db = { cursor: async () => cursor, save: async (/** @type {any[]} */ rows) => rows.length > 0 && assert.fail(Object.assign(done, { rows })) }
-    await assert.rejects(run(example('using/changes.md', 'In JavaScript'), { tally: service, db }), (/** @type {any} */ { rows: [row] }) => row.group === 'usage:b' && row.delta === 1 && row.time instanceof Date)
+    await assert.rejects(run(example('using/changes.md', 'In JavaScript'), { tally: service, db }), (/** @type {any} */ { rows: [row, refund] }) => row.group === 'usage:b' && row.delta + refund.delta === 1200 && row.time instanceof Date)
     await assert.rejects(service.changes('usage:', { cursor: '1-00000001', timeout: 1 }).next(), { reason: 'position_too_old' })
   })
 })
