@@ -100,3 +100,14 @@ func mustFail(t *testing.T, pattern, stdin string, args ...string) {
 		t.Errorf("tally %v: exit code %d with %q, want a refusal with %q", args, code, output, pattern)
 	}
 }
+
+func TestMergeNeedsTheMeaningOfEveryKey(t *testing.T) {
+	const file = "group,key,user,value\nlive,gifts,ann,500\nlive,gifts,bob,5\nlive,views,,7\n"
+	url := servertest.Start(t).URL()
+	mustRun(t, "", "-e", url, "contribute", "live", "ann", "likes")
+	mustFail(t, `"gifts", which are in neither.*--sums gifts`, file, "-e", url, "import", "--merge", "--exclusive", "likes", "-")
+	mustRun(t, file, "-e", url, "import", "--merge", "--sums", "gifts", "-")
+	if got := mustRun(t, "", "-e", url, "get", "live"); got != "gifts\t505\nlikes\t1\nviews\t7\n" {
+		t.Errorf("got %q", got)
+	}
+}

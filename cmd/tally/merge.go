@@ -25,14 +25,11 @@ func parseMergeKeys(sums, choices []string) (bulk.MergeKeys, error) {
 
 // merge is "tally import --merge".
 func (p *program) merge(ctx context.Context, calls *client.Client, merge bulk.Merge, result importResult, status *progress) error {
-	unnamed, err := merge.Keys.Unnamed(merge.Table)
-	if err != nil {
-		return usagef("--sums: %v; correct it, or name these keys in --sums or --exclusive", err)
+	if err := merge.Keys.CheckNamed(merge.Table); err != nil {
+		return usagef("nothing was merged, because %v; list keys that add up in --sums, and each like or poll in its own --exclusive, "+
+			"such as --sums gifts --exclusive likes --exclusive yes,no", err)
 	}
-	if unnamed != "" {
-		status.println("note: if a user already has a contribution in the group, the merge can skip that user's rows for " + unnamed + "; list keys that add up, such as gifts, in --sums")
-	}
-	err = merge.Check(ctx)
+	err := merge.Check(ctx)
 	if err == nil {
 		err = merge.Table.Check(ctx, merge.Cluster, status.step("groups checked"))
 	}
@@ -77,11 +74,7 @@ func (p *program) merge(ctx context.Context, calls *client.Client, merge bulk.Me
 		return err
 	}
 	if merged.Superseded > 0 {
-		note := fmt.Sprintf("note: rows of users who already have a contribution in the group are left out: %d", merged.Superseded)
-		if unnamed != "" {
-			note += "; if they are gifts, claps or scores that --sums did not name, add them from the file with tally increase-contribution"
-		}
-		status.println(note)
+		status.println(fmt.Sprintf("note: rows of users who have made their choice again in the cluster are left out: %d", merged.Superseded))
 	}
 	if merged.Repeated > 0 {
 		status.println(fmt.Sprintf("note: rows that were already merged in the last %v days are left out: %d; "+

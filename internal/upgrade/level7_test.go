@@ -70,7 +70,11 @@ func (c *cluster) merge(build, name string, further ...string) {
 	if err := os.WriteFile(file, text, 0o600); err != nil {
 		c.t.Fatal(err)
 	}
-	c.tally(build, "import", "--merge", "--merge-id", "undo", file)
+	arguments := []string{"import", "--merge", "--merge-id", "undo", file}
+	if strings.Contains(output(c.t, build, "import", "--help"), "--exclusive") { // from 0.14.0 on
+		arguments = append(arguments, "--exclusive", "likes")
+	}
+	c.tally(build, arguments...)
 }
 
 // wantMerged checks that the checkout recognizes the rows that a release has merged.

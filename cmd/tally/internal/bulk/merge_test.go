@@ -77,6 +77,7 @@ func wantValue(t *testing.T, calls *client.Client, group, key string, want int64
 }
 
 func TestMergeAgainstTheModel(t *testing.T) {
+	vote := MergeKeys{Exclusive: [][]string{{"yes", "no"}}}
 	calls := servertest.Start(t).Client()
 	for seed := range uint64(need.ByTier(1, 4)) {
 		p := &poll{t: t, group: fmt.Sprint("seed", seed), plain: 7, Client: calls,
@@ -88,7 +89,7 @@ func TestMergeAgainstTheModel(t *testing.T) {
 			file += fmt.Sprintf("%s,%s,%s,1\n", p.group, key, user)
 		}
 		for {
-			_, err := Merge{Table: parse(t, file), Cluster: p, ID: "a"}.Write(t.Context(), noProgress)
+			_, err := Merge{Table: parse(t, file), Cluster: p, Keys: vote, ID: "a"}.Write(t.Context(), noProgress)
 			if err == nil {
 				break
 			}
@@ -103,7 +104,7 @@ func TestMergeAgainstTheModel(t *testing.T) {
 			p.change(counter.Operation{Kind: counter.Withdraw, Contributor: user, Keys: []string{"yes", "no"}})
 			delete(p.votes, user)
 		}
-		merged, err := Merge{Table: parse(t, file+p.group+",maybe,,5\n"), Cluster: calls, ID: "a"}.Write(t.Context(), noProgress)
+		merged, err := Merge{Table: parse(t, file+p.group+",maybe,,5\n"), Cluster: calls, Keys: vote, ID: "a"}.Write(t.Context(), noProgress)
 		if want := (Merged{Added: 1, Repeated: voters + 1}); merged != want || err != nil {
 			t.Errorf("seed %d: got %+v, %v, want %+v", seed, merged, err, want)
 		}
@@ -113,7 +114,7 @@ func TestMergeAgainstTheModel(t *testing.T) {
 
 func TestMergeKeepsDeadlinesAndIsRememberedForAWeek(t *testing.T) {
 	node := servertest.Start(t)
-	merge := Merge{Table: parse(t, usersHeader+"g,views,,5\ng,today,,3,2h\ng,today,ann,1,1h"), Cluster: node.Client(), ID: "a"}
+	merge := Merge{Table: parse(t, usersHeader+"g,views,,5\ng,today,,3,2h\ng,today,ann,1,1h"), Cluster: node.Client(), Keys: MergeKeys{Sums: []string{"today"}}, ID: "a"}
 	for _, step := range []struct {
 		after        time.Duration
 		views, today int64
@@ -149,26 +150,23 @@ func TestMergeChecksTheLevelAndChangesNothing(t *testing.T) {
 
 func TestMergeBesideNewerContributions(t *testing.T) {
 	calls := servertest.Start(t).Client()
-	named := MergeKeys{Sums: []string{"gifts"}, Exclusive: [][]string{{"yes", "no"}}}
+	keys := MergeKeys{Sums: []string{"gifts"}, Exclusive: [][]string{{"yes", "no"}, {"likes"}}}
 	for group, test := range map[string]struct {
-		keys              MergeKeys
 		newer             string // a row without its group
 		likes, gifts, yes int64
 	}{
-		"presence":      {MergeKeys{}, "viewers,ann,1,1h", 1, 500, 1},
-		"unnamed-vote":  {MergeKeys{}, "no,ann,1", 0, 0, 0},
-		"only-sums":     {MergeKeys{Sums: named.Sums}, "no,ann,1", 0, 500, 0},
-		"vote":          {named, "no,ann,1", 1, 500, 0},
-		"expiring-vote": {named, "no,ann,1,1h", 1, 500, 0},
-		"gift":          {named, "gifts,ann,7", 1, 507, 1},
-		"like":          {named, "likes,ann,1", 1, 500, 1},
+		"presence":      {"viewers,ann,1,1h", 1, 500, 1},
+		"vote":          {"no,ann,1", 1, 500, 0},
+		"expiring-vote": {"no,ann,1,1h", 1, 500, 0},
+		"gift":          {"gifts,ann,7", 1, 507, 1},
+		"like":          {"likes,ann,1", 1, 500, 1},
 	} {
 		if err := parse(t, usersHeader+group+","+test.newer).Write(t.Context(), calls, noProgress); err != nil {
 			t.Fatal(err)
 		}
 		table := parse(t, usersHeader+fmt.Sprintf("%s,likes,ann,1\n%[1]s,gifts,ann,500\n%[1]s,yes,ann,1", group))
 		for range 2 {
-			if _, err := (Merge{Table: table, Cluster: calls, Keys: test.keys}).Write(t.Context(), noProgress); err != nil {
+			if _, err := (Merge{Table: table, Cluster: calls, Keys: keys}).Write(t.Context(), noProgress); err != nil {
 				t.Fatal(err)
 			}
 			wantValue(t, calls, group, "likes", test.likes)

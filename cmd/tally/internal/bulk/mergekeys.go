@@ -10,8 +10,7 @@ import (
 	"tally/counter"
 )
 
-// MergeKeys says what the contributions to some keys mean. All other keys of a group are taken to
-// exclude each other, so that nobody ends up with two votes.
+// MergeKeys says what the contributions to each key of a merged file mean.
 type MergeKeys struct {
 	// Sums are the keys whose old and new contributions are added.
 	Sums []string
@@ -36,9 +35,9 @@ func (k MergeKeys) Check() error {
 // keysShownMax limits the keys in a message.
 const keysShownMax = 5
 
-// Unnamed lists, for a message, the keys of the table's contributions that k does not name. It fails if
-// there are some while a sum is not in the table, because a mistyped sum loses gifts for good.
-func (k MergeKeys) Unnamed(t *Table) (string, error) {
+// CheckNamed returns an error if the table has contributions to keys that k does not name. A guess
+// would drop gifts or double votes, and a second merge could not correct that.
+func (k MergeKeys) CheckNamed(t *Table) error {
 	present := map[string]bool{}
 	for _, row := range t.rows {
 		if row.User != "" {
@@ -54,13 +53,10 @@ func (k MergeKeys) Unnamed(t *Table) (string, error) {
 	if len(unnamed) > keysShownMax {
 		unnamed = append(unnamed[:keysShownMax], "and others")
 	}
-	list := strings.Join(unnamed, ", ")
-	for _, key := range k.Sums {
-		if !present[key] && list != "" {
-			return "", fmt.Errorf("the file has no contribution to %q, but has some to %s", key, list)
-		}
+	if len(unnamed) == 0 {
+		return nil
 	}
-	return list, nil
+	return fmt.Errorf("the file has contributions to %s, which are in neither --sums nor --exclusive", strings.Join(unnamed, ", "))
 }
 
 func (k MergeKeys) isSum(key string) bool { return slices.Contains(k.Sums, key) }
@@ -80,24 +76,6 @@ func (k MergeKeys) areChoices(rows []Row) bool {
 	return !slices.ContainsFunc(rows, func(row Row) bool { return k.setOf(row.Key) == nil })
 }
 
-// rivals returns the keys on which a contribution of the user supersedes the row. current has the
-// user's contribution to each counter of the group, including those of 0.
-func (k MergeKeys) rivals(row *Row, current []counter.Contribution) []string {
-	if set := k.setOf(row.Key); set != nil || k.isSum(row.Key) {
-		return set
-	}
-	rivals := []string{row.Key}
-	for _, c := range current {
-		named := k.isSum(c.Key) || k.setOf(c.Key) != nil
-		// Presence ends by itself, so it is no choice against a contribution that stays.
-		transient := c.ExpiresMs != 0 && !row.expires()
-		if !named && !transient {
-			rivals = append(rivals, c.Key)
-		}
-	}
-	return rivals
-}
-
 // reconcile decides which of a user's rows are added beside their current contributions.
 func (k MergeKeys) reconcile(rows []Row, current []counter.Contribution) *reconciled {
 	hasGiven := func(key string) bool {
@@ -105,7 +83,7 @@ func (k MergeKeys) reconcile(rows []Row, current []counter.Contribution) *reconc
 	}
 	r := new(reconciled)
 	for _, row := range rows {
-		if rivals := k.rivals(&row, current); !slices.ContainsFunc(rivals, hasGiven) {
+		if rivals := k.setOf(row.Key); !slices.ContainsFunc(rivals, hasGiven) {
 			r.rows = append(r.rows, row)
 			r.unused = append(r.unused, rivals...)
 		}
