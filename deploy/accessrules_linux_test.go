@@ -27,7 +27,7 @@ func rulePlaces(rules, locations string) map[string][]string {
 // wantAllRefused checks that no request of any kind reaches a node.
 func (f *fakeNodes) wantAllRefused(want int) {
 	f.t.Helper()
-	others := []string{"GET /v1/backup", "GET /tally/v1/backup", "GET /v1/backup?consistency=stale", "HEAD /v1/backup", "GET /metrics"}
+	others := []string{"GET /v1/backup", "GET /tally/v1/backup", "GET /v1/backup?consistency=stale", "HEAD /v1/backup", "GET /openapi.yaml"}
 	for _, request := range slices.Concat(readRequests(), writeRequests(), others) {
 		for _, accept := range []string{"*/*", "text/event-stream"} {
 			if status, attempts := f.send(request, accept); status != want || attempts != 0 {
@@ -83,7 +83,7 @@ func TestNginxNeverReplacesTheErrorOfANode(t *testing.T) {
 	for place, replacements := range places {
 		t.Run(place, func(t *testing.T) {
 			f := editedNginxWithFakeNodes(t, replacements, http.StatusNotFound, http.StatusNotFound, http.StatusNotFound)
-			for _, request := range slices.Concat(readRequests(), writeRequests(), []string{"GET /metrics"}) {
+			for _, request := range slices.Concat(readRequests(), writeRequests(), []string{"GET /openapi.yaml"}) {
 				for _, accept := range []string{"*/*", "text/event-stream"} {
 					if status, attempts := f.send(request, accept); status != http.StatusNotFound || attempts != 1 {
 						t.Errorf("%s: status %d after %d attempts", request, status, attempts)
@@ -116,7 +116,7 @@ func TestNginxAllowsARewriteInALocation(t *testing.T) {
 func TestNginxServesReadsAndWritesInTheirLocation(t *testing.T) {
 	replacements := []string{"location / {", "location / { add_header X-Location root;"}
 	f := editedNginxWithFakeNodes(t, replacements, http.StatusOK, http.StatusOK, http.StatusOK)
-	for _, request := range []string{"GET /v1/backup", "POST /v1/query", "POST /v1/batch", "GET /metrics"} {
+	for _, request := range []string{"GET /v1/backup", "POST /v1/query", "POST /v1/batch", "GET /openapi.yaml"} {
 		method, target, _ := strings.Cut(request, " ")
 		response := f.open(f.visitor("127.0.0.1"), method, target)
 		f.want(response, http.StatusOK, request)

@@ -62,9 +62,7 @@ func TestShippedProxies(t *testing.T) {
 			s.checkScript()
 			s.checkLength()
 			s.checkLargeToken()
-			if name == "caddy" {
-				s.checkMetricsArePrivate()
-			}
+			s.checkMetricsArePrivate()
 		})
 	}
 }
@@ -344,7 +342,7 @@ func (s *site) checkMetricsArePrivate() {
 	if page := get(s.ctx, s.t, http.DefaultClient, s.node.URL()+"/metrics"); !strings.Contains(page, "tally_") {
 		s.t.Errorf("the node has no metrics: %s", page)
 	}
-	for _, path := range []string{"/metrics", "/metrics?a", "/metrics/", "//metrics", "/%6Detrics", "/v1/../metrics"} {
+	for _, path := range []string{"/metrics", "/metrics?a", "/metrics/", "//metrics", "/%6Detrics", "/v1/../metrics", "/tally/metrics", "/tally/metrics?a", "/tally/%6Detrics"} {
 		s.want(s.open(s.visitor("127.0.0.3"), "GET", path), http.StatusNotFound, "")
 	}
 }

@@ -544,7 +544,7 @@ paths:
         default: {$ref: "#/components/responses/ProblemReply"}
     delete:
       operationId: releaseHold
-      x-tally-role: user
+      x-tally-role: service
       tags: [counters]
       summary: Release a hold, and undo its change
       parameters:
@@ -559,7 +559,7 @@ paths:
       - $ref: "#/components/parameters/Hold"
     post:
       operationId: confirmHold
-      x-tally-role: user
+      x-tally-role: service
       tags: [counters]
       summary: Confirm a hold, and keep its change
       description: If its time was up, the change is undone, and the error is `hold_not_found`.
@@ -1666,6 +1666,7 @@ components:
         `groups`, a list of patterns such as `room:*` or `user:{sub}`, and `may`, some of `read`, `watch`, `increase`,
         `decrease`, `set`, `delete` and `list`. Without a valid token the status is 401, and if the token does not allow the
         request 403. With `--identity none` everybody may do everything.
+        On nodes without `--user-rules-file`, a token with the role `user` allows nothing unless it has one of these claims.
         With `--usersig-users`, a UserSig is accepted too, with the role `user`.
 
   parameters:

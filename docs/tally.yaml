@@ -97,7 +97,7 @@ tls-terminated: false
 identity: none
 
 # Allow identity none, tokens without TLS, and nodes without TLS on addresses other
-# than loopback.
+# than loopback. Also allow identity none with the settings for a proxy, or with a UserSig key.
 insecure: false
 
 # Secret of HS256 tokens: at least 32 bytes, in a file that other users cannot read.
@@ -116,8 +116,8 @@ jwt-issuer: ""
 jwt-audience: ""
 
 # What callers with the role user may do (docs/using/rules.md). Everything else is refused.
-# Without this file, a user may do whatever their token allows, but the users of an identity
-# provider may do nothing.
+# Without this file, a user may do nothing, unless one of Tally's own tokens has the claim
+# "groups" or "may".
 user-rules-file: ""
 
 # Users whose older tokens are refused (docs/operating/audit.md). SIGHUP reloads the file.
@@ -158,7 +158,7 @@ usersig-admins: [administrator]
 
 # A second key, accepted during a rotation (docs/operating/rotate.md).
 usersig-second-key-file: ""
-# With identity jwt: accept every valid UserSig as a token with the role user.
+# With identity jwt and rules: accept every valid UserSig as a token with the role user.
 usersig-users: false
 
 # With identity none: host names under which clients may call the node, besides
@@ -344,9 +344,9 @@ commit-timeout: 5ms
 # A node whose CPUs are overloaded waits up to ten times as long.
 storage-timeout: 30s
 
-# While a starting node loads its data, all requests wait. With true, the node answers
-# /livez and refuses other requests, so that clients try another node at once.
-refuse-while-loading: false
+# While a starting node loads its data, it answers /livez and refuses other requests,
+# so that clients try another node at once. With false, all requests wait.
+refuse-while-loading: true
 
 # How long a node that gets SIGTERM keeps serving while /readyz says that it is not
 # ready, so that load balancers send requests to other nodes first.

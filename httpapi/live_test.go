@@ -355,7 +355,7 @@ func TestRefusedPresence(t *testing.T) {
 
 func TestPresenceTakesTheTTLOfTheRule(t *testing.T) {
 	asUser(t, func(t *testing.T, n *clustertest.Node, _ func(method, target, body string), setRules func(string)) {
-		setRules(`[{groups: [g], keys: [viewers], may: [contribute], max: 1, ttl: 7s}]`)
+		setRules(`[{groups: [g], keys: [viewers], may: [read, contribute], max: 1, ttl: 7s}]`)
 		got := n.Do("POST", "/v1/query?wait=0s", reads(`{"group":"g","present":"viewers","ttl":"1h"}`, `{"group":"g","present":"viewers","user":"bob"}`))
 		if !regexp.MustCompile(`"user":"ann","ttl":"7s"},{"error":.*only its own`).Match(got.Body) {
 			t.Errorf("got %s", got.Body)

@@ -67,7 +67,7 @@ type kind struct {
 func kindsOfCallers(t *testing.T) map[string]kind {
 	t.Helper()
 	token := func(key identity.Key, role identity.Role, issued time.Time) string {
-		text, err := identity.Mint(key, identity.Claims{User: string(role), Role: role, Issued: issued, Expires: issued.Add(24 * time.Hour)})
+		text, err := identity.Mint(key, identity.Claims{User: string(role), Role: role, Groups: allGroupsFor(role), Issued: issued, Expires: issued.Add(24 * time.Hour)})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -94,8 +94,8 @@ func routes() []route {
 
 		{name: "listHolds", method: GET, path: group + "/holds", action: identity.ReadCounters, class: reads, query: q("limit", "cursor", "int64"), handle: (*call).listHolds},
 		{name: "readHold", method: GET, path: group + "/holds/:id", action: identity.ReadCounters, class: reads, query: q("int64"), handle: (*call).readHold},
-		{name: "releaseHold", method: DELETE, path: group + "/holds/:id", action: identity.WriteCounters, class: mutates, handle: changeGroup(counter.Release)},
-		{name: "confirmHold", method: POST, path: group + "/holds/:id/confirm", action: identity.WriteCounters, class: mutates, body: optionalBody, handle: changeGroup(counter.Confirm)},
+		{name: "releaseHold", method: DELETE, path: group + "/holds/:id", action: identity.UseIDs, class: mutates, handle: changeGroup(counter.Release)},
+		{name: "confirmHold", method: POST, path: group + "/holds/:id/confirm", action: identity.UseIDs, class: mutates, body: optionalBody, handle: changeGroup(counter.Confirm)},
 
 		{name: "readContribution", method: GET, path: share, action: identity.ReadCounters, class: reads, query: q("consistency", "int64"), handle: (*call).readContribution},
 		{name: "contribute", method: PUT, path: share, action: identity.WriteCounters, class: mutates, body: jsonBody, query: q("int64"), handle: changeGroup(counter.Contribute)},

@@ -12,7 +12,7 @@ import (
 
 // fitsSocket reports whether the route reads or changes counters.
 func (rt *route) fitsSocket() bool {
-	return rt.action == identity.ReadCounters || rt.action == identity.WriteCounters || rt.action == identity.ListGroups
+	return rt.action == identity.ReadCounters || rt.action == identity.WriteCounters || rt.action == identity.UseIDs || rt.action == identity.ListGroups
 }
 
 // admitTransport refuses a request that its socket cannot carry.

@@ -61,7 +61,7 @@ func TestReadersStoreNoIdempotencyKeys(t *testing.T) {
 }
 
 func TestPresenceFollowsEveryOptionOfItsRule(t *testing.T) {
-	const rule = `[{groups: [g], keys: [viewers, hosts], may: [contribute], ttl: 2s, %s}]`
+	const rule = `[{groups: [g], keys: [viewers, hosts], may: [read, contribute], ttl: 2s, %s}]`
 	for options, continues := range map[string]bool{
 		"max: 1": true, "max: 2": false, "max: 1, existing: true": false, "max: 1, exclusive: true": false, "max: 1, keep: highest": false,
 	} {
@@ -94,7 +94,7 @@ func TestPresenceFollowsEveryOptionOfItsRule(t *testing.T) {
 func TestGuestsAtACrowdedAddressAreCountedWithALongerTTL(t *testing.T) {
 	const rooms = 20
 	onSite(t, 1, func(*server.Config) {}, func(t *testing.T, s site) {
-		s.setRules(`[{who: [guests], groups: ["*"], may: [contribute], max: 1}]`)
+		s.setRules(`[{who: [guests], groups: ["*"], may: [read, contribute], max: 1}]`)
 		granted := map[string]int{}
 		enter := func(ttl string) {
 			_, authorization := s.do("POST", "/v1/guests", "").guest()

@@ -220,7 +220,7 @@ func TestNodeWithOnlyGuests(t *testing.T) {
 			s.api = apiOf(t, s.node)
 		}
 		restart(func(c *server.Config) { c.JWTSecretFile = "" })
-		s.setRules(`[{who: guests, groups: [g], may: [increase, read]}]`)
+		s.setRules(`[{who: guests, groups: [g], may: [increase, read], max: 1}]`)
 		_, guest := s.do("POST", "/v1/guests", "").guest()
 		s.do("POST", "/v1/groups/g/counters/k/increase", "", "Authorization", guest).has(200, 1)
 		s.get("/v1/groups/g/counters").problem(counter.Unauthenticated)

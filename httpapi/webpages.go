@@ -47,7 +47,7 @@ func (h hosts) check(header string) *counter.Error {
 	if _, err := netip.ParseAddr(host); err == nil {
 		return nil
 	}
-	return counter.Errorf(counter.WrongHost, "this node is not known as %s; call it by its IP address, or start it with --allowed-host and this name; a proxy must pass on the client's Host", hint.Shorten(host)).WithParam("Host")
+	return counter.Errorf(counter.WrongHost, "this node is not known as %s; call it by its IP address, or start it with --insecure and --allowed-host with this name; a proxy must pass on the client's Host", hint.Shorten(host)).WithParam("Host")
 }
 
 // mayBeForeignPage reports whether the request has a Host that only probes accept.

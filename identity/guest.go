@@ -16,9 +16,11 @@ import (
 // so a guest whose token has expired is gone.
 const GuestLifetime = 365 * 24 * time.Hour
 
+const guestPrefix = "guest:"
+
 // guestName matches exactly the names that SignGuest makes. Other names that begin with "guest:"
 // stay free, because applications use them.
-var guestName = regexp.MustCompile(`^guest:[A-Z2-7]{26}$`)
+var guestName = regexp.MustCompile(`^` + guestPrefix + `[A-Z2-7]{26}$`)
 
 // IsGuestName reports whether a guest can have this name. Where there are guests, no other caller can.
 func IsGuestName(user string) bool { return guestName.MatchString(user) }
@@ -41,7 +43,7 @@ func (v *Verifier) SignGuest(name string) (user, token string, err error) {
 	if v.guests == nil {
 		return "", "", errors.New("identity: there is no secret for guests")
 	}
-	user, now := cmp.Or(name, "guest:"+rand.Text()[:26]), v.config.Now()
+	user, now := cmp.Or(name, guestPrefix+rand.Text()[:26]), v.config.Now()
 	// The guest can use its token at once, also on a node whose clock is behind.
 	token, err = Mint(v.guests.keys[0], Claims{User: user, Issued: now.Add(-time.Hour), Expires: now.Add(GuestLifetime)})
 	return user, token, err

@@ -21,8 +21,8 @@ const visitorRules = `
 - {who: [guests], groups: [guests, "own:{sub}"], may: [read]}
 - {who: [users], groups: [users], may: [read]}
 - {groups: [default], may: [read]}
-- {groups: [claps], may: [increase]}
-- {who: [guests, users], groups: [claps], may: [increase], max: 1}
+- {groups: [claps], may: [increase], max: 2}
+- {who: [guests, users], groups: [claps], may: [read, increase], max: 1}
 `
 
 // withGuests returns a verifier that has the same secret for guests and for other tokens.

@@ -141,3 +141,8 @@ func file(t testing.TB, mode os.FileMode, data []byte) string {
 	}
 	return path
 }
+
+// exported returns the principal without its rules and claims.
+func exported(p identity.Principal) identity.Principal {
+	return identity.Principal{User: p.User, Role: p.Role, Limited: p.Limited, Expires: p.Expires, OfProvider: p.OfProvider}
+}

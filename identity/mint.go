@@ -37,7 +37,7 @@ func Mint(key Key, c Claims) (string, error) {
 	if err := checkClaims(c.User, c.Role); err != nil {
 		return "", err
 	}
-	if _, err := newRestriction(c.User, c.Groups, c.May); err != nil {
+	if _, err := newRestriction(c.Groups, c.May); err != nil {
 		return "", err
 	}
 	if !c.Issued.Before(c.Expires) {

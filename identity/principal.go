@@ -30,6 +30,7 @@ const (
 	ReadCounters   Action = "read counters"
 	WriteCounters  Action = "change counters"
 	WatchCounters  Action = "watch counters"
+	UseIDs         Action = "use holds or once"
 	ListGroups     Action = "list groups"
 	DeleteGroups   Action = "delete groups by prefix"
 	RemoveUser     Action = "remove all contributions of a user"
@@ -55,6 +56,7 @@ var permissions = [...]Permission{
 	{ReadCounters, RoleUser, true},
 	{WriteCounters, RoleUser, true},
 	{WatchCounters, RoleUser, true},
+	{UseIDs, RoleService, true}, // the IDs belong to the group, so each caller can end or use up those of others
 	{ListGroups, RoleService, true},
 	{DeleteGroups, RoleService, true},
 	{RemoveUser, RoleService, true},

@@ -171,7 +171,7 @@ func (p *Provider) principal(c *providerClaims) (Principal, error) {
 	if words != nil {
 		may = slices.DeleteFunc(Verbs(), func(verb Verb) bool { return !slices.Contains(words, string(verb)) })
 	}
-	only, err := newRestriction(user, groups, may)
+	only, err := newRestriction(groups, may)
 	if err != nil {
 		return Principal{}, err
 	}

@@ -28,15 +28,14 @@ func principal(t *testing.T, c jwt.MapClaims) identity.Principal {
 func TestTokensForSomeGroups(t *testing.T) {
 	for _, c := range []struct {
 		user    string
-		groups  any // nil for no claim
+		groups  []string
 		allowed []string
 		refused []string
 	}{
-		{"ann", nil, []string{"room:1", "hall"}, nil},
 		{"ann", []string{}, nil, []string{"room:1", "ann"}},
 		{"ann", []string{"room:*", "hall"}, []string{"room:1", "room:", "hall"}, []string{"room", "hall:1", "a room:1"}},
 		{"ann", []string{"user:{sub}"}, []string{"user:ann"}, []string{"user:bob", "user:ann:1", "user:{sub}"}},
-		{"ann", []string{"*:{sub}:*"}, []string{"cart:ann:1"}, []string{"cart:bob:1"}},
+		{"ann", []string{"*:{sub}"}, []string{"cart:1:ann"}, []string{"cart:ann:bob"}},
 		{"*", []string{"user:{sub}"}, []string{"user:*"}, []string{"user:ann", "user:"}},
 		{"a*b", []string{"user:{sub}:*"}, []string{"user:a*b:1"}, []string{"user:aXb:1", "user:ab:1"}},
 		{"{sub}", []string{"user:{sub}"}, []string{"user:{sub}"}, []string{"user:ann"}},
@@ -116,12 +115,12 @@ func TestEffectOfAnOperationCounts(t *testing.T) {
 		{counter.Operation{Kind: counter.Increase, Hold: "h", Expiry: counter.Expiry{Rule: counter.ExpireAfter}}, []identity.Verb{identity.Increase}},
 		{counter.Operation{Kind: counter.Set, Expiry: counter.Expiry{Rule: counter.ExpireNever}}, []identity.Verb{identity.Set, identity.Delete}},
 	} {
-		if err := principal(t, jwt.MapClaims{"may": c.needs}).CheckOperation(&c.operation); err != nil {
+		if err := principal(t, jwt.MapClaims{"role": "service", "may": c.needs}).CheckOperation(&c.operation); err != nil {
 			t.Errorf("%+v with %v: %v", c.operation, c.needs, err)
 		}
 		for _, missing := range c.needs {
 			others := slices.DeleteFunc(identity.Verbs(), func(v identity.Verb) bool { return v == missing })
-			if err := principal(t, jwt.MapClaims{"may": others}).CheckOperation(&c.operation); err == nil {
+			if err := principal(t, jwt.MapClaims{"role": "service", "may": others}).CheckOperation(&c.operation); err == nil {
 				t.Errorf("%+v is allowed without %s", c.operation, missing)
 			}
 		}
@@ -135,8 +134,7 @@ func TestOnceNeedsAVerbThatChanges(t *testing.T) {
 	for _, role := range []string{"user", "service"} {
 		for _, verb := range identity.Verbs() {
 			p := principal(t, jwt.MapClaims{"role": role, "may": []identity.Verb{verb}, "groups": []string{"g"}})
-			allowed := verb == identity.Increase || verb == identity.Decrease || verb == identity.Set || verb == identity.Delete ||
-				verb == identity.Contribute && role == "service"
+			allowed := role == "service" && slices.Contains([]identity.Verb{identity.Increase, identity.Decrease, identity.Set, identity.Delete, identity.Contribute}, verb)
 			if err := p.CheckOperation(once("g")); (err == nil) != allowed {
 				t.Errorf("role %s with the permission %s: %v", role, verb, err)
 			}
@@ -149,7 +147,7 @@ func TestOnceNeedsAVerbThatChanges(t *testing.T) {
 
 // TestKindsHaveVerbs: a caller with all permissions may apply every kind of operation.
 func TestKindsHaveVerbs(t *testing.T) {
-	p := principal(t, jwt.MapClaims{"may": identity.Verbs()})
+	p := principal(t, jwt.MapClaims{"role": "service", "may": identity.Verbs()})
 	for _, info := range counter.AllKinds() {
 		if err := p.CheckOperation(&counter.Operation{Kind: info.Kind, Contributor: "ann"}); err != nil {
 			t.Errorf("%s: %v", info.Word, err)
@@ -158,7 +156,7 @@ func TestKindsHaveVerbs(t *testing.T) {
 	for _, kind := range []counter.Kind{counter.Confirm, counter.Release} {
 		for _, verb := range identity.Verbs() {
 			allowed := verb == identity.Increase || verb == identity.Decrease
-			if err := principal(t, jwt.MapClaims{"may": []identity.Verb{verb}}).CheckOperation(&counter.Operation{Kind: kind}); (err == nil) != allowed {
+			if err := principal(t, jwt.MapClaims{"role": "service", "may": []identity.Verb{verb}}).CheckOperation(&counter.Operation{Kind: kind}); (err == nil) != allowed {
 				t.Errorf("%s with the permission %s: %v", kind, verb, err)
 			}
 		}

@@ -3,8 +3,9 @@ package identity
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
-	"strconv"
+	"strings"
 
 	"tally/counter"
 )
@@ -13,6 +14,9 @@ import (
 // counter, the first rule that names both decides. Rules never change, and the zero value allows
 // nothing.
 type Rules struct{ list []rule }
+
+// noRules applies on a node without rules, to the users whose tokens grant nothing themselves.
+var noRules = new(Rules)
 
 // audience is a set of the sorts of callers that rules tell apart.
 type audience uint8
@@ -28,14 +32,24 @@ func (r *Rules) public() bool {
 	return r != nil && slices.ContainsFunc(r.list, func(r rule) bool { return r.who&anonymous != 0 })
 }
 
+// checkUserPrefix returns an error if a pattern excludes every name that begins with the prefix.
+func (r *Rules) checkUserPrefix(prefix string) error {
+	for _, one := range r.list {
+		for _, pattern := range one.groups {
+			if one.who&users != 0 && strings.ContainsAny(prefix, pattern.separators) {
+				return fmt.Errorf("user-rules-file: line %d: the pattern %q grants nothing to the provider's users, because oidc-user-prefix %q contains the character beside {sub}; use another character in one of them", one.line, pattern.text, prefix)
+			}
+		}
+	}
+	return nil
+}
+
 type rule struct {
-	line       int // in the file
-	who        audience
-	groups     []counter.Pattern
-	groupTexts []string // groups as they are written
-	personal   bool     // groups contain userPlaceholder
-	keys       []string // nil for all
-	may        []Verb
+	line   int // in the file
+	who    audience
+	groups []*groupPattern
+	keys   []string // nil for all
+	may    []Verb
 
 	max       int64
 	ttl       counter.Expiry
@@ -70,45 +84,77 @@ func (s scope) matches(pattern counter.Pattern) bool {
 
 // covers reports whether the rule allows a caller the verb for some keys of the groups.
 func (r *rule) covers(p *Principal, verb Verb, groups scope) bool {
-	return r.who&cmp.Or(p.visitor, users) != 0 && slices.Contains(r.may, verb) && slices.ContainsFunc(r.groups, func(pattern counter.Pattern) bool {
-		if r.personal {
-			pattern = pattern.With(userPlaceholder, p.User)
-		}
-		return groups.matches(pattern)
-	})
+	return r.allows(cmp.Or(p.visitor, users), verb) && p.isGranted(r.groups, groups)
+}
+
+// allows reports whether the rule gives the verb to one of these callers, for some counters.
+func (r *rule) allows(who audience, verb Verb) bool {
+	return r.who&who != 0 && slices.Contains(r.may, verb)
+}
+
+// hasKey reports whether the rule is for a key, which can be allKeys.
+func (r *rule) hasKey(key string) bool { return r.keys == nil || slices.Contains(r.keys, key) }
+
+// writesAmount reports whether the verb writes a number that the caller chooses. The response to
+// such a write contains the value of the counter.
+func (v Verb) writesAmount() bool {
+	return v == Contribute || v == Increase || v == Decrease || v == Set
 }
 
 // allKeys stands for every key of a group. No key is empty.
 const allKeys = ""
 
 // findRule returns the rule that decides about a key, or an error that names the missing rule. It
-// returns neither for a caller without rules.
-func (p Principal) findRule(verb Verb, groups scope, key string) (*rule, *counter.Error) {
+// returns neither for a caller without rules. amount is the max that the missing rule would need.
+func (p Principal) findRule(verb Verb, groups scope, key string, amount uint64) (*rule, *counter.Error) {
 	if p.rules == nil {
 		return nil, nil
 	}
 	for i := range p.rules.list {
-		if r := &p.rules.list[i]; (r.keys == nil || slices.Contains(r.keys, key)) && r.covers(&p, verb, groups) {
+		if r := &p.rules.list[i]; r.hasKey(key) && r.covers(&p, verb, groups) {
 			return r, nil
 		}
 	}
-	missing := ruleText(verb, groups, key, map[audience]string{guests: ", who: [guests]", anonymous: ", who: [anyone]"}[p.visitor])
-	if p.IsAnonymous() {
-		return nil, refuse("no rule allows this without a token; send one, or add to --user-rules-file %s", missing)
-	}
-	return nil, insufficient("no rule allows this; --user-rules-file would need %s", missing)
+	return nil, p.missingRule(verb, groups, key, amount)
 }
 
-// ruleText returns a rule as it is written in the file. more has further fields.
-func ruleText(verb Verb, groups scope, key, more string) string {
+// missingRule returns the error for a request that no rule allows.
+func (p Principal) missingRule(verb Verb, groups scope, key string, amount uint64) *counter.Error {
+	who := cmp.Or(p.visitor, users)
+	for i := range p.rules.list {
+		r := &p.rules.list[i]
+		if !r.allows(who, verb) || !r.hasKey(key) {
+			continue
+		}
+		if err := checkName(r.groups, p.User, groups); err != nil {
+			return err
+		}
+	}
+	missing := ruleText(verb, groups, key, min(amount, math.MaxInt64), who)
+	switch {
+	case p.IsAnonymous():
+		return refuse("no rule allows this without a token; send one, or add to --user-rules-file %s", missing)
+	case p.rules == noRules && !p.OfProvider && !p.IsVisitor():
+		return insufficient(`no rule allows this, and the token has neither the claim "groups" nor "may"; add them, use role service for a backend, or start the nodes with a --user-rules-file that has %s`, missing)
+	}
+	return insufficient("no rule allows this; --user-rules-file would need %s", missing)
+}
+
+// ruleText returns a rule as it is written in the file. People paste it, so it is valid on its own.
+func ruleText(verb Verb, groups scope, key string, amount uint64, who audience) string {
 	if groups.prefix {
 		groups.group += "*"
 	}
-	keys := ""
+	text := fmt.Sprintf("groups: [%q]", groups.group)
 	if key != allKeys {
-		keys = fmt.Sprintf(", keys: [%q]", key)
+		text += fmt.Sprintf(", keys: [%q]", key)
 	}
-	return fmt.Sprintf("{groups: [%q]%s, may: [%s]%s}", groups.group, keys, verb, more)
+	if verb.writesAmount() {
+		text += fmt.Sprintf(", may: [read, %s], max: %d", verb, max(amount, 1))
+	} else {
+		text += fmt.Sprintf(", may: [%s]", verb)
+	}
+	return "{" + text + map[audience]string{guests: ", who: [guests]", guests | users: ", who: [guests, users]", anonymous: ", who: [anyone]"}[who] + "}"
 }
 
 // ruledKeys returns the keys of a group for which the rules allow the verb. The result is shared.
@@ -142,7 +188,7 @@ func (p Principal) CheckKeys(verb Verb, group string, keys []string) ([]string, 
 		return allowed, nil
 	}
 	for _, key := range keys {
-		if _, err := p.findRule(verb, groups, key); err != nil {
+		if _, err := p.findRule(verb, groups, key, 0); err != nil {
 			return nil, err
 		}
 	}
@@ -152,11 +198,11 @@ func (p Principal) CheckKeys(verb Verb, group string, keys []string) ([]string, 
 // NamedInEvents returns the counters of a group whose events may show the caller who made a change.
 // The result must not be changed.
 func (p Principal) NamedInEvents(group string) (keys []string, all bool) {
-	if p.rules == nil {
-		return nil, true
-	}
-	if !p.only.allows(Contributors) {
+	switch {
+	case p.Role == RoleUser && !p.only.allows(Contributors):
 		return nil, false
+	case p.rules == nil:
+		return nil, true
 	}
 	return p.ruledKeys(Contributors, group)
 }
@@ -187,10 +233,6 @@ func (u *Usage) add(verb Verb, group, key string, amount uint64) uint64 {
 func (p Principal) applyRules(o *counter.Operation, usage *Usage) *counter.Error {
 	groups := scope{group: o.Group}
 	switch {
-	case o.Hold != "" || o.Kind.Info().EndsHold:
-		return insufficient("no rule can allow holds, because each caller can end the holds of others; use a contribution with a ttl")
-	case o.Kind == counter.Once:
-		return insufficient("no rule can allow once, because each caller could use up the IDs of others; use a contribution, or a token with role service")
 	case o.Kind.Info().Contributes:
 		return p.applyToContribution(o)
 	case o.All:
@@ -204,12 +246,12 @@ func (p Principal) applyRules(o *counter.Operation, usage *Usage) *counter.Error
 	sent := o.Keep
 	for i, one := range o.Counters {
 		if o.Expiry.Rule != counter.KeepExpiry {
-			if _, err := p.findRule(Delete, groups, one.Key); err != nil {
+			if _, err := p.findRule(Delete, groups, one.Key, 0); err != nil {
 				return err
 			}
 		}
 		verb, amount := effect(o.Kind, one.Value)
-		r, err := p.findRule(verb, groups, one.Key)
+		r, err := p.findRule(verb, groups, one.Key, amount)
 		if err != nil {
 			return err
 		}
@@ -234,7 +276,7 @@ func (p Principal) applyToContribution(o *counter.Operation) *counter.Error {
 	groups := scope{group: o.Group}
 	var first *rule
 	for _, one := range o.Counters {
-		r, err := p.findRule(Contribute, groups, one.Key)
+		r, err := p.findRule(Contribute, groups, one.Key, uint64(max(one.Value, 0)))
 		switch {
 		case err != nil:
 			return err
@@ -264,7 +306,7 @@ func (p Principal) applyToContribution(o *counter.Operation) *counter.Error {
 	}
 	// Without a rule for these keys, a user could withdraw what a service has booked.
 	for _, key := range slices.Concat(o.Keys, o.Exclusive) {
-		if _, err := p.findRule(Contribute, groups, key); err != nil {
+		if _, err := p.findRule(Contribute, groups, key, 0); err != nil {
 			return err
 		}
 	}
@@ -294,12 +336,12 @@ func effect(kind counter.Kind, operand int64) (Verb, uint64) {
 	case operand < 0 && kind == counter.Decrease:
 		return Increase, -uint64(operand)
 	}
-	return Verb(kind.String()), uint64(operand)
+	return Verb(kind.String()), uint64(max(operand, 0))
 }
 
 func (r *rule) exceeded(verb Verb, groups scope, key string, amount uint64) *counter.Error {
 	return insufficient("the rule in line %d of --user-rules-file allows at most %d; this would need %s",
-		r.line, r.max, ruleText(verb, groups, key, ", max: "+strconv.FormatUint(amount, 10)))
+		r.line, r.max, ruleText(verb, groups, key, amount, r.who))
 }
 
 func (r *rule) negative(verb Verb) *counter.Error {

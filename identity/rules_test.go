@@ -52,7 +52,7 @@ func wantForbidden(t *testing.T, what any, err *counter.Error, detail string) {
 
 func TestRulesForChanges(t *testing.T) {
 	p := ruled(t, liveRules+`- {groups: ["of:{sub}"], keys: [a], may: [set, decrease], max: 5}
-- {groups: ["of:{sub}"], keys: [a, b], may: [set, increase, delete]}`, nil)
+- {groups: ["of:{sub}"], keys: [a, b], may: [read, set, increase, delete], max: 9223372036854775807}`, nil)
 	clap := func(value int64) counter.Operation { return change(counter.Increase, "live:1", "claps", value) }
 	own := func(kind counter.Kind, key string, value int64) counter.Operation {
 		return change(kind, "of:ann", key, value)
@@ -69,23 +69,24 @@ func TestRulesForChanges(t *testing.T) {
 		{request{clap(10)}, ""},
 		{request{clap(0)}, ""},
 		{request{clap(4), clap(6), change(counter.Increase, "live:2", "claps", 10)}, ""},
-		{request{clap(11)}, `line 4 of --user-rules-file allows at most 10; this would need {groups: ["live:1"], keys: ["claps"], may: [increase], max: 11}`},
+		{request{clap(11)}, `line 4 of --user-rules-file allows at most 10; this would need {groups: ["live:1"], keys: ["claps"], may: [read, increase], max: 11}`},
 		{request{clap(6), change(counter.Decrease, "live:1", "claps", -5)}, "max: 11}"},
 		{request{change(counter.Decrease, "live:1", "claps", math.MinInt64)}, "max: 9223372036854775808}"},
-		{request{clap(-1)}, `need {groups: ["live:1"], keys: ["claps"], may: [decrease]}`},
-		{request{change(counter.Decrease, "live:1", "claps", 0)}, "may: [decrease]}"},
-		{request{change(counter.Increase, "live:1", "likes", 1)}, `keys: ["likes"], may: [increase]}`},
-		{request{change(counter.Set, "live:1", "claps", 1)}, "may: [set]}"},
+		{request{clap(-1)}, `need {groups: ["live:1"], keys: ["claps"], may: [read, decrease], max: 1}`},
+		{request{change(counter.Decrease, "live:1", "claps", 0)}, "may: [read, decrease], max: 1}"},
+		{request{change(counter.Increase, "live:1", "likes", 1)}, `keys: ["likes"], may: [read, increase], max: 1}`},
+		{request{change(counter.Set, "live:1", "claps", 7)}, "may: [read, set], max: 7}"},
+		{request{change(counter.Set, "live:1", "claps", -1)}, "may: [read, set], max: 1}"},
 		{request{expiring(clap(1), "")}, "may: [delete]}"},
 		{request{expiring(clap(1), "h")}, "holds"},
 		{request{{Kind: counter.Release, Group: "live:1", Hold: "h"}}, "holds"},
 		{request{{Kind: counter.Confirm, Group: "live:1", Hold: "h"}}, "holds"},
-		{request{{Kind: counter.Once, Group: "live:1", ID: "a"}, clap(1)}, "no rule can allow once"},
+		{request{{Kind: counter.Once, Group: "live:1", ID: "a"}, clap(1)}, "may not use holds or once"},
 
 		{request{own(counter.Set, "a", 5), own(counter.Set, "a", 5), own(counter.Set, "b", 6)}, ""},
 		{request{own(counter.Set, "a", 6)}, "line 6"}, // the first rule decides
 		{request{own(counter.Set, "b", -1)}, "no rule can allow less"},
-		{request{own(counter.Decrease, "a", 5), own(counter.Increase, "a", 9), own(counter.Increase, "a", -1)}, "may: [decrease], max: 6}"},
+		{request{own(counter.Decrease, "a", 5), own(counter.Increase, "a", 9), own(counter.Increase, "a", -1)}, "may: [read, decrease], max: 6}"},
 		{request{own(counter.Increase, "b", math.MaxInt64), own(counter.Decrease, "b", math.MinInt64)}, "max: 18446744073709551615}"},
 		{request{expiring(own(counter.Increase, "b", 1), "")}, ""},
 		{request{change(counter.Set, "of:bob", "a", 1)}, "no rule allows"},
@@ -103,7 +104,7 @@ func TestRulesForChanges(t *testing.T) {
 }
 
 func TestRulesForContributions(t *testing.T) {
-	p := ruled(t, liveRules+`- {groups: [free], keys: [a, b], may: [contribute], existing: true}`, nil)
+	p := ruled(t, liveRules+`- {groups: [free], keys: [a, b], may: [read, contribute], max: 9223372036854775807, existing: true}`, nil)
 	type operation = counter.Operation
 	give := func(group, key string, value int64, changes ...func(*operation)) operation {
 		o := change(counter.Contribute, group, key, value)
@@ -137,12 +138,12 @@ func TestRulesForContributions(t *testing.T) {
 		{give("poll:1", "yes", 1, withdraw), "0  [] false", ""},
 		{give("free", "a", 99, also("b")), "9223372036854775807  [] true", ""},
 
-		{give("live:1", "likes", 2), "", `{groups: ["live:1"], keys: ["likes"], may: [contribute], max: 2}`},
+		{give("live:1", "likes", 2), "", `{groups: ["live:1"], keys: ["likes"], may: [read, contribute], max: 2}`},
 		{give("live:1", "likes", 2, increase), "", "max: 2}"},
 		{give("free", "a", -1), "", "no rule can allow less"},
-		{give("live:1", "gifts", 1), "", `keys: ["gifts"], may: [contribute]}`},
-		{give("live:1", "gifts", 1, withdraw), "", `keys: ["gifts"], may: [contribute]}`},
-		{give("live:1", "likes", 1, exclusive("gifts")), "", `keys: ["gifts"], may: [contribute]}`},
+		{give("live:1", "gifts", 1), "", `keys: ["gifts"], may: [read, contribute], max: 1}`},
+		{give("live:1", "gifts", 1, withdraw), "", `keys: ["gifts"], may: [read, contribute], max: 1}`},
+		{give("live:1", "likes", 1, exclusive("gifts")), "", `keys: ["gifts"], may: [read, contribute], max: 1}`},
 		{give("live:1", "likes", 1, also("viewers")), "", "one counter in each operation"},
 		{give("poll:1", "yes", 1, increase, also("no")), "", "one counter in each operation"},
 	} {
@@ -158,7 +159,7 @@ func TestRulesForContributions(t *testing.T) {
 	for _, kind := range []func(*operation){increase, withdraw, func(*operation) {}} {
 		bobs := give("live:1", "likes", 1, kind, func(o *operation) { o.Contributor = "bob" })
 		wantForbidden(t, "with rules", p.CheckOperation(&bobs), "only its own")
-		wantForbidden(t, "without rules", principal(t, nil).CheckOperation(&bobs), "only its own")
+		wantForbidden(t, "without rules", principal(t, jwt.MapClaims{"groups": []string{"*"}}).CheckOperation(&bobs), "only its own")
 		wantForbidden(t, "service", principal(t, jwt.MapClaims{"role": "service"}).CheckOperation(&bobs), "")
 		own := give("live:1", "likes", 1, kind, ttl(counter.ExpireAfter, false))
 		wantForbidden(t, "with the verb", principal(t, jwt.MapClaims{"may": []string{"contribute"}}).CheckOperation(&own), "")
@@ -214,9 +215,9 @@ func TestClaimsOnlyNarrowRules(t *testing.T) {
 
 func TestRulesForceKeep(t *testing.T) {
 	const highest, lowest = counter.KeepHighest, counter.KeepLowest
-	p := ruled(t, `- {groups: [g], keys: [score, level], may: [contribute, set], keep: highest}
-- {groups: [g], keys: [up, down], may: [contribute], exclusive: true}
-- {groups: [g], keys: [free], may: [contribute, set]}`, nil)
+	p := ruled(t, `- {groups: [g], keys: [score, level], may: [read, contribute, set], max: 1, keep: highest}
+- {groups: [g], keys: [up, down], may: [read, contribute], max: 1, exclusive: true}
+- {groups: [g], keys: [free], may: [read, contribute, set], max: 1}`, nil)
 	for _, c := range []struct {
 		kind            counter.Kind
 		keys, exclusive string
@@ -247,5 +248,44 @@ func TestRulesForceKeep(t *testing.T) {
 		if c.refusal == "" && (p.Permit(&o, new(identity.Usage)) != nil || o.Keep != c.want) {
 			t.Errorf("%+v: a second check fails, or keep is %q", c, o.Keep)
 		}
+	}
+}
+
+func TestUserWithoutRulesNeedsClaims(t *testing.T) {
+	plain := principal(t, nil)
+	for _, verb := range []identity.Verb{identity.Read, identity.Watch, identity.Delete, identity.Contributors} {
+		wantForbidden(t, verb, plain.CheckGroup(verb, "wallet:bob"), fmt.Sprintf(`--user-rules-file that has {groups: ["wallet:bob"], may: [%s]}`, verb))
+	}
+	set := change(counter.Set, "wallet:ann", "cents", 500)
+	wantForbidden(t, set, plain.CheckOperation(&set), `neither the claim "groups" nor "may"`)
+	for _, c := range []jwt.MapClaims{{"groups": []string{"wallet:{sub}"}}, {"may": []string{"set"}}, {"role": "service"}} {
+		wantForbidden(t, c, principal(t, c).CheckOperation(&set), "")
+	}
+}
+
+func TestUsersMayUseNeitherHoldsNorOnce(t *testing.T) {
+	held := change(counter.Increase, "hall", "seats", 1)
+	held.Hold = "cart"
+	for _, o := range []counter.Operation{
+		held, {Kind: counter.Confirm, Group: "hall", Hold: "cart"}, {Kind: counter.Release, Group: "hall", Hold: "cart"}, {Kind: counter.Once, Group: "hall", ID: "a"},
+	} {
+		for role, refusal := range map[string]string{"user": "a token with role service", "service": ""} {
+			p := principal(t, jwt.MapClaims{"role": role, "groups": []string{"hall"}, "may": []string{"increase"}})
+			wantForbidden(t, o, p.CheckOperation(&o), refusal)
+		}
+	}
+}
+
+func TestSuggestedRuleAllowsTheRequestAndNoMore(t *testing.T) {
+	for _, kind := range []counter.Kind{counter.Contribute, counter.Increase, counter.Decrease, counter.Set} {
+		try := func(rules string, value int64) *counter.Error {
+			o := change(kind, "post:1", "likes", value)
+			o.Contributor = "ann"
+			return ruled(t, rules, nil).CheckOperation(&o)
+		}
+		detail := try("", 3).Detail
+		suggested := "- " + detail[strings.Index(detail, "{"):]
+		wantForbidden(t, suggested, try(suggested, 3), "")
+		wantForbidden(t, suggested, try(suggested, 4), "allows at most 3")
 	}
 }

@@ -48,9 +48,11 @@ func TestUserSigTokenIsAUserUntilItExpires(t *testing.T) {
 		expires := time.Unix(now.Add(59*time.Minute).Unix(), 0)
 		want := identity.Principal{User: user, Role: identity.RoleUser, Limited: true, Expires: expires, OfProvider: true}
 		for range 2 { // the second answer comes from the cache
-			if p, err := v.Verify(token); err != nil || p != want {
+			p, err := v.Verify(token)
+			if err != nil || exported(p) != want {
 				t.Errorf("got %+v, %v; want %+v", p, err, want)
 			}
+			wantForbidden(t, "without rules", p.CheckGroup(identity.Read, "room"), "no rule allows")
 		}
 		clock = expires
 		wantTokenRefused(t, v, token, "expired")

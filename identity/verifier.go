@@ -37,8 +37,8 @@ type Config struct {
 	Audience string
 	// Provider, unless nil, verifies the tokens that name it as their issuer.
 	Provider *Provider
-	// Rules, unless nil, apply to all callers with RoleUser. Without them, the users of the
-	// Provider and guests may do nothing.
+	// Rules, unless nil, apply to all callers with RoleUser. Without them, a user may do nothing,
+	// unless the token is verified by Keys and has the claim "groups" or "may".
 	Rules *Rules
 	// GuestSecret, unless nil, signs and verifies the tokens of guests.
 	GuestSecret *Key
@@ -67,6 +67,11 @@ func NewVerifier(config Config) (*Verifier, error) {
 	}
 	if len(config.Keys) == 0 && config.Provider == nil && config.GuestSecret == nil && config.UserSigs == nil {
 		return nil, errors.New("identity: there is no key; configure a secret file, files with public keys or a provider")
+	}
+	if config.Provider != nil && config.Rules != nil {
+		if err := config.Rules.checkUserPrefix(config.Provider.config.UserPrefix); err != nil {
+			return nil, err
+		}
 	}
 	v := &Verifier{config: config, keyring: newKeyring(config.Keys)}
 	if config.GuestSecret != nil {
@@ -111,10 +116,11 @@ func (v *Verifier) Verify(token string) (Principal, error) {
 	}
 	p.issued = time.Time{} // so that equal callers stay equal
 	if p.Role == RoleUser {
-		// Anyone can sign up with a provider or become a guest. Only the application makes UserSigs.
-		stranger := p.IsVisitor() || p.OfProvider && !isUserSig(token)
-		if p.rules = v.config.Rules; p.rules == nil && stranger {
-			p.rules = new(Rules)
+		// Anyone can sign up with a provider, so only the application's own claims can replace rules.
+		hasOwnClaims := p.only != nil && !p.OfProvider
+		p.rules = v.config.Rules
+		if p.rules == nil && !hasOwnClaims {
+			p.rules = noRules
 		}
 	}
 	return p, err
@@ -278,7 +284,7 @@ func (c *claims) principal() (Principal, error) {
 	if err := cmp.Or(groupsErr, mayErr); err != nil {
 		return Principal{}, err
 	}
-	only, err := newRestriction(c.Subject, groups, may)
+	only, err := newRestriction(groups, may)
 	if err != nil {
 		return Principal{}, err
 	}

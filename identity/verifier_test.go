@@ -50,7 +50,7 @@ func TestTokensThatAreAccepted(t *testing.T) {
 					t.Fatal(err)
 				}
 				got.Expires = got.Expires.UTC()
-				if got != c.want {
+				if exported(got) != c.want {
 					t.Fatalf("got %+v\nwant %+v", got, c.want)
 				}
 			}

@@ -162,6 +162,6 @@ func TestRefusalsAdviseValidRules(t *testing.T) {
 	addr, _ := start(t, newMemory(), func(c *redisapi.Config) { c.Authenticate = verifier.Verify })
 	for database, name := range []string{"group:" + strings.Repeat("é", 40), "live:1"} {
 		dial(t, addr).expect(fmt.Sprintf("AUTH %s\nSELECT %d\nHINCRBY %s counter 1", token, database, name),
-			fmt.Sprintf(`OK | OK | -NOPERM ... {groups: [%q], keys: ["counter"], may: [increase]}`, counter.GroupOfKey(database, name)))
+			fmt.Sprintf(`OK | OK | -NOPERM ... {groups: [%q], keys: ["counter"], may: [read, increase], max: 1}`, counter.GroupOfKey(database, name)))
 	}
 }

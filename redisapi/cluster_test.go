@@ -386,11 +386,11 @@ func TestProgramsAreCheckedAgainstTheToken(t *testing.T) {
 		Header:    map[string]string{"Authorization": "Bearer " + mint(identity.Claims{Role: identity.RoleAdmin})},
 	}, func(t *testing.T, cluster *clustertest.Cluster) {
 		c := connect(t, cluster, follower(cluster))
-		c.expect("AUTH "+mint(identity.Claims{Role: identity.RoleUser}), "OK")
+		c.expect("AUTH "+mint(identity.Claims{Role: identity.RoleUser, Groups: []string{"*"}}), "OK")
 		c.check(c.call("EVAL", "return 1", "0"), "-NOPERM rate-limited callers may not run scripts...")
 		c.expect("SCRIPT FLUSH\nGETSET k 1\nDBSIZE", "-NOPERM ... | null | -NOPERM ...")
 		for _, claims := range []identity.Claims{
-			{Role: identity.RoleUser}, {Role: identity.RoleService, Groups: []string{"rl:*"}}, {Role: identity.RoleService, May: []identity.Verb{identity.List}},
+			{Role: identity.RoleUser, Groups: []string{"*"}}, {Role: identity.RoleService, Groups: []string{"rl:*"}}, {Role: identity.RoleService, May: []identity.Verb{identity.List}},
 		} {
 			c.expect("AUTH "+mint(claims)+"\nSELECT 1\nFLUSHDB\nSELECT 0", "OK | OK | -NOPERM ... | OK")
 		}
@@ -428,7 +428,7 @@ func TestProgramsAreCheckedAgainstTheToken(t *testing.T) {
 				}
 			}
 		}
-		c.expect("AUTH "+mint(identity.Claims{Role: identity.RoleUser}), "OK")
+		c.expect("AUTH "+mint(identity.Claims{Role: identity.RoleUser, Groups: []string{"*"}}), "OK")
 		first := newUUIDv7()
 		c.check(once(first, 60_000, "INCR", "n"), `["xxx..." 1]`)
 		for n := 2; n <= 25; n++ { // each takes about 52,200 bytes of the allowance

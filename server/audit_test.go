@@ -55,7 +55,11 @@ func (c audited) write(path, text string) {
 }
 
 func (c audited) token(user string, role identity.Role, issued time.Time) string {
-	token, err := identity.Mint(c.key, identity.Claims{User: user, Role: role, Issued: issued, Expires: time.Now().Add(time.Hour)})
+	claims := identity.Claims{User: user, Role: role, Issued: issued, Expires: time.Now().Add(time.Hour)}
+	if role == identity.RoleUser {
+		claims.Groups = []string{"*"}
+	}
+	token, err := identity.Mint(c.key, claims)
 	if err != nil {
 		c.t.Fatal(err)
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/url"
 	"os"
 	"slices"
 	"strings"
@@ -50,6 +51,37 @@ func (c *Config) validateCallers() error {
 		_, err = c.verifier(provider)
 	}
 	return err
+}
+
+// validatePublished returns an error if strangers could reach a node that needs no tokens through a
+// proxy or a tunnel, although the node itself listens only on loopback.
+func (c *Config) validatePublished() error {
+	if setting := c.publishingSetting(); c.Identity == IdentityNone && !c.Insecure && setting != "" {
+		return fmt.Errorf("%s means that other machines call this node, and with identity none, each caller is an admin who can download or delete all data; require tokens with identity jwt, or set insecure if only trusted callers can reach the node", setting)
+	}
+	return nil
+}
+
+// publishingSetting returns the name of a setting that is only needed for clients on other machines,
+// or "" if there is none.
+func (c *Config) publishingSetting() string {
+	advertised, _ := url.Parse(c.AdvertiseHTTPURL) // validateNames has checked it
+	redisHost, _, _ := net.SplitHostPort(c.AdvertiseRedisAddr)
+	switch {
+	case c.TLSTerminated:
+		return "tls-terminated"
+	case len(c.TrustedProxies) > 0:
+		return "trusted-proxy"
+	case slices.ContainsFunc(c.AllowedHosts, func(host string) bool { return !isLoopback(host) }):
+		return "allowed-host"
+	case c.AdvertiseHTTPURL != "" && !isLoopback(advertised.Hostname()):
+		return "advertise-http-url"
+	case c.AdvertiseRedisAddr != "" && !isLoopback(redisHost):
+		return "advertise-redis-addr"
+	case c.UserSigKeyFile != "":
+		return "usersig-key-file"
+	}
+	return ""
 }
 
 func (c *Config) validateVisitors() error {

@@ -208,7 +208,7 @@ type Config struct {
 	// MetricsForNobody.
 	MetricsFor string
 	// Insecure allows listening on non-loopback addresses with IdentityNone, without client TLS, or
-	// without peer TLS.
+	// without peer TLS. With IdentityNone, it also allows the settings for a proxy, and UserSigKeyFile.
 	Insecure bool
 	// UserSigKeyFile holds the key that verifies UserSigs, the credentials of the API compatible
 	// with Tencent Cloud Chat. SDKAppID is the application ID that a UserSig must contain. Set both
@@ -218,7 +218,7 @@ type Config struct {
 	// UserSigAdmins are the users who may call that API.
 	UserSigAdmins []string
 	// UserSigUsers accepts every valid UserSig as a bearer token with the role user. It needs
-	// IdentityJWT and UserSigKeyFile.
+	// IdentityJWT, UserSigKeyFile and UserRulesFile.
 	UserSigUsers bool
 	// A second secret is accepted like the one in JWTSecretFile, GuestSecretFile or UserSigKeyFile,
 	// during a rotation. The node never signs with it. Node.Reload reads these files again.
@@ -311,6 +311,7 @@ func Default() Config {
 		AddressStreamsMax:  2048,
 		AddressGuestsMax:   600,
 		PublicMaxAge:       time.Second,
+		RefuseWhileLoading: true,
 	}
 }
 
@@ -329,7 +330,7 @@ func ParseInitialCluster(text string) ([]Member, error) {
 
 // Validate returns the first error in the configuration and what to do about it.
 func (c *Config) Validate() error {
-	for _, check := range []func() error{c.validateNames, c.validateRedis, c.validatePeers, c.validateMembers, c.validateTimeouts, c.validateLimits, c.validateHistory, c.validateArchive, c.validatePeerTLS, c.validateHTTPTLS, c.validateSecondSecrets, c.validateCallers, c.validateUserSig, c.validateVisitors} {
+	for _, check := range []func() error{c.validateNames, c.validateRedis, c.validatePeers, c.validateMembers, c.validateTimeouts, c.validateLimits, c.validateHistory, c.validateArchive, c.validatePeerTLS, c.validateHTTPTLS, c.validateSecondSecrets, c.validateCallers, c.validateUserSig, c.validateVisitors, c.validatePublished} {
 		if err := check(); err != nil {
 			return err
 		}

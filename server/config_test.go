@@ -2,6 +2,7 @@ package server_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -136,7 +137,7 @@ func advertisedURL(t *testing.T, httpAddr, advertised string) string {
 	t.Helper()
 	config := server.Default()
 	config.DataDir, config.HTTPAddr, config.PeerAddr = t.TempDir(), httpAddr, "127.0.0.1:0"
-	config.AdvertiseHTTPURL = advertised
+	config.AdvertiseHTTPURL, config.Insecure = advertised, true
 	config.Fatal = func(err error) { t.Error(err) }
 	n, err := server.Open(config)
 	if err != nil {
@@ -182,13 +183,48 @@ func TestUserSigKeyMustBeReadable(t *testing.T) {
 		config := server.Default()
 		config.DataDir, config.HTTPAddr, config.PeerAddr = t.TempDir(), "127.0.0.1:0", "127.0.0.1:0"
 		config.Fatal = func(err error) { t.Error(err) }
-		config.UserSigKeyFile, config.SDKAppID = path, 1400000000
+		config.UserSigKeyFile, config.SDKAppID, config.Insecure = path, 1400000000, true
 		n, err := server.Open(config)
 		if err == nil {
 			t.Fatal("the node started without a key", n.Close(context.Background()))
 		}
 		if !strings.Contains(err.Error(), path) {
 			t.Errorf("got %v", err)
+		}
+	}
+}
+
+func TestPublishedNodeNeedsTokensOrInsecure(t *testing.T) {
+	secret := filepath.Join(t.TempDir(), "secret")
+	if err := os.WriteFile(secret, []byte(strings.Repeat("s", 64)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for setting, publish := range map[string]func(*server.Config){
+		"tls-terminated":       func(c *server.Config) { c.TLSTerminated, c.AdvertiseHTTPURL = true, "https://localhost" },
+		"trusted-proxy":        func(c *server.Config) { c.TrustedProxies = []string{"127.0.0.1"} },
+		"allowed-host":         func(c *server.Config) { c.AllowedHosts = []string{"tally.example.org"} },
+		"advertise-http-url":   func(c *server.Config) { c.AdvertiseHTTPURL = "http://tally.example.org" },
+		"advertise-redis-addr": func(c *server.Config) { c.RedisAddr, c.AdvertiseRedisAddr = "127.0.0.1:6381", "192.0.2.1:6379" },
+		"usersig-key-file":     func(c *server.Config) { c.UserSigKeyFile, c.SDKAppID = secret, 1 },
+	} {
+		open := server.Default()
+		open.Fatal = func(error) {}
+		publish(&open)
+		if err := open.Validate(); err == nil || !strings.HasPrefix(err.Error(), setting+" means") {
+			t.Errorf("%s without tokens: got %v", setting, err)
+		}
+		insecure, withTokens := open, open
+		insecure.Insecure = true
+		withTokens.Identity, withTokens.JWTSecretFile = server.IdentityJWT, secret
+		if err := errors.Join(insecure.Validate(), withTokens.Validate()); err != nil {
+			t.Errorf("%s: %v", setting, err)
+		}
+	}
+	for _, url := range []string{"http://localhost:8080", "http://127.0.0.1:8080", "http://[::1]:8080"} {
+		local := server.Default()
+		local.Fatal, local.AdvertiseHTTPURL = func(error) {}, url
+		if err := local.Validate(); err != nil {
+			t.Errorf("%s: %v", url, err)
 		}
 	}
 }

@@ -25,8 +25,8 @@ func TestPipelinedReadsCountAsLinearizable(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	mint := func(role identity.Role) string { // virtual time begins in 2000
-		token, err := identity.Mint(key, identity.Claims{User: "ann", Role: role, Issued: time.Unix(0, 0), Expires: time.Now()})
+	mint := func(role identity.Role, groups ...string) string { // virtual time begins in 2000
+		token, err := identity.Mint(key, identity.Claims{User: "ann", Role: role, Groups: groups, Issued: time.Unix(0, 0), Expires: time.Now()})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -36,7 +36,7 @@ func TestPipelinedReadsCountAsLinearizable(t *testing.T) {
 		c.RedisAddr, c.Identity, c.JWTSecretFile, c.UserReadsMax = "n1:6381", server.IdentityJWT, secret, 2
 	}}
 	options.Header = map[string]string{"Authorization": "Bearer " + mint(identity.RoleAdmin)}
-	token := mint(identity.RoleUser)
+	token := mint(identity.RoleUser, "*")
 	clustertest.Run(t, options, func(t *testing.T, c *clustertest.Cluster) {
 		conn, err := c.Network().Host("client").Dial(t.Context(), "n1:6381")
 		if err != nil {

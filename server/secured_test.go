@@ -51,7 +51,7 @@ func runSecured(t *testing.T, scenario func(*secured)) {
 		s.must(certs.Make(s.path("tls"), nil, nil))
 		files := map[string]string{
 			"jwt": newSecret(), "usersig": newSecret(), "guest": newSecret(), "public": public, "ca.crt": s.read("tls", "ca.crt"),
-			"rules": "- {who: [guests, users], groups: [room], may: [read, increase]}",
+			"rules": "- {who: [guests, users], groups: [room], may: [read, increase], max: 1}",
 		}
 		for _, n := range c.Nodes() {
 			for name, text := range files {

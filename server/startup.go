@@ -14,7 +14,6 @@ const startGrace = time.Second
 
 // startGate is the handler of the HTTP server. With Config.RefuseWhileLoading, the server runs before
 // the node has loaded its data, because that can take minutes, and other nodes can serve the clients.
-// That is not the default, because scripts take an open port or /livez to mean that the data is loaded.
 type startGate struct {
 	starting http.Handler
 	graceEnd time.Time

@@ -26,7 +26,7 @@ type loadingNode struct {
 	opened chan error // the result of server.Open
 }
 
-func refuseWhileLoading(c *server.Config) { c.RefuseWhileLoading = true }
+func waitWhileLoading(c *server.Config) { c.RefuseWhileLoading = false }
 
 func keepDefaults(*server.Config) {}
 
@@ -111,7 +111,7 @@ const increase = "POST /v1/groups/g/counters/n/increase"
 
 func TestLoadingNodeRefusesCallers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, began := startLoading(t, refuseWhileLoading), time.Now()
+		l, began := startLoading(t, keepDefaults), time.Now()
 		l.want(l.ask("GET /livez"), " 200 OK", "\nok\n")
 		for _, probe := range []string{"GET /readyz", "GET /readyz/writes?verbose", "OPTIONS /readyz"} {
 			l.want(l.ask(probe), " 503 ", "[-]started ", "not ready")
@@ -145,11 +145,11 @@ func TestLoadingNodeRefusesCallers(t *testing.T) {
 }
 
 func TestQuickStartRefusesNoRequest(t *testing.T) {
-	wantRequestsToWait(t, refuseWhileLoading, 900*time.Millisecond)
+	wantRequestsToWait(t, keepDefaults, 900*time.Millisecond)
 }
 
-func TestSlowStartRefusesNoRequestByDefault(t *testing.T) {
-	wantRequestsToWait(t, keepDefaults, 5*time.Minute)
+func TestSlowStartCanLetRequestsWait(t *testing.T) {
+	wantRequestsToWait(t, waitWhileLoading, 5*time.Minute)
 }
 
 // wantRequestsToWait acts like a script that takes an open port or /livez to mean that a node serves.
@@ -179,7 +179,7 @@ func wantRequestsToWait(t *testing.T, configure func(*server.Config), loadTime t
 }
 
 func TestFailedStartClosesThePorts(t *testing.T) {
-	for _, configure := range []func(*server.Config){keepDefaults, refuseWhileLoading} {
+	for _, configure := range []func(*server.Config){keepDefaults, waitWhileLoading} {
 		synctest.Test(t, func(t *testing.T) {
 			l := startLoading(t, configure)
 			l.loaded <- storage.ErrDamaged

@@ -14,6 +14,9 @@ func (c *Config) validateUserSig() error {
 	if c.UserSigKeyFile != "" && len(c.UserSigAdmins) == 0 {
 		return errors.New("usersig-admins is empty, so nobody could call the server API; name at least one user")
 	}
+	if c.UserSigUsers && c.UserRulesFile == "" {
+		return errors.New(`without rules, the users of usersig-users may do nothing; set user-rules-file, with rules such as: - {groups: ["@TGS#*"], may: [read, watch]}`)
+	}
 	_, err := c.userSigVerifier()
 	return err
 }

@@ -18,7 +18,6 @@ import (
 	"time"
 
 	"tally/client"
-	"tally/internal/testkit/clustertest"
 	"tally/server"
 )
 
@@ -41,7 +40,9 @@ func TestUserSigAdminIsNoGuest(t *testing.T) {
 // TestUserSigOpensTheOriginalsAPI: only admins with a valid signature are served.
 func TestUserSigOpensTheOriginalsAPI(t *testing.T) {
 	key := strings.Repeat("k", 64)
-	n := openWithUserSigKey(t, server.Default(), key)
+	config := server.Default()
+	config.Insecure = true
+	n := openWithUserSigKey(t, config, key)
 	for _, c := range []struct{ user, key, want string }{
 		{"administrator", key, `"ErrorCode":0,"GroupCounter":[{"Key":"like","Value":5}]`},
 		{"administrator", key[1:] + "0", `"ErrorCode":60004`},
@@ -65,6 +66,10 @@ func TestUserSigUsersNeedNoJWTSecret(t *testing.T) {
 	key := strings.Repeat("k", 64)
 	config := server.Default()
 	config.Identity, config.UserSigUsers = server.IdentityJWT, true
+	config.UserRulesFile = filepath.Join(t.TempDir(), "rules.yaml")
+	if err := os.WriteFile(config.UserRulesFile, []byte("- {groups: [room], may: [read]}"), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	n := openWithUserSigKey(t, config, key)
 	ann, err := client.New([]string{n.HTTPURL()}, client.WithoutDiscovery(), client.WithToken(userSig(t, key, "ann")))
 	if err != nil {
@@ -76,22 +81,19 @@ func TestUserSigUsersNeedNoJWTSecret(t *testing.T) {
 	}
 }
 
-func TestUserSigUsersWithoutRulesGetAWarning(t *testing.T) {
+func TestUserSigUsersNeedRules(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "key-and-rules")
 	if err := os.WriteFile(path, []byte("# "+strings.Repeat("k", 32)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for rules, warns := range map[string]bool{"": true, path: false} {
-		configure := func(c *server.Config) {
-			c.Identity, c.UserSigUsers, c.UserRulesFile = server.IdentityJWT, true, rules
-			c.UserSigKeyFile, c.SDKAppID = path, 1400000000
+	for rules, refused := range map[string]bool{"": true, path: false} {
+		c := server.Default()
+		c.Fatal = func(error) {}
+		c.Identity, c.UserSigUsers, c.UserRulesFile = server.IdentityJWT, true, rules
+		c.UserSigKeyFile, c.SDKAppID = path, 1400000000
+		if err := c.Validate(); (err != nil) != refused || refused && !strings.Contains(err.Error(), "set user-rules-file") {
+			t.Errorf("with the rules %q: got %v", rules, err)
 		}
-		clustertest.Run(t, clustertest.Options{Nodes: 1, Stopped: true, Configure: configure}, func(t *testing.T, c *clustertest.Cluster) {
-			c.Node("n1").Start()
-			if strings.Contains(c.Log(), "set --user-rules-file") != warns {
-				t.Errorf("with the rules %q, want a warning: %t", rules, warns)
-			}
-		})
 	}
 }
 

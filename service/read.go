@@ -70,7 +70,7 @@ func (s *Service) checkHolds(c *Caller, group string) *counter.Error {
 // checkIDs returns an error unless the caller may read or watch the IDs of a group's holds, or of
 // once. They belong to the whole group, and often name a user.
 func checkIDs(c *Caller, verb identity.Verb, group string) *counter.Error {
-	if err := c.Principal.CheckGroup(verb, group); err != nil || !c.Principal.UnderRules() {
+	if err := c.Principal.CheckGroup(verb, group); err != nil || c.Principal.Role != identity.RoleUser {
 		return err
 	}
 	return c.Principal.CheckGroup(identity.Contributors, group)

@@ -1,14 +1,11 @@
 package service
 
-import (
-	"tally/counter"
-	"tally/identity"
-)
+import "tally/counter"
 
 // warnOfRenewedHold logs the first batch that renews its own hold. Such a batch is valid, but is
-// usually a cart whose lines were meant to add up. Users must not be able to use up the warning.
+// usually a cart whose lines were meant to add up.
 func (s *Service) warnOfRenewedHold(c *Caller, m *counter.Mutation) {
-	if len(m.Operations) < 2 || c.Principal.Role == identity.RoleUser || s.holdWarned.Load() {
+	if len(m.Operations) < 2 || s.holdWarned.Load() {
 		return
 	}
 	o, key := findRenewedHold(m.Operations)

@@ -31,6 +31,7 @@ const contributorRules = `
 - groups: ["` + offer.Room + `"]
   keys: [likes]
   may: [contribute, contributors]
+  max: 9223372036854775807
 `
 
 // Rules returns the user rules of the nodes that a crowd calls.

@@ -33,7 +33,7 @@ func bearer(t *testing.T, secret string) http.Header {
 	if err != nil {
 		t.Fatal(err)
 	}
-	token, err := identity.Mint(key, identity.Claims{User: "ann", Role: identity.RoleUser, Issued: time.Now(), Expires: time.Now().Add(time.Hour)})
+	token, err := identity.Mint(key, identity.Claims{User: "ann", Role: identity.RoleUser, Groups: []string{"*"}, Issued: time.Now(), Expires: time.Now().Add(time.Hour)})
 	if err != nil {
 		t.Fatal(err)
 	}

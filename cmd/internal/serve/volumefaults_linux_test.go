@@ -196,7 +196,7 @@ func refuses(addr string) bool {
 
 func TestVolumeThatStaysFrozenLeavesNoSilentPort(t *testing.T) {
 	forEachFileSystem(t, func(t *testing.T, kind string) {
-		c := startOnVolumes(t, []*volume{newVolume(t, kind)}, "--storage-timeout=5s", "--refuse-while-loading")
+		c := startOnVolumes(t, []*volume{newVolume(t, kind)}, "--storage-timeout=5s")
 		n := c.nodes[0]
 		c.must(c.increase())
 		redis, err := net.Dial("tcp", n.RedisAddr)

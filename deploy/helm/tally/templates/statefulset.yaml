@@ -129,7 +129,7 @@ spec:
             {{- if .Values.redis }}
             - { name: redis, containerPort: 6379 }
             {{- end }}
-          # By default, a node answers after it has loaded its data, for which it gets 15 minutes.
+          # A node answers while it loads its data. With refuse-while-loading: false, it gets 15 minutes.
           startupProbe:
             httpGet: { path: /livez, port: https, scheme: HTTPS }
             periodSeconds: 1

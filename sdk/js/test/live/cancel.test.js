@@ -15,7 +15,7 @@ const RULES = `
 - {groups: ["up"], keys: [n], may: [read, increase, set], max: 10}
 - {groups: ["down*"], keys: [n], may: [read, decrease, set], max: 10}
 - {groups: ["like*"], keys: [n], may: [read, contribute], max: 10}
-- {groups: ["best"], keys: [n], may: [read, contribute], keep: lowest}
+- {groups: ["best"], keys: [n], may: [read, contribute], keep: lowest, max: 1000}
 `
 
 /** @type {Record<string, [string, object, string]>} by group: the method that is delayed, its options, and the later method */

@@ -76,7 +76,7 @@ test('users of oidc-provider count under the rules, while its keys rotate and wh
 
   const cluster = await Cluster.prepare()
   const rules = path.join(cluster.directory, 'rules.yaml')
-  writeFileSync(rules, '- {groups: ["live:*"], keys: [claps], may: [increase], max: 10}\n', { mode: 0o600 })
+  writeFileSync(rules, '- {groups: ["live:*"], keys: [claps], may: [read, increase], max: 10}\n', { mode: 0o600 })
   Object.assign(cluster.environment, { TALLY_IDENTITY: 'jwt', TALLY_OIDC_ISSUER: issuer, TALLY_OIDC_AUDIENCE: 'tally', TALLY_USER_RULES_FILE: rules })
   await cluster.run('up', '--nodes', '1')
   const call = async (/** @type {string} */ token, /** @type {string} */ method, /** @type {string} */ target) =>

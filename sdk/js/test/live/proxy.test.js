@@ -47,7 +47,7 @@ describe('behind a proxy', skipFor(missing ? `${missing} is missing` : missingFo
   let [first, port, redisPort, url] = [0, 0, 0, '']
   before(async () => {
     cluster = await Cluster.prepare()
-    Object.assign(cluster.environment, { TALLY_ALLOWED_HOST: 'tally.test', TALLY_CORS_ORIGIN: '' })
+    Object.assign(cluster.environment, { TALLY_ALLOWED_HOST: 'tally.test', TALLY_INSECURE: 'true', TALLY_CORS_ORIGIN: '' })
     await cluster.run('up')
     first = Number(cluster.environment.TALLY_HTTP_PORT)
     ;[port, redisPort, url] = [first + 15, first + 16, `http://127.0.0.1:${first + 15}`]

@@ -23,7 +23,7 @@ import { Cluster } from './cluster.js'
 const SECRET = 'a secret of at least 32 characters'
 const RULES = `
 - {who: [anyone], groups: ["post:*"], may: [read, watch]}
-- {who: [guests, users], groups: ["post:*"], may: [contribute]}
+- {who: [guests, users], groups: ["post:*"], may: [contribute], max: 1000000}
 - {groups: ["own:{sub}"], may: [read, watch]}
 `
 const PATIENCE_MS = 60_000

@@ -14,6 +14,7 @@ import { launch, missingForBrowser } from './chromium.js'
 import { Cluster, skipFor } from './cluster.js'
 
 const SECRET = 'the secret of a test, with enough bytes'
+const RULES = '- {groups: ["*"], may: [read, watch, increase, decrease, set, delete, contribute, contributors], max: 1000000}'
 
 describe('the socket of a page', skipFor(missingForBrowser()), () => {
   /** @type {Cluster} */
@@ -26,7 +27,9 @@ describe('the socket of a page', skipFor(missingForBrowser()), () => {
     cluster = await Cluster.prepare()
     const secret = path.join(cluster.directory, 'secret')
     writeFileSync(secret, SECRET, { mode: 0o600 })
-    Object.assign(cluster.environment, { TALLY_SOCKET_REQUESTS: 'true', TALLY_IDENTITY: 'jwt', TALLY_JWT_SECRET_FILE: secret, TALLY_TOKEN: sign(SECRET, 'operator', 'admin') })
+    const rules = path.join(cluster.directory, 'rules.yaml')
+    writeFileSync(rules, RULES, { mode: 0o600 })
+    Object.assign(cluster.environment, { TALLY_SOCKET_REQUESTS: 'true', TALLY_USER_RULES_FILE: rules, TALLY_IDENTITY: 'jwt', TALLY_JWT_SECRET_FILE: secret, TALLY_TOKEN: sign(SECRET, 'operator', 'admin') })
     await cluster.run('up')
     service = connect(cluster.endpoints, { token: sign(SECRET, 'backend', 'service'), timeout: 30_000 })
     browser = await launch()

@@ -1,0 +1,154 @@
+package identity
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"tally/counter"
+)
+
+// userPlaceholder stands for the user in the patterns of groups.
+const userPlaceholder = "{sub}"
+
+// groupPattern is a pattern of a rule, or of the claim "groups".
+type groupPattern struct {
+	text     string
+	pattern  counter.Pattern
+	personal bool // text contains userPlaceholder
+	// separators are the characters that mark where the user's name ends or begins. A name that
+	// contains one could reach the groups of another name. separateUsers sets them.
+	separators string
+}
+
+func newGroupPattern(text string) *groupPattern {
+	return &groupPattern{text: text, pattern: counter.ParsePattern(text), personal: strings.Contains(text, userPlaceholder)}
+}
+
+// grants reports whether the pattern gives the groups to the user.
+func (g *groupPattern) grants(user string, groups scope) bool {
+	return g.matches(user, groups) && !g.excludes(user)
+}
+
+// matches is grants without regard to the separators.
+func (g *groupPattern) matches(user string, groups scope) bool {
+	if g.personal {
+		return groups.matches(g.pattern.With(userPlaceholder, user))
+	}
+	return groups.matches(g.pattern)
+}
+
+// excludes reports whether the name could be confused with another. The names of guests contain a
+// colon, but have a fixed form, so the names that equal one of their halves are excluded instead.
+func (g *groupPattern) excludes(user string) bool {
+	if g.separators == "" || IsGuestName(user) {
+		return false
+	}
+	isHalfOfGuest := user+":" == guestPrefix || IsGuestName(guestPrefix+user)
+	return strings.ContainsAny(user, g.separators) || isHalfOfGuest && strings.Contains(g.separators, ":")
+}
+
+// checkName returns an error if only the user's name keeps one of the patterns from granting the groups.
+func checkName(patterns []*groupPattern, user string, groups scope) *counter.Error {
+	for _, g := range patterns {
+		if g.excludes(user) && g.matches(user, groups) {
+			return insufficient("the pattern %q grants nothing to the name %q, which could reach the groups of other users; give the user another name, or put a character beside {sub} that no name contains", g.text, user)
+		}
+	}
+	return nil
+}
+
+// includes reports whether g matches every group that other matches for the same user.
+func (g *groupPattern) includes(other *groupPattern) bool {
+	const user = "\x00" // no pattern contains this, so only a * or another placeholder matches it
+	return g.pattern.With(userPlaceholder, user).Match(strings.ReplaceAll(other.text, userPlaceholder, user))
+}
+
+// separateUsers adds to a and b the separators without which they could give one group to two users.
+// It returns an error if no separators can prevent that.
+func separateUsers(a, b *groupPattern) error {
+	aBefore, aAfter := a.sides()
+	bBefore, bAfter := b.sides()
+	if !canOverlap(aBefore+"*"+aAfter, bBefore+"*"+bAfter) {
+		return nil
+	}
+	sameStart := aBefore == bBefore && !strings.Contains(aBefore, "*")
+	sameEnd := aAfter == bAfter && !strings.Contains(aAfter, "*")
+	// If two names begin at the same place of a group ID, the longer name contains the character that
+	// follows the shorter name. The same holds in reverse for names that end at the same place.
+	var forA, forB string
+	switch {
+	case sameStart && sameEnd:
+		return nil
+	case sameStart:
+		forA, forB = firstCharacter(bAfter), firstCharacter(aAfter)
+	case sameEnd:
+		forA, forB = lastCharacter(bBefore), lastCharacter(aBefore)
+	default:
+		return errSharedGroups(a, b)
+	}
+	if strings.ContainsFunc(forA+forB, func(c rune) bool { return c == '*' || unicode.IsLetter(c) || unicode.IsDigit(c) }) {
+		return errSharedGroups(a, b)
+	}
+	a.addSeparator(forA)
+	b.addSeparator(forB)
+	return nil
+}
+
+func (g *groupPattern) addSeparator(character string) {
+	if !strings.Contains(g.separators, character) {
+		g.separators += character
+	}
+}
+
+// sides returns the text before and after the first placeholder. Further placeholders become *.
+func (g *groupPattern) sides() (before, after string) {
+	before, after, _ = strings.Cut(g.text, userPlaceholder)
+	return before, strings.ReplaceAll(after, userPlaceholder, "*")
+}
+
+// canOverlap reports whether some group matches two patterns, each of which contains a *.
+func canOverlap(a, b string) bool {
+	aStart, aEnd := a[:strings.Index(a, "*")], a[strings.LastIndex(a, "*")+1:]
+	bStart, bEnd := b[:strings.Index(b, "*")], b[strings.LastIndex(b, "*")+1:]
+	return (strings.HasPrefix(aStart, bStart) || strings.HasPrefix(bStart, aStart)) &&
+		(strings.HasSuffix(aEnd, bEnd) || strings.HasSuffix(bEnd, aEnd))
+}
+
+func firstCharacter(text string) string {
+	_, size := utf8.DecodeRuneInString(text)
+	return text[:size]
+}
+
+func lastCharacter(text string) string {
+	_, size := utf8.DecodeLastRuneInString(text)
+	return text[len(text)-size:]
+}
+
+func errSharedGroups(a, b *groupPattern) error {
+	if a.text == b.text {
+		return fmt.Errorf(`the pattern %q can give one group to two users; put * on only one side of {sub}, with a separator between them, as in "user:{sub}:*"`, a.text)
+	}
+	return fmt.Errorf(`the patterns %q and %q can give one group to two users; begin them with different text, as in "cart:{sub}" and "wallet:{sub}"`, a.text, b.text)
+}
+
+// personalPatterns are the patterns with a placeholder in one file of rules, or in one token.
+type personalPatterns []*groupPattern
+
+// add calls separateUsers for each personal pattern, with itself and with all that were added before.
+func (p *personalPatterns) add(patterns []*groupPattern) error {
+	for _, pattern := range patterns {
+		if !pattern.personal {
+			continue
+		}
+		*p = append(*p, pattern)
+		for _, other := range slices.Backward(*p) {
+			if err := separateUsers(other, pattern); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
