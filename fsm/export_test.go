@@ -25,7 +25,7 @@ func NewMachineWithin(config Config, l Limits) *Machine {
 func (m *Machine) Remembered() (entries, resultBytes int) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return m.state.idempotency.entries.Len(), m.state.idempotency.resultBytes
+	return m.state.idempotency.len(), m.state.idempotency.resultBytes
 }
 
 // RequestRecord returns an entry of the idempotency table as in a snapshot.

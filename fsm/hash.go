@@ -25,7 +25,7 @@ func (s *state) hash() uint64 {
 	var parts [128]byte
 	text := binary.BigEndian.AppendUint64(parts[:0], s.groups.Hash+s.holds.shares.Hash()+s.contributions.shares.Hash()+s.rankings.hash+s.ids.entries.Hash())
 	text = binary.BigEndian.AppendUint64(text, s.membersHash)
-	text = binary.BigEndian.AppendUint64(text, s.idempotency.entries.Hash())
+	text = binary.BigEndian.AppendUint64(text, s.idempotency.hash())
 	text = binary.BigEndian.AppendUint64(text, uint64(s.idempotency.watermark))
 	text = binary.BigEndian.AppendUint64(text, uint64(s.timeMs))
 	text = binary.BigEndian.AppendUint64(text, s.termCommand)

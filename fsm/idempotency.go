@@ -1,7 +1,9 @@
 package fsm
 
 import (
+	"bytes"
 	"encoding/binary"
+	"iter"
 
 	"tally/fsm/internal/sorted"
 )
@@ -12,7 +14,10 @@ type idempotencyLimits struct {
 	entriesMax     int
 	resultBytesMax int   // total size of the encoded results
 	ageMaxMs       int64 // age, in log time, at which an entry may be evicted
-	aheadMaxMs     int64 // how far a key's timestamp may be ahead of log time
+	// untimedAgeMaxMs replaces ageMaxMs for keys without a timestamp from level 8 on, because their late
+	// retries cannot be refused.
+	untimedAgeMaxMs int64
+	aheadMaxMs      int64 // how far a key's timestamp may be ahead of log time
 	// evictionsPerCommandMax bounds how many old entries one command evicts. Without this limit,
 	// the first command after an idle period would be slow.
 	evictionsPerCommandMax int
@@ -35,6 +40,7 @@ func productLimits() idempotencyLimits {
 		entriesMax:             IdempotencyEntriesMax,
 		resultBytesMax:         IdempotencyResultBytesMax,
 		ageMaxMs:               IdempotencyAgeMaxMs,
+		untimedAgeMaxMs:        idempotencyUntimedAgeMaxMs,
 		aheadMaxMs:             IdempotencyAheadMaxMs,
 		evictionsPerCommandMax: idempotencyEvictionsPerCommandMax,
 	}
@@ -43,9 +49,9 @@ func productLimits() idempotencyLimits {
 // idempotency is the table of completed requests that had an idempotency key. A retry
 // is answered from it and not applied again.
 //
-// Entries are sorted by time, and the oldest is evicted first. If the key is a UUIDv7, the entry's
-// time is the key's timestamp, which is the same for every retry. For any other key, it is the log
-// time at which the request was applied.
+// Entries are sorted by time, and a full table evicts the oldest first. If the key is a UUIDv7, the
+// entry's time is the key's timestamp, which is the same for every retry. For any other key, it is
+// the log time at which the request was applied.
 //
 // The eviction watermark is the greatest time of any evicted entry, or the log time minus ageMaxMs
 // if that is greater. The watermark determines what happens to a UUIDv7 that is not in the table:
@@ -60,10 +66,12 @@ func productLimits() idempotencyLimits {
 // Eviction can lag a few commands behind the watermark. An entry answers retries for as long as it
 // is in the table, even below the watermark.
 type idempotency struct {
-	limits  idempotencyLimits
-	entries sorted.Map
+	limits idempotencyLimits
+	// The two kinds of key are kept apart, because they expire at different ages. Snapshots and the hash
+	// treat both maps as one.
+	timed, untimed sorted.Map
 	// keyTimes maps each key without a timestamp to the time of its entry, which is needed to find
-	// the entry. It is derived from entries, so snapshots omit it.
+	// the entry. It is derived from untimed, so snapshots omit it.
 	keyTimes    map[digest]int64
 	resultBytes int
 	watermark   int64 // greatest time of any evicted entry
@@ -71,7 +79,7 @@ type idempotency struct {
 	// later time is not in the table. That spares most first attempts the search.
 	newest [keyBuckets]int64
 
-	// early is the last key without a timestamp that was evicted for lack of room. A retry with
+	// early is the last key without a timestamp that was evicted before ageMaxMs. A retry with
 	// such a key counts again. Only metrics read it, so snapshots and the hash omit it.
 	early eviction
 
@@ -87,7 +95,43 @@ const keyBuckets = 4096
 func bucketOf(key digest) int { return int(binary.BigEndian.Uint16(key[:])) % keyBuckets }
 
 func newIdempotency(limits idempotencyLimits) *idempotency {
-	return &idempotency{limits: limits, entries: sorted.Map{Options: sorted.Options{Hashed: true}}, keyTimes: make(map[digest]int64)}
+	empty := sorted.Map{Options: sorted.Options{Hashed: true}}
+	return &idempotency{limits: limits, timed: empty, untimed: empty, keyTimes: make(map[digest]int64)}
+}
+
+// entriesOf returns the map for one kind of key.
+func (t *idempotency) entriesOf(untimed bool) *sorted.Map {
+	if untimed {
+		return &t.untimed
+	}
+	return &t.timed
+}
+
+func (t *idempotency) len() int { return t.timed.Len() + t.untimed.Len() }
+
+func (t *idempotency) hash() uint64 { return t.timed.Hash() + t.untimed.Hash() }
+
+// freeze returns the entries as they are now, in order. They can be read while the table changes.
+func (t *idempotency) freeze() iter.Seq2[[]byte, []byte] {
+	timed, untimed := t.timed.Freeze(), t.untimed.Freeze()
+	return func(yield func(key, record []byte) bool) {
+		next, stop := iter.Pull2(untimed.From(nil))
+		defer stop()
+		otherKey, otherRecord, more := next()
+		for key, record := range timed.From(nil) {
+			for ; more && bytes.Compare(otherKey, key) < 0; otherKey, otherRecord, more = next() {
+				if !yield(otherKey, otherRecord) {
+					return
+				}
+			}
+			if !yield(key, record) {
+				return
+			}
+		}
+		if more {
+			untimed.From(bytes.Clone(otherKey))(yield)
+		}
+	}
 }
 
 // entry is one completed request. Its first 24 bytes are its key in the table, and the rest its value:
@@ -167,7 +211,7 @@ func (t *idempotency) find(f *fingerprint) (e entry, found bool) {
 		return entry{}, false
 	}
 	k := entryKey(timeMs, f.key)
-	record, found := t.entries.Get(k[:])
+	record, found := t.entriesOf(!f.timed).Get(k[:])
 	if !found {
 		return entry{}, false
 	}
@@ -197,18 +241,23 @@ func (t *idempotency) remember(f *fingerprint, timeMs int64, level Level, e entr
 	if e.untimed {
 		e.timeMs = timeMs
 	}
-	t.record = e.append(t.record[:0])
-	t.entries.Put(t.record[:entryKeyBytes], t.record[entryKeyBytes:])
-	t.added(&e)
+	t.put(&e)
 	for t.isOverfull(level) {
-		if madeMs, untimed := t.evictFirst(); untimed && timeMs-madeMs < t.limits.ageMaxMs {
+		if madeMs, untimed := t.evictFirst(t.oldest()); untimed && timeMs-madeMs < t.limits.ageMaxMs {
 			t.early = eviction{timeMs: timeMs, ageMs: max(1, timeMs-madeMs)}
 		}
 	}
 }
 
-// earlyAgeMs returns the age of the last key that was evicted early, or 0 if none was within the
-// lifetime of a key before nowMs.
+// put adds an entry.
+func (t *idempotency) put(e *entry) {
+	t.record = e.append(t.record[:0])
+	t.entriesOf(e.untimed).Put(t.record[:entryKeyBytes], t.record[entryKeyBytes:])
+	t.added(e)
+}
+
+// earlyAgeMs returns the age of the last key that was evicted early, or 0 if none was within
+// ageMaxMs before nowMs.
 func (t *idempotency) earlyAgeMs(nowMs int64) int64 {
 	if nowMs-t.early.timeMs >= t.limits.ageMaxMs {
 		return 0
@@ -220,7 +269,7 @@ func (t *idempotency) earlyAgeMs(nowMs int64) int64 {
 // room of absent entries. Each eviction then frees at least entryBytes, even that of an empty
 // result, so the size of a new result bounds the number of evictions.
 func (t *idempotency) isOverfull(level Level) bool {
-	absent, room := t.limits.entriesMax-t.entries.Len(), t.limits.resultBytesMax
+	absent, room := t.limits.entriesMax-t.len(), t.limits.resultBytesMax
 	if level >= 5 {
 		room += absent * entryBytes
 	}
@@ -238,24 +287,42 @@ func (t *idempotency) added(e *entry) {
 }
 
 // evictAged evicts up to evictionsPerCommandMax entries that are too old at log time timeMs.
-func (t *idempotency) evictAged(timeMs int64) {
+func (t *idempotency) evictAged(timeMs int64, level Level) {
+	untimedAgeMaxMs := t.limits.ageMaxMs
+	if level >= 8 {
+		untimedAgeMaxMs = t.limits.untimedAgeMaxMs
+	}
 	for range t.limits.evictionsPerCommandMax {
-		if t.entries.Len() == 0 || sorted.FirstDeadline(&t.entries) > timeMs-t.limits.ageMaxMs {
+		timedIsDue := sorted.FirstDeadline(&t.timed) <= timeMs-t.limits.ageMaxMs
+		untimedIsDue := sorted.FirstDeadline(&t.untimed) <= timeMs-untimedAgeMaxMs
+		switch {
+		case timedIsDue && untimedIsDue:
+			t.evictFirst(t.oldest())
+		case timedIsDue, untimedIsDue:
+			t.evictFirst(t.entriesOf(untimedIsDue))
+		default:
 			return
 		}
-		t.evictFirst()
 	}
 }
 
-// evictFirst evicts the oldest entry. It returns the entry's time, and whether its key has none.
-func (t *idempotency) evictFirst() (timeMs int64, untimed bool) {
-	key, record := t.entries.First()
+// oldest returns the map that has the oldest entry.
+func (t *idempotency) oldest() *sorted.Map {
+	timed, _ := t.timed.First()
+	untimed, _ := t.untimed.First()
+	return t.entriesOf(timed == nil || untimed != nil && bytes.Compare(untimed, timed) < 0)
+}
+
+// evictFirst evicts the oldest entry of one of the table's maps. It returns the entry's time, and
+// whether its key has none.
+func (t *idempotency) evictFirst(entries *sorted.Map) (timeMs int64, untimed bool) {
+	key, record := entries.First()
 	e := parseEntry(key, record)
 	t.resultBytes -= len(e.result)
 	if e.untimed {
 		delete(t.keyTimes, e.key)
 	}
 	t.watermark = max(t.watermark, e.timeMs)
-	t.entries.DeleteFirst()
+	entries.DeleteFirst()
 	return e.timeMs, e.untimed
 }

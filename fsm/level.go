@@ -17,7 +17,7 @@ import "tally/counter"
 //	5  2026-12-27  keep; tiebreaks; settled holds; mutations see no overdue shares; the idempotency table has one limit of bytes
 //	6  2026-12-28  once; epochs
 //	7  2026-12-28  require; events of once
-//	8  2027-01-05  stricter rules for holds, set and keep
+//	8  2027-01-05  stricter rules for holds, set, keep and deadlines; refusals with an expiry; keys without a timestamp last a day
 type Level uint8
 
 // HighestLevel is the newest level that this build supports.

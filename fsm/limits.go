@@ -6,6 +6,8 @@ package fsm
 const (
 	IdempotencyEntriesMax = 1 << 20
 	IdempotencyAgeMaxMs   = 10 * 60 * 1000
+
+	idempotencyUntimedAgeMaxMs = 24 * 60 * 60 * 1000
 )
 
 // overdueMax is how many overdue shares one mutation undoes at most.

@@ -8,6 +8,8 @@ package fsm
 const (
 	IdempotencyEntriesMax = 1 << 10
 	IdempotencyAgeMaxMs   = 10 * 1000
+
+	idempotencyUntimedAgeMaxMs = 15 * 1000
 )
 
 // overdueMax is small, so that mutations often wait for overdue shares.

@@ -69,7 +69,7 @@ func schedule(seed uint64) (requests []*request, steps []step) {
 	for range 150 {
 		switch r.IntN(20) {
 		case 0:
-			now += r.Int64N(12 * minute)
+			now += r.Int64N([]int64{12 * minute, 12 * minute, 12 * minute, 36 * hour}[r.IntN(4)])
 		case 1:
 			now -= r.Int64N(2 * minute) // the clock of another leader
 		default:
@@ -197,6 +197,7 @@ func TestOnceFindsMistakes(t *testing.T) {
 // modelTable is a simple idempotency table to compare with: a sorted slice.
 type modelTable struct {
 	limits    fsm.Limits
+	level     fsm.Level
 	entries   []modelEntry
 	timeMs    int64
 	watermark int64
@@ -209,6 +210,7 @@ type modelEntry struct {
 	caller  string // user and key
 	amount  int64
 	refused bool
+	untimed bool
 	value   int64 // the first result, or what the counter was when it was refused
 }
 
@@ -221,9 +223,9 @@ func (e modelEntry) size() int {
 	return size
 }
 
-func (m *modelTable) forget() {
-	m.watermark = max(m.watermark, m.entries[0].timeMs)
-	m.entries = m.entries[1:]
+func (m *modelTable) forget(at int) {
+	m.watermark = max(m.watermark, m.entries[at].timeMs)
+	m.entries = slices.Delete(m.entries, at, at+1)
 }
 
 func (m *modelTable) size() (size int) {
@@ -237,8 +239,14 @@ func (m *modelTable) size() (size int) {
 func (m *modelTable) pass(timeMs int64) {
 	m.timeMs = max(m.timeMs, timeMs)
 	for range m.limits.AgedPerCommand {
-		if len(m.entries) > 0 && m.entries[0].timeMs <= m.timeMs-10*minute {
-			m.forget()
+		at := slices.IndexFunc(m.entries, func(e modelEntry) bool {
+			if e.untimed && m.level >= 8 {
+				return e.timeMs <= m.timeMs-24*hour
+			}
+			return e.timeMs <= m.timeMs-10*minute
+		})
+		if at >= 0 {
+			m.forget(at)
 		}
 	}
 }
@@ -267,7 +275,7 @@ func (m *modelTable) apply(q *request) (outcome string, e modelEntry) {
 		}
 		return "replayed", e
 	}
-	e = modelEntry{timeMs: q.timeMs, rank: rank(q), caller: caller, amount: q.amount}
+	e = modelEntry{timeMs: q.timeMs, rank: rank(q), caller: caller, amount: q.amount, untimed: q.timeMs < 0}
 	if q.timeMs < 0 {
 		e.timeMs = m.timeMs
 	} else if q.timeMs <= max(m.watermark, m.timeMs-10*minute) || q.timeMs > m.timeMs+60*second {
@@ -283,10 +291,18 @@ func (m *modelTable) apply(q *request) (outcome string, e modelEntry) {
 	slices.SortFunc(m.entries, func(a, b modelEntry) int {
 		return cmp.Or(cmp.Compare(a.timeMs, b.timeMs), cmp.Compare(a.rank, b.rank))
 	})
-	for len(m.entries) > m.limits.Entries || m.size() > m.limits.ResultBytes {
-		m.forget()
+	for len(m.entries) > m.limits.Entries || m.size() > m.room() {
+		m.forget(0)
 	}
 	return "executed", e
+}
+
+// room returns how many bytes the results may have.
+func (m *modelTable) room() int {
+	if m.level < 5 {
+		return m.limits.ResultBytes
+	}
+	return m.limits.ResultBytes + 49*(m.limits.Entries-len(m.entries))
 }
 
 // judge returns the actual result of an attempt.
@@ -315,6 +331,13 @@ func TestOnceAgainstTheModel(t *testing.T) {
 		late := fsm.NewMachineWithin(fsm.Config{}, tiny)
 		var log, lateLog []*raft.Log
 		for i, s := range steps {
+			if i == int(seed%3)*len(steps)/2 { // at once, halfway, or never
+				entry := n.entry(at(s.timeMs, raise(8)))
+				log, lateLog = append(log, entry), append(lateLog, entry)
+				n.Apply(entry)
+				m.pass(s.timeMs)
+				m.level = 8
+			}
 			if s.kind == restores {
 				late, lateLog = fsm.NewMachineWithin(fsm.Config{}, tiny), nil
 				if err := restore(late, persist(t, n.Machine)); err != nil {

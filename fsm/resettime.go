@@ -75,12 +75,7 @@ func (r timeReset) deadline(ms int64) int64 {
 
 // hasKeysAfter reports whether the table has a UUIDv7 with a timestamp after timeMs.
 func (t *idempotency) hasKeysAfter(timeMs int64) bool {
-	for key, record := range t.entries.From(sorted.AppendTime(nil, timeMs+1)) {
-		if !parseEntry(key, record).untimed {
-			return true
-		}
-	}
-	return false
+	return t.timed.Rank(sorted.AppendTime(nil, timeMs+1)) < t.timed.Len()
 }
 
 // resetKeys replaces the idempotency table by one that is valid at the new log time.
@@ -94,7 +89,7 @@ func (s *state) resetKeys(r timeReset) {
 	// Keys that the old cluster refused as too old stay refused, because their senders may have repeated
 	// the writes with other keys. Evicted keys can also come from clients whose clocks are a little fast.
 	table.watermark = max(min(old.watermarkAt(r.fromMs), r.toMs), min(old.watermark, horizonMs))
-	for key, record := range old.entries.From(nil) {
+	for key, record := range old.freeze() {
 		e := parseEntry(key, record)
 		if e.untimed {
 			e.timeMs = min(e.timeMs, r.toMs)
@@ -103,9 +98,7 @@ func (s *state) resetKeys(r timeReset) {
 			s.ids.entries.Put(e.key[:], sorted.AppendTime(nil, e.timeMs+old.limits.ageMaxMs))
 			continue
 		}
-		table.record = e.append(table.record[:0])
-		table.entries.Put(table.record[:entryKeyBytes], table.record[entryKeyBytes:])
-		table.added(&e)
+		table.put(&e)
 	}
 	s.idempotency = table
 }

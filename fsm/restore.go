@@ -37,7 +37,7 @@ type loader struct {
 	sections             sectionReader
 	state                *state
 	groups               groups.Loader
-	requestEntries       *sorted.Builder
+	timed, untimed       *sorted.Builder // of the idempotency table
 	holds, contributions *ledgerLoader
 	ids                  idLoader
 
@@ -50,7 +50,8 @@ type loader struct {
 }
 
 func newLoader(s *state) *loader {
-	return &loader{state: s, groups: groups.Loader{Store: s.groups}, requestEntries: sorted.NewBuilder(s.idempotency.entries.Options),
+	return &loader{state: s, groups: groups.Loader{Store: s.groups},
+		timed: sorted.NewBuilder(s.idempotency.timed.Options), untimed: sorted.NewBuilder(s.idempotency.untimed.Options),
 		holds: newLedgerLoader(s, &s.holds, "hold"), contributions: newLedgerLoader(s, &s.contributions, "contribution"),
 		ids: idLoader{entries: sorted.NewBuilder(s.ids.entries.Options)}}
 }
@@ -197,8 +198,13 @@ func (l *loader) requests(r *reader) {
 		}
 		key, value := record[:entryKeyBytes], record[entryKeyBytes:]
 		l.lastRequest = append(l.lastRequest[:0], key...)
-		l.requestEntries.Add(key, value)
-		table.added(new(parseEntry(key, value)))
+		e := parseEntry(key, value)
+		if e.untimed {
+			l.untimed.Add(key, value)
+		} else {
+			l.timed.Add(key, value)
+		}
+		table.added(&e)
 	}
 }
 
@@ -260,11 +266,11 @@ func (l *loader) finish(content string) error {
 		return fmt.Errorf("it has %d groups where %d were written", count, l.groupCount)
 	}
 	table := l.state.idempotency
-	if count := uint64(table.entries.Len()); count != l.requestCount {
+	if count := uint64(table.len()); count != l.requestCount {
 		return fmt.Errorf("it has %d requests where %d were written", count, l.requestCount)
 	}
 	if table.isOverfull(l.state.level) {
-		return fmt.Errorf("%d requests with results of %d bytes are more than the idempotency table holds", table.entries.Len(), table.resultBytes)
+		return fmt.Errorf("%d requests with results of %d bytes are more than the idempotency table holds", table.len(), table.resultBytes)
 	}
 	if hash := l.state.hash(); hash != l.stateHash {
 		return fmt.Errorf("its state hash is %s where %s was written", hashText(hash), hashText(l.stateHash))
@@ -274,7 +280,7 @@ func (l *loader) finish(content string) error {
 
 // complete puts what the sections after the groups had into the state.
 func (l *loader) complete() {
-	l.state.idempotency.entries = l.requestEntries.Map()
+	l.state.idempotency.timed, l.state.idempotency.untimed = l.timed.Map(), l.untimed.Map()
 	l.state.ids.entries = l.ids.entries.Map()
 	l.holds.finish()
 	l.contributions.finish()

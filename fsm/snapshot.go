@@ -9,11 +9,11 @@ import (
 	"hash"
 	"hash/crc32"
 	"io"
+	"iter"
 
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"tally/fsm/internal/sorted"
 	"tally/internal/wire"
 )
 
@@ -125,8 +125,8 @@ func (s *snapshot) write(sink io.Writer) error {
 	})
 	w.err = cmp.Or(w.err, err)
 	w.records(sectionRequests, s.view.requests)
-	w.records(sectionHolds, s.view.holds)
-	w.records(sectionContributions, s.view.contributions)
+	w.records(sectionHolds, s.view.holds.From(nil))
+	w.records(sectionContributions, s.view.contributions.From(nil))
 	var rankings []byte
 	for i := range s.view.rankings {
 		rankings = appendRanking(rankings, &s.view.rankings[i])
@@ -134,7 +134,7 @@ func (s *snapshot) write(sink io.Writer) error {
 	if rankings != nil {
 		w.section(sectionRankings, rankings)
 	}
-	w.records(sectionIDs, s.view.ids)
+	w.records(sectionIDs, s.view.ids.From(nil))
 	if epochs := s.view.header.epochs; len(epochs) > 0 {
 		w.section(sectionEpochs, epochs.append(nil))
 	}
@@ -150,7 +150,7 @@ func (v *stateView) appendMeta(dst []byte) []byte {
 	dst = append(dst, flag(v.header.levelHeld, flagHeld))
 	dst = wire.AppendText(dst, v.header.clusterID)
 	dst = binary.AppendUvarint(dst, uint64(v.groups.Count))
-	dst = binary.AppendUvarint(dst, uint64(v.requests.Len()))
+	dst = binary.AppendUvarint(dst, uint64(v.requestCount))
 	dst = binary.AppendUvarint(dst, uint64(v.watermark))
 	return binary.BigEndian.AppendUint64(dst, v.hash)
 }
@@ -171,9 +171,9 @@ func appendMember(dst []byte, m Member) []byte {
 
 // records writes the entries of a map as sections of the given kind. Section boundaries must not
 // depend on page boundaries, which differ even between nodes with equal state.
-func (w *sectionWriter) records(kind sectionKind, entries *sorted.Map) {
+func (w *sectionWriter) records(kind sectionKind, entries iter.Seq2[[]byte, []byte]) {
 	var content []byte
-	for key, value := range entries.From(nil) {
+	for key, value := range entries {
 		content = append(append(binary.AppendUvarint(content, uint64(len(key)+len(value))), key...), value...)
 		if len(content) >= sectionBytes {
 			w.section(kind, content)

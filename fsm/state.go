@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"iter"
 	"strings"
 	"sync"
 
@@ -69,7 +70,7 @@ func (s *state) advance(index, term uint64) { s.appliedIndex, s.appliedTerm = in
 func (s *state) apply(c *Command, events *[]counter.Event) *Applied {
 	// Log time never goes back, even if a new leader's clock is behind the old leader's.
 	s.timeMs = max(s.timeMs, c.TimeMs)
-	s.idempotency.evictAged(s.timeMs)
+	s.idempotency.evictAged(s.timeMs, s.level)
 	applied := s.applyCommand(c, events)
 	s.keepChanges(nil)
 	s.dropExpiredRanks()
@@ -271,13 +272,15 @@ func (s *state) hasAll(m *counter.Mutation, timeMs int64) bool {
 
 // stateView is the whole state at one moment.
 type stateView struct {
-	header                         header
-	groups                         *groups.View
-	requests, holds, contributions *sorted.Map
-	ids                            *sorted.Map
-	rankings                       []counter.Ranking
-	watermark                      int64 // eviction watermark of the idempotency table
-	hash                           uint64
+	header               header
+	groups               *groups.View
+	requests             iter.Seq2[[]byte, []byte]
+	requestCount         int
+	holds, contributions *sorted.Map
+	ids                  *sorted.Map
+	rankings             []counter.Ranking
+	watermark            int64 // eviction watermark of the idempotency table
+	hash                 uint64
 }
 
 // freeze returns the whole state as it is now. It copies only one pointer for each chunk. The view
@@ -286,7 +289,8 @@ func (s *state) freeze(lock sync.Locker) *stateView {
 	return &stateView{
 		header:        s.header,
 		groups:        s.groups.Freeze(s.appliedIndex, lock),
-		requests:      s.idempotency.entries.Freeze(),
+		requests:      s.idempotency.freeze(),
+		requestCount:  s.idempotency.len(),
 		holds:         s.holds.shares.Freeze(),
 		contributions: s.contributions.shares.Freeze(),
 		ids:           s.ids.entries.Freeze(),

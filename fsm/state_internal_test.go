@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"iter"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -54,8 +55,8 @@ func checkInvariants(t testing.TB, s *state) {
 }
 
 // records returns the entries of a map as in a snapshot.
-func records(m *sorted.Map) (content []byte) {
-	for key, value := range m.From(nil) {
+func records(m iter.Seq2[[]byte, []byte]) (content []byte) {
+	for key, value := range m {
 		content = wire.AppendText(content, slices.Concat(key, value))
 	}
 	return content
@@ -63,8 +64,8 @@ func records(m *sorted.Map) (content []byte) {
 
 func wantSameEntries(t testing.TB, what string, got, want *sorted.Map) {
 	t.Helper()
-	if !bytes.Equal(records(got), records(want)) {
-		t.Errorf("the %s are %q, recomputed %q", what, records(got), records(want))
+	if !bytes.Equal(records(got.From(nil)), records(want.From(nil))) {
+		t.Errorf("the %s are %q, recomputed %q", what, records(got.From(nil)), records(want.From(nil)))
 	}
 }
 
@@ -92,7 +93,7 @@ func checkLedger(t testing.TB, s *state, l *ledger) {
 func checkIdempotency(t testing.TB, table *idempotency) {
 	t.Helper()
 	untimed, resultBytes := 0, 0
-	for key, value := range table.entries.From(nil) {
+	for key, value := range table.freeze() {
 		e := parseEntry(key, value)
 		resultBytes += len(e.result)
 		if e.untimed {
@@ -193,7 +194,7 @@ func TestHashAndShapesAreKeptUp(t *testing.T) {
 		t.Fatal(err)
 	}
 	checkInvariants(t, restored)
-	remembered := s.idempotency.entries.Len()
+	remembered := s.idempotency.len()
 	if refused == 0 || refused == 5000 || remembered < 100 || s.idempotency.watermark == 0 {
 		t.Errorf("%d mutations were refused, %d are remembered, up to %d they are forgotten: the test does not test", refused, remembered, s.idempotency.watermark)
 	}
@@ -265,7 +266,7 @@ func FuzzSnapshotContent(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Add(string(view.appendMeta(nil)), string(appendMembers(nil, s.members)), string(content), string(records(view.requests)),
-		string(records(view.holds)), string(records(view.contributions)), "\x01r\x01g\x02k1", string(records(view.ids)))
+		string(records(view.holds.From(nil))), string(records(view.contributions.From(nil))), "\x01r\x01g\x02k1", string(records(view.ids.From(nil))))
 	f.Fuzz(func(t *testing.T, meta, members, groups, requests, holds, contributions, rankings, ids string) {
 		l := newLoader(newState(productLimits()))
 		l.state.level = HighestLevel

@@ -38,7 +38,7 @@ func TestStaleDeadlineIsRefused(t *testing.T) {
 		late := fmt.Sprintf("TALLY.ONCE %s INCREX k UBOUND 9 EXAT %d ENX", newUUIDv7(), time.Now().Unix()-1)
 		for range 2 {
 			c.expect(late, "[1 1]")
-			time.Sleep(time.Minute)
+			time.Sleep(16 * time.Second)
 		}
 	})
 }

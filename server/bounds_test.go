@@ -83,7 +83,7 @@ func TestStaleDeadlineIsRefused(t *testing.T) {
 		late := `"max":9,"ttlIfNone":` + in(-time.Second)
 		for range 2 {
 			send("late", "increase", 1, late, `"counters":{"n":1}`)
-			time.Sleep(time.Minute)
+			time.Sleep(16 * time.Second)
 		}
 	})
 }

@@ -49,6 +49,7 @@ type entry struct {
 
 	members []string // of a configuration
 	command fsm.Command
+	level   fsm.Level      // the active cluster level; set by the replay
 	parts   []history.Part // of a mutation
 	timeMs  int64          // log time; set by the replay
 	// executed means that this was a new request and not a retry. Refusals by the state machine

@@ -83,7 +83,7 @@ func (r *replay) answerBelow(queries []query, index uint64) []query {
 
 func (r *replay) apply(e *entry) {
 	r.timeMs = max(r.timeMs, e.command.TimeMs)
-	e.timeMs = r.timeMs
+	e.timeMs, e.level = r.timeMs, r.level
 	now := stamp{e.index, e.timeMs, r.level, e.command.Mutation.User}
 	switch {
 	case e.newCluster:
@@ -194,7 +194,7 @@ func (r *replay) mayExecute(e *entry, m *counter.Mutation) bool {
 		return false
 	case known && timed:
 		r.result.violationAt(e.at, "the request with key %q is executed twice, by entry %d and entry %d", m.IdempotencyKey, before.index, e.index)
-	case known && !r.table.mayHaveForgotten(before.timeMs, r.timeMs):
+	case known && !r.table.mayHaveForgottenUntimed(before, r.timeMs):
 		r.result.violationAt(e.at, "the request with key %q is executed twice, by entry %d and entry %d, %d ms later", m.IdempotencyKey, before.index, e.index, r.timeMs-before.timeMs)
 	}
 	return true

@@ -6,6 +6,7 @@ import "sort"
 const (
 	rememberedMax   = 1 << 10
 	rememberedMaxMs = 10 * 1000
+	untimedMaxMs    = 15 * 1000 // for keys that are no UUIDv7, from level 8 on
 	aheadMaxMs      = 60 * 1000
 )
 
@@ -34,4 +35,13 @@ func (t *table) executed(timeMs int64) {
 // time nowMs. The reason can be its age, or too many newer keys.
 func (t *table) mayHaveForgotten(requestMs, nowMs int64) bool {
 	return requestMs <= nowMs-rememberedMaxMs || t.crowdedMs != 0 && t.crowdedMs >= requestMs-clockSlackMs
+}
+
+// mayHaveForgottenUntimed is mayHaveForgotten for the key of an execution, if that key is no UUIDv7.
+func (t *table) mayHaveForgottenUntimed(e *entry, nowMs int64) bool {
+	if e.level < 8 {
+		return t.mayHaveForgotten(e.timeMs, nowMs)
+	}
+	first := sort.Search(len(t.times), func(i int) bool { return t.times[i] >= e.timeMs-clockSlackMs })
+	return e.timeMs <= nowMs-untimedMaxMs || len(t.times)-first >= rememberedMax
 }
