@@ -60,13 +60,13 @@ func lastVersion(t *testing.T, file, pattern string) (version []int) {
 }
 
 func TestPythonExamples(t *testing.T) {
-	need.Program(t, "newest-python")
+	need.Program(t, "asyncio-python")
 	examples := strings.Join(slices.Concat(manual.Blocks(t, pythonPage, "", "python"), manual.Blocks(t, pythonReference, "", "python")), "")
 	var want string
 	for _, comment := range regexp.MustCompile(`(?m)^print\(.*  # (.*)$`).FindAllStringSubmatch(examples, -1) {
 		want += comment[1] + "\n"
 	}
-	program := regexp.MustCompile(`http://127.0.0.1:810\d`).ReplaceAllString(examples, servertest.Start(t).URL()) + `
+	program := regexp.MustCompile(`http://127.0.0.1:810\d`).ReplaceAllString(examples+"URL = 'http://127.0.0.1:8101'", servertest.Start(t).URL()) + `
 from types import SimpleNamespace
 from django.conf import settings
 settings.configure()
@@ -88,11 +88,6 @@ with mock.patch.object(tally, "batch", side_effect=Refused({"code": "no_leader",
 with mock.patch.object(tally, "batch", side_effect=Refused({"code": "unauthenticated", "status": 401})):
     test.assertRaises(Refused, translate, request)
 
-async def first_event():
-    async for event in stream("post:1"):
-        return event
-assert asyncio.run(first_event())["type"] == "reset"
-
 def expiry():
     return datetime.fromisoformat(tally.query({"group": "t"})["results"][0]["expires"]["k"])
 now = datetime.now(timezone(timedelta(hours=8))).replace(microsecond=123456)
@@ -112,8 +107,18 @@ assert [hold["hold"] for hold in tally.holds(group)] == ids
 assert tally.holds(group, limit=1) == [{"hold": "0000", "key": "k", "value": -2, "expires": mock.ANY}]
 test.assertRaisesRegex(Refused, "invalid_request", tally.holds, group, limit=0)
 test.assertRaisesRegex(Refused, "invalid_group", tally.holds, "..")
+
+async def concurrently():
+    async with AsyncClient(URL) as shared:
+        assert [hold["hold"] for hold in await shared.holds(group)] == ids
+        calls = [shared.increase("c", "k", n, max=2) for n in (2, 3, "x")] + [shared.increase("..", "k"), shared.delete("c", "none")]
+        calls += [shared.get(name) for name in ("t", "..", None)] + [shared.batch({"op": "nonsense"}), shared.batch()]
+        return await asyncio.gather(*calls, return_exceptions=True)
+got = [getattr(result, "code", result) for result in asyncio.run(concurrently())]
+test.assertEqual(got, [2, "out_of_bounds", "invalid_value", "invalid_group", False,
+                       {"k": 0}, "invalid_group", "invalid_request", "invalid_request", "invalid_request"])
 `
-	output, err := exec.CommandContext(t.Context(), "newest-python", python(program)...).CombinedOutput()
+	output, err := exec.CommandContext(t.Context(), "asyncio-python", python(program)...).CombinedOutput()
 	if err != nil || string(output) != want {
 		t.Errorf("the examples printed (%v)\n%s\nand their comments say\n%s", err, output, want)
 	}
@@ -123,17 +128,9 @@ test.assertRaisesRegex(Refused, "invalid_group", tally.holds, "..")
 // frozen follower, and later the leader is killed.
 func TestPythonQuotaThroughFaults(t *testing.T) {
 	need.Program(t, "newest-python")
-	nodes, err := launch.Nodes(t.TempDir(), 3, 0, need.Tally(t), "serve")
-	check(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	for _, node := range nodes {
-		check(t, node.Start())
-		t.Cleanup(func() { check(t, node.Kill()) })
-	}
-	leader := awaitLeader(ctx, t, nodes)
-	followers := slices.DeleteFunc(slices.Clone(nodes), func(node *launch.Node) bool { return node == leader })
-	check(t, followers[0].Process.Signal(syscall.SIGSTOP))
+	leader, followers := startWithFrozenFollower(ctx, t)
 
 	program := fmt.Sprintf(`
 import collections, logging, threading
@@ -172,9 +169,90 @@ print(201 + sum(admitted), tally.get("quota:busy"))
 	}
 }
 
+// TestAsyncClientThroughFaults cancels each reservation, and confirms it at once. Its first endpoint is a
+// frozen follower, and later the leader is killed.
+func TestAsyncClientThroughFaults(t *testing.T) {
+	need.Program(t, "asyncio-python")
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	defer cancel()
+	leader, followers := startWithFrozenFollower(ctx, t)
+
+	program := fmt.Sprintf(`
+import asyncio
+from tally_sdk import AsyncClient
+urls = [%q, %q, %q]
+tally = AsyncClient(urls, timeout=120)
+
+async def buy(order):
+    reserve = asyncio.create_task(tally.batch({"op": "increase", "group": "g", "counters": {"sold": 1}, "hold": order, "ttl": "10m"}))
+    await asyncio.sleep(0)
+    reserve.cancel()
+    await tally.batch({"op": "confirm", "group": "g", "hold": order})
+
+async def keep_buying(task, stop):
+    orders = 0
+    while not stop.is_set():
+        await buy(f"{task}-{orders}")
+        orders += 1
+    return orders
+
+async def follow(events, total):
+    async for event in events:
+        counters = event["counters"] if event["type"] == "reset" else {event["key"]: event["value"]}
+        total = counters.get("sold", total)
+        if "end" in counters:
+            return total
+
+async def main():
+    input()
+    await asyncio.gather(*(buy(str(n)) for n in range(200)))
+    events = tally.watch("g")
+    print((await anext(events))["counters"])
+    input()
+    watched, stop = asyncio.create_task(follow(events, 200)), asyncio.Event()
+    buyers = asyncio.gather(*(keep_buying(task, stop) for task in range(64)))
+    await buy("last")
+    print("buying")
+    await asyncio.to_thread(input)
+    stop.set()
+    sold = 201 + sum(await buyers)
+    await tally.set("g", "end", 1)
+    print((await tally.get("g"))["sold"] - sold, await watched - sold, await tally.holds("g"))
+    await tally.close()
+
+asyncio.run(main())
+`, followers[0].URL(), leader.URL(), followers[1].URL())
+	ask := recipetest.Start(ctx, t, "asyncio-python", python(program)...)
+	if got, want := ask(""), "{'sold': 200}"; got != want {
+		t.Fatalf("beside a frozen node: got %q, want %q", got, want)
+	}
+	check(t, followers[0].Process.Signal(syscall.SIGCONT))
+	ask("") // the tasks are at work
+	check(t, leader.Kill())
+	if got, want := ask(""), "0 0 []"; got != want {
+		t.Errorf("the errors of the counter and of the watch, and the open holds: got %q, want %q", got, want)
+	}
+}
+
+// startWithFrozenFollower starts three nodes, and freezes the first of the followers.
+func startWithFrozenFollower(ctx context.Context, t *testing.T) (leader *launch.Node, followers []*launch.Node) {
+	nodes, err := launch.Nodes(t.TempDir(), 3, 0, need.Tally(t), "serve")
+	check(t, err)
+	for _, node := range nodes {
+		check(t, node.Start())
+		t.Cleanup(func() { check(t, node.Kill()) })
+	}
+	leader = awaitLeader(ctx, t, nodes)
+	followers = slices.DeleteFunc(slices.Clone(nodes), func(node *launch.Node) bool { return node == leader })
+	check(t, followers[0].Process.Signal(syscall.SIGSTOP))
+	return leader, followers
+}
+
 func TestPythonWithTLS(t *testing.T) {
-	need.Program(t, "oldest-python")
-	need.Program(t, "newest-python")
+	interpreters := []string{"oldest-python", "newest-python", "oldest-asyncio-python", "asyncio-python"}
+	for _, interpreter := range interpreters {
+		need.Program(t, interpreter)
+	}
 	dir, tally := t.TempDir(), need.Tally(t)
 	certs := filepath.Join(dir, "tls")
 	check(t, exec.CommandContext(t.Context(), tally, "certs", certs, "--nodes", "n1", "--host", "127.0.0.1").Run())
@@ -187,22 +265,28 @@ func TestPythonWithTLS(t *testing.T) {
 	check(t, exec.CommandContext(t.Context(), tally, "wait", "--writable", "-e", "https://"+node.HTTPAddr, "--ca-file", ca).Run())
 
 	program := fmt.Sprintf(`
-import os, unittest
-from tally_sdk import Client, EndpointError
+import asyncio, importlib.util, os, unittest
+from tally_sdk import AsyncClient, Client, EndpointError
 node, plain, ca = %q, %q, %q
 os.environ.update(TALLY_ENDPOINTS=node, TALLY_CA_FILE=ca)
-Client.from_environment().increase("g", "k")
+kind = AsyncClient if importlib.util.find_spec("aiohttp") else Client
+async def call_and_close(client, method):
+    async with client:
+        await getattr(client, method[0])(*method[1:])
+def call(client, *method):
+    asyncio.run(call_and_close(client, method)) if kind is AsyncClient else getattr(client, method[0])(*method[1:])
+call(kind.from_environment(), "increase", "g", "k")
 expect = unittest.TestCase().assertRaisesRegex
 # The node can reset the connection before its response is read, which would leave a write unknown.
-expect(EndpointError, "write its URL with https://", Client("http://" + node).get, "g")
+expect(EndpointError, "write its URL with https://", call, kind("http://" + node), "get", "g")
 for client, reason in [
-    (Client("https://" + node), "certificate verify failed"),
-    (Client("https://" + node.replace("127.0.0.1", "localhost"), ca_file=ca), "match"),
-    (Client(plain.replace("http:", "https:")), "SSL"),
+    (kind("https://" + node), "certificate verify failed"),
+    (kind("https://" + node.replace("127.0.0.1", "localhost"), ca_file=ca), "match"),
+    (kind(plain.replace("http:", "https:")), "SSL"),
 ]:
-    expect(EndpointError, reason, client.increase, "g", "k")
+    expect(EndpointError, reason, call, client, "increase", "g", "k")
 `, node.HTTPAddr, servertest.Start(t).URL(), ca)
-	for _, interpreter := range []string{"oldest-python", "newest-python"} {
+	for _, interpreter := range interpreters {
 		if output, err := exec.CommandContext(t.Context(), interpreter, python(program)...).CombinedOutput(); err != nil {
 			t.Errorf("%s: %v\n%s", interpreter, err, output)
 		}

@@ -36,22 +36,36 @@ npm_install() { # $1: what
 step_pip_from_release() {
   pip_install release "$release"/tally_sdk-*-py3-none-any.whl
   [ -d release/tally_sdk-0.9.0.dev0+test.1.dist-info ] || fail "the package has another version"
+  pip_install_asyncio release-asyncio "$(echo "$release"/tally_sdk-*-py3-none-any.whl)[asyncio]"
 }
 
 # The wheel of a release is not made by the build backend, so this step also compares the two.
 step_pip_from_git() {
   pip_install git "git+file://$work/tally#subdirectory=sdk/python"
+  pip_install_asyncio git-asyncio "tally-sdk[asyncio] @ git+file://$work/tally#subdirectory=sdk/python"
   step_pip_from_release
   diff -r {git,release}/tally_sdk
   diff <(python_metadata git) <(python_metadata release)
 }
 
-# newest-python has the build backend and urllib3, so pip needs no registry.
+# newest-python has the build backend and urllib3, so pip needs no registry. It lacks aiohttp.
 pip_install() { # $1: folder, $2: what
   newest-python -m pip install --quiet --root-user-action ignore --no-cache-dir --no-index --no-build-isolation \
     --no-deps --no-compile --target "$1" "$2"
   PYTHONPATH=$1 counts newest-python -B -c "import tally_sdk; print(tally_sdk.Client('$url').increase('room', 'likes'))"
   ls "$1/tally_sdk/py.typed" >/dev/null
+}
+
+# The new environment sees the libraries of asyncio-python, so pip can resolve the extra without a registry.
+pip_install_asyncio() { # $1: folder, $2: what
+  "$(readlink -f "$(command -v asyncio-python)")" -m venv --system-site-packages --without-pip "$1"
+  "$1/bin/python" -m pip install --no-cache-dir --no-index --no-build-isolation --no-compile "$2" >pip.log
+  grep -q 'already satisfied: aiohttp' pip.log || fail "the extra does not ask for aiohttp: $(cat pip.log)"
+  counts "$1/bin/python" -B -c "import asyncio, tally_sdk
+async def main():
+    async with tally_sdk.AsyncClient('$url') as tally:
+        print(await tally.increase('room', 'likes'))
+asyncio.run(main())"
 }
 
 python_metadata() { grep -vE '^(Metadata-)?Version: |^Import-Name: |^$' "$1"/*.dist-info/METADATA | sort; }

@@ -56,14 +56,18 @@ func pythonMetadata(dir, version string) ([]byte, error) {
 		return nil, err
 	}
 	metadata := fmt.Appendf(nil, "Metadata-Version: 2.1\nVersion: %s\n", version)
-	for _, field := range []struct{ key, header string }{
-		{"name", "Name"}, {"description", "Summary"}, {"requires-python", "Requires-Python"}, {"dependencies", "Requires-Dist"},
+	for _, field := range []struct{ key, format string }{
+		{"name", "Name: %s\n"},
+		{"description", "Summary: %s\n"},
+		{"requires-python", "Requires-Python: %s\n"},
+		{"dependencies", "Requires-Dist: %s\n"},
+		{"asyncio", "Provides-Extra: asyncio\nRequires-Dist: %s ; extra == \"asyncio\"\n"},
 	} {
 		match := regexp.MustCompile(`(?m)^` + field.key + ` = \[?"([^"]+)"\]?$`).FindSubmatch(project)
 		if match == nil {
 			return nil, fmt.Errorf("pyproject.toml needs a line that sets %s to one string", field.key)
 		}
-		metadata = fmt.Appendf(metadata, "%s: %s\n", field.header, match[1])
+		metadata = fmt.Appendf(metadata, field.format, match[1])
 	}
 	return fmt.Appendf(metadata, "Description-Content-Type: text/markdown\n\n%s", readme), nil
 }

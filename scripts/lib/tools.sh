@@ -24,6 +24,8 @@ have() { # $1: tool
     redis-8.8) redis-server --version | grep -F ' v=8.8.' ;;
     django) django-admin --version | grep -vE '^[1-3]\.' ;;
     oldest-python | newest-python) "$1" -c 'import httpretty, OpenSSL, eventlet, gevent' ;;
+    oldest-asyncio-python) "$1" -c 'import aiohttp, urllib3' ;;
+    asyncio-python) "$1" -c 'import aiohttp, django, fastapi, flit_core, hiredis, pip, redis, urllib3, uvicorn' ;;
     podman) command -v podman && command -v runc && command -v iptables && [ -e /usr/lib/podman/aardvark-dns ] ;;
     debian-system) [ -e "$debian_system/usr/sbin/sshd" ] ;;
     *) command -v "$1" ;;
@@ -69,6 +71,7 @@ conda_package() { # $1: tool
   case $1 in
     coredns | docker-compose) echo "$1 $1" ;;
     actionlint) echo actionlint actionlint=1.7 ;;
+    asyncio-python) echo python3:asyncio-python python=3.14 urllib3=2 aiohttp=3 django=6.0 fastapi-core uvicorn redis-py=7.4 hiredis flit-core pip ;;
     bun) echo bun bun=1.3 ;;
     deno) echo deno deno=2.8 ;;
     django) echo django-admin django=6.0 redis-py=7.4 ;;
@@ -78,6 +81,7 @@ conda_package() { # $1: tool
     mypy) echo mypy mypy=2.3 ;;
     newest-node) echo node:newest-node nodejs=26 ;;
     newest-python) echo python3:newest-python python=3.14 urllib3=2 django=6.0 flit-core pip httpretty pyopenssl=26 eventlet gevent ;;
+    oldest-asyncio-python) echo python3:oldest-asyncio-python python=3.10 urllib3=1.26 aiohttp=3.9 ;;
     oldest-python) echo python3:oldest-python python=3.10 urllib3=1.26 httpretty pyopenssl=26 eventlet gevent ;;
     redis-8.8) echo redis-server redis-server=8.8 ;;
     ruff) echo ruff ruff=0.16 ;;

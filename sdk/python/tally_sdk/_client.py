@@ -1,32 +1,30 @@
-"""The client's public calls. No name travels in a path, because libraries and proxies alter paths."""
+"""The client whose calls block their thread."""
 
 import contextlib
-import math
 import os
-import random
 from collections.abc import Callable, Generator, Mapping, Sequence
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
-from urllib.parse import quote, urlencode
 
-from ._call import BACKOFF_MAX, Call, log
-from ._cluster import Cluster
-from ._encode import TTL, with_ttl_as_text
-from ._errors import JSON, EndpointError, Refused
+from . import _clock
+from ._api import (
+    API,
+    HoldPages,
+    Polls,
+    counter_value,
+    group_counters,
+    read_environment,
+    was_deleted,
+)
+from ._attempt import Attempt
+from ._call import Call
+from ._encode import TTL
+from ._errors import JSON
 from ._node import Node
 from ._stop import Stop, Stopped
-from ._trust import Trust
 from ._watch import Watch
 
 if TYPE_CHECKING:  # type checkers include this module; Python has Self only since 3.11
     from typing_extensions import Self
-
-# An attempt gets a third of the call's timeout, but at most this many seconds.
-ATTEMPT_TIMEOUT_MAX = 5.0
-# The range of a long poll's wait. It varies, so that watchers do not all return at once.
-WAIT_MS = (5_000, 10_000)
-# The most holds that a node returns in one response.
-HOLDS_PAGE_MAX = 1000
 
 
 class Client:
@@ -45,18 +43,7 @@ class Client:
         ca_file: str | os.PathLike[str] | None = None,
         timeout: float = 15,
     ) -> None:
-        urls = [url.strip() for url in endpoints.split(",")] if isinstance(endpoints, str) else endpoints
-        if not urls:
-            raise EndpointError("there are no endpoints; give each node as a URL, such as http://127.0.0.1:8101")
-        if not isinstance(timeout, int | float) or not 0 < timeout < math.inf:
-            raise ValueError(f"timeout is {timeout!r}; pass a number of seconds greater than 0")
-        ca_path = None if ca_file is None else os.path.abspath(ca_file)  # a daemon may change its directory
-        trust = Trust(ca_path)
-        nodes = [Node(url, trust) for url in dict.fromkeys(urls)]
-        self._cluster = Cluster(nodes, min(timeout / 3, ATTEMPT_TIMEOUT_MAX))
-        self._token: Callable[[], str | None] = token if callable(token) else lambda: token
-        self._timeout = timeout
-        self._closed = False
+        self._api = API(endpoints, token, ca_file, timeout)
         self._waiting_watches: set[Stop] = set()
 
     def __enter__(self) -> "Self":
@@ -68,15 +55,8 @@ class Client:
     @classmethod
     def from_environment(cls, *, timeout: float = 15) -> "Client":
         """Returns a client for TALLY_ENDPOINTS, with TALLY_CA_FILE, and TALLY_TOKEN_FILE or TALLY_TOKEN."""
-        endpoints = os.environ.get("TALLY_ENDPOINTS")
-        if not endpoints:
-            raise EndpointError("TALLY_ENDPOINTS is not set; set it to the URLs of the nodes, separated by commas")
-        token_file = os.environ.get("TALLY_TOKEN_FILE")
-        token = Path(token_file).read_text("utf-8-sig") if token_file else os.environ.get("TALLY_TOKEN", "")
-        ca_file = os.environ.get("TALLY_CA_FILE") or None
-        scheme = "https://" if ca_file else "http://"  # for HOST:PORT, as in the tally command
-        urls = [url if "://" in url else scheme + url for url in endpoints.replace(",", " ").split()]
-        return cls(urls, token=token.strip(), ca_file=ca_file, timeout=timeout)
+        endpoints, token, ca_file = read_environment()
+        return cls(endpoints, token=token, ca_file=ca_file, timeout=timeout)
 
     def increase(
         self,
@@ -96,8 +76,8 @@ class Client:
         ttl sets the counter's expiry, and ttl_if_none does so only if the counter has none. Each is a
         timedelta, a datetime with a time zone, or a string of the HTTP API such as "24h".
         """
-        options = {"min": min, "max": max, "ttl": ttl, "ttlIfNone": ttl_if_none}
-        return self._write("increase", group, key, value, options, idempotency_key)
+        call = self._api.change("increase", group, key, value, min, max, ttl, ttl_if_none, idempotency_key)
+        return counter_value(self._run(call), key)
 
     def decrease(
         self,
@@ -115,8 +95,8 @@ class Client:
 
         min, max, ttl and ttl_if_none work as in increase.
         """
-        options = {"min": min, "max": max, "ttl": ttl, "ttlIfNone": ttl_if_none}
-        return self._write("decrease", group, key, value, options, idempotency_key)
+        call = self._api.change("decrease", group, key, value, min, max, ttl, ttl_if_none, idempotency_key)
+        return counter_value(self._run(call), key)
 
     def set(
         self,
@@ -129,27 +109,23 @@ class Client:
         idempotency_key: str | None = None,
     ) -> None:
         """Stores value in a counter. ttl and ttl_if_none work as in increase."""
-        self._write("set", group, key, value, {"ttl": ttl, "ttlIfNone": ttl_if_none}, idempotency_key)
+        self._run(self._api.change("set", group, key, value, None, None, ttl, ttl_if_none, idempotency_key))
 
     def delete(self, group: str, key: str, *, idempotency_key: str | None = None) -> bool:
         """Deletes a counter, and returns whether it existed."""
-        response = self.batch({"op": "delete", "group": group, "keys": [key]}, idempotency_key=idempotency_key)
-        return bool(response["results"][0].get("deleted"))
+        return was_deleted(self._run(self._api.delete(group, key, idempotency_key)))
 
     def get(self, group: str) -> dict[str, int]:
         """Returns the counters of a group by their keys."""
-        result = self.query({"group": group})["results"][0]
-        if "error" in result:
-            raise Refused(result["error"])
-        return dict(result["counters"])
+        return group_counters(self.query({"group": group}))
 
     def batch(self, *operations: Mapping[str, Any], idempotency_key: str | None = None) -> JSON:
         """Applies all operations or none, and returns the response of POST /v1/batch."""
-        return self._call().write({"operations": [with_ttl_as_text(o) for o in operations]}, idempotency_key)
+        return self._run(self._api.batch(operations, idempotency_key))
 
     def query(self, *reads: Mapping[str, Any]) -> JSON:
         """Makes several reads at one revision, and returns the response of POST /v1/query."""
-        return self._call().run("/v1/query", {"reads": reads})
+        return self._run(self._api.query(reads))
 
     def holds(self, group: str, *, limit: int | None = None) -> list[JSON]:
         """Returns the open holds of a group, or the first limit of them, in the order of the HTTP API.
@@ -157,17 +133,10 @@ class Client:
         Each is a dictionary with hold, key, value and expires. A long list needs several calls to the
         cluster, each with its own timeout, so a hold that begins or ends meanwhile can be missing.
         """
-        if not isinstance(group, str):  # the URL would turn None into the group "None"
-            raise TypeError(f"a group's ID must be a string, not {group!r}")
-        holds: list[JSON] = []
-        query: JSON = {"group": group}
-        while True:
-            query["limit"] = HOLDS_PAGE_MAX if limit is None else min(limit - len(holds), HOLDS_PAGE_MAX)
-            page = self._call().run("/v1/groups/-/holds?" + urlencode(query, quote_via=quote), None)
-            holds += page["holds"]
-            if "next" not in page or len(holds) == limit:
-                return holds
-            query["cursor"] = page["next"]
+        pages = HoldPages(self._api, group, limit)
+        while not pages.complete:
+            pages.add(self._run(pages.next_call()))
+        return pages.holds
 
     def watch(self, *groups: str, cursor: str | None = None) -> Generator[JSON, None, None]:
         """Yields the events of groups in order, and resumes on another node if one fails.
@@ -176,61 +145,44 @@ class Client:
         event of each response has the field cursor, from which a later watch can continue. Any
         thread can end the watch by calling close on it.
         """
-        request: JSON = {"groups": [{"group": group} for group in groups]}
-        if cursor is not None:
-            request["cursor"] = cursor
         stop = Stop()
-        return Watch(self._events(request, stop), stop)
+        return Watch(self._events(Polls(self._api, groups, cursor), stop), stop)
 
     def close(self) -> None:
         """Closes the connections, and ends all watches. Other calls in progress continue."""
-        self._closed = True
+        self._api.closed = True
         for stop in self._waiting_watches.copy():
             stop.set()
-        for node in self._cluster.nodes:
+        for node in self._api.cluster.nodes:
             node.close()
 
-    def _check_open(self) -> None:
-        if self._closed:
-            raise RuntimeError("the client is closed; create a new one")
+    def _run(self, call: Call, stop: Stop | None = None) -> JSON:
+        stop = stop or Stop()
+        self._api.cluster.close_stale_connections()
+        while True:
+            stop.check()
+            node = call.node or self._api.cluster.choose()
+            attempt = call.authorize() or self._send(call, node, stop)
+            if attempt.response is not None:
+                return attempt.response
+            stop.sleep(call.retry(node, attempt))
 
-    def _call(self) -> Call:
-        self._check_open()
-        return Call(self._cluster, self._token, self._timeout, Stop())
+    def _send(self, call: Call, node: Node, stop: Stop) -> Attempt:
+        cluster, timeout, started = self._api.cluster, call.attempt_timeout(), _clock.now()
+        attempt = node.send(call.path, call.body, cluster.headers(call.token, call.key, timeout), timeout, stop)
+        return cluster.learn(node, attempt, started, call.wait)
 
-    def _write(self, op: str, group: str, key: str, value: int, options: JSON, idempotency_key: str | None) -> int:
-        if not isinstance(key, str):  # JSON would turn None into the key "null"
-            raise TypeError(f"a counter's key must be a string, not {key!r}")
-        given = {name: option for name, option in options.items() if option is not None}
-        operation = {"op": op, "group": group, "counters": {key: value}, **given}
-        response = self.batch(operation, idempotency_key=idempotency_key)
-        return int(response["results"][0]["counters"][key])
+    def _events(self, polls: Polls, stop: Stop) -> Generator[JSON, None, None]:
+        while response := self._poll(polls, stop):
+            yield from polls.advance(response)
 
-    def _events(self, request: JSON, stop: Stop) -> Generator[JSON, None, None]:
-        self._check_open()
-        response = self._poll(request, stop, started=False)
-        while response is not None:
-            request["cursor"] = response["cursor"]
-            if response["events"]:
-                response["events"][-1]["cursor"] = response["cursor"]
-            yield from response["events"]
-            response = self._poll(request, stop, started=True)
-
-    def _poll(self, request: JSON, stop: Stop, started: bool) -> JSON | None:
-        """Returns the next response of a watch, or None after close. A started watch outlasts any outage."""
+    def _poll(self, polls: Polls, stop: Stop) -> JSON | None:
+        """Returns the next response of a watch, or None after close."""
         self._waiting_watches.add(stop)
         try:
             with contextlib.suppress(Stopped):
-                while not self._closed:
-                    wait_ms = random.randint(*WAIT_MS) if started else 0
-                    call = Call(self._cluster, self._token, self._timeout, stop)
-                    try:
-                        return call.run(f"/v1/watch?wait={wait_ms}ms", request, wait_ms / 1000)
-                    except Refused as error:
-                        if not started or not error.temporary:
-                            raise
-                        log.warning("a watch is interrupted, and keeps trying to resume: %s", error)
-                        stop.sleep(max(error.problem.get("retryAfter", 0), BACKOFF_MAX))
+                if not polls.ended:
+                    return self._run(polls.next_call(), stop)
             return None
         finally:
             self._waiting_watches.discard(stop)

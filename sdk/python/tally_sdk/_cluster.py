@@ -5,13 +5,13 @@ once, either value will do.
 """
 
 import math
-import secrets
+import os
 import time
-import uuid
 from collections.abc import Container
 
 from . import _clock
-from ._node import Attempt, Node
+from ._attempt import Attempt
+from ._node import Node
 
 # How long a node that has kept a call waiting is avoided, in seconds.
 AVOID_SLOW_NODE = 60
@@ -19,6 +19,8 @@ AVOID_SLOW_NODE = 60
 FOLLOW_RESTORE_AFTER = 5
 # How often calls look for idle connections to close, in seconds.
 SWEEP_INTERVAL = 1
+# Turns a random hexadecimal digit into the one that holds a UUID's variant.
+VARIANT_DIGITS = dict(zip("0123456789abcdef", "89ab" * 4, strict=True))
 
 
 class Cluster:
@@ -47,9 +49,17 @@ class Cluster:
         avoid_slow = now < self._failing_since + self.attempt_timeout and not others_down
         return min(self.nodes, key=lambda node: (avoid_slow and node in slow, node in busy, self._failed_at[node]))
 
-    def headers(self) -> dict[str, str]:
-        """Returns the headers that keep a request in our cluster."""
-        return {"X-Tally-Cluster": self._id} if self._id and len(self.nodes) > 1 else {}
+    def headers(self, token: str, key: str, timeout: float) -> dict[str, str]:
+        """Returns the headers of a request for which the client waits timeout seconds."""
+        # A node without a leader must say so before we give up, or the outcome would be unknown.
+        headers = {"Content-Type": "application/json", "X-Tally-Timeout": f"{int(timeout * 900)}ms"}
+        if key:
+            headers["Idempotency-Key"] = key
+        if token:
+            headers["Authorization"] = f"Bearer {token}"
+        if self._id and len(self.nodes) > 1:  # keeps the request in our cluster
+            headers["X-Tally-Cluster"] = self._id
+        return headers
 
     def learn(self, node: Node, attempt: Attempt, started: float, wait: float) -> Attempt:
         """Records an attempt that the node was allowed to hold for wait seconds, and returns its result."""
@@ -111,5 +121,7 @@ class Cluster:
 
     def new_key(self) -> str:
         """Returns a UUIDv7 (RFC 9562, section 5.7) with the cluster's time, as far as it is known."""
-        ms = time.time_ns() // 10**6 + self._clock_offset_ms
-        return str(uuid.UUID(int=ms << 80 | 7 << 76 | secrets.randbits(12) << 64 | 2 << 62 | secrets.randbits(62)))
+        # The module uuid would take a third of the CPU time of a write in a bulk request.
+        ms = (time.time_ns() // 10**6 + self._clock_offset_ms).to_bytes(6, "big").hex()
+        noise = os.urandom(10).hex()
+        return f"{ms[:8]}-{ms[8:]}-7{noise[:3]}-{VARIANT_DIGITS[noise[3]]}{noise[4:7]}-{noise[8:]}"

@@ -11,17 +11,20 @@ TTL = str | timedelta | datetime
 TTL_FIELDS = ("ttl", "ttlIfNone")
 
 
-def encode(content: JSON) -> bytes:
-    try:
-        return json.dumps(content, allow_nan=False, default=as_dict).encode()
-    except (TypeError, ValueError) as error:
-        raise ValueError(f"cannot encode the request: {error}; pass amounts as int, and IDs as str") from error
-
-
 def as_dict(value: object) -> dict[Any, Any]:
     if not isinstance(value, Mapping):
         raise TypeError(f"Object of type {type(value).__name__} is not JSON serializable")
     return dict(value)
+
+
+ENCODER = json.JSONEncoder(allow_nan=False, default=as_dict, separators=(",", ":"))
+
+
+def encode(content: JSON) -> bytes:
+    try:
+        return ENCODER.encode(content).encode()
+    except (TypeError, ValueError) as error:
+        raise ValueError(f"cannot encode the request: {error}; pass amounts as int, and IDs as str") from error
 
 
 def with_ttl_as_text(operation: object) -> object:

@@ -3,9 +3,8 @@
 import os
 import ssl
 import threading
+from collections.abc import Callable
 from dataclasses import dataclass, field
-
-from urllib3.util.ssl_ import create_urllib3_context
 
 from ._errors import EndpointError
 
@@ -27,7 +26,7 @@ class Trust:
         # After a fork, the parent's lock and the locks inside its context could stay locked.
         self._by_process: dict[int, Loaded] = {}
 
-    def context(self) -> ssl.SSLContext:
+    def context(self, new_context: Callable[[], ssl.SSLContext]) -> ssl.SSLContext:
         """Loads the CAs again only if their files have changed, so that they can be rotated."""
         paths = [self._ca_file] if self._ca_file else system_paths()
         versions = [file_version(path) for path in paths if path]
@@ -35,11 +34,10 @@ class Trust:
         with loaded.lock:
             # pyOpenSSL forbids changing a context after its first use, and urllib3 changes it for each connection.
             if not isinstance(loaded.context, ssl.SSLContext) or loaded.versions != versions:
-                loaded.context, loaded.versions = self._load(), versions
+                loaded.context, loaded.versions = self._load(new_context()), versions
             return loaded.context
 
-    def _load(self) -> ssl.SSLContext:
-        context = create_urllib3_context()
+    def _load(self, context: ssl.SSLContext) -> ssl.SSLContext:
         if self._ca_file:
             context.load_verify_locations(self._ca_file)
         elif hasattr(context, "load_default_certs"):

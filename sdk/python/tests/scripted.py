@@ -3,15 +3,19 @@
 import contextlib
 import json
 import os
+import shutil
 import signal
 import socket
 import ssl
+import subprocess
+import tempfile
 import threading
 import unittest
 import warnings
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
 from unittest import mock
 
 from tally_sdk import Client, OutcomeUnknown, Refused
@@ -144,6 +148,22 @@ class ScriptedTest(unittest.TestCase):
         patch = mock.patch(target, replacement)
         patch.start()
         self.addCleanup(patch.stop)
+
+
+class CertificateTest(ScriptedTest):
+    def setUp(self) -> None:
+        self.directory = Path(tempfile.mkdtemp())
+        self.addCleanup(shutil.rmtree, self.directory)
+
+    def certificate(self, name: str) -> ssl.SSLContext:
+        """Writes a self-signed certificate to the file name, and returns a server's context for it."""
+        certificate, key = self.directory / name, self.directory / "key"
+        command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=node"
+        command += " -addext subjectAltName=IP:127.0.0.1 -addext keyUsage=digitalSignature,keyCertSign"
+        subprocess.run([*command.split(), "-keyout", key, "-out", certificate], check=True, capture_output=True)
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.load_cert_chain(certificate, key)
+        return context
 
 
 class ClientTest(ScriptedTest):

@@ -3,6 +3,7 @@
 import math
 import os
 import pickle
+import sys
 import tempfile
 import uuid
 from datetime import datetime, timedelta, timezone
@@ -27,7 +28,14 @@ from scripted import (
     outcome,
     problem,
 )
-from tally_sdk import Client, EndpointError, OutcomeUnknown, Refused, TallyError
+from tally_sdk import (
+    AsyncClient,
+    Client,
+    EndpointError,
+    OutcomeUnknown,
+    Refused,
+    TallyError,
+)
 
 
 class Outcomes(ClientTest):
@@ -298,6 +306,11 @@ class Configuration(ClientTest):
                 self.client(self.closed_port().replace("http:", scheme), timeout=1).get("g")
             self.assertNotIn(" at 0x", str(raised.exception))
 
+    def test_async_client_names_the_missing_extra(self) -> None:
+        with mock.patch.dict(sys.modules, aiohttp=None):
+            sys.modules.pop("tally_sdk._aiohttp", None)
+            self.assertRaisesRegex(ImportError, r"tally-sdk\[asyncio\]", AsyncClient, "http://127.0.0.1:1")
+
     def test_a_path_is_a_prefix(self):
         node = self.node(SUCCESS)
         outcome(self.client(node.url + "/tally/"))
@@ -307,6 +320,7 @@ class Configuration(ClientTest):
         node = self.node(SUCCESS)
         self.assertRaises(TypeError, self.client(node).increase, "g", None)
         self.assertRaises(ValueError, self.client(node).increase, "g", "k", idempotency_key="")
+        self.assertRaisesRegex(TypeError, "plain function", self.client(node, token=lambda: b"a").get, "g")
         self.assertRaisesRegex(ValueError, "newline", self.client(node, token="a\n").get, "g")
         for timeout in (0, None, "5", math.nan, math.inf):
             self.assertRaisesRegex(ValueError, "number of seconds", self.client, node, timeout=timeout)

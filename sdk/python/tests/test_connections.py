@@ -3,17 +3,14 @@
 import functools
 import json
 import os
-import shutil
 import socket
 import ssl
 import subprocess
 import sys
-import tempfile
 import threading
 import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 from typing import Any
 from unittest import mock
 
@@ -24,6 +21,7 @@ from scripted import (
     LOST,
     PATIENCE,
     SUCCESS,
+    CertificateTest,
     ClientTest,
     Response,
     ScriptedTest,
@@ -31,7 +29,7 @@ from scripted import (
     header,
     outcome,
 )
-from tally_sdk import Client, EndpointError, Refused, _pool, _trust
+from tally_sdk import Client, EndpointError, Refused, _pool
 from urllib3.contrib import pyopenssl
 
 THREADS = 4
@@ -133,21 +131,7 @@ class Idle(ClientTest):
             self.assertEqual((outcome(client), self.open_sockets(), len(self.sockets)), (1, want, THREADS))
 
 
-class TLSTest(ScriptedTest):
-    def setUp(self) -> None:
-        self.directory = Path(tempfile.mkdtemp())
-        self.addCleanup(shutil.rmtree, self.directory)
-
-    def certificate(self, name: str) -> ssl.SSLContext:
-        """Writes a self-signed certificate to the file name, and returns a server's context for it."""
-        certificate, key = self.directory / name, self.directory / "key"
-        command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=node"
-        command += " -addext subjectAltName=IP:127.0.0.1 -addext keyUsage=digitalSignature,keyCertSign"
-        subprocess.run([*command.split(), "-keyout", key, "-out", certificate], check=True, capture_output=True)
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-        context.load_cert_chain(certificate, key)
-        return context
-
+class TLSTest(CertificateTest):
     def check_closing_a_watch(self, tls: ssl.SSLContext) -> None:
         waiting, ended = threading.Event(), threading.Event()
 
@@ -156,7 +140,7 @@ class TLSTest(ScriptedTest):
             ended.wait()
             return LOST
 
-        self.patch("tally_sdk._client.ATTEMPT_TIMEOUT_MAX", 3600)
+        self.patch("tally_sdk._api.ATTEMPT_TIMEOUT_MAX", 3600)
         client = self.client(self.node(hang, tls=tls), ca_file=self.directory / "ca", timeout=3600)
         with ThreadPoolExecutor(1) as thread:
             values = thread.submit(list, client.watch("g"))
@@ -176,8 +160,8 @@ class OverTLS(TLSTest):
 class Certificates(TLSTest):
     def setUp(self) -> None:
         super().setUp()
-        self.loads = mock.Mock(wraps=_trust.create_urllib3_context)
-        self.patch("tally_sdk._trust.create_urllib3_context", self.loads)
+        self.loads = mock.Mock(wraps=_pool.create_urllib3_context)
+        self.patch("tally_sdk._pool.create_urllib3_context", self.loads)
 
     def test_the_cas_are_loaded_once_in_each_process(self) -> None:
         tls, ca = self.certificate("ca"), str(self.directory / "ca")

@@ -10,7 +10,8 @@ from collections.abc import Callable
 
 from scripted import ClientTest, outcome
 from tally_sdk import Client
-from tally_sdk._node import Attempt, Node
+from tally_sdk._attempt import Attempt
+from tally_sdk._node import Node
 
 # A node gets the attempt's timeout and the time that it may take, and returns the attempt's result.
 Behavior = Callable[[float, float], Attempt]

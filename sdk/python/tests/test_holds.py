@@ -1,6 +1,6 @@
 """Tests how the client lists holds."""
 
-from scripted import FORBIDDEN, LOST, SUCCESS, ClientTest, Response
+from scripted import FORBIDDEN, LOST, PROXY, SUCCESS, ClientTest, Response
 from tally_sdk import Refused
 
 
@@ -12,8 +12,9 @@ class Holds(ClientTest):
     def test_all_pages_are_read(self) -> None:
         node = self.node(page(range(2), next="a+"), LOST, SUCCESS, page(range(2, 3)))
         self.assertEqual(self.client(node).holds("a/b c&"), [0, 1, 2])
-        first = "/v1/groups/-/holds?group=a%2Fb%20c%26&limit=1000"
-        self.assertEqual([request.path for request in node.requests], [first, *[first + "&cursor=a%2B"] * 3])
+        first = "/v1/groups/-/holds?group=a/b%20c%26&limit=1000"
+        paths = [request.path.replace("%2F", "/") for request in node.requests]  # as aiohttp writes it
+        self.assertEqual(paths, [first, *[first + "&cursor=a%2B"] * 3])
 
     def test_no_more_than_the_limit_is_requested(self) -> None:
         node = self.node(page(range(1000), next="a"), page(range(1000, 1001), next="b"))
@@ -26,7 +27,7 @@ class Holds(ClientTest):
         self.assertRaises(TypeError, self.client(self.closed_port()).holds, None)
 
     def test_a_node_that_has_failed_is_avoided(self) -> None:
-        failed = self.node(LOST)
+        failed = self.node(PROXY)
         client = self.client(failed, self.node(page(range(1))))
         self.assertEqual([client.holds("g") for _ in range(3)], [[0]] * 3)
         self.assertEqual(len(failed.requests), 1)

@@ -92,8 +92,8 @@ class Closing(ScriptedTest):
     """Closes watches that wait in another thread. On its own, each would wait far longer than PATIENCE."""
 
     def setUp(self) -> None:
-        self.patch("tally_sdk._client.WAIT_MS", (3_600_000, 3_600_000))
-        self.patch("tally_sdk._client.ATTEMPT_TIMEOUT_MAX", 3600)
+        self.patch("tally_sdk._api.WAIT_MS", (3_600_000, 3_600_000))
+        self.patch("tally_sdk._api.ATTEMPT_TIMEOUT_MAX", 3600)
         self.patch("tally_sdk._dial.CHECK_INTERVAL", 0.01)
         self.patch("tally_sdk._stop.CHECK_INTERVAL", 0.01)
         self.waiting = threading.Event()

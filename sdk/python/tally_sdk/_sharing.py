@@ -1,0 +1,71 @@
+"""Puts several calls into one request, and takes its response apart. It does no I/O."""
+
+import sys
+from collections.abc import Sequence
+from dataclasses import dataclass
+from json.encoder import encode_basestring_ascii
+from typing import Any
+
+from ._attempt import Attempt, foreign_response, is_problem, refusal
+from ._call import Call
+from ._errors import JSON
+
+# The largest body of a call that shares a request. A larger call gains little, and would delay others.
+CALL_BYTES_MAX = 8 << 10
+# A shared request takes no further calls once it has this size. Nodes and proxies allow 1 MiB.
+REQUEST_BYTES_MAX = 256 << 10
+
+
+@dataclass(frozen=True, eq=False)
+class Form:
+    """A way to send calls."""
+
+    calls_max: int  # in one request
+    requests_max: int  # in flight with one token
+
+
+WRITES = Form(calls_max=256, requests_max=16)  # in bulk requests
+READS = Form(calls_max=100, requests_max=16)  # of one part each, in queries; a user's query can have 100 parts
+ALONE = Form(calls_max=1, requests_max=256)
+POLLS = Form(calls_max=1, requests_max=sys.maxsize)  # of watches, which must not wait for each other
+
+
+def join(form: Form, calls: Sequence[Call]) -> tuple[str, bytes]:
+    """Returns the path and the body of a request for the calls."""
+    if form is READS:
+        parts = [(call.body or b"").removeprefix(b'{"reads":[').removesuffix(b"]}") for call in calls]
+        return "/v1/query", b'{"reads":[%b]}' % b",".join(parts)
+    parts = [b'{"idempotencyKey":%b,%b' % (encode_basestring_ascii(c.key).encode(), (c.body or b"")[1:]) for c in calls]
+    return "/v1/bulk", b'{"changes":[%b]}' % b",".join(parts)
+
+
+def split(form: Form, url: str, response: JSON, count: int) -> list[JSON | Attempt | None]:
+    """Returns, for each call, the response that it would have got alone, its failure, or None if it must go alone."""
+    results = response["results"]
+    if len(results) != count or not all(isinstance(result, dict) for result in results):
+        return [foreign_response(url, 200)] * count
+    if form is READS:
+        return [{"results": [result]} for result in results]
+    return [write_outcome(url, result) for result in results]
+
+
+def write_outcome(url: str, result: JSON) -> JSON | Attempt | None:
+    if isinstance(result.get("results"), list):
+        result.pop("replayed", None)  # alone, it would be a header
+        return result
+    problem: Any = result.get("error")
+    retry_after = result.get("retryAfter", 0)
+    if not (is_problem(problem) and isinstance(problem.get("status"), int) and isinstance(retry_after, int)):
+        return foreign_response(url, 200)
+    if problem["code"] == "overloaded" and problem["definite"] and not result.get("busy"):
+        return None  # a bulk request refuses a write that would have to wait for its group
+    attempt = refusal(url, problem["status"], problem)
+    attempt.retry_after = retry_after
+    return attempt
+
+
+def is_unsupported(attempt: Attempt) -> bool:
+    """Reports whether a shared request has come to a proxy or a node that does not pass it."""
+    if attempt.body is None:
+        return attempt.misconfigured and attempt.status != 0
+    return attempt.body.get("code") in ("route_not_found", "method_not_allowed")
