@@ -100,6 +100,7 @@ func main() {
 		b.command("watch", "How soon do changes reach 10,000 clients, and what do these clients cost?", b.watch),
 		b.command("abuse", "How much do one user and 10,000 broken connections slow down the others?", b.abuse),
 		elsewhere("clients", "How many calls does the Go client make, compared with those of etcd, NATS, PostgreSQL and Redis?"),
+		elsewhere("python", "How many writes does Python's AsyncClient make, compared with redis.asyncio?"),
 		elsewhere("large", "How fast is a cluster with millions of groups, and how soon does a stopped node catch up?"),
 		elsewhere("disks", "What do callers notice when disks are slow or stall, compared with etcd?"),
 		b.stormCommand(),

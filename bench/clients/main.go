@@ -4,6 +4,7 @@
 //	scripts/bench.sh clients --help
 //	scripts/bench.sh large --help
 //	scripts/bench.sh disks --help
+//	scripts/bench.sh python --help
 //
 // Each system has three nodes on loopback, and syncs a change before it answers. This is a module of
 // its own, so that the product depends on none of them. It builds etcd and NATS from the versions in
@@ -38,6 +39,8 @@ type bench struct {
 	groups   int           // of the large state
 	down     time.Duration // how long one of its nodes is stopped
 	settle   time.Duration // from the start of a disk's fault to the measurement of latencies
+
+	interpreter string // of Python
 }
 
 func main() {
@@ -70,6 +73,9 @@ func (b *bench) parse(arguments []string) (measure func(context.Context) error, 
 	}
 	if len(arguments) > 0 && arguments[0] == "disks" {
 		return b.disks, b.parseDisks(arguments[1:])
+	}
+	if len(arguments) > 0 && arguments[0] == "python" {
+		return b.python, b.parsePython(arguments[1:])
 	}
 	command := "clients"
 	if len(arguments) > 0 && slices.Contains([]string{"clients", "client", "large"}, arguments[0]) {
