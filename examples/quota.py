@@ -8,11 +8,10 @@ If the cluster needs a token, put one with the role service into TALLY_TOKEN. Th
 
 The commands, with a MONTH such as 2030-01:
 
-    reserve CUSTOMER MONTH CALL_ID TOKENS     # before a call, which starts in that month
-    bill CUSTOMER MONTH CALL_ID TOKENS MODEL  # after it; the model is small or large
+    bill CUSTOMER MONTH CALL_ID TOKENS MODEL  # the month in which the call started; small or large
     close CUSTOMER MONTH
     invoice CUSTOMER MONTH
-    call CUSTOMER [CALL_ID]                   # a simpler quota: 1,000 calls a day
+    call CUSTOMER [CALL_ID]                   # a quota of 1,000 calls a day
 
 Every batch is safe to repeat, so you can enter a command again if its outcome is unknown, or if
 this program has crashed.
@@ -31,49 +30,20 @@ from tally_sdk import Client, EndpointError, OutcomeUnknown, Refused
 
 JSON = dict[str, Any]
 
-QUOTA = 10_000  # tokens in a month
 PRICES = {"small": 2, "large": 15}  # of a token, in micros: millionths of a dollar
 
 
-def reserve(tally: Client, customer: str, month: str, call_id: str, tokens: int) -> str:
-    """Reserves a part of the quota for ten minutes. Repeating it renews the reservation."""
-    if tokens < 1:
-        raise ValueError("a reservation needs at least one token")
-    quota = group_of("tokens", customer, month)
-    try:
-        tally.batch(
-            {"op": "require", "group": quota, "user": call_id, "counters": {"billed": 0}},
-            {"op": "increase", "group": quota, "counters": {"used": tokens}, "max": QUOTA,
-             "hold": call_id, "ttl": "10m"},
-        )
-    except Refused as error:
-        if error.code == "condition_failed":
-            return "already billed"
-        if error.code == "out_of_bounds":
-            return "over quota"
-        raise
-    return "reserved"
-
-
 def bill(tally: Client, customer: str, month: str, call_id: str, tokens: int, model: str) -> None:
-    """Replaces the reservation by the real amount, and adds that to the first open invoice."""
+    """Adds a call to the first open invoice, unless it was billed before."""
     if tokens < 0 or model not in PRICES:
         raise ValueError(f"a bill needs at least 0 tokens, and one of the models {list(PRICES)}")
-    quota = group_of("tokens", customer, month)
     line = {"tokens": tokens, "micros": tokens * PRICES[model]}
-    settle: list[JSON] = [
-        {"op": "once", "group": group_of("usage", customer, month), "id": call_id, "ttl": "168h"},
-        {"op": "release", "group": quota, "hold": call_id},
-        {"op": "increase", "group": quota, "counters": {"used": tokens, "billed": 0},
-         "ttlIfNone": "2400h"},
-        {"op": "contribute", "group": quota, "user": call_id, "counters": {"billed": 1},
-         "ttl": "168h"},
-    ]
+    once = {"op": "once", "group": group_of(customer, month), "id": call_id, "ttl": "168h"}
     while True:
-        usage = group_of("usage", customer, month)
+        usage = group_of(customer, month)
         try:
             tally.batch(
-                *settle,
+                once,
                 {"op": "require", "group": usage, "counters": {"closed": 0}},
                 # Creates the counter, so that closing needs no memory.
                 {"op": "set", "group": usage, "counters": {"closed": 0}, "keep": "highest"},
@@ -90,13 +60,13 @@ def bill(tally: Client, customer: str, month: str, call_id: str, tokens: int, mo
 
 def close(tally: Client, customer: str, month: str) -> JSON:
     """Closes a month, and returns its final invoice."""
-    usage = group_of("usage", customer, month)
+    usage = group_of(customer, month)
     tally.batch({"op": "set", "group": usage, "counters": {"closed": 1}})
     return invoice(tally, customer, month)
 
 
 def invoice(tally: Client, customer: str, month: str) -> JSON:
-    usage = group_of("usage", customer, month)
+    usage = group_of(customer, month)
     reads = [{"group": usage, "contributors": key, "limit": 1000} for key in ("micros", "tokens")]
     results = tally.query({"group": usage}, *reads)["results"]
     for result in results:
@@ -112,10 +82,10 @@ def invoice(tally: Client, customer: str, month: str) -> JSON:
     return {"closed": counters.get("closed") == 1, "micros": total, "lines": lines}
 
 
-def group_of(kind: str, customer: str, month: str) -> str:
+def group_of(customer: str, month: str) -> str:
     if not re.fullmatch(r"[0-9]{4}-(0[1-9]|1[0-2])", month):
         raise ValueError(f"{month} is not a month such as 2030-01")
-    return f"{kind}:{customer}:{month}"
+    return f"usage:{customer}:{month}"
 
 
 def next_month(month: str) -> str:
@@ -140,8 +110,6 @@ def meter(tally: Client, customer: str, call_id: str) -> str:
 
 def run(tally: Client, line: str) -> str:
     match line.split():
-        case ["reserve", customer, month, call_id, tokens]:
-            return reserve(tally, customer, month, call_id, int(tokens))
         case ["bill", customer, month, call_id, tokens, model]:
             bill(tally, customer, month, call_id, int(tokens), model)
             return "billed"

@@ -41,7 +41,7 @@ func TestUsageInEveryOrder(t *testing.T) {
 	compareUsage(t, node, python, nil)
 }
 
-// TestUsageInJavaScript reserves and bills with quota.js.
+// TestUsageInJavaScript bills with quota.js.
 func TestUsageInJavaScript(t *testing.T) {
 	needPython(t)
 	need.Program(t, "node")
@@ -50,11 +50,11 @@ func TestUsageInJavaScript(t *testing.T) {
 	call := recipetest.Start(t.Context(), t, "node", "testdata/recipe.mjs", "quota.js", node.URL())
 	compareUsage(t, node, func(line string) string {
 		c := parseUsage(line)
-		if function, ok := map[string]string{"reserve": "admit", "bill": "bill"}[c.verb]; ok {
-			return call(fmt.Sprintf("%s({customer: %q, started: '%s-30T23:59:00Z', id: %q, model: %q}, %d)", function, c.customer, c.month, c.id, c.model, c.tokens))
+		if c.verb == "bill" {
+			return call(fmt.Sprintf("bill({customer: %q, started: '%s-30T23:59:00Z', id: %q, model: %q}, %d)", c.customer, c.month, c.id, c.model, c.tokens))
 		}
 		return python(line)
-	}, []string{"reserved", "true", "over quota", "false", "already billed", "false", "billed", "undefined"})
+	}, []string{"billed", "undefined"})
 }
 
 // TestUsageClosesWithoutRoom closes a month whose group, or the whole state, takes no more counters.
@@ -117,7 +117,7 @@ func fillUntil(t *testing.T, node *servertest.Node, code counter.Code, batchSize
 	}
 }
 
-// compareUsage compares the answer and the quotas after each step of each schedule. wording has pairs
+// compareUsage compares the answer to each step of each schedule. wording has pairs
 // of the model's answer and the program's, where they differ.
 func compareUsage(t *testing.T, node *servertest.Node, ask func(string) string, wording []string) {
 	schedules := map[string][]string{"limits": usageLimits} // by customer
@@ -131,29 +131,12 @@ func compareUsage(t *testing.T, node *servertest.Node, ask func(string) string, 
 			for i, line := range steps {
 				if waits := recipetest.Waits(line); waits > 0 {
 					node.Advance(time.Duration(waits) * recipetest.WaitTime)
-					m.now += waits
 				} else if got, want := ask(line), strings.NewReplacer(wording...).Replace(m.answer(parseUsage(line))); !sameAnswer(got, want) {
 					t.Fatalf("%s: got %s, want %s, after %q", line, got, want, steps[:i])
-				}
-				for _, month := range months[:2] {
-					if got := usedQuota(t, node.Client(), customer, month); got != m.used(month) {
-						t.Fatalf("%s: %d tokens of %s are used, want %d, after %q", line, got, month, m.used(month), steps[:i])
-					}
 				}
 			}
 		})
 	}
-}
-
-func usedQuota(t *testing.T, tally *client.Client, customer, month string) (used int64) {
-	reading, err := tally.Get(t.Context(), "tokens:"+customer+":"+month, "used")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, c := range reading.Counters {
-		used += c.Value
-	}
-	return used
 }
 
 func sameAnswer(got, want string) bool {
@@ -164,14 +147,11 @@ func sameAnswer(got, want string) bool {
 	return json.Unmarshal([]byte(got), &a) == nil && reflect.DeepEqual(a, b)
 }
 
-// usageLimits has what random schedules miss: the last token of the quota, and the last day of an ID.
+// usageLimits has what random schedules miss: the last day of an ID.
 var usageLimits = []string{
 	"bill limits 2030-11 a 120 small",
 	recipetest.WaitDays,
-	"reserve limits 2030-11 a 9000",
 	"bill limits 2030-11 a 120 small",
-	"reserve limits 2030-11 b 9881",
-	"reserve limits 2030-11 c 9880",
 	"invoice limits 2030-11",
 }
 
@@ -180,7 +160,7 @@ func usageSchedule(random *rand.Rand, customer string) []string {
 	amount := func() int { return []int{-120, 0, 9000, 1 + random.IntN(3000)}[min(random.IntN(12), 3)] }
 	for i := range 16 {
 		call := fmt.Sprintf("%s %s call-%d", customer, months[i/8], i)
-		commands = append(commands, fmt.Sprintf("reserve %s %d", call, amount()), fmt.Sprintf("bill %s %d %s", call, amount(), []string{"small", "large"}[i%2]))
+		commands = append(commands, fmt.Sprintf("bill %s %d %s", call, amount(), []string{"small", "large"}[i%2]))
 		if i%8 == 5 {
 			commands = append(commands, "close "+customer+" "+months[i/8], "invoice "+customer+" "+months[i/8])
 		}
@@ -203,29 +183,17 @@ func parseUsage(line string) (c usageCommand) {
 
 // usageModel is what the recipe should do for one customer.
 type usageModel struct {
-	now    int // in waits, of which a reservation lasts two
 	calls  map[string]modelCall
 	closed map[string]bool
 }
 
 type modelCall struct {
 	usageCommand
-	reservedUntil int
-	invoice       string // its month, "" until the call is billed
+	invoice string // its month, "" until the call is billed
 }
 
 func newUsageModel() *usageModel {
 	return &usageModel{calls: map[string]modelCall{}, closed: map[string]bool{}}
-}
-
-// used returns the tokens that count towards the quota.
-func (m *usageModel) used(month string) (tokens int64) {
-	for _, call := range m.calls {
-		if call.month == month && (call.invoice != "" || call.reservedUntil > m.now) {
-			tokens += call.tokens
-		}
-	}
-	return tokens
 }
 
 func (m *usageModel) answer(c usageCommand) string {
@@ -233,21 +201,13 @@ func (m *usageModel) answer(c usageCommand) string {
 	case c.verb == "close" || c.verb == "invoice":
 		m.closed[c.month] = m.closed[c.month] || c.verb == "close"
 		return m.invoice(c.month)
-	case c.tokens < 0 || c.tokens == 0 && c.verb == "reserve":
+	case c.tokens < 0:
 		return "error: a "
-	case c.verb == "bill":
-		if call.invoice == "" {
-			open := slices.IndexFunc(months, func(month string) bool { return month >= c.month && !m.closed[month] })
-			m.calls[c.id] = modelCall{usageCommand: c, invoice: months[open]}
-		}
-		return "billed"
-	case call.invoice != "":
-		return "already billed"
-	case call.reservedUntil <= m.now && m.used(c.month)+c.tokens > 10_000:
-		return "over quota"
+	case call.invoice == "":
+		open := slices.IndexFunc(months, func(month string) bool { return month >= c.month && !m.closed[month] })
+		m.calls[c.id] = modelCall{usageCommand: c, invoice: months[open]}
 	}
-	m.calls[c.id] = modelCall{usageCommand: c, reservedUntil: m.now + 2}
-	return "reserved"
+	return "billed"
 }
 
 func (m *usageModel) invoice(month string) string {
@@ -275,9 +235,7 @@ func testUsage(ctx context.Context, t *testing.T, c *cluster) {
 		ask := insist(t, recipetest.Start(ctx, t, interpreter, command...))
 		for n := deliveries.Add(1); n <= 2*jobs; n = deliveries.Add(1) {
 			call := fmt.Sprint("acme 2030-12 job-", (n+1)/2)
-			if ask("reserve "+call+" 1000") == "reserved" {
-				ask(fmt.Sprint("bill ", call, " ", tokens, " small"))
-			}
+			ask(fmt.Sprint("bill ", call, " ", tokens, " small"))
 			if n == jobs/2 {
 				c.killLeader(ctx)
 				closed = ask("close acme 2030-12")
@@ -292,7 +250,7 @@ func testUsage(ctx context.Context, t *testing.T, c *cluster) {
 	var december, january struct{ Micros int64 }
 	c.check(json.Unmarshal([]byte(closed), &december))
 	c.check(json.Unmarshal([]byte(ask("invoice acme 2031-01")), &january))
-	if used := usedQuota(t, c.client, "acme", "2030-12"); used != jobs*tokens || december.Micros+january.Micros != 2*jobs*tokens {
-		t.Errorf("%d tokens are used, and cost %d and %d; want %d at 2 each", used, december.Micros, january.Micros, jobs*tokens)
+	if december.Micros+january.Micros != 2*jobs*tokens {
+		t.Errorf("the invoices have %d and %d micros; want %d tokens at 2 each", december.Micros, january.Micros, jobs*tokens)
 	}
 }

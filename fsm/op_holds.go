@@ -125,5 +125,5 @@ func (r *refusal) explainConfirm(o *counter.Operation) *counter.Error {
 	if r.code == counter.CounterNotFound {
 		return counter.Errorf(r.code, "the hold %s is not on the counter %s; nothing was changed, and the hold stays", hold, strconv.Quote(used.Key))
 	}
-	return r.outOfBounds(o, "%d of the counter %s were used, but only %d are held; nothing was changed, and the hold stays; renew it with the larger amount first", used.Value, strconv.Quote(used.Key), r.found)
+	return r.outOfBounds(o, "%d of the counter %s were used, but only %d are held; nothing was changed, and the hold stays; release it and write the used amount in one batch", used.Value, strconv.Quote(used.Key), r.found)
 }

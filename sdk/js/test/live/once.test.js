@@ -200,7 +200,6 @@ describe('once', skipFor(missingForCluster()), () => {
     const { count } = recipe('recipes-usage.md', ['count'], service)
     const [id, customer, time] = ['a', 'local', '2030-01-31T20:00:00']
     await assert.rejects(count({ id, customer, time, bytes: 1 }), /time zone/)
-    await assert.rejects(quota.admit(service, { id, customer, started: time }, 1), /time zone/)
     await assert.rejects(quota.bill(service, { id, customer, started: time }, 1), /time zone/)
   })
 })
