@@ -95,11 +95,12 @@ func (r *rule) allows(who audience, verb Verb) bool {
 // hasKey reports whether the rule is for a key, which can be allKeys.
 func (r *rule) hasKey(key string) bool { return r.keys == nil || slices.Contains(r.keys, key) }
 
-// writesAmount reports whether the verb writes a number that the caller chooses. The response to
-// such a write contains the value of the counter.
-func (v Verb) writesAmount() bool {
-	return v == Contribute || v == Increase || v == Decrease || v == Set
-}
+// writesAmount reports whether the verb writes a number that the caller chooses.
+func (v Verb) writesAmount() bool { return v.showsValue() || v == Set }
+
+// showsValue reports whether the response to each write with the verb depends on the counter's value.
+// For Set, that is the case only with a counter.Keep.
+func (v Verb) showsValue() bool { return v == Contribute || v == Increase || v == Decrease }
 
 // allKeys stands for every key of a group. No key is empty.
 const allKeys = ""
@@ -149,10 +150,13 @@ func ruleText(verb Verb, groups scope, key string, amount uint64, who audience) 
 	if key != allKeys {
 		text += fmt.Sprintf(", keys: [%q]", key)
 	}
+	may := []Verb{verb}
+	if verb.showsValue() {
+		may = []Verb{Read, verb}
+	}
+	text += ", may: [" + join(may) + "]"
 	if verb.writesAmount() {
-		text += fmt.Sprintf(", may: [read, %s], max: %d", verb, max(amount, 1))
-	} else {
-		text += fmt.Sprintf(", may: [%s]", verb)
+		text += fmt.Sprintf(", max: %d", max(amount, 1))
 	}
 	return "{" + text + map[audience]string{guests: ", who: [guests]", guests | users: ", who: [guests, users]", anonymous: ", who: [anyone]"}[who] + "}"
 }
@@ -265,6 +269,11 @@ func (p Principal) applyRules(o *counter.Operation, usage *Usage) *counter.Error
 		}
 		if err := r.forceKeep(o, sent, i); err != nil {
 			return err
+		}
+		if o.Keep != 0 { // the response shows the value that was kept
+			if _, err := p.findRule(Read, groups, one.Key, 0); err != nil {
+				return err
+			}
 		}
 		o.Existing = o.Existing || r.existing
 	}

@@ -75,8 +75,8 @@ func TestRulesForChanges(t *testing.T) {
 		{request{clap(-1)}, `need {groups: ["live:1"], keys: ["claps"], may: [read, decrease], max: 1}`},
 		{request{change(counter.Decrease, "live:1", "claps", 0)}, "may: [read, decrease], max: 1}"},
 		{request{change(counter.Increase, "live:1", "likes", 1)}, `keys: ["likes"], may: [read, increase], max: 1}`},
-		{request{change(counter.Set, "live:1", "claps", 7)}, "may: [read, set], max: 7}"},
-		{request{change(counter.Set, "live:1", "claps", -1)}, "may: [read, set], max: 1}"},
+		{request{change(counter.Set, "live:1", "claps", 7)}, "may: [set], max: 7}"},
+		{request{change(counter.Set, "live:1", "claps", -1)}, "may: [set], max: 1}"},
 		{request{expiring(clap(1), "")}, "may: [delete]}"},
 		{request{expiring(clap(1), "h")}, "holds"},
 		{request{{Kind: counter.Release, Group: "live:1", Hold: "h"}}, "holds"},
@@ -288,4 +288,14 @@ func TestSuggestedRuleAllowsTheRequestAndNoMore(t *testing.T) {
 		wantForbidden(t, suggested, try(suggested, 3), "")
 		wantForbidden(t, suggested, try(suggested, 4), "allows at most 3")
 	}
+}
+
+func TestSetNeedsReadOnlyWithKeep(t *testing.T) {
+	const rule = `- {groups: [g], may: [set], max: 9`
+	p, set := ruled(t, rule+"}", nil), change(counter.Set, "g", "score", 0)
+	wantForbidden(t, set, p.CheckOperation(&set), "")
+	set.Keep = counter.KeepHighest
+	wantForbidden(t, set, p.CheckOperation(&set), `{groups: ["g"], keys: ["score"], may: [read]}`)
+	_, err := identity.ParseRules([]byte(rule + ", keep: highest}"))
+	wantKeyError(t, err, "no rule lets them read")
 }
