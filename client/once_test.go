@@ -29,7 +29,7 @@ func TestEveryChangeTakesOnce(t *testing.T) {
 
 	type option = client.CallOption
 	for i, change := range []func(option) (counter.Result, error){
-		func(o option) (counter.Result, error) { return c.Set(ctx, "g", one, o) },
+		func(o option) (counter.Result, error) { return c.Set(ctx, "g", map[string]int64{"b": 1}, o) },
 		func(o option) (counter.Result, error) { return c.Increase(ctx, "g", one, o) },
 		func(o option) (counter.Result, error) { return c.Decrease(ctx, "g", one, o, client.Min(0)) },
 		func(o option) (counter.Result, error) { return c.ConfirmHold(ctx, "g", "confirmed", o) },

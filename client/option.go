@@ -166,8 +166,9 @@ func Expire(e counter.Expiry) CallOption { return func(o *callOptions) { o.opera
 
 // Hold undoes an Increase or Decrease when its [TTL] is over, unless the hold is renewed, confirmed or
 // released before. Using the same ID again replaces the change and the TTL of the hold, so repeated
-// heartbeats count once. Counters that the call does not name keep their earlier TTL. An ID has 1
-// to 128 characters and is unique within the group.
+// heartbeats count once. The TTL also applies to the hold's counters that the call does not name. After
+// a confirm, the ID fails with counter.HoldConfirmed until its old deadline, but for at most ten minutes.
+// An ID has 1 to 128 characters and is unique within the group.
 func Hold(id string) CallOption {
 	return func(o *callOptions) { o.operation.Hold, o.held = id, true }
 }
@@ -182,11 +183,12 @@ func Exclusive(keys ...string) CallOption {
 }
 
 // KeepHighest makes Set or Contribute take effect only where there is no value yet, or the new one is
-// higher. The outcome has the values that stand, and Changed. A contribution of 0 changes nothing.
-// It needs cluster level 5.
+// higher. The outcome has the values that stand, and Changed. A contribution cannot store 0, so a 0 that
+// beats the user's contribution fails with counter.InvalidRequest. It needs cluster level 5.
 func KeepHighest() CallOption { return func(o *callOptions) { o.operation.Keep = counter.KeepHighest } }
 
-// KeepLowest is like [KeepHighest] for values of which the lowest is the best, such as times.
+// KeepLowest is like [KeepHighest] for values of which the lowest is the best, such as times. It also
+// refuses 0 as a first contribution.
 func KeepLowest() CallOption { return func(o *callOptions) { o.operation.Keep = counter.KeepLowest } }
 
 // IdempotencyKey sends the given key instead of a new one. Use it for changes that must be applied

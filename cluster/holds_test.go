@@ -1,60 +1,90 @@
 package cluster_test
 
 import (
+	"fmt"
+	"net/http"
+	"strings"
 	"testing"
 	"time"
 
 	"tally/counter"
 	"tally/internal/testkit/clustertest"
-	"tally/internal/testkit/need"
+	"tally/server"
 )
 
-// heartbeat holds one viewer of the group "room" for 45 seconds.
-func heartbeat(t *testing.T, n *clustertest.Node, browser string) {
-	t.Helper()
-	viewer := counter.Operation{Kind: counter.Increase, Group: "room", Counters: []counter.Counter{{Key: "viewers", Value: 1}},
-		Hold: browser, Expiry: counter.Expiry{Rule: counter.ExpireAfter, Ms: 45_000}}
-	if _, err := n.Process().Cluster().Propose(t.Context(), &counter.Mutation{Operations: []counter.Operation{viewer}}); err != nil {
-		t.Fatal(err)
+// TestRulesForSharesOnEveryRoute sends one story through a follower as single calls, as batches and as
+// bulk requests.
+func TestRulesForSharesOnEveryRoute(t *testing.T) {
+	const post, put = http.MethodPost, http.MethodPut
+	story := []struct {
+		method, path, body string // the single call
+		operation          string
+		code               counter.Code
+		thenWait           time.Duration
+	}{
+		{post, "increase", `"counters":{"stalls":3},"hold":"ann","ttl":"3s"`, `"op":"increase"`, "", 0},
+		{post, "increase", `"counters":{"balcony":1},"hold":"ann","ttl":"10m"`, `"op":"increase"`, "", 4 * time.Second},
+		{put, "counters", `"counters":{"stalls":30}`, `"op":"set"`, counter.CounterInUse, 0},
+		{post, "holds/ann/confirm", `"counters":{"stalls":3}`, `"op":"confirm","hold":"ann"`, "", 0},
+		{post, "increase", `"counters":{"stalls":3},"hold":"ann","ttl":"3s"`, `"op":"increase"`, counter.HoldConfirmed, 0},
+		{put, "counters/best/contributions/bob", `"value":2,"keep":"lowest"`, `"op":"contribute","user":"bob"`, "", 0},
+		{put, "counters/best/contributions/bob", `"value":0,"keep":"lowest"`, `"op":"contribute","user":"bob"`, counter.InvalidRequest, 0},
+		{put, "counters", `"counters":{"best":0}`, `"op":"set"`, counter.CounterInUse, 0},
 	}
-}
-
-func wantViewers(t *testing.T, c *clustertest.Cluster, want int64) {
-	t.Helper()
-	c.WaitAgree()
-	for _, n := range c.Running() {
-		if got := n.ReadStale("room").Counters["viewers"]; got != want {
-			t.Errorf("%s sees %d viewers, want %d", n.ID, got, want)
+	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		n := c.Others(c.WaitLeader())[0]
+		send := func(route string, operations ...string) string {
+			if route == "bulk" {
+				return string(n.Do(post, "/v1/bulk", `{"changes":[`+batchOf(operations)+`]}`).Body)
+			}
+			return string(n.Do(post, "/v1/batch", batchOf(operations)).Body)
 		}
-	}
-}
-
-// Two browsers send heartbeats, and one of them crashes. Meanwhile the leader changes, and nodes
-// restart and take snapshots.
-func TestViewersAreThoseWhoAreThere(t *testing.T) {
-	clustertest.Run(t, clustertest.Options{Configure: withSmallLog}, func(t *testing.T, c *clustertest.Cluster) {
-		c.WaitLeader()
-		for round := range need.ByTier(1, 6) {
-			n := c.Nodes()[round%3]
-			n.Crash()
-			at := c.WaitLeader()
-			heartbeat(t, at, "one")
-			if round < 3 {
-				heartbeat(t, at, "other")
+		for _, route := range []string{"single", "batch", "bulk"} {
+			for _, step := range story {
+				var body string
+				if route == "single" {
+					body = string(n.Do(step.method, "/v1/groups/single/"+step.path, "{"+step.body+"}").Body)
+				} else {
+					fields := strings.NewReplacer(`"value":2`, `"counters":{"best":2}`, `"value":0`, `"counters":{"best":0}`).Replace(step.body)
+					body = send(route, fmt.Sprintf(`{%s,"group":%q,%s}`, step.operation, route, fields))
+				}
+				if strings.Contains(body, `"code":"`+string(step.code)) != (step.code != "") {
+					t.Errorf("%s as a %s: got %s, want the code %q", step.body, route, body, step.code)
+				}
+				time.Sleep(step.thenWait)
 			}
-			for range 15 {
-				mustIncrease(t, at, 1) // so that snapshots become due
+			line := fmt.Sprintf(`{"op":"increase","group":%q,"counters":{"stalls":1},"hold":"cart","ttl":"10m"}`, route)
+			if body := send(route, line, line); !strings.Contains(body, "send the sum in one operation") {
+				t.Errorf("a cart with two lines as a %s: %s", route, body)
 			}
-			n.Start()
-			c.WaitLeader()
-			want := int64(2)
-			if round > 3 {
-				want = 1
+			if got := n.Do(http.MethodGet, "/v1/groups/"+route+"/counters", ""); fmt.Sprint(got.Counters) != "map[balcony:1 best:2 stalls:3]" {
+				t.Errorf("%s: %v", route, got)
 			}
-			wantViewers(t, c, want)
-			time.Sleep(30 * time.Second)
 		}
-		time.Sleep(20 * time.Second)
-		wantViewers(t, c, 0)
+		c.WaitAgree()
 	})
+}
+
+func TestConfirmNeedsNoRoom(t *testing.T) {
+	for name, configure := range map[string]func(*server.Config){
+		"a full quota":   func(config *server.Config) { config.PrefixBytesMax = map[string]uint64{"tenant:*:": 2048} },
+		"a full cluster": func(config *server.Config) { config.StateBytesMax = 1 },
+	} {
+		t.Run(name, func(t *testing.T) {
+			clustertest.Run(t, clustertest.Options{Configure: configure}, func(t *testing.T, c *clustertest.Cluster) {
+				n := c.WaitLeader()
+				hold := func(group, id string) string {
+					return fmt.Sprintf(`{"op":"increase","group":"tenant:acme:%s","counters":{"n":1},"hold":%q,"ttl":"1h"}`, group, id)
+				}
+				var holds []string
+				for i := range 100 {
+					holds = append(holds, hold(fmt.Sprint(i), "order"))
+				}
+				wantOutcome(t, n.Do(http.MethodPost, "/v1/batch", batchOf(holds)), "")
+				wantOutcome(t, n.Do(http.MethodPost, "/v1/groups/tenant:acme:0/holds/order/confirm", ""), "")
+				wantOutcome(t, n.Do(http.MethodPost, "/v1/batch", batchOf(holds[:1])), counter.HoldConfirmed)
+				wantOutcome(t, n.Do(http.MethodPost, "/v1/batch", batchOf([]string{hold("0", "other")})), counter.StateFull)
+			})
+		})
+	}
 }

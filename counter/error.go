@@ -35,6 +35,8 @@ const (
 	OutOfBounds           Code = "out_of_bounds"
 	AlreadyApplied        Code = "already_applied"
 	ConditionFailed       Code = "condition_failed"
+	HoldConfirmed         Code = "hold_confirmed"
+	CounterInUse          Code = "counter_in_use"
 	TooManyCounters       Code = "too_many_counters"
 	TooManyContributors   Code = "too_many_contributors"
 	TooManyRankings       Code = "too_many_rankings"
@@ -94,6 +96,8 @@ var codes = []CodeInfo{
 	{OutOfBounds, "A value would be outside the bounds of the request.", 409, 0, true},
 	{AlreadyApplied, "A change with this ID was applied before.", 409, 0, true},
 	{ConditionFailed, "A condition of the batch is not met.", 409, 0, true},
+	{HoldConfirmed, "A hold with this ID was confirmed recently.", 409, 0, true},
+	{CounterInUse, "The counter includes holds or contributions.", 409, 10004, true},
 	{TooManyCounters, "The group would hold more than 20 counters.", 409, 10063, true},
 	{TooManyContributors, "The counter would have too many contributors.", 409, 0, true},
 	{TooManyRankings, "The cluster would have too many rankings.", 409, 0, true},

@@ -40,8 +40,8 @@ type Operation struct {
 	// them. It is not valid for Delete and Withdraw.
 	Expiry Expiry
 	// Hold, if set, is the ID of a hold: an increase or decrease that is undone at a deadline. A
-	// later operation with the same ID replaces the hold's amount and deadline. Confirm and Release
-	// end the hold.
+	// later mutation with the same ID replaces the hold's amounts on the counters that it names, and
+	// the deadline on all of them. Confirm and Release end the hold.
 	Hold string
 	// Existing refuses the mutation with CounterNotFound if one of Counters does not exist.
 	Existing bool
@@ -54,7 +54,8 @@ type Operation struct {
 	Whole bool
 	// Keep makes a Set or a Contribute change only those counters or contributions that do not exist
 	// yet, or whose new value is better. The others also keep their expiry. Outcome.Changed reports
-	// whether there was a change. A contribution of 0 is none, so it is never better.
+	// whether there was a change. A contribution cannot store 0, so a 0 that would be the best
+	// value is refused with InvalidRequest.
 	Keep Keep
 	// Tiebreak orders the contributions that reach equal values in one mutation: the smaller one is
 	// ranked first, and then the smaller user. It is between 0 and BatchOperationsMax.
@@ -207,7 +208,7 @@ func (m *Mutation) Check() *Error {
 			return err
 		}
 	}
-	return m.checkIDs()
+	return cmp.Or(m.checkIDs(), m.checkHolds())
 }
 
 // check validates o. Which options fit which kind is in option.go; only their values are checked here.

@@ -26,6 +26,34 @@ func keys(count int) []string {
 	return list
 }
 
+func TestBatchHoldsACounterOnce(t *testing.T) {
+	hold := func(group, id, key string) counter.Operation {
+		return counter.Operation{Kind: counter.Decrease, Group: group, Hold: id, Counters: []counter.Counter{{Key: key, Value: 2}},
+			Expiry: counter.Expiry{Rule: counter.ExpireAfter, Ms: 60_000}}
+	}
+	line := hold("hall", "cart", "seats")
+	for name, c := range map[string]struct {
+		between counter.Operation
+		refused bool
+	}{
+		"another key":             {hold("hall", "cart", "boxes"), true},
+		"another group":           {hold("club", "cart", "seats"), true},
+		"another hold":            {hold("hall", "other", "seats"), true},
+		"another hold released":   {counter.Operation{Kind: counter.Release, Group: "hall", Hold: "other"}, true},
+		"released elsewhere":      {counter.Operation{Kind: counter.Release, Group: "club", Hold: "cart"}, true},
+		"another counter deleted": {counter.Operation{Kind: counter.Delete, Group: "hall", Keys: []string{"boxes"}}, true},
+		"released":                {counter.Operation{Kind: counter.Release, Group: "hall", Hold: "cart"}, false},
+		"confirmed":               {counter.Operation{Kind: counter.Confirm, Group: "hall", Hold: "cart"}, false},
+		"the counter deleted":     {counter.Operation{Kind: counter.Delete, Group: "hall", Keys: []string{"seats"}}, false},
+		"the group deleted":       {counter.Operation{Kind: counter.Delete, Group: "hall", All: true}, false},
+	} {
+		err := (&counter.Mutation{Batch: true, Operations: []counter.Operation{line, c.between, line}}).Check()
+		if (err != nil) != c.refused || err != nil && (err.Code != counter.InvalidRequest || *err.Operation != 2 || err.Param != "hold") {
+			t.Errorf("%s: got %v, want a refusal of the last operation: %t", name, err, c.refused)
+		}
+	}
+}
+
 func TestMutationCheck(t *testing.T) {
 	good := counter.Operation{Kind: counter.Increase, Group: "g", Counters: counters(1)}
 	for _, c := range []struct {

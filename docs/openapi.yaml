@@ -2215,8 +2215,8 @@ components:
     HoldID:
       description: |
         For `increase` and `decrease`: undo the change when `ttl` is over, unless this hold is renewed, confirmed or
-        released before. The same hold again replaces its change and its `ttl`, but only on the
-        counters that it names.
+        released before. The same hold again replaces its change on the counters that it names, and its `ttl` on all
+        of them. After a confirm, the ID gets `hold_confirmed` until its old deadline, but for at most ten minutes.
       type: string
       minLength: 1
       maxLength: 128
@@ -2314,8 +2314,8 @@ components:
     Keep:
       description: |
         For `set` and `contribute`: a value takes effect only if there is none yet, or if it is higher (`highest`) or
-        lower (`lowest`). Otherwise the old value and its expiry stay. A contribution of 0 changes nothing. It excludes
-        `exclusive`, and needs cluster level 5.
+        lower (`lowest`). Otherwise the old value and its expiry stay. A contribution cannot store 0, so a 0 that beats
+        the old one, or is the first with `lowest`, gets `invalid_request`. It excludes `exclusive`, and needs cluster level 5.
       type: string
       enum: [highest, lowest]
     Changed:
@@ -3202,6 +3202,8 @@ components:
         - out_of_bounds
         - already_applied
         - condition_failed
+        - hold_confirmed
+        - counter_in_use
         - too_many_counters
         - too_many_contributors
         - too_many_rankings

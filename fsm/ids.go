@@ -12,8 +12,8 @@ import (
 // onceLevel is the lowest level with the operation Once, and with IDs in snapshots.
 const onceLevel Level = 6
 
-// ids has the IDs that the operation Once has recorded. They belong to no counter, so deleting a
-// group does not touch them. An entry:
+// ids has the IDs that the operation Once has recorded, and those of confirmed holds (confirmed.go).
+// They belong to no counter, so deleting a group does not touch them. An entry:
 //
 //	+-----------------+-----------------+
 //	| digest 16 bytes | deadline uint64 |
@@ -44,9 +44,8 @@ func digestOfID(o *counter.Operation) digest {
 	return counter.DigestOf(wire.AppendText(wire.AppendText(b[:0], o.Group), o.ID))
 }
 
-// deadline returns until when the ID of o is remembered, or 0 if it has no entry.
-func (t *ids) deadline(o *counter.Operation) int64 {
-	key := digestOfID(o)
+// deadline returns until when an ID is remembered, or 0 if it has no entry.
+func (t *ids) deadline(key digest) int64 {
 	value, found := t.entries.Get(key[:])
 	if !found {
 		return 0
@@ -54,10 +53,9 @@ func (t *ids) deadline(o *counter.Operation) int64 {
 	return sorted.TimeAtStart(value)
 }
 
-// record remembers the ID of o until the deadline.
-func (t *ids) record(o *counter.Operation, deadlineMs int64) {
+// record remembers an ID until the deadline.
+func (t *ids) record(key digest, deadlineMs int64) {
 	var value [sorted.TimeBytes]byte
-	key := digestOfID(o)
 	t.entries.Put(key[:], sorted.AppendTime(value[:0], deadlineMs))
 }
 

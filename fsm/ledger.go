@@ -12,6 +12,10 @@ import (
 	"tally/internal/wire"
 )
 
+// sharesLevel is the lowest level at which a hold has one deadline, a confirmed hold cannot start again,
+// a set respects the shares of its counter, and keep refuses a best contribution of 0.
+const sharesLevel Level = 8
+
 // A share is a part of a counter's value that can be undone: a hold, or a user's contribution.
 type share struct {
 	exists     bool

@@ -44,7 +44,7 @@ func newMetrics(registerer prometheus.Registerer, m *Machine) *metrics {
 	gauge("tally_fsm_groups", "Groups that have counters.", func(s *state) float64 { return float64(s.groups.Count) })
 	gauge("tally_fsm_holds", "Holds of all groups.", func(s *state) float64 { return float64(s.holds.shares.Len()) })
 	gauge("tally_fsm_contributions", "Contributions to all counters.", func(s *state) float64 { return float64(s.contributions.shares.Len()) })
-	gauge("tally_fsm_once_ids", "IDs that the operation once has recorded.", func(s *state) float64 { return float64(s.ids.entries.Len()) })
+	gauge("tally_fsm_once_ids", "IDs that the operation once has recorded, and those of recently confirmed holds.", func(s *state) float64 { return float64(s.ids.entries.Len()) })
 	gauge("tally_fsm_bytes", "Memory that all counters, holds, contributions, rankings and IDs take, approximately.", func(s *state) float64 { return float64(s.bytes()) })
 	gauge("tally_fsm_idempotency_keys", "Idempotency keys in the table.", func(s *state) float64 { return float64(s.idempotency.len()) })
 	gauge("tally_fsm_idempotency_result_bytes", "Bytes of the results in the idempotency table.", func(s *state) float64 { return float64(s.idempotency.resultBytes) })

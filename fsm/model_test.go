@@ -27,6 +27,8 @@ type model struct {
 	timeMs   int64
 	groups   map[string]modelGroup
 	ids      map[[2]string]int64 // deadlines by group and ID; never removed
+	// confirmed is like ids for confirmed holds. confirming has those of the current mutation.
+	confirmed, confirming map[[2]string]int64
 
 	refusedExpiresMs int64 // the expiry that the refusal of the last operation reports
 }
@@ -141,6 +143,7 @@ func (m *model) apply(mutation counter.Mutation) (outcomes []counter.Outcome, co
 		m.settle(o.Group)
 	}
 	before := m.copy()
+	m.confirming = map[[2]string]int64{}
 	for i, o := range mutation.Operations {
 		kept := m.copy()
 		if m.level >= 5 {
@@ -164,6 +167,7 @@ func (m *model) apply(mutation counter.Mutation) (outcomes []counter.Outcome, co
 			m.ids[[2]string{o.Group, o.ID}] = m.timeMs + o.Expiry.Ms
 		}
 	}
+	maps.Copy(m.confirmed, m.confirming)
 	return outcomes, "", 0
 }
 
@@ -184,8 +188,10 @@ func (m *model) applyOperation(groups map[string]modelGroup, o counter.Operation
 	if m.level >= 8 && o.Expiry.Rule == counter.ExpireAt && m.timeMs-o.Expiry.Ms > 15_000 && (o.Expiry.IfNone || limited) {
 		return outcome, counter.InvalidRequest
 	}
-	changed := false
+	changed, holdID := false, [2]string{o.Group, o.Hold}
 	switch {
+	case o.Kind.Info().HasDelta && m.confirmed[holdID] > m.timeMs:
+		return outcome, counter.HoldConfirmed
 	case o.Kind.Info().Contributes:
 		var code counter.Code
 		if changed, code = m.contribute(g, o, &outcome); code != "" {
@@ -194,8 +200,12 @@ func (m *model) applyOperation(groups map[string]modelGroup, o counter.Operation
 		o.Counters = nil
 	case o.Kind == counter.Confirm, o.Kind == counter.Release:
 		var code counter.Code
+		deadlineMs := g.holdDeadline(o.Hold)
 		if changed, code = g.endHold(o, &outcome); code != "" {
 			return outcome, code
+		}
+		if o.Kind == counter.Confirm && m.level >= 8 {
+			m.confirming[holdID] = min(deadlineMs, m.timeMs+600_000)
 		}
 		o.Counters = nil
 	case o.All:
@@ -219,6 +229,9 @@ func (m *model) applyOperation(groups map[string]modelGroup, o counter.Operation
 			outcome.Counters = append(outcome.Counters, by(c.Key, old.Int64()))
 			g.addExpiry(&outcome, c.Key)
 			continue
+		}
+		if o.Kind == counter.Set && m.level >= 8 && exists && value.Cmp(old) != 0 && g.isInUse(c) {
+			return outcome, counter.CounterInUse
 		}
 		if o.Existing && !exists || o.Expiry.Existing && (!exists || o.Expiry.Rule == counter.ExpireNever && g.expires[c.Key] == 0) {
 			return outcome, counter.CounterNotFound
@@ -275,6 +288,11 @@ func (m *model) applyOperation(groups map[string]modelGroup, o counter.Operation
 				deadlineMs += m.timeMs
 			}
 			g.holds[hold] = modelHold{new(big.Int).Add(held, new(big.Int).Sub(value, old)), deadlineMs}
+			for name, other := range g.holds {
+				if name.id == o.Hold && m.level >= 8 {
+					g.holds[name] = modelHold{other.amount, deadlineMs}
+				}
+			}
 		} else if has := g.expires[c.Key] != 0; !has || !o.Expiry.IfNone {
 			switch o.Expiry.Rule {
 			case counter.ExpireNever:
@@ -287,6 +305,9 @@ func (m *model) applyOperation(groups map[string]modelGroup, o counter.Operation
 		}
 		g.addExpiry(&outcome, c.Key)
 		outcome.Counters = append(outcome.Counters, by(c.Key, value.Int64()))
+	}
+	if o.Kind.Info().HasDelta {
+		delete(m.confirming, holdID)
 	}
 	outcome.Changed = changed && o.Keep != 0
 	if changed || len(outcome.Deleted)+outcome.DeletedCount > 0 {
@@ -304,6 +325,25 @@ func (m *model) outOfBounds(g modelGroup, key string) counter.Code {
 		m.refusedExpiresMs = g.expires[key]
 	}
 	return counter.OutOfBounds
+}
+
+func (g modelGroup) holdDeadline(id string) (deadlineMs int64) {
+	for name, hold := range g.holds {
+		if name.id == id {
+			deadlineMs = max(deadlineMs, hold.deadlineMs)
+		}
+	}
+	return deadlineMs
+}
+
+// isInUse reports whether a hold or a contribution prevents a set that would change the counter.
+func (g modelGroup) isInUse(c counter.Counter) bool {
+	for name := range g.holds {
+		if name.key == c.Key && (name.id != "" || c.Value == 0) {
+			return true
+		}
+	}
+	return false
 }
 
 func (g modelGroup) require(o counter.Operation) counter.Code {
@@ -378,6 +418,8 @@ func (m *model) contribute(g modelGroup, o counter.Operation, outcome *counter.O
 		switch {
 		case o.Existing && !exists:
 			return false, counter.CounterNotFound
+		case m.level >= 8 && c.Value == 0 && (o.Keep == counter.KeepLowest && before.Sign() >= 0 || o.Keep == counter.KeepHighest && before.Sign() < 0):
+			return false, counter.InvalidRequest
 		case o.Keep != 0 && (c.Value == 0 || share.amount != nil && !beats(o.Keep, amount, before)):
 			continue
 		case amount.BitLen() > 63 || difference.BitLen() > 63:
@@ -588,9 +630,9 @@ func TestAgainstTheModel(t *testing.T) {
 	applied, refused := map[counter.Code]int{}, 0
 	rapid.Check(t, func(rt *rapid.T) {
 		n := newNode(t, fsm.Config{})
-		level := rapid.SampledFrom([]fsm.Level{fsm.HighestLevel, fsm.HighestLevel, 4}).Draw(rt, "level")
+		level := rapid.SampledFrom([]fsm.Level{fsm.HighestLevel, fsm.HighestLevel, fsm.HighestLevel, 7, 4}).Draw(rt, "level")
 		n.apply(fsm.Command{Type: fsm.TypeLevel, TimeMs: 1, Level: level})
-		m := model{level: level, revision: 1, timeMs: 1, groups: map[string]modelGroup{}, ids: map[[2]string]int64{}}
+		m := model{level: level, revision: 1, timeMs: 1, groups: map[string]modelGroup{}, ids: map[[2]string]int64{}, confirmed: map[[2]string]int64{}}
 		var timed []counter.Operation // those that may have set a deadline
 		for range rapid.IntRange(1, 40).Draw(rt, "length") {
 			mutation := mutations(m.revision).Draw(rt, "mutation")
@@ -641,15 +683,27 @@ func TestAgainstTheModel(t *testing.T) {
 				rt.Fatalf("applied = %+v, %v, want %+v", got.Result, got.Err, outcomes)
 			}
 			compareReadings(rt, n, &m)
+			compareHolds(rt, n, &m)
 		}
 	})
-	for _, code := range []counter.Code{"", counter.OutOfRange, counter.OutOfBounds, counter.TooManyCounters, counter.RevisionMismatch, counter.HoldNotFound, counter.CounterNotFound, counter.AlreadyApplied, counter.ConditionFailed} {
+	for _, code := range []counter.Code{"", counter.OutOfRange, counter.OutOfBounds, counter.TooManyCounters, counter.RevisionMismatch, counter.HoldNotFound, counter.CounterNotFound, counter.AlreadyApplied, counter.ConditionFailed, counter.CounterInUse} {
 		if applied[code] == 0 {
 			t.Errorf("no mutation ended with %q: the test does not test", code)
 		}
 	}
 	if refused == 0 {
 		t.Error("no independent operation was refused: the test does not test")
+	}
+}
+
+// compareHolds compares the deadlines of the holds that the machine lists.
+func compareHolds(t *rapid.T, n *node, m *model) {
+	for id, g := range m.groups {
+		for _, h := range n.Holds(id, "", 100).Holds {
+			if want := g.holds[modelHoldName{key: h.Key, id: h.ID}].deadlineMs; h.ExpiresMs != want {
+				t.Fatalf("%s has %+v, want the deadline %d", id, h, want)
+			}
+		}
 	}
 }
 

@@ -14,6 +14,8 @@ type scratch struct {
 	bytes   []byte
 	undo    []undo
 	results results
+	// confirmed belongs to the current mutation.
+	confirmed []confirmation
 	// prefetched is never read. It keeps the compiler from removing Store.Prefetch.
 	prefetched byte
 }
@@ -49,6 +51,7 @@ func (s *state) mutate(m *counter.Mutation, events *[]counter.Event) ([]counter.
 		*events = slices.Grow(*events, changed+deleted)
 	}
 	s.emitIDs(m, events)
+	s.scratch.confirmed = s.scratch.confirmed[:0]
 	passed := false // an earlier operation may have set a deadline that has passed
 	for i := range m.Operations {
 		operation := &m.Operations[i]
@@ -77,6 +80,7 @@ func (s *state) mutate(m *counter.Mutation, events *[]counter.Event) ([]counter.
 		}
 	}
 	s.recordIDs(m, outcomes)
+	s.recordConfirmed()
 	return outcomes, nil
 }
 

@@ -54,6 +54,9 @@ func (s step) contributeTo(o *counter.Operation, given counter.Counter) (changed
 		amount, fits = arithmetic.Compute(counter.Increase, before.amount, given.Value)
 	}
 	difference, differenceFits := arithmetic.Compute(counter.Decrease, amount, before.amount)
+	if (exists || !o.Existing) && s.level >= sharesLevel && amount == 0 && isZeroBest(o.Keep, before) {
+		return false, &refusal{code: zeroIsBest}
+	}
 	switch {
 	case !exists && o.Existing:
 		return false, &refusal{code: counter.CounterNotFound, found: int64(cells.Count)}
@@ -91,6 +94,15 @@ func (s step) contributeTo(o *counter.Operation, given counter.Counter) (changed
 	return changed, nil
 }
 
+// isZeroBest reports whether keep would have to store a contribution of 0, which is impossible. A user
+// without a contribution reads as 0, which suits a highest score, but would hide a lowest one.
+func isZeroBest(keep counter.Keep, before share) bool {
+	if !before.exists {
+		return keep == counter.KeepLowest
+	}
+	return keep != 0 && isBetter(keep, 0, before.amount)
+}
+
 // contribution returns what a user has given to counter c of a group.
 func (s *state) contribution(group string, c counter.Counter, user string) counter.Contribution {
 	n := counter.Name{Group: group, Key: c.Key}
@@ -120,6 +132,9 @@ func readContributionResult(r reader, o *counter.Operation, outcome *counter.Out
 // its bounds. Callers get OutOfBounds for both.
 const contributionOutOfBounds counter.Code = "contribution_out_of_bounds"
 
+// zeroIsBest is the refusal for which isZeroBest is true. Callers get InvalidRequest.
+const zeroIsBest counter.Code = "zero_is_best"
+
 // explainContribution explains why a contribution was refused.
 func (r *refusal) explainContribution(o *counter.Operation) *counter.Error {
 	switch key := strconv.Quote(o.Counters[r.counter].Key); r.code {
@@ -129,6 +144,8 @@ func (r *refusal) explainContribution(o *counter.Operation) *counter.Error {
 		return counter.Errorf(r.code, "the counter %s has %d contributors, which is the limit; nothing was changed; use another counter", key, counter.ContributorsMax)
 	case counter.OutOfBounds:
 		return r.outOfBounds(o, "the counter %s is %d; this contribution would make it cross a bound, and nothing was changed", key, r.found)
+	case zeroIsBest:
+		return counter.Errorf(counter.InvalidRequest, "0 would be the best contribution to %s, but a contribution cannot store 0; nothing was changed; shift all scores so that none is 0, for example by adding 1, or give each user a counter", key).WithParam("keep")
 	case contributionOutOfBounds:
 		return r.outOfBounds(o, "the contribution to %s is %d, and must stay between 0 and %d; nothing was changed", key, r.found, o.ContributionMax)
 	}

@@ -36,6 +36,12 @@ func (s step) changeCounters(o *counter.Operation, outcome *counter.Outcome) (ch
 				continue
 			}
 		}
+		if o.Kind == counter.Set && s.level >= sharesLevel {
+			if refusal := s.checkShares(o.Group, given); refusal != nil {
+				refusal.counter = i
+				return false, refusal
+			}
+		}
 		before := cells.Count
 		one, applied, refusal := s.change(o, given)
 		if refusal != nil {
@@ -56,6 +62,20 @@ func (s step) changeCounters(o *counter.Operation, outcome *counter.Outcome) (ch
 		s.emit(s.events, counter.Event{Kind: o.Kind, Group: o.Group, Key: given.Key, Value: one.Value, Delta: applied, User: s.user})
 	}
 	return changed, nil
+}
+
+// checkShares refuses a set after which undoing a share would give a value that nobody has asked for.
+// Contributions prevent only a reset to 0, because any other value can be a correction of their total.
+func (s step) checkShares(group string, given counter.Counter) *refusal {
+	cells := &s.scratch.cells
+	if at, found := cells.Find(given.Key); !found || cells.At(at).Value == given.Value {
+		return nil
+	}
+	n := counter.Name{Group: group, Key: given.Key}
+	if holds := s.holds.count(n); holds > 0 || given.Value == 0 && s.contributions.count(n) > 0 {
+		return &refusal{code: counter.CounterInUse, found: int64(holds)}
+	}
+	return nil
 }
 
 // isBetter reports whether value replaces old in an operation with keep.
@@ -290,6 +310,13 @@ func (r *refusal) explainCounter(o *counter.Operation) *counter.Error {
 			return r.outOfBounds(o, "the counter %s is %d; to hold %d in all would cross the bound %s, and nothing was changed", key, r.found, given.Value, explainBound(o, given.Value))
 		}
 		return r.outOfBounds(o, "the counter %s is %d; to %s it by %d would cross the bound %s, and nothing was changed", key, r.found, o.Kind, given.Value, explainBound(o, given.Value))
+	case counter.HoldConfirmed:
+		return counter.Errorf(r.code, "the hold %s was confirmed, so its ID starts no new hold until %s; nothing was changed; drop a late renewal or a repeated order, and give a new reservation a new ID", strconv.Quote(o.Hold), counter.TimeText(r.found))
+	case counter.CounterInUse:
+		if r.found == 0 {
+			return counter.Errorf(r.code, "the counter %s has contributions, which a set to 0 would leave in place; nothing was changed; to reset the counter, delete it and set it in one batch", key)
+		}
+		return counter.Errorf(r.code, "the counter %s has open holds, whose release or expiry would change the new value; nothing was changed; increase or decrease it instead, or end its holds by deleting it and setting it in one batch", key)
 	case counter.TooManyCounters:
 		return counter.Errorf(r.code, "the group has %d counters, which is the limit, and %s is not one of them; nothing was changed; delete a counter or use another group", counter.GroupCountersMax, key)
 	}

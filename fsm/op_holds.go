@@ -22,6 +22,9 @@ func isHeld(o *counter.Operation) bool { return o.Hold != "" && o.Kind.Info().Ha
 // only by the difference between the new and the old amount. Renewing a hold with the same amount
 // does not change the group, and has no event.
 func (s step) applyHold(o *counter.Operation, outcome *counter.Outcome) (changed bool, _ *refusal) {
+	if untilMs := s.confirmedUntil(o); untilMs > s.timeMs {
+		return false, &refusal{code: counter.HoldConfirmed, found: untilMs}
+	}
 	cells := &s.scratch.cells
 	sign := int64(1)
 	if o.Kind == counter.Decrease {
@@ -61,7 +64,24 @@ func (s step) applyHold(o *counter.Operation, outcome *counter.Outcome) (changed
 			s.emit(s.events, counter.Event{Kind: o.Kind, Group: o.Group, Key: given.Key, Value: one.Value, Delta: difference, User: s.user, Hold: o.Hold})
 		}
 	}
+	if s.level >= sharesLevel && cells.Count > len(o.Counters) {
+		s.moveDeadline(o)
+	}
+	s.noteHeld(o)
 	return changed, nil
+}
+
+// moveDeadline gives the deadline of o to all counters that have its hold. If a part of a hold could
+// expire alone, a confirm would succeed although that part was sold again.
+func (s step) moveDeadline(o *counter.Operation) {
+	for _, one := range s.scratch.cells.List() {
+		held := counter.Name{Group: o.Group, Key: one.Key}
+		if before := s.holds.get(held, o.Hold); before.exists {
+			after := before
+			after.deadlineMs = arithmetic.ExpiryTime(&o.Expiry, s.timeMs)
+			s.holds.replace(held, before, after)
+		}
+	}
 }
 
 // endHold confirms or releases a hold on all counters that have it. A confirm with counters keeps
@@ -71,6 +91,7 @@ func (s step) endHold(o *counter.Operation, outcome *counter.Outcome) (changed b
 	unheld := slices.IndexFunc(o.Counters, func(c counter.Counter) bool {
 		return !s.holds.get(counter.Name{Group: o.Group, Key: c.Key}, o.Hold).exists
 	})
+	deadlineMs := int64(0) // the latest, because a hold from before sharesLevel can have several
 	for i := range cells.List() {
 		one := cells.At(i)
 		ended := s.holds.remove(counter.Name{Group: o.Group, Key: one.Key}, o.Hold)
@@ -91,6 +112,7 @@ func (s step) endHold(o *counter.Operation, outcome *counter.Outcome) (changed b
 		ended.amount -= kept
 		changed = s.undoShare(&s.holds, o.Group, one, ended, s.user, s.events) || changed
 		if o.Kind == counter.Confirm {
+			deadlineMs = max(deadlineMs, ended.deadlineMs)
 			s.emit(s.events, counter.Event{Kind: o.Kind, Group: o.Group, Key: one.Key, Value: one.Value, Amount: kept, User: s.user, Hold: o.Hold})
 		}
 	}
@@ -99,6 +121,9 @@ func (s step) endHold(o *counter.Operation, outcome *counter.Outcome) (changed b
 	}
 	if unheld >= 0 { // ignoring a misspelt key would confirm the whole hold
 		return false, &refusal{code: counter.CounterNotFound, counter: unheld}
+	}
+	if o.Kind == counter.Confirm {
+		s.noteConfirmed(o, deadlineMs)
 	}
 	outcome.Counters = nil
 	return changed, nil

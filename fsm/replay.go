@@ -28,7 +28,8 @@ import (
 //	                     5 hold_not_found, 6 counter_not_found, 7 too_many_contributors,
 //	                     8 out_of_bounds of a contribution; level 6: 9 already_applied,
 //	                     10 invalid_request of a once whose time has passed; level 7: 11 condition_failed;
-//	                     level 8: 12 invalid_request of a stale deadline
+//	                     level 8: 12 invalid_request of a stale deadline, 13 hold_confirmed, 14 counter_in_use,
+//	                     15 invalid_request of a best score of 0
 //	operation uvarint    index of the refused operation
 //	counter uvarint      index of the refused counter in the operation
 //	found varint         out_of_range, out_of_bounds: the value that the counter or contribution had,
@@ -36,7 +37,8 @@ import (
 //	                     revision_mismatch: the group's modRevision;
 //	                     counter_not_found: how many counters the group had;
 //	                     of a once: the deadline of the ID; condition_failed: the value that was tested;
-//	                     of a stale deadline: log time
+//	                     of a stale deadline: log time; hold_confirmed: the deadline of the ID;
+//	                     counter_in_use: the number of holds
 //	key text             only for condition_failed, because a require of all counters names none
 //	expiry uvarint       level 8, only with flagExpires: when the counter that was out of bounds expires
 
@@ -100,6 +102,9 @@ var refusalCodes = [...]counter.Code{
 	10: counter.InvalidRequest,
 	11: counter.ConditionFailed,
 	12: staleDeadline,
+	13: counter.HoldConfirmed,
+	14: counter.CounterInUse,
+	15: zeroIsBest,
 }
 
 func (r *refusal) append(dst []byte) []byte {

@@ -35,8 +35,8 @@ func TestKindsHaveRoutes(t *testing.T) {
 			clear(bodies)
 		}
 		bodies["batch"] = fmt.Sprintf(`{"operations":[{"op":%q,"group":"g",%s}]}`, info.Word, operation)
-		a := newAPI(t)
 		for _, route := range slices.Sorted(maps.Keys(bodies)) {
+			a := newAPI(t)
 			method, path := describedRoute(t, route)
 			if route == "deleteCounters" {
 				path += "?key=a"
@@ -51,9 +51,9 @@ func TestKindsHaveRoutes(t *testing.T) {
 			if len(proposed) != 1 || proposed[0].Operations[0].Kind != info.Kind {
 				t.Errorf("%s %s proposed %+v, want one %s", method, path, proposed, info.Word)
 			}
+			// The test compares every reply with the description, and so these events.
+			a.get("/v1/groups/g/watch?after=100&wait=0s").ok()
 		}
-		// The test compares every reply with the description, and so these events.
-		a.get("/v1/groups/g/watch?after=100&wait=0s").ok()
 	}
 }
 

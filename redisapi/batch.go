@@ -168,8 +168,9 @@ func (p *pipeline) parseBelowLevel4(b batch) bool {
 // propose executes b as a plain change.
 func (p *pipeline) propose(b batch, atomic bool, key string) *counter.Error {
 	once := key != "" && !atomic
+	independent := !atomic && !once && !slices.ContainsFunc(b, setsSeveralKeys)
 	list := p.server.lists.get(len(b))
-	m := &counter.Mutation{Operations: *list, IdempotencyKey: key, Independent: !atomic && !once, Batch: atomic || once && b[0].size > 1}
+	m := &counter.Mutation{Operations: *list, IdempotencyKey: key, Independent: independent, Batch: atomic || once && b[0].size > 1}
 	for i := range b {
 		m.Operations = append(m.Operations, b[i].change.operations...)
 	}
@@ -191,6 +192,11 @@ func (p *pipeline) propose(b batch, atomic bool, key string) *counter.Error {
 		outcomes = outcomes[count:]
 	}
 	return nil
+}
+
+// setsSeveralKeys reports whether r is an MSET that must not be applied in part if one key is refused.
+func setsSeveralKeys(r request) bool {
+	return len(r.change.operations) > 1 && r.change.operations[0].Kind == counter.Set
 }
 
 // reply appends the reply to a plain change.

@@ -59,7 +59,6 @@ func (s *Service) change(ctx context.Context, c *Caller, changes []BulkChange) {
 		}
 		m.Caller, m.RequestID = c.counted(), c.RequestID
 		if change.Err = s.Check(c, m); change.Err == nil {
-			s.warnOfRenewedHold(c, m)
 			m.IdempotencyKey = c.ownKey(m.IdempotencyKey)
 			mutations = append(mutations, m)
 			w.items += len(m.Operations)

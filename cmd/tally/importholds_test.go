@@ -32,12 +32,12 @@ func mustRun(t *testing.T, stdin string, args ...string) string {
 	return output
 }
 
-func TestImportWarnsOfOpenHolds(t *testing.T) {
-	const header, warning = "group,key,user,value\n", `overwrites counters that have open holds: 1, such as "stock" of "item:1";`
+func TestImportRefusesToChangeHeldCounters(t *testing.T) {
+	const header, refusal = "group,key,user,value\n", `changes counters that have open holds: 1, such as "stock" of "item:1";`
 	for _, test := range []struct {
 		name, rows string
 		flags      []string
-		warns      bool
+		refused    bool
 	}{
 		{"an import", "item:1,stock,,30\nitem:1,views,,9\n", nil, true},
 		{"a dry run", "item:1,stock,,30\n", []string{"--dry-run"}, true},
@@ -52,9 +52,9 @@ func TestImportWarnsOfOpenHolds(t *testing.T) {
 			mustRun(t, "", "-e", url, "set", "item:1", "stock=30", "views=1")
 			mustRun(t, "", "-e", url, "decrease", "item:1", "stock=28", "--hold", "cart-1", "--ttl", "1h")
 			mustRun(t, "", "-e", url, "decrease", "item:1", "stock=1", "--hold", "cart-2", "--ttl", "1h")
-			output := mustRun(t, header+test.rows, append([]string{"-e", url, "import", "--contributions", "-"}, test.flags...)...)
-			if strings.Contains(output, warning) != test.warns || strings.Contains(output, "open holds") != test.warns {
-				t.Errorf("got %q", output)
+			code, output := runWith(t, header+test.rows, append([]string{"-e", url, "import", "--contributions", "-"}, test.flags...)...)
+			if strings.Contains(output, refusal) != test.refused || (code != exitOK) != test.refused {
+				t.Errorf("got exit code %d and %q", code, output)
 			}
 		})
 	}
@@ -84,10 +84,11 @@ func TestLargeImportListsHoldsOnlyIfThereAreAny(t *testing.T) {
 		t.Fatal(err)
 	}
 	reader := holdReader{node.Client()}
-	dryRun := true
 	check := func(cluster bulk.HoldReader) string {
 		var out strings.Builder
-		warnOfHolds(t.Context(), table, cluster, dryRun, newProgress(&out))
+		if err := checkHolds(t.Context(), table, cluster, true, newProgress(&out)); err != nil {
+			return err.Error()
+		}
 		return out.String()
 	}
 	if got := check(refusedHolds{reader}); got != "" {
@@ -102,8 +103,39 @@ func TestLargeImportListsHoldsOnlyIfThereAreAny(t *testing.T) {
 	if got := check(refusedHolds{reader}); !strings.Contains(got, "the check for open holds has failed") {
 		t.Errorf("with a hold that cannot be listed: %q", got)
 	}
-	dryRun = false
-	if got := check(reader); !strings.Contains(got, "only 1000 of the 1001 overwritten groups were checked") {
-		t.Errorf("without --dry-run: %q", got)
+	// The import checks only the first 1,000 groups, so the nodes refuse the last one.
+	if code, got := runWith(t, file(30), "-e", node.URL(), "import", "-"); code == exitOK || !strings.Contains(got, "has open holds") {
+		t.Errorf("without --dry-run: exit code %d and %q", code, got)
+	}
+}
+
+func TestImportOfTotalsOf0(t *testing.T) {
+	source, target := servertest.Start(t).URL(), servertest.Start(t).URL()
+	for _, user := range []string{"cy", "bob", "ann"} {
+		mustRun(t, "", "-e", source, "contribute", "poll", user, "yes=1")
+	}
+	mustRun(t, "", "-e", source, "decrease", "poll", "yes=3")
+	export := func(url string) string {
+		var out, status strings.Builder
+		p := &program{Environ: []string{"HOME=" + t.TempDir()}, Stdout: &out, Stderr: &status}
+		if code := p.Run(t.Context(), []string{"-e", url, "export", "--contributions"}); code != exitOK {
+			t.Fatal(status.String())
+		}
+		return out.String()
+	}
+	file := export(source)
+	if !strings.Contains(file, "cy") {
+		t.Fatalf("the export has no contributions: %q", file)
+	}
+	for _, step := range []string{"into an empty cluster", "over other values"} {
+		mustRun(t, file, "-e", target, "import", "-")
+		if got := export(target); got != file {
+			t.Errorf("%s: got %q, want %q", step, got, file)
+		}
+		mustRun(t, "", "-e", target, "increase", "poll", "yes=5")
+	}
+	code, output := runWith(t, "group,key,value\nother,a,1\npoll,yes,0\n", "-e", target, "import", "-")
+	if code == exitOK || !strings.Contains(output, "delete the counter first") || strings.Contains(export(target), "other") {
+		t.Errorf("a reset: exit code %d and %q", code, output)
 	}
 }

@@ -47,7 +47,7 @@ func forecast(s State, claimed claims, m *counter.Mutation) (p prediction) {
 			g = newGroupDraft(s, o.Group, claimed[o.Group])
 			byID[o.Group], p.groups = g, append(p.groups, g)
 		}
-		if !m.Independent || cannotFail(o) { // the other operations would go ahead without it
+		if !m.Independent || len(m.Operations) == 1 || cannotFail(o) { // the other operations would go ahead without it
 			g.removeFor(o)
 		}
 		g.createFor(o)
@@ -70,8 +70,7 @@ func (p *prediction) removed() (claim Claim) {
 }
 
 func cannotFail(o *counter.Operation) bool {
-	replacesGroup := o.Kind == counter.Set && o.Whole && !o.Existing && !o.Expiry.Existing
-	return !o.Condition.Checked && (o.Kind == counter.Delete || o.Kind == counter.Release || o.Kind == counter.Withdraw || replacesGroup)
+	return !o.Condition.Checked && (o.Kind == counter.Delete || o.Kind == counter.Release || o.Kind == counter.Withdraw)
 }
 
 func newGroupDraft(s State, id string, claimed map[string]map[part]int) *groupDraft {

@@ -42,6 +42,8 @@ func (d *draft) contributeTo(given history.Counter) (code string) {
 	switch _, exists := find(d.counters, given.Key); {
 	case d.part.Existing && !exists:
 		return counterNotFound
+	case d.now.level >= 8 && given.Value == 0 && (d.part.Keep == "lowest" && c.amount >= 0 || d.part.Keep == "highest" && c.amount < 0):
+		return invalidRequest
 	case d.part.Keep != "" && given.Value == 0, c.amount != 0 && d.keeps(c.amount, given.Value):
 		return ""
 	case amount.CmpAbs(most) > 0 || difference.CmpAbs(most) > 0: // such a change could not be undone

@@ -30,6 +30,11 @@ func (d *draft) hold(given history.Counter) (code string) {
 	}
 	h.amount, h.deadlineMs = h.amount+sign*applied, deadlineOf(d.part.TTL, d.now.timeMs)
 	d.putShare(h)
+	for i := range d.shares {
+		if other := &d.shares[i]; !other.contribution && other.id == h.id && d.now.level >= 8 {
+			other.deadlineMs = h.deadlineMs
+		}
+	}
 	d.addResult(given.Key, value, sign*h.amount)
 	return ""
 }
@@ -95,4 +100,29 @@ func (d *draft) endHold() (code string) {
 		return counterNotFound
 	}
 	return ""
+}
+
+// confirmedMsMax is the longest time for which the ID of a confirmed hold starts no new hold.
+const confirmedMsMax = 10 * 60 * 1000
+
+func startsHold(p *history.Part) bool {
+	return p.Hold != "" && (p.Kind == history.Increase || p.Kind == history.Decrease)
+}
+
+// blocks reports whether a part would start a hold whose ID is among the confirmed ones.
+func (known ids) blocks(p *history.Part, now stamp) bool {
+	return startsHold(p) && known[groupAndID{p.Group, p.Hold}] > now.timeMs
+}
+
+// follow updates the IDs that a request has confirmed, for a part that was applied to the group before.
+func (known ids) follow(p *history.Part, before group, now stamp) {
+	id := groupAndID{p.Group, p.Hold}
+	if startsHold(p) {
+		delete(known, id)
+	}
+	for _, h := range before.shares {
+		if p.Kind == history.Confirm && now.level >= 8 && !h.contribution && h.id == p.Hold {
+			known[id] = max(known[id], min(h.deadlineMs, now.timeMs+confirmedMsMax))
+		}
+	}
 }

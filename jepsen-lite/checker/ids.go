@@ -6,8 +6,8 @@ import (
 	"tally/jepsen-lite/history"
 )
 
-// ids has the deadline of each ID that a once has recorded. Nothing is ever removed from it: neither
-// with a group, nor in a new cluster.
+// ids has the deadline of each ID that a once or a confirm has recorded. An ID is removed neither with
+// its group, nor in a new cluster.
 type ids map[groupAndID]int64
 
 type groupAndID struct{ group, id string }
@@ -24,7 +24,7 @@ func (r *replay) change(parts []history.Part, now stamp) (outcomes []history.Out
 	if r.ids.repeats(parts, now.timeMs) {
 		return nil, alreadyApplied, nil, nil
 	}
-	outcomes, code, expired, events = r.state.change(parts, now)
+	outcomes, code, expired, events = r.state.change(parts, now, r.confirmed)
 	var recorded []history.Event
 	for _, p := range parts {
 		if p.Kind == history.Once && code == "" {

@@ -88,7 +88,7 @@ func step(state groups, in input, out output) (bool, groups) {
 	for name, g := range state {
 		after[name] = g
 	}
-	outcomes, code, _, _ := after.change(in.parts, stamp{revision: out.token})
+	outcomes, code, _, _ := after.change(in.parts, stamp{revision: out.token}, ids{})
 	return code == out.code && slices.EqualFunc(outcomes, out.outcomes, history.Outcome.Equal), after
 }
 

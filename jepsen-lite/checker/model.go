@@ -1,6 +1,7 @@
 package checker
 
 import (
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -22,6 +23,8 @@ const (
 	counterNotFound  = "counter_not_found"
 	alreadyApplied   = "already_applied"
 	conditionFailed  = "condition_failed"
+	holdConfirmed    = "hold_confirmed"
+	counterInUse     = "counter_in_use"
 	invalidRequest   = "invalid_request"
 	keyReused        = "idempotency_key_reused"
 	keyExpired       = "idempotency_key_expired"
@@ -219,6 +222,9 @@ func (d *draft) counter(given history.Counter) (code string) {
 		d.addResult(given.Key, old, 0)
 		return ""
 	}
+	if d.isInUse(given) {
+		return counterInUse
+	}
 	d.outcome.Changed = d.part.Keep != ""
 	sharedMs := d.sharedExpiry()
 	value, applied, code := d.compute(given)
@@ -237,6 +243,12 @@ func (d *draft) counter(given history.Counter) (code string) {
 	d.addResult(given.Key, value, applied)
 	d.addEvent(given.Key, value, applied)
 	return ""
+}
+
+// isInUse reports whether a set would change a counter that has holds, or reset one that has contributions.
+func (d *draft) isInUse(given history.Counter) bool {
+	return d.now.level >= 8 && d.part.Kind == history.Set && given.Value != valueOf(d.counters, given.Key) &&
+		slices.ContainsFunc(d.shares, func(s share) bool { return s.key == given.Key && (!s.contribution || given.Value == 0) })
 }
 
 // keeps reports whether an old value stands, because the new one is no better.
@@ -319,12 +331,12 @@ type groups map[string]group
 
 // change applies the parts of one request atomically and in order. It first removes what has
 // expired in their groups, even if the request is then refused. It returns the expiry events and
-// the request's own events separately.
-func (s groups) change(parts []history.Part, now stamp) (outcomes []history.Outcome, code string, expired, events []history.Event) {
+// the request's own events separately. It adds the holds that the request confirms to confirmed.
+func (s groups) change(parts []history.Part, now stamp, confirmed ids) (outcomes []history.Outcome, code string, expired, events []history.Event) {
 	for i := range parts {
 		expired = append(expired, s.settle(parts[i].Group, now)...)
 	}
-	before := make(groups, len(parts))
+	before, confirming := make(groups, len(parts)), ids{}
 	for i := range parts {
 		name := parts[i].Group
 		if _, seen := before[name]; !seen {
@@ -333,6 +345,9 @@ func (s groups) change(parts []history.Part, now stamp) (outcomes []history.Outc
 			events = append(events, s.settle(name, now)...)
 		}
 		after, outcome, caused, code := s[name].change(&parts[i], now)
+		if confirmed.blocks(&parts[i], now) && code != revisionMismatch && code != invalidRequest { // those come first
+			code = holdConfirmed
+		}
 		if code != "" {
 			for name, old := range before {
 				s.put(name, old)
@@ -342,12 +357,14 @@ func (s groups) change(parts []history.Part, now stamp) (outcomes []history.Outc
 			}
 			return nil, code, expired, nil
 		}
+		confirming.follow(&parts[i], s[name], now)
 		s.put(name, after)
 		for j := range caused {
 			caused[j].User = now.user
 		}
 		outcomes, events = append(outcomes, outcome), append(events, caused...)
 	}
+	maps.Copy(confirmed, confirming)
 	return outcomes, "", expired, events
 }
 

@@ -19,11 +19,13 @@ type replay struct {
 	history *history.History
 	result  *Result
 
-	state    groups
-	ids      ids
-	rankings map[string]declaration // by name
-	timeMs   int64                  // log time
-	level    fsm.Level              // 0 before the first term
+	state groups
+	ids   ids
+	// confirmed has the IDs of confirmed holds.
+	confirmed ids
+	rankings  map[string]declaration // by name
+	timeMs    int64                  // log time
+	level     fsm.Level              // 0 before the first term
 	// remembered has the last execution of each request by user and key. The model evicts nothing;
 	// table says what nodes may have evicted.
 	remembered map[string]*entry
@@ -52,7 +54,7 @@ type watched struct{ groups, prefixes []string }
 func runReplay(l *committedLog, h *history.History, watched watched, queries []query, result *Result) *replay {
 	r := &replay{
 		log: l, history: h, result: result,
-		state: groups{}, ids: ids{}, rankings: map[string]declaration{}, remembered: map[string]*entry{},
+		state: groups{}, ids: ids{}, confirmed: ids{}, rankings: map[string]declaration{}, remembered: map[string]*entry{},
 		of: map[uint64][]*entry{}, events: map[string][]history.Event{}, prefixed: map[string][]history.Event{},
 	}
 	for _, name := range watched.groups {
@@ -357,7 +359,7 @@ func (r *replay) isOf(e *entry, o *history.Operation) bool {
 
 // decided reports whether a code is a refusal by the state machine, which is in the log.
 func decided(code string) bool {
-	return slices.Contains([]string{outOfRange, outOfBounds, tooManyCounters, revisionMismatch, holdNotFound, counterNotFound, alreadyApplied, conditionFailed, invalidRequest}, code)
+	return slices.Contains([]string{outOfRange, outOfBounds, tooManyCounters, revisionMismatch, holdNotFound, counterNotFound, alreadyApplied, conditionFailed, holdConfirmed, counterInUse, invalidRequest}, code)
 }
 
 // checkFailed checks that a request that failed has changed nothing.

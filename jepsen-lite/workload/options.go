@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"tally/jepsen-lite/history"
@@ -54,13 +55,35 @@ func (w *generated) turn(ctx context.Context, c *client) {
 	}
 	op := history.Op{Kind: part.Kind, Parts: []history.Part{part}}
 	if c.random.IntN(4) == 0 {
-		op = history.Op{Kind: history.Batch, Parts: []history.Part{part, w.change(c.random, group()), w.change(c.random, group())}}
+		op = history.Op{Kind: history.Batch, Parts: releaseBetween([]history.Part{part, w.change(c.random, group()), w.change(c.random, group())})}
 	}
 	if attempts == 1 {
 		c.do(ctx, op)
 		return
 	}
 	w.repeat(ctx, c, op, attempts)
+}
+
+// releaseBetween inserts a release wherever a batch would hold a counter twice under one ID, because
+// nodes refuse that before it reaches the log.
+func releaseBetween(parts []history.Part) (valid []history.Part) {
+	held := map[[2]string][]history.Counter{}
+	for _, p := range parts {
+		id := [2]string{p.Group, p.Hold}
+		switch {
+		case p.Hold == "":
+		case !hasDeadline(p): // it ends the hold
+			delete(held, id)
+		case slices.ContainsFunc(held[id], func(a history.Counter) bool {
+			return slices.ContainsFunc(p.Counters, func(b history.Counter) bool { return a.Key == b.Key })
+		}):
+			valid, held[id] = append(valid, history.Part{Kind: history.Release, Group: p.Group, Hold: p.Hold}), p.Counters
+		default:
+			held[id] = slices.Concat(held[id], p.Counters)
+		}
+		valid = append(valid, p)
+	}
+	return valid
 }
 
 func hasDeadline(p history.Part) bool { return p.TTL != "" && p.TTL != "none" }
@@ -79,7 +102,7 @@ func (w *generated) aim(ctx context.Context, c *client, part history.Part) {
 	for i := range parts {
 		parts[i].TTL, parts[i].IfNone = timeText(deadline), false
 	}
-	c.do(ctx, history.Op{Kind: history.Batch, Parts: parts})
+	c.do(ctx, history.Op{Kind: history.Batch, Parts: releaseBetween(parts)})
 	sleep(ctx, time.Until(deadline)+time.Duration(c.random.IntN(10)-3)*time.Millisecond)
 }
 

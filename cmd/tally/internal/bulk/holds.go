@@ -25,11 +25,11 @@ type HoldReader interface {
 }
 
 // Held returns the counters that have open holds, and that the import would set to another value,
-// sorted by name. Such a hold stays, so its end changes the imported value. Held changes nothing.
+// sorted by name. Nodes refuse to set them. Held changes nothing.
 // After an error, counters may be missing.
 //
-// Each group costs a request, so Held checks at most groupsMax, and returns how many it has left out.
-func (t *Table) Held(ctx context.Context, cluster HoldReader, groupsMax int, progress Progress) (held []counter.Name, unchecked int, _ error) {
+// Each group costs a request, so Held checks at most groupsMax.
+func (t *Table) Held(ctx context.Context, cluster HoldReader, groupsMax int, progress Progress) (held []counter.Name, _ error) {
 	changed := map[string][]string{} // keys by group
 	err := readEach(ctx, cluster.Query, t.groups, partOfGroup, func(rows []Row, found *counter.Reading) {
 		for rows := range runs(rows, sameCounter) {
@@ -41,7 +41,7 @@ func (t *Table) Held(ctx context.Context, cluster HoldReader, groupsMax int, pro
 	})
 	// The holds of each group cost a request, which most large imports can avoid.
 	if err != nil || len(changed) > readAllGroupsMax && !cluster.MayHaveHolds(ctx, t.prefix()) {
-		return nil, 0, err
+		return nil, err
 	}
 	groups := slices.Sorted(maps.Keys(changed))
 	groups = groups[:min(len(groups), groupsMax)]
@@ -67,7 +67,7 @@ func (t *Table) Held(ctx context.Context, cluster HoldReader, groupsMax int, pro
 	}
 	err = reads.Wait()
 	slices.SortFunc(held, compareNames)
-	return held, len(changed) - len(groups), err
+	return held, err
 }
 
 // heldAmong returns those of a group's counters that have a hold. It overwrites keys.
@@ -76,7 +76,7 @@ func heldAmong(holds iter.Seq2[counter.Hold, error], group string, keys []string
 		if err != nil {
 			return held, err
 		}
-		if at := slices.Index(keys, hold.Key); at >= 0 && hold.Amount != 0 {
+		if at := slices.Index(keys, hold.Key); at >= 0 {
 			held = append(held, counter.Name{Group: group, Key: hold.Key})
 			keys = slices.Delete(keys, at, at+1)
 		}

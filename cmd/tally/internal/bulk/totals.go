@@ -12,14 +12,15 @@ import (
 )
 
 // CheckTotals returns notes about counters that would disagree with their contributions after the
-// import, because of what the cluster already has. It changes nothing. After an error, notes may be
-// missing.
+// import, because of what the cluster already has. It returns *Problems for rows that would reset such a
+// counter, which nodes refuse. It changes nothing. After an error, notes may be missing.
 func (t *Table) CheckTotals(ctx context.Context, query func(context.Context, ...client.Part) (client.QueryResult, error)) (notes []string, _ error) {
 	var (
 		countedTwice []counter.Name
 		values       = map[counter.Name]int64{} // of countedTwice
 		unnamed      = map[counter.Name]int{}   // contributors of counters that get a total
 		named        []*Row                     // the file's contributions to those counters
+		resets       []*Row                     // totals of 0 for counters to which the file contributes nothing
 	)
 	err := readEach(ctx, query, t.groups, partWithContributors, func(rows []Row, found *counter.Reading) {
 		for rows := range runs(rows, sameCounter) {
@@ -31,6 +32,9 @@ func (t *Table) CheckTotals(ctx context.Context, query func(context.Context, ...
 			case total != nil && given.Contributors > 0 && (len(rows) > 1 || total.Value != given.Counter):
 				unnamed[name] = given.Contributors
 				named = appendContributions(named, rows)
+				if given.Counter != 0 && !slices.ContainsFunc(rows, func(r Row) bool { return r.Value != 0 }) {
+					resets = append(resets, total)
+				}
 			}
 		}
 	})
@@ -49,6 +53,12 @@ func (t *Table) CheckTotals(ctx context.Context, query func(context.Context, ...
 			unnamed[row.name()]--
 		}
 	})
+	var problems Problems
+	for _, total := range resets {
+		if err == nil && unnamed[total.name()] > 0 {
+			problems.addf(total, "the row resets %s to 0, but the counter has contributions; delete the counter first, or remove the row", total.what())
+		}
+	}
 	var leftOut []counter.Name
 	for name, contributors := range unnamed {
 		if contributors > 0 {
@@ -61,7 +71,7 @@ func (t *Table) CheckTotals(ctx context.Context, query func(context.Context, ...
 			"the total can end below its contributions; to add the file to what is there, import it with --merge instead",
 			len(leftOut), hint.Shorten(first.Key), hint.Shorten(first.Group)))
 	}
-	return notes, err
+	return notes, cmp.Or(err, problems.err())
 }
 
 // partWithContributors reads the counters of a group with the numbers of their contributors, which

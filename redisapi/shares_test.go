@@ -1,0 +1,35 @@
+package redisapi_test
+
+import (
+	"net/http"
+	"testing"
+
+	"tally/counter"
+	"tally/internal/testkit/clustertest"
+)
+
+func TestSetRespectsHoldsAndContributions(t *testing.T) {
+	runCluster(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
+		const value = `"counters":{"` + counter.RedisValueKey + `":3}`
+		if reply := follower(c).Do(http.MethodPost, "/v1/batch", `{"operations":[
+			{"op":"increase","group":"seats",`+value+`,"hold":"cart","ttl":"1h"},
+			{"op":"contribute","group":"likes",`+value+`,"user":"ann"},
+			{"op":"contribute","group":"poll","counters":{"yes":1},"user":"ann"}]}`); !reply.OK() {
+			t.Fatal(reply)
+		}
+		conn := connect(t, c, follower(c))
+		const inUse = "the value has open holds, or has contributions...in one MULTI"
+		for _, command := range []string{"SET seats 30", "GETSET seats 30", "SET likes 0", "SET likes 0 KEEPTTL", "HSET poll no 0 yes 0", "MSET new 1 seats 30"} {
+			conn.expect(command, "-ERR "+inUse)
+			conn.expect("INCR other\n"+command+"\nDECR other", "1 | -ERR "+inUse+" | 0")
+		}
+		conn.expect("MULTI\nINCR new\nSET seats 30\nEXEC", "OK | QUEUED | QUEUED | -EXECABORT "+inUse)
+		conn.check(conn.call("EVAL", "return redis.call('SET', KEYS[1], 0)", "1", "likes"), "..."+inUse)
+		conn.expect("EXISTS new\nINCRBY seats 0\nINCRBY likes 0\nHLEN poll", "0 | 3 | 3 | 1")
+
+		conn.expect("MSET a 1 b 2\nSETNX a 5\nEXPIRE missing 5\nINCR b", "OK | 0 | 0 | 3")
+		conn.expect("SET seats 3\nSET likes 7", "OK | OK")
+		conn.expect("MULTI\nDEL likes seats\nMSET likes 0 seats 30\nEXEC", "OK | QUEUED | QUEUED | ...")
+		conn.expect("INCRBY likes 0\nINCRBY seats 0", "0 | 30")
+	})
+}
