@@ -1,14 +1,12 @@
 package main
 
 import (
-	"context"
 	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"tally/client"
 	"tally/cmd/tally/internal/bulk"
 	"tally/counter"
 	"tally/server/servertest"
@@ -30,33 +28,6 @@ func TestIncompleteImportSaysHowFarItGot(t *testing.T) {
 	err := p.importFailed(&bulk.Incomplete{Written: 2000, Cause: counter.Errorf(counter.StateFull, "no room")}, bulk.Size{Rows: 2501})
 	if err != exitError(exitUnknown) || !strings.Contains(out.String(), "stopped after 2000 of 2501 counters: ") {
 		t.Errorf("got %v and %q", err, out.String())
-	}
-}
-
-func TestFailedCheckForDoubleCountsIsReported(t *testing.T) {
-	const plain, likes = "group,key,value\npost,likes,1\n", "group,key,user,value\npost,likes,ann,1\n"
-	for _, test := range []struct {
-		file     string
-		code     counter.Code
-		reported bool
-	}{
-		{likes, counter.Overloaded, true},
-		{likes, counter.Forbidden, true},
-		{plain, counter.Overloaded, true},
-		{plain, counter.Forbidden, false},
-	} {
-		table, err := bulk.Parse([]byte(test.file), time.Now(), bulk.Options{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		notes, err := table.CheckTotals(t.Context(), func(context.Context, ...client.Part) (client.QueryResult, error) {
-			return client.QueryResult{}, counter.Errorf(test.code, "no")
-		})
-		var out strings.Builder
-		noteTotals(table.Size(), notes, err, newProgress(&out))
-		if strings.Contains(out.String(), "double counts has failed") != test.reported {
-			t.Errorf("%+v: got %q", test, out.String())
-		}
 	}
 }
 

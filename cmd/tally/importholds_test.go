@@ -34,17 +34,17 @@ func mustRun(t *testing.T, stdin string, args ...string) string {
 
 func TestImportRefusesToChangeHeldCounters(t *testing.T) {
 	const header, refusal = "group,key,user,value\n", `changes counters that have open holds: 1, such as "stock" of "item:1";`
+	overwrite := []string{"--overwrite"}
 	for _, test := range []struct {
 		name, rows string
 		flags      []string
 		refused    bool
 	}{
-		{"an import", "item:1,stock,,30\nitem:1,views,,9\n", nil, true},
-		{"a dry run", "item:1,stock,,30\n", []string{"--dry-run"}, true},
-		{"a total with contributions", "item:1,stock,,30\nitem:1,stock,ann,2\n", nil, true},
+		{"an import", "item:1,stock,,30\nitem:1,views,,9\n", overwrite, true},
+		{"a dry run", "item:1,stock,,30\n", []string{"--overwrite", "--dry-run"}, true},
+		{"a total with contributions", "item:1,stock,,30\nitem:1,stock,ann,2\n", overwrite, true},
 		{"the value that the counter has", "item:1,stock,,1\n", nil, false},
-		{"another counter of the group", "item:1,views,,9\n", nil, false},
-		{"only a contribution", "item:1,stock,ann,2\n", nil, false},
+		{"another counter of the group", "item:1,views,,9\n", overwrite, false},
 		{"a merge", "item:1,stock,,30\n", []string{"--merge"}, false},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -104,7 +104,7 @@ func TestLargeImportListsHoldsOnlyIfThereAreAny(t *testing.T) {
 		t.Errorf("with a hold that cannot be listed: %q", got)
 	}
 	// The import checks only the first 1,000 groups, so the nodes refuse the last one.
-	if code, got := runWith(t, file(30), "-e", node.URL(), "import", "-"); code == exitOK || !strings.Contains(got, "has open holds") {
+	if code, got := runWith(t, file(30), "-e", node.URL(), "import", "--overwrite", "-"); code == exitOK || !strings.Contains(got, "has open holds") {
 		t.Errorf("without --dry-run: exit code %d and %q", code, got)
 	}
 }
@@ -128,7 +128,7 @@ func TestImportOfTotalsOf0(t *testing.T) {
 		t.Fatalf("the export has no contributions: %q", file)
 	}
 	for _, step := range []string{"into an empty cluster", "over other values"} {
-		mustRun(t, file, "-e", target, "import", "-")
+		mustRun(t, file, "-e", target, "import", "--overwrite", "-")
 		if got := export(target); got != file {
 			t.Errorf("%s: got %q, want %q", step, got, file)
 		}

@@ -113,30 +113,29 @@ func TestLikesWithoutUsersGetANote(t *testing.T) {
 
 func TestMeaningOfTheColumnUser(t *testing.T) {
 	for _, test := range []struct {
-		text      string
-		users     Users
-		want      string
-		ambiguous bool
+		text  string
+		users Users
+		want  string
 	}{
-		{usersHeader + "g,k,ann,1", DetectUsers, "g|k\tann|1|none[]", true},
-		{usersHeader + "g,k,ann,1", RequireUsers, "g|k\tann|1|none[]", false},
-		{usersHeader + "g,k,ann,1", IgnoreUsers, `g|k|1|none[the column "user" is ignored]`, false},
-		{usersHeader + "g,k,,1", DetectUsers, "g|k|1|none[]", false},
-		{usersHeader + "g,k,ann,1\ng,k,bob,1", DetectUsers, "g|k\tann|1|none\ng|k\tbob|1|none[]", false},
-		{"group,key,user_id,value\ng,k,ann,1", DetectUsers, `g|k|1|[the column "user_id" is ignored; only "user"`, false},
-		{"group,key,user_id,value\ng,k,ann,1", RequireUsers, `line 1: the column "user" is missing`, false},
-		{`{"group":"g","key":"k","value":1,"user":42}`, DetectUsers, "g|k\t42|1|[]", true},
-		{`{"group":"g","key":"k","value":1,"user":{}}`, DetectUsers, `line 1: the field "user" must be`, false},
-		{`{"group":"g","key":"k","value":1,"user":{}}`, IgnoreUsers, `g|k|1|[the field "user" is ignored]`, false},
-		{`{"group":"g","key":"k","value":1}`, RequireUsers, `line 1: the field "user" is missing`, false},
+		{usersHeader + "g,k,ann,1", DetectUsers, "g|k\tann|1|none[]"},
+		{usersHeader + "g,k,ann,1", RequireUsers, "g|k\tann|1|none[]"},
+		{usersHeader + "g,k,ann,1", IgnoreUsers, `g|k|1|none[the column "user" is ignored]`},
+		{usersHeader + "g,k,,1", DetectUsers, "g|k|1|none[]"},
+		{usersHeader + "g,k,ann,1\ng,k,bob,1", DetectUsers, "g|k\tann|1|none\ng|k\tbob|1|none[]"},
+		{"group,key,user_id,value\ng,k,ann,1", DetectUsers, `g|k|1|[the column "user_id" is ignored; only "user"`},
+		{"group,key,user_id,value\ng,k,ann,1", RequireUsers, `line 1: the column "user" is missing`},
+		{`{"group":"g","key":"k","value":1,"user":42}`, DetectUsers, "g|k\t42|1|[]"},
+		{`{"group":"g","key":"k","value":1,"user":{}}`, DetectUsers, `line 1: the field "user" must be`},
+		{`{"group":"g","key":"k","value":1,"user":{}}`, IgnoreUsers, `g|k|1|[the field "user" is ignored]`},
+		{`{"group":"g","key":"k","value":1}`, RequireUsers, `line 1: the field "user" is missing`},
 	} {
 		table, err := Parse([]byte(test.text), now, Options{Users: test.users})
-		got, ambiguous := fmt.Sprint(err), false
+		got := fmt.Sprint(err)
 		if err == nil {
-			got, ambiguous = describe(table.rows)+fmt.Sprint(table.Notes), table.Ambiguous()
+			got = describe(table.rows) + fmt.Sprint(table.Notes)
 		}
-		if !strings.HasPrefix(got, test.want) || ambiguous != test.ambiguous {
-			t.Errorf("%+v: got %q, ambiguous: %t", test, got, ambiguous)
+		if !strings.HasPrefix(got, test.want) {
+			t.Errorf("%+v: got %q", test, got)
 		}
 	}
 }

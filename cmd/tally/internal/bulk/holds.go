@@ -1,6 +1,7 @@
 package bulk
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"maps"
@@ -13,8 +14,8 @@ import (
 	"tally/counter"
 )
 
-// holdReadsInFlight is small, because each read of holds needs a connection of its own.
-const holdReadsInFlight = 16
+// pagesInFlight is small, because each read of holds or contributors needs a connection of its own.
+const pagesInFlight = 16
 
 // HoldReader is what Held needs of a cluster.
 type HoldReader interface {
@@ -50,7 +51,7 @@ func (t *Table) Held(ctx context.Context, cluster HoldReader, groupsMax int, pro
 		done int
 	)
 	reads, running := errgroup.WithContext(ctx)
-	reads.SetLimit(holdReadsInFlight)
+	reads.SetLimit(pagesInFlight)
 	for _, group := range groups {
 		if running.Err() != nil {
 			break
@@ -85,4 +86,8 @@ func heldAmong(holds iter.Seq2[counter.Hold, error], group string, keys []string
 		}
 	}
 	return held, nil
+}
+
+func compareNames(a, b counter.Name) int {
+	return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Key, b.Key))
 }

@@ -1,8 +1,8 @@
 // Package bulk moves counters and contributions into and out of a cluster, for "tally import" and
 // "tally export".
 //
-// An import has three steps. Parse or ReadRedis makes a Table. Table.Check compares it with the
-// cluster. Only then does Table.Write change anything.
+// An import has three steps. Parse or ReadRedis makes a Table. Table.Check and Table.Compare
+// compare it with the cluster. Only then does Table.Write change anything.
 package bulk
 
 import (

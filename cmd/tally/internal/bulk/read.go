@@ -2,7 +2,6 @@ package bulk
 
 import (
 	"context"
-	"slices"
 	"strings"
 	"sync"
 
@@ -12,30 +11,8 @@ import (
 	"tally/counter"
 )
 
-// Overwritten returns how many counters and contributions have another value in the cluster than
-// their rows. Those that do not exist there do not count. It changes nothing.
-func (t *Table) Overwritten(ctx context.Context, query func(context.Context, ...client.Part) (client.QueryResult, error)) (count int, _ error) {
-	var contributions []*Row // to counters that exist
-	err := readEach(ctx, query, t.groups, partOfGroup, func(rows []Row, found *counter.Reading) {
-		for i := range rows {
-			at := slices.IndexFunc(found.Counters, func(c counter.Counter) bool { return c.Key == rows[i].Key })
-			if at >= 0 && rows[i].User != "" {
-				contributions = append(contributions, &rows[i])
-			} else if at >= 0 && found.Counters[at].Value != rows[i].Value {
-				count++
-			}
-		}
-	})
-	if err != nil {
-		return 0, err
-	}
-	err = readEach(ctx, query, contributions, (*Row).part, func(row *Row, found *counter.Reading) {
-		if given := found.Contributions; len(given) > 0 && given[0].Value != 0 && given[0].Value != row.Value {
-			count++
-		}
-	})
-	return count, err
-}
+// partsMax is how many parts of a query nodes accept from every caller.
+const partsMax = 100
 
 // partOfGroup reads the counters that the rows of one group name.
 func partOfGroup(rows []Row) client.Part {

@@ -2,6 +2,7 @@ package bulk
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -10,7 +11,24 @@ import (
 	"tally/counter"
 )
 
-func TestOverwrittenSendsQueriesThatNodesAccept(t *testing.T) {
+// queries is a ValueReader for files without contributions.
+type queries struct {
+	ValueReader
+	answer func(parts []client.Part) (client.QueryResult, error)
+}
+
+func (q queries) Query(_ context.Context, parts ...client.Part) (client.QueryResult, error) {
+	return q.answer(parts)
+}
+
+func TestCompareFailsIfItCannotRead(t *testing.T) {
+	refused := queries{answer: func([]client.Part) (client.QueryResult, error) { return client.QueryResult{}, counter.Forbidden }}
+	if _, err := parse(t, usersHeader+"post,likes,,1").Compare(t.Context(), refused, false); !errors.Is(err, counter.Forbidden) {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestCompareSendsQueriesThatNodesAccept(t *testing.T) {
 	const groups, bodyBytesMax = 2*partsMax + 1, 1 << 20
 	for _, keyBytes := range []int{1, counter.RedisKeyBytesMax - 3} {
 		table := &Table{}
@@ -19,7 +37,7 @@ func TestOverwrittenSendsQueriesThatNodesAccept(t *testing.T) {
 			table.rows = append(table.rows, Row{Group: group, Key: "k", Value: 1})
 		}
 		table.finish(0)
-		count, err := table.Overwritten(t.Context(), func(_ context.Context, parts ...client.Part) (reply client.QueryResult, _ error) {
+		count, err := table.Compare(t.Context(), queries{answer: func(parts []client.Part) (reply client.QueryResult, _ error) {
 			bytes := 0
 			for _, part := range parts {
 				bytes += len(part.Group)
@@ -29,7 +47,7 @@ func TestOverwrittenSendsQueriesThatNodesAccept(t *testing.T) {
 				return reply, fmt.Errorf("a query has %d parts and %d bytes", len(parts), bytes)
 			}
 			return reply, nil
-		})
+		}}, true)
 		if count != groups || err != nil {
 			t.Errorf("keys of %d bytes: got %d, %v; want %d", keyBytes, count, err, groups)
 		}

@@ -1,0 +1,194 @@
+package bulk
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"tally/client"
+	"tally/counter"
+)
+
+// ValueReader is the part of client.Client that Compare uses.
+type ValueReader interface {
+	Query(ctx context.Context, parts ...client.Part) (client.QueryResult, error)
+	Contributors(ctx context.Context, group, key string, q counter.RankQuery) (counter.RankPage, error)
+}
+
+// Compare returns *Problems if the import would count contributions twice, or would replace values
+// in the cluster although overwrite is not set. Otherwise it returns the number of values that the
+// import replaces. It changes nothing.
+func (t *Table) Compare(ctx context.Context, cluster ValueReader, overwrite bool) (replaced int, _ error) {
+	c := comparison{overwrite: overwrite}
+	counters, err := t.readLive(ctx, cluster, &c)
+	if err == nil {
+		err = sumOtherContributions(ctx, cluster, counters)
+	}
+	if err != nil {
+		return 0, err
+	}
+	for _, live := range counters {
+		c.judge(live)
+	}
+	return c.replaced, c.problems.err()
+}
+
+// liveCounter is a counter of the file that exists in the cluster.
+type liveCounter struct {
+	rows  []Row
+	total *Row // may be nil
+	value int64
+	split bool // its group needs several requests
+
+	contributors int   // in the cluster; 0 if that does not matter
+	named        int   // how many of them the file names
+	given        int64 // the sum of their contributions
+	lastLine     int   // the last line that names one of them
+	newcomer     *Row  // the first row of a user who is not yet a contributor, or nil
+}
+
+// hasOthers reports whether the counter has contributors whom the file does not name.
+func (l *liveCounter) hasOthers() bool { return l.contributors > l.named }
+
+// isUnfinished reports whether the counter has exactly the file's first contributions, as after an import
+// that has stopped before the total.
+func (l *liveCounter) isUnfinished() bool {
+	return l.split && l.named > 0 && !l.hasOthers() && l.value == l.given && (l.newcomer == nil || l.lastLine < l.newcomer.Line)
+}
+
+// isReset reports whether the file sets the counter to 0, and contributes nothing to it.
+func (l *liveCounter) isReset() bool {
+	return l.total != nil && l.value != 0 && !slices.ContainsFunc(l.rows, func(r Row) bool { return r.Value != 0 })
+}
+
+// readLive returns the counters of the table that exist. It reports replaced contributions to c.
+func (t *Table) readLive(ctx context.Context, cluster ValueReader, c *comparison) (counters []*liveCounter, _ error) {
+	type contribution struct {
+		*Row
+		to *liveCounter
+	}
+	var (
+		contributions []contribution
+		resets        []*liveCounter
+	)
+	err := readEach(ctx, cluster.Query, t.groups, partOfGroup, func(rows []Row, found *counter.Reading) {
+		split := len(rows) > batchRowsMax
+		for rows := range runs(rows, sameCounter) {
+			at := slices.IndexFunc(found.Counters, func(c counter.Counter) bool { return c.Key == rows[0].Key })
+			if at < 0 {
+				continue
+			}
+			live := &liveCounter{rows: rows, total: totalOf(rows), value: found.Counters[at].Value, split: split}
+			counters = append(counters, live)
+			for i := range rows {
+				if rows[i].User != "" {
+					contributions = append(contributions, contribution{&rows[i], live})
+				}
+			}
+			if len(rows) == 1 && live.isReset() {
+				resets = append(resets, live)
+			}
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	err = readEach(ctx, cluster.Query, contributions, contribution.part, func(row contribution, found *counter.Reading) {
+		given, live := contributionTo(found, row.Key), row.to
+		live.value, live.contributors = given.Counter, given.Contributors
+		if given.Value != 0 {
+			live.named, live.given, live.lastLine = live.named+1, live.given+given.Value, max(live.lastLine, row.Line)
+		}
+		if given.Value != 0 && given.Value != row.Value {
+			c.replace(row.Row, given.Value)
+		}
+		if given.Value == 0 && row.Value != 0 && (live.newcomer == nil || row.Line < live.newcomer.Line) {
+			live.newcomer = row.Row
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	return counters, countContributors(ctx, cluster, resets)
+}
+
+// countContributors reads the number of contributors, which comes with the contribution of any user.
+// A file of plain counters needs no permission for that, because nodes refuse a reset themselves.
+func countContributors(ctx context.Context, cluster ValueReader, counters []*liveCounter) error {
+	partOf := func(live *liveCounter) client.Part {
+		return client.Part{Group: live.total.Group, Keys: []string{live.total.Key}, User: "anyone"}
+	}
+	err := readEach(ctx, cluster.Query, counters, partOf, func(live *liveCounter, found *counter.Reading) {
+		live.contributors = contributionTo(found, live.total.Key).Contributors
+	})
+	if errors.Is(err, counter.Forbidden) {
+		return nil
+	}
+	return err
+}
+
+func contributionTo(found *counter.Reading, key string) counter.Contribution {
+	for _, given := range found.Contributions {
+		if given.Key == key {
+			return given
+		}
+	}
+	return counter.Contribution{}
+}
+
+// sumOtherContributions extends given to all contributors, where that decides whether the value can
+// include the file's new contributions.
+func sumOtherContributions(ctx context.Context, cluster ValueReader, counters []*liveCounter) error {
+	reads, running := errgroup.WithContext(ctx)
+	reads.SetLimit(pagesInFlight)
+	for _, live := range counters {
+		if live.total != nil || live.newcomer == nil || !live.hasOthers() || running.Err() != nil {
+			continue
+		}
+		reads.Go(func() (err error) {
+			live.given = 0
+			for page := (counter.RankPage{More: true}); page.More && err == nil; {
+				page, err = cluster.Contributors(running, live.newcomer.Group, live.newcomer.Key, counter.RankQuery{Limit: counter.RankEntriesMax, After: page.Cursor})
+				for _, entry := range page.Entries {
+					live.given += entry.Value
+				}
+			}
+			return err
+		})
+	}
+	return cmp.Or(reads.Wait(), ctx.Err())
+}
+
+// comparison collects the result of Compare.
+type comparison struct {
+	overwrite bool
+	replaced  int
+	problems  Problems
+}
+
+func (c *comparison) replace(row *Row, current int64) {
+	c.replaced++
+	if !c.overwrite {
+		c.problems.addf(row, "%s is %d in the cluster, and would become %d; to replace it, pass --overwrite", row.what(), current, row.Value)
+	}
+}
+
+func (c *comparison) judge(live *liveCounter) {
+	total := live.total
+	switch {
+	case total == nil && live.newcomer != nil && live.value != live.given:
+		c.problems.addf(live.newcomer, "%s would be added to the value %d, which may already include it; "+
+			"if it does, begin the counter with a row that has an empty user and the total; otherwise use --merge", live.newcomer.what(), live.value)
+	case total == nil:
+	case live.isReset() && live.hasOthers():
+		c.problems.addf(total, "the row resets %s to 0, but the counter has contributions; delete the counter first, or remove the row", total.what())
+	case live.isUnfinished():
+	case live.value != total.Value:
+		c.replace(total, live.value)
+	case live.newcomer != nil && live.hasOthers() && !c.overwrite:
+		c.problems.addf(total, "%s has contributors whom the file does not name; to add the file to them, use --merge; if the total includes them, pass --overwrite", total.what())
+	}
+}
