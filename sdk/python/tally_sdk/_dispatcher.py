@@ -9,13 +9,14 @@ import contextvars
 import dataclasses
 import functools
 from collections import deque
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable
 from typing import TYPE_CHECKING
 
 from . import _clock, _sharing
 from ._attempt import Attempt
 from ._call import Call, log
 from ._cluster import Cluster
+from ._encode import MAPPINGS
 from ._errors import JSON
 from ._node import Node
 from ._sharing import ALONE, CALL_BYTES_MAX, POLLS, REQUEST_BYTES_MAX, Form
@@ -65,7 +66,7 @@ class Lane:
 
 
 def named_holds(operations: Iterable[object]) -> set[Hold]:
-    named = [(o.get("group"), o.get("hold")) for o in operations if isinstance(o, Mapping) and "hold" in o]
+    named = [(o.get("group"), o.get("hold")) for o in operations if isinstance(o, MAPPINGS) and "hold" in o]
     return {(group, hold) for group, hold in named if isinstance(group, str) and isinstance(hold, str)}
 
 

@@ -9,6 +9,9 @@ from ._errors import JSON
 
 TTL = str | timedelta | datetime
 TTL_FIELDS = ("ttl", "ttlIfNone")
+MILLISECOND = timedelta(milliseconds=1)
+# isinstance recognizes a dict much faster than a Mapping.
+MAPPINGS = (dict, Mapping)
 
 
 def as_dict(value: object) -> dict[Any, Any]:
@@ -28,15 +31,18 @@ def encode(content: JSON) -> bytes:
 
 
 def with_ttl_as_text(operation: object) -> object:
-    """Returns a copy of an operation. Anything else is left for the cluster to refuse."""
-    if not isinstance(operation, Mapping):
+    """Returns the operation, or a copy if it has a TTL. Anything else is left for the cluster to refuse."""
+    if not isinstance(operation, MAPPINGS):
         return operation
-    return {name: ttl_text(value) if name in TTL_FIELDS else value for name, value in operation.items()}
+    for name in TTL_FIELDS:
+        if name in operation:
+            operation = {**operation, name: ttl_text(operation[name])}
+    return operation
 
 
 def ttl_text(ttl: object) -> object:
     if isinstance(ttl, timedelta):
-        return f"{ttl // timedelta(milliseconds=1)}ms"
+        return f"{ttl // MILLISECOND}ms"
     if not isinstance(ttl, datetime):
         return ttl
     if ttl.utcoffset() is None:
