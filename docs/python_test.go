@@ -111,6 +111,10 @@ test.assertRaisesRegex(Refused, "invalid_group", tally.holds, "..")
 async def concurrently():
     async with AsyncClient(URL) as shared:
         assert [hold["hold"] for hold in await shared.holds(group)] == ids
+        queries = [[{"group": "t"}, {"group": ".."}], [{"group": group, "hold": id} for id in ("0001", "none")]]
+        assert await asyncio.gather(*(shared.query(*reads) for reads in queries)) == [tally.query(*reads) for reads in queries]
+        mixed = await asyncio.gather(shared.query(), shared.query({"nonsense": 1}), shared.query({"group": "t"}), return_exceptions=True)
+        assert [mixed[0].code, mixed[1].code, mixed[2]["results"][0]["counters"]] == ["invalid_request", "invalid_request", {"k": 0}]
         calls = [shared.increase("c", "k", n, max=2) for n in (2, 3, "x")] + [shared.increase("..", "k"), shared.delete("c", "none")]
         calls += [shared.get(name) for name in ("t", "..", None)] + [shared.batch({"op": "nonsense"}), shared.batch()]
         return await asyncio.gather(*calls, return_exceptions=True)

@@ -83,7 +83,9 @@ class API:
         return self._write([with_ttl_as_text(operation) for operation in operations], idempotency_key)
 
     def query(self, reads: Sequence[Mapping[str, Any]]) -> Call:
-        return self.call("/v1/query", {"reads": reads})
+        call = self.call("/v1/query", {"reads": reads})
+        call.parts = len(reads)
+        return call
 
     def call(self, path: str, content: JSON | None, wait: float = 0) -> Call:
         if self.closed and not wait:  # a watch that has started just ends

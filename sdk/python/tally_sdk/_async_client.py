@@ -16,7 +16,7 @@ from ._api import (
 from ._dispatcher import Dispatcher, named_holds
 from ._encode import TTL
 from ._errors import JSON
-from ._sharing import ALONE, POLLS, READS, WRITES
+from ._sharing import ALONE, POLLS, QUERIES, QUERY_PARTS_MAX, READS, WRITES
 from ._stop import Stopped
 
 if TYPE_CHECKING:  # type checkers include this module; Python has Self only since 3.11
@@ -118,7 +118,8 @@ class AsyncClient:
 
     async def query(self, *reads: Mapping[str, Any]) -> JSON:
         """Works as Client.query does."""
-        return await self._dispatcher.run(self._api.query(reads), ALONE)
+        form = QUERIES if 0 < len(reads) <= QUERY_PARTS_MAX else ALONE
+        return await self._dispatcher.run(self._api.query(reads), form)
 
     async def holds(self, group: str, *, limit: int | None = None) -> list[JSON]:
         """Works as Client.holds does."""

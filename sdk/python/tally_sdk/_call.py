@@ -40,6 +40,7 @@ class Call:
         self.path = path
         self.body = body
         self.wait = wait
+        self.parts = 1  # how many results it has in a shared response
         self.key = ""  # empty for a read
         self.token = ""  # of the next attempt
         self._cluster = cluster

@@ -218,7 +218,7 @@ class Dispatcher:
     def _shared_outcomes(
         self, form: Form, node: Node, jobs: list[Job], started: float, whole: Attempt
     ) -> list[JSON | Attempt | None]:
-        outcomes = _sharing.split(form, node.url, whole.response, len(jobs)) if whole.response else []
+        outcomes = _sharing.split(form, node.url, whole.response, [job.call for job in jobs]) if whole.response else []
         # A node without a leader responds with the status 200, and fails each write.
         failure = next((o for o in outcomes if isinstance(o, Attempt) and o.temporary), None)
         verdict = dataclasses.replace(failure, cluster=whole.cluster, restored_from=whole.restored_from) if failure else whole

@@ -1,5 +1,6 @@
 """Puts several calls into one request, and takes its response apart. It does no I/O."""
 
+import itertools
 import sys
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -14,6 +15,8 @@ from ._errors import JSON
 CALL_BYTES_MAX = 8 << 10
 # A shared request takes no further calls once it has this size. Nodes and proxies allow 1 MiB.
 REQUEST_BYTES_MAX = 256 << 10
+# The most parts of a query that shares a request.
+QUERY_PARTS_MAX = 10
 
 
 @dataclass(frozen=True, eq=False)
@@ -26,27 +29,29 @@ class Form:
 
 WRITES = Form(calls_max=256, requests_max=16)  # in bulk requests
 READS = Form(calls_max=100, requests_max=16)  # of one part each, in queries; a user's query can have 100 parts
+QUERIES = Form(calls_max=READS.calls_max // QUERY_PARTS_MAX, requests_max=32)
 ALONE = Form(calls_max=1, requests_max=256)
 POLLS = Form(calls_max=1, requests_max=sys.maxsize)  # of watches, which must not wait for each other
 
 
 def join(form: Form, calls: Sequence[Call]) -> tuple[str, bytes]:
     """Returns the path and the body of a request for the calls."""
-    if form is READS:
+    if form is not WRITES:
         parts = [(call.body or b"").removeprefix(b'{"reads":[').removesuffix(b"]}") for call in calls]
         return "/v1/query", b'{"reads":[%b]}' % b",".join(parts)
     parts = [b'{"idempotencyKey":%b,%b' % (encode_basestring_ascii(c.key).encode(), (c.body or b"")[1:]) for c in calls]
     return "/v1/bulk", b'{"changes":[%b]}' % b",".join(parts)
 
 
-def split(form: Form, url: str, response: JSON, count: int) -> list[JSON | Attempt | None]:
+def split(form: Form, url: str, response: JSON, calls: Sequence[Call]) -> list[JSON | Attempt | None]:
     """Returns, for each call, the response that it would have got alone, its failure, or None if it must go alone."""
     results = response["results"]
-    if len(results) != count or not all(isinstance(result, dict) for result in results):
-        return [foreign_response(url, 200)] * count
-    if form is READS:
-        return [{"results": [result]} for result in results]
-    return [write_outcome(url, result) for result in results]
+    if len(results) != sum(call.parts for call in calls) or not all(isinstance(result, dict) for result in results):
+        return [foreign_response(url, 200)] * len(calls)
+    if form is WRITES:
+        return [write_outcome(url, result) for result in results]
+    remaining = iter(results)
+    return [{**response, "results": list(itertools.islice(remaining, call.parts))} for call in calls]
 
 
 def write_outcome(url: str, result: JSON) -> JSON | Attempt | None:

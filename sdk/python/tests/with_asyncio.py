@@ -35,7 +35,14 @@ from scripted import (
 )
 from tally_sdk import AsyncClient, Client, EndpointError, OutcomeUnknown, Refused
 from tally_sdk._dispatcher import UNSHARED_TIME, Dispatcher
-from tally_sdk._sharing import ALONE, CALL_BYTES_MAX, READS, WRITES
+from tally_sdk._sharing import (
+    ALONE,
+    CALL_BYTES_MAX,
+    QUERIES,
+    QUERY_PARTS_MAX,
+    READS,
+    WRITES,
+)
 
 logging.getLogger("tally_sdk").addHandler(logging.NullHandler())  # or warnings would be printed
 
@@ -235,6 +242,14 @@ class Sharing(AsyncTest):
         self.assertEqual(await outcomes(client.get("a"), client.get("b")), [{"k": 1}, "Refused forbidden"])
         self.assertEqual([request.body for request in node.requests], [{"reads": [{"group": "a"}, {"group": "b"}]}])
 
+    async def test_each_query_of_a_shared_request_has_its_own_results(self) -> None:
+        a, b, c = ({"group": name} for name in "abc")
+        node = self.node(Response(200, {"revision": 7, "results": [a, failed(FORBIDDEN), c]}))
+        client = self.client(node)
+        want = [{"revision": 7, "results": [a, failed(FORBIDDEN)]}, {"revision": 7, "results": [c]}]
+        self.assertEqual(await outcomes(client.query(a, b), client.query(c)), want)
+        self.assertEqual([request.body for request in node.requests], [{"reads": [a, b, c]}])
+
     async def test_retries_share_a_request_on_the_next_node(self) -> None:
         garbage = [1, {}, {"error": 1}, {"error": {"code": "x", "definite": True}}, failed(NO_LEADER, retryAfter="1")]
         whole = [LOST, NO_LEADER, bulk(SUCCESS.body), bulk(failed(NO_LEADER), failed(NO_LEADER))]
@@ -346,14 +361,16 @@ class Bounds(AsyncTest):
         self.tally = AsyncClient("http://127.0.0.1:1")
 
     async def test_a_burst_is_limited(self) -> None:
-        for form, call in [
-            (WRITES, lambda: self.tally.increase("g", "k")),
-            (READS, lambda: self.tally.get("g")),
-            (ALONE, lambda: self.tally.query({"group": "g"})),
+        reads = [{"group": "g"}] * QUERY_PARTS_MAX
+        for form, parts, call in [
+            (WRITES, WRITES.calls_max, lambda: self.tally.increase("g", "k")),
+            (READS, 100, lambda: self.tally.get("g")),
+            (QUERIES, 100, lambda: self.tally.query(*reads)),
+            (ALONE, QUERY_PARTS_MAX + 1, lambda: self.tally.query(*reads, {"group": "g"})),
         ]:
             self.sizes, self.most_in_flight = [], 0
             await asyncio.gather(*(call() for _ in range(form.calls_max * (form.requests_max + 1))))
-            self.assertEqual([calls for calls, _ in self.sizes], [form.calls_max] * (form.requests_max + 1))
+            self.assertEqual([calls for calls, _ in self.sizes], [parts] * (form.requests_max + 1))
             self.assertEqual(self.most_in_flight, form.requests_max)
 
     async def test_large_calls_keep_requests_small(self) -> None:
