@@ -186,6 +186,28 @@ func TestGatewayLimits(t *testing.T) {
 	}
 }
 
+// TestGatewayBillsBeyondTheLimits makes a call that costs more than its estimate, and more than the
+// credit, the budget and the tokens of the minute allow.
+func TestGatewayBillsBeyondTheLimits(t *testing.T) {
+	need.Program(t, "asyncio-python")
+	node, started := servertest.Start(t), time.Now()
+	g := startGateway(t, `{"key": {"organization": "acme", "budget": 200, "tokens": 100}}`, node.URL())
+	g.topUp("acme", "payment", 200)
+	g.call("key", 150, false)
+	g.stop()
+	// The holds would have expired by now. The test's minute is an hour long, so it must still be running.
+	node.Advance(10 * time.Minute)
+	want := map[string]int64{"credit": -100, "budget": 300, "requests": 1, "tokens": 150, "concurrent": 0}
+	if got := gatewayNumbers(t, node.Client(), "acme", "key", started); !maps.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+	node.Advance(time.Hour)
+	want = map[string]int64{"credit": -100, "budget": 300, "concurrent": 0}
+	if got := gatewayNumbers(t, node.Client(), "acme", "key", started); !maps.Equal(got, want) {
+		t.Errorf("after the minute: got %v, want %v", got, want)
+	}
+}
+
 // TestGatewayLedger compares every number with a ledger. Every third caller hangs up, top-ups arrive
 // twice, and the leader and a worker are killed.
 func TestGatewayLedger(t *testing.T) {
