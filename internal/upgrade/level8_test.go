@@ -4,6 +4,7 @@ package upgrade
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"reflect"
 	"slices"
@@ -48,7 +49,8 @@ func TestRiseToLevel8(t *testing.T) {
 		t.Fatal("no release has level 7")
 	}
 	release, archive := releases[len(releases)-1], t.TempDir()
-	c := startCluster(t, newNodes(t, release, "serve", "--backup-to", archive, "--backup-interval", "100ms"))
+	// With a short log, a new leader would lack entries that the old one has not uploaded.
+	c := startCluster(t, newNodes(t, release, "serve", "--backup-to", archive, "--backup-interval", "100ms"), "--trailing-logs", "100000")
 	c.tally(release, "cluster", "level", "hold")
 	c.awaitArchived()
 	stopLoad := c.startLoad()
@@ -71,6 +73,7 @@ func TestRiseToLevel8(t *testing.T) {
 		c.run(n, *checkout)
 		shop("after-"+n.ID, nil, nil)
 	}
+	beforeRise := c.awaitArchived()
 	send(nil, holdSeats("partial", "cart", "stalls", 2*time.Second), holdSeats("partial", "cart", "balcony", time.Hour))
 
 	c.tally(*checkout, "cluster", "level", "raise")
@@ -99,6 +102,7 @@ func TestRiseToLevel8(t *testing.T) {
 	n := c.nodes[0]
 	n.DataDir, c.nodes = filepath.Join(t.TempDir(), "restored"), c.nodes[:1]
 	c.tally(*checkout, "backup", "--check", archive)
+	keepOldestBase(t, archive, beforeRise)
 	c.tally(*checkout, "restore", archive, "--node-id", n.ID, "--data-dir", n.DataDir)
 	c.serve(*checkout, c.nodes)
 	c.client = c.connect("all", []string{n.URL()}, client.WithoutDiscovery()) // of the new cluster
@@ -110,6 +114,20 @@ func TestRiseToLevel8(t *testing.T) {
 	}
 	c.retry(c.client, changes)
 	send(counter.HoldConfirmed, holdSeats("checkout", "order", "boxes", time.Hour))
+}
+
+// keepOldestBase makes a restore replay the archive's whole log, which must begin before a revision.
+func keepOldestBase(t *testing.T, archive string, revision uint64) {
+	t.Helper()
+	bases, err := filepath.Glob(filepath.Join(archive, "*", "base-*"))
+	if err != nil || len(bases) == 0 || filepath.Base(bases[0]) >= fmt.Sprintf("base-%016d", revision) {
+		t.Fatalf("the base backups are %v, %v; want one before revision %d", bases, err, revision)
+	}
+	for _, base := range bases[1:] {
+		if err := os.Remove(base); err != nil {
+			t.Fatal(err)
+		}
+	}
 }
 
 func countDeadlines(holds []counter.Hold) int {
