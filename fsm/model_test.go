@@ -586,6 +586,17 @@ func operations(revision uint64) *rapid.Generator[counter.Operation] {
 	})
 }
 
+// contestedOperations generates operations that meet each other's holds and contributions, which those
+// on random counters rarely do.
+var contestedOperations = rapid.Custom(func(t *rapid.T) counter.Operation {
+	id, c := holdIDs.Draw(t, "ID"), by(fmt.Sprint("k", rapid.IntRange(0, 1).Draw(t, "key")), rapid.Int64Range(-1, 1).Draw(t, "value"))
+	keep := rapid.SampledFrom([]counter.Keep{counter.KeepLowest, counter.KeepHighest, 0}).Draw(t, "keep")
+	hold := held(id, rapid.Int64Range(20, 200).Draw(t, "ms"), increase("a", c))
+	return rapid.SampledFrom([]counter.Operation{
+		hold, confirm("a", id), keeping(keep, contribute(id, "a", c)), keeping(keep, set("a", c)), release("a", id),
+	}).Draw(t, "operation")
+})
+
 // withTest adds what a Require tests.
 func withTest(t *rapid.T, o counter.Operation) counter.Operation {
 	o.Contributor = rapid.SampledFrom([]string{"", "h1", "h2"}).Draw(t, "user")
@@ -627,6 +638,16 @@ func fullGroup() counter.Mutation {
 // TestAgainstTheModel applies random mutations to a machine and to the model and compares all
 // answers and reads.
 func TestAgainstTheModel(t *testing.T) {
+	compareWithModel(t, false, "", counter.OutOfRange, counter.OutOfBounds, counter.TooManyCounters, counter.RevisionMismatch, counter.HoldNotFound, counter.CounterNotFound, counter.AlreadyApplied, counter.ConditionFailed)
+}
+
+func TestContestedCountersAgainstTheModel(t *testing.T) {
+	compareWithModel(t, true, "", counter.CounterInUse, counter.HoldConfirmed, counter.InvalidRequest)
+}
+
+// compareWithModel also fails unless each of the codes has occurred. With contested, most mutations
+// consist of contestedOperations.
+func compareWithModel(t *testing.T, contested bool, codes ...counter.Code) {
 	applied, refused := map[counter.Code]int{}, 0
 	rapid.Check(t, func(rt *rapid.T) {
 		n := newNode(t, fsm.Config{})
@@ -644,13 +665,16 @@ func TestAgainstTheModel(t *testing.T) {
 			if rapid.IntRange(0, 19).Draw(rt, "pause") == 19 { // some of the absolute deadlines become stale
 				m.timeMs = max(m.timeMs, 15_050)
 			}
-			if next := n.NextDeadline(); next != math.MaxInt64 && rapid.Bool().Draw(rt, "aim") {
+			if next := n.NextDeadline(); next != math.MaxInt64 && !contested && rapid.Bool().Draw(rt, "aim") {
 				m.timeMs = max(m.timeMs, next+rapid.Int64Range(-1, 1).Draw(rt, "beside the deadline"))
 				mutation.Operations[0] = rapid.SampledFrom(timed).Draw(rt, "again")
 			}
 			if holds := n.Holds(mutation.Operations[0].Group, "", 100).Holds; len(holds) > 0 && rapid.Bool().Draw(rt, "settle") {
 				h := rapid.SampledFrom(holds).Draw(rt, "settled hold") // a random confirm rarely names a held counter
 				mutation.Operations[0] = confirm(mutation.Operations[0].Group, h.ID, by(h.Key, values.Draw(rt, "used")&math.MaxInt64))
+			}
+			if contested && rapid.IntRange(0, 9).Draw(rt, "random") < 9 {
+				mutation.Operations = rapid.SliceOfN(contestedOperations, 1, len(mutation.Operations)).Draw(rt, "contested operations")
 			}
 			for _, o := range mutation.Operations {
 				if o.Expiry.Ms != 0 {
@@ -686,7 +710,7 @@ func TestAgainstTheModel(t *testing.T) {
 			compareHolds(rt, n, &m)
 		}
 	})
-	for _, code := range []counter.Code{"", counter.OutOfRange, counter.OutOfBounds, counter.TooManyCounters, counter.RevisionMismatch, counter.HoldNotFound, counter.CounterNotFound, counter.AlreadyApplied, counter.ConditionFailed, counter.CounterInUse} {
+	for _, code := range codes {
 		if applied[code] == 0 {
 			t.Errorf("no mutation ended with %q: the test does not test", code)
 		}

@@ -149,6 +149,9 @@ func (w *world) commit(id uint64, op history.Op) *fsm.Applied {
 		if p.Max != nil {
 			o.Bounds = o.Bounds.WithMax(*p.Max)
 		}
+		if p.Keep != "" {
+			o.Keep, _ = counter.ParseKeep(p.Keep)
+		}
 		if p.TTL != "" {
 			o.Expiry, _ = counter.ParseExpiry(p.TTL) // the only error is that the time is too short
 			o.Expiry.IfNone = p.IfNone
@@ -180,7 +183,7 @@ func (w *world) reply(process int, id uint64, applied *fsm.Applied) {
 	}
 	reply := history.Reply{Status: 200, Revision: applied.Result.Revision, Replayed: applied.Result.Replayed}
 	for _, o := range applied.Result.Outcomes {
-		outcome := history.Outcome{Group: o.Group, Deleted: o.Deleted, DeletedCount: o.DeletedCount, EndedHolds: o.EndedHolds,
+		outcome := history.Outcome{Group: o.Group, Deleted: o.Deleted, DeletedCount: o.DeletedCount, EndedHolds: o.EndedHolds, Changed: o.Changed,
 			Counters: countersOf(o.Counters), Expires: expiriesOf(o.Counters, o.Expires), Contributions: contributionsOf(o.Contributions)}
 		if o.Applied != nil {
 			for _, c := range o.Counters {
