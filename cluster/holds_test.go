@@ -76,12 +76,19 @@ func TestConfirmNeedsNoRoom(t *testing.T) {
 				hold := func(group, id string) string {
 					return fmt.Sprintf(`{"op":"increase","group":"tenant:acme:%s","counters":{"n":1},"hold":%q,"ttl":"1h"}`, group, id)
 				}
-				var holds []string
+				var holds, confirms []string
 				for i := range 100 {
 					holds = append(holds, hold(fmt.Sprint(i), "order"))
+					confirms = append(confirms, fmt.Sprintf(`{"op":"confirm","group":"tenant:acme:%d","hold":"order"}`, i))
 				}
 				wantOutcome(t, n.Do(http.MethodPost, "/v1/batch", batchOf(holds)), "")
 				wantOutcome(t, n.Do(http.MethodPost, "/v1/groups/tenant:acme:0/holds/order/confirm", ""), "")
+				wantOutcome(t, n.Do(http.MethodPost, "/v1/groups/tenant:acme:1/holds/order/confirm", `{"counters":{"n":0}}`), "")
+				wantOutcome(t, n.Do(http.MethodPost, "/v1/batch", batchOf(confirms[2:50])), "")
+				wantOutcome(t, n.Do(http.MethodPost, "/v1/bulk", `{"changes":[`+batchOf(confirms[50:99])+`]}`), "")
+				if left := n.Machine().Contents().Holds; left != 1 {
+					t.Errorf("%d holds are left, want 1", left)
+				}
 				wantOutcome(t, n.Do(http.MethodPost, "/v1/batch", batchOf(holds[:1])), counter.HoldConfirmed)
 				wantOutcome(t, n.Do(http.MethodPost, "/v1/batch", batchOf([]string{hold("0", "other")})), counter.StateFull)
 			})

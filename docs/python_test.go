@@ -107,6 +107,10 @@ assert [hold["hold"] for hold in tally.holds(group)] == ids
 assert tally.holds(group, limit=1) == [{"hold": "0000", "key": "k", "value": -2, "expires": mock.ANY}]
 test.assertRaisesRegex(Refused, "invalid_request", tally.holds, group, limit=0)
 test.assertRaisesRegex(Refused, "invalid_group", tally.holds, "..")
+test.assertRaisesRegex(Refused, "^counter_in_use", tally.set, group, "k", 30)
+order = {"op": "decrease", "group": "paid", "counters": {"k": 2}, "hold": "order", "ttl": "1h"}
+tally.batch(order, {"op": "confirm", "group": "paid", "hold": "order"})
+test.assertRaisesRegex(Refused, "^hold_confirmed", tally.batch, order)
 
 async def concurrently():
     async with AsyncClient(URL) as shared:

@@ -31,5 +31,6 @@ func TestSetRespectsHoldsAndContributions(t *testing.T) {
 		conn.expect("SET seats 3\nSET likes 7", "OK | OK")
 		conn.expect("MULTI\nDEL likes seats\nMSET likes 0 seats 30\nEXEC", "OK | QUEUED | QUEUED | ...")
 		conn.expect("INCRBY likes 0\nINCRBY seats 0", "0 | 30")
+		conn.check(conn.call("EVAL", "redis.call('DEL', KEYS[1]); return redis.call('HSET', KEYS[1], 'yes', 0)", "1", "poll"), "1")
 	})
 }

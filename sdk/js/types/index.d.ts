@@ -134,7 +134,10 @@ export interface Existing {
 }
 
 export interface Best {
-  /** Take the value only if there is none yet, or if it is higher, or lower, than the present one. */
+  /**
+   * Take the value only if there is none yet, or if it is higher, or lower, than the present one. A
+   * contribution cannot store 0, so a 0 that would win is rejected with the reason `invalid_request`.
+   */
   keep?: 'highest' | 'lowest'
 }
 
@@ -165,7 +168,8 @@ export interface Conditions extends Expiry, Existing {
   /**
    * An ID for the change, which is undone when the `ttl` is over. That is then the time of the hold
    * and not of the counter. The same hold again sets its amount and time, so a heartbeat counts
-   * once.
+   * once. The time applies to all counters of the hold. After a confirm, the ID is rejected with the
+   * reason `hold_confirmed` until its old deadline, but for at most ten minutes.
    */
   hold?: string
 }
@@ -707,6 +711,7 @@ export interface Chat {
   /** Increases a counter by `value`, or by 1. A counter that does not exist starts at 0. */
   increase(group: string, key: string, options?: { value?: Int64 } & Conditions & ChangeOptions): Promise<Counter>
   decrease(group: string, key: string, options?: { value?: Int64 } & Conditions & ChangeOptions): Promise<Counter>
+  /** Rejects with the reason `counter_in_use` if it would change a counter with open holds, or reset one with contributions to 0. */
   set(group: string, key: string, value: Int64, options?: Expiry & Existing & Best & ChangeOptions): Promise<Counter>
   /** Returns all counters of a group, from the cluster and never from a cache. */
   get(group: string, options?: CallOptions): Promise<Record<string, Int64>>

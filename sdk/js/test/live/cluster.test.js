@@ -272,6 +272,8 @@ describe('a live cluster', skipFor(missingForCluster()), () => {
     assert.deepEqual([await reserve('a'), await reserve('a'), await reserve('b', 3)], [{ value: 8 }, { value: 8 }, { value: 5 }])
     await tally.confirmHold(group, 'a')
     await assert.rejects(tally.confirmHold(group, 'a'), { reason: 'hold_not_found', definite: true })
+    await assert.rejects(reserve('a'), { reason: 'hold_confirmed', definite: true })
+    await assert.rejects(tally.set(group, 'seats', 30), { reason: 'counter_in_use', definite: true })
     assert.deepEqual([await tally.releaseHold(group, 'b'), await tally.releaseHold(group, 'b')], [true, false])
     assert.deepEqual(await tally.get(group), { seats: 8 })
     await until(() => changes.length >= 4)
