@@ -21,6 +21,8 @@ type groupPattern struct {
 	// separators are the characters that mark where the user's name ends or begins. A name that
 	// contains one could reach the groups of another name. separateUsers sets them.
 	separators string
+	// splitsGuests means that the text before {sub} could match the prefix of a guest's name.
+	splitsGuests bool
 }
 
 func newGroupPattern(text string) *groupPattern {
@@ -43,11 +45,13 @@ func (g *groupPattern) matches(user string, groups scope) bool {
 // excludes reports whether the name could be confused with another. The names of guests contain a
 // colon, but have a fixed form, so the names that equal one of their halves are excluded instead.
 func (g *groupPattern) excludes(user string) bool {
-	if g.separators == "" || IsGuestName(user) {
-		return false
+	switch {
+	case user+":" == guestPrefix:
+		return strings.Contains(g.separators, ":")
+	case g.splitsGuests && IsGuestName(guestPrefix+user):
+		return true
 	}
-	isHalfOfGuest := user+":" == guestPrefix || IsGuestName(guestPrefix+user)
-	return strings.ContainsAny(user, g.separators) || isHalfOfGuest && strings.Contains(g.separators, ":")
+	return strings.ContainsAny(user, g.separators) && !IsGuestName(user)
 }
 
 // checkName returns an error if only the user's name keeps one of the patterns from granting the groups.
@@ -86,6 +90,8 @@ func separateUsers(a, b *groupPattern) error {
 		forA, forB = firstCharacter(bAfter), firstCharacter(aAfter)
 	case sameEnd:
 		forA, forB = lastCharacter(bBefore), lastCharacter(aBefore)
+		a.splitsGuests = a.splitsGuests || forB == ":"
+		b.splitsGuests = b.splitsGuests || forA == ":"
 	default:
 		return errSharedGroups(a, b)
 	}

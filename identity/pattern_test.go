@@ -22,7 +22,7 @@ func TestEachPersonalGroupHasOneOwner(t *testing.T) {
 	guest := "guest:" + random
 	names := []string{"ann", "ann:cart", "cart:ann", "1:ann", "cart", "1", "guest", random, guest}
 	for patterns, owners := range map[string]map[string]string{
-		"user:{sub}:*":               {"user:ann:cart:1": "ann", "user:" + guest + ":cart": guest, "user:guest:1": ""},
+		"user:{sub}:*":               {"user:ann:cart:1": "ann", "user:" + guest + ":cart": guest, "user:guest:1": "", "user:" + random + ":1": random},
 		"user:{sub}/*":               {"user:ann:cart/1": "ann:cart", "user:guest/1": "guest"},
 		"room:*:{sub}":               {"room:1:cart:ann": "ann", "room:1:" + guest: guest},
 		"wallet:{sub}":               {"wallet:ann:cart": "ann:cart", "wallet:guest": "guest", "wallet:" + guest: guest},
@@ -30,6 +30,7 @@ func TestEachPersonalGroupHasOneOwner(t *testing.T) {
 		"user:{sub} user:{sub}:*":    {"user:ann": "ann", "user:ann:cart": "ann", "user:" + guest: guest},
 		"user:{sub} user:{sub}:cart": {"user:ann:cart": "ann"},
 		"user:{sub} user:cart:{sub}": {"user:cart:ann": "ann"},
+		"{sub} guest:{sub}":          {guest: guest},
 		"{sub}:likes {sub}:views":    {"ann:cart:likes": "ann:cart"},
 	} {
 		list := strings.Fields(patterns)
