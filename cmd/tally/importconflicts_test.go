@@ -26,6 +26,7 @@ func TestImportLosesAndDoublesNothing(t *testing.T) {
 		"outdated":          {before: "@,likes,,1200", command: "increase @ likes=3800", rows: "@,likes,,1200", refusal: "line 2: .* is 5000 in the cluster.*--overwrite", likes: 1200},
 		"used-up":           {command: "set @ likes=0", rows: "@,likes,,30", refusal: "is 0 in the cluster", likes: 30},
 		"withdrawn":         {before: "@,likes,,2\n" + who, command: "withdraw @ bob likes", rows: "@,likes,,2\n" + who, refusal: "is 1 in the cluster", likes: 2},
+		"withdrawn-like":    {before: who, command: "withdraw @ bob likes", rows: who, refusal: `line 3: .*"bob".*withdrawn.*--overwrite`, likes: 2},
 		"newer-gift":        {command: "contribute @ ann likes=9", rows: who, refusal: `contribution of "ann" .* is 9 in the cluster`, likes: 2},
 		"total-without-cy":  {command: "contribute @ cy likes=2", rows: "@,likes,,2\n" + who, refusal: "whom the file does not name", likes: 2},
 		"doubled":           {before: "@,likes,,2", rows: who, refusal: "line 2: .*may already include it.*--merge", likes: 2, overwriteFails: true},
@@ -61,20 +62,26 @@ func TestImportLosesAndDoublesNothing(t *testing.T) {
 }
 
 func TestStoppedImportIsRepeatedWithoutAFlag(t *testing.T) {
-	likes := func(count int) (rows string) {
+	likes := func(group string, count int) (rows string) {
 		for i := range count {
-			rows += fmt.Sprintf("post,likes,u%d,1\n", i)
+			rows += fmt.Sprintf("%s,likes,u%d,1\n", group, i)
 		}
 		return rows
 	}
 	const header = "group,key,user,value\n"
-	file, url := header+"post,likes,,5000\n"+likes(1100), servertest.Start(t).URL()
-	mustRun(t, header+likes(1000), "-e", url, "import", "-") // what the first request of the file writes
-	mustRun(t, "", "-e", url, "withdraw", "post", "u7", "likes")
-	mustFail(t, "is 999 in the cluster", file, "-e", url, "import", "-")
-	mustRun(t, "", "-e", url, "contribute", "post", "u7", "likes")
-	mustRun(t, file, "-e", url, "import", "-")
-	if got := mustRun(t, "", "-e", url, "get", "post", "likes"); got != "5000\n" {
-		t.Errorf("got %q", got)
+	url := servertest.Start(t).URL()
+	for _, test := range []struct{ group, total, refusal, want string }{
+		{"post", "post,likes,,5000\n", "is 999 in the cluster", "5000\n"},
+		{"without-total", "", `"u7".*withdrawn`, "1100\n"},
+	} {
+		file := header + test.total + likes(test.group, 1100)
+		mustRun(t, header+likes(test.group, 1000), "-e", url, "import", "-") // what the first request of the file writes
+		mustRun(t, "", "-e", url, "withdraw", test.group, "u7", "likes")
+		mustFail(t, test.refusal, file, "-e", url, "import", "-")
+		mustRun(t, "", "-e", url, "contribute", test.group, "u7", "likes")
+		mustRun(t, file, "-e", url, "import", "-")
+		if got := mustRun(t, "", "-e", url, "get", test.group, "likes"); got != test.want {
+			t.Errorf("%s: got %q", test.group, got)
+		}
 	}
 }

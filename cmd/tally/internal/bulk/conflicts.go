@@ -53,10 +53,16 @@ type liveCounter struct {
 // hasOthers reports whether the counter has contributors whom the file does not name.
 func (l *liveCounter) hasOthers() bool { return l.contributors > l.named }
 
+// hasFirstRows reports whether the file's contributions that the counter has all come before those that it
+// lacks, as after an import that has stopped between two requests.
+func (l *liveCounter) hasFirstRows() bool {
+	return l.split && (l.newcomer == nil || l.lastLine < l.newcomer.Line)
+}
+
 // isUnfinished reports whether the counter has exactly the file's first contributions, as after an import
 // that has stopped before the total.
 func (l *liveCounter) isUnfinished() bool {
-	return l.split && l.named > 0 && !l.hasOthers() && l.value == l.given && (l.newcomer == nil || l.lastLine < l.newcomer.Line)
+	return l.hasFirstRows() && l.named > 0 && !l.hasOthers() && l.value == l.given
 }
 
 // isReset reports whether the file sets the counter to 0, and contributes nothing to it.
@@ -182,6 +188,8 @@ func (c *comparison) judge(live *liveCounter) {
 	case total == nil && live.newcomer != nil && live.value != live.given:
 		c.problems.addf(live.newcomer, "%s would be added to the value %d, which may already include it; "+
 			"if it does, begin the counter with a row that has an empty user and the total; otherwise use --merge", live.newcomer.what(), live.value)
+	case total == nil && live.newcomer != nil && live.named > 0 && !live.hasFirstRows() && !c.overwrite:
+		c.problems.addf(live.newcomer, "%s is not in the cluster, although other rows of its counter are, so it may have been withdrawn; to add it, pass --overwrite", live.newcomer.what())
 	case total == nil:
 	case live.isReset() && live.hasOthers():
 		c.problems.addf(total, "the row resets %s to 0, but the counter has contributions; delete the counter first, or remove the row", total.what())
