@@ -138,6 +138,7 @@ func TestReadRedisCluster(t *testing.T) {
 	var (
 		addresses []string
 		sends     []func(string, ...any) error
+		conns     []redis.Conn
 	)
 	buses, err := launch.Nodes(t.TempDir(), 2, 0)
 	if err != nil {
@@ -150,7 +151,7 @@ func TestReadRedisCluster(t *testing.T) {
 		addresses, sends = append(addresses, address), append(sends, send)
 		_ = send("CLUSTER", "ADDSLOTSRANGE", i*redisSlots/2, (i+1)*redisSlots/2-1)
 		_ = send("ACL", "SETUSER", "reader", "on", ">secret", "~*", "+@read")
-		_ = send("ACL", "SETUSER", "mover", "on", ">secret", "~*", "+@read", "+cluster|slots")
+		_ = send("ACL", "SETUSER", "mover", "on", ">secret", "~*", "+@read", "+cluster|slots", "+cluster|nodes")
 		if i == 0 {
 			if _, _, err := readRedis(t, address, "", "*"); !strings.Contains(fmt.Sprint(err), "only 8192 of the 16384 slots") {
 				t.Errorf("with half of the slots: %v", err)
@@ -166,6 +167,7 @@ func TestReadRedisCluster(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { _ = conn.Close() })
+		conns = append(conns, conn)
 		await.True(t, "the Redis Cluster", func() bool {
 			info, _ := redis.String(conn.Do("CLUSTER", "INFO"))
 			return strings.Contains(info, "cluster_state:ok")
@@ -183,6 +185,15 @@ func TestReadRedisCluster(t *testing.T) {
 	if _, _, err := readRedis(t, "redis://reader:secret@"+addresses[0], "", "*"); !strings.Contains(fmt.Sprint(err), "allow the user to run CLUSTER SLOTS") {
 		t.Errorf("without the permission to list the masters: %v", err)
 	}
+	target, err := redis.String(conns[1].Do("CLUSTER", "MYID"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = sends[0]("CLUSTER", "SETSLOT", 0, "MIGRATING", target)
+	if _, _, err := readRedis(t, addresses[1], "", "*"); !strings.Contains(fmt.Sprint(err), "a slot is being moved") {
+		t.Errorf("during a resharding: %v", err)
+	}
+	_ = sends[0]("CLUSTER", "SETSLOT", 0, "STABLE")
 	_ = sends[1]("ACL", "DELUSER", "mover")
 	if _, _, err := readRedis(t, "redis://mover:secret@"+addresses[0], "", "*"); !strings.Contains(fmt.Sprint(err), "the master "+addresses[1]) {
 		t.Errorf("with a master that cannot be read: %v", err)

@@ -35,7 +35,9 @@ func (r *redisReader) scanCluster(ctx context.Context) error {
 	for _, address := range slices.Compact(slices.Sorted(maps.Values(before))) {
 		conn, err := r.dial(ctx, address)
 		if err == nil {
-			err = r.scan(ctx, conn)
+			if err = r.scan(ctx, conn); err == nil {
+				err = checkMigration(conn)
+			}
 			_ = conn.Close() // it was only read
 		}
 		if err != nil {
@@ -48,6 +50,19 @@ func (r *redisReader) scanCluster(ctx context.Context) error {
 		err = errors.New("slots of the Redis Cluster have moved during the import; repeat it when the resharding or failover has ended")
 	}
 	return err
+}
+
+// checkMigration returns an error if a master is moving a slot to another one. The keys that it has
+// already moved could be on a master that was scanned earlier, or that has no slots yet.
+func checkMigration(conn redis.Conn) error {
+	nodes, err := redis.String(conn.Do("CLUSTER", "NODES"))
+	if err != nil {
+		return fmt.Errorf("its slots cannot be checked; allow the user to run CLUSTER NODES (%w)", err)
+	}
+	if strings.Contains(nodes, "->-") {
+		return errors.New("a slot is being moved; repeat the import when the resharding has ended, or finish it with redis-cli --cluster fix")
+	}
+	return nil
 }
 
 // mastersOfSlots returns the address of the master of every slot. It uses a new connection, because
