@@ -44,6 +44,7 @@ type lease struct {
 	holders   map[*Presence]struct{}
 	due       time.Time      // of the next renewal; zero before the first attempt
 	left      time.Time      // when the last holder left
+	asked     bool           // a holder has arrived since due; a long poll may end before the next scan
 	refusal   *counter.Error // of the last attempt
 	noRoom    bool           // the state was full for it; only run and its batches use it
 }
@@ -101,6 +102,7 @@ func (e *Engine) Present(backend Backend, sponsor Sponsor, o *counter.Operation,
 	one := &Presence{all: p, lease: l, connected: connected}
 	p.backend, l.operation, l.holders[one] = backend, *o, struct{}{}
 	l.operation.Expiry.Ms = l.ttlMs
+	l.asked = !time.Now().Before(l.due)
 	return one, nil
 }
 
@@ -197,7 +199,7 @@ func (p *presence) scan(now time.Time) (due [2][]*lease, empty bool) {
 		case len(l.holders) == 0 && now.Sub(l.left) >= linger:
 			delete(p.leases, id)
 			p.charges.remove(l.sponsor, l.ttlMs)
-		case len(l.holders) == 0 || now.Before(l.due):
+		case len(l.holders) == 0 && !l.asked, now.Before(l.due):
 		case l.noRoom:
 			due[1] = append(due[1], l)
 		default:
@@ -208,12 +210,12 @@ func (p *presence) scan(now time.Time) (due [2][]*lease, empty bool) {
 }
 
 // abandoned reports whether all clients of a lease have disconnected, even if their streams have
-// not noticed it yet.
+// not noticed it yet. A client that has just asked for the renewal need not stay connected.
 func (p *presence) abandoned(l *lease) bool {
 	p.mu.Lock()
-	holders := slices.Collect(maps.Keys(l.holders))
+	holders, asked := slices.Collect(maps.Keys(l.holders)), l.asked
 	p.mu.Unlock()
-	return !slices.ContainsFunc(holders, func(one *Presence) bool { return one.connected() })
+	return !asked && !slices.ContainsFunc(holders, func(one *Presence) bool { return one.connected() })
 }
 
 // renewApart renews a batch in one log entry. The leader can refuse the whole entry because of a single
@@ -275,7 +277,7 @@ func (p *presence) record(part []*lease, began time.Time, result *counter.Result
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i, l := range part {
-		l.due, l.refusal, l.noRoom = began, err, isStateFull(err)
+		l.due, l.asked, l.refusal, l.noRoom = began, false, err, isStateFull(err)
 		if err == nil || l.noRoom {
 			l.due = began.Add(time.Duration(l.operation.Expiry.Ms) * time.Millisecond / renewalsPerTTL)
 		}

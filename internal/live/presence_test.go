@@ -115,6 +115,52 @@ func TestRefusedGroupsDoNotAffectOthers(t *testing.T) {
 	}
 }
 
+// recordingLeader reports when each mutation arrives.
+type recordingLeader struct {
+	distantLeader
+	renewals chan time.Time
+}
+
+func (l recordingLeader) TryProposeAll(ctx context.Context, mutations []*counter.Mutation) ([]counter.Result, []*counter.Error, bool) {
+	l.renewals <- time.Now()
+	return l.distantLeader.TryProposeAll(ctx, mutations)
+}
+
+// In a busy room, each long poll is answered at once, so no scan finds one that is open.
+func TestShortPollsKeepAViewerPresent(t *testing.T) {
+	const ttl = 6 * time.Second
+	for _, pause := range []time.Duration{33 * time.Millisecond, 401 * time.Millisecond, 1901 * time.Millisecond} {
+		synctest.Test(t, func(t *testing.T) {
+			r, leader := openRoom(t, nil), recordingLeader{renewals: make(chan time.Time, 10_000)}
+			o := counter.Operation{Group: "room", Contributor: "ann", Counters: []counter.Counter{{Key: "viewers"}}, Expiry: counter.Expiry{Ms: ttl.Milliseconds()}}
+			began := time.Now()
+			var left time.Time
+			for ; time.Since(began) < 10*ttl; time.Sleep(pause) {
+				p, err := r.Present(leader, Sponsor{Class: admission.Users}, &o, func() bool { return true })
+				if err != nil {
+					t.Fatal(err)
+				}
+				p.Wait(t.Context())
+				p.Close()
+				left = time.Now()
+			}
+			time.Sleep(ttl)
+
+			last := <-leader.renewals
+			for len(leader.renewals) > 0 {
+				next := <-leader.renewals
+				if gap := next.Sub(last); gap < ttl/renewalsPerTTL || gap >= ttl {
+					t.Errorf("polls %v apart: a renewal came after %v", pause, gap)
+				}
+				last = next
+			}
+			if late := last.Sub(left); late <= -ttl || late > scanInterval {
+				t.Errorf("polls %v apart: the last renewal came %v after the last poll", pause, late)
+			}
+		})
+	}
+}
+
 // wantTTL lets a guest enter, and checks the ttl of the presence.
 func (r *room) wantTTL(t *testing.T, sponsor Sponsor, want time.Duration) *Presence {
 	t.Helper()

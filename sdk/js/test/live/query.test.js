@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { after, before, describe, test } from 'node:test'
+import { setTimeout as delay } from 'node:timers/promises'
 import { sign } from '../../../../examples/token.js'
 import { TallyError, connect } from '../../src/index.js'
 import { until } from '../fakenode.js'
@@ -88,6 +89,28 @@ describe('queries', skipFor(missingForCluster()), () => {
     await ann.login({ userID: 'ann', userSig: sign(SECRET, 'ann') })
     await until(() => heard.includes(1))
     assert.deepEqual(heard.slice(-2), ['unauthenticated', 1])
+  })
+
+  test('viewers who long-poll a busy room stay counted, at a round trip of 400 ms', async (t) => {
+    const [group, viewers, ttlMs] = ['live:busy', 20, 6000]
+    /** @type {typeof fetch} */
+    const distant = async (url, init) => {
+      await delay(200)
+      return delay(200, await fetch(url, init))
+    }
+    for (let i = 0; i < viewers; i++) {
+      client(t, `poller-${i}`, { watch: 'poll', fetch: distant }).live([{ group, present: 'viewers', ttl: `${ttlMs}ms` }, { group }], () => {})
+    }
+    let counted = 0
+    const like = async () => {
+      const [, { viewers }] = await Promise.all([service.increase(group, 'likes'), service.get(group), delay(50)])
+      counted = Number(viewers ?? 0)
+    }
+    while (counted < viewers) await like()
+    for (const end = performance.now() + ttlMs + 1000; performance.now() < end;) {
+      await like()
+      assert.equal(counted, viewers)
+    }
   })
 
   test('viewers count once and end on the final value, while the leader is killed', async (t) => {
