@@ -67,7 +67,12 @@ func (c *cors) allowed(origin string) bool {
 // ofMember reports whether origin belongs to a cluster member. A page served by a member, such as
 // the console, can already send that member any request, so allowing it here grants nothing new.
 func (c *cors) ofMember(origin string) bool {
-	return origin != "" && slices.ContainsFunc(c.members(), func(url string) bool { return originOf(url) == origin })
+	return origin != "" && slices.ContainsFunc(c.members(), func(url string) bool { return byAddress(originOf(url)) == byAddress(origin) })
+}
+
+// byAddress replaces the host localhost in an origin with 127.0.0.1. People type either for the same node.
+func byAddress(origin string) string {
+	return strings.Replace(origin, "://localhost:", "://127.0.0.1:", 1)
 }
 
 // admit adds the CORS headers for an allowed origin. It returns an error for a state-changing

@@ -31,6 +31,8 @@ func TestCrossOrigin(t *testing.T) {
 		{"any port, empty", origins("http://localhost:*"), "http://localhost:", false},
 		{"any origin", origins("*"), "https://app.example", true},
 		{"a member", origins(), "http://127.0.0.1:8101", true},
+		{"a member as localhost", origins(), "http://localhost:8101", true},
+		{"another port of localhost", origins(), "http://localhost:8109", false},
 		{"another port of a member", origins(), "http://127.0.0.1:8109", false},
 		{"opaque", origins("https://app.example"), "null", false},
 	} {
