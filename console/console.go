@@ -4,12 +4,15 @@
 //
 //	index.html, console.css  the structure and the style
 //	main.js                  starts the parts, and signs in
+//	token.js                 what the token says about its holder
 //	nodes.js                 chooses the node that the page calls
 //	cluster.js               resources, members, elections and the most active groups
 //	findings.js              the banner: what is wrong, or that the figures are stale
 //	traffic.js               changes, latency and errors
 //	callers.js               the busiest callers
 //	groups.js, group.js      the list of groups; the counters and holds of one
+//	changes.js               makes each change once, and shows it while it is pending or has failed
+//	usage.js                 the data size by prefix
 //	rankings.js              rankings, and the contributors of a counter
 //	pages.js                 a list with pages
 //	chart.js                 recent values, and their chart

@@ -1,4 +1,4 @@
-import { $, element, format } from './dom.js'
+import { $, cell, element, format, showName } from './dom.js'
 import { formatMs } from './traffic.js'
 
 /**
@@ -24,17 +24,10 @@ function row({ name, role, address, calls, seconds, refusals = {} }) {
   const commonestFirst = Object.entries(refusals).sort(([, a], [, b]) => b - a)
   const refused = commonestFirst.reduce((sum, [, count]) => sum + count, 0)
   return element('tr', {},
-    element('th', { scope: 'row' }, name ?? address ?? '–'),
+    element('th', { scope: 'row' }, showName(name ?? address ?? '–')),
     cell('Role', role ?? '–', ''),
     cell('Calls', format(calls), 'number'),
     cell('Time', formatMs(1000 * seconds), 'number'),
     cell('Refused', format(refused), 'number'),
     cell('Commonest refusal', commonestFirst[0]?.[0] ?? '–', 'refusal'))
-}
-
-/** @type {(label: string, text: string, className: string) => HTMLElement} */
-function cell(label, text, className) {
-  const created = element('td', { className }, text)
-  created.dataset.label = label // for narrow screens, which have no head of the table
-  return created
 }

@@ -10,7 +10,7 @@ const WHOLE_STEPS = Array.from({ length: 20 }, (_, power) => [1, 2, 5].map((step
 
 /** The values of one or more series in the last minutes, as uPlot takes them: times first. */
 export class History {
-  /** @type {(number | null)[][]} */
+  /** @type {(number | bigint | null)[][]} */
   columns
 
   /** @param {number} series */
@@ -18,7 +18,7 @@ export class History {
     this.columns = Array.from({ length: series + 1 }, () => [])
   }
 
-  /** @param {...(number | null)} values null is a gap */
+  /** @param {...(number | bigint | null)} values null is a gap */
   add(...values) {
     const now = Date.now() / 1000
     this.columns.forEach((column, i) => column.push(i === 0 ? now : values[i - 1]))
@@ -30,13 +30,15 @@ export class History {
 export class Chart {
   #plot
   #caption
+  /** @type {History["columns"] | undefined} the plot has only floats, which round large values */
+  #exact
 
   /**
    * @param {HTMLElement} figure
    * @param {object} options
    * @param {string} options.title
    * @param {string[]} [options.series] their names
-   * @param {(value: number) => string} options.format
+   * @param {(value: number | bigint) => string} options.format
    * @param {boolean} [options.fromZero]
    * @param {AbortSignal} options.signal removes the chart
    */
@@ -44,8 +46,8 @@ export class Chart {
     const values = series.map((name, i) => element('span', { className: `series-${i}` }, element('b', {}, '–'), ` ${name}`))
     const area = element('div', { ariaHidden: 'true' })
     figure.replaceChildren(element('figcaption', {}, element('h3', {}, title), ...values), area)
-    this.#caption = ({ data, cursor }) => values.forEach(({ firstChild }, i) => {
-      const value = data[i + 1].at(cursor.idx ?? -1)
+    this.#caption = ({ cursor }) => values.forEach(({ firstChild }, i) => {
+      const value = this.#exact?.[i + 1].at(cursor.idx ?? -1)
       write(firstChild, value == null ? '–' : format(value))
     })
 
@@ -85,7 +87,8 @@ export class Chart {
 
   /** @param {History} history */
   show(history) {
-    this.#plot.setData(history.columns.map((column) => [...column]))
+    this.#exact = history.columns.map((column) => [...column])
+    this.#plot.setData(this.#exact.map((column) => column.map((value) => (value === null ? null : Number(value)))))
     this.#caption(this.#plot)
   }
 }

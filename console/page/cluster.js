@@ -1,5 +1,5 @@
 import { showCallers } from './callers.js'
-import { $, element, format, groupLink, showRanks, write } from './dom.js'
+import { $, cell, element, format, formatBytes, groupLink, showRanks, write } from './dom.js'
 import { TrafficView, formatMs } from './traffic.js'
 
 const EVENTS_MAX = 10
@@ -25,7 +25,7 @@ export class ClusterView {
     const committed = Math.max(...cluster.members.map(({ commitIndex }) => commitIndex))
     this.#traffic.add(committed, reports)
     showSummary(cluster, reports)
-    $('#cluster tbody').replaceChildren(...cluster.members.map((member) => row(member, reports.get(member.id), committed, this.#traffic.latencies.get(member.id))))
+    $('#cluster tbody').replaceChildren(...cluster.members.map((member) => row(member, reports.get(member.id), committed, this.#traffic.latencies.get(member.id), !cluster.notReady)))
     showActivity(activity)
     showCallers(callers)
 
@@ -49,13 +49,13 @@ export class ClusterView {
 }
 
 /** Shows the figures of the node that is closest to each limit. */
-function showSummary({ members, leader, level, levelHeld, node, archive }, reports) {
+function showSummary({ members, leader, level, levelHeld, node, archive, notReady }, reports) {
   const tile = (id, figure, note) => {
     write($(`${id} b`), figure)
     write($(`${id} small`), note)
   }
   const up = members.filter(({ reachable }) => reachable).length
-  tile('#health', `${up} of ${members.length} up`, `${leader ? `${leader.id} leads` : 'no leader'} · level ${level}${levelHeld ? ', held' : ''}`)
+  tile('#health', `${up} of ${members.length} up`, `${leader ? `${leader.id} leads` : 'no leader'}${notReady ? '' : ` · level ${level}${levelHeld ? ', held' : ''}`}`)
   $('#archive').hidden = !archive
   if (archive) {
     const { lagSeconds, revision } = archive
@@ -68,22 +68,24 @@ function showSummary({ members, leader, level, levelHeld, node, archive }, repor
   const share = ({ stateBytes, stateBytesMax }) => (stateBytesMax ? stateBytes / stateBytesMax : 0)
   const [, memory] = worst(share)
   const [fullest, disk] = worst(({ diskFreeBytes, diskReserveBytes }) => diskReserveBytes - diskFreeBytes)
-  tile('#total', format(reports.get(node).groups), 'with at least one counter')
   const [busiest, { viewers: most = 0 }] = worst(({ viewers = 0 }) => viewers)
   tile('#viewers', format([...reports.values()].reduce((sum, { viewers = 0 }) => sum + viewers, 0)), most ? `${format(most)} on ${busiest}` : 'on all nodes')
+  tile('#disk', formatBytes(disk.diskFreeBytes), `on ${fullest} · reserve ${formatBytes(disk.diskReserveBytes)}`)
+  // After a restart, a node applies its log only when there is a leader. Until then, it looks empty.
+  if (notReady) return ['#total', '#memory'].forEach((id) => tile(id, 'Not known yet', `${node} is not ready`))
+  tile('#total', format(reports.get(node).groups), 'with at least one counter')
   tile('#memory', formatBytes(memory.stateBytes), memory.stateBytesMax ? `${Math.round(100 * share(memory))}% of ${formatBytes(memory.stateBytesMax)}` : 'no limit')
   Object.assign($('#memory meter'), { value: share(memory), hidden: !memory.stateBytesMax })
-  tile('#disk', formatBytes(disk.diskFreeBytes), `on ${fullest} · reserve ${formatBytes(disk.diskReserveBytes)}`)
 }
 
-function row({ id, url = '', role, voter, reachable, highestLevel, appliedIndex, roundTripSeconds }, report, committed, latency) {
+function row({ id, url = '', role, voter, reachable, highestLevel, appliedIndex, roundTripSeconds }, report, committed, latency, current) {
   const state = !reachable ? 'does not answer' : voter ? (role ?? 'starting') : 'no vote'
   const cells = {
     Version: report?.version,
     Level: highestLevel && String(highestLevel),
-    Behind: reachable && format(Math.max(0, committed - appliedIndex)),
+    Behind: current && reachable && format(Math.max(0, committed - appliedIndex)),
     'Round trip': roundTripSeconds && formatMs(1000 * roundTripSeconds),
-    Data: report && formatBytes(report.stateBytes),
+    Data: current && report && formatBytes(report.stateBytes),
     'Free disk': report && formatBytes(report.diskFreeBytes),
     Latency: latency && formatMs(latency),
     Failed: report && format(report.failed),
@@ -91,17 +93,11 @@ function row({ id, url = '', role, voter, reachable, highestLevel, appliedIndex,
   return element('tr', { className: !reachable ? 'down' : role === 'leader' ? 'leader' : '' },
     element('th', { scope: 'row', title: url }, id),
     element('td', {}, element('span', { className: 'badge' }, state)),
-    ...Object.entries(cells).map(([label, text], i) => {
-      const cell = element('td', { className: i === 0 ? 'version' : 'number' }, text || '–')
-      cell.dataset.label = label // for narrow screens, which have no head of the table
-      return cell
-    }))
+    ...Object.entries(cells).map(([label, text], i) => cell(label, text || '–', i === 0 ? 'version' : 'number')))
 }
 
 function showActivity({ seconds, groups } = { groups: [] }) {
-  const list = $('#active ol')
-  if (list.matches(':has(a:hover)')) return // the link would move away from the pointer
-  showRanks(list, groups.map(({ group, changes }) => ({ name: group, value: Math.round((60 * changes) / seconds) })), groupLink)
+  showRanks($('#active ol'), groups.map(({ group, changes }) => ({ name: group, value: Math.round((60 * changes) / seconds) })), groupLink)
 }
 
 function* differences(before, now) {
@@ -114,13 +110,6 @@ function* differences(before, now) {
   }
   for (const id of old.keys()) yield `${id} was removed`
   if (!now.leader && before.leader) yield 'An election has begun'
-}
-
-/** @param {number} bytes */
-function formatBytes(bytes) {
-  const power = Math.min(4, Math.floor(Math.log2(Math.max(1, bytes)) / 10))
-  const value = bytes / 1024 ** power
-  return `${Number(value.toFixed(value < 100 ? 1 : 0))} ${['B', 'KiB', 'MiB', 'GiB', 'TiB'][power]}`
 }
 
 /** @param {Date} time */

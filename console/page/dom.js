@@ -1,3 +1,13 @@
+// For how long rows keep their places after the pointer has moved or clicked among them.
+const STEADY_MS = 2000
+/** @type {{area?: Element, untilMs: number}} */
+let aimedAt = { untilMs: 0 }
+for (const type of ['pointermove', 'pointerdown']) {
+  addEventListener(type, ({ target }) => {
+    aimedAt = { area: target.closest?.('ul, ol')?.closest('.steady'), untilMs: performance.now() + STEADY_MS }
+  })
+}
+
 /** @type {(selector: string) => HTMLElement} */
 export const $ = (selector) => document.querySelector(selector)
 
@@ -27,6 +37,9 @@ export function write(place, text) {
 /**
  * Shows one row for each item. A row stays while its ID does, so it keeps the focus and a click.
  *
+ * Within an element of the class "steady", no row comes, goes or moves while the user aims at one,
+ * because a click would hit another item. The row of an item that is gone is disabled instead.
+ *
  * @template Item
  * @param {HTMLElement} list
  * @param {Item[]} items
@@ -36,6 +49,11 @@ export function write(place, text) {
  */
 export function showRows(list, items, idOf, create, update) {
   const ids = new Set(items.map(idOf))
+  for (const row of list.children) row.inert = !ids.has(row.dataset.id)
+  if (list.children.length > 0 && aimedAt.area?.contains(list) && performance.now() < aimedAt.untilMs) {
+    for (const row of list.children) if (!row.inert) update(row, items.find((item) => idOf(item) === row.dataset.id))
+    return
+  }
   for (const row of [...list.children]) if (!ids.has(row.dataset.id)) row.remove()
   const rows = new Map([...list.children].map((row) => [row.dataset.id, row]))
   items.forEach((item, i) => {
@@ -55,7 +73,7 @@ export function showRows(list, items, idOf, create, update) {
  */
 export function showRanks(list, entries, link) {
   const greatest = Math.max(1, ...entries.map(({ value }) => Number(value)))
-  const create = ({ name }) => element('li', {}, element('small'), element(link ? 'a' : 'span', link && { href: link(name) }, name), element('span', { className: 'number' }))
+  const create = ({ name }) => element('li', {}, element('small'), element(link ? 'a' : 'span', link && { href: link(name) }, showName(name)), element('span', { className: 'number' }))
   showRows(list, entries, ({ name }) => name, create, (row, { value, rank }) => {
     write(row.firstChild, rank ? format(rank) : '')
     write(row.lastChild, format(value))
@@ -63,11 +81,36 @@ export function showRanks(list, entries, link) {
   })
 }
 
+/** @type {(label: string, text: string, className: string) => HTMLElement} */
+export function cell(label, text, className) {
+  const created = element('td', { className }, text)
+  created.dataset.label = label // for narrow screens, which have no head of the table
+  return created
+}
+
+/**
+ * Returns a name so that it looks unlike all others. If it has spaces or other characters that a
+ * reader would miss, it is quoted, and these characters are made visible.
+ *
+ * @param {string} name
+ */
+export function showName(name) {
+  if (!/^[ "]| $| {2}|[^\S ]|\p{C}/u.test(name)) return name
+  return `"${name.replace(/[\s\p{C}␣\\]/gu, (letter) => (letter === ' ' ? '␣' : `\\u{${letter.codePointAt(0).toString(16)}}`))}"`
+}
+
 /** @type {(group: string) => string} */
 export const groupLink = (group) => `#${encodeURIComponent(group)}`
 
 /** @type {(value: number | bigint | string) => string} A string is an integer of any size. */
 export const format = (value) => (typeof value === 'string' ? BigInt(value) : value).toLocaleString('en')
+
+/** @param {number} bytes */
+export function formatBytes(bytes) {
+  const power = Math.min(4, Math.floor(Math.log2(Math.max(1, bytes)) / 10))
+  const value = bytes / 1024 ** power
+  return `${Number(value.toFixed(value < 100 ? 1 : 0))} ${['B', 'KiB', 'MiB', 'GiB', 'TiB'][power]}`
+}
 
 /** @type {(count: number, noun: string) => string} */
 export const plural = (count, noun) => `${format(count)} ${noun}${count === 1 ? '' : 's'}`

@@ -25,7 +25,7 @@ export function showFindings(findings = [{ code: 'unjudged', severity: 'notice',
  */
 export function showOutage(since) {
   $('#dashboard').classList.add('stale')
-  const text = `the cluster does not answer; all figures are stale, from ${since.toLocaleTimeString('en-GB')}`
+  const text = `the page cannot read the cluster; all figures are stale, from ${since.toLocaleTimeString('en-GB')}`
   showBanner([{ code: 'outage', severity: 'critical', text, next: 'check your connection and that the nodes run, with: tally status' }])
 }
 

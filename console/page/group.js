@@ -1,7 +1,16 @@
+import { NoChange, isPending, makeChange } from './changes.js'
 import { Chart, History } from './chart.js'
-import { $, element, format, plural, repeat, showRows, write } from './dom.js'
+import { $, element, format, plural, repeat, showName, showRows, write } from './dom.js'
 import { REFRESH_MS } from './pages.js'
 import { CONTRIBUTIONS_PATH, showContributors } from './rankings.js'
+
+/**
+ * @typedef {object} Access how the caller reaches the cluster
+ * @property {import('../../sdk/js/types/index.d.ts').Chat} tally
+ * @property {import('./nodes.js').Nodes} nodes
+ * @property {import('./nodes.js').Get} get
+ * @property {(verb: string) => boolean} may says whether the caller's token has a permission
+ */
 
 const HOLDS_UNFOLDED = 3
 const HOLDS_MAX = 100
@@ -9,54 +18,67 @@ const HOLDS_MAX = 100
 /** Shows the counters of a group, and changes them. One of them has a chart and its contributors. */
 export class GroupView {
   #tally
+  #nodes
   #get
   #group
   #may
   #signal
-  /** @type {Map<string, {value: number | bigint, history: History}>} */
-  #counters = new Map()
+  /** @type {Map<string, {value: number | bigint, history: History}> | undefined} undefined until a node has sent them */
+  #counters
+  /** @type {Record<string, string>} by key */
+  #expires = {}
+  #holds = { holds: [] }
+  /** @type {'answered' | 'refused' | 'failed' | undefined} the last read, which only a node with current data answers */
+  #lastRead
+  #reads = 0
   /** @type {{key: string, chart: Chart, end: AbortController} | undefined} */
   #chosen
 
   /**
-   * @param {import('../../sdk/js/types/index.d.ts').Chat} tally
-   * @param {import('./nodes.js').Get} get
+   * @param {Access} access
    * @param {string} group
-   * @param {(verb: string) => boolean} may says whether the caller's token has a permission
    * @param {AbortSignal} signal ends the view
    */
-  constructor(tally, get, group, may, signal) {
+  constructor({ tally, nodes, get, may }, group, signal) {
     this.#tally = tally
+    this.#nodes = nodes
     this.#get = get
     this.#group = group
     this.#may = may
     this.#signal = signal
     signal.addEventListener('abort', () => this.#choose())
-    write($('#group-title'), group)
-    this.#fail()
-    this.#show({})
-    this.#showHolds({ holds: [] })
+    write($('#group-title'), showName(group))
+    for (const list of document.querySelectorAll('#group ul')) list.replaceChildren()
     $('#holds details').open = false
     const form = $('#set')
     form.reset()
     form.hidden = !may('set')
     form.addEventListener('submit', (event) => {
       event.preventDefault()
-      const { key, value, ttl } = form.elements
-      this.#change(async () => {
-        const [name, number, options] = [key.value, BigInt(value.value), ttl.value ? { ttl: ttl.value } : {}]
-        if (!await this.#confirmSet(name) || signal.aborted) return
-        await tally.set(group, name, number, options)
-        form.reset()
-      })
+      this.#set(form)
     }, { signal })
+    this.#fail()
     try {
-      signal.addEventListener('abort', tally.watch(group, (counters) => this.#show(counters), (error) => this.#fail(error)))
+      signal.addEventListener('abort', tally.watch(group, (counters) => this.#take(counters), (error) => this.#fail(error)))
     } catch (error) {
       return this.#fail(error) // no group can have this ID
     }
-    repeat(REFRESH_MS, signal, () => this.#showDetails())
+    repeat(REFRESH_MS, signal, () => this.#read())
     repeat(1000, signal, () => this.#draw())
+  }
+
+  /** A watch shows what its node has, however far that node is behind. */
+  get #mayBeOld() {
+    return this.#nodes.state !== 'ready' || this.#lastRead === 'failed'
+  }
+
+  /** @param {HTMLFormElement} form */
+  async #set(form) {
+    const [key, value, ttl] = ['key', 'value', 'ttl'].map((name) => form.elements[name].value)
+    const send = (options) => this.#tally.set(this.#group, key, BigInt(value), { ...options, ...(ttl && { ttl }) })
+    const applied = await this.#change(['counter', key], `Set ${showName(key)} to ${format(value)}`, send, () => this.#confirmSet(key))
+    const untouched = form.elements.key.value === key && form.elements.value.value === value
+    if (applied && untouched && !this.#signal.aborted) form.reset()
   }
 
   /**
@@ -66,35 +88,75 @@ export class GroupView {
    * @returns {Promise<boolean>}
    */
   async #confirmSet(key) {
+    const [name, group] = [showName(key), showName(this.#group)]
     try {
       const { count } = await this.#get(CONTRIBUTIONS_PATH, { group: this.#group, key, limit: 1 })
-      return count === 0 || confirm(`The counter ${key} has ${plural(count, 'contributor')}. Their contributions stay, and are subtracted when they are removed. Set it anyway?`)
+      return count === 0 || confirm(`In ${group}, the counter ${name} has ${plural(count, 'contributor')}. Their contributions stay, and are subtracted when they are removed. Set it anyway?`)
     } catch (error) {
       if (error.reason === 'invalid_request') return true // the change gets the same answer
-      return confirm(`The contributors of ${key} cannot be read. If it has any, their contributions stay. Set it anyway?`)
+      return confirm(`In ${group}, the contributors of ${name} cannot be read. If it has any, their contributions stay. Set it anyway?`)
     }
   }
 
+  /** @param {Error} [error] why the group cannot be shown */
   #fail(error) {
     write($('#group [role=alert]'), error?.message ?? '')
+    this.#show()
   }
 
-  async #change(run) {
-    this.#fail()
-    try {
-      await run()
-      await this.#showDetails()
-    } catch (error) {
-      if (!this.#signal.aborted) this.#fail(error)
-    }
+  /** @type {(target: ['counter' | 'hold', string]) => string} */
+  #subject = (target) => JSON.stringify([this.#group, ...target])
+
+  /**
+   * @param {['counter' | 'hold', string]} target
+   * @param {string} action
+   * @param {(options: object) => Promise<unknown>} send
+   * @param {() => Promise<boolean> | boolean} [ask]
+   */
+  async #change(target, action, send, ask) {
+    const outcome = makeChange({ subject: this.#subject(target), action: `${action} in ${showName(this.#group)}`, send, ask })
+    this.#show()
+    const applied = await outcome
+    if (applied && target[0] === 'hold') this.#holds = { ...this.#holds, holds: this.#holds.holds.filter(({ hold }) => hold !== target[1]) }
+    this.#show()
+    this.#read()
+    return applied
   }
 
-  #show(counters) {
+  /** @param {Record<string, number | bigint>} counters */
+  #take(counters) {
+    this.#counters = new Map(Object.keys(counters).sort().map((key) => [key, { value: counters[key], history: this.#counters?.get(key)?.history ?? new History() }]))
+    this.#show()
+  }
+
+  #show() {
     if (this.#signal.aborted) return
-    const keys = Object.keys(counters).sort()
-    this.#counters = new Map(keys.map((key) => [key, { value: counters[key], history: this.#counters.get(key)?.history ?? new History() }]))
-    showRows($('#counters'), keys, (key) => key, (key) => this.#row(key), (row, key) => write(row.querySelector('output'), format(counters[key])))
-    if (!this.#counters.has(this.#chosen?.key)) this.#choose(keys[0])
+    const keys = [...this.#counters?.keys() ?? []]
+    showRows($('#counters'), keys, (key) => key, (key) => this.#row(key), (row, key) => {
+      write(row.querySelector('output'), format(this.#counters.get(key).value))
+      write(row.querySelector('small'), Object.hasOwn(this.#expires, key) ? `expires ${remaining(this.#expires[key])}` : '')
+      row.firstChild.ariaPressed = key === this.#chosen?.key
+      this.#markPending(row, ['counter', key])
+    })
+    this.#markPending($('#set'), ['counter', $('#set').elements.key.value])
+    this.#showHolds()
+
+    const isKnown = this.#counters && this.#lastRead && !this.#mayBeOld
+    write($('#no-counters'), keys.length > 0 || $('#group [role=alert]').textContent ? '' : isKnown ? 'No counters' : 'Not known yet')
+    const isOld = keys.length > 0 && this.#mayBeOld
+    write($('#old'), isOld ? 'These values may be old: the node cannot confirm them.' : '')
+    $('#group').classList.toggle('old', isOld)
+    if (!this.#counters?.has(this.#chosen?.key)) this.#choose(keys[0])
+  }
+
+  /**
+   * Unlike the attribute disabled, this leaves the keyboard's focus on a button.
+   *
+   * @param {HTMLElement} place
+   * @param {['counter' | 'hold', string]} target
+   */
+  #markPending(place, target) {
+    for (const button of place.querySelectorAll('button:not(.key)')) button.ariaDisabled = isPending(this.#subject(target))
   }
 
   /** @param {string} [key] */
@@ -102,66 +164,77 @@ export class GroupView {
     this.#chosen?.end.abort()
     this.#chosen = undefined
     $('#contributors').hidden = true
-    if (key === undefined) return
+    if (!this.#counters?.has(key)) return
     for (const row of $('#counters').children) row.firstChild.ariaPressed = row.dataset.id === key
     const end = new AbortController()
-    const chart = new Chart($('#counter figure'), { title: key, format: (value) => format(Math.round(value)), fromZero: false, signal: end.signal })
+    const chart = new Chart($('#counter figure'), { title: showName(key), format: (value) => format(typeof value === 'bigint' ? value : Math.round(value)), fromZero: false, signal: end.signal })
     this.#chosen = { key, chart, end }
     chart.show(this.#counters.get(key).history)
     showContributors(this.#get, this.#group, key, end.signal)
   }
 
   #draw() {
-    for (const { value, history } of this.#counters.values()) history.add(Number(value))
+    this.#show()
+    for (const { value, history } of this.#counters?.values() ?? []) history.add(this.#mayBeOld ? null : value)
     this.#chosen?.chart.show(this.#counters.get(this.#chosen.key).history)
   }
 
   #row(key) {
-    const button = (verb, text, title, run) => element('button', { hidden: !this.#may(verb), ariaLabel: `${title} ${key}`, title, onclick: () => this.#change(run) }, text)
-    const [tally, group] = [this.#tally, this.#group]
+    const [tally, group, name] = [this.#tally, this.#group, showName(key)]
+    const button = (verb, text, title, onclick) => element('button', { hidden: !this.#may(verb), ariaLabel: `${title} ${name}`, title, onclick }, text)
+    const change = (verb, text, title, ask) => button(verb, text, title, () => this.#change(['counter', key], `${title} ${name}`, (options) => tally[verb](group, key, options), ask))
     return element('li', {},
-      element('button', { className: 'key', ariaPressed: false, title: 'Show its chart and contributors', onclick: () => this.#choose(key) }, element('b', {}, key), element('small')),
+      element('button', { className: 'key', title: 'Show its chart and contributors', onclick: () => this.#choose(key) }, element('b', {}, name), element('small')),
       element('output', { className: 'number', ariaLive: 'off' }),
       element('span', { className: 'buttons' },
-        button('decrease', '−', 'Decrease', () => tally.decrease(group, key)),
-        button('increase', '+', 'Increase', () => tally.increase(group, key)),
+        change('decrease', '−', 'Decrease'),
+        change('increase', '+', 'Increase'),
         button('set', 'Set', 'Set', () => {
           $('#set').elements.key.value = key
           $('#set').elements.value.focus()
         }),
-        button('delete', 'Delete', 'Delete', () => confirm(`Delete the counter ${key}?`) && tally.delete(group, key))))
+        change('delete', 'Delete', 'Delete', () => confirm(`Delete the counter ${name}?`))))
   }
 
-  /** Reads what events do not include: expiry times and the list of holds. */
-  async #showDetails() {
-    try {
-      const { data: { expires = {} } } = await this.#tally.getGroupCounters({ groupID: this.#group })
-      if (this.#signal.aborted) return
-      for (const row of $('#counters').children) {
-        write(row.querySelector('small'), Object.hasOwn(expires, row.dataset.id) ? `expires ${remaining(expires[row.dataset.id])}` : '')
-      }
-      const page = await this.#get(`/v1/groups/${encodeURIComponent(this.#group)}/holds`, { int64: 'string', limit: HOLDS_MAX })
-      if (!this.#signal.aborted) this.#showHolds(page)
-    } catch {
-      // The token does not allow it, or the next attempt may succeed. The counters work without
-      // these details.
+  /** Confirms the values, and reads what events do not include: expiry times and the list of holds. */
+  async #read() {
+    if (this.#signal.aborted) return
+    const [read, before] = [++this.#reads, this.#counters]
+    const { data, error } = await this.#tally.getGroupCounters({ groupID: this.#group, timeout: this.#nodes.readMs, signal: this.#signal }).catch((error) => ({ error }))
+    if (read !== this.#reads) return
+    this.#lastRead = data ? 'answered' : error.reason === 'forbidden' ? 'refused' : 'failed'
+    if (!data) return this.#show()
+    this.#expires = data.expires ?? {}
+    // After an outage, the watch may return later than reads do.
+    if (this.#counters === before) this.#take(data.counters)
+    const holds = await this.#get(`/v1/groups/${encodeURIComponent(this.#group)}/holds`, { int64: 'string', limit: HOLDS_MAX }, this.#signal).catch(() => undefined)
+    if (holds && read === this.#reads) this.#holds = holds
+    this.#show()
+  }
+
+  #showHolds() {
+    const [tally, group, { holds, next }] = [this.#tally, this.#group, this.#holds]
+    const release = async (hold, options) => {
+      const existed = await tally.releaseHold(group, hold, options)
+      if (!existed) throw new NoChange('the hold had already been confirmed or released, or had expired')
     }
-  }
-
-  #showHolds({ holds, next }) {
-    const end = (text, hold, run) => element('button', { ariaLabel: `${text} ${hold}`, onclick: () => this.#change(run) }, text)
+    const end = (text, hold, send) => element('button', { ariaLabel: `${text} ${showName(hold)}`, onclick: () => this.#change(['hold', hold], `${text} the hold ${showName(hold)}`, send) }, text)
     const create = ({ hold }) => element('li', {},
-      element('p', {}, element('b', {}, hold), element('small')),
+      element('p', {}, element('b', {}, showName(hold)), element('small')),
       element('span', { className: 'buttons', hidden: !this.#may('increase') && !this.#may('decrease') },
-        end('Confirm', hold, () => this.#tally.confirmHold(this.#group, hold)),
-        end('Release', hold, () => this.#tally.releaseHold(this.#group, hold))))
-    const update = (row, { key, value, expires }) => write(row.querySelector('small'), `${key} ${value > 0 ? '+' : '−'}${format(value.replace('-', ''))}, expires ${remaining(expires)}`)
+        end('Confirm', hold, (options) => tally.confirmHold(group, hold, options)),
+        end('Release', hold, (options) => release(hold, options))))
+    const update = (row, { hold, key, value, expires }) => {
+      write(row.querySelector('small'), `${showName(key)} ${value > 0 ? '+' : '−'}${format(value.replace('-', ''))}, expires ${remaining(expires)}`)
+      this.#markPending(row, ['hold', hold])
+    }
     const folded = holds.slice(HOLDS_UNFOLDED)
-    showRows($('#holds > ul'), holds.slice(0, HOLDS_UNFOLDED), ({ hold }) => hold, create, update)
-    showRows($('#holds details ul'), folded, ({ hold }) => hold, create, update)
+    const idOf = ({ hold, key }) => JSON.stringify([hold, key]) // a hold can cover several counters
+    showRows($('#holds > ul'), holds.slice(0, HOLDS_UNFOLDED), idOf, create, update)
+    showRows($('#holds details ul'), folded, idOf, create, update)
     write($('#holds summary'), `${folded.length} more${next ? `, of over ${HOLDS_MAX} in all` : ''}`)
-    $('#holds details').hidden = folded.length === 0
-    $('#holds').hidden = holds.length === 0
+    $('#holds details').hidden = !$('#holds details li')
+    $('#holds').hidden = !$('#holds li')
   }
 }
 

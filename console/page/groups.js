@@ -1,4 +1,4 @@
-import { $, element, format, groupLink, showRows, write } from './dom.js'
+import { $, element, format, groupLink, showName, showRows, write } from './dom.js'
 import { Pages } from './pages.js'
 
 const PAGE_SIZE = 10
@@ -16,11 +16,11 @@ export function listGroups(get, signal) {
   const pages = new Pages($('#groups .pages'), {
     className: 'links',
     signal,
-    read: (cursor) => get('/v1/groups', { prefix: prefix.value, counters: true, int64: 'string', limit: PAGE_SIZE, cursor }),
-    explain: (error) => (error.reason === 'forbidden' ? 'Your token does not list these groups. Enter the ID of a group to open it.' : error.message),
+    read: (cursor, signal) => get('/v1/groups', { prefix: prefix.value, counters: true, int64: 'string', limit: PAGE_SIZE, cursor }, signal),
+    explain: (error) => (error.reason === 'forbidden' ? `Your token does not list these groups: ${error.message}. Enter the ID of a group to open it.` : error.message),
     show(list, { groups }, number) {
       showRows(list, groups, ({ group }) => group, ({ group }) => linkRow(group, groupLink(group)), (row, { counters }) => {
-        write(row.querySelector('small'), Object.entries(counters).map(([key, value]) => `${key} ${format(value)}`).join(' · '))
+        write(row.querySelector('small'), Object.entries(counters).map(([key, value]) => `${showName(key)} ${format(value)}`).join(' · '))
       })
       const before = (number - 1) * PAGE_SIZE
       if (groups.length > 0) return `Groups ${format(before + 1)} to ${format(before + groups.length)}`
@@ -40,7 +40,7 @@ export function listGroups(get, signal) {
  * @param {string} href
  */
 export function linkRow(name, href) {
-  const link = element('a', { href }, element('b', {}, name), element('small'))
+  const link = element('a', { href }, element('b', {}, showName(name)), element('small'))
   link.ariaCurrent = link.hash === location.hash
   return element('li', {}, link)
 }

@@ -1,5 +1,5 @@
 import { ClusterView } from './cluster.js'
-import { $, repeat, write } from './dom.js'
+import { $, element, repeat, showName, write } from './dom.js'
 import { showFindings, showOutage } from './findings.js'
 import { GroupView } from './group.js'
 import { listGroups } from './groups.js'
@@ -7,6 +7,8 @@ import { Nodes } from './nodes.js'
 import { REFRESH_MS } from './pages.js'
 import { RANKING_HASH, listRankings, showRanking } from './rankings.js'
 import { connect } from './sdk/index.js'
+import { Claims } from './token.js'
+import { USAGE_HASH, showUsage } from './usage.js'
 
 const base = new URL('..', location.href).href
 const members = $('meta[name=members]').content.split(' ').filter(Boolean)
@@ -21,17 +23,15 @@ function begin(token) {
   const tally = connect(nodes.first, { token, fetch: nodes.fetch })
   tally.setLogLevel(3) // #connection already shows warnings about the connection
   signal.addEventListener('abort', () => tally.destroy())
-  const refused = () => !signal.aborted && askForToken(token && 'The nodes do not accept this token, or it has expired.')
-  tally.on('kickedOut', refused)
+  const get = nodes.reader(token, (why) => !signal.aborted && askForToken(token && `The nodes do not accept this token: ${why}`))
+  const claims = new Claims(token)
 
-  const get = nodes.reader(token)
-  let state = 'down'
   const checked = async () => {
-    state = await nodes.check()
-    if (!signal.aborted) showConnection(state)
+    await nodes.check()
+    if (!signal.aborted) showConnection()
   }
   let view // of the cluster
-  let allowed = true // to see the cluster
+  let refusal // why the caller may not see the cluster
   let current = new Date() // when the figures last were
   const markStale = () => {
     if (!view || signal.aborted) return
@@ -41,32 +41,39 @@ function begin(token) {
   checked().then(() => {
     repeat(1000, signal, checked)
     repeat(REFRESH_MS, signal, async () => {
-      if (state === 'down') return markStale()
+      if (nodes.state === 'down' || nodes.state === 'foreign') return markStale()
       let replies
       try {
         // One after the other, so that a wrong token is refused only once.
-        if (allowed) replies = [await tally.cluster({ timeout: 3000 }), await get('/v1/cluster/overview').catch(() => undefined)]
+        if (!refusal) replies = [await get('/v1/cluster'), await get('/v1/cluster/overview').catch(() => undefined)]
       } catch (error) {
-        if (error.reason === 'unauthenticated') return refused()
         if (error.reason !== 'forbidden') return markStale()
-        allowed = false
+        refusal = `This token does not show the cluster: ${error.message}.`
       }
       if (signal.aborted) return
-      if (!view) start(tally, get, token, signal)
-      $('#dashboard').classList.toggle('limited', !allowed)
+      if (!view) start({ tally, nodes, get, may: claims.may }, signal)
+      $('#sign-out').hidden = !token
+      write($('#holder'), claims.holder)
+      write($('#limits'), refusal ? [refusal, ...claims.limits].join(' ') : '')
+      $('#dashboard').classList.toggle('limited', Boolean(refusal))
       view ??= new ClusterView(signal)
       current = new Date()
-      showFindings(allowed ? replies[1]?.findings : [])
-      if (allowed) view.show(...replies)
+      showFindings(refusal ? [] : replies[1]?.findings)
+      if (!refusal) view.show(...replies)
     })
   })
 }
 
-/** Shows the page when the nodes have accepted the caller. */
-function start(tally, get, token, signal) {
+/**
+ * Shows the page when the nodes have accepted the caller.
+ *
+ * @param {import('./group.js').Access} access
+ * @param {AbortSignal} signal
+ */
+function start(access, signal) {
+  const { get } = access
   $('#entrance').hidden = true
   $('#dashboard').hidden = false
-  $('#sign-out').hidden = !token
   listGroups(get, signal)
   listRankings(get, signal)
 
@@ -75,15 +82,16 @@ function start(tally, get, token, signal) {
   const open = () => {
     view.abort()
     view = new AbortController()
-    const isRanking = location.hash.startsWith(RANKING_HASH)
-    const name = decode(location.hash.slice(isRanking ? RANKING_HASH.length : 1))
-    document.title = name ? `${name} – Tally` : 'Tally'
-    $('#group').hidden = !name || isRanking
-    $('#ranking').hidden = !name || !isRanking
+    const [section, hash] = [['usage', USAGE_HASH], ['ranking', RANKING_HASH]].find(([, hash]) => location.hash.startsWith(hash)) ?? ['group', '#']
+    const name = decode(location.hash.slice(hash.length))
+    const isOpen = name !== '' || section === 'usage'
+    document.title = name ? `${showName(name)} – Tally` : 'Tally'
+    for (const opened of document.querySelectorAll('.opened')) opened.hidden = !isOpen || opened.id !== section
     for (const link of document.querySelectorAll('.links a')) link.ariaCurrent = link.hash === location.hash
-    if (!name) return
-    if (isRanking) showRanking(get, name, view.signal)
-    else new GroupView(tally, get, name, permissions(token), view.signal)
+    if (!isOpen) return
+    if (section === 'usage') showUsage(get, name, view.signal)
+    else if (section === 'ranking') showRanking(get, name, view.signal)
+    else new GroupView(access, name, view.signal)
     $('.opened:not([hidden]) h2').focus()
   }
   addEventListener('hashchange', open, { signal })
@@ -102,27 +110,19 @@ function askForToken(problem = '') {
   session.abort()
   $('#dashboard').hidden = true
   $('#sign-out').hidden = true
+  write($('#holder'), '')
   $('#entrance').hidden = false
   $('#sign-in [role=alert]').textContent = problem
   $('#sign-in input').focus()
 }
 
-function showConnection(state) {
-  const host = new URL(nodes.current).host
+function showConnection() {
+  const { current, state } = nodes
+  const { host } = new URL(current)
+  const text = { ready: `Connected to ${host}`, waiting: `${host} is not ready`, foreign: `${host} answers, but not to this page. `, down: 'No node answers' }[state]
+  const link = state === 'foreign' ? element('a', { href: `${current}/console/` }, 'Open its console') : undefined
   $('#connection').className = state
-  write($('#connection'), { ready: `Connected to ${host}`, waiting: `${host} is not ready`, down: 'No node answers' }[state])
-}
-
-/**
- * Returns whether a token has a permission. Buttons without effect are hidden; the nodes check each
- * call.
- */
-function permissions(token) {
-  let may
-  try {
-    may = JSON.parse(atob(token.split('.')[1].replaceAll('-', '+').replaceAll('_', '/'))).may
-  } catch {} // there is no token, or only the nodes can read it
-  return (verb) => !Array.isArray(may) || may.includes(verb)
+  if ($('#connection').firstChild.textContent !== text) $('#connection').replaceChildren(text, link ?? '')
 }
 
 $('#sign-in').addEventListener('submit', (event) => {

@@ -1,11 +1,17 @@
 const ANSWER_MS = 1500
 const READ_MS = 6000
+// Without a leader, reads hang. They would take all six connections that a browser opens to a node.
+const UNREADY_READ_MS = 1000
+const CLUSTER_READ_MS = 3000
+const BEST_FIRST = ['ready', 'waiting', 'foreign', 'down']
 
 /**
  * Reads a path once. An error has the `reason` of the node, and is `refused` if asking again will
  * not help.
  *
- * @typedef {(path: string, query?: Record<string, unknown>) => Promise<any>} Get
+ * @typedef {(path: string, query?: Record<string, unknown>, signal?: AbortSignal) => Promise<any>} Get
+ *
+ * @typedef {'ready' | 'waiting' | 'foreign' | 'down'} State a foreign node answers, but not to pages of this origin
  */
 
 /**
@@ -15,11 +21,18 @@ const READ_MS = 6000
 export class Nodes {
   #urls
   #left = new AbortController()
+  /** @type {State} of the current node, at the last check */
+  state = 'down'
 
   /** @param {string[]} urls beginning with the URL of the node that serves this page */
   constructor(urls) {
     this.#urls = [...new Set(urls.map((url) => url.replace(/\/+$/, '')))]
     this.first = this.current = this.#urls[0]
+  }
+
+  /** How long a read may take. */
+  get readMs() {
+    return this.state === 'ready' ? READ_MS : UNREADY_READ_MS
   }
 
   /** Sends a request of the client, which knows only the first node, to the current one. */
@@ -28,46 +41,48 @@ export class Nodes {
   /**
    * Returns a function for what the page polls. The client would retry, and would read whole lists.
    *
-   * @param {string} [token]
+   * @param {string | undefined} token
+   * @param {(why: string) => void} rejected called if the nodes do not accept the token
    * @returns {Get}
    */
-  reader(token) {
+  reader(token, rejected) {
     const headers = token ? { Authorization: `Bearer ${token}` } : {}
-    return async (path, query = {}) => {
+    return async (path, query = {}, signal = undefined) => {
       const search = new URLSearchParams(Object.entries(query).filter(([, value]) => value !== undefined))
-      const [reply, body] = await this.fetch(`${this.first}${path}?${search}`, { headers, signal: AbortSignal.timeout(READ_MS) })
+      // A node describes the cluster without a leader, too.
+      const timeout = AbortSignal.timeout(/^\/v1\/cluster(\/overview)?$/.test(path) ? CLUSTER_READ_MS : this.readMs)
+      const [reply, body] = await this.fetch(`${this.first}${path}?${search}`, { headers, signal: signal ? AbortSignal.any([signal, timeout]) : timeout })
         .then(async (reply) => [reply, await reply.json()])
-        .catch(() => Promise.reject(new Error('The node does not answer.')))
+        .catch(() => Promise.reject(new Error(this.state === 'waiting' ? 'The node is not ready.' : 'The node does not answer.')))
       if (reply.ok) return body
-      throw Object.assign(new Error(body.detail ?? body.title), { reason: body.code, refused: reply.status < 500 && reply.status !== 429 })
+      const message = body.detail ?? body.title
+      if (body.code === 'unauthenticated') rejected(message)
+      throw Object.assign(new Error(message), { reason: body.code, refused: reply.status < 500 && reply.status !== 429 })
     }
   }
 
-  /**
-   * Moves to another node if the current one is not ready.
-   *
-   * @returns {Promise<'ready' | 'waiting' | 'down'>} the state of the current node
-   */
+  /** Moves to another node if that is in a better state than the current one. */
   async check() {
-    const state = await ask(this.current)
-    if (state === 'ready') return state
-    const others = this.#urls.filter((url) => url !== this.current)
-    const states = await Promise.all(others.map(ask))
-    for (const better of state === 'down' ? ['ready', 'waiting'] : ['ready']) {
-      if (!states.includes(better)) continue
-      this.current = others[states.indexOf(better)]
-      this.#left.abort() // ends the streams from the old node
-      this.#left = new AbortController()
-      return better
+    const states = new Map([[this.current, await ask(this.current)]])
+    if (states.get(this.current) !== 'ready') {
+      await Promise.all(this.#urls.filter((url) => url !== this.current).map(async (url) => states.set(url, await ask(url))))
     }
-    return state
+    const [[best, state]] = [...states].sort(([, a], [, b]) => BEST_FIRST.indexOf(a) - BEST_FIRST.indexOf(b))
+    this.state = state
+    if (best === this.current) return
+    this.current = best
+    this.#left.abort() // ends the streams from the old node
+    this.#left = new AbortController()
   }
 }
 
+/** @type {(url: string) => Promise<State>} */
 async function ask(url) {
+  const init = { signal: AbortSignal.timeout(ANSWER_MS), cache: 'no-store' }
   try {
-    return (await fetch(`${url}/readyz`, { signal: AbortSignal.timeout(ANSWER_MS), cache: 'no-store' })).ok ? 'ready' : 'waiting'
+    return (await fetch(`${url}/readyz`, init)).ok ? 'ready' : 'waiting'
   } catch {
-    return 'down'
+    // A browser reports a refused origin like a broken network, unless the page forgoes the response.
+    return fetch(`${url}/livez`, { ...init, mode: 'no-cors' }).then(({ type }) => (type === 'opaque' ? 'foreign' : 'down'), () => 'down')
   }
 }

@@ -10,7 +10,10 @@ export class Pages {
   #signal
   /** @type {(string | undefined)[]} the cursors of all pages up to the current one */
   #cursors = [undefined]
-  #reads = 0
+  /** Ends the read under way. Otherwise each letter in a filter would take a connection. */
+  #reading = new AbortController()
+  /** @type {(string | undefined)[] | undefined} the cursors of the page in the list */
+  #shown
   #list
   #note = element('small', { role: 'status' }, 'Loading')
   #previous = element('button', { ariaLabel: 'Previous page', disabled: true }, '‹')
@@ -20,9 +23,9 @@ export class Pages {
    * @param {HTMLElement} place
    * @param {object} options
    * @param {string} options.className of the list
-   * @param {(cursor?: string) => Promise<{next?: string}>} options.read
+   * @param {(cursor: string | undefined, signal: AbortSignal) => Promise<{next?: string}>} options.read
    * @param {(list: HTMLElement, page: any, number: number) => string} options.show returns a note
-   * @param {(error: Error & {reason?: string}) => string} [options.explain]
+   * @param {(error: Error & {reason?: string}) => string} [options.explain] for a refusal
    * @param {AbortSignal} options.signal
    */
   constructor(place, { className, read, show, explain = (error) => error.message, signal }) {
@@ -50,13 +53,17 @@ export class Pages {
   }
 
   async #refresh() {
-    const [cursors, read] = [this.#cursors, ++this.#reads]
-    const [page, error] = await this.#read(cursors.at(-1)).then((page) => [page], (error) => [undefined, error])
-    if (this.#signal.aborted || read !== this.#reads) return
+    this.#reading.abort()
+    this.#reading = new AbortController()
+    const [cursors, signal] = [this.#cursors, AbortSignal.any([this.#signal, this.#reading.signal])]
+    const [page, error] = await this.#read(cursors.at(-1), signal).then((page) => [page], (error) => [undefined, error])
+    if (signal.aborted) return
+    this.#list.classList.toggle('old', Boolean(error))
     if (error) {
-      if (error.refused) this.#list.replaceChildren()
-      write(this.#note, this.#explain(error))
+      if (error.refused || cursors !== this.#shown) this.#list.replaceChildren()
+      write(this.#note, error.refused ? this.#explain(error) : `${this.#list.children.length > 0 ? 'This list may be old' : 'Not known yet'}: ${error.message}`)
     } else {
+      this.#shown = cursors
       write(this.#note, this.#show(this.#list, page, cursors.length))
       this.#next.onclick = () => this.#turn([...cursors, page.next])
     }

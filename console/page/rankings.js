@@ -1,4 +1,4 @@
-import { $, format, groupLink, plural, repeat, showRanks, showRows, write } from './dom.js'
+import { $, format, groupLink, plural, repeat, showName, showRanks, showRows, write } from './dom.js'
 import { linkRow } from './groups.js'
 import { Pages, REFRESH_MS } from './pages.js'
 
@@ -9,7 +9,7 @@ const GROUPS_A_PAGE = 10
 const CONTRIBUTORS_A_PAGE = 5
 
 /** @type {(ranking: {prefix: string, key: string}) => string} */
-const describe = ({ prefix, key }) => `${prefix}* by ${key}`
+const describe = ({ prefix, key }) => `${showName(prefix)}* by ${showName(key)}`
 
 /**
  * Lists the rankings that the caller may see.
@@ -21,7 +21,9 @@ export function listRankings(get, signal) {
   $('#rankings').hidden = true
   repeat(REFRESH_MS, signal, async () => {
     const { rankings } = await get('/v1/rankings').catch(() => ({}))
-    if (!rankings || signal.aborted) return
+    if (signal.aborted) return
+    $('#rankings ul').classList.toggle('old', !rankings)
+    if (!rankings) return
     $('#rankings').hidden = rankings.length === 0
     showRows($('#rankings ul'), rankings, ({ name }) => name, ({ name }) => linkRow(name, RANKING_HASH + encodeURIComponent(name)), (row, ranking) => {
       write(row.querySelector('small'), `${describe(ranking)} · ${ranking.ready ? plural(ranking.count, 'group') : 'being built'}`)
@@ -35,12 +37,12 @@ export function listRankings(get, signal) {
  * @param {AbortSignal} signal
  */
 export function showRanking(get, name, signal) {
-  write($('#ranking-title'), name)
+  write($('#ranking-title'), showName(name))
   write($('#ranking > p'), '')
   new Pages($('#ranking .pages'), {
     className: 'ranks',
     signal,
-    read: (cursor) => get(`/v1/rankings/${encodeURIComponent(name)}`, { int64: 'string', limit: GROUPS_A_PAGE, cursor }),
+    read: (cursor, signal) => get(`/v1/rankings/${encodeURIComponent(name)}`, { int64: 'string', limit: GROUPS_A_PAGE, cursor }, signal),
     show(list, page) {
       write($('#ranking > p'), `Ranks the groups ${describe(page)}`)
       showRanks(list, page.entries.map((entry) => ({ ...entry, name: entry.group })), groupLink)
@@ -61,7 +63,7 @@ export function showContributors(get, group, key, signal) {
   new Pages($('#contributors .pages'), {
     className: 'ranks',
     signal,
-    read: (cursor) => get(CONTRIBUTIONS_PATH, { group, key, int64: 'string', limit: CONTRIBUTORS_A_PAGE, cursor }),
+    read: (cursor, signal) => get(CONTRIBUTIONS_PATH, { group, key, int64: 'string', limit: CONTRIBUTORS_A_PAGE, cursor }, signal),
     show(list, { count, entries }) {
       $('#contributors').hidden = count === 0
       showRanks(list, entries.map((entry) => ({ ...entry, name: entry.user })))

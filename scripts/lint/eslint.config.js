@@ -25,7 +25,6 @@ export default [
       'no-restricted-imports': ['error', { patterns: [{ regex: '/runtime\\.js$', message: 'Use platform.js, which mini programs replace.' }] }],
     },
   },
-  // These files are older than the linter.
-  { files: ['console/page/main.js'], rules: { 'no-empty': 'off' } },
+  // This file is older than the linter.
   { files: ['sdk/js/test/live/browser.test.js'], rules: { 'no-unused-vars': 'off' } },
 ]

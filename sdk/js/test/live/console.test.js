@@ -45,7 +45,9 @@ describe('the console', skipFor(missingForBrowser()), () => {
       cluster = await Cluster.prepare()
       const file = path.join(cluster.directory, 'secret')
       writeFileSync(file, secret, { mode: 0o600 })
-      Object.assign(cluster.environment, { TALLY_IDENTITY: 'jwt', TALLY_JWT_SECRET_FILE: file, TALLY_TOKEN: admin, TALLY_BACKUP_TO: path.join(cluster.directory, 'archive') })
+      const rules = path.join(cluster.directory, 'rules.yaml')
+      writeFileSync(rules, '- {groups: ["room:*"], may: [read, watch, increase], max: 1}', { mode: 0o600 })
+      Object.assign(cluster.environment, { TALLY_IDENTITY: 'jwt', TALLY_JWT_SECRET_FILE: file, TALLY_USER_RULES_FILE: rules, TALLY_TOKEN: admin, TALLY_CORS_ORIGIN: '', TALLY_BACKUP_TO: path.join(cluster.directory, 'archive') })
       await cluster.run('up')
       tally = connect(cluster.endpoints, { token: admin })
     })
@@ -142,6 +144,8 @@ describe('the console', skipFor(missingForBrowser()), () => {
       const page = await open(t, cluster.nodes.n2)
       await signIn(page, token({ groups: ['room:*'], may: ['read', 'watch', 'increase'] }, secret))
       await page.getByText('does not list these groups').waitFor()
+      await page.getByText('Signed in as ann').waitFor()
+      await page.getByText(/does not show the cluster: .*limited to the groups room:\*\. It may only read, watch, increase/).waitFor()
       await page.getByRole('searchbox').fill('room:1')
       await page.keyboard.press('Enter')
       await page.getByRole('button', { name: 'Increase likes' }).click()
@@ -170,6 +174,9 @@ describe('the console', skipFor(missingForBrowser()), () => {
       await page.locator('#active li:first-child', { hasText: '!21234' }).waitFor()
       await page.locator('#total', { hasText: /12,00\d/ }).waitFor()
       await page.locator('#memory', { hasText: /^Data size.*iB0% of \d+ ?.iB/ }).waitFor()
+      await page.locator('#memory').click()
+      await page.locator('#usage', { hasText: /iB in 12,00\d groups/ }).waitFor()
+      await page.locator('#usage tr', { hasText: '(others)' }).waitFor()
       await page.locator('#cluster td[data-label=Data]', { hasText: /iB$/ }).first().waitFor()
       await page.locator('#viewers', { hasText: /^Viewers\d+/ }).waitFor()
       await page.locator('#disk', { hasText: /iBon n\d/ }).waitFor()
@@ -265,13 +272,13 @@ describe('the console', skipFor(missingForBrowser()), () => {
       await page.getByRole('row', { name: 'leader' }).waitFor()
     })
 
-    test('leaves room for the key beside a large value', async (t) => {
+    test('shows a large value exactly, and leaves room for its key', async (t) => {
       await tally.set('traffic', 'bytes', 2n ** 63n - 1n)
       const page = await open(t, cluster.endpoints[0])
       await signIn(page, admin)
       await page.getByRole('searchbox').fill('traffic')
       await page.locator('#groups').getByRole('link', { name: 'traffic' }).click()
-      await page.locator('#counter figcaption', { hasText: '9,223,372' }).waitFor()
+      await page.locator('#counter figcaption', { hasText: '9,223,372,036,854,775,807' }).waitFor()
       for (const width of [360, 820, 1100]) {
         await page.setViewportSize({ width, height: 700 })
         const key = await page.locator('#counters b').boundingBox()
@@ -323,6 +330,137 @@ describe('the console', skipFor(missingForBrowser()), () => {
       await page.getByRole('row', { name: 'n1' }).waitFor()
     })
 
+    /**
+     * @param {import('node:test').TestContext} t
+     * @param {string} group
+     */
+    async function openGroup(t, group) {
+      const page = await open(t, cluster.nodes.n1)
+      await page.goto(`${cluster.nodes.n1}/console/#${encodeURIComponent(group)}`)
+      await signIn(page, admin)
+      await page.locator('#counters li').first().waitFor()
+      return page
+    }
+
+    /** Returns a function that clicks where a button is now, as a person does who cannot react in time. */
+    async function aimAt(/** @type {import('playwright-core').Locator} */ button) {
+      await button.hover()
+      const { x, y, width, height } = await button.boundingBox() ?? assert.fail('the button is hidden')
+      return () => button.page().mouse.click(x + width / 2, y + height / 2)
+    }
+
+    /** @type {(page: import('playwright-core').Page, handle: (route: import('playwright-core').Route) => unknown) => Promise<unknown>} */
+    const routeChanges = (page, handle) => page.route(/\/v1\/(batch|groups\/)/, (route) => (route.request().method() === 'GET' ? route.continue() : handle(route)))
+    const noneIsPending = (/** @type {import('playwright-core').Page} */ page) => page.locator('#changes .pending').waitFor({ state: 'detached' })
+
+    test('ends one hold for two clicks, and says if a hold has ended already', async (t) => {
+      for (const hold of ['a', 'b', 'c', 'd']) await tally.increase('seats', 'sold', { hold, ttl: '1h' })
+      const page = await openGroup(t, 'seats')
+      await page.getByRole('button', { name: 'Release a' }).waitFor()
+      // However slow this machine is, the page takes the clicks for quick ones.
+      await page.evaluate('{ const now = performance.now(); performance.now = () => now }')
+      for (const [name, first] of [['Release a', 'a'], ['Confirm b', 'b']]) {
+        const click = await aimAt(page.getByRole('button', { name }))
+        await click()
+        await page.locator(`#holds li:not([inert]) b:text-is("${first}")`).waitFor({ state: 'detached' })
+        await click()
+        await noneIsPending(page)
+      }
+      const left = []
+      for await (const { hold } of tally.holds('seats')) left.push(hold)
+      assert.deepEqual(left.sort(), ['c', 'd'])
+
+      await routeChanges(page, (route) => tally.confirmHold('seats', 'c').catch(() => {}).then(() => route.continue()))
+      await page.setViewportSize({ width: 360, height: 300 })
+      await page.getByRole('button', { name: 'Release c' }).click()
+      const error = page.getByRole('alert').filter({ hasText: 'Release the hold c in seats failed, and nothing was changed: the hold had already been confirmed' })
+      const { y, height } = await error.boundingBox() ?? assert.fail('the error is hidden')
+      assert.ok(y >= 0 && y + height <= 300, 'the error is out of view')
+    })
+
+    test('sets once for a double click', async (t) => {
+      await tally.set('twice', 'likes', 1)
+      const page = await openGroup(t, 'twice')
+      let respond = () => {}
+      const mayRespond = new Promise((resolve) => (respond = () => resolve(undefined)))
+      await routeChanges(page, async (route) => route.fulfill({ response: await route.fetch().finally(() => mayRespond) }))
+      await page.getByLabel('Counter', { exact: true }).fill('likes')
+      await page.getByLabel('Value').fill('100')
+      const click = await aimAt(page.locator('#set button'))
+      await click()
+      await click()
+      await page.locator('#counters output', { hasText: '100' }).waitFor()
+      await tally.increase('twice', 'likes', { value: 3 })
+      assert.equal(await page.locator('#changes .pending').count(), 1)
+      respond()
+      await noneIsPending(page)
+      assert.deepEqual(await tally.get('twice'), { likes: 103 })
+    })
+
+    test('shows a change as pending, and settles it with its key', async (t) => {
+      await tally.set('doubt', 'likes', 0)
+      const page = await openGroup(t, 'doubt')
+      await page.clock.install()
+      await routeChanges(page, (route) => route.fetch().then(() => route.abort()).catch(() => {}))
+      const click = await aimAt(page.getByRole('button', { name: 'Increase likes' }))
+      for (let i = 0; i < 3; i++) await click()
+      await page.getByText('Increase likes in doubt is pending').waitFor()
+      await page.locator('#counters output', { hasText: '1' }).waitFor()
+      await page.clock.fastForward(20_000) // the call times out
+      await page.unrouteAll()
+      await noneIsPending(page)
+      assert.deepEqual([await page.locator('#changes').innerText(), await tally.get('doubt')], ['', { likes: 1 }])
+    })
+
+    test('completes the change of a group that was left, and shows its error', async (t) => {
+      await tally.set('left', 'likes', 1)
+      const page = await openGroup(t, 'left')
+      page.on('dialog', (dialog) => dialog.accept())
+      // The user opens another group while the page waits for the contributors.
+      await page.route(/contributions\?.*limit=1$/, async (route) => {
+        await page.goto(`${cluster.nodes.n1}/console/#other`)
+        await page.getByRole('heading', { name: 'other' }).waitFor()
+        await route.abort()
+      })
+      for (const ttl of ['', 'soon']) {
+        await page.goto(`${cluster.nodes.n1}/console/#left`)
+        await page.getByRole('heading', { name: 'left' }).waitFor()
+        await page.getByLabel('Counter', { exact: true }).fill('likes')
+        await page.getByLabel('Value').fill(ttl ? '8' : '7')
+        await page.getByLabel('Expires after').fill(ttl)
+        await page.keyboard.press('Enter')
+        await page.getByRole('heading', { name: 'other' }).waitFor()
+        await noneIsPending(page)
+      }
+      await page.getByText('Set likes to 8 in left failed, and nothing was changed').waitFor()
+      assert.deepEqual(await tally.get('left'), { likes: 7 })
+    })
+
+    test('tells names apart that differ in spaces, and breaks down a prefix', async (t) => {
+      const names = ['gap:a b', 'gap:a  b', 'gap:a b ', 'gap:a\u00a0b']
+      for (const name of names) await tally.set(name, 'likes', 1)
+      const page = await openGroup(t, names[0])
+      await page.getByRole('searchbox').fill('gap:')
+      await page.getByText('Groups 1 to 4').waitFor()
+      const shown = ['"gap:a\\u{a0}b"', '"gap:a␣b␣"', '"gap:a␣␣b"', 'gap:a b']
+      assert.deepEqual((await page.locator('#groups b').allInnerTexts()).sort(), shown)
+      await page.getByRole('link', { name: 'Data size' }).click()
+      await page.locator('#usage').getByRole('link', { name: 'gap:' }).click()
+      await page.getByText('in 4 groups').waitFor()
+      assert.deepEqual((await page.locator('#usage tbody th').allInnerTexts()).sort(), shown)
+    })
+
+    test('says why it refuses a token or a group', async (t) => {
+      const page = await open(t, cluster.nodes.n1)
+      await page.goto(`${cluster.nodes.n1}/console/#secret`)
+      await signIn(page, token({ role: 'admin', exp: 1_700_000_000 }, secret))
+      await page.getByText('the token expired at 2023').waitFor()
+      await signIn(page, token({ groups: ['room:*'] }, secret))
+      await page.locator('#group [role=alert]').waitFor()
+      assert.equal(await page.locator('#counters').evaluate((list) => getComputedStyle(list, '::after').content), 'none')
+      assert.doesNotMatch(await page.locator('#group').innerText(), /No counters/)
+    })
+
     test('shows what happens when the leader is killed that served it', async (t) => {
       const { leader } = await tally.cluster()
       const page = await open(t, leader?.url ?? '')
@@ -344,6 +482,59 @@ describe('the console', skipFor(missingForBrowser()), () => {
       await page.reload() // from a node that has not seen the election
       await signIn(page, admin)
       await elected(page)
+    })
+
+    // This test is the last, because it leaves the cluster without a quorum.
+    test('says what it knows while the nodes fail', async (t) => {
+      for (const group of ['outage', 'behind']) await tally.set(group, 'likes', 9999)
+      const { n1, n2, n3 } = cluster.nodes
+      const page = await open(t, n1.replace('127.0.0.1', 'localhost'))
+      await page.evaluate("location.hash = 'outage'")
+      await signIn(page, token({ role: 'service' }, secret))
+      await page.locator('#group:not(.old) output', { hasText: '9,999' }).waitFor()
+      await cluster.run('kill', 'n1')
+      await page.getByText(new RegExp(`Connected to (${new URL(n2).host}|${new URL(n3).host})`)).waitFor()
+
+      await cluster.run('kill', 'n2')
+      await page.getByText(`${new URL(n3).host} is not ready`).waitFor()
+      await page.locator('#group', { hasText: /These values may be old.*9,999/s }).waitFor()
+      await page.getByRole('button', { name: 'Increase likes' }).click()
+      await page.getByText('Increase likes in outage is pending').waitFor()
+      await page.evaluate("location.hash = 'behind'")
+      await page.locator('#group', { hasText: /^\s*behind.*(These values may be old|Not known yet)/s }).waitFor()
+      assert.equal(await page.locator('#group:not(.old) output').count(), 0)
+      // Reads hang now, and a browser has only six connections.
+      const reading = await page.getByRole('searchbox').evaluate((/** @type {HTMLInputElement} */ input) => {
+        const { fetch } = window
+        const signals = []
+        window.fetch = (url, init) => {
+          signals.push(init.signal)
+          return fetch(url, init)
+        }
+        for (const letter of 'a long prefix') {
+          input.value += letter
+          input.dispatchEvent(new Event('input', { bubbles: true }))
+        }
+        window.fetch = fetch
+        return signals.filter(({ aborted }) => !aborted).length
+      })
+      assert.equal(reading, 1)
+      await page.locator('#groups', { hasText: 'Not known yet' }).waitFor()
+
+      await cluster.run('kill', 'n3')
+      await page.getByText('No node answers').waitFor()
+      // The script starts no node without a quorum.
+      const { TALLY_TOKEN: _, ...env } = cluster.environment
+      const flags = [`--data-dir=${path.join(cluster.directory, 'n2/data')}`, '--node-id=n2', `--http-addr=${new URL(n2).host}`, `--peer-addr=127.0.0.1:${Number(env.TALLY_PEER_PORT) + 1}`]
+      const node = spawn(path.join(cluster.directory, 'tally'), ['serve', ...flags], { env, stdio: 'ignore' })
+      const ended = once(node, 'exit')
+      t.after(() => node.kill('SIGKILL') && ended)
+      // The node has not applied its log, so it does not know that this page belongs to a member.
+      await page.getByRole('link', { name: 'Open its console' }).click()
+      await signIn(page, admin)
+      await page.evaluate("location.hash = 'outage'")
+      for (const place of ['#total', '#memory', '#group']) await page.locator(place, { hasText: 'Not known yet' }).waitFor()
+      assert.doesNotMatch(await page.locator('#dashboard').innerText(), /\b0 B\b|No counters/)
     })
   })
 
