@@ -6,7 +6,8 @@ import { query } from './requests/queries.js'
 import { QUEUED } from './pagequeue/queued.js'
 import { Rankings, contributorsPath, rankingPath } from './requests/rankings.js'
 import { EVENT } from './constants.js'
-import { checkOptions } from './parameters.js'
+import { liveContribution } from './contribution.js'
+import { checkCallback, checkGroup, checkKey, checkOptions } from './parameters.js'
 import { Session } from './session.js'
 import { consume } from './subscribe/consumer.js'
 import { Following } from './subscribe/following.js'
@@ -207,6 +208,18 @@ export class Client {
   /** @type {LiveQueries['live']} */
   live(parts, callback, options) {
     return this.#live.live(parts, callback, options)
+  }
+
+  /**
+   * @param {string} group
+   * @param {string} key
+   * @param {(shown: import('../types/index.d.ts').ShownContribution) => void} callback
+   */
+  liveContribution(group, key, callback) {
+    checkGroup(group)
+    checkKey(key)
+    checkCallback(callback)
+    return liveContribution(/** @type {any} */ (this), group, key, callback)
   }
 
   /** @type {Following['watch']} */

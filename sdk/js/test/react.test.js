@@ -5,6 +5,7 @@ import { test } from 'node:test'
 import { act, createElement as h, useLayoutEffect } from 'react'
 import { renderToString } from 'react-dom/server'
 import { QUEUED, Queued, SETTLED } from '../src/pagequeue/queued.js'
+import { liveContribution } from '../src/contribution.js'
 import { Emitter } from '../src/emitter.js'
 import { useContribution, useContributors, useCounter, useRanking } from '../src/react/index.js'
 import { mount } from './dom.js'
@@ -117,6 +118,23 @@ test('a like shows at once, and counts once if the stream is faster than the rep
   await tally.answer('contribute 1')
   await tally.answer('query', likes(2, 8, 1))
   assert.deepEqual([seen, buttons()[0].getAttribute('aria-busy')], [['♡7', '♥8', '♥9'], 'false'])
+})
+
+test('liveContribution shares the state of a hook, and is silent after stop', async (t) => {
+  const { tally, seen, update } = await button(t)
+  /** @type {unknown[]} */
+  const shown = []
+  const like = liveContribution(/** @type {any} */ (tally), 'post:1', 'likes', ({ counter, value, pending }) => shown.push([counter, value, pending]))
+  await act(async () => {})
+  await act(async () => void like.toggle())
+  like.stop()
+  like.stop()
+  await tally.answer('contribute 1')
+  await tally.answer('query', likes(2, 9, 1))
+  assert.deepEqual(shown, [[7, 0, false], [8, 1, true]])
+  assert.deepEqual([seen.at(-1), tally.started, tally.streams.size], ['♥9', 1, 1])
+  await update(null)
+  assert.equal(tally.streams.size, 0)
 })
 
 test('a like that is taken back does not return with a slow stream', async (t) => {

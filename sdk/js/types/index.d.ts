@@ -269,6 +269,28 @@ export type Operation =
   | { op: 'confirmHold'; group: string; hold: string } & Settlement
   | { op: 'releaseHold'; group: string; hold: string }
 
+/** A counter and the user's contribution to it, as a page should show them. */
+export interface ShownContribution {
+  /** The counter, with the user's change already in it. `undefined` until it is loaded. */
+  counter: Int64 | undefined
+  /** The user's contribution. It is 0 if there is none, and until it is loaded. */
+  value: Int64
+  /** True while a change is under way. */
+  pending: boolean
+  /** Why the last change has failed, or else why the nodes refuse to show the counter. */
+  error: TallyError | undefined
+}
+
+export interface ContributionActions {
+  /** Contributes 1, or withdraws the contribution if there is one. */
+  toggle: () => Promise<void>
+  /**
+   * Sets the contribution; 0 withdraws it. It is shown at once, and rolled back if it fails.
+   * The promise never rejects: see `error`.
+   */
+  set: (value: Int64) => Promise<void>
+}
+
 /**
  * A condition of a `batch`. It sees the earlier operations, and what is missing counts as 0. If it is
  * not met, nothing is changed, and the call is rejected with the reason `condition_failed`. The error
@@ -800,6 +822,11 @@ export interface Chat {
    * user may have another tab.
    */
   keepContribution(group: string, key: string, options?: KeepOptions): () => void
+  /**
+   * Follows a counter and the user's contribution for a like button or a vote, as the React hook
+   * `useContribution` does. Each click is shown at once, and the last one wins.
+   */
+  liveContribution(group: string, key: string, callback: (shown: ShownContribution) => void): ContributionActions & { stop: () => void }
   contribution(group: string, key: string, options?: Contributor & CallOptions): Promise<Contribution>
   /** Returns all counters of a group, each with the user's contribution. */
   contributions(group: string, options?: Contributor & CallOptions): Promise<Record<string, Contribution>>

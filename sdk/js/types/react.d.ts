@@ -1,6 +1,6 @@
 // The types of tally-sdk/react. Each hook keeps its numbers current while its component is mounted.
 
-import type { Chat, ContributorsPage, Int64, RankOptions, RankingPage, TallyError } from './index.d.ts'
+import type { Chat, ContributionActions, ContributorsPage, Int64, RankOptions, RankingPage, ShownContribution, TallyError } from './index.d.ts'
 
 export interface CounterOptions {
   /** The counter until the first result arrives, and on a server. A server component can read it. */
@@ -16,23 +16,7 @@ export interface CounterState {
   error: TallyError | undefined
 }
 
-export interface ContributionState {
-  /** The counter, with the user's change already in it. `undefined` until it is loaded. */
-  counter: Int64 | undefined
-  /** The user's contribution. It is 0 if there is none, and until it is loaded. */
-  value: Int64
-  /** True while a change is under way. */
-  pending: boolean
-  /** Why the last change has failed, or else why the nodes refuse to show the counter. */
-  error: TallyError | undefined
-  /** Contributes 1, or withdraws the contribution if there is one. */
-  toggle: () => Promise<void>
-  /**
-   * Sets the contribution; 0 withdraws it. The hook shows it at once, and rolls it back if it fails.
-   * The promise never rejects: see `error`.
-   */
-  set: (value: Int64) => Promise<void>
-}
+export interface ContributionState extends ShownContribution, ContributionActions {}
 
 export interface RankingOptions<Page extends RankingPage | ContributorsPage> extends RankOptions {
   /** The user or group in the middle of the page. */

@@ -31,6 +31,8 @@ declare namespace TIM {
   export type DeleteGroupCountersOptions = sdk.DeleteGroupCountersOptions
   export type BatchOperation = sdk.BatchOperation
   export type Operation = sdk.Operation
+  export type ShownContribution = sdk.ShownContribution
+  export type ContributionActions = sdk.ContributionActions
   export type Requirement = sdk.Requirement
   export type BatchResults<Operations extends readonly (Operation | Requirement)[]> = sdk.BatchResults<Operations>
   export type BatchGroupCountersOptions = sdk.BatchGroupCountersOptions
