@@ -37,19 +37,22 @@ const NUMBERS = new Map([
  * @property {unknown} [cause]
  */
 
+// An error lacks those of these fields that have no value.
+const OPTIONAL_FIELDS = /** @type {const} */ (['status', 'revision', 'key', 'value', 'expires', 'serverTimeMs', 'param', 'operation', 'requestId', 'idempotencyKey', 'retryAfterMs'])
+
 /**
  * `code` is a number of the original SDK. `reason` is an error code of docs/reference/errors.md, or one of
  * not_ready, unreachable, timeout, aborted, invalid_user, needs_bigint. `definite` means that the whole
  * call changed nothing.
  */
-export class TallyError extends Error {
+export class TallyError extends /** @type {new (message: string, options?: ErrorOptions) => Error & Details} */ (Error) {
   /**
    * @param {string} reason
    * @param {string} message
    * @param {Details} [details]
    */
   constructor(reason, message, details = {}) {
-    const { cause, code, definite = true, status, revision, key, value, expires, serverTimeMs, param, operation, requestId, idempotencyKey, retryAfterMs } = details
+    const { cause, code, definite = true, status } = details
     super(message, cause === undefined ? undefined : { cause })
     // Engines before ES2022 ignore the option.
     if (cause !== undefined) this.cause = cause
@@ -57,18 +60,7 @@ export class TallyError extends Error {
     this.reason = reason
     this.code = code ?? NUMBERS.get(reason) ?? ((status ?? 0) >= 500 ? SERVER_ERROR : INVALID_PARAMETER)
     this.definite = definite
-    // Fields without a value are absent.
-    if (status !== undefined) this.status = status
-    if (revision !== undefined) this.revision = revision
-    if (key !== undefined) this.key = key
-    if (value !== undefined) this.value = value
-    if (expires !== undefined) this.expires = expires
-    if (serverTimeMs !== undefined) this.serverTimeMs = serverTimeMs
-    if (param !== undefined) this.param = param
-    if (operation !== undefined) this.operation = operation
-    if (requestId !== undefined) this.requestId = requestId
-    if (idempotencyKey !== undefined) this.idempotencyKey = idempotencyKey
-    if (retryAfterMs !== undefined) this.retryAfterMs = retryAfterMs
+    for (const field of OPTIONAL_FIELDS) if (details[field] !== undefined) Reflect.set(this, field, details[field])
   }
 
   /**

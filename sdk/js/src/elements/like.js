@@ -1,8 +1,9 @@
 import { CounterElement } from './counter.js'
 
-// No border and no padding, so that the button is as high as a line of text.
+// The padding makes the button at least 24 pixels high, for fingers. The margin takes it back, so that
+// the button needs no more room than a line of text.
 const STYLE = `
-  button { display: inline-flex; align-items: baseline; gap: .3em; padding: 0; border: 0; background: none; color: inherit; font: inherit; cursor: pointer }
+  button { display: inline-flex; align-items: baseline; gap: .3em; padding: 4px 0; margin: -4px 0; border: 0; background: none; color: inherit; font: inherit; cursor: pointer }
   button:disabled { display: none }
   [part~=icon] { width: 1em; height: 1em; align-self: center; fill: none; stroke: currentColor; stroke-width: 2 }
   [part~=pressed] [part~=icon] { fill: currentColor }`

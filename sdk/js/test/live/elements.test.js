@@ -43,6 +43,11 @@ test('the like button on a local cluster', skipFor(missingForBrowser()), async (
   await Promise.all([ann.goto(site), bob.goto(site)])
 
   await button(ann, 'Like 13', false).waitFor()
+  assert.ok((await button(ann, 'Like 13', false).boundingBox()).height >= 24, 'the button is too small for a finger')
+  const phone = await (await ann.context().browser().newContext({ isMobile: true, viewport: { width: 360, height: 700 } })).newPage()
+  await phone.goto(site)
+  assert.equal(await phone.evaluate('innerWidth'), 360)
+  await phone.close()
   await ann.keyboard.press('Tab')
   await ann.keyboard.press('Space')
   await button(ann, 'Like 14', true).waitFor()
