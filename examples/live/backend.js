@@ -53,7 +53,9 @@ export function backend(tally, secret, endpoints) {
   return new Map(Object.entries({
     // A real backend checks a password here. Or the nodes accept the tokens of your provider.
     async '/sign-in'(/** @type {any} */ { name }) {
-      if (typeof name !== 'string' || !/^\P{C}{1,24}$/u.test(name)) throw new RangeError('Enter a name of 1 to 24 characters.')
+      if (typeof name !== 'string' || !/^.{1,24}$/su.test(name)) throw new RangeError('Enter a name of 1 to 24 characters.')
+      // Persian, Indic scripts and emoji need the zero-width joiner and non-joiner.
+      if (/(?!\p{Join_Control})\p{C}/u.test(name)) throw new RangeError('Enter a name without invisible control characters.')
       // A real backend adds coins after a payment, with the payment's ID.
       await tally.increase(walletOf(name), 'coins', { value: WELCOME_COINS, once: 'welcome' }).catch(ignoreRepeat)
       return { token: sign(secret, name), endpoints, now: Date.now() }

@@ -11,14 +11,12 @@ tally.on('netStateChange', ({ data }) => view.showProblem(data.state === 'connec
 
 // The client puts all live queries on one connection. The text of an error is for you, not for visitors.
 for (const { group } of POSTS) {
-  tally.live([{ group, mine: true }], ([{ counters, contributions, error }]) => {
-    if (error) console.error(error)
-    view.showPost(group, counters ?? {}, Boolean(contributions?.likes?.value))
-  })
+  // A click shows at once, and the last one wins, also while the browser is offline.
+  const like = tally.liveContribution(group, 'likes', (shown) => view.showLike(group, shown))
+  view.onLike(group, like.toggle)
+  tally.live([{ group, keys: ['views'] }], ([{ counters, error }]) => (error ? console.error(error) : view.showViews(group, counters.views)))
 }
-tally.live([{ ranking: 'most-liked', limit: 3 }], ([{ entries }]) => view.showMostLiked(entries ?? []))
-
-view.onLike((group, liked) => (liked ? tally.contribute(group, 'likes') : tally.withdraw(group, 'likes')))
+tally.live([{ ranking: 'most-liked', limit: 3 }], ([{ entries, error }]) => (error ? console.error(error) : view.showMostLiked(entries)))
 
 // The client sends views in batches, within the rate limit.
 view.onSeen((group) => tally.increase(group, 'views').catch(console.error))

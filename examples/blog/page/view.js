@@ -1,4 +1,4 @@
-// Draws the page. It knows nothing of Tally.
+// Draws the page. It makes no calls.
 
 import { POSTS } from './posts.js'
 
@@ -12,6 +12,7 @@ const cards = new Map(POSTS.map(({ group, topic, title, minutes }, i) => {
   card.id = group
   find('small', card).textContent = `${topic} · ${minutes} min`
   find('h2', card).textContent = title
+  find('button svg', card).ariaLabel = `Like “${title}”`
   paint(find('.cover', card), i)
   return [group, card]
 }))
@@ -33,29 +34,52 @@ function paint(cover, seed) {
   })
 }
 
+/** @type {Set<string>} the posts with a click that the client still sends */
+const clicked = new Set()
+
 /**
- * A post whose counters do not exist has no numbers, and cannot be liked.
- *
  * @param {string} group
- * @param {Record<string, number | bigint>} counters
- * @param {boolean} liked
+ * @param {import('../../../sdk/js/types/index.d.ts').ShownContribution} like
  */
-export function showPost(group, { likes, views }, liked) {
-  const card = cards.get(group)
-  find('.likes', card).textContent = likes === undefined ? '' : format(likes)
-  find('.views', card).textContent = views === undefined ? '' : format(views)
-  find('button', card).disabled = likes === undefined
-  find('button', card).ariaPressed = String(liked)
+export function showLike(group, { counter, value, pending, error }) {
+  const button = find('button', cards.get(group))
+  find('.likes', button).textContent = counter === undefined ? '' : format(counter)
+  button.disabled = counter === undefined
+  button.ariaPressed = String(value > 0)
+  if (error) console.error(error)
+  if (pending) return void clicked.add(group)
+  if (clicked.has(group)) showProblem(error ? 'Your click was not saved. Please try again later.' : '')
+  clicked.delete(group)
 }
+
+/**
+ * @param {string} group
+ * @param {number | bigint | undefined} views
+ */
+export function showViews(group, views) {
+  find('.views', cards.get(group)).textContent = views === undefined ? '' : format(views)
+}
+
+/** @type {Map<string, HTMLElement>} each post keeps its row, so that its link keeps the keyboard's focus */
+const rows = new Map(POSTS.map(({ group, title }) => {
+  const row = find('#entry').content.firstElementChild.cloneNode(true)
+  Object.assign(find('a', row), { href: `#${group}`, textContent: title })
+  return [group, row]
+}))
 
 /** @param {{group: string, value: number | bigint}[]} entries */
 export function showMostLiked(entries) {
-  find('#top').replaceChildren(...entries.filter(({ value }) => value > 0).map(({ group, value }) => {
-    const item = find('#entry').content.firstElementChild.cloneNode(true)
-    Object.assign(find('a', item), { href: `#${group}`, textContent: POSTS.find((post) => post.group === group)?.title ?? group })
-    find('b', item).textContent = format(value)
-    return item
-  }))
+  const [list, focused] = [find('#top'), find('#top a:focus')]
+  const liked = entries.filter(({ group, value }) => value > 0 && rows.has(group))
+  liked.forEach(({ group, value }, i) => {
+    const row = rows.get(group)
+    find('b', row).textContent = format(value)
+    if (list.children[i] !== row) list.insertBefore(row, list.children[i] ?? null)
+  })
+  while (list.children.length > liked.length) list.lastChild.remove()
+  // A row that moves or leaves loses the focus.
+  if (focused) (focused.isConnected ? focused : find('#top li:last-child a'))?.focus({ preventScroll: true })
+  find('#no-likes').hidden = liked.length > 0
 }
 
 /** @param {string} text */
@@ -63,20 +87,12 @@ export function showProblem(text) {
   find('#problem').textContent = text
 }
 
-/** @param {(group: string, liked: boolean) => Promise<unknown>} change */
-export function onLike(change) {
-  for (const [group, card] of cards) {
-    const button = find('button', card)
-    button.addEventListener('click', async () => {
-      if (button.ariaBusy) return
-      button.ariaBusy = 'true'
-      await change(group, button.ariaPressed !== 'true').then(() => showProblem(''), (error) => {
-        console.error(error)
-        showProblem(error.definite ? 'Your click was not saved. Please try again later.' : 'Your click will be saved when the connection is back.')
-      })
-      button.ariaBusy = null
-    })
-  }
+/**
+ * @param {string} group
+ * @param {() => void} toggle
+ */
+export function onLike(group, toggle) {
+  find('button', cards.get(group)).onclick = toggle
 }
 
 /** @param {(group: string) => void} seen called once for each post, when half of it is on the screen */

@@ -5,6 +5,7 @@ import { ANSWERS, GIFTS, STREAMS } from './catalog.js'
 /**
  * @typedef {import('../../../sdk/js/types/index.d.ts').ContributorsPage} ContributorsPage
  * @typedef {import('../../../sdk/js/types/index.d.ts').RankingPage} RankingPage
+ * @typedef {import('../../../sdk/js/types/index.d.ts').ShownContribution} ShownContribution
  */
 
 const PROBLEM_MS = 6000
@@ -48,6 +49,13 @@ let user = ''
 let problemTimer = 0
 /** @type {number | undefined} */
 let likes
+let ended = false
+/** @type {Map<string, ShownContribution>} by answer */
+const votes = new Map()
+/** @type {string | undefined} */
+let lastVote
+/** @type {ShownContribution | undefined} */
+let lastLike
 
 /**
  * Asks for a name until the backend accepts one. A tab remembers its name.
@@ -104,7 +112,10 @@ export function showError(error, text) {
 }
 
 export function showEnd() {
-  showProblem('This stream has ended.')
+  ended = true
+  $('#ended').textContent = 'This stream has ended.'
+  $('.badges').replaceChildren()
+  for (const button of document.querySelectorAll('main button')) button.setAttribute('disabled', '')
 }
 
 /**
@@ -120,6 +131,7 @@ function explain(error, text) {
 
 /** @param {Record<string, number | bigint>} counters */
 export function showCounters(counters) {
+  if (ended) return
   $('#viewers').textContent = format(counters.viewers)
   $('#coins').textContent = format(counters.gifts)
   if (likes !== undefined && counters.likes > likes && $('#hearts').children.length < HEARTS_MAX) {
@@ -130,30 +142,51 @@ export function showCounters(counters) {
   }
   likes = Number(counters.likes)
 
-  const votes = [...ANSWERS.keys()].reduce((sum, key) => sum + Number(counters[key] ?? 0), 0)
-  $('#votes').textContent = `${format(votes)} ${votes === 1 ? 'vote' : 'votes'}`
+  const total = [...ANSWERS.keys()].reduce((sum, key) => sum + Number(counters[key] ?? 0), 0)
+  $('#votes').textContent = `${format(total)} ${total === 1 ? 'vote' : 'votes'}`
   for (const [key, button] of answers) {
-    const share = `${Math.round((100 * Number(counters[key] ?? 0)) / (votes || 1))}%`
+    const share = `${Math.round((100 * Number(counters[key] ?? 0)) / (total || 1))}%`
     $('b', button).textContent = share
     button.style.setProperty('--share', share)
   }
 }
 
-/** @param {Record<string, {value: number | bigint}>} contributions */
-export function showVote(contributions) {
+/**
+ * @param {string} answer
+ * @param {ShownContribution} vote
+ */
+export function showVote(answer, vote) {
+  if (answer === lastVote) reportTakenBack(votes.get(answer), vote)
+  votes.set(answer, vote)
+  // Until the cluster has a new vote, the user still contributes to the earlier answer.
+  const pending = [...votes.keys()].filter((key) => votes.get(key)?.pending)
+  const chosen = pending.find((key) => key === lastVote) ?? pending[0]
   for (const [key, button] of answers) {
-    button.ariaPressed = String(contributions[key]?.value > 0)
+    const { counter, value = 0 } = votes.get(key) ?? {}
+    button.toggleAttribute('disabled', ended || counter === undefined)
+    button.ariaPressed = String(chosen ? key === chosen : value > 0)
+    button.ariaBusy = key === chosen ? 'true' : null
   }
 }
 
-/**
- * @param {boolean} liked
- * @param {number} count
- */
-export function showLike(liked, count) {
+/** @param {ShownContribution} like */
+export function showLike(like) {
+  if (ended || like.counter === undefined) return
   $('#like').removeAttribute('disabled')
-  $('#like').ariaPressed = String(liked)
-  $('#likes').textContent = format(count)
+  $('#like').ariaPressed = String(like.value > 0)
+  $('#likes').textContent = format(like.counter)
+  reportTakenBack(lastLike, like)
+  lastLike = like
+}
+
+/**
+ * While a click is pending, the client still sends it, whatever its error says.
+ *
+ * @param {ShownContribution | undefined} before
+ * @param {ShownContribution} now
+ */
+function reportTakenBack(before, { pending, error }) {
+  if (before?.pending && !pending && error) showError(error, 'Your like or vote was not saved, and has been taken back. Please try again.')
 }
 
 /** @param {number | bigint} [coins] */
@@ -186,7 +219,7 @@ export function showGivers({ entries, count }, mine) {
  */
 export function showBusiest({ entries, sum }, current) {
   $('#everybody').textContent = `${format(sum)} watching`
-  const list = $('#streams')
+  const [list, focused] = [$('#streams'), $('#streams a:focus')]
   entries.flatMap(({ group, value }) => {
     const row = streams.get(group)
     if (!row) return []
@@ -194,6 +227,7 @@ export function showBusiest({ entries, sum }, current) {
     $('a', row).ariaCurrent = String(group === current)
     return [row]
   }).forEach((row, i) => list.children[i] === row || list.insertBefore(row, list.children[i] ?? null))
+  focused?.focus({ preventScroll: true }) // a row that moves loses the focus
 }
 
 /** @param {number[]} minutes likes gained in each, oldest first */
@@ -207,39 +241,43 @@ export function showMinutes(minutes) {
   })
 }
 
-/**
- * Runs the action of a button. Further clicks are ignored until it ends.
- *
- * @param {HTMLElement} button
- * @param {() => Promise<unknown>} action
- */
-function onClick(button, action) {
-  button.removeAttribute('disabled')
-  button.onclick = async () => {
-    if (button.ariaBusy) return
-    button.ariaBusy = 'true'
-    await action().catch(showFailedClick)
-    button.ariaBusy = null
+/** @param {() => unknown} toggle */
+export function onLike(toggle) {
+  $('#like').onclick = () => {
+    showProblem('')
+    toggle()
   }
 }
 
-/** @param {{definite?: boolean}} error */
-function showFailedClick(error) {
-  showError(error, error.definite ? 'Your click was not saved. Please try again later.' : 'Your click may not have been saved.')
-  problemTimer = window.setTimeout(() => showProblem(''), PROBLEM_MS)
+/**
+ * @param {string} answer
+ * @param {() => unknown} vote
+ */
+export function onVote(answer, vote) {
+  answers.get(answer)?.addEventListener('click', () => {
+    showProblem('')
+    lastVote = answer
+    vote()
+  })
 }
 
-/** @param {() => Promise<unknown>} toggle runs for every click, because the client keeps their order */
-export function onLike(toggle) {
-  $('#like').onclick = () => toggle().catch(showFailedClick)
-}
-
-/** @param {(answer: string) => Promise<unknown>} vote */
-export function onVote(vote) {
-  for (const [key, button] of answers) onClick(button, () => vote(key))
-}
-
-/** @param {(gift: string) => Promise<unknown>} send */
+/** @param {(gift: string) => Promise<unknown>} send runs for every tap, even while earlier ones are under way */
 export function onGift(send) {
-  for (const [name, button] of gifts) onClick(button, () => send(name))
+  for (const [name, button] of gifts) {
+    let underWay = 0
+    button.removeAttribute('disabled')
+    button.onclick = async () => {
+      underWay++
+      button.ariaBusy = 'true'
+      await send(name).catch(showFailedGift)
+      underWay--
+      if (underWay === 0) button.ariaBusy = null
+    }
+  }
+}
+
+/** @param {unknown} error */
+function showFailedGift(error) {
+  showError(error, 'Your gift may not have been sent. Check your coins before you send it again.')
+  problemTimer = window.setTimeout(() => showProblem(''), PROBLEM_MS)
 }

@@ -9,7 +9,7 @@ import { skipFor } from './cluster.js'
 import { startExample } from './example.js'
 import { record } from './recorder.js'
 
-test('the blog loads with five requests, and counts each view and like once', skipFor(missingForBrowser()), async (t) => {
+test('the blog loads with seven requests, and counts each view and like once', skipFor(missingForBrowser()), async (t) => {
   const starting = startExample('blog', '--empty')
   t.after(async () => assert.deepEqual(await (await starting).stop(), [0, null]))
   const recorder = await record(t)
@@ -51,7 +51,7 @@ test('the blog loads with five requests, and counts each view and like once', sk
     const requests = all.filter((name) => !/batch|increase/.test(name))
     t.diagnostic(`load ${views}: ${requests.join(', ')}; ${all.length} with the views`)
     assert.ok(requests.includes('OPTIONS /v1/query') || views === 2, 'preflights are recorded')
-    assert.ok(requests.includes('POST /v1/query') && requests.length <= 5, requests.join())
+    assert.ok(requests.includes('POST /v1/query') && requests.length <= 7, requests.join())
     return page
   }
 
@@ -82,4 +82,34 @@ test('the blog loads with five requests, and counts each view and like once', sk
 
   await bob.setViewportSize({ width: 360, height: 800 })
   assert.equal(await bob.evaluate('document.documentElement.scrollWidth'), 360)
+
+  await t.test('the ranking leaves the focus on its post', async () => {
+    await ann.locator('#top').getByRole('link', { name: POSTS[0].title }).focus()
+    await like(bob, 1)
+    await ann.locator('#top li:nth-child(2)', { hasText: POSTS[0].title }).waitFor()
+    assert.equal(await ann.locator(':focus').count(), 1)
+    assert.equal(await ann.locator(':focus').textContent(), POSTS[0].title)
+  })
+  await Promise.all([ann.close(), bob.close()])
+
+  await t.test('nothing is claimed while no node answers, and a second tap takes a like back', async () => {
+    const page = await first.newPage()
+    await page.addInitScript('delete window.WebSocket') // so that the routes see every call
+    await page.route('**/v1/**', (route) => route.abort())
+    await page.goto(example.url)
+    const heart = page.getByRole('button', { name: `Like “${POSTS[9].title}”` })
+    assert.ok(await heart.isDisabled())
+    assert.doesNotMatch(await page.locator('aside').ariaSnapshot(), /No likes/)
+    await page.unrouteAll()
+
+    await heart.getByText('0').waitFor()
+    await page.route('**/v1/**', (route) => route.abort())
+    for (const pressed of ['true', 'false']) {
+      await heart.click()
+      assert.equal(await heart.getAttribute('aria-pressed'), pressed)
+    }
+    await page.unrouteAll()
+    await page.waitForFunction("!Object.keys(localStorage).some((name) => name.startsWith('tally-change '))")
+    assert.equal((await reader.get(POSTS[9].group)).likes, 0)
+  })
 })

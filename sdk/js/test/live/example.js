@@ -6,7 +6,7 @@ import readline from 'node:readline'
 import { root } from './cluster.js'
 
 /**
- * @param {'live' | 'blog'} name
+ * @param {'live' | 'blog' | 'chat'} name
  * @param {...string} options of start.js
  */
 export async function startExample(name, ...options) {
@@ -24,10 +24,12 @@ export async function startExample(name, ...options) {
     throw new Error(`the example has ended without printing ${pattern}`)
   }
   const endpoints = (await printed(/(?<=^The nodes: ).*/)).split(' ')
+  const adminToken = name === 'live' ? await printed(/^eyJ\S+/) : undefined
   const url = await printed(/(?<=^Open )\S+/)
   return {
     url,
     endpoints,
+    adminToken,
     killLeader() {
       child.stdin.write('\n')
       return printed(/The leader n\d was killed/)

@@ -11,7 +11,6 @@ import { skipFor } from './cluster.js'
 import { startExample } from './example.js'
 
 const PATIENCE_MS = 60_000
-const OUTAGE_CHECK = JSON.stringify({ reads: [{ group: 'live:sunset' }] })
 const NO_LEADER = { code: 'no_leader', definite: true, status: 503, detail: 'there is no leader' }
 
 /**
@@ -74,17 +73,17 @@ test('the live stream counts each of three users once, while the leader is kille
   const example = await starting
 
   const names = ['Ann', 'Bob', '<b>Zoë</b>']
-  /** @type {Set<string>[]} the different reads of each page; on a busy machine, a stream may precede the socket */
+  /** @type {Set<string>[]} the different queries of each page's chart; on a busy machine, a stream may precede the socket */
   const reads = names.map(() => new Set())
   const sentOnSocket = new Set()
   const pages = await Promise.all(names.map(async (name, i) => {
     const page = await browser.newPage({ reducedMotion: 'reduce', viewport: { width: i === 2 ? 360 : 1000, height: 800 } })
     page.on('pageerror', (error) => assert.fail(error))
-    page.on('request', (request) => /\/v1\/(?!batch)/.test(request.url()) && request.postData() !== OUTAGE_CHECK && reads[i].add(request.postData() ?? request.url()))
+    page.on('request', (request) => request.postData()?.includes('minutes:') && reads[i].add(String(request.postData())))
     page.on('websocket', (socket) => socket.on('framesent', ({ payload }) => {
       const { body, path = '' } = JSON.parse(String(payload))
       sentOnSocket.add(path)
-      if (body && !path.startsWith('/v1/batch') && JSON.stringify(body) !== OUTAGE_CHECK) reads[i].add(JSON.stringify(body))
+      if (JSON.stringify(body)?.includes('minutes:')) reads[i].add(JSON.stringify(body))
     }))
     await example.join(page, name)
     return page
@@ -101,11 +100,11 @@ test('the live stream counts each of three users once, while the leader is kille
     for (const name of ['Like', 'The lake', page === ann ? 'Gem' : 'Star']) await click(page, name)
   }))
   await shows(pages, { likes: '3', hour: '3 in the last hour', poll: '3 votes 100% 0% 0%', pressed: 'The lake ♥' })
-  assert.deepEqual(reads.map(({ size }) => size), [1, 1, 1])
+  assert.ok(reads.every(({ size }) => size === 1), 'all live numbers share one query')
 
   // Visitors never see the text of an error.
   await ann.route('**/gifts', (route) => route.fulfill({ status: 503, body: 'start the nodes' }), { times: 2 })
-  await Promise.all([click(ann, 'Crown'), ann.getByText('Your click may not have been saved.', { exact: true }).waitFor()])
+  await Promise.all([click(ann, 'Crown'), ann.getByText('Your gift may not have been sent. Check your coins before you send it again.', { exact: true }).waitFor()])
 
   await example.killLeader()
   await Promise.all([click(ann, 'Like'), click(bob, 'The summit').then(() => click(bob, 'Crown')), click(zoe, 'Gem')])
@@ -176,4 +175,63 @@ test('the live stream counts each of three users once, while the leader is kille
   for (const wrong of [{ ...gift, token: `${token.slice(0, -4)}AAAA` }, { ...gift, gift: 'Castle' }, { ...gift, id: '' }, null]) assert.equal((await post('gifts', wrong)).status, 400)
   assert.equal((await post('sign-in', { name: '' })).status, 400)
   assert.equal((await fetch(`${example.url}backend.js`)).status, 404)
+  for (const name of ['علی\u200cرضا', '👩\u200d🚀']) assert.equal((await post('sign-in', { name })).status, 200)
+  assert.match(await (await post('sign-in', { name: 'A\u202enn' })).text(), /control characters/)
+
+  await Promise.all(pages.map((page) => page.close()))
+  const page = await browser.newPage({ reducedMotion: 'reduce' })
+  page.on('pageerror', (error) => assert.fail(error))
+  await page.addInitScript('delete window.WebSocket') // so that the routes see every call
+  await page.clock.install()
+  await example.join(page, 'Dee')
+  await page.locator('#me').getByText('Dee').waitFor() // only now does the tab remember the name
+  await page.goto(`${example.url}?stream=live:fjord`)
+  await shows([page], { likes: '0', wallet: '300 coins left' })
+  const tap = (/** @type {string} */ name) => page.getByRole('button', { name }).click()
+  const goOffline = () => page.route('**/v1/**', (route) => route.abort())
+
+  await t.test('the last of three votes counts, and so does each gift during a stall', async () => {
+    await goOffline()
+    for (const answer of ['The lake', 'The forest', 'The lake']) await tap(answer)
+    await shows([page], { pressed: 'The lake' })
+    await page.unrouteAll()
+    await page.locator('[aria-busy]').waitFor({ state: 'detached' })
+    await shows([page], { pressed: 'The lake', poll: '1 vote 100% 0% 0%', problem: '' })
+
+    /** @type {import('playwright-core').Route[]} */
+    const stalled = []
+    await page.route('**/gifts', (route) => void stalled.push(route))
+    for (let i = 0; i < 3; i++) await tap('Star')
+    await until(() => stalled.length === 3)
+    await Promise.all(stalled.map((route) => route.continue()))
+    await page.unrouteAll()
+    await shows([page], { wallet: '270 coins left' })
+  })
+
+  await t.test('a like and a vote that are too old to be sent are taken back', async () => {
+    await goOffline()
+    await page.evaluate('{ const { now } = Date; Date.now = () => now() - 13 * 60_000; globalThis.catchUp = () => (Date.now = now) }')
+    for (const name of ['Like', 'The summit']) await tap(name)
+    await page.clock.fastForward(20_000) // the calls time out
+    await shows([page], { likes: '1', pressed: 'The summit ♥' })
+    await page.evaluate('void catchUp()')
+    await page.unrouteAll()
+    await page.evaluate("dispatchEvent(new Event('online'))")
+    await shows([page], { likes: '0', pressed: 'The lake', problem: 'Your like or vote was not saved, and has been taken back. Please try again.' })
+  })
+
+  await t.test('a stream stays ended after a late gift', async () => {
+    const admin = connect(example.endpoints, { token: example.adminToken })
+    t.after(() => admin.destroy())
+    await page.route('**/gifts', async (route) => {
+      await admin.batch(['likes', 'Star'].map((key) => ({ op: 'delete', group: 'live:fjord', key })))
+      await route.continue()
+    })
+    await click(page, 'Star')
+    await page.locator('#ended').getByText('This stream has ended.').waitFor()
+    await page.clock.fastForward(10_000)
+    await shows([page], { problem: '' })
+    assert.ok(await page.locator('#ended').isVisible())
+    assert.equal(await page.locator('main button:enabled, .live').count(), 0)
+  })
 })

@@ -124,9 +124,8 @@ describe("a room written for Tencent's SDK", skipFor(missingForBrowser()), () =>
     assert.deepEqual({ ...types, ...TIM.TYPES }, types)
   })
 
-  test("keeps its chat with Tencent, on the example's page", async (t) => {
-    const example = readFileSync(new URL('../../../../examples/chat.html', import.meta.url), 'utf8')
-    const html = example.replace("['https://tally.example.com']", JSON.stringify(cluster.endpoints))
+  test("keeps its chat with Tencent, if it loads both scripts", async (t) => {
+    const html = read('room/beside.html').replace("['https://tally.example.com']", JSON.stringify(cluster.endpoints))
     const page = await visit(t, 'ann', { '/': html, '/tally.js': tallySDK(), '/tencent-chat.js': tencentSDK() })
     await page.getByText('Like').click()
     await shows(page, 'likes', '1')

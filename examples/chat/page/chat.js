@@ -1,0 +1,102 @@
+// Every call of the page, with the names of Tencent Cloud Chat's Web SDK.
+
+import TIM from '../../../sdk/js/src/index.js'
+
+const groupID = '@TGS#aRoom'
+const key = 'likes'
+const LOG_LINES_MAX = 20
+
+/** @type {(id: string) => any} */
+const $ = (id) => document.getElementById(id)
+
+let waiting = 0
+let lastCall = Promise.resolve()
+
+enter().catch((error) => {
+  console.error(error)
+  $('status').textContent = 'The room is not available right now. Please reload the page.'
+})
+
+async function enter() {
+  const { userID, userSig, endpoints } = await (await fetch('sign-in', { method: 'POST', body: '{}' })).json()
+  const tim = TIM.create({ SDKAppID: 0, endpoints })
+  await tim.login({ userID, userSig })
+
+  // Every window receives this event, including the one that has made the write.
+  let updated = false
+  tim.on(TIM.EVENT.GROUP_COUNTER_UPDATED, ({ data }) => {
+    log(`GROUP_COUNTER_UPDATED: ${data.key} is ${data.value}`)
+    if (data.key !== key) return
+    updated = true
+    $('likes').textContent = data.value
+  })
+  await tim.joinGroup({ groupID })
+
+  const get = async () => (await tim.getGroupCounters({ groupID, keyList: [key] })).data.counters[key] ?? 0
+  const first = await get()
+  if (!updated) $('likes').textContent = first // otherwise the event may be newer
+
+  onClick('get', get)
+  onClick('set', async (value) => (await tim.setGroupCounters({ groupID, counters: { [key]: value } })).data.counters[key])
+  onClick('increase', async (value) => (await tim.increaseGroupCounter({ groupID, key, value })).data.value)
+  onClick('decrease', async (value) => (await tim.decreaseGroupCounter({ groupID, key, value })).data.value)
+  document.querySelector('fieldset')?.removeAttribute('disabled')
+  countWaiting(0)
+}
+
+/**
+ * Makes one call for each click, in the order of the clicks.
+ *
+ * @param {string} name of the button
+ * @param {(value: number) => Promise<number | bigint>} call returns the counter
+ */
+function onClick(name, call) {
+  $(name).onclick = () => {
+    if (!$('value').reportValidity()) return
+    const value = $('value').valueAsNumber
+    countWaiting(1)
+    lastCall = lastCall
+      .then(() => withinRateLimit(() => call(value)))
+      .then((counter) => log(`${name}: ${key} is ${counter}`), (error) => showFailure(name, error))
+      .finally(() => countWaiting(-1))
+  }
+}
+
+/**
+ * A call over the rate limit has changed nothing, so it is safe to make it again.
+ *
+ * @template T
+ * @param {() => Promise<T>} call
+ */
+async function withinRateLimit(call) {
+  for (;;) {
+    try {
+      return await call()
+    } catch (/** @type {any} */ error) {
+      if (error.reason !== 'rate_limited') throw error
+      await new Promise((resolve) => setTimeout(resolve, error.retryAfterMs ?? 1000))
+    }
+  }
+}
+
+/** @param {number} change */
+function countWaiting(change) {
+  waiting += change
+  $('status').textContent = waiting === 0 ? 'No calls are waiting.' : `Calls that are waiting: ${waiting}`
+}
+
+/**
+ * @param {string} name
+ * @param {{definite?: boolean}} error its text is for you, not for visitors
+ */
+function showFailure(name, error) {
+  console.error(error)
+  const text = error.definite ? `Your ${name} failed, and nothing was changed.` : `Your ${name} may not have been saved.`
+  $('problems').prepend(Object.assign(document.createElement('p'), { textContent: `${new Date().toLocaleTimeString()}: ${text}` }))
+}
+
+/** @param {string} text */
+function log(text) {
+  $('log').prepend(Object.assign(document.createElement('li'), { textContent: text }))
+  $('log').children[LOG_LINES_MAX]?.remove()
+}
