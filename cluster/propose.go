@@ -9,6 +9,7 @@ import (
 	"tally/cluster/internal/writes"
 	"tally/counter"
 	"tally/fsm"
+	"tally/internal/hangup"
 	"tally/peer"
 )
 
@@ -83,7 +84,7 @@ type change struct {
 
 // attempt makes one attempt for each change that is not settled.
 func (n *Node) attempt(ctx context.Context, changes []change) {
-	leader := n.raft.LeaderID()
+	leader := n.leaderFor(ctx)
 	levels := map[fsm.Level]*counter.Error{} // a check can take a round trip
 	accepted := make([]*writes.Change, 0, len(changes))
 	for i := range changes {
@@ -105,6 +106,19 @@ func (n *Node) attempt(ctx context.Context, changes []change) {
 	// leader is known, to save memory while many large batches are waiting.
 	n.proposer.Propose(ctx, leader, encode(accepted))
 }
+
+// leaderFor returns the leader to which a write goes next, or "" if there is none. There is none for a
+// write whose client has hung up, and ctx then ends.
+func (n *Node) leaderFor(ctx context.Context) string {
+	leader := n.raft.LeaderID()
+	if hangup.Abandoned(ctx) {
+		return ""
+	}
+	return leader
+}
+
+// LeaderChange returns a channel that is closed when this node loses its leader or finds one.
+func (n *Node) LeaderChange() <-chan struct{} { return n.leadership.Change() }
 
 // refuseMutations returns why this node, as the leader, accepts no mutation, or nil.
 func (n *Node) refuseMutations() *counter.Error {

@@ -29,7 +29,7 @@ func (n *Node) CanTransact(ctx context.Context) (bool, error) {
 func (n *Node) Transact(ctx context.Context, t *draft.Transaction) ([]byte, error) {
 	var reply []byte
 	err := n.leadership.Retry(ctx, t.IdempotencyKey != "", writes.IsFinal, func() (err *counter.Error) {
-		switch leader := n.raft.LeaderID(); leader {
+		switch leader := n.leaderFor(ctx); leader {
 		case "":
 			err = errNoLeader()
 		case n.config.NodeID:

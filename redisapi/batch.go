@@ -174,7 +174,7 @@ func (p *pipeline) propose(b batch, atomic bool, key string) *counter.Error {
 	for i := range b {
 		m.Operations = append(m.Operations, b[i].change.operations...)
 	}
-	result, err := p.server.service.Change(p.server.ctx, &p.caller, m)
+	result, err := p.server.service.Change(p.writeCtx, &p.caller, m)
 	if p.changed(err); err != nil && once && err.Code == b[0].change.expected {
 		p.out = b[0].change.appendUnmet(p.out, p.protocol, err.Value)
 		return nil
@@ -232,7 +232,7 @@ func (p *pipeline) transact(b batch, atomic bool, key string) *counter.Error {
 	if atomic {
 		t.Watched, t.WatchedAt = p.watches.list, p.watches.revision
 	}
-	reply, err := p.server.service.Transact(p.server.ctx, &p.caller, t)
+	reply, err := p.server.service.Transact(p.writeCtx, &p.caller, t)
 	if p.changed(err); atomic && err != nil && err.Code == counter.RevisionMismatch {
 		reply, err = p.protocol.appendNullArray(nil), nil // a watched key has changed
 	}

@@ -114,7 +114,7 @@ func flush(all bool) func(*pipeline, []string) error {
 		if len(a) > 1 || len(a) == 1 && !strings.EqualFold(a[0], "ASYNC") && !strings.EqualFold(a[0], "SYNC") {
 			return errors.New("syntax error: the only option is ASYNC or SYNC")
 		}
-		err := p.server.service.Flush(p.server.ctx, &p.caller, func(database int) bool { return all || database == p.database })
+		err := p.server.service.Flush(p.writeCtx, &p.caller, func(database int) bool { return all || database == p.database })
 		if p.changed(err); err != nil {
 			return err
 		}

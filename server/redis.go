@@ -25,6 +25,7 @@ func (n *Node) openRedis(listener net.Listener, certificate *tlsfiles.Keyring, e
 		Budget:       n.clients,
 		Nodes:        n.cluster.RedisAddrs,
 		Standing:     n.cluster.Standing,
+		LeaderChange: n.cluster.LeaderChange,
 		MasterNames:  n.config.RedisMasterNames,
 		Now:          n.cluster.Now,
 		Version:      n.config.Version,
