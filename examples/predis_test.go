@@ -5,6 +5,7 @@ import (
 	"net"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"testing"
 
 	"tally/internal/launch"
@@ -38,7 +39,12 @@ func TestPredis(t *testing.T) {
 	// count waits for ten successes in a row. A busy machine can cause an election at any time.
 	count := func() {
 		for row, failures := 0, 0; row < 10; row++ {
-			answer := php("hits")
+			var answer string
+			// The other nodes name a killed leader until they notice, and Predis does not retry.
+			await.True(t, "Predis to leave the killed node", func() bool {
+				answer = php("hits")
+				return c.killed == nil || !strings.Contains(answer, c.killed.RedisAddr)
+			})
 			value, err := strconv.Atoi(answer)
 			if err != nil {
 				if failures++; failures > 3 || t.Failed() {

@@ -41,6 +41,7 @@ func TestSentinelClients(t *testing.T) {
 	tuned := []string{"go-redis", "redis-py", "ioredis", "node-redis"}
 	all := append([]string{"go-redis-defaults", "ioredis-defaults", "node-redis-defaults"}, tuned...)
 
+	t.Run("lost reply", func(t *testing.T) { wantNoResending(ctx, t, all, tuned) })
 	t.Run("handed over", func(t *testing.T) {
 		c.countDuring(ctx, t, all, func(leader *launch.Node) {
 			await.True(t, "another leader", func() bool {
@@ -67,7 +68,8 @@ type secureCluster struct {
 	tls   *tls.Config
 }
 
-func openSecureCluster(ctx context.Context, t *testing.T) *secureCluster {
+// openSecureCluster calls each function of prepare for each node, before the node starts.
+func openSecureCluster(ctx context.Context, t *testing.T, prepare ...func(*secureCluster, *launch.Node)) *secureCluster {
 	c := &secureCluster{cluster: newCluster(ctx, t), tls: &tls.Config{RootCAs: x509.NewCertPool()}}
 	secret := filepath.Join(c.dir, "secret")
 	c.check(os.WriteFile(secret, []byte(strings.Repeat("s", identity.SecretBytesMin)), 0o600))
@@ -82,6 +84,9 @@ func openSecureCluster(ctx context.Context, t *testing.T) *secureCluster {
 	for _, n := range c.nodes {
 		n.Command = append(n.Command, "--identity", "jwt", "--jwt-secret-file", secret,
 			"--http-tls-cert", certs.CertFile(c.dir, n.ID), "--http-tls-key", certs.KeyFile(c.dir, n.ID))
+		for _, f := range prepare {
+			f(c, n)
+		}
 		c.check(n.Start())
 		c.urls = append(c.urls, "https://"+n.HTTPAddr)
 	}

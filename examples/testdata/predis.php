@@ -16,6 +16,7 @@ while (($line = fgets(STDIN)) !== false) {
             'replication' => 'sentinel', 'service' => 'mymaster',
             'parameters' => ['timeout' => 1, 'read_write_timeout' => 6],
         ]);
+        $redis->getConnection()->setRetryLimit(0);
         $before = (int) $redis->get($key);
         $after = $redis->incrby($key, 1);
         echo $after > $before ? $after : "read $before, and increased to $after", "\n";

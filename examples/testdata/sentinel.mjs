@@ -20,19 +20,19 @@ function ioredis(options) {
   }).on('error', () => {})
 }
 
-function nodeRedis(options, socket) {
+function nodeRedis(options, socket, sentinel) {
   const each = { password, ...options, socket: { tls: true, ca, ...socket } }
   return require('redis')
-    .createSentinel({ sentinelRootNodes: nodes, name, nodeClientOptions: each, sentinelClientOptions: each })
+    .createSentinel({ sentinelRootNodes: nodes, name, nodeClientOptions: each, sentinelClientOptions: each, ...sentinel })
     .on('error', () => {})
     .connect()
 }
 
 const client = await {
   'ioredis-defaults': () => ioredis(),
-  'ioredis': () => ioredis({ failoverDetector: true, sentinelCommandTimeout: 1000, connectTimeout: 1000 }),
+  'ioredis': () => ioredis({ failoverDetector: true, sentinelCommandTimeout: 1000, connectTimeout: 1000, maxRetriesPerRequest: 0 }),
   'node-redis-defaults': () => nodeRedis(),
-  'node-redis': () => nodeRedis({ pingInterval: 500 }, { socketTimeout: 2000, connectTimeout: 2000 }),
+  'node-redis': () => nodeRedis({ pingInterval: 500 }, { socketTimeout: 2000, connectTimeout: 2000 }, { maxCommandRediscovers: 0 }),
 }[kind]()
 
 for await (const key of createInterface({ input: process.stdin })) {

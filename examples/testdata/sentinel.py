@@ -10,8 +10,8 @@ from redis.sentinel import Sentinel
 
 ca, token, *addresses = sys.argv[1:]
 sentinels = [(host, int(port)) for host, port in (address.split(":") for address in addresses)]
-options = {"password": token, "ssl": True, "ssl_ca_certs": ca, "socket_timeout": 1}
-client = Sentinel(sentinels, sentinel_kwargs={**options, "retry": None}, **options).master_for("mymaster")
+options = {"password": token, "ssl": True, "ssl_ca_certs": ca, "socket_timeout": 1, "retry": None}
+client = Sentinel(sentinels, sentinel_kwargs=options, **options).master_for("mymaster")
 
 for line in sys.stdin:
     try:
