@@ -146,6 +146,13 @@ class Failover(ClientTest):
             self.client(self.node(limited), self.node(SUCCESS), timeout=6).get("g")
         self.assertEqual(raised.exception.problem["retryAfter"], 7)
 
+    def test_out_of_bounds_has_the_expiry(self):
+        end = "2030-01-01T00:00:00.000Z"
+        for response, want in [(problem("out_of_bounds", 409, revision=7, expires=end), end), (OUT_OF_BOUNDS, None)]:
+            with self.assertRaises(Refused) as raised:
+                self.client(self.node(response)).increase("g", "k", max=3)
+            self.assertEqual(raised.exception.expires, want)
+
     def test_an_attempt_ends_if_the_node_hangs(self):
         hung = self.node(HANG)
         self.assertEqual(outcome(self.client(hung, self.node(SUCCESS), timeout=3)), 1)
