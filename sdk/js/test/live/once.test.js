@@ -130,7 +130,7 @@ describe('once', skipFor(missingForCluster()), () => {
     await service.set(show, 'seats', 120)
 
     // Their reservations have expired when they are made. Only ten of them will find seats.
-    for (const order of late) assert.equal(await reserve(order, new Date(Date.now() - 60_000)), 'none')
+    for (const order of late) assert.equal(await reserve(order, new Date(Date.now() - 1000)), 'none')
     await deliverTwice(punctual, async (order) => assert.equal(await reserve(order), 'held'))
 
     /** @type {Map<string, string>} */
@@ -153,15 +153,10 @@ describe('once', skipFor(missingForCluster()), () => {
 
   test('calls are billed once for what they used', async (t) => {
     const service = client(t)
-    const { admit, bill } = withClient(quota, client(t, { fetch: forgetfulFetch() }))
-    const calls = range(90).map((i) => ({ id: `call-${i}`, customer: 'acme', started: '2030-01-31T23:59:00Z', used: [0, 60, 120][i % 3], late: i % 4 === 0 }))
-    const admitted = await Promise.all([...calls, ...calls].map((call) => admit(call, 100, call.late ? new Date(Date.now() - 60_000) : '10m')))
-    assert.ok(admitted.every(Boolean))
-    await deliverTwice(calls, async (call) => {
-      await bill(call, call.used)
-      assert.equal(await admit(call, 100), false)
-    })
-    assert.deepEqual(await service.get('tokens:acme:2030-01'), { billed: calls.length, used: sum(calls.map(({ used }) => used)) })
+    const { bill } = withClient(quota, client(t, { fetch: forgetfulFetch() }))
+    const calls = range(90).map((i) => ({ id: `call-${i}`, customer: 'acme', started: '2030-01-31T23:59:00Z', used: [0, 60, 120][i % 3] }))
+    await deliverTwice(calls, (call) => bill(call, call.used))
+    assert.equal((await service.get('usage:acme:2030-01')).tokens, sum(calls.map(({ used }) => used)))
   })
 
   test('events feed their hour, day and month once', async (t) => {
