@@ -94,7 +94,8 @@ func setAsideDocument(dir, folder string) document {
 		rows = append(rows, []string{"moved", "nothing, because it has no data; if you expected some, check the path and that its disk is mounted"})
 	} else { // as rows, because the plain format has no notes
 		rows = append(rows, []string{"moved to", folder},
-			[]string{"to go back", "stop the node, set any newer data aside, and run: mv -n " + shellWord(folder) + "/* " + shellWord(filepath.Clean(dir)) + "/"},
+			// Any start of the node makes files with the same names, which "mv -n" would silently keep.
+			[]string{"to go back", fmt.Sprintf("stop the node, and run: tally set-aside --data-dir %s && mv -n %s/* %[1]s/", shellWord(filepath.Clean(dir)), shellWord(folder))},
 			[]string{"then", `if a restored cluster has run meanwhile, use "tally recover", so that revisions do not go back`})
 	}
 	return document{value: value, header: []string{"SET ASIDE", ""}, rows: rows}
