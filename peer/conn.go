@@ -199,7 +199,8 @@ func (p *Port) dialOne(ctx context.Context, address string, left int, kind Strea
 	return c, remote, nil
 }
 
-// Identify returns the hello of the node at an address. Both nodes skip their admission checks.
+// Identify returns the hello of the node at an address. Both nodes skip their admission checks, but
+// with TLS the hello must match the certificate.
 func (p *Port) Identify(ctx context.Context, addr string) (Hello, error) {
 	c, remote, err := p.dial(ctx, addr, kindIdentify, "")
 	if err != nil {

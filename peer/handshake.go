@@ -64,6 +64,9 @@ func (h *handshake) client(nodeID string) (Hello, error) {
 		return Hello{}, &handshakeError{refusedGarbage, err}
 	}
 	if h.kind == kindIdentify {
+		if !h.certified(remote.NodeID) {
+			return Hello{}, &handshakeError{refusedTLS, &RefusedError{NodeID: remote.NodeID, Reason: h.wrongCertificate(remote.NodeID)}}
+		}
 		return remote, nil
 	}
 	if err := h.check(remote); err != nil {
@@ -101,6 +104,9 @@ func (h *handshake) server() (Hello, error) {
 			fmt.Sprintf("this node does not serve streams of kind %d", h.kind))
 	}
 	if h.kind == kindIdentify {
+		if claim := h.port.config.Claim; claim != nil && h.inOtherCluster(remote) && h.certified(remote.NodeID) {
+			h.self.Claim = claim(remote)
+		}
 		return remote, h.send(typeAccepted, h.self.appendTo(nil))
 	}
 	if err := h.check(remote); err != nil {
@@ -149,19 +155,30 @@ func (h *handshake) certified(nodeID string) bool {
 	return h.tls == nil || h.port.config.Alias.certifies(h.tls.ConnectionState().PeerCertificates[0], nodeID)
 }
 
+// wrongCertificate returns the reason for refusing a node that is not certified.
+func (h *handshake) wrongCertificate(nodeID string) string {
+	wanted := "its own node ID"
+	if alias := h.port.config.Alias; alias != nil {
+		wanted = alias.names(nodeID)
+	}
+	return fmt.Sprintf("%s shows %s; give it a certificate with %s as DNS name", nodeID, describeNames(h.tls.ConnectionState().PeerCertificates[0]), wanted)
+}
+
+func (h *handshake) inOtherCluster(remote Hello) bool {
+	return h.self.ClusterID != "" && remote.ClusterID != "" && h.self.ClusterID != remote.ClusterID
+}
+
 // check decides whether to accept the other node. If not, it sends a refusal and returns an error.
 func (h *handshake) check(remote Hello) error {
 	switch config := &h.port.config; {
 	case remote.NodeID == "":
 		return h.refuse(refusedNodeID, "", "the hello has no node ID")
 	case !h.certified(remote.NodeID):
-		wanted := "its own node ID"
-		if config.Alias != nil {
-			wanted = config.Alias.names(remote.NodeID)
+		return h.refuse(refusedTLS, remote.NodeID, h.wrongCertificate(remote.NodeID))
+	case h.inOtherCluster(remote):
+		if config.OnOtherCluster != nil {
+			config.OnOtherCluster(remote)
 		}
-		return h.refuse(refusedTLS, remote.NodeID, fmt.Sprintf("%s shows %s; give it a certificate with %s as DNS name",
-			remote.NodeID, describeNames(h.tls.ConnectionState().PeerCertificates[0]), wanted))
-	case h.self.ClusterID != "" && remote.ClusterID != "" && h.self.ClusterID != remote.ClusterID:
 		return h.refuse(refusedCluster, remote.NodeID, fmt.Sprintf(
 			"%s belongs to cluster %s and %s to cluster %s; check the peer addresses, or start the one in the wrong cluster with an empty data directory; "+
 				"after a restore, stop the node of the old cluster, and run tally set-aside for it",

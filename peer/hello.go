@@ -21,7 +21,18 @@ type Hello struct {
 	HighestLevel uint8  // the highest cluster level that the node's build supports
 	Progress            // state of the node's data when the process started
 	Protocol     uint8  // the highest version of the peer protocol that the node speaks
+	Claim        Claim  // set only in the answer to an Identify from another cluster
 }
+
+// Claim is what a node that serves a restored cluster tells a node of another cluster, which decides
+// from it whether its own cluster was replaced. The zero value claims nothing.
+type Claim struct {
+	Index  uint64 // of the last log entry
+	Source uint32 // the tag of the oldest epoch in the state
+	Listed bool   // the node's settings have the address of the node that asks
+}
+
+const claimBytes = 8 + 4 + 1
 
 // ProtocolPipelines is the Hello.Protocol from which a node combines pipelined Raft requests,
 // reports their progress, and accepts a follower's term with a request for a read index.
@@ -60,7 +71,12 @@ type Progress struct {
 //	+----+----+----+----+----+----+---------------+--------+------+-------+
 //	node ID, incarnation, start ID, cluster ID, peer address, HTTP URL
 //
-// A byte with the protocol follows, unless that is 0.
+// A byte with the protocol follows, and then a claim, unless they are zero:
+//
+//	+----------+-------+--------+--------------+
+//	| protocol | index | source | listed       |
+//	| byte     | u64   | u32    | byte, 0 or 1 |
+//	+----------+-------+--------+--------------+
 //
 // Numbers are big endian. The CRC covers everything before it. These layouts are the same at
 // every cluster level, so that all builds can refuse each other with a reason. A newer build may
@@ -149,10 +165,22 @@ func (h Hello) appendTo(dst []byte) []byte {
 	for _, number := range []uint64{h.Starts, h.Term, h.Index} {
 		dst = binary.BigEndian.AppendUint64(dst, number)
 	}
-	if h.Protocol > 0 {
+	hasClaim := h.Claim != Claim{}
+	if h.Protocol > 0 || hasClaim {
 		dst = append(dst, h.Protocol)
 	}
+	if hasClaim {
+		dst = h.Claim.appendTo(dst)
+	}
 	return dst
+}
+
+func (c Claim) appendTo(dst []byte) []byte {
+	dst = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint64(dst, c.Index), c.Source)
+	if c.Listed {
+		return append(dst, 1)
+	}
+	return append(dst, 0)
 }
 
 func decodeHello(body []byte) (Hello, error) {
@@ -167,6 +195,9 @@ func decodeHello(body []byte) (Hello, error) {
 	}
 	if r.At < len(body) {
 		h.Protocol = r.Byte()
+	}
+	if r.Remaining() >= claimBytes {
+		h.Claim = Claim{Index: r.Uint64(), Source: r.Uint32(), Listed: r.Byte() == 1}
 	}
 	return h, nil
 }

@@ -39,6 +39,11 @@ type Config struct {
 	// OnRefused is called when a node has dialed this one and then refused it. It may be nil. Both
 	// nodes log the refusal in any case.
 	OnRefused func(*RefusedError)
+	// OnOtherCluster is called with the hello of a node that has passed the TLS check, and is refused because
+	// it belongs to another cluster. May be nil.
+	OnOtherCluster func(Hello)
+	// Claim returns the Hello.Claim for such a node if it only asks for this node's hello. May be nil.
+	Claim func(asker Hello) Claim
 	// Resolve returns the current address of a node. If it is nil, no address is known.
 	Resolve func(nodeID string) (addr string, ok bool)
 	// TLS has the files with which nodes authenticate each other. Empty turns TLS off.

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -88,6 +89,44 @@ func TestNodesAuthenticateEachOther(t *testing.T) {
 				synctest.Wait()
 				if got := metrictest.Value(t, registry, "tally_peer_handshakes_refused_total", "in", test.class); got != 1 {
 					t.Errorf("n2 refused %v connections for %s, want 1", got, test.class)
+				}
+			})
+		})
+	}
+}
+
+// A hello from another cluster can stop a node's service, so it counts only with a matching certificate.
+func TestOtherClustersNeedTheirCertificates(t *testing.T) {
+	claim := peer.Claim{Index: 1 << 50, Source: 7, Listed: true}
+	for _, test := range []struct {
+		name, caller, called string // the last two name certificates
+		calls                int32  // that n2 notices
+		want                 peer.Claim
+	}{
+		{"right certificates", "n1", "n2", 2, claim},
+		{"a wrong certificate of the caller", "n3", "n2", 0, peer.Claim{}},
+		{"a wrong certificate of the called node", "n1", "n3", 2, peer.Claim{}},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				dir, c := t.TempDir(), newCluster(t)
+				issue(t, dir, "n1", "n2", "n3")
+				var calls atomic.Int32
+				n1 := c.open("n1", tlsOf(dir, test.caller))
+				c.open("n2", func(config *peer.Config) {
+					tlsOf(dir, test.called)(config)
+					hello := peertest.Hello("n2")
+					hello.ClusterID = "another"
+					config.Self = func() peer.Hello { return hello }
+					config.OnOtherCluster = func(peer.Hello) { calls.Add(1) }
+					config.Claim = func(peer.Hello) peer.Claim { calls.Add(1); return claim }
+				})
+				hello, err := n1.Identify(peertest.Within(time.Second), peertest.Address("n2"))
+				if hello.Claim != test.want || (err == nil) != (test.called == "n2") {
+					t.Errorf("the claim is %+v, and the error %v", hello.Claim, err)
+				}
+				if _, err := n1.Call(peertest.Within(time.Second), "n2", peertest.Echo, nil); !errors.Is(err, peer.ErrNotSent) || calls.Load() != test.calls {
+					t.Errorf("the error is %v, and n2 has noticed %d calls, want %d", err, calls.Load(), test.calls)
 				}
 			})
 		})

@@ -18,6 +18,7 @@ func fullHello(t testing.TB) Hello {
 		NodeID: "n1", Incarnation: "7f3a", ClusterID: "c9",
 		PeerAddr: "10.0.0.1:9101", HTTPURL: "http://10.0.0.1:8101", HighestLevel: 3, Protocol: 7,
 		Progress: Progress{StartID: "5b", Starts: 4, Term: 5, Index: 6},
+		Claim:    Claim{Index: 8, Source: 9, Listed: true},
 	}
 	v := reflect.ValueOf(h)
 	for i := range v.NumField() {
@@ -48,15 +49,20 @@ const goldenHello = "544c5970" + "01" + "02" + "0050" +
 
 func TestHelloKeepsItsBytes(t *testing.T) {
 	older := fullHello(t)
-	older.Protocol = 0
+	older.Protocol, older.Claim = 0, Claim{}
 	if got := hex.EncodeToString(encodedHello(t, older)); got != goldenHello {
 		t.Errorf("bytes\n%s, want\n%s", got, goldenHello)
 	}
 	if got, err := decodeHello(older.appendTo(nil)); err != nil || got != older {
 		t.Errorf("read %+v, error %v", got, err)
 	}
-	if got, want := fullHello(t).appendTo(nil), append(older.appendTo(nil), 7); !bytes.Equal(got, want) {
+	withProtocol := older
+	withProtocol.Protocol = 7
+	if got, want := withProtocol.appendTo(nil), append(older.appendTo(nil), 7); !bytes.Equal(got, want) {
 		t.Errorf("with a protocol\n%x, want\n%x", got, want)
+	}
+	if got, want := fullHello(t).appendTo(nil), append(withProtocol.appendTo(nil), 0, 0, 0, 0, 0, 0, 0, 8, 0, 0, 0, 9, 1); !bytes.Equal(got, want) {
+		t.Errorf("with a claim\n%x, want\n%x", got, want)
 	}
 }
 
@@ -112,6 +118,20 @@ func TestLongReasonIsCutBetweenCharacters(t *testing.T) {
 	if err != nil || strings.Trim(got, "é") != "" || len(got) < refusalReasonBytes-1 || len(got) > refusalReasonBytes {
 		t.Errorf("%d bytes, error %v", len(got), err)
 	}
+}
+
+func FuzzDecodeHello(f *testing.F) {
+	f.Add(fullHello(f).appendTo(nil))
+	f.Add(Hello{Claim: Claim{Index: 1}}.appendTo(nil))
+	f.Fuzz(func(t *testing.T, body []byte) {
+		h, err := decodeHello(body)
+		if err != nil {
+			return
+		}
+		if again, err := decodeHello(h.appendTo(nil)); err != nil || again != h {
+			t.Fatalf("%+v returns as %+v, error %v", h, again, err)
+		}
+	})
 }
 
 func FuzzReadMessage(f *testing.F) {
