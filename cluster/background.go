@@ -41,11 +41,7 @@ func (n *Node) exchangePeriodically() {
 		n.exchange.StepDowns.ExcuseCrashes(view, began)
 		n.links.Observe(view)
 		n.observeDiskSpeed(view)
-		exclusion := n.members.Exclusion()
-		n.config.Excluded(exclusion)
-		if exclusion != "" {
-			n.leadership.Notify()
-		}
+		n.publishExclusion()
 		n.updateClock()
 		if n.raft.Ready() {
 			aheadLog.Observe(n.machine.TimeMs())
@@ -63,6 +59,17 @@ func (n *Node) exchangePeriodically() {
 			return
 		case <-ticker.C:
 		}
+	}
+}
+
+// publishExclusion tells the watches, and the requests that wait for a leader, whether this node serves.
+func (n *Node) publishExclusion() {
+	n.publishing.Lock()
+	defer n.publishing.Unlock()
+	exclusion := n.exclusion()
+	n.config.Excluded(exclusion)
+	if exclusion != "" {
+		n.leadership.Notify()
 	}
 }
 

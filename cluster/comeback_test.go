@@ -45,15 +45,17 @@ func TestReturningNodeReceivesEntriesAtOnce(t *testing.T) {
 func TestLeaderStopsSendingToFormerMembers(t *testing.T) {
 	need.Slow(t)
 	for _, test := range []struct {
-		name string
-		end  func(t *testing.T, leader, gone *clustertest.Node)
+		name     string
+		dialsMax int // in a minute
+		end      func(t *testing.T, leader, gone *clustertest.Node)
 	}{
-		{"another leads", func(t *testing.T, leader, _ *clustertest.Node) {
+		// Once a second, a member asks a silent voter for its status, and whether it was restored.
+		{"another leads", 150, func(t *testing.T, leader, _ *clustertest.Node) {
 			if reply := leader.TransferLeadership(""); !reply.OK() {
 				t.Fatal(reply)
 			}
 		}},
-		{"removed", func(t *testing.T, leader, gone *clustertest.Node) {
+		{"removed", 90, func(t *testing.T, leader, gone *clustertest.Node) {
 			if reply := leader.RemoveMember(gone.ID); !reply.OK() {
 				t.Fatal(reply)
 			}
@@ -71,7 +73,7 @@ func TestLeaderStopsSendingToFormerMembers(t *testing.T) {
 				time.Sleep(30 * time.Second) // the library's longest wait is 10.24 s
 				before := c.Traffic(leader, gone).Refused
 				time.Sleep(time.Minute)
-				if n := c.Traffic(leader, gone).Refused - before; n > 90 { // members ask each other for their clocks once a second
+				if n := c.Traffic(leader, gone).Refused - before; int(n) > test.dialsMax {
 					t.Errorf("%s has tried %d times in a minute to reach %s", leader.ID, n, gone.ID)
 				}
 			})

@@ -38,7 +38,7 @@
 //	Joiner.Run            until the node has joined, or --join names its own cluster
 //	Bootstrapper.Run      until the node has a Raft configuration, or a vote in a restored cluster
 //	Peers.Run             in place of these two with --peers: founds, joins and shrinks the cluster
-//	watchOldCluster       on a restored node, until the old cluster no longer answers
+//	WatchOtherClusters    waits for the old cluster to stop after a restore, then looks for a newer one
 //
 // The package never calls raft.Barrier, raft.VerifyLeader or raft.Restore. The log entries of
 // raft.Barrier and raft.Restore do not reach the state machine, so waiting for their index would

@@ -67,8 +67,8 @@ func TestRecoverTheSurvivor(t *testing.T) {
 	}
 }
 
-// The other members were not lost: they have a majority and continue. Neither cluster disturbs the
-// other, takes over one of its nodes, or stops one.
+// The other members were not lost: they have a majority, and serve while they cannot reach the new
+// cluster. They never disturb it, and neither cluster takes over a node of the other.
 func TestOldMembersReturn(t *testing.T) {
 	need.Slow(t)
 	clustertest.Run(t, clustertest.Options{}, func(t *testing.T, c *clustertest.Cluster) {
@@ -79,15 +79,15 @@ func TestOldMembersReturn(t *testing.T) {
 		c.Isolate(n1)
 		n1.Start()
 		waitReady(t, c, n1)
-		c.Heal()
 		c.WaitLeader(n2, n3)
+		mustIncrease(t, n2, 30)
+		c.Heal()
 		term := n1.Status().Term
 		for range 3 {
 			mustIncrease(t, n1, 1)
-			mustIncrease(t, n2, 10)
 			n2.Restart()
 			n3.Restart()
-			c.WaitLeader(n2, n3)
+			waitElected(c, n2)
 			time.Sleep(noticed)
 		}
 		n2.Restart()
@@ -104,9 +104,8 @@ func TestOldMembersReturn(t *testing.T) {
 		time.Sleep(time.Minute)
 
 		c.WaitAgree(n1, replacement)
-		c.WaitAgree(n2, n3)
 		for n, want := range map[*clustertest.Node]int64{n1: 4, replacement: 4, n2: 31, n3: 31} {
-			if got := n.Read(group).Counters[key]; got != want {
+			if got := n.Machine().Read(group, nil).Counters[0].Value; got != want {
 				t.Errorf("%s: the counter is %d, want %d", n.ID, got, want)
 			}
 		}
@@ -132,7 +131,7 @@ func TestReturningMembersLeaveTheNewClusterReady(t *testing.T) {
 		waitReady(t, c, n1)
 		n2.Start()
 		n3.Start()
-		c.WaitLeader(n2, n3)
+		waitElected(c, n2)
 		time.Sleep(time.Minute)
 		if ok, detail := n1.Ready("member"); !ok {
 			t.Errorf("n1 is not ready: %s", detail)
@@ -156,7 +155,7 @@ func TestOldMemberCannotJoin(t *testing.T) {
 		n2.Start()
 		c.WaitFor("n2 to say why it cannot join", func() bool {
 			ok, detail := n2.Ready("member")
-			return !ok && strings.Contains(detail, "start the one in the wrong cluster with an empty data directory")
+			return !ok && strings.Contains(detail, "has replaced its cluster")
 		})
 		time.Sleep(time.Minute)
 		if _, now, _ := n2.Disk().Extent(); now != last || n2.Failure() != nil {
@@ -333,6 +332,11 @@ func openStopped(t *testing.T, n *clustertest.Node) *storage.Store {
 func waitReady(t *testing.T, c *clustertest.Cluster, n *clustertest.Node) {
 	t.Helper()
 	c.WaitFor(n.ID+" to be ready", func() bool { return n.Do(http.MethodGet, "/readyz", "").OK() })
+}
+
+// waitElected waits until the node knows a leader, which need not serve.
+func waitElected(c *clustertest.Cluster, n *clustertest.Node) {
+	c.WaitFor(n.ID+" to know a leader", func() bool { return n.LeaderID() != "" })
 }
 
 // joinThrough makes a node join a cluster from its next start on.

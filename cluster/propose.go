@@ -84,12 +84,14 @@ type change struct {
 
 // attempt makes one attempt for each change that is not settled.
 func (n *Node) attempt(ctx context.Context, changes []change) {
-	leader := n.leaderFor(ctx)
+	leader, refusal := n.leaderFor(ctx), n.membership.Refuse()
 	levels := map[fsm.Level]*counter.Error{} // a check can take a round trip
 	accepted := make([]*writes.Change, 0, len(changes))
 	for i := range changes {
 		switch c := &changes[i]; {
 		case c.settled:
+		case refusal != nil:
+			c.Err = refusal
 		case leader == "":
 			c.Err = errNoLeader()
 		default:
@@ -122,7 +124,7 @@ func (n *Node) LeaderChange() <-chan struct{} { return n.leadership.Change() }
 
 // refuseMutations returns why this node, as the leader, accepts no mutation, or nil.
 func (n *Node) refuseMutations() *counter.Error {
-	return cmp.Or(n.membership.RefuseWrite(), n.disk.Refuse())
+	return cmp.Or(n.membership.Refuse(), n.disk.Refuse())
 }
 
 func errNoLeader() *counter.Error {

@@ -31,7 +31,7 @@ func (n *Node) DeclareRanking(ctx context.Context, r counter.Ranking) error {
 		if leader == "" {
 			return errNoLeader()
 		}
-		if err := n.membership.RefuseWrite(); err != nil { // a node that refuses has no followers
+		if err := n.membership.Refuse(); err != nil {
 			return err
 		}
 		if err := n.checkLevel(ctx, command.LowestLevel()); err != nil {

@@ -1,10 +1,12 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"io"
 
 	"tally/counter"
+	"tally/internal/admission"
 	"tally/internal/query"
 )
 
@@ -71,8 +73,17 @@ func (n *Node) Holds(ctx context.Context, caller counter.Caller, group, after st
 func (n *Node) admitRead(ctx context.Context, caller counter.Caller, stale bool) (*counter.Quota, *counter.Error) {
 	n.reading.Add(1)
 	defer n.reading.Add(-1)
+	if n.membership.Refuse() != nil {
+		// As a write does, the read outlasts the short check of a restored node that finds no old node.
+		refusal := n.leadership.Retry(ctx, false, nil, n.membership.Refuse)
+		admission.Resume(ctx)
+		if refusal != nil {
+			return nil, refusal
+		}
+	}
 	if !stale {
-		return n.readIndexes.WaitLinearizable(ctx, caller)
+		quota, refusal := n.readIndexes.WaitLinearizable(ctx, caller)
+		return quota, cmp.Or(refusal, n.membership.Refuse()) // the cluster may have been found replaced meanwhile
 	}
 	if err := n.checkHasState(); err != nil {
 		return nil, err

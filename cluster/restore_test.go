@@ -42,14 +42,19 @@ type badDay struct {
 // onBadDays runs a scenario with many seeds, for each of the named layouts or else for all.
 func onBadDays(t *testing.T, scenario func(d badDay), names ...string) {
 	t.Helper()
+	onBadDaysWith(t, clustertest.Options{}, scenario, names...)
+}
+
+func onBadDaysWith(t *testing.T, options clustertest.Options, scenario func(d badDay), names ...string) {
+	t.Helper()
+	options.Configure = func(config *server.Config) { config.AppendEntriesMax, config.CommitTimeout = 16, 100*time.Millisecond }
 	for name, layout := range layouts {
 		if len(names) > 0 && !slices.Contains(names, name) {
 			continue
 		}
 		for _, seed := range need.Seeds(t, need.ByTier(1, 3)) {
 			t.Run(fmt.Sprint(name, "/seed=", seed), func(t *testing.T) {
-				lean := func(config *server.Config) { config.AppendEntriesMax, config.CommitTimeout = 16, 100*time.Millisecond }
-				clustertest.Run(t, clustertest.Options{Configure: lean}, func(t *testing.T, c *clustertest.Cluster) {
+				clustertest.Run(t, options, func(t *testing.T, c *clustertest.Cluster) {
 					mustIncrease(t, c.Node("n1"), 7)
 					c.WaitAgree()
 					for _, n := range c.Nodes() {
@@ -137,6 +142,8 @@ func TestRestoredNodeWaitsForTheOldCluster(t *testing.T) {
 			d.wantReason(restored, old[0].ID+" at "+old[0].ID+":9101", old[1].ID+" at "+old[1].ID+":9101")
 		}
 		mustIncrease(d.t, old[0], 100)
+		d.wantNoData(restored, "stop the old nodes")
+		d.wantNoClients(restored, old[0])
 		if err := restored.Process().Cluster().DeclareRanking(d.t.Context(), counter.Ranking{Name: "top", Key: key}); !errors.Is(err, counter.NoLeader) {
 			d.t.Errorf("declaring a ranking: %v", err)
 		}
@@ -173,47 +180,26 @@ func TestEmptyNodeDoesNotEndTheWaitForTheOldCluster(t *testing.T) {
 	}, "initial-cluster", "peers")
 }
 
-// With --join, a node is admitted beside one old node, as in 0.21.0, but not beside two.
-func TestJoinDoesNotEndTheWaitBesideAnOldQuorum(t *testing.T) {
+// One old node can be a quorum: here it is a node that was restored earlier.
+func TestJoinDoesNotEndTheWaitBesideOneOldNode(t *testing.T) {
 	need.Slow(t)
 	onBadDays(t, func(d badDay) {
-		n1, n4 := d.Node("n1"), d.Add("n4")
-		n1.Recover()
-		joinThrough(n4, "n1:9101")
-		d.start(n1, n4)
-		time.Sleep(noticed)
-		d.wantNoWrite(n1, "stop the old nodes")
-
-		// n2 first asks the old n3, which refuses it.
-		n2 := d.Node("n2")
-		n2.SetAside()
-		joinThrough(n2, "n3:9101", "n1:9101")
+		n1, n2, n3 := d.Node("n1"), d.Node("n2"), d.Node("n3")
+		n1.Crash()
+		n3.SetAside()
+		n2.Recover()
 		n2.Start()
-		d.wantWhole(7, n1, n2, n4)
-	}, "initial-cluster", "join")
-}
-
-func TestOldNodesThatReturnDoNotStopWrites(t *testing.T) {
-	need.Slow(t)
-	onBadDays(t, func(d badDay) {
-		nodes := d.shuffled(d.Nodes()...)
-		restored := nodes[0]
-		nodes[1].Crash()
-		nodes[2].Crash()
-		restored.Recover()
-		restored.Start()
-		d.wantWhole(7, restored)
-		d.start(nodes[1:]...)
-		d.WaitLeader(nodes[1:]...)
-		mustIncrease(d.t, restored, 1)
-		restored.Restart()
+		d.wantWhole(7, n2)
+		n1.Recover()
+		joinThrough(n3, "n1:9101")
+		d.start(n1, n3)
 		time.Sleep(noticed)
-		mustIncrease(d.t, restored, 1)
-		if len(restored.Status().Members) != 1 {
-			d.t.Error("an old node has entered the new cluster")
-		}
-		d.wantWhole(9, restored)
-	})
+		d.wantNoWrite(n1, "stop the old nodes (n2 at ")
+		mustIncrease(d.t, n2, 1)
+
+		n2.Crash()
+		d.wantWhole(7, n1, n3)
+	}, "initial-cluster", "join")
 }
 
 func TestOldNodeNeverVotesInTheNewCluster(t *testing.T) {
@@ -229,7 +215,7 @@ func TestOldNodeNeverVotesInTheNewCluster(t *testing.T) {
 		d.wantWhole(7, nodes[:2]...)
 
 		old.Start()
-		d.wantReason(old, "stop the node of the old cluster, and run tally set-aside")
+		d.wantReason(old, "has replaced its cluster", "tally set-aside")
 		mustIncrease(d.t, nodes[1], 1)
 		nodes[0].Crash() // with the old node's vote, the other one would have a majority of three
 		time.Sleep(noticed)

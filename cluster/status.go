@@ -47,6 +47,7 @@ func (n *Node) Cluster(ctx context.Context) (counter.Cluster, error) {
 	answers[n.config.NodeID] = self
 
 	active, held := n.machine.ActiveLevel()
+	restore, _ := n.membership.Refusal()
 	cluster := counter.Cluster{
 		ClusterID: n.identity.ClusterID(),
 		Node:      n.config.NodeID,
@@ -56,6 +57,7 @@ func (n *Node) Cluster(ctx context.Context) (counter.Cluster, error) {
 		LevelHeld: held,
 		Members:   []counter.Member{},
 		NotReady:  n.notReady(),
+		Restore:   restore,
 		Archive:   archiveOf(answers),
 	}
 	hashes := comparableHashes(answers)
@@ -82,7 +84,11 @@ func (n *Node) Cluster(ctx context.Context) (counter.Cluster, error) {
 }
 
 // Addresses returns what Cluster does, but only the IDs and URLs. It calls no other node.
+// A restored node that waits names no member, so that clients keep those of the old cluster.
 func (n *Node) Addresses() counter.Cluster {
+	if state, _ := n.membership.Refusal(); state == counter.RestoreWaiting {
+		return counter.Cluster{Node: n.config.NodeID}
+	}
 	cluster := counter.Cluster{ClusterID: n.identity.ClusterID(), Node: n.config.NodeID, Leader: n.Leader()}
 	for _, id := range slices.Sorted(slices.Values(n.raft.MemberIDs())) {
 		cluster.Members = append(cluster.Members, counter.Member{ID: id, URL: n.members.URL(id)})
@@ -103,7 +109,8 @@ func (n *Node) MemberURLs() []string {
 
 // RedisAddrs returns where Redis clients reach this node, the leader, and each member, with whether
 // that member has answered recently. master is "" without a leader, and while this node is hung or cut
-// off. It is this node if the leader has not advertised an address, because every node forwards changes.
+// off, or refuses clients after a restore. It is this node if the leader has not advertised an address,
+// because every node forwards changes.
 func (n *Node) RedisAddrs() (self, master string, reachable map[string]bool) {
 	self, leader := n.config.RedisAddr, n.raft.LeaderID()
 	reachable = map[string]bool{self: true}
@@ -112,7 +119,7 @@ func (n *Node) RedisAddrs() (self, master string, reachable map[string]bool) {
 			reachable[member.RedisAddr] = reachable[member.RedisAddr] || member.Reachable()
 		}
 	}
-	if leader != "" && !n.condition().Condition.IsUnusable() {
+	if leader != "" && !n.condition().Condition.IsUnusable() && n.membership.Refuse() == nil {
 		master = cmp.Or(n.members.Get(leader).RedisAddr, self)
 	}
 	return self, master, reachable
@@ -154,9 +161,10 @@ func (n *Node) ID() string { return n.identity.ClusterID() }
 func (n *Node) Removed() bool { return n.members.Removed() }
 
 // Origin returns the ID of the cluster, and whether the cluster began with the data of another one;
-// see BeginCluster. The ID is "" until the node has data of the cluster.
+// see BeginCluster. The ID is "" until the node has data of the cluster, and while it waits for the old
+// cluster to stop, because clients would move to it.
 func (n *Node) Origin() (id string, restored bool) {
-	if n.raft.LastIndex() == 0 {
+	if state, _ := n.membership.Refusal(); n.raft.LastIndex() == 0 || state == counter.RestoreWaiting {
 		return "", false
 	}
 	return n.ID(), n.raft.IsRestored()
@@ -187,6 +195,9 @@ func (n *Node) unreachableLeader() string {
 
 // notReady returns the detail of the first failed check of readiness, or "". Later ones follow from it.
 func (n *Node) notReady() string {
+	if _, reason := n.membership.Refusal(); reason != "" {
+		return reason
+	}
 	for _, check := range n.Ready(false) {
 		if !check.OK && check.Name == status.CheckCaughtUp {
 			return "it is catching up: " + check.Detail
@@ -210,9 +221,15 @@ func (n *Node) lookupError() error {
 	return n.port.LookupError(n.exchange.PeerAddr)
 }
 
+// exclusion returns why this node refuses clients after a restore, or is refused by its own, or "".
+func (n *Node) exclusion() string {
+	_, reason := n.membership.Refusal()
+	return cmp.Or(reason, n.members.Exclusion())
+}
+
 // memberProblem returns why this node is not a member that the other members can find, or "".
 func (n *Node) memberProblem() string {
-	if reason := cmp.Or(n.members.Exclusion(), n.membership.OldCluster()); reason != "" {
+	if reason := n.exclusion(); reason != "" {
 		return reason
 	}
 	server, isMember := n.raft.Server(n.config.NodeID)
@@ -248,11 +265,11 @@ func (n *Node) peersMismatch() string {
 // wrongCluster returns an error message if --join or --initial-cluster describes a different
 // cluster than this node belongs to, and "" otherwise. The initial cluster may list former members.
 func (n *Node) wrongCluster() string {
-	if n.raft.IsRestored() { // its settings still describe the old cluster
-		return ""
-	}
-	if problem := n.joiner.OtherCluster.Load(); problem != nil {
+	if problem := n.joiner.OtherCluster.Load(); problem != nil && !n.membership.HasReplacedOtherCluster() {
 		return *problem
+	}
+	if n.raft.IsRestored() { // its initial cluster is still the old one
+		return ""
 	}
 	known := n.raft.MemberIDs()
 	for _, member := range slices.Concat(n.machine.Members(), n.identity.Members()) {

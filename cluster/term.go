@@ -82,6 +82,7 @@ func (n *Node) openTerm() error {
 			return err
 		}
 	}
+	n.membership.AwaitFirstLook()
 	if term := n.raft.CurrentTerm(); n.raft.Leads() {
 		n.openedTerm.Store(term)
 	}

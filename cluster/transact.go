@@ -29,6 +29,9 @@ func (n *Node) CanTransact(ctx context.Context) (bool, error) {
 func (n *Node) Transact(ctx context.Context, t *draft.Transaction) ([]byte, error) {
 	var reply []byte
 	err := n.leadership.Retry(ctx, t.IdempotencyKey != "", writes.IsFinal, func() (err *counter.Error) {
+		if refusal := n.membership.Refuse(); refusal != nil {
+			return refusal
+		}
 		switch leader := n.leaderFor(ctx); leader {
 		case "":
 			err = errNoLeader()

@@ -15,9 +15,21 @@ type Cluster struct {
 	Members   []Member `json:"members"` // sorted by ID
 	// NotReady says why the node that answers is not ready for clients. It is "" if the node is ready.
 	NotReady string `json:"notReady,omitempty"`
+	// Restore is set while that node serves no clients because of a restore. NotReady then says what to do.
+	Restore RestoreState `json:"restore,omitempty"`
 	// Archive is nil without a continuous backup.
 	Archive *Archive `json:"archive,omitempty"`
 }
+
+// RestoreState says why a node serves no clients after a restore or a recovery.
+type RestoreState string
+
+// A restored node is waiting until the old cluster has stopped. An old node is replaced while the new
+// cluster serves.
+const (
+	RestoreWaiting  RestoreState = "waiting"
+	RestoreReplaced RestoreState = "replaced"
+)
 
 // Archive is the state of the continuous backup.
 type Archive struct {

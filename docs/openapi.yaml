@@ -1142,7 +1142,7 @@ paths:
       description: For clients. A token with the claim `groups` or `may` is allowed, too.
       responses:
         "200":
-          description: The members that this node knows.
+          description: The members that this node knows. A restored node that waits for the old cluster to stop names no member and no cluster.
           headers:
             X-Request-Id: {$ref: "#/components/headers/RequestID"}
           content:
@@ -2938,6 +2938,12 @@ components:
         notReady:
           description: Why the node that sent this response is not ready for clients, and what it waits for.
           type: string
+        restore:
+          description: >-
+            Set while that node serves no clients because of a restore. It was restored and is `waiting`
+            for the old cluster to stop, or a restored cluster has `replaced` its own.
+          type: string
+          enum: [waiting, replaced]
         levelHeld:
           description: The level does not rise by itself after an upgrade.
           type: boolean

@@ -41,7 +41,7 @@ func (c *call) admitCluster() *counter.Error {
 	}
 	for _, wanted := range c.r.Header[clusterHeader] {
 		if own == nil { // the request could wait for the leader of any cluster
-			return counter.Errorf(counter.NoLeader, "this node does not know its cluster yet; use another node, or try again")
+			return counter.Errorf(counter.NoLeader, "this node serves no cluster yet; use another node, or try again")
 		}
 		if wanted != own.id {
 			if own.restored && c.handler.service.Continues(wanted) { // the client may follow

@@ -27,7 +27,17 @@ func DifferentClusters(views []View) string {
 // CompareClusters is the next step after DifferentClusters.
 const CompareClusters = "find out which one has your data by running this for each: tally status --endpoints ADDRESS"
 
+// clusters reports the first node that serves no clients because of a restore, which also explains why
+// the endpoints belong to different clusters.
 func (j *judge) clusters() {
+	codes := map[counter.RestoreState]string{counter.RestoreWaiting: "restore_waiting", counter.RestoreReplaced: "cluster_replaced"}
+	for _, view := range slices.Concat([]View{{Cluster: j.Cluster}}, j.Views) {
+		if code, found := codes[view.Cluster.Restore]; found {
+			text, next, _ := strings.Cut(view.Cluster.NotReady, "; ")
+			j.critical(code, text, next)
+			return
+		}
+	}
 	if text := DifferentClusters(j.Views); text != "" {
 		j.critical("different_clusters", text, CompareClusters)
 	}
@@ -36,6 +46,9 @@ func (j *judge) clusters() {
 // members judges the quorum, and then each member.
 func (j *judge) members() {
 	cluster := j.Cluster
+	if cluster.Restore != "" {
+		return // advice to start or repair the members of this cluster would be wrong
+	}
 	unlinked := j.links()
 	hasQuorum := j.figures.Answering >= j.figures.quorum()
 	var silent, cutOff []counter.Member

@@ -23,7 +23,7 @@ const paramPeerAddr = "peerAddr"
 // add makes a node a member. It records the node's incarnation and adds the node as a non-voter.
 // If the request asks for a voter, Serve then calls promote.
 func (m *Membership) add(ctx context.Context, request Request) *counter.Error {
-	if err := cmp.Or(counter.CheckNodeID(request.ID), m.refuseNewMember()); err != nil {
+	if err := cmp.Or(counter.CheckNodeID(request.ID), m.Refuse()); err != nil {
 		return err
 	}
 	server, isMember := m.Raft.Server(request.ID)

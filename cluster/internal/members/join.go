@@ -39,12 +39,11 @@ type Joiner struct {
 
 // Run joins the cluster. If this node already is a member, it only checks --join.
 func (j *Joiner) Run(ctx context.Context) {
-	switch {
-	case !j.inConfiguration():
-		j.join(ctx)
-	case !j.Raft.IsRestored(): // after a restore, --join may name nodes of the old cluster
+	if j.inConfiguration() {
 		j.checkAddresses(ctx)
+		return
 	}
+	j.join(ctx)
 }
 
 // inConfiguration reports whether the latest Raft configuration has this node, with a vote if it
@@ -142,7 +141,7 @@ func (j *Joiner) checkAddresses(ctx context.Context) {
 				j.OtherCluster.Store(&problem)
 			}
 		}
-		if refused == nil {
+		if refused == nil || j.HasReplacedOtherCluster() {
 			j.OtherCluster.Store(nil)
 			return
 		}

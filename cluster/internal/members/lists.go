@@ -123,8 +123,8 @@ func (p *Peers) checkUnknownVoters(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, p.Raft.Deadlines.Exchange())
 	defer cancel()
 	addresses := p.unknownVoters(&p.List)
-	if p.Raft.IsRestored() && len(p.Raft.Servers()) == 1 {
-		addresses = nil // AwaitOldCluster looks for the old nodes, and those that return must not stop this one
+	if p.awaitsOldCluster.Load() || p.HasReplacedOtherCluster() {
+		addresses = nil // awaitOldCluster looks for the old nodes, and those that return must not stop this one
 	}
 	hellos := make([]peer.Hello, len(addresses))
 	var asked sync.WaitGroup

@@ -57,6 +57,8 @@ type Config struct {
 	RefuseBootstrap func(context.Context) string
 	// IsSetAside reports whether "tally set-aside" has left its mark in the data directory.
 	IsSetAside func() bool
+	// RefusalChanged is called when the result of Membership.Refusal may have changed.
+	RefusalChanged func()
 
 	RequestTimeout time.Duration
 
@@ -80,8 +82,10 @@ type Membership struct {
 	Peers   *Peers        // nil without --peers
 	serving chan struct{} // semaphore of capacity 1; see exclusively
 
-	awaitsOldCluster atomic.Bool  // see AwaitOldCluster
-	oldNodes         atomic.Int32 // how many have answered in the last round in which any did
+	awaitsOldCluster atomic.Bool     // see awaitOldCluster
+	oldNodes         oldNodes        // only awaitOldCluster reads it
+	wasCalled        atomic.Bool     // see CalledByOtherCluster
+	firstLook        <-chan struct{} // see AwaitFirstLook
 
 	// Only handOverIfDue uses probations.
 	probations probations

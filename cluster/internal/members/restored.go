@@ -74,7 +74,7 @@ func (b *Bootstrapper) restoredAmong(answers []initialAnswer) []initialAnswer {
 
 // joinRestored makes one attempt to become a voter in the cluster of the restored nodes.
 func (b *Bootstrapper) joinRestored(ctx context.Context, restored []initialAnswer) (waiting string, err error) {
-	// A second member would end the restored node's wait for the old cluster to stop.
+	// A node that waits for the old cluster to stop admits no member.
 	i := slices.IndexFunc(restored, func(a initialAnswer) bool { return a.info.Serving })
 	if i < 0 {
 		return fmt.Sprintf("waiting until the restored node %s is ready; if this lasts, read its log", restored[0].hello.NodeID), nil

@@ -47,10 +47,10 @@ func (l *Leadership) Notify() {
 var errExcluded = errors.New("the cluster continues without this node")
 
 // Wait waits for a leadership change, or until the next attempt is due. It fails when ctx ends. On a
-// node that is removed or hung, or that waits for its old cluster to stop, it fails at once, so that
+// node that is removed or hung, or that refuses clients after a restore, it fails at once, so that
 // the client has time left for another node.
 func (l *Leadership) Wait(ctx context.Context, change <-chan struct{}) error {
-	if l.members.Exclusion() != "" || l.members.OldCluster.Load() != nil {
+	if l.members.Exclusion() != "" || l.members.TwoClusters.Load() != nil {
 		return errExcluded
 	}
 	var retry <-chan time.Time // without a leader, only a change can help
