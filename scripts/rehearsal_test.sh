@@ -8,6 +8,8 @@
 # questions of apt and SSH. It must give the commands no other help.
 #
 #   scripts/rehearsal_test.sh RELEASE NODE    with the packages, and a node that obeys JEPSEN_CLOCK
+#
+# REHEARSE=REGEX runs only the checklist and the procedures whose functions match.
 
 # shellcheck disable=SC2016 # many commands are for the machines
 set -eu
@@ -39,6 +41,7 @@ main() {
   rehearse "skip step 1 on one machine" skip_set_aside 3
   rehearse "skip step 1 on two machines" skip_set_aside 2 3
   rehearse "skip step 1 on the restored machine and another" skip_first_set_aside
+  rehearse "two old machines return after a recovery" old_majority_returns
   rehearse "skip step 2" skip_restore
   rehearse "run step 2 on two machines, and skip step 3" repeat_restore
   rehearse "go back to the old data after a wrong restore" go_back
@@ -60,6 +63,7 @@ main() {
 # greatest count that may survive it. All data that was set aside must still be there.
 rehearse() { # $1: title, then a function with its arguments
   local kept="" n
+  [[ $2 == go_to_production || $2 =~ ${REHEARSE:-.} ]] || return 0
   step "$1"
   open_new_shells
   "${@:2}"

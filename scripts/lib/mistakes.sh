@@ -17,6 +17,8 @@ skip_set_aside() { # numbers of the forgotten machines
     printed "holds the data of n$n"
   done
   refuses_writes 1 'stop the old nodes'
+  shell 1 '! tally check'
+  printed '^TALLY CRITICAL - n1 was restored .*next: stop the old nodes'
   [ $# -eq 1 ] || counting_continues
 
   set_aside "$@"
@@ -40,9 +42,29 @@ skip_first_set_aside() {
   stops 3 "${step3[@]}"
   printed 'holds the data of n3'
   shell 3 'systemctl start --no-block tally' # as after a reboot
-  await "the old node says what to do" status_says 3 'run tally set-aside'
+  await "the old node says what to do" status_says 3 'has replaced its cluster.*tally set-aside'
   counting_continues
   set_aside 3
+  start_others 2 3
+}
+
+# Two machines lose power, and start by themselves after the third was recovered.
+old_majority_returns() {
+  local n
+  become_admin
+  await "n1 leads" try 1 'tally transfer-leader n1'
+  for n in 2 3; do shell "$n" 'systemctl stop tally'; done
+  documented 1 backup.md "A majority is lost for good" 1
+  counting_continues
+  for n in 2 3; do shell "$n" 'systemctl start --no-block tally'; done
+  for n in 2 3; do
+    await "n$n says that it was replaced" status_says "$n" 'has replaced its cluster'
+    refuses_writes "$n" 'has replaced its cluster'
+  done
+  shell 1 '! tally check'
+  printed '^TALLY CRITICAL - .*has replaced its cluster.*next: to keep the new cluster'
+  counting_continues
+  set_aside 2 3
   start_others 2 3
 }
 
